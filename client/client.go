@@ -188,7 +188,9 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 // raceClusters calls try on all clusters concurrently. When a call succeeds, it cancels the rest and returns
 // its index. If all calls fail, it returns -1 and their errors, using errRerouted for clusters that
 // have left the federation.
-func (r *router) raceClusters(ctx context.Context, clusters []*Cluster, try func(ctx context.Context, i int) error) (first int, errs []error) {
+func (r *router) raceClusters(ctx context.Context, clusters []*Cluster, try func(ctx context.Context, i int) error) (first int,
+	errs []error,
+) {
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
 	errs = make([]error, len(clusters))

@@ -238,7 +238,8 @@ func (l *clusterLink) runNodeSearch(n *conn, g nodeSearch) {
 	if l.conn != n || g.seeksNearerNode || g.hasRecoveredLocked(n) {
 		l.searchCount = 0 // a false alarm must not delay the response to a real failure
 	}
-	l.nextSearchAt = l.cluster.clock().Now().Add(minSearchBackoff/2 + jitteredBackoff(l.searchCount, minSearchBackoff, maxSearchBackoff, l.cluster.rng.int64N))
+	l.nextSearchAt = l.cluster.clock().Now().Add(minSearchBackoff/2 +
+		jitteredBackoff(l.searchCount, minSearchBackoff, maxSearchBackoff, l.cluster.rng.int64N))
 	l.searchCount++
 	if n.ctx.Err() != nil {
 		l.nextSearchAt = time.Time{} // the next connection may need to follow a new leader immediately

@@ -75,7 +75,9 @@ func (d *dialLimiter) finishDial(ctx context.Context, q *dialQueue, took time.Du
 }
 
 func newDialQueue() *dialQueue {
-	q := &dialQueue{slots: make(chan struct{}, maxConcurrentDials), limit: initialDialLimit, reservedSlots: maxConcurrentDials - initialDialLimit}
+	q := &dialQueue{
+		slots: make(chan struct{}, maxConcurrentDials), limit: initialDialLimit, reservedSlots: maxConcurrentDials - initialDialLimit,
+	}
 	for range q.reservedSlots {
 		q.slots <- struct{}{}
 	}

@@ -197,7 +197,9 @@ func (o *cancelingObserver) OnResponse(s clientapi.RequestAttempt, f *lockstepv1
 func TestResponseRacesWithCancellation(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
-		i := &cancelingObserver{recordingObserver: &recordingObserver{startedAt: testClock.Now(), requests: make(map[clientapi.RequestAttempt]bool)}}
+		i := &cancelingObserver{
+			recordingObserver: &recordingObserver{startedAt: testClock.Now(), requests: make(map[clientapi.RequestAttempt]bool)},
+		}
 		c, err := New(t.Context(), DefaultConfig(s.nodes[0].GetAddress()), Deps{
 			Network: s.net.AddHost("c", simnet.ClientIdentity("c")), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: i,
 		})

@@ -351,7 +351,8 @@ func (e *CompactedError) withListing(listing Event) *CompactedError {
 // Error implements error.
 func (e *CompactedError) Error() string {
 	if len(e.UnavailableClusters) > 0 {
-		return errorPrefix + "watch missed events and is continuing without these unavailable clusters: " + strings.Join(e.UnavailableClusters, ", ")
+		return errorPrefix + "watch missed events and is continuing without these unavailable clusters: " +
+			strings.Join(e.UnavailableClusters, ", ")
 	}
 	if e.Moved {
 		return fmt.Sprintf("%swatched paths have moved to another cluster; resuming from a fresh listing of %d locks", errorPrefix, len(e.Locks))

@@ -141,9 +141,12 @@ func (s *fakeService) grantWaiters(l *fakeLock) {
 		x := s.sessions[w.waiter.GetSession()]
 		g := s.issueGrant(x, l, w.waiter.GetPath(), w.waiter.GetOwner(), w.waiter.GetMode(), w.holdLimit, w.waiter.GetWaiter())
 		x.waitOutcomes = append(x.waitOutcomes,
-			&lockstepv1.WaitOutcome{Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), Token: g.GetToken(), Position: x.lastGrantChange})
+			&lockstepv1.WaitOutcome{
+				Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), Token: g.GetToken(), Position: x.lastGrantChange,
+			})
 		s.pushEvent(x, &lockstepv1.Event{
-			Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: x.lastGrantChange, Path: g.GetPath(), Session: g.GetSession(), Owner: g.GetOwner(),
+			Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: x.lastGrantChange, Path: g.GetPath(),
+			Session: g.GetSession(), Owner: g.GetOwner(),
 			Mode: g.GetMode(), Token: g.GetToken(), Floor: g.GetFloor(), HoldCount: 1,
 			Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), ExpiresAtNs: g.GetExpiresAtNs(),
 		})

@@ -82,7 +82,8 @@ func (fs *fakeStream) execute(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	case *lockstepv1.ClientFrame_Release:
 		return fs.executeOnce(b.Release.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.release(x, b.Release) })
 	case *lockstepv1.ClientFrame_Cancel:
-		return fs.executeOnce(b.Cancel.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTargetSequence()) })
+		return fs.executeOnce(b.Cancel.GetHeader(),
+			func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTargetSequence()) })
 	case *lockstepv1.ClientFrame_Revoke:
 		return fs.executeOnce(b.Revoke.GetHeader(), func(*fakeSession) *lockstepv1.NodeFrame { return s.handleRevoke(b.Revoke) })
 	case *lockstepv1.ClientFrame_AckRevocation:
@@ -160,7 +161,8 @@ func (fs *fakeStream) executeOnce(h *lockstepv1.RequestHeader, do func(*fakeSess
 		delete(x.responses, x.ackedThrough)
 	}
 	seen := positionFromProto(h.GetEventsSeenThrough())
-	x.waitOutcomes = slices.DeleteFunc(x.waitOutcomes, func(w *lockstepv1.WaitOutcome) bool { return positionFromProto(w.GetPosition()).Compare(seen) <= 0 })
+	x.waitOutcomes = slices.DeleteFunc(x.waitOutcomes,
+		func(w *lockstepv1.WaitOutcome) bool { return positionFromProto(w.GetPosition()).Compare(seen) <= 0 })
 	if h.GetSequence() <= x.ackedThrough {
 		return rejectionFrame(lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED)
 	}
@@ -188,7 +190,9 @@ func cloneFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
 }
 
 func (s *fakeService) sessionState(x *fakeSession) *lockstepv1.SessionState {
-	st := &lockstepv1.SessionState{Session: x.info, WaitOutcomes: x.waitOutcomes, Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: ^uint32(0)}}
+	st := &lockstepv1.SessionState{
+		Session: x.info, WaitOutcomes: x.waitOutcomes, Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: ^uint32(0)},
+	}
 	for _, sequence := range slices.Sorted(maps.Keys(x.responses)) {
 		st.Responses = append(st.Responses, x.responses[sequence])
 	}

@@ -193,7 +193,8 @@ func (fs *fakeStream) sendWelcome(node string, hello *lockstepv1.Hello, purpose 
 	defer fs.service.mu.Unlock()
 	fs.service.lastHello = hello
 	w := &lockstepv1.Welcome{
-		Version: ProtocolVersion, Cluster: "test", ClusterId: fs.service.clusterID, Epoch: fs.service.epoch, Node: node, Members: fs.service.nodes,
+		Version: ProtocolVersion, Cluster: "test", ClusterId: fs.service.clusterID, Epoch: fs.service.epoch,
+		Node: node, Members: fs.service.nodes,
 	}
 	for _, m := range fs.service.nodes {
 		if m.GetNode() == fs.service.leader && node != fs.service.removedNode {

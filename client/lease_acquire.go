@@ -91,7 +91,9 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 // routeLease acquires a lease from the cluster that owns its locks. A caller-supplied secret is never
 // sent to a second cluster while its outcome on the first is unknown.
 func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
-	q := routedRequest{op: "acquire", path: r.Path, waitLimit: options.waitLimit, pinWhileOutcomeUnknown: r.Secret != "", failIfMoving: r.FailIfMoving}
+	q := routedRequest{
+		op: "acquire", path: r.Path, waitLimit: options.waitLimit, pinWhileOutcomeUnknown: r.Secret != "", failIfMoving: r.FailIfMoving,
+	}
 	paths := []string{r.Path}
 	for _, other := range r.AdditionalLocks {
 		paths = append(paths, other.Path)
@@ -159,7 +161,8 @@ func (r *LeaseRequest) toProto(o *lockOptions, host string) *lockstepv1.AcquireL
 	m := &lockstepv1.AcquireLease{
 		Secret: []byte(r.Secret), Label: r.Label, Host: host, ClientKind: r.ClientKind,
 		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, TotalPermits: o.totalPermits, Link: o.linkURL,
-		WaitNs: int64(o.waitLimit), LockDelayNs: int64(o.lockDelay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
+		WaitNs: int64(o.waitLimit), LockDelayNs: int64(o.lockDelay), Priority: o.priority,
+		Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
 	}
 	if r.TTL != NoTTL {
 		m.HoldNs = int64(cmp.Or(r.TTL, DefaultLeaseTTL))

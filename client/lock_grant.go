@@ -173,7 +173,10 @@ type grantKey struct {
 }
 
 func newGrantSet() grantSet {
-	return grantSet{byLock: make(map[grantKey]*grantRecord), expiryMonitored: make(map[*grantRecord]struct{}), usesByOwner: ownerCounts{}, inFlightByOwner: ownerCounts{}}
+	return grantSet{
+		byLock: make(map[grantKey]*grantRecord), expiryMonitored: make(map[*grantRecord]struct{}),
+		usesByOwner: ownerCounts{}, inFlightByOwner: ownerCounts{},
+	}
 }
 
 // get returns an owner's grant on a lock, or nil.
@@ -210,7 +213,9 @@ func (g *grantSet) addOrUpdate(s *Session, info GrantInfo) *grantRecord {
 	if h != nil {
 		h.removeAsLostLocked(h.newMissedEndError())
 	}
-	h = &grantRecord{session: s, path: info.Path, owner: info.Owner, info: info, hasHoldLimit: info.ExpiresAt != 0, isHoldTimeKnown: info.ExpiresAt == 0}
+	h = &grantRecord{
+		session: s, path: info.Path, owner: info.Owner, info: info, hasHoldLimit: info.ExpiresAt != 0, isHoldTimeKnown: info.ExpiresAt == 0,
+	}
 	h.endsOnJeopardy = s.isDefault
 	g.byLock[grantKey{h.owner, h.path}] = h
 	return h

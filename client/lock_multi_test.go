@@ -223,7 +223,8 @@ func TestMultiLockPartlyRevoked(t *testing.T) {
 		cl, _ := c.connect(t)
 		operator, holder := mustOpenSession(t, cl), mustOpenSession(t, cl)
 		asked := make(chan string, 3)
-		locks := holder.Locks(lockRequestsFor("/a", "/b"), client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) { asked <- g.Path() }))
+		locks := holder.Locks(lockRequestsFor("/a", "/b"),
+			client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) { asked <- g.Path() }))
 		err := locks.Do(t.Context(), func(ctx context.Context, g *client.Grants) error {
 			_, err := admin.InSession(operator).Revoke(t.Context(), "/b", g.Token("/b")) // the revocation cancels ctx
 			assert.NoError(t, err)

@@ -251,7 +251,9 @@ type clientCredentials struct {
 
 // newCredentials loads the given certificates, or the configured files if given is nil. It returns
 // ErrInvalid on failure.
-func newCredentials(given *clientconfig.PEMCredentials, found *clientconfig.ResolvedConfig, clocks clocks.Clocks, logger *slog.Logger) (*clientCredentials, error) {
+func newCredentials(
+	given *clientconfig.PEMCredentials, found *clientconfig.ResolvedConfig, clocks clocks.Clocks, logger *slog.Logger,
+) (*clientCredentials, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
@@ -297,7 +299,9 @@ func absolutePath(name string) string {
 	return name
 }
 
-func loadClientCertificate(f certreload.CredentialFiles, names certs.KeyPair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
+func loadClientCertificate(
+	f certreload.CredentialFiles, names certs.KeyPair, serverName string, wall func() time.Time,
+) (*certs.Credentials, error) {
 	names.Cert, names.Key = f.Cert, f.Key
 	own, err := certs.Load(f.CA, names, wall)
 	if err != nil {

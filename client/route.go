@@ -83,7 +83,9 @@ func (c *Client) clusterForPath(path string) (*Cluster, error) {
 }
 
 // routeRequest calls try with the path's owner and the remaining wait time, retrying while the path is moving.
-func routeRequest(ctx context.Context, t Target, q routedRequest, try func(ctx context.Context, cluster *Cluster, wait time.Duration) error) error {
+func routeRequest(
+	ctx context.Context, t Target, q routedRequest, try func(ctx context.Context, cluster *Cluster, wait time.Duration) error,
+) error {
 	home := t.homeCluster()
 	q.startedAt = home.clock().Now()
 	for wait := q.waitLimit; ; wait = remainingWait(q.waitLimit, home.clock().Since(q.startedAt)) {
@@ -112,7 +114,9 @@ func (c *Client) runAttempt(ctx context.Context, cluster *Cluster, q routedReque
 	r, path := c.router, q.path
 	interruptible, cancel := context.WithCancel(withoutDetachedGrants(ctx))
 	defer cancel()
-	defer r.trackRequest(&pendingRequest{cluster: cluster, isStillRouted: func() bool { return r.hasRouteTo(cluster, path) }, interrupt: cancel})()
+	defer r.trackRequest(&pendingRequest{cluster: cluster, isStillRouted: func() bool {
+		return r.hasRouteTo(cluster, path)
+	}, interrupt: cancel})()
 	var err error
 	switch {
 	case !q.pinWhileOutcomeUnknown:

@@ -41,10 +41,11 @@ func (p prefixRead[A]) readAll(ctx context.Context) ([]clusterResponse[A], error
 		return p.readAllOwners(ctx, c)
 	}
 	var s clusterResponse[A]
-	err := routeRequest(ctx, p.target, routedRequest{op: p.op, path: p.prefix}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
-		s = p.readCluster(ctx, cluster, true /* alone */)
-		return s.err
-	})
+	err := routeRequest(ctx, p.target, routedRequest{op: p.op, path: p.prefix},
+		func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+			s = p.readCluster(ctx, cluster, true /* alone */)
+			return s.err
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +119,9 @@ func (p prefixRead[A]) mergeRoutes(r *router, latest routes.Routes, responses []
 
 // coveringResponses returns one response for each cluster that owns paths under prefix. It returns nil if a
 // response is missing or its routing table disagrees with the given routes.
-func coveringResponses[A clientapi.ReadResponse](all routes.Routes, prefix string, responses []clusterResponse[A]) (complete []clusterResponse[A]) {
+func coveringResponses[A clientapi.ReadResponse](
+	all routes.Routes, prefix string, responses []clusterResponse[A],
+) (complete []clusterResponse[A]) {
 	if len(responses) == 1 && responses[0].err == nil && responses[0].table.ServesPrefix(prefix) {
 		return responses
 	}

@@ -130,7 +130,8 @@ func (r *router) beginRefreshLocked(cluster *Cluster, refresh func()) {
 		refresh()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		h.nextRefreshAt = cluster.clock().Now().Add(minRefreshBackoff + jitteredBackoff(h.refreshCount, minRefreshBackoff, maxRefreshBackoff, cluster.rng.int64N))
+		h.nextRefreshAt = cluster.clock().Now().Add(minRefreshBackoff +
+			jitteredBackoff(h.refreshCount, minRefreshBackoff, maxRefreshBackoff, cluster.rng.int64N))
 		h.isRefreshing = false
 		h.refreshCount++
 	})

@@ -103,7 +103,8 @@ func TestRouting_NoOverheadWithoutSharding(t *testing.T) {
 func (f *federationFixture) splitOrdersToNewCluster() {
 	t, ctx := f.t, f.t.Context()
 	f.Clusters["b"] = clienttest.Start(t, nodestest.Config{
-		Name: "b", NodeCount: 1, Seed: 1, ShareNetworkWith: f.Clusters["a"].Cluster, ConfigureNode: func(c *nodes.Config) { c.Federation = nodestest.DefaultClusterName },
+		Name: "b", NodeCount: 1, Seed: 1, ShareNetworkWith: f.Clusters["a"].Cluster,
+		ConfigureNode: func(c *nodes.Config) { c.Federation = nodestest.DefaultClusterName },
 	})
 	a, b := admin.New(f.openClient("a")), admin.New(f.openClient("b"))
 	tableOf := func(cluster *admin.Client) *routes.Table {
@@ -111,7 +112,8 @@ func (f *federationFixture) splitOrdersToNewCluster() {
 		require.NoError(t, err)
 		return table
 	}
-	both := tableOf(a).Clusters.Merge(tableOf(b).LocalCluster(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
+	both := tableOf(a).Clusters.Merge(tableOf(b).LocalCluster(),
+		routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
 	update := admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: both}
 	require.NoError(t, errors.Join(a.SetClusters(ctx, update), b.SetClusters(ctx, update)))
 	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, TargetCluster: "b"}
@@ -290,7 +292,8 @@ func TestRouting_ClusterIsFoundAtItsNewAddresses(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		announce := func(revision uint32, addresses ...string) {
 			news := routes.Clusters{{Name: "b", Addresses: addresses, AddressRevision: revision}}
-			require.NoError(t, admin.New(f.openClient("a")).SetClusters(t.Context(), admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: news}))
+			require.NoError(t, admin.New(f.openClient("a")).SetClusters(t.Context(),
+				admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: news}))
 		}
 		announce(10, "gone:1")
 		c := f.openClient("a")
@@ -310,7 +313,8 @@ func TestRouting_ExplicitSessionStaysWithItsCluster(t *testing.T) {
 		f.Move(t, "/orders", "c")
 		err = s.Do(ctx, "/orders/1", noopWork)
 		require.ErrorIs(t, err, client.ReasonMoved)
-		require.ErrorContains(t, err, "cluster c owns it, but this session belongs to b: open a session on the cluster that Client.ClusterFor returns")
+		require.ErrorContains(t, err,
+			"cluster c owns it, but this session belongs to b: open a session on the cluster that Client.ClusterFor returns")
 		owner, err = c.ClusterFor(ctx, "/orders/1")
 		require.NoError(t, err)
 		g := mustAcquire(t, mustOpenSession(t, owner), "/orders/1")

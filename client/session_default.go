@@ -86,7 +86,9 @@ func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOptio
 }
 
 // acquireInCluster acquires a lock in the enclosing grant's session, if any, or in the cluster's default session.
-func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path string, wait time.Duration, opts []LockOption) ([]*Grant, error) {
+func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path string, wait time.Duration, opts []LockOption) ([]*Grant,
+	error,
+) {
 	for began, limit := c.clock().Now(), wait; ; limit = remainingWait(wait, c.clock().Since(began)) {
 		rest, err := call.ticket.awaitTurn(ctx, c, limit)
 		if err != nil {
@@ -114,13 +116,14 @@ func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path str
 
 // writeAtOwner calls write with the default session of the cluster that owns a path.
 func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Session) error) error {
-	return routeRequest(ctx, t, routedRequest{op: op, path: path, pinWhileOutcomeUnknown: true}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
-		s, err := cluster.defaultSession.getOrOpen(ctx, cluster)
-		if err != nil {
-			return err
-		}
-		return write(s)
-	})
+	return routeRequest(ctx, t, routedRequest{op: op, path: path, pinWhileOutcomeUnknown: true},
+		func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+			s, err := cluster.defaultSession.getOrOpen(ctx, cluster)
+			if err != nil {
+				return err
+			}
+			return write(s)
+		})
 }
 
 func (d *defaultSession) getOrOpen(ctx context.Context, c *Cluster) (*Session, error) {

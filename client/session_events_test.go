@@ -39,7 +39,8 @@ func TestStateIsFetchedOnlyAfterRebind(t *testing.T) {
 				return false
 			}
 		})
-		first, second := acquireInBackground(t.Context(), session.Lock("/a", WithHold(time.Hour))), acquireInBackground(t.Context(), session.Lock("/b"))
+		first := acquireInBackground(t.Context(), session.Lock("/a", WithHold(time.Hour)))
+		second := acquireInBackground(t.Context(), session.Lock("/b"))
 		sleep(3 * session.TTL())
 		require.NoError(t, a.Release(t.Context()))
 		sleep(time.Second)

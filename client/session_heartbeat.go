@@ -229,7 +229,8 @@ func (l *clusterLink) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions .
 	l.mu.Lock()
 	now := l.cluster.clock().Now()
 	for _, s := range sessions {
-		soon := max(jitteredBackoff(s.heartbeatRetries, min(minHeartbeatBackoff, s.heartbeatInterval), s.heartbeatInterval, l.cluster.rng.int64N), time.Duration(p.GetRetryAfterNs()))
+		soon := max(jitteredBackoff(s.heartbeatRetries, min(minHeartbeatBackoff, s.heartbeatInterval),
+			s.heartbeatInterval, l.cluster.rng.int64N), time.Duration(p.GetRetryAfterNs()))
 		s.heartbeatRetries++
 		if at := now.Add(soon); at.Before(s.nextHeartbeatAt) {
 			s.nextHeartbeatAt = at

@@ -226,9 +226,11 @@ func (st *swarmTest) runNemesis(ctx context.Context) {
 		case 4:
 			st.service.withMutex(func() { st.service.leader = node })
 		case 5:
-			st.injectFaultFor(lasting, func() { st.service.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} }, func() { st.service.injectedProblem = nil })
+			st.injectFaultFor(lasting, func() { st.service.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} },
+				func() { st.service.injectedProblem = nil })
 		case 6:
-			st.injectFaultFor(lasting, func() { st.service.dropResponse = func(*lockstepv1.NodeFrame) bool { return st.oneIn(3) } }, func() { st.service.dropResponse = nil })
+			st.injectFaultFor(lasting, func() { st.service.dropResponse = func(*lockstepv1.NodeFrame) bool { return st.oneIn(3) } },
+				func() { st.service.dropResponse = nil })
 		case 7:
 			st.injectFaultFor(lasting, func() { st.service.dropEvents = true }, func() { st.service.dropEvents = false })
 		case 8:

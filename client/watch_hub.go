@@ -61,7 +61,10 @@ func (h *watchHub) addWatch(prefix string, o watchOptions) *watch {
 	if h.topics[key] == nil {
 		h.topics[key] = &watchTopic{watchScope: key, watches: make(map[*watch]struct{})}
 	}
-	w := &watch{hub: h, topic: h.topics[key], resumeAfter: o.startAfter, isReplaying: o.startAfter != nil, needsListing: o.withListing, changedCh: make(chan struct{}, 1)}
+	w := &watch{
+		hub: h, topic: h.topics[key], resumeAfter: o.startAfter, isReplaying: o.startAfter != nil,
+		needsListing: o.withListing, changedCh: make(chan struct{}, 1),
+	}
 	w.matchesRoutes, w.changedCh = o.matchesRoutes, cmp.Or(o.changedCh, w.changedCh)
 	w.needsEpochCheck = o.startAfter != nil && *o.startAfter != Position{}
 	w.topic.watches[w] = struct{}{}

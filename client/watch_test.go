@@ -52,7 +52,9 @@ func newFakeWatchServer(s *fakeService) *fakeWatchServer {
 			return
 		}
 		w.streams[id] = o
-		w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Started{Started: &lockstepv1.WatchStarted{Position: protoPositionAt(after)}}})
+		w.send(o, &lockstepv1.WatchFrame{
+			Watch: id, Body: &lockstepv1.WatchFrame_Started{Started: &lockstepv1.WatchStarted{Position: protoPositionAt(after)}},
+		})
 		for n := after + 1; n <= w.lastIndex; n++ {
 			w.send(o, newEventFrame(id, n))
 		}
@@ -66,7 +68,8 @@ func protoPositionAt(index uint64) *lockstepv1.Position {
 
 func newEventFrame(id, n uint64) *lockstepv1.WatchFrame {
 	return &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Events{Events: &lockstepv1.WatchEvents{
-		Events: []*lockstepv1.Event{{Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: protoPositionAt(n), Token: n}}, ThroughPosition: protoPositionAt(n),
+		Events:          []*lockstepv1.Event{{Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: protoPositionAt(n), Token: n}},
+		ThroughPosition: protoPositionAt(n),
 	}}}
 }
 

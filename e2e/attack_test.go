@@ -125,7 +125,8 @@ func startAttacker(b *testing.B, c *harness.Cluster, name string, cores float64)
 	}
 	p := harness.StartProcess(b, harness.Command{Path: self, Env: []string{
 		envHelperRole + "=" + roleAttacker, envLockPath + "=" + name, "LOCKSTEP_DATA=" + filepath.Join(c.DataDir, "hostile"),
-		envResourceURL + "=" + strings.Join(addresses, ","), envAdminAddresses + "=" + strings.Join(admins, ","), envRedisAddresses + "=" + strings.Join(redis, ","),
+		envResourceURL + "=" + strings.Join(addresses, ","), envAdminAddresses + "=" + strings.Join(admins, ","),
+		envRedisAddresses + "=" + strings.Join(redis, ","),
 		envSessionTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), clientconfig.EnvTransport + "=" + string(attackerTransport()),
 	}})
 	p.WaitLineWithPrefix(b, "attacking")

@@ -44,7 +44,8 @@ func formatHTTPPost(method, body string) string {
 func startNewClientProbes(b *testing.B, c *harness.Cluster) (stop func()) {
 	b.Helper()
 	send := func(address, request string) string {
-		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", address, gatewayTLSConfig(filepath.Join(c.DataDir, "other")))
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp",
+			address, gatewayTLSConfig(filepath.Join(c.DataDir, "other")))
 		if err != nil {
 			return err.Error()
 		}

@@ -129,7 +129,9 @@ func (s *floodSession) waitForResponses() {
 
 // acquire requests locks with a new owner each time.
 func (s *floodSession) acquire(wait time.Duration, paths ...string) error {
-	a := &lockstepv1.Acquire{Header: s.nextHeader(), Owner: s.sequence, Path: paths[0], Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait)}
+	a := &lockstepv1.Acquire{
+		Header: s.nextHeader(), Owner: s.sequence, Path: paths[0], Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait),
+	}
 	for _, path := range paths[1:] {
 		a.AdditionalLocks = append(a.AdditionalLocks, &lockstepv1.LockRequest{Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE})
 	}
@@ -327,7 +329,9 @@ func (a *attackClient) leavePersistentState() error {
 				return err
 			}
 		}
-		return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: r.nextHeader()}}})
+		return r.send(&lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: r.nextHeader()}},
+		})
 	})
 }
 

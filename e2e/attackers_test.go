@@ -144,7 +144,10 @@ func runAttacker() error {
 	}
 	for _, a := range attackSpecs {
 		if a.name == name {
-			h := &attackClient{network: network, nodeAddrs: strings.Split(os.Getenv(envResourceURL), ","), adminAddrs: strings.Split(os.Getenv(envAdminAddresses), ",")}
+			h := &attackClient{
+				network: network, nodeAddrs: strings.Split(os.Getenv(envResourceURL), ","),
+				adminAddrs: strings.Split(os.Getenv(envAdminAddresses), ","),
+			}
 			h.redisAddrs = strings.Split(os.Getenv(envRedisAddresses), ",")
 			h.announceStart = sync.OnceFunc(func() { fmt.Println("attacking") })
 			if !a.hasSetupPhase {
@@ -206,7 +209,8 @@ func (a *attackClient) floodOversizedRequests() error {
 	open := &lockstepv1.OpenSession{EnclosingOwners: slices.Repeat([]*lockstepv1.OpenSession_EnclosingOwner{{}}, 30_000)}
 	for _, address := range a.nodeAddrs {
 		for range 5 {
-			go a.floodRequest(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}, true /* reads */)
+			go a.floodRequest(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}},
+				true /* reads */)
 		}
 	}
 	select {}
@@ -349,7 +353,9 @@ func (a *attackClient) floodHandshakes(hosts ...string) error {
 	if err != nil {
 		return err
 	}
-	untrusted := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}, Certificates: []tls.Certificate{own}}
+	untrusted := &tls.Config{
+		InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}, Certificates: []tls.Certificate{own},
+	}
 	none := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.ALPNProtocol, tcp.ALPNProtocol}}
 	dialers := max(len(hosts), 60)
 	if attackerTransport() != transport.QUIC {

@@ -106,7 +106,8 @@ func (a *attackClient) attemptDNSRebinding() error {
 	browser := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	served := make(chan error)
 	for i := range connections * len(a.adminAddrs) {
-		request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+a.adminAddrs[i%len(a.adminAddrs)]+"/metrics", nil)
+		request, err := http.NewRequestWithContext(context.Background(), http.MethodGet,
+			"http://"+a.adminAddrs[i%len(a.adminAddrs)]+"/metrics", nil)
 		if err != nil {
 			return err
 		}

@@ -30,7 +30,9 @@ func TestCLIShowsAndReleasesLeases(t *testing.T) {
 	s := &leaseFixture{Cluster: harness.StartCluster(t, harness.Options{NodeCount: 1})}
 	s.webClient = s.newClientAs(t, "web")
 	s.ttlLease, s.noTTLLease = s.acquireLease(t, "/web/timed", time.Hour), s.acquireLease(t, "/web/endless", client.NoTTL)
-	for _, step := range []func(*testing.T){s.checkListings, s.checkWaitersAndWatch, s.checkForceRelease, s.checkQuotaAndAuditLog, s.checkBackupRestore} {
+	for _, step := range []func(*testing.T){
+		s.checkListings, s.checkWaitersAndWatch, s.checkForceRelease, s.checkQuotaAndAuditLog, s.checkBackupRestore,
+	} {
 		step(t)
 	}
 }
@@ -68,10 +70,12 @@ func assertLeaseOutput(t *testing.T, command, out string, patterns ...string) {
 
 func (f *leaseFixture) checkListings(t *testing.T) {
 	f.expectCommandOutput(t, "locks", 0, `timed .* lease 1 \(curl\) .* in 5\dm`, `endless .* lease 2 \(curl\) .* when released`)
-	f.expectCommandOutput(t, "sessions", 0, `1 +HOLDING +curl +web +1h +1 +in 5\dm`, `2 +HOLDING +curl +web +none +1 +when released`, `web +0 +2 `)
+	f.expectCommandOutput(t, "sessions", 0, `1 +HOLDING +curl +web +1h +1 +in 5\dm`,
+		`2 +HOLDING +curl +web +none +1 +when released`, `web +0 +2 `)
 	f.expectCommandOutput(t, "sessions /web/timed --stale -1s", 0, `EXPIRES\n +1 +HOLDING .* in `)
 	f.expectCommandOutput(t, "sessions --no-leases", 0, `No open sessions`)
-	f.expectCommandOutput(t, "explain /web/timed", 0, `lease 1, .*\n.*expires in 5\dm\w* unless it is extended`, `--force --token .* block extensions`)
+	f.expectCommandOutput(t, "explain /web/timed",
+		0, `lease 1, .*\n.*expires in 5\dm\w* unless it is extended`, `--force --token .* block extensions`)
 	f.expectCommandOutput(t, "explain /web", 0, `curl \(lease 2\) .* principal web.*\n.* has no TTL`, `release /web/endless --force --now`)
 	f.expectCommandOutput(t, "top --once", 0, `0 sessions · 2 leases`, `in 5\dm\w* +lease 1 \(curl\)`)
 	f.expectCommandOutput(t, "status", 0, `0 sessions, 2 leases`)
@@ -106,7 +110,8 @@ func (f *leaseFixture) checkWaitersAndWatch(t *testing.T) {
 
 func (f *leaseFixture) checkForceRelease(t *testing.T) {
 	waiter := f.StartCLI(t, "lock", "/web/timed", "--", "true")
-	assert.Regexp(t, `lease 1 \(curl\) has held for .*; the lease expires in 5\dm`, waiter.WaitLineWithPrefix(t, "lockstep: waiting for /web/timed"))
+	assert.Regexp(t, `lease 1 \(curl\) has held for .*; the lease expires in 5\dm`,
+		waiter.WaitLineWithPrefix(t, "lockstep: waiting for /web/timed"))
 	release := f.StartCLI(t, "release", "/web/timed", "--force", "--timeout", "1h")
 	release.WaitLineWithPrefix(t, "lockstep: waiting for lease 1, which expires in 5")
 	require.ErrorIs(t, f.ttlLease.Extend(t.Context(), 0), client.ReasonRevoked)
@@ -115,7 +120,8 @@ func (f *leaseFixture) checkForceRelease(t *testing.T) {
 	require.NoError(t, f.ttlLease.Release(t.Context()))
 	assert.Zero(t, waiter.Wait(t))
 
-	f.expectCommandOutput(t, "release /web/endless --force --timeout 1h", 75, `lease 2 .* has no TTL`, `lockstep release /web/endless --force --now`)
+	f.expectCommandOutput(t, "release /web/endless --force --timeout 1h",
+		75, `lease 2 .* has no TTL`, `lockstep release /web/endless --force --now`)
 	f.expectCommandOutput(t, "release /web/endless --force --now", 0, `lease 2 .* was released`)
 	require.ErrorIs(t, f.noTTLLease.Extend(t.Context(), 0), client.ErrLost)
 }
@@ -133,9 +139,11 @@ func (f *leaseFixture) checkQuotaAndAuditLog(t *testing.T) {
 	require.ErrorIs(t, unauthorized.Lease(l.Secret()).Release(t.Context()), client.ErrNotPermitted)
 	require.NoError(t, f.NewClient(t).Lease(l.Secret()).Release(t.Context()))
 	harness.Eventually(t, "the records to be written", func() bool {
-		return len(queryAuditHistory(t, f.Cluster, "/web/passed").Records) == 2 && len(queryAuditHistory(t, f.Cluster, "--action", "rejected").Records) == 2
+		return len(queryAuditHistory(t, f.Cluster, "/web/passed").Records) == 2 &&
+			len(queryAuditHistory(t, f.Cluster, "--action", "rejected").Records) == 2
 	})
-	f.expectCommandOutput(t, "history /web", 0, `released, held by +/web/passed +web +lease \d+ \(curl\) .* by operator`, `broken.* lease 2 \(curl\)`)
+	f.expectCommandOutput(t, "history /web",
+		0, `released, held by +/web/passed +web +lease \d+ \(curl\) .* by operator`, `broken.* lease 2 \(curl\)`)
 	f.expectCommandOutput(t, "history --principal stranger", 0, `rejected +/web/more +stranger`, `rejected +- +stranger`)
 }
 

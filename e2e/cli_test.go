@@ -222,7 +222,8 @@ func testWatchResumesFromPosition(t *testing.T, c *harness.Cluster) {
 	w.Signal(t, syscall.SIGINT)
 	assert.Equal(t, 128+2, w.Wait(t))
 	// The watch must exit when its reader does, even if there are no more events to write.
-	term := c.StartTerminal(t, "sh", "-c", harness.BinaryPath(t, "lockstep")+" watch /cli/watch --from "+all[1].Position+" | head -1; echo over")
+	term := c.StartTerminal(t, "sh", "-c",
+		harness.BinaryPath(t, "lockstep")+" watch /cli/watch --from "+all[1].Position+" | head -1; echo over")
 	term.WaitText(t, "over")
 }
 
@@ -355,7 +356,8 @@ func testConfigFileOnly(t *testing.T, c *harness.Cluster) {
 	home := t.TempDir()
 	run := func(args ...string) (int, string) {
 		lockstep := harness.BinaryPath(t, "lockstep")
-		p := harness.StartProcess(t, harness.Command{Path: "/usr/bin/env", Args: append([]string{"-i", "HOME=" + home, lockstep}, args...), Dir: home})
+		p := harness.StartProcess(t,
+			harness.Command{Path: "/usr/bin/env", Args: append([]string{"-i", "HOME=" + home, lockstep}, args...), Dir: home})
 		return p.Wait(t), p.Output()
 	}
 	code, out := run("lock", "/cli/cron", "--cluster", "dev", "--", "/bin/true")

@@ -44,14 +44,21 @@ var appServers = []appServer{
 	{name: "gunicorn with threads", startScript: gunicornCommand + "--threads 4 --preload", isWebApp: true},
 	{name: "gunicorn with gevent", startScript: gunicornCommand + "-k gevent", isWebApp: true},
 	{name: "gunicorn with gevent after the import", startScript: gunicornCommand + "-k gevent --preload", isWebApp: true},
-	{name: "uWSGI", startScript: "$uwsgi --master --processes 3 --max-requests 20 --http-socket $ADDRESS --module with_django", isWebApp: true},
-	{name: "FastAPI", startScript: "$python -m uvicorn with_fastapi:app --host ${ADDRESS%:*} --port ${ADDRESS#*:} --workers 2", isWebApp: true},
+	{
+		name: "uWSGI", startScript: "$uwsgi --master --processes 3 --max-requests 20 --http-socket $ADDRESS --module with_django", isWebApp: true,
+	},
+	{
+		name: "FastAPI", startScript: "$python -m uvicorn with_fastapi:app --host ${ADDRESS%:*} --port ${ADDRESS#*:} --workers 2", isWebApp: true,
+	},
 	{name: "Celery", startScript: celeryCommand + "--concurrency 3"},
 	{name: "Celery with eventlet", startScript: celeryCommand + "--concurrency 8 --pool eventlet"},
 	{name: "Express", startScript: "$node with_express.cjs", isWebApp: true},
 	{name: "Jest", startScript: "$node node_modules/.bin/jest counter", exitsWhenDone: true},
-	{name: "esbuild", exitsWhenDone: true, startScript: `$esbuild with_bundle.mjs --bundle --minify --platform=node --format=esm --outfile=$COUNTER.mjs
-		$node $COUNTER.mjs`},
+	{
+		name: "esbuild", exitsWhenDone: true,
+		startScript: `$esbuild with_bundle.mjs --bundle --minify --platform=node --format=esm --outfile=$COUNTER.mjs
+		$node $COUNTER.mjs`,
+	},
 }
 
 // testClientsInAppServers uses the application servers from Debian or from the LOCKSTEP_E2E_PYTHON environment.

@@ -42,7 +42,8 @@ func BenchmarkClients(b *testing.B) {
 	c := harness.StartCluster(b, harness.Options{EnableRedis: true})
 	leader := c.WaitLeader(b)
 	processes := map[string]*harness.Process{
-		"redis-py": harness.StartProcess(b, harness.Command{Path: "/usr/bin/python3", Args: []string{"-c", redisCyclesScript, leader.RedisAddress}}),
+		"redis-py": harness.StartProcess(b,
+			harness.Command{Path: "/usr/bin/python3", Args: []string{"-c", redisCyclesScript, leader.RedisAddress}}),
 	}
 	all := []installedClient{installPythonClient(b), installTypeScriptClient(b)}
 	for _, l := range all {

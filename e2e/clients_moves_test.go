@@ -33,7 +33,8 @@ func startMovePausedAt(t *testing.T, f harness.Federation, prefix, to string, ph
 	self, err := os.Executable()
 	require.NoError(t, err)
 	p := harness.StartProcess(t, harness.Command{
-		Path: self, Args: []string{prefix, to, string(phase)}, Env: []string{envHelperRole + "=" + roleRangeMover, "LOCKSTEP_DATA=" + f["a"].DataDir},
+		Path: self, Args: []string{prefix, to, string(phase)},
+		Env: []string{envHelperRole + "=" + roleRangeMover, "LOCKSTEP_DATA=" + f["a"].DataDir},
 	})
 	p.WaitLineWithPrefix(t, "reached")
 	return p

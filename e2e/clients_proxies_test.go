@@ -37,7 +37,9 @@ func startProxy(t *testing.T, c *harness.Cluster, dir, name, config string) stri
 	if name == "nginx" {
 		config, args = fmt.Sprintf(nginxConfigTemplate, config), []string{"-e", "stderr", "-p", dir, "-c", "config"}
 	}
-	terms := []string{" :443", " " + address, " 443", " " + address, "/etc/lockstep/ca.pem", c.DataDir + "/client/ca.pem", "/etc/lockstep", dir}
+	terms := []string{
+		" :443", " " + address, " 443", " " + address, "/etc/lockstep/ca.pem", c.DataDir + "/client/ca.pem", "/etc/lockstep", dir,
+	}
 	for _, n := range c.Nodes {
 		terms = append(terms, n.Name+".example.com:7411", n.Address)
 	}
@@ -66,7 +68,8 @@ func testClientsBehindProxies(t *testing.T, all []installedClient) {
 			c, dir := harness.StartCluster(t, harness.Options{}), t.TempDir()
 			runBashScript(t, dir, `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=proxy -out ca.pem \
 				-addext subjectAltName=DNS:example.com,IP:127.0.0.1 -keyout key.pem; cat ca.pem key.pem > proxy.pem`)
-			env := proxiedClientEnv(t, c, startProxy(t, c, dir, name, docCodeBlockAfter(t, "../docs/deploy/networking.md", "```"+name)), dir+"/ca.pem")
+			env := proxiedClientEnv(t, c, startProxy(t, c, dir, name, docCodeBlockAfter(t, "../docs/deploy/networking.md", "```"+name)),
+				dir+"/ca.pem")
 
 			observer := c.NewClient(t)
 			_, err := observer.Acquire(t.Context(), "/job")

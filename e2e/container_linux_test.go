@@ -44,7 +44,8 @@ func TestContainerInitProcess(t *testing.T) {
 	health := func() error {
 		return exec.CommandContext(t.Context(), program, "health", "--ready", "--admin-listen", plan.Members[0].AdminAddress).Run()
 	}
-	creation := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstep"), Args: []string{"init", "--data", layout.RootDir}})
+	creation := harness.StartProcess(t,
+		harness.Command{Path: harness.BinaryPath(t, "lockstep"), Args: []string{"init", "--data", layout.RootDir}})
 	require.Zero(t, creation.Wait(t), creation.Output())
 	harness.Eventually(t, "the node to serve", func() bool { return health() == nil })
 

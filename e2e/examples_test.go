@@ -125,7 +125,8 @@ func buildExamples(t *testing.T, blocks []snippet.Snippet) []harness.Command {
 	runner, err := os.ReadFile("testdata/examples/main.go")
 	require.NoError(t, err)
 	files := map[string]string{"main.go": string(runner)}
-	table := "package main\n\nimport (\"context\"; \"lockstep/client\")\n\nvar examples = map[string]func(" + snippet.WrapperParameters + ") error{\n"
+	table := "package main\n\nimport (\"context\"; \"lockstep/client\")\n\nvar examples = map[string]func(" +
+		snippet.WrapperParameters + ") error{\n"
 	var commands []harness.Command
 	for i, b := range blocks {
 		id := strconv.Itoa(i)

@@ -192,7 +192,8 @@ func (c externalCACluster) checkRestoreDetectsRunningNodes(t *testing.T) {
 	t.Helper()
 	c.MustRunCLI(t, "backup", "save", c.caDir+"/backup")
 	runBashScript(t, c.caDir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
-		c.Layout().NodeConfigPath("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
+		c.Layout().NodeConfigPath("n1")+
+		` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
 	code, output := harness.RunLockstepd(t, "backup", "restore", c.caDir+"/backup", "--config", c.caDir+"/node.yaml")
 	assert.NotZero(t, code)
 	assert.Contains(t, output, "n1, n2, n3; if they still have a quorum")

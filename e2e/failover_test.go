@@ -39,7 +39,8 @@ func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
 	for i := range clients {
 		wg.Go(func() {
 			w := lockWorker{
-				name: fmt.Sprintf("c%d", i), client: shared[i%connections], path: fmt.Sprintf("/e2e/%d", i%locks), intervals: &intervals, lostLockCount: &lost,
+				name: fmt.Sprintf("c%d", i), client: shared[i%connections], path: fmt.Sprintf("/e2e/%d", i%locks),
+				intervals: &intervals, lostLockCount: &lost,
 			}
 			for round := 0; round < minRounds || !stopped.Load(); round++ {
 				if !assert.NoError(t, w.runRound(ctx), w.name) {

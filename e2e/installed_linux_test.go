@@ -185,7 +185,8 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 			"\n" + codeBlockAfterHeading(t, page, "## Expose the metrics", "yaml") + "\naudit: {directory: /srv/audit}\n"
 		options = strings.Replace(options, "every: 6h", "every: 1s", 1)
 		require.NoError(t, os.WriteFile(filepath.Join(lab, "options"), []byte(options), 0o600))
-		m.mustRunScript(t, "cat options >> /etc/lockstep/node.yaml; lockstepd serve --config /etc/lockstep/node.yaml --check; systemctl restart lockstepd")
+		m.mustRunScript(t,
+			"cat options >> /etc/lockstep/node.yaml; lockstepd serve --config /etc/lockstep/node.yaml --check; systemctl restart lockstepd")
 		m.mustRunScript(t, client+"lockstep status --wait 1m; lockstep lock /a -- true")
 		harness.Eventually(t, "a backup, and a record of the lock", func() bool {
 			_, err := m.runScript("ls /var/backups/lockstep/*.backup; grep granted /srv/audit/audit.log")
@@ -198,8 +199,9 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 
 	t.Run("Prometheus", func(t *testing.T) {
 		// There is no network access, so stub out the Prometheus package and use curl in its place.
-		m.mustRunScript(t, "id prometheus || useradd --system --user-group prometheus; mkdir -p /etc/prometheus; apt() { :; }; systemctl() { :; }\n"+
-			codeBlockAfterHeading(t, page, "## Set up Prometheus and Grafana", "sh"))
+		m.mustRunScript(t,
+			"id prometheus || useradd --system --user-group prometheus; mkdir -p /etc/prometheus; apt() { :; }; systemctl() { :; }\n"+
+				codeBlockAfterHeading(t, page, "## Set up Prometheus and Grafana", "sh"))
 		metrics := m.mustRunScript(t, `cd /etc/prometheus; as() { setpriv --reuid prometheus --regid prometheus --init-groups "$@"; }
 			option() { as sed -n "s/^ *$1 \([^ ]*\).*/\1/p" prometheus.yml; }
 			as grep --quiet LockstepNodeDown "$(as sed -n '/^rule_files:/{n;s/ *- //p}' prometheus.yml)"
@@ -209,7 +211,8 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 	})
 
 	t.Run("clients on the machine of a node", func(t *testing.T) {
-		m.mustRunScript(t, `ssh() { shift; "$@"; }; scp() { cp "${@/#root@backup1:/}"; }`+"\n"+codeBlockAfterHeading(t, page, "## Set up a client machine", "sh"))
+		m.mustRunScript(t, `ssh() { shift; "$@"; }; scp() { cp "${@/#root@backup1:/}"; }`+"\n"+
+			codeBlockAfterHeading(t, page, "## Set up a client machine", "sh"))
 		m.mustRunScript(t, "useradd nightly\n"+codeBlockAfterHeading(t, page, "## Allow non-root users", "sh"))
 		m.mustRunScript(t, "systemctl restart lockstepd; lockstep status --wait 1m")
 		m.mustRunScript(t, "cd /; HOME=/nonexistent setpriv --reuid nightly --regid nightly --init-groups lockstep lock /nightly -- true")
@@ -223,7 +226,8 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 		out, err := m.runScript("systemctl stop lockstepd; timeout 10 lockstepd serve --config /etc/lockstep/node.yaml")
 		require.EqualError(t, err, "exit status 78", out)
 		assert.Contains(t, out, "belongs to the user lockstep")
-		status := m.mustRunScript(t, "chown root: /var/lib/lockstep/lock; systemctl start lockstepd || systemctl show --property ExecMainStatus lockstepd")
+		status := m.mustRunScript(t,
+			"chown root: /var/lib/lockstep/lock; systemctl start lockstepd || systemctl show --property ExecMainStatus lockstepd")
 		assert.Contains(t, status, "ExecMainStatus=78", "systemd must not restart it for ever")
 		m.mustRunScript(t, "chown -R lockstep /var/lib/lockstep; systemctl start lockstepd")
 	})

@@ -117,7 +117,8 @@ func testReentrantEnvVariables(t *testing.T, c *harness.Cluster) {
 	assertJobExits(t, c, `lockstep lock /named/a -- lockstep lock /named/b -- lockstep lock /named/a --reentrant -- lockstep convert S`, 64,
 		"/named/a is not held by the innermost")
 	for _, flags := range []string{"--hold 1m", "--persistent", "--permits 1/3"} {
-		assertJobExits(t, c, "lockstep lock /named/a -- lockstep lock /named/a --reentrant "+flags+" -- true", 64, "an outer command holds /named/a")
+		assertJobExits(t, c, "lockstep lock /named/a -- lockstep lock /named/a --reentrant "+flags+" -- true",
+			64, "an outer command holds /named/a")
 	}
 }
 

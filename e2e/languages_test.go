@@ -116,7 +116,8 @@ func checkExampleWritesUnderLock(t *testing.T, db *sqlServer, c *client.Client, 
 	require.Zero(t, p.Wait(t), p.Output())
 	assert.Equal(t, "paid", db.queryValue(t, "SELECT state FROM orders"))
 	assert.Equal(t, holders[0].Floor.String(), db.queryValue(t, "SELECT floor FROM lockstep_fence WHERE resource = '/orders/42'"))
-	assert.Equal(t, db.queryValue(t, "SELECT xmin FROM lockstep_fence"), db.queryValue(t, "SELECT xmin FROM orders"), "one transaction wrote both")
+	assert.Equal(t, db.queryValue(t, "SELECT xmin FROM lockstep_fence"), db.queryValue(t, "SELECT xmin FROM orders"),
+		"one transaction wrote both")
 	require.Empty(t, orderLockHolders(t, c), "the program frees the lock")
 }
 

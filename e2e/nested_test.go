@@ -48,7 +48,8 @@ func testNestedLockDeadlockDetection(t *testing.T, c *harness.Cluster) {
 	t.Run("permits released by others", func(t *testing.T) {
 		other := c.StartCLI(t, "lock", "/cli/permits", "--permits", "1/2", "--", "sh", "-c", "echo holding; sleep 600")
 		other.WaitLineWithPrefix(t, "holding")
-		outer := c.StartCLI(t, "lock", "/cli/permits", "--permits", "1/2", "--", lockstep, "lock", "/cli/permits", "--permits", "1/2", "--", "true")
+		outer := c.StartCLI(t, "lock", "/cli/permits", "--permits", "1/2", "--", lockstep, "lock",
+			"/cli/permits", "--permits", "1/2", "--", "true")
 		outer.WaitLineWithPrefix(t, "lockstep: waiting for /cli/permits, which ")
 		other.Signal(t, syscall.SIGTERM)
 		other.Wait(t)

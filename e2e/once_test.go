@@ -66,7 +66,8 @@ func TestOnceRejectsInvalidFlagsAndRuns(t *testing.T) {
 	_, err := c.NewClient(t).Acquire(t.Context(), "/job") // simulate a previous run that is still going
 	require.NoError(t, err)
 	assertCLIExit(t, c, 0, "", "lock", "/job", "--once", "1", "--retry", "--", "false")
-	assertCLIExit(t, c, 75, "was not started", "lock", "/job", "--once-per", "0 2 * * *", "--time-zone", "Europe/Berlin", "--wait", "1s", "--", "true")
+	assertCLIExit(t, c, 75, "was not started", "lock", "/job", "--once-per", "0 2 * * *", "--time-zone",
+		"Europe/Berlin", "--wait", "1s", "--", "true")
 }
 
 func TestOncePerWaitsUntilTheNextScheduledTime(t *testing.T) {
@@ -159,7 +160,8 @@ func TestOnceAndJoinRecoverFromDeadHolder(t *testing.T) {
 	for name := range hosts {
 		assertCLIExit(t, c, 65, "never finished", "lock", "/"+name, "--once", "1", "--", "true")
 		assertCLIExit(t, c, 0, "again", "lock", "/"+name, "--once", "1", "--retry", "--", "echo", "again")
-		assertCLIExit(t, c, 0, "successor", "join", "/workers", name, "--as", "successor", "--", harness.BinaryPath(t, "lockstep"), "get", "/workers/"+name)
+		assertCLIExit(t, c, 0, "successor", "join", "/workers", name, "--as", "successor", "--",
+			harness.BinaryPath(t, "lockstep"), "get", "/workers/"+name)
 	}
 	for _, p := range hosts["frozen"] {
 		assert.Equal(t, 76, p.Wait(t), p.Output())

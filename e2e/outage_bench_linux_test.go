@@ -128,7 +128,8 @@ func BenchmarkOutage(b *testing.B) {
 	for _, fault := range outageFaults {
 		// Each fault lasts longer than the default session TTL.
 		scenarios = append(scenarios, outageScenario{
-			name: fault.name, warmupTime: 2 * time.Second, faultWindow: 11 * time.Second, workload: largeWriteWorkload, injectFault: fault.injectFault,
+			name: fault.name, warmupTime: 2 * time.Second, faultWindow: 11 * time.Second,
+			workload: largeWriteWorkload, injectFault: fault.injectFault,
 		})
 	}
 	for _, s := range append(scenarios, slowDiskScenarios...) {

@@ -124,7 +124,8 @@ func runGitHubWorkflow(t *testing.T, p *exampleEnv, code string) {
 		Jobs map[string]struct{ Steps []gitHubStep }
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(code), &workflow))
-	p.checkDeploysSerialized(t, []string{"database", "servers"}, func(l *ciPipeline) bool { return l.runGitHubJob(t, workflow.Jobs["deploy"].Steps) })
+	p.checkDeploysSerialized(t, []string{"database", "servers"},
+		func(l *ciPipeline) bool { return l.runGitHubJob(t, workflow.Jobs["deploy"].Steps) })
 }
 
 // gitLabJob is a GitLab CI job.

@@ -40,7 +40,9 @@ func dialRedis(t testing.TB, address string, cfg *tls.Config) func(command strin
 
 func TestRedisPortAuthAndCLIVisibility(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{EnableRedis: true, ServeArgs: []string{"--redis-anonymous=", "--redis-plain=false", "--redis-tls12"}})
+	c := harness.StartCluster(t, harness.Options{
+		EnableRedis: true, ServeArgs: []string{"--redis-anonymous=", "--redis-plain=false", "--redis-tls12"},
+	})
 	run, follower := newCLIRunner(t, c), c.Followers(c.WaitLeader(t))[0]
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))
 	own, err := c.Credentials()

@@ -120,7 +120,8 @@ func installReleasedServices(t *testing.T, dir string) {
 		deb   = " lockstep_*_" + runtime.GOARCH + ".deb"
 		ready = "export LOCKSTEP_CONFIG=$PWD/operator/client.yaml LOCKSTEP_ENDPOINTS=10.0.0.1:7411; lockstep status --wait 1m; "
 	)
-	m.mustRunScript(t, "dpkg-deb --extract"+deb+" /tmp/admin; PATH=$PATH:/tmp/admin/usr/bin\n"+codeBlockAfterHeading(t, page, "## 2. Create the certificates", "sh"))
+	m.mustRunScript(t, "dpkg-deb --extract"+deb+" /tmp/admin; PATH=$PATH:/tmp/admin/usr/bin\n"+
+		codeBlockAfterHeading(t, page, "## 2. Create the certificates", "sh"))
 	// Give the node a dedicated data disk.
 	m.mustRunScript(t, "mkdir -p /var/lib/lockstep /srv/disk/lost+found; mount --bind /srv/disk /var/lib/lockstep")
 	install("### Debian and Ubuntu", "cat "+exampleConfigPath)

@@ -102,7 +102,8 @@ func TestDiagnosticReportHasNoSecrets(t *testing.T) {
 	assert.NotContains(t, check(healthy), "missing.txt")
 	assert.Contains(t, run(64, "report "+healthy), "exists")
 	guest := filepath.Join(dir, "guest")
-	mustRunIn(t, dir, harness.BinaryPath(t, "lockstepd"), "certs", "client", "guest", "--ca-dir", filepath.Join(c.DataDir, "pki"), "--dir", guest)
+	mustRunIn(t, dir, harness.BinaryPath(t, "lockstepd"), "certs", "client", "guest", "--ca-dir",
+		filepath.Join(c.DataDir, "pki"), "--dir", guest)
 	asGuest := " --ca " + guest + "/ca.pem --cert " + guest + "/client.pem --key " + guest + "/client-key.pem"
 	assert.Contains(t, run(77, "report "+outage+asGuest), "not an operator")
 

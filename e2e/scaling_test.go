@@ -26,7 +26,8 @@ func TestShardingGuideCommandsRun(t *testing.T) {
 		script += block[1]
 	}
 	shell := harness.StartProcess(t, harness.Command{
-		Path: testenv.FindBinaryOrSkip(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tutorialAddressPrefix, freeAddressPrefix(t))}, Dir: t.TempDir(),
+		Path: testenv.FindBinaryOrSkip(t, "bash"),
+		Args: []string{"-exc", strings.ReplaceAll(script, tutorialAddressPrefix, freeAddressPrefix(t))}, Dir: t.TempDir(),
 		Env: []string{"PATH=" + filepath.Dir(harness.BinaryPath(t, "lockstep")) + string(os.PathListSeparator) + os.Getenv("PATH")},
 	})
 	code := shell.Wait(t)

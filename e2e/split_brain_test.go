@@ -25,7 +25,8 @@ func TestSplitBrain(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts nodes many times")
 	for name, causeAndRepair := range map[string]func(*testing.T, splitBrainCluster){
-		"a replica differs": testDivergedReplica, "a second process": testSecondProcessOnCopiedDisk, "an old copy": testRestartOnStaleDiskCopy, "a rival": testOldClusterReturnsAfterRecovery,
+		"a replica differs": testDivergedReplica, "a second process": testSecondProcessOnCopiedDisk,
+		"an old copy": testRestartOnStaleDiskCopy, "a rival": testOldClusterReturnsAfterRecovery,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -62,7 +62,9 @@ type dbHost struct {
 // script. See readExampleFile.
 func startFailoverPair(t *testing.T, c *harness.Cluster, edits ...string) *failoverPair {
 	bin, dir, runAs := setUpPostgreSQLEnv(t)
-	p := &failoverPair{client: c.NewClient(t), lockPath: "/" + filepath.Base(dir), relay: relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))}
+	p := &failoverPair{
+		client: c.NewClient(t), lockPath: "/" + filepath.Base(dir), relay: relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0))),
+	}
 	t.Cleanup(p.relay.Close)
 	p.relay.RegisterProcess("anybody", netip.MustParseAddr("127.0.0.1"))
 	a := &dbHost{name: "a", dir: dir + "/a/", address: harness.FreeAddress(t)}
@@ -78,7 +80,8 @@ func startFailoverPair(t *testing.T, c *harness.Cluster, edits ...string) *failo
 	settings := readExampleFile(t, "failover/postgresql.conf") + "listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n" +
 		"fsync = off\nshared_buffers = 4MB\ndynamic_shared_memory_type = mmap\n"
 	require.NoError(t, os.WriteFile(a.dir+"data/postgresql.conf", []byte(settings), 0o600))
-	mustRunIn(t, a.dir, append(runAs, "sh", "-c", `echo 'CREATE TABLE commits (id bigint)' | "$0" --single -D data postgres`, bin+"/postgres")...)
+	mustRunIn(t, a.dir, append(runAs, "sh", "-c",
+		`echo 'CREATE TABLE commits (id bigint)' | "$0" --single -D data postgres`, bin+"/postgres")...)
 	code, output := c.RunCLI(t, "set", p.lockPath, "a", "--if-version", "0")
 	require.Zero(t, code, output)
 
@@ -88,7 +91,8 @@ func startFailoverPair(t *testing.T, c *harness.Cluster, edits ...string) *failo
 			endpoints = append(endpoints, p.addRelayLink(t, n.Address, h))
 		}
 		port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
-		mustRunIn(t, h.dir, "sh", "-c", `printf %s "$0" >failover.sh; chmod 755 failover.sh`, readExampleFile(t, "failover/failover.sh", edits...))
+		mustRunIn(t, h.dir, "sh", "-c", `printf %s "$0" >failover.sh; chmod 755 failover.sh`,
+			readExampleFile(t, "failover/failover.sh", edits...))
 		command := slices.Concat(runAs, []string{h.dir + "failover.sh"})
 		h.scriptCommand = harness.Command{Path: command[0], Args: command[1:], Dir: h.dir, Env: []string{
 			"PATH=" + dir + ":" + bin + ":/usr/bin:/bin", "HOME=" + dir, "TMPDIR=" + dir, "BASH_ENV=" + dir + "/breakpoint",

@@ -127,7 +127,8 @@ func (p *failoverPair) checkStaleStandbyRejected(t *testing.T) {
 	p.primary.kill(t)
 	breakLocksBelow(t, p.client, p.lockPath)
 	p.standby.start(t)
-	awaitFailoverCondition(t, "the standby to reject", func() bool { return strings.Contains(p.standby.scriptProcess.Output(), "may lack commits") })
+	awaitFailoverCondition(t, "the standby to reject",
+		func() bool { return strings.Contains(p.standby.scriptProcess.Output(), "may lack commits") })
 	assert.Positive(t, p.countLostCommits(t, p.standby))
 	p.primary.start(t)
 	p.awaitHealthy(t)
@@ -163,7 +164,8 @@ func testDBFailoverWithLockstepFaults(t *testing.T) {
 	p.awaitHealthy(t)
 
 	second.Kill(t)
-	awaitFailoverCondition(t, "the primary to stop without a quorum", func() bool { return len(p.primary.signalProcesses(0, "postgres")) == 0 })
+	awaitFailoverCondition(t, "the primary to stop without a quorum",
+		func() bool { return len(p.primary.signalProcesses(0, "postgres")) == 0 })
 	assert.FileExists(t, p.standby.dir+"data/standby.signal")
 	before := p.primary.commitCount.Load() + p.standby.commitCount.Load()
 	first.Start(t)

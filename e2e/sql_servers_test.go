@@ -108,7 +108,9 @@ func startMySQL(t *testing.T) *sqlServer {
 		mustRunIn(t, dir, append(append([]string{server}, options...), "--initialize-insecure")...)
 	}
 	socket := dir + "/socket"
-	p := harness.StartProcess(t, harness.Command{Path: server, Args: append(options, "--skip-networking", "--socket="+socket, "--log-bin=log")})
+	p := harness.StartProcess(t, harness.Command{
+		Path: server, Args: append(options, "--skip-networking", "--socket="+socket, "--log-bin=log"),
+	})
 	_, err := connectSQL(t, p, "mysql", "root@unix("+socket+")/").Exec("CREATE DATABASE shop CHARACTER SET utf8mb4")
 	require.NoError(t, err)
 	s := &sqlServer{

@@ -181,7 +181,8 @@ func (f twoPhaseFixture) newBank(t *testing.T) testBank {
 func (tb testBank) startProgram(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
 	return harness.StartProcess(t, harness.Command{Path: tb.fixture.programPath, Args: args, Env: []string{
-		clientconfig.EnvDataDir + "=" + tb.fixture.cluster.DataDir, "BANK=" + tb.lockPrefix, "FROM_URL=" + b.startProxy(t, tb.sourceSchema), "TO_URL=" + b.startProxy(t, tb.targetSchema),
+		clientconfig.EnvDataDir + "=" + tb.fixture.cluster.DataDir, "BANK=" + tb.lockPrefix,
+		"FROM_URL=" + b.startProxy(t, tb.sourceSchema), "TO_URL=" + b.startProxy(t, tb.targetSchema),
 	}})
 }
 
@@ -201,7 +202,8 @@ func (tb testBank) hasPreparedTx(t *testing.T) bool {
 func (tb testBank) recoverAndReadBalances(t *testing.T) string {
 	t.Helper()
 	harness.Eventually(t, "the locks to be free", func() bool {
-		return !slices.ContainsFunc(listLocksBelow(t, tb.fixture.client, tb.lockPrefix), func(l client.LockInfo) bool { return len(l.Holders) > 0 })
+		return !slices.ContainsFunc(listLocksBelow(t, tb.fixture.client, tb.lockPrefix),
+			func(l client.LockInfo) bool { return len(l.Holders) > 0 })
 	})
 	tb.mustRunProgram(t, nil, "recover")
 	assert.False(t, tb.hasPreparedTx(t), "a prepared transaction is left")

@@ -37,7 +37,9 @@ func startTracedCluster(t *testing.T, nodes int, interval string) tracedCluster 
 	collector := startSpanCollector(t)
 	exporter, err := otlptracehttp.New(t.Context(), otlptracehttp.WithEndpointURL(collector.url+"/v1/traces"))
 	require.NoError(t, err)
-	c := harness.StartCluster(t, harness.Options{NodeCount: nodes, BeforeStart: func(c *harness.Cluster) { collector.configureNodeExport(c, interval) }})
+	c := harness.StartCluster(t, harness.Options{NodeCount: nodes, BeforeStart: func(c *harness.Cluster) {
+		collector.configureNodeExport(c, interval)
+	}})
 	return tracedCluster{c, collector, sdk.NewTracerProvider(sdk.WithSyncer(exporter)).Tracer("test")}
 }
 
@@ -135,16 +137,18 @@ func (c tracedCluster) acquireWithCLI(t *testing.T, node *harness.Node, path str
 
 func (c tracedCluster) startCurl(t *testing.T, node *harness.Node, method, traceparent, body string) *harness.Process {
 	t.Helper()
-	return harness.StartProcess(t, harness.Command{Path: testenv.FindBinaryOrSkip(t, "curl"), Dir: filepath.Join(c.DataDir, "client"), Args: []string{
-		"-fsS", "--cacert", "ca.pem", "--cert", "client.pem", "--key", "client-key.pem", "-H", "traceparent: " + traceparent,
-		"-d", body, "https://" + node.Address + "/lockstep.v1.LeaseService/" + method,
-	}})
+	return harness.StartProcess(t,
+		harness.Command{Path: testenv.FindBinaryOrSkip(t, "curl"), Dir: filepath.Join(c.DataDir, "client"), Args: []string{
+			"-fsS", "--cacert", "ca.pem", "--cert", "client.pem", "--key", "client-key.pem", "-H", "traceparent: " + traceparent,
+			"-d", body, "https://" + node.Address + "/lockstep.v1.LeaseService/" + method,
+		}})
 }
 
 func (c tracedCluster) acquireWithHTTP(t *testing.T, node *harness.Node, path string) func() string {
 	id, traceparent := c.newJobTrace(t)
 	lease := fmt.Sprintf(`"path": %q, "secret": %q`, path, secretMarker+id)
-	p := c.startCurl(t, node, "Acquire", traceparent, fmt.Sprintf(`{%s, "waitMs": -1, "link": %q, "value": %q}`, lease, ciJobURL, secretMarker))
+	p := c.startCurl(t, node, "Acquire",
+		traceparent, fmt.Sprintf(`{%s, "waitMs": -1, "link": %q, "value": %q}`, lease, ciJobURL, secretMarker))
 	return func() string {
 		require.Zero(t, p.Wait(t), p.Output())
 		require.Zero(t, c.startCurl(t, node, "Release", traceparent, "{"+lease+"}").Wait(t))
@@ -155,7 +159,8 @@ func (c tracedCluster) acquireWithHTTP(t *testing.T, node *harness.Node, path st
 // programCaller returns a caller that runs a program of testdata/traces.
 func (c tracedCluster) programCaller(dir, interpreter, file, mode string) tracedCaller {
 	return func(t *testing.T, node *harness.Node, path string) func() string {
-		p := harness.StartProcess(t, harness.Command{Path: interpreter, Dir: dir, Args: []string{file, mode, path, ciJobURL}, Env: c.singleNodeClientEnv(node)})
+		p := harness.StartProcess(t,
+			harness.Command{Path: interpreter, Dir: dir, Args: []string{file, mode, path, ciJobURL}, Env: c.singleNodeClientEnv(node)})
 		return func() string {
 			require.Zero(t, p.Wait(t), p.Output())
 			return p.WaitLineWithPrefix(t, "trace ")
@@ -214,7 +219,8 @@ func TestBadTraceparentIsIgnoredAndSpansAreFlushed(t *testing.T) {
 		p := c.startCurl(t, node, "Acquire", traceparent, `{"path": "/a", "mode": "MODE_SHARED"}`)
 		require.Zero(t, p.Wait(t), p.Output())
 		p = harness.StartProcess(t, harness.Command{
-			Path: harness.BinaryPath(t, "lockstep"), Args: []string{"lock", "/b", "--", "true"}, Env: c.singleNodeClientEnv(node, "TRACEPARENT="+traceparent),
+			Path: harness.BinaryPath(t, "lockstep"), Args: []string{"lock", "/b", "--", "true"},
+			Env: c.singleNodeClientEnv(node, "TRACEPARENT="+traceparent),
 		})
 		require.Zero(t, p.Wait(t), p.Output())
 	}

@@ -70,9 +70,12 @@ func TestStatusThroughATunnel(t *testing.T) {
 // Open more sockets than the node's file descriptor limit while its log needs to create files.
 func TestAnonymousPeersCannotExhaustFileDescriptors(t *testing.T) {
 	const files = 256
-	c := harness.StartCluster(t, harness.Options{NodeCount: 1, ServeArgs: []string{"--disk-segment-size", "64KiB"}, BeforeStart: func(c *harness.Cluster) {
-		c.Nodes[0].CommandPrefix = []string{"/bin/sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
-	}})
+	c := harness.StartCluster(t, harness.Options{
+		NodeCount: 1, ServeArgs: []string{"--disk-segment-size", "64KiB"},
+		BeforeStart: func(c *harness.Cluster) {
+			c.Nodes[0].CommandPrefix = []string{"/bin/sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
+		},
+	})
 	node := c.Nodes[0]
 	for range files {
 		for _, address := range []string{node.Address, node.AdminAddress} {

@@ -59,7 +59,8 @@ func TestClusterTutorialOutputMatchesDocs(t *testing.T) {
 		return
 	}
 	for i, command := range all.commands {
-		require.Equal(t, maskTutorialOutput(command.wantOutput), maskTutorialOutput(output[i+1]), command.commandLine) // the next steps depend on this one
+		// the next steps depend on this one
+		require.Equal(t, maskTutorialOutput(command.wantOutput), maskTutorialOutput(output[i+1]), command.commandLine)
 	}
 }
 

@@ -36,7 +36,8 @@ const raftTrailingLogs = 32
 const raftSnapshotThreshold = 64
 
 var frequentSnapshotFlags = []string{
-	"--raft-snapshot-threshold", fmt.Sprint(raftSnapshotThreshold), "--raft-snapshot-interval", "1s", "--raft-trailing-logs", fmt.Sprint(raftTrailingLogs),
+	"--raft-snapshot-threshold", fmt.Sprint(raftSnapshotThreshold), "--raft-snapshot-interval",
+	"1s", "--raft-trailing-logs", fmt.Sprint(raftTrailingLogs),
 }
 
 // rollingUpgrade is a cluster undergoing a rolling restart under load.
@@ -185,7 +186,8 @@ func (u *rollingUpgrade) startLoad(t *testing.T) (stop func()) {
 		session, err := cl.NewSession(ctx, client.WithTTL(upgradeSessionTTL))
 		require.NoError(t, err)
 		w := lockWorker{
-			name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), intervals: &intervals, lostLockCount: &lost, session: session,
+			name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), intervals: &intervals,
+			lostLockCount: &lost, session: session,
 		}
 		workers.Go(func() {
 			for !stopped.Load() && ctx.Err() == nil {

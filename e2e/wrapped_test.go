@@ -71,7 +71,8 @@ func testCtrlCEndsShellLoop(t *testing.T, c *harness.Cluster) {
 			assert.NotContains(t, term.Screen(), "on b")
 		})
 		t.Run("interactive "+shell, func(t *testing.T) {
-			term := c.StartTerminal(t, shell, map[string][]string{"bash": {"--norc", "-i"}, "zsh": {"-f", "-i"}, "dash": {"-i"}, "sh": {"-i"}}[shell]...)
+			term := c.StartTerminal(t, shell,
+				map[string][]string{"bash": {"--norc", "-i"}, "zsh": {"-f", "-i"}, "dash": {"-i"}, "sh": {"-i"}}[shell]...)
 			term.WaitText(t, harness.ShellPrompt)
 			term.Type(t, fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on-$h; exec sleep 600\"; done\n", shell))
 			term.WaitText(t, "on-a")

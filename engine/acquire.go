@@ -24,7 +24,8 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	w := &e.buffers.newRequest
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, holdLimit: c.Hold, lockDelay: c.LockDelay,
-		persistent: c.Persistent, priority: c.Priority, requestedLocks: c.appendRequestedLocks(w.requestedLocks[:0]), queueSlots: w.queueSlots, source: c.Source,
+		persistent: c.Persistent, priority: c.Priority, requestedLocks: c.appendRequestedLocks(w.requestedLocks[:0]),
+		queueSlots: w.queueSlots, source: c.Source,
 	}
 	for i := range w.requestedLocks {
 		l, g, isHeld := e.findOwnerGrant(s, c.Owner, w.requestedLocks[i].Path)
@@ -183,7 +184,9 @@ func (st *state) queuePolicyFor(w *waiter) (*pathRules, QueuePolicy) {
 }
 
 func (w *waiter) queueAttributes(index uint64, since LogTime, id WaiterID) queue.RequestAttributes {
-	return queue.RequestAttributes{LogIndex: index, WaiterID: uint64(id), QueuedAt: int64(since), Deadline: int64(w.deadline), Priority: w.priority}
+	return queue.RequestAttributes{
+		LogIndex: index, WaiterID: uint64(id), QueuedAt: int64(since), Deadline: int64(w.deadline), Priority: w.priority,
+	}
 }
 
 // rejectHeld rejects a request that may not wait, and names a conflicting holder if there is one.

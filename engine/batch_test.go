@@ -36,7 +36,9 @@ func commandsOfEveryKind() []Command {
 			Request: r, Owner: 2, Path: "/a/b", Mode: mode.Permit, Permits: 2, TotalPermits: 1 << 20, Priority: 7,
 			AdditionalLocks: []LockRequest{{Path: "/a/c", Mode: Shared}, {Path: "/d", Mode: mode.Permit, Permits: 1, TotalPermits: 3}},
 		},
-		&SetRules{Request: r, Path: "/a", Hierarchy: SwitchOff, Policy: PolicyHybrid, DeadlockScheme: SchemeWaitDie, AgingStep: time.Minute, Seed: 1 << 60},
+		&SetRules{
+			Request: r, Path: "/a", Hierarchy: SwitchOff, Policy: PolicyHybrid, DeadlockScheme: SchemeWaitDie, AgingStep: time.Minute, Seed: 1 << 60,
+		},
 		&Release{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50},
 		&Cancel{Request: r, TargetSequence: 299},
 		&Convert{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Mode: SharedIntentExclusive, Wait: WaitTimeout(time.Minute)},

@@ -21,7 +21,8 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	}
 	if missing > 0 {
 		own := s.usage.weightedLockCount + totalLockWeight(w.requestedLocks)
-		if rejection := e.checkLimit(e.sessionPermissions(s), limitLocks, uint64(e.limits.Locks), cow.Len(&e.locks)+missing, own); rejection != nil {
+		if rejection := e.checkLimit(e.sessionPermissions(s), limitLocks, uint64(e.limits.Locks),
+			cow.Len(&e.locks)+missing, own); rejection != nil {
 			return rejection
 		}
 	}
@@ -162,9 +163,11 @@ func (v *CapacityView) MeasureTotals(r capacity.UsageReport) {
 	v.measurePrincipals(r)
 	sessions := cow.Len(&v.sessions) - v.leaseCount
 	v.measureSharedLimit(r, capacity.Sessions, sessions, uint64(v.limits.Sessions), func(u *principalUsage) int { return int(u.Sessions) })
-	v.measureSharedLimit(r, capacity.Locks, cow.Len(&v.locks), uint64(v.limits.Locks), func(u *principalUsage) int { return u.weightedLockCount })
+	v.measureSharedLimit(r, capacity.Locks, cow.Len(&v.locks), uint64(v.limits.Locks),
+		func(u *principalUsage) int { return u.weightedLockCount })
 	v.measureSharedLimit(r, capacity.MemoryBytes, v.memoryBytes, v.limits.MemoryBytes(), func(u *principalUsage) int { return u.MemoryBytes })
-	v.measureSharedLimit(r, capacity.ValueBytes, int(v.valueBytes), uint64(v.limits.ValueBytes), func(u *principalUsage) int { return u.ValueBytes })
+	v.measureSharedLimit(r, capacity.ValueBytes, int(v.valueBytes), uint64(v.limits.ValueBytes),
+		func(u *principalUsage) int { return u.ValueBytes })
 	v.measureSharedLimit(r, capacity.PathPolicies, cow.Len(&v.rulesByPath), MaxRules, func(u *principalUsage) int { return int(u.Rules) })
 	limiters, runs := v.countLimitersAndRuns()
 	v.measureSharedLimit(r, capacity.RunRecords, runs, v.limits.MaxRunRecords(), func(u *principalUsage) int { return int(u.Runs) })
@@ -172,8 +175,10 @@ func (v *CapacityView) MeasureTotals(r capacity.UsageReport) {
 		v.measureSharedLimit(r, l, used, limitForKeyedRequests(limit), own) // requests with a key are the first to be rejected
 	}
 	measureKeyed(capacity.RateLimiters, limiters, v.limits.MaxLimiters(), func(u *principalUsage) int { return int(u.Limiters) })
-	measureKeyed(capacity.RateReceipts, v.rateReceipts.Len(), v.limits.MaxRateReceipts(), func(u *principalUsage) int { return u.rateReceiptCount })
-	measureKeyed(capacity.RateWaiters, v.rateWaiterCount, v.limits.MaxTotalRateWaiters(), func(u *principalUsage) int { return u.rateWaiterCount })
+	measureKeyed(capacity.RateReceipts, v.rateReceipts.Len(), v.limits.MaxRateReceipts(),
+		func(u *principalUsage) int { return u.rateReceiptCount })
+	measureKeyed(capacity.RateWaiters, v.rateWaiterCount, v.limits.MaxTotalRateWaiters(),
+		func(u *principalUsage) int { return u.rateWaiterCount })
 	if v.acl != nil {
 		v.measureACL(r)
 	}
@@ -210,7 +215,9 @@ func (v *CapacityView) measurePrincipals(r capacity.UsageReport) {
 }
 
 // measureSharedLimit reports usage for a cluster-wide limit that is shared among principals. See entryState.checkLimit.
-func (v *CapacityView) measureSharedLimit(r capacity.UsageReport, l *capacity.Limit, used int, limit uint64, own func(*principalUsage) int) {
+func (v *CapacityView) measureSharedLimit(
+	r capacity.UsageReport, l *capacity.Limit, used int, limit uint64, own func(*principalUsage) int,
+) {
 	var top capacity.TopConsumer
 	var largestShare int64 // operators are exempt from fair-share limits
 	for i := range v.usages {
@@ -224,7 +231,8 @@ func (v *CapacityView) measureSharedLimit(r capacity.UsageReport, l *capacity.Li
 		r.Observe(l, capacity.PrincipalConsumer(top.Name, int64(used)), int64(limit))
 		return
 	}
-	r.ObserveFairShare(l, capacity.PrincipalConsumer(top.Name, largestShare), int64(used), int64(limit-limit/operatorReserveDivisor), fairShareFactor)
+	r.ObserveFairShare(l, capacity.PrincipalConsumer(top.Name, largestShare), int64(used),
+		int64(limit-limit/operatorReserveDivisor), fairShareFactor)
 }
 
 func (v *CapacityView) measureLocks(r capacity.UsageReport) {

@@ -287,10 +287,12 @@ func TestCommandWeight(t *testing.T) {
 		"a lease":                    {&AcquireLease{Path: deep, Data: strings.Repeat("v", MaxValueBytes)}, 11},
 		"a key":                      {newKeysCommand(0, newKeyPuts("/k", 1)...), 1},
 		"many keys":                  {newKeysCommand(0, newKeyPuts("/k", MaxLocksPerRequest)...), 64},
-		"the largest key":            {newKeysCommand(0, KeyChange{Path: strings.Repeat("/k", 256), Data: strings.Repeat("v", MaxValueBytes)}), 9},
-		"a release":                  {&Release{Path: "/a"}, 1},
-		"rules":                      {&SetRules{Path: "/a"}, rulesWeight},
-		"a decision of the service":  {&ExpireSession{}, 1},
+		"the largest key": {
+			newKeysCommand(0, KeyChange{Path: strings.Repeat("/k", 256), Data: strings.Repeat("v", MaxValueBytes)}), 9,
+		},
+		"a release":                 {&Release{Path: "/a"}, 1},
+		"rules":                     {&SetRules{Path: "/a"}, rulesWeight},
+		"a decision of the service": {&ExpireSession{}, 1},
 	} {
 		assert.Equal(t, c.want, CommandWeight(c.command), name)
 	}

@@ -26,7 +26,8 @@ func (l *BecomeLeader) validate() error {
 	if EpochOf(l.Token) >= MaxEpoch {
 		return errors.New("the first token is too high")
 	}
-	return cmp.Or(checkText("node", l.Node, MaxNodeNameBytes), checkRequiredField("node", len(l.Node) > 0), checkRequiredField("term", l.Term > 0))
+	return cmp.Or(checkText("node", l.Node, MaxNodeNameBytes), checkRequiredField("node", len(l.Node) > 0),
+		checkRequiredField("term", l.Term > 0))
 }
 
 func (u *Unresponsive) validate() error {

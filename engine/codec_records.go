@@ -33,7 +33,8 @@ type recordCounts struct {
 
 func (st *state) recordCounts() recordCounts {
 	return recordCounts{
-		hasACL: st.acl != nil, orphans: uint64(cow.Len(&st.orphanCreators)), sessions: uint64(cow.Len(&st.sessions)), locks: uint64(cow.Len(&st.locks)),
+		hasACL: st.acl != nil, orphans: uint64(cow.Len(&st.orphanCreators)), sessions: uint64(cow.Len(&st.sessions)),
+		locks:   uint64(cow.Len(&st.locks)),
 		waiters: uint64(cow.Len(&st.waitersByID)), pendingChecks: uint64(cow.Len(&st.deadlockChecks)), receipts: uint64(st.receipts.Len()),
 		keyedRecords: uint64(cow.Len(&st.keyedRecords)), rateReceipts: uint64(st.rateReceipts.Len()),
 	}
@@ -137,7 +138,8 @@ func (x codec) versionedACL(a *versionedACL) codec {
 	if x.isEncoding() {
 		return x
 	}
-	return x.require(a.version > 0 && a.HasOnlyCompletePasswords() && a.Validate(checkPrincipal) == nil && (len(a.Rules) == 0 || a.HasOperator()))
+	return x.require(a.version > 0 && a.HasOnlyCompletePasswords() && a.Validate(checkPrincipal) == nil &&
+		(len(a.Rules) == 0 || a.HasOperator()))
 }
 
 func (x codec) deadlockLinks(links *[]DeadlockLink) codec {
@@ -178,7 +180,8 @@ func (x codec) leaseRecord(s *session) codec {
 	}
 	x = x.hash(&s.secretHash).client(s.client).boundedDuration(&s.ttl, MaxKeyTTL)
 	x = x.position(&s.openedPosition).logTime(&s.openedAt).position(&s.lastGrantChange)
-	x = x.uint(&s.lease.requestFingerprint).string(&s.lease.path).logTime(&s.lease.claimDeadline).boundedDuration(&s.longestLeaseTTL, MaxKeyTTL).byte((*byte)(&s.leaseLossReason))
+	x = x.uint(&s.lease.requestFingerprint).string(&s.lease.path).logTime(&s.lease.claimDeadline).boundedDuration(&s.longestLeaseTTL,
+		MaxKeyTTL).byte((*byte)(&s.leaseLossReason))
 	if s.isKey() {
 		x = x.string(&s.lease.keyValue)
 	} else {
@@ -362,8 +365,10 @@ func (x codec) lockDelay(c *lockDelay) codec {
 // waiterRecord encodes a queued request. The slots and sum fields are omitted because Restore recomputes them.
 func (x codec) waiterRecord(w *waiter) codec {
 	x = x.waiter(&w.id).int(&w.queueKey.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
-	x = x.position(&w.queuedPosition).logTime(&w.queuedAt).logTime(&w.deadline).boundedDuration(&w.holdLimit, MaxHold).boundedDuration(&w.lockDelay, MaxLockDelay)
-	x = x.uint32(&w.priority).uint(&w.ownerAge).token(&w.convertingToken).lockRequests(&w.requestedLocks).flagAndSource(&w.persistent, &w.source)
+	x = x.position(&w.queuedPosition).logTime(&w.queuedAt).logTime(&w.deadline).boundedDuration(&w.holdLimit,
+		MaxHold).boundedDuration(&w.lockDelay, MaxLockDelay)
+	x = x.uint32(&w.priority).uint(&w.ownerAge).token(&w.convertingToken).lockRequests(&w.requestedLocks).flagAndSource(&w.persistent,
+		&w.source)
 	x = x.bool(&w.parkedByDrain).bool(&w.queueKey.HoldsDrainingLock)
 	if x.isEncoding() {
 		return x

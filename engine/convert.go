@@ -200,7 +200,8 @@ func (e *Engine) changeGrantMode(s *session, l *lock, t Token, m Mode, w *waiter
 	locks, floor := e.loadLockPath(slots)
 	ev := Event{
 		Kind: EventConverted, Path: l.path, Session: s.id, Owner: g.owner, Mode: m, Token: token,
-		PreviousToken: g.token, Floor: floor, HoldCount: g.holdCount, ExpiresAt: g.extras().expiresAt, Client: s.client, Source: g.extras().source,
+		PreviousToken: g.token, Floor: floor, HoldCount: g.holdCount, ExpiresAt: g.extras().expiresAt,
+		Client: s.client, Source: g.extras().source,
 	}
 	addIntents(locks, slots, token)
 	next := g.extras()
@@ -283,7 +284,8 @@ func (e *Engine) setGrantExpiry(s *session, l *lock, g *grant, until LogTime) (*
 		g.updateExtras(func(t *grantExtras) { t.expiresAt = until })
 	})
 	if until != 0 {
-		cow.Insert(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()}, deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
+		cow.Insert(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()},
+			deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
 	}
 	s.lastGrantChange = e.emitEvent(Event{
 		Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, ExpiresAt: until, Client: s.client,

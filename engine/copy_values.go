@@ -133,7 +133,8 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	table := e.Routes()
 	later := slices.DeleteFunc(slices.Clone(e.federation.copyFences), func(m copyFence) bool { return m.fencingNumber <= c.FencingNumber })
 	outdated := slices.ContainsFunc(later, func(m copyFence) bool { return m.Range == c.Range }) ||
-		slices.ContainsFunc(table.Routes.ClipToRange(c.Range), func(r routes.Route) bool { return table.StoresRouteData(r) || Token(r.Version) > c.FencingNumber })
+		slices.ContainsFunc(table.Routes.ClipToRange(c.Range),
+			func(r routes.Route) bool { return table.StoresRouteData(r) || Token(r.Version) > c.FencingNumber })
 	if _, pending := e.findPendingRoute(c.Range, c.FencingNumber); pending {
 		later, outdated = nil, false // any newer copy is from a move that a restore rolled back
 	}

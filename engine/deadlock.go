@@ -199,7 +199,8 @@ func (e *Engine) recheckDeadlock(w *waiter) {
 		return
 	}
 	s, _ := cow.Get(&e.sessions, w.session)
-	if _, waits := cow.Get(&e.waitersByID, w.id); !waits || !e.isEligible(s, w) || !e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() {
+	if _, waits := cow.Get(&e.waitersByID, w.id); !waits || !e.isEligible(s, w) ||
+		!e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() {
 		return
 	}
 	if !e.breakDeadlock(w, searchInline).isConclusive {

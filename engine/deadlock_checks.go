@@ -36,7 +36,8 @@ type pendingCheckOrderKey struct {
 }
 
 func (k pendingCheckOrderKey) compare(l pendingCheckOrderKey) int {
-	return cmp.Or(strings.Compare(k.principal, l.principal), cmp.Compare(k.nextWaiter, l.nextWaiter), k.pendingDeadlockCheck.compare(l.pendingDeadlockCheck))
+	return cmp.Or(strings.Compare(k.principal, l.principal), cmp.Compare(k.nextWaiter, l.nextWaiter),
+		k.pendingDeadlockCheck.compare(l.pendingDeadlockCheck))
 }
 
 // deferCheck schedules a deadlock check for w.
@@ -197,7 +198,8 @@ func (e *Engine) continueDeadlockScan() {
 // checkForDeadlock checks one waiter for a deadlock. It skips the waiter if a graph traversal numbered higher than
 // *since has already visited it, because that traversal found no deadlock and the state has not changed.
 func (e *Engine) checkForDeadlock(w *waiter, kind deadlockSearchKind, since *uint64) (isConclusive bool) {
-	if s, _ := cow.Get(&e.sessions, w.session); w.lastTraversal > *since || !e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() || !e.isEligible(s, w) {
+	if s, _ := cow.Get(&e.sessions, w.session); w.lastTraversal > *since ||
+		!e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() || !e.isEligible(s, w) {
 		return true
 	}
 	result := e.breakDeadlock(w, kind)

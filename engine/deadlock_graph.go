@@ -334,7 +334,8 @@ func (g *deadlockGraph) addSimpleWaiterEdges(i int32, l *lock, m, otherMode Mode
 // none. It caches the result for every complex waiter that it skips, which keeps the search linear.
 func (g *deadlockGraph) simpleWaiterBefore(l *lock, m Mode, key queue.Key) (simple *waiter) {
 	var skipped []groupNodeKey
-	for k, v, found := queue.LastAheadInMode(&l.queue.waiters, m, key); found && g.spendSearchStep(); k, v, found = queue.LastAheadInMode(&l.queue.waiters, m, k) {
+	for k, v, found := queue.LastAheadInMode(&l.queue.waiters, m, key); found && g.spendSearchStep(); k,
+		v, found = queue.LastAheadInMode(&l.queue.waiters, m, k) {
 		if v.isSimpleWaiter(l.path) {
 			simple = v
 			break

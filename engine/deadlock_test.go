@@ -63,7 +63,8 @@ func (r *randomLockWorkload) runDeferredWork() bool {
 func (r *randomLockWorkload) nextHeader(s SessionID) Request {
 	r.lastSequences[s]++
 	return Request{
-		Session: s, Sequence: r.lastSequences[s], AckedThrough: r.lastSequences[s] - 1, EventsSeenThrough: Position{Index: r.e.Index(), Ordinal: 1 << 20},
+		Session: s, Sequence: r.lastSequences[s], AckedThrough: r.lastSequences[s] - 1,
+		EventsSeenThrough: Position{Index: r.e.Index(), Ordinal: 1 << 20},
 	}
 }
 
@@ -342,7 +343,9 @@ func requireYoungerWounded(t *testing.T, e *Engine, id WaiterID) {
 func TestRuleChurnDoesNotStarveWaiters(t *testing.T) {
 	const n = SearchStepsPerEntry + WorkPerEntry
 	d, _ := setUpLongQueueDeadlock(t, n)
-	first := d.mustApply(&Acquire{Request: d.nextHeader(0), Owner: 3, Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: MaxPriority}).(*Queued)
+	first := d.mustApply(&Acquire{
+		Request: d.nextHeader(0), Owner: 3, Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: MaxPriority,
+	}).(*Queued)
 	d.mustApply(&SetRules{Request: d.nextHeader(0), Path: "/a", Policy: PolicyPriority})
 	for range n * (workPerRequest + 2) / intervalRequeueBudget { // enough for one pass
 		d.now += requeueInterval

@@ -78,7 +78,8 @@ func (*TransferRange) pathAndPermission() (string, authz.Permissions) { return r
 
 func (d *Drain) validate() error {
 	return cmp.Or(
-		d.checkHeader(), d.Range.Validate(), routes.ValidateName("cluster", d.TargetCluster), checkDuration("drain", d.Timeout, 0, MaxDrainTimeout),
+		d.checkHeader(), d.Range.Validate(), routes.ValidateName("cluster", d.TargetCluster),
+		checkDuration("drain", d.Timeout, 0, MaxDrainTimeout),
 	)
 }
 
@@ -133,7 +134,8 @@ func (e *Engine) checkDrain(r routes.Range, to string) Result {
 	case !table.ServesRange(r):
 		return e.rejectRouteConflict("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
 	case len(prefixes) > routes.MaxRoutedNamespaces && !slices.Contains(prefixes, r.Prefix):
-		return e.rejectRouteConflict("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxRoutedNamespaces)
+		return e.rejectRouteConflict("at most %d namespaces can have routes: move / instead, or spread a large namespace",
+			routes.MaxRoutedNamespaces)
 	}
 	return nil
 }

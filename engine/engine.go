@@ -243,7 +243,10 @@ func (es *entryState) reset(commands, workBudget int) {
 		es.events = make([]Event, 0, commands+1)
 	}
 	clear(es.searchStepsByPrincipal)
-	*es = entryState{replicatedState: es.replicatedState, events: es.events[:0], cleanupBudget: es.replicatedState.limits.CleanupsPerEntry, workBudget: workBudget, searchStepsByPrincipal: es.searchStepsByPrincipal}
+	*es = entryState{
+		replicatedState: es.replicatedState, events: es.events[:0], cleanupBudget: es.replicatedState.limits.CleanupsPerEntry,
+		workBudget: workBudget, searchStepsByPrincipal: es.searchStepsByPrincipal,
+	}
 }
 
 // emitEvent records an event and returns its position.

@@ -271,7 +271,8 @@ func TestProp_RetriesAreIdempotent(t *testing.T) {
 				require.Equal(t, []any{r.Reason, r.Cause}, []any{same.Reason, same.Cause})
 				continue // receipts do not store the remaining fields
 			}
-			require.Equal(t, formatWithoutPositions(t, ApplyResult{Results: first.Results}), formatWithoutPositions(t, ApplyResult{Results: again.Results}))
+			require.Equal(t, formatWithoutPositions(t, ApplyResult{Results: first.Results}),
+				formatWithoutPositions(t, ApplyResult{Results: again.Results}))
 		}
 	})
 }

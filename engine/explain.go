@@ -96,7 +96,8 @@ func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) Expl
 				return true // already listed
 			}
 			want := w.requestFor(p.path)
-			return o.isPermitHolder && l.usedPermits+want.Permits <= want.TotalPermits || report(lr.describeHolder(o, p.mode)) // not a blocker if enough permits are free
+			// not a blocker if enough permits are free
+			return o.isPermitHolder && l.usedPermits+want.Permits <= want.TotalPermits || report(lr.describeHolder(o, p.mode))
 		}
 		if !lr.yieldBlockingHolders(l, w, p.mode, holder) {
 			return x

@@ -187,7 +187,8 @@ func (e *Engine) checkLeaseRoutes(principal string, request *Acquire) Result {
 		return nil
 	}
 	permissions := e.PermissionsOf(principal)
-	if slices.ContainsFunc(request.appendRequestedLocks(nil), func(want LockRequest) bool { return !permissions.Allows(authz.Acquire, want.Path) }) {
+	if slices.ContainsFunc(request.appendRequestedLocks(nil),
+		func(want LockRequest) bool { return !permissions.Allows(authz.Acquire, want.Path) }) {
 		return nil // let the permission check reject it without revealing routes
 	}
 	return rejection

@@ -139,7 +139,8 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	e.chargeUsage(u, lockWeight(l.path), g.memoryBytes())
 	e.grantCount++
 	if g.extras().expiresAt != 0 {
-		cow.Insert(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()}, deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
+		cow.Insert(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()},
+			deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
 	}
 }
 
@@ -248,7 +249,9 @@ func (l *lock) resetPermitsIfUnused() {
 func (e *Engine) startLockDelay(l *lock, g *grant, chargedUser *principalUsage) {
 	t := g.extras()
 	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: t.permits, Token: g.token, ExpiresAt: logtime.Add(e.logTime, t.lockDelay)}}
-	c.startPosition = e.emitEvent(Event{Kind: EventDelayStarted, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, ExpiresAt: c.ExpiresAt})
+	c.startPosition = e.emitEvent(Event{
+		Kind: EventDelayStarted, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, ExpiresAt: c.ExpiresAt,
+	})
 	if l.queue == nil {
 		l.queue = newWaitQueue()
 	}

@@ -78,10 +78,12 @@ func (e *Engine) CheckInvariants() error { return e.checkInvariantList(invariant
 // checkInvariantList checks all invariants in a single pass over the records, because a large state does not fit
 // in the CPU caches.
 func (e *Engine) checkInvariantList(list []invariant) error {
-	if l, err := checkEachRecord(e, cow.All(&e.locks), list, func(inv invariant) func(*Engine, *lock) error { return inv.checkLock }); err != nil {
+	if l, err := checkEachRecord(e, cow.All(&e.locks), list,
+		func(inv invariant) func(*Engine, *lock) error { return inv.checkLock }); err != nil {
 		return fmt.Errorf("%w (lock %q)", err, l.path)
 	}
-	if w, err := checkEachRecord(e, cow.All(&e.waitersByID), list, func(inv invariant) func(*Engine, *waiter) error { return inv.checkWaiter }); err != nil {
+	if w, err := checkEachRecord(e, cow.All(&e.waitersByID), list,
+		func(inv invariant) func(*Engine, *waiter) error { return inv.checkWaiter }); err != nil {
 		return fmt.Errorf("%w (waiter %d for %q)", err, w.id, w.firstPath())
 	}
 	sessionCheck := func(inv invariant) func(*Engine, *session) error { return inv.checkSession }
@@ -100,7 +102,9 @@ func (e *Engine) checkInvariantList(list []invariant) error {
 }
 
 // checkEachRecord checks all records of one type and returns the first that violates an invariant.
-func checkEachRecord[K, R any](e *Engine, records iter.Seq2[K, *R], list []invariant, rule func(invariant) func(*Engine, *R) error) (*R, error) {
+func checkEachRecord[K, R any](e *Engine, records iter.Seq2[K, *R], list []invariant, rule func(invariant) func(*Engine, *R) error) (*R,
+	error,
+) {
 	list = slices.DeleteFunc(slices.Clone(list), func(inv invariant) bool { return rule(inv) == nil })
 	for _, r := range records {
 		for _, inv := range list {
@@ -209,7 +213,8 @@ func checkLockDeadlinesIndexed(e *Engine, l *lock) error {
 		return nil
 	}
 	for _, c := range cow.All(&l.queue.lockDelays) {
-		if item, found := cow.Get(&e.deadlines, deadlineKey{c.ExpiresAt, c.startPosition}); !found || item.kind != deadlineLockDelay || item.token != c.Token {
+		if item, found := cow.Get(&e.deadlines, deadlineKey{c.ExpiresAt, c.startPosition}); !found ||
+			item.kind != deadlineLockDelay || item.token != c.Token {
 			return violationf("the lock delay of token %d is not indexed", c.Token)
 		}
 	}
@@ -261,7 +266,8 @@ func checkIndexes(e *Engine) error {
 		}
 	}
 	if grants != e.grantCount || waiters != e.waiterCount || deadlines != cow.Len(&e.deadlines) ||
-		ending != cow.Len(&e.endingSessions) || len(e.sessionsBySecret)+e.leaseCount != cow.Len(&e.sessions) || len(e.leasesBySecret)+keys != e.leaseCount {
+		ending != cow.Len(&e.endingSessions) || len(e.sessionsBySecret)+e.leaseCount != cow.Len(&e.sessions) ||
+		len(e.leasesBySecret)+keys != e.leaseCount {
 		return violationf("grants %d/%d, waiters %d/%d, deadlines %d/%d, ending sessions %d/%d, secrets %d/%d",
 			grants, e.grantCount, waiters, e.waiterCount, deadlines, cow.Len(&e.deadlines),
 			ending, cow.Len(&e.endingSessions), cow.Len(&e.sessions), len(e.sessionsBySecret))

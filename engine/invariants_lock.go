@@ -163,7 +163,8 @@ func checkFIFOGrantOrder(e *Engine, l *lock) error {
 			continue
 		}
 		for _, w := range queue.All(&l.queue.waiters) {
-			if _, policy := e.queuePolicyFor(w); w.convertingToken != 0 || policy != PolicyFIFO || w.queuedPosition.Compare(e.lastReorderPosition) < 0 {
+			if _, policy := e.queuePolicyFor(w); w.convertingToken != 0 || policy != PolicyFIFO ||
+				w.queuedPosition.Compare(e.lastReorderPosition) < 0 {
 				continue
 			}
 			before := w.queuedPosition.Compare(g.position()) < 0
@@ -192,7 +193,8 @@ func checkQueuedConversions(_ *Engine, l *lock) error {
 	for _, w := range cow.All(&l.queue.deadlockIndex.conversions) {
 		g, found := l.holders.get(w.convertingToken)
 		if !found || g.session != w.session || g.owner != w.owner || g.mode != w.convertingFromMode || mode.Covers(g.mode, w.firstMode()) {
-			return violationf("conversion %d from %v to %v of token %d: grant is missing or mismatched", w.id, w.convertingFromMode, w.firstMode(), w.convertingToken)
+			return violationf("conversion %d from %v to %v of token %d: grant is missing or mismatched",
+				w.id, w.convertingFromMode, w.firstMode(), w.convertingToken)
 		}
 		for from, to := range conflictingUpgrades(w.convertingFromMode, w.firstMode()) {
 			for other := range l.queuedConversions(from, to) {
@@ -233,7 +235,8 @@ func (st *state) checkHolder(g *grant) (*session, error) {
 		return nil, violationf("token %d: until %d, since %d, waiter %d", g.token, t.expiresAt, g.grantedAt, t.waiterID)
 	case !found || s.lease == nil:
 	case g.owner != leaseOwner || g.holdCount != 1 || g.persistent || (t.expiresAt == 0) != (s.ttl == 0):
-		return nil, violationf("token %d: owner %d, count %d, until %d, in a lease with TTL %v", g.token, g.owner, g.holdCount, t.expiresAt, s.ttl)
+		return nil, violationf("token %d: owner %d, count %d, until %d, in a lease with TTL %v",
+			g.token, g.owner, g.holdCount, t.expiresAt, s.ttl)
 	case s.isKey() && (g.mode != Exclusive || t.lockDelay != 0):
 		return nil, violationf("token %d: a key in mode %v with a lock delay of %v", g.token, g.mode, t.lockDelay)
 	}

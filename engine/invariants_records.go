@@ -33,7 +33,8 @@ func (rs *recordStore) checkStoredRecord(r *keyedRecord) error {
 	switch {
 	case indexed != (r.expiresAt != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
 		return errors.New("wrong expiry")
-	case r.key.Kind == RecordLimiter && (!indexed || r.updatedAt > rs.logTime || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
+	case r.key.Kind == RecordLimiter &&
+		(!indexed || r.updatedAt > rs.logTime || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
 		return errors.New("invalid limiter")
 	}
 	for i, w := range r.waiters {
@@ -107,16 +108,19 @@ func checkUsageTotals(e *Engine) error {
 		return violationf("no principal is charged for %+v", c.unchargedOrphans[0])
 	}
 	if c.orphanCount != cow.Len(&e.orphanCreators) || c.memoryBytes != e.memoryBytes {
-		return violationf("found %d of %d leftovers; %d bytes taken, counted %d", c.orphanCount, cow.Len(&e.orphanCreators), c.memoryBytes, e.memoryBytes)
+		return violationf("found %d of %d leftovers; %d bytes taken, counted %d",
+			c.orphanCount, cow.Len(&e.orphanCreators), c.memoryBytes, e.memoryBytes)
 	}
 	if len(c.byPrincipal) != len(e.byPrincipal) {
 		return violationf("%d users, counted %d", len(c.byPrincipal), len(e.byPrincipal))
 	}
 	for principal, u := range e.byPrincipal {
 		recounted := c.usageOf(principal)
-		if u.Usage != recounted.Usage || u.weightedLockCount != recounted.weightedLockCount || u.receiptCount != recounted.receiptCount || u.unclaimedLeases != recounted.unclaimedLeases ||
+		if u.Usage != recounted.Usage || u.weightedLockCount != recounted.weightedLockCount ||
+			u.receiptCount != recounted.receiptCount || u.unclaimedLeases != recounted.unclaimedLeases ||
 			u.rateWaiterCount != recounted.rateWaiterCount || u.rateReceiptCount != recounted.rateReceiptCount {
-			return violationf("%q is charged for %+v, share %d; want %+v, share %d", principal, u.Usage, u.weightedLockCount, recounted.Usage, recounted.weightedLockCount)
+			return violationf("%q is charged for %+v, share %d; want %+v, share %d",
+				principal, u.Usage, u.weightedLockCount, recounted.Usage, recounted.weightedLockCount)
 		}
 	}
 	return nil

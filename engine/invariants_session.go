@@ -166,7 +166,8 @@ func checkWaiterQueued(e *Engine, w *waiter) error {
 		return violationf("queue key %v does not match waiter (converting token %d)", w.queueKey, w.convertingToken)
 	}
 	s, _ := cow.Get(&e.sessions, w.session)
-	if _, carries := cow.Get(&e.deadlockDetector.waitersHoldingLocks, w.id); w.overlappingOwnGrants != e.countOverlappingOwnGrants(s, w) || carries != s.mayHoldLocks(w.owner) {
+	if _, carries := cow.Get(&e.deadlockDetector.waitersHoldingLocks, w.id); w.overlappingOwnGrants != e.countOverlappingOwnGrants(s, w) ||
+		carries != s.mayHoldLocks(w.owner) {
 		return violationf("stale owner state: inside=%d, carrier=%v", w.overlappingOwnGrants, carries)
 	}
 	for _, o := range s.enclosingOwners() {
@@ -236,7 +237,8 @@ func checkWaitDeadlineIndexed(e *Engine, w *waiter) error {
 func checkPendingDeadlockChecks(e *Engine) error {
 	for d, r := range cow.All(&e.deadlockChecks) {
 		w := e.nextOwnerWaiter(d.EnclosingOwner, 1)
-		if _, ordered := cow.Get(&e.deadlockDetector.pendingCheckOrder, pendingCheckOrderKey{d, r.nextID}); w == nil || !ordered || !r.isValid(&e.state) {
+		if _, ordered := cow.Get(&e.deadlockDetector.pendingCheckOrder, pendingCheckOrderKey{d, r.nextID}); w == nil ||
+			!ordered || !r.isValid(&e.state) {
 			return violationf("owner %d of session %d has a pending check from %+v", d.Owner, d.Session, r)
 		}
 		if s, exists := cow.Get(&e.sessions, w.session); !exists || s.client.Principal != d.principal {
@@ -253,10 +255,12 @@ func checkLeaseWellFormed(e *Engine, s *session) error {
 		return nil
 	}
 	if s.waiterCount+min(s.grantCount, 1) != 1 || s.waiterCount > 0 && (s.lease.claimDeadline == 0 || s.leaseLossReason != 0) {
-		return violationf("%d grants, %d waiters, to be claimed by %d, lost %d", s.grantCount, s.waiterCount, s.lease.claimDeadline, s.leaseLossReason)
+		return violationf("%d grants, %d waiters, to be claimed by %d, lost %d",
+			s.grantCount, s.waiterCount, s.lease.claimDeadline, s.leaseLossReason)
 	}
 	if s.isKey() && s.lease.claimDeadline != 0 || !s.isKey() && s.ttl > MaxHold || len(s.lease.keyValue) > MaxValueBytes {
-		return violationf("key: %t, to be claimed by %d, hold %v, %d bytes of value", s.isKey(), s.lease.claimDeadline, s.ttl, len(s.lease.keyValue))
+		return violationf("key: %t, to be claimed by %d, hold %v, %d bytes of value",
+			s.isKey(), s.lease.claimDeadline, s.ttl, len(s.lease.keyValue))
 	}
 	if s.adopterID != 0 && (s.isKey() || s.ttl == 0 || s.lease.claimDeadline != 0) {
 		return violationf("invalid adopted lease; key: %t, hold %v, to be claimed by %d", s.isKey(), s.ttl, s.lease.claimDeadline)
@@ -271,7 +275,8 @@ func checkLeaseWellFormed(e *Engine, s *session) error {
 	}
 	for _, w := range cow.All(&s.index.waitersByID) {
 		if w.owner != leaseOwner || w.persistent || w.holdLimit != s.ttl || w.requestFor(s.lease.path) == nil {
-			return violationf("owner %d is waiting to hold %q for %v; the lease is for %q and %v", w.owner, w.firstPath(), w.holdLimit, s.lease.path, s.ttl)
+			return violationf("owner %d is waiting to hold %q for %v; the lease is for %q and %v",
+				w.owner, w.firstPath(), w.holdLimit, s.lease.path, s.ttl)
 		}
 	}
 	if s.grantCount <= 1 {
@@ -297,7 +302,8 @@ func checkReceipts(e *Engine) error {
 	for number, r := range e.receipts.All() {
 		indexed, found := e.receiptStore.sequenceByHash[r.secretHash]
 		if !found || indexed != number || r.createdAt < before || r.createdAt > e.logTime || r.reason == 0 {
-			return violationf("receipt %d, indexed as %d, reason %d, time %d after %d, now %d", number, indexed, r.reason, r.createdAt, before, e.logTime)
+			return violationf("receipt %d, indexed as %d, reason %d, time %d after %d, now %d",
+				number, indexed, r.reason, r.createdAt, before, e.logTime)
 		}
 		before = r.createdAt
 	}

@@ -33,7 +33,8 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	}
 	add := func(e *Engine, path string, id SessionID, m Mode) {
 		requested := []LockRequest{{Path: path, Mode: m}}
-		e.issueGrants(mutableSession(e, id), &waiter{session: id, owner: 77, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendSlots(nil, requested)})
+		e.issueGrants(mutableSession(e, id),
+			&waiter{session: id, owner: 77, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendSlots(nil, requested)})
 	}
 	// queueUp queues a request even if nothing blocks it.
 	queueUp := func(e *Engine, w waiter) *waiter {
@@ -95,7 +96,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"HoldersCompatible", "a holder beside a lock delay", func(e *Engine) { add(e, "/c", 2, Exclusive) }},
 		{"TokensStrictlyIncrease", "a token again", func(e *Engine) { e.lastToken = 0; add(e, "/b", 2, Shared) }},
 		{"TokensStrictlyIncrease", "the counter went back", func(e *Engine) { e.lastToken = 2 }},
-		{"TokensStrictlyIncrease", "a token before the record", func(e *Engine) { get(e, "/b").baseToken = 1; get(e, "/b").lastTokens.set(1, 1) }},
+		{"TokensStrictlyIncrease", "a token before the record", func(e *Engine) {
+			get(e, "/b").baseToken = 1
+			get(e, "/b").lastTokens.set(1, 1)
+		}},
 		{"TokensStrictlyIncrease", "a base from the future", func(e *Engine) {
 			l := get(e, "/c")
 			l.baseToken, l.lastTokens = e.lastToken+1, lastTokenByMode{}
@@ -165,7 +169,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			e.startRevocation(get(e, "/b"), held(e, "/b"), EndRevoked, nil)
 			addConversion(e, held(e, "/b"), Exclusive)
 		}},
-		{"RevocationsHaveGrants", "a revocation on nothing", func(e *Engine) { cow.Insert(&mutableSession(e, 3).index.tokensByRevocation, e.viewGeneration, 1, 99) }},
+		{"RevocationsHaveGrants", "a revocation on nothing", func(e *Engine) {
+			cow.Insert(&mutableSession(e, 3).index.tokensByRevocation, e.viewGeneration, 1, 99)
+		}},
 		{"RevocationsHaveGrants", "a revocation that the grant has not", func(e *Engine) {
 			cow.Insert(&mutableSession(e, 3).index.tokensByRevocation, e.viewGeneration, 1, held(e, "/b").token)
 		}},
@@ -232,7 +238,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"SessionIndexMatchesLocks", "a request that is not found by its sequence", func(e *Engine) {
 			cow.Delete(&mutableSession(e, 2).index.waitersBySequence, e.viewGeneration, firstWaiter(get(e, "/c")).sequence)
 		}},
-		{"SessionIndexMatchesLocks", "a waiter that is counted twice", func(e *Engine) { mutableSession(e, 2).adjustWaiterCounts(firstWaiter(get(e, "/c")), 1) }},
+		{"SessionIndexMatchesLocks", "a waiter that is counted twice", func(e *Engine) {
+			mutableSession(e, 2).adjustWaiterCounts(firstWaiter(get(e, "/c")), 1)
+		}},
 		{"SessionIndexMatchesLocks", "more wanted than asked for", func(e *Engine) { mutableSession(e, 3).requestedLockCount++ }},
 		{"SequencesStayInWindow", "acknowledged response", func(e *Engine) { mutableSession(e, 2).ackedThrough = 2 }},
 		{"SequencesStayInWindow", "a sequence beyond the last", func(e *Engine) {
@@ -265,7 +273,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"IndexesMatchTheState", "a total", func(e *Engine) { e.grantCount++ }},
 		{"ModesCounted", "mode without a holder", func(e *Engine) { get(e, "/b").heldModes.Add(Shared) }},
 		{"ModesCounted", "count without a request", func(e *Engine) { get(e, "/c").queue.directWaiterCount++ }},
-		{"ModesCounted", "permits of a lock that is not in use", func(e *Engine) { get(e, "/b").holders, get(e, "/b").totalPermits = holderSet{}, 3 }},
+		{"ModesCounted", "permits of a lock that is not in use", func(e *Engine) {
+			get(e, "/b").holders, get(e, "/b").totalPermits = holderSet{}, 3
+		}},
 		{"DeadlinesIndexed", "a hold without deadline", func(e *Engine) { held(e, "/b").optionalExtras = &grantExtras{expiresAt: MaxLogTime} }},
 		{"DeadlinesIndexed", "a waiter without deadline", func(e *Engine) {
 			firstWaiter(get(e, "/a")).deadline = MaxLogTime
@@ -287,13 +297,18 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"RecordsWellFormed", "a floor that is no time", func(e *Engine) { keyed(e, RecordKey{Kind: RecordFloor, Path: "/b"}).runFloor = "x" }},
 		{"RecordsWellFormed", "a floor in a named run", func(e *Engine) { keyed(e, runKey("/a", "name")).runFloor = runIDAtMinute(1) }},
 		{"RunsHoldTheirLock", "two runs at once", func(e *Engine) { keyed(e, runKey("/a", runIDAtMinute(3))).run.State = RunRunning }},
-		{"ReceiptsWellFormed", "a future rate limit receipt", func(e *Engine) { e.rateLimiter.storeRateReceipt(rateReceipt{createdAt: MaxLogTime}) }},
+		{"ReceiptsWellFormed", "a future rate limit receipt", func(e *Engine) {
+			e.rateLimiter.storeRateReceipt(rateReceipt{createdAt: MaxLogTime})
+		}},
 		{"UsersAreCharged", "another principal's waiter", func(e *Engine) { keyed(e, limiterKey).waiters[0].principal = "q" }},
 		{"RoutesWellFormed", "a drain in an unconfirmed cluster", func(e *Engine) {
 			e.requireRoutes(&RequireRoutes{"f", "c"})
 			e.storeDrain(ActiveDrain{Range: parseRange("/a"), TargetCluster: "c", DrainNumber: 1})
 		}},
-		{"DigestMatchesState", "an untracked change to one of two holders", func(e *Engine) { add(e, "/b", 2, Shared); held(e, "/b").holdCount++ }},
+		{"DigestMatchesState", "an untracked change to one of two holders", func(e *Engine) {
+			add(e, "/b", 2, Shared)
+			held(e, "/b").holdCount++
+		}},
 		{"DigestMatchesState", "an untracked change to a lock delay", func(e *Engine) { closed(e, func(c *lockDelay) { c.ExpiresAt++ }) }},
 		{"DigestMatchesState", "a change without notice", func(e *Engine) {
 			e.Digest()

@@ -257,7 +257,8 @@ func (e *Engine) checkKeyCapacity(u *principalUsage, c *ChangeKeys) Result {
 			}
 		}
 	}
-	if rejection := e.checkLimit(u.permissions, limitMemory, e.limits.MemoryBytes(), e.memoryBytes+memory, u.MemoryBytes+memory); rejection != nil {
+	if rejection := e.checkLimit(u.permissions, limitMemory, e.limits.MemoryBytes(), e.memoryBytes+memory,
+		u.MemoryBytes+memory); rejection != nil {
 		return rejection
 	}
 	if len(w.requestedLocks) == 0 {
@@ -366,7 +367,8 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 }
 
 func (e *Engine) putKey(u *principalUsage, c *ChangeKeys, k *KeyChange) {
-	s, w := e.createLease(u, c.client(), [32]byte{}, k.Hold, leaseState{requestFingerprint: c.fingerprint(), path: k.Path, keyValue: k.Data}), &e.buffers.newRequest
+	s := e.createLease(u, c.client(), [32]byte{}, k.Hold, leaseState{requestFingerprint: c.fingerprint(), path: k.Path, keyValue: k.Data})
+	w := &e.buffers.newRequest
 	*w = waiter{
 		session: s.id, owner: leaseOwner, holdLimit: k.Hold, ownerAge: e.assignOwnerAge(s, leaseOwner),
 		requestedLocks: append(w.requestedLocks[:0], LockRequest{Path: k.Path, Mode: Exclusive}), queueSlots: w.queueSlots,

@@ -21,7 +21,8 @@ func (lg *logGenerator) randomChangeKeys(t *rapid.T) *ChangeKeys {
 		if path != one && (lockpath.Depth(path) != lockpath.Depth(one) || randomInt(t, 3, "and") < 2) {
 			continue
 		}
-		k := newKeyChange(lg.engine, path, randomElement(t, []KeyAction{KeySetExpiry, KeyDelete, KeyPut, KeySetExpiry, 0}, "action"), lg.randomDuration(t))
+		k := newKeyChange(lg.engine, path, randomElement(t, []KeyAction{KeySetExpiry, KeyDelete, KeyPut, KeySetExpiry, 0}, "action"),
+			lg.randomDuration(t))
 		k.Data, k.Forced = "val"[:randomInt(t, 4, "bytes")], randomInt(t, 3, "forced") == 2
 		switch randomInt(t, 10, "odd") {
 		case 8:

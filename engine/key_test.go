@@ -145,7 +145,8 @@ func TestFullMemoryRejectsOnlyNewKeys(t *testing.T) {
 		tr.apply(newKeysCommand(100+n, KeyChange{Path: "/k/00"}))
 	}
 	tr.requireLimitRejection(limitMemory, tr.apply(newKeysCommand(1, newKeyPuts("/l", 1)...)))
-	tr.requireLimitRejection(limitMemory, tr.apply(newKeysCommand(2, newKeyPuts("/k", 1)...))) // responding "unchanged" would require a receipt
+	// responding "unchanged" would require a receipt
+	tr.requireLimitRejection(limitMemory, tr.apply(newKeysCommand(2, newKeyPuts("/k", 1)...)))
 
 	hold := newKeysCommand(3, newKeyChange(tr.Engine, "/k/00", KeySetExpiry, time.Hour))
 	hold.Principal = "without anything"

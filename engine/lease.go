@@ -263,7 +263,8 @@ func (e *Engine) chargeLeaseWork(principal string, s *session) Result {
 	for _, w := range cow.All(&s.index.waitersByID) {
 		weight += max(len(w.requestedLocks), slotWeight(len(w.queueSlots)))
 	}
-	e.searchStepsByPrincipal[principal] = min(e.searchStepsByPrincipal[principal]+(weight-1)*searchStepsPerLeaseLock, e.entryBudgets.searchSteps)
+	e.searchStepsByPrincipal[principal] = min(e.searchStepsByPrincipal[principal]+(weight-1)*searchStepsPerLeaseLock,
+		e.entryBudgets.searchSteps)
 	return nil
 }
 

@@ -93,12 +93,16 @@ func TestLimitLocks(t *testing.T) {
 
 func TestLimitRequestsPerLock(t *testing.T) {
 	tr := newEngineFixture(t, func(l *Limits) { l.RequestsPerLock = 2 })
-	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Shared, Hold: time.Second, LockDelay: time.Hour}))
+	tr.requireAccepted(tr.apply(&Acquire{
+		Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Shared, Hold: time.Second, LockDelay: time.Hour,
+	}))
 	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 2, Path: "/a", Mode: Shared}))
 	tr.requireLimitRejection("requests per lock", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Shared}))
-	tr.requireLimitRejection("requests per lock", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.requireLimitRejection("requests per lock",
+		tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	// The expired grant is replaced by a lock delay, which still counts toward the limit.
-	tr.requireLimitRejection("requests per lock", tr.applyAt(time.Second, &Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Shared}))
+	tr.requireLimitRejection("requests per lock",
+		tr.applyAt(time.Second, &Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Shared}))
 }
 
 func TestLimitValuesOnHierarchyChange(t *testing.T) {
@@ -146,9 +150,11 @@ func TestLimitWaitsPerSession(t *testing.T) {
 	tr := newEngineFixture(t, func(l *Limits) { l.WaitsPerSession = 1 })
 	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitTimeout(time.Second)}))
-	tr.requireLimitRejection("waits per session", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.requireLimitRejection("waits per session",
+		tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	tr.requireAccepted(tr.applyAt(time.Second, &Tick{Term: 1}))
-	tr.requireLimitRejection("waits per session", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.requireLimitRejection("waits per session",
+		tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	seen := tr.nextHeader(2)
 	seen.EventsSeenThrough = Position{Index: tr.Index()}
 	tr.requireAccepted(tr.apply(&Acquire{Request: seen, Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))

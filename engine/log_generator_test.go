@@ -233,7 +233,8 @@ func (lg *logGenerator) randomDeadlockingAcquire(t *rapid.T) Command {
 
 func (lg *logGenerator) randomAcquire(t *rapid.T) Command {
 	c := &Acquire{
-		Request: lg.randomHeader(t), Owner: OwnerID((1 + randomInt(t, 2, "owner"))), Path: randomElement(t, generatedPaths, "path"), Mode: randomElement(t, generatedModes, "mode"),
+		Request: lg.randomHeader(t), Owner: OwnerID((1 + randomInt(t, 2, "owner"))),
+		Path: randomElement(t, generatedPaths, "path"), Mode: randomElement(t, generatedModes, "mode"),
 	}
 	switch randomInt(t, 4, "wait") {
 	case 0:
@@ -266,8 +267,9 @@ func (lg *logGenerator) randomAcquire(t *rapid.T) Command {
 
 func (lg *logGenerator) randomSetRules(t *rapid.T) Command {
 	return &SetRules{
-		Request: lg.randomHeader(t), Path: randomElement(t, []string{"/a", "/a", "/a/b", "/c", "/", "/"}, "path"), Hierarchy: RuleSwitch(randomInt(t, 3, "hierarchy")),
-		Policy: QueuePolicy(randomInt(t, 6, "policy")), DeadlockScheme: randomElement(t, []DeadlockScheme{
+		Request: lg.randomHeader(t), Path: randomElement(t, []string{"/a", "/a", "/a/b", "/c", "/", "/"}, "path"),
+		Hierarchy: RuleSwitch(randomInt(t, 3, "hierarchy")),
+		Policy:    QueuePolicy(randomInt(t, 6, "policy")), DeadlockScheme: randomElement(t, []DeadlockScheme{
 			0, 0, SchemeDetect, SchemeDetect, SchemeTimeout, SchemeWaitDie, SchemeWoundWait, SchemeOrdered,
 		}, "scheme"),
 		AgingStep: time.Duration(randomInt(t, 3, "step")) * time.Second, Seed: uint64(randomInt(t, 3, "seed")),
@@ -283,7 +285,9 @@ func (lg *logGenerator) randomRelease(t *rapid.T) Command {
 }
 
 func (lg *logGenerator) randomConvert(t *rapid.T) Command {
-	c := &Convert{Owner: 1, Path: randomElement(t, generatedPaths, "path"), Token: lg.engine.lastToken + 1, Mode: randomElement(t, generatedModes, "mode")}
+	c := &Convert{
+		Owner: 1, Path: randomElement(t, generatedPaths, "path"), Token: lg.engine.lastToken + 1, Mode: randomElement(t, generatedModes, "mode"),
+	}
 	if len(lg.grants()) == 0 || randomInt(t, 15, "wrong") == 0 {
 		c.Request = lg.randomHeader(t)
 	} else {
@@ -390,7 +394,8 @@ func (lg *logGenerator) randomLeaseCommand(t *rapid.T) Command {
 	switch randomInt(t, 4, "what") {
 	case 0:
 		return &ExtendLease{
-			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Hold: lg.randomDuration(t), Nonce: uint64(randomInt(t, 3, "nonce")), Adopter: adopter,
+			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Hold: lg.randomDuration(t),
+			Nonce: uint64(randomInt(t, 3, "nonce")), Adopter: adopter,
 		}
 	case 1:
 		return &ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Adopter: adopter}
@@ -409,7 +414,8 @@ func (lg *logGenerator) randomSetACL(t *rapid.T) Command {
 	c.ACL.Rules = lists[randomInt(t, len(lists), "list")]
 	if randomInt(t, 3, "quota") == 0 {
 		c.ACL.Quotas = []authz.Quota{{
-			Principal: "p", Sessions: uint32(randomInt(t, 4, "sessions")), Locks: 1 + uint32(randomInt(t, 4, "locks")), Waiters: uint32(randomInt(t, 3, "waiters")),
+			Principal: "p", Sessions: uint32(randomInt(t, 4, "sessions")), Locks: 1 + uint32(randomInt(t, 4, "locks")),
+			Waiters: uint32(randomInt(t, 3, "waiters")),
 		}}
 		if randomInt(t, 2, "namespace") == 0 {
 			c.ACL.Quotas = []authz.Quota{{Namespace: randomElement(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(randomInt(t, 4, "in use"))}}

@@ -20,7 +20,9 @@ func BenchmarkMemoryAtLimits(b *testing.B) {
 			return &Acquire{Request: d.nextHeader(0), Owner: 1, Path: fmt.Sprintf("/%s/%d", long, i), Mode: Exclusive}
 		},
 		"locks above others": func(d *testDriver, i int) Command {
-			return &Acquire{Request: d.nextHeader(0), Owner: 1, Path: fmt.Sprintf("/l/%d%s", i, strings.Repeat("/aaaaaaaaaaaaaa", 30)), Mode: Exclusive}
+			return &Acquire{
+				Request: d.nextHeader(0), Owner: 1, Path: fmt.Sprintf("/l/%d%s", i, strings.Repeat("/aaaaaaaaaaaaaa", 30)), Mode: Exclusive,
+			}
 		},
 		"locks with one waiter": func(d *testDriver, i int) Command {
 			return &Acquire{

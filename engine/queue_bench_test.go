@@ -48,7 +48,9 @@ func (d *testDriver) mustApply(c Command) Result {
 }
 
 func (d *testDriver) acquire(session int, owner OwnerID, path string, wait WaitTimeout) Result {
-	return d.mustApply(&Acquire{Request: d.nextHeader(session), Owner: owner, Path: path, Mode: Exclusive, Wait: wait, Priority: uint32(owner % 7)})
+	return d.mustApply(&Acquire{
+		Request: d.nextHeader(session), Owner: owner, Path: path, Mode: Exclusive, Wait: wait, Priority: uint32(owner % 7),
+	})
 }
 
 // continueSearches applies an entry that runs the deferred deadlock checks.
@@ -251,7 +253,9 @@ func BenchmarkDeepestRequests(b *testing.B) {
 		return d
 	}
 	ask := func(d *testDriver, owner OwnerID, wait WaitTimeout) {
-		d.mustApply(&Acquire{Request: d.nextHeader(0), Owner: owner, Path: requested[0].Path, Mode: Exclusive, AdditionalLocks: requested[1:], Wait: wait})
+		d.mustApply(&Acquire{
+			Request: d.nextHeader(0), Owner: owner, Path: requested[0].Path, Mode: Exclusive, AdditionalLocks: requested[1:], Wait: wait,
+		})
 	}
 	for _, waiting := range []int{0, 1000} {
 		b.Run(fmt.Sprintf("enqueue+cancel/%d", waiting), func(b *testing.B) {

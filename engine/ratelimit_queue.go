@@ -95,7 +95,9 @@ func (rl *rateLimiter) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 
 // joinRateQueue queues a request on the limiter that blocks it, if there is capacity, and returns the
 // time until the next poll. waitTime is the estimated wait. Only w.request and w.arrival need to be set.
-func (rl *rateLimiter) joinRateQueue(u *principalUsage, d *rateLimitCharge, w rateWaiter, waitTime time.Duration, wait WaitTimeout) time.Duration {
+func (rl *rateLimiter) joinRateQueue(
+	u *principalUsage, d *rateLimitCharge, w rateWaiter, waitTime time.Duration, wait WaitTimeout,
+) time.Duration {
 	latest := MaxPollInterval
 	if wait != WaitForever {
 		latest = min(latest, time.Duration(wait))

@@ -146,7 +146,8 @@ func (st *state) countLimitersAndRuns() (limiters, runs int) {
 func (st *state) countRecords(kinds []RecordKind, spans ...authz.PathSpan) (n int) {
 	for _, kind := range kinds {
 		for _, span := range spans {
-			n += cow.CountBefore(&st.keyedRecords, RecordKey{Kind: kind, Path: span.To}) - cow.CountBefore(&st.keyedRecords, RecordKey{Kind: kind, Path: span.From})
+			n += cow.CountBefore(&st.keyedRecords, RecordKey{Kind: kind, Path: span.To}) - cow.CountBefore(&st.keyedRecords,
+				RecordKey{Kind: kind, Path: span.From})
 		}
 	}
 	return n
@@ -204,7 +205,8 @@ var (
 // checkRecordCapacity returns a rejection if adding one record per path would exceed a limit or quota.
 func (rs *recordStore) checkRecordCapacity(u *principalUsage, b *recordLimit, used int, paths ...string) Result {
 	own := int(*u.recordCounter(b.kinds[0])) + len(paths)
-	if rejection := rs.entry.checkLimit(u.permissions, b.limitName, b.limit(rs.limits), used+len(paths), own); rejection != nil || rs.acl == nil {
+	if rejection := rs.entry.checkLimit(u.permissions, b.limitName, b.limit(rs.limits), used+len(paths), own); rejection != nil ||
+		rs.acl == nil {
 		return rejection
 	}
 	if quota := b.quota(u.quota); quota != 0 && own > int(quota) {

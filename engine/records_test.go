@@ -48,7 +48,8 @@ func newEngineWithRecords() *Engine {
 
 // randomRecordCommand generates a command for a rate limit or a run.
 func (lg *logGenerator) randomRecordCommand(t *rapid.T) Command {
-	path, id := randomElement(t, generatedPaths, "path"), randomElement(t, []string{runIDAtMinute(2), runIDAtMinute(1), "name", runIDAtMinute(3)}, "run")
+	path := randomElement(t, generatedPaths, "path")
+	id := randomElement(t, []string{runIDAtMinute(2), runIDAtMinute(1), "name", runIDAtMinute(3)}, "run")
 	runs := slices.Collect(lg.engine.View().Unfiltered().Runs("/", "", ""))
 	grants := slices.DeleteFunc(lg.grants(), func(g Grant) bool { return g.Mode != Exclusive })
 	switch kind := randomInt(t, 10, "record command"); {
@@ -63,7 +64,9 @@ func (lg *logGenerator) randomRecordCommand(t *rapid.T) Command {
 		return &FinishRun{Principal: "p", Path: r.Path, ID: r.ID, NonceHash: fmt.Sprint(r.Token), Outcome: outcome}
 	case kind < 7 && len(runs) > 0:
 		r := randomElement(t, runs, "run")
-		return &DeleteRun{Principal: "p", Path: r.Path, ID: r.ID, Token: r.Token + Token(randomInt(t, 2, "wrong")), Prune: randomInt(t, 3, "prune") == 0}
+		return &DeleteRun{
+			Principal: "p", Path: r.Path, ID: r.ID, Token: r.Token + Token(randomInt(t, 2, "wrong")), Prune: randomInt(t, 3, "prune") == 0,
+		}
 	case kind == 7:
 		return &ResetLimiter{Principal: "q", RequestHash: testHash(len(lg.sentCommands)), Path: path, PeriodMs: 1000}
 	}

@@ -46,7 +46,8 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 		return nil, fmt.Errorf("%w: header", ErrCorrupt)
 	}
 	if st.clusterVersion > MaxClusterVersion {
-		return nil, fmt.Errorf("%w: snapshot of cluster version %d; this binary supports %d", ErrNewerVersion, st.clusterVersion, MaxClusterVersion)
+		return nil, fmt.Errorf("%w: snapshot of cluster version %d; this binary supports %d",
+			ErrNewerVersion, st.clusterVersion, MaxClusterVersion)
 	}
 	if cfg.Epoch != 0 && cfg.Epoch != st.epoch {
 		return nil, fmt.Errorf("%w: want %d, got %d", ErrEpochMismatch, cfg.Epoch, st.epoch)
@@ -278,7 +279,8 @@ func (rs snapshotRestorer) restoreWaiter(data []byte, sum uint64) error {
 	if last, _, exists := cow.Max(&rs.waitersByID); !found || exists && last >= w.id {
 		return fmt.Errorf("%w: waiter %d is out of order (after %d), or its session %d is missing", ErrCorrupt, w.id, last, w.session)
 	}
-	if _, asked := cow.Get(&s.index.waitersBySequence, w.sequence); asked || s.isOwnerWaiting(w.owner) || rs.isDeadlineIndexed(w.deadline, w.queuedPosition) {
+	if _, asked := cow.Get(&s.index.waitersBySequence, w.sequence); asked || s.isOwnerWaiting(w.owner) ||
+		rs.isDeadlineIndexed(w.deadline, w.queuedPosition) {
 		return fmt.Errorf("%w: duplicate waiter %d", ErrCorrupt, w.id)
 	}
 	if w.convertingToken != 0 {

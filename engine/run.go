@@ -184,7 +184,9 @@ func (rs *runStore) startRun(c *StartRun) Result {
 	case busy:
 		return rs.entry.reject(ReasonRunActive)
 	}
-	next := &keyedRecord{key: key, principal: c.Principal, run: &runAttempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, startedAt: rs.logTime}}
+	next := &keyedRecord{
+		key: key, principal: c.Principal, run: &runAttempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, startedAt: rs.logTime},
+	}
 	if found {
 		next.principal, next.runFloor = r.principal, r.runFloor
 		next.run.Attempts += r.run.Attempts
@@ -230,7 +232,8 @@ func (rs *runStore) finishRun(c *FinishRun) Result {
 	// If the run has lost its lock, a move may already have copied its record, so the write must be
 	// rejected while the range is read-only.
 	isUnfinished := found && r.run.State == RunUnfinished
-	if rejection := rs.checkCallerAccess(rs.callerUsage(c.Principal), authz.Acquire, pathAccess{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
+	if rejection := rs.checkCallerAccess(rs.callerUsage(c.Principal), authz.Acquire,
+		pathAccess{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
 		return rejection
 	}
 	switch {
@@ -269,7 +272,8 @@ func (rs *runStore) interruptRun(token Token) {
 }
 
 func (rs *runStore) deleteRun(c *DeleteRun) Result {
-	if rejection := rs.checkCallerAccess(rs.callerUsage(c.Principal), authz.Force, pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
+	if rejection := rs.checkCallerAccess(rs.callerUsage(c.Principal), authz.Force,
+		pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)

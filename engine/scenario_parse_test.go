@@ -226,8 +226,9 @@ func (s *scenario) parseRateLimitCommand(w directiveArgs) Command {
 			return own.numberOption(name, w.numberOption(name, otherwise))
 		}
 		c.Limits = append(c.Limits, RateLimit{
-			Path: path, Key: w.textOption("key", ""), Rate: number("rate", 1), Period: own.durationOption("per", w.durationOption("per", time.Second)),
-			Burst: number("burst", number("rate", 1)), Cost: number("cost", 1),
+			Path: path, Key: w.textOption("key", ""), Rate: number("rate", 1),
+			Period: own.durationOption("per", w.durationOption("per", time.Second)),
+			Burst:  number("burst", number("rate", 1)), Cost: number("cost", 1),
 		})
 	}
 	return c
@@ -265,7 +266,9 @@ func (s *scenario) parseRoutingCommand(w directiveArgs) Command {
 	case "routes":
 		return &SetRoutes{Request: s.parseHeader(w), Table: s.parseRoutingTable(w)}
 	case "activate":
-		c := &ActivateCluster{Request: s.parseHeader(w), Table: s.parseRoutingTable(w), OldClusterStopped: w.hasFlag("stopped"), NewFederation: w.hasFlag("first")}
+		c := &ActivateCluster{
+			Request: s.parseHeader(w), Table: s.parseRoutingTable(w), OldClusterStopped: w.hasFlag("stopped"), NewFederation: w.hasFlag("first"),
+		}
 		c.Table.Cluster, c.Table.Active = w.textOption("cluster", "here"), false
 		c.Token = Token(w.numberOption("clock", 0))
 		return c

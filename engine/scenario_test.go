@@ -111,11 +111,15 @@ func (s *scenario) parseCommand(w directiveArgs) Command {
 	case "tick":
 		return &Tick{Term: w.numberOption("term", s.term)}
 	case "raise":
-		return &RaiseClusterVersion{Term: w.numberOption("term", s.term), Version: ClusterVersion(w.numberOption("to", uint64(MaxClusterVersion)))}
+		return &RaiseClusterVersion{
+			Term: w.numberOption("term", s.term), Version: ClusterVersion(w.numberOption("to", uint64(MaxClusterVersion))),
+		}
 	case "open":
 		return s.parseOpen(w)
 	case "unresponsive":
-		return &Unresponsive{Term: w.numberOption("term", s.term), Session: s.findSession(w).id, HeartbeatAge: w.durationOption("for", time.Second)}
+		return &Unresponsive{
+			Term: w.numberOption("term", s.term), Session: s.findSession(w).id, HeartbeatAge: w.durationOption("for", time.Second),
+		}
 	case "alive":
 		return &Alive{Term: w.numberOption("term", s.term), Session: s.findSession(w).id}
 	case "expire":
@@ -151,7 +155,8 @@ func (s *scenario) parseCommand(w directiveArgs) Command {
 		return c
 	case "revoke":
 		return &Revoke{
-			Request: s.parseHeader(w), Path: w.arg(2), Token: Token(w.numberOption("token", 0)), Immediate: w.hasFlag("now"), Reason: w.textOption("reason", ""),
+			Request: s.parseHeader(w), Path: w.arg(2), Token: Token(w.numberOption("token", 0)),
+			Immediate: w.hasFlag("now"), Reason: w.textOption("reason", ""),
 		}
 	case "revocation-seen":
 		return &AckRevocation{Request: s.parseHeader(w), RevocationNumber: w.numberOption("number", 0)}
@@ -406,7 +411,8 @@ func (s *scenario) runReadDirective(w directiveArgs) (string, bool) {
 	case "usage":
 		printUsage(&b, e)
 	case "left":
-		for l, principal := range e.View().FilterFor(w.arg(1)).Orphans(w.textOption("at", "/"), OrphanedResource{Path: w.textOption("after", "")}) {
+		for l, principal := range e.View().FilterFor(w.arg(1)).Orphans(w.textOption("at", "/"),
+			OrphanedResource{Path: w.textOption("after", "")}) {
 			fmt.Fprintf(&b, "%v by %s\n", l, principal)
 		}
 	case "acl-of":

@@ -22,7 +22,8 @@ func (e *Engine) openSession(c *OpenSession) Result {
 			return e.rejectOverQuota(quota, "sessions of this principal")
 		}
 	}
-	if rejection := e.checkLimit(permissions, limitSessions, uint64(e.limits.Sessions), cow.Len(&e.sessions)-e.leaseCount+1, own); rejection != nil {
+	if rejection := e.checkLimit(permissions, limitSessions, uint64(e.limits.Sessions),
+		cow.Len(&e.sessions)-e.leaseCount+1, own); rejection != nil {
 		return rejection
 	}
 	e.lastSession++

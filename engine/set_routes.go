@@ -221,7 +221,8 @@ func (e *Engine) spreadNamespace(s *session, c *SpreadNamespace) Result {
 	prefixes := next.Routes.Prefixes()
 	spread := slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return !next.Routes.IsSpread(prefix) })
 	if len(prefixes)-1 > routes.MaxRoutedNamespaces || len(spread) > routes.MaxSpreadNamespaces {
-		return e.rejectRouteConflict("at most %d namespaces can have routes, and at most %d can be spread", routes.MaxRoutedNamespaces, routes.MaxSpreadNamespaces)
+		return e.rejectRouteConflict("at most %d namespaces can have routes, and at most %d can be spread",
+			routes.MaxRoutedNamespaces, routes.MaxSpreadNamespaces)
 	}
 	return e.storeRoutingTable(s, c.Path, next)
 }
@@ -330,7 +331,8 @@ func (e *Engine) activateCluster(s *session, c *ActivateCluster) Result {
 	case c.NewFederation:
 		return e.routeAllPathsHere(s, *old)
 	case e.hasData():
-		return e.rejectRouteConflict("cluster %s has locks, values, rate limiters or run records: only an empty cluster can be added", old.Cluster)
+		return e.rejectRouteConflict("cluster %s has locks, values, rate limiters or run records: only an empty cluster can be added",
+			old.Cluster)
 	}
 	if c.NewFederation {
 		merged.Routes = routes.InitialRoutes(old.Cluster)

@@ -76,7 +76,8 @@ func (ut *usageTracker) ensureUsage(principal string) *principalUsage {
 }
 
 func (ut *usageTracker) dropUsageIfEmpty(u *principalUsage) {
-	if u.Sessions+u.Leases+u.receiptCount+u.OrphanedLocks+u.Values+u.Rules+u.Limiters+u.Runs == 0 && u.rateWaiterCount+u.rateReceiptCount == 0 {
+	if u.Sessions+u.Leases+u.receiptCount+u.OrphanedLocks+u.Values+u.Rules+u.Limiters+u.Runs == 0 &&
+		u.rateWaiterCount+u.rateReceiptCount == 0 {
 		delete(ut.byPrincipal, u.Principal)
 	}
 }

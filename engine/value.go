@@ -169,7 +169,8 @@ func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	if e.orphanCreator(OrphanedResource{Path: c.Path, Kind: OrphanedValue}) == s.usage {
 		bytes -= int(l.valueBytes())
 	}
-	if rejection := e.checkLimit(permissions, limitValueBytes, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); rejection != nil || l != nil {
+	if rejection := e.checkLimit(permissions, limitValueBytes, uint64(e.limits.ValueBytes),
+		int(e.valueBytes)+more, bytes); rejection != nil || l != nil {
 		return rejection
 	}
 	if rejection := e.checkLimit(permissions, limitLocks, uint64(e.limits.Locks), cow.Len(&e.locks)+1, locks); rejection != nil {

@@ -213,7 +213,8 @@ func TestProp_FilteredViewHidesUnreadableData(t *testing.T) {
 		for _, path := range append([]string{"/", "/a/b/c"}, generatedPaths...) {
 			for _, principal := range []string{"*", "p", "q"} {
 				if randomInt(t, 8, "rule") == 0 {
-					list.Rules = append(list.Rules, authz.Rule{Principal: principal, Path: path, Permissions: authz.Permissions(1 << randomInt(t, 5, "verb"))})
+					list.Rules = append(list.Rules,
+						authz.Rule{Principal: principal, Path: path, Permissions: authz.Permissions(1 << randomInt(t, 5, "verb"))})
 				}
 			}
 		}

@@ -82,10 +82,13 @@ func (e *Engine) endWaitAndGrantNext(w *waiter, reason EndReason) {
 func (e *Engine) removeWaiter(w *waiter, reason EndReason) {
 	s := e.dequeueWaiter(w)
 	e.deadlockDetector.dropPendingChecks(s, w)
-	position := e.emitWaitEvents(s, w, Event{Kind: EventWaitEnded, Reason: reason, OwnerAge: reason.ageIfVictim(w.ownerAge), StartedAt: w.queuedAt})
+	position := e.emitWaitEvents(s, w,
+		Event{Kind: EventWaitEnded, Reason: reason, OwnerAge: reason.ageIfVictim(w.ownerAge), StartedAt: w.queuedAt})
 	e.recordLeaseLoss(s, reason)
 	if s.state != SessionExpired {
-		e.recordWaitOutcome(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: position, OwnerAge: reason.ageIfVictim(w.ownerAge)})
+		e.recordWaitOutcome(s, WaitOutcome{
+			Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: position, OwnerAge: reason.ageIfVictim(w.ownerAge),
+		})
 		if reason.isDeadlockVictim() {
 			s.saveVictimAge(w.owner, w.ownerAge)
 		}

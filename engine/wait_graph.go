@@ -80,7 +80,9 @@ type BlockedRequest struct {
 // waiters, their owners' grants, and the holders of contended locks.
 func (v *FilteredView) WaitGraph(q WaitGraphQuery) WaitGraph {
 	builder := newWaitGraphBuilder(v, q.Pollers, q.Throttle)
-	f := waitForest{waitGraphBuilder: builder, query: &q, nodeByKey: map[lockNodeKey]*lockNode{}, nodeByHeldVertex: map[*waitVertex]*lockNode{}}
+	f := waitForest{
+		waitGraphBuilder: builder, query: &q, nodeByKey: map[lockNodeKey]*lockNode{}, nodeByHeldVertex: map[*waitVertex]*lockNode{},
+	}
 	f.addOwnerEdges()
 	f.choosePrimaryBlockers()
 	roots := f.buildTrees()
@@ -141,7 +143,9 @@ func (t *treeExporter) exportRequest(r *requestNode, depth int) BlockedRequest {
 	if l == nil || r.requestFor(l.path) == nil {
 		l, _ = t.reader.findLock(t.view.firstReadablePath(r.waiter))
 	}
-	out := BlockedRequest{Waiter: t.view.redactWaiter(r.info(l.path, queue.CountAhead(&l.queue.waiters, r.queueKey))), BehindWaiter: r.behindWaiter}
+	out := BlockedRequest{
+		Waiter: t.view.redactWaiter(r.info(l.path, queue.CountAhead(&l.queue.waiters, r.queueKey))), BehindWaiter: r.behindWaiter,
+	}
 	t.recordBudget -= 1 + len(out.Waiter.AdditionalLocks)
 	slices.SortStableFunc(r.heldLocks, (*lockNode).compare)
 	for _, b := range r.heldLocks[:min(len(r.heldLocks), maxTreeHeldLocks)] {

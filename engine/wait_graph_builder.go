@@ -109,8 +109,10 @@ type queueVertexKey struct {
 func newWaitGraphBuilder(view *FilteredView, pollers []PolledLock, step func()) *waitGraphBuilder {
 	b := &waitGraphBuilder{
 		view: view, reader: &lockReader{state: view.view.state}, onStep: step, unsharedStepsLeft: maxUnsharedSteps,
-		vertexByWaiter: map[*waiter]*waitVertex{}, queueVertices: map[queueVertexKey]*waitVertex{}, vertexByGrants: map[grantSelector]*waitVertex{},
-		heldVerticesByPath: map[string][]*waitVertex{}, heldBelowVerticesByPath: map[string][]*waitVertex{}, occupancyByLock: map[*lock]*lockOccupancy{},
+		vertexByWaiter: map[*waiter]*waitVertex{}, queueVertices: map[queueVertexKey]*waitVertex{},
+		vertexByGrants:     map[grantSelector]*waitVertex{},
+		heldVerticesByPath: map[string][]*waitVertex{}, heldBelowVerticesByPath: map[string][]*waitVertex{},
+		occupancyByLock: map[*lock]*lockOccupancy{},
 	}
 	b.hiddenLocksVertex = b.addVertex(&waitVertex{kind: vertexHeld, selector: new(grantSelector), startedAt: endOfTime})
 	for _, w := range cow.All(&b.reader.waitersByID) {
@@ -122,7 +124,9 @@ func newWaitGraphBuilder(view *FilteredView, pollers []PolledLock, step func()) 
 	for _, p := range pollers {
 		if view.CanRead(p.Path) {
 			requested := []LockRequest{p.LockRequest}
-			b.addRequest(&waiter{queueKey: queue.MaxKey, requestedLocks: requested, queueSlots: b.reader.appendSlots(nil, requested), queuedAt: p.RejectedSince})
+			b.addRequest(&waiter{
+				queueKey: queue.MaxKey, requestedLocks: requested, queueSlots: b.reader.appendSlots(nil, requested), queuedAt: p.RejectedSince,
+			})
 		}
 	}
 	for _, v := range b.requests {

@@ -96,7 +96,9 @@ func (b *waitGraphBuilder) heldVertex(k grantSelector) *waitVertex {
 	if known := b.vertexByGrants[k]; known != nil {
 		return known
 	}
-	v := b.addVertex(&waitVertex{kind: vertexHeld, selector: new(k), startedAt: b.reader.logTime, unresolvedWeight: -int64(k.toleratedPermits)})
+	v := b.addVertex(&waitVertex{
+		kind: vertexHeld, selector: new(k), startedAt: b.reader.logTime, unresolvedWeight: -int64(k.toleratedPermits),
+	})
 	if g := b.oldestGrant(v); g != nil {
 		v.startedAt = g.grantedAt
 	}

@@ -99,7 +99,9 @@ func TestWaitGraph(t *testing.T) {
 		"a conversion does not wait for its own grant": {func(d *testDriver) {
 			d.acquireAfterOneSecond(1, "/a", Shared)
 			d.acquireAfterOneSecond(2, "/a", Shared)
-			d.mustApply(&Convert{Request: d.nextHeader(0), Owner: 1, Path: "/a", Token: d.e.SessionGrants(1)[0].Token, Mode: Exclusive, Wait: WaitForever})
+			d.mustApply(&Convert{
+				Request: d.nextHeader(0), Owner: 1, Path: "/a", Token: d.e.SessionGrants(1)[0].Token, Mode: Exclusive, Wait: WaitForever,
+			})
 		}, "/a=2[1]"},
 		"a cycle through permits is no deadlock while another permit can come back": {func(d *testDriver) {
 			d.acquireAfterOneSecond(1, "/pool", mode.Permit)

@@ -207,7 +207,10 @@ func (f *waitForest) computeStats(root *lockNode) {
 }
 
 func (f *waitForest) waiterStats(w *waiter) subtreeStats {
-	b := subtreeStats{oldestQueuedAt: w.queuedAt, totalWaitSeconds: max(f.query.Now.Sub(w.queuedAt).Seconds(), 0), urgency: f.pathUrgency(f.view.firstReadablePath(w))}
+	b := subtreeStats{
+		oldestQueuedAt: w.queuedAt, totalWaitSeconds: max(f.query.Now.Sub(w.queuedAt).Seconds(), 0),
+		urgency: f.pathUrgency(f.view.firstReadablePath(w)),
+	}
 	b.matchesPrefix = slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool {
 		return lockpath.Contains(f.query.Prefix, r.Path) && f.view.CanRead(r.Path)
 	})

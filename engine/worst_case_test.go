@@ -84,7 +84,8 @@ var worstCaseStates = map[string]func(c *worstCaseState, n int){
 		}
 	},
 	"permits": func(c *worstCaseState, n int) {
-		c.blockingGrant = c.mustAcquire(oldestSessionIndex, 1, LockRequest{Path: c.hotPath, Mode: mode.Permit, Permits: uint32(n), TotalPermits: uint32(2 * n)})
+		c.blockingGrant = c.mustAcquire(oldestSessionIndex, 1,
+			LockRequest{Path: c.hotPath, Mode: mode.Permit, Permits: uint32(n), TotalPermits: uint32(2 * n)})
 		c.acquireForOwners(n/2, func(i int) Acquire {
 			return Acquire{Path: c.hotPath, Mode: mode.Permit, Permits: 1, TotalPermits: uint32(2 * n)}
 		})
@@ -110,7 +111,9 @@ var worstCaseStates = map[string]func(c *worstCaseState, n int){
 		c.acquireForOwnersFrom(n, n/2, func(i int) Acquire { return Acquire{Path: c.hotPath, Mode: Exclusive, Wait: WaitTimeout(time.Minute)} })
 	},
 	"readers give up as the writer ends": func(c *worstCaseState, n int) {
-		c.blockingGrant = c.mustApply(&Acquire{Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.hotPath, Mode: Exclusive, Hold: time.Minute}).(*Granted).Grant
+		c.blockingGrant = c.mustApply(&Acquire{
+			Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.hotPath, Mode: Exclusive, Hold: time.Minute,
+		}).(*Granted).Grant
 		c.acquireForOwners(n, func(i int) Acquire { return Acquire{Path: c.hotPath, Mode: Shared, Wait: WaitTimeout(time.Minute)} })
 	},
 	"a value on every lock": func(c *worstCaseState, n int) {
@@ -252,7 +255,9 @@ var worstCaseCommands = map[string]func(c *worstCaseState) Command{
 		return &Release{Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token}
 	},
 	"extend": func(c *worstCaseState) Command {
-		return &Extend{Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token, Hold: MaxHold}
+		return &Extend{
+			Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token, Hold: MaxHold,
+		}
 	},
 	"acquire a lease": func(c *worstCaseState) Command { return newLeaseCommand(-1, c.hotPath) },
 	"extend a lease":  func(*worstCaseState) Command { return &ExtendLease{SecretHash: testHash(0), Hold: MaxHold, Nonce: 1} },
@@ -267,10 +272,15 @@ var worstCaseCommands = map[string]func(c *worstCaseState) Command{
 		return newKeysCommand(-1, keys...)
 	},
 	"convert up": func(c *worstCaseState) Command {
-		return &Convert{Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token, Mode: Exclusive, Wait: WaitForever}
+		return &Convert{
+			Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path,
+			Token: c.blockingGrant.Token, Mode: Exclusive, Wait: WaitForever,
+		}
 	},
 	"convert down": func(c *worstCaseState) Command {
-		return &Convert{Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token, Mode: IntentShared}
+		return &Convert{
+			Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token, Mode: IntentShared,
+		}
 	},
 	"revoke": func(c *worstCaseState) Command {
 		return &Revoke{Request: c.nextHeader(secondSessionIndex), Path: c.blockingGrant.Path, Token: c.blockingGrant.Token}
@@ -353,7 +363,8 @@ func (c *worstCaseState) applyCommand(cmd Command) ApplyResult {
 // followUpTick returns the command that the leader would propose to continue pending work, or nil if no work is due.
 func (c *worstCaseState) followUpTick() Command {
 	due, found := c.e.NextDeadline()
-	if paced := cow.Len(&c.e.deadlockChecks) > 0 || c.e.deadlockScan.nextID != 0 || c.e.requeueScan.nextID != 0; !found || due > c.e.Time() && !paced {
+	if paced := cow.Len(&c.e.deadlockChecks) > 0 || c.e.deadlockScan.nextID != 0 ||
+		c.e.requeueScan.nextID != 0; !found || due > c.e.Time() && !paced {
 		return nil
 	}
 	c.now = max(c.now, due)

@@ -152,7 +152,9 @@ func TestRelayNodeIsReplicated(t *testing.T) {
 type evictedAuditLog struct{ nodestest.MemoryAuditLog }
 
 func (*evictedAuditLog) Search(context.Context, audit.Query) (audit.SearchResult, error) {
-	return audit.SearchResult{Gaps: []audit.GapSpan{{ThroughPosition: audit.Position{Epoch: 1, Index: 9}, AccountAction: audit.ActionRoutine, Principal: "secret", LostRecords: 7}}}, nil
+	return audit.SearchResult{Gaps: []audit.GapSpan{
+		{ThroughPosition: audit.Position{Epoch: 1, Index: 9}, AccountAction: audit.ActionRoutine, Principal: "secret", LostRecords: 7},
+	}}, nil
 }
 
 func TestHistoryGapsHidePrincipals(t *testing.T) {

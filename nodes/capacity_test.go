@@ -17,7 +17,8 @@ import (
 func TestCapacityDetailsRequireOperator(t *testing.T) {
 	withCluster(t, nodestest.Config{NewObserver: new(nodestest.CountingMeter).ObserverFor}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newRawClient(t, c, "ops", c.AwaitLeader())
-		set := aclFrame(ops, 0, allowRule("ops", "/", authz.Admin), allowRule("reader", "/", authz.Read), allowRule("tenant", "/tenant", authz.Acquire))
+		set := aclFrame(ops, 0, allowRule("ops", "/", authz.Admin), allowRule("reader", "/", authz.Read),
+			allowRule("tenant", "/tenant", authz.Acquire))
 		set.GetSetAcl().Acl.Quotas = []*lockstepv1.Quota{{Principal: "tenant", Locks: 5}}
 		require.NotNil(t, ops.opsStream.MustCall(set).GetDone())
 		tenant, reader := newRawClient(t, c, "tenant", c.AwaitLeader()), newRawClient(t, c, "reader", c.AwaitLeader())

@@ -53,7 +53,8 @@ func (n *Node) CheckMemberRevocations(ctx context.Context, list *authz.ACL, conf
 		reason := "the cluster would lose its quorum because " + affected + " is using a certificate that would be revoked; " + renewAdvice
 		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: reason}
 	case affected != "" && !confirmed:
-		reason := affected + " is using a certificate that would be revoked, and would be disconnected; " + renewAdvice + ", or confirm the change"
+		reason := affected + " is using a certificate that would be revoked, and would be disconnected; " +
+			renewAdvice + ", or confirm the change"
 		return &engine.Rejected{Reason: engine.ReasonLockout, Detail: reason}
 	}
 	return nil

@@ -103,7 +103,9 @@ func runChaos(t *testing.T, seed uint64) {
 	})
 	defer c.Stop()
 	c.AwaitLeader()
-	w := &exclusionChecker{t: t, validGrantsByPath: map[string][]*client.Grant{}, lastTokenByPath: map[string]client.Token{}, seenTokens: map[client.Token]bool{}}
+	w := &exclusionChecker{
+		t: t, validGrantsByPath: map[string][]*client.Grant{}, lastTokenByPath: map[string]client.Token{}, seenTokens: map[client.Token]bool{},
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	var workers sync.WaitGroup
 	var hosts []string

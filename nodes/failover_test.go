@@ -191,7 +191,8 @@ type slowApplier struct{ nodestest.MemoryAuditLog }
 func (*slowApplier) OnApply(*engine.Engine, *replica.AppliedEntry) { sleepFor(100 * time.Millisecond) }
 
 func TestSlowApplyTimeTriggersSnapshot(t *testing.T) {
-	c := nodestest.Start(t, nodestest.Config{NodeCount: 1, ApplySink: new(slowApplier)}) // uses real time, since the applier sleeps under a mutex
+	// uses real time, since the applier sleeps under a mutex
+	c := nodestest.Start(t, nodestest.Config{NodeCount: 1, ApplySink: new(slowApplier)})
 	defer c.Stop()
 	g := newRawClient(t, c, "someone", c.AwaitLeader())
 	for range 6 {

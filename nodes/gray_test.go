@@ -95,10 +95,14 @@ func grayFaults() map[string]grayFault {
 		"link from a follower is cut":        stays(func(c *grayFailureCluster) { c.cutLinks(c.initialFollower, c.initialLeader) }),
 		"all disks take 150 ms":              stays(func(c *grayFailureCluster) { c.setDiskLatency(c.Names(), 150*ms) }),
 		"all disks take 400 ms":              stays(func(c *grayFailureCluster) { c.setDiskLatency(c.Names(), 400*ms) }),
-		"all links are long":                 stays(func(c *grayFailureCluster) { c.impairLinks(c.hosts, c.hosts, simnet.LinkQuality{Latency: 100 * ms}) }),
-		"all links are narrow":               stays(func(c *grayFailureCluster) { c.impairLinks(c.hosts, c.hosts, simnet.LinkQuality{Bandwidth: 64 << 10}) }),
-		"UDP is blocked":                     mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.hosts, c.UDPNet().CutLink) }),
-		"UDP to the leader is blocked":       mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.initialLeader, c.UDPNet().CutLink) }),
+		"all links are long": stays(func(c *grayFailureCluster) {
+			c.impairLinks(c.hosts, c.hosts, simnet.LinkQuality{Latency: 100 * ms})
+		}),
+		"all links are narrow": stays(func(c *grayFailureCluster) {
+			c.impairLinks(c.hosts, c.hosts, simnet.LinkQuality{Bandwidth: 64 << 10})
+		}),
+		"UDP is blocked":               mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.hosts, c.UDPNet().CutLink) }),
+		"UDP to the leader is blocked": mayElect(func(c *grayFailureCluster) { forEachLink(c.hosts, c.initialLeader, c.UDPNet().CutLink) }),
 	}
 }
 
@@ -182,7 +186,9 @@ func (c *grayFailureCluster) runFaultAndCheck(t *testing.T, fault grayFault, pau
 	running, stop := context.WithCancel(t.Context())
 	defer stop()
 	var writers sync.WaitGroup
-	clients := []*client.Client{c.newClient(t, c.Addresses()...), c.newClient(t, c.Address(c.initialFollower[0])), c.newClient(t, c.Addresses()...)}
+	clients := []*client.Client{
+		c.newClient(t, c.Addresses()...), c.newClient(t, c.Address(c.initialFollower[0])), c.newClient(t, c.Addresses()...),
+	}
 	longest := make([]time.Duration, len(clients))
 	for i, size := range []int{3000, 3000, 1} {
 		writers.Go(func() { longest[i] = measureMaxWriteLatency(running, t, clients[i], fmt.Sprint("/", i), size, pause) })
@@ -202,7 +208,9 @@ func (c *grayFailureCluster) runFaultAndCheck(t *testing.T, fault grayFault, pau
 }
 
 // measureMaxWriteLatency holds a lock and writes values until running is canceled, and then closes the client.
-func measureMaxWriteLatency(running context.Context, t *testing.T, cl *client.Client, path string, size int, pause time.Duration) time.Duration {
+func measureMaxWriteLatency(
+	running context.Context, t *testing.T, cl *client.Client, path string, size int, pause time.Duration,
+) time.Duration {
 	t.Helper()
 	defer cl.Close()
 	grant, err := cl.Acquire(t.Context(), "/held"+path)

@@ -110,7 +110,8 @@ func TestHandleChecksPermissionsAndRecordsRejections(t *testing.T) {
 
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, h.handleForCode(newAcquireFrame(victim.session, 9, "/victim/2", 0)))
 		other := newGatewayClient(t, c, node, "stranger")
-		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, other.handleForCode(newAcquireFrame(session, 3, "/mine/2", 0)), "callers share no sessions")
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, other.handleForCode(newAcquireFrame(session, 3, "/mine/2", 0)),
+			"callers share no sessions")
 		assert.NotNil(t, other.mustHandle(bindSessionFrame(session, []byte("not the secret, but as long"))).GetRejection())
 	})
 }
@@ -157,7 +158,8 @@ func TestGatewayWatchEnforcesACLAndQuota(t *testing.T) {
 		require.NoError(t, watch("/victim", record))
 		assert.Equal(t, lockstepv1.WatchEnded_REASON_FORBIDDEN, ended)
 
-		set := aclFrame(ops, 1, allowRule("ops", "/", authz.Admin), allowRule(victimName, "/", authz.Acquire), allowRule("stranger", "/mine", authz.Read))
+		set := aclFrame(ops, 1, allowRule("ops", "/", authz.Admin), allowRule(victimName, "/", authz.Acquire),
+			allowRule("stranger", "/mine", authz.Read))
 		set.GetSetAcl().Acl.Quotas = []*lockstepv1.Quota{{Principal: "stranger", Watches: 1}}
 		require.NotNil(t, ops.opsStream.MustCall(set).GetDone())
 		sleep(c, time.Second)

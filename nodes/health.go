@@ -66,7 +66,8 @@ func (n *Node) membershipWarnings() (problems health.Problems) {
 	}
 	if voterList := n.raft.Load().Voters(); len(voterList) == 1 && voterList[0].Node == n.cfg.Node && voterList[0].Address != n.cfg.Address {
 		problems.Add(health.AddressUnreachable, n.cfg.Node,
-			fmt.Sprintf("%s advertises %s but is stored as %s, and cannot restart until they match", n.cfg.Node, n.cfg.Address, voterList[0].Address),
+			fmt.Sprintf("%s advertises %s but is stored as %s, and cannot restart until they match",
+				n.cfg.Node, n.cfg.Address, voterList[0].Address),
 			"update its advertise option, or run `lockstep members set-address`")
 	}
 	table := n.server.Routes()
@@ -102,7 +103,9 @@ func (n *Node) localProblems() (problems health.Problems) {
 		problems.Add(health.DiskSlow, node, fmt.Sprintf("the disk on %s is slow: a write took %v within the last minute", node, took), diskAdvice)
 	}
 	ownCerts := n.certificates()
-	self := transport.Peer{Principal: "node/" + node, Node: node, CertSerial: ownCerts.GetSerial(), IssuedAt: time.Unix(ownCerts.GetIssuedS(), 0)}
+	self := transport.Peer{
+		Principal: "node/" + node, Node: node, CertSerial: ownCerts.GetSerial(), IssuedAt: time.Unix(ownCerts.GetIssuedS(), 0),
+	}
 	if err := n.CheckRevoked(self); ownCerts != nil && err != nil {
 		problems.Add(health.CertificateRevoked, node, err.Error(), "")
 	}
@@ -172,7 +175,8 @@ func (n *Node) CheckSafeToStop() error {
 	err := fmt.Errorf("%w: without this node, only %d of its %d voters would be healthy; run `lockstep status` for details",
 		ErrWouldLoseQuorum, len(others), voters)
 	if len(others) > voters/2 {
-		err = fmt.Errorf("%w without this node: %s; check the network between them", ErrWouldLoseQuorum, diagnosis.BrokenLinkWarnings(others)[0].Message)
+		err = fmt.Errorf("%w without this node: %s; check the network between them",
+			ErrWouldLoseQuorum, diagnosis.BrokenLinkWarnings(others)[0].Message)
 	}
 	if leader, _ := n.raft.Load().Leader(); leader != "" {
 		return fmt.Errorf("%w, and %w", err, ErrNeededForQuorum)

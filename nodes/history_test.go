@@ -26,16 +26,17 @@ func (*slowSearchAuditLog) Search(ctx context.Context, _ audit.Query) (audit.Sea
 }
 
 func TestHistorySearchNotChargedForWaiting(t *testing.T) {
-	withCluster(t, nodestest.Config{AuditLog: &slowSearchAuditLog{}, Latency: 20 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
-		_, victim := setUpACL(t, c)
-		var took time.Duration
-		for range 20 { // uses up the burst
-			began := c.Clocks().Mono.Now()
-			require.NotNil(t, victim.opsStream.MustCall(historyFrame(&lockstepv1.ListHistory{Prefix: "/victim"})).GetHistory())
-			took = c.Clocks().Mono.Since(began)
-		}
-		assert.InDelta(t, 0.6, took.Seconds(), 0.05, "three nodes work for 10 ms each, and the share is a twentieth")
-	})
+	withCluster(t, nodestest.Config{AuditLog: &slowSearchAuditLog{}, Latency: 20 * time.Millisecond},
+		func(t *testing.T, c *nodestest.Cluster) {
+			_, victim := setUpACL(t, c)
+			var took time.Duration
+			for range 20 { // uses up the burst
+				began := c.Clocks().Mono.Now()
+				require.NotNil(t, victim.opsStream.MustCall(historyFrame(&lockstepv1.ListHistory{Prefix: "/victim"})).GetHistory())
+				took = c.Clocks().Mono.Since(began)
+			}
+			assert.InDelta(t, 0.6, took.Seconds(), 0.05, "three nodes work for 10 ms each, and the share is a twentieth")
+		})
 }
 
 // timeoutSearchAuditLog is an audit log whose searches always run until their timeout.
@@ -66,7 +67,9 @@ func TestLongHistorySearchesStayWithinCPUShare(t *testing.T) {
 		_, victim := setUpACL(t, c)
 		began := c.Clocks().Mono.Now()
 		for _, wait := range slices.Repeat([]time.Duration{-1, 0, 1, time.Hour}, 10) {
-			require.NotNil(t, victim.opsStream.MustCall(historyFrame(&lockstepv1.ListHistory{Prefix: "/victim", TimeoutNs: int64(wait)})).GetHistory())
+			require.NotNil(t, victim.opsStream.MustCall(historyFrame(&lockstepv1.ListHistory{
+				Prefix: "/victim", TimeoutNs: int64(wait),
+			})).GetHistory())
 		}
 		assert.Less(t, time.Duration(log.totalSearchTime.Load())/3, c.Clocks().Mono.Since(began)/15, "the work of each node")
 	})

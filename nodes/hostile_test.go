@@ -89,19 +89,22 @@ var exhaustionCases = map[string]exhaustionCase{
 		func(g *rawClient, _ int) *lockstepv1.Problem { return tryOpenStream(g, g.conn) },
 	},
 	"relays of a follower": {
-		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceRelayStreams] = 20 }, 20, "limit for streams relayed to the leader on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceRelayStreams] = 20 }, 20,
+		"limit for streams relayed to the leader on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return g.tryOnNewStream(g.cluster.Followers()[0], listLocksFrame(nil, "/", "", 0))
 		},
 	},
 	"sessions bound on connections": {
-		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceSessionBindings] = 20 }, 20, "limit for sessions bound on connections on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceSessionBindings] = 20 }, 20,
+		"limit for sessions bound on connections on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return nodestest.NewCaller(g.t, g.cluster.Connect(g.network, g.cluster.AwaitLeader())).MustCall(g.bindFrame()).GetProblem()
 		},
 	},
 	"requests that never end": {
-		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceRequestBytes] = 1 << 20 }, 4, "limit for bytes of unfinished requests on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceRequestBytes] = 1 << 20 }, 4,
+		"limit for bytes of unfinished requests on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			stream, frames := nodestest.OpenStream(g.t, g.conn, transport.PurposeOps)
 			require.NoError(g.t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
@@ -122,7 +125,8 @@ var exhaustionCases = map[string]exhaustionCase{
 		},
 	},
 	"searches of the audit logs": {
-		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceSearches] = 2 }, 1, "limit for audit log searches in progress on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceSearches] = 2 }, 1,
+		"limit for audit log searches in progress on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return sendConcurrently(g, 3,
 				&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}})

@@ -64,7 +64,10 @@ func TestKeyRequestsRequireQuorum(t *testing.T) {
 		c.Isolate(old)
 		var all sync.WaitGroup
 		for i, k := range []*lockstepv1.KeyChange{
-			{Path: "/k"}, {Path: "/k", ExpectedToken: token}, putKeyChange("/k", ""), deleteKeyChange("/l", token), putKeyChange("/m", ""), putKeyChange("/m", ""),
+			{Path: "/k"},
+			{Path: "/k", ExpectedToken: token},
+			putKeyChange("/k", ""), deleteKeyChange("/l", token),
+			putKeyChange("/m", ""), putKeyChange("/m", ""),
 		} {
 			h := newGatewayClient(t, c, old, "p")
 			all.Go(func() {
@@ -85,7 +88,8 @@ func TestKeyRequestsRequireQuorum(t *testing.T) {
 		})
 		shortCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		response, err := serve.Handle(shortCtx, newGatewayClient(t, c, old, "p").Caller, keysFrame("last", putKeyChange("/k", ""), putKeyChange("/m", "")))
+		response, err := serve.Handle(shortCtx, newGatewayClient(t, c, old, "p").Caller,
+			keysFrame("last", putKeyChange("/k", ""), putKeyChange("/m", "")))
 		require.NoError(t, err)
 		assert.True(t, response.GetKeys().GetChanged())
 	})

@@ -29,7 +29,9 @@ func withLagCluster(t *testing.T, f func(t *testing.T, c *lagCluster)) {
 	cfg, latencies := newSlowLogConfig()
 	cfg.NewObserver = new(nodestest.CountingMeter).ObserverFor
 	withCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
-		c := &lagCluster{Cluster: cluster, leader: cluster.AwaitLeader(), slowFollower: cluster.Followers()[0], otherFollower: cluster.Followers()[1]}
+		c := &lagCluster{
+			Cluster: cluster, leader: cluster.AwaitLeader(), slowFollower: cluster.Followers()[0], otherFollower: cluster.Followers()[1],
+		}
 		sleepFor(time.Minute) // let the new cluster write its internal entries
 		for _, name := range c.Names() {
 			require.NoError(t, c.Node(name).CheckReadiness())

@@ -159,7 +159,8 @@ func TestHealthTracksNodeLifecycle(t *testing.T) {
 			}
 		}
 		c.Await("a node that knows no leader", func() bool {
-			return c.Node(isolated).HealthProblems().HasCode(health.NoLeader) && c.Node(isolated).CheckReadiness() != nil && c.Node(isolated).CheckLiveness() == nil
+			return c.Node(isolated).HealthProblems().HasCode(health.NoLeader) && c.Node(isolated).CheckReadiness() != nil &&
+				c.Node(isolated).CheckLiveness() == nil
 		})
 	})
 }

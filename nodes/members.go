@@ -104,7 +104,9 @@ func (n *Node) replaceMemberDisk(ctx context.Context, node, lostDisk string) (ch
 			return fmt.Errorf("%w: %s does not need to be replaced; if another machine is also configured as %s, give it a different name",
 				ErrDiskStillInUse, node, node)
 		}
-		return r.PutMember(ctx, raftwire.Server{Node: node, Address: m.Address, IsJoining: m.IsVoter || m.IsJoining, ReplacesNode: m.ReplacesNode})
+		return r.PutMember(ctx, raftwire.Server{
+			Node: node, Address: m.Address, IsJoining: m.IsVoter || m.IsJoining, ReplacesNode: m.ReplacesNode,
+		})
 	})
 }
 
@@ -289,12 +291,16 @@ func (n *Node) isResponsive(node string) bool { return n.responsiveNodes(node)[n
 // responsiveNodes checks the liveness of several nodes in parallel. An open connection is not enough,
 // because it can outlive the remote process by several seconds.
 func (n *Node) responsiveNodes(nodes ...string) map[string]bool {
-	return n.pollNodes(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckRequest{}}})
+	return n.pollNodes(nodes, &lockstepv1.PeerRequest{
+		Body: &lockstepv1.PeerRequest_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckRequest{}},
+	})
 }
 
 // healthyNodes is like responsiveNodes, but excludes nodes that cannot serve requests or persist data.
 func (n *Node) healthyNodes(nodes ...string) map[string]bool {
-	ok := n.pollNodes(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}})
+	ok := n.pollNodes(nodes, &lockstepv1.PeerRequest{
+		Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}},
+	})
 	ok[n.cfg.Node] = !n.hasLocalFailure()
 	return ok
 }
@@ -345,7 +351,8 @@ func (n *Node) ListMembers() *lockstepv1.MemberList {
 	}
 	for _, m := range n.Members() {
 		list.Members = append(list.Members, &lockstepv1.MemberInfo{
-			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.IsVoter}, Joining: m.IsJoining, DiskId: m.DiskID, Replaces: m.ReplacesNode,
+			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.IsVoter}, Joining: m.IsJoining,
+			DiskId: m.DiskID, Replaces: m.ReplacesNode,
 			Leader: m.Node == n.cfg.Node, Connected: responsive[m.Node],
 		})
 	}
@@ -358,7 +365,8 @@ func (n *Node) ChangeMember(c *lockstepv1.ChangeMember) (changed bool, err error
 	ctx, cancel := n.newTimeoutContext(membershipRequestTimeout)
 	defer cancel()
 	changed, err = n.dispatchMemberChange(ctx, c)
-	if transferred := (leadershipTransferredError{}); c.GetChange() == lockstepv1.ChangeMember_CHANGE_TRANSFER && errors.As(err, &transferred) {
+	if transferred := (leadershipTransferredError{}); c.GetChange() == lockstepv1.ChangeMember_CHANGE_TRANSFER &&
+		errors.As(err, &transferred) {
 		c.Node, changed = transferred.newLeader, true
 	}
 	return changed, err

@@ -44,7 +44,8 @@ func checkNameAndAddress(r *raftwire.Raft, node, address, old string) (m raftwir
 }
 
 func newAddressMismatchError(m raftwire.Server) error {
-	return fmt.Errorf("%w: %s is at %s; to move it, run `lockstep members set-address %s ADDRESS`", ErrAlreadyMember, m.Node, m.Address, m.Node)
+	return fmt.Errorf("%w: %s is at %s; to move it, run `lockstep members set-address %s ADDRESS`",
+		ErrAlreadyMember, m.Node, m.Address, m.Node)
 }
 
 // checkNoChangePending returns an error if any member other than node is joining or replacing a voter.
@@ -69,7 +70,8 @@ func checkNotBeingReplaced(r *raftwire.Raft, node string) error {
 }
 
 func newStillJoiningError(m raftwire.Server) error {
-	return fmt.Errorf("%w: %s is still joining; wait until it is a voter, or run `lockstep members remove %s`", ErrChangeInProgress, m.Node, m.Node)
+	return fmt.Errorf("%w: %s is still joining; wait until it is a voter, or run `lockstep members remove %s`",
+		ErrChangeInProgress, m.Node, m.Node)
 }
 
 // checkVoterRemovable returns an error if the remaining healthy voters would not form a quorum without m,
@@ -150,7 +152,8 @@ func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to 
 	if to == "" {
 		var bestIndex uint64
 		for _, m := range r.Voters() {
-			if stored := n.identity.Load().AckedIndex(m.Node, m.DiskID) + 1; m.Node != n.cfg.Node && stored > bestIndex && n.healthyNodes(m.Node)[m.Node] {
+			if stored := n.identity.Load().AckedIndex(m.Node, m.DiskID) + 1; m.Node != n.cfg.Node &&
+				stored > bestIndex && n.healthyNodes(m.Node)[m.Node] {
 				to, bestIndex = m.Node, stored
 			}
 		}

@@ -83,7 +83,9 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 //
 // When replacing a live voter, the new member is promoted first. When replacing a dead voter, the old
 // one is removed first. This order never reduces the cluster's fault tolerance.
-func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string, change func(context.Context) error) {
+func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string,
+	change func(context.Context) error,
+) {
 	identityMgr := n.identity.Load()
 	disk := identityMgr.DiskID(m.Node)
 	put := func(ctx context.Context) error { return raft.PutMember(ctx, m) }
@@ -96,7 +98,8 @@ func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committ
 		return "keep as voter", put
 	case m.IsVoter && m.IsJoining:
 		return "demote until the new disk catches up", func(ctx context.Context) error { return raft.DemoteVoter(ctx, m.Node) }
-	case m.DiskID == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.DiskID(m.Node) == disk: // a response proves that this is not the lost disk
+	// a response proves that this is not the lost disk
+	case m.DiskID == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.DiskID(m.Node) == disk:
 		m.DiskID = disk
 		return "register disk", put
 	case m.IsVoter && m.ReplacesNode != "" && !oldExists:

@@ -147,7 +147,8 @@ func (n *Node) buildComponents() error {
 	n.peers, err = peers.New(cfg.peersConfig(), peers.Deps{
 		Network: deps.Network, Clocks: deps.Clocks, Rand: deps.Rand, Logger: deps.Logger,
 		NewWelcome: func() *lockstepv1.Welcome { return n.server.NewWelcome() }, Epoch: n.replica.Epoch,
-		RevocationReason: n.CheckRevoked, OnNonMemberRejected: n.auditNonMemberRejection, IsOperator: n.mayUseOperatorReserve, OnDuplicateProcess: n.splitBrainMonitor.RecordDuplicateProcess,
+		RevocationReason: n.CheckRevoked, OnNonMemberRejected: n.auditNonMemberRejection,
+		IsOperator: n.mayUseOperatorReserve, OnDuplicateProcess: n.splitBrainMonitor.RecordDuplicateProcess,
 	})
 	if err != nil {
 		return err
@@ -173,7 +174,8 @@ func (n *Node) buildComponents() error {
 		Clocks: deps.Clocks, Logger: deps.Logger, IncludeStatusCounts: deps.Observer != nil, StopCh: n.lifetimeCtx.Done(),
 		InitialConnID: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, AuditLog: deps.AuditLog, OnPanic: deps.OnPanic,
 		FreeDiskBytes: deps.FreeDiskBytes, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrainMonitor: n.splitBrainMonitor,
-		RequestMeter: n.RequestMeter(), WriteBugReport: deps.WriteBugReport, Tracer: tracer, HealthProblems: n.HealthProblems, AlertIgnoredPaths: cfg.AlertIgnoredPaths,
+		RequestMeter: n.RequestMeter(), WriteBugReport: deps.WriteBugReport, Tracer: tracer,
+		HealthProblems: n.HealthProblems, AlertIgnoredPaths: cfg.AlertIgnoredPaths,
 	})
 	if deps.AuditLog != nil {
 		n.replica.Subscribe(deps.AuditLog)

@@ -74,6 +74,7 @@ func TestOnlyTheLeaderObservesAnEntryAndOnlyOnce(t *testing.T) {
 		c.Await("the end of the session", func() bool { return c.Node(leader).Stats().EngineCounts.Grants == 0 })
 		observer.mu.Lock()
 		defer observer.mu.Unlock()
-		assert.Equal(t, []int{2, 1, 1, 1, 1}, []int{observer.leadershipCount, observer.openedSessionCount, observer.grantCount, observer.heartbeatCount, observer.expiryCount})
+		assert.Equal(t, []int{2, 1, 1, 1, 1},
+			[]int{observer.leadershipCount, observer.openedSessionCount, observer.grantCount, observer.heartbeatCount, observer.expiryCount})
 	})
 }

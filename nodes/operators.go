@@ -30,7 +30,9 @@ const capabilitiesTimeout = time.Second
 // fetchCapabilities returns nil on timeout.
 func (n *Node) fetchCapabilities(ctx context.Context, node string) *lockstepv1.CapabilitiesReply {
 	replies := make(chan *lockstepv1.CapabilitiesReply, 1)
-	n.peerRPC.SendRequest(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}},
+	n.peerRPC.SendRequest(node, &lockstepv1.PeerRequest{
+		Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}},
+	},
 		func(reply *lockstepv1.PeerReply) { replies <- reply.GetCapabilities() })
 	timer := n.deps.Clocks.Mono.NewTimer(capabilitiesTimeout)
 	defer timer.Stop()

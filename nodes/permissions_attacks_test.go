@@ -53,7 +53,9 @@ var attacksByRequestType = map[protoreflect.Name]attackCase{
 		}
 	}, matchRejectionReason(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
 	"end_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: a.forgedVictimHeader()}}}
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: a.forgedVictimHeader()}},
+		}
 	}, isNotBound},
 	"acquire": {func(a *attacker) *lockstepv1.ClientFrame { return a.acquireFrame("/victim/1", 0, 0) }, isForbidden},
 	"release": {func(a *attacker) *lockstepv1.ClientFrame {
@@ -62,7 +64,9 @@ var attacksByRequestType = map[protoreflect.Name]attackCase{
 		}}
 	}, matchRejectionReason(lockstepv1.Reason_REASON_NOT_HOLDER)},
 	"cancel": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.forgedVictimHeader(), TargetSequence: 1}}}
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.forgedVictimHeader(), TargetSequence: 1}},
+		}
 	}, isNotBound},
 	"get_session": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: a.victimSession}}}
@@ -143,7 +147,9 @@ var attacksByRequestType = map[protoreflect.Name]attackCase{
 	}, isForbidden},
 	"ack_revocation": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_AckRevocation{AckRevocation: &lockstepv1.AckRevocation{Header: a.forgedVictimHeader(), RevocationNumber: 1}},
+			Body: &lockstepv1.ClientFrame_AckRevocation{
+				AckRevocation: &lockstepv1.AckRevocation{Header: a.forgedVictimHeader(), RevocationNumber: 1},
+			},
 		}
 	}, isNotBound},
 	"send_heartbeats": {func(a *attacker) *lockstepv1.ClientFrame {
@@ -201,7 +207,9 @@ var attacksByRequestType = map[protoreflect.Name]attackCase{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{Header: a.nextHeader()}}}
 	}, isForbidden},
 	"transfer_range": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: &lockstepv1.TransferRange{Header: a.nextHeader()}}}
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: &lockstepv1.TransferRange{Header: a.nextHeader()}},
+		}
 	}, isForbidden},
 	"accept_range": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcceptRange{AcceptRange: &lockstepv1.AcceptRange{Header: a.nextHeader()}}}
@@ -220,7 +228,9 @@ var attacksByRequestType = map[protoreflect.Name]attackCase{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: leakedLeaseSecret}}}
 	}, isForbidden},
 	"release_lease": {func(*attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: leakedLeaseSecret}}}
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: leakedLeaseSecret}},
+		}
 	}, isForbidden},
 	"await_lease": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: leakedLeaseSecret}}}

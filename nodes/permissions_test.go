@@ -96,7 +96,8 @@ func TestRejectionsHideUnreadableNames(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newRawClient(t, c, "ops", c.AwaitLeader())
 		require.NotNil(t, ops.opsStream.MustCall(aclFrame(ops, 0,
-			allowRule("ops", "/", authz.Admin), allowRule(victimName, "/shared", authz.Acquire), allowRule("stranger", "/shared/mine", authz.Acquire),
+			allowRule("ops", "/", authz.Admin), allowRule(victimName, "/shared", authz.Acquire),
+			allowRule("stranger", "/shared/mine", authz.Acquire),
 		)).GetDone())
 		victim, outsider := newRawClient(t, c, victimName, c.AwaitLeader()), newRawClient(t, c, "stranger", c.AwaitLeader())
 
@@ -260,7 +261,8 @@ func TestConfiguredOperators(t *testing.T) {
 		assert.True(t, isForbidden(revoke(bob)))
 		assert.True(t, isForbidden(bob.opsStream.MustCall(aclFrame(bob, 0, allowRule("bob", "/", authz.Admin)))))
 		assert.NotNil(t, revoke(ann).GetRevoked())
-		require.NotNil(t, ann.opsStream.MustCall(aclFrame(ann, 0, allowRule("ops-ann", "/", authz.Admin), allowRule("bob", "/bob", authz.Admin))).GetDone())
+		require.NotNil(t, ann.opsStream.MustCall(aclFrame(ann, 0, allowRule("ops-ann", "/", authz.Admin),
+			allowRule("bob", "/bob", authz.Admin))).GetDone())
 		assert.False(t, c.Node(c.AwaitLeader()).IsOperator("ops-bert"), "from the first rule on, the permissions decide")
 	})
 }

@@ -51,7 +51,8 @@ func FuzzRequestsOnStreams(f *testing.F) {
 			var clients []*fuzzClient
 			for i, name := range []string{"nobody", "reader", "user", "team", "ops"} {
 				s := &fuzzClient{
-					t: t, cluster: c, principal: name, isOperator: !hasACL || name == "ops", RequestGenerator: nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(seed, uint64(i)))},
+					t: t, cluster: c, principal: name, isOperator: !hasACL || name == "ops",
+					RequestGenerator: nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(seed, uint64(i)))},
 				}
 				s.network, _ = c.NewClientHost(name)
 				clients = append(clients, s)

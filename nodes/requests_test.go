@@ -255,7 +255,9 @@ func TestRequestsReportNoQuorum(t *testing.T) {
 			lockstepv1.Code_CODE_NO_LEADER, lockstepv1.Code_CODE_NO_QUORUM, lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 		}, problem.GetCode())
 		assert.NotEmpty(t, problem.GetDetail())
-		status := g.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}).GetStatus()
+		status := g.opsStream.MustCall(&lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}},
+		}).GetStatus()
 		assert.False(t, status.GetQuorum())
 		assert.EqualValues(t, 1, status.GetSessions())
 		for _, name := range c.Names() {

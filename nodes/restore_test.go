@@ -169,7 +169,8 @@ func recoverFromDisk(t *testing.T, c *nodestest.Cluster, name string, disk *mems
 			others[member] = c.Address(member)
 		}
 	}
-	return beginEpoch(t, c, state, recovery.Config{Node: name, Members: map[string]string{name: c.Address(name)}, FormerMembers: others, Now: now})
+	return beginEpoch(t, c, state,
+		recovery.Config{Node: name, Members: map[string]string{name: c.Address(name)}, FormerMembers: others, Now: now})
 }
 
 func isServingFunc(c *nodestest.Cluster, name string) func() bool {

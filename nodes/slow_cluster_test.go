@@ -237,7 +237,8 @@ func TestDistantMemberIsPromotedUnderLoad(t *testing.T) {
 		sleepFor(3 * time.Second)
 		require.NoError(t, c.Node(c.nodesLeaderFirst[0]).AddVoter(t.Context(), "n4", c.Address("n4")))
 		sleepFor(10 * time.Second)
-		assert.True(t, slices.ContainsFunc(c.Node(c.nodesLeaderFirst[0]).Members(), func(s raftwire.Server) bool { return s.Node == "n4" && s.IsVoter }))
+		assert.True(t, slices.ContainsFunc(c.Node(c.nodesLeaderFirst[0]).Members(),
+			func(s raftwire.Server) bool { return s.Node == "n4" && s.IsVoter }))
 	})
 }
 

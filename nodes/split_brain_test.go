@@ -106,37 +106,38 @@ func TestSplitBrainHasNoFalseAlarms(t *testing.T) {
 		cfg.TrailingLogs = 8
 		cfg.SnapshotInterval = time.Second
 	}
-	runIdleAndBusy(t, nodestest.Config{Latency: 20 * time.Millisecond, ConfigureNode: snapshots}, func(t *testing.T, c *nodestest.Cluster, work func()) {
-		quiet := func(after string) {
-			runForThreeDigestRounds(c, func() {
-				work()
-				require.Empty(t, collectSplitBrainFindings(c), "after %s", after)
-			})
-		}
-		c.Node("n3").SetMaxClusterVersion(engine.MaxClusterVersion - 1)
-		acquirePermanentLease(t, c, "/held")
-		for _, name := range c.Names() {
-			c.Crash(name)
-			quiet("a crash")
-			c.StartNode(name)
-			quiet("a restart")
-		}
-		require.Equal(t, engine.MaxClusterVersion, c.Node("n1").ClusterVersion(), "the restarts were a rolling upgrade")
+	runIdleAndBusy(t, nodestest.Config{Latency: 20 * time.Millisecond, ConfigureNode: snapshots},
+		func(t *testing.T, c *nodestest.Cluster, work func()) {
+			quiet := func(after string) {
+				runForThreeDigestRounds(c, func() {
+					work()
+					require.Empty(t, collectSplitBrainFindings(c), "after %s", after)
+				})
+			}
+			c.Node("n3").SetMaxClusterVersion(engine.MaxClusterVersion - 1)
+			acquirePermanentLease(t, c, "/held")
+			for _, name := range c.Names() {
+				c.Crash(name)
+				quiet("a crash")
+				c.StartNode(name)
+				quiet("a restart")
+			}
+			require.Equal(t, engine.MaxClusterVersion, c.Node("n1").ClusterVersion(), "the restarts were a rolling upgrade")
 
-		disks := crashAndWipeAll(c)
-		restoreFromDisk(t, c, "n1", disks["n1"], restoreTime)
-		c.SwapDisk("n3", disks["n3"])
-		for _, name := range c.Names() {
-			c.StartNode(name)
-		}
-		quiet("a restore that one node has missed")
-		c.Crash("n3")
-		c.SwapDisk("n3", nil)
-		c.StartNode("n3")
-		c.Await("three votes", func() bool { return len(votersKnownTo(c, "n1")) == 3 })
-		addReplica(t, c, "n4")
-		quiet("new members")
-	})
+			disks := crashAndWipeAll(c)
+			restoreFromDisk(t, c, "n1", disks["n1"], restoreTime)
+			c.SwapDisk("n3", disks["n3"])
+			for _, name := range c.Names() {
+				c.StartNode(name)
+			}
+			quiet("a restore that one node has missed")
+			c.Crash("n3")
+			c.SwapDisk("n3", nil)
+			c.StartNode("n3")
+			c.Await("three votes", func() bool { return len(votersKnownTo(c, "n1")) == 3 })
+			addReplica(t, c, "n4")
+			quiet("new members")
+		})
 }
 
 func TestStaleCopySplitBrainLastsUntilRepair(t *testing.T) {

@@ -53,7 +53,8 @@ type PasswordExpiry struct {
 func (n *Node) Stats() Stats {
 	stats := Stats{
 		RequestCount: n.server.RequestCount(), PanicCount: n.server.PanicCount(), FailedGrantValidations: n.server.FailedGrantValidations(),
-		AuditRecordsLost: n.server.AuditRecordsLost(), Peers: n.peers.Stats(), Watches: n.watchHub.Stats(), SplitBrainFindings: n.SplitBrainFindings(),
+		AuditRecordsLost: n.server.AuditRecordsLost(), Peers: n.peers.Stats(), Watches: n.watchHub.Stats(),
+		SplitBrainFindings: n.SplitBrainFindings(),
 	}
 	stats.Routes = n.server.Routes()
 	stats.DirectClients, stats.RelayedClients = n.server.ConnectionCounts()

@@ -39,11 +39,14 @@ func (k *stolenKeyAttacker) dial(to string) transport.Conn {
 }
 
 // sendHello opens a stream and returns the response to its Hello, or nil if the node closes the connection instead.
-func (k *stolenKeyAttacker) sendHello(conn transport.Conn, to string, purpose transport.StreamPurpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
+func (k *stolenKeyAttacker) sendHello(
+	conn transport.Conn, to string, purpose transport.StreamPurpose, hello *lockstepv1.Hello,
+) *lockstepv1.Welcome {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), 10*time.Second)
 	defer cancel()
-	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.ProtocolVersion, nodestest.DefaultClusterName, 1, k.node, to
+	hello.Version, hello.Cluster = peers.ProtocolVersion, nodestest.DefaultClusterName
+	hello.Epoch, hello.FromNode, hello.ToNode = 1, k.node, to
 	welcome, err := peers.SendHello(ctx, conn, purpose, hello)
 	if err != nil {
 		return nil
@@ -135,7 +138,8 @@ func TestNonMemberKeyUseIsAudited(t *testing.T) {
 		} {
 			k := stealNodeKey(t, c, node)
 			for range 2 {
-				require.NotNil(t, k.sendHello(k.dial(c.AwaitLeader()), c.AwaitLeader(), transport.PurposeOps, &lockstepv1.Hello{Kind: kind}).GetProblem())
+				require.NotNil(t, k.sendHello(k.dial(c.AwaitLeader()), c.AwaitLeader(), transport.PurposeOps,
+					&lockstepv1.Hello{Kind: kind}).GetProblem())
 			}
 			recorded := auditLog.TakeRecords(audit.ActionConnectionRejected)
 			require.Len(t, recorded, 1, "%s", kind)

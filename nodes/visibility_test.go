@@ -32,7 +32,10 @@ func (*sensitiveAuditLog) Search(ctx context.Context, q audit.Query) (audit.Sear
 		{Action: audit.ActionRejected, Path: "/mine/1", Host: "private-address:1", Address: "private-address:1"},
 		{Action: audit.ActionPermissionsSet, Path: "/", Reason: "+ private-rule may read at /"},
 		{Action: audit.ActionConnectionRejected, Reason: "the password private-serial has expired"},
-		{Action: audit.ActionGap, GapAction: audit.ActionRoutine, Principal: "hidden-principal", LostRecords: 7, GapAfterPosition: &audit.Position{Epoch: 1, Index: 2}},
+		{
+			Action: audit.ActionGap, GapAction: audit.ActionRoutine, Principal: "hidden-principal",
+			LostRecords: 7, GapAfterPosition: &audit.Position{Epoch: 1, Index: 2},
+		},
 	} {
 		r.Time, r.Position = time.Unix(1000, 0), audit.Position{Epoch: 1, Index: uint64(i + 1)}
 		text = audit.AppendLine(text, &r)
@@ -81,11 +84,14 @@ func createHiddenState(t *testing.T, c *nodestest.Cluster) {
 	ops := newRawClient(t, c, "ops", c.AwaitLeader())
 	acl := aclFrame(ops, 0,
 		allowRule("ops", "/", authz.Admin), allowRule("auditor", "/", authz.Read), allowRule("tenant", "/mine", authz.Acquire),
-		allowRule("neighbor", "/", authz.Acquire), allowRule("hidden-principal", "/", authz.Acquire|authz.Value), allowRule("private-rule", "/", authz.Read),
+		allowRule("neighbor", "/", authz.Acquire), allowRule("hidden-principal", "/", authz.Acquire|authz.Value),
+		allowRule("private-rule", "/", authz.Read),
 	)
 	acl.GetSetAcl().GetAcl().Quotas = []*lockstepv1.Quota{{Principal: "*", Requests: 100_000}}
 	require.NotNil(t, ops.opsStream.MustCall(acl).GetDone())
-	caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{Principal: "neighbor", Address: "private-address:1", CertSerial: "private-serial"})
+	caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{
+		Principal: "neighbor", Address: "private-address:1", CertSerial: "private-serial",
+	})
 	require.NoError(t, err)
 	neighbor := gatewayClient{caller, t}
 	session := neighbor.openSession()
@@ -100,7 +106,8 @@ func createHiddenState(t *testing.T, c *nodestest.Cluster) {
 		Path: "/hidden-path", Id: "v1", Host: "hidden-host", Token: token, Nonce: string(leakedLeaseSecret),
 	}}})
 	require.NotNil(t, neighbor.mustHandle(newAcquireFrame(session, 2, "/hidden-path", -1)).GetQueued())
-	require.Equal(t, lockstepv1.Reason_REASON_DEADLOCK, hidden.opsStream.MustCall(hidden.acquireFrame("/mine/1", -1, 0)).GetRejection().GetReason())
+	require.Equal(t, lockstepv1.Reason_REASON_DEADLOCK,
+		hidden.opsStream.MustCall(hidden.acquireFrame("/mine/1", -1, 0)).GetRejection().GetReason())
 	newRawClient(t, c, "tenant", c.AwaitLeader()).acquireQueued("/mine/1")
 	sleep(c, time.Second/2)
 }

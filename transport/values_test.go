@@ -22,7 +22,8 @@ func encodeFrameWithKeys(n int) []byte {
 
 func TestDecodeRequestRejectsTooManyValues(t *testing.T) {
 	require.NoError(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestProtoValues-1), new(lockstepv1.ClientFrame)))
-	require.ErrorIs(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestProtoValues), new(lockstepv1.ClientFrame)), transport.ErrMalformed)
+	require.ErrorIs(t, transport.DecodeRequest(encodeFrameWithKeys(transport.MaxRequestProtoValues), new(lockstepv1.ClientFrame)),
+		transport.ErrMalformed)
 }
 
 func TestRequestSchemaIsNotRecursive(t *testing.T) {

@@ -36,8 +36,9 @@ var (
 	Locks        = newLimit(ScopeBudget, "locks", "locks in use or with a value, and their ancestors", remedyAddCluster)
 	MemoryBytes  = newLimit(ScopeBudget, "memory_bytes", "memory for grants, leases and waiters", remedyAddCluster)
 	ValueBytes   = newLimit(ScopeBudget, "value_bytes", "total size of values", "clear unused values")
-	RateLimiters = newLimit(ScopeBudget, "rate_limiters", "rate limiters that are refilling", "use fewer keys or shorter periods, or add a cluster")
-	RunRecords   = newLimit(ScopeBudget, "run_records", "run records", "use `lockstep runs prune`, and set a retention period")
+	RateLimiters = newLimit(ScopeBudget, "rate_limiters", "rate limiters that are refilling",
+		"use fewer keys or shorter periods, or add a cluster")
+	RunRecords = newLimit(ScopeBudget, "run_records", "run records", "use `lockstep runs prune`, and set a retention period")
 
 	RateReceipts = newLimit(ScopeCluster, "rate_receipts", "rate limit requests allowed in the last 30 s", "request permits in batches")
 	RateWaiters  = newLimit(ScopeCluster, "rate_waiters", "queued rate limit requests", "shorten the waits")
@@ -61,10 +62,12 @@ var (
 
 	ACLRules       = newLimit(ScopeCluster, "acl_rules", "ACL rules", remedyUsePatterns)
 	ACLQuotas      = newLimit(ScopeCluster, "acl_quotas", "quota entries", remedyUsePatterns)
-	ACLRevocations = newLimit(ScopeCluster, "acl_revocations", "revocation entries", "revoke names or patterns instead of individual credentials")
-	Passwords      = newLimit(ScopeCluster, "passwords", "issued passwords", "revoke unused passwords")
+	ACLRevocations = newLimit(ScopeCluster, "acl_revocations", "revocation entries",
+		"revoke names or patterns instead of individual credentials")
+	Passwords = newLimit(ScopeCluster, "passwords", "issued passwords", "revoke unused passwords")
 
-	RoutedNamespaces   = newLimit(ScopeCluster, "routed_namespaces", "namespaces with their own route", "move / instead of individual namespaces")
+	RoutedNamespaces = newLimit(ScopeCluster, "routed_namespaces", "namespaces with their own route",
+		"move / instead of individual namespaces")
 	SpreadNamespaces   = newLimit(ScopeCluster, "spread_namespaces", "namespaces spread across clusters", "move whole namespaces instead")
 	RouteTableBytes    = newLimit(ScopeCluster, "route_bytes", "size of the route table", "use fewer routes")
 	FederationClusters = newLimit(ScopeCluster, "clusters", "clusters ever added to the federation", "reuse existing clusters")

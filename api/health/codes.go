@@ -56,10 +56,12 @@ const (
 
 var nodeCodeSeverities = map[Code]Severity{
 	NodeNotRunning: SeverityFatal, ListenerFailed: SeverityFatal,
-	NodeNotJoined: SeverityError, DiskRejected: SeverityError, NoLeader: SeverityError, NodeLagging: SeverityError, DiskFull: SeverityError, DiskUnwritable: SeverityError,
+	NodeNotJoined: SeverityError, DiskRejected: SeverityError, NoLeader: SeverityError,
+	NodeLagging: SeverityError, DiskFull: SeverityError, DiskUnwritable: SeverityError,
 	DiskStalled: SeverityError, NoFileDescriptors: SeverityError, CertificateExpired: SeverityError, CertificateRevoked: SeverityError,
 	SplitBrain: SeverityCritical, ClusterInactive: SeverityCritical, ClusterRemoved: SeverityCritical,
-	DiskLow: SeverityWarning, DiskSlow: SeverityWarning, CertificateExpiring: SeverityWarning, AuditFailing: SeverityWarning, BackupFailing: SeverityWarning,
+	DiskLow: SeverityWarning, DiskSlow: SeverityWarning, CertificateExpiring: SeverityWarning,
+	AuditFailing: SeverityWarning, BackupFailing: SeverityWarning,
 	NoBackups: SeverityWarning, AdminListenerFailed: SeverityWarning, RestartRequired: SeverityWarning, ConfigInvalid: SeverityWarning,
 	TooFewVoters: SeverityWarning, StaleAddresses: SeverityWarning,
 }

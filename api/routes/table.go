@@ -40,7 +40,8 @@ type Table struct {
 }
 
 // ClusterInactiveMessage is the error message that a cluster returns until its routing table is confirmed.
-const ClusterInactiveMessage = "the cluster is inactive because it is new, wiped, restored or replaced: see `lockstep routes activate --help`"
+const ClusterInactiveMessage = "the cluster is inactive because it is new, wiped, restored or replaced: " +
+	"see `lockstep routes activate --help`"
 
 // IsClusterRemoved reports whether the table's cluster was removed from its federation. t may be nil.
 func (t *Table) IsClusterRemoved() bool { return t != nil && t.LocalCluster().State() == StateRemoved }

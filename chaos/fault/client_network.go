@@ -5,7 +5,8 @@ import "time"
 // clientNetworkKinds lists the faults that disrupt the network between clients and nodes.
 var clientNetworkKinds = []Kind{
 	{
-		Name: "client-without-leader", Family: familyNetwork, RequiredCaps: CanCutLinks, MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
+		Name: "client-without-leader", Family: familyNetwork, RequiredCaps: CanCutLinks,
+		MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
 		Guarantee:       guaranteeOneNodeSuffices,
 		Description:     "a client can reach every node except the leader",
 		HealDescription: "the client can reach that node again",
@@ -68,7 +69,8 @@ var clientNetworkKinds = []Kind{
 		HealDescription: "latency returns to normal",
 		params:          []paramDef{clientParam, delayParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.clients(), func(client string) { in.impairLinksOf(client, LinkQuality{Latency: v.timeDelta}) })
+			return in.applyToVictim(v.clientSelector, in.clients(),
+				func(client string) { in.impairLinksOf(client, LinkQuality{Latency: v.timeDelta}) })
 		},
 	},
 }
@@ -86,5 +88,6 @@ func injectSingleNodeAccess(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.partitionGroups([]string{client}, withoutName(in.members(), node)) })
+	return in.applyToVictim(v.nodeSelector, in.members(),
+		func(node string) { in.partitionGroups([]string{client}, withoutName(in.members(), node)) })
 }

@@ -69,13 +69,14 @@ var diskKinds = []Kind{
 		inject:          injectPowerCut,
 	},
 	{
-		Name: "rot", Family: familyDisk, RequiredCaps: CanCorruptDisk | CanCrash, MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
-		precondition:    hasThreeVoters,
-		Guarantee:       guaranteeDurability,
-		Description:     "synced data on a node's disk is corrupted, and the node is never restarted",
-		HealDescription: "the node is shut down and replaced by a spare, if available",
-		params:          []paramDef{nodeParam},
-		inject:          injectDiskCorruption,
+		Name: "rot", Family: familyDisk, RequiredCaps: CanCorruptDisk | CanCrash, MinDuration: 200 * time.Millisecond,
+		DoubleSelectionWeight: true,
+		precondition:          hasThreeVoters,
+		Guarantee:             guaranteeDurability,
+		Description:           "synced data on a node's disk is corrupted, and the node is never restarted",
+		HealDescription:       "the node is shut down and replaced by a spare, if available",
+		params:                []paramDef{nodeParam},
+		inject:                injectDiskCorruption,
 	},
 }
 

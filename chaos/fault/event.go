@@ -61,7 +61,8 @@ const (
 var eventNames = []string{
 	"none", EventElected: "elected", EventVoterAdded: "vote-given", EventVoterRemoved: "vote-taken",
 	EventDiskSwapped: "other-disk", EventSessionUnresponsive: "silence", EventQuorumCheck: "quorum-check",
-	EventAppendingLog: "appending", EventVoted: "voted", EventDiscardingLog: "discarding", EventJoining: "joining", EventRemovingMember: "removal",
+	EventAppendingLog: "appending", EventVoted: "voted", EventDiscardingLog: "discarding",
+	EventJoining: "joining", EventRemovingMember: "removal",
 	EventGatewayBurst: "rush", EventMoveStep: "mover",
 	EventCampaigning: "campaigning", EventSendingSnapshot: "sending-snapshot", EventReceivingSnapshot: "receiving-snapshot",
 	EventOpeningSession: "opening", EventAcquiring: "acquiring", EventConverting: "converting", EventReleasing: "releasing",

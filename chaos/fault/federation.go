@@ -118,7 +118,9 @@ func (s MoveStep) String() string { return planfield.EnumName(s, moveStepNames) 
 
 var moveParams = []paramDef{
 	func(v *paramValues) planfield.Field {
-		return planfield.WordSpec{Ptr: &v.rangeMove.Path, Default: "/", Validate: checkLockPath, SampleWords: []string{"/", "/a", "/s/1"}}.ToField("path")
+		return planfield.WordSpec{
+			Ptr: &v.rangeMove.Path, Default: "/", Validate: checkLockPath, SampleWords: []string{"/", "/a", "/s/1"},
+		}.ToField("path")
 	},
 	func(v *paramValues) planfield.Field { return planfield.Int("slots", &v.rangeMove.SlotCount, 0, 256, 0) },
 	func(v *paramValues) planfield.Field {

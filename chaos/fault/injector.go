@@ -60,8 +60,9 @@ func compareLinks(a, b directedLink) int {
 func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Duration, do func())) *Injector {
 	o := &Injector{
 		target: target, capabilities: target.Capabilities(), cluster: cluster, scheduleAction: schedule, backgroundTasks: newBackgroundTasks(),
-		cutLinks: overrideMap[directedLink, struct{}]{}, pausedProcesses: overrideMap[string, PauseMode]{}, keptDownProcesses: overrideMap[string, struct{}]{},
-		swappedDisks: overrideMap[string, DiskContents]{}, intruders: overrideMap[string, struct{}]{},
+		cutLinks: overrideMap[directedLink, struct{}]{}, pausedProcesses: overrideMap[string, PauseMode]{},
+		keptDownProcesses: overrideMap[string, struct{}]{},
+		swappedDisks:      overrideMap[string, DiskContents]{}, intruders: overrideMap[string, struct{}]{},
 		linkQuality: newTargetSetting(func(link directedLink, states []LinkQuality) error {
 			return target.SetLinkQuality(link.from, link.to, worstLinkQuality(states))
 		}),

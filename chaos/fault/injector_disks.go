@@ -109,7 +109,8 @@ func (i *Injector) allNodesHealthy() bool {
 	defer i.mu.Unlock()
 	isNode := func(name string) bool { return !IsClient(name) }
 	isNodeLink := func(link directedLink) bool { return isNode(link.from) && isNode(link.to) }
-	if i.cutLinks.anyKeyMatches(isNodeLink) || i.linkQuality.anyKeyMatches(isNodeLink) || i.pausedProcesses.anyKeyMatches(isNode) || i.diskQuality.anyKeyMatches(isNode) ||
+	if i.cutLinks.anyKeyMatches(isNodeLink) || i.linkQuality.anyKeyMatches(isNodeLink) ||
+		i.pausedProcesses.anyKeyMatches(isNode) || i.diskQuality.anyKeyMatches(isNode) ||
 		i.preemptions.anyKeyMatches(isNode) || i.keptDownProcesses.anyKeyMatches(isNode) || len(i.preFaultCleanups) > 0 {
 		return false
 	}

@@ -135,7 +135,8 @@ var linkKinds = []Kind{
 		HealDescription: "no more connections are forgotten",
 		params:          []paramDef{nodeParam, durationParam(20*time.Millisecond, 2*time.Second, 500*time.Millisecond)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{DropIdleAfter: v.timeDelta}) })
+			return in.applyToVictim(v.nodeSelector, in.members(),
+				func(node string) { in.impairLinksOf(node, LinkQuality{DropIdleAfter: v.timeDelta}) })
 		},
 	},
 	{

@@ -42,9 +42,11 @@ type paramDef func(v *paramValues) planfield.Field
 func nodeParam(v *paramValues) planfield.Field {
 	return nodeSelectorField(&v.nodeSelector, selectorAny)
 }
+
 func followerParam(v *paramValues) planfield.Field {
 	return nodeSelectorField(&v.nodeSelector, selectorFollower)
 }
+
 func clientParam(v *paramValues) planfield.Field {
 	return clientSelectorField("client", &v.clientSelector)
 }
@@ -53,15 +55,19 @@ func allNodesParam(v *paramValues) planfield.Field { return planfield.Bool("all"
 func leaveOldDiskParam(v *paramValues) planfield.Field {
 	return planfield.Bool("forgotten", &v.leaveOldDisk)
 }
+
 func restartClientsParam(v *paramValues) planfield.Field {
 	return planfield.Bool("fresh", &v.restartClients)
 }
+
 func inboundOnlyParam(v *paramValues) planfield.Field {
 	return planfield.Bool("inbound", &v.inboundOnly)
 }
+
 func cutAllVotersParam(v *paramValues) planfield.Field {
 	return planfield.Bool("never", &v.cutAllVoters)
 }
+
 func skipNodeReplacementParam(v *paramValues) planfield.Field {
 	return planfield.Bool("rejected", &v.skipNodeReplacement)
 }
@@ -71,18 +77,23 @@ func cutClientsParam(v *paramValues) planfield.Field { return planfield.Bool("cl
 func bandwidthParam(v *paramValues) planfield.Field {
 	return planfield.Int("bytes", &v.byteLimit, 1<<10, 1<<30, 64<<10)
 }
+
 func diskCountParam(v *paramValues) planfield.Field {
 	return planfield.Int("disks", &v.diskCount, 1, 4, 1)
 }
+
 func memberCountParam(v *paramValues) planfield.Field {
 	return planfield.Int("members", &v.memberCount, 1, 9, 1)
 }
+
 func intruderCountParam(v *paramValues) planfield.Field {
 	return planfield.Int("nodes", &v.intruderCount, 1, len(intruderMachines), 2)
 }
+
 func nodePairCountParam(v *paramValues) planfield.Field {
 	return planfield.Int("pairs", &v.nodePairCount, 1, 8, 1)
 }
+
 func leaderSideNodesParam(v *paramValues) planfield.Field {
 	return planfield.OptionalInt("with", &v.leaderSideNodes, 4, 2)
 }
@@ -90,6 +101,7 @@ func leaderSideNodesParam(v *paramValues) planfield.Field {
 func stopModeParam(v *paramValues) planfield.Field {
 	return planfield.Enum("how", &v.stopMode, stopModeNames, stopGraceful)
 }
+
 func unsyncedWritesParam(v *paramValues) planfield.Field {
 	return planfield.Enum("unsynced", &v.unsyncedWrites, unsyncedWritesNames, UnsyncedKept)
 }
@@ -97,15 +109,19 @@ func unsyncedWritesParam(v *paramValues) planfield.Field {
 func runTimeParam(v *paramValues) planfield.Field {
 	return shortDurationField("free", &v.runTime, 200*time.Millisecond)
 }
+
 func pauseTimeParam(v *paramValues) planfield.Field {
 	return shortDurationField("frozen", &v.pauseTime, 200*time.Millisecond)
 }
+
 func delayParam(v *paramValues) planfield.Field {
 	return shortDurationField("by", &v.timeDelta, 200*time.Millisecond)
 }
+
 func delayAfterRestartParam(v *paramValues) planfield.Field {
 	return shortDurationField("after", &v.delayAfterRestart, 100*time.Millisecond)
 }
+
 func lossStallParam(v *paramValues) planfield.Field {
 	return shortDurationField("stall", &v.lossStall, 100*time.Millisecond)
 }

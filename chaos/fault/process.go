@@ -142,7 +142,8 @@ var processKinds = []Kind{
 		HealDescription: "the engine catches up",
 		params:          []paramDef{nodeParam, durationParam(time.Millisecond, 5*time.Second, 100*time.Millisecond)},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.preemptThreads(node, Preemption{ApplyDelay: v.timeDelta}) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(),
+				func(node string) { in.preemptThreads(node, Preemption{ApplyDelay: v.timeDelta}) })
 		},
 	},
 	{

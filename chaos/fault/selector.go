@@ -34,7 +34,9 @@ func checkNodeSelector(s string) error {
 }
 
 func clientSelectorField(name string, ptr *string) planfield.Field {
-	return planfield.WordSpec{Ptr: ptr, Default: selectorAny, Validate: checkClientSelector, SampleWords: []string{selectorAny, "c1", "c3"}}.ToField(name)
+	return planfield.WordSpec{
+		Ptr: ptr, Default: selectorAny, Validate: checkClientSelector, SampleWords: []string{selectorAny, "c1", "c3"},
+	}.ToField(name)
 }
 
 func checkClientSelector(s string) error {

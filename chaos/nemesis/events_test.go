@@ -54,7 +54,8 @@ func TestFaultsBeginAtEvents(t *testing.T) {
 				assert.NoError(t, n.InjectFaults(context.Background()))
 				assert.Equal(t, c.want, got)
 				fired := len(c.want) / 2
-				assert.Equal(t, []FaultTally{{Kind: p.Faults[0].KindName(), PlannedCount: 1, InjectedCount: fired, SkippedCount: 1 - fired}}, n.FaultTallies())
+				assert.Equal(t, []FaultTally{{Kind: p.Faults[0].KindName(), PlannedCount: 1, InjectedCount: fired, SkippedCount: 1 - fired}},
+					n.FaultTallies())
 			})
 		})
 	}

@@ -43,7 +43,10 @@ func checkKindLifecycle(t *testing.T, kind fault.Kind, seed uint64) {
 	if kind.RequiredCaps.Has(fault.CanFederate) {
 		settings.Clusters = 2
 	}
-	planned := plan.Fault{ID: 7, StartAt: 5 * time.Second, Trigger: kind.Trigger, Duration: max(kind.MinDuration, 10*time.Second), Effect: fault.NewEffect(kind.Name)}
+	planned := plan.Fault{
+		ID: 7, StartAt: 5 * time.Second, Trigger: kind.Trigger, Duration: max(kind.MinDuration, 10*time.Second),
+		Effect: fault.NewEffect(kind.Name),
+	}
 	cluster := plan.Plan{Settings: settings}.FirstCluster()
 	cluster.Clients = []string{"c1", "c2", "c3"}
 	require.True(t, kind.AppliesTo(cluster))
@@ -73,7 +76,8 @@ func checkKindLifecycle(t *testing.T, kind fault.Kind, seed uint64) {
 		return // these faults are permanent
 	}
 	assert.Empty(t, target.activeEffects(), "it heals: %v", target.callLog)
-	if kind.MinDuration > 0 && kind.Family != "membership" && !kind.MatchesAnyName([]string{"drop-connections", "shape=swizzle", "permissions"}) {
+	if kind.MinDuration > 0 && kind.Family != "membership" &&
+		!kind.MatchesAnyName([]string{"drop-connections", "shape=swizzle", "permissions"}) {
 		assert.NotEmpty(t, effects[0], "there is something to see while it lasts")
 	}
 }

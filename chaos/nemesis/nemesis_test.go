@@ -19,7 +19,9 @@ import (
 )
 
 // runPlanText runs a plan against a fake target. The callbacks configure the target and inspect the result.
-func runPlanText(t *testing.T, text string, configure func(*fakeTarget), inspect func(*fakeTarget, *Nemesis)) (*fakeTarget, []history.Fault) {
+func runPlanText(t *testing.T, text string, configure func(*fakeTarget), inspect func(*fakeTarget, *Nemesis)) (*fakeTarget,
+	[]history.Fault,
+) {
 	t.Helper()
 	p, err := plan.Parse(text)
 	require.NoError(t, err)

@@ -69,7 +69,9 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 	if err := errors.Join(err, <-superviseErr); err != nil {
 		return o, err
 	}
-	n.recorder.Record(history.Phase{Name: history.PhaseSettled, Nodes: o.LaggingNodes, Clients: o.UnfinishedClients, Remaining: o.RemainingState})
+	n.recorder.Record(history.Phase{
+		Name: history.PhaseSettled, Nodes: o.LaggingNodes, Clients: o.UnfinishedClients, Remaining: o.RemainingState,
+	})
 	n.recorder.Record(history.Phase{Name: history.PhaseEnd})
 	return o, nil
 }

@@ -59,8 +59,10 @@ func (a *AcquireAll) PerLockAcquires() []Acquire {
 	all := make([]Acquire, len(a.Locks))
 	for i, l := range a.Locks {
 		all[i] = Acquire{
-			Path: l.Path, Mode: l.Mode, Permits: l.Permits, TotalPermits: l.TotalPermits, Priority: a.Priority, MaxWait: a.MaxWait, HoldLimit: a.HoldLimit, LockDelay: a.LockDelay,
-			Timeout: a.Timeout, API: APILockHandle, Owner: a.Owner, HoldFor: a.HoldFor, WriteInterval: a.WriteInterval, RevokeReleaseDelay: a.RevokeReleaseDelay, EndAction: a.EndAction,
+			Path: l.Path, Mode: l.Mode, Permits: l.Permits, TotalPermits: l.TotalPermits, Priority: a.Priority,
+			MaxWait: a.MaxWait, HoldLimit: a.HoldLimit, LockDelay: a.LockDelay,
+			Timeout: a.Timeout, API: APILockHandle, Owner: a.Owner, HoldFor: a.HoldFor, WriteInterval: a.WriteInterval,
+			RevokeReleaseDelay: a.RevokeReleaseDelay, EndAction: a.EndAction,
 		}
 	}
 	return all
@@ -90,7 +92,8 @@ func (s Step) Acquires() []Acquire {
 // HasMultiLockRequests reports whether the plan has multi-lock requests. These wait in every lock's queue and block
 // the requests behind them.
 func (p Plan) HasMultiLockRequests() bool {
-	return len(ActionsOfType[*AcquireAll](p)) > 0 || slices.ContainsFunc(ActionsOfType[*Lease](p), func(a *Lease) bool { return len(a.Locks) > 1 })
+	return len(ActionsOfType[*AcquireAll](p)) > 0 ||
+		slices.ContainsFunc(ActionsOfType[*Lease](p), func(a *Lease) bool { return len(a.Locks) > 1 })
 }
 
 // String returns the path, followed by the mode or permits unless the lock is exclusive, such as
@@ -122,7 +125,8 @@ func parseLockRequest(s string) (LockRequest, error) {
 	var permitsErr, totalErr error
 	req.Permits, permitsErr = strconv.Atoi(permits)
 	req.TotalPermits, totalErr = strconv.Atoi(total)
-	if !isSemaphore || permitsErr != nil || totalErr != nil || req.Permits < 1 || req.Permits > req.TotalPermits || req.TotalPermits > maxPermits {
+	if !isSemaphore || permitsErr != nil || totalErr != nil || req.Permits < 1 ||
+		req.Permits > req.TotalPermits || req.TotalPermits > maxPermits {
 		return req, fmt.Errorf("%q is neither a mode such as shared, nor permits such as 2of5", suffix)
 	}
 	return req, nil

@@ -86,12 +86,14 @@ func (b *GatewayBurst) fields() []planfield.Field {
 
 // UsesRedis reports whether the plan uses the Redis API.
 func (p Plan) UsesRedis() bool {
-	return p.Settings.FinalAPICheck || len(ActionsOfType[*RedisKeys](p))+len(ActionsOfType[*RedisProgram](p))+len(ActionsOfType[*GatewayBurst](p)) > 0
+	return p.Settings.FinalAPICheck ||
+		len(ActionsOfType[*RedisKeys](p))+len(ActionsOfType[*RedisProgram](p))+len(ActionsOfType[*GatewayBurst](p)) > 0
 }
 
 // UsesHTTP reports whether the plan might use the HTTP API.
 func (p Plan) UsesHTTP() bool {
-	return p.Settings.FinalAPICheck || len(ActionsOfType[*Lease](p))+len(ActionsOfType[*HTTPSession](p))+len(ActionsOfType[*SendBadRequests](p))+len(ActionsOfType[*GatewayBurst](p)) > 0
+	return p.Settings.FinalAPICheck || len(ActionsOfType[*Lease](p))+len(ActionsOfType[*HTTPSession](p))+
+		len(ActionsOfType[*SendBadRequests](p))+len(ActionsOfType[*GatewayBurst](p)) > 0
 }
 
 // RedisKeysAndLockPaths returns the Redis keys that workers acquire, which always include key 0, and the paths

@@ -22,7 +22,9 @@ func (g *generator) addGatewayBursts(r *rand.Rand) {
 	if !opts.allowExtraWorkers() || !random.OneIn(r, gatewayBurstsOneIn) {
 		return
 	}
-	step := Step{ThinkTime: 1500 * time.Millisecond, Action: &GatewayBurst{RedisCallers: random.Between(r, 6, 10), HTTPCallers: random.Between(r, 4, 6)}}
+	step := Step{
+		ThinkTime: 1500 * time.Millisecond, Action: &GatewayBurst{RedisCallers: random.Between(r, 6, 10), HTTPCallers: random.Between(r, 4, 6)},
+	}
 	g.plan.Workers = append(g.plan.Workers, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w131", Steps: []Step{step}})
 	if len(g.plan.Faults) == 0 || len(opts.FaultKinds) > 0 {
 		return
@@ -39,7 +41,10 @@ func (g *generator) addGatewayBursts(r *rand.Rand) {
 // newGatewayBurstFault generates a fault that loses or delays the responses to a gateway. Its requests still reach the other nodes.
 func (g *generator) newGatewayBurstFault(r *rand.Rand) Fault {
 	s := g.plan.Settings
-	f := Fault{Trigger: fault.EventGatewayBurst, Effect: fault.NewEffect("partition shape=one-way"), Duration: gatewayRetryTimeout + 3*s.HeartbeatTimeout + time.Second}
+	f := Fault{
+		Trigger: fault.EventGatewayBurst, Effect: fault.NewEffect("partition shape=one-way"),
+		Duration: gatewayRetryTimeout + 3*s.HeartbeatTimeout + time.Second,
+	}
 	for _, field := range f.Effect.Fields() {
 		if field.Name == "is" {
 			_ = field.Set("deaf") // cannot fail

@@ -27,7 +27,9 @@ func (g *generator) addCacheWorkers(r *rand.Rand) {
 		w := Worker{Client: client, Name: cacheWorkerName}
 		maxStale, guardTTL := logUniformTime(r, 100*time.Millisecond, 3*time.Second), logUniformTime(r, 300*time.Millisecond, 3*time.Second)
 		for range random.Between(r, 4, 10) {
-			a := &ReadValue{Path: random.Pick(r, writes...).Path, CacheStaleness: maxStale, SyncCache: random.OneIn(r, 6), ViaCacheList: random.OneIn(r, 4)}
+			a := &ReadValue{
+				Path: random.Pick(r, writes...).Path, CacheStaleness: maxStale, SyncCache: random.OneIn(r, 6), ViaCacheList: random.OneIn(r, 4),
+			}
 			setWithOneInNChance(r, 3, &a.Path, guardedLockPath)
 			if random.OneIn(r, 3) {
 				a = &ReadValue{Path: guardedLockPath, GuardTTL: guardTTL}

@@ -83,7 +83,10 @@ func (g *generator) addSharedHandleWorkers(r *rand.Rand) {
 	const pathPrefix = "/many/lock"
 	client, size := random.Pick(r, g.plan.Clients()...), logUniformInt(r, 6, 40)
 	g.addRandomWorker(r, Worker{Client: client, Name: "w121"}, 4*time.Second, func() Action {
-		a := &AcquireBurst{Path: pathPrefix, Mode: random.Pick(r, ModeExclusive, ModeExclusive, ModeShared), MaxWait: logUniformTime(r, 20*time.Millisecond, 2*time.Second)}
+		a := &AcquireBurst{
+			Path: pathPrefix, Mode: random.Pick(r, ModeExclusive, ModeExclusive, ModeShared),
+			MaxWait: logUniformTime(r, 20*time.Millisecond, 2*time.Second),
+		}
 		if random.OneIn(r, 4) {
 			a.RequestCount, a.OwnerCount = size, 1
 			a.DistinctLocks, a.HoldFor = true, logUniformTime(r, 500*time.Millisecond, 3*time.Second)

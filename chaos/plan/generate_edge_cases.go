@@ -12,7 +12,9 @@ func (g *generator) addEdgeCaseWorkers(r *rand.Rand) {
 	if !g.opts.allowExtraWorkers() {
 		return
 	}
-	for _, add := range []func(*rand.Rand){g.addFollowerReads, g.addRevocationWorkers, g.addTimedHoldWorkers, g.addSessionHijacker, g.addCacheInvalidationRace} {
+	for _, add := range []func(*rand.Rand){
+		g.addFollowerReads, g.addRevocationWorkers, g.addTimedHoldWorkers, g.addSessionHijacker, g.addCacheInvalidationRace,
+	} {
 		if random.OneIn(r, 3) {
 			add(r)
 		}
@@ -47,7 +49,8 @@ func (g *generator) addReadOnlyClient(r *rand.Rand) {
 		g.plan.Workers = append(g.plan.Workers, Worker{Client: "c1", Name: "w57", Steps: []Step{{ThinkTime: outage, Action: write}}})
 	}
 	client := numberedName("c", clients)
-	g.plan.Workers = append(g.plan.Workers, Worker{Client: client, Name: "w1", Steps: []Step{{ThinkTime: 200 * time.Millisecond, Action: read}}})
+	g.plan.Workers = append(g.plan.Workers,
+		Worker{Client: client, Name: "w1", Steps: []Step{{ThinkTime: 200 * time.Millisecond, Action: read}}})
 	if len(g.plan.Faults) == 0 || len(g.opts.FaultKinds) > 0 || s.Duration <= minFaultStart+2*outage {
 		return
 	}
@@ -76,7 +79,9 @@ func (g *generator) addFollowerReads(r *rand.Rand) {
 	acquires := ActionsOfType[*Acquire](g.plan)
 	for _, client := range g.plan.Clients() {
 		if len(acquires) > 0 {
-			steps := []Step{{Action: &Watch{Prefix: random.Pick(r, acquires...).Path, Resume: true}}, {ThinkTime: 10 * time.Second, Action: new(Idle)}}
+			steps := []Step{
+				{Action: &Watch{Prefix: random.Pick(r, acquires...).Path, Resume: true}}, {ThinkTime: 10 * time.Second, Action: new(Idle)},
+			}
 			g.plan.Workers = append(g.plan.Workers, Worker{Client: client, Name: "w67", Steps: steps})
 		}
 	}
@@ -88,7 +93,9 @@ func (g *generator) addCacheInvalidationRace(r *rand.Rand) {
 	const path = "/cached"
 	write := withDefaults(new(Acquire))
 	write.Path, write.ValueKind = path, ValuePersistent
-	steps := []Step{{ThinkTime: 700 * time.Millisecond, Action: write}, {ThinkTime: logUniformTime(r, 30*time.Millisecond, 100*time.Millisecond), Action: write}}
+	steps := []Step{{ThinkTime: 700 * time.Millisecond, Action: write}, {
+		ThinkTime: logUniformTime(r, 30*time.Millisecond, 100*time.Millisecond), Action: write,
+	}}
 	g.plan.Workers = append(g.plan.Workers, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w68", Steps: steps})
 	for i, name := range []string{"w58", "w59"} {
 		g.addLoopingWorker(r, name, 200*time.Millisecond, &ReadValue{Path: path, CacheStaleness: 200 * time.Millisecond, ViaCacheList: i > 0})
@@ -122,7 +129,8 @@ func (g *generator) addRevocationWorkers(r *rand.Rand) {
 	burst.DistinctLocks = true
 	steps := []Step{{ThinkTime: 400 * time.Millisecond, Action: burst}}
 	g.plan.Workers = append(g.plan.Workers, Worker{Client: holder.Client, Name: "w66", SessionOwner: holder.Name, Steps: steps})
-	g.addLoopingWorker(r, "w62", 3*time.Second, &Revoke{Path: path, Immediate: true}, &Revoke{Path: path}, &Revoke{Path: path, Immediate: true})
+	g.addLoopingWorker(r, "w62", 3*time.Second, &Revoke{Path: path, Immediate: true}, &Revoke{Path: path},
+		&Revoke{Path: path, Immediate: true})
 }
 
 // addTimedHoldWorkers adds two workers that compete for a lock with a hold limit, and extend or downgrade their grants.
@@ -145,7 +153,8 @@ func (g *generator) addSessionHijacker(r *rand.Rand) {
 	var attempts []Action
 	for i := range 2 * g.plan.Settings.Voters {
 		victim, node := random.Pick(r, g.plan.Clients()...)+"/w1", numberedName("n", 1+i/2)
-		attempts = append(attempts, &HijackSession{VictimWorker: victim, Node: node}, &HijackSession{VictimWorker: victim, Node: node, RebindOnly: true})
+		attempts = append(attempts, &HijackSession{VictimWorker: victim, Node: node},
+			&HijackSession{VictimWorker: victim, Node: node, RebindOnly: true})
 	}
 	g.addLoopingWorker(r, "w63", 3*time.Second, attempts...)
 }

@@ -32,7 +32,8 @@ func (g *generator) scheduleFaults(r *rand.Rand) {
 		density = 4 // inject fewer faults, because events only fire while there is a leader
 	}
 	faults := slices.Concat(g.newFaultSeries(r, timed, density), g.newFaultSeries(r, longTriggered, 5))
-	if s := g.plan.Settings; s.OldVersionVoters > 0 && len(faults) > 0 && len(g.opts.FaultKinds) == 0 && g.opts.Capabilities.Has(fault.CanCrash) {
+	if s := g.plan.Settings; s.OldVersionVoters > 0 && len(faults) > 0 && len(g.opts.FaultKinds) == 0 &&
+		g.opts.Capabilities.Has(fault.CanCrash) {
 		faults = append(faults, g.newRandomFault(r, fault.KindOf(fault.NewEffect("rolling-restart")), s.UpgradeAt))
 	}
 	for _, kind := range shortTriggered {
@@ -81,7 +82,9 @@ func (g *generator) prependDeposePhase(r *rand.Rand) {
 	s, at := g.plan.Settings, minFaultStart
 	var phase []Fault
 	// The disk comes first, because a three-voter cluster cannot lose one after a membership change.
-	for _, event := range []fault.Event{fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive} {
+	for _, event := range []fault.Event{
+		fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive,
+	} {
 		kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k.Trigger != event || !k.AppliesTo(g.plan.FirstCluster()) })
 		if len(kinds) == 0 {
 			continue
@@ -179,7 +182,8 @@ func (g *generator) randomizeTrigger(r *rand.Rand, f *Fault) (causes []Fault) {
 	}
 	// Sometimes require another event to fire first in the same term. This is impossible for elections,
 	// which start a new term.
-	prior := random.Pick(r, fault.EventElected, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventDiskSwapped, fault.EventSessionUnresponsive)
+	prior := random.Pick(r, fault.EventElected, fault.EventVoterAdded, fault.EventVoterRemoved,
+		fault.EventDiskSwapped, fault.EventSessionUnresponsive)
 	if f.Trigger != fault.EventElected && random.OneIn(r, 3) && provoke(prior) {
 		f.PriorEvent = prior
 	}
@@ -304,6 +308,8 @@ func durationPastTTL(r *rand.Rand, s Settings) time.Duration {
 // durationNearTTL returns a random duration, biased toward the session validity period and TTL.
 func durationNearTTL(r *rand.Rand, s Settings) time.Duration {
 	return pickWeighted(r, []weightedChoice[time.Duration]{
-		{2, logUniformTime(r, 200*time.Millisecond, s.TTL)}, {1, random.Between(r, s.TTL/2, s.TTL).Round(time.Millisecond)}, {2, durationPastTTL(r, s)},
+		{2, logUniformTime(r, 200*time.Millisecond, s.TTL)},
+		{1, random.Between(r, s.TTL/2, s.TTL).Round(time.Millisecond)},
+		{2, durationPastTTL(r, s)},
 	})
 }

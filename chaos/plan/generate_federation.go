@@ -64,12 +64,14 @@ func (g *generator) addFederationWorkers(r *rand.Rand) {
 		gen.hotPaths, gen.coldPaths = random.Pick(r, colocatedPaths...), slices.Concat(colocatedPaths...)
 		explicit, routed := Worker{Client: numberedName("c", i+1), Name: "w1"}, Worker{Client: numberedName("c", i+1), Name: "w2"}
 		for range steps {
-			step := random.Pick(r, gen.acquireStep, gen.sharedAcquireStep, gen.canceledAcquireStep, gen.timedHoldStep, gen.reentrantStep, gen.convertStep, gen.valueStep, gen.valueStep, gen.multiLockStep, gen.singleAcquireStep, gen.watchStep)
+			step := random.Pick(r, gen.acquireStep, gen.sharedAcquireStep, gen.canceledAcquireStep, gen.timedHoldStep,
+				gen.reentrantStep, gen.convertStep, gen.valueStep, gen.valueStep, gen.multiLockStep, gen.singleAcquireStep, gen.watchStep)
 			explicit.Steps = append(explicit.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: step(r)})
 			routed.Steps = append(routed.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: gen.clientRoutedStep(r)})
 		}
 		watch := &Watch{Prefix: random.Pick(r, "/", shardedNamespace, gen.hotPaths[0], gen.hotPaths[0]), WithInitialState: random.OneIn(r, 2)}
-		g.plan.Workers = append(g.plan.Workers, explicit, routed, Worker{Client: explicit.Client, Name: "w3", Iterations: 1, Steps: []Step{{Action: watch}}})
+		g.plan.Workers = append(g.plan.Workers, explicit, routed,
+			Worker{Client: explicit.Client, Name: "w3", Iterations: 1, Steps: []Step{{Action: watch}}})
 	}
 	g.addUncontendedWriter()
 }
@@ -81,7 +83,8 @@ func (g *stepGenerator) clientRoutedStep(r *rand.Rand) Action {
 	setWithOneInNChance(r, 3, &a.ValueKind, ValuePersistent)
 	lease := &Lease{
 		Locks: []LockRequest{{Path: a.Path, Mode: ModeExclusive}}, TTL: logUniformTime(r, 100*time.Millisecond, 2*time.Second),
-		MaxWait: a.MaxWait, Timeout: a.Timeout, HoldFor: a.HoldFor, WriteInterval: a.WriteInterval, SetValue: random.OneIn(r, 4), LetExpire: random.OneIn(r, 3),
+		MaxWait: a.MaxWait, Timeout: a.Timeout, HoldFor: a.HoldFor, WriteInterval: a.WriteInterval,
+		SetValue: random.OneIn(r, 4), LetExpire: random.OneIn(r, 3),
 	}
 	setWithOneInNChance(r, 2, &lease.LockDelay, logUniformTime(r, 100*time.Millisecond, 2*time.Second))
 	setWithOneInNChance(r, 3, &lease.ExtendTo, lease.TTL)
@@ -104,7 +107,10 @@ func (g *generator) addFederationHTTPWorkers(r *rand.Rand) {
 			Locks: []LockRequest{{Path: path, Mode: ModeExclusive}}, TTL: time.Second, ExtendTo: time.Second, MaxWait: wait, HoldFor: keep,
 			UseHTTP: true, ResendRequests: random.OneIn(r, 3), IdempotencyKeys: random.OneIn(r, 3), LetExpire: random.OneIn(r, 4),
 		}
-		session := &HTTPSession{Path: path, Mode: ModeExclusive, MaxWait: wait, HoldFor: keep, AcquireCycles: 2, FollowEvents: true, ResendRequests: lease.ResendRequests}
+		session := &HTTPSession{
+			Path: path, Mode: ModeExclusive, MaxWait: wait, HoldFor: keep, AcquireCycles: 2, FollowEvents: true,
+			ResendRequests: lease.ResendRequests,
+		}
 		g.addLoopingWorker(r, name, 500*time.Millisecond, lease, session, &ReuseLeaseSecret{SendExtend: true, SendRelease: true, UseHTTP: true})
 	}
 }

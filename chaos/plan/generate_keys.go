@@ -32,7 +32,8 @@ func (g *generator) addRedisKeyWorkers(r *rand.Rand) {
 	}
 	competitor := Worker{Client: random.Pick(r, clients...), Name: "w95"}
 	for range 4 {
-		competitor.Steps = append(competitor.Steps, Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: randomRedisCompetitor(r, 0)})
+		competitor.Steps = append(competitor.Steps,
+			Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: randomRedisCompetitor(r, 0)})
 	}
 	g.plan.Workers = append(g.plan.Workers, competitor)
 }

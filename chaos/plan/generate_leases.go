@@ -70,7 +70,9 @@ func (g *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *Lease {
 	}
 	request.dedupeLocks()
 	a := &Lease{Locks: request.Locks, TTL: logUniformTime(r, 50*time.Millisecond, 3*time.Second)}
-	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{3, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
+	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{
+		{3, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0},
+	})
 	a.HoldFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 1, 1, 4, 8, 16)) / 8
 	a.WriteInterval = a.HoldFor / 4
 	setWithOneInNChance(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)

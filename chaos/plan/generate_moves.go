@@ -27,7 +27,8 @@ type moveGenerator struct {
 // allowsKind reports whether the options permit a fault kind. Ordinary moves are always permitted.
 func (m *moveGenerator) allowsKind(kind string) bool {
 	k := fault.KindOf(fault.NewEffect(kind))
-	return kind == "move" || !m.opts.NoFaults && k.AppliesTo(m.plan.FirstCluster()) && (len(m.opts.FaultKinds) == 0 || k.MatchesAnyName(m.opts.FaultKinds))
+	return kind == "move" || !m.opts.NoFaults && k.AppliesTo(m.plan.FirstCluster()) &&
+		(len(m.opts.FaultKinds) == 0 || k.MatchesAnyName(m.opts.FaultKinds))
 }
 
 // scheduleMoves creates a sequence of moves. Most are interrupted by a competing move or by a fault in the

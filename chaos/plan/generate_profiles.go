@@ -19,7 +19,10 @@ const (
 // actions for one iteration of a worker's loop. The argument a is a template that acquires hotLockPath exclusively.
 type contentionProfile func(r *rand.Rand, a *Acquire) []Action
 
-var contentionProfiles = []contentionProfile{profileReadersWriters, profileUpgrades, profileExpiringHolds, profileOppositeLockOrder, profileNestedLocks, profileOverlappingLockSets, profileRevocations}
+var contentionProfiles = []contentionProfile{
+	profileReadersWriters, profileUpgrades, profileExpiringHolds, profileOppositeLockOrder,
+	profileNestedLocks, profileOverlappingLockSets, profileRevocations,
+}
 
 // addContentionProfile adds workers that all follow one profile, under a random queue and deadlock policy.
 func (g *generator) addContentionProfile(r *rand.Rand) {
@@ -35,7 +38,8 @@ func (g *generator) addContentionProfile(r *rand.Rand) {
 		for range 3 {
 			a := withDefaults(new(Acquire))
 			a.Path, a.Priority = hotLockPath, r.IntN(3)
-			a.MaxWait, a.HoldFor = logUniformTime(r, 200*time.Millisecond, 4*time.Second), logUniformTime(r, 40*time.Millisecond, 400*time.Millisecond)
+			a.MaxWait = logUniformTime(r, 200*time.Millisecond, 4*time.Second)
+			a.HoldFor = logUniformTime(r, 40*time.Millisecond, 400*time.Millisecond)
 			actions = append(actions, profile(r, a)...)
 		}
 		g.addLoopingWorker(r, numberedName("w", 201+i), 300*time.Millisecond, actions...)
@@ -88,7 +92,9 @@ func profileOverlappingLockSets(r *rand.Rand, a *Acquire) []Action {
 	a.Path = numberedName(hotLockPath, order[0])
 	multi := withDefaults(new(AcquireAll))
 	multi.MaxWait, multi.HoldFor = a.MaxWait, a.HoldFor
-	multi.Locks = []LockRequest{{Path: numberedName(hotLockPath, order[1]), Mode: ModeExclusive}, {Path: numberedName(hotLockPath, order[2]), Mode: ModeExclusive}}
+	multi.Locks = []LockRequest{
+		{Path: numberedName(hotLockPath, order[1]), Mode: ModeExclusive}, {Path: numberedName(hotLockPath, order[2]), Mode: ModeExclusive},
+	}
 	return []Action{a, multi}
 }
 

@@ -74,7 +74,8 @@ func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
 // namespaces.
 func (g *generator) provokeDeadlocks(r *rand.Rand) {
 	for i := range g.plan.Namespaces {
-		g.plan.Namespaces[i].WaitPolicy.DeadlockPolicy = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
+		g.plan.Namespaces[i].WaitPolicy.DeadlockPolicy = pickWeighted(r,
+			[]weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
 	}
 	namespace := random.Pick(r, g.plan.Namespaces...).Path
 	if namespace == "/" {

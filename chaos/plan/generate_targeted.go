@@ -25,7 +25,8 @@ var targetedFaultGroups = []struct {
 	},
 	{
 		[]fault.Event{
-			fault.EventOpeningSession, fault.EventAcquiring, fault.EventRequestQueued, fault.EventHoldingGrant, fault.EventConverting, fault.EventReleasing,
+			fault.EventOpeningSession, fault.EventAcquiring, fault.EventRequestQueued, fault.EventHoldingGrant,
+			fault.EventConverting, fault.EventReleasing,
 			fault.EventJeopardy,
 		},
 		[]string{"client-crash", "client-stop", "client-pause", "client-suspend", "client-cut-off", "client-one-way", "client-wall-forward"},

@@ -75,13 +75,16 @@ func TestRandomSettingsAreValid(t *testing.T) {
 		}
 		cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueueSize, s.MaxBatchCommands
 		cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.MaxBatchBytes, s.BatchLinger
-		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.QuorumCheckLinger, s.QuorumCheckRetryInterval, s.QuorumCheckTimeout
-		cfg.WatchConfig.MaxHistoryEvents, cfg.WatchConfig.MaxHistoryBytes, cfg.WatchConfig.MaxStreamWatches = s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream
+		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval = s.QuorumCheckLinger, s.QuorumCheckRetryInterval
+		cfg.QuorumCheck.Timeout = s.QuorumCheckTimeout
+		cfg.WatchConfig.MaxHistoryEvents, cfg.WatchConfig.MaxHistoryBytes = s.MaxWatchEvents, s.MaxWatchBytes
+		cfg.WatchConfig.MaxStreamWatches = s.WatchesPerStream
 		cfg.FairShareLimits[fairshare.ResourceConnections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
 		cl := client.DefaultConfig("n1:1")
-		cl.Connections, cl.DialTimeout, cl.RequestTimeout, cl.ResponseTimeout = s.ClientConnections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout
+		cl.Connections, cl.DialTimeout = s.ClientConnections, s.DialTimeout
+		cl.RequestTimeout, cl.ResponseTimeout = s.RequestTimeout, s.ResponseTimeout
 		cl.BackoffMin, cl.BackoffMax = s.BackoffMin, s.BackoffMax
 		require.NoError(t, cl.Validate(), "seed %d", seed)
 
@@ -102,11 +105,13 @@ func TestDefaultsMatchProduction(t *testing.T) {
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
 		n.WriteDeadline, n.Proposer.MaxQueuedPerPrincipal, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,
 		n.QuorumCheck.Linger, n.QuorumCheck.RetryInterval, n.QuorumCheck.Timeout,
-		n.WatchConfig.MaxHistoryEvents, n.WatchConfig.MaxHistoryBytes, n.WatchConfig.MaxStreamWatches, int(n.FairShareLimits[fairshare.ResourceConnections]), n.StopTimeout,
+		n.WatchConfig.MaxHistoryEvents, n.WatchConfig.MaxHistoryBytes, n.WatchConfig.MaxStreamWatches,
+		int(n.FairShareLimits[fairshare.ResourceConnections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaderLeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
-		s.WriteDeadline, s.ProposalQueueSize, s.MaxBatchCommands, s.MaxBatchBytes, s.BatchLinger, s.QuorumCheckLinger, s.QuorumCheckRetryInterval, s.QuorumCheckTimeout,
+		s.WriteDeadline, s.ProposalQueueSize, s.MaxBatchCommands, s.MaxBatchBytes, s.BatchLinger,
+		s.QuorumCheckLinger, s.QuorumCheckRetryInterval, s.QuorumCheckTimeout,
 		s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream, s.MaxConnections, s.StopTimeout,
 	})
 	assert.Equal(t, []any{c.Connections, c.DialTimeout, c.RequestTimeout, c.ResponseTimeout, c.BackoffMin, c.BackoffMax},
@@ -224,7 +229,8 @@ func TestGenerateDirected(t *testing.T) {
 		if added := p.Workers[len(plain.Workers):]; len(added) > 0 {
 			workers[Plan{Workers: added}.String()]++
 		}
-		require.True(t, allFaultsApply(p.Faults[len(plain.Faults):], p.FirstCluster()), "the cluster of seed %d is too small for its directed plan", seed)
+		require.True(t, allFaultsApply(p.Faults[len(plain.Faults):], p.FirstCluster()),
+			"the cluster of seed %d is too small for its directed plan", seed)
 		require.GreaterOrEqual(t, p.Settings.Duration, plain.Settings.Duration+extraDelay, "there is time for each fault")
 		require.Equal(t, time.Minute, Generate(seed, GenerateOptions{Duration: time.Minute}).Settings.Duration)
 	}
@@ -332,7 +338,9 @@ func TestTriggersHaveCausingFaults(t *testing.T) {
 		for _, f := range p.Faults {
 			for _, e := range []fault.Event{f.Trigger, f.PriorEvent} {
 				cause, needed := e.CausingKind()
-				assert.Equal(t, needed, slices.ContainsFunc(p.Faults, func(c Fault) bool { return c.KindName() == cause.Name && c.StartAt >= f.StartAt }))
+				assert.Equal(t, needed, slices.ContainsFunc(p.Faults, func(c Fault) bool {
+					return c.KindName() == cause.Name && c.StartAt >= f.StartAt
+				}))
 			}
 			if f.Trigger != 0 {
 				assert.Greater(t, f.Duration, p.Settings.TTL)
@@ -352,13 +360,16 @@ func TestRareEventsFireInHealthyCluster(t *testing.T) {
 		for _, f := range faults {
 			cause, _ := f.Trigger.CausingKind()
 			if !slices.ContainsFunc(faults, func(other Fault) bool {
-				return other.ID != f.ID && other.KindName() != cause.Name && other.StartAt < f.StartAt+f.Duration && f.StartAt < other.StartAt+other.Duration
+				return other.ID != f.ID && other.KindName() != cause.Name && other.StartAt < f.StartAt+f.Duration &&
+					f.StartAt < other.StartAt+other.Duration
 			}) {
 				isolated[f.Trigger]++
 			}
 		}
 	}
-	for _, event := range []fault.Event{fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive} {
+	for _, event := range []fault.Event{
+		fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive,
+	} {
 		assert.GreaterOrEqual(t, isolated[event], 10, event)
 	}
 }

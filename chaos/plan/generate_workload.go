@@ -158,7 +158,9 @@ func (g *stepGenerator) openSessionStep(r *rand.Rand) Action {
 func (g *stepGenerator) baseAcquire(r *rand.Rand) *Acquire {
 	a := withDefaults(new(Acquire))
 	a.Path = g.randomPath(r)
-	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{4, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
+	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{
+		{4, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0},
+	})
 	a.HoldFor = pickWeighted(r, []weightedChoice[time.Duration]{
 		{3, 0}, {6, logUniformTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logUniformTime(r, 200*time.Millisecond, 2*time.Second)},
 	})
@@ -254,12 +256,14 @@ func (g *stepGenerator) multiLockStep(r *rand.Rand) Action {
 	}
 	a.dedupeLocks()
 	if len(a.Locks) == 1 {
-		a.Locks = append(a.Locks, LockRequest{Path: g.hotPaths[0], Mode: ModeExclusive}, LockRequest{Path: random.Pick(r, g.coldPaths...), Mode: ModeExclusive})
+		a.Locks = append(a.Locks, LockRequest{Path: g.hotPaths[0], Mode: ModeExclusive},
+			LockRequest{Path: random.Pick(r, g.coldPaths...), Mode: ModeExclusive})
 		a.dedupeLocks()
 	}
 	setWithOneInNChance(r, 6, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 4*time.Second))
 	setWithOneInNChance(r, 6, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
-	a.EndAction = pickWeighted(r, []weightedChoice[EndAction]{{8, EndRelease}, {3, EndKeepGrant}, {1, EndAbandonGrant}, {1, EndCloseSession}, {1, EndAbandonSession}})
+	a.EndAction = pickWeighted(r,
+		[]weightedChoice[EndAction]{{8, EndRelease}, {3, EndKeepGrant}, {1, EndAbandonGrant}, {1, EndCloseSession}, {1, EndAbandonSession}})
 	return a
 }
 
@@ -317,7 +321,8 @@ func (g *stepGenerator) convertStep(r *rand.Rand) Action {
 		allModes := []Mode{ModeIntentShared, ModeIntentExclusive, ModeShared, ModeSharedIntentExclusive, ModeExclusive}
 		a.Mode, a.ConvertTo = random.Pick(r, allModes...), random.Pick(r, allModes...)
 	}
-	a.MaxConvertWait = pickWeighted(r, []weightedChoice[time.Duration]{{2, Forever}, {4, logUniformTime(r, 20*time.Millisecond, 4*time.Second)}, {1, 0}})
+	a.MaxConvertWait = pickWeighted(r,
+		[]weightedChoice[time.Duration]{{2, Forever}, {4, logUniformTime(r, 20*time.Millisecond, 4*time.Second)}, {1, 0}})
 	a.HoldFor = max(a.HoldFor, logUniformTime(r, 10*time.Millisecond, 200*time.Millisecond))
 	return a
 }
@@ -362,7 +367,8 @@ func (g *stepGenerator) listStep(r *rand.Rand) Action {
 	a := withDefaults(new(List))
 	a.Kind = random.Pick(r, ListLocks, ListLocks, ListSessions, ListWaiters)
 	setWithOneInNChance(r, 3, &a.Prefix, g.randomPath(r))
-	a.MaxStaleness = pickWeighted(r, []weightedChoice[time.Duration]{{4, 0}, {1, Forever}, {3, logUniformTime(r, 10*time.Millisecond, 5*time.Second)}})
+	a.MaxStaleness = pickWeighted(r,
+		[]weightedChoice[time.Duration]{{4, 0}, {1, Forever}, {3, logUniformTime(r, 10*time.Millisecond, 5*time.Second)}})
 	setWithOneInNChance(r, 4, &a.PageSize, random.Between(r, 1, 4))
 	return a
 }

@@ -19,7 +19,9 @@ type HijackSession struct {
 
 func (s *HijackSession) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.WordSpec{Ptr: &s.VictimWorker, Default: "c1/w1", Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("from"),
+		planfield.WordSpec{
+			Ptr: &s.VictimWorker, Default: "c1/w1", Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"},
+		}.ToField("from"),
 		planfield.WordSpec{Ptr: &s.Node, Default: "n1", Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node"),
 		planfield.Bool("binds", &s.RebindOnly),
 	}

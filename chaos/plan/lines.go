@@ -47,11 +47,15 @@ func (p *Plan) lines() []planLine {
 	}
 	for i := range p.ClockSkews {
 		c := &p.ClockSkews[i]
-		lines = append(lines, planLine{linePos: linePos{section: sectionClocks, index: i}, prefix: "clock " + c.Process, leadingFields: c.fields()})
+		lines = append(lines, planLine{
+			linePos: linePos{section: sectionClocks, index: i}, prefix: "clock " + c.Process, leadingFields: c.fields(),
+		})
 	}
 	for i := range p.Namespaces {
 		ns := &p.Namespaces[i]
-		lines = append(lines, planLine{linePos: linePos{section: sectionNamespaces, index: i}, prefix: "namespace " + ns.Path, leadingFields: ns.fields()})
+		lines = append(lines, planLine{
+			linePos: linePos{section: sectionNamespaces, index: i}, prefix: "namespace " + ns.Path, leadingFields: ns.fields(),
+		})
 	}
 	for i := range p.Workers {
 		lines = append(lines, p.Workers[i].lines(i)...)

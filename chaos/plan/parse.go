@@ -126,7 +126,8 @@ func (p *planParser) checkUnique(key, word string) error {
 
 var parsersByKeyword = map[string]func(*planParser) error{
 	"seed": (*planParser).parseSeed, "set": (*planParser).parseSetting, "clock": (*planParser).parseClock,
-	"namespace": (*planParser).parseNamespace, "worker": (*planParser).parseWorker, "step": (*planParser).parseStep, "fault": (*planParser).parseFault,
+	"namespace": (*planParser).parseNamespace, "worker": (*planParser).parseWorker,
+	"step": (*planParser).parseStep, "fault": (*planParser).parseFault,
 }
 
 func (p *planParser) parseLine() error {
@@ -137,7 +138,8 @@ func (p *planParser) parseLine() error {
 	parse := parsersByKeyword[keyword]
 	if parse == nil {
 		keywords := slices.Sorted(maps.Keys(parsersByKeyword))
-		return p.syntaxError(keyword, "unknown keyword; expected one of %s%s", strings.Join(keywords, ", "), planfield.DidYouMean(keyword, keywords))
+		return p.syntaxError(keyword, "unknown keyword; expected one of %s%s",
+			strings.Join(keywords, ", "), planfield.DidYouMean(keyword, keywords))
 	}
 	p.entryCount++
 	if p.entryCount > MaxLines {
@@ -240,7 +242,8 @@ func (p *planParser) parseStep() error {
 	word := p.nextWord()
 	s.Action = newAction(word)
 	if s.Action == nil {
-		return p.syntaxError(word, "unknown step; expected one of %s%s", strings.Join(actionKeywords(), ", "), planfield.DidYouMean(word, actionKeywords()))
+		return p.syntaxError(word, "unknown step; expected one of %s%s",
+			strings.Join(actionKeywords(), ", "), planfield.DidYouMean(word, actionKeywords()))
 	}
 	if err := p.parseFields(s.Action.fields()); err != nil {
 		return err

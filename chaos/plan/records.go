@@ -50,7 +50,8 @@ func (p *TakeRatePermits) fields() []planfield.Field {
 		planfield.Int("burst", &p.Burst, 1, maxPermits, 1),
 		planfield.Int("cost", &p.Cost, 1, maxPermits, 1),
 		planfield.Int("total", &p.GlobalRate, 0, maxPermits, 0),
-		durationOrForeverField("wait", &p.MaxWait, 0), planfield.Duration("timeout", &p.Timeout, 0, maxDuration, 0), planfield.Bool("reset", &p.ResetLimiter),
+		durationOrForeverField("wait", &p.MaxWait, 0), planfield.Duration("timeout", &p.Timeout, 0, maxDuration, 0),
+		planfield.Bool("reset", &p.ResetLimiter),
 	}
 }
 

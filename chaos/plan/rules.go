@@ -129,7 +129,8 @@ func (p Plan) ResolvesDeadlocks(path string) bool {
 		}
 	}
 	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() && !slices.ContainsFunc(ActionsOfType[*SetRules](p), func(a *SetRules) bool {
-		return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.DeadlockPolicy != 0 && !a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks()
+		return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.DeadlockPolicy != 0 &&
+			!a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks()
 	})
 }
 

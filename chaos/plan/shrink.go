@@ -106,7 +106,8 @@ func (s *shrinker) dropLineGroups() {
 	for s.hasBudget() {
 		var candidates []Plan
 		for _, g := range s.droppableGroups() {
-			candidates = append(candidates, s.smallestPlan.withoutMatchingLines(func(line planLine) bool { return slices.Contains(lineGroups(line), g) }))
+			candidates = append(candidates,
+				s.smallestPlan.withoutMatchingLines(func(line planLine) bool { return slices.Contains(lineGroups(line), g) }))
 		}
 		if s.adoptFirstFailing(candidates) < 0 {
 			return

@@ -279,7 +279,8 @@ func (a *AcquireBurst) fields() []planfield.Field {
 
 func (v *WriteValue) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &v.Path, "/a"), planfield.Bool("late", &v.UseLastToken), planfield.Bool("checked", &v.CheckVersion), planfield.Bool("clear", &v.Clear),
+		pathField("path", &v.Path, "/a"), planfield.Bool("late", &v.UseLastToken),
+		planfield.Bool("checked", &v.CheckVersion), planfield.Bool("clear", &v.Clear),
 		planfield.Bool("routed", &v.ViaClient),
 		planfield.Duration("timeout", &v.Timeout, 0, maxDuration, 0),
 	}
@@ -288,7 +289,8 @@ func (v *WriteValue) fields() []planfield.Field {
 func (v *ReadValue) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &v.Path, "/a"), durationOrForeverField("stale", &v.MaxStaleness, 0),
-		planfield.Duration("cache", &v.CacheStaleness, 0, maxDuration, 0), planfield.Bool("sync", &v.SyncCache), planfield.Bool("listed", &v.ViaCacheList),
+		planfield.Duration("cache", &v.CacheStaleness, 0, maxDuration, 0), planfield.Bool("sync", &v.SyncCache),
+		planfield.Bool("listed", &v.ViaCacheList),
 		planfield.Duration("guard", &v.GuardTTL, 0, maxDuration, 0), planfield.Int("others", &v.ExtraReaders, 0, 8, 0),
 	}
 }

@@ -119,7 +119,9 @@ func Int(name string, ptr *int, lo, hi, def int) Field {
 // OptionalInt returns an integer field that ranges from 0 (the default) to hi. Randomize picks values
 // up to randomMax.
 func OptionalInt(name string, ptr *int, hi, randomMax int) Field {
-	return NumberSpec[int]{Ptr: ptr, Max: hi, RandomMax: randomMax, Format: strconv.Itoa, Parse: strconv.Atoi, FormatHint: "a whole number"}.ToField(name)
+	return NumberSpec[int]{
+		Ptr: ptr, Max: hi, RandomMax: randomMax, Format: strconv.Itoa, Parse: strconv.Atoi, FormatHint: "a whole number",
+	}.ToField(name)
 }
 
 // Percentage returns a percentage field, stored in parts per million.

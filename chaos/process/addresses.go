@@ -60,7 +60,8 @@ func (s loopbackSubnet) addrsForNode(n int) nodeAddrs {
 func findFreeSubnet() (loopbackSubnet, error) {
 	offset := os.Getpid()
 	for i := range subnetCount {
-		if subnet := loopbackSubnet(firstSubnet + (offset+i)%subnetCount); localcluster.IsAddressFree(subnet.addrsForNode(1).proxyAddr) && localcluster.IsAddressFree(subnet.addrsForNode(1).listenAddr) {
+		if subnet := loopbackSubnet(firstSubnet + (offset+i)%subnetCount); localcluster.IsAddressFree(subnet.addrsForNode(1).proxyAddr) &&
+			localcluster.IsAddressFree(subnet.addrsForNode(1).listenAddr) {
 			return subnet, nil
 		}
 	}

@@ -22,7 +22,8 @@ func newTestAgentConn() (conn *agentConn, cluster *Cluster, sentCount *int) {
 	cluster = &Cluster{resources: workload.NewGuardedResources()}
 	conn = &agentConn{
 		client: &clientMachine{machine: machine{name: "c1", cluster: cluster}},
-		events: &eventLog{now: func() time.Duration { now++; return now }}, writesByID: map[uint64]*resourceWrite{}, writeStdin: func([]byte) { *sentCount++ },
+		events: &eventLog{now: func() time.Duration { now++; return now }}, writesByID: map[uint64]*resourceWrite{},
+		writeStdin: func([]byte) { *sentCount++ },
 	}
 	return conn, cluster, sentCount
 }

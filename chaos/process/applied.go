@@ -36,7 +36,8 @@ type appliedEntry struct {
 
 func newAppliedLog() *appliedLog {
 	return &appliedLog{
-		hashSeed: maphash.MakeSeed(), entriesByIndex: map[uint64]appliedEntry{}, digestsByIndex: map[uint64]string{}, seenRoleChanges: map[history.Role]bool{},
+		hashSeed: maphash.MakeSeed(), entriesByIndex: map[uint64]appliedEntry{}, digestsByIndex: map[uint64]string{},
+		seenRoleChanges: map[history.Role]bool{},
 	}
 }
 

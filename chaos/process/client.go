@@ -62,18 +62,23 @@ func (c *clientMachine) start() error {
 	conn := &agentConn{client: c, events: &eventLog{now: cluster.Now}, writesByID: map[uint64]*resourceWrite{}}
 	cluster.agentConns = append(cluster.agentConns, conn)
 	startLine := encodeLine(agent.Config{
-		PlanText: cluster.planText, ClientName: c.name, ClientIndex: uint64(c.index), Incarnation: c.incarnation, FaultsHealed: cluster.faultsHealed,
-		StartTime: cluster.startTime, NodeAddrs: cluster.addressesByNode(), ClusterName: clusterName, SourceAddr: c.sourceAddr, Dir: cluster.cfg.Dir,
+		PlanText: cluster.planText, ClientName: c.name, ClientIndex: uint64(c.index), Incarnation: c.incarnation,
+		FaultsHealed: cluster.faultsHealed,
+		StartTime:    cluster.startTime, NodeAddrs: cluster.addressesByNode(), ClusterName: clusterName,
+		SourceAddr: c.sourceAddr, Dir: cluster.cfg.Dir,
 		Transport: cluster.chooseTransport(c.index, c.incarnation), RedisAddrs: cluster.redisAddressesByNode(),
 	})
 	ready := make(chan struct{})
 	defer close(ready)
-	err := c.startProcess(localcluster.Command{Path: cluster.cfg.AgentCommand[0], Args: cluster.cfg.AgentCommand[1:], OnLine: func(line []byte) {
-		<-ready
-		if line, isComplete := bytes.CutSuffix(line, []byte("\n")); isComplete {
-			conn.handleLine(line) // partial lines from a killed process are dropped
-		}
-	}}, conn.handleExit)
+	err := c.startProcess(localcluster.Command{
+		Path: cluster.cfg.AgentCommand[0],
+		Args: cluster.cfg.AgentCommand[1:], OnLine: func(line []byte) {
+			<-ready
+			if line, isComplete := bytes.CutSuffix(line, []byte("\n")); isComplete {
+				conn.handleLine(line) // partial lines from a killed process are dropped
+			}
+		},
+	}, conn.handleExit)
 	if err == nil {
 		conn.writeStdin = c.childProcess.WriteStdin
 		conn.writeStdin(startLine)

@@ -111,7 +111,8 @@ func (cl *Cluster) createMachines() error {
 		if err != nil {
 			return err
 		}
-		files.Members = append(files.Members, localcluster.Member{Node: name, Address: created.addrs.proxyAddr, AdminAddress: created.addrs.adminAddr})
+		files.Members = append(files.Members,
+			localcluster.Member{Node: name, Address: created.addrs.proxyAddr, AdminAddress: created.addrs.adminAddr})
 		if i >= len(members) {
 			cl.intruders = append(cl.intruders, created)
 			continue
@@ -132,7 +133,8 @@ func (cl *Cluster) createMachines() error {
 func (cl *Cluster) newNodeMachine(name string, number int) (*nodeMachine, error) {
 	n := &nodeMachine{machine: machine{name: name, cluster: cl}, hostNumber: number, addrs: cl.subnet.addrsForNode(number), nodeID: name}
 	cl.relay.RegisterProcess(name, cl.subnet.hostIP(hostKindNode, number))
-	return n, errors.Join(cl.relay.StartProxy(name, n.addrs.proxyAddr, n.addrs.listenAddr), cl.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
+	return n, errors.Join(cl.relay.StartProxy(name, n.addrs.proxyAddr, n.addrs.listenAddr),
+		cl.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
 }
 
 // pathInRunDir returns a path below the run's directory.

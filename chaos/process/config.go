@@ -34,7 +34,8 @@ var ErrIncompleteConfig = errors.New("process: incomplete configuration")
 // Capabilities lists this target's capabilities. Real processes use the host's clocks and disks, so clock and
 // disk I/O faults require the simulator. So do leadership transfers, forced snapshots, stream resets,
 // thread preemption and all membership changes except disk replacement.
-const Capabilities = fault.CanCutLinks | fault.CanImpairLinks | fault.CanMangleDatagrams | fault.CanResetConns | fault.CanCrash | fault.CanPause |
+const Capabilities = fault.CanCutLinks | fault.CanImpairLinks | fault.CanMangleDatagrams | fault.CanResetConns |
+	fault.CanCrash | fault.CanPause |
 	fault.CanSwapDisks | fault.CanReplaceDisks | fault.CanStartIntruders | fault.CanCrashClients | fault.CanCommandClients
 
 // AdaptPlan adapts a plan to real processes. It drops settings that lockstepd does not expose and relaxes

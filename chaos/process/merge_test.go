@@ -26,13 +26,16 @@ func lineHasEvent(l history.Line, e history.Event) bool { return reflect.DeepEqu
 // consecutively.
 func TestMergeOrdersByTimestamp(t *testing.T) {
 	log := mergeHistories(history.Header{Version: history.FormatVersion},
-		[]timedEvent{eventAt(10, callEvent(1)), eventAt(40, returnEvent(1))}, []timedEvent{eventAt(20, callEvent(2)), eventAt(30, returnEvent(2))})
+		[]timedEvent{eventAt(10, callEvent(1)), eventAt(40, returnEvent(1))},
+		[]timedEvent{eventAt(20, callEvent(2)), eventAt(30, returnEvent(2))})
 	var got []history.Event
 	for i, l := range log.Lines {
 		require.EqualValues(t, i+1, l.Seq)
 		got = append(got, l.Event)
 	}
-	assert.Equal(t, []history.Event{history.Header{Version: history.FormatVersion}, callEvent(1), callEvent(2), returnEvent(2), returnEvent(1)}, got)
+	assert.Equal(t, []history.Event{
+		history.Header{Version: history.FormatVersion}, callEvent(1), callEvent(2), returnEvent(2), returnEvent(1),
+	}, got)
 }
 
 // Operations whose return and call have the same timestamp must be recorded as concurrent.

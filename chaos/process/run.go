@@ -147,7 +147,9 @@ func (cl *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
 	if !anyRunning {
 		status := leader.lastStatus.status
 		// Values are expected to outlive their clients.
-		outcome.RemainingState = history.RemainingCounts{Sessions: status.GetSessions(), Locks: countLockRecords(status) - status.GetValues(), Waiters: status.GetWaiters()}
+		outcome.RemainingState = history.RemainingCounts{
+			Sessions: status.GetSessions(), Locks: countLockRecords(status) - status.GetValues(), Waiters: status.GetWaiters(),
+		}
 	}
 }
 

@@ -24,6 +24,7 @@ func (unsupportedFaults) Demote(context.Context, string) error           { retur
 func (unsupportedFaults) TransferViaAdminAPI(context.Context, string) error {
 	return fault.ErrUnsupported
 }
+
 func (unsupportedFaults) ReplaceMember(context.Context, string, string) error {
 	return fault.ErrUnsupported
 }
@@ -39,6 +40,7 @@ func (unsupportedFaults) Snapshot(context.Context, string) error         { retur
 func (unsupportedFaults) TransferLeadership(context.Context, string) error {
 	return fault.ErrUnsupported
 }
+
 func (unsupportedFaults) RunRangeMove(context.Context, fault.RangeMove) error {
 	return fault.ErrUnsupported
 }

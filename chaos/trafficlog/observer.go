@@ -25,7 +25,9 @@ var _ clientapi.Observer = (*Observer)(nil)
 // New returns an observer for the named client process. The incarnation starts at 1 and increases with
 // each restart. The now function must read the run's reference clock.
 func New(process string, incarnation uint64, recorder history.Recorder, now func() time.Duration) *Observer {
-	return &Observer{processName: process, recorder: recorder, now: now, callNumberBase: (incarnation - 1) << 32, clusterClientCount: new(atomic.Uint64)}
+	return &Observer{
+		processName: process, recorder: recorder, now: now, callNumberBase: (incarnation - 1) << 32, clusterClientCount: new(atomic.Uint64),
+	}
 }
 
 // ForCluster implements clientapi.Observer.

@@ -18,7 +18,8 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 		return false
 	}
 	template := plan.Acquire{
-		Path: step.Path, Mode: step.Mode, MaxWait: step.MaxWait, Timeout: step.Timeout, HoldFor: step.HoldFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
+		Path: step.Path, Mode: step.Mode, MaxWait: step.MaxWait, Timeout: step.Timeout, HoldFor: step.HoldFor,
+		API: plan.APILockHandle, EndAction: plan.EndRelease,
 	}
 	if step.DistinctLocks || step.CloseSession {
 		template.EndAction = plan.EndKeepGrant
@@ -49,7 +50,9 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 		if step.DistinctLocks && !step.ShareHandle {
 			ownStep.Path += "-" + itoa(i+1) // a sibling, because a holder of Path would block all locks below it
 		}
-		workers[i] = &worker{clientProcess: w.clientProcess, spec: w.spec, name: w.name + "." + itoa(i+1), sessionSlot: w.sessionSlot, sharedHandle: sharedHandle}
+		workers[i] = &worker{
+			clientProcess: w.clientProcess, spec: w.spec, name: w.name + "." + itoa(i+1), sessionSlot: w.sessionSlot, sharedHandle: sharedHandle,
+		}
 		workers[i].onAcquired = sync.OnceFunc(func() { close(doneChs[i]) })
 		defer workers[i].onAcquired()
 		if step.OwnerCount > 0 && i >= step.OwnerCount { // an owner makes one request at a time

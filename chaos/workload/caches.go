@@ -39,7 +39,8 @@ func findOrOpenCache[K comparable, C io.Closer](c *workerCaches, byKey *map[K]C,
 }
 
 func (w *worker) readViaCache(ctx context.Context, step *plan.ReadValue) (client.Value, error) {
-	c := findOrOpenCache(&w.caches, &w.caches.byStaleness, step.CacheStaleness, func() *cache.Cache { return cache.New(w.client, "/", cache.MaxStaleness(step.CacheStaleness)) })
+	c := findOrOpenCache(&w.caches, &w.caches.byStaleness, step.CacheStaleness,
+		func() *cache.Cache { return cache.New(w.client, "/", cache.MaxStaleness(step.CacheStaleness)) })
 	if step.SyncCache {
 		if err := c.Sync(ctx); err != nil {
 			return client.Value{}, err

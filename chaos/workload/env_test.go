@@ -82,7 +82,9 @@ func withPlan(t *testing.T, p plan.Plan, do func(env *testEnv)) {
 func (te *testEnv) startClient(name string) *runningClient {
 	te.mu.Lock()
 	defer te.mu.Unlock()
-	proc := &runningClient{exitErrCh: make(chan error, 1), commandCh: make(chan fault.ClientCommand, 8), incarnation: 1, clocks: te.cluster.Clocks()}
+	proc := &runningClient{
+		exitErrCh: make(chan error, 1), commandCh: make(chan fault.ClientCommand, 8), incarnation: 1, clocks: te.cluster.Clocks(),
+	}
 	if previous := te.processesByName[name]; previous != nil {
 		proc.network, proc.host, proc.incarnation = previous.network, previous.host, previous.incarnation+1
 	} else {

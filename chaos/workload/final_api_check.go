@@ -19,7 +19,8 @@ func (p *clientProcess) runFinalAPICheck(ctx context.Context) {
 	deps := p.deps
 	deps.HealedCh, deps.Commands, deps.OnClientIdle = nil, nil, nil // the check must not be interrupted
 	deps.Rand = rand.New(rand.NewPCG(p.cfg.Plan.Seed, 0))
-	first, checkDisconnects := p.randIntN(len(p.nodeNames)), len(plan.ActionsOfType[*plan.Lease](p.cfg.Plan))+len(plan.ActionsOfType[*plan.GatewayBurst](p.cfg.Plan)) > 0
+	first := p.randIntN(len(p.nodeNames))
+	checkDisconnects := len(plan.ActionsOfType[*plan.Lease](p.cfg.Plan))+len(plan.ActionsOfType[*plan.GatewayBurst](p.cfg.Plan)) > 0
 	for _, node := range slices.Concat(p.nodeNames[first:], p.nodeNames[:first]) {
 		if ctx.Err() != nil || !p.deps.IsNodeServing(node) {
 			continue
@@ -52,7 +53,9 @@ func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bo
 	runConcurrently(contenders, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.runStep(ctx, contenders[i]) }) })
 	steps := acquireStepPerAPI(func() string { return locks[p.randIntN(len(locks))] }, time.Minute, 0)
 	for _, number := range keys {
-		steps = append(steps, &plan.RedisKeys{FirstKey: number, KeyCount: 1, TTL: time.Second, Timeout: leaseTimeout, AcquireCycles: 1, UseScript: true})
+		steps = append(steps, &plan.RedisKeys{
+			FirstKey: number, KeyCount: 1, TTL: time.Second, Timeout: leaseTimeout, AcquireCycles: 1, UseScript: true,
+		})
 	}
 	runConcurrently(steps, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.retryUntilSuccess(ctx, steps[i]) }) })
 	if checkDisconnects {
@@ -64,7 +67,9 @@ func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bo
 // acquireStepPerAPI returns one acquire step for each API that supports waiting for a lock.
 func acquireStepPerAPI(pickPath func() string, wait, keepFor time.Duration) []plan.Action {
 	return []plan.Action{
-		&plan.Acquire{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, API: plan.APILockHandle, EndAction: plan.EndRelease},
+		&plan.Acquire{
+			Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
+		},
 		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor},
 		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor, UseHTTP: true},
 		&plan.HTTPSession{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: true},

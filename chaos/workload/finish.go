@@ -54,7 +54,8 @@ func (w *worker) reacquireLocks(ctx context.Context) {
 	sizeByPath := w.semaphoreSizes()
 	for _, path := range w.pathsToReacquire() {
 		step := &plan.Acquire{
-			Path: path, Mode: plan.ModeExclusive, Permits: sizeByPath[path], TotalPermits: sizeByPath[path], MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease,
+			Path: path, Mode: plan.ModeExclusive, Permits: sizeByPath[path], TotalPermits: sizeByPath[path],
+			MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease,
 		}
 		w.retryUntilSuccess(ctx, step)
 	}

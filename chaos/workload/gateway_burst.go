@@ -60,14 +60,19 @@ func (w *worker) randomRedisBurstStep(callerCount int) plan.Action {
 		}
 	}
 	kinds := []plan.BatchKind{plan.BatchPipeline, plan.BatchPipeline, plan.BatchScript, plan.BatchTransaction}
-	return &plan.RedisProgram{BatchKind: kinds[w.randIntN(len(kinds))], FirstKey: firstBurstKeyIndex + 2 + w.randIntN(4*callerCount), KeyCount: 2, MaxCommands: 4, Timeout: gatewayBurstTimeout}
+	return &plan.RedisProgram{
+		BatchKind: kinds[w.randIntN(len(kinds))], FirstKey: firstBurstKeyIndex + 2 + w.randIntN(4*callerCount),
+		KeyCount: 2, MaxCommands: 4, Timeout: gatewayBurstTimeout,
+	}
 }
 
 func (w *worker) randomHTTPBurstStep() plan.Action {
 	path := "/rush-" + itoa(w.randIntN(2))
 	wait, keepFor := time.Duration(w.randIntN(3)/2)*time.Second, time.Duration(w.randIntN(200))*time.Millisecond
 	if w.randIntN(4) == 0 {
-		return &plan.HTTPSession{Path: path, Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: w.randIntN(2) == 0}
+		return &plan.HTTPSession{
+			Path: path, Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: w.randIntN(2) == 0,
+		}
 	}
 	return &plan.Lease{
 		Locks: exclusiveLock(path), TTL: time.Second, MaxWait: wait, HoldFor: keepFor, ExtendTo: time.Duration(w.randIntN(3)) * time.Second,

@@ -68,7 +68,9 @@ func (p *clientProcess) newHTTPClient(lifetime context.Context, cluster int) *ht
 	}
 	httpTransport.Protocols.SetHTTP1(protocol != "h2")
 	httpTransport.Protocols.SetUnencryptedHTTP2(protocol == "h2") // Deps.DialHTTP handles TLS
-	c := &httpClient{clientProcess: p, nodeNames: p.nodeNames, stdlibClient: &http.Client{Transport: httpTransport}, encoding: connect.WithProtoJSON()}
+	c := &httpClient{
+		clientProcess: p, nodeNames: p.nodeNames, stdlibClient: &http.Client{Transport: httpTransport}, encoding: connect.WithProtoJSON(),
+	}
 	if p.randIntN(3) == 0 {
 		c.encoding, c.sendsTimeoutHeader = binaryEncoding, true
 	}

@@ -77,12 +77,13 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	if l.state.Secret == "" { // the oracles find the request in the log by its label
 		request.Label = fmt.Sprint(call.Worker, " ", call.Op)
 	}
-	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceAcquireResponse](ctx, l, "Acquire", l.state.idempotencyKey, request, history.Command{
-		Kind: history.CommandAcquireLease, Path: call.Path, Mode: call.Mode, Permits: call.Permits, TotalPermits: call.TotalPermits,
-		AdditionalLocks: call.AdditionalLocks, Label: request.GetLabel(),
-		Data: call.Data, Wait: call.Wait, Hold: call.Hold, LockDelay: call.LockDelay, Priority: call.Priority,
-		CheckVersion: call.CheckVersion, IfVersion: call.IfVersion,
-	})
+	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceAcquireResponse](ctx, l,
+		"Acquire", l.state.idempotencyKey, request, history.Command{
+			Kind: history.CommandAcquireLease, Path: call.Path, Mode: call.Mode, Permits: call.Permits, TotalPermits: call.TotalPermits,
+			AdditionalLocks: call.AdditionalLocks, Label: request.GetLabel(),
+			Data: call.Data, Wait: call.Wait, Hold: call.Hold, LockDelay: call.LockDelay, Priority: call.Priority,
+			CheckVersion: call.CheckVersion, IfVersion: call.IfVersion,
+		})
 	if err != nil {
 		return err
 	}
@@ -112,7 +113,9 @@ func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
 		key = fmt.Sprint("the key of extension ", l.deps.NextOpID())
 		_, _, command.Nonce = l.deriveLeaseSecret(key)
 	}
-	request := &lockstepv1.LeaseServiceExtendRequest{Secret: l.state.Secret, Token: command.Token, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName}
+	request := &lockstepv1.LeaseServiceExtendRequest{
+		Secret: l.state.Secret, Token: command.Token, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName,
+	}
 	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceExtendResponse](ctx, l, "Extend", key, request, command)
 	if err == nil {
 		l.applyResponse(response, sentAt, response.ValidForMs)

@@ -25,7 +25,9 @@ const sessionHeaderName = "Lockstep-Session"
 
 // sendSessionRequest sends a session request and returns the response. It records each attempt for the
 // reference-model oracle.
-func sendSessionRequest[In any](ctx context.Context, s *httpSession, method string, request *In) (response *lockstepv1.NodeFrame, err error) {
+func sendSessionRequest[In any](ctx context.Context, s *httpSession, method string, request *In) (response *lockstepv1.NodeFrame,
+	err error,
+) {
 	ctx, cancel := s.withTimeout(ctx, leaseTimeout)
 	defer cancel()
 	attempt := s.newAttempt(any(request).(proto.Message))
@@ -38,7 +40,8 @@ func sendSessionRequest[In any](ctx context.Context, s *httpSession, method stri
 	switch {
 	case err == nil:
 		return response, nil
-	case attempt.Attempt > 1 && (frameFromError(err).GetRejection() == nil || permanentErrorReason(err) == "wrong_credential" && s.planMayRestoreCluster()):
+	case attempt.Attempt > 1 && (frameFromError(err).GetRejection() == nil ||
+		permanentErrorReason(err) == "wrong_credential" && s.planMayRestoreCluster()):
 		// An earlier attempt may still have succeeded, for example before a restore invalidated the secret.
 		return nil, &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 	}
@@ -85,7 +88,8 @@ func (s *httpSession) recordErrorResponse(attempt clientapi.RequestAttempt, err 
 	if response == nil {
 		return
 	}
-	if reason := permanentErrorReason(err); strings.HasPrefix(reason, "session_") || reason == "wrong_credential" { // a restore invalidates secrets
+	// a restore invalidates secrets
+	if reason := permanentErrorReason(err); strings.HasPrefix(reason, "session_") || reason == "wrong_credential" {
 		node := attempt.Node
 		attempt = s.newAttempt(&lockstepv1.BindSession{Session: s.id})
 		attempt.Attempt, attempt.Node = 1, node

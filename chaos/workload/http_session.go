@@ -94,7 +94,9 @@ func (w *worker) openHTTPSession(ctx context.Context, step *plan.HTTPSession) *h
 	if w.httpClients == nil {
 		return nil
 	}
-	s := &httpSession{worker: w, step: step, api: w.httpClientFor(""), secret: []byte("the secret of " + w.uniqueString()), eventCh: make(chan struct{}, 1)}
+	s := &httpSession{
+		worker: w, step: step, api: w.httpClientFor(""), secret: []byte("the secret of " + w.uniqueString()), eventCh: make(chan struct{}, 1),
+	}
 	s.ttl = s.cfg.Plan.Settings.TTL
 	s.grace = validity.MinGrace(s.ttl)
 	c := s.sessionCallRecord(history.OpOpenSession)
@@ -116,7 +118,9 @@ func (w *worker) openHTTPSession(ctx context.Context, step *plan.HTTPSession) *h
 }
 
 func (s *httpSession) recordAck(kind history.HeartbeatKind, sentAt time.Duration) {
-	s.api.recorder.Record(history.HeartbeatAck{Client: s.cfg.ClientName, Session: s.id, Source: kind, SentAt: sentAt, TTL: s.ttl, Grace: s.grace})
+	s.api.recorder.Record(history.HeartbeatAck{
+		Client: s.cfg.ClientName, Session: s.id, Source: kind, SentAt: sentAt, TTL: s.ttl, Grace: s.grace,
+	})
 }
 
 // acquireLock acquires the lock. After a failure the caller must end the session, which withdraws the request.
@@ -219,7 +223,8 @@ func (s *httpSession) Release(ctx context.Context) error {
 	c := s.lockCallRecord(history.OpRelease)
 	c.Token = s.grant.GetToken()
 	op := s.recordCall(c)
-	_, err := sendSessionRequest(ctx, s, "LockService/Release", &lockstepv1.Release{Header: s.nextRequestHeader(), Owner: c.Owner, Path: c.Path, Token: c.Token})
+	_, err := sendSessionRequest(ctx, s, "LockService/Release",
+		&lockstepv1.Release{Header: s.nextRequestHeader(), Owner: c.Owner, Path: c.Path, Token: c.Token})
 	s.recordOutcome(op, c.Operation, err)
 	return err
 }

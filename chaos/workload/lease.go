@@ -106,8 +106,10 @@ func (w *worker) newLeaseState(step *plan.Lease) leaseState {
 	slices.SortFunc(additional, func(x, y history.LockRequest) int { return strings.Compare(x.Path, y.Path) })
 	c := history.Call{
 		Operation: history.OpAcquireLease, SecretHash: trafficlog.SecretHash([]byte(secret)),
-		Path: first.Path, Mode: first.Mode, Permits: first.Permits, TotalPermits: first.TotalPermits, AdditionalLocks: history.ListOf(additional...),
-		Wait: roundUpToMs(step.MaxWait), Hold: roundUpToMs(step.TTL), LockDelay: roundUpToMs(step.LockDelay), Priority: uint32(step.Priority), CheckVersion: step.CheckVersion,
+		Path: first.Path, Mode: first.Mode, Permits: first.Permits, TotalPermits: first.TotalPermits,
+		AdditionalLocks: history.ListOf(additional...),
+		Wait:            roundUpToMs(step.MaxWait), Hold: roundUpToMs(step.TTL), LockDelay: roundUpToMs(step.LockDelay),
+		Priority: uint32(step.Priority), CheckVersion: step.CheckVersion,
 	}
 	if step.SetValue {
 		c.Data = name

@@ -27,7 +27,8 @@ func (w *worker) holdLeaseAndWrite(ctx context.Context, lease leaseState, keepFo
 		if validFor > 2*coarseExpiryMargin {
 			validFor -= coarseExpiryMargin
 		}
-		if remaining := deadline.Sub(w.monoClock.Now()); remaining <= 0 || !w.sleepUnlessHealed(ctx, min(remaining, validFor, cmp.Or(interval, remaining))) {
+		if remaining := deadline.Sub(w.monoClock.Now()); remaining <= 0 ||
+			!w.sleepUnlessHealed(ctx, min(remaining, validFor, cmp.Or(interval, remaining))) {
 			return
 		}
 	}
@@ -51,7 +52,8 @@ func (w *worker) checkLeaseValidity(lease leaseState) time.Duration {
 	_, state, remaining := w.validityTracker.sampleValidity(lease)
 	for _, write := range writes {
 		check := history.ValidityCheck{
-			Client: write.Client, Worker: write.Worker, Session: write.Session, Owner: write.Owner, Path: write.Path, Mode: write.Mode, Token: write.Token,
+			Client: write.Client, Worker: write.Worker, Session: write.Session, Owner: write.Owner,
+			Path: write.Path, Mode: write.Mode, Token: write.Token,
 			Held: remaining > 0, ValidFor: remaining,
 		}
 		switch {

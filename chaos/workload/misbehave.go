@@ -35,7 +35,9 @@ func (w *worker) runSendBadRequests(ctx context.Context, step *plan.SendBadReque
 	if s == nil {
 		return false
 	}
-	sender := &misbehavingClient{httpSession: s, lockPath: step.Path, targetNode: s.api.pickNode(), seenGrants: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}}}
+	sender := &misbehavingClient{
+		httpSession: s, lockPath: step.Path, targetNode: s.api.pickNode(), seenGrants: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}},
+	}
 	connCtx, disconnect := w.withTimeout(ctx, time.Duration(step.RequestCount)*step.Pause+hijackTimeout)
 	defer disconnect()
 	var err error
@@ -105,7 +107,8 @@ func (c *misbehavingClient) randomRequest() replayableRequest {
 	case 3:
 		return prepareRequest(c, hdr.Session, &lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
 	case 4:
-		return prepareRequest(c, hdr.Session, &lockstepv1.SetValue{Header: hdr, Path: path, Token: token, Data: []byte(c.uniqueString()), Ephemeral: true})
+		return prepareRequest(c, hdr.Session,
+			&lockstepv1.SetValue{Header: hdr, Path: path, Token: token, Data: []byte(c.uniqueString()), Ephemeral: true})
 	case 5:
 		return prepareRequest(c, hdr.Session, &lockstepv1.Validate{Session: hdr.Session, Owner: owner, Path: path, Token: token})
 	case 6:

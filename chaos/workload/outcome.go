@@ -63,7 +63,8 @@ func classifyError(op history.Operation, err error) (history.Outcome, string) {
 		return history.OutcomeClosed, name
 	case continuesAfterError(op) && !errors.Is(err, client.ReasonNotHeld):
 		return history.OutcomeUnknown, name
-	case op == history.OpAcquire || op == history.OpTryAcquire || op == history.OpConvert || op == history.OpSetValue || op == history.OpSetRules:
+	case op == history.OpAcquire || op == history.OpTryAcquire || op == history.OpConvert ||
+		op == history.OpSetValue || op == history.OpSetRules:
 		// The lock may have been granted before the session expired. Values and rules also outlive the session.
 		if errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ErrLost) && !errors.Is(err, client.ReasonNotHeld) {
 			return history.OutcomeUnknown, name

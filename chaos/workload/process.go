@@ -119,7 +119,10 @@ func Run(ctx context.Context, cfg Config, deps Deps) error {
 // newClientProcess returns a process that has not connected yet. If pinnedNode is set, the process
 // connects only to that node.
 func newClientProcess(cfg Config, deps Deps, pinnedNode string) *clientProcess {
-	p := &clientProcess{cfg: cfg, deps: deps, pinnedNode: pinnedNode, monoClock: deps.Clocks.Mono, recorder: deps.Recorder, endedSessions: map[clusterSessionID]bool{}}
+	p := &clientProcess{
+		cfg: cfg, deps: deps, pinnedNode: pinnedNode, monoClock: deps.Clocks.Mono, recorder: deps.Recorder,
+		endedSessions: map[clusterSessionID]bool{},
+	}
 	p.backdatingRecorder, _ = deps.Recorder.(BackdatingRecorder)
 	p.validityTracker = newValidityTracker(p)
 	for _, n := range cfg.Plan.Settings.Nodes() {

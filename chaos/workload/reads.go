@@ -24,22 +24,25 @@ func (w *worker) runList(ctx context.Context, step *plan.List) bool {
 	switch step.Kind {
 	case plan.ListLocks:
 		call.Operation = history.OpListLocks
-		return recordPages(w, call, step.PageSize, w.client.ListLocks(ctx, step.Prefix, options...), func(v *history.View, l client.LockInfo) string {
-			v.Locks = append(v.Locks, toHistoryLock(l))
-			return l.Path
-		})
+		return recordPages(w, call, step.PageSize, w.client.ListLocks(ctx, step.Prefix, options...),
+			func(v *history.View, l client.LockInfo) string {
+				v.Locks = append(v.Locks, toHistoryLock(l))
+				return l.Path
+			})
 	case plan.ListSessions:
 		call.Operation, call.Path = history.OpListSessions, ""
-		return recordPages(w, call, step.PageSize, w.client.Home().ListSessions(ctx, options...), func(v *history.View, s client.SessionInfo) string {
-			v.Sessions = append(v.Sessions, toHistorySession(s))
-			return itoa(int(s.Session))
-		})
+		return recordPages(w, call, step.PageSize, w.client.Home().ListSessions(ctx, options...),
+			func(v *history.View, s client.SessionInfo) string {
+				v.Sessions = append(v.Sessions, toHistorySession(s))
+				return itoa(int(s.Session))
+			})
 	case plan.ListWaiters:
 		call.Operation = history.OpListWaiters
-		return recordPages(w, call, step.PageSize, w.client.ListWaiters(ctx, step.Prefix, options...), func(v *history.View, info client.WaiterInfo) string {
-			v.Waiters = append(v.Waiters, toHistoryWaiter(info))
-			return info.Path + " " + itoa(int(info.Waiter))
-		})
+		return recordPages(w, call, step.PageSize, w.client.ListWaiters(ctx, step.Prefix, options...),
+			func(v *history.View, info client.WaiterInfo) string {
+				v.Waiters = append(v.Waiters, toHistoryWaiter(info))
+				return info.Path + " " + itoa(int(info.Waiter))
+			})
 	}
 	return false
 }

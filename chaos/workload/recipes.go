@@ -122,7 +122,8 @@ func (w *worker) runJoinGroup(ctx context.Context, step *plan.JoinGroup) bool {
 	w.sleepOrWake(ctx, step.HoldFor, w.deps.HealedCh, member.Context().Done())
 	w.readBackRecipeData(firstGrant, w.name, readMember)
 	if !step.StrictMembership {
-		w.recordRecipeCall(history.Call{Operation: history.OpAwaitMemberListed, Path: step.Path}, func() (client.Token, error) { return w.waitUntilMemberListed(ctx, member) })
+		w.recordRecipeCall(history.Call{Operation: history.OpAwaitMemberListed, Path: step.Path},
+			func() (client.Token, error) { return w.waitUntilMemberListed(ctx, member) })
 	}
 	if step.DrainFor > 0 && member.Withdraw(ctx) == nil && member.Context().Err() == nil {
 		w.sleepUnlessHealed(ctx, step.DrainFor)

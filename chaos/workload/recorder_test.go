@@ -94,7 +94,8 @@ type testResources struct {
 // writeResource is a workload.WriteFunc.
 func (r testResources) writeResource(ctx context.Context, write history.ResourceWrite, stillValid func() bool) error {
 	var decidedAt time.Duration
-	if err := r.NewWriteFunc(func(e history.Event) { write, decidedAt = e.(history.ResourceWrite), r.recorder.Timestamp() })(ctx, write, nil); err != nil {
+	if err := r.NewWriteFunc(func(e history.Event) { write, decidedAt = e.(history.ResourceWrite), r.recorder.Timestamp() })(ctx,
+		write, nil); err != nil {
 		return err
 	}
 	write.GrantValid = write.GrantValid && stillValid()

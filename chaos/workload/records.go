@@ -37,14 +37,17 @@ func (w *worker) runTakeRatePermits(ctx context.Context, step *plan.TakeRatePerm
 	}
 	if step.GlobalRate > 0 {
 		charges = append(charges, ratelimit.New(w.client, step.Path, step.GlobalRate, time.Second).Cost(1))
-		limits = append(limits, history.RateLimit{Path: step.Path, Rate: uint64(step.GlobalRate), Period: time.Second, Burst: uint64(step.GlobalRate), Cost: 1})
+		limits = append(limits, history.RateLimit{
+			Path: step.Path, Rate: uint64(step.GlobalRate), Period: time.Second, Burst: uint64(step.GlobalRate), Cost: 1,
+		})
 	}
 	wait := step.MaxWait
 	if wait == plan.Forever {
 		wait = ratelimit.Forever
 	}
 	op := w.recordCall(history.Call{
-		Worker: w.name, Operation: history.OpTakePermits, Path: step.Path, Limits: history.ListOf(limits...), Wait: step.MaxWait, Timeout: step.Timeout,
+		Worker: w.name, Operation: history.OpTakePermits, Path: step.Path, Limits: history.ListOf(limits...),
+		Wait: step.MaxWait, Timeout: step.Timeout,
 	})
 	result, err := ratelimit.TakeAll(ctx, wait, charges...)
 	if err == nil && !result.Allowed {
@@ -58,7 +61,8 @@ func (w *worker) runJobOnce(ctx context.Context, step *plan.RunOnce) bool {
 	defer cancel()
 	runNumber := max(int(w.deps.Now()/step.RunIDInterval)-step.RunIDLag, 0)
 	call := history.Call{
-		Worker: w.name, Operation: history.OpRunOnce, Path: step.Path, Data: "v" + itoa(runNumber), Retry: step.RetryFailedRun, Rerun: step.ForceRerun, TTL: step.Retention,
+		Worker: w.name, Operation: history.OpRunOnce, Path: step.Path, Data: "v" + itoa(runNumber),
+		Retry: step.RetryFailedRun, Rerun: step.ForceRerun, TTL: step.Retention,
 	}
 	// Backfill the last twelve hours, so that even a short test has many scheduled runs.
 	scheduled := w.deps.Clocks.Wall().UTC().Truncate(time.Hour).Add(time.Duration(runNumber%720-720) * time.Minute)
@@ -95,7 +99,9 @@ func (w *worker) runJobOnce(ctx context.Context, step *plan.RunOnce) bool {
 // a common application bug.
 func (w *worker) newRecordingJob(callerCtx context.Context, step *plan.RunOnce, run history.Call) once.Job {
 	return func(ctx context.Context, g *client.Grant) (err error) {
-		op := w.recordCall(history.Call{Worker: w.name + ".1", Operation: history.OpExecuteJob, Path: run.Path, Data: run.Data, Token: uint64(g.Token())})
+		op := w.recordCall(history.Call{
+			Worker: w.name + ".1", Operation: history.OpExecuteJob, Path: run.Path, Data: run.Data, Token: uint64(g.Token()),
+		})
 		stop := w.trackRecipeGrant(g)
 		w.sleepUnlessHealed(ctx, step.JobDuration)
 		stop()

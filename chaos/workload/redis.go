@@ -40,14 +40,18 @@ func (e redisReplyError) Error() string { return string(e) }
 // ensureRedisClient creates the worker's Redis client. It returns false if the target has no Redis ports.
 func (w *worker) ensureRedisClient() bool {
 	if w.redisClient == nil && w.deps.DialRedis != nil {
-		w.redisClient = &redisClient{clientProcess: w.clientProcess, nodeIndex: w.randIntN(len(w.nodeNames)), connsByNode: map[string]*redisConn{}}
+		w.redisClient = &redisClient{
+			clientProcess: w.clientProcess, nodeIndex: w.randIntN(len(w.nodeNames)), connsByNode: map[string]*redisConn{},
+		}
 	}
 	return w.redisClient != nil
 }
 
 // sendPipeline pipelines commands and returns the replies received. It first sets the connection name to op. The name
 // appears in each logged request's label, which lets the oracles match log entries to the operation.
-func (r *redisClient) sendPipeline(ctx context.Context, op uint64, options redisOptions, commands ...[]string) ([]history.RedisReply, error) {
+func (r *redisClient) sendPipeline(ctx context.Context, op uint64, options redisOptions, commands ...[]string) ([]history.RedisReply,
+	error,
+) {
 	node := r.nodeNames[r.nodeIndex%len(r.nodeNames)]
 	if r.connsByNode[node] == nil {
 		socket, err := r.deps.DialRedis(ctx, node)

@@ -15,7 +15,8 @@ func (w *worker) runRedisProgram(ctx context.Context, step *plan.RedisProgram) b
 	if !w.ensureRedisClient() {
 		return false
 	}
-	batches := slices.DeleteFunc(redisProgramBuilder{w, step}.buildBatches(), func(batch []history.RedisStatement) bool { return len(batch) == 0 })
+	batches := slices.DeleteFunc(redisProgramBuilder{w, step}.buildBatches(),
+		func(batch []history.RedisStatement) bool { return len(batch) == 0 })
 	op := w.recordCall(history.Call{
 		Worker: w.name, Operation: history.OpRedisProgram, Path: "/redis/" + itoa(step.DB), Program: history.ListOf(slices.Concat(batches...)...),
 	})

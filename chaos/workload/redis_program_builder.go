@@ -44,6 +44,7 @@ type redisProgramBuilder struct {
 func (b redisProgramBuilder) pickOne(choices ...string) string {
 	return choices[b.randIntN(len(choices))]
 }
+
 func (b redisProgramBuilder) randomKey() string {
 	return "k" + itoa(b.step.FirstKey+b.randIntN(b.step.KeyCount))
 }
@@ -83,7 +84,9 @@ func (b redisProgramBuilder) buildBatches() [][]history.RedisStatement {
 	case plan.BatchScript:
 		statements = b.buildScript(length)
 		if b.randIntN(3) == 0 {
-			statements = []history.RedisStatement{{Command: "SCRIPT LOAD", Script: statements[0].Script}, {Command: "EVALSHA", Script: statements[0].Script}}
+			statements = []history.RedisStatement{
+				{Command: "SCRIPT LOAD", Script: statements[0].Script}, {Command: "EVALSHA", Script: statements[0].Script},
+			}
 		}
 	case plan.BatchPipeline:
 		for range length {

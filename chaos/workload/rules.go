@@ -38,7 +38,8 @@ func (p *clientProcess) setInitialRules(ctx context.Context) {
 }
 
 func (w *worker) runSetRules(ctx context.Context, step *plan.SetRules) bool {
-	set, _ := w.setRules(ctx, w.sessionSlot, w.name, plan.NamespaceRules{Path: step.Path, Hierarchy: step.Hierarchy, WaitPolicy: step.WaitPolicy})
+	set, _ := w.setRules(ctx, w.sessionSlot, w.name,
+		plan.NamespaceRules{Path: step.Path, Hierarchy: step.Hierarchy, WaitPolicy: step.WaitPolicy})
 	return set
 }
 
@@ -55,7 +56,8 @@ func (p *clientProcess) setRules(ctx context.Context, slot *sessionSlot, worker 
 	defer cancel()
 	op := p.recordCall(withSession(session, history.Call{
 		Worker: worker, Operation: history.OpSetRules, Path: ns.Path,
-		Hierarchy: history.Switch(ns.Hierarchy), Policy: history.Policy(ns.WaitPolicy.QueuePolicy), DeadlockScheme: history.Scheme(ns.WaitPolicy.DeadlockPolicy),
+		Hierarchy: history.Switch(ns.Hierarchy), Policy: history.Policy(ns.WaitPolicy.QueuePolicy),
+		DeadlockScheme: history.Scheme(ns.WaitPolicy.DeadlockPolicy),
 	}))
 	err := admin.InSession(session).SetRules(ctx, ns.Path, rules...)
 	return p.recordOutcome(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)

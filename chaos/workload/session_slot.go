@@ -108,7 +108,9 @@ func (s *sessionSlot) openSessionLocked(ctx context.Context, worker string, ttl 
 		options = append(options, client.WithGrace(gracePeriod))
 	}
 	cluster := cmp.Or(s.nextCluster, s.process.client.Home())
-	op := s.process.recordCall(history.Call{Worker: worker, Operation: history.OpOpenSession, Cluster: cluster.Name(), TTL: ttl, Grace: gracePeriod})
+	op := s.process.recordCall(history.Call{
+		Worker: worker, Operation: history.OpOpenSession, Cluster: cluster.Name(), TTL: ttl, Grace: gracePeriod,
+	})
 	session, err := cluster.NewSession(ctx, options...)
 	if err != nil {
 		s.process.recordError(op, history.OpOpenSession, err)

@@ -203,5 +203,6 @@ func runPlanWithNemesis(env *testEnv, target testTarget) {
 	env.assertMutualExclusion()
 	faults := eventsOfType[history.Fault](env)
 	t.Logf("%d events, %d operations, %d grants, %d edges of faults, core %v, %v",
-		len(env.historyLines()), len(eventsOfType[history.Call](env)), env.countOutcomes(history.OpAcquire)[history.OutcomeOK], len(faults), healed, n.FaultTallies())
+		len(env.historyLines()), len(eventsOfType[history.Call](env)), env.countOutcomes(history.OpAcquire)[history.OutcomeOK],
+		len(faults), healed, n.FaultTallies())
 }

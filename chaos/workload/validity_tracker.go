@@ -196,7 +196,9 @@ type grantStateReporter interface{ State() client.GrantState }
 // sampleValidity returns the grant's remaining validity. It reads now.Boot before querying the client and
 // now.Mono afterward. No fault can pause the process after the last clock read, so the result is
 // accurate if the caller records it immediately.
-func (t *validityTracker) sampleValidity(g grantStateReporter) (now validity.ClockReading, state client.GrantState, remaining time.Duration) {
+func (t *validityTracker) sampleValidity(g grantStateReporter) (now validity.ClockReading,
+	state client.GrantState, remaining time.Duration,
+) {
 	clocks := t.process.deps.Clocks
 	for range maxSampleAttempts {
 		now.Boot = clocks.Boot()
@@ -235,7 +237,9 @@ func (t *validityTracker) backdateTimestamp() time.Duration {
 
 // recordCheckLocked records the result of a validity check. If consecutive checks find the grant invalid,
 // only the first is recorded.
-func (t *validityTracker) recordCheckLocked(tracked *trackedGrant, checkedAt, boot time.Duration, state client.GrantState, remaining time.Duration) {
+func (t *validityTracker) recordCheckLocked(
+	tracked *trackedGrant, checkedAt, boot time.Duration, state client.GrantState, remaining time.Duration,
+) {
 	if remaining <= 0 && (tracked.lossRecorded || !state.HeldUntil.IsZero()) {
 		return // already recorded, or the sample is unreliable
 	}

@@ -47,7 +47,9 @@ func (w *worker) startWatch(ctx context.Context, step *plan.Watch) {
 	w.startedWatchCount++
 	begin.Watcher = w.name + "/" + itoa(w.cfg.Incarnation) + "." + itoa(w.startedWatchCount)
 	ctx, cancel := context.WithCancel(ctx)
-	watch := &activeWatch{cancel: cancel, doneCh: make(chan struct{}), pathPrefix: step.Prefix, isExactPath: step.ExactPath, eventCh: make(chan struct{}, 1)}
+	watch := &activeWatch{
+		cancel: cancel, doneCh: make(chan struct{}), pathPrefix: step.Prefix, isExactPath: step.ExactPath, eventCh: make(chan struct{}, 1),
+	}
 	w.watchesByID[step.WatchID] = watch
 	w.recorder.Record(begin)
 	w.eventConsumers.Go(func() {

@@ -92,7 +92,9 @@ func TestBackupWithoutQuorumOrSpaceFails(t *testing.T) {
 func TestRejectedBackupIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(nodestest.MemoryAuditLog)
-		c := clienttest.Start(t, nodestest.Config{AuditLog: log, ConfigureNode: func(cfg *nodes.Config) { cfg.OperatorPrincipals = []string{"ops"} }})
+		c := clienttest.Start(t, nodestest.Config{AuditLog: log, ConfigureNode: func(cfg *nodes.Config) {
+			cfg.OperatorPrincipals = []string{"ops"}
+		}})
 		cl, host := c.ConnectAs(t, "guest")
 		c.Crash(c.Followers()[0])
 		start := c.Clocks().Mono.Now()

@@ -128,7 +128,8 @@ func (cl *Client) changeMember(ctx context.Context, op string, change *lockstepv
 }
 
 func (cl *Client) fetchMemberList(ctx context.Context, op string) (*lockstepv1.MemberList, error) {
-	return cl.sendMemberRequest(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}})
+	return cl.sendMemberRequest(ctx, op,
+		&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}})
 }
 
 func (cl *Client) sendMemberRequest(ctx context.Context, op string, frame *lockstepv1.ClientFrame) (*lockstepv1.MemberList, error) {

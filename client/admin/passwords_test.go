@@ -21,7 +21,9 @@ import (
 
 func TestConcurrentPasswordChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, ConfigureNode: func(c *nodes.Config) { c.OperatorPrincipals = []string{"operator"} }})
+		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, ConfigureNode: func(c *nodes.Config) {
+			c.OperatorPrincipals = []string{"operator"}
+		}})
 		defer c.Stop()
 		node, ctx := c.Node(c.AwaitLeader()), t.Context()
 		ops, _ := c.Connect(t)
@@ -67,7 +69,9 @@ func TestConcurrentPasswordChanges(t *testing.T) {
 
 func TestPasswordImportIsIdempotent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, ConfigureNode: func(c *nodes.Config) { c.OperatorPrincipals = []string{"operator"} }})
+		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, ConfigureNode: func(c *nodes.Config) {
+			c.OperatorPrincipals = []string{"operator"}
+		}})
 		defer c.Stop()
 		node, ctx := c.Node(c.AwaitLeader()), t.Context()
 		ops, _ := c.Connect(t)

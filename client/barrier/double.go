@@ -54,7 +54,8 @@ type participantSet map[client.Token]bool
 func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) (*Participant, error) {
 	if d.participantCount < 1 {
 		return nil, &client.Error{
-			Op: "enter", Path: d.path, Err: client.ErrInvalid, Detail: fmt.Sprintf("invalid participant count %d: must be at least 1", d.participantCount),
+			Op: "enter", Path: d.path, Err: client.ErrInvalid,
+			Detail: fmt.Sprintf("invalid participant count %d: must be at least 1", d.participantCount),
 		}
 	}
 	for tries := 0; ; tries++ {
@@ -96,7 +97,8 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 			clientapi.Of(c).EndOnJeopardy(participant.grant)
 			context.AfterFunc(participant.grant.Context(), stop)
 		}
-		if participant.roundParticipants[participant.grant.Token()] && len(participant.roundParticipants) >= d.participantCount && participant.grant.Held() {
+		if participant.roundParticipants[participant.grant.Token()] && len(participant.roundParticipants) >= d.participantCount &&
+			participant.grant.Held() {
 			return nil
 		}
 	}
@@ -135,7 +137,8 @@ func (p *Participant) Leave(ctx context.Context) error {
 	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
 	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
 	confirmed := false
-	for e, err := range p.client.Watch(ctx, p.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirmInterval(confirmInterval)) {
+	for e, err := range p.client.Watch(ctx, p.grant.Path(), client.WatchExact(), client.WatchListing(),
+		client.WatchConfirmInterval(confirmInterval)) {
 		var compacted *client.CompactedError
 		switch {
 		case errors.As(err, &compacted):

@@ -280,7 +280,9 @@ func TestCacheSizeLimit(t *testing.T) {
 
 func TestInvalidInputIsRejected(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		for _, k := range []*cache.Cache{b.newCache(""), b.newCache("/s/"), b.newCache("/s", cache.MaxStaleness(0)), b.newCache("/s", cache.MaxBytes(-1))} {
+		for _, k := range []*cache.Cache{
+			b.newCache(""), b.newCache("/s/"), b.newCache("/s", cache.MaxStaleness(0)), b.newCache("/s", cache.MaxBytes(-1)),
+		} {
 			require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrInvalid)
 			require.ErrorIs(t, k.Sync(t.Context()), client.ErrInvalid)
 		}

@@ -145,7 +145,10 @@ func (c *Cache) handleConfirmLocked(sequence uint64, sent validity.ClockReading,
 
 func (c *Cache) handleWatchEndLocked(cause error) {
 	c.invalidateAllLocked()
-	c.freshness = watchFreshness{watchErr: cause, failedAt: clientapi.Of(c.client).Clock().Now(), endedWatchCount: c.freshness.endedWatchCount + 1, changedCh: c.freshness.changedCh}
+	c.freshness = watchFreshness{
+		watchErr: cause, failedAt: clientapi.Of(c.client).Clock().Now(), endedWatchCount: c.freshness.endedWatchCount + 1,
+		changedCh: c.freshness.changedCh,
+	}
 	if errors.Is(cause, client.ReasonMoving) {
 		c.freshness.watchErr = nil // restart the watch immediately
 	}

@@ -30,7 +30,8 @@ type StaleError struct {
 
 // Error implements error.
 func (e *StaleError) Error() string {
-	return fmt.Sprintf("%v: token %d is not above the floor %d seen at %q; the writer must stop", ErrStale, e.Token, e.HighestFloor, e.Resource)
+	return fmt.Sprintf("%v: token %d is not above the floor %d seen at %q; the writer must stop",
+		ErrStale, e.Token, e.HighestFloor, e.Resource)
 }
 
 // Unwrap makes errors.Is(err, ErrStale) true.

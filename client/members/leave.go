@@ -86,7 +86,8 @@ func (m *Membership) leave() error {
 // lock could violate the lock order.
 func (m *Membership) runUnderGateNested(nameGrant *client.Grant, change func() error) error {
 	outer := nameGrant.Session()
-	s, err := outer.Cluster().NewSession(m.gateWaitCtx, client.WithEnclosingOwners(client.EnclosingOwner{Session: outer.ID(), Owner: nameGrant.Owner()}))
+	s, err := outer.Cluster().NewSession(m.gateWaitCtx,
+		client.WithEnclosingOwners(client.EnclosingOwner{Session: outer.ID(), Owner: nameGrant.Owner()}))
 	if err != nil {
 		return err
 	}

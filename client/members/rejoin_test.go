@@ -132,7 +132,8 @@ func TestRejoinPublishesTheLatestData(t *testing.T) {
 	})
 	withMember(t, "write by another process before a restore", func(t *testing.T, f *fixture) {
 		backup := f.CloneLeaderDisk()
-		_, err := f.otherClient.SetValue(t.Context(), groupPath+"/a", []byte("new"), client.ForToken(f.membership.Grant().Token()), client.UntilReleased())
+		_, err := f.otherClient.SetValue(t.Context(), groupPath+"/a",
+			[]byte("new"), client.ForToken(f.membership.Grant().Token()), client.UntilReleased())
 		require.NoError(t, err)
 		f.Sleep(time.Second)
 		f.RestoreFromDisk(backup)
@@ -189,7 +190,8 @@ func TestJoinAndLeaveWaitForGateLock(t *testing.T) {
 		require.NoError(t, err)
 		results := make(chan error, 3)
 		go func() {
-			results <- members.Freeze(t.Context(), f.otherClient, groupPath, func(context.Context, *client.Grant, []members.Member) error { return nil })
+			results <- members.Freeze(t.Context(), f.otherClient, groupPath,
+				func(context.Context, *client.Grant, []members.Member) error { return nil })
 		}()
 		f.Sleep(time.Second)
 		go func() { results <- f.membership.Leave(t.Context()) }()

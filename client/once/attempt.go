@@ -69,7 +69,8 @@ func (a *Attempt) Finish(ctx context.Context, succeeded bool) error {
 	if succeeded {
 		m.Outcome = lockstepv1.RunState_RUN_STATE_SUCCEEDED
 	}
-	if err := a.sendWithRetry(ctx, "finish a run of", &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: m}}); err != nil {
+	if err := a.sendWithRetry(ctx, "finish a run of",
+		&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: m}}); err != nil {
 		return fmt.Errorf("recording run %q as %s: %w", a.runID, statesByProto[m.GetOutcome()], err)
 	}
 	return nil

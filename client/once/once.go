@@ -67,7 +67,9 @@ func Do(ctx context.Context, c *client.Client, path, id string, job Job, opts ..
 }
 
 // runUnderLock runs the job unless status shows a success. Once it holds the lock, it calls onGrant, which can prevent the run.
-func runUnderLock(ctx context.Context, c *client.Client, path string, status Status, job Job, opts []Option, onGrant func() error) (bool, error) {
+func runUnderLock(ctx context.Context, c *client.Client, path string, status Status, job Job, opts []Option, onGrant func() error) (bool,
+	error,
+) {
 	if job == nil {
 		return false, &client.Error{Op: opStartRun, Path: path, Err: client.ErrInvalid, Detail: "the job is nil"}
 	}

@@ -259,7 +259,8 @@ func TestScheduledRunWaitsUntilTheNextScheduledTime(t *testing.T) {
 		"outage past the next run": {cron: "*/5 * * * *", outage: 6 * time.Minute, wantElapsed: 6 * time.Minute, want: client.ErrTimeout},
 		"overrun":                  {cron: "*/5 * * * *", busy: forever, wantElapsed: 5 * time.Minute, want: client.ErrTimeout},
 		"explicit wait": {
-			cron: "@daily", outage: forever, opts: []client.LockOption{client.WithWait(time.Minute)}, wantElapsed: time.Minute, want: client.ErrUnavailable,
+			cron: "@daily", outage: forever, opts: []client.LockOption{client.WithWait(time.Minute)},
+			wantElapsed: time.Minute, want: client.ErrUnavailable,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

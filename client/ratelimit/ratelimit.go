@@ -98,7 +98,9 @@ func (l *Limiter) Wait(ctx context.Context, n int) error {
 	if err != nil || result.Allowed {
 		return err
 	}
-	return &client.Error{Op: opRateLimit, Path: l.path, Err: client.ErrTimeout, Reason: client.ReasonRateLimited, RetryAfter: result.RetryAfter}
+	return &client.Error{
+		Op: opRateLimit, Path: l.path, Err: client.ErrTimeout, Reason: client.ReasonRateLimited, RetryAfter: result.RetryAfter,
+	}
 }
 
 // Take is like [TakeAll], but consumes n permits from a single limiter.

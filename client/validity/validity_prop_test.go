@@ -136,7 +136,8 @@ func TestProp_OtherClocksOnlyShorten(t *testing.T) {
 // TestProp_MinGraceIsTight checks that MinGrace is no longer than necessary. Shortening it by about a
 // nanosecond is unsafe under worst-case clock drift.
 func TestProp_MinGraceIsTight(t *testing.T) {
-	slow, fast := driftingClock{ratePPM: 1_000_000 - validity.MaxDriftPercent*10_000}, driftingClock{ratePPM: 1_000_000 + validity.MaxDriftPercent*10_000}
+	slow := driftingClock{ratePPM: 1_000_000 - validity.MaxDriftPercent*10_000}
+	fast := driftingClock{ratePPM: 1_000_000 + validity.MaxDriftPercent*10_000}
 	rapid.Check(t, func(t *rapid.T) {
 		ttl := time.Duration(rapid.Int64Range(int64(3*time.Second), int64(24*time.Hour)).Draw(t, "ttl"))
 		span := validity.NewSpan(slow.readingAt(0), validity.SessionLength(ttl, validity.MinGrace(ttl)-10))

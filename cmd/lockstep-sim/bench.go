@@ -120,7 +120,8 @@ func runBenchmarks(cmd *cobra.Command, simulate swarm.SimulateFunc, runs int) (b
 
 func newBenchmarkResult(result *checker.Result, scene plan.Scene) benchmarkResult {
 	m := benchmarkResult{
-		Unit: "operations/s", Operations: result.Counts.Operations, VirtualTime: result.RunnerResult.NemesisOutcome.VirtualTime, WallTime: result.WallTime,
+		Unit: "operations/s", Operations: result.Counts.Operations, VirtualTime: result.RunnerResult.NemesisOutcome.VirtualTime,
+		WallTime:          result.WallTime,
 		TimeShareByOracle: map[string]float64{},
 	}
 	m.MeasuredValue = float64(m.Operations) / result.WallTime.Seconds()
@@ -140,11 +141,13 @@ func (b benchmarkReport) writeTable(out io.Writer) error {
 	fmt.Fprintln(w, "BENCHMARK\tRESULT\tUNIT\tTARGET\tRATIO\tORACLES\tMODEL\t")
 	for _, m := range b.Measurements {
 		fmt.Fprintf(w, "%s\t%.1f\t%s\t%.0f\t%.2f\t%.1f %%\t%.1f %%\t\n",
-			m.Name, m.MeasuredValue, m.Unit, m.TargetValue, m.RatioToTarget, 100*m.OracleTimeShare, 100*m.TimeShareByOracle[history.OracleReferenceModel])
+			m.Name, m.MeasuredValue, m.Unit, m.TargetValue, m.RatioToTarget, 100*m.OracleTimeShare,
+			100*m.TimeShareByOracle[history.OracleReferenceModel])
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the reference-model oracle below %.0f %% of a run\n", 100*maxModelOracleTimeShare)
+	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the reference-model oracle below %.0f %% of a run\n",
+		100*maxModelOracleTimeShare)
 	return err
 }

@@ -170,7 +170,8 @@ func (o *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg pro
 	runResult := runner.RunResult{NemesisOutcome: run.Outcome}
 	runResult.MonitorReport = monitors.Report{CheckCountByOracle: map[string]uint64{history.OracleReplicaState: run.EntryComparisonCount}}
 	for _, message := range run.EntryMismatches {
-		runResult.MonitorReport.Findings = append(runResult.MonitorReport.Findings, history.Finding{Oracle: history.OracleReplicaState, Message: message})
+		runResult.MonitorReport.Findings = append(runResult.MonitorReport.Findings,
+			history.Finding{Oracle: history.OracleReplicaState, Message: message})
 	}
 	if len(run.UnexpectedExits) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(run.UnexpectedExits, "; ")))
@@ -178,7 +179,8 @@ func (o *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg pro
 	if err != nil {
 		runResult.SimulatorError = err.Error()
 	}
-	return checker.Check(run.History, p, runResult, checker.Options{Mutants: o.mutants, AllowPartialWorkload: o.planFile != "" && !o.requirePlannedActivity}), nil
+	return checker.Check(run.History, p, runResult,
+		checker.Options{Mutants: o.mutants, AllowPartialWorkload: o.planFile != "" && !o.requirePlannedActivity}), nil
 }
 
 // writeChaosReport prints which faults fired and what the oracles found.

@@ -29,7 +29,8 @@ func writeEditedHistory(t *testing.T, old, replacement string, n int) string {
 // writeDoubleGrantHistory writes a history in which a lock is granted although another session holds it.
 func writeDoubleGrantHistory(t *testing.T) string {
 	t.Helper()
-	return writeEditedHistory(t, `"op":6,"outcome":"rejected","error":"ErrHeld"`, `"op":6,"outcome":"ok","session":3,"token":"2","floor":"1"`, 1)
+	return writeEditedHistory(t, `"op":6,"outcome":"rejected","error":"ErrHeld"`,
+		`"op":6,"outcome":"ok","session":3,"token":"2","floor":"1"`, 1)
 }
 
 func TestCheckCommandVerdicts(t *testing.T) {
@@ -44,7 +45,10 @@ func TestCheckCommandVerdicts(t *testing.T) {
 		{"kept", validHistoryFile, 0, "linearizability  ok         19 checks", "verdict=ok"},
 		{"granted twice", writeDoubleGrantHistory(t), 10, "SAFETY: linearizability, reference-model found violations", "verdict=safety"},
 		{"empty", empty, 14, "VACUOUS: the history is empty", "verdict=vacuous"},
-		{"without its end", writeEditedHistory(t, `"name":"end"`, `"name":"settled"`, 1), 14, "VACUOUS: the history is incomplete", "verdict=vacuous"},
+		{
+			"without its end", writeEditedHistory(t, `"name":"end"`, `"name":"settled"`, 1), 14,
+			"VACUOUS: the history is incomplete", "verdict=vacuous",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer

@@ -62,7 +62,8 @@ func TestIdleRunIsVacuous(t *testing.T) {
 
 // A linearizability search cannot finish in a single step.
 func TestUndecidedRunFails(t *testing.T) {
-	code, output := runWithGuest(t, "run", "--once", "--no-shrink", "--steps", "1", "--plan", writeTestFile(t, t.TempDir(), "again.plan", reentrantAcquirePlan))
+	code, output := runWithGuest(t, "run", "--once", "--no-shrink", "--steps", "1", "--plan",
+		writeTestFile(t, t.TempDir(), "again.plan", reentrantAcquirePlan))
 	assert.Equal(t, 15, code, output)
 	assert.Contains(t, output, "could not be decided in 1 steps")
 	assert.Contains(t, lastLine(output), "verdict=undecided")
@@ -106,7 +107,8 @@ func TestSwarmFailsOnIncompleteCoverage(t *testing.T) {
 }
 
 func TestSwarmFailsOnLowActivity(t *testing.T) {
-	code, output := runSwarmWithConfig(t, swarm.Config{Seeds: swarm.ConsecutiveSeeds(1, 10), Workers: 1, RequireMinCoverage: true}, runModifier(func(*host.RunParams) {}).newPlanRunner(t))
+	code, output := runSwarmWithConfig(t, swarm.Config{Seeds: swarm.ConsecutiveSeeds(1, 10), Workers: 1, RequireMinCoverage: true},
+		runModifier(func(*host.RunParams) {}).newPlanRunner(t))
 	assert.Equal(t, 14, code, output)
 	assert.Regexp(t, `10 runs had \d+ operations in total, expected at least 50 per run`, output)
 }

@@ -58,7 +58,10 @@ If interrupted, the command saves the smallest failing plan found so far.`,
 		}
 		cfg.Workers = a.workerCount
 		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
-			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps, Timeout: cfg.RunTimeout, AllowPartialWorkload: true}
+			opts := checker.Options{
+				Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps,
+				Timeout: cfg.RunTimeout, AllowPartialWorkload: true,
+			}
 			_, run, err := swarm.RunOne(cmd.Context(), simulate, o.seed, o.plan, opts, false)
 			if err != nil {
 				return err

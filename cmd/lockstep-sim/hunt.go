@@ -39,7 +39,8 @@ Press Ctrl-C to stop early and print the summary.`,
 	cmd.Flags().StringSliceVar(&cfg.Mutants, "with-mutant", nil,
 		"enable these mutants, to see how failures are handled (see lockstep-sim mutants list)")
 	cmd.Flags().BoolVar(&a.showDetails, "details", false, detailsFlagHelp)
-	cmd.Flags().IntVar(&cfg.MaxFailuresToShrink, "max-shrunk", 1, "how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
+	cmd.Flags().IntVar(&cfg.MaxFailuresToShrink, "max-shrunk", 1,
+		"how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
 	cfg.ShrinkTimeout = 3 * time.Minute
 	addFailureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -47,7 +47,9 @@ type faultKindOutput struct {
 func (a *app) faultKindsCommand() *cobra.Command {
 	var all []faultKindOutput
 	for _, k := range fault.Kinds() {
-		all = append(all, faultKindOutput{k.Name, k.Family, k.Description, k.HealDescription, k.RequiredCaps.String(), k.MinDuration, k.Guarantee})
+		all = append(all, faultKindOutput{
+			k.Name, k.Family, k.Description, k.HealDescription, k.RequiredCaps.String(), k.MinDuration, k.Guarantee,
+		})
 	}
 	return a.newListCommand("kinds", "List the kinds of faults",
 		`Lists the kinds of faults that plans can use. The --kinds flag accepts a full name or a single

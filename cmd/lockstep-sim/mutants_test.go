@@ -32,7 +32,8 @@ func TestWithMutants(t *testing.T) {
 	t.Run("a stored history has the verdict of its run", func(t *testing.T) {
 		for mutant, want := range map[string]int{"": 0, "valid-until-told": 10} {
 			file := filepath.Join(t.TempDir(), "run.jsonl")
-			code, out := runWithMutants(t, "run", "--plan", oraclePlansDir+"exclusion.plan", "--with-mutant", mutant, "--history", file, "--no-shrink")
+			code, out := runWithMutants(t, "run", "--plan", oraclePlansDir+"exclusion.plan", "--with-mutant",
+				mutant, "--history", file, "--no-shrink")
 			require.Equal(t, want, code, out)
 			code, out = runWithMutants(t, "check", file)
 			require.Equal(t, want, code, out)

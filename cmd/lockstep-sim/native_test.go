@@ -46,7 +46,8 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 		"it was not built": {program: filepath.Join(dir, "missing"), wantOutput: "native simulator not found"},
 		"it is no program": {program: writeTestFile(t, dir, "text", "text"), wantOutput: "unrecognized file format"},
 		"another Go version": {
-			program: writeTestFile(t, dir, "other", string(bytes.ReplaceAll(code, []byte(version), []byte(other)))), wantOutput: "was built by " + other,
+			program:    writeTestFile(t, dir, "other", string(bytes.ReplaceAll(code, []byte(version), []byte(other)))),
+			wantOutput: "was built by " + other,
 		},
 		"it may not be executed":   {program: writeTestFile(t, dir, "copy", string(code)), wantOutput: "permission denied"},
 		"it ends without a result": {program: self, wantOutput: "does not work: the guest exited without a result"},

@@ -50,7 +50,8 @@ func (f *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig,
 	planConfig := f.baseConfig
 	l := &planConfig.Limits
 	for flag, c := range map[string]struct{ words, known []string }{
-		"kinds": {l.FaultKinds, faultKindNames()}, "with-mutant": {planConfig.Mutants, mutantNames()}, "disable-oracles": {planConfig.DisabledOracles, history.OracleNames()},
+		"kinds": {l.FaultKinds, faultKindNames()}, "with-mutant": {planConfig.Mutants, mutantNames()},
+		"disable-oracles": {planConfig.DisabledOracles, history.OracleNames()},
 	} {
 		if err := checkFlagValues(cmd, flag, c.words, c.known); err != nil {
 			return swarm.PlanConfig{}, err

@@ -92,7 +92,9 @@ func readPlan(file string) (plan.Plan, error) {
 
 func (p selectedPlan) newFailureCase(run swarm.RunSummary, opts checker.Options) swarm.FailingCase {
 	opts.LogOutput, opts.HistoryOutput = nil, nil
-	return swarm.FailingCase{Name: p.name, Plan: p.plan, Class: swarm.ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: p.replayCommand, Options: opts}
+	return swarm.FailingCase{
+		Name: p.name, Plan: p.plan, Class: swarm.ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: p.replayCommand, Options: opts,
+	}
 }
 
 func (a *app) runSubcommand() *cobra.Command {
@@ -135,7 +137,10 @@ client logs.`,
 			cfg.MaxShrinkRuns = 0
 		}
 		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
-			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps, Timeout: cfg.RunTimeout, AllowPartialWorkload: o.fromFile}
+			opts := checker.Options{
+				Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps,
+				Timeout: cfg.RunTimeout, AllowPartialWorkload: o.fromFile,
+			}
 			if log {
 				opts.LogOutput = a.stderr
 			}

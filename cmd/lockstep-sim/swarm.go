@@ -57,7 +57,8 @@ The command also fails if the runs had too little activity, unless you set --no-
 	flags.StringVar(&seeds.seedString, "seeds-of", "", "derive the seeds from this string, such as a commit hash")
 	flags.IntVar(&seeds.extra, "extra-seeds", 0, "maximum number of additional seeds to run if --coverage is not yet satisfied")
 	flags.StringSliceVar(&seeds.plans, "except-marks-of", nil, "do not require the marks that the plans in these directories claim to reach")
-	flags.IntVar(&cfg.RerunEveryNthSeed, "again", cfg.RerunEveryNthSeed, "repeat every Nth run to check determinism (0 repeats only failing runs)")
+	flags.IntVar(&cfg.RerunEveryNthSeed, "again", cfg.RerunEveryNthSeed,
+		"repeat every Nth run to check determinism (0 repeats only failing runs)")
 	flags.DurationVar(&cfg.TimeLimit, "within", 0, "stop starting new runs after this duration (default: no limit)")
 	flags.StringVar(&cfg.HistoryDir, "histories", "", "store the history of every run in this directory")
 	flags.StringVar(&cfg.TimelineFile, "timeline", "", "write the timeline of the passing run with the most faults to this HTML file")

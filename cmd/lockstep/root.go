@@ -34,7 +34,8 @@ func runCommandLine(args []string, stdout, stderr io.Writer) (code int, exitSign
 	var exitErr cli.ExitError
 	var signalErr cli.SignalError
 	//nolint:errorlint // the cause is ours, never wrapped
-	if sig, interrupted := context.Cause(ctx).(cli.SignalError); err != nil && interrupted && !errors.As(err, &exitErr) && !errors.As(err, &signalErr) {
+	if sig, interrupted := context.Cause(ctx).(cli.SignalError); err != nil && interrupted &&
+		!errors.As(err, &exitErr) && !errors.As(err, &signalErr) {
 		err = sig
 	}
 	_ = errors.As(err, &signalErr)

@@ -28,7 +28,9 @@ func newAdminConfig(
 ) (adminserver.Config, *adminserver.KeyPair, error) {
 	cfg := adminserver.Config{
 		PublicPaths: []string{"/healthz", "/readyz", "/may-stop"},
-		Access:      adminserver.AccessControl{TokenFile: s.Admin.TokenFile, AllowedPrincipals: s.Admin.AllowedPrincipals, AllowedHosts: s.Admin.AllowedHosts},
+		Access: adminserver.AccessControl{
+			TokenFile: s.Admin.TokenFile, AllowedPrincipals: s.Admin.AllowedPrincipals, AllowedHosts: s.Admin.AllowedHosts,
+		},
 	}
 	if s.Admin.ListenAddress == "" {
 		return cfg, nil, nil

@@ -46,7 +46,8 @@ func (f *restoreFlags) runTestRestore(file string, stdout io.Writer) error {
 	}
 	node := plan.Members[0]
 	result := restoreResult{
-		Node: node.Node, Directory: layout.NodeDataDir(node.Node), BackupHeader: saved.BackupHeader, OwnedRanges: ownedRangeNames(state.Engine.Routes()),
+		Node: node.Node, Directory: layout.NodeDataDir(node.Node), BackupHeader: saved.BackupHeader,
+		OwnedRanges:    ownedRangeNames(state.Engine.Routes()),
 		NodeConfigFile: layout.NodeConfigPath(node.Node), ClientConfigFile: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
 	}
 	state.Engine.DetachForRehearsal(localcluster.ClientPrincipal)
@@ -68,7 +69,8 @@ Next:
   1. Start it:       lockstepd serve --config %s
   2. Read its data:  LOCKSTEP_CONFIG=%s lockstep locks
   3. Stop it, and delete %s.
-`, saved.BackupHeader.Cluster, saved.BackupHeader.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), plan.Cluster, formatOwnedRanges(result.OwnedRanges), node.Address,
+`, saved.BackupHeader.Cluster, saved.BackupHeader.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
+		plan.Cluster, formatOwnedRanges(result.OwnedRanges), node.Address,
 		prose.SafeShellArg(result.NodeConfigFile, "DIR/"+node.Node+"/node.yaml"),
 		prose.SafeShellArg(result.ClientConfigFile, "DIR/client/client.yaml"), f.testRestoreDir)
 	return render.Fprintf(stdout, "%s", render.EscapedLines(text))

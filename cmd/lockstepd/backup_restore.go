@@ -140,7 +140,8 @@ docs/operate/backup-and-restore.md for the full procedure.`,
 		flags.AddFlag(s.Flags.Lookup(option))
 	}
 	flags.StringVar(&f.membersSource, "members", "", "member `list` to use if the backup and configuration differ: backup or config")
-	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{membersFromBackup, membersFromConfig}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("members",
+		cobra.FixedCompletions([]string{membersFromBackup, membersFromConfig}, cobra.ShellCompDirectiveNoFileComp))
 	flags.BoolVar(&f.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
 	flags.StringVar(&f.testRestoreDir, "rehearse", "", "restore to a separate test cluster in this new `directory`")
 	flags.Uint64Var(&f.knownIssuedToken, "above-token", 0, "start issuing fencing tokens above this `token`")
@@ -197,12 +198,14 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 	}
 	if listed := members[s.NodeID]; listed != "" && listed != s.AdvertiseAddress() {
 		return usageErrorf("backup restore: the member list has %s at %s, but it advertises %s: "+
-			"set the members option to the current addresses of all nodes, and use --members %s", s.NodeID, listed, s.AdvertiseAddress(), membersFromConfig)
+			"set the members option to the current addresses of all nodes, and use --members %s",
+			s.NodeID, listed, s.AdvertiseAddress(), membersFromConfig)
 	}
 	result := restoreResult{Node: s.NodeID, Directory: s.DataDir, BackupHeader: h, OwnedRanges: ownedRangeNames(table)}
 	state.LatestKnownEpoch = auditlog.ReadLastEpoch(s.AuditDirectory())
 	result.EpochInfo, err = offline.Create(s.DataDir, state, recovery.Config{
-		Cluster: s.ClusterName, Node: s.NodeID, Members: members, Now: time.Now(), KnownIssuedToken: f.knownIssuedToken, MinLeaseRetention: *f.leaseRetention,
+		Cluster: s.ClusterName, Node: s.NodeID, Members: members, Now: time.Now(),
+		KnownIssuedToken: f.knownIssuedToken, MinLeaseRetention: *f.leaseRetention,
 		Federation: s.FederationName, Rand: system.Rand(),
 	}, discardLogger)
 	if err != nil {
@@ -300,7 +303,9 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Co
 }
 
 // formatRestoreResult formats the result of a restore, followed by the next steps and caveats.
-func formatRestoreResult(s *nodeconfig.Config, h backup.Header, begun recovery.EpochInfo, keepLeases time.Duration, members map[string]string) string {
+func formatRestoreResult(
+	s *nodeconfig.Config, h backup.Header, begun recovery.EpochInfo, keepLeases time.Duration, members map[string]string,
+) string {
 	text := fmt.Sprintf("Restored cluster %s on %s (backup taken %s) to %s.\n"+
 		"The cluster is now in epoch %d with ID %s. Fencing tokens start at %d.\n\n",
 		s.ClusterName, s.NodeID, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), s.DataDir, begun.Epoch, begun.ClusterID, begun.FirstToken)

@@ -39,7 +39,8 @@ Clusters in a federation share one CA, so run "certs init" only once (see docs/o
 		Args: cmdline.RejectUnknownSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(certsInitCommand(stdout), certsNodeCommand(stdout), certsClientCommand(stdout), certsRenewCommand(stdout), certsCACommand(stdout))
+	cmd.AddCommand(certsInitCommand(stdout), certsNodeCommand(stdout), certsClientCommand(stdout),
+		certsRenewCommand(stdout), certsCACommand(stdout))
 	return cmd
 }
 

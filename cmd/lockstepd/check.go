@@ -100,7 +100,9 @@ func checkFilesAndPorts(s *nodeconfig.Settings) error {
 	}
 	const anyPort = "127.0.0.1:0"
 	// Try each port separately, so that a busy port does not mask a permission error on another.
-	for _, portSettings := range []*nodeconfig.Settings{{Listen: s.Listen}, {Listen: anyPort, Admin: s.Admin}, {Listen: anyPort, Redis: s.Redis}} {
+	for _, portSettings := range []*nodeconfig.Settings{
+		{Listen: s.Listen}, {Listen: anyPort, Admin: s.Admin}, {Listen: anyPort, Redis: s.Redis},
+	} {
 		ports, err := openSockets(portSettings)
 		if err == nil {
 			ports.Close()

@@ -30,7 +30,8 @@ func TestCheckRunsAsTheService(t *testing.T) {
 	}), command)
 
 	// Overrides added with `systemctl edit` also apply.
-	more := buildSystemdRunCommand(unit+"\n# /etc/systemd/system/lockstepd.service.d/override.conf\n[Service]\nReadOnlyPaths=/srv\nExecStart=\n"+
+	more := buildSystemdRunCommand(unit+
+		"\n# /etc/systemd/system/lockstepd.service.d/override.conf\n[Service]\nReadOnlyPaths=/srv\nExecStart=\n"+
 		"ExecStart=/opt/lockstepd serve --config "+nodeconfig.DefaultFilePath+" --log-level debug\n", nodeconfig.DefaultFilePath)
 	assert.Contains(t, more, "--property=ReadOnlyPaths=/srv")
 	assert.Contains(t, more, "/opt/lockstepd")

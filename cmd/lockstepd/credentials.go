@@ -36,7 +36,8 @@ func loadNodeCredentials(s *nodeconfig.Settings) (*certs.Credentials, error) {
 func readCredentialFiles(s *nodeconfig.Settings) (files certreload.CredentialFiles, err error) {
 	files, err = s.TLS.ReadFiles()
 	if err != nil {
-		return files, exitErrorf(exitcode.InvalidConfig, "%w", withSuggestedFix(err, "install the files created by `lockstepd certs node "+s.NodeID+"`"))
+		return files, exitErrorf(exitcode.InvalidConfig, "%w",
+			withSuggestedFix(err, "install the files created by `lockstepd certs node "+s.NodeID+"`"))
 	}
 	return files, nil
 }
@@ -50,13 +51,15 @@ func parseCredentialFiles(s *nodeconfig.Settings, files certreload.CredentialFil
 	}
 	switch {
 	case errors.Is(err, certs.ErrUnknownCA):
-		return nil, exitErrorf(exitcode.InvalidConfig, "certificates: %w; if the CA is being rotated, update tls.ca with the new ca.pem first", err)
+		return nil, exitErrorf(exitcode.InvalidConfig, "certificates: %w; if the CA is being rotated, update tls.ca with the new ca.pem first",
+			err)
 	case errors.Is(err, certs.ErrWrongCertType):
 		return nil, exitErrorf(exitcode.InvalidConfig,
 			"tls.certificate: %w; check the node ID, issue a certificate with `lockstepd certs node %s`, or see docs/operate/external-ca.md",
 			err, s.NodeID)
 	case errors.Is(err, certs.ErrExpired):
-		return nil, exitErrorf(exitcode.InvalidConfig, "tls.certificate: %w; renew it with `lockstepd certs renew` or through your external CA", err)
+		return nil, exitErrorf(exitcode.InvalidConfig, "tls.certificate: %w; renew it with `lockstepd certs renew` or through your external CA",
+			err)
 	case err != nil:
 		return nil, exitErrorf(exitcode.InvalidConfig, "certificates: %w", err)
 	}
@@ -107,7 +110,9 @@ func newCertReloader(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.R
 // buildCertificateStatus builds the certificate section of the node status.
 func buildCertificateStatus(creds *certs.Credentials, authenticator *authn.Authenticator) *lockstepv1.Certificates {
 	clients := authenticator.ClientCountsByCA()
-	report := &lockstepv1.Certificates{Serial: creds.Serial, IssuedS: creds.IssuedAt.Unix(), ValidUntilS: creds.NotAfter.Unix(), Issuer: creds.IssuerID}
+	report := &lockstepv1.Certificates{
+		Serial: creds.Serial, IssuedS: creds.IssuedAt.Unix(), ValidUntilS: creds.NotAfter.Unix(), Issuer: creds.IssuerID,
+	}
 	for _, a := range creds.CAs() {
 		report.Cas = append(report.Cas,
 			&lockstepv1.CA{Id: a.ID, Name: a.Name, ValidUntilS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})

@@ -95,7 +95,8 @@ func checkDevFlags(cmd *cobra.Command, cfg dev.Config) error {
 	case cfg.RequireRedisLogin && !cfg.RedisAddress.IsValid():
 		return usageErrorf("dev: --redis-login requires --redis, for example --redis 127.0.0.1:6379")
 	case cfg.RedisAddress.IsValid() && !cfg.RedisAddress.Addr().IsLoopback() && host == "":
-		return usageErrorf("dev: --redis %s is not a loopback address: use 127.0.0.1, or add --insecure-host to allow remote clients", cfg.RedisAddress)
+		return usageErrorf("dev: --redis %s is not a loopback address: use 127.0.0.1, or add --insecure-host to allow remote clients",
+			cfg.RedisAddress)
 	}
 	return nil
 }

@@ -48,7 +48,9 @@ func optionReference() string {
 	nodeconfig.New().Flags.VisitAll(func(f *pflag.Flag) {
 		_, usage := pflag.UnquoteUsage(f)
 		key := strings.Replace(f.Name, "-", ".", 1)
-		rows = append(rows, []string{docgen.CodeSpans(key), docgen.CodeSpans(strings.Replace(f.DefValue, "h0m0s", "h", 1)), docgen.FormatHelpText(usage)})
+		rows = append(rows, []string{
+			docgen.CodeSpans(key), docgen.CodeSpans(strings.Replace(f.DefValue, "h0m0s", "h", 1)), docgen.FormatHelpText(usage),
+		})
 	})
 	return docgen.MarkdownTable(rows)
 }

@@ -107,7 +107,8 @@ func pollAdminEndpoint(ctx context.Context, admin nodeconfig.Admin, path string,
 func queryAdminEndpoint(ctx context.Context, admin nodeconfig.Admin, path string) (string, error) {
 	listen := admin.ListenAddress
 	if listen == "" {
-		return "", exitErrorf(exitcode.InvalidConfig, "health: admin.listen is empty: set it to an address such as 127.0.0.1:7421 and restart the node")
+		return "", exitErrorf(exitcode.InvalidConfig,
+			"health: admin.listen is empty: set it to an address such as 127.0.0.1:7421 and restart the node")
 	}
 	scheme := "http://"
 	if admin.UsesTLS() {

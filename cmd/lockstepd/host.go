@@ -125,11 +125,13 @@ func diskProblems(s *nodeconfig.Settings, probe error, free nodeconfig.ByteSize)
 	errno, _ := errors.AsType[syscall.Errno](probe) // omit the path, since health endpoints are unauthenticated
 	switch {
 	case errno == syscall.EMFILE, errno == syscall.ENFILE:
-		all.Add(health.NoFileDescriptors, s.NodeID, s.NodeID+" has no file descriptors left", "raise the open file limit (LimitNOFILE in systemd)")
+		all.Add(health.NoFileDescriptors, s.NodeID, s.NodeID+" has no file descriptors left",
+			"raise the open file limit (LimitNOFILE in systemd)")
 	case errno == syscall.ENOSPC, errno == syscall.EDQUOT, free < s.Disk.SegmentSize:
 		all.Add(health.DiskFull, s.NodeID, subject+" is full", "free some space or inodes; the node halts when it needs a new file")
 	case probe != nil:
-		all.Add(health.DiskUnwritable, s.NodeID, subject+" is not writable: "+errno.Error(), "check the mount, the permissions and the kernel log")
+		all.Add(health.DiskUnwritable, s.NodeID, subject+" is not writable: "+errno.Error(),
+			"check the mount, the permissions and the kernel log")
 	case free < max(lowDiskWarningBytes, s.Disk.MinFreeSpace):
 		all.Add(health.DiskLow, s.NodeID, subject+" is nearly full: "+prose.FormatBytes(int64(free))+" available",
 			"free some space"+prose.TextIf(free < s.Disk.MinFreeSpace,

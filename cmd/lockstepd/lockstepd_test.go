@@ -130,7 +130,8 @@ func TestForeignDataDirOmitsRemovalHint(t *testing.T) {
 	_, err = openDataDir(&s.Settings, logger)
 	require.ErrorIs(t, err, disk.ErrLocked)
 	require.ErrorContains(t, err, "this node is already running")
-	require.ErrorContains(t, recoverCluster(t.Context(), &s.Settings, "", recoverOptions{acceptDataLoss: false}, io.Discard), "stop this node first")
+	require.ErrorContains(t, recoverCluster(t.Context(), &s.Settings, "", recoverOptions{acceptDataLoss: false}, io.Discard),
+		"stop this node first")
 	s.NodeID = "n3"
 	for _, running := range []bool{true, false} {
 		_, err = openDataDir(&s.Settings, logger)

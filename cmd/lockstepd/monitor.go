@@ -15,7 +15,8 @@ import (
 func setUpMonitoring(s *nodeconfig.Config, d adminDeps, log *report.LogBuffer) *report.Reporter {
 	d.metrics.SetDataSources(metrics.Deps{
 		Node: s.NodeID, Cluster: s.ClusterName, Version: version.String(),
-		Stats: d.node.Stats, Problems: d.node.HealthProblems, ReplicationLag: d.node.Lag, BlockedRequests: d.node.BlockingAges, Capacity: d.node.Capacity,
+		Stats: d.node.Stats, Problems: d.node.HealthProblems, ReplicationLag: d.node.Lag,
+		BlockedRequests: d.node.BlockingAges, Capacity: d.node.Capacity,
 		DiskFree: d.dataDir.FreeBytes, Certificates: d.certificates, RejectedCertificates: d.authenticator.RejectedCertCount,
 	})
 	return report.New(report.Deps{

@@ -56,7 +56,8 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 	}
 	// Always log reload results regardless of log.level, since an operator is waiting for them.
 	reloader := &configReloader{
-		startupConfig: nodeCfg, logLevel: level, logger: newLogger(s, slog.LevelInfo, logOutput), hasUnusableCertFiles: certReloader.FilesUnusable,
+		startupConfig: nodeCfg, logLevel: level, logger: newLogger(s, slog.LevelInfo, logOutput),
+		hasUnusableCertFiles: certReloader.FilesUnusable,
 	}
 	defer handleSignals(func() {
 		reloader.reload()
@@ -96,7 +97,8 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 	}
 	clocks := system.Clocks()
 	authenticator := authn.New(authn.Deps{Credentials: certReloader.HandshakeCredentials, Logger: logger, OnRejected: rejected})
-	transports, transportDeps := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: authenticator, ListenUDP: ports.listenUDP, TCPSockets: ports}
+	transports := quictcp.DefaultConfig(s.Transport)
+	transportDeps := quictcp.Deps{Auth: authenticator, ListenUDP: ports.listenUDP, TCPSockets: ports}
 	transports.TCP.MaxSockets, transportDeps.OnSocketLimit = tcpConnectionLimit(transports.TCP.MaxSockets, ports.redisListener != nil, logger)
 	transports.TCP.Proxies = tcp.TrustedProxies{Networks: s.Proxy.TrustedNetworks, ReadHeader: proxyproto.ReadHeader}
 	network, err := quictcp.New(transports, transportDeps)
@@ -136,11 +138,14 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 		return &exitCodeError{exitcode.InvalidConfig, err}
 	}
 	node.AddCapacitySource(network.MeasureCapacity)
-	deps := adminDeps{node: node, metrics: nodeMetrics, dataDir: directory, certReloader: certReloader, adminCert: adminCert, authenticator: authenticator}
+	deps := adminDeps{
+		node: node, metrics: nodeMetrics, dataDir: directory, certReloader: certReloader, adminCert: adminCert, authenticator: authenticator,
+	}
 	reporter = setUpMonitoring(nodeCfg, deps, recentLog)
 	tuneGC(func() bool { return backgroundCtx.Err() == nil && errors.Is(node.CheckLiveness(), nodes.ErrNotRunning) })
 	if heap := softHeapLimit(); heap < maxHeapBytes {
-		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.FairShareLimits[fairshare.ResourceConnections])
+		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections",
+			cfg.FairShareLimits[fairshare.ResourceConnections])
 	}
 	api := httpapi.New(httpapi.Config{AllowedOrigins: s.HTTP.AllowedOrigins}, node, clocks.Mono, logger)
 	defer api.Close()
@@ -162,7 +167,10 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 		go newBackupScheduler(s, node, nodeMetrics, logger).Run(schedule)
 	}
 	if ports.redisListener != nil {
-		port := redisListener{Redis: s.Redis, advertiseAddress: s.RedisAddress(), listener: ports.redisListener, authenticator: authenticator, tcpConfig: transports.TCP, onConnectionLimit: transportDeps.OnSocketLimit}
+		port := redisListener{
+			Redis: s.Redis, advertiseAddress: s.RedisAddress(), listener: ports.redisListener,
+			authenticator: authenticator, tcpConfig: transports.TCP, onConnectionLimit: transportDeps.OnSocketLimit,
+		}
 		return port.serveWithNode(ctx, node, host, logger)
 	}
 	return node.Run(ctx)
@@ -189,7 +197,9 @@ func hasRaftState(stores raftwire.Stores) bool {
 }
 
 // newBackupScheduler returns the node's backup schedule. File names include the node ID, so nodes can share a directory.
-func newBackupScheduler(s *nodeconfig.Settings, node *nodes.Node, nodeMetrics *metrics.Metrics, logger *slog.Logger) *backupfiles.Scheduler {
+func newBackupScheduler(
+	s *nodeconfig.Settings, node *nodes.Node, nodeMetrics *metrics.Metrics, logger *slog.Logger,
+) *backupfiles.Scheduler {
 	return &backupfiles.Scheduler{
 		Directory: s.Backup.Directory, SeriesName: s.ClusterName + "-" + s.NodeID,
 		Interval: s.Backup.Interval, MaxBackups: int(s.Backup.MaxBackups), MinFreeBytes: uint64(s.Disk.MinFreeSpace), FreeBytes: disk.FreeBytes,

@@ -90,7 +90,9 @@ func TestSystemdUnit(t *testing.T) {
 		}
 	}
 	assert.Equal(t, never, strings.Fields(u["RestartPreventExitStatus"][0]))
-	for key, minimum := range map[string]time.Duration{"TimeoutStopSec": nodeconfig.DefaultSettings().Shutdown.Timeout, "WatchdogSec": 10 * systemdNotifyInterval} {
+	for key, minimum := range map[string]time.Duration{
+		"TimeoutStopSec": nodeconfig.DefaultSettings().Shutdown.Timeout, "WatchdogSec": 10 * systemdNotifyInterval,
+	} {
 		limit, err := time.ParseDuration(u[key][0])
 		require.NoError(t, err)
 		assert.Greater(t, limit, minimum, key)

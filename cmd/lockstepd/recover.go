@@ -69,7 +69,8 @@ All "lockstepd serve" flags are accepted. See docs/troubleshoot/disaster-recover
 	}
 	cmd.Flags().StringVar(&file, "config", "", "node configuration file (YAML)")
 	cmd.Flags().BoolVar(&o.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
-	cmd.Flags().BoolVar(&o.acceptDataLoss, "accept-loss", false, "recover from this node's data, accepting possible data loss; use on one node only")
+	cmd.Flags().BoolVar(&o.acceptDataLoss, "accept-loss", false,
+		"recover from this node's data, accepting possible data loss; use on one node only")
 	nodeCfg.Flags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(visibleRecoverFlags, f.Name) })
 	cmd.Flags().AddFlagSet(nodeCfg.Flags)
 	return cmd
@@ -104,7 +105,9 @@ func recoverCluster(ctx context.Context, s *nodeconfig.Settings, file string, o 
 	if err != nil {
 		return err
 	}
-	self := livenodes.RunningNode{LastLogTerm: stored.LogEnd.Term, LastLogIndex: stored.LogEnd.Index, Epoch: stored.Engine.Epoch(), HasChangedAddress: voters.former != nil}
+	self := livenodes.RunningNode{
+		LastLogTerm: stored.LogEnd.Term, LastLogIndex: stored.LogEnd.Index, Epoch: stored.Engine.Epoch(), HasChangedAddress: voters.former != nil,
+	}
 	counts := stored.Engine.Counts()
 	fmt.Fprintf(out, `Node %s of cluster %s, data directory %s:
   log       ends at entry %d of term %d, last used %s
@@ -157,7 +160,8 @@ What to do next:
   2. On every other node, move the data directory aside. The cluster rejects the old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.leaseRetention), formatConfigFlag(file))
+`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.leaseRetention),
+		formatConfigFlag(file))
 	if err == nil && federated {
 		_, err = fmt.Fprintf(out, "\n%s%sAfter step 3, publish the new addresses:  lockstep routes sync\n",
 			formatOwnedRanges(ownedRangeNames(stored.Engine.Routes())), formatActivationSteps(s.ClusterName, address))
@@ -193,8 +197,9 @@ func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddre
 		return voterAddresses{current: stored, configured: configured}, nil
 	}
 	if len(stored) > 0 && (len(configured) < len(stored) || s.Members[s.NodeID] != address) {
-		return voterAddresses{}, exitErrorf(exitcode.InvalidConfig, "recover: %s has moved from %s to %s, and cannot find the other voters (%s): "+
-			"set the members option to the current addresses of all voters, using the old address for any that is lost",
+		return voterAddresses{}, exitErrorf(exitcode.InvalidConfig,
+			"recover: %s has moved from %s to %s, and cannot find the other voters (%s): "+
+				"set the members option to the current addresses of all voters, using the old address for any that is lost",
 			s.NodeID, movedFrom, address, formatMembers(stored))
 	}
 	stored[s.NodeID] = movedFrom
@@ -202,7 +207,9 @@ func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddre
 }
 
 // checkRecoveryNeeded returns an error if recovery is unnecessary or another node may have newer data.
-func checkRecoveryNeeded(node string, self livenodes.RunningNode, others []raftwire.Server, liveNodes map[string]livenodes.RunningNode) error {
+func checkRecoveryNeeded(
+	node string, self livenodes.RunningNode, others []raftwire.Server, liveNodes map[string]livenodes.RunningNode,
+) error {
 	for _, m := range others {
 		if liveNodes[m.Node].Epoch > self.Epoch {
 			return exitErrorf(exitcode.InvalidConfig, "recover: %s has already been recovered and is in epoch %d: "+
@@ -236,7 +243,8 @@ func checkRecoveryNeeded(node string, self livenodes.RunningNode, others []raftw
 				"if another cluster now has its address, block this machine's access to that address", m.Node, peer.RejectionReason)
 		case cmp.Or(cmp.Compare(peer.LastLogTerm, self.LastLogTerm), cmp.Compare(peer.LastLogIndex, self.LastLogIndex)) > 0:
 			return exitErrorf(exitcode.InvalidConfig,
-				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, peer.LastLogIndex, peer.LastLogTerm)
+				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there",
+				m.Node, peer.LastLogIndex, peer.LastLogTerm)
 		}
 	}
 	return nil

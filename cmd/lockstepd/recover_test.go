@@ -34,27 +34,40 @@ func TestUnneededOrUnsafeRecoveryIsRejected(t *testing.T) {
 		liveNodes map[string]livenodes.RunningNode
 		want      string
 	}{
-		"no other node is running":     {nil, ""},
-		"another one has less":         {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}}, ""},
-		"another one has more":         {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 11, Epoch: 1}}, "run this command there"},
-		"another one has a later term": {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 4, LastLogIndex: 9, Epoch: 1}}, "run this command there"},
-		"another one rejects":          {map[string]livenodes.RunningNode{"n2": {RejectionReason: "no"}}, "did not report its data (no)"},
-		"a majority rejects":           {map[string]livenodes.RunningNode{"n2": {RejectionReason: "no"}, "n3": {RejectionReason: "no"}}, "avoid data loss"},
-		"another one has recovered": {
-			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1700000000}}, "n2 has already been recovered and is in epoch 1700000000",
+		"no other node is running": {nil, ""},
+		"another one has less":     {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}}, ""},
+		"another one has more": {
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 11, Epoch: 1}}, "run this command there",
 		},
-		"another one has a leader":  {map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1, HasLeader: true}}, "set-address n1"},
+		"another one has a later term": {
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 4, LastLogIndex: 9, Epoch: 1}}, "run this command there",
+		},
+		"another one rejects": {map[string]livenodes.RunningNode{"n2": {RejectionReason: "no"}}, "did not report its data (no)"},
+		"a majority rejects": {
+			map[string]livenodes.RunningNode{"n2": {RejectionReason: "no"}, "n3": {RejectionReason: "no"}}, "avoid data loss",
+		},
+		"another one has recovered": {
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1700000000}},
+			"n2 has already been recovered and is in epoch 1700000000",
+		},
+		"another one has a leader": {
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1, HasLeader: true}}, "set-address n1",
+		},
 		"the old address is reused": {map[string]livenodes.RunningNode{"n1": {RejectionReason: "unknown CA"}}, "unidentified Lockstep node"},
 		"the original is running":   {map[string]livenodes.RunningNode{"n1": {}}, "is a copy"},
 		"a majority has moved": {
-			map[string]livenodes.RunningNode{"n2": {}, "n3": {HasChangedAddress: true}, "n4": {HasChangedAddress: true}, "n5": {HasChangedAddress: true}}, "",
+			map[string]livenodes.RunningNode{
+				"n2": {}, "n3": {HasChangedAddress: true}, "n4": {HasChangedAddress: true}, "n5": {HasChangedAddress: true},
+			}, "",
 		},
 		"a minority has moved": {map[string]livenodes.RunningNode{"n2": {}, "n3": {}, "n4": {HasChangedAddress: true}}, "avoid data loss"},
 		"a majority runs": {
-			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}, "n3": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}}, "avoid data loss",
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}, "n3": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 1}},
+			"avoid data loss",
 		},
 		"a majority runs in a new one": {
-			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 2}, "n3": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS",
+			map[string]livenodes.RunningNode{"n2": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 2}, "n3": {LastLogTerm: 3, LastLogIndex: 9, Epoch: 2}},
+			"lockstep members add n1 ADDRESS",
 		},
 	} {
 		err := checkRecoveryNeeded("n1", livenodes.RunningNode{LastLogTerm: 3, LastLogIndex: 10, Epoch: 1}, others, c.liveNodes)

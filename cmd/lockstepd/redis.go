@@ -33,21 +33,27 @@ type redisListener struct {
 // the node stops.
 func (l redisListener) serveWithNode(ctx context.Context, node *nodes.Node, host *hostMonitor, logger *slog.Logger) error {
 	clocks := system.Clocks()
-	cfg := redis.Config{AnonymousPrincipal: l.AnonymousPrincipal, DatabaseCount: int(l.DatabaseCount), AdvertisedAddress: l.advertiseAddress, SentinelAddresses: l.SentinelAddresses}
+	cfg := redis.Config{
+		AnonymousPrincipal: l.AnonymousPrincipal, DatabaseCount: int(l.DatabaseCount),
+		AdvertisedAddress: l.advertiseAddress, SentinelAddresses: l.SentinelAddresses,
+	}
 	server := redis.New(cfg, node, clocks, logger)
 	go func() {
 		tcp.ServePort(l.listener, tcp.PortConfig{
-			AllowPlaintext: l.AllowPlaintext, AllowTLS12: l.AllowTLS12, AllowAnonymous: l.AnonymousPrincipal != "", AllowedNetworks: l.AllowedNetworks,
-			Proxies: l.tcpConfig.Proxies, MaxSockets: l.tcpConfig.MaxSockets, HandshakeTimeout: l.tcpConfig.HandshakeTimeout,
+			AllowPlaintext: l.AllowPlaintext, AllowTLS12: l.AllowTLS12, AllowAnonymous: l.AnonymousPrincipal != "",
+			AllowedNetworks: l.AllowedNetworks,
+			Proxies:         l.tcpConfig.Proxies, MaxSockets: l.tcpConfig.MaxSockets, HandshakeTimeout: l.tcpConfig.HandshakeTimeout,
 		}, tcp.PortDeps{
-			Auth: l.authenticator, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, FormatRejection: formatRedisRejection, OnSocketLimit: l.onConnectionLimit,
+			Auth: l.authenticator, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) },
+			FormatRejection: formatRedisRejection, OnSocketLimit: l.onConnectionLimit,
 			AddCapacitySource: node.AddCapacitySource,
 		})
 		if ctx.Err() == nil {
 			host.addPermanentProblem(health.ListenerFailed, host.nodeID+" no longer accepts Redis connections", "restart it")
 		}
 	}()
-	logger.Info("listening for Redis clients", "address", l.listener.Addr().String(), "plain", l.AllowPlaintext, "anonymous", l.AnonymousPrincipal,
+	logger.Info("listening for Redis clients", "address", l.listener.Addr().String(), "plain",
+		l.AllowPlaintext, "anonymous", l.AnonymousPrincipal,
 		"advertise", l.advertiseAddress)
 	if warning := l.SecurityWarning(); warning != "" {
 		logger.Warn(warning)

@@ -169,7 +169,8 @@ type recordingStream struct {
 
 func (s recordingStream) Write(p []byte) (int, error) {
 	s.recorder.mu.Lock()
-	s.recorder.Writes = append(s.recorder.Writes, recordedWrite{At: time.Since(s.recorder.openedAt), Stream: s.streamIndex, Data: slices.Clone(p)})
+	s.recorder.Writes = append(s.recorder.Writes,
+		recordedWrite{At: time.Since(s.recorder.openedAt), Stream: s.streamIndex, Data: slices.Clone(p)})
 	s.recorder.mu.Unlock()
 	return s.Stream.Write(p)
 }

@@ -105,7 +105,8 @@ func (d *Driver) PrintOnFailure(t *testing.T) {
 		return
 	}
 	tail := func(lines []string, n int) string { return strings.Join(lines[max(0, len(lines)-n):], "\n") }
-	t.Logf("%s driver:\n%s\n\n%s", d.Language, tail(d.transcriptForTest(t.Name()), maxTranscriptLines), tail(d.transcriptForTest(""), maxTranscriptLines/4))
+	t.Logf("%s driver:\n%s\n\n%s", d.Language, tail(d.transcriptForTest(t.Name()), maxTranscriptLines),
+		tail(d.transcriptForTest(""), maxTranscriptLines/4))
 }
 
 // Signal sends a signal to the process.

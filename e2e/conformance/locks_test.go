@@ -63,8 +63,10 @@ func TestMultiLockIsAtomic(t *testing.T) {
 func TestInvalidRequestsAreRejected(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		for _, request := range []string{"/a//b", "/a wait=-1", "/a hold=0", "/a permits=4 total_permits=3",
-			"/a shared permits=1 total_permits=3"} {
+		for _, request := range []string{
+			"/a//b", "/a wait=-1", "/a hold=0", "/a permits=4 total_permits=3",
+			"/a shared permits=1 total_permits=3",
+		} {
 			c.StartCall("lock %s", request).Expect("error Rejected")
 		}
 	})

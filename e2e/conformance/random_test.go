@@ -165,7 +165,10 @@ func (p *programRun) runStep(step lockStep, parent *criticalSection, faulty bool
 	if faulty {
 		c = p.faultyClient
 	}
-	s := &criticalSection{lockStep: step, call: c.WithTest(p.T).StartCall("%s", step.formatRequest(parent)), usesFaultyClient: faulty, revokedAt: new(firstEventTime)}
+	s := &criticalSection{
+		lockStep: step, call: c.WithTest(p.T).StartCall("%s", step.formatRequest(parent)),
+		usesFaultyClient: faulty, revokedAt: new(firstEventTime),
+	}
 	if parent != nil && !s.isIndependent {
 		s.outer, s.revokedAt = parent, parent.revokedAt
 	}

@@ -105,7 +105,9 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 		c.Relay.RegisterProcess("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
 	for i, m := range plan.Members {
-		n := &Node{Name: m.Node, Address: m.Address, AdminAddress: m.AdminAddress, RedisAddress: m.RedisAddress, args: c.Layout().ServeArgs(m.Node)}
+		n := &Node{
+			Name: m.Node, Address: m.Address, AdminAddress: m.AdminAddress, RedisAddress: m.RedisAddress, args: c.Layout().ServeArgs(m.Node),
+		}
 		if o.UseRelay {
 			n.ListenAddress = FreeAddress(t)
 			if o.SeparateIPs {

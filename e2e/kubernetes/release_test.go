@@ -52,7 +52,10 @@ type helmRelease struct {
 
 func newRelease(t *testing.T, namespace string, machines int) *helmRelease {
 	t.Helper()
-	r := &helmRelease{t: t, namespace: namespace, name: "lockstep", workDir: t.TempDir(), podLogDir: filepath.Join(os.Getenv(envControlPlaneDir), "pods", namespace)}
+	r := &helmRelease{
+		t: t, namespace: namespace, name: "lockstep",
+		workDir: t.TempDir(), podLogDir: filepath.Join(os.Getenv(envControlPlaneDir), "pods", namespace),
+	}
 	path, err := filepath.Abs(chartPath)
 	require.NoError(t, err)
 	r.env = append(os.Environ(), "HELM_NAMESPACE="+namespace, "chart="+path, "pods="+r.podLogDir)

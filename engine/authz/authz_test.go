@@ -149,7 +149,8 @@ func TestProp_RedundantRulesCanBeRemoved(t *testing.T) {
 		for _, principal := range []string{"a", "ab", "abc", "b"} {
 			for _, path := range append(testPaths, "/") {
 				for v := Read; v <= Admin; v <<= 1 {
-					require.Equal(t, l.PermissionsOf(principal).Allows(v, path), less.PermissionsOf(principal).Allows(v, path), "%s %v %s", principal, v, path)
+					require.Equal(t, l.PermissionsOf(principal).Allows(v, path), less.PermissionsOf(principal).Allows(v, path),
+						"%s %v %s", principal, v, path)
 				}
 			}
 		}

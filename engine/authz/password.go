@@ -135,7 +135,8 @@ func intersectNetworks(a, b []string) []string {
 	if len(b) == 0 || slices.Equal(a, b) {
 		return a
 	}
-	both := slices.DeleteFunc(slices.Concat(a, b), func(network string) bool { return !isNetworkCovered(network, a) || !isNetworkCovered(network, b) })
+	both := slices.DeleteFunc(slices.Concat(a, b),
+		func(network string) bool { return !isNetworkCovered(network, a) || !isNetworkCovered(network, b) })
 	if len(both) == 0 {
 		return []string{unmatchableNetwork}
 	}

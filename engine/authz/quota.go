@@ -66,7 +66,8 @@ func (ac *ACL) PrincipalQuota(principal string) Quota {
 	if ac == nil || len(ac.Quotas) == 0 {
 		return quota
 	}
-	matching := slices.DeleteFunc(slices.Clone(ac.Quotas), func(q Quota) bool { return q.Namespace != "" || !MatchesPattern(q.Principal, principal) })
+	matching := slices.DeleteFunc(slices.Clone(ac.Quotas),
+		func(q Quota) bool { return q.Namespace != "" || !MatchesPattern(q.Principal, principal) })
 	slices.SortStableFunc(matching, func(a, b Quota) int {
 		return cmp.Or(-compareBool(a.Principal == principal, b.Principal == principal), cmp.Compare(len(b.Principal), len(a.Principal)))
 	})

@@ -74,7 +74,8 @@ func (r Revocation) MatchesPrincipal(principal string) bool {
 		return false // "*" matches all clients but not nodes
 	}
 	// DNS names are lowercased when they are mapped to principals.
-	return MatchesPattern(r.Principal, principal) || strings.Contains(principal, ".") && MatchesPattern(strings.ToLower(r.Principal), principal)
+	return MatchesPattern(r.Principal, principal) ||
+		strings.Contains(principal, ".") && MatchesPattern(strings.ToLower(r.Principal), principal)
 }
 
 // IsNearMatch is like Covers, but ignores case and issue times. It is used to find near matches for

@@ -35,7 +35,9 @@ func TestRevocationMatching(t *testing.T) {
 }
 
 func TestRevocationsThatCannotMatchAreRejected(t *testing.T) {
-	invalid := []Revocation{{Serial: "0a"}, {Serial: "A1"}, {Serial: "a1:b2"}, {Principal: "ann", Serial: "a1", IssuedBefore: 1}, {Password: "ann"}}
+	invalid := []Revocation{
+		{Serial: "0a"}, {Serial: "A1"}, {Serial: "a1:b2"}, {Principal: "ann", Serial: "a1", IssuedBefore: 1}, {Password: "ann"},
+	}
 	for _, name := range []string{"", "*.example.org", "cn:ann", "DNS:ann", "/CN=ann", "ann\n", " ann"} {
 		invalid = append(invalid, Revocation{Principal: name, IssuedBefore: 1})
 	}

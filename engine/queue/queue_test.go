@@ -34,8 +34,10 @@ func TestPolicyOrdering(t *testing.T) {
 		assert.Positive(t, c.policy.Key(early, c.step, 0).Compare(conversion))
 	}
 	early.Priority, late.Priority = late.Priority, early.Priority
-	assert.Negative(t, Deadline.Key(early, 0, 0).Compare(Deadline.Key(RequestAttributes{LogIndex: 1, WaiterID: 1}, 0, 0)), "who waits forever goes last")
-	assert.Equal(t, 1, FIFO.Key(RequestAttributes{LogIndex: 7, WaiterID: 2}, 0, 0).Compare(FIFO.Key(RequestAttributes{LogIndex: 7, WaiterID: 1}, 0, 0)),
+	assert.Negative(t, Deadline.Key(early, 0, 0).Compare(Deadline.Key(RequestAttributes{LogIndex: 1, WaiterID: 1}, 0, 0)),
+		"who waits forever goes last")
+	assert.Equal(t, 1, FIFO.Key(RequestAttributes{LogIndex: 7, WaiterID: 2}, 0,
+		0).Compare(FIFO.Key(RequestAttributes{LogIndex: 7, WaiterID: 1}, 0, 0)),
 		"ties: the order of the log")
 }
 

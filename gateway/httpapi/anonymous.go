@@ -44,7 +44,8 @@ func (cc *clientConn) isReusableAfterAnonymous(r *http.Request) bool {
 		return true
 	}
 	_, err := cc.CertificatePeer()
-	return errors.Is(err, certs.ErrNoCertificate) && cc.unchargedInputCost.Load() < maxUnchargedInputCost/4 && cc.clock.Since(cc.openedAt) < authn.AuthTimeout/2
+	return errors.Is(err, certs.ErrNoCertificate) && cc.unchargedInputCost.Load() < maxUnchargedInputCost/4 &&
+		cc.clock.Since(cc.openedAt) < authn.AuthTimeout/2
 }
 
 func rejectAnonymous(w http.ResponseWriter, r *http.Request, err error) {

@@ -99,7 +99,9 @@ func (c *apiCall) sendOnce(ctx context.Context, f *lockstepv1.ClientFrame) (*loc
 	return response, err
 }
 
-func (c *apiCall) bindSessionsAndHandle(ctx context.Context, from *sessionCaller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+func (c *apiCall) bindSessionsAndHandle(ctx context.Context, from *sessionCaller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame,
+	error,
+) {
 	for _, s := range c.sessions {
 		if err := from.bindSession(ctx, s); err != nil && !s.skipRejectedHeartbeat(f, err) {
 			return nil, err

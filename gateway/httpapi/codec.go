@@ -74,7 +74,8 @@ const (
 func (c *apiCall) decodeRequest(in *rawRequest, m proto.Message, maxBytes int64) error {
 	values := in.countValues(m)
 	if maxValues := int(maxBytes / minBytesPerValue); values > maxValues {
-		return connectErrorf(connect.CodeResourceExhausted, "too_large", "request body has too many fields and list elements (maximum %d)", maxValues)
+		return connectErrorf(connect.CodeResourceExhausted, "too_large",
+			"request body has too many fields and list elements (maximum %d)", maxValues)
 	}
 	if values <= maxUnchargedRequestValues {
 		return in.decode(m)

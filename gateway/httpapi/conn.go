@@ -56,7 +56,8 @@ func connFromRequest(r *http.Request) *clientConn {
 	return r.Context().Value(connContextKey{}).(*clientConn)
 }
 
-// maxUnchargedRequests limits the number of requests per connection that are waiting for a password check, or for the client to read a rejection.
+// maxUnchargedRequests limits the number of requests per connection that are waiting for a password
+// check, or for the client to read a rejection.
 const maxUnchargedRequests = 32
 
 // respondUncharged sends a response that is not charged to any principal.
@@ -149,7 +150,8 @@ func (cc *clientConn) authenticate(r *http.Request) (transport.Peer, error) {
 	}
 	defer cc.unchargedRequests.Add(-1)
 	ctx := r.Context()
-	if cc.unchargedRequests.Add(1) > maxUnchargedRequests { // don't wait; cached passwords still work, so proxy users cannot lock each other out
+	// don't wait; cached passwords still work, so proxy users cannot lock each other out
+	if cc.unchargedRequests.Add(1) > maxUnchargedRequests {
 		canceled, cancel := context.WithCancel(ctx)
 		cancel()
 		ctx = canceled

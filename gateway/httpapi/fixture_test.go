@@ -165,7 +165,9 @@ func (c testClient) send(verb, path string, body io.Reader) testResponse {
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(response.Body)
-	return testResponse{strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(reasonHeader))), string(text), response.Header}
+	return testResponse{
+		strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(reasonHeader))), string(text), response.Header,
+	}
 }
 
 // post calls a method such as "Lease/Acquire".

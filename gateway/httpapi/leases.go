@@ -27,7 +27,9 @@ const (
 )
 
 // acquireLease implements LeaseService.Acquire.
-func (c *apiCall) acquireLease(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse, error) {
+func (c *apiCall) acquireLease(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse,
+	error,
+) {
 	request, err := c.buildLeaseRequest(m)
 	if err != nil {
 		return nil, err
@@ -52,7 +54,8 @@ func (c *apiCall) acquireLease(ctx context.Context, m *lockstepv1.LeaseServiceAc
 	g := lease.GetGrant()
 	return &lockstepv1.LeaseServiceAcquireResponse{
 		Secret: string(request.GetSecret()), Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
-		ValidForMs: leaseValidityMs(lease, waited), WaitedMs: toMillis(waited), AdditionalGrants: additionalLocks(lease), Lease: lease.GetSession(),
+		ValidForMs: leaseValidityMs(lease, waited), WaitedMs: toMillis(waited), AdditionalGrants: additionalLocks(lease),
+		Lease: lease.GetSession(),
 	}, nil
 }
 
@@ -134,7 +137,8 @@ func (c *apiCall) idempotencyKey() ([]byte, error) {
 		return nil, nil
 	}
 	if len(keys[0]) < minIdempotencyKeyBytes {
-		return nil, invalidf("%s header is too short (%d bytes): use at least %d random bytes", idempotencyKeyHeader, len(keys[0]), minIdempotencyKeyBytes)
+		return nil, invalidf("%s header is too short (%d bytes): use at least %d random bytes",
+			idempotencyKeyHeader, len(keys[0]), minIdempotencyKeyBytes)
 	}
 	sum := sha256.Sum256([]byte(c.peer.Principal + "\x00" + keys[0]))
 	return sum[:minIdempotencyKeyBytes], nil
@@ -235,7 +239,9 @@ func (c *apiCall) adoptLease(ctx context.Context, m *lockstepv1.LeaseServiceAdop
 }
 
 // extendLease implements LeaseService.Extend.
-func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
+func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse,
+	error,
+) {
 	key, keyErr := c.idempotencyKey()
 	hold, ttlErr := parseTTL(m.TtlMs)
 	adopter, adopterErr := hashAdopterID(m.GetAdopter())
@@ -260,7 +266,9 @@ func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExt
 }
 
 // releaseLease implements LeaseService.Release.
-func (c *apiCall) releaseLease(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
+func (c *apiCall) releaseLease(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse,
+	error,
+) {
 	adopter, err := hashAdopterID(m.GetAdopter())
 	if err != nil {
 		return nil, err

@@ -22,7 +22,8 @@ const (
 
 func TestLeaseSecretWorksOnEveryNode(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		lease := b.newClient("a", "n1").mustPost("200", "Lease/Acquire", `{"path":"/x","value":"v","additionalLocks":[{"path":"/a","totalPermits":3}]}`)
+		lease := b.newClient("a", "n1").mustPost("200", "Lease/Acquire",
+			`{"path":"/x","value":"v","additionalLocks":[{"path":"/a","totalPermits":3}]}`)
 		require.Equal(t, []string{"/x", "2", "29405", "0", "/a", "1"}, []string{
 			lease.jsonField("path"), lease.jsonField("token"), lease.jsonField("validForMs"), lease.jsonField("waitedMs"),
 			lease.jsonField("additionalGrants", 0, "path"), lease.jsonField("additionalGrants", 0, "token"),
@@ -85,7 +86,8 @@ func TestPollingKeepsQueuePosition(t *testing.T) {
 		u.mustPost("200", "Lease/Release", secretBody, holder)
 		require.Equal(t, "true", u.mustPost("200", "Lease/Acquire", poll, second).jsonField("queued"))
 		clock.Sleep(5 * time.Second)
-		require.InDelta(t, 24_500, atoi(u.mustPost("200", "Lease/Acquire", poll, first).jsonField("validForMs")), 100, "the TTL counts from the grant")
+		require.InDelta(t, 24_500, atoi(u.mustPost("200", "Lease/Acquire", poll, first).jsonField("validForMs")), 100,
+			"the TTL counts from the grant")
 	})
 }
 
@@ -138,7 +140,8 @@ func TestExpiredAndForeignSecretsAreRejected(t *testing.T) {
 func TestIdempotencyKey(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		key := rand.Text()
-		first, second := b.newClient("a", "n1").withHeader(idempotencyKeyHeader, key), b.newClient("a", "n2").withHeader(idempotencyKeyHeader, key)
+		first := b.newClient("a", "n1").withHeader(idempotencyKeyHeader, key)
+		second := b.newClient("a", "n2").withHeader(idempotencyKeyHeader, key)
 		secret := first.mustPost("200", "Lease/Acquire", `{"path":"/x"}`).jsonField("secret")
 		first.mustPost("200", "Lease/Extend", secretBody, secret)
 		clock.Sleep(10 * time.Second)

@@ -30,7 +30,8 @@ func TestRequestMetricsRecordOutcomeOnce(t *testing.T) {
 		counts(a.post("Lease/Acquire", `{"path":"/closed"}`), "http denied")
 		counts(a.post("Lease/Acquire", `{`), "http invalid")
 		for _, media := range []string{"application/grpc", "application/grpc-web"} {
-			counts(b.newClient("a", node).withHTTP2().withHeader("Content-Type", media).post("Lease/Acquire", "\x00\x00\x00\x00\x00"), "http invalid")
+			counts(b.newClient("a", node).withHTTP2().withHeader("Content-Type", media).post("Lease/Acquire", "\x00\x00\x00\x00\x00"),
+				"http invalid")
 		}
 		counts(a.send("LOCK", "/open/state", strings.NewReader(`{"ID":"1"}`)), "terraform ok")
 		counts(a.send("LOCK", "/open/state", strings.NewReader(`{"ID":"2"}`)), "terraform rejected")

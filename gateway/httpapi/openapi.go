@@ -34,9 +34,12 @@ var openAPIGzipped = sync.OnceValue(func() []byte { return gzipBytes(openAPIDocu
 // openAPIDocument describes the API in OpenAPI 3.0, using the JSON mapping of https://protobuf.dev/programming-guides/json/.
 var openAPIDocument = sync.OnceValue(func() []byte {
 	text := jsonObject{"type": "string"}
-	d := openAPIBuilder{commentsByName: parseProtoComments(), schemasByName: jsonObject{"Error": jsonObject{"type": "object", "properties": jsonObject{
-		"code": text, "message": text, "details": jsonObject{"type": "array", "items": jsonObject{"type": "object"}},
-	}}}}
+	d := openAPIBuilder{
+		commentsByName: parseProtoComments(),
+		schemasByName: jsonObject{"Error": jsonObject{"type": "object", "properties": jsonObject{
+			"code": text, "message": text, "details": jsonObject{"type": "array", "items": jsonObject{"type": "object"}},
+		}}},
+	}
 	paths := jsonObject{}
 	for _, m := range allServiceMethods() {
 		paths[methodURLPath(m)] = jsonObject{"post": d.describeMethod(m)}
@@ -81,7 +84,9 @@ func (a openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObje
 		"parameters":  []jsonObject{{"name": header, "in": "header", "schema": text}},
 		"requestBody": jsonObject{"required": true, "content": jsonObject{media: jsonObject{"schema": a.addMessageSchema(m.Input())}}},
 		"responses": jsonObject{
-			"200": jsonObject{"description": "Successful response.", "content": jsonObject{media: jsonObject{"schema": a.addMessageSchema(m.Output())}}},
+			"200": jsonObject{
+				"description": "Successful response.", "content": jsonObject{media: jsonObject{"schema": a.addMessageSchema(m.Output())}},
+			},
 			"default": jsonObject{
 				"description": "Error response.", "headers": jsonObject{reasonHeader: jsonObject{"schema": text}},
 				"content": jsonObject{"application/json": jsonObject{"schema": schemaRef("Error")}},
@@ -96,7 +101,9 @@ func (a openAPIBuilder) addMessageSchema(m protoreflect.MessageDescriptor) jsonO
 		return schemaRef(shortProtoName(m))
 	}
 	properties := jsonObject{}
-	a.schemasByName[shortProtoName(m)] = jsonObject{"type": "object", "description": a.commentsByName[shortProtoName(m)], "properties": properties}
+	a.schemasByName[shortProtoName(m)] = jsonObject{
+		"type": "object", "description": a.commentsByName[shortProtoName(m)], "properties": properties,
+	}
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		schema := a.fieldSchema(f)

@@ -12,7 +12,9 @@ import (
 )
 
 // takeRateLimitPermits implements RateLimitService.Take.
-func (c *apiCall) takeRateLimitPermits(ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.RateLimitServiceTakeResponse, error) {
+func (c *apiCall) takeRateLimitPermits(
+	ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest,
+) (*lockstepv1.RateLimitServiceTakeResponse, error) {
 	request, err := c.buildPermitsRequest(m)
 	if err != nil {
 		return nil, err

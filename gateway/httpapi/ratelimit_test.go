@@ -41,7 +41,8 @@ func TestGatewayWaitsForPermits(t *testing.T) {
 		second := u.postAsync("RateLimit/Take", take, -1)
 		require.Equal(t, "false", u.mustPost("200", "RateLimit/Take", take, 30_000).jsonField("allowed"))
 		require.JSONEq(t, `{"allowed":false,"remaining":0,"retryAfterMs":5000,"queued":true}`,
-			u.mustPost("200", "RateLimit/Take", `{"path":"/x","rate":1,"periodMs":12000,"waitMs":-1,"poll":true,"requestId":"0123456789abcdef"}`).body)
+			u.mustPost("200", "RateLimit/Take",
+				`{"path":"/x","rate":1,"periodMs":12000,"waitMs":-1,"poll":true,"requestId":"0123456789abcdef"}`).body)
 		for i, waiter := range []<-chan testResponse{first, second} {
 			require.Equal(t, "true", (<-waiter).jsonField("allowed"))
 			require.InDelta(t, 12*(i+1), clock.Since(began).Seconds(), 0.1)

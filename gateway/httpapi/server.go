@@ -284,11 +284,13 @@ func (s *Server) findRoute(r *http.Request) (route, error) {
 	case r.URL.Path == openAPIPath && r.Method == http.MethodGet:
 		rt = route{Handler: http.HandlerFunc(serveOpenAPI), servesSchema: true}
 	case !found && grpc:
-		return rt, connectErrorf(connect.CodeUnimplemented, "unknown_method", "unknown method %.100q: list methods with server reflection", r.URL.Path)
+		return rt, connectErrorf(connect.CodeUnimplemented, "unknown_method",
+			"unknown method %.100q: list methods with server reflection", r.URL.Path)
 	case !found && strings.HasPrefix(r.URL.Path, "/terraform/"):
 		return rt, invalidf("Lockstep does not store state: use this URL as lock_address and unlock_address") // 404 would mean an empty state
 	case !found:
-		return rt, connectErrorf(connect.CodeNotFound, "unknown_method", "unknown method %.100q: see %s for available methods", r.URL.Path, openAPIPath)
+		return rt, connectErrorf(connect.CodeNotFound, "unknown_method", "unknown method %.100q: see %s for available methods",
+			r.URL.Path, openAPIPath)
 	case r.Method != http.MethodPost:
 		return rt, invalidf("unsupported HTTP method %.20q: use POST with a JSON body", r.Method)
 	case r.Header["Content-Encoding"] != nil && r.Header.Get("Content-Encoding") != "identity":

@@ -111,7 +111,8 @@ func TestAllMethodsAreDescribedAndServed(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		require.Equal(t, "401 unauthenticated", b.newClient("", "n1").send(http.MethodGet, openAPIPath, nil).outcome)
 		d := b.newClient("a", "n1").send(http.MethodGet, openAPIPath, nil)
-		require.Contains(t, d.jsonField("components", "schemas", "LeaseServiceAcquireRequest", "properties", "ttlMs", "description"), "30 seconds")
+		require.Contains(t, d.jsonField("components", "schemas", "LeaseServiceAcquireRequest", "properties", "ttlMs", "description"),
+			"30 seconds")
 		for _, name := range regexp.MustCompile(`#/components/schemas/([\w.]+)`).FindAllStringSubmatch(d.body, -1) {
 			require.Contains(t, d.body, `"`+name[1]+`":{`)
 		}

@@ -15,7 +15,9 @@ import (
 
 const exclusiveAcquireBody = `{%s,"owner":1,"path":"/x","mode":"MODE_EXCLUSIVE","waitNs":-1}`
 
-func openStream[Response, Request any](u testClient, method string, m *Request, via connect.ClientOption) *connect.ServerStreamForClient[Response] {
+func openStream[Response, Request any](
+	u testClient, method string, m *Request, via connect.ClientOption,
+) *connect.ServerStreamForClient[Response] {
 	request := connect.NewRequest(m)
 	request.Header()[sessionHeader] = u.header[sessionHeader]
 	stream, err := connect.NewClient[Request, Response](u, "http://node/lockstep.v1."+method, via).CallServerStream(u.t.Context(), request)

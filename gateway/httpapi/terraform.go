@@ -97,7 +97,8 @@ func (c *apiCall) lockTerraformState(path string, info terraformLockInfo) error 
 		host = truncateUTF8(info.Who[i+1:], engine.MaxHostBytes)
 	}
 	_, _, err = c.awaitLeaseGrant(c, &lockstepv1.AcquireLease{
-		Secret: []byte(secret), Label: c.clientLabel("Terraform run by " + info.Who), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: value,
+		Secret: []byte(secret), Label: c.clientLabel("Terraform run by " + info.Who), Path: path,
+		Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: value,
 		Host: host, ClientKind: lockstepv1.ClientKindTerraform,
 	}, false /* poll */)
 	if rejectionReason(err) != lockstepv1.Reason_REASON_HELD {
@@ -108,7 +109,9 @@ func (c *apiCall) lockTerraformState(path string, info terraformLockInfo) error 
 		return err
 	}
 	if holder.Secret != "" && holder.ID == info.ID { // the response to an earlier attempt was lost, or another principal has copied the ID
-		if _, err := c.send(c, newClientFrame(&lockstepv1.ExtendLease{Secret: []byte(holder.Secret), Token: holder.token})); rejectionReason(err) == 0 {
+		if _, err := c.send(c, newClientFrame(&lockstepv1.ExtendLease{
+			Secret: []byte(holder.Secret), Token: holder.token,
+		})); rejectionReason(err) == 0 {
 			return err
 		}
 	}
@@ -136,7 +139,8 @@ func (c *apiCall) unlockTerraformState(path, id string) error {
 func (c *apiCall) forceRevoke(path string, token uint64) error {
 	secret := rand.Text()
 	response, err := c.send(c, newClientFrame(&lockstepv1.OpenSession{
-		Secret: []byte(secret), TtlNs: int64(engine.DefaultTTL), GraceNs: int64(time.Second), Label: c.clientLabel("Terraform"), Host: c.clientHost(),
+		Secret: []byte(secret), TtlNs: int64(engine.DefaultTTL), GraceNs: int64(time.Second),
+		Label: c.clientLabel("Terraform"), Host: c.clientHost(),
 	}))
 	if err != nil {
 		return err
@@ -155,7 +159,8 @@ func (c *apiCall) terraformLockHolder(path string) (holder terraformLockValue, e
 	response, err := c.send(c, newClientFrame(&lockstepv1.Explain{Path: path, Limit: 1}))
 	lock := response.GetExplanation().GetLock()
 	value := lock.GetValue()
-	if value.GetGrantToken() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedSecretPrefix) {
+	if value.GetGrantToken() != 0 && json.Unmarshal(value.GetData(), &holder) == nil &&
+		strings.HasPrefix(holder.Secret, serve.ScopedSecretPrefix) {
 		holder.token, holder.Path = value.GetGrantToken(), cmp.Or(holder.Path, path)
 		return holder, nil
 	}
@@ -165,7 +170,9 @@ func (c *apiCall) terraformLockHolder(path string) (holder terraformLockValue, e
 		response, _ = c.send(c, newClientFrame(&lockstepv1.Explain{Path: path, Limit: 1})) // best effort
 		lock = response.GetExplanation().GetLock()
 	}
-	holder = terraformLockValue{terraformLockInfo: terraformLockInfo{ID: "none", Path: path, Info: "see `lockstep explain " + prose.SafeShellArg(path, "PATH") + "`"}}
+	holder = terraformLockValue{
+		terraformLockInfo: terraformLockInfo{ID: "none", Path: path, Info: "see `lockstep explain " + prose.SafeShellArg(path, "PATH") + "`"},
+	}
 	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {
 		holder.token, holder.Created = g.GetToken(), c.conn.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetGrantedAtNs())).UTC()
 		for _, s := range response.GetExplanation().GetSessions() {

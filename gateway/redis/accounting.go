@@ -107,7 +107,10 @@ func (c *conn) runHeavyTask(heavy func()) error {
 	ctx, cancel := context.WithCancel(c.server.socketsCtx)
 	defer cancel()
 	defer clock.AfterFunc(left, cancel).Stop()
-	if left <= 0 || !c.login.accountingCaller.RunThrottled(ctx, func() time.Duration { runOnNewGoroutine(heavy); return c.takeCPUDebt(maxCPUCredit) }) {
+	if left <= 0 || !c.login.accountingCaller.RunThrottled(ctx, func() time.Duration {
+		runOnNewGoroutine(heavy)
+		return c.takeCPUDebt(maxCPUCredit)
+	}) {
 		return errScriptCPUExceeded
 	}
 	return nil

@@ -95,7 +95,9 @@ func TestCommandsWaitForRequestQuota(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.setUpACL(`quotas {principal: "a" requests: 10}`, "")
 		c := b.dial("a", b.Followers()[0])
-		require.InDelta(t, 2, measureDuration(func() { require.Equal(t, numberedCopies(30, "$-1"), c.doEach(numberedCopies(30, "GET k")...)) }).Seconds(), 0.3)
+		require.InDelta(t, 2, measureDuration(func() {
+			require.Equal(t, numberedCopies(30, "$-1"), c.doEach(numberedCopies(30, "GET k")...))
+		}).Seconds(), 0.3)
 		c.pipeline(numberedCopies(64, "GET k#")...)
 		require.Regexp(t, "^-TRYAGAIN .*quota", c.do("SET k v"))
 		require.Zero(t, b.takeKeyChangeCount())

@@ -91,9 +91,11 @@ func init() { // scripts call commands, so a plain initializer would be an initi
 		"unsubscribe":  {arity: -1, connHandler: unsubscribeHandler(subscriptionByName), allowedWhenSubscribed: true},
 		"punsubscribe": {arity: -1, connHandler: unsubscribeHandler(subscriptionByPattern), allowedWhenSubscribed: true},
 
-		"hello":   {arity: -1, connHandler: (*conn).cmdHello, allowedBeforeAuth: true},
-		"auth":    {arity: -2, connHandler: asConnHandler((*conn).cmdAuth), allowedBeforeAuth: true},
-		"quit":    {arity: -1, connHandler: asConnHandler((*conn).cmdQuit), allowedBeforeAuth: true, bypassesMulti: true, allowedWhenSubscribed: true},
+		"hello": {arity: -1, connHandler: (*conn).cmdHello, allowedBeforeAuth: true},
+		"auth":  {arity: -2, connHandler: asConnHandler((*conn).cmdAuth), allowedBeforeAuth: true},
+		"quit": {
+			arity: -1, connHandler: asConnHandler((*conn).cmdQuit), allowedBeforeAuth: true, bypassesMulti: true, allowedWhenSubscribed: true,
+		},
 		"select":  {arity: 2, connHandler: asConnHandler((*conn).cmdSelect)},
 		"client":  {arity: -2, connHandler: asConnHandler((*conn).cmdClient)},
 		"command": {arity: -1, connHandler: asConnHandler((*conn).cmdCommand)},
@@ -138,7 +140,9 @@ func lookUpCommand(args []string) commandCall {
 }
 
 func newInvalidCall(parseErr error) commandCall {
-	return commandCall{parseErr: parseErr, commandSpec: &commandSpec{connHandler: func(c *conn, _ []string) { c.writer.writeReply(errorReply(parseErr)) }}}
+	return commandCall{parseErr: parseErr, commandSpec: &commandSpec{connHandler: func(c *conn, _ []string) {
+		c.writer.writeReply(errorReply(parseErr))
+	}}}
 }
 
 // asConnHandler adapts a function that returns its reply to commandSpec.connHandler.

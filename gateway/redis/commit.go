@@ -151,7 +151,10 @@ func (t *txn) buildRequest(changes bool) *lockstepv1.ClientFrame {
 	m := &lockstepv1.ChangeKeys{Secret: slices.Clone(c.idempotencySecret[:]), Label: c.holderLabel, Host: c.clientHost}
 	for i := range t.keys {
 		k := &t.keys[i]
-		change := &lockstepv1.KeyChange{Path: k.path, ExpectedToken: k.initialState.token, ExpectedExpiryNs: k.initialState.expiresAt, ExpectedBlocked: k.initialState.heldByOtherProtocol}
+		change := &lockstepv1.KeyChange{
+			Path: k.path, ExpectedToken: k.initialState.token, ExpectedExpiryNs: k.initialState.expiresAt,
+			ExpectedBlocked: k.initialState.heldByOtherProtocol,
+		}
 		change.IsAcquireAttempt = k.isAcquireAttempt() && (!k.isStateConfirmed || k.netChange == actionPut) // don't count a failed attempt twice
 		m.Keys = append(m.Keys, change)
 		if changes {

@@ -113,7 +113,8 @@ func TestProp_RepliesAreIndependentOfPipeliningAndCache(t *testing.T) {
 func startRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
-	server := exec.CommandContext(t.Context(), testenv.FindBinaryOrSkip(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
+	server := exec.CommandContext(t.Context(), testenv.FindBinaryOrSkip(t, "redis-server"), "--port",
+		"0", "--unixsocket", socket, "--save", "")
 	require.NoError(t, server.Start())
 	t.Cleanup(func() { server.Wait() })
 	require.Eventually(t, func() bool {

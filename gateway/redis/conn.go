@@ -82,7 +82,9 @@ type conn struct {
 }
 
 func newConn(s *Server, socket Conn, id int64) *conn {
-	c := &conn{server: s, socket: socket, id: id, readBuf: make([]byte, 0, bufferSize), writer: replyWriter{dst: socket}, reader: backgroundReader{src: socket}}
+	c := &conn{server: s, socket: socket, id: id, readBuf: make([]byte, 0, bufferSize), writer: replyWriter{
+		dst: socket,
+	}, reader: backgroundReader{src: socket}}
 	c.txn.conn = c
 	c.setClientName("")
 	_, _ = rand.Read(c.idempotencySecret[:]) // it never fails

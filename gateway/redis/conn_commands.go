@@ -24,8 +24,10 @@ func (c *conn) cmdHello(args []string) {
 		return
 	}
 	c.writer.writeMap(
-		bulkReply("server"), bulkReply("redis"), bulkReply("version"), bulkReply(emulatedRedisVersion), bulkReply("proto"), intReply(2+boolReply(c.writer.isRESP3).Int),
-		bulkReply("id"), intReply(c.id), bulkReply("mode"), bulkReply("standalone"), bulkReply("role"), bulkReply("master"), bulkReply("modules"), arrayReply(),
+		bulkReply("server"), bulkReply("redis"), bulkReply("version"), bulkReply(emulatedRedisVersion),
+		bulkReply("proto"), intReply(2+boolReply(c.writer.isRESP3).Int),
+		bulkReply("id"), intReply(c.id), bulkReply("mode"), bulkReply("standalone"), bulkReply("role"),
+		bulkReply("master"), bulkReply("modules"), arrayReply(),
 	)
 }
 
@@ -74,7 +76,8 @@ func (c *conn) cmdClient(args []string) (reply, error) {
 		return okReply, c.setLibraryInfo(args[2], args[3])
 	case equalFold(args[1], "info"):
 		const format = "id=%d addr=%s name=%s db=%d user=%s lib-name=%s lib-ver=%s\n"
-		return bulkReply(fmt.Sprintf(format, c.id, c.socket.RemoteAddr(), c.clientName, c.selectedDB, c.principal(), c.libName, c.libVersion)), nil
+		return bulkReply(fmt.Sprintf(format, c.id, c.socket.RemoteAddr(), c.clientName, c.selectedDB, c.principal(), c.libName, c.libVersion)),
+			nil
 	}
 	return nullReply, errUnknownName(errClassUnknownSubcommand, "subcommand", args[1])
 }
@@ -173,7 +176,8 @@ func describeCommand(name string) reply {
 	case c.keyArgs.firstKey != 0:
 		flags = arrayReply(statusReply("readonly"))
 	}
-	return arrayReply(bulkReply(name), intReply(int64(c.arity)), flags, intReply(c.keyArgs.firstKey), intReply(c.keyArgs.lastKey), intReply(c.keyArgs.keyStep), arrayReply())
+	return arrayReply(bulkReply(name), intReply(int64(c.arity)), flags, intReply(c.keyArgs.firstKey),
+		intReply(c.keyArgs.lastKey), intReply(c.keyArgs.keyStep), arrayReply())
 }
 
 // infoSections is the INFO output. Every node reports itself as a master because it accepts writes. It

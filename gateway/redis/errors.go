@@ -23,9 +23,10 @@ var (
 		"TRYAGAIN the command was not executed: your principal has exceeded its script CPU share on this node")
 	errWriteAfterTokenRead = errors.New("ERR call LOCKSTEP.TOKEN last: a script must not write or fail after reading the token of a new key")
 
-	errSyntax         = errors.New("ERR syntax error")
-	errNotInteger     = errors.New("ERR value is not an integer or out of range")
-	errNoAuth         = classifiedErrorf(errClassUnauthenticated, "NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
+	errSyntax     = errors.New("ERR syntax error")
+	errNotInteger = errors.New("ERR value is not an integer or out of range")
+	errNoAuth     = classifiedErrorf(errClassUnauthenticated,
+		"NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
 	errNoPerm         = classifiedErrorf(errClassForbidden, "NOPERM")
 	errNoScript       = classifiedErrorf(errClassBenign, "NOSCRIPT No matching script. Please use EVAL")
 	errValueTooLong   = errUnsupported("ERR value exceeds %d bytes", engine.MaxValueBytes)
@@ -42,7 +43,8 @@ var (
 	errNoLeader       = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed, try again")
 	// errKeysMoving and errKeysMoved must not start with MOVED or ASK, which clients treat as Redis Cluster redirects.
 	errKeysMoving = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed")
-	errKeysMoved  = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed because the keys have moved to another cluster")
+	errKeysMoved  = classifiedErrorf(errClassUnavailable,
+		"LOADING the command was not executed because the keys have moved to another cluster")
 	// errNoCapacityForReply is sent when commands were executed but their replies exceed the principal's
 	// memory limit.
 	errNoCapacityForReply = classifiedErrorf(errClassLimitExceeded,
@@ -133,8 +135,9 @@ func rejectionToError(r *lockstepv1.Rejection) error {
 		return classifiedErrorf(errClassConflict,
 			"ERR the key cannot be overwritten while a client using another protocol is waiting for its lock: delete the key")
 	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:
-		return classifiedErrorf(errClassConflict, "ERR the key has expired or the cluster was restored: stop the protected work and delete the key. "+
-			"If it is a fencing counter, read docs/guides/migrate-from-redis.md first")
+		return classifiedErrorf(errClassConflict,
+			"ERR the key has expired or the cluster was restored: stop the protected work and delete the key. "+
+				"If it is a fencing counter, read docs/guides/migrate-from-redis.md first")
 	case reason == lockstepv1.Reason_REASON_MOVING:
 		return fmt.Errorf("%w: %s", errKeysMoving, r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_MOVED:

@@ -22,7 +22,9 @@ import (
 )
 
 func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
-	for _, commands := range [][]string{{"GET held"}, {"EVAL " + releaseScript + " 1 held v"}, {"EVALSHA 40*a 0"}, numberedCopies(1000, "SET k# v NX")} {
+	for _, commands := range [][]string{
+		{"GET held"}, {"EVAL " + releaseScript + " 1 held v"}, {"EVALSHA 40*a 0"}, numberedCopies(1000, "SET k# v NX"),
+	} {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			node := b.Followers()[0]
 			c, other := b.dial("a", node), b.dial("b", node)

@@ -17,7 +17,8 @@ const redisNamespace = "/redis"
 // hashedPathPrefixBytes is how many bytes of an overlong path are kept before the hash.
 const hashedPathPrefixBytes = 128
 
-// LockPathForKey returns the lock path for a key: /redis/DB/KEY. The key is one segment, so that keys never nest. Slashes, percent signs, spaces,
+// LockPathForKey returns the lock path for a key: /redis/DB/KEY. The key is one segment, so that keys
+// never nest. Slashes, percent signs, spaces,
 // control characters and invalid UTF-8 are percent-encoded, and so are the keys "." and "..". The empty key is "%". If the path would
 // be too long, it ends in "%%" and the key's SHA-256.
 //

@@ -48,7 +48,8 @@ type Conn interface {
 
 // Config configures a Server.
 type Config struct {
-	// AnonymousPrincipal is the principal of clients that present neither a password nor a certificate. If it is empty, they must authenticate.
+	// AnonymousPrincipal is the principal of clients that present neither a password nor a certificate.
+	// If it is empty, they must authenticate.
 	AnonymousPrincipal string
 	// DatabaseCount is the number of databases that SELECT accepts. 0 means DefaultDatabaseCount.
 	DatabaseCount int

@@ -18,7 +18,8 @@ var sentinelChannelPattern = regexp.MustCompile(`^(|[-+]|\[-\+\])(switch-master|
 
 var (
 	errUnsupportedChannel       = fmt.Errorf("%w. %s", errUnsupported("ERR only Sentinel channels are supported"), hintPubSubUnsupported)
-	errNotAllowedWhenSubscribed = errors.New("ERR only (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT are allowed while the connection has subscriptions")
+	errNotAllowedWhenSubscribed = errors.New(
+		"ERR only (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT are allowed while the connection has subscriptions")
 )
 
 // subscriptionKind distinguishes SUBSCRIBE from PSUBSCRIBE. Its value is the prefix of the command name.

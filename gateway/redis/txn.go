@@ -162,7 +162,8 @@ func (t *txn) isFull() bool {
 	if t.phase == phaseReplayWithTokens { // the replay must include every committed command
 		return false
 	}
-	return t.batchPolicy != batchAnyPosition || t.scriptSteps > maxScriptStepsPerKey*max(1, len(t.keys)) // stay within the request's CPU credit
+	// stay within the request's CPU credit
+	return t.batchPolicy != batchAnyPosition || t.scriptSteps > maxScriptStepsPerKey*max(1, len(t.keys))
 }
 
 // failWithLimitError makes the current command fail because it has reached a limit.
@@ -175,7 +176,8 @@ func (t *txn) failWithLimitError(limit error) {
 // change is committed, so the earlier command would report a lock that was never granted.
 func (t *txn) undoesEarlierCreate() bool {
 	for i := range t.keysBeforeCommand {
-		if t.keysBeforeCommand[i].netChange == actionPut && (t.keys[i].netChange != actionPut || t.keys[i].createCount != t.keysBeforeCommand[i].createCount) {
+		if t.keysBeforeCommand[i].netChange == actionPut &&
+			(t.keys[i].netChange != actionPut || t.keys[i].createCount != t.keysBeforeCommand[i].createCount) {
 			return true
 		}
 	}

@@ -125,7 +125,9 @@ func (f *federationProxy) mergeRouteTable(table *lockstepv1.RouteTable) {
 		case c.State() == routes.StateRemoved:
 			delete(f.otherProxiesByName, c.Name)
 		case c.Name != f.homeClusterName && f.otherProxiesByName[c.Name] == nil:
-			f.otherProxiesByName[c.Name] = f.newClusterProxy(ClusterConfig{Addresses: func() []string { return f.clusterAddresses(c.Name) }, Credentials: f.Credentials})
+			f.otherProxiesByName[c.Name] = f.newClusterProxy(ClusterConfig{Addresses: func() []string {
+				return f.clusterAddresses(c.Name)
+			}, Credentials: f.Credentials})
 		}
 	}
 }

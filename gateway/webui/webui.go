@@ -18,7 +18,8 @@ var indexHTML []byte
 // contentSecurityPolicy is the content security policy. It allows only the bundled script and style, and same-origin requests.
 var contentSecurityPolicy = sync.OnceValue(func() string {
 	return strings.Join([]string{
-		"default-src 'none'", "script-src " + cspHashForTag("script"), "style-src " + cspHashForTag("style"), "connect-src 'self'", "img-src data:",
+		"default-src 'none'", "script-src " + cspHashForTag("script"), "style-src " + cspHashForTag("style"),
+		"connect-src 'self'", "img-src data:",
 		"base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "trusted-types 'none'",
 	}, "; ")
 })

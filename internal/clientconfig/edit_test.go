@@ -87,7 +87,8 @@ func TestEditKeepsSymlink(t *testing.T) {
 	e, err := OpenForEdit(link)
 	require.NoError(t, err)
 	e.SetDefault("a")
-	require.NoError(t, e.PutCluster(&Cluster{Name: "c", Endpoints: []string{"x:1"}, CA: filepath.Join(dir, "ca.pem"), Cert: "/c", Key: "/k"}, false))
+	require.NoError(t, e.PutCluster(&Cluster{Name: "c", Endpoints: []string{"x:1"}, CA: filepath.Join(dir, "ca.pem"), Cert: "/c", Key: "/k"},
+		false))
 	require.NoError(t, e.Save())
 	_, err = os.Readlink(link)
 	require.NoError(t, err)

@@ -278,7 +278,8 @@ func (re *resolver) applyCluster(c *Cluster) {
 	re.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionLocation("server-name").String())
 	re.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionLocation("only-endpoints").String())
 	re.fillEndpoints(c.Endpoints, c.OptionLocation("endpoints").String())
-	re.fillCertificates(SourcedValue{c.CA, c.OptionLocation("ca").String()}, SourcedValue{c.Cert, c.OptionLocation("cert").String()}, SourcedValue{c.Key, c.OptionLocation("key").String()})
+	re.fillCertificates(SourcedValue{c.CA, c.OptionLocation("ca").String()},
+		SourcedValue{c.Cert, c.OptionLocation("cert").String()}, SourcedValue{c.Key, c.OptionLocation("key").String()})
 	if re.resolved.Cluster.Value == "" {
 		re.resolved.Cluster = SourcedValue{c.Name, c.DefinedAt.String()}
 	}
@@ -292,7 +293,8 @@ func (re *resolver) applyDataDir(dir string) error {
 		file := filepath.Join(dir, endpointsFileName)
 		data, err := configfile.Read(file)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w", ErrNoCluster, prose.SafeShellArg(filepath.Dir(dir), "DIR"), err)
+			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w",
+				ErrNoCluster, prose.SafeShellArg(filepath.Dir(dir), "DIR"), err)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot read the endpoints: %w", err)
@@ -304,7 +306,8 @@ func (re *resolver) applyDataDir(dir string) error {
 		re.fillEndpoints(endpoints, dir)
 		re.resolved.DataDir = filepath.Dir(dir)
 	}
-	re.fillCertificates(SourcedValue{filepath.Join(dir, caFileName), dir}, SourcedValue{filepath.Join(dir, certFileName), dir}, SourcedValue{filepath.Join(dir, keyFileName), dir})
+	re.fillCertificates(SourcedValue{filepath.Join(dir, caFileName), dir},
+		SourcedValue{filepath.Join(dir, certFileName), dir}, SourcedValue{filepath.Join(dir, keyFileName), dir})
 	return nil
 }
 

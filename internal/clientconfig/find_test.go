@@ -102,7 +102,8 @@ func TestConfigSourcePrecedence(t *testing.T) {
 			request: Options{CA: "a", Cert: "b", Key: "c"}, endpoints: "orders:1", certificate: "b", cluster: "orders",
 		},
 		{
-			name: "data directory by variable before the file", sources: []string{"system", "here"}, variables: map[string]string{EnvDataDir: "here"},
+			name:    "data directory by variable before the file",
+			sources: []string{"system", "here"}, variables: map[string]string{EnvDataDir: "here"},
 			endpoints: "here:1", certificate: "here/client/client.pem",
 		},
 		{
@@ -178,7 +179,9 @@ func TestMissingConfigErrors(t *testing.T) {
 		{name: "nothing", want: "no cluster is configured: list its nodes in /etc/lockstep/client.yaml or "},
 		{name: "no certificates", request: Options{Endpoints: []string{"a:1"}}, want: "no certificates: specify them"},
 		{name: "only a certificate", variables: map[string]string{EnvCert: "x"}, want: "all three files, or none: LOCKSTEP_CA is not set"},
-		{name: "only a certificate, by flag", request: Options{Cert: "x"}, file: systemConfigYAML, want: "--ca is missing, and LOCKSTEP_CA is not set"},
+		{name: "only a certificate, by flag", request: Options{
+			Cert: "x",
+		}, file: systemConfigYAML, want: "--ca is missing, and LOCKSTEP_CA is not set"},
 		{
 			name: "unknown cluster", file: systemConfigYAML, request: Options{Cluster: "order"},
 			want: `there is no cluster "order"; the clusters are: billing, orders`,

@@ -141,32 +141,33 @@ func (p *fileParser) parseCluster(key string, name, value *yaml.Node) {
 	c := &Cluster{Name: name.Value, DefinedAt: FileLocation{p.fileName, name.Line}, OptionLines: map[string]int{}}
 	required := []string{optionEndpoints, optionCA, optionCert, optionKey}
 	before := len(p.errs)
-	p.forEachOption(key+".", value, append(required, optionTransport, optionServerName, optionOnlyEndpoints), func(key string, name, value *yaml.Node) {
-		c.OptionLines[name.Value] = name.Line
-		var err error
-		switch name.Value {
-		case optionEndpoints:
-			c.Endpoints = p.parseEndpoints(key, value)
-		case optionCA:
-			c.CA = p.parsePath(key, value)
-		case optionCert:
-			c.Cert = p.parsePath(key, value)
-		case optionKey:
-			c.Key = p.parsePath(key, value)
-		case optionServerName:
-			c.ServerName = p.parseString(key, value)
-			err = checkServerName(c.ServerName)
-		case optionOnlyEndpoints:
-			c.OnlyEndpoints = p.parseString(key, value)
-			err = checkBoolean(c.OnlyEndpoints)
-		case optionTransport:
-			c.Transport = p.parseString(key, value)
-			err = transport.Name(c.Transport).Validate()
-		}
-		if err != nil {
-			p.addError(value, key, "%v", err)
-		}
-	})
+	p.forEachOption(key+".", value, append(required, optionTransport, optionServerName, optionOnlyEndpoints),
+		func(key string, name, value *yaml.Node) {
+			c.OptionLines[name.Value] = name.Line
+			var err error
+			switch name.Value {
+			case optionEndpoints:
+				c.Endpoints = p.parseEndpoints(key, value)
+			case optionCA:
+				c.CA = p.parsePath(key, value)
+			case optionCert:
+				c.Cert = p.parsePath(key, value)
+			case optionKey:
+				c.Key = p.parsePath(key, value)
+			case optionServerName:
+				c.ServerName = p.parseString(key, value)
+				err = checkServerName(c.ServerName)
+			case optionOnlyEndpoints:
+				c.OnlyEndpoints = p.parseString(key, value)
+				err = checkBoolean(c.OnlyEndpoints)
+			case optionTransport:
+				c.Transport = p.parseString(key, value)
+				err = transport.Name(c.Transport).Validate()
+			}
+			if err != nil {
+				p.addError(value, key, "%v", err)
+			}
+		})
 	p.parsed.Clusters = append(p.parsed.Clusters, c)
 	if len(p.errs) > before {
 		return // do not also report a misspelled option as missing

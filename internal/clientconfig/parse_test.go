@@ -149,7 +149,9 @@ func TestSelectCluster(t *testing.T) {
 		{"by name", writeConfigFile(t, "default: b\n", "x:1", "a", "b"), "a", "a", ""},
 		{"one of several", writeConfigFile(t, "", "x:1", "a", "b"), "", "", "there are several clusters (a, b): choose one"},
 		{"unknown", writeConfigFile(t, "", "x:1", "a", "b"), "c", "", `client.yaml: there is no cluster "c"; the clusters are: a, b`},
-		{"unknown default", writeConfigFile(t, "default: c\n", "x:1", "a"), "", "", `client.yaml:1: there is no cluster "c"; the clusters are: a`},
+		{
+			"unknown default", writeConfigFile(t, "default: c\n", "x:1", "a"), "", "", `client.yaml:1: there is no cluster "c"; the clusters are: a`,
+		},
 		{"default of nothing", writeConfigFile(t, "default: c\n", ""), "", "", `client.yaml:1: there is no cluster "c"; there are none`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -52,7 +52,8 @@ func nearLimitWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 			continue
 		}
 		what := fmt.Sprintf("the %s limit%s is %d%% used (%s: %s of %s%s)", l.Name, prose.TextIf(node != "", " on "+node), int(u.Percent()),
-			l.Description, FormatLimitValue(l, u.Used), FormatLimitValue(l, u.Limit), prose.TextIf(u.TopConsumer != "", ", largest: "+prose.EscapeControl(u.TopConsumer)))
+			l.Description, FormatLimitValue(l, u.Used), FormatLimitValue(l, u.Limit),
+			prose.TextIf(u.TopConsumer != "", ", largest: "+prose.EscapeControl(u.TopConsumer)))
 		all.Add(health.NearLimit, node, what, prose.TextIf(c.GetLeader() == "", "once the cluster has a quorum, ")+l.Remedy)
 	}
 	return all

@@ -48,7 +48,9 @@ func clusterWithProblems(leader string, codes ...health.Code) *lockstepv1.Cluste
 		if code != "" {
 			all.Add(code, name, "it has a problem: run `lockstep members replace`", "")
 		}
-		s := &lockstepv1.Status{ClusterId: prose.TextIf(code != health.NodeNotJoined && code != health.DiskRejected, "id"), Problems: all.ToProto()}
+		s := &lockstepv1.Status{
+			ClusterId: prose.TextIf(code != health.NodeNotJoined && code != health.DiskRejected, "id"), Problems: all.ToProto(),
+		}
 		if code == health.NodeUnreachable {
 			s = nil
 		}

@@ -39,5 +39,6 @@ func HasFullyConnectedVoters(voters []*lockstepv1.Cluster_Node, size int) bool {
 }
 
 func isLinkBroken(a, b *lockstepv1.Cluster_Node) bool {
-	return slices.Contains(a.GetStatus().GetUnreachableVoters(), nodeName(b)) || slices.Contains(b.GetStatus().GetUnreachableVoters(), nodeName(a))
+	return slices.Contains(a.GetStatus().GetUnreachableVoters(), nodeName(b)) ||
+		slices.Contains(b.GetStatus().GetUnreachableVoters(), nodeName(a))
 }

@@ -26,7 +26,8 @@ func (l DirLayout) Prepare(nodes int, from BasePorts) (*Topology, error) {
 		err = fmt.Errorf("%w: %s contains a %d-node cluster: omit --nodes %d, or use a different --data directory",
 			ErrDataDirUnusable, l.RootDir, len(topology.Members), nodes)
 	case topology.AdvertiseHost == "" && l.AdvertiseHost != "":
-		err = fmt.Errorf("%w: %s was created without --insecure-host: omit the flag, or use a different --data directory", ErrDataDirUnusable, l.RootDir)
+		err = fmt.Errorf("%w: %s was created without --insecure-host: omit the flag, or use a different --data directory",
+			ErrDataDirUnusable, l.RootDir)
 	case topology.AdvertiseHost != l.AdvertiseHost:
 		err = fmt.Errorf("%w: %s was created with --insecure-host %s: pass the same flag, or use a different --data directory",
 			ErrDataDirUnusable, l.RootDir, topology.AdvertiseHost)

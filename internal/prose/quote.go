@@ -90,7 +90,8 @@ const terraformLockSuffix = "/#state"
 // "PATH", if a shell or a flag parser could interpret s. It never quotes, because the reader's shell
 // is unknown and no quoting works in all of them.
 func SafeShellArg(s, placeholder string) string {
-	if s == "" || !strings.Contains(shellSafeFirstChars, s[:1]) || strings.Trim(strings.TrimSuffix(s, terraformLockSuffix), shellSafeChars) != "" {
+	if s == "" || !strings.Contains(shellSafeFirstChars, s[:1]) ||
+		strings.Trim(strings.TrimSuffix(s, terraformLockSuffix), shellSafeChars) != "" {
 		return placeholder
 	}
 	return s

@@ -43,10 +43,12 @@ func (h Header) String() string {
 
 // String implements Event.
 func (c Call) String() string {
-	return fmt.Sprintf("%s calls %s%s", c.Worker, c.OperationAndPath(), formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session, "owner", c.Owner,
-		"token", c.Token, "permits", c.Permits, "wait", formatDuration(c.Wait), "hold", formatDuration(c.Hold), "lock delay", formatDuration(c.LockDelay),
-		"data", c.Data, "if version", c.IfVersion, "stale", formatDuration(c.MaxStaleness), "TTL", formatDuration(c.TTL), "", c.Program,
-		"", c.Limits, "retry", c.Retry, "rerun", c.Rerun))
+	return fmt.Sprintf("%s calls %s%s",
+		c.Worker, c.OperationAndPath(), formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session, "owner", c.Owner,
+			"token", c.Token, "permits", c.Permits, "wait", formatDuration(c.Wait), "hold", formatDuration(c.Hold),
+			"lock delay", formatDuration(c.LockDelay),
+			"data", c.Data, "if version", c.IfVersion, "stale", formatDuration(c.MaxStaleness), "TTL", formatDuration(c.TTL), "", c.Program,
+			"", c.Limits, "retry", c.Retry, "rerun", c.Rerun))
 }
 
 // OperationAndPath returns the operation name followed by the lock path.
@@ -78,7 +80,8 @@ func (c Command) String() string {
 	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session,
 		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.IfVersion, "version", c.Version,
 		"target", c.TargetSequence, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
-		"term", c.Term, "wait", formatDuration(c.Wait), "stale", formatDuration(c.MaxStaleness), "lease", c.shortLeaseHash(), "keys", c.Keys, "again", c.IsRetry,
+		"term", c.Term, "wait", formatDuration(c.Wait), "stale", formatDuration(c.MaxStaleness),
+		"lease", c.shortLeaseHash(), "keys", c.Keys, "again", c.IsRetry,
 		"", c.Limits, "withdraw", c.Withdraw, "run", c.ID, "retry", c.Retry, "rerun", c.Rerun, "", c.Outcome)
 }
 

@@ -29,7 +29,8 @@ func (s *Service) acquire(sess *session, c *history.Command) history.Result {
 		case ownGrant == nil || ownGrant.expiresAt != 0 && ownGrant.expiresAt <= s.now: // an expired grant cannot be reentered
 		case len(w.requestedLocks) == 1 && ownGrant.revocationID != 0:
 			return s.reject(history.ReasonRevoked)
-		case len(w.requestedLocks) > 1 || ownGrant.mode != req.Mode || ownGrant.permits != req.Permits || ownGrant.totalPermits != req.TotalPermits:
+		case len(w.requestedLocks) > 1 || ownGrant.mode != req.Mode || ownGrant.permits != req.Permits ||
+			ownGrant.totalPermits != req.TotalPermits:
 			return s.reject(history.ReasonConversionRequired)
 		default:
 			return s.reenterGrant(ownGrant)

@@ -26,7 +26,8 @@ func isInvalidCommand(c *history.Command) bool {
 	case history.CommandAlive, history.CommandExpireSession:
 		return c.Term == 0 || c.Session == 0
 	case history.CommandOpenSession:
-		return hasInvalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.EnclosingOwners.Items()) > maxEnclosingOwners
+		return hasInvalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes ||
+			len(c.EnclosingOwners.Items()) > maxEnclosingOwners
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease, history.CommandChangeKeys:
 		return isInvalidLeaseCommand(c)
 	case history.CommandTakePermits:
@@ -149,5 +150,6 @@ func isInvalidCopyValues(c *history.Command) bool {
 }
 
 func isValidRange(r history.Range) bool {
-	return r == history.Range{Prefix: rootPath} || isValidPath(r.Prefix) && namespaceOf(r.Prefix) == r.Prefix && rangeEndSlot(r) <= SlotsPerNamespace
+	return r == history.Range{Prefix: rootPath} ||
+		isValidPath(r.Prefix) && namespaceOf(r.Prefix) == r.Prefix && rangeEndSlot(r) <= SlotsPerNamespace
 }

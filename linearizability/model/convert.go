@@ -31,7 +31,8 @@ func (s *Service) convertGrant(sess *session, c *history.Command) history.Result
 	}
 	w := &waiter{
 		session: sess, ownerID: c.Owner, sequence: c.Sequence, ownerAge: g.ownerAge, convertingGrant: g,
-		logIndex: s.logIndex, queuedAt: s.now, deadline: s.deadlineAfter(c.Wait), requestedLocks: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
+		logIndex: s.logIndex, queuedAt: s.now, deadline: s.deadlineAfter(c.Wait),
+		requestedLocks: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
 	}
 	w.pathModes = s.pathModesFor(w.requestedLocks...)
 	w.queueKey = s.queueKeyFor(w, s.lastWaiterID+1)
@@ -71,7 +72,8 @@ func (s *Service) conflictingConversion(w *waiter) *grant {
 		return nil
 	}
 	for _, queued := range l.queue {
-		if queued.convertingGrant != nil && queued.convertingGrant.lock == l && !history.Compatible(queued.modeForPath(l.path), w.convertingGrant.mode) {
+		if queued.convertingGrant != nil && queued.convertingGrant.lock == l &&
+			!history.Compatible(queued.modeForPath(l.path), w.convertingGrant.mode) {
 			return queued.convertingGrant
 		}
 	}

@@ -69,7 +69,8 @@ func (s *Service) isStaleCopy(c *history.Command) bool {
 		}
 	}
 	return s.copyVersions[c.Range] > c.FencingNumber ||
-		slices.ContainsFunc(routes.ownersInRange(c.Range), func(o SlotOwner) bool { return s.routingTable.storesRouteData(o) || o.Version > c.FencingNumber })
+		slices.ContainsFunc(routes.ownersInRange(c.Range),
+			func(o SlotOwner) bool { return s.routingTable.storesRouteData(o) || o.Version > c.FencingNumber })
 }
 
 // pruneCopyVersions stops tracking a range's copy once all routes in the range are at least as new as the copy.

@@ -59,7 +59,8 @@ func (s *Service) findDeadlockVictim(w *waiter) (victim *waiter, deadlock histor
 	var links []history.Link
 	for _, e := range slices.Concat(cycle[victimIndex:], cycle[:victimIndex]) {
 		links = append(links, history.Link{
-			Session: e.waiter.session.id, Owner: e.waiter.ownerID, Path: e.waiter.requestedLocks[0].Path, Mode: e.waiter.requestedLocks[0].Mode, Token: e.blockingToken,
+			Session: e.waiter.session.id, Owner: e.waiter.ownerID, Path: e.waiter.requestedLocks[0].Path,
+			Mode: e.waiter.requestedLocks[0].Mode, Token: e.blockingToken,
 		})
 	}
 	return victim, history.Deadlock{
@@ -89,7 +90,8 @@ func (s *Service) deadlockedWaiters() map[*waiter]bool {
 		changed = false
 		for _, w := range eligible {
 			if blocked[w] && s.isGrantableWithFilter(w, func(g *grant, ahead *waiter) bool {
-				return blocked[ahead] || g != nil && g.revocationID == 0 && slices.ContainsFunc(s.waitsBlockingRelease(g), func(v *waiter) bool { return blocked[v] })
+				return blocked[ahead] || g != nil && g.revocationID == 0 &&
+					slices.ContainsFunc(s.waitsBlockingRelease(g), func(v *waiter) bool { return blocked[v] })
 			}) {
 				delete(blocked, w)
 				changed = true
@@ -138,10 +140,11 @@ func (s *Service) waitsBlockingRelease(g *grant) (waits []*waiter) {
 
 // cannotBlockOthers reports whether w and its owner's grants are certain not to block other requests.
 func (s *Service) cannotBlockOthers(w *waiter) bool {
-	return len(w.session.enclosingOwners) == 0 && !slices.ContainsFunc(w.session.grants, w.hasSameOwnerAs) && !slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
-		queue := s.locks[p.path].queue
-		return queue[len(queue)-1] != w
-	})
+	return len(w.session.enclosingOwners) == 0 && !slices.ContainsFunc(w.session.grants, w.hasSameOwnerAs) &&
+		!slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
+			queue := s.locks[p.path].queue
+			return queue[len(queue)-1] != w
+		})
 }
 
 // cycleEdge is an edge in a deadlock cycle. It holds a waiting request and the token of the grant that

@@ -108,7 +108,8 @@ func (s *Service) canTransferRange(r history.Range, cluster string) bool {
 		return false
 	}
 	target, known := t.clusters[cluster]
-	return known && clusterStateOf(target) == clusterActive && len(filter(t.routes.ownersInRange(r), t.ownsRoute)) == len(t.routes.ownersInRange(r))
+	return known && clusterStateOf(target) == clusterActive &&
+		len(filter(t.routes.ownersInRange(r), t.ownsRoute)) == len(t.routes.ownersInRange(r))
 }
 
 // updateDrain starts, renews or cancels a drain.
@@ -194,7 +195,8 @@ func (s *Service) transferRange(sess *session, c *history.Command) history.Resul
 		return s.reject(history.ReasonRouteConflict)
 	}
 	next := s.routingTable.clone()
-	next.routes.setOwner(s.activeDrain.pathRange, SlotOwner{Cluster: s.activeDrain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
+	next.routes.setOwner(s.activeDrain.pathRange,
+		SlotOwner{Cluster: s.activeDrain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
 	return s.installTable(sess, s.activeDrain.pathRange.Prefix, next, 0 /* counter */)
 }
 
@@ -202,7 +204,8 @@ func (s *Service) transferRange(sess *session, c *history.Command) history.Resul
 // verified the command against the copied data.
 func (s *Service) acceptRange(sess *session, c *history.Command) history.Result {
 	t := s.routingTable
-	if !t.awaitsHandoff(c.Range, c.RouteVersion) || c.CopyRequests != t.handoffCopyCount || c.Digest != t.routes.ownersInRange(c.Range)[0].HandoffDigest && !c.AllowLoss {
+	if !t.awaitsHandoff(c.Range, c.RouteVersion) || c.CopyRequests != t.handoffCopyCount ||
+		c.Digest != t.routes.ownersInRange(c.Range)[0].HandoffDigest && !c.AllowLoss {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	next := t.clone()

@@ -29,6 +29,7 @@ func (s *Service) setGrantExpiry(g *grant, expiresAt time.Duration) {
 	g.expiresAt = expiresAt
 	s.trackDeadline(expiresAt)
 	g.session.lastGrantChange = s.emitChange(history.Change{
-		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode, Token: g.token, ExpiresAt: expiresAt,
+		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID,
+		Mode: g.mode, Token: g.token, ExpiresAt: expiresAt,
 	})
 }

@@ -28,7 +28,9 @@ func (v FilteredView) CanReadAnyBelow(prefix string) bool {
 // Locks is like Service.Locks, but omits locks that the principal cannot read or the cluster does not serve.
 func (v FilteredView) Locks(prefix, after string, limit uint32) (locks []history.Lock, more bool) {
 	all, _ := v.service.Locks(prefix, after, 0)
-	return firstPage(slices.DeleteFunc(all, func(l history.Lock) bool { return !v.CanRead(l.Path) || !v.service.routingTable.servesPath(l.Path) }), limit)
+	return firstPage(slices.DeleteFunc(all, func(l history.Lock) bool {
+		return !v.CanRead(l.Path) || !v.service.routingTable.servesPath(l.Path)
+	}), limit)
 }
 
 // Waiters is like Service.Waiters, but omits unreadable paths from each request.

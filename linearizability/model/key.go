@@ -79,7 +79,9 @@ func (s *Service) keysResult(c *history.Command, changed bool) history.Result {
 		state.Created = g != nil && g.session.lease.request.SecretHash == c.SecretHash
 		states = append(states, state)
 	}
-	return history.Result{Kind: history.ResultKeys, Changed: changed, Keys: history.ListOf(states...), Time: s.now, Position: s.currentPosition()}
+	return history.Result{
+		Kind: history.ResultKeys, Changed: changed, Keys: history.ListOf(states...), Time: s.now, Position: s.currentPosition(),
+	}
 }
 
 // DryRunChangeKeys returns the response to a valid ChangeKeys command if the command would have no effect, and
@@ -131,7 +133,8 @@ func (s *Service) checkKeyAction(principal string, k history.KeyChange) history.
 		return s.rejectForbidden(history.PermissionForce, k.Path)
 	case k.Action == history.KeyPut && s.hasConflictingWaiter(k.Path):
 		return s.reject(history.ReasonHeld)
-	case k.Action == history.KeyPut, k.Action == history.KeySetExpiry && (k.Hold == 0 || g.expiresAt != 0 && s.deadlineAfter(k.Hold) > g.expiresAt):
+	case k.Action == history.KeyPut, k.Action == history.KeySetExpiry &&
+		(k.Hold == 0 || g.expiresAt != 0 && s.deadlineAfter(k.Hold) > g.expiresAt):
 		return s.checkLeaseValid(g.session)
 	}
 	return history.Result{}

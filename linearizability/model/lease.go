@@ -51,7 +51,8 @@ func isInvalidLeaseCommand(c *history.Command) bool {
 	case c.Kind == history.CommandChangeKeys:
 		return isInvalidChangeKeys(c)
 	case c.Kind == history.CommandAcquireLease:
-		return isInvalidAcquire(leaseAcquireCommand(c)) || isInvalidSetValue(c) || len(c.Label) > maxLabelBytes || c.Data != "" && c.Mode != history.Exclusive
+		return isInvalidAcquire(leaseAcquireCommand(c)) || isInvalidSetValue(c) || len(c.Label) > maxLabelBytes ||
+			c.Data != "" && c.Mode != history.Exclusive
 	}
 	return c.Path != "" && !isValidPath(c.Path) || c.Hold != 0 && !isInRange(c.Hold, minHoldLimit, maxHoldLimit)
 }

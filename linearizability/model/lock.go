@@ -251,7 +251,8 @@ func (s *Service) endGrant(g *grant, reason history.EndReason) {
 	s.removeHeldModes(s.pathModesFor(g.lockRequest()), g, nil)
 	if g.lockDelay > 0 && (reason == history.EndSessionExpired || reason == history.EndHoldExpired || reason == history.EndBroken) {
 		delay := &lockDelay{
-			lock: l, mode: g.mode, permits: g.permits, totalPermits: g.totalPermits, token: g.token, expiresAt: s.now + g.lockDelay, chargedPrincipal: g.chargedPrincipal(),
+			lock: l, mode: g.mode, permits: g.permits, totalPermits: g.totalPermits, token: g.token,
+			expiresAt: s.now + g.lockDelay, chargedPrincipal: g.chargedPrincipal(),
 		}
 		delay.startPosition = s.emitChange(history.Change{
 			Kind: history.ChangeDelayStarted, Path: l.path, Mode: g.mode, Permits: g.permits, Token: g.token, ExpiresAt: delay.expiresAt,
@@ -263,7 +264,8 @@ func (s *Service) endGrant(g *grant, reason history.EndReason) {
 	s.grantUnblockedWaiters()
 	// The grant may have allowed the owner's pending request to bypass other waiters. They now block it,
 	// so check for a deadlock.
-	if w := sess.waiterOfOwner(g.ownerID); w != nil && s.isEligibleForGrant(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) &&
+	if w := sess.waiterOfOwner(g.ownerID); w != nil && s.isEligibleForGrant(w) &&
+		detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) &&
 		slices.ContainsFunc(s.pathModesFor(g.lockRequest()), func(p pathMode) bool { return w.modeForPath(p.path) != 0 }) {
 		s.checkOrDeferDeadlock(w)
 	}
@@ -281,7 +283,8 @@ func (s *Service) emitWaitChanges(w *waiter, change history.Change) history.Posi
 	var positions []history.Position
 	for _, r := range w.requestedLocks {
 		positions = append(positions, s.emitChange(history.Change{
-			Kind: change.Kind, ExpiresAt: change.ExpiresAt, Reason: change.Reason, OwnerAge: change.OwnerAge, Path: r.Path, Mode: r.Mode, Permits: r.Permits,
+			Kind: change.Kind, ExpiresAt: change.ExpiresAt, Reason: change.Reason, OwnerAge: change.OwnerAge,
+			Path: r.Path, Mode: r.Mode, Permits: r.Permits,
 			Session: w.session.id, Owner: w.ownerID, Token: w.convertingToken(), Waiter: w.id, Sequence: w.sequence,
 		}))
 	}
@@ -291,7 +294,8 @@ func (s *Service) emitWaitChanges(w *waiter, change history.Change) history.Posi
 // endWait removes a waiter from the queues without a grant.
 func (s *Service) endWait(w *waiter, reason history.EndReason) {
 	s.dequeueWaiter(w)
-	position := s.emitWaitChanges(w, history.Change{Kind: history.ChangeWaitEnded, Reason: reason, OwnerAge: ownerAgeIfAborted(reason, w.ownerAge)})
+	position := s.emitWaitChanges(w,
+		history.Change{Kind: history.ChangeWaitEnded, Reason: reason, OwnerAge: ownerAgeIfAborted(reason, w.ownerAge)})
 	w.session.recordLeaseLoss(reason)
 	if !w.session.hasEnded() { // otherwise there is no client to notify
 		w.session.waitOutcomes = append(w.session.waitOutcomes, history.WaitOutcome{

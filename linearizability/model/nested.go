@@ -74,7 +74,8 @@ func (s *Service) runDeadlockChecks() {
 
 // nextDeadlockCheck returns the principal's pending check with the lowest waiter ID, or nil.
 func (s *Service) nextDeadlockCheck(principal string) *deferredDeadlockCheck {
-	checks := slices.DeleteFunc(slices.Collect(maps.Values(s.deadlockChecks)), func(check *deferredDeadlockCheck) bool { return check.principal != principal })
+	checks := slices.DeleteFunc(slices.Collect(maps.Values(s.deadlockChecks)),
+		func(check *deferredDeadlockCheck) bool { return check.principal != principal })
 	if len(checks) == 0 {
 		return nil
 	}

@@ -29,7 +29,8 @@ func (s *Service) openSession(c *history.Command) history.Result {
 	case quota > 0 && sessionCount >= quota:
 		return s.rejectOverLimit(history.ReasonQuota, "sessions of this principal", quota)
 	}
-	if limit := s.exceededLimitName(c.Principal, limitNameSessions, uint64(s.limits.Sessions), len(s.sessions)-len(s.leases)+1, ownUsage); limit != "" {
+	if limit := s.exceededLimitName(c.Principal, limitNameSessions, uint64(s.limits.Sessions),
+		len(s.sessions)-len(s.leases)+1, ownUsage); limit != "" {
 		return s.rejectExhausted(limit)
 	}
 	s.lastSessionID++

@@ -53,7 +53,9 @@ func (a *ACL) isOperator(principal string) bool {
 
 // hasNoPermissions reports whether a principal has no permission anywhere.
 func (a *ACL) hasNoPermissions(principal string) bool {
-	return len(a.rules) > 0 && !slices.ContainsFunc(a.rules, func(r history.AccessRule) bool { return matchesPrincipal(r.Principal, principal) })
+	return len(a.rules) > 0 && !slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
+		return matchesPrincipal(r.Principal, principal)
+	})
 }
 
 // setACL replaces the ACL and removes waiters that have lost the acquire permission. It rejects

@@ -161,7 +161,8 @@ func (s *Service) takePermits(c *history.Command) history.Result {
 	arrival := unqueuedArrivalOrder
 	for _, l := range c.Limits.Items() {
 		r := cmp.Or(s.findRecord(history.RecordLimiter, l.Path, limiterIDOf(l)), &limiterOrRunRecord{
-			kind: history.RecordLimiter, path: l.Path, id: limiterIDOf(l), principal: c.Principal, tokenBucket: tokenBucket{usedPermits: new(big.Rat), refillRate: permitsPerNanosecond(l)},
+			kind: history.RecordLimiter, path: l.Path, id: limiterIDOf(l), principal: c.Principal,
+			tokenBucket: tokenBucket{usedPermits: new(big.Rat), refillRate: permitsPerNanosecond(l)},
 		})
 		r.refillAndPrune(s.now)
 		if w := findFirst(r.waiters, func(w *rateWaiter) bool { return w.requestHash == c.RequestHash }); w != nil && !c.Peek {
@@ -219,7 +220,8 @@ func (s *Service) denyOrQueueRateRequest(c *history.Command, reqs []limiterReque
 	switch {
 	case delay > timeout:
 		return history.Result{RetryAfter: delay}
-	case len(req.waiters) >= s.limits.MaxRateWaiters, arrival == unqueuedArrivalOrder && s.hasTooManyRateWaiters(c.Principal, req.isKeyedLimiter()):
+	case len(req.waiters) >= s.limits.MaxRateWaiters, arrival == unqueuedArrivalOrder &&
+		s.hasTooManyRateWaiters(c.Principal, req.isKeyedLimiter()):
 		return history.Result{Queued: true, RetryAfter: min(max(delay, time.Second), timeout, maxPollInterval)}
 	case req.reservedPermits(arrival) > int64(req.Burst-req.Cost): // back off if the first waiter is late to poll
 		backoff = min((s.now-req.waiters[0].nextPollAt)/4, maxPollBackoff, timeout)
@@ -238,7 +240,8 @@ func (s *Service) finishRateLimitResult(reqs []limiterRequest, r history.Result)
 	r.Kind, r.Position = history.ResultRateDecision, s.currentPosition()
 	r.Remaining = maxRateLimitPermits
 	for _, req := range reqs {
-		r.Remaining = min(r.Remaining, uint64(max(0, int64(req.Burst)-ratCeil(req.usedPermits).Int64()-req.reservedPermits(unqueuedArrivalOrder))))
+		r.Remaining = min(r.Remaining,
+			uint64(max(0, int64(req.Burst)-ratCeil(req.usedPermits).Int64()-req.reservedPermits(unqueuedArrivalOrder))))
 		s.scheduleLimiterCleanup(req.limiterOrRunRecord)
 	}
 	return r
@@ -248,7 +251,8 @@ func (s *Service) resetLimiter(c *history.Command) history.Result {
 	if s.findRateReceipt(c) != nil {
 		return s.doneResult()
 	}
-	if r := cmp.Or(s.checkRecordAccess(c, history.PermissionAcquire, pathAccess{path: c.Path, isWrite: true}), s.checkRateReceiptLimit(c.Principal, c.Key != "")); r.Reason != 0 {
+	if r := cmp.Or(s.checkRecordAccess(c, history.PermissionAcquire, pathAccess{path: c.Path, isWrite: true}),
+		s.checkRateReceiptLimit(c.Principal, c.Key != "")); r.Reason != 0 {
 		return r
 	}
 	if r := s.findRecord(history.RecordLimiter, c.Path, limiterID(c.Key, c.PeriodMs)); r != nil {
@@ -286,7 +290,8 @@ func (s *Service) hasTooManyRateWaiters(principal string, hasKey bool) bool {
 func (s *Service) scheduleLimiterCleanup(r *limiterOrRunRecord) {
 	delay := refillTime(r.usedPermits, r.refillRate)
 	if len(r.waiters) > 0 {
-		delay = slices.MinFunc(r.waiters, func(a, b *rateWaiter) int { return cmp.Compare(a.nextPollAt, b.nextPollAt) }).nextPollAt + pollGracePeriod - s.now
+		delay = slices.MinFunc(r.waiters, func(a, b *rateWaiter) int { return cmp.Compare(a.nextPollAt, b.nextPollAt) }).nextPollAt +
+			pollGracePeriod - s.now
 	}
 	r.expiryCheckAt = min(cmp.Or(r.expiryCheckAt, math.MaxInt64), s.roundedUpDeadline(delay))
 }

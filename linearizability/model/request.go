@@ -25,11 +25,13 @@ var commandSpecs = map[history.CommandKind]struct {
 	history.CommandSetClusters:     {execute: (*Service).setClusters, permission: history.PermissionAdmin},
 	history.CommandActivateCluster: {execute: (*Service).activateCluster, isInvalid: lacksRouteTable, permission: history.PermissionAdmin},
 	history.CommandSetRoutes:       {execute: (*Service).setRoutes, isInvalid: lacksRouteTable, permission: history.PermissionAdmin},
-	history.CommandSpreadNamespace: {execute: (*Service).spreadNamespace, isInvalid: isInvalidSpreadNamespace, permission: history.PermissionAdmin},
-	history.CommandDrain:           {execute: (*Service).updateDrain, isInvalid: isInvalidDrain, permission: history.PermissionAdmin},
-	history.CommandCopyValues:      {execute: (*Service).copyValues, isInvalid: isInvalidCopyValues, permission: history.PermissionAdmin},
-	history.CommandAcceptRange:     {execute: (*Service).acceptRange, isInvalid: hasInvalidRange, permission: history.PermissionAdmin},
-	history.CommandTransferRange:   {execute: (*Service).transferRange, isInvalid: lacksRevocationNumber, permission: history.PermissionAdmin},
+	history.CommandSpreadNamespace: {
+		execute: (*Service).spreadNamespace, isInvalid: isInvalidSpreadNamespace, permission: history.PermissionAdmin,
+	},
+	history.CommandDrain:         {execute: (*Service).updateDrain, isInvalid: isInvalidDrain, permission: history.PermissionAdmin},
+	history.CommandCopyValues:    {execute: (*Service).copyValues, isInvalid: isInvalidCopyValues, permission: history.PermissionAdmin},
+	history.CommandAcceptRange:   {execute: (*Service).acceptRange, isInvalid: hasInvalidRange, permission: history.PermissionAdmin},
+	history.CommandTransferRange: {execute: (*Service).transferRange, isInvalid: lacksRevocationNumber, permission: history.PermissionAdmin},
 }
 
 // executeSessionCommand executes a session command at most once. Retries with the same sequence number get the

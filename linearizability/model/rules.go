@@ -165,7 +165,8 @@ const (
 )
 
 func (k queueKey) compare(other queueKey) int {
-	return cmp.Or(cmp.Compare(k.requestClass, other.requestClass), cmp.Compare(k.policyRank, other.policyRank), cmp.Compare(k.waiterID, other.waiterID))
+	return cmp.Or(cmp.Compare(k.requestClass, other.requestClass), cmp.Compare(k.policyRank, other.policyRank),
+		cmp.Compare(k.waiterID, other.waiterID))
 }
 
 // queueKeyFor returns the queue key for w, given its actual or prospective waiter ID.

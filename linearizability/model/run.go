@@ -38,7 +38,8 @@ func (s *Service) findRun(path, id string) *limiterOrRunRecord {
 }
 
 func (s *Service) activeRunForToken(token uint64) *limiterOrRunRecord {
-	return findFirst(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.run.State == history.RunRunning && r.run.Token == token })
+	return findFirst(s.limiterAndRunRecords,
+		func(r *limiterOrRunRecord) bool { return r.run.State == history.RunRunning && r.run.Token == token })
 }
 
 func isInvalidRunCommand(c *history.Command) bool {
@@ -261,7 +262,8 @@ func (s *Service) deleteRun(c *history.Command) history.Result {
 func (v FilteredView) Runs(prefix, afterPath, afterID string, limit uint32) (runs []history.Run, more bool) {
 	after := runRecordKey(afterPath, afterID)
 	for _, r := range v.service.limiterAndRunRecords {
-		if r.kind == history.RecordRun && r.compare(after) > 0 && IsAtOrBelow(r.path, prefix) && v.CanRead(r.path) && v.service.routingTable.servesPath(r.path) {
+		if r.kind == history.RecordRun && r.compare(after) > 0 && IsAtOrBelow(r.path, prefix) &&
+			v.CanRead(r.path) && v.service.routingTable.servesPath(r.path) {
 			runs = append(runs, r.run)
 		}
 	}

@@ -152,5 +152,6 @@ func (s *Service) memoryLimitExceededBy(w *waiter, mustWait bool) string {
 // number of additional bytes, or "" if they fit.
 func (s *Service) exceededMemoryLimit(principal string, addedBytes int) string {
 	total, own := s.sumUsage(func(string) bool { return true }), s.principalUsage(principal)
-	return s.exceededLimitName(principal, limitNameMemory, 8<<10+512*uint64(s.limits.Locks), total.MemoryBytes+addedBytes, own.MemoryBytes+addedBytes)
+	return s.exceededLimitName(principal, limitNameMemory, 8<<10+512*uint64(s.limits.Locks),
+		total.MemoryBytes+addedBytes, own.MemoryBytes+addedBytes)
 }

@@ -22,7 +22,8 @@ func (s *Service) setValue(sess *session, c *history.Command) history.Result {
 			return s.reject(history.ReasonNotHolder)
 		case g.mode != history.Exclusive:
 			return s.reject(history.ReasonNotExclusive)
-		case (c.Ephemeral || l.value.GrantToken != 0) && g.session.principal != sess.principal && !s.acl.Allows(sess.principal, history.PermissionForce, c.Path):
+		case (c.Ephemeral || l.value.GrantToken != 0) && g.session.principal != sess.principal &&
+			!s.acl.Allows(sess.principal, history.PermissionForce, c.Path):
 			return s.rejectForbidden(history.PermissionForce, c.Path) // an ephemeral value belongs to the holder
 		}
 	}

@@ -40,11 +40,13 @@ func (s *Service) waiterInfo(w *waiter, requested []history.LockRequest) history
 
 func (l *lock) info() history.Lock {
 	info := history.Lock{
-		Path: l.path, Waiters: uint32(len(l.directWaiters())), Permits: l.totalPermits(), LastToken: max(l.baseFloor, slices.Max(l.lastTokenByMode[:])),
-		Value: l.value, Holders: grantInfos(l.holders),
+		Path: l.path, Waiters: uint32(len(l.directWaiters())), Permits: l.totalPermits(),
+		LastToken: max(l.baseFloor, slices.Max(l.lastTokenByMode[:])),
+		Value:     l.value, Holders: grantInfos(l.holders),
 	}
 	for _, delay := range l.lockDelays {
-		info.LockDelays = append(info.LockDelays, history.LockDelay{Mode: delay.mode, Permits: delay.permits, Token: delay.token, ExpiresAt: delay.expiresAt})
+		info.LockDelays = append(info.LockDelays,
+			history.LockDelay{Mode: delay.mode, Permits: delay.permits, Token: delay.token, ExpiresAt: delay.expiresAt})
 	}
 	return info
 }

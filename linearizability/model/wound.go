@@ -17,7 +17,8 @@ func (s *Service) woundYoungerBlockers(w *waiter) (stillWaiting bool) {
 			if s.isStillWaiting(target.waiterAhead) {
 				s.endWait(target.waiterAhead, history.EndWounded)
 			}
-		case target.grant.revocationID == 0 && (target.isOnDescendant || target.grant.mode != history.Permit || w.lacksPermits(target.grant.lock)):
+		case target.grant.revocationID == 0 &&
+			(target.isOnDescendant || target.grant.mode != history.Permit || w.lacksPermits(target.grant.lock)):
 			s.startRevocation(target.grant, history.EndWounded)
 		}
 	}
@@ -35,7 +36,8 @@ func (s *Service) canWound(b blocker, requester ownerSeniority) bool {
 // elder needs the force permission.
 func (s *Service) canPreempt(elder, younger ownerSeniority, path string) bool {
 	elderSession, youngerSession := s.sessions[elder.session], s.sessions[younger.session]
-	return elderSession != nil && (elderSession.principal == youngerSession.principal || s.acl.Allows(elderSession.principal, history.PermissionForce, path))
+	return elderSession != nil &&
+		(elderSession.principal == youngerSession.principal || s.acl.Allows(elderSession.principal, history.PermissionForce, path))
 }
 
 // lacksPermits reports whether w would still be short of permits after pending revocations complete.

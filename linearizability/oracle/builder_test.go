@@ -237,7 +237,9 @@ func (tc *testClient) tryHeldLock(owner uint64, path string, m history.Mode) {
 func (tc *testClient) release(g history.Grant) {
 	tc.t.Helper()
 	tc.recordValidity(g, false)
-	op := tc.recordCall(history.Call{Operation: history.OpRelease, Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
+	op := tc.recordCall(history.Call{
+		Operation: history.OpRelease, Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
+	})
 	c := tc.withHeader(history.Command{Kind: history.CommandRelease, Owner: g.Owner, Path: g.Path, Token: g.Token})
 	call := tc.sendRequest(c)
 	r := tc.commit(c)[0]
@@ -266,7 +268,9 @@ func (tc *testClient) writeToResource(g history.Grant, accepted bool) {
 // validateGrant asks whether a grant exists.
 func (tc *testClient) validateGrant(g history.Grant) {
 	tc.t.Helper()
-	op := tc.recordCall(history.Call{Operation: history.OpValidate, Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
+	op := tc.recordCall(history.Call{
+		Operation: history.OpValidate, Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
+	})
 	call := tc.sendRequest(history.Command{Kind: history.CommandValidate, Session: tc.session, Owner: g.Owner, Path: g.Path, Token: g.Token})
 	current, isHeld := tc.model.ValidateGrant(tc.session, g.Owner, g.Path, g.Token)
 	v := history.View{Position: history.Position{Index: tc.lastIndex, Ordinal: ^uint32(0)}, Linearizable: true, Held: isHeld}

@@ -19,8 +19,10 @@ var Deadlines = Oracle{history.OracleDeadlines, "No session, hold, wait or lock 
 // checkDeadlines tracks deadlines through the log.
 func checkDeadlines(log *history.Log) Assessment {
 	early := earlyExpiryChecker{
-		maxClockRate: 1 + maxClockDrift(log.Header()), acksBySession: map[uint64]sessionAck{}, holdDeadlines: map[uint64]recordedTime{}, waitDeadlines: map[uint64]recordedTime{},
-		lockDelayDeadlines: map[uint64]recordedTime{}, firstSendTimes: map[sessionRequestKey]time.Duration{}, queueSlotDeadlines: map[uint64]recordedTime{},
+		maxClockRate: 1 + maxClockDrift(log.Header()), acksBySession: map[uint64]sessionAck{},
+		holdDeadlines: map[uint64]recordedTime{}, waitDeadlines: map[uint64]recordedTime{},
+		lockDelayDeadlines: map[uint64]recordedTime{}, firstSendTimes: map[sessionRequestKey]time.Duration{},
+		queueSlotDeadlines: map[uint64]recordedTime{},
 	}
 	due, unresponsive := newDueDeadlineChecker(log, &early.Assessment), newLateExpiryChecker(log, &early.Assessment)
 	due.maxFiredPerEntry = int(cmp.Or(log.Header().Limits.DeadlinesPerEntry, model.DefaultLimits().DeadlinesPerEntry))

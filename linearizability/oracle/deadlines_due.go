@@ -34,7 +34,8 @@ type activeLockDelay struct {
 
 func newDueDeadlineChecker(log *history.Log, result *Assessment) *dueDeadlineChecker {
 	return &dueDeadlineChecker{
-		Assessment: result, lockDelayByToken: map[uint64]time.Duration{}, lockDelayByWaiter: map[uint64]time.Duration{}, keyLeases: collectKeyLeaseIDs(log),
+		Assessment: result, lockDelayByToken: map[uint64]time.Duration{}, lockDelayByWaiter: map[uint64]time.Duration{},
+		keyLeases:        collectKeyLeaseIDs(log),
 		activeLockDelays: map[string][]activeLockDelay{}, activeDeadlines: map[deadlineKey]time.Duration{},
 	}
 }
@@ -63,7 +64,8 @@ func (d *dueDeadlineChecker) checkEntry(l history.Line, e history.Entry) {
 // minDeadlines.
 func (d *dueDeadlineChecker) applyRestore(seq uint64, minDeadlines map[uint64]time.Duration) {
 	for _, token := range slices.Sorted(maps.Keys(minDeadlines)) {
-		if key, deadline := (deadlineKey{deadlineHold, token}), minDeadlines[token]; d.activeDeadlines[key] != 0 && d.activeDeadlines[key] < deadline {
+		if key, deadline := (deadlineKey{deadlineHold, token}), minDeadlines[token]; d.activeDeadlines[key] != 0 &&
+			d.activeDeadlines[key] < deadline {
 			d.addDeadline(key, deadline, seq)
 		}
 	}
@@ -134,7 +136,8 @@ func (d *dueDeadlineChecker) startLockDelay(l history.Line, c history.Change) {
 
 // checkLockDelay checks that no lock is granted during its lock delay.
 func (d *dueDeadlineChecker) checkLockDelay(l history.Line, c history.Change) {
-	d.activeLockDelays[c.Path] = slices.DeleteFunc(d.activeLockDelays[c.Path], func(delay activeLockDelay) bool { return delay.expiresAt <= d.logTime })
+	d.activeLockDelays[c.Path] = slices.DeleteFunc(d.activeLockDelays[c.Path],
+		func(delay activeLockDelay) bool { return delay.expiresAt <= d.logTime })
 	for _, delay := range d.activeLockDelays[c.Path] {
 		d.countCheck()
 		if !history.Compatible(delay.mode, c.Mode) {

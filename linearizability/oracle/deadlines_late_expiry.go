@@ -45,7 +45,8 @@ type unresponsiveTimer struct {
 
 func newLateExpiryChecker(log *history.Log, result *Assessment) *lateExpiryChecker {
 	return &lateExpiryChecker{
-		Assessment: result, minClockRate: 1 - maxClockDrift(log.Header()), hasImpairmentEvents: log.Header().Target != history.TargetProcess, nodes: log.Header().Nodes,
+		Assessment: result, minClockRate: 1 - maxClockDrift(log.Header()),
+		hasImpairmentEvents: log.Header().Target != history.TargetProcess, nodes: log.Header().Nodes,
 		sessionClients: map[uint64]map[string]bool{}, sessions: map[uint64]*unresponsiveTimer{}, grantCounts: map[uint64]int{},
 	}
 }

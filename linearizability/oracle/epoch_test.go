@@ -63,7 +63,9 @@ func buildRestoreHistory(t *testing.T) *historyBuilder {
 func TestOraclesAcceptValidRestore(t *testing.T) {
 	r := buildRestoreHistory(t)
 	for _, o := range oracle.All() {
-		if slices.Contains([]string{oracle.Watches.Name, oracle.Liveness.Name, oracle.Retention.Name, oracle.Permissions.Name, oracle.StableLeader.Name}, o.Name) {
+		if slices.Contains([]string{
+			oracle.Watches.Name, oracle.Liveness.Name, oracle.Retention.Name, oracle.Permissions.Name, oracle.StableLeader.Name,
+		}, o.Name) {
 			continue // this history does not exercise these oracles
 		}
 		if o.Name == oracle.RateLimit.Name || o.Name == oracle.RunOnce.Name {
@@ -122,8 +124,10 @@ func TestOraclesDetectRestoreViolations(t *testing.T) {
 				}
 			}
 		}, "session 1 expires"},
-		"a node goes on in the old cluster": {oracle.SingleHistory, func(r *historyBuilder) { r.recordServing("sim-1") }, "n1 joined cluster sim-1"},
-		"a cluster keeps its ID":            {oracle.SingleHistory, func(r *historyBuilder) { r.restoreCluster(2) }, "epoch 2 reuses cluster ID"},
+		"a node goes on in the old cluster": {oracle.SingleHistory, func(r *historyBuilder) {
+			r.recordServing("sim-1")
+		}, "n1 joined cluster sim-1"},
+		"a cluster keeps its ID": {oracle.SingleHistory, func(r *historyBuilder) { r.restoreCluster(2) }, "epoch 2 reuses cluster ID"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

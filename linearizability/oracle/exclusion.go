@@ -159,7 +159,8 @@ func findOverlaps(log *history.Log, result *Assessment) []validityOverlap {
 		result.countCheck()
 		for _, other := range active {
 			// An owner's grants do not conflict with each other, even if several processes share a lease.
-			sameOwner := other.Session == b.Session && other.Owner == b.Owner && (other.Token == b.Token || other.Client == b.Client || other.Path != b.Path)
+			sameOwner := other.Session == b.Session && other.Owner == b.Owner &&
+				(other.Token == b.Token || other.Client == b.Client || other.Path != b.Path)
 			if (!sameOwner || other.cluster != b.cluster) && other.pathAndMode().conflictsWith(b.pathAndMode()) {
 				found = append(found, validityOverlap{other.ValidityInterval, b.ValidityInterval, b.FirstSeq, min(other.LastSeq, b.LastSeq)})
 			}

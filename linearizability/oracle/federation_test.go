@@ -131,8 +131,13 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 	}{
 		{"a move", "path-ownership", "", func(f *federationBuilder) { f.movePaths(); f.recordInCluster("", settled) }},
 		{"two owners", "path-ownership", "2 clusters [a b] serve", func(f *federationBuilder) { f.setRoutes("b", "b") }},
-		{"no owner", "path-ownership", "0 clusters", func(f *federationBuilder) { f.recordInCluster("a", history.Epoch{}); f.recordInCluster("", settled) }},
-		{"a foreign grant", "path-ownership", "does not serve /x", func(f *federationBuilder) { f.recordChange("b", history.ChangeGranted, 9, 8) }},
+		{"no owner", "path-ownership", "0 clusters", func(f *federationBuilder) {
+			f.recordInCluster("a", history.Epoch{})
+			f.recordInCluster("", settled)
+		}},
+		{"a foreign grant", "path-ownership", "does not serve /x", func(f *federationBuilder) {
+			f.recordChange("b", history.ChangeGranted, 9, 8)
+		}},
 		{"a held lock moves", "path-ownership", "transferred /x while", func(f *federationBuilder) { f.setRoutes("a", "b") }},
 		{
 			"a lock delay moves", "path-ownership", "still in use",
@@ -148,14 +153,21 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 		{"the same token", "fencing", "token 5 after token 5", func(f *federationBuilder) { f.recordChange("b", history.ChangeGranted, 5, 4) }},
 		{"two holders", "exclusion", "both consider it valid", (*federationBuilder).recordOverlappingGrants},
 		{"a lost grant", "exclusion", "", func(f *federationBuilder) { f.recordInCluster("a", history.DataLoss{}); f.recordOverlappingGrants() }},
-		{"loss elsewhere exempts no holder", "exclusion", "both consider", func(f *federationBuilder) { f.recordInCluster("b", history.DataLoss{}); f.recordOverlappingGrants() }},
+		{"loss elsewhere exempts no holder", "exclusion", "both consider", func(f *federationBuilder) {
+			f.recordInCluster("b", history.DataLoss{})
+			f.recordOverlappingGrants()
+		}},
 		{"a lost value", "linearizability", "", func(f *federationBuilder) { f.loseValue("a") }},
 		{"loss elsewhere exempts no value", "linearizability", "reads no value", func(f *federationBuilder) { f.loseValue("b") }},
-		{"target restored before the transfer", "linearizability", "reads no value", func(f *federationBuilder) { f.loseValueDuringMove("b", 0) }},
+		{"target restored before the transfer", "linearizability", "reads no value", func(f *federationBuilder) {
+			f.loseValueDuringMove("b", 0)
+		}},
 		{"target restored before accepting", "linearizability", "reads no value", func(f *federationBuilder) { f.loseValueDuringMove("b", 1) }},
 		{"target restored after accepting", "linearizability", "", func(f *federationBuilder) { f.loseValueDuringMove("b", 2) }},
 		{"source restored before the acceptance", "linearizability", "", func(f *federationBuilder) { f.loseValueDuringMove("a", 1) }},
-		{"source restored after the acceptance", "linearizability", "reads no value", func(f *federationBuilder) { f.loseValueDuringMove("a", 2) }},
+		{"source restored after the acceptance", "linearizability", "reads no value", func(f *federationBuilder) {
+			f.loseValueDuringMove("a", 2)
+		}},
 		{"a version falls after a loss", "linearizability", "version 3", func(f *federationBuilder) {
 			f.loseValue("a")
 			f.recordValueOp(history.OpSetValue, history.Value{Data: "w", Version: 3})
@@ -163,7 +175,10 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 		{"a watch starts over", "watches", "", func(f *federationBuilder) { f.recordWatchGap(history.WatchHistoryCompacted) }},
 		{"a watch has a gap", "watches", "skipped", func(f *federationBuilder) { f.recordWatchGap(0) }},
 		{"the ACL hides a change", "watches", "", func(f *federationBuilder) { f.restrictACL(t, "a"); f.recordWatchGap(0) }},
-		{"a watch ignores the ACL", "watches", "may not read", func(f *federationBuilder) { f.restrictACL(t, "b"); f.recordWatchGap(history.WatchHistoryCompacted) }},
+		{"a watch ignores the ACL", "watches", "may not read", func(f *federationBuilder) {
+			f.restrictACL(t, "b")
+			f.recordWatchGap(history.WatchHistoryCompacted)
+		}},
 		{"each cluster is checked", "replica-state", "in cluster b", func(f *federationBuilder) {
 			f.recordInCluster("a", history.Applied{Digest: "1"})
 			f.recordInCluster("b", history.Applied{Digest: "2"})

@@ -170,7 +170,8 @@ func (f *fencingChecker) flushLastRequest() {
 // grant. With hierarchical locking, this includes grants on ancestors and descendants.
 func (f *fencingChecker) checkFloor(seq uint64, c history.Change) {
 	paths := []string{c.Path}
-	if f.hierarchy.isEnabledAt(c.Path, seq-1) && f.hierarchy.isEnabledAt(c.Path, seq) { // hierarchical locking was on before and after the entry
+	// hierarchical locking was on before and after the entry
+	if f.hierarchy.isEnabledAt(c.Path, seq-1) && f.hierarchy.isEnabledAt(c.Path, seq) {
 		paths = slices.Sorted(maps.Keys(f.pastGrants))
 	}
 	granted := pathMode{c.Path, c.Mode}
@@ -290,7 +291,8 @@ func (f *fencingChecker) checkNoStaleWrite(seq uint64, write history.ResourceWri
 			continue
 		}
 		f.countCheck()
-		if later.token > write.Token && (f.requestFirstTokens[write.Token] == 0 || f.requestFirstTokens[later.token] != f.requestFirstTokens[write.Token]) {
+		if later.token > write.Token &&
+			(f.requestFirstTokens[write.Token] == 0 || f.requestFirstTokens[later.token] != f.requestFirstTokens[write.Token]) {
 			f.reportViolation([]uint64{later.seq, seq}, "resource %s accepts token %d from %s, after a later holder, %v with token %d, had written",
 				resource, write.Token, write.Client, mode, later.token)
 		}

@@ -57,7 +57,8 @@ func (h *healthTracker) trackHealth(l history.Line) (changed impairmentKey) {
 		if e.Transition == history.ProcessStarted {
 			endIfActive(impairmentKey{machine: e.Name, kind: impairmentTransfer})
 		}
-		set(impairmentKey{machine: e.Name, kind: impairmentNotRunning}, e.Transition == history.ProcessStarted || e.Transition == history.ProcessResumed)
+		set(impairmentKey{machine: e.Name, kind: impairmentNotRunning}, e.Transition == history.ProcessStarted ||
+			e.Transition == history.ProcessResumed)
 	case history.DiskSwap:
 		set(impairmentKey{machine: e.Name, kind: impairmentNoData}, false /* ended */)
 	case history.Participation:

@@ -39,7 +39,9 @@ func (tc *testClient) setKeyTTL(hold time.Duration) {
 }
 
 func (tc *testClient) writeWithKeyToken() {
-	tc.record(history.ResourceWrite{Client: tc.name, Owner: 1, Path: "/x", Mode: history.Exclusive, Token: 1, GrantValid: true, Accepted: true})
+	tc.record(history.ResourceWrite{
+		Client: tc.name, Owner: 1, Path: "/x", Mode: history.Exclusive, Token: 1, GrantValid: true, Accepted: true,
+	})
 }
 
 func (b *historyBuilder) advanceAndTick(d time.Duration) {
@@ -106,7 +108,9 @@ func TestOraclesDetectRedisKeyViolations(t *testing.T) {
 		"an own key is gone":   {oracle.ReferenceModel, "that value throughout", fakeReply(0, remove, rejectedReturn("ErrNotHeld"))},
 		"an old token":         {oracle.ReferenceModel, "never had that token", oldToken},
 		"tokens without order": {oracle.Linearizability{}.Oracle(), "no linearization point", oldToken},
-		"unrequested change":   {oracle.ReferenceModel, "no client has sent", func(a, _ *testClient) { a.commitKeyAction(99, history.KeyDelete, 0) }},
+		"unrequested change": {oracle.ReferenceModel, "no client has sent", func(a, _ *testClient) {
+			a.commitKeyAction(99, history.KeyDelete, 0)
+		}},
 		"an error without a cause": {
 			oracle.ReferenceModel, "is valid", fakeReply(0, take, history.Return{Outcome: history.OutcomeRejected, Detail: "ERR syntax error"}),
 		},

@@ -58,7 +58,8 @@ func TestOraclesAcceptLeases(t *testing.T) {
 	r.advanceTime(55 * time.Second)
 	r.tick()
 	for _, o := range []oracle.Oracle{
-		oracle.ReferenceModel, oracle.Exclusion, oracle.Retention, oracle.Fencing, oracle.Deadlines, oracle.Permissions, oracle.Linearizability{}.Oracle(),
+		oracle.ReferenceModel, oracle.Exclusion, oracle.Retention, oracle.Fencing, oracle.Deadlines,
+		oracle.Permissions, oracle.Linearizability{}.Oracle(),
 	} {
 		r.requirePasses(o)
 	}
@@ -79,7 +80,9 @@ func TestAdoptionCancelsEarlierValidity(t *testing.T) {
 		r.tick()
 		return r
 	}
-	for _, o := range []oracle.Oracle{oracle.ReferenceModel, oracle.Exclusion, oracle.Retention, oracle.Deadlines, oracle.Linearizability{}.Oracle()} {
+	for _, o := range []oracle.Oracle{
+		oracle.ReferenceModel, oracle.Exclusion, oracle.Retention, oracle.Deadlines, oracle.Linearizability{}.Oracle(),
+	} {
 		withValidity(974 * time.Millisecond).requirePasses(o)
 	}
 	withValidity(30*time.Second).requireViolation(oracle.Exclusion, "is guaranteed for at most")

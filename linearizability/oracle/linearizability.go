@@ -119,7 +119,9 @@ func (o *checkedObject) addOperation(actor string, callSeq, returnSeq uint64, op
 	if !slices.Contains(o.actors, actor) {
 		o.actors = append(o.actors, actor)
 	}
-	o.ops = append(o.ops, porcupine.Operation{ClientId: slices.Index(o.actors, actor), Call: int64(callSeq), Return: int64(returnSeq), Input: op})
+	o.ops = append(o.ops, porcupine.Operation{
+		ClientId: slices.Index(o.actors, actor), Call: int64(callSeq), Return: int64(returnSeq), Input: op,
+	})
 }
 
 // partialLinearizations reruns a failed search to collect the partial linearizations.
@@ -172,7 +174,8 @@ func collectObjects(log *history.Log) []checkedObject {
 	ops, opsByPath := collectOperations(log), map[string][]clientOperation{}
 	for _, op := range convertCachedReads(log, convertLeaseOps(convertKeyOps(ops))) {
 		for i, c := range op.call.SplitByLock() { // treat each lock in a multi-lock request separately
-			opsByPath[c.Path] = append(opsByPath[c.Path], clientOperation{call: c, callSeq: op.callSeq, returnSeq: op.returnSeq, result: op.result.ForLock(i)})
+			opsByPath[c.Path] = append(opsByPath[c.Path],
+				clientOperation{call: c, callSeq: op.callSeq, returnSeq: op.returnSeq, result: op.result.ForLock(i)})
 		}
 	}
 	var objects []checkedObject

@@ -94,7 +94,8 @@ func buildLockObjects(path string, ops []clientOperation) (locks []checkedObject
 			if holdCount > 0 && i+1 < len(batch) {
 				// The grant ended at some moment after its last use and before the next grant.
 				const actor = "the service"
-				lock.addOperation(actor, lastCallSeq, max(lastCallSeq, grants[batch[i+1]][0].returnSeq), mutexOp{actor: actor, kind: mutexImplicitRelease, token: token})
+				lock.addOperation(actor, lastCallSeq, max(lastCallSeq, grants[batch[i+1]][0].returnSeq),
+					mutexOp{actor: actor, kind: mutexImplicitRelease, token: token})
 			}
 			previousToken = token
 		}

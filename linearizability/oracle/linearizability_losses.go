@@ -67,5 +67,6 @@ func addDataLossOps(register checkedObject, path string, losses []clusterDataLos
 // dropLostGrantOps drops operations on grants that predate a data loss, because a restore can revive a
 // released grant.
 func dropLostGrantOps(ops []clientOperation, lost lostGrants) []clientOperation {
-	return slices.DeleteFunc(slices.Clone(ops), func(op clientOperation) bool { return lost.wasLostBefore(op.returnSeq, op.call.Path, op.call.Token) })
+	return slices.DeleteFunc(slices.Clone(ops),
+		func(op clientOperation) bool { return lost.wasLostBefore(op.returnSeq, op.call.Path, op.call.Token) })
 }

@@ -74,7 +74,8 @@ func (r registerState) step(op registerOp) (next registerState, ok bool) {
 
 // withValue stores or clears the value. Versions must increase.
 func (r registerState) withValue(v registerValue) (registerState, bool) {
-	return registerState{value: v, maxVersion: max(r.maxVersion, v.version), indeterminateWrites: r.indeterminateWrites}, v.version == 0 || v.version > r.maxVersion
+	return registerState{value: v, maxVersion: max(r.maxVersion, v.version), indeterminateWrites: r.indeterminateWrites}, v.version == 0 ||
+		v.version > r.maxVersion
 }
 
 // applyUnackedChange sets the register to v and reports whether that could have happened without an

@@ -207,7 +207,8 @@ func TestLinearizabilityAllowsUnknownOutcomes(t *testing.T) {
 			late := a.queueAcquire(2, "/p", history.Exclusive)
 			b.release(g)
 			withdrawal := a.withHeader(history.Command{Kind: history.CommandCancel, TargetSequence: late.command.Sequence})
-			withdrawal.AckedThrough, withdrawal.EventsSeenThrough = late.command.AckedThrough, history.Position{Index: r.lastIndex, Ordinal: ^uint32(0)}
+			withdrawal.AckedThrough = late.command.AckedThrough
+			withdrawal.EventsSeenThrough = history.Position{Index: r.lastIndex, Ordinal: ^uint32(0)}
 			call := a.sendRequest(withdrawal)
 			response := a.commit(withdrawal)[0]
 			require.Equal(r.t, history.CancelWasEnded, response.Outcome)

@@ -64,7 +64,8 @@ func TestLinearizabilityRejectsUnexplainedValues(t *testing.T) {
 	none, first, newer := history.Value{}, history.Value{Data: "one", Version: 5}, history.Value{Data: "two", Version: 9}
 	nothing := func(*testClient) {}
 	unknownWrite := func(p *testClient) {
-		p.recordReturn(p.recordCall(history.Call{Operation: history.OpSetValue, Path: "/x", Data: "two"}), history.Return{Outcome: history.OutcomeUnknown})
+		p.recordReturn(p.recordCall(history.Call{Operation: history.OpSetValue, Path: "/x", Data: "two"}),
+			history.Return{Outcome: history.OutcomeUnknown})
 	}
 	setACL := func(p *testClient) { p.sendRequest(history.Command{Kind: history.CommandSetACL}) }
 	ephemeral := history.Value{Data: "one", Version: 5, GrantToken: 4}
@@ -90,7 +91,8 @@ func TestLinearizabilityRejectsUnexplainedValues(t *testing.T) {
 			a.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Value: c.written})
 			c.then(a)
 			for _, v := range c.read {
-				a.recordReturn(a.recordCall(history.Call{Operation: history.OpReadValue, Path: "/x"}), history.Return{Outcome: history.OutcomeOK, Value: v})
+				a.recordReturn(a.recordCall(history.Call{Operation: history.OpReadValue, Path: "/x"}),
+					history.Return{Outcome: history.OutcomeOK, Value: v})
 			}
 			require.Equal(t, c.wantOK, oracle.Linearizability{}.Check(&r.log).OK())
 		})

@@ -21,7 +21,9 @@ const minStallLimit = 20 * time.Second
 
 // checkLiveness reports work that the healed nodes and clients have not finished by the end of the run.
 func checkLiveness(log *history.Log) Assessment {
-	l := livenessChecker{pendingCalls: map[uint64]pendingCall{}, lastGrants: map[string]history.Line{}, lastAcks: map[uint64]history.HeartbeatAck{}}
+	l := livenessChecker{
+		pendingCalls: map[uint64]pendingCall{}, lastGrants: map[string]history.Line{}, lastAcks: map[uint64]history.HeartbeatAck{},
+	}
 	if h := log.Header(); h.Target == history.TargetSim {
 		l.maxStall = max(h.SettleTimeout/4, minStallLimit)
 	}

@@ -64,7 +64,9 @@ func MeasureFaultTime(log *history.Log) (total, checked time.Duration) {
 }
 
 func checkCanary(log *history.Log, result *Assessment) *canaryChecker {
-	c := &canaryChecker{Assessment: result, Canary: log.Header().Canary, appliedIndexes: map[string]uint64{}, catchingUpNodes: map[string]bool{}}
+	c := &canaryChecker{
+		Assessment: result, Canary: log.Header().Canary, appliedIndexes: map[string]uint64{}, catchingUpNodes: map[string]bool{},
+	}
 	for _, l := range log.Lines {
 		if l.At >= c.sampledAt+sampleInterval {
 			c.sampleProgress(l)
@@ -203,7 +205,8 @@ func (c *canaryChecker) checkLeaderDisk(l history.Line) {
 	}
 	c.countCheck()
 	switch {
-	case c.impairedUntil[impairmentKey{machine: c.leader, kind: history.ImpairmentSlowDisk}] != ongoingImpairmentEnd || c.countHealthyMajorities(l.At-slowDiskCooldown) == 0:
+	case c.impairedUntil[impairmentKey{machine: c.leader, kind: history.ImpairmentSlowDisk}] != ongoingImpairmentEnd ||
+		c.countHealthyMajorities(l.At-slowDiskCooldown) == 0:
 		c.slowDiskStart = l
 	case l.At-c.slowDiskStart.At > c.MaxOutage:
 		c.reportViolation([]uint64{c.slowDiskStart.Seq, l.Seq}, "%s remained leader with a slow disk for %v, although a majority was healthy",

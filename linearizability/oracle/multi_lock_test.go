@@ -100,7 +100,9 @@ func (a queuedAcquire) receiveAllGrants() (all []history.Grant) {
 
 func TestOraclesAcceptMultiLockRequests(t *testing.T) {
 	r, _, _ := buildMultiLockHistory(t)
-	for _, o := range []oracle.Oracle{oracle.Linearizability{}.Oracle(), oracle.ReferenceModel, oracle.Exclusion, oracle.Fencing, oracle.Deadlines} {
+	for _, o := range []oracle.Oracle{
+		oracle.Linearizability{}.Oracle(), oracle.ReferenceModel, oracle.Exclusion, oracle.Fencing, oracle.Deadlines,
+	} {
 		r.requirePasses(o)
 	}
 }
@@ -158,10 +160,12 @@ func (tc *testClient) fakeGrants(c history.Command, first, second uint64) {
 	c = tc.withHeader(c)
 	op := tc.recordCall(acquireCallFor(c))
 	tc.recordResponse(tc.sendRequest(c),
-		history.Result{Kind: history.ResultGranted, Grant: history.Grant{Path: c.Path, Token: first},
+		history.Result{
+			Kind: history.ResultGranted, Grant: history.Grant{Path: c.Path, Token: first},
 			AdditionalGrants: history.ListOf(history.Grant{
 				Path: c.AdditionalLocks.Items()[0].Path, Token: second,
-			})})
+			}),
+		})
 	tc.recordReturn(op, multiGrantReturn(tc.session, []history.Grant{{Token: first, Floor: first - 1}, {Token: second, Floor: first - 1}}))
 }
 

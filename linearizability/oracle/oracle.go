@@ -72,5 +72,8 @@ func All() []Oracle { return AllWithStepLimit(0) }
 // AllWithStepLimit is like All, but limits each linearizability search to the given number of steps. If
 // steps is 0, it uses DefaultMaxSteps.
 func AllWithStepLimit(steps int) []Oracle {
-	return []Oracle{Linearizability{steps}.Oracle(), ReferenceModel, Exclusion, Retention, Fencing, Deadlines, Watches, Permissions, SingleHistory, StableLeader, RateLimit, RunOnce, Liveness}
+	return []Oracle{
+		Linearizability{steps}.Oracle(), ReferenceModel, Exclusion, Retention, Fencing, Deadlines,
+		Watches, Permissions, SingleHistory, StableLeader, RateLimit, RunOnce, Liveness,
+	}
 }

@@ -63,7 +63,8 @@ func checkPathOwnership(log *history.Log) Assessment {
 			o.checkEntry(l, e)
 		case history.Epoch:
 			o.updateRoutes(l)
-			o.activeLockChanges[l.Cluster] = slices.DeleteFunc(o.activeLockChanges[l.Cluster], func(active recordedChange) bool { return active.change.Kind == history.ChangeQueued })
+			o.activeLockChanges[l.Cluster] = slices.DeleteFunc(o.activeLockChanges[l.Cluster],
+				func(active recordedChange) bool { return active.change.Kind == history.ChangeQueued })
 		case history.DataLoss:
 			o.updateRoutes(l)
 			delete(o.activeLockChanges, l.Cluster)
@@ -96,7 +97,8 @@ func (o *ownershipChecker) checkEntry(l history.Line, e history.Entry) {
 	o.checkOwnerCounts(l.Seq, 0 /* minOwners */)
 	for _, active := range o.activeLockChanges[l.Cluster] {
 		o.countCheck()
-		if path := active.change.Path; active.change.Kind != history.ChangeQueued && oldRoutes.servesPath(l.Cluster, path) && !o.servesPath(l.Cluster, path) {
+		if path := active.change.Path; active.change.Kind != history.ChangeQueued &&
+			oldRoutes.servesPath(l.Cluster, path) && !o.servesPath(l.Cluster, path) {
 			o.reportViolation([]uint64{active.seq, l.Seq}, "cluster %s transferred %s while it was still in use: %v", l.Cluster, path, active.change)
 		}
 	}

@@ -148,7 +148,8 @@ func (p *permissionChecker) checkLeaseResult(seq uint64, c history.Command, resp
 func (p *permissionChecker) checkKeyChanges(seq uint64, c history.Command, response history.Result) {
 	for _, k := range c.Keys.Items() {
 		if !p.appliedKeyCommands[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeySetExpiry) {
-			p.checkPrincipalPermission(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: response.Position, Path: k.Path}, history.PermissionAcquire)
+			p.checkPrincipalPermission(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: response.Position, Path: k.Path},
+				history.PermissionAcquire)
 		}
 	}
 	p.appliedKeyCommands[c.SecretHash] = true

@@ -66,7 +66,9 @@ func TestReferenceModelChecksTTLAfterLostRace(t *testing.T) {
 			r.commit(winner.keysCommand(won, put), loser.keysCommand(lost, put))
 			winner.recordReturn(won, history.Return{Outcome: history.OutcomeOK, Replies: history.ListOf(history.RedisReply{"+OK"})})
 			r.advanceTime(100 * time.Millisecond)
-			loser.recordReturn(lost, history.Return{Outcome: history.OutcomeOK, Replies: history.ListOf(history.RedisReply{"_"}, history.RedisReply{reply})})
+			loser.recordReturn(lost, history.Return{
+				Outcome: history.OutcomeOK, Replies: history.ListOf(history.RedisReply{"_"}, history.RedisReply{reply}),
+			})
 			if valid {
 				r.requirePasses(oracle.ReferenceModel)
 			} else {

@@ -33,6 +33,7 @@ func checkScenarios(t *testing.T, o oracle.Oracle, setUp func(p *testClient), sc
 func (tc *testClient) recordSuccess(op uint64) {
 	tc.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
 }
+
 func (tc *testClient) recordRejection(op uint64) {
 	tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected})
 }
@@ -113,7 +114,11 @@ func TestRunOnceDetectsViolations(t *testing.T) {
 			do(p, call{Data: "done", Retry: true})
 		}},
 		{"deleted", "", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpDeleteRun, done)); do(p, done) }},
-		{"deleted earlier", "runs twice", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpDeleteRun, done)); do(p, done); do(p, done) }},
+		{"deleted earlier", "runs twice", func(p *testClient) {
+			p.recordSuccess(p.callRunOp(history.OpDeleteRun, done))
+			do(p, done)
+			do(p, done)
+		}},
 		{"rejected deletion", "runs twice", func(p *testClient) { p.recordRejection(p.callRunOp(history.OpDeleteRun, done)); do(p, done) }},
 		{"expired", "", func(p *testClient) { p.advanceTime(time.Minute); do(p, done) }},
 		{"expired scheduled time", "runs twice", func(p *testClient) { p.advanceTime(time.Hour); do(p, scheduled) }},
@@ -121,7 +126,9 @@ func TestRunOnceDetectsViolations(t *testing.T) {
 		{"restore without loss", "runs twice", func(p *testClient) { p.record(history.Epoch{}); do(p, done) }},
 		{"skip", "", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpRunOnce, done)) }},
 		{"skip of a failure", "the job did not succeed", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpRunOnce, failed)) }},
-		{"interrupted job succeeds", "the job did not succeed", func(p *testClient) { p.runJob(call{Data: "a"}, p.recordRejection, p.recordSuccess) }},
+		{"interrupted job succeeds", "the job did not succeed", func(p *testClient) {
+			p.runJob(call{Data: "a"}, p.recordRejection, p.recordSuccess)
+		}},
 		{"overlap", "runs a and b of /job overlap", func(p *testClient) {
 			token := do(p, call{Data: "a"})
 			do(p, call{Data: "b"})

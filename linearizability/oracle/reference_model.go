@@ -175,11 +175,14 @@ type sessionLifetime struct {
 func newRefModelChecker(log *history.Log) *refModelChecker {
 	w := &refModelChecker{
 		model: model.New(log.Header().Limits), acls: newACLHistory(log), minClockRate: 1 - maxClockDrift(log.Header()),
-		requestsByClientID: map[clientRequestID]*sentRequest{}, grantsByQueuedRequest: map[requestLogKey][]*grantHistory{}, dequeuedByACL: map[requestLogKey]bool{},
+		requestsByClientID: map[clientRequestID]*sentRequest{}, grantsByQueuedRequest: map[requestLogKey][]*grantHistory{},
+		dequeuedByACL:    map[requestLogKey]bool{},
 		movedWaiters:     map[uint64]bool{},
 		requestsByLogKey: map[requestLogKey][]*sentRequest{}, executionsByLogKey: map[requestLogKey][]loggedExecution{},
-		sessionsByID: map[uint64]*sessionLifetime{}, operationsByID: map[uint64]*clientOperation{}, pendingAcquires: map[ownerLockKey][]*clientOperation{},
-		pendingConvertAndRuleOps: map[ownerLockKey][]*clientOperation{}, grantsByToken: map[uint64]*grantHistory{}, lastPageSeqs: map[string]uint64{},
+		sessionsByID: map[uint64]*sessionLifetime{}, operationsByID: map[uint64]*clientOperation{},
+		pendingAcquires:          map[ownerLockKey][]*clientOperation{},
+		pendingConvertAndRuleOps: map[ownerLockKey][]*clientOperation{}, grantsByToken: map[uint64]*grantHistory{},
+		lastPageSeqs:      map[string]uint64{},
 		keyOps:            keyOpTracker{byID: map[uint64]*keyOperation{}, valuesByToken: map[uint64]string{}},
 		redisPrograms:     programTracker{byID: map[uint64]*redisProgram{}, pendingByWorker: map[string]*redisProgram{}},
 		generatedSecrets:  secretTracker{unloggedByLabel: map[string]*sentRequest{}, releaseOnlySecrets: map[string]bool{}},
@@ -263,7 +266,8 @@ func (mc *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]hist
 	for i := range max(len(changes), len(e.Changes)) {
 		mc.countCheck()
 		if i >= len(changes) || i >= len(e.Changes) || changes[i] != e.Changes[i] {
-			mc.reportDivergence(l, "entry %d: change %d is %s; the model expects: %s", e.Index, i+1, formatChangeAt(e.Changes, i), formatChangeAt(changes, i))
+			mc.reportDivergence(l, "entry %d: change %d is %s; the model expects: %s",
+				e.Index, i+1, formatChangeAt(e.Changes, i), formatChangeAt(changes, i))
 			return e.Results, e.Changes
 		}
 	}

@@ -264,7 +264,8 @@ func (mc *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c 
 		g.returnedAcquires++
 	}
 	switch {
-	case g.grantChange.Path != c.Path || g.grantChange.Session != cmp.Or(c.Session, e.Session) || g.grantChange.Mode != c.Mode || g.grantChange.Floor != e.Floor ||
+	case g.grantChange.Path != c.Path || g.grantChange.Session != cmp.Or(c.Session, e.Session) ||
+		g.grantChange.Mode != c.Mode || g.grantChange.Floor != e.Floor ||
 		c.Owner < minPlaceholderOwner && g.grantChange.Owner != c.Owner:
 		mc.reportViolation([]uint64{callSeq, g.grantedSeq, l.Seq}, "%s acquired %s %v with token %d and floor %d; the log granted %s",
 			c.Worker, c.Path, c.Mode, e.Token, e.Floor, g.grantChange)

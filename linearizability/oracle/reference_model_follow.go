@@ -27,7 +27,9 @@ func (mc *refModelChecker) checkFollowReturn(l history.Line, op *clientOperation
 		if e.NotApplied {
 			return
 		}
-		if missed != nil && slices.ContainsFunc(responses, func(msg history.FollowMessage) bool { return mc.responseLogIndex(op, msg) == e.Index }) {
+		if missed != nil && slices.ContainsFunc(responses, func(msg history.FollowMessage) bool {
+			return mc.responseLogIndex(op, msg) == e.Index
+		}) {
 			mc.reportViolation([]uint64{op.callSeq, l.Seq}, "%s received a response from entry %d, but missed %s", op.call.Worker, e.Index, *missed)
 			return
 		}
@@ -58,5 +60,6 @@ func (mc *refModelChecker) responseLogIndex(op *clientOperation, response histor
 // mustBeSentAsEvent reports whether c must be delivered as an event because no response could have included it.
 func mustBeSentAsEvent(e *history.Entry, c history.Change) bool {
 	kinds := []history.ChangeKind{history.ChangeGranted, history.ChangeWaitEnded, history.ChangeRevoking, history.ChangeGrantEnded}
-	return slices.Contains(kinds, c.Kind) && !slices.ContainsFunc(e.Commands, func(cmd history.Command) bool { return cmd.Session == c.Session })
+	return slices.Contains(kinds, c.Kind) &&
+		!slices.ContainsFunc(e.Commands, func(cmd history.Command) bool { return cmd.Session == c.Session })
 }

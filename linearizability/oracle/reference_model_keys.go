@@ -52,7 +52,8 @@ func (mc *refModelChecker) recordKeyCall(called *clientOperation) {
 		op := &keyOperation{clientOperation: called, callsPerKey: called.call.SplitByLock()}
 		mc.keyOps.byID[op.call.Op] = op
 		// Discard any operation left pending when the worker's previous process exited.
-		mc.keyOps.pending = append(slices.DeleteFunc(mc.keyOps.pending, func(other *keyOperation) bool { return other.call.Worker == op.call.Worker }), op)
+		mc.keyOps.pending = append(slices.DeleteFunc(mc.keyOps.pending,
+			func(other *keyOperation) bool { return other.call.Worker == op.call.Worker }), op)
 		mc.recordKeyStates()
 	}
 }
@@ -124,7 +125,8 @@ func (mc *refModelChecker) matchesKeyOperation(op *keyOperation, c *history.Comm
 		if change.Action == history.KeyPut {
 			hasSameValue = change.ExpectedToken == 0 && change.Data == call.Data
 		}
-		return hasSameValue && change.Path == call.Path && change.Action == keyActionsByOp[call.Operation] && change.Hold == call.Hold && !change.Forced
+		return hasSameValue && change.Path == call.Path && change.Action == keyActionsByOp[call.Operation] &&
+			change.Hold == call.Hold && !change.Forced
 	}
 	return slices.EqualFunc(c.Keys.Items(), op.callsPerKey, matches) && c.Principal == cmp.Or(mc.acls.principals[op.call.Client], c.Principal)
 }

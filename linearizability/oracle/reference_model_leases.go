@@ -66,7 +66,8 @@ func (mc *refModelChecker) leaseDurationsMatch(op *clientOperation, executions [
 		}
 		for _, first := range executions[:i+1] {
 			waited := last.result.Time - first.result.Time
-			difference := time.Duration(float64(waited+last.result.HoldRemaining)*(1-mc.allowedClockDrift)/(1+mc.allowedClockDrift)) - op.result.ValidFor
+			difference := time.Duration(float64(waited+last.result.HoldRemaining)*(1-mc.allowedClockDrift)/(1+
+				mc.allowedClockDrift)) - op.result.ValidFor
 			isWithinRounding := difference > -time.Microsecond && difference < time.Millisecond+time.Microsecond
 			if first.seq > op.callSeq && waited.Truncate(time.Millisecond) == op.result.Waited && isWithinRounding {
 				return true

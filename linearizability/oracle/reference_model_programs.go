@@ -60,7 +60,9 @@ func (mc *refModelChecker) lastEntryTerm() uint64 {
 }
 
 func (p *redisProgram) newKeySnapshot() *keySnapshot {
-	return &keySnapshot{LinearizationPoint: redismodel.LinearizationPoint{KeyStates: map[string]history.KeyState{}, MinLogTime: p.startLogTime, MaxLogTime: math.MaxInt64}}
+	return &keySnapshot{LinearizationPoint: redismodel.LinearizationPoint{
+		KeyStates: map[string]history.KeyState{}, MinLogTime: p.startLogTime, MaxLogTime: math.MaxInt64,
+	}}
 }
 
 // recordKeySnapshots records the current key states for each pending program.
@@ -100,7 +102,8 @@ func (mc *refModelChecker) recordProgramExecution(p *redisProgram, execution *lo
 		if execution.result.Changed {
 			snapshot.commit, snapshot.changes = execution, changes
 			snapshot.KeyStates[change.Path] = history.KeyState{
-				Token: change.ExpectedToken, ExpiresAt: change.ExpectedExpiry, Blocked: change.ExpectedBlocked, Data: mc.keyOps.valuesByToken[change.ExpectedToken],
+				Token: change.ExpectedToken, ExpiresAt: change.ExpectedExpiry, Blocked: change.ExpectedBlocked,
+				Data: mc.keyOps.valuesByToken[change.ExpectedToken],
 			}
 		}
 	}
@@ -122,7 +125,8 @@ func (mc *refModelChecker) checkProgramsSerializable() {
 	for _, opNumber := range slices.Sorted(maps.Keys(mc.redisPrograms.byID)) {
 		p := mc.redisPrograms.byID[opNumber]
 		search := programLinearizer{redisProgram: p, replies: p.result.Replies.Items(), visitedStates: map[string]bool{}}
-		if i := slices.IndexFunc(search.replies, func(reply history.RedisReply) bool { return unknownOutcomePattern.MatchString(reply.ErrorMessage()) }); i >= 0 {
+		if i := slices.IndexFunc(search.replies,
+			func(reply history.RedisReply) bool { return unknownOutcomePattern.MatchString(reply.ErrorMessage()) }); i >= 0 {
 			search.replies = search.replies[:i] // later commands may have overtaken this one
 		}
 		mc.checkedResponseCount += len(search.replies)

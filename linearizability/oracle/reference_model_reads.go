@@ -54,7 +54,8 @@ func (mc *refModelChecker) collectReads(log *history.Log) {
 			c, known := commands[clientRequestID{e.Client, e.Call}]
 			if known && e.Result.Kind == history.ResultView && c.Kind != history.CommandGetStatus {
 				mc.sortedReads = append(mc.sortedReads, recordedRead{
-					responseLine: l, client: e.Client, command: c, view: e.View, requestLine: requestLines[attemptKey{clientRequestID{e.Client, e.Call}, e.Attempt}],
+					responseLine: l, client: e.Client, command: c, view: e.View,
+					requestLine: requestLines[attemptKey{clientRequestID{e.Client, e.Call}, e.Attempt}],
 				})
 			}
 		case history.Epoch:

@@ -102,10 +102,12 @@ func (rc *recipeChecker) checkReturn(seqs []uint64, c history.Call, r history.Re
 		rc.assertf(r.Value.Data == c.Data && (c.Data == "" || r.Value.GrantToken == r.Token), seqs,
 			"%s shows %q with token %d, although token %d holds it and has published %q", c.Path, r.Value.Data, r.Value.GrantToken, r.Token, c.Data)
 	case c.Operation == history.OpEnterBarrier:
-		rc.assertf(lock.barrierPeersByParticipant[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
+		rc.assertf(lock.barrierPeersByParticipant[r.Token] != nil, seqs,
+			"%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
 	case c.Operation == history.OpLeaveBarrier:
 		rc.assertf(!slices.ContainsFunc(lock.barrierPeersByParticipant[r.Token], lock.isHeldBy), seqs,
-			"%s leaves barrier %s early: tokens %v entered together, and %v are still held", c.Worker, c.Path, lock.barrierPeersByParticipant[r.Token], lock.heldTokens)
+			"%s leaves barrier %s early: tokens %v entered together, and %v are still held",
+			c.Worker, c.Path, lock.barrierPeersByParticipant[r.Token], lock.heldTokens)
 	case c.Operation == history.OpAwaitGateOpen:
 		rc.assertf(lock.valueSetSeq == 0 || lock.valueSetSeq > seqs[0], seqs, "%s passes gate %s, which was closed throughout", c.Worker, c.Path)
 	}

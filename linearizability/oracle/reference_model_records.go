@@ -31,7 +31,8 @@ func expectedLogCommand(c history.Command, principal string) history.Command {
 	encodeText := func(s string) string { return encodeNumber(uint64(len(s))) + s }
 	content := encodeText(principal) + encodeText(c.RequestID)
 	for _, limit := range limits {
-		content += encodeText(limit.Path) + encodeText(limit.Key) + encodeNumber(limit.Rate) + encodeNumber(uint64(limit.Period)) + encodeNumber(limit.Burst) + encodeNumber(limit.Cost)
+		content += encodeText(limit.Path) + encodeText(limit.Key) + encodeNumber(limit.Rate) +
+			encodeNumber(uint64(limit.Period)) + encodeNumber(limit.Burst) + encodeNumber(limit.Cost)
 	}
 	c.RequestID, c.RequestHash = "", fmt.Sprintf("%x", sha256.Sum256([]byte(content)))
 	return c

@@ -91,7 +91,8 @@ func (mc *refModelChecker) recordExecution(line history.Line, index uint64, cmd 
 		return // the leader generated this command, so it has no request
 	}
 	key := logKeyOf(cmd)
-	mc.executionsByLogKey[key] = append(mc.executionsByLogKey[key], loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
+	mc.executionsByLogKey[key] = append(mc.executionsByLogKey[key],
+		loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
 	if !mc.hasRecordedRequests {
 		return
 	}

@@ -21,7 +21,9 @@ func (mc *refModelChecker) recordGeneratedSecret(cmd *history.Command) {
 	delete(mc.generatedSecrets.unloggedByLabel, cmd.Label)
 	delete(mc.generatedSecrets.releaseOnlySecrets, cmd.SecretHash)
 	req.command.SecretHash, op.call.SecretHash = cmd.SecretHash, cmd.SecretHash
-	withdrawal := &sentRequest{command: history.Command{Kind: history.CommandReleaseLease, SecretHash: cmd.SecretHash}, principal: req.principal}
+	withdrawal := &sentRequest{
+		command: history.Command{Kind: history.CommandReleaseLease, SecretHash: cmd.SecretHash}, principal: req.principal,
+	}
 	mc.requestsByLogKey[logKeyOf(cmd)] = []*sentRequest{req, withdrawal}
 }
 

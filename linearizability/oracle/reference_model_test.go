@@ -130,7 +130,9 @@ func TestReferenceModelDetectsViolations(t *testing.T) {
 		"a release that never reached the service": {func(r *historyBuilder) {
 			w := r.startClient("c3")
 			g := w.acquire(1, "/z", history.Shared)
-			op := w.recordCall(history.Call{Operation: history.OpRelease, Session: w.session, Owner: 1, Path: "/z", Mode: history.Shared, Token: g.Token})
+			op := w.recordCall(history.Call{
+				Operation: history.OpRelease, Session: w.session, Owner: 1, Path: "/z", Mode: history.Shared, Token: g.Token,
+			})
 			w.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
 		}, ", but the log has 0"},
 		"a grant that is reported as held after its end": {func(r *historyBuilder) {

@@ -18,7 +18,8 @@ var Retention = Oracle{history.OracleRetention, "Clients never abandon a session
 func checkRetention(log *history.Log) Assessment {
 	h := log.Header()
 	k := retentionChecker{
-		maxRecordingLag: maxRecordingLag(h), maxClockRate: 1 + maxClockDrift(h), validHoldFraction: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
+		maxRecordingLag: maxRecordingLag(h), maxClockRate: 1 + maxClockDrift(h),
+		validHoldFraction: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
 		wallClocks: map[string]*wallClock{}, serverSessions: map[uint64]*serverSession{}, clientSessions: map[clientSessionKey]*retainedSession{},
 		grants: map[uint64]*retainedGrant{}, originalTokens: map[uint64]uint64{}, leasesByWorker: map[string]*retainedLease{},
 		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstAttempt{}, clientCloseTimes: map[string][]time.Duration{},

@@ -54,7 +54,8 @@ func (rc *retentionChecker) ensureGrant(token uint64) *retainedGrant {
 	g := rc.grants[token]
 	if g == nil {
 		g = &retainedGrant{
-			holdLimits: map[string][]holdLimitValidity{}, receivedAt: map[string]time.Duration{}, isReleasing: map[string]bool{}, yieldDelays: map[string]time.Duration{},
+			holdLimits: map[string][]holdLimitValidity{}, receivedAt: map[string]time.Duration{},
+			isReleasing: map[string]bool{}, yieldDelays: map[string]time.Duration{},
 		}
 		rc.grants[token] = g
 	}
@@ -76,7 +77,9 @@ func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response)
 		if g.ExpiresAt == 0 {
 			return
 		}
-		period := validityPeriod{seq: request.seq, receivedAt: l.At, sentAt: request.sentAt, duration: time.Duration(float64(remaining) * rc.validHoldFraction)}
+		period := validityPeriod{
+			seq: request.seq, receivedAt: l.At, sentAt: request.sentAt, duration: time.Duration(float64(remaining) * rc.validHoldFraction),
+		}
 		retained := rc.ensureGrant(g.Token)
 		if request.kind == history.CommandExtend {
 			rc.dropSupersededHolds(retained, e.Client, period, g.ExpiresAt)
@@ -103,7 +106,8 @@ func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response)
 func (rc *retentionChecker) dropSupersededHolds(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
 	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdLimitValidity) bool {
 		if old.logDeadline < deadline {
-			g.extendedAt, g.mayHaveExpired = period.receivedAt, g.mayHaveExpired || rc.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= rc.maxRecordingLag
+			g.extendedAt, g.mayHaveExpired =
+				period.receivedAt, g.mayHaveExpired || rc.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= rc.maxRecordingLag
 		}
 		return old.logDeadline < deadline
 	})
@@ -155,7 +159,9 @@ func (rc *retentionChecker) checkReportedValidity(l history.Line, e history.Vali
 
 // mayTreatGrantAsLost reports whether a client may treat a grant as lost while its session is valid. This is allowed if the
 // grant was revoked, or if its validity lapsed earlier and the application is only being notified now.
-func (rc *retentionChecker) mayTreatGrantAsLost(l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string) bool {
+func (rc *retentionChecker) mayTreatGrantAsLost(
+	l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string,
+) bool {
 	if e.Ended && (g.mayHaveExpired || s.lastPossiblyInvalidAt >= g.receivedAt[worker]-rc.maxRecordingLag) {
 		return true
 	}

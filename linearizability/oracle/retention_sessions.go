@@ -72,7 +72,9 @@ type retainedSession struct {
 
 // guaranteedValidity returns the guaranteed remaining validity and the acknowledgment it is based on. It uses the
 // shortest candidate, because the client may not have processed the latest acknowledgments yet.
-func (rc *retentionChecker) guaranteedValidity(client string, periods []validityPeriod, now time.Duration) (basis validityPeriod, remaining time.Duration) {
+func (rc *retentionChecker) guaranteedValidity(client string, periods []validityPeriod, now time.Duration) (basis validityPeriod,
+	remaining time.Duration,
+) {
 	for _, period := range periods {
 		periodRemaining := rc.minValidityLeft(client, period, now)
 		if period.receivedAt+rc.maxRecordingLag <= now && !period.clientMayIgnore || basis.seq != 0 && periodRemaining < remaining {
@@ -106,7 +108,8 @@ func (rc *retentionChecker) recordHeartbeatAck(l history.Line, e history.Heartbe
 	// A client can be behind after reconnecting even if nothing changed. It also reconnects when it
 	// discovers a new leader.
 	hasReconnected := server.bindRequestedAt != 0 && server.bindRequestedAt+maxFailoverTime >= l.At
-	period.clientMayIgnore = e.GrantsOutdated && (server.grantsChangedAt+rc.maxRecordingLag >= s.grantsUpToDateAt || hasReconnected || !rc.stability.wasStableFor(e.Client, l.At, maxFailoverTime))
+	period.clientMayIgnore = e.GrantsOutdated && (server.grantsChangedAt+rc.maxRecordingLag >= s.grantsUpToDateAt ||
+		hasReconnected || !rc.stability.wasStableFor(e.Client, l.At, maxFailoverTime))
 	if !period.clientMayIgnore {
 		s.grantsUpToDateAt = e.SentAt
 	}
@@ -152,7 +155,8 @@ func (rc *retentionChecker) checkReportedSession(l history.Line, e history.Sessi
 			rc.reportViolation([]uint64{period.seq, l.Seq},
 				"%s reports session %d in jeopardy at %v with %v of validity left (acknowledged heartbeat sent at %v, valid for %v)",
 				e.Client, e.Session, l.At, remaining, period.sentAt, period.duration)
-		} else if window := 2*e.TTL + maxFailoverTime; e.TTL-e.Grace >= minHeartbeatValidity && rc.stability.wasStableFor(e.Client, l.At, window) {
+		} else if window := 2*e.TTL + maxFailoverTime; e.TTL-e.Grace >= minHeartbeatValidity &&
+			rc.stability.wasStableFor(e.Client, l.At, window) {
 			rc.reportViolation([]uint64{l.Seq}, "%s reports session %d in jeopardy at %v after more than %v without faults: too few heartbeats",
 				e.Client, e.Session, l.At, window)
 		}

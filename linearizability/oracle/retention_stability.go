@@ -58,13 +58,15 @@ func (t *stabilityTracker) wasStableFor(client string, now, duration time.Durati
 	}
 	stayedDown := func(node string) bool { return t.isDown(node) && t.processStateChangedAt[node] <= since }
 	voters := slices.DeleteFunc(slices.Clone(t.members.Voters), stayedDown)
-	return len(voters) > len(t.members.Voters)/2 && t.healthySince(since, append(slices.DeleteFunc(t.memberNames(), stayedDown), client, t.leader)...)
+	return len(voters) > len(t.members.Voters)/2 &&
+		t.healthySince(since, append(slices.DeleteFunc(t.memberNames(), stayedDown), client, t.leader)...)
 }
 
 // hasGrayFailure reports whether a running node has an impairment other than a partition.
 func (t *stabilityTracker) hasGrayFailure() bool {
 	for key, until := range t.impairedUntil {
-		if until == ongoingImpairmentEnd && key.kind != history.ImpairmentLinkCut && key.affectsAny(t.memberNames()) && !t.isDown(key.machine) && !t.isDown(key.peer) {
+		if until == ongoingImpairmentEnd && key.kind != history.ImpairmentLinkCut &&
+			key.affectsAny(t.memberNames()) && !t.isDown(key.machine) && !t.isDown(key.peer) {
 			return true
 		}
 	}

@@ -28,7 +28,11 @@ func buildHolderHistory(t *testing.T, change func(c *history.Command)) (*history
 
 func TestRetentionAcceptsValidHistory(t *testing.T) {
 	for name, record := range map[string]func(r *historyBuilder, p *testClient, g history.Grant){
-		"a grant that lasts as long as its session": func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordValidFor(g, 4990*time.Millisecond) },
+		"a grant that lasts as long as its session": func(_ *historyBuilder, p *testClient,
+			g history.Grant,
+		) {
+			p.recordValidFor(g, 4990*time.Millisecond)
+		},
 		"doubt after the last heartbeat's time": func(_ *historyBuilder, p *testClient, g history.Grant) {
 			p.advanceTime(5 * time.Second)
 			p.recordSessionState(history.SessionJeopardy)
@@ -151,18 +155,24 @@ func TestRetentionDetectsViolations(t *testing.T) {
 		corrupt func(r *historyBuilder, p *testClient, g history.Grant)
 		want    string
 	}{
-		"a grant that is lost early": {nil, func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordValidFor(g, 0) }, "considers token 1 valid for 0s"},
+		"a grant that is lost early": {
+			nil, func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordValidFor(g, 0) }, "considers token 1 valid for 0s",
+		},
 		"a grant that is held for too short a time": {
 			nil, func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordValidFor(g, 2*time.Second) }, "considers token 1 valid for 2s",
 		},
-		"half a hold": {hold, func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordValidFor(g, time.Second) }, "considers token 1 valid for 1s"},
+		"half a hold": {
+			hold, func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordValidFor(g, time.Second) }, "considers token 1 valid for 1s",
+		},
 		"a heartbeat that is ignored": {nil, func(_ *historyBuilder, p *testClient, g history.Grant) {
 			p.advanceTime(3 * time.Second)
 			p.recordHeartbeatAck()
 			p.advanceTime(3 * time.Second)
 			p.recordValidFor(g, 0)
 		}, "considers token 1 valid for 0s"},
-		"a context that ends early": {nil, func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordGrantCanceled(g) }, "context for token 1 was canceled"},
+		"a context that ends early": {
+			nil, func(_ *historyBuilder, p *testClient, g history.Grant) { p.recordGrantCanceled(g) }, "context for token 1 was canceled",
+		},
 		"a step of a clock that is taken for more": {nil, func(r *historyBuilder, p *testClient, _ history.Grant) {
 			r.record(history.ClockJump{Name: "c1", Offset: 10 * time.Millisecond})
 			p.recordSessionState(history.SessionJeopardy)

@@ -19,7 +19,8 @@ var SingleHistory = Oracle{
 // checkSingleHistory checks each node's participation against the state of its disk.
 func checkSingleHistory(log *history.Log) Assessment {
 	o := singleHistoryChecker{
-		allNodes: log.Header().Nodes, swappedDisks: map[string]swappedDisk{}, firstAttemptSeqs: map[sessionRequestKey]uint64{}, termsByIndex: map[uint64]entryTerm{},
+		allNodes: log.Header().Nodes, swappedDisks: map[string]swappedDisk{},
+		firstAttemptSeqs: map[sessionRequestKey]uint64{}, termsByIndex: map[uint64]entryTerm{},
 	}
 	o.membership.Voters = o.allNodes
 	for _, l := range log.Lines {
@@ -121,7 +122,8 @@ var diskContentsDescriptions = map[history.DiskContents]string{
 func (s *singleHistoryChecker) checkParticipation(seq uint64, e history.Participation) {
 	s.countCheck()
 	if disk, isSwapped := s.swappedDisks[e.Name]; isSwapped {
-		s.reportViolation([]uint64{disk.seq, seq}, "%s %s with %s", e.Name, participationDescriptions[e.Activity], diskContentsDescriptions[disk.contents])
+		s.reportViolation([]uint64{disk.seq, seq}, "%s %s with %s",
+			e.Name, participationDescriptions[e.Activity], diskContentsDescriptions[disk.contents])
 	}
 	if e.Activity == history.ParticipationApply {
 		s.firstAppliedEntries = append(s.firstAppliedEntries, firstAppliedEntry{seq, e})

@@ -69,7 +69,9 @@ func TestSingleHistoryDetectsViolations(t *testing.T) {
 		"a non-member": {
 			func(r *historyBuilder) { r.record(applyEvent("x1", "aa", 1)) }, "x1 participates in cluster aa without being a member",
 		},
-		"another entry": {func(r *historyBuilder) { r.record(applyEvent("n2", "aa", 5)) }, "n2 applies entry 2 of term 5, but the committed entry has term 1"},
+		"another entry": {
+			func(r *historyBuilder) { r.record(applyEvent("n2", "aa", 5)) }, "n2 applies entry 2 of term 5, but the committed entry has term 1",
+		},
 		"a log that begins anew": {
 			func(r *historyBuilder) { r.record(history.Entry{Index: 1, Term: 1}) },
 			"the log went backward: entry 1 of term 1 comes after entry 3 of term 1",

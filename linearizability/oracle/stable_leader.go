@@ -157,7 +157,8 @@ func (s *stableLeaderChecker) checkTransfer(l history.Line, e history.LeaderTran
 		return
 	}
 	s.transferSeq = 0
-	isHealthy := s.lastStableEntrySeq != 0 && s.healthySince(l.At-postFaultElectionWindow, s.memberNames()...) && s.linksHealthySince(l.At-maxReconnectTime, s.memberNames()...)
+	isHealthy := s.lastStableEntrySeq != 0 && s.healthySince(l.At-postFaultElectionWindow, s.memberNames()...) &&
+		s.linksHealthySince(l.At-maxReconnectTime, s.memberNames()...)
 	isEligible := func(voter string) bool { return voter != e.OldLeader && (e.NewLeader == "" || e.NewLeader == voter) }
 	if isHealthy && l.At >= s.slowSnapshotUntil && e.OldLeader == s.leader && slices.ContainsFunc(s.members.Voters, isEligible) {
 		s.countCheck()

@@ -84,7 +84,9 @@ func (w *watchChecker) checkWatchEvent(seq uint64, e history.Watch) {
 	}
 	switch e.Step {
 	case history.WatchBegin:
-		w.watchers[e.Watcher] = &watchState{client: e.Client, prefix: e.Prefix, isExactPath: e.Exact, deliveredThrough: e.AfterPosition, lastSeq: seq, hasPosition: e.Resumed}
+		w.watchers[e.Watcher] = &watchState{
+			client: e.Client, prefix: e.Prefix, isExactPath: e.Exact, deliveredThrough: e.AfterPosition, lastSeq: seq, hasPosition: e.Resumed,
+		}
 	case history.WatchSnapshot, history.WatchHistoryCompacted:
 		w.countCheck()
 		if watch.hasPosition && e.AfterPosition.Compare(watch.deliveredThrough) < 0 {
@@ -109,7 +111,8 @@ func (w *watchChecker) checkDeliveredChange(seq uint64, e history.Watch, watch *
 			e.Watcher, e.Change.Kind, pos, watch.deliveredThrough)
 		return
 	}
-	i, found := slices.BinarySearchFunc(w.changes, pos, func(logged recordedChange, p history.Position) int { return logged.change.Position.Compare(p) })
+	i, found := slices.BinarySearchFunc(w.changes, pos,
+		func(logged recordedChange, p history.Position) int { return logged.change.Position.Compare(p) })
 	switch {
 	case !found:
 		w.reportViolation([]uint64{seq}, "watch %s yields %v at %v, where the log has no change", e.Watcher, e.Change.Kind, pos)

@@ -68,7 +68,9 @@ func aclsByEntry(log *history.Log) map[uint64]*aclHistory {
 }
 
 // checkDeliveredChange checks a delivered change against the path's change history.
-func (w *federatedWatch) checkDeliveredChange(result *Assessment, seq uint64, e history.Watch, changes []recordedChange, acls map[uint64]*aclHistory) {
+func (w *federatedWatch) checkDeliveredChange(
+	result *Assessment, seq uint64, e history.Watch, changes []recordedChange, acls map[uint64]*aclHistory,
+) {
 	result.countCheck()
 	i := slices.IndexFunc(changes, func(logged recordedChange) bool { return logged.change == e.Change })
 	switch next, known := w.nextIndexByPath[e.Change.Path]; {
@@ -82,7 +84,8 @@ func (w *federatedWatch) checkDeliveredChange(result *Assessment, seq uint64, e 
 		result.reportViolation([]uint64{changes[i].seq, seq}, "watch %s yields a change that its client may not read: %v", e.Watcher, e.Change)
 	default:
 		for _, logged := range slices.Backward(changes[next:i]) {
-			if (known || w.snapshotSeq != 0 && logged.seq > w.snapshotSeq) && acls[logged.seq].wasAlwaysReadable(e.Client, logged.change.Path, logged.change.Position.Index, seq) {
+			if (known || w.snapshotSeq != 0 && logged.seq > w.snapshotSeq) &&
+				acls[logged.seq].wasAlwaysReadable(e.Client, logged.change.Path, logged.change.Position.Index, seq) {
 				result.reportViolation([]uint64{logged.seq, seq}, "watch %s of %s skipped a change: %v", e.Watcher, w.prefix, logged.change)
 				break
 			}

@@ -39,7 +39,8 @@ func (w *watchChecker) checkNotStalled(log *history.Log, end history.Line, name 
 	watch := w.watchers[name]
 	for _, logged := range w.changes {
 		committedAt := log.Lines[logged.seq-1].At
-		if committedAt < from || committedAt > to || watch.hasPosition && logged.change.Position.Compare(watch.deliveredThrough) <= 0 || !watch.matchesChange(logged.change) ||
+		if committedAt < from || committedAt > to || watch.hasPosition && logged.change.Position.Compare(watch.deliveredThrough) <= 0 ||
+			!watch.matchesChange(logged.change) ||
 			!w.wasAlwaysReadable(watch, logged.change, end.Seq) {
 			continue
 		}

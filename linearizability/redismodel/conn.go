@@ -131,7 +131,8 @@ func (cs *ChangeSet) runScript(db string, script []history.RedisStatement) Reply
 	var replies []ReplyPattern
 	last := nullReply
 	for _, s := range script {
-		if isFalsy := slices.Equal(last, nullReply) || slices.Equal(last, integerReply(0)); s.IfPrevious && isFalsy || s.UnlessPrevious && !isFalsy {
+		if isFalsy := slices.Equal(last, nullReply) || slices.Equal(last, integerReply(0)); s.IfPrevious && isFalsy ||
+			s.UnlessPrevious && !isFalsy {
 			continue
 		}
 		db = selectedDBAfter(db, s)

@@ -61,7 +61,9 @@ func (cs *ChangeSet) loadKey(path string) *trackedKey {
 			k.value = otherProtocolPlaceholder
 		}
 		if initial.ExpiresAt != 0 {
-			k.ttl = ttlRange{max(initial.ExpiresAt-cs.point.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-cs.point.MinLogTime, time.Millisecond)}
+			k.ttl = ttlRange{
+				max(initial.ExpiresAt-cs.point.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-cs.point.MinLogTime, time.Millisecond),
+			}
 		}
 		cs.keysByPath[path] = k
 	}
@@ -161,5 +163,8 @@ func (k *trackedKey) remove() {
 	if k.exists && !k.created {
 		k.removedWithoutRead = !k.valueRead
 	}
-	*k = trackedKey{initialState: k.initialState, valueRead: k.valueRead, removedWithoutRead: k.removedWithoutRead, removedAfterCreate: k.removedAfterCreate || k.createdByEarlierCommand}
+	*k = trackedKey{
+		initialState: k.initialState, valueRead: k.valueRead, removedWithoutRead: k.removedWithoutRead,
+		removedAfterCreate: k.removedAfterCreate || k.createdByEarlierCommand,
+	}
 }

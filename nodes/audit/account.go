@@ -8,7 +8,8 @@ import (
 
 // longRetentionActions are worth keeping for a long time.
 var longRetentionActions = []Action{
-	ActionRevoking, ActionRevoked, ActionLockBroken, ActionPolicySet, ActionPermissionsSet, ActionRoutesSet, ActionMembersChanged, ActionBackupSent, ActionRejected,
+	ActionRevoking, ActionRevoked, ActionLockBroken, ActionPolicySet, ActionPermissionsSet,
+	ActionRoutesSet, ActionMembersChanged, ActionBackupSent, ActionRejected,
 	ActionConnectionRejected, ActionRunRepeated, ActionRunDeleted,
 }
 

@@ -19,6 +19,7 @@ func TestEveryEventKindIsAuditedOrExempt(t *testing.T) {
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.Equal(t, slices.Contains(exempt, kind), actionForEvent(kind, new(engine.Client)) == "", "decide whether the audit log records %s", name)
+		assert.Equal(t, slices.Contains(exempt, kind), actionForEvent(kind, new(engine.Client)) == "",
+			"decide whether the audit log records %s", name)
 	}
 }

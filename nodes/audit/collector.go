@@ -72,8 +72,14 @@ type bufferedEvent struct {
 // last entry that the node is known to have applied. Both are zero for a new log. epoch is the node's
 // data epoch.
 func NewCollector(node string, epoch uint64, lastWritten, lastApplied Position, wallClock func() time.Time) *Collector {
-	c := &Collector{nodeID: node, wallClock: wallClock, wakeCh: make(chan struct{}, 1), writtenBeforeRestart: lastWritten, appliedBeforeRestart: lastApplied, lastLocalPosition: lastWritten}
-	c.admission = admissionControl{eventsByAccount: map[QuotaAccount]int64{}, rejectionBuckets: map[QuotaAccount]*ratelimit.TokenBucket{}, pendingGaps: map[QuotaAccount]*Record{}}
+	c := &Collector{
+		nodeID: node, wallClock: wallClock, wakeCh: make(chan struct{}, 1), writtenBeforeRestart: lastWritten,
+		appliedBeforeRestart: lastApplied, lastLocalPosition: lastWritten,
+	}
+	c.admission = admissionControl{
+		eventsByAccount: map[QuotaAccount]int64{}, rejectionBuckets: map[QuotaAccount]*ratelimit.TokenBucket{},
+		pendingGaps: map[QuotaAccount]*Record{},
+	}
 	c.switchEpoch(epoch)
 	return c
 }
@@ -272,7 +278,9 @@ func (c *Collector) OnRestore(e *engine.Engine) {
 		after = Position{Epoch: last.Epoch, Index: last.Index}
 	}
 	if c.admitRecord(QuotaAccount{}, c.appliedIndex) {
-		c.appendLocalRecord(&Record{Action: ActionGap, GapAfterPosition: &after, Reason: "this node caught up from a snapshot, which does not include events"})
+		c.appendLocalRecord(&Record{
+			Action: ActionGap, GapAfterPosition: &after, Reason: "this node caught up from a snapshot, which does not include events",
+		})
 	}
 }
 
@@ -407,7 +415,9 @@ func (c *Collector) TakeBatch(done EventBatch, last bool) EventBatch {
 		}
 		c.spareChunks = append(c.spareChunks, chunk[:0])
 	}
-	taken := EventBatch{chunks: c.pendingChunks, eventCount: c.pendingCount, epoch: c.epoch, LastAppliedPosition: Position{Epoch: c.epoch, Index: c.appliedIndex}}
+	taken := EventBatch{chunks: c.pendingChunks, eventCount: c.pendingCount, epoch: c.epoch, LastAppliedPosition: Position{
+		Epoch: c.epoch, Index: c.appliedIndex,
+	}}
 	c.pendingChunks, c.pendingCount = nil, 0
 	return taken
 }

@@ -31,7 +31,8 @@ func (e *Encoder) AppendLine(dst []byte, r *Record) []byte {
 		e.cachedPrincipal = r.Principal
 		e.cachedHost = r.Host
 		e.cachedClient = r.Client
-		e.encodedClient = e.encodedClient[:0].optionalString(`,"principal":`, r.Principal).optionalString(`,"host":`, r.Host).optionalString(`,"client":`, r.Client)
+		e.encodedClient = e.encodedClient[:0].optionalString(`,"principal":`, r.Principal).optionalString(`,"host":`,
+			r.Host).optionalString(`,"client":`, r.Client)
 	}
 	l := lineBuffer(append(dst, e.encodedTime...)).appendString(`","action":`, string(r.Action)).optionalString(`,"path":`, r.Path)
 	l = append(l, e.encodedClient...)
@@ -49,7 +50,8 @@ func (e *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	l = l.optionalString(`,"actor":`, r.Actor).optionalString(`,"actor_client":`, r.ActorClient).optionalString(`,"reason":`,
 		r.Reason).optionalString(`,"relay_node":`, r.RelayNode)
 	l = l.optionalString(`,"address":`, r.Address).optionalString(`,"credential":`, r.Credential)
-	l = l.appendUint(`,"epoch":`, r.Epoch).appendUint(`,"index":`, r.Index).appendUint(`,"ordinal":`, uint64(r.Ordinal)).optionalString(`,"node":`, r.Node)
+	l = l.appendUint(`,"epoch":`, r.Epoch).appendUint(`,"index":`, r.Index).appendUint(`,"ordinal":`,
+		uint64(r.Ordinal)).optionalString(`,"node":`, r.Node)
 	return append(l, "}\n"...)
 }
 

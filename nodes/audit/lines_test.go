@@ -38,7 +38,9 @@ func newTestReplica(t *testing.T, last, through audit.Position) *testReplica {
 	t.Helper()
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Error("halted:", reason) })
 	require.NoError(t, err)
-	s := &testReplica{t: t, replica: r, collector: audit.NewCollector("n1", 1, last, through, func() time.Time { return baseWallTime.Add(time.Hour) })}
+	s := &testReplica{
+		t: t, replica: r, collector: audit.NewCollector("n1", 1, last, through, func() time.Time { return baseWallTime.Add(time.Hour) }),
+	}
 	r.Subscribe(s.collector)
 	s.apply(&engine.BecomeLeader{Node: "n1", Term: 3})
 	return s
@@ -160,7 +162,9 @@ func TestEveryActionMatchesGoldenLine(t *testing.T) {
 	ci, ops := s.openSession("ci", "build-7", "ci@build-7[4711] make"), s.openSession("alice", "laptop", "alice@laptop[12] release")
 
 	token := s.acquire(ci, "/deploy", engine.Shared)
-	s.apply(&engine.Convert{Request: s.nextRequest(ci), Owner: engine.OwnerID(s.lastSequence - 1), Path: "/deploy", Token: token, Mode: engine.Exclusive})
+	s.apply(&engine.Convert{
+		Request: s.nextRequest(ci), Owner: engine.OwnerID(s.lastSequence - 1), Path: "/deploy", Token: token, Mode: engine.Exclusive,
+	})
 	token++
 	s.apply(&engine.SetValue{Request: s.nextRequest(ci), Path: "/deploy", Token: token, Data: "a secret", Ephemeral: true})
 	s.apply(&engine.Release{Request: s.nextRequest(ci), Owner: engine.OwnerID(s.lastSequence - 3), Path: "/deploy", Token: token})

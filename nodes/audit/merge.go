@@ -49,12 +49,14 @@ func MergeResults(responses []SearchResult, limit int) SearchResult {
 // mergeSpans merges overlapping spans and spans for the same account, and sorts the result by start position.
 func mergeSpans(spans []GapSpan) []GapSpan {
 	slices.SortFunc(spans, func(a, b GapSpan) int {
-		return cmp.Or(cmp.Compare(a.AccountAction, b.AccountAction), cmp.Compare(a.Principal, b.Principal), a.AfterPosition.Compare(b.AfterPosition))
+		return cmp.Or(cmp.Compare(a.AccountAction, b.AccountAction), cmp.Compare(a.Principal, b.Principal),
+			a.AfterPosition.Compare(b.AfterPosition))
 	})
 	merged := spans[:0]
 	for _, s := range spans {
 		last := len(merged) - 1
-		if last < 0 || s.AccountAction != merged[last].AccountAction || s.Principal != merged[last].Principal || s.AccountAction == "" && s.AfterPosition.Compare(merged[last].ThroughPosition) >= 0 {
+		if last < 0 || s.AccountAction != merged[last].AccountAction || s.Principal != merged[last].Principal ||
+			s.AccountAction == "" && s.AfterPosition.Compare(merged[last].ThroughPosition) >= 0 {
 			merged = append(merged, s)
 			continue
 		}

@@ -84,9 +84,11 @@ const (
 // AllActions lists all actions except ActionGap.
 func AllActions() []Action {
 	return []Action{
-		ActionGranted, ActionConverted, ActionReleased, ActionExpired, ActionRevoking, ActionRevoked, ActionLockBroken, ActionKeyDropped, ActionLeftLocked, ActionValueSet, ActionValueCleared, ActionPolicySet,
+		ActionGranted, ActionConverted, ActionReleased, ActionExpired, ActionRevoking, ActionRevoked,
+		ActionLockBroken, ActionKeyDropped, ActionLeftLocked, ActionValueSet, ActionValueCleared, ActionPolicySet,
 		ActionPermissionsSet,
-		ActionSessionOpened, ActionSessionEnded, ActionSessionExpired, ActionLeaseQueued, ActionMembersChanged, ActionBackupSent, ActionRejected, ActionConnectionRejected,
+		ActionSessionOpened, ActionSessionEnded, ActionSessionExpired, ActionLeaseQueued, ActionMembersChanged,
+		ActionBackupSent, ActionRejected, ActionConnectionRejected,
 		ActionRoutesSet, ActionRunRepeated, ActionRunDeleted,
 	}
 }

@@ -17,7 +17,9 @@ func TestRouteChangeRecordsOnlyNewRoutes(t *testing.T) {
 
 	after := before
 	after.Clusters = before.Clusters.Merge(routes.Cluster{Name: "b"}, routes.Cluster{Name: "a", Epoch: 2})
-	after.Routes = before.Routes.WithRoute(routes.Route{Range: routes.Range{Prefix: "/x", FirstSlot: 16, SlotCount: 16}, Cluster: "b", Version: 9})
+	after.Routes = before.Routes.WithRoute(routes.Route{
+		Range: routes.Range{Prefix: "/x", FirstSlot: 16, SlotCount: 16}, Cluster: "b", Version: 9,
+	})
 	assert.Equal(t, "cluster a was restored or wiped; cluster b is active; /x (slots 16-31) belongs to b",
 		formatRouteChanges(&routes.TableChange{Before: &before, After: &after}))
 }

@@ -42,7 +42,8 @@ func (s *LineScanner) Scan(line []byte) {
 	path := next(`"path":"`)
 	principal := next(`"principal":"`)
 	by := jsonField(rest, `"actor":"`)
-	s.sameKeysAsPreviousLine = len(action) > 0 && bytes.Equal(action, s.action) && bytes.Equal(principal, s.principal) && bytes.Equal(by, s.actor)
+	s.sameKeysAsPreviousLine = len(action) > 0 && bytes.Equal(action, s.action) &&
+		bytes.Equal(principal, s.principal) && bytes.Equal(by, s.actor)
 	s.previousParentPath = parentPath(s.path)
 	s.action = action
 	s.principal = principal
@@ -52,7 +53,8 @@ func (s *LineScanner) Scan(line []byte) {
 	switch {
 	case s.IsGap:
 		s.QuotaAccount = QuotaAccount{Action: Action(jsonField(line, `"gap_action":"`)), Principal: string(principal)}
-	case !s.sameKeysAsPreviousLine && s.QuotaAccount != newQuotaAccount(Action(action), string(principal), string(by)): // these strings stay on the stack
+	// these strings stay on the stack
+	case !s.sameKeysAsPreviousLine && s.QuotaAccount != newQuotaAccount(Action(action), string(principal), string(by)):
 		s.QuotaAccount = newQuotaAccount(Action(action), string(principal), string(by))
 	}
 }

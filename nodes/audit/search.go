@@ -39,7 +39,8 @@ func Search(ctx context.Context, q Query, chunks ChunkSeq) (SearchResult, error)
 		s.result.Gaps = append(s.result.Gaps, GapSpan{ThroughPosition: through, EndTime: s.oldestRecord.Time})
 	}
 	s.result.Gaps = slices.DeleteFunc(s.result.Gaps, func(m GapSpan) bool {
-		return s.result.HasMore() && m.ThroughPosition.Compare(s.result.NextPosition) < 0 || q.BeforePosition != Position{} && m.AfterPosition.Compare(q.BeforePosition) >= 0
+		return s.result.HasMore() && m.ThroughPosition.Compare(s.result.NextPosition) < 0 ||
+			q.BeforePosition != Position{} && m.AfterPosition.Compare(q.BeforePosition) >= 0
 	})
 	slices.SortFunc(s.result.Gaps, func(a, b GapSpan) int { return a.AfterPosition.Compare(b.AfterPosition) })
 	return s.result, nil
@@ -86,7 +87,8 @@ func (s *searchState) addIfMatch(r *Record, line []byte) (full bool) {
 	alreadyReturned := s.query.BeforePosition != Position{} && r.Compare(s.query.BeforePosition) >= 0
 	if r.Action == ActionGap && r.GapAfterPosition != nil && !alreadyReturned && s.query.IsAffectedByGap(r.GapAction, "" /* principal */) {
 		s.addGap(GapSpan{
-			AfterPosition: *r.GapAfterPosition, ThroughPosition: r.Position, EndTime: r.Time, AccountAction: r.GapAction, Principal: r.Principal, LostRecords: r.LostRecords, StartTime: r.GapStartTime,
+			AfterPosition: *r.GapAfterPosition, ThroughPosition: r.Position, EndTime: r.Time,
+			AccountAction: r.GapAction, Principal: r.Principal, LostRecords: r.LostRecords, StartTime: r.GapStartTime,
 		})
 	}
 	if !s.query.Matches(r) {

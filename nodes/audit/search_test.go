@@ -171,7 +171,8 @@ func TestMissingRecordsCountedPerPrincipal(t *testing.T) {
 		defer func() { slices.Sort(all) }()
 		for _, m := range found.Gaps {
 			if m.AccountAction != "" {
-				all = append(all, fmt.Sprintf("%d %s of %s, %d to %d", m.LostRecords, m.AccountAction, m.Principal, m.AfterPosition.Index, m.ThroughPosition.Index))
+				all = append(all, fmt.Sprintf("%d %s of %s, %d to %d",
+					m.LostRecords, m.AccountAction, m.Principal, m.AfterPosition.Index, m.ThroughPosition.Index))
 			}
 		}
 		return all
@@ -179,14 +180,16 @@ func TestMissingRecordsCountedPerPrincipal(t *testing.T) {
 	own := search(audit.Query{}, files...)
 	assert.Equal(t, []string{"30 use of mallory, 2 to 9", "5 rejected of eve, 2 to 6"}, missing(own))
 	assert.Empty(t, missing(search(audit.Query{Actions: []audit.Action{audit.ActionLockBroken}}, files...)))
-	assert.Equal(t, missing(own)[:1], missing(search(audit.Query{Actions: []audit.Action{audit.ActionGranted}, Principal: "mallory"}, files...)))
+	assert.Equal(t, missing(own)[:1],
+		missing(search(audit.Query{Actions: []audit.Action{audit.ActionGranted}, Principal: "mallory"}, files...)))
 	assert.Equal(t, missing(own)[:1], missing(search(audit.Query{Actions: []audit.Action{audit.ActionGranted}, Principal: "ci"}, files...)))
 
 	whole, down := search(audit.Query{}, grantLines(1, 9)), search(audit.Query{}, grantLines(5, 9))
 	fewer := search(audit.Query{}, grantLines(1, 9)+gap(audit.ActionRoutine, "mallory", 4, 8, 12))
 	assert.Equal(t, missing(own), missing(audit.MergeResults([]audit.SearchResult{own, own}, 100)))
 	assert.Empty(t, missing(audit.MergeResults([]audit.SearchResult{own, whole}, 100)))
-	assert.Equal(t, []string{"30 use of mallory, 2 to 5", "5 rejected of eve, 2 to 5"}, missing(audit.MergeResults([]audit.SearchResult{down, own}, 100)))
+	assert.Equal(t, []string{"30 use of mallory, 2 to 5", "5 rejected of eve, 2 to 5"},
+		missing(audit.MergeResults([]audit.SearchResult{down, own}, 100)))
 	assert.Equal(t, []string{"12 use of mallory, 4 to 8"}, missing(audit.MergeResults([]audit.SearchResult{own, fewer}, 100)))
 	response := audit.ResultToProto(&own)
 	assert.Equal(t, missing(own), missing(audit.ResultFromProto(response)))
@@ -212,7 +215,9 @@ func TestMergeOrdersLocalRecordsByTime(t *testing.T) {
 			Position: audit.Position{Epoch: 1, Index: 3, Ordinal: n, Node: node},
 		}}
 	}
-	logged := audit.SearchHit{Record: audit.Record{Time: baseWallTime.Add(time.Hour), Position: audit.Position{Epoch: 1, Index: 3, Ordinal: 1}}}
+	logged := audit.SearchHit{
+		Record: audit.Record{Time: baseWallTime.Add(time.Hour), Position: audit.Position{Epoch: 1, Index: 3, Ordinal: 1}},
+	}
 	responses := []audit.SearchResult{
 		{Hits: []audit.SearchHit{hit("n1", 2, 41), hit("n1", 1, 39), logged}},
 		{Hits: []audit.SearchHit{hit("n2", 2, 42), hit("n2", 1, 40), logged}},

@@ -41,7 +41,8 @@ func (t *EventTranslator) ForEachRecord(b EventBatch, yield func(*Record)) {
 
 func (t *EventTranslator) buildRecord(ev *bufferedEvent) Record {
 	r := Record{
-		Time: toRecordTime(time.Unix(0, ev.timeNanos)), Path: ev.path, Session: uint64(ev.session), Token: uint64(ev.token), PreviousToken: uint64(ev.previousToken),
+		Time: toRecordTime(time.Unix(0, ev.timeNanos)), Path: ev.path, Session: uint64(ev.session),
+		Token: uint64(ev.token), PreviousToken: uint64(ev.previousToken),
 		Position: Position{Index: ev.logIndex, Ordinal: ev.ordinalInEntry},
 	}
 	r.setOrigin(ev.requestOrigin)

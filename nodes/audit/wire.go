@@ -43,7 +43,8 @@ func ResultToProto(f *SearchResult) *lockstepv1.History {
 	}
 	for _, s := range f.Gaps {
 		m.Gaps = append(m.Gaps, &lockstepv1.HistoryGap{
-			AfterPosition: positionToProto(s.AfterPosition), ThroughPosition: positionToProto(s.ThroughPosition), SinceNs: toUnixNanos(s.StartTime), UntilNs: toUnixNanos(s.EndTime),
+			AfterPosition: positionToProto(s.AfterPosition), ThroughPosition: positionToProto(s.ThroughPosition),
+			SinceNs: toUnixNanos(s.StartTime), UntilNs: toUnixNanos(s.EndTime),
 			Action: string(s.AccountAction), Principal: s.Principal, LostRecords: s.LostRecords,
 		})
 	}

@@ -60,7 +60,9 @@ var resourceInfo = [numResources]struct {
 	capacityLimit            *capacity.Limit
 	displayName, errorAdvice string
 }{
-	ResourceConnections:     {capacity.Connections, "connections", "close unused connections, share one between goroutines, or use another node"},
+	ResourceConnections: {
+		capacity.Connections, "connections", "close unused connections, share one between goroutines, or use another node",
+	},
 	ResourceStreams:         {capacity.Streams, "streams", "close unused streams or use another node"},
 	ResourceRelayStreams:    {capacity.RelayedStreams, "streams relayed to the leader", "close unused streams or connect to the leader"},
 	ResourceRequestBytes:    {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
@@ -194,7 +196,8 @@ func (a *Account) checkAllocation(k Resource, n int64) error {
 }
 
 func (a *Account) hasCapacity(k Resource, n int64) bool {
-	return CanAllocateWithReserve(a.usage[k].Load(), n, a.table.totalUsage[k].Load(), a.table.limits[k], func() bool { return a.table.isOperator(a.principal) })
+	return CanAllocateWithReserve(a.usage[k].Load(), n, a.table.totalUsage[k].Load(), a.table.limits[k],
+		func() bool { return a.table.isOperator(a.principal) })
 }
 
 // AdjustUsage adjusts usage by n without checking the limit. Pass a negative n to release.

@@ -109,7 +109,8 @@ func (ma *Manager) hasNewerLogWithAddress(handshakes map[string]*lockstepv1.Peer
 func (ma *Manager) includesHalfOfVoters(handshakes map[string]*lockstepv1.PeerHandshake) bool {
 	members, unmovedVoters := ma.localLogInfo().GetMembers(), 0
 	for node, hs := range handshakes {
-		if node != ma.cfg.Node && hs.GetClusterId() == ma.diskIdentity.ClusterID && findMember(members, node).GetVoter() && hs.GetOldAddress() == "" {
+		if node != ma.cfg.Node && hs.GetClusterId() == ma.diskIdentity.ClusterID &&
+			findMember(members, node).GetVoter() && hs.GetOldAddress() == "" {
 			unmovedVoters++
 		}
 	}

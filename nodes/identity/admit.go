@@ -77,7 +77,8 @@ func (ma *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) 
 	case findMember(hs.GetMembers(), ma.cfg.Node) == nil: // the peer's configuration is older or uncommitted
 	case newer > 0 && !isDiskAllowedByMembers(hs.GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID):
 		if ma.deps.Raft.LastIndex() == 0 {
-			return ma.cfg.Node, transientProblem("%s has joined cluster %q with a new disk, but %s has not seen it yet", ma.cfg.Node, ma.cfg.Cluster, node)
+			return ma.cfg.Node, transientProblem("%s has joined cluster %q with a new disk, but %s has not seen it yet",
+				ma.cfg.Node, ma.cfg.Cluster, node)
 		}
 		return ma.cfg.Node, replacedDiskProblem(ma.cfg.Node, ma.cfg.Cluster)
 	}
@@ -90,7 +91,8 @@ func (ma *Manager) checkEmptyPeer(node string, hs *lockstepv1.PeerHandshake) *lo
 	if len(members) == 0 {
 		return transientProblem("%s has only just joined and has not received the member list yet", ma.cfg.Node)
 	}
-	if rejected := ma.checkEmptyDisk(node, hs.GetDiskId(), members); rejected != nil || ma.peerReportedConfig == nil && ma.deps.Raft.IsMembershipCommitted() {
+	if rejected := ma.checkEmptyDisk(node, hs.GetDiskId(), members); rejected != nil ||
+		ma.peerReportedConfig == nil && ma.deps.Raft.IsMembershipCommitted() {
 		return rejected
 	}
 	return transientProblem("%s is waiting for the latest membership change to commit", ma.cfg.Node)
@@ -127,8 +129,10 @@ func (ma *Manager) tryJoinCluster(node string, hs *lockstepv1.PeerHandshake) *lo
 	if rejected := ma.checkCanJoinVia(node, hs); rejected != nil {
 		return rejected
 	}
-	if ma.peerReportedConfig == nil || ma.peerReportedConfig.clusterID != hs.GetClusterId() || findMember(ma.peerReportedConfig.members, node) == nil {
-		return transientProblem("%s will join cluster %q once a majority of voters confirms the invitation from %s", ma.cfg.Node, ma.cfg.Cluster, node)
+	if ma.peerReportedConfig == nil || ma.peerReportedConfig.clusterID != hs.GetClusterId() ||
+		findMember(ma.peerReportedConfig.members, node) == nil {
+		return transientProblem("%s will join cluster %q once a majority of voters confirms the invitation from %s",
+			ma.cfg.Node, ma.cfg.Cluster, node)
 	}
 	testprobe.Reached(testprobe.IdentityNewDiskJoinedCluster)
 	ma.diskIdentity.ClusterID = hs.GetClusterId()

@@ -53,7 +53,8 @@ func (ma *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *loc
 // node is waiting for, or nil once the cluster exists. k.mu must be held.
 func (ma *Manager) continueBootstrap() *lockstepv1.Problem {
 	if len(ma.cfg.Members) == 0 {
-		return transientProblem("%s has an empty disk and no member list, and is waiting to be added to cluster %q (`lockstep members add %s ADDRESS`)",
+		return transientProblem(
+			"%s has an empty disk and no member list, and is waiting to be added to cluster %q (`lockstep members add %s ADDRESS`)",
 			ma.cfg.Node, ma.cfg.Cluster, ma.cfg.Node)
 	}
 	if ma.diskIdentity.DisabledReason != "" {
@@ -108,7 +109,8 @@ func (ma *Manager) buildInitialMembers(handshakes map[string]*lockstepv1.PeerHan
 		case hs == nil:
 			missing = append(missing, m.Node+" at "+m.Address)
 		case !sameNodesAndAddresses(hs.GetMembers(), charter):
-			return nil, notJoinedProblem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
+			return nil, notJoinedProblem(
+				"%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
 				ma.cfg.Node, m.Node, ma.cfg.Cluster, ma.cfg.Node, formatMembers(ma.membersLocked()), m.Node, formatMembers(hs.GetMembers()))
 		default:
 			charter[i].DiskID = hs.GetDiskId()
@@ -161,7 +163,8 @@ func (ma *Manager) persistInitialMembers(charter []initialMember) *lockstepv1.Pr
 		undecided = slices.DeleteFunc(undecided, func(node string) bool { return node == ma.cfg.Node })
 	}
 	if len(undecided) > 0 {
-		return transientProblem("%s is forming the new cluster %q and waiting for %s to agree", ma.cfg.Node, ma.cfg.Cluster, strings.Join(undecided, ", "))
+		return transientProblem("%s is forming the new cluster %q and waiting for %s to agree",
+			ma.cfg.Node, ma.cfg.Cluster, strings.Join(undecided, ", "))
 	}
 	return ma.bootstrapRaft()
 }

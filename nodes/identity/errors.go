@@ -23,7 +23,8 @@ type AddressMismatchError struct{ Node, AdvertisedAddress, StoredAddress string 
 func (e *AddressMismatchError) Error() string {
 	return fmt.Sprintf("%[1]s advertises %[2]s, but the cluster's only voter is stored as %[3]s, so this data directory may be a copy: "+
 		"if %[1]s has run from another directory, use that one; otherwise set advertise to %[3]s, which `lockstep members set-address` "+
-		"can then change; for a snapshot of a cluster that has stopped for good, run `lockstepd recover`", e.Node, e.AdvertisedAddress, e.StoredAddress)
+		"can then change; for a snapshot of a cluster that has stopped for good, run `lockstepd recover`",
+		e.Node, e.AdvertisedAddress, e.StoredAddress)
 }
 
 // errNoIdentity is returned by Open for a disk with a log but no identity. Every disk gets its identity before its first entry.

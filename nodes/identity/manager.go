@@ -119,7 +119,8 @@ type Manager struct {
 func Open(cfg Config, deps Deps) (*Manager, error) {
 	k := &Manager{
 		cfg: cfg, deps: deps, processID: deps.Rand.Uint64() | 1, // avoid 0, which means "no process"
-		peerDisks: make(map[string]peerDiskState), lastHandshakes: make(map[string]*lockstepv1.PeerHandshake), acceptedPeers: make(map[string]bool),
+		peerDisks: make(map[string]peerDiskState), lastHandshakes: make(map[string]*lockstepv1.PeerHandshake),
+		acceptedPeers:    make(map[string]bool),
 		peerRestartTimes: make(map[string]time.Time), startedAt: deps.Clock.Now(), addressRequestCh: make(chan struct{}, 1),
 	}
 	id := randomID(deps.Rand)
@@ -209,7 +210,8 @@ func (ma *Manager) NewHandshake(node string) *lockstepv1.PeerHandshake {
 		StartCount: ma.diskIdentity.StartCount, ProcessId: ma.processID,
 		Term:    ma.deps.Raft.Term(),
 		Members: ma.membersLocked(), LastTerm: ma.deps.Raft.LastTerm(), LastIndex: ma.deps.Raft.LastIndex(),
-		ReceiverDiskState: ma.peerDisks[node].toProto(), RecoveryStage: ma.recoveryStage(), Epoch: ma.restoredEpoch(), QuorumUncertain: !ma.hasLeaderAndStableConfig(),
+		ReceiverDiskState: ma.peerDisks[node].toProto(), RecoveryStage: ma.recoveryStage(),
+		Epoch: ma.restoredEpoch(), QuorumUncertain: !ma.hasLeaderAndStableConfig(),
 	}
 	if ma.diskIdentity.OldAddress != "" {
 		hs.OldAddress, hs.NewAddress = ma.diskIdentity.OldAddress, ma.cfg.Address
@@ -278,7 +280,8 @@ func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 	}
 	ma.abstainFromSeenTerms(accepted)
 	ma.hasJoined, ma.joinWaitReason = true, nil
-	ma.deps.Logger.Info("joined cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID, "start", ma.diskIdentity.StartCount)
+	ma.deps.Logger.Info("joined cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID,
+		"start", ma.diskIdentity.StartCount)
 	ma.deps.OnIdentityChange()
 	return nil
 }

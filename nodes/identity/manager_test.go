@@ -53,6 +53,7 @@ func (d *fakeDisk) SaveLocalValue(key string, data []byte)    { d.stableStore[ke
 func (d *fakeDisk) AbstainFromVoting(past raftwire.VoteRestrictions, _ time.Duration) {
 	d.abstainedHistory = past
 }
+
 func (d *fakeDisk) Bootstrap(servers []raftwire.Server) error {
 	d.appendConfig(1, servers...)
 	return nil
@@ -226,7 +227,8 @@ func TestWipedNodesKeepRejoinAdviceAfterHandshake(t *testing.T) {
 	assert.ErrorContains(t, n3.NotReadyReason(), "members replace n3")
 	assert.ErrorIs(t, n3.NotReadyReason(), ErrDiskRejected)
 
-	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
+	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true},
+		raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
 	hs := n1.NewHandshake("n2")
 	n2.lastHandshakes["n1"] = hs
 	exchangeHandshakes(n2, n3)
@@ -303,7 +305,8 @@ func TestWaitForVotersTimesOut(t *testing.T) {
 // rolled back.
 func TestEmptyDiskWaitsForMembershipCommit(t *testing.T) {
 	n1, _, _ := startCluster(t)
-	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
+	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true},
+		raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
 	n1.disk.configUncommitted = true
 	n2 := mustStartNode(t, "n2", nil)
 	rejected, _ := exchangeHandshakes(n1, n2)
@@ -318,7 +321,8 @@ func TestEmptyDiskWaitsForMembershipCommit(t *testing.T) {
 // the peer would not send its ID again.
 func TestRejectedSecondConnectionKeepsDiskID(t *testing.T) {
 	n1, _, _ := startCluster(t)
-	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
+	n1.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true},
+		raftwire.Server{Node: "n2", Address: "n2:1", IsJoining: true})
 	n2 := mustStartNode(t, "n2", nil)
 	rejected, _ := exchangeHandshakes(n1, n2)
 	require.Nil(t, rejected)

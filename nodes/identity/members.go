@@ -82,7 +82,8 @@ func (ma *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake
 	joins := ma.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
 	switch {
 	case !joins && (!ma.belongsToCluster() || hs.GetClusterId() != ma.diskIdentity.ClusterID),
-		compareLogs(hs, ma.localLogInfo()) <= 0, findMember(members, node) == nil, !isDiskAllowedByMembers(members, ma.cfg.Node, ma.diskIdentity.DiskID),
+		compareLogs(hs, ma.localLogInfo()) <= 0, findMember(members, node) == nil,
+		!isDiskAllowedByMembers(members, ma.cfg.Node, ma.diskIdentity.DiskID),
 		sameMembers(members, known) && (ma.peerReportedConfig == nil || ma.peerReportedConfig.clusterID == hs.GetClusterId()),
 		// A node that has joined will receive the change through Raft.
 		ma.hasJoined && findMember(known, node) != nil && (ma.peerReportedConfig == nil || !ma.peerReportedConfig.hasSingleWitness):
@@ -123,7 +124,8 @@ func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, 
 				continue
 			case m.GetNode() == ma.cfg.Node:
 				itself = 1
-			case response.GetClusterId() == next.clusterID && isDiskAllowedByMembers(response.GetMembers(), node, hs.GetDiskId()) && compareLogs(response, own) > 0:
+			case response.GetClusterId() == next.clusterID && isDiskAllowedByMembers(response.GetMembers(), node, hs.GetDiskId()) &&
+				compareLogs(response, own) > 0:
 				others++
 				if compareLogs(response, next.oldestWitnessHandshake) < 0 {
 					next.oldestWitnessHandshake = response
@@ -134,7 +136,8 @@ func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, 
 		return others, voters, others > 0 && 2*(others+itself) > voters
 	}
 	_, _, confirmedByOwnVoters := countConfirmations(own.GetMembers())
-	if !confirmedByOwnVoters || findMember(own.GetMembers(), node) != nil { // a known peer may have been removed, so it cannot vouch for itself
+	// a known peer may have been removed, so it cannot vouch for itself
+	if !confirmedByOwnVoters || findMember(own.GetMembers(), node) != nil {
 		others, voters, enough := countConfirmations(hs.GetMembers())
 		next.hasSingleWitness = others == 1
 		if !enough || next.hasSingleWitness && (own.GetLastIndex() > 0 || voters > 1) {
@@ -142,7 +145,8 @@ func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, 
 		}
 	}
 	old, joins := ma.peerReportedConfig, ma.diskIdentity.ClusterID == ""
-	if old == nil || old.hasSingleWitness && !next.hasSingleWitness || old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestWitnessHandshake, old.oldestWitnessHandshake) > 0) {
+	if old == nil || old.hasSingleWitness && !next.hasSingleWitness ||
+		old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestWitnessHandshake, old.oldestWitnessHandshake) > 0) {
 		ma.peerReportedConfig = &next
 		if !next.hasSingleWitness {
 			testprobe.Reached(testprobe.IdentityLearnedMembershipChange)

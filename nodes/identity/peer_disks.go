@@ -10,7 +10,9 @@ import (
 )
 
 func (s peerDiskState) toProto() *lockstepv1.PeerDiskState {
-	return &lockstepv1.PeerDiskState{DiskId: s.DiskID, StartCount: s.StartCount, ProcessId: s.ProcessID, Term: s.Term, AckedIndex: s.AckedIndex}
+	return &lockstepv1.PeerDiskState{
+		DiskId: s.DiskID, StartCount: s.StartCount, ProcessId: s.ProcessID, Term: s.Term, AckedIndex: s.AckedIndex,
+	}
 }
 
 // staleDiskHaltDelay is how long a node that has not joined keeps running after finding that its disk is stale.

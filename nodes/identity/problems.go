@@ -70,21 +70,24 @@ func replacedDiskProblem(node, cluster string) *lockstepv1.Problem {
 
 // removedMemberProblem reports that the node has data from the cluster but is not a member.
 func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
-	return notJoinedProblem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
+	return notJoinedProblem(
+		"%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
 		node, cluster, node)
 }
 
 // unconfirmedPeerProblem reports that a peer's claim to be a member has not been confirmed yet.
 func (ma *Manager) unconfirmedPeerProblem(node string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityMemberNotYetConfirmed)
-	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership", ma.cfg.Node, node)
+	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership",
+		ma.cfg.Node, node)
 }
 
 // nonMemberProblem reports that the cluster is running and does not list the node as a member.
 func nonMemberProblem(node, cluster string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityRejectedNonMember)
-	return notJoinedProblem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
-		"to form a separate cluster, use a different cluster name and different nodes", node, cluster, formatMemberNames(members), node)
+	return notJoinedProblem(
+		"%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
+			"to form a separate cluster, use a different cluster name and different nodes", node, cluster, formatMemberNames(members), node)
 }
 
 func formatMemberNames(members []*lockstepv1.HandshakeMember) string {

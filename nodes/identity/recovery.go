@@ -38,7 +38,9 @@ type SingleNodeRecovery struct {
 func NewRecoveredIdentity(cluster string, recovery SingleNodeRecovery, r *rand.Rand) (RestoredIdentity, error) {
 	disk := randomID(r)
 	recovery.HasServedClients = len(recovery.FormerMembers) == 0 // there is no competing recovery to wait for
-	return diskIdentity{DiskID: disk, ClusterID: deriveClusterID(cluster, recovery.Epoch, []initialMember{{DiskID: disk}}), Recovery: &recovery}.toRestoredIdentity()
+	return diskIdentity{
+		DiskID: disk, ClusterID: deriveClusterID(cluster, recovery.Epoch, []initialMember{{DiskID: disk}}), Recovery: &recovery,
+	}.toRestoredIdentity()
 }
 
 // FormerMembers returns the addresses of the old cluster's other members, which may also have been recovered.
@@ -81,7 +83,8 @@ func (ma *Manager) recoveryStage() lockstepv1.RecoveryStage {
 
 // recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. k.mu must be held.
 func (ma *Manager) recordIfMultipleVoters() {
-	if a := ma.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters && countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1 && ma.deps.Raft.IsMembershipCommitted() {
+	if a := ma.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters &&
+		countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1 && ma.deps.Raft.IsMembershipCommitted() {
 		a.HadMultipleVoters = true
 		saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
 	}
@@ -137,7 +140,8 @@ func (ma *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
 		return
 	}
 	if countVoters(hs.GetMembers()) < 2 && (theirs == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED ||
-		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, ma.diskIdentity.Recovery.Epoch), cmp.Compare(hs.GetClusterId(), ma.diskIdentity.ClusterID)) < 0) {
+		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, ma.diskIdentity.Recovery.Epoch),
+			cmp.Compare(hs.GetClusterId(), ma.diskIdentity.ClusterID)) < 0) {
 		return
 	}
 	ma.diskIdentity.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+

@@ -26,7 +26,9 @@ type RestoredIdentity struct {
 // NewRestoredIdentity returns a new disk identity for a restored cluster.
 func NewRestoredIdentity(cluster string, epoch uint64, members int, r *rand.Rand) (RestoredIdentity, error) {
 	disk := randomID(r)
-	rec := diskIdentity{DiskID: disk, ClusterID: deriveClusterID(cluster, epoch, []initialMember{{DiskID: disk}}), RestoreQuorum: members/2 + 1}
+	rec := diskIdentity{
+		DiskID: disk, ClusterID: deriveClusterID(cluster, epoch, []initialMember{{DiskID: disk}}), RestoreQuorum: members/2 + 1,
+	}
 	if rec.RestoreQuorum == 1 {
 		rec.RestoreQuorum = 0
 	}
@@ -71,7 +73,8 @@ func (ma *Manager) MayServeAsLeader() bool {
 	}
 	ma.diskIdentity.RestoreQuorum = 0
 	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
-	ma.deps.Logger.Info("restored cluster has reached quorum", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID, "voters", voters)
+	ma.deps.Logger.Info("restored cluster has reached quorum", "cluster", ma.cfg.Cluster, "cluster_id",
+		ma.diskIdentity.ClusterID, "voters", voters)
 	return true
 }
 
@@ -114,7 +117,8 @@ func (ma *Manager) hasLeaderAndStableConfig() bool {
 func (ma *Manager) checkCanJoinVia(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	for _, m := range hs.GetMembers() {
 		if hs.GetLastIndex() == 0 && m.GetNode() == ma.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
-			return transientProblem("%s has only just joined cluster %q, so %s is waiting for a node that has data", node, ma.cfg.Cluster, ma.cfg.Node)
+			return transientProblem("%s has only just joined cluster %q, so %s is waiting for a node that has data",
+				node, ma.cfg.Cluster, ma.cfg.Node)
 		}
 	}
 	if rejected := ma.checkEmptyDisk(ma.cfg.Node, ma.diskIdentity.DiskID, hs.GetMembers()); rejected != nil || !hs.GetQuorumUncertain() {

@@ -26,7 +26,8 @@ func TestNodeWaitsForPeerWithData(t *testing.T) {
 // cluster still has an empty disk, and may connect to that member first.
 func TestEmptyDiskDoesNotJoinOldCluster(t *testing.T) {
 	old, restored, _ := startCluster(t)
-	old.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true}, raftwire.Server{Node: "n3", Address: "n3:1", IsJoining: true})
+	old.disk.appendConfig(1, raftwire.Server{Node: "n1", Address: "n1:1", IsVoter: true},
+		raftwire.Server{Node: "n3", Address: "n3:1", IsJoining: true})
 	old.disk.leaderless = true
 	restored.diskIdentity.ClusterID = "restored"
 	restored.disk.appendConfig(1, raftwire.Server{Node: "n2", Address: "n2:1", IsVoter: true},
@@ -63,7 +64,8 @@ func TestRestoredClusterNeedsMajorityToServe(t *testing.T) {
 // startRecoveredNode returns n1 after a single-node recovery from a cluster that also included n2.
 func startRecoveredNode(t *testing.T) *testNode {
 	d := &fakeDisk{stableStore: make(map[string][]byte)}
-	id, err := NewRecoveredIdentity("orders", SingleNodeRecovery{OldEpoch: 1, Epoch: 5, FormerMembers: map[string]string{"n2": "n2:1"}}, testRand)
+	id, err := NewRecoveredIdentity("orders",
+		SingleNodeRecovery{OldEpoch: 1, Epoch: 5, FormerMembers: map[string]string{"n2": "n2:1"}}, testRand)
 	require.NoError(t, err)
 	for key, value := range id.StableStoreValues {
 		d.stableStore[key] = value

@@ -325,7 +325,8 @@ func (c *Cluster) nodeDeps(m *testNode) nodes.Deps {
 		Clocks:    c.clocks,
 		Rand:      rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64())),
 		Logger:    newLogger().With("node", m.hostName),
-		ApplySink: c.cfg.ApplySink, Observer: observer, AuditLog: c.cfg.AuditLog, TracerProvider: c.cfg.TracerProvider, Certificates: m.certificate.Load,
+		ApplySink: c.cfg.ApplySink, Observer: observer, AuditLog: c.cfg.AuditLog, TracerProvider: c.cfg.TracerProvider,
+		Certificates: m.certificate.Load,
 		HostProblems: hostProblems,
 		WriteBugReport: func(w io.Writer) error {
 			_, err := io.WriteString(w, m.hostName)

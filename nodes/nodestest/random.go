@@ -84,8 +84,9 @@ func (r *RequestGenerator) NextRequest() *lockstepv1.ClientFrame {
 // randomKeyChange returns a valid key change, which random fields would rarely produce. The token is usually wrong.
 func (r *RequestGenerator) randomKeyChange() *lockstepv1.KeyChange {
 	k := &lockstepv1.KeyChange{
-		Path: pickRandom(r, "/team/a", "/team/a/key", "/user/key", "/key"), ExpectedToken: pickRandom(r, 0, r.randomNumber("token", false /* invalid */)),
-		Action: lockstepv1.KeyAction_KEY_ACTION_PUT, HoldNs: r.randomDuration("hold_ns", false /* invalid */),
+		Path:          pickRandom(r, "/team/a", "/team/a/key", "/user/key", "/key"),
+		ExpectedToken: pickRandom(r, 0, r.randomNumber("token", false /* invalid */)),
+		Action:        lockstepv1.KeyAction_KEY_ACTION_PUT, HoldNs: r.randomDuration("hold_ns", false /* invalid */),
 	}
 	if k.GetExpectedToken() != 0 {
 		k.Action = lockstepv1.KeyAction(r.IntN(len(lockstepv1.KeyAction_name)))

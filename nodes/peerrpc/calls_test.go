@@ -134,7 +134,9 @@ func TestResponsesMatchCalls(t *testing.T) {
 		}
 		index := sendRequest(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
 		assert.EqualValues(t, 42, (<-index).GetReadIndex().GetIndex())
-		view := sendRequest(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}})
+		view := sendRequest(a, "b", &lockstepv1.PeerRequest{
+			Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}},
+		})
 		assert.EqualValues(t, 9, (<-view).GetLeaderProbe().GetTerm())
 		b.commitIndex = 0
 		index = sendRequest(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})

@@ -134,7 +134,8 @@ func (a *streamAcceptor) drainAndClose(stream transport.Stream) {
 // closeIfNonMember closes conn if its certificate belongs to a revoked or non-member node. The transports give node
 // connections large buffers, so these peers only get enough time and streams to receive the rejection.
 func (m *Manager) closeIfNonMember(conn transport.Conn) {
-	if peer := conn.Peer(); peer.Node != "" && !m.hasCompletedHandshake(conn) && (m.revocationReason(peer) != nil || m.identity.IsNonMember(peer.Node)) {
+	if peer := conn.Peer(); peer.Node != "" && !m.hasCompletedHandshake(conn) &&
+		(m.revocationReason(peer) != nil || m.identity.IsNonMember(peer.Node)) {
 		conn.Close("node " + peer.Node + " is not a member")
 	}
 }

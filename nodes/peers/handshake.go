@@ -27,7 +27,8 @@ func (l *peerLink) performHandshake(ctx context.Context, conn transport.Conn) er
 	if hs == nil {
 		if rejected.GetCode() == lockstepv1.Code_CODE_INCOMPATIBLE_VERSION {
 			// Reword, since the peer's "this node" would be misleading in our log.
-			rejected = newProblem(rejected.GetCode(), "%s does not support protocol version %d: %s", l.peerID, ProtocolVersion, versionMismatchAdvice(nil))
+			rejected = newProblem(rejected.GetCode(), "%s does not support protocol version %d: %s",
+				l.peerID, ProtocolVersion, versionMismatchAdvice(nil))
 		}
 		l.manager.identity.RecordRejectionByPeer(rejected)
 		return &RejectedError{Node: l.peerID, Problem: rejected}

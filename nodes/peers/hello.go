@@ -12,7 +12,9 @@ import (
 )
 
 // SendHello sends a Hello on a new stream and returns the Welcome, which may contain a rejection.
-func SendHello(ctx context.Context, conn transport.Conn, purpose transport.StreamPurpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
+func SendHello(ctx context.Context, conn transport.Conn, purpose transport.StreamPurpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome,
+	error,
+) {
 	stream, err := conn.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err

@@ -274,7 +274,9 @@ func (m *Manager) OpenStream(
 		return nil, fmt.Errorf("peers: failed to open stream to %s: %w", node, err)
 	}
 	m.counters.openedStreams.Add(1)
-	return &OutboundStream{Stream: stream, Node: node, link: l, conn: conn, frameReader: transport.NewFrameReader(stream, transport.MaxFrameSize)}, nil
+	return &OutboundStream{
+		Stream: stream, Node: node, link: l, conn: conn, frameReader: transport.NewFrameReader(stream, transport.MaxFrameSize),
+	}, nil
 }
 
 // AwaitConnected blocks until node is connected or ctx is canceled. Unlike OpenStream, it keeps waiting if a dial fails.

@@ -181,7 +181,9 @@ func (n *testNetwork) dialRaw(name string, who simnet.Identity, to string) trans
 }
 
 // sendRawHello opens a stream and sends the given bytes as its first frame.
-func sendRawHello(t *testing.T, conn transport.Conn, purpose transport.StreamPurpose, first []byte) (*lockstepv1.Welcome, transport.Stream, error) {
+func sendRawHello(t *testing.T, conn transport.Conn, purpose transport.StreamPurpose, first []byte) (*lockstepv1.Welcome,
+	transport.Stream, error,
+) {
 	t.Helper()
 	stream, err := conn.OpenStream(t.Context(), purpose)
 	require.NoError(t, err)

@@ -56,7 +56,8 @@ func parseCron(expression string) (cronSchedule, error) {
 			days: fieldBitset(s.Dom), months: fieldBitset(s.Month), weekdays: fieldBitset(s.Dow),
 		}
 		fields := strings.Fields(expression)
-		c.firesInRepeatedHour = c.hours == allHours || c.minutes.hasMultipleValues() && fields[0][0] == '*' || c.hours.hasMultipleValues() && fields[1][0] == '*'
+		c.firesInRepeatedHour = c.hours == allHours || c.minutes.hasMultipleValues() && fields[0][0] == '*' ||
+			c.hours.hasMultipleValues() && fields[1][0] == '*'
 		return c, nil
 	}
 	if err == nil || strings.HasPrefix(expression, "@") {

@@ -171,7 +171,8 @@ func (re *request) checkAccess() *engine.Rejected {
 		}
 	}
 	if list := re.server.ACL(); list == nil || len(list.Rules) == 0 {
-		return forbiddenRejection("%q is not an operator of this cluster; ask an operator, or add it to the operators setting on every node", re.Principal())
+		return forbiddenRejection("%q is not an operator of this cluster; ask an operator, or add it to the operators setting on every node",
+			re.Principal())
 	}
 	return forbiddenRejection("%q is not an operator of this cluster; use an operator's certificate", re.Principal())
 }
@@ -196,10 +197,12 @@ func (re *request) refersToOwnLease() (isOwn bool) {
 // does not reveal whether the path exists.
 func (re *request) checkReadAccess() *engine.Rejected {
 	switch access := re.spec.access; {
-	case access == accessReadPrefix && re.readPath != "" && !re.view.CanReadAnyBelow(re.readPath), access == accessReadLock && !re.view.CanRead(re.readPath):
+	case access == accessReadPrefix && re.readPath != "" && !re.view.CanReadAnyBelow(re.readPath),
+		access == accessReadLock && !re.view.CanRead(re.readPath):
 		return re.forbiddenReadRejection("%q needs the read permission on %s; ask an operator for access")
 	case access == accessReadHistory && !re.conn.permissions(re.server).Allows(authz.Read, re.readPath): // the other nodes rely on this check
-		return re.forbiddenReadRejection("%q needs the read permission on %s to view its history; use a narrower path or ask an operator for access")
+		return re.forbiddenReadRejection(
+			"%q needs the read permission on %s to view its history; use a narrower path or ask an operator for access")
 	}
 	return nil
 }

@@ -86,7 +86,8 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 	began := s.readClocks()
 	syncErr := s.syncWithLeader()
 	if syncedAt, _ := s.freshnessTracker.lastSync(); syncedAt.monoTime.Before(began.monoTime) {
-		stale := s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf("%s cannot confirm that its data is up to date: %v", s.identity.Node, syncErr))
+		stale := s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER,
+			fmt.Sprintf("%s cannot confirm that its data is up to date: %v", s.identity.Node, syncErr))
 		return backup.Header{}, &ProblemError{stale}
 	}
 	if client != nil {
@@ -105,7 +106,8 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 	defer func() { <-s.backupLock }()
 	if client != nil {
 		s.writeAuditRecord(audit.Record{
-			Action: audit.ActionBackupSent, Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.CertSerial,
+			Action: audit.ActionBackupSent, Principal: client.Principal, Host: client.Address,
+			Address: client.Address, Credential: client.CertSerial,
 		})
 	}
 	view := s.replica.View()

@@ -53,7 +53,9 @@ func (re *request) tryBindSession() (rejected *engine.Rejected) {
 		if rejected != nil {
 			return
 		}
-		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: protoconv.Position(positionAfterEntry(e.Index()))}
+		bound := &lockstepv1.SessionBound{
+			TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: protoconv.Position(positionAfterEntry(e.Index())),
+		}
 		response := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
 		if b.GetWithoutEvents() {
 			re.conn.bindSession(e, re.leadership, info.ID)

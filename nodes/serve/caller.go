@@ -65,7 +65,8 @@ type frameSink interface {
 func (s *Server) newCaller(c *clientConn, out frameSink) *Caller {
 	return &Caller{
 		server: s, conn: c, sink: out, streamPurpose: transport.PurposeOps, readSlots: make(chan struct{}, maxPendingReads),
-		subscribedSessions: map[engine.SessionID]struct{}{}, sequencer: responseSequencer{inFlightCommands: map[requestKey]*request{}, sessionStateLock: make(chan struct{}, 1)},
+		subscribedSessions: map[engine.SessionID]struct{}{},
+		sequencer:          responseSequencer{inFlightCommands: map[requestKey]*request{}, sessionStateLock: make(chan struct{}, 1)},
 	}
 }
 

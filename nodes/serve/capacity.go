@@ -93,7 +93,8 @@ func (s *Server) addCapacityToStatus(st *lockstepv1.Status) {
 	report := s.Capacity()
 	for _, l := range capacity.All() {
 		if u, applies := report[l]; applies {
-			st.Capacity = append(st.Capacity, &lockstepv1.Capacity{Name: l.Name, Used: uint64(u.Used), Limit: uint64(u.Limit), Subject: u.TopConsumer})
+			st.Capacity = append(st.Capacity,
+				&lockstepv1.Capacity{Name: l.Name, Used: uint64(u.Used), Limit: uint64(u.Limit), Subject: u.TopConsumer})
 		}
 	}
 }

@@ -127,7 +127,8 @@ func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListOrphans{
 			ListOrphans: &lockstepv1.ListOrphans{
-				Prefix: "/a", Principal: "p", AfterOrphan: &lockstepv1.OrphanedResource{Path: "/a", KeyHash: strings.Repeat("a", engine.MaxHashStringBytes)},
+				Prefix: "/a", Principal: "p",
+				AfterOrphan: &lockstepv1.OrphanedResource{Path: "/a", KeyHash: strings.Repeat("a", engine.MaxHashStringBytes)},
 			},
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},

@@ -73,9 +73,15 @@ func handleCommand(q *request) {
 func (re *request) proposeCommand() error { return re.proposeWithCompletion(re) }
 
 func (re *request) proposeWithCompletion(done propose.Completion) error {
-	caller := propose.Caller{Principal: re.Principal(), RateQuota: re.conn.currentAccess(re.server).quota.Requests, BatchInfo: re.traceSpan.BatchInfo(), Credentials: re}
-	caller.CommandOrigin = replica.CommandOrigin{RelayNode: re.conn.key.relayNode, ClientAddress: re.conn.peer.Address, Credential: re.conn.peer.CertSerial}
-	caller.IsThrottled = caller.RateQuota > 0 && re.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, re.server.clocks.Mono.Now())
+	caller := propose.Caller{
+		Principal: re.Principal(), RateQuota: re.conn.currentAccess(re.server).quota.Requests,
+		BatchInfo: re.traceSpan.BatchInfo(), Credentials: re,
+	}
+	caller.CommandOrigin = replica.CommandOrigin{
+		RelayNode: re.conn.key.relayNode, ClientAddress: re.conn.peer.Address, Credential: re.conn.peer.CertSerial,
+	}
+	caller.IsThrottled = caller.RateQuota > 0 &&
+		re.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, re.server.clocks.Mono.Now())
 	re.registerInFlight()
 	err := re.leadership.Submit(re.ctx, caller, re.command, done)
 	if err != nil {

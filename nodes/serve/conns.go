@@ -180,7 +180,8 @@ func (r *connRegistry) retainRequestRate(c *clientConn) {
 	if c.requestRate.perSecond == 0 {
 		return
 	}
-	maps.DeleteFunc(r.closedConnRequestRates, func(_ string, l principalLoad) bool { return l.totalRate.valueAt(at) < rateIncrementPerEvent/10 })
+	maps.DeleteFunc(r.closedConnRequestRates,
+		func(_ string, l principalLoad) bool { return l.totalRate.valueAt(at) < rateIncrementPerEvent/10 })
 	if r.closedConnRequestRates == nil {
 		r.closedConnRequestRates = map[string]principalLoad{}
 	}

@@ -24,7 +24,9 @@ func explainLock(q *request) {
 		lock.Path = q.readPath
 	}
 	r, rulesPath := v.RulesOf(q.readPath)
-	out := &lockstepv1.Explanation{ReadInfo: v.readInfo, Rules: protoconv.Rules(rulesPath, r), Lock: protoconv.Lock(&lock, v.logTime, v.IsLease)}
+	out := &lockstepv1.Explanation{
+		ReadInfo: v.readInfo, Rules: protoconv.Rules(rulesPath, r), Lock: protoconv.Lock(&lock, v.logTime, v.IsLease),
+	}
 	q.addContentionStats(out.GetLock())
 	var mentioned []engine.SessionID
 	mention := func(id engine.SessionID) {
@@ -67,7 +69,9 @@ func explainLock(q *request) {
 }
 
 // collectLockDetails gathers the input for describe.Lock.
-func (re *request) collectLockDetails(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks) describe.LockDetails {
+func (re *request) collectLockDetails(
+	x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks,
+) describe.LockDetails {
 	facts := describe.LockDetails{Explanation: x, Neighbors: neighbors, Principal: re.Principal(), IsOperator: re.isOperator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)

@@ -81,7 +81,8 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 
 type callerContextKey struct{}
 
-// Context derives a context that is also canceled when the caller is closed, with a cause that wraps ErrCallerClosed. The caller must be from
+// Context derives a context that is also canceled when the caller is closed, with a cause that wraps
+// ErrCallerClosed. The caller must be from
 // Admit. Passing the context to Handle saves deriving one for each request.
 func (c *Caller) Context(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, callerContextKey{}, c))

@@ -46,7 +46,8 @@ func (re *request) auditIfForbidden(rejected *engine.Rejected) {
 		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
-		Action: audit.ActionRejected, Principal: re.Principal(), Path: cmp.Or(path, re.readPath), Reason: rejected.Detail, RelayNode: re.conn.key.relayNode,
+		Action: audit.ActionRejected, Principal: re.Principal(), Path: cmp.Or(path, re.readPath),
+		Reason: rejected.Detail, RelayNode: re.conn.key.relayNode,
 		Address: re.conn.peer.Address, Credential: re.conn.peer.CertSerial,
 	}
 	if !re.conn.isRelayed {
@@ -112,7 +113,9 @@ func (s *Server) searchAllAuditLogs(
 		}
 		requested[node] = true
 		s.peerRPC.SendRequest(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
-			onResult := auditSearchResult{node: node, problem: r.GetProblem().GetDetail(), searchTime: time.Duration(r.GetHistory().GetSearchTimeNs())}
+			onResult := auditSearchResult{
+				node: node, problem: r.GetProblem().GetDetail(), searchTime: time.Duration(r.GetHistory().GetSearchTimeNs()),
+			}
 			onResult.matches = audit.ResultFromProto(r.GetHistory())
 			if r.GetHistory() == nil && onResult.problem == "" {
 				onResult.problem = "no response"

@@ -52,7 +52,9 @@ var (
 )
 
 func newInbox(peer transport.Peer) *gatewayInbox {
-	in := &gatewayInbox{peer: peer, submitLock: make(chan struct{}, 1), eventArrivedCh: make(chan struct{}, 1), pendingByID: map[uint64]*pendingCall{}}
+	in := &gatewayInbox{
+		peer: peer, submitLock: make(chan struct{}, 1), eventArrivedCh: make(chan struct{}, 1), pendingByID: map[uint64]*pendingCall{},
+	}
 	in.ctx, in.cancel = context.WithCancelCause(context.Background())
 	return in
 }

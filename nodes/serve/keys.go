@@ -65,7 +65,8 @@ func (c *keyChangeRequest) waitInQueue() (proposed bool) {
 	if queue == nil {
 		return false
 	}
-	c.leadership.ConfirmWithQuorum(false /* urgent */, func(readIndex uint64, err error) { // the next commit confirms the leadership at no extra cost
+	// the next commit confirms the leadership at no extra cost
+	c.leadership.ConfirmWithQuorum(false /* urgent */, func(readIndex uint64, err error) {
 		if err == nil {
 			c.server.replica.AfterApplied(readIndex, func() { c.isQuorumChecked.Store(true) })
 		}

@@ -36,7 +36,9 @@ func (s *Server) Lag() ReplicationLag {
 func (s *Server) lastKnownLag() ReplicationLag {
 	syncedAt, _ := s.freshnessTracker.lastSync()
 	committed := max(s.lag.highestLeaderCommit(), s.raft.CommitIndex())
-	lag := ReplicationLag{EntriesBehind: committed - min(committed, s.replica.AppliedIndex()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs)}
+	lag := ReplicationLag{
+		EntriesBehind: committed - min(committed, s.replica.AppliedIndex()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs),
+	}
 	if !syncedAt.monoTime.IsZero() {
 		lag.SinceUpToDate = s.elapsedSince(syncedAt)
 	}

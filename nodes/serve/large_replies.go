@@ -71,7 +71,8 @@ func (re *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
 	return prepaid, true
 }
 
-// respondToLargeRead sends a reply that may be large. The node prepares one such reply at a time per caller, and maxConcurrentLargeReplies in total,
+// respondToLargeRead sends a reply that may be large. The node prepares one such reply at a time per
+// caller, and maxConcurrentLargeReplies in total,
 // round-robin among principals. prepaid is the estimate from reserveCPUTime.
 func (re *request) respondToLargeRead(prepaid time.Duration) {
 	s := re.server
@@ -81,7 +82,10 @@ func (re *request) respondToLargeRead(prepaid time.Duration) {
 		re.refundCPUTime(prepaid)
 		return
 	}
-	re.timeSlice = &cpuTimeSlice{largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: re.Principal(), startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid}
+	re.timeSlice = &cpuTimeSlice{
+		largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: re.Principal(),
+		startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid,
+	}
 	if !re.isOperator() {
 		re.timeSlice.account = re.conn.usageAccount
 	}

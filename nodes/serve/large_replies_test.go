@@ -102,13 +102,17 @@ func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
 // reads are rejected until it drains the backlog. Other principals are unaffected.
 func TestUnreadResponseMemoryIsLimited(t *testing.T) {
 	r, path, _ := newReplicaWithMaxHolders(t)
-	s := &Server{replica: r, clocks: clocks.AllMonotonic(), accessControl: everyoneIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies())}
+	s := &Server{
+		replica: r, clocks: clocks.AllMonotonic(), accessControl: everyoneIsOperator{},
+		largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()),
+	}
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
 	sendRead := func(principal string) *lockstepv1.Problem {
 		account := shares.RefAccount(principal)
 		in, out := io.Pipe()
 		t.Cleanup(func() { in.Close() })
-		c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewMeteredWriter(out, maxUnsentBytes, newResponseBytesTracker(account))})
+		c := s.newCaller(&clientConn{usageAccount: account},
+			writerSink{transport.NewMeteredWriter(out, maxUnsentBytes, newResponseBytesTracker(account))})
 		q := newTestRequest(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
 		responded, r := make(chan struct{}), *q.spec
 		r.handler = func(q *request) {

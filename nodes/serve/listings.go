@@ -37,7 +37,8 @@ func (re *request) newReadView() *readView {
 	filtered, clocks := re.server.replica.View().FilterFor(re.Principal()), re.server.replica.WallClockMap()
 	v := &readView{FilteredView: filtered, logTime: filtered.Time(), readInfo: &lockstepv1.ReadInfo{
 		Node: re.server.identity.Node, Position: protoconv.Position(positionAfterEntry(filtered.Index())),
-		Linearizable: re.leadership != nil, StalenessNs: int64(re.actualStaleness), Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(re.readPath, "/")),
+		Linearizable: re.leadership != nil, StalenessNs: int64(re.actualStaleness),
+		Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(re.readPath, "/")),
 	}}
 	if re.leadership != nil {
 		v.logTime = max(v.logTime, re.leadership.Now())

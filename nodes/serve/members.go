@@ -21,7 +21,8 @@ func changeMember(q *request) {
 			}
 			q.server.writeAuditRecord(audit.Record{
 				Address: q.conn.peer.Address, Credential: q.conn.peer.CertSerial, Host: change.GetHost(),
-				Action: audit.ActionMembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, RelayNode: q.conn.key.relayNode,
+				Action: audit.ActionMembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(),
+				Reason: what, RelayNode: q.conn.key.relayNode,
 			})
 		}
 		if err != nil {

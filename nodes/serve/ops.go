@@ -110,7 +110,8 @@ func (s *Server) refConnForStream(ctx context.Context, in *peers.InboundStream) 
 			Principal: h.GetRelayedPrincipal(), Address: h.GetRelayedAddress(),
 			CertSerial: h.GetRelayedSerial(), IssuedAt: time.Unix(h.GetRelayedIssuedS(), 0),
 		}
-		return s.clientConns.refConn(connKey{relayNode: h.GetFromNode(), connID: h.GetRelayedConnection(), principal: client.Principal}, client, in.UsageAccount)
+		return s.clientConns.refConn(connKey{relayNode: h.GetFromNode(), connID: h.GetRelayedConnection(), principal: client.Principal},
+			client, in.UsageAccount)
 	}
 	c := s.clientConns.refConn(connKey{directConn: in.Conn, principal: in.Peer.Principal}, in.Peer, in.UsageAccount)
 	c.cleanupOnce.Do(func() { context.AfterFunc(ctx, func() { s.clientConns.removeIfUnused(c) }) })

@@ -18,7 +18,8 @@ import (
 func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	in, out := io.Pipe()
 	server := &Server{
-		identity: NodeIdentity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
+		identity: NodeIdentity{Node: "n1"}, logger: slog.New(slog.DiscardHandler),
+		largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
 	}
 	server.clocks.Mono = clockwork.NewFakeClock()
 	var reported []string

@@ -23,10 +23,12 @@ const (
 	// passwordRecheckInterval is how often password expiry is rechecked, in case the wall clock jumps.
 	passwordRecheckInterval = time.Minute
 
-	wrongPasswordMessage = "the password is wrong, revoked, or belongs to another user; ask an operator for a new one (`lockstep passwords issue`)"
+	wrongPasswordMessage = "the password is wrong, revoked, or belongs to another user; " +
+		"ask an operator for a new one (`lockstep passwords issue`)"
 	// cannotCheckPasswordMessage is the error message used when the node cannot check passwords. It omits node names
 	// because it is sent to unauthenticated clients.
-	cannotCheckPasswordMessage = "this node cannot check passwords and permissions because it cannot reach a leader: the cluster has no quorum, is electing " +
+	cannotCheckPasswordMessage = "this node cannot check passwords and permissions because it cannot reach a leader: " +
+		"the cluster has no quorum, is electing " +
 		"a leader, or is unreachable from this node; try again or use another node; with a client certificate, `lockstep status` and " +
 		"`lockstep ui` show which nodes are down"
 )
@@ -67,7 +69,8 @@ func (s *Server) verifyPassword(attempt loginAttempt) (transport.Peer, error) {
 		return transport.Peer{}, notPermittedError(wrongPasswordMessage)
 	}
 	peer := transport.Peer{
-		Principal: p.Principal, Address: attempt.address, Transport: transport.TCP, CertSerial: passwordSerialPrefix + p.ID, IssuedAt: time.Unix(p.Issued, 0),
+		Principal: p.Principal, Address: attempt.address, Transport: transport.TCP,
+		CertSerial: passwordSerialPrefix + p.ID, IssuedAt: time.Unix(p.Issued, 0),
 	}
 	if err := s.checkPasswordUsable(list, p.ID, peer); err != nil {
 		return transport.Peer{}, notPermittedError(err.Error())
@@ -94,7 +97,9 @@ func (s *Server) refreshACL(ctx context.Context) error {
 	}
 	_ = s.syncWithLeader()
 	if syncedAt, _ := s.freshnessTracker.lastSync(); syncedAt.monoTime.Before(began) {
-		return &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(minLoginSyncInterval), Detail: cannotCheckPasswordMessage}}
+		return &ProblemError{&lockstepv1.Problem{
+			Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(minLoginSyncInterval), Detail: cannotCheckPasswordMessage,
+		}}
 	}
 	return nil
 }

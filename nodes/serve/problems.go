@@ -40,7 +40,9 @@ func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 
 // resourceExhaustedProblem returns the problem for a principal that has reached a limit.
 func resourceExhaustedProblem(err error) *lockstepv1.Problem {
-	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(resourceExhaustedRetryDelay), Detail: err.Error()}
+	return &lockstepv1.Problem{
+		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(resourceExhaustedRetryDelay), Detail: err.Error(),
+	}
 }
 
 func (s *Server) problemWithLeader(code lockstepv1.Code, detail string) *lockstepv1.Problem {

@@ -53,7 +53,9 @@ type pushFixture struct {
 }
 
 func newPushFixture() pushFixture {
-	return pushFixture{&Server{sessionPusher: sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}}, fairshare.New(fairshare.DefaultLimits(), neverOperator)}
+	return pushFixture{&Server{
+		sessionPusher: sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}},
+	}, fairshare.New(fairshare.DefaultLimits(), neverOperator)}
 }
 
 func (p pushFixture) newSubscribedCaller() (*Caller, *recordingSink) {

@@ -33,7 +33,9 @@ func TestGatewayRejectionsUseQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, in := &Server{clocks: clocks.AllMonotonic(), accessControl: nobodyIsOperator{}}, newInbox(transport.Peer{Principal: "p"})
 		s.acl.Store(&cachedACL{ACL: authz.ACL{Quotas: []authz.Quota{{Principal: "p", Requests: 10}}}})
-		c := s.newCaller(&clientConn{key: connKey{principal: "p"}, usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")}, in)
+		c := s.newCaller(&clientConn{
+			key: connKey{principal: "p"}, usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p"),
+		}, in)
 		c.gatewayInbox = in
 		for range 10 {
 			assert.NoError(t, c.ChargeRequest())

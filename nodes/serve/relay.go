@@ -60,7 +60,11 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 		c.usageAccount.AdjustUsage(fairshare.ResourceRelayStreams, -1)
 		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, s.identity.Node+" cannot reach the leader "+node+": "+err.Error())
 	}
-	return &leaderRelay{targetNode: node, outbound: out, writer: transport.NewMeteredWriter(out.Stream, relaySendBufferBytes, newRelayBytesTracker(c.usageAccount))}, nil
+	return &leaderRelay{
+			targetNode: node, outbound: out,
+			writer: transport.NewMeteredWriter(out.Stream, relaySendBufferBytes, newRelayBytesTracker(c.usageAccount)),
+		},
+		nil
 }
 
 // isRelayStale reports whether the leader is no longer the relay's target. The target cannot be relied

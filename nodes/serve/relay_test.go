@@ -20,7 +20,9 @@ import (
 // unreachablePeers is a network on which no stream can be opened.
 type unreachablePeers struct{ PeerManager }
 
-func (unreachablePeers) OpenStream(context.Context, string, lockstepv1.Hello_Kind, transport.StreamPurpose, *lockstepv1.Hello) (*peers.OutboundStream, error) {
+func (unreachablePeers) OpenStream(
+	context.Context, string, lockstepv1.Hello_Kind, transport.StreamPurpose, *lockstepv1.Hello,
+) (*peers.OutboundStream, error) {
 	return nil, transport.ErrConnLost
 }
 
@@ -47,9 +49,13 @@ func TestRelayClosesOnlyOnLeaderChange(t *testing.T) {
 			"a request":              func(c *Caller) { _ = c.relayToLeader(t.Context(), []byte("x")) },
 		} {
 			stream := new(resetRecordingStream)
-			r := &leaderRelay{targetNode: "n2", outbound: &peers.OutboundStream{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relaySendBufferBytes)}
+			r := &leaderRelay{
+				targetNode: "n2", outbound: &peers.OutboundStream{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relaySendBufferBytes),
+			}
 			s := &Server{raft: &fakeLeaderRaft{leader: leader}, relays: map[*leaderRelay]struct{}{r: {}}, leaderChangedCh: make(chan struct{})}
-			notice(&Caller{server: s, leaderRelay: r, conn: &clientConn{usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")}})
+			notice(&Caller{
+				server: s, leaderRelay: r, conn: &clientConn{usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")},
+			})
 			assert.Equal(t, ends, stream.wasReset, "after %s, with the leader %q", name, leader)
 			r.close()
 		}
@@ -61,7 +67,8 @@ func TestRelayClosesOnlyOnLeaderChange(t *testing.T) {
 func TestRelayedHeartbeatOverLimitIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent bytes.Buffer
-		s, account := &Server{raft: &fakeLeaderRaft{}, clocks: clocks.AllMonotonic()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
+		s := &Server{raft: &fakeLeaderRaft{}, clocks: clocks.AllMonotonic()}
+		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 		c := s.newCaller(&clientConn{usageAccount: account, isRelayed: true}, writerSink{transport.NewFrameWriter(&sent, maxUnsentBytes)})
 		defer c.sink.disconnect(io.ErrClosedPipe)
 		for range cap(c.readSlots) {

@@ -22,7 +22,8 @@ func (c *Caller) WriteBugReport(w io.Writer, abort func()) error {
 // permissions against the last known ACL, like a stale read.
 func (s *Server) sendBugReport(w io.Writer, client *transport.Peer) error {
 	_ = s.syncWithLeader()
-	if syncedAt, _ := s.freshnessTracker.lastSync(); syncedAt.monoTime.IsZero() { // its snapshot may predate the ACL and treat everyone as an operator
+	// its snapshot may predate the ACL and treat everyone as an operator
+	if syncedAt, _ := s.freshnessTracker.lastSync(); syncedAt.monoTime.IsZero() {
 		return &ProblemError{s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf(
 			"%s has not caught up since it started, so it cannot check operator permissions; "+
 				"collect its log and metrics instead", s.identity.Node))}
@@ -51,7 +52,9 @@ func (s *Server) sendBugReport(w io.Writer, client *transport.Peer) error {
 // need a quorum.
 func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 	view := s.replica.View().Unfiltered()
-	query := engine.WaitGraphQuery{Prefix: "/", MaxTrees: maxWaitTrees, Now: view.Time(), IgnoredPaths: s.alertIgnoredPaths, Throttle: func() {}}
+	query := engine.WaitGraphQuery{
+		Prefix: "/", MaxTrees: maxWaitTrees, Now: view.Time(), IgnoredPaths: s.alertIgnoredPaths, Throttle: func() {},
+	}
 	if leadership := s.leaderTracker.Current(); leadership != nil {
 		query.Now = max(query.Now, leadership.Now())
 		query.Pollers = s.tryLockTracker.ActivePollers(query.Now)

@@ -228,7 +228,8 @@ func (re *request) awaitLeadership() *leadership.Leadership {
 // startTraceSpan starts tracing a command on the leader.
 func (re *request) startTraceSpan() {
 	if re.command != nil {
-		re.traceSpan = re.server.tracer.StartRequest(re.frame, re.command, spans.Caller{Principal: re.Principal(), RelayNode: re.conn.key.relayNode})
+		re.traceSpan = re.server.tracer.StartRequest(re.frame, re.command,
+			spans.Caller{Principal: re.Principal(), RelayNode: re.conn.key.relayNode})
 	}
 }
 

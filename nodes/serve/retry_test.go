@@ -27,16 +27,18 @@ func TestRetryTracksLostResponse(t *testing.T) {
 		// inDoubt is the value passed to the last attempt.
 		inDoubt bool
 	}{
-		"success after an election":    {attempts: []error{noLeader, nil}},
-		"rejection after an election":  {attempts: []error{noLeader, rejected, nil}, want: rejected},
-		"no leader":                    {attempts: []error{noLeader}, want: noLeader},
-		"problem that is not retried":  {attempts: []error{busy, nil}, want: busy},
-		"problem that is also retried": {retry: RetryPolicy{ExtraRetryCodes: []lockstepv1.Code{busy.Problem.GetCode()}}, attempts: []error{busy, nil}},
-		"lost, then success":           {attempts: []error{ErrCallerClosed, nil}, inDoubt: true},
-		"lost, then rejected":          {attempts: []error{unknown, noLeader, rejected}, want: &InDoubtError{rejected}, inDoubt: true},
-		"lost, then no leader":         {attempts: []error{context.Canceled, noLeader}, want: &InDoubtError{noLeader}, inDoubt: true},
-		"lost, then another error":     {attempts: []error{ErrCallerClosed, io.EOF}, want: &InDoubtError{io.EOF}, inDoubt: true},
-		"lost read, then rejected":     {retry: RetryPolicy{ReadOnly: true}, attempts: []error{ErrCallerClosed, rejected}, want: rejected},
+		"success after an election":   {attempts: []error{noLeader, nil}},
+		"rejection after an election": {attempts: []error{noLeader, rejected, nil}, want: rejected},
+		"no leader":                   {attempts: []error{noLeader}, want: noLeader},
+		"problem that is not retried": {attempts: []error{busy, nil}, want: busy},
+		"problem that is also retried": {
+			retry: RetryPolicy{ExtraRetryCodes: []lockstepv1.Code{busy.Problem.GetCode()}}, attempts: []error{busy, nil},
+		},
+		"lost, then success":       {attempts: []error{ErrCallerClosed, nil}, inDoubt: true},
+		"lost, then rejected":      {attempts: []error{unknown, noLeader, rejected}, want: &InDoubtError{rejected}, inDoubt: true},
+		"lost, then no leader":     {attempts: []error{context.Canceled, noLeader}, want: &InDoubtError{noLeader}, inDoubt: true},
+		"lost, then another error": {attempts: []error{ErrCallerClosed, io.EOF}, want: &InDoubtError{io.EOF}, inDoubt: true},
+		"lost read, then rejected": {retry: RetryPolicy{ReadOnly: true}, attempts: []error{ErrCallerClosed, rejected}, want: rejected},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := test.retry

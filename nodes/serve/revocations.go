@@ -113,7 +113,8 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 		}
 	}
 	for c, connections := range s.peers.ConnectionsByCredential() {
-		add(credentialOf(transport.Peer{Principal: c.Principal, CertSerial: c.Serial, IssuedAt: time.Unix(c.IssuedAtUnix, 0)}), connections, false /* own */)
+		add(credentialOf(transport.Peer{Principal: c.Principal, CertSerial: c.Serial, IssuedAt: time.Unix(c.IssuedAtUnix, 0)}),
+			connections, false /* own */)
 	}
 	slices.SortFunc(out.GetCredentials(), func(a, b *lockstepv1.Credential) int {
 		return cmp.Or(cmp.Compare(b.GetConnections(), a.GetConnections()), cmp.Compare(b.GetIssued(), a.GetIssued()))

@@ -16,7 +16,9 @@ import (
 
 func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server := &Server{logger: slog.New(slog.DiscardHandler), largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{}}
+		server := &Server{
+			logger: slog.New(slog.DiscardHandler), largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
+		}
 		server.clocks.Mono = clockwork.NewFakeClock()
 		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 		proceed := make(chan struct{})

@@ -45,7 +45,8 @@ func checkSearch(m searchFields, order protoreflect.Enum, hasCursor bool) error 
 		return fmt.Errorf("a search can skip at most %d matches: narrow it, or use the default order with `after`", maxSearchOffset)
 	}
 	return cmp.Or(
-		checkTextField("client to search for", m.GetClient(), lockpath.MaxBytes), checkTextField("host to search for", m.GetHost(), lockpath.MaxBytes),
+		checkTextField("client to search for", m.GetClient(), lockpath.MaxBytes),
+		checkTextField("host to search for", m.GetHost(), lockpath.MaxBytes),
 	)
 }
 
@@ -83,7 +84,9 @@ func (re *request) newSearcher() *search.Searcher {
 	if re.leadership != nil {
 		info.visibility, info.now = re.newVisibilityFilter(), re.server.clocks.Mono.Now()
 	}
-	return &search.Searcher{View: re.view.FilteredView, ReadTime: re.view.logTime, LeaderInfo: info, OnRecordScanned: re.timeSlice.stepAndMaybeYield}
+	return &search.Searcher{
+		View: re.view.FilteredView, ReadTime: re.view.logTime, LeaderInfo: info, OnRecordScanned: re.timeSlice.stepAndMaybeYield,
+	}
 }
 
 func searchLocks(q *request) {

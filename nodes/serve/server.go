@@ -206,7 +206,8 @@ func New(deps Deps) *Server {
 		peers:             deps.Peers, membership: deps.Membership, accessControl: deps.AccessControl,
 		clocks: deps.Clocks, logger: deps.Logger, auditLog: deps.AuditLog, stopCh: deps.StopCh,
 		startBootTimeNs: int64(deps.Clocks.Boot()), certificates: deps.Certificates, includeStatusCounts: deps.IncludeStatusCounts,
-		freeDiskBytes: deps.FreeDiskBytes, heartbeatTimeout: deps.HeartbeatTimeout, splitBrainMonitor: deps.SplitBrainMonitor, tracer: deps.Tracer,
+		freeDiskBytes: deps.FreeDiskBytes, heartbeatTimeout: deps.HeartbeatTimeout,
+		splitBrainMonitor: deps.SplitBrainMonitor, tracer: deps.Tracer,
 		relays: map[*leaderRelay]struct{}{}, leaderChangedCh: make(chan struct{}),
 		largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()), backupLock: make(chan struct{}, 1), onPanic: deps.OnPanic,
 		writeBugReport: deps.WriteBugReport, requestMeter: deps.RequestMeter, healthProblems: deps.HealthProblems,
@@ -275,7 +276,9 @@ func (s *Server) NewWelcome() *lockstepv1.Welcome {
 	if leader.GetNode() == s.identity.Node && s.cluster.NotReadyReason() != nil {
 		leader = nil
 	}
-	return &lockstepv1.Welcome{Leader: leader, Members: s.clusterMembers(), LoadLevel: s.clientConns.loadLevel(), Federation: s.federationName()}
+	return &lockstepv1.Welcome{
+		Leader: leader, Members: s.clusterMembers(), LoadLevel: s.clientConns.loadLevel(), Federation: s.federationName(),
+	}
 }
 
 // ConnectionCounts returns the number of direct and relayed client connections that have open streams or

@@ -18,8 +18,10 @@ import (
 var requestSpecs = map[protoreflect.Name]*requestSpec{
 	// Sessions.
 	"open_session": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkOpenSession},
-	"bind_session": {access: accessBySecret, execMode: execOnLeader, cost: costSessionBinding, handler: bindSession, validate: checkBindSession},
-	"end_session":  {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
+	"bind_session": {
+		access: accessBySecret, execMode: execOnLeader, cost: costSessionBinding, handler: bindSession, validate: checkBindSession,
+	},
+	"end_session": {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
 	"send_heartbeats": {
 		access: accessEachBoundSession, execMode: execOnLeaderNoWait, cost: costHeartbeat, handler: handleHeartbeats, validate: checkHeartbeats,
 	},
@@ -50,11 +52,13 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	"await_lease": {access: accessBySecret, execMode: execOnLeader, cost: costSessionBinding, handler: awaitLease, validate: checkLeaseSecret},
 
 	// Rate limits and runs. Like releases, finish_run requests may overdraw the quota.
-	"take_permits":  {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"reset_limiter": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkResetLimiter},
-	"start_run":     {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"finish_run":    {access: accessAnyPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
-	"delete_run":    {access: accessPrivilegedNoSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"take_permits": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"reset_limiter": {
+		access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkResetLimiter,
+	},
+	"start_run":  {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"finish_run": {access: accessAnyPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
+	"delete_run": {access: accessPrivilegedNoSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"get_run": {
 		access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getRun, validate: checkGetRun,
 	},
@@ -69,7 +73,8 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	// Read-only queries.
 	"get_lock": {access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getLock},
 	"list_locks": {
-		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listLocks, validate: checkListLocks,
+		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
+		handler: listLocks, validate: checkListLocks,
 	},
 	"list_waiters": {
 		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
@@ -92,17 +97,21 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	},
 
 	// Cluster status and administration.
-	"get_status":    {access: accessAnyClient, execMode: execAfterQuorumProbe, cost: costLargeRead, handler: getStatus},
-	"get_cluster":   {access: accessAnyClient, execMode: execAfterStatusRefresh, cost: costLargeRead, handler: getClusterStatus},
-	"init_cluster":  {access: accessOperatorOnly, execMode: execOnAnyNode, cost: costNormal, handler: initCluster},
-	"list_members":  {access: accessAnyClient, execMode: execLinearizable, cost: costNormal, handler: listMembers},
-	"change_member": {access: accessOperatorOnly, execMode: execOnLeader, cost: costNormal, handler: changeMember, validate: checkChangeMember},
-	"get_acl":       {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getACL, validate: checkGetACL},
-	"set_acl":       {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: setACL},
+	"get_status":   {access: accessAnyClient, execMode: execAfterQuorumProbe, cost: costLargeRead, handler: getStatus},
+	"get_cluster":  {access: accessAnyClient, execMode: execAfterStatusRefresh, cost: costLargeRead, handler: getClusterStatus},
+	"init_cluster": {access: accessOperatorOnly, execMode: execOnAnyNode, cost: costNormal, handler: initCluster},
+	"list_members": {access: accessAnyClient, execMode: execLinearizable, cost: costNormal, handler: listMembers},
+	"change_member": {
+		access: accessOperatorOnly, execMode: execOnLeader, cost: costNormal, handler: changeMember, validate: checkChangeMember,
+	},
+	"get_acl": {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getACL, validate: checkGetACL},
+	"set_acl": {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: setACL},
 
 	// Federation management.
-	"get_routes":       {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getRoutes},
-	"get_range":        {access: accessOperatorOnly, execMode: execLinearizable, cost: costLargeRead, handler: getRange, validate: checkGetRange},
+	"get_routes": {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getRoutes},
+	"get_range": {
+		access: accessOperatorOnly, execMode: execLinearizable, cost: costLargeRead, handler: getRange, validate: checkGetRange,
+	},
 	"init_routes":      {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"set_clusters":     {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 	"set_routes":       {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
@@ -179,9 +188,11 @@ const maxDiskIDBytes = 64
 func checkChangeMember(f *lockstepv1.ClientFrame) error {
 	m := f.GetChangeMember()
 	return cmp.Or(
-		checkTextField("node name", m.GetNode(), engine.MaxNodeNameBytes), checkTextField("old node name", m.GetReplacedNode(), engine.MaxNodeNameBytes),
+		checkTextField("node name", m.GetNode(), engine.MaxNodeNameBytes),
+		checkTextField("old node name", m.GetReplacedNode(), engine.MaxNodeNameBytes),
 		checkTextField("leader name", m.GetExpectedLeader(), engine.MaxNodeNameBytes), checkTextField("host", m.GetHost(), engine.MaxHostBytes),
-		checkTextField("address", m.GetAddress(), maxAddressBytes), checkTextField("client description", m.GetClientLabel(), engine.MaxLabelBytes),
+		checkTextField("address", m.GetAddress(), maxAddressBytes),
+		checkTextField("client description", m.GetClientLabel(), engine.MaxLabelBytes),
 		checkTextField("disk ID", m.GetExpectedDiskId(), maxDiskIDBytes),
 	)
 }

@@ -26,12 +26,14 @@ func TestRequestTableIsComplete(t *testing.T) {
 		assert.Equal(t, r.execMode == execViaLog, protoconv.Command(frame) != nil, "the log decides commands, and only those")
 		assert.Equal(t, r.execMode == execAllowStale, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
 		if r.execMode == execViaLog || r.execMode == execOnLeader || r.execMode == execOnLeaderNoWait {
-			assert.NotContains(t, []accessPolicy{accessReadPrefix, accessReadLock, accessReadHistory}, r.access, "only reads are checked for these permissions")
+			assert.NotContains(t, []accessPolicy{accessReadPrefix, accessReadLock, accessReadHistory}, r.access,
+				"only reads are checked for these permissions")
 			assert.NotContains(t, []costClass{costLargeRead, costSessionState, costAuditSearch}, r.cost, "only reads are charged these costs")
 		}
 		names := r.execMode != execViaLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
 		assert.Equal(t, names, fields.ByName(r.pathField) != nil, "a read says which of its fields is the path")
-		assert.Equal(t, names && r.access != accessBoundSession, r.access == accessReadPrefix || r.access == accessReadLock || r.access == accessReadHistory,
+		assert.Equal(t, names && r.access != accessBoundSession, r.access == accessReadPrefix ||
+			r.access == accessReadLock || r.access == accessReadHistory,
 			"a read needs the permission to read its path")
 	})
 	assert.Len(t, requestSpecs, requestBodyOneof.Fields().Len(), "a row has no request")
@@ -73,7 +75,8 @@ func TestServiceMethodsMatchRequestSpecs(t *testing.T) {
 		}
 	}
 	assert.Equal(t, rows, methods, "each request has one method in client.proto")
-	assert.Equal(t, []protoreflect.Name{"Follow", "Watch", "Backup"}, streamed, "only Caller.NextEvent, Node.Watch and Caller.Backup have no row")
+	assert.Equal(t, []protoreflect.Name{"Follow", "Watch", "Backup"}, streamed,
+		"only Caller.NextEvent, Node.Watch and Caller.Backup have no row")
 }
 
 // forEachRequestType calls f with an empty request of each kind.
@@ -94,7 +97,8 @@ func TestRequestSessionID(t *testing.T) {
 	forEachRequestType(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
 		named := setSessionID(request, 7)
 		q, _ := parseFrame(frame, "")
-		if who := q.spec.access; who == accessBoundSession || q.command != nil && who != accessAnyPermission && who != accessSecretAndPermission && who != accessPrivilegedNoSession {
+		if who := q.spec.access; who == accessBoundSession ||
+			q.command != nil && who != accessAnyPermission && who != accessSecretAndPermission && who != accessPrivilegedNoSession {
 			require.True(t, named)
 			assert.EqualValues(t, 7, q.sessionID)
 		} else {

@@ -33,7 +33,9 @@ func newRequestFactory(t *testing.T) (stream func(ctx context.Context) *request)
 	s := &Server{accessControl: nobodyIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(1), clocks: clocks.AllMonotonic()}
 	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	return func(ctx context.Context) *request {
-		o := &request{ctx: ctx, Caller: s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})}
+		o := &request{
+			ctx: ctx, Caller: s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(io.Discard, maxUnsentBytes)}),
+		}
 		t.Cleanup(func() { o.sink.disconnect(io.ErrClosedPipe) })
 		return o
 	}
@@ -64,7 +66,9 @@ func TestCancelingDoesNotBypassCPUThrottle(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			q := newRequestFactory(t)(ctx)
-			q.spec = &requestSpec{cost: class, execMode: execAfterStatusRefresh, handler: func(*request) { t.Errorf("cost %d: the read ran", class) }}
+			q.spec = &requestSpec{cost: class, execMode: execAfterStatusRefresh, handler: func(*request) {
+				t.Errorf("cost %d: the read ran", class)
+			}}
 			fresh := make(chan struct{})
 			q.server.statusCache.refreshDoneCh = fresh
 			go func() { // exceed the CPU limit after reserveCPUTime has returned

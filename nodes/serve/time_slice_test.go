@@ -36,6 +36,7 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 			require.False(t, served["busy"].Load(), "one principal's unfinished responses would pile up")
 		}
 		work.chargeAndRelease()
-		require.InDelta(t, 15, account.CPUDebtDelay(clock.Now()).Seconds(), 0.1, "20 s for each second, less the burst and the time that has passed")
+		require.InDelta(t, 15, account.CPUDebtDelay(clock.Now()).Seconds(), 0.1,
+			"20 s for each second, less the burst and the time that has passed")
 	})
 }

@@ -20,7 +20,9 @@ type visibilityFilter struct {
 }
 
 func (c *Caller) newVisibilityFilter() visibilityFilter {
-	return visibilityFilter{principal: c.Principal(), canSeeTotals: c.conn.permissions(c.server).Allows(authz.Read, "/"), isOperator: c.isOperator()}
+	return visibilityFilter{
+		principal: c.Principal(), canSeeTotals: c.conn.permissions(c.server).Allows(authz.Read, "/"), isOperator: c.isOperator(),
+	}
 }
 
 // canSeeConnectionsOf reports whether the caller may see a principal's addresses, credentials and request rates.

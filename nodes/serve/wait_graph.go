@@ -13,7 +13,10 @@ const defaultWaitTrees, maxWaitTrees = 50, 500
 
 func getWaitGraph(q *request) {
 	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultWaitTrees), maxWaitTrees)
-	query := engine.WaitGraphQuery{Prefix: q.readPath, MaxTrees: int(limit), Now: q.view.logTime, IgnoredPaths: q.server.alertIgnoredPaths, Throttle: q.timeSlice.stepAndMaybeYield}
+	query := engine.WaitGraphQuery{
+		Prefix: q.readPath, MaxTrees: int(limit), Now: q.view.logTime, IgnoredPaths: q.server.alertIgnoredPaths,
+		Throttle: q.timeSlice.stepAndMaybeYield,
+	}
 	if q.leadership != nil {
 		query.Pollers = q.server.tryLockTracker.ActivePollers(q.view.logTime)
 	}

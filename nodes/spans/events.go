@@ -93,6 +93,7 @@ func (t *Tracer) emitWaitSpan(ev *engine.Event, outcome string) {
 // emitSpan emits a span that ends at ev.
 func (t *Tracer) emitSpan(name string, ev *engine.Event, outcome string, more trace.SpanStartOption) {
 	now := t.clocks.Wall()
-	attributes := trace.WithAttributes(attrKeyPath.String(ev.Path), attribute.Stringer("lockstep.mode", ev.Mode), attrKeyOutcome.String(outcome))
+	attributes := trace.WithAttributes(attrKeyPath.String(ev.Path), attribute.Stringer("lockstep.mode", ev.Mode),
+		attrKeyOutcome.String(outcome))
 	t.startSpan(decodeSpanContext(ev.Source), name, now.Add(-ev.Time.Sub(ev.StartedAt)), attributes, more).End(trace.WithTimestamp(now))
 }

@@ -86,8 +86,10 @@ func TestTraceAndLinkSurviveLeaderChange(t *testing.T) {
 		queue := r.requireSingleSpan(t, traceIDFromContext(second), "lockstepd.queue")
 		assert.InDelta(t, 60, queue.EndTime().Sub(queue.StartTime()).Seconds(), 5)
 		require.Len(t, queue.Links(), 1)
-		assert.Equal(t, r.requireSingleSpan(t, traceIDFromContext(first), "lockstep.acquire").SpanContext().SpanID(), queue.Links()[0].SpanContext.SpanID())
-		assert.Contains(t, r.requireSingleSpan(t, traceIDFromContext(first), "lockstepd.grant").Attributes(), attribute.String("lockstep.outcome", "released"))
+		assert.Equal(t, r.requireSingleSpan(t, traceIDFromContext(first), "lockstep.acquire").SpanContext().SpanID(),
+			queue.Links()[0].SpanContext.SpanID())
+		assert.Contains(t, r.requireSingleSpan(t, traceIDFromContext(first), "lockstepd.grant").Attributes(),
+			attribute.String("lockstep.outcome", "released"))
 		raft := r.requireSingleSpan(t, traceIDFromContext(second), "lockstepd.raft")
 		assert.Equal(t, r.requireSingleSpan(t, traceIDFromContext(second), "lockstepd.batch").EndTime(), raft.StartTime())
 		assert.GreaterOrEqual(t, raft.EndTime().Sub(raft.StartTime()), 2*time.Millisecond)

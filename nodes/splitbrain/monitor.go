@@ -141,7 +141,9 @@ func (m *Monitor) RecordDuplicateProcess(node string, process uint64, host strin
 // RecordStaleDisk records that a member's disk is missing acknowledged data. The finding is cleared when the
 // member rejoins or the disk is removed from the configuration.
 func (m *Monitor) RecordStaleDisk(node, disk string) {
-	m.addEvidenceAndLog(candidateFinding{Finding: Finding{KindCopiedDisk, node, node + " was started on an old copy of its disk"}, staleDiskID: disk})
+	m.addEvidenceAndLog(candidateFinding{
+		Finding: Finding{KindCopiedDisk, node, node + " was started on an old copy of its disk"}, staleDiskID: disk,
+	})
 }
 
 // RecordRivalCluster records that a process belongs to another cluster of the same name, and that both clusters have a leader.

@@ -20,7 +20,8 @@ import (
 type Options struct {
 	// Mutants lists the mutants to enable. DisabledOracles lists the oracles to skip.
 	Mutants, DisabledOracles []string
-	// MaxSearchSteps is the maximum number of steps in each oracle search. A search that exceeds it is undecided. 0 means oracle.DefaultMaxSteps.
+	// MaxSearchSteps is the maximum number of steps in each oracle search. A search that exceeds it is
+	// undecided. 0 means oracle.DefaultMaxSteps.
 	MaxSearchSteps int
 	// LogOutput receives the logs of nodes and clients. It may be nil.
 	LogOutput io.Writer
@@ -68,7 +69,10 @@ type Result struct {
 // available. The oracles are skipped if the run itself is broken.
 func Check(log *history.Log, p plan.Plan, reported runner.RunResult, opts Options) *Result {
 	start := time.Now() //nolint:forbidigo // measures wall-clock time
-	res := &Result{Plan: p, Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, History: log, RunnerResult: reported, Assessments: map[string]oracle.Assessment{}}
+	res := &Result{
+		Plan: p, Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, History: log,
+		RunnerResult: reported, Assessments: map[string]oracle.Assessment{},
+	}
 	res.Counts = countEvents(log.Lines)
 	res.Counts.OverlappingGrants = oracle.CountOverlaps(log)
 	res.Counts.FaultTime, res.Counts.CheckedFaultTime = oracle.MeasureFaultTime(log)

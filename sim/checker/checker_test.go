@@ -36,7 +36,9 @@ func TestSavedHistoryGivesSameVerdict(t *testing.T) {
 	}{
 		{"a grant", "step c1/w1 acquire keep=10ms\n", checker.Options{}, checker.OK},
 		{"nothing", "", checker.Options{AllowPartialWorkload: true}, checker.Vacuous},
-		{"no oracles", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowPartialWorkload: true, DisabledOracles: history.OracleNames()}, checker.Vacuous},
+		{"no oracles", "step c1/w1 acquire keep=10ms\n", checker.Options{
+			AllowPartialWorkload: true, DisabledOracles: history.OracleNames(),
+		}, checker.Vacuous},
 		{"an idle session", "step c1/w1 open\n", checker.Options{}, checker.OK},
 		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{}, checker.Vacuous},
 		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{AllowPartialWorkload: true}, checker.OK},

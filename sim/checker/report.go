@@ -59,7 +59,9 @@ var notCheckedReasons = map[string]string{
 // Report returns the result in serializable form.
 func (re *Result) Report() Report {
 	r := Report{
-		Outcome: re.Verdict, Run: RunInfo{Header: re.History.Header(), Complete: re.isHistoryComplete(), Events: len(re.History.Lines), Counts: re.Counts},
+		Outcome: re.Verdict, Run: RunInfo{
+			Header: re.History.Header(), Complete: re.isHistoryComplete(), Events: len(re.History.Lines), Counts: re.Counts,
+		},
 	}
 	r.Run.Plan = "" // the plan is long and is already in the history
 	if n := r.Run.Events; n > 0 {
@@ -134,7 +136,8 @@ func (r RunInfo) writeText(b *strings.Builder, name string) {
 		b.WriteString(", incomplete")
 	}
 	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d rejected)\n",
-		formatCount(r.Operations, "operation"), r.UnknownOutcomes, formatCount(r.Grants, "grant"), formatCount(r.QueuedRequests, "wait"), formatCount(r.ExpiredSessions, "expiry"),
+		formatCount(r.Operations, "operation"), r.UnknownOutcomes, formatCount(r.Grants, "grant"),
+		formatCount(r.QueuedRequests, "wait"), formatCount(r.ExpiredSessions, "expiry"),
 		formatCount(r.LeaderTerms, "leadership"), formatCount(r.Faults, "fault"), formatCount(r.Writes, "guarded write"), r.RejectedWrites)
 	if len(r.Mutants) > 0 {
 		fmt.Fprintf(b, "mutants: %s\n", strings.Join(r.Mutants, ", "))

@@ -36,7 +36,9 @@ func (d *Disk) currentStorage() *fileStorage {
 func (s *fileStorage) copyTo(dev *device) *fileStorage {
 	c := newFileStorage(dev)
 	for loc, file := range s.dirTable.visible {
-		copied := &inode{visibleData: bytes.Clone(file.visibleData), durableData: bytes.Clone(file.visibleData), allocatedBytes: file.allocatedBytes}
+		copied := &inode{
+			visibleData: bytes.Clone(file.visibleData), durableData: bytes.Clone(file.visibleData), allocatedBytes: file.allocatedBytes,
+		}
 		c.dirTable.visible[loc], c.dirTable.durable[loc] = copied, copied
 	}
 	c.metaFile.visible, c.metaFile.durable = s.metaFile.visible.clone(), s.metaFile.visible.clone()

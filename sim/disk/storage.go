@@ -116,7 +116,8 @@ func (s *fileStorage) corruptByte(dataKind CorruptTarget) string {
 	}
 	var candidates []candidate
 	for _, dir := range []string{logDir, snapshotDir} {
-		if dir == logDir && dataKind != CorruptAny && dataKind != CorruptLog || dir == snapshotDir && dataKind != CorruptAny && dataKind != CorruptSnapshots {
+		if dir == logDir && dataKind != CorruptAny && dataKind != CorruptLog ||
+			dir == snapshotDir && dataKind != CorruptAny && dataKind != CorruptSnapshots {
 			continue
 		}
 		for _, name := range s.dirTable.list(dir) {

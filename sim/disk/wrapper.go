@@ -46,6 +46,7 @@ func (w *logWrapper) IsMonotonic() bool { return w.inner.IsMonotonic() }
 func (w *logWrapper) FirstIndex() (uint64, error) {
 	return runStoreValueCall(w.handle, w.inner.FirstIndex)
 }
+
 func (w *logWrapper) LastIndex() (uint64, error) {
 	return runStoreValueCall(w.handle, w.inner.LastIndex)
 }

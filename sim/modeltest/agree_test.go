@@ -229,7 +229,8 @@ func requireSameReads(t *testing.T, where string, rng *rand.Rand, e *engine.Engi
 		require.Equal(t, historyconv.Convert[history.SessionInfo](s), info, where)
 		require.Equal(t, historyconv.Convert[[]history.Grant](e.SessionGrants(s.ID)), grants, where)
 		require.Equal(t, historyconv.Convert[[]history.Waiter](e.SessionWaiters(s.ID)), waits, where)
-		require.Equal(t, historyconv.Convert[[]history.WaitOutcome](e.SessionWaitOutcomes(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
+		require.Equal(t, historyconv.Convert[[]history.WaitOutcome](e.SessionWaitOutcomes(s.ID)),
+			append([]history.WaitOutcome(nil), ended...), where)
 	}
 	modelSessions, _ := m.Sessions(0, 0)
 	require.Equal(t, sessions, modelSessions, where)

@@ -147,7 +147,9 @@ func (g *logGenerator) nextCommand() engine.Command {
 			Principal: g.principalOf(client), Label: pickOne(g, "", "l"), EnclosingOwners: g.randomOuterOwners(),
 		}
 	case n < 19:
-		return &engine.Unresponsive{Term: g.mostlyCurrentTerm(), Session: client.session, HeartbeatAge: time.Duration(1 + g.rng.Int64N(int64(4*time.Second)))}
+		return &engine.Unresponsive{
+			Term: g.mostlyCurrentTerm(), Session: client.session, HeartbeatAge: time.Duration(1 + g.rng.Int64N(int64(4*time.Second))),
+		}
 	case n < 22:
 		return &engine.Alive{Term: g.mostlyCurrentTerm(), Session: client.session}
 	case n < 24:
@@ -297,7 +299,8 @@ func (g *logGenerator) setRules(r engine.Request) engine.Command {
 	for *c == (engine.SetRules{Request: r, Path: c.Path}) {
 		c.Hierarchy = pickOne(g, engine.SwitchUnchanged, engine.SwitchOn, engine.SwitchOn, engine.SwitchOff)
 		c.Policy = pickOne(g, 0, 0, engine.PolicyFIFO, engine.PolicyPriority, engine.PolicyHybrid, engine.PolicyDeadline, engine.PolicyRandom)
-		c.DeadlockScheme = pickOne(g, 0, 0, engine.SchemeTimeout, engine.SchemeDetect, engine.SchemeDetect, engine.SchemeDetect, engine.SchemeWaitDie, engine.SchemeWoundWait,
+		c.DeadlockScheme = pickOne(g, 0, 0, engine.SchemeTimeout, engine.SchemeDetect, engine.SchemeDetect,
+			engine.SchemeDetect, engine.SchemeWaitDie, engine.SchemeWoundWait,
 			engine.SchemeWoundWait, engine.SchemeOrdered)
 		c.AgingStep = pickOne(g, 0, 0, time.Millisecond, time.Second)
 		c.Seed = pickOne(g, 0, 0, g.rng.Uint64())

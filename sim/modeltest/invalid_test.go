@@ -52,8 +52,9 @@ func (g *logGenerator) invalidCommand(client *testClient) engine.Command {
 	case 0:
 		return &engine.OpenSession{
 			SecretHash: secretHash(client.name), TTL: pickOne(g, 0, time.Second, 10*time.Second, 25*time.Hour),
-			Grace: pickOne(g, 0, 198019801, 198019802, 10*time.Second), Principal: pickOne(g, g.principalOf(client), "mallory", strings.Repeat("x", 257)),
-			Label: pickOne(g, "", strings.Repeat("x", 257)),
+			Grace:     pickOne(g, 0, 198019801, 198019802, 10*time.Second),
+			Principal: pickOne(g, g.principalOf(client), "mallory", strings.Repeat("x", 257)),
+			Label:     pickOne(g, "", strings.Repeat("x", 257)),
 		}
 	case 1, 2:
 		r.Session = engine.SessionID(g.rng.IntN(12))
@@ -69,7 +70,9 @@ func (g *logGenerator) invalidCommand(client *testClient) engine.Command {
 	case 5:
 		return &engine.Cancel{Request: r, TargetSequence: pickOne(g, 0, r.Sequence, r.Sequence+70, 1<<63)}
 	case 6:
-		return &engine.Unresponsive{Term: g.mostlyCurrentTerm(), Session: engine.SessionID(g.rng.IntN(12)), HeartbeatAge: pickOne(g, 0, -1, 25*time.Hour)}
+		return &engine.Unresponsive{
+			Term: g.mostlyCurrentTerm(), Session: engine.SessionID(g.rng.IntN(12)), HeartbeatAge: pickOne(g, 0, -1, 25*time.Hour),
+		}
 	default:
 		return &engine.BecomeLeader{Node: pickOne(g, "", "n1", strings.Repeat("n", 129)), Term: g.mostlyCurrentTerm()}
 	}

@@ -21,7 +21,9 @@ func (g *logGenerator) changeKeys(client *testClient) *engine.ChangeKeys {
 	if len(g.sentKeyCommands) > 0 && g.oneIn(6) {
 		return pickOne(g, g.sentKeyCommands[max(0, len(g.sentKeyCommands)-pickOne(g, 2, 40)):]...)
 	}
-	c := &engine.ChangeKeys{SecretHash: secretHash(fmt.Sprint("k", len(g.sentKeyCommands))), Principal: g.principalOf(client), Label: pickOne(g, "", "l")}
+	c := &engine.ChangeKeys{
+		SecretHash: secretHash(fmt.Sprint("k", len(g.sentKeyCommands))), Principal: g.principalOf(client), Label: pickOne(g, "", "l"),
+	}
 	chosen := pickOne(g, g.paths...)
 	for _, path := range slices.Sorted(slices.Values(append([]string{"/k", "/k/1", "/k/2", "/k/1/1"}, g.paths...))) {
 		if path == chosen && !g.oneIn(8) || strings.Count(path, "/") == strings.Count(chosen, "/") && g.oneIn(4) {

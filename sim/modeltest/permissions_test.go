@@ -85,7 +85,9 @@ func (g *logGenerator) malformedACL(r engine.Request) engine.Command {
 		c.ACL.Rules = []authz.Rule{rule, rule}
 	case 1:
 		// JSON can only represent valid UTF-8.
-		c.ACL.Rules = []authz.Rule{{Principal: pickOne(g, "", "*p", "p"), Path: strings.ToValidUTF8(g.edgeCasePath(), "//"), Permissions: authz.Read}}
+		c.ACL.Rules = []authz.Rule{
+			{Principal: pickOne(g, "", "*p", "p"), Path: strings.ToValidUTF8(g.edgeCasePath(), "//"), Permissions: authz.Read},
+		}
 	case 2:
 		c.ACL.Rules = []authz.Rule{{Principal: "p", Path: "/a"}}
 	case 3:

@@ -23,7 +23,9 @@ func (g *logGenerator) rateOrRunCommand(client *testClient) (c engine.Command) {
 	case n < 14:
 		c = g.startRun(client)
 	default:
-		take := &engine.TakePermits{Principal: g.principalOf(client), RequestHash: secretHash(fmt.Sprint(len(g.sentRecordCommands))), Wait: g.randomWait()}
+		take := &engine.TakePermits{
+			Principal: g.principalOf(client), RequestHash: secretHash(fmt.Sprint(len(g.sentRecordCommands))), Wait: g.randomWait(),
+		}
 		if g.oneIn(8) {
 			take.Peek, take.Wait = true, pickOne(g, 0, 0, 0, take.Wait)
 		}
@@ -83,7 +85,8 @@ func (g *logGenerator) randomRateLimit() engine.RateLimit {
 // startRun generates a StartRun command, usually with a valid grant.
 func (g *logGenerator) startRun(client *testClient) *engine.StartRun {
 	c := &engine.StartRun{
-		Principal: g.principalOf(client), Path: pickOne(g, g.paths...), ID: g.randomRunID(), Token: g.recentToken(), NonceHash: fmt.Sprint(g.rng.IntN(12)),
+		Principal: g.principalOf(client), Path: pickOne(g, g.paths...), ID: g.randomRunID(),
+		Token: g.recentToken(), NonceHash: fmt.Sprint(g.rng.IntN(12)),
 		Host: client.name, Retry: g.oneIn(3), Rerun: g.oneIn(6), RetentionMs: pickOne[uint64](g, 0, 0, 0, 1, 2500, 20_000),
 	}
 	for s := range g.currentEngine().View().Sessions(0) {
@@ -132,7 +135,9 @@ func TestProp_ModelAgreesOnRecords(t *testing.T) {
 	}
 	coverage := make(map[string]int)
 	for seed := range uint64(140) {
-		checkModelMatchesEngine(t, 50_000+seed, commandMix{aclOneIn: []int{0, 0, 0, 4, 4, 20, 20}[seed%7], rangeMoveOneIn: []int{0, 3}[seed%2], leaseOneIn: 6, recordOneIn: 2}, coverage)
+		checkModelMatchesEngine(t, 50_000+seed, commandMix{
+			aclOneIn: []int{0, 0, 0, 4, 4, 20, 20}[seed%7], rangeMoveOneIn: []int{0, 3}[seed%2], leaseOneIn: 6, recordOneIn: 2,
+		}, coverage)
 	}
 	for commands, responses := range map[string]string{
 		"take-permits reset-limiter start-run finish-run delete-run": "forbidden moved moving",

@@ -32,7 +32,8 @@ func (g *logGenerator) routingCommand(r engine.Request) engine.Command {
 	switch n := g.rng.IntN(20); {
 	case table == nil || n == 0:
 		return pickOne[engine.Command](g,
-			&engine.RequireRoutes{Federation: name, Cluster: "a"}, &engine.InitRoutes{Request: r, Federation: name, Cluster: pickOne(g, "a", "a", "")})
+			&engine.RequireRoutes{Federation: name, Cluster: "a"},
+			&engine.InitRoutes{Request: r, Federation: name, Cluster: pickOne(g, "a", "a", "")})
 	case len(table.Routes) == 0 && g.oneIn(4):
 		return &engine.ActivateCluster{Request: r, Table: *table, NewFederation: true, OldClusterStopped: g.oneIn(2), Token: g.recentToken()}
 	case len(table.Clusters) == 1 || n == 1:
@@ -42,7 +43,9 @@ func (g *logGenerator) routingCommand(r engine.Request) engine.Command {
 		}
 	case n < 6 || !table.Active && g.oneIn(2):
 		if table.Active == g.oneIn(8) {
-			return &engine.ActivateCluster{Request: r, Table: g.modifiedRouteTable(*table, name), OldClusterStopped: !g.oneIn(3), Token: g.recentToken()}
+			return &engine.ActivateCluster{
+				Request: r, Table: g.modifiedRouteTable(*table, name), OldClusterStopped: !g.oneIn(3), Token: g.recentToken(),
+			}
 		}
 		return &engine.SetRoutes{Request: r, Table: g.modifiedRouteTable(*table, name)}
 	case slices.ContainsFunc(table.Routes, table.IsMoveTarget) && g.oneIn(2):
@@ -137,7 +140,9 @@ func (g *logGenerator) randomRange(table *routes.Table) routes.Range {
 func (g *logGenerator) modifiedRouteTable(table routes.Table, federation string) routes.Table {
 	owner := func() string { return pickOne(g, "a", pickOne(g, table.Clusters...).Name) }
 	if len(table.Routes) == 0 || g.oneIn(6) {
-		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Version: pickOne(g, 0, uint64(g.recentToken()))}}
+		table.Routes = routes.Routes{
+			{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Version: pickOne(g, 0, uint64(g.recentToken()))},
+		}
 	}
 	table.Routes = table.Routes.WithRoute(routes.Route{
 		Range: g.randomRange(&table), Cluster: owner(), Version: uint64(g.recentToken()), SourceCluster: pickOne(g, "", "b"),
@@ -182,7 +187,8 @@ func TestProp_ModelAgreesOnRoutes(t *testing.T) {
 	}
 	coverage := make(map[string]int)
 	for seed := range uint64(80) {
-		checkModelMatchesEngine(t, 40_000+seed, commandMix{aclOneIn: []int{0, 0, 0, 20}[seed%4], leaseOneIn: 12, keyOneIn: 12, rangeMoveOneIn: 3}, coverage)
+		checkModelMatchesEngine(t, 40_000+seed,
+			commandMix{aclOneIn: []int{0, 0, 0, 20}[seed%4], leaseOneIn: 12, keyOneIn: 12, rangeMoveOneIn: 3}, coverage)
 	}
 	for commands, responses := range map[string]string{
 		"acquire acquire-lease change-keys":                                               "moved moving cross-shard spread-root",
@@ -207,7 +213,8 @@ func TestProp_ModelAgreesOnDrains(t *testing.T) {
 	}
 	coverage := make(map[string]int)
 	for seed := range uint64(150) {
-		checkModelMatchesEngine(t, 45_000+seed, commandMix{leaseOneIn: 12, recordOneIn: 30, rangeMoveOneIn: 10, onlyDrainCommands: true}, coverage)
+		checkModelMatchesEngine(t, 45_000+seed, commandMix{leaseOneIn: 12, recordOneIn: 30, rangeMoveOneIn: 10, onlyDrainCommands: true},
+			coverage)
 	}
 	assert.Positive(t, coverage["wait-ended for moved"])
 }

@@ -14,7 +14,8 @@ var auditActionsByChange = map[history.ChangeKind][]audit.Action{
 	history.ChangeGranted: {audit.ActionGranted}, history.ChangeConverted: {audit.ActionConverted},
 	history.ChangeRevoking: {audit.ActionRevoking}, history.ChangeOrphaned: {audit.ActionLeftLocked},
 	history.ChangeValueSet: {audit.ActionValueSet}, history.ChangeValueCleared: {audit.ActionValueCleared},
-	history.ChangeRulesSet: {audit.ActionPolicySet}, history.ChangeACLSet: {audit.ActionPermissionsSet}, history.ChangeRoutesSet: {audit.ActionRoutesSet},
+	history.ChangeRulesSet: {audit.ActionPolicySet}, history.ChangeACLSet: {audit.ActionPermissionsSet},
+	history.ChangeRoutesSet:  {audit.ActionRoutesSet},
 	history.ChangeGrantEnded: {audit.ActionReleased, audit.ActionRevoked}, // a voluntary release may follow a revocation
 	history.ChangeQueued:     {audit.ActionLeaseQueued},                   // leases only
 }
@@ -71,7 +72,9 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 	}
 	for n, c := range e.Runs {
 		pos := history.Position{Index: e.Index, Ordinal: uint32(len(e.Changes) + n + 1)}
-		d := expectedAuditRecord{Change: history.Change{Position: pos, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, runAction: audit.ActionRunRepeated}
+		d := expectedAuditRecord{
+			Change: history.Change{Position: pos, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, runAction: audit.ActionRunRepeated,
+		}
 		if c.Deleted {
 			d.runAction = audit.ActionRunDeleted
 		}
@@ -116,9 +119,10 @@ func (ch *Checker) CheckAuditProgress(node string, index uint64) {
 
 // firstIndexAfter returns the index in expected of the first change after a position.
 func (a *auditTracker) firstIndexAfter(index uint64, n uint32) int {
-	pos, found := slices.BinarySearchFunc(a.expected, history.Position{Index: index, Ordinal: n}, func(d expectedAuditRecord, p history.Position) int {
-		return d.Position.Compare(p)
-	})
+	pos, found := slices.BinarySearchFunc(a.expected, history.Position{Index: index, Ordinal: n},
+		func(d expectedAuditRecord, p history.Position) int {
+			return d.Position.Compare(p)
+		})
 	if found {
 		pos++
 	}
@@ -128,7 +132,8 @@ func (a *auditTracker) firstIndexAfter(index uint64, n uint32) int {
 // checkAuditComplete checks that a node has audited the first count expected changes.
 func (ch *Checker) checkAuditComplete(node string, count int) {
 	if next := ch.auditLogs.nextExpectedByNode[node]; next < count {
-		ch.reportViolation(history.OracleAuditLog, "AuditLogIsComplete", "audit log on %s is missing %d changes without reporting a gap, starting with: %v",
+		ch.reportViolation(history.OracleAuditLog, "AuditLogIsComplete",
+			"audit log on %s is missing %d changes without reporting a gap, starting with: %v",
 			node, count-next, ch.auditLogs.expected[next].Change)
 		ch.auditLogs.nextExpectedByNode[node] = count
 	}

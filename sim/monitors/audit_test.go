@@ -27,13 +27,17 @@ func newAuditFixture() (*Checker, []audit.Record) {
 		at := audit.Position{Epoch: 1, Index: index, Ordinal: 1}
 		return audit.Record{Position: at, Action: action, Session: 7, Principal: "ci", Path: path, Token: token}
 	}
-	return i, []audit.Record{record(2, audit.ActionSessionOpened, "", 0), record(4, audit.ActionGranted, "/a", 9), record(5, audit.ActionExpired, "/a", 9)}
+	return i, []audit.Record{
+		record(2, audit.ActionSessionOpened, "", 0), record(4, audit.ActionGranted, "/a", 9), record(5, audit.ActionExpired, "/a", 9),
+	}
 }
 
 func TestAuditOracleDetectsViolations(t *testing.T) {
 	type records = []audit.Record
 	gap := func(after, through uint64) audit.Record {
-		return audit.Record{Action: audit.ActionGap, GapAfterPosition: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
+		return audit.Record{
+			Action: audit.ActionGap, GapAfterPosition: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"},
+		}
 	}
 	for name, c := range map[string]struct {
 		wantRule string

@@ -96,7 +96,8 @@ func (ch *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
 func (ch *Checker) checkDialBackoff(n *raftNode, peer string) {
 	now := ch.now()
 	recent := slices.DeleteFunc(n.rejectionTimes[peer], func(at time.Duration) bool { return now-at > dialRejectionWindow })
-	ch.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v", n.name, peer, len(recent),
+	ch.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v",
+		n.name, peer, len(recent),
 		dialRejectionWindow)
 	n.rejectionTimes[peer] = append(recent, now)
 }

@@ -175,7 +175,8 @@ func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 			needed = e.entryID
 		}
 	}
-	ch.require(ruleCommittedEntriesSurvive, needed == entryID{}, "%s deleted %v in term %d, with a snapshot at %d", n.name, needed, n.term, n.snapshot.index)
+	ch.require(ruleCommittedEntriesSurvive, needed == entryID{}, "%s deleted %v in term %d, with a snapshot at %d",
+		n.name, needed, n.term, n.snapshot.index)
 	if n.startCount == 0 && len(n.log) == 0 {
 		n.lastStoredEntry = entryID{} // Raft has not read the log yet
 	}

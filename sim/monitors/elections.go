@@ -54,7 +54,8 @@ func (ch *Checker) observeVoteStored(n *raftNode, vote voteKey) {
 func (ch *Checker) checkVoteGranted(n *raftNode, candidate string, request raftMessage) {
 	lastEntry, durable := n.votesCast[voteKey{request.term, candidate}]
 	ch.require(ruleVoteIsDurable, durable, "%s voted for %s in term %d without persisting the vote", n.name, candidate, request.term)
-	ch.require(ruleVoteRequiresUpToDateLog, !request.lastEntry.isOlderThan(lastEntry), "%s, whose log ends at %v, voted for %s, whose log ends at %v",
+	ch.require(ruleVoteRequiresUpToDateLog, !request.lastEntry.isOlderThan(lastEntry),
+		"%s, whose log ends at %v, voted for %s, whose log ends at %v",
 		n.name, lastEntry, candidate, request.lastEntry)
 	ch.checkVoteTermAfterRestart(n, request.term)
 	ch.checkVoteLogAfterRestart(n, candidate, request.lastEntry)
@@ -85,7 +86,8 @@ func (ch *Checker) checkVoteRequest(n *raftNode, request raftMessage) {
 func (n *raftNode) recordLeaderLossReport(report voteKey) {
 	n.leaderLossReports[report] = true
 	own := voteKey{report.term, n.name}
-	if !n.leaderLossReports[own] && (n.hasMajority(n.latestConfig(), n.leaderLossReports, report.term) || n.hasMajority(n.latestConfig().previous, n.leaderLossReports, report.term)) {
+	if !n.leaderLossReports[own] && (n.hasMajority(n.latestConfig(), n.leaderLossReports, report.term) ||
+		n.hasMajority(n.latestConfig().previous, n.leaderLossReports, report.term)) {
 		n.leaderLossReports[own] = true
 		n.preVoteExemptions++
 	}
@@ -102,10 +104,13 @@ func (ch *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 		return t
 	}
 	_, votedForSelf := n.votesCast[voteKey{term, n.name}]
-	elected := n.latestConfig().majoritySatisfies(func(node string) bool { return node == n.name && votedForSelf || n.votesReceived[voteKey{term, node}] })
+	elected := n.latestConfig().majoritySatisfies(func(node string) bool {
+		return node == n.name && votedForSelf || n.votesReceived[voteKey{term, node}]
+	})
 	ch.require(ruleOneLeaderPerTerm, elected, "%s became leader in term %d without durable votes from a majority", n.name, term)
 	if last := c.committedEntries[c.commitIndex]; last != nil && last.commitTerm < term {
-		ch.require(ruleCommittedEntriesSurvive, n.hasEntry(last.entryID), "%s became leader in term %d without the committed %v", n.name, term, last.entryID)
+		ch.require(ruleCommittedEntriesSurvive, n.hasEntry(last.entryID),
+			"%s became leader in term %d without the committed %v", n.name, term, last.entryID)
 	}
 	n.hasBeenLeader = true
 	c.leaderTerms[term] = &leaderTerm{leader: n, configAtElection: n.latestConfig(), matchIndex: map[string]uint64{}}

@@ -61,7 +61,8 @@ func (ch *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
 	case is(raftwire.ErrTransferStuck):
 		isExpected = n.hasBeenLeader && ch.now()-n.startedAt >= stuckTransferTimeout
 	case is(raftwire.ErrSnapshotLoop):
-		isExpected = slices.ContainsFunc(slices.Collect(maps.Values(n.snapshotInstallCounts)), func(times int) bool { return times >= maxSnapshotInstalls })
+		isExpected = slices.ContainsFunc(slices.Collect(maps.Values(n.snapshotInstallCounts)),
+			func(times int) bool { return times >= maxSnapshotInstalls })
 	case is(raftwire.ErrDiskStalled):
 		isExpected = faults.WasDelayed
 	case is(identity.ErrRolledBack):

@@ -107,7 +107,8 @@ func (ch *Checker) observeIdentityStored(n *raftNode, value []byte) {
 		return // a node with a corrupt identity fails to start
 	}
 	previous := n.ownDisk
-	ch.require(ruleDiskBelongsToOneCluster, (previous.Disk == "" || stored.Disk == previous.Disk) && (previous.Cluster == "" || stored.Cluster == previous.Cluster),
+	ch.require(ruleDiskBelongsToOneCluster, (previous.Disk == "" || stored.Disk == previous.Disk) &&
+		(previous.Cluster == "" || stored.Cluster == previous.Cluster),
 		"%s changed its identity from %v to %v", n.name, previous, stored)
 	n.ownDisk = stored.diskRecord
 	n.isMarkedStale = stored.Outdated != ""
@@ -130,7 +131,8 @@ func (ch *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 			delete(n.peerDisksAtStartup, peer)
 			continue
 		}
-		ch.require(rulePeerRecordsNeverRegress, stored.isAtLeastAsRecentAs(previous), "%s stored record %v for %s, overwriting %v", n.name, stored, peer, previous)
+		ch.require(rulePeerRecordsNeverRegress, stored.isAtLeastAsRecentAs(previous),
+			"%s stored record %v for %s, overwriting %v", n.name, stored, peer, previous)
 	}
 }
 
@@ -138,7 +140,8 @@ func (ch *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 func (ch *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if loaded, ok := n.peerDisksAtStartup[peer]; ok {
 		sent := diskRecord{Disk: m.GetDiskId(), StartCount: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
-		ch.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded), "%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
+		ch.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded),
+			"%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
 	}
 }
 
@@ -146,7 +149,8 @@ func (ch *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.P
 func (ch *Checker) checkBootstrap(n *raftNode, initial *raftConfig) {
 	for _, m := range initial.servers {
 		_, agreed := n.cluster.lastIndexByDisk[m.disk]
-		ch.require(ruleDiskBelongsToOneCluster, agreed && n.ownDisk.Cluster != "", "%s bootstrapped a log before %s durably agreed", n.name, m.node)
+		ch.require(ruleDiskBelongsToOneCluster, agreed && n.ownDisk.Cluster != "",
+			"%s bootstrapped a log before %s durably agreed", n.name, m.node)
 	}
 }
 
@@ -168,7 +172,10 @@ func (ch *Checker) checkSentHandshake(n *raftNode, recipient string, handshake *
 
 func (n *raftNode) recordReceivedHandshake(end StreamEnd, handshake *lockstepv1.PeerHandshake) {
 	peer := end.PeerIdentity.Node
-	n.handshakesByConn[end.ConnID] = &peerHandshake{streamEnd: end, message: handshake, storedPeerDisk: n.peerDisks[peer], appliedConfigIndex: n.appliedConfigIndex, isPeerInLog: n.everHadMember(peer)}
+	n.handshakesByConn[end.ConnID] = &peerHandshake{
+		streamEnd: end, message: handshake, storedPeerDisk: n.peerDisks[peer], appliedConfigIndex: n.appliedConfigIndex,
+		isPeerInLog: n.everHadMember(peer),
+	}
 	for _, m := range handshake.GetMembers() {
 		n.membersReportedByPeers[m.GetNode()] = n.membersReportedByPeers[m.GetNode()] || m.GetNode() != peer
 	}
@@ -213,10 +220,12 @@ func (ch *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 		ch.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.membersReportedByPeers[peer],
 			"%s accepted %s, which neither its log nor a third node lists as a member", n.name, peer)
 	}
-	isCurrent := disk != m.storedPeerDisk.Disk || start > m.storedPeerDisk.StartCount || start == m.storedPeerDisk.StartCount && m.message.GetProcessId() == m.storedPeerDisk.ProcessID
+	isCurrent := disk != m.storedPeerDisk.Disk || start > m.storedPeerDisk.StartCount ||
+		start == m.storedPeerDisk.StartCount && m.message.GetProcessId() == m.storedPeerDisk.ProcessID
 	ch.require(ruleStaleDisksAreRejected, isCurrent, "%s accepted start count %d from %s, but had recorded another process at %d",
 		n.name, start, peer, m.storedPeerDisk.StartCount)
-	ch.require(ruleStaleDisksAreRejected, n.maxStartCountByDisk[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
+	ch.require(ruleStaleDisksAreRejected, n.maxStartCountByDisk[disk] >= start,
+		"%s accepted start count %d from %s before persisting it", n.name, start, peer)
 	ch.checkOwnDiskIsCurrent(n, peer, m.message.GetReceiverDiskState())
 	if !n.hasJoined {
 		n.hasJoined = true
@@ -233,7 +242,8 @@ func (n *raftNode) everHadMember(node string) bool {
 // checkOwnDiskIsCurrent checks that a node only proceeds if its disk is at least as recent as the peer's record of it.
 func (ch *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if m.GetDiskId() == n.ownDisk.Disk {
-		ch.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
+		ch.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount &&
+			m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
 			"%s kept running although %s recorded newer state for its disk: start %d, term %d, entry %d",
 			n.name, peer, m.GetStartCount(), m.GetTerm(), m.GetAckedIndex())
 	}
@@ -259,7 +269,8 @@ func (ch *Checker) checkRejoinWait(n *raftNode) {
 func (ch *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
 	if n.hadDataAtStartup {
 		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.reportedLowerTermFunc(term)) })
-		ch.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup", n.name, term, n.peerTerms)
+		ch.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup",
+			n.name, term, n.peerTerms)
 	}
 }
 

@@ -36,7 +36,9 @@ type sampleSeries struct{ process, kind string }
 
 // NewLeakCheck starts a leak check for the given numbers of nodes, unhealed nodes and client connections.
 func (ch *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
-	d := &LeakCheck{checker: ch, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[sampleSeries]leakcheck.Counts{}}
+	d := &LeakCheck{
+		checker: ch, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[sampleSeries]leakcheck.Counts{},
+	}
 	d.unitValues = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
 	for line := range strings.Lines(idleLimitsText) {
 		line, _, _ = strings.Cut(line, "#")

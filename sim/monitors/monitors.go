@@ -51,7 +51,9 @@ type Checker struct {
 
 // New returns a Checker with the named oracles disabled.
 func New(disabledOracles ...string) *Checker {
-	i := &Checker{disabledOracles: map[string]bool{}, eventCount: func() uint64 { return 0 }, report: Report{CheckCountByOracle: map[string]uint64{}}}
+	i := &Checker{
+		disabledOracles: map[string]bool{}, eventCount: func() uint64 { return 0 }, report: Report{CheckCountByOracle: map[string]uint64{}},
+	}
 	i.report.CheckCountByRule = map[string]uint64{}
 	i.findingCountByRule = map[string]int{}
 	i.now = func() time.Duration { return 0 }
@@ -98,7 +100,10 @@ func (ch *Checker) RecordNewEpoch() {
 func (ch *Checker) Report() Report {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	all := Report{Findings: slices.Clone(ch.report.Findings), CheckCountByOracle: maps.Clone(ch.report.CheckCountByOracle), CheckCountByRule: maps.Clone(ch.report.CheckCountByRule)}
+	all := Report{
+		Findings: slices.Clone(ch.report.Findings), CheckCountByOracle: maps.Clone(ch.report.CheckCountByOracle),
+		CheckCountByRule: maps.Clone(ch.report.CheckCountByRule),
+	}
 	for _, child := range ch.children {
 		childReport := child.Report()
 		all.Findings = append(all.Findings, childReport.Findings...)

@@ -32,6 +32,7 @@ func (ch *Checker) peerStreamMonitors(end StreamEnd) []streamMonitor {
 func (s *peerStreamMonitor) observeSent(payload []byte) {
 	s.observeMessage(payload, s.streamEnd.IsOpener)
 }
+
 func (s *peerStreamMonitor) observeReceived(payload []byte) {
 	s.observeMessage(payload, !s.streamEnd.IsOpener)
 }

@@ -111,7 +111,8 @@ func (ch *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess fun
 			return // the leader's disk has since been replaced
 		}
 		if change.IsLeaderTransfer {
-			ch.require(ruleMemberChangeIsCommitted, leader == change.Node, "%s confirmed a transfer to %s but is still the leader", leader, change.Node)
+			ch.require(ruleMemberChangeIsCommitted, leader == change.Node, "%s confirmed a transfer to %s but is still the leader",
+				leader, change.Node)
 			return
 		}
 		found := false
@@ -119,6 +120,7 @@ func (ch *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess fun
 			e := n.cluster.committedEntries[index]
 			found = e != nil && change.isReflectedIn(e.config)
 		}
-		ch.require(ruleMemberChangeIsCommitted, found, "%s confirmed %+v, but no configuration committed since the request reflects it", leader, change)
+		ch.require(ruleMemberChangeIsCommitted, found, "%s confirmed %+v, but no configuration committed since the request reflects it",
+			leader, change)
 	}
 }

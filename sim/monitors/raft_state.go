@@ -35,7 +35,8 @@ func (r *raftState) getOrCreateCluster(id string) *raftCluster {
 	if r.clustersByID[id] == nil {
 		r.clustersByID[id] = &raftCluster{
 			allEntries: map[entryID]*raftEntry{}, committedEntries: map[uint64]*raftEntry{}, leaderTerms: map[uint64]*leaderTerm{},
-			lastIndexByDisk: map[string]uint64{}, lastConfigByDisk: map[memberDisk]uint64{}, lastConfigByNode: map[string]uint64{}, lastConfigByAddress: map[string]uint64{},
+			lastIndexByDisk: map[string]uint64{}, lastConfigByDisk: map[memberDisk]uint64{},
+			lastConfigByNode: map[string]uint64{}, lastConfigByAddress: map[string]uint64{},
 		}
 	}
 	return r.clustersByID[id]

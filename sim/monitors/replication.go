@@ -28,7 +28,8 @@ func (ch *Checker) checkSentRaftRequest(n *raftNode, request raftMessage) {
 		ch.checkIsCommitted(n, "announces the commit of", request.commitIndex)
 		ch.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
 			"%s sent commit index %d in an append that ends at %d", n.name, request.commitIndex, request.lastEntry.index)
-		ch.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d", n.name, request.lastEntry, request.term)
+		ch.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d",
+			n.name, request.lastEntry, request.term)
 		if request.lastNonCommandEntry.index != 0 {
 			ch.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommandEntry] != nil,
 				"%s sent non-command %v before syncing it", n.name, request.lastNonCommandEntry)
@@ -60,7 +61,8 @@ func (ch *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingR
 	if !reply.success {
 		return
 	}
-	ch.require(ruleOldTermsAreRejected, !call.hasStaleTerm, "%s is in term %d, but accepted a request from %s for term %d", n.name, n.term, peer, call.term)
+	ch.require(ruleOldTermsAreRejected, !call.hasStaleTerm, "%s is in term %d, but accepted a request from %s for term %d",
+		n.name, n.term, peer, call.term)
 	switch call.kind {
 	case raftMsgAppend:
 		ch.checkTermIsDurable(n, call.term)
@@ -77,7 +79,8 @@ func (ch *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingR
 // if the follower has entered a later term, because a new leader may have overwritten the entries.
 func (ch *Checker) checkAckIsDurable(n *raftNode, leader string, call pendingRaftCall) {
 	if call.lastEntry.index > 0 && n.term <= call.term {
-		ch.require(ruleAckedEntriesAreDurable, n.hasEntry(call.lastEntry), "%s acknowledged %v to %s before syncing it", n.name, call.lastEntry, leader)
+		ch.require(ruleAckedEntriesAreDurable, n.hasEntry(call.lastEntry), "%s acknowledged %v to %s before syncing it",
+			n.name, call.lastEntry, leader)
 	}
 }
 
@@ -108,7 +111,8 @@ func (ch *Checker) RecordReportedTerm(node string, term uint64) {
 // Term 0 is treated as term 1, in which no votes are cast.
 func (ch *Checker) checkReportedTerm(n *raftNode, term uint64) {
 	ch.checkTermIsDurable(n, term)
-	ch.require(ruleTermNeverRegresses, max(term, 1) >= n.termAtStartup, "%s is in term %d, but had persisted term %d", n.name, term, n.termAtStartup)
+	ch.require(ruleTermNeverRegresses, max(term, 1) >= n.termAtStartup, "%s is in term %d, but had persisted term %d",
+		n.name, term, n.termAtStartup)
 }
 
 func (ch *Checker) checkTermIsDurable(n *raftNode, term uint64) {

@@ -30,7 +30,9 @@ func (ch *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) 
 		}
 	}
 	w := storeMonitor{ch, ch.recordDiskAtStartup(node, disk, snapshots, entries), disk}
-	return raftwire.Stores{Log: monitoredLogStore{s.Log, w}, Stable: monitoredStableStore{s.Stable, w}, Snapshots: monitoredSnapshotStore{s.Snapshots, w}}
+	return raftwire.Stores{
+		Log: monitoredLogStore{s.Log, w}, Stable: monitoredStableStore{s.Stable, w}, Snapshots: monitoredSnapshotStore{s.Snapshots, w},
+	}
 }
 
 // storeMonitor holds the state shared by a process's store wrappers.

@@ -60,7 +60,8 @@ func (m *tcpConnMonitor) checkStream(s *monitoredStream) {
 	f, id := s.flow, int(s.flow.streamID)
 	eofDelivered := f.outbound.hasEOF || f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame
 	resetDelivered := f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame || f.inbound.hasEOF && f.outbound.hasEOF
-	m.require(ruleFramesAreSentImmediately, f.outbound.creditUsed >= s.writes.byteCount && (!s.outPipe.writeClosed || eofDelivered) && (!s.resetLocally || resetDelivered),
+	m.require(ruleFramesAreSentImmediately, f.outbound.creditUsed >= s.writes.byteCount &&
+		(!s.outPipe.writeClosed || eofDelivered) && (!s.resetLocally || resetDelivered),
 		"stream %d has unsent data, EOF or reset (sent %d of %d bytes)", id, f.outbound.creditUsed, s.writes.byteCount)
 	if s.isFinished() {
 		delete(m.streamFlows, f.streamID)
@@ -76,13 +77,15 @@ func (m *tcpConnMonitor) checkStream(s *monitoredStream) {
 			"Write on stream %d is blocked with %d bytes of credit, without requesting more, or after a reset", id, f.outbound.remainingCredit())
 	}
 	if drained && f.inbound.isBlocked {
-		m.require(ruleCreditIsReturned, f.inbound.remainingCredit() > 0, "the peer waits for credit on stream %d, although all its data was read", id)
+		m.require(ruleCreditIsReturned, f.inbound.remainingCredit() > 0,
+			"the peer waits for credit on stream %d, although all its data was read", id)
 	}
 	limit := m.monitor.TCPConfig.MaxStreamWindow
 	if m.conn.Peer().Node == "" {
 		limit = m.monitor.TCPConfig.StreamWindow
 	}
-	m.require(ruleReceiveWindowIsBounded, f.inbound.creditGranted-s.reads.byteCount <= limit && (s.reads.byteCount > 0 || f.inbound.creditGranted == m.localWindow),
+	m.require(ruleReceiveWindowIsBounded, f.inbound.creditGranted-s.reads.byteCount <= limit &&
+		(s.reads.byteCount > 0 || f.inbound.creditGranted == m.localWindow),
 		"stream %d received credit for %d bytes, but only %d were read", id, f.inbound.creditGranted, s.reads.byteCount)
 }
 
@@ -91,7 +94,8 @@ func (m *tcpConnMonitor) checkConn(c *monitoredConn, now time.Time) {
 	m.checkStreamCredit(c)
 	idleTime, cfg := min(now.Sub(m.lastReceivedAt), m.monitor.TimeSinceResume()), m.monitor.TCPConfig
 	if m.isEncrypted {
-		idleTime = min(idleTime, m.monitor.TimeSinceFault(c.Peer())-postFaultGracePeriod) // the monitor cannot see partial TLS records, which count as activity
+		// the monitor cannot see partial TLS records, which count as activity
+		idleTime = min(idleTime, m.monitor.TimeSinceFault(c.Peer())-postFaultGracePeriod)
 	}
 	slack := cfg.KeepAlive + time.Millisecond // allow for the keepalive timer's granularity and for rounding
 	m.require(ruleIdlePeersArePinged, !m.isPongPending && (m.pingSent || idleTime <= cfg.KeepAlive+slack/2),
@@ -101,7 +105,8 @@ func (m *tcpConnMonitor) checkConn(c *monitoredConn, now time.Time) {
 }
 
 func (m *tcpConnMonitor) checkStreamCredit(c *monitoredConn) {
-	credit, offered, unaccepted := m.connFlow.outbound.remainingCredit(), m.connFlow.inbound.remainingCredit(), m.connFlow.inbound.creditUsed-c.acceptedCount
+	credit, offered := m.connFlow.outbound.remainingCredit(), m.connFlow.inbound.remainingCredit()
+	unaccepted := m.connFlow.inbound.creditUsed - c.acceptedCount
 	for _, s := range c.streams {
 		if !s.flow.sawOpenFrame {
 			credit--
@@ -110,7 +115,8 @@ func (m *tcpConnMonitor) checkStreamCredit(c *monitoredConn) {
 	counted := int(m.streamCredit.Int())
 	m.require(ruleCreditIsReturned, counted == credit, "the transport counts credit for %d streams, but has %d", counted, credit)
 	peerStreams, open := int(m.peerStreamCount.Int()), len(c.streams)+unaccepted
-	m.require(ruleCreditIsReturned, 0 <= peerStreams && peerStreams <= open, "the transport counts %d streams of the peer, but %d are open", peerStreams, open)
+	m.require(ruleCreditIsReturned, 0 <= peerStreams && peerStreams <= open,
+		"the transport counts %d streams of the peer, but %d are open", peerStreams, open)
 	if offered == 0 {
 		m.require(ruleCreditIsReturned, unaccepted > 0 || len(c.streams) >= m.monitor.TCPConfig.MaxStreams,
 			"the peer cannot open a stream although only %d are open", len(c.streams))
@@ -119,7 +125,8 @@ func (m *tcpConnMonitor) checkStreamCredit(c *monitoredConn) {
 	if c.Peer().Node == "" {
 		limit = min(limit, m.monitor.MaxUnacceptedStreams)
 	}
-	m.require(ruleReceiveWindowIsBounded, offered+unaccepted <= limit, "%d streams may wait to be accepted, more than %d", offered+unaccepted, limit)
+	m.require(ruleReceiveWindowIsBounded, offered+unaccepted <= limit, "%d streams may wait to be accepted, more than %d",
+		offered+unaccepted, limit)
 	if c.pendingAccepts > 0 {
 		m.require(ruleNoMissedWakeups, unaccepted == 0, "AcceptStream is blocked although %d streams have arrived", unaccepted)
 	}

@@ -120,7 +120,9 @@ func (d flowDirection) remainingCredit() int { return d.creditGranted - d.credit
 
 func (m *tcpConnMonitor) getOrCreateFlow(id uint32) *flowState {
 	if m.streamFlows[id] == nil {
-		m.streamFlows[id] = &flowState{streamID: id, inbound: flowDirection{creditGranted: m.localWindow}, outbound: flowDirection{creditGranted: m.peerWindow}}
+		m.streamFlows[id] = &flowState{
+			streamID: id, inbound: flowDirection{creditGranted: m.localWindow}, outbound: flowDirection{creditGranted: m.peerWindow},
+		}
 	}
 	return m.streamFlows[id]
 }

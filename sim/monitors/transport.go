@@ -253,7 +253,8 @@ func (c *monitoredConn) checkConnLossIsExplained(now time.Time) {
 		return // an abandoned dial does not notify the peer
 	}
 	// Allow for several idle timeouts, because the two ends may time out one after the other.
-	sinceFault, faultWindow := t.TimeSinceFault(c.Peer()), min(now.Sub(c.establishedAt)+t.TCPConfig.HandshakeTimeout, 3*t.TCPConfig.IdleTimeout+postFaultGracePeriod)
+	sinceFault := t.TimeSinceFault(c.Peer())
+	faultWindow := min(now.Sub(c.establishedAt)+t.TCPConfig.HandshakeTimeout, 3*t.TCPConfig.IdleTimeout+postFaultGracePeriod)
 	t.checker.require(ruleHealthyConnectionsStayOpen, sinceFault <= faultWindow,
 		"%s has lost its connection with %s, although no fault has affected them for %v: %v", t.Host, c.Peer().Address, sinceFault, cause)
 }

@@ -23,7 +23,8 @@ const (
 	// maxMutantsPerRun limits the mutants that share a run. Larger groups need fewer runs, but break the
 	// cluster so early that most of their mutants never take effect.
 	maxMutantsPerRun = 16
-	// If at most maxIsolatedMutants mutants remain after seedsBeforeIsolatedRuns seeds, each one is run separately, in case they mask each other.
+	// If at most maxIsolatedMutants mutants remain after seedsBeforeIsolatedRuns seeds, each one is run
+	// separately, in case they mask each other.
 	seedsBeforeIsolatedRuns, maxIsolatedMutants = 10, 4
 	// plansPerSeed is the number of stored plans to run between two random seeds. Stored plans are much shorter than generated ones.
 	plansPerSeed = 4
@@ -49,7 +50,9 @@ type Config struct {
 // It calls onCaught for each catch, never concurrently. If a run cannot start or ctx is canceled, it
 // returns the error along with the results so far.
 func RunUntilCaught(ctx context.Context, cfg Config, simulate swarm.SimulateFunc, onCaught func(Result)) (Report, error) {
-	h := &mutationTester{cfg: cfg, simulate: simulate, onCaught: onCaught, caughtByName: map[string]Result{}, baselineFailures: map[string]string{}}
+	h := &mutationTester{
+		cfg: cfg, simulate: simulate, onCaught: onCaught, caughtByName: map[string]Result{}, baselineFailures: map[string]string{},
+	}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(cfg.Workers)
 	var canceled error
@@ -169,7 +172,9 @@ func (t *mutationTester) confirmCatch(a mutantTrial, m catalog.Mutant, res *chec
 		return nil
 	}
 	if !t.caughtByName[m.Name].Caught {
-		t.caughtByName[m.Name] = Result{Mutant: m.Name, ExpectedCheck: m.CaughtBy, Caught: true, SeedsUntilCaught: a.seedNumber, ReplayFlags: a.replayFlags, Finding: finding}
+		t.caughtByName[m.Name] = Result{
+			Mutant: m.Name, ExpectedCheck: m.CaughtBy, Caught: true, SeedsUntilCaught: a.seedNumber, ReplayFlags: a.replayFlags, Finding: finding,
+		}
 		t.onCaught(t.caughtByName[m.Name])
 	}
 	return nil

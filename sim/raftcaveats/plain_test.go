@@ -227,7 +227,8 @@ func (n *plainNode) startWithStores(stores raftwire.Stores) {
 		Stream: n.cluster.listen(n.name), MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, Logger: newRaftLogger(n.name),
 	})
 	var err error
-	n.raft, err = raft.NewRaft(cfg, n.fsm, stores.Log, stores.Stable, stores.Snapshots, n.cluster.wrapTransport(&faultyTransport{n.transport, n.cluster, n.name}))
+	n.raft, err = raft.NewRaft(cfg, n.fsm, stores.Log, stores.Stable, stores.Snapshots,
+		n.cluster.wrapTransport(&faultyTransport{n.transport, n.cluster, n.name}))
 	require.NoError(t, err)
 }
 
@@ -338,13 +339,17 @@ func deliverCopy[Q, A any](w *faultyTransport, id raft.ServerID, request *Q, res
 	return err
 }
 
-func (f *faultyTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+func (f *faultyTransport) AppendEntries(
+	id raft.ServerID, addr raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse,
+) error {
 	return deliverCopy(f, id, q, a, func(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 		return f.NetworkTransport.AppendEntries(id, addr, q, a)
 	})
 }
 
-func (f *faultyTransport) RequestVote(id raft.ServerID, addr raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+func (f *faultyTransport) RequestVote(
+	id raft.ServerID, addr raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse,
+) error {
 	return deliverCopy(f, id, q, a, func(q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 		return f.NetworkTransport.RequestVote(id, addr, q, a)
 	})
@@ -358,7 +363,9 @@ func (f *faultyTransport) RequestPreVote(
 	})
 }
 
-func (f *faultyTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+func (f *faultyTransport) TimeoutNow(
+	id raft.ServerID, addr raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse,
+) error {
 	return deliverCopy(f, id, q, a, func(q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
 		return f.NetworkTransport.TimeoutNow(id, addr, q, a)
 	})

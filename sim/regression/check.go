@@ -49,7 +49,9 @@ func (p Plan) formatFailure(res *checker.Result) string {
 
 // CheckRequiredMarks runs the plan with successive schedule seeds until every mark is reached or the
 // budget is exhausted. It stops at the first failing run.
-func (p Plan) CheckRequiredMarks(ctx context.Context, simulate swarm.SimulateFunc, opts checker.Options, budget AttemptBudget) (Result, error) {
+func (p Plan) CheckRequiredMarks(ctx context.Context, simulate swarm.SimulateFunc, opts checker.Options, budget AttemptBudget) (Result,
+	error,
+) {
 	opts.AllowPartialWorkload = true
 	var r Result
 	reached := map[string]int{} // runs by coverage mark
@@ -81,7 +83,8 @@ func (p Plan) CheckRequiredMarks(ctx context.Context, simulate swarm.SimulateFun
 func (p Plan) describeUnreachedMarks(reached map[string]int, b AttemptBudget) (problems []string) {
 	for _, m := range p.RequiredMarks {
 		if reached[m] < b.MinSuccesses {
-			problems = append(problems, fmt.Sprintf("%q was reached in %d of %d schedules, expected %d", m, reached[m], b.MaxAttempts, b.MinSuccesses))
+			problems = append(problems,
+				fmt.Sprintf("%q was reached in %d of %d schedules, expected %d", m, reached[m], b.MaxAttempts, b.MinSuccesses))
 		}
 	}
 	return problems

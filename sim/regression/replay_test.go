@@ -47,8 +47,10 @@ func TestRequiredMarksAreRetriedWithinBudget(t *testing.T) {
 	}{
 		"reached too rarely":      {reaches("a"), AttemptBudget{2, 4}, 4, []string{"in 1 of 4 schedules, expected 2"}},
 		"marks in different runs": {reaches("a", "b"), DefaultBudget(), 5, nil},
-		"all misses are listed":   {reaches("a", "b", "never"), AttemptBudget{1, 4}, 4, []string{`"b" was reached in 0`, `"never" was reached in 0`}},
-		"a bug is not retried":    {reaches("never"), DefaultBudget(), 6, []string{"safety instead of ok with --schedule 6"}},
+		"all misses are listed": {
+			reaches("a", "b", "never"), AttemptBudget{1, 4}, 4, []string{`"b" was reached in 0`, `"never" was reached in 0`},
+		},
+		"a bug is not retried": {reaches("never"), DefaultBudget(), 6, []string{"safety instead of ok with --schedule 6"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, err := c.plan.CheckRequiredMarks(t.Context(), fakeSimulate, checker.Options{}, c.budget)

@@ -38,7 +38,8 @@ func TestEndlessRunIsStopped(t *testing.T) {
 func TestRunReportsOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		r := runWithTimeLimit(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{LastLogIndex: 7}, nil }), time.Minute, &log)
+		r := runWithTimeLimit(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{LastLogIndex: 7}, nil }),
+			time.Minute, &log)
 		assert.Equal(t, uint64(7), r.NemesisOutcome.LastLogIndex)
 		assert.Empty(t, r.SimulatorError)
 		r = runWithTimeLimit(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{}, errors.New("no leader") }),

@@ -65,7 +65,9 @@ func (c FailureClass) matches(res *checker.Result) bool {
 }
 
 // Shrink minimizes a failing plan while preserving its failure class.
-func Shrink(ctx context.Context, simulate SimulateFunc, p plan.Plan, class FailureClass, opts checker.Options, budget plan.ShrinkBudget) plan.Plan {
+func Shrink(
+	ctx context.Context, simulate SimulateFunc, p plan.Plan, class FailureClass, opts checker.Options, budget plan.ShrinkBudget,
+) plan.Plan {
 	opts.AllowPartialWorkload = true
 	opts.LogOutput, opts.HistoryOutput = nil, nil
 	return plan.Shrink(ctx, p, func(ctx context.Context, p plan.Plan) bool {

@@ -128,7 +128,9 @@ func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCas
 	if cfg.FailureDir != "" {
 		f.Dir = filepath.Join(cfg.FailureDir, c.Name)
 		if f.wasShrunk() {
-			f.ShrunkReplayCommand = PlanConfig{Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, MaxOracleSteps: opts.MaxSearchSteps}.PlanReplayCommand(filepath.Join(f.Dir, ShrunkPlanFile))
+			f.ShrunkReplayCommand = PlanConfig{
+				Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, MaxOracleSteps: opts.MaxSearchSteps,
+			}.PlanReplayCommand(filepath.Join(f.Dir, ShrunkPlanFile))
 		}
 		err = f.writeArtifacts(deps, c.Plan, shrunk, history.Bytes(), res)
 	}

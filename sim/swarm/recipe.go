@@ -27,7 +27,9 @@ const seedsPerTransportCycle = 16
 
 // transportForSeed picks the transport for a seed. Most seeds skip TLS, which is slow and adds few interleavings.
 func transportForSeed(seed uint64) plan.Transport {
-	return cmp.Or([seedsPerTransportCycle]plan.Transport{0: plan.TransportAuto, 4: plan.TransportTCP, 8: plan.TransportQUIC}[seed%seedsPerTransportCycle], plan.TransportPlain)
+	return cmp.Or([seedsPerTransportCycle]plan.Transport{
+		0: plan.TransportAuto, 4: plan.TransportTCP, 8: plan.TransportQUIC,
+	}[seed%seedsPerTransportCycle], plan.TransportPlain)
 }
 
 // Seeds with these values modulo seedsPerTransportCycle generate a federation or a degraded cluster,
@@ -50,7 +52,8 @@ func (c PlanConfig) GeneratePlan(seed uint64) plan.Plan {
 	if seed%seedsPerTransportCycle == federatedSeedOffset && !c.restrictsGeneration() {
 		limits.Scene = plan.SceneFederation
 	}
-	if seed%seedsPerTransportCycle == degradedSeedOffset && !c.restrictsGeneration() && limits.Duration == 0 { // the scene sets its own duration
+	// the scene sets its own duration
+	if seed%seedsPerTransportCycle == degradedSeedOffset && !c.restrictsGeneration() && limits.Duration == 0 {
 		limits.Scene = plan.SceneDegraded
 	}
 	limits.Capabilities = cmp.Or(limits.Capabilities, limits.Transport.Capabilities())
@@ -75,7 +78,8 @@ func (c PlanConfig) SeedReplayCommand(seed uint64) string {
 // PlanReplayCommand returns the command that runs a plan file with the same mutants and disabled
 // oracles.
 func (c PlanConfig) PlanReplayCommand(file string) string {
-	return "bin/lockstep-sim run --plan " + file + PlanConfig{Mutants: c.Mutants, DisabledOracles: c.DisabledOracles, MaxOracleSteps: c.MaxOracleSteps}.formatFlags()
+	return "bin/lockstep-sim run --plan " + file +
+		PlanConfig{Mutants: c.Mutants, DisabledOracles: c.DisabledOracles, MaxOracleSteps: c.MaxOracleSteps}.formatFlags()
 }
 
 // formatFlags returns the equivalent lockstep-sim flags, each with a leading space.

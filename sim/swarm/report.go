@@ -99,7 +99,8 @@ type OracleStats struct {
 func newReport(cfg Config) *Report {
 	r := &Report{
 		faultStatsByKind: map[string]*FaultKindStats{}, markStatsByName: map[string]*MarkStats{}, oracleStatsByName: map[string]*OracleStats{},
-		RuleCheckCounts: map[string]uint64{}, FeatureFaultCounts: FeatureFaultCounts{}, FaultVictims: nemesis.VictimCounts{}, planConfig: cfg.PlanConfig,
+		RuleCheckCounts: map[string]uint64{}, FeatureFaultCounts: FeatureFaultCounts{},
+		FaultVictims: nemesis.VictimCounts{}, planConfig: cfg.PlanConfig,
 		InjectedFaults: map[string]map[string]int{},
 	}
 	if !cfg.BriefOutput && cfg.MinRuns == 0 {
@@ -159,7 +160,8 @@ func (r *Report) addFaultKindStats(res *checker.Result, cfg Config) {
 	}
 	var fired []string
 	for _, t := range res.RunnerResult.NemesisOutcome.Faults {
-		if res.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") && !res.Plan.CouldIncludeKind(fault.KindOf(fault.NewEffect(t.Kind))) {
+		if res.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") &&
+			!res.Plan.CouldIncludeKind(fault.KindOf(fault.NewEffect(t.Kind))) {
 			continue // avoid inflating this kind's injection rate
 		}
 		k := getOrInitStats(r.faultStatsByKind, t.Kind, FaultKindStats{Kind: t.Kind})

@@ -48,7 +48,9 @@ func (s *swarmRunner) reproduceFailure(ctx context.Context, p plan.Plan, class F
 
 // runUntilFailure runs a plan up to limit times until it fails with class. It returns the failing plan and
 // the number of runs. If reseed is set, each run after the first uses a new seed.
-func (s *swarmRunner) runUntilFailure(ctx context.Context, simulate SimulateFunc, p plan.Plan, class FailureClass, limit int, reseed bool) (*plan.Plan, int) {
+func (s *swarmRunner) runUntilFailure(
+	ctx context.Context, simulate SimulateFunc, p plan.Plan, class FailureClass, limit int, reseed bool,
+) (*plan.Plan, int) {
 	found := make([]*plan.Plan, limit)
 	if s.cfg.ShrinkTimeout > 0 {
 		var cancel context.CancelFunc

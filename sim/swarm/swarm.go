@@ -153,7 +153,10 @@ func (s *swarmRunner) runSeed(ctx context.Context, i int, seed uint64) error {
 // saveFailure saves a failure without shrinking it, in case it cannot be reproduced.
 func (s *swarmRunner) saveFailure(run RunSummary, p plan.Plan, history []byte, res *checker.Result) (err error) {
 	n := len(p.TextLines())
-	f := Failure{Seed: run.Seed, Class: ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: s.cfg.SeedReplayCommand(run.Seed), DecisionCount: n, ShrunkDecisionCount: n}
+	f := Failure{
+		Seed: run.Seed, Class: ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: s.cfg.SeedReplayCommand(run.Seed),
+		DecisionCount: n, ShrunkDecisionCount: n,
+	}
 	if s.deps.SummarizeFailure != nil {
 		f.Summary = s.deps.SummarizeFailure(res)
 	}
@@ -166,7 +169,9 @@ func (s *swarmRunner) saveFailure(run RunSummary, p plan.Plan, history []byte, r
 }
 
 // RunOne runs a plan, and repeats it if it fails or twice is set.
-func RunOne(ctx context.Context, simulate SimulateFunc, seed uint64, p plan.Plan, opts checker.Options, twice bool) (*checker.Result, RunSummary, error) {
+func RunOne(ctx context.Context, simulate SimulateFunc, seed uint64, p plan.Plan, opts checker.Options, twice bool) (*checker.Result,
+	RunSummary, error,
+) {
 	res, repeated, err := runAndCheckDeterminism(ctx, simulate, p, opts, twice)
 	if err != nil {
 		return nil, RunSummary{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
@@ -178,7 +183,9 @@ func RunOne(ctx context.Context, simulate SimulateFunc, seed uint64, p plan.Plan
 
 // runAndCheckDeterminism runs a plan, repeats it if it fails or always is set, and reports whether it was repeated.
 // Runs without a digest are never repeated. A mismatch between the two runs overrides the verdict.
-func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.Plan, opts checker.Options, always bool) (*checker.Result, bool, error) {
+func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.Plan, opts checker.Options, always bool) (*checker.Result,
+	bool, error,
+) {
 	res, err := simulate(ctx, p, opts)
 	if err != nil {
 		return nil, false, err
@@ -200,7 +207,9 @@ func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.P
 
 // ParallelMap calls work on every item, up to workers at a time, and returns the results in order. Calls to report are
 // serialized. The first error cancels the remaining work and is returned with the partial results.
-func ParallelMap[T, R any](ctx context.Context, workers int, items []T, report func(R), work func(context.Context, T) (R, error)) ([]R, error) {
+func ParallelMap[T, R any](ctx context.Context, workers int, items []T, report func(R), work func(context.Context, T) (R, error)) ([]R,
+	error,
+) {
 	done := map[int]R{}
 	var reportMu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)

@@ -71,7 +71,8 @@ func (s *fakeSimulator) simulate(ctx context.Context, p plan.Plan, opts checker.
 	}
 	for _, f := range p.Faults {
 		if !slices.ContainsFunc(res.RunnerResult.NemesisOutcome.Faults, func(t nemesis.FaultTally) bool { return t.Kind == f.KindName() }) {
-			res.RunnerResult.NemesisOutcome.Faults = append(res.RunnerResult.NemesisOutcome.Faults, nemesis.FaultTally{Kind: f.KindName(), PlannedCount: 1, InjectedCount: 1})
+			res.RunnerResult.NemesisOutcome.Faults = append(res.RunnerResult.NemesisOutcome.Faults,
+				nemesis.FaultTally{Kind: f.KindName(), PlannedCount: 1, InjectedCount: 1})
 		}
 	}
 	if s.overrideResult != nil {
@@ -306,7 +307,8 @@ func TestCoverageRequirements(t *testing.T) {
 	testenv.SkipIfShort(t, "generates many plans")
 	never := func(kind string) func(res *checker.Result, _ int) {
 		return func(res *checker.Result, _ int) {
-			res.RunnerResult.NemesisOutcome.Faults = slices.DeleteFunc(res.RunnerResult.NemesisOutcome.Faults, func(t nemesis.FaultTally) bool { return t.Kind == kind })
+			res.RunnerResult.NemesisOutcome.Faults = slices.DeleteFunc(res.RunnerResult.NemesisOutcome.Faults,
+				func(t nemesis.FaultTally) bool { return t.Kind == kind })
 		}
 	}
 	unmarked := func(res *checker.Result, _ int) { res.RunnerResult.MarkCounts[0].Hits = 0 }
@@ -339,9 +341,13 @@ func TestCoverageRequirements(t *testing.T) {
 			fmt.Sprintf("%d marks were not reached", len(testprobe.AllMarks())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "watches performed no checks in 60 runs"},
-		{"a disabled oracle", Config{RequireFullCoverage: true, MinRuns: 20, PlanConfig: PlanConfig{DisabledOracles: []string{history.OracleWatches}}}, 2000, idle, ""},
+		{"a disabled oracle", Config{
+			RequireFullCoverage: true, MinRuns: 20, PlanConfig: PlanConfig{DisabledOracles: []string{history.OracleWatches}},
+		}, 2000, idle, ""},
 		{
-			"no fault is possible", Config{RequireFullCoverage: true, PlanConfig: PlanConfig{Limits: plan.GenerateOptions{NoFaults: true}}}, 2, nil, "no kind of fault was possible",
+			"no fault is possible",
+			Config{RequireFullCoverage: true, PlanConfig: PlanConfig{Limits: plan.GenerateOptions{NoFaults: true}}},
+			2, nil, "no kind of fault was possible",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -365,7 +371,8 @@ func TestCoverageRequirements(t *testing.T) {
 // The injection rate only counts runs that were eligible for the fault kind.
 func TestRareFaultFailsTheSwarm(t *testing.T) {
 	r := &Report{Runs: make([]RunSummary, 5), FaultKinds: []FaultKindStats{
-		{Kind: "rare", EligibleRuns: 400, InjectedRuns: 19}, {Kind: "often", EligibleRuns: 400, InjectedRuns: 20},
+		{Kind: "rare", EligibleRuns: 400, InjectedRuns: 19},
+		{Kind: "often", EligibleRuns: 400, InjectedRuns: 20},
 		{Kind: "young", EligibleRuns: 50, InjectedRuns: 0},
 	}}
 	gaps := r.missingCoverage(Config{})

@@ -21,7 +21,8 @@ func (r *Report) WriteTable(w io.Writer) error {
 	r.writeFaultVictims(&b)
 	r.writeOracles(&b)
 	fmt.Fprintf(&b, "\nrules that applied: %d of %d\n", len(r.RuleCheckCounts), len(monitors.RuleNames()))
-	fmt.Fprintf(&b, "pairs of feature and fault: %s of %s\n", formatNumber(r.FeatureFaultCounts.coveredPairCount()), formatNumber(r.FeatureFaultCounts.possiblePairCount(r.FaultKinds)))
+	fmt.Fprintf(&b, "pairs of feature and fault: %s of %s\n",
+		formatNumber(r.FeatureFaultCounts.coveredPairCount()), formatNumber(r.FeatureFaultCounts.possiblePairCount(r.FaultKinds)))
 	r.writeMarks(&b)
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -55,7 +56,8 @@ func (r *Report) writeRunTotals(b *strings.Builder) {
 func (r *Report) writeFaultKinds(b *strings.Builder) {
 	t := textTable{{"FAULT", "POSSIBLE", "FIRED IN", "SHARE", "TIMES", "MISSED"}}
 	for _, k := range r.FaultKinds {
-		t.addRow(k.Kind, formatNumber(k.EligibleRuns), formatNumber(k.InjectedRuns), formatPercent(k.InjectionRate()), formatNumber(k.Injections), formatNumber(k.MissedInjections))
+		t.addRow(k.Kind, formatNumber(k.EligibleRuns), formatNumber(k.InjectedRuns),
+			formatPercent(k.InjectionRate()), formatNumber(k.Injections), formatNumber(k.MissedInjections))
 	}
 	t.writeSection(b, false, true, true, true, true, true)
 }
@@ -79,7 +81,8 @@ func (r *Report) writeOracles(b *strings.Builder) {
 		if o.SlowestTime > 0 {
 			slowest, seed = formatDuration(o.SlowestTime), fmt.Sprint(o.SlowestSeed)
 		}
-		t.addRow(o.Oracle, formatNumber(o.Checks), formatNumber(o.Findings), formatDuration(o.WallTime), formatPercent(ratio(o.WallTime, r.WallTime)), slowest, seed)
+		t.addRow(o.Oracle, formatNumber(o.Checks), formatNumber(o.Findings), formatDuration(o.WallTime),
+			formatPercent(ratio(o.WallTime, r.WallTime)), slowest, seed)
 	}
 	t.writeSection(b, false, true, true, true, true, true, true)
 }

@@ -61,7 +61,8 @@ func WritePage(w io.Writer, res *checker.Result) error {
 		Verdict: res.Verdict, Headline: "All checks passed.", ReplayCommand: replayCommand(res, r), PlanFileName: PlanFileName,
 		Findings: slices.Clone(res.Findings[:min(len(res.Findings), maxPageFindings)]),
 		Plan:     cmp.Or(r.Header().Plan, res.Plan.String()), DurationMillis: toMillis(r.endTime), ViewToMillis: toMillis(r.endTime),
-		RunDescription: fmt.Sprintf("%s, %d events, target %s, schedule seed %d", formatTimestamp(r.endTime), len(r.Lines), r.Header().Target, r.Header().Seed),
+		RunDescription: fmt.Sprintf("%s, %d events, target %s, schedule seed %d",
+			formatTimestamp(r.endTime), len(r.Lines), r.Header().Target, r.Header().Seed),
 	}
 	p.PlanLink = template.URL("data:text/plain," + url.PathEscape(p.Plan))
 	for _, m := range catalog.All() {

@@ -81,7 +81,8 @@ func partitionResult(t testing.TB) *checker.Result {
 
 func TestPageShowsFindings(t *testing.T) {
 	d := renderPage(t, partitionResult(t))
-	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.elementsByTag("h1")[0]))
+	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)",
+		textOf(d.elementsByTag("h1")[0]))
 	head := textOf(d.elementsByTag("header")[0])
 	for _, want := range []string{
 		"safety found by exclusion", oracle.Exclusion.Guarantee,
@@ -135,7 +136,8 @@ func TestTimelineIntervals(t *testing.T) {
 		for _, l := range g.Lanes {
 			for i, b := range l.Bars {
 				for _, earlier := range l.Bars[:i] {
-					require.False(t, earlier.Row == b.Row && earlier.EndTime > b.StartTime, "%s, %s: %q lies over %q", g.Title, l.Label, b.Label, earlier.Label)
+					require.False(t, earlier.Row == b.Row && earlier.EndTime > b.StartTime, "%s, %s: %q lies over %q",
+						g.Title, l.Label, b.Label, earlier.Label)
 				}
 			}
 		}

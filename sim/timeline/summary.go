@@ -106,7 +106,9 @@ func (h *indexedHistory) summaryCandidates(f checker.Finding) (all []summaryCand
 		phase, ok := l.Event.(history.Phase)
 		inSafety = inSafety || ok && phase.Name == history.PhaseSafety
 		for _, part := range splitIntoChanges(l.Event) {
-			c := summaryCandidate{displayEvent: h.newDisplayEvent(l.Seq, h.describeEvent(l.Cluster, part), f), historyOrder: len(all), score: baseScore(part, f)}
+			c := summaryCandidate{
+				displayEvent: h.newDisplayEvent(l.Seq, h.describeEvent(l.Cluster, part), f), historyOrder: len(all), score: baseScore(part, f),
+			}
 			_, isProcess := part.(history.Process)
 			_, isChange := part.(history.Change) // most changes in a log entry are irrelevant
 			if c.score < 0 && (!c.InFinding || isChange) || isProcess && !inSafety {

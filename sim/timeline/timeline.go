@@ -46,7 +46,8 @@ type laneGroup struct {
 
 // sortRank returns the group's sort key. Expanded groups come first, and ties are ordered by group type.
 func (g *laneGroup) sortRank() int {
-	rank := slices.IndexFunc([]string{faultsTitle, nodesTitle, lockTitlePrefix, clientTitlePrefix}, func(prefix string) bool { return strings.HasPrefix(g.Title, prefix) })
+	rank := slices.IndexFunc([]string{faultsTitle, nodesTitle, lockTitlePrefix, clientTitlePrefix},
+		func(prefix string) bool { return strings.HasPrefix(g.Title, prefix) })
 	if !g.Expanded {
 		rank += 4
 	}
@@ -74,7 +75,9 @@ var standardLanes = map[string][]string{
 }
 
 func buildTimeline(r *indexedHistory, findingSeqs []uint64) *timelineBuilder {
-	t := &timelineBuilder{indexedHistory: r, findingSeqs: findingSeqs, openBars: map[string]*timelineBar{}, leaderByCluster: map[string]string{}}
+	t := &timelineBuilder{
+		indexedHistory: r, findingSeqs: findingSeqs, openBars: map[string]*timelineBar{}, leaderByCluster: map[string]string{},
+	}
 	t.getOrCreateLane(faultsTitle, "phases")
 	for _, n := range r.Header().Nodes {
 		t.getOrCreateLane(nodesTitle, n)

@@ -101,7 +101,8 @@ func (c *compiledGuest) run(_ context.Context, s *virtualOS) (err error) {
 	}
 	instance := must(wasmtime.NewInstance(store, c.module, imports))
 	exported := instance.GetExport(store, "memory").Memory()
-	must(wasmtime.NewInstance(store, c.clockModules[1], []wasmtime.AsExtern{clockStub.GetExport(store, "table"), elapsed, exported, slowClock}))
+	must(wasmtime.NewInstance(store, c.clockModules[1],
+		[]wasmtime.AsExtern{clockStub.GetExport(store, "table"), elapsed, exported, slowClock}))
 	// Wasmtime reserves the full address range up front, so the memory never moves.
 	memory = unsafe.Slice((*byte)(exported.Data(store)), maxGuestMemory)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))

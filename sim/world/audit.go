@@ -33,7 +33,10 @@ func (n *nodeMachine) openAuditLog(sb *sandbox.Sandbox) *auditLog {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	f := n.auditProgress
-	return &auditLog{Collector: audit.NewCollector(n.id, max(f.completePosition.Epoch, firstEpoch), f.lastRecord, f.completePosition, n.wallTime), node: n, sandbox: sb}
+	return &auditLog{
+		Collector: audit.NewCollector(n.id, max(f.completePosition.Epoch, firstEpoch), f.lastRecord, f.completePosition, n.wallTime),
+		node:      n, sandbox: sb,
+	}
 }
 
 // OnApply implements replica.ApplySink. It also flushes buffered records after auditFlushInterval.

@@ -70,7 +70,9 @@ func (w *World) StartClient(name string) error {
 }
 
 // runProcess executes one client process.
-func (c *clientMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, host transport.Network, cfg workload.Config, commandCh <-chan fault.ClientCommand) {
+func (c *clientMachine) runProcess(
+	ctx context.Context, sb *sandbox.Sandbox, host transport.Network, cfg workload.Config, commandCh <-chan fault.ClientCommand,
+) {
 	w := c.world
 	leakcheck.LabelGoroutine(c.goroutineLabel(uint64(cfg.Incarnation)))
 	network := sb.WrapNetwork(host, w.ioDelays.maybeSleep)

@@ -76,12 +76,13 @@ func (w *World) AcceptNewDisk(ctx context.Context, name string) error {
 		w.deps.Recorder.Record(history.DiskSwap{Name: name, Contents: history.DiskOriginal})
 	}
 	w.mu.Unlock()
-	_, err = w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
-		if members, err := a.ReplaceMember(ctx, name); err != nil {
-			return members, err
-		}
-		return a.PromoteMember(ctx, name)
-	})
+	_, err = w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: monitors.RoleVoter},
+		func(a *admin.Client) ([]admin.MemberInfo, error) {
+			if members, err := a.ReplaceMember(ctx, name); err != nil {
+				return members, err
+			}
+			return a.PromoteMember(ctx, name)
+		})
 	return err
 }
 

@@ -27,7 +27,10 @@ type grantKey struct {
 }
 
 func newEventDispatcher(shared *sharedState, next history.Recorder) *eventDispatcher {
-	return &eventDispatcher{shared: shared, next: next, pendingCalls: map[uint64]history.Call{}, clusterByGrant: map[grantKey]string{}, clusterBySecret: map[string]string{}}
+	return &eventDispatcher{
+		shared: shared, next: next, pendingCalls: map[uint64]history.Call{}, clusterByGrant: map[grantKey]string{},
+		clusterBySecret: map[string]string{},
+	}
 }
 
 // Record implements history.Recorder.

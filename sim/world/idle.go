@@ -185,7 +185,8 @@ func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connectio
 			return err
 		}
 		waited := w.Now() - start
-		idle = w.sampleLeakCounts(leakCheck, machines, "fields", func(m *machine) leakcheck.Counts { return m.measureLeakCounts(leakCheck.ShouldSkip) })
+		idle = w.sampleLeakCounts(leakCheck, machines, "fields",
+			func(m *machine) leakcheck.Counts { return m.measureLeakCounts(leakCheck.ShouldSkip) })
 		if idle || waited > w.plan.Settings.LivenessTimeout/4 { // goroutine profiles are expensive
 			goroutines := leakcheck.CountGoroutines(leakCheck.ShouldSkip)
 			idle = w.sampleLeakCounts(leakCheck, machines, "goroutines", func(m *machine) leakcheck.Counts {
@@ -201,7 +202,9 @@ func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connectio
 }
 
 // sampleLeakCounts measures each running process and reports whether every value has reached its baseline.
-func (w *World) sampleLeakCounts(leakCheck *monitors.LeakCheck, machines []*machine, kind string, measure func(*machine) leakcheck.Counts) bool {
+func (w *World) sampleLeakCounts(
+	leakCheck *monitors.LeakCheck, machines []*machine, kind string, measure func(*machine) leakcheck.Counts,
+) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	idle := true
@@ -215,7 +218,8 @@ func (w *World) sampleLeakCounts(leakCheck *monitors.LeakCheck, machines []*mach
 
 // measureLeakCounts measures the fields and timers of the current process. The caller holds world.mu.
 func (m *machine) measureLeakCounts(skip func(string) bool) leakcheck.Counts {
-	counts := leakcheck.MeasureFields(skip, append([]any{m.world.net.hostsByName[m.name].currentTransport}, m.leakCheckRoots...), m.world.trackedObjects.objects)
+	counts := leakcheck.MeasureFields(skip, append([]any{m.world.net.hostsByName[m.name].currentTransport}, m.leakCheckRoots...),
+		m.world.trackedObjects.objects)
 	maps.Copy(counts, m.world.net.hostsByName[m.name].monitor.OpenCounts())
 	if fault.IsClient(m.name) {
 		counts.RecordMax("timers.client", m.clocks.PendingTimerCount(m.sandbox))

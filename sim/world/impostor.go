@@ -76,7 +76,9 @@ func (i *impostor) attack(ctx context.Context, target string, claimRollback bool
 
 // sendHello sends a Hello and returns the response, or nil if it was rejected. A rejection closes the
 // connection, so the next call redials.
-func (i *impostor) sendHello(ctx context.Context, target string, purpose transport.StreamPurpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
+func (i *impostor) sendHello(
+	ctx context.Context, target string, purpose transport.StreamPurpose, hello *lockstepv1.Hello,
+) *lockstepv1.Welcome {
 	if i.conn == nil {
 		conn, err := i.net.Dial(ctx, i.world.nodeAddress(target))
 		if err != nil {

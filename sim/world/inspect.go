@@ -62,7 +62,8 @@ func (w *World) runStallChecks(ctx context.Context) {
 // duration. The caller holds world.mu.
 func (n *nodeMachine) faultHistory(within time.Duration) monitors.FaultHistory {
 	recentlyDelayed := n.faultEffectsUntil > 0 && n.world.Now() <= n.faultEffectsUntil+within
-	return monitors.FaultHistory{HadFailingDisk: n.hadFailingDisk, HasStaleDisk: n.hasStaleDisk, WasDelayed: n.hasBadDisk || n.isPreempted || n.sandbox.IsPaused() ||
+	return monitors.FaultHistory{HadFailingDisk: n.hadFailingDisk, HasStaleDisk: n.hasStaleDisk, WasDelayed: n.hasBadDisk ||
+		n.isPreempted || n.sandbox.IsPaused() ||
 		recentlyDelayed}
 }
 
@@ -70,9 +71,10 @@ func (h *networkHost) monitorEnv() monitors.ProcessEnv {
 	s, clock := h.world.plan.Settings, h.clocks.UnpausableClock()
 	return monitors.ProcessEnv{
 		Host: h.tcp.Name(), IsNode: !fault.IsClient(h.tcp.Name()), Clock: clock, TCPConfig: tcpConfig(s),
-		MaxTLSRecord: s.TinyLimits.ValueOr("tcp.maxTLSRecord", 16<<10), MaxUnacceptedStreams: s.TinyLimits.ValueOr("tcp.maxUnacceptedStreams", 32),
-		TimeSinceResume: func() time.Duration { return clock.Now().Sub(h.lastResumeAt) },
-		TimeSinceFault:  h.timeSinceFault,
+		MaxTLSRecord:         s.TinyLimits.ValueOr("tcp.maxTLSRecord", 16<<10),
+		MaxUnacceptedStreams: s.TinyLimits.ValueOr("tcp.maxUnacceptedStreams", 32),
+		TimeSinceResume:      func() time.Duration { return clock.Now().Sub(h.lastResumeAt) },
+		TimeSinceFault:       h.timeSinceFault,
 	}
 }
 

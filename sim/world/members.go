@@ -67,9 +67,10 @@ func (w *World) startAndAddMember(
 
 // Promote implements fault.MembershipControl. It returns an error if the member has not become a voter yet.
 func (w *World) Promote(ctx context.Context, name string) error {
-	members, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
-		return a.PromoteMember(ctx, name)
-	})
+	members, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: monitors.RoleVoter},
+		func(a *admin.Client) ([]admin.MemberInfo, error) {
+			return a.PromoteMember(ctx, name)
+		})
 	if err != nil {
 		return err
 	}
@@ -78,12 +79,14 @@ func (w *World) Promote(ctx context.Context, name string) error {
 
 // RemoveMember implements fault.MembershipControl.
 func (w *World) RemoveMember(ctx context.Context, name string) error {
-	return w.removeOrDemote(ctx, name, monitors.RoleNone, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
+	return w.removeOrDemote(ctx, name, monitors.RoleNone,
+		func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
 }
 
 // Demote implements fault.MembershipControl.
 func (w *World) Demote(ctx context.Context, name string) error {
-	return w.removeOrDemote(ctx, name, monitors.RoleReplica, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
+	return w.removeOrDemote(ctx, name, monitors.RoleReplica,
+		func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
 }
 
 func (w *World) removeOrDemote(ctx context.Context, name string, role monitors.MemberRole, request memberRequestFunc) error {
@@ -102,21 +105,23 @@ const hostAliasSeparator = ".alias."
 // SetAddress implements fault.MembershipControl.
 func (w *World) SetAddress(ctx context.Context, name string) error {
 	address := fmt.Sprint(w.lastProcessOrConnID.Add(1), hostAliasSeparator, w.nodeAddress(name))
-	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
-		return a.SetMemberAddress(ctx, name, address)
-	})
+	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Address: address},
+		func(a *admin.Client) ([]admin.MemberInfo, error) {
+			return a.SetMemberAddress(ctx, name, address)
+		})
 	return err
 }
 
 // TransferViaAdminAPI implements fault.MembershipControl.
 func (w *World) TransferViaAdminAPI(ctx context.Context, to string) error {
-	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: to, IsLeaderTransfer: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
-		for _, n := range w.nodes { // the request may reach any node that becomes leader
-			w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "requested transfer", CausesElection: true})
-			defer w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "requested transfer", Ended: true, CausesElection: true})
-		}
-		return a.TransferLeadership(ctx, to)
-	})
+	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: to, IsLeaderTransfer: true},
+		func(a *admin.Client) ([]admin.MemberInfo, error) {
+			for _, n := range w.nodes { // the request may reach any node that becomes leader
+				w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "requested transfer", CausesElection: true})
+				defer w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "requested transfer", Ended: true, CausesElection: true})
+			}
+			return a.TransferLeadership(ctx, to)
+		})
 	return err
 }
 

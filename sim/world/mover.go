@@ -94,7 +94,8 @@ func (w *World) RunRangeMove(ctx context.Context, order fault.RangeMove) error {
 		}
 	}
 	w.mu.Unlock()
-	return home.runInMoverProcess(ctx, m, func(ctx context.Context, o *federation.Operator) error { return activateAndSyncRoutes(ctx, o, opts) })
+	return home.runInMoverProcess(ctx, m,
+		func(ctx context.Context, o *federation.Operator) error { return activateAndSyncRoutes(ctx, o, opts) })
 }
 
 // activateAndSyncRoutes activates each wiped or restored cluster. It syncs the routes even if that fails.
@@ -137,7 +138,9 @@ func (w *World) runInMoverProcess(ctx context.Context, m *rangeMover, work func(
 	return err
 }
 
-func withFederationOperator(ctx context.Context, cfg client.Config, deps client.Deps, work func(context.Context, *federation.Operator) error) error {
+func withFederationOperator(
+	ctx context.Context, cfg client.Config, deps client.Deps, work func(context.Context, *federation.Operator) error,
+) error {
 	c, err := client.New(ctx, cfg, deps)
 	if err != nil {
 		return err

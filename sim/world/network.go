@@ -66,7 +66,8 @@ func (w *World) attachToNetwork(name string, identity simnet.Identity, clocks *c
 	if w.plan.Settings.Transport != plan.TransportPlain {
 		hostAddress, _, _ = strings.Cut(h.udp.Address(0), ":")
 	}
-	h.address, h.tcp = hostAddress+nodePort, w.net.tcp.AddHostWithSpec(simnet.HostSpec{Name: name, Address: hostAddress, Clock: clocks.UnpausableClock()})
+	h.address = hostAddress + nodePort
+	h.tcp = w.net.tcp.AddHostWithSpec(simnet.HostSpec{Name: name, Address: hostAddress, Clock: clocks.UnpausableClock()})
 	w.net.hostsByName[name], w.net.namesByAddress[hostAddress] = h, name
 	for _, other := range append(w.machineNames(), name) {
 		for _, link := range []directedLink{{name, other}, {other, name}} {

@@ -79,7 +79,9 @@ var errNotYetVoter = errors.New("world: member is not a voter yet")
 type memberRequestFunc func(*admin.Client) ([]admin.MemberInfo, error)
 
 // requestMemberChange connects as the operator and requests a membership change, which the cluster may reject.
-func (w *World) requestMemberChange(ctx context.Context, change monitors.MemberChange, request memberRequestFunc) ([]admin.MemberInfo, error) {
+func (w *World) requestMemberChange(ctx context.Context, change monitors.MemberChange, request memberRequestFunc) ([]admin.MemberInfo,
+	error,
+) {
 	c, disconnect, err := w.connectAsOperator(ctx, false)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,8 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// keepLeasesDuration is the value that the operator passes to --keep-leases. It lies between the workload's shortest and longest lease TTLs.
+// keepLeasesDuration is the value that the operator passes to --keep-leases. It lies between the
+// workload's shortest and longest lease TTLs.
 const keepLeasesDuration = time.Second
 
 // Restore implements fault.IdentityControl. It performs an operator's backup restore procedure instantly.
@@ -198,7 +199,9 @@ func (w *World) restoreForIntruder(n *nodeMachine, s fault.Intruder) (disk.Conte
 
 // newEpochDisk returns a node's initial disk contents for the next epoch. members maps nodes to
 // addresses. The caller holds world.mu.
-func (w *World) newEpochDisk(n *nodeMachine, s recovery.SavedState, members map[string]string) (initial disk.Contents, begun recovery.EpochInfo, err error) {
+func (w *World) newEpochDisk(n *nodeMachine, s recovery.SavedState, members map[string]string) (initial disk.Contents,
+	begun recovery.EpochInfo, err error,
+) {
 	cfg := recovery.Config{
 		Cluster: w.clusterName, Node: n.id, Members: members, Now: n.wallTime(), MinLeaseRetention: keepLeasesDuration,
 		Rand: random.New(w.plan.Seed, random.StreamDisks, offlineDiskRandomStream+uint64(w.Now())+s.Index),

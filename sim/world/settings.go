@@ -138,8 +138,10 @@ func effectiveLinkQuality(s plan.Settings, degradation fault.LinkQuality, blocke
 		q.LossPPM = million
 	}
 	return simnet.LinkQuality{
-		Latency: q.Latency, Jitter: q.Jitter, MiddleboxTimeout: q.DropIdleAfter, LossRate: ppmToProbability(q.LossPPM), RetransmitTimeout: q.LossStall,
-		DuplicateRate: ppmToProbability(q.DuplicatePPM), ReorderRate: ppmToProbability(q.ReorderPPM), Bandwidth: int64(q.Bandwidth), MaxPacketSize: q.MaxPacketSize,
+		Latency: q.Latency, Jitter: q.Jitter, MiddleboxTimeout: q.DropIdleAfter, LossRate: ppmToProbability(q.LossPPM),
+		RetransmitTimeout: q.LossStall,
+		DuplicateRate:     ppmToProbability(q.DuplicatePPM), ReorderRate: ppmToProbability(q.ReorderPPM),
+		Bandwidth: int64(q.Bandwidth), MaxPacketSize: q.MaxPacketSize,
 	}
 }
 

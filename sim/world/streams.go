@@ -57,7 +57,10 @@ func (n *faultyNetwork) Dial(ctx context.Context, address string) (transport.Con
 
 func (n *faultyNetwork) wrapConn(c transport.Conn, dialed string) transport.Conn {
 	peer, _, _ := strings.Cut(c.Peer().Address, ":")
-	end := monitors.StreamEnd{LocalHost: n.hostName, RemoteHost: n.net.namesByAddress[peer], PeerIdentity: c.Peer(), ProcessID: n.processID, ConnID: n.world.lastProcessOrConnID.Add(1)}
+	end := monitors.StreamEnd{
+		LocalHost: n.hostName, RemoteHost: n.net.namesByAddress[peer], PeerIdentity: c.Peer(),
+		ProcessID: n.processID, ConnID: n.world.lastProcessOrConnID.Add(1),
+	}
 	end.DialAddress = dialed
 	end.ConnClosedCh = c.Context().Done()
 	w := n.world
@@ -253,7 +256,9 @@ func (s *snapshotStream) Read(p []byte) (int, error) {
 	lease := w.plan.Settings.HeartbeatTimeout * time.Duration(w.plan.Settings.LeaderLeasePercent) / 100
 	if n > 0 && w.Now()-s.lastReportAt > lease/2 {
 		s.lastReportAt = w.Now()
-		w.deps.Recorder.Record(history.Impairment{Name: s.conn.streamEnd.LocalHost, Type: history.ImpairmentSlowSnapshot, Ended: true, CausesElection: true})
+		w.deps.Recorder.Record(history.Impairment{
+			Name: s.conn.streamEnd.LocalHost, Type: history.ImpairmentSlowSnapshot, Ended: true, CausesElection: true,
+		})
 	}
 	return n, err
 }

@@ -70,7 +70,9 @@ func (h *networkHost) openProcessNetwork() transport.Network {
 	h.monitor = h.world.transportChecker.NewTransportMonitor(h.monitorEnv())
 	h.setPaused(false)
 	monitored := h.monitor.WrapNetwork(h.newTransport())
-	return &faultyNetwork{Network: monitored, net: &h.world.net, hostName: h.tcp.Name(), world: h.world, processID: h.world.lastProcessOrConnID.Add(1)}
+	return &faultyNetwork{
+		Network: monitored, net: &h.world.net, hostName: h.tcp.Name(), world: h.world, processID: h.world.lastProcessOrConnID.Add(1),
+	}
 }
 
 func (h *networkHost) newTransport() transport.Network {

@@ -132,7 +132,9 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		ioDelays: ioDelayInjector{
 			rng: random.New(p.Seed, random.StreamIODelays, streamIODelays), probabilityPPM: p.Settings.IODelayPPM, maxDelay: p.Settings.MaxIODelay,
 		},
-		mutexDelays: mutexDelayState{rng: random.New(p.Seed, random.StreamIODelays, streamMutexDelays), cooldownEndByCallSite: map[uint32]time.Duration{}},
+		mutexDelays: mutexDelayState{
+			rng: random.New(p.Seed, random.StreamIODelays, streamMutexDelays), cooldownEndByCallSite: map[uint32]time.Duration{},
+		},
 	}
 	if p.Settings.Federated() {
 		c.recorder = newEventDispatcher(c, deps.Recorder)

@@ -51,7 +51,9 @@ func (b *benchRunner) runExperiment(ctx context.Context, e experiment) error {
 
 // measureInterleaved measures every case once per run, rotating the order between runs. Interleaving spreads
 // machine noise across all cases, which keeps their ratios stable.
-func (b *benchRunner) measureInterleaved(ctx context.Context, cells []benchCase, measure func(ctx context.Context, c benchCase, run int) (metricSample, error)) error {
+func (b *benchRunner) measureInterleaved(
+	ctx context.Context, cells []benchCase, measure func(ctx context.Context, c benchCase, run int) (metricSample, error),
+) error {
 	for run := range b.runCount {
 		for i := range cells {
 			c := cells[(run+i)%len(cells)]

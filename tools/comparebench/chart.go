@@ -17,7 +17,8 @@ const (
 
 // lineStyles uses dash patterns so that lines are distinguishable without color.
 var lineStyles = map[serviceConfig]struct{ color, dashes string }{
-	lockstepSharedConns: {"#0b4f9e", "none"}, lockstepConnPerClient: {"#45a5e6", "none"}, redisConnPerClient: {"#d55e00", "7 4"}, etcdSharedConns: {"#666666", "2 3"},
+	lockstepSharedConns: {"#0b4f9e", "none"}, lockstepConnPerClient: {"#45a5e6", "none"},
+	redisConnPerClient: {"#d55e00", "7 4"}, etcdSharedConns: {"#666666", "2 3"},
 }
 
 // chartAxis maps values to the range 0 to 1.
@@ -110,7 +111,8 @@ func (sc *svgChart) drawPanel(position int, title string, q metric, yAxis chartA
 		if tick < 1 {
 			label = fmt.Sprint(tick)
 		}
-		sc.addElement(`<path d="M0 %.1fh%d" stroke="#e4e4e4"/><text x="-8" y="%.1f" text-anchor="end">%s</text>`, y(tick), plotWidth, y(tick)+4, label)
+		sc.addElement(`<path d="M0 %.1fh%d" stroke="#e4e4e4"/><text x="-8" y="%.1f" text-anchor="end">%s</text>`,
+			y(tick), plotWidth, y(tick)+4, label)
 	}
 	for _, n := range sc.clientAxis.ticks {
 		sc.addElement(`<text x="%.1f" y="%d" text-anchor="middle">%s</text>`, x(n), plotHeight+18, formatThousands(int(n)))

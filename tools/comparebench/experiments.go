@@ -62,7 +62,8 @@ func (b *benchRunner) measureCycles(ctx context.Context) error {
 	}
 	for _, n := range b.clientCounts {
 		// Run Redis between the two configurations that it is compared with.
-		if err := b.measureInterleaved(ctx, newBenchCases(experimentLockCycles, n, lockstepSharedConns, redisConnPerClient, lockstepConnPerClient, etcdSharedConns), measure); err != nil {
+		if err := b.measureInterleaved(ctx, newBenchCases(experimentLockCycles, n, lockstepSharedConns,
+			redisConnPerClient, lockstepConnPerClient, etcdSharedConns), measure); err != nil {
 			return err
 		}
 	}
@@ -70,11 +71,12 @@ func (b *benchRunner) measureCycles(ctx context.Context) error {
 }
 
 func (b *benchRunner) measureHandOffs(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newBenchCases(experimentHandOffs, contenderCount, lockstepSharedConns, etcdSharedConns), func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
-		topology := b.defaultTopology(c)
-		topology.lockCount = 1
-		return b.measureLoad(ctx, c, topology, b.warmup)
-	})
+	return b.measureInterleaved(ctx, newBenchCases(experimentHandOffs, contenderCount, lockstepSharedConns, etcdSharedConns),
+		func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
+			topology := b.defaultTopology(c)
+			topology.lockCount = 1
+			return b.measureLoad(ctx, c, topology, b.warmup)
+		})
 }
 
 func (b *benchRunner) measureIdleCluster(ctx context.Context) error {
@@ -108,7 +110,9 @@ func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []benchCase, spa
 		}
 		sleep(ctx, span)
 		for i, c := range cells {
-			b.recordResult(c, run, metricSample{metricCPUPercent: 100 * float64(b.servicesByName[c.Service].serverCPUTime()-before[i]) / float64(time.Since(began))})
+			b.recordResult(c, run, metricSample{
+				metricCPUPercent: 100 * float64(b.servicesByName[c.Service].serverCPUTime()-before[i]) / float64(time.Since(began)),
+			})
 		}
 	}
 	return ctx.Err()
@@ -116,16 +120,19 @@ func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []benchCase, spa
 
 // measureConnect measures how long it takes for all clients to open a session, maxConcurrentDials at a time.
 func (b *benchRunner) measureConnect(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newBenchCases(experimentConnect, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
-		topology, s := b.defaultTopology(c), b.servicesByName[c.Service]
-		before, began := s.serverCPUTime(), time.Now()
-		clients, err := connectClients(ctx, s, topology)
-		if err != nil {
-			return nil, err
-		}
-		took, cpu := time.Since(began), s.serverCPUTime()-before
-		return metricSample{metricElapsedSeconds: took.Seconds(), metricServerCPUSeconds: cpu.Seconds(), metricLostSessions: float64(clients.disconnect(ctx))}, nil
-	})
+	return b.measureInterleaved(ctx, newBenchCases(experimentConnect, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient),
+		func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
+			topology, s := b.defaultTopology(c), b.servicesByName[c.Service]
+			before, began := s.serverCPUTime(), time.Now()
+			clients, err := connectClients(ctx, s, topology)
+			if err != nil {
+				return nil, err
+			}
+			took, cpu := time.Since(began), s.serverCPUTime()-before
+			return metricSample{
+				metricElapsedSeconds: took.Seconds(), metricServerCPUSeconds: cpu.Seconds(), metricLostSessions: float64(clients.disconnect(ctx)),
+			}, nil
+		})
 }
 
 func (b *benchRunner) measureOverload(ctx context.Context) error {

@@ -34,10 +34,12 @@ func formatMarkdown(all runResults, o options) string {
 	if r.hasExperiment(experimentLockCycles) {
 		r.addTable("cycles per second", experimentLockCycles, o.clientCounts, comparedConfigs, metricCycleRate)
 		r.addTable("acquire p50; p99, ms", experimentLockCycles, o.clientCounts, comparedConfigs, metricAcquireP50, metricAcquireP99)
-		r.addTable("CPU per cycle (servers; clients), µs", experimentLockCycles, o.clientCounts, comparedConfigs, metricServerCPU, metricClientCPU)
+		r.addTable("CPU per cycle (servers; clients), µs",
+			experimentLockCycles, o.clientCounts, comparedConfigs, metricServerCPU, metricClientCPU)
 	}
 	if r.hasExperiment(experimentOverload) {
-		r.addTable("overload: cycles per second; acquire p99, ms", experimentOverload, o.overloadClientCounts, comparedConfigs[:2], metricCycleRate, metricAcquireP99)
+		r.addTable("overload: cycles per second; acquire p99, ms",
+			experimentOverload, o.overloadClientCounts, comparedConfigs[:2], metricCycleRate, metricAcquireP99)
 	}
 	for _, name := range []string{lockstepName, leaderRedisPortName, followerRedisPortName, redisName, etcdName} {
 		if f, l := r.sumForService(name, metricFailedRequests), r.sumForService(name, metricLostSessions); name == lockstepName || f+l > 0 {
@@ -54,12 +56,14 @@ func (r *markdownReport) addRedisComparison() {
 	for _, c := range []serviceConfig{lockstepConnPerClient, lockstepSharedConns} {
 		for _, n := range r.clientCounts {
 			if !c.SharedConnections || n > r.sharedConnCount {
-				r.addRatioRow(formatClientCount(n)+", "+c.connectionMode()+", of Redis", benchCase{experimentLockCycles, n, c}, benchCase{experimentLockCycles, n, redisConnPerClient})
+				r.addRatioRow(formatClientCount(n)+", "+c.connectionMode()+", of Redis",
+					benchCase{experimentLockCycles, n, c}, benchCase{experimentLockCycles, n, redisConnPerClient})
 			}
 		}
 	}
 	n := slices.Max(r.clientCounts)
-	r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs", benchCase{experimentLockCycles, n, redisConnPerClient}, metricServerCPU)
+	r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs",
+		benchCase{experimentLockCycles, n, redisConnPerClient}, metricServerCPU)
 }
 
 func (r *markdownReport) addEtcdComparison() {
@@ -68,8 +72,10 @@ func (r *markdownReport) addEtcdComparison() {
 			benchCase{experimentHandOffs, contenderCount, lockstepSharedConns}, benchCase{experimentHandOffs, contenderCount, etcdSharedConns})
 	}
 	r.addComparisonRow("idle cluster of three, % of a core", benchCase{experimentIdleCluster, 0, etcdConnPerClient}, metricCPUPercent)
-	r.addComparisonRow(formatClientCount(r.idleClientCount)+" idle, a connection each, % of a core", benchCase{experimentIdleClients, r.idleClientCount, etcdConnPerClient}, metricCPUPercent)
-	r.addComparisonRow(formatClientCount(r.idleClientCount)+" connect, s", benchCase{experimentConnect, r.idleClientCount, etcdConnPerClient}, metricElapsedSeconds)
+	r.addComparisonRow(formatClientCount(r.idleClientCount)+" idle, a connection each, % of a core",
+		benchCase{experimentIdleClients, r.idleClientCount, etcdConnPerClient}, metricCPUPercent)
+	r.addComparisonRow(formatClientCount(r.idleClientCount)+" connect, s",
+		benchCase{experimentConnect, r.idleClientCount, etcdConnPerClient}, metricElapsedSeconds)
 }
 
 func (r *markdownReport) addOverloadRatios() {
@@ -97,7 +103,8 @@ func (r *markdownReport) addRatioRow(label string, one, other benchCase) {
 // addComparisonRow adds a row that compares metric q between Lockstep and another system, if that experiment was run.
 func (r *markdownReport) addComparisonRow(label string, peer benchCase, q metric) {
 	if r.hasExperiment(peer.Scenario) {
-		r.addSummaryRow(label, r.seriesFor(benchCase{peer.Scenario, peer.ClientCount, lockstepConnPerClient}, q), peer.Service+": "+formatNumber(r.seriesFor(peer, q).median()))
+		r.addSummaryRow(label, r.seriesFor(benchCase{peer.Scenario, peer.ClientCount, lockstepConnPerClient}, q),
+			peer.Service+": "+formatNumber(r.seriesFor(peer, q).median()))
 	}
 }
 

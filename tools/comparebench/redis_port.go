@@ -53,7 +53,9 @@ var redisWorkloads = []redisWorkload{
 	{"16 poll without a pause", contenderCount, 1, lockUsagePattern{}},
 	{"16 poll every 1 ms", contenderCount, 1, lockUsagePattern{retryDelay: time.Millisecond}},
 	{"16 poll every 10 ms", contenderCount, 1, lockUsagePattern{retryDelay: 10 * time.Millisecond}},
-	{"16 poll every 10 ms and work for 1 ms", contenderCount, 1, lockUsagePattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond}},
+	{"16 poll every 10 ms and work for 1 ms", contenderCount, 1, lockUsagePattern{
+		retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond,
+	}},
 	{
 		"16 poll every 10 ms, work for 1 ms and stay away for 10 ms", contenderCount, 1,
 		lockUsagePattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond, idleDelay: 10 * time.Millisecond},
@@ -83,7 +85,8 @@ func (r *markdownReport) addRedisPortRatios() {
 	for _, c := range []serviceConfig{leaderRedisPort, followerRedisPort} {
 		for _, l := range redisWorkloads {
 			if r.hasExperiment(l.name) {
-				r.addRatioRow(c.Service+": "+l.name+", of Redis", benchCase{l.name, l.clientCount, c}, benchCase{l.name, l.clientCount, redisConnPerClient})
+				r.addRatioRow(c.Service+": "+l.name+", of Redis",
+					benchCase{l.name, l.clientCount, c}, benchCase{l.name, l.clientCount, redisConnPerClient})
 			}
 		}
 	}
@@ -91,7 +94,8 @@ func (r *markdownReport) addRedisPortRatios() {
 
 // addFairnessTable adds the fairness table for polling clients.
 func (r *markdownReport) addFairnessTable() {
-	polling := slices.DeleteFunc(slices.Clone(redisWorkloads), func(l redisWorkload) bool { return l.lockCount > 1 || !r.hasExperiment(l.name) })
+	polling := slices.DeleteFunc(slices.Clone(redisWorkloads),
+		func(l redisWorkload) bool { return l.lockCount > 1 || !r.hasExperiment(l.name) })
 	if len(polling) == 0 {
 		return
 	}
@@ -100,7 +104,8 @@ func (r *markdownReport) addFairnessTable() {
 		fields := []string{l.name}
 		for _, c := range []serviceConfig{leaderRedisPort, redisConnPerClient} {
 			key := benchCase{l.name, l.clientCount, c}
-			fields = append(fields, fmt.Sprintf("%.0f; %s", r.seriesFor(key, metricReacquirePercent).median(), formatNumber(r.seriesFor(key, metricAcquireP99).median())))
+			fields = append(fields, fmt.Sprintf("%.0f; %s",
+				r.seriesFor(key, metricReacquirePercent).median(), formatNumber(r.seriesFor(key, metricAcquireP99).median())))
 		}
 		r.writeTableRow(fields...)
 	}

@@ -106,7 +106,8 @@ func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration)
 
 // addRoundTripTable adds a table with one row for each round-trip experiment that was run.
 func (r *markdownReport) addRoundTripTable() {
-	measured := slices.DeleteFunc(slices.Clone(experiments), func(e experiment) bool { return e.roundTripDelay == 0 || !r.hasExperiment(e.name) })
+	measured := slices.DeleteFunc(slices.Clone(experiments),
+		func(e experiment) bool { return e.roundTripDelay == 0 || !r.hasExperiment(e.name) })
 	if len(measured) == 0 {
 		return
 	}
@@ -115,7 +116,8 @@ func (r *markdownReport) addRoundTripTable() {
 	for _, e := range measured {
 		var latencies, cycles []string
 		for _, c := range newBenchCases(e.name, roundTripClients, lockstepSharedConns, etcdSharedConns) {
-			latencies = append(latencies, formatNumber(r.seriesFor(c, metricWriteP50).median())+"; "+formatNumber(r.seriesFor(c, metricWriteP95).median()))
+			latencies = append(latencies,
+				formatNumber(r.seriesFor(c, metricWriteP50).median())+"; "+formatNumber(r.seriesFor(c, metricWriteP95).median()))
 			cycles = append(cycles, formatNumber(r.seriesFor(c, metricCycleRate).median()))
 		}
 		r.writeTableRow(slices.Concat([]string{fmt.Sprintf("%d ms", e.roundTripDelay.Milliseconds())}, latencies, cycles)...)

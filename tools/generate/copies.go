@@ -38,7 +38,8 @@ var (
 func (p *goPackage) generateConverters() {
 	for _, name := range p.typesPackage.Scope().Names() {
 		if f, ok := p.lookup(name).Type().(*types.Signature); ok && f.Params().Len() == 1 && f.Results().Len() == 1 {
-			p.converters = append(p.converters, &typeConverter{name: name, sourceType: f.Params().At(0).Type(), targetType: f.Results().At(0).Type()})
+			p.converters = append(p.converters,
+				&typeConverter{name: name, sourceType: f.Params().At(0).Type(), targetType: f.Results().At(0).Type()})
 		}
 	}
 	byHand := len(p.converters)
@@ -65,7 +66,9 @@ func (p *goPackage) parseCopyDirective(d directive) (*typeConverter, error) {
 		return nil, err
 	}
 	f := signature.Type.(*types.Signature)
-	c := &typeConverter{name: parts[1], sourceType: f.Params().At(0).Type(), targetType: f.Results().At(0).Type(), fieldSources: map[string]string{}}
+	c := &typeConverter{
+		name: parts[1], sourceType: f.Params().At(0).Type(), targetType: f.Results().At(0).Type(), fieldSources: map[string]string{},
+	}
 	for exception := range strings.FieldsSeq(parts[3]) {
 		field, source, _ := strings.Cut(exception, "=")
 		if !slices.ContainsFunc(structFields(c.targetType), func(f *types.Var) bool { return f.Name() == field }) {
@@ -224,7 +227,9 @@ func (p *goPackage) generateFrameConverters(engine *goPackage) {
 
 // forEachFrameBody calls visit for each frame body that corresponds to an annotated engine struct, either by
 // name or through a converter.
-func (p *goPackage) forEachFrameBody(frame string, engine *goPackage, verb string, visit func(field string, message, engineType types.Type)) {
+func (p *goPackage) forEachFrameBody(
+	frame string, engine *goPackage, verb string, visit func(field string, message, engineType types.Type),
+) {
 	for _, n := range engine.numberedStructs(verb) {
 		engineType := types.NewPointer(engine.lookup(n.name).Type())
 		for _, body := range frameBodyFields(frame) {

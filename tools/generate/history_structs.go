@@ -50,7 +50,8 @@ func (g *generator) writeHistoryMessage(n messageSpec) {
 	g.historyCode.writeLine("// %s mirrors %s. See that message for field documentation.", name, m.FullName())
 	g.writeStruct(name, slices.Concat(fields, n.extraFields))
 	if !n.skipTrafficLog {
-		g.trafficLogCode.writeLine("func %sOf(m *lockstepv1.%s) history.%s {", unexportedName(name), strings.ReplaceAll(n.protoName, ".", "_"), name)
+		g.trafficLogCode.writeLine("func %sOf(m *lockstepv1.%s) history.%s {",
+			unexportedName(name), strings.ReplaceAll(n.protoName, ".", "_"), name)
 		g.trafficLogCode.writeLine("return history.%s{\n%s}\n}\n", name, literalElements(fields))
 	}
 }
@@ -63,16 +64,19 @@ func (g *generator) writeHistoryUnion(u unionSpec) {
 
 	kinds, all := slices.Clone(u.extraKinds), []fieldSpec{{jsonKey: "kind", goType: u.name + "Kind"}}
 	g.trafficLogCode.writeLine("// %sOf returns the zero %s for a body that has no kind.", unexportedName(u.name), u.name)
-	g.trafficLogCode.writeLine("func %sOf(f *lockstepv1.%s) history.%s {\nswitch b := f.GetBody().(type) {", unexportedName(u.name), u.frameMessage, u.name)
+	g.trafficLogCode.writeLine("func %sOf(f *lockstepv1.%s) history.%s {\nswitch b := f.GetBody().(type) {",
+		unexportedName(u.name), u.frameMessage, u.name)
 	for _, body := range bodies {
 		fields := historyFields(body.Message(), "b."+apiFieldName(body), false /* slices */)
 		kinds, all = append(kinds, historyName(body)), append(all, fields...)
 		g.trafficLogCode.writeLine("case *lockstepv1.%s_%s:", u.frameMessage, apiFieldName(body))
-		g.trafficLogCode.writeLine("return history.%[1]s{\nKind: history.%[1]s%s,\n%s}", u.name, goName(historyName(body)), literalElements(fields))
+		g.trafficLogCode.writeLine("return history.%[1]s{\nKind: history.%[1]s%s,\n%s}",
+			u.name, goName(historyName(body)), literalElements(fields))
 	}
 	g.trafficLogCode.writeLine("}\nreturn history.%s{}\n}\n", u.name)
 
-	g.historyCode.writeLine("// %s is %s.\n// It combines the fields of the body messages in %s.", u.name, u.doc, protoPackagePrefix+u.frameMessage)
+	g.historyCode.writeLine("// %s is %s.\n// It combines the fields of the body messages in %s.",
+		u.name, u.doc, protoPackagePrefix+u.frameMessage)
 	g.historyCode.writeLine("// The kind determines which fields are set; all others are zero.")
 	g.writeStruct(u.name, append(all, u.extraFields...))
 	g.historyCode.writeLine("// %sKind identifies the type of a %[1]s. Its numeric values are not stable and are never persisted.", u.name)

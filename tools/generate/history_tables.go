@@ -56,7 +56,9 @@ var historyMessages = []messageSpec{
 	{protoName: "KeyChange"},
 	{protoName: "KeyState"},
 	{protoName: "LockDelay"},
-	{protoName: "Lock", useSlices: true, extraFields: []fieldSpec{{jsonKey: "permits", goType: "uint32", doc: "is an active semaphore's total permit count"}}},
+	{protoName: "Lock", useSlices: true, extraFields: []fieldSpec{
+		{jsonKey: "permits", goType: "uint32", doc: "is an active semaphore's total permit count"},
+	}},
 	{protoName: "Value"},
 	{protoName: "SessionInfo"},
 	{protoName: "OpenSession.EnclosingOwner"},

@@ -79,7 +79,8 @@ func generate(root string) (map[string][]byte, error) {
 		}
 	}
 
-	add("api/lockstep/v1", `"google.golang.org/protobuf/encoding/protowire"; "google.golang.org/protobuf/reflect/protoreflect"`, g.generateCodecs())
+	add("api/lockstep/v1", `"google.golang.org/protobuf/encoding/protowire"; "google.golang.org/protobuf/reflect/protoreflect"`,
+		g.generateCodecs())
 
 	g.generateHistoryTypes()
 	add("linearizability/history", `"fmt"; "time"`, &g.historyCode)

@@ -33,7 +33,9 @@ func TestMutualExclusionUnderFaults(t *testing.T) {
 	results := runFaultMatrix(t, []lockService{lockstepService, redisSentinelService}, serverFaults)
 	printResultTable("fault", results, func(r libraryResult) string { return r.fault })
 	printResultTable("library", results, func(r libraryResult) string { return r.library })
-	assert.True(t, slices.ContainsFunc(results, func(r libraryResult) bool { return r.service == redisSentinelService.name && r.lostIncrements > 0 }),
+	assert.True(t, slices.ContainsFunc(results, func(r libraryResult) bool {
+		return r.service == redisSentinelService.name && r.lostIncrements > 0
+	}),
 		"Redis has lost nothing, so these runs do not show that the test can see a loss: raise COUNT")
 }
 
@@ -94,7 +96,8 @@ func printResultTable(title string, results []libraryResult, groupOf func(librar
 	fmt.Printf("| %s | service | fail-overs | increments | lost | errors seen |\n|---|---|--:|--:|--:|--:|\n", title)
 	for _, group := range groups {
 		for _, s := range []lockService{redisSentinelService, lockstepService} {
-			all := sumResults(slices.DeleteFunc(slices.Clone(results), func(r libraryResult) bool { return groupOf(r) != group || r.service != s.name }))
+			all := sumResults(slices.DeleteFunc(slices.Clone(results),
+				func(r libraryResult) bool { return groupOf(r) != group || r.service != s.name }))
 			fmt.Printf("| %s | %s | %d | %d | %d | %d |\n", group, s.name, all.failoverCount, all.incrementCount, all.lostIncrements, all.errorCount)
 		}
 	}
@@ -103,7 +106,8 @@ func printResultTable(title string, results []libraryResult, groupOf func(librar
 
 func sumResults(results []libraryResult) (all libraryResult) {
 	for _, r := range results {
-		all.incrementCount, all.lostIncrements, all.errorCount = all.incrementCount+r.incrementCount, all.lostIncrements+r.lostIncrements, all.errorCount+r.errorCount
+		all.incrementCount = all.incrementCount + r.incrementCount
+		all.lostIncrements, all.errorCount = all.lostIncrements+r.lostIncrements, all.errorCount+r.errorCount
 		if r.library == results[0].library { // all libraries in a run share the same failover
 			all.failoverCount += r.failoverCount
 		}

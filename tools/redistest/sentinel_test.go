@@ -22,7 +22,8 @@ import (
 
 // Fail each node in turn, to cover both the leader and every client's node.
 func TestMutualExclusionWithSentinelDiscovery(t *testing.T) {
-	for name, inject := range map[string]func(*testing.T, *serviceCluster, *clusterServer) func(){"killed": killServer, "partition": partitionServer, "frozen": freezeServer} {
+	for name, inject := range map[string]func(*testing.T, *serviceCluster,
+		*clusterServer) func(){"killed": killServer, "partition": partitionServer, "frozen": freezeServer} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, access := startLockstepAsSentinels(t)

@@ -130,7 +130,9 @@ func (c *serviceCluster) startRedisServer(t *testing.T, name, more string) strin
 		appendonly yes
 		appendfsync always
 		%s`, own.Addr(), own.Port(), portOf(front), more))
-	s := &clusterServer{name: name, address: own.String(), process: harness.StartProcess(t, command), restart: func() { harness.StartProcess(t, command) }}
+	s := &clusterServer{
+		name: name, address: own.String(), process: harness.StartProcess(t, command), restart: func() { harness.StartProcess(t, command) },
+	}
 	c.servers = append(c.servers, s)
 	awaitRedisInfo(t, s.address, "loading:0")
 	return portOf(front)

@@ -65,7 +65,8 @@ func (c *lockedCounter) increment(ctx context.Context, requestedAt time.Time) {
 	done := sleepUnlessCanceled(ctx, c.workDuration)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if done && time.Since(requestedAt) < c.workDuration+lockTTLMargin { // skip the write if the lock may have expired, such as on a slow machine
+	// skip the write if the lock may have expired, such as on a slow machine
+	if done && time.Since(requestedAt) < c.workDuration+lockTTLMargin {
 		c.value, c.incrementCount, c.lastRequestedAt = seen+1, c.incrementCount+1, requestedAt
 	}
 }
@@ -115,7 +116,8 @@ func (w *workerGroup) stopAndCollectResults() (results []libraryResult) {
 	for counters := range slices.Chunk(w.counters, len(workDurations())) {
 		r := libraryResult{library: counters[0].library}
 		for _, c := range counters {
-			r.incrementCount, r.lostIncrements, r.errorCount = r.incrementCount+c.incrementCount, r.lostIncrements+c.incrementCount-c.value, r.errorCount+c.errorCount
+			r.incrementCount = r.incrementCount + c.incrementCount
+			r.lostIncrements, r.errorCount = r.lostIncrements+c.incrementCount-c.value, r.errorCount+c.errorCount
 		}
 		results = append(results, r)
 	}
@@ -125,7 +127,8 @@ func (w *workerGroup) stopAndCollectResults() (results []libraryResult) {
 func (w *workerGroup) logCounters(t *testing.T) {
 	for _, c := range w.counters {
 		c.mu.Lock()
-		t.Logf("%s is %d after %d increments of %v; %d errors, the last: %v", c.key, c.value, c.incrementCount, c.workDuration, c.errorCount, c.lastError)
+		t.Logf("%s is %d after %d increments of %v; %d errors, the last: %v",
+			c.key, c.value, c.incrementCount, c.workDuration, c.errorCount, c.lastError)
 		c.mu.Unlock()
 	}
 }

@@ -60,7 +60,8 @@ var limitChecks = map[string][]*capacity.Limit{
 	"watch.registerWatch":         {capacity.Watches, capacity.WatchQuota},
 	"watch.handleStart":           {capacity.WatchesPerStream},
 	"serve.resourceExhaustedProblem": {
-		capacity.RelayedStreams, capacity.SessionBindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.ConcurrentReads, capacity.AuditSearches,
+		capacity.RelayedStreams, capacity.SessionBindings, capacity.RequestBytes, capacity.ResponseBytes,
+		capacity.ConcurrentReads, capacity.AuditSearches,
 	},
 
 	"attempts.addPath":                nil, // drops statistics, not requests

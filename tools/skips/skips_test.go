@@ -36,7 +36,8 @@ func TestCheckTestRunResults(t *testing.T) {
 		},
 		"tests skipped by -short": {dir: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"1  more time"}},
 		"a missing program": {
-			dir: "tiny", skips: tinyPackagePath + " TestHasParts/one no part\n", lenient: true, prints: []string{"1  hammer  ", "  TestNeedsATool\n"},
+			dir: "tiny", skips: tinyPackagePath + " TestHasParts/one no part\n",
+			lenient: true, prints: []string{"1  hammer  ", "  TestNeedsATool\n"},
 		},
 		"a skip that names no remedy": {dir: "tiny", lenient: true, fails: "unexpected skips", prints: []string{"not here"}},
 		"a reason without a skip": {

@@ -59,7 +59,8 @@ func New(deps Deps) *Authenticator {
 	return &Authenticator{
 		deps: deps, handshakeLimiter: handshakeLimiter{clock: deps.Clock, runQueueSlots: make(chan struct{}, maxRunQueueSlots)},
 		peersByConn: map[transport.Conn]*VerifiedPeer{}, peersByTLSConn: map[net.Conn]*VerifiedPeer{},
-		rejectionLogger: rejectionLogger{logger: deps.Logger, clock: deps.Clock}, outdatedCertLogger: outdatedCertLogger{logger: deps.Logger, clock: deps.Clock},
+		rejectionLogger:    rejectionLogger{logger: deps.Logger, clock: deps.Clock},
+		outdatedCertLogger: outdatedCertLogger{logger: deps.Logger, clock: deps.Clock},
 	}
 }
 

@@ -73,7 +73,9 @@ func (auth *Authenticator) AcceptTLS(a *Handshake, conn net.Conn, chain []*x509.
 
 // AcceptPlain is like AcceptTLS for plaintext connections, which are not subject to the handshake rate limit.
 func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
-	c := &GatewayConn{Conn: conn, auth: auth, certErr: certs.ErrNoCertificate, pendingConns: &auth.pendingPlainConns, host: HostKey(conn.RemoteAddr())}
+	c := &GatewayConn{
+		Conn: conn, auth: auth, certErr: certs.ErrNoCertificate, pendingConns: &auth.pendingPlainConns, host: HostKey(conn.RemoteAddr()),
+	}
 	return auth.startAuthTimer(c, maxPendingPlainConns)
 }
 

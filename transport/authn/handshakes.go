@@ -103,12 +103,14 @@ func (h *handshakeLimiter) canStart(host netip.Prefix) bool {
 	h.pruneExpired()
 	known := h.isKnownHost(host)
 	switch {
-	case h.HasCapacityFor(host, 1, maxHostHandshakes), known && h.ByKey[host] < maxHostHandshakes && h.HasCapacityFor(host, 1, maxTotalForKnownHosts/2):
+	case h.HasCapacityFor(host, 1, maxHostHandshakes), known && h.ByKey[host] < maxHostHandshakes &&
+		h.HasCapacityFor(host, 1, maxTotalForKnownHosts/2):
 		return true
 	case h.isSuspectHost(host):
 		return false
 	default:
-		return h.ByKey[host] < reservedHandshakesPerHost && (h.Total < maxTotalHandshakes || known && h.Total < maxTotalForKnownHosts+maxHostHandshakes || h.isNodeHost(host))
+		return h.ByKey[host] < reservedHandshakesPerHost &&
+			(h.Total < maxTotalHandshakes || known && h.Total < maxTotalForKnownHosts+maxHostHandshakes || h.isNodeHost(host))
 	}
 }
 

@@ -193,7 +193,8 @@ func TestStartDuringRotation(t *testing.T) {
 		return pair
 	}
 	old, fresh := issue(), issue()
-	half, whole := certreload.CredentialFiles{CA: ca, Cert: old.Cert, Key: fresh.Key}, certreload.CredentialFiles{CA: ca, Cert: fresh.Cert, Key: fresh.Key}
+	half := certreload.CredentialFiles{CA: ca, Cert: old.Cert, Key: fresh.Key}
+	whole := certreload.CredentialFiles{CA: ca, Cert: fresh.Cert, Key: fresh.Key}
 	open := func(later certreload.CredentialFiles) error {
 		_, err := certreload.New(half, certreload.Deps{
 			ReadFiles: func() (certreload.CredentialFiles, error) { return later, nil },

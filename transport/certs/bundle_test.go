@@ -66,7 +66,9 @@ func TestParseBundle(t *testing.T) {
 func FuzzParseBundle(f *testing.F) {
 	first, second := newTestCA(f), newTestCA(f)
 	both := slices.Concat(first.caPair.Cert, second.caPair.Cert)
-	for _, seed := range [][]byte{nil, first.caPair.Cert, both, both[:len(both)-10], both[10:], append([]byte("# x\n"), both...), first.caPair.Key} {
+	for _, seed := range [][]byte{
+		nil, first.caPair.Cert, both, both[:len(both)-10], both[10:], append([]byte("# x\n"), both...), first.caPair.Key,
+	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -293,7 +293,8 @@ func TestExternalCertificateValidity(t *testing.T) {
 }
 
 func TestNamePatternValidation(t *testing.T) {
-	for _, good := range slices.Concat(testNamingRules.NodePatterns, testNamingRules.ClientPatterns, certs.DefaultNamingRules().ClientPatterns) {
+	for _, good := range slices.Concat(testNamingRules.NodePatterns, testNamingRules.ClientPatterns,
+		certs.DefaultNamingRules().ClientPatterns) {
 		assert.NoError(t, good.Check())
 	}
 	for _, bad := range []certs.NamePattern{

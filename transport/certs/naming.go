@@ -31,7 +31,8 @@ type NamingRules struct {
 // without a common name.
 func DefaultNamingRules() NamingRules {
 	return NamingRules{
-		NodePatterns: []NamePattern{commonNamePrefix + nodePrincipalPrefix + "*"}, ClientPatterns: []NamePattern{commonNamePrefix + "*", spiffePrefix + "*"}, ServerName: NodeServerName,
+		NodePatterns:   []NamePattern{commonNamePrefix + nodePrincipalPrefix + "*"},
+		ClientPatterns: []NamePattern{commonNamePrefix + "*", spiffePrefix + "*"}, ServerName: NodeServerName,
 	}
 }
 

@@ -119,7 +119,8 @@ func parseChain(text []byte) ([]*x509.Certificate, error) {
 			return nil, fmt.Errorf("%w: certificate: %w", ErrInvalidPEM, err)
 		}
 		if len(all) > 0 && !cert.IsCA {
-			return nil, fmt.Errorf("%w: %q is not a CA: put the leaf certificate first, followed by its intermediate CAs", ErrInvalidPEM, subjectName(cert))
+			return nil, fmt.Errorf("%w: %q is not a CA: put the leaf certificate first, followed by its intermediate CAs",
+				ErrInvalidPEM, subjectName(cert))
 		}
 		all = append(all, cert)
 	}
@@ -127,7 +128,8 @@ func parseChain(text []byte) ([]*x509.Certificate, error) {
 	case len(all) == 0:
 		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, certBlockType)
 	case len(all) > maxChainLength:
-		return nil, fmt.Errorf("%w: found %d certificates (maximum %d): include only the leaf and its intermediates", ErrInvalidPEM, len(all), maxChainLength)
+		return nil, fmt.Errorf("%w: found %d certificates (maximum %d): include only the leaf and its intermediates",
+			ErrInvalidPEM, len(all), maxChainLength)
 	}
 	return all, nil
 }

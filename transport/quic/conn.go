@@ -31,7 +31,8 @@ var _ transport.Conn = (*conn)(nil)
 // newConn wraps a connection whose peer is verified.
 func (n *Network) newConn(quicConn *quicgo.Conn, peer *authn.VerifiedPeer) (*conn, error) {
 	c := &conn{
-		quicConn: quicConn, incomingStreams: make(chan *stream), acceptSlots: make(chan struct{}, maxUnacceptedStreams), backlogLimiter: &n.backlogLimiter, peer: peer.Peer,
+		quicConn: quicConn, incomingStreams: make(chan *stream), acceptSlots: make(chan struct{}, maxUnacceptedStreams),
+		backlogLimiter: &n.backlogLimiter, peer: peer.Peer,
 	}
 	c.peer.Transport = transport.QUIC
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())

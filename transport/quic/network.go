@@ -184,7 +184,8 @@ func (n *Network) serverTLS(closed <-chan struct{}) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			if err := handshakeFromContext(hello.Context()).AwaitAdmission(closed); err != nil { // stop waiting on Close, which waits for all handshakes
+			// stop waiting on Close, which waits for all handshakes
+			if err := handshakeFromContext(hello.Context()).AwaitAdmission(closed); err != nil {
 				return nil, err
 			}
 			creds := n.deps.Auth.Credentials()

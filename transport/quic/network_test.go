@@ -193,7 +193,8 @@ func TestConnsWithFullAcceptQueuesAreLimited(t *testing.T) {
 	}
 	countClosed := floodWithStreams(newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.ClientCredentials(t, "alice")))
 	require.Eventually(t, func() bool { return countClosed() == connections-8 }, testTimeout, time.Millisecond)
-	require.Zero(t, floodWithStreams(newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(t, "n2")))(), "nodes carry the streams of their clients")
+	require.Zero(t, floodWithStreams(newNetwork(t, quic.DefaultConfig(), quic.ListenUDP, home.NodeCredentials(t, "n2")))(),
+		"nodes carry the streams of their clients")
 }
 
 // fixedSocket returns a function that always returns the given connection.

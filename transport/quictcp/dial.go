@@ -202,7 +202,8 @@ func mergeResults(earlier, later dialResult) dialResult {
 	if failed, ok := errors.AsType[*authn.DialError](cause); ok {
 		cause = failed.Cause
 	}
-	later.err = fmt.Errorf("%w (%s); %v (%s)", later.err, later.transportName, cause, earlier.transportName) //nolint:errorlint // only one error determines the kind
+	later.err = fmt.Errorf("%w (%s); %v (%s)",
+		later.err, later.transportName, cause, earlier.transportName) //nolint:errorlint // only one error determines the kind
 	return later
 }
 

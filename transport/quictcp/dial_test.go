@@ -84,19 +84,37 @@ func TestDial(t *testing.T) {
 	}{
 		{name: "a client prefers TCP", want: transport.TCP, after: fastDialDelay, dials: 1},
 		{name: "a node prefers QUIC", node: true, want: transport.QUIC, after: fastDialDelay, dials: 1},
-		{name: "UDP is blocked", node: true, quic: newBlockedNetwork(), want: transport.TCP, after: fallbackDelay + fastDialDelay + retry, dials: 3},
+		{
+			name: "UDP is blocked", node: true, quic: newBlockedNetwork(), want: transport.TCP,
+			after: fallbackDelay + fastDialDelay + retry, dials: 3,
+		},
 		{name: "TCP is blocked", tcp: newBlockedNetwork(), want: transport.QUIC, after: fallbackDelay + fastDialDelay + retry, dials: 3},
 		{name: "a node without TCP", tcp: &fakeNetwork{dialErr: syscall.ECONNREFUSED}, want: transport.QUIC, after: fastDialDelay, dials: 3},
-		{name: "the peer starts meanwhile", node: true, quic: &fakeNetwork{droppedDials: 1}, want: transport.QUIC, after: fallbackDelay + fastDialDelay, dials: 3},
-		{name: "a slow handshake", tcp: &fakeNetwork{dialDelay: time.Second, socketConnects: true}, want: transport.TCP, after: time.Second, dials: 1},
-		{name: "a queued handshake", tcp: &fakeNetwork{dialDelay: 2 * time.Second, socketConnects: true}, want: transport.TCP, after: 2 * time.Second, dials: 1},
-		{name: "a mute proxy", tcp: &fakeNetwork{droppedDials: 2, socketConnects: true}, want: transport.QUIC, after: postConnectFallbackDelay + fastDialDelay + retry, dials: 3},
+		{name: "the peer starts meanwhile", node: true, quic: &fakeNetwork{
+			droppedDials: 1,
+		}, want: transport.QUIC, after: fallbackDelay + fastDialDelay, dials: 3},
+		{name: "a slow handshake", tcp: &fakeNetwork{
+			dialDelay: time.Second, socketConnects: true,
+		}, want: transport.TCP, after: time.Second, dials: 1},
+		{name: "a queued handshake", tcp: &fakeNetwork{
+			dialDelay: 2 * time.Second, socketConnects: true,
+		}, want: transport.TCP, after: 2 * time.Second, dials: 1},
+		{name: "a mute proxy", tcp: &fakeNetwork{
+			droppedDials: 2, socketConnects: true,
+		}, want: transport.QUIC, after: postConnectFallbackDelay + fastDialDelay + retry, dials: 3},
 		{name: "a firewall inspects TLS", tcp: &fakeNetwork{dialErr: foreign}, want: transport.QUIC, after: fastDialDelay, dials: 3},
-		{name: "a foreign cluster", tcp: &fakeNetwork{dialErr: foreign}, quic: newBlockedNetwork(), err: certs.ErrUnknownCA, after: waitAfterRejection, dials: 2},
-		{name: "plain HTTP", tcp: &fakeNetwork{dialErr: transport.ErrNotTLS}, quic: newBlockedNetwork(), err: transport.ErrNotTLS, after: waitAfterRejection, dials: 2},
+		{name: "a foreign cluster", tcp: &fakeNetwork{
+			dialErr: foreign,
+		}, quic: newBlockedNetwork(), err: certs.ErrUnknownCA, after: waitAfterRejection, dials: 2},
+		{name: "plain HTTP", tcp: &fakeNetwork{
+			dialErr: transport.ErrNotTLS,
+		}, quic: newBlockedNetwork(), err: transport.ErrNotTLS, after: waitAfterRejection, dials: 2},
 		{name: "the node rejects", tcp: &fakeNetwork{dialErr: declined}, err: transport.ErrRejected, dials: 1},
 		{name: "the node is busy", tcp: &fakeNetwork{dialErr: authn.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
-		{name: "no response", tcp: newBlockedNetwork(), quic: newBlockedNetwork(), err: transport.ErrUnreachable, after: fallbackDelay + dialTimeout, dials: 2},
+		{
+			name: "no response", tcp: newBlockedNetwork(), quic: newBlockedNetwork(), err: transport.ErrUnreachable,
+			after: fallbackDelay + dialTimeout, dials: 2,
+		},
 		{name: "only QUIC", requested: transport.QUIC, quic: newBlockedNetwork(), err: transport.ErrUnreachable, after: dialTimeout, dials: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -30,7 +30,10 @@ func TestDial_DuringCARotation(t *testing.T) {
 		}{
 			{"the node lacks the new CA", old.NodeCredentials(t, "n1"), all.ClientCredentials(t, "alice"), "node n1 trusts only"},
 			{"the client lacks the new CA", all.NodeCredentials(t, "n1"), old.ClientCredentials(t, "alice"), "this client trusts only"},
-			{"the node has dropped the old CA", fresh.NodeCredentials(t, "n1"), old.WithTrustedCA(fresh).ClientCredentials(t, "alice"), "node n1 trusts only"},
+			{
+				"the node has dropped the old CA", fresh.NodeCredentials(t, "n1"), old.WithTrustedCA(fresh).ClientCredentials(t, "alice"),
+				"node n1 trusts only",
+			},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				listener := listen(t, newTestPeer(t, via, c.node), "127.0.0.1:0")
@@ -49,7 +52,8 @@ func TestDial_DuringCARotation(t *testing.T) {
 func TestDistrustedAndOutdatedConnsDuringCARotation(t *testing.T) {
 	forEachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
-		node, client := newTestPeer(t, via, old.WithTrustedCA(fresh).NodeCredentials(t, "n1")), newTestPeer(t, via, old.WithTrustedCA(fresh).ClientCredentials(t, "alice"))
+		node := newTestPeer(t, via, old.WithTrustedCA(fresh).NodeCredentials(t, "n1"))
+		client := newTestPeer(t, via, old.WithTrustedCA(fresh).ClientCredentials(t, "alice"))
 		listener := listen(t, node, "127.0.0.1:0")
 		connect := func() transport.Conn {
 			conn, err := client.Dial(testContext(t), listener.Addr())

@@ -94,6 +94,8 @@ func (n *Net) recordEvent(kind EventKind, p *segment) {
 	n.eventCounts[kind]++
 	if n.deps.OnEvent != nil {
 		key := p.sender.outLink.hosts
-		n.deps.OnEvent(Event{Time: n.eventQueue.Now(), Kind: kind, FromHost: key.from, ToHost: key.to, ConnID: p.sender.middlebox.connID, Bytes: p.wireSize()})
+		n.deps.OnEvent(Event{
+			Time: n.eventQueue.Now(), Kind: kind, FromHost: key.from, ToHost: key.to, ConnID: p.sender.middlebox.connID, Bytes: p.wireSize(),
+		})
 	}
 }

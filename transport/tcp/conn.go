@@ -64,7 +64,8 @@ var _ transport.Conn = (*conn)(nil)
 
 func (n *Network) newConn(l *listener, s *socket, secured HandshakeResult) *conn {
 	c := &conn{
-		network: n, listener: l, socket: s, secureWriter: secured.ReadWriter, frameReader: frameReader{src: secured.ReadWriter}, peer: secured.Peer,
+		network: n, listener: l, socket: s, secureWriter: secured.ReadWriter,
+		frameReader: frameReader{src: secured.ReadWriter}, peer: secured.Peer,
 		streams: map[uint32]*stream{},
 	}
 	c.peer.Transport, c.changedCond.L = transport.TCP, &c.mu

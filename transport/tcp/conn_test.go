@@ -115,7 +115,8 @@ func FuzzFrames(f *testing.F) {
 	for _, headers := range protocolViolations {
 		f.Add(encodeFrames(headers...))
 	}
-	f.Add(encodeFrames(frameHeader{frameOpen, 1, 1}, frameHeader{frameBlocked, 1, 0}, frameHeader{frameData, 1, initialClientWindow}, frameHeader{frameEnd, 1, 0}))
+	f.Add(encodeFrames(frameHeader{frameOpen, 1, 1}, frameHeader{frameBlocked, 1, 0},
+		frameHeader{frameData, 1, initialClientWindow}, frameHeader{frameEnd, 1, 0}))
 	f.Fuzz(func(t *testing.T, input []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newTestConn(t)

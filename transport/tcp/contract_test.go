@@ -111,7 +111,8 @@ func (p *blockablePipe) forward(to, from net.Conn) {
 func newNetwork(tb testing.TB, cfg tcp.Config, sockets tcp.SocketProvider, creds *certs.Credentials) *tcp.Network {
 	tb.Helper()
 	n, err := tcp.New(cfg, tcp.Deps{
-		Sockets: sockets, Handshaker: tcp.NewTLSHandshaker(authn.NewStatic(creds)), Clock: clockwork.NewRealClock(), Resolver: net.DefaultResolver,
+		Sockets: sockets, Handshaker: tcp.NewTLSHandshaker(authn.NewStatic(creds)), Clock: clockwork.NewRealClock(),
+		Resolver: net.DefaultResolver,
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

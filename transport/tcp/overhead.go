@@ -51,7 +51,8 @@ func (n *Network) pruneOverhead() {
 	n.overheadLimiter.mu.Lock()
 	defer n.overheadLimiter.mu.Unlock()
 	now := n.deps.Clock.Now()
-	maps.DeleteFunc(n.overheadLimiter.bucketsByPrincipal, func(_ string, b *ratelimit.TokenBucket) bool { return b.IsFull(n.cfg.overheadLimit(), now) })
+	maps.DeleteFunc(n.overheadLimiter.bucketsByPrincipal,
+		func(_ string, b *ratelimit.TokenBucket) bool { return b.IsFull(n.cfg.overheadLimit(), now) })
 }
 
 // chargeOverhead charges a received frame to the peer's control frame budget. It returns false if the

@@ -44,7 +44,9 @@ func forEachProtocol(t *testing.T, f func(t *testing.T, p *slowPort, protocol st
 		t.Run(protocol, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ca, cfg := certstest.New(t), tcp.DefaultConfig()
-				p := &slowPort{pipeListener: make(pipeListener), clock: clockwork.NewRealClock(), clientTLS: ca.ClientCredentials(t, "alice").ClientTLS(protocol)}
+				p := &slowPort{
+					pipeListener: make(pipeListener), clock: clockwork.NewRealClock(), clientTLS: ca.ClientCredentials(t, "alice").ClientTLS(protocol),
+				}
 				defer p.clock.Sleep(time.Minute)
 				auth := authn.NewStatic(ca.NodeCredentials(t, "n1"))
 				serve := func(conn *authn.GatewayConn) {

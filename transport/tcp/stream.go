@@ -42,7 +42,9 @@ type stream struct {
 var _ transport.Stream = (*stream)(nil)
 
 func (c *conn) newStream(id uint32, purpose transport.StreamPurpose) *stream {
-	s := &stream{conn: c, id: id, purpose: purpose, sendCredit: flowCredit{remaining: c.peerInitialWindow}, recvWindow: c.initialWindow(), recvCredit: c.initialWindow()}
+	s := &stream{conn: c, id: id, purpose: purpose, sendCredit: flowCredit{
+		remaining: c.peerInitialWindow,
+	}, recvWindow: c.initialWindow(), recvCredit: c.initialWindow()}
 	s.readCond.L, s.writeCond.L = &c.mu, &c.mu
 	c.streams[id] = s
 	return s
@@ -99,7 +101,8 @@ func (s *stream) TryWrite(p []byte) bool {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.isReleased || s.endSent || s.resetErr != nil || len(p) > min(s.sendCredit.remaining, maxPayload) || len(c.sendQueue) > 0 || c.socket.writeBacklog() > 0 {
+	if s.isReleased || s.endSent || s.resetErr != nil || len(p) > min(s.sendCredit.remaining, maxPayload) ||
+		len(c.sendQueue) > 0 || c.socket.writeBacklog() > 0 {
 		return false
 	}
 	s.sendCredit.remaining -= len(p)

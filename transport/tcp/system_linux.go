@@ -71,7 +71,8 @@ type rawSyscall struct {
 // invoke makes the system call, retrying on EINTR. It returns false if the call would block.
 func (s *rawSyscall) invoke(trap, fd, flags uintptr) bool {
 	for s.errno = unix.EINTR; s.errno == unix.EINTR; {
-		s.byteCount, _, s.errno = unix.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(s.buffer))), uintptr(len(s.buffer)), flags, 0, 0)
+		s.byteCount, _, s.errno = unix.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(s.buffer))),
+			uintptr(len(s.buffer)), flags, 0, 0)
 	}
 	return s.errno != unix.EAGAIN
 }

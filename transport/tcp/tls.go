@@ -113,7 +113,9 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ HandshakeResu
 	conn := tls.Server(limited, m.serverConfig())
 	if err := handshakeWithALPN(conn); err != nil {
 		if state := conn.ConnectionState(); state.HandshakeComplete && m.auth.HasGateway() {
-			return HandshakeResult{ServeGateway: func() { m.auth.ServeGateway(handshake, newGatewayTLSConn(conn, limited), state.PeerCertificates) }}, nil
+			return HandshakeResult{ServeGateway: func() {
+				m.auth.ServeGateway(handshake, newGatewayTLSConn(conn, limited), state.PeerCertificates)
+			}}, nil
 		}
 		if m.auth.HasGateway() {
 			rejectPlainHTTP(socket, err)

@@ -128,7 +128,8 @@ func TestWriteIsValidOnlyIfHeldBeforeAndAfter(t *testing.T) {
 				}
 				return &Response{}
 			})
-			require.NoError(t, proxy.WriteResource(t.Context(), history.ResourceWrite{Path: "/a", GrantValid: c.before}, func() bool { return c.after }))
+			require.NoError(t, proxy.WriteResource(t.Context(), history.ResourceWrite{Path: "/a", GrantValid: c.before},
+				func() bool { return c.after }))
 			first := <-requests
 			require.NotNil(t, first.ResourceWrite)
 			assert.False(t, first.ResourceWrite.GrantValid, "validity is not known yet")

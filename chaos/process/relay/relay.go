@@ -257,7 +257,8 @@ func readPackets(socket *net.UDPConn, handle func(data []byte, from netip.AddrPo
 // forwardPacket relays a UDP packet from peer to the proxied process.
 func (p *serverProxy) forwardPacket(data []byte, peer netip.AddrPort) {
 	if flow := p.findOrCreateFlow(netip.AddrPortFrom(peer.Addr().Unmap(), peer.Port())); flow != nil {
-		p.relay.relayPacket(flow, flow.peerName, p.serverName, len(data), func() { _, _ = flow.socket.Write(data) }) // dropped if the process is down
+		// dropped if the process is down
+		p.relay.relayPacket(flow, flow.peerName, p.serverName, len(data), func() { _, _ = flow.socket.Write(data) })
 	}
 }
 

@@ -170,11 +170,13 @@ func (o *Operator) checkAssertions(target *clusterConn, prober *addressProber, o
 	}
 	switch {
 	case len(opts.Clusters) > 0 && !slices.Equal(names, slices.Sorted(slices.Values(opts.Clusters))):
-		return newRouteConflictError("found the clusters %q, but --clusters lists %q: list all clusters, and pass --address for each one that was not found",
+		return newRouteConflictError(
+			"found the clusters %q, but --clusters lists %q: list all clusters, and pass --address for each one that was not found",
 			names, opts.Clusters)
 	case len(opts.Clusters) == 0 && !anyActive:
-		return newRouteConflictError("no active cluster was found, and the inactive ones (%s) may be out of date: pass the --address of an active cluster. "+
-			"If all were lost, list all clusters with --clusters; if none has ever served, use --first", strings.Join(names, ", "))
+		return newRouteConflictError(
+			"no active cluster was found, and the inactive ones (%s) may be out of date: pass the --address of an active cluster. "+
+				"If all were lost, list all clusters with --clusters; if none has ever served, use --first", strings.Join(names, ", "))
 	case !opts.OldClusterStopped:
 		return newRouteConflictError("cannot verify that the old nodes and lock holders of %s have stopped: make sure that the nodes stay off, "+
 			"wait for the longest session or lease TTL, and add --old-cluster-stopped", strings.Join(inactive, " and "))
@@ -213,7 +215,8 @@ func (o *Operator) activateCluster(ctx context.Context, c *clusterConn, opts Act
 	if err := c.reportMissingData(ctx, merged.Routes, opts); err != nil {
 		return err
 	}
-	return c.wrapError(c.admin.ActivateCluster(ctx, merged, admin.ActivationAssertions{OldClusterStopped: opts.OldClusterStopped, NewFederation: opts.NewFederation}))
+	return c.wrapError(c.admin.ActivateCluster(ctx, merged,
+		admin.ActivationAssertions{OldClusterStopped: opts.OldClusterStopped, NewFederation: opts.NewFederation}))
 }
 
 // reportMissingData reports the ranges that an inactive cluster accepted after its backup was taken.
@@ -287,7 +290,8 @@ func (c *clusterConn) checkTokenCounter(active []*clusterConn) error {
 	if len(active) == 0 || c.dataRecencyRank() > 0 || c.table.LastToken <= max(c.table.LocalCluster().Epoch, mergeTables(active).LastToken) {
 		return nil
 	}
-	return newRouteConflictError("cluster %s has no routes, but its token counter was raised to %d, possibly with a revoked operator key: recreate it",
+	return newRouteConflictError(
+		"cluster %s has no routes, but its token counter was raised to %d, possibly with a revoked operator key: recreate it",
 		c.name, c.table.LastToken)
 }
 
@@ -307,7 +311,8 @@ func reassignOwnerlessRanges(merged *routes.Table, successor string) routes.Rout
 }
 
 func newInactiveError(name string) error {
-	return newRouteConflictError("cluster %s is inactive: run `lockstep routes activate %s`, or rerun `lockstep routes add` if it was interrupted",
+	return newRouteConflictError(
+		"cluster %s is inactive: run `lockstep routes activate %s`, or rerun `lockstep routes add` if it was interrupted",
 		name, prose.SafeShellArg(name, "CLUSTER"))
 }
 

@@ -20,7 +20,9 @@ import (
 // startClusterAtSite starts an empty cluster at a new site and registers it under the site's name.
 func (f *fixture) startClusterAtSite(name, site string, configure ...func(*nodes.Config)) *clienttest.Cluster {
 	f.sleep(time.Second)
-	cfg := nodestest.Config{Name: name, NodePrefix: site, NodeCount: 1, Seed: uint64(len(f.Clusters)), ShareNetworkWith: f.Clusters["a"].Cluster}
+	cfg := nodestest.Config{
+		Name: name, NodePrefix: site, NodeCount: 1, Seed: uint64(len(f.Clusters)), ShareNetworkWith: f.Clusters["a"].Cluster,
+	}
 	cfg.ConfigureNode = func(node *nodes.Config) {
 		node.Federation, node.FirstToken = nodestest.DefaultClusterName, 0
 		for _, change := range configure {
@@ -63,7 +65,8 @@ func TestWipedClusterRequiresActivation(t *testing.T) {
 		o := b.NewOperator(t, "a")
 		require.NoError(t, b.addCluster("c"))
 		for _, err := range []error{
-			b.syncFederation("a"), b.syncFederation("b"), b.addCluster("b"), b.addCluster("d"), o.Init(ctx, nodestest.DefaultClusterName), b.NewOperator(t, "b").Init(ctx, nodestest.DefaultClusterName),
+			b.syncFederation("a"), b.syncFederation("b"), b.addCluster("b"), b.addCluster("d"),
+			o.Init(ctx, nodestest.DefaultClusterName), b.NewOperator(t, "b").Init(ctx, nodestest.DefaultClusterName),
 			o.Move(ctx, ordersRange, "c", federation.MoveOptions{}), o.Remove(ctx, "b", "", federation.MoveOptions{}),
 		} {
 			require.ErrorContains(t, err, "lockstep routes activate")
@@ -133,7 +136,8 @@ func TestOnlyOneOfTwoCopiesIsActivated(t *testing.T) {
 		b.startClusterAtSite("b", "x")
 		b.startClusterAtSite("b", "y")
 		opts := federation.ActivateOptions{OldClusterStopped: true, Addresses: []string{"y1:1"}}
-		opts.OnSettingsCopied = func(federation.SettingsDifference) { require.NoError(t, b.activateWithAddresses("a", "b", "x1:1")) } // after all checks
+		// after all checks
+		opts.OnSettingsCopied = func(federation.SettingsDifference) { require.NoError(t, b.activateWithAddresses("a", "b", "x1:1")) }
 		require.ErrorContains(t, b.Operator.Activate(t.Context(), "b", opts), "removed or replaced")
 		require.ErrorContains(t, b.activateWithAddresses("a", "b", "y1:1"), "is running at x1:1")
 		require.False(t, b.routeTable("y").Active)
@@ -253,7 +257,9 @@ func TestRemovedClusterOnlyRedirects(t *testing.T) {
 		backupErr := a.Backup(ctx, io.Discard)
 		for i, err := range []error{
 			aclErr, backupErr, b.addCluster("b"), a.SetRoutes(ctx, table), a.SetACL(ctx, admin.ACL{}, 0, true),
-			a.SetClusters(ctx, admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: routes.Clusters{{Name: "b", StateChanges: 3}}}),
+			a.SetClusters(ctx, admin.ClusterUpdate{
+				Federation: nodestest.DefaultClusterName, Clusters: routes.Clusters{{Name: "b", StateChanges: 3}},
+			}),
 		} {
 			require.ErrorContains(t, err, "removed", i)
 		}

@@ -19,7 +19,8 @@ func (m *moveRunner) checkPreconditions(ctx context.Context) error {
 	case entry.State() != routes.StateActive:
 		return newRouteConflictError("cluster %s is %v and cannot accept ranges: choose another cluster", m.TargetCluster, entry.State())
 	case m.Range.SlotCount != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
-		return newRouteConflictError("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.SafeShellArg(m.Range.Prefix, "NAMESPACE"))
+		return newRouteConflictError("%s has no slots: first run `lockstep routes spread %s`",
+			m.Range.Prefix, prose.SafeShellArg(m.Range.Prefix, "NAMESPACE"))
 	}
 	source, err := m.readSideState(ctx, m.source)
 	if err != nil {
@@ -38,10 +39,12 @@ func (m *moveRunner) checkPreconditions(ctx context.Context) error {
 	case !slices.EqualFunc(source.rules, target.rules, sameRules):
 		return newRouteConflictError(differ, m.SourceCluster, m.TargetCluster, "rules for "+m.Range.Prefix)
 	case source.Values > target.Values+target.FreeLocks || source.ValueBytes > target.ValueBytes+target.FreeValueBytes:
-		return newRouteConflictError("%v has %d values (%d bytes), but cluster %s has capacity for %d (%d bytes): choose another cluster or a smaller range",
+		return newRouteConflictError(
+			"%v has %d values (%d bytes), but cluster %s has capacity for %d (%d bytes): choose another cluster or a smaller range",
 			m.Range, source.Values, source.ValueBytes, m.TargetCluster, target.Values+target.FreeLocks, target.ValueBytes+target.FreeValueBytes)
 	case source.Limiters > target.Limiters+target.FreeLimiters || source.Runs > target.Runs+target.FreeRuns:
-		return newRouteConflictError("%v has %d rate limiters and %d run records, but cluster %s can only hold %d and %d: try another cluster or fewer slots",
+		return newRouteConflictError(
+			"%v has %d rate limiters and %d run records, but cluster %s can only hold %d and %d: try another cluster or fewer slots",
 			m.Range, source.Limiters, source.Runs, m.TargetCluster, target.Limiters+target.FreeLimiters, target.Runs+target.FreeRuns)
 	}
 	m.State = source.RangeState
@@ -76,8 +79,9 @@ func (c *clusterConn) checkNodeFederation(ctx context.Context) error {
 	state, err := c.admin.Cluster(ctx)
 	for _, n := range state.Nodes {
 		if n.Status != nil && n.Status.Federation != c.table.Federation {
-			return newRouteConflictError("node %s in cluster %s is missing the setting federation: %s, which prevents a split brain after data loss: "+
-				"set it on all nodes and restart them one at a time", n.Node, c.name, c.table.Federation)
+			return newRouteConflictError(
+				"node %s in cluster %s is missing the setting federation: %s, which prevents a split brain after data loss: "+
+					"set it on all nodes and restart them one at a time", n.Node, c.name, c.table.Federation)
 		}
 	}
 	return c.wrapError(err)

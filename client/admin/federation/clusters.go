@@ -32,7 +32,8 @@ func (o *Operator) Init(ctx context.Context, federation string) error {
 	case table.Federation != federation:
 		return newRouteConflictError("cluster %s already belongs to federation %s", c.name, table.Federation)
 	case !table.Active:
-		return newRouteConflictError("cluster %s is inactive, and init only works on a standalone cluster: see `lockstep routes activate --help`", c.name)
+		return newRouteConflictError("cluster %s is inactive, and init only works on a standalone cluster: see `lockstep routes activate --help`",
+			c.name)
 	}
 	return o.Sync(ctx, SyncOptions{})
 }
@@ -84,8 +85,9 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 	_, listed := s.findMember(c.name)
 	// A new cluster's own table does not prove that it has joined, because a revoked operator can write it.
 	if listed && c.isActive() && c.name != o.homeCluster.Name() && !c.isListedByOthers(o.memberConns()) {
-		return "", newRouteConflictError("cluster %s is active, but no other cluster lists it: if the others were restored, activate them first; "+
-			"otherwise add an empty cluster", c.name)
+		return "", newRouteConflictError(
+			"cluster %s is active, but no other cluster lists it: if the others were restored, activate them first; "+
+				"otherwise add an empty cluster", c.name)
 	}
 	if !listed || !c.isActive() {
 		if err := o.addCluster(ctx, s, c, opts); err != nil {
@@ -97,7 +99,8 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 
 func (o *Operator) addCluster(ctx context.Context, s *Status, c *clusterConn, opts SyncOptions) error {
 	if len(s.Routes) == 0 {
-		return newRouteConflictError("cluster %s is inactive: run `lockstep routes add` on an active cluster, or see `lockstep routes activate --help`",
+		return newRouteConflictError(
+			"cluster %s is inactive: run `lockstep routes add` on an active cluster, or see `lockstep routes activate --help`",
 			o.homeCluster.Name())
 	}
 	for _, m := range s.Clusters {
@@ -110,7 +113,9 @@ func (o *Operator) addCluster(ctx context.Context, s *Status, c *clusterConn, op
 		return c.wrapError(err)
 	}
 	if len(c.table.Routes) > 0 || state.BusyLocks > 0 || state.RecordCount() > 0 {
-		return newRouteConflictError("cluster %s has routes, locks, values, rate limiters or run records that would be lost: add an empty cluster", c.name)
+		return newRouteConflictError(
+			"cluster %s has routes, locks, values, rate limiters or run records that would be lost: add an empty cluster",
+			c.name)
 	}
 	o.knownClusters = o.knownClusters.Merge(routes.Cluster{Name: c.name})
 	if entry, _ := o.knownClusters.Find(c.name); entry.State() == routes.StateRemoved {
@@ -124,7 +129,8 @@ func (o *Operator) addCluster(ctx context.Context, s *Status, c *clusterConn, op
 func (c *clusterConn) checkMayJoin(s *Status, m Member) error {
 	if m.Name == c.name {
 		if m.Epoch != c.table.LocalCluster().Epoch || len(c.table.Routes) > 0 || len(s.Routes.OwnedBy(c.name)) > 0 {
-			return newRouteConflictError("the federation already has a cluster named %s: to replace it, run `lockstep routes activate %s --address ADDRESS`",
+			return newRouteConflictError(
+				"the federation already has a cluster named %s: to replace it, run `lockstep routes activate %s --address ADDRESS`",
 				c.name, prose.SafeShellArg(c.name, "CLUSTER"))
 		}
 		return nil
@@ -133,7 +139,8 @@ func (c *clusterConn) checkMayJoin(s *Status, m Member) error {
 		return newInactiveError(m.Name)
 	}
 	if node, shared := findSharedNodeName(m, c); shared {
-		return newRouteConflictError("clusters %s and %s both have a node %s, whose certificate would be valid in both: rename one", m.Name, c.name, node)
+		return newRouteConflictError("clusters %s and %s both have a node %s, whose certificate would be valid in both: rename one",
+			m.Name, c.name, node)
 	}
 	return nil
 }

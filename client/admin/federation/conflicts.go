@@ -208,6 +208,7 @@ func (o *Operator) deactivatePredecessor(ctx context.Context, n probeResult) err
 	if err := c.admin.SetClusters(ctx, admin.ClusterUpdate{Federation: o.federationName, Clusters: routes.Clusters{successor}}); err != nil {
 		return c.wrapError(err)
 	}
-	return newRouteConflictError("the replaced cluster %s at %s was still granting locks, and is now inactive: stop its nodes and its lock holders",
+	return newRouteConflictError(
+		"the replaced cluster %s at %s was still granting locks, and is now inactive: stop its nodes and its lock holders",
 		n.clusterName, n.address)
 }

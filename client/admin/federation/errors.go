@@ -27,8 +27,9 @@ type standaloneError struct{ cluster, federation string }
 func (e *standaloneError) Error() string { return e.Unwrap().Error() }
 
 func (e *standaloneError) Unwrap() error {
-	return newRouteConflictError("cluster %s has no routes and is serving every path: check the address. If it is a member that lost its routes, "+
-		"restart its nodes with the setting federation: %s, which takes it out of service until it is activated", e.cluster, e.federation)
+	return newRouteConflictError(
+		"cluster %s has no routes and is serving every path: check the address. If it is a member that lost its routes, "+
+			"restart its nodes with the setting federation: %s, which takes it out of service until it is activated", e.cluster, e.federation)
 }
 
 // RangeBusyError is returned when a range could not be moved because its locks were still in use. The

@@ -21,7 +21,8 @@ type LostCopyError struct{ routes.Route }
 
 func (e *LostCopyError) Error() string {
 	return fmt.Sprintf("%v was moving from cluster %s to %s, and both have lost its data: restore a newer backup of either, "+
-		"or run `lockstep routes activate %s` to serve what is left", e.Range, e.SourceCluster, e.Cluster, prose.SafeShellArg(e.Cluster, "CLUSTER"))
+		"or run `lockstep routes activate %s` to serve what is left",
+		e.Range, e.SourceCluster, e.Cluster, prose.SafeShellArg(e.Cluster, "CLUSTER"))
 }
 
 // Unwrap returns [client.ErrInvalid].

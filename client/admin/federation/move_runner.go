@@ -95,7 +95,8 @@ func (m *moveRunner) drainAndCopy(ctx context.Context) (digest uint64, err error
 		return 0, m.target.wrapError(err)
 	}
 	if copied.Served {
-		return 0, newRouteConflictError("cluster %s was restored during the move, or a concurrent move finished first: see `lockstep routes`", m.TargetCluster)
+		return 0, newRouteConflictError("cluster %s was restored during the move, or a concurrent move finished first: see `lockstep routes`",
+			m.TargetCluster)
 	}
 	m.opts.reportProgress(m.Step, PhaseCopied)
 	return copied.Digest, context.Cause(ctx)

@@ -238,13 +238,18 @@ func TestMoveValidatesBeforeDraining(t *testing.T) {
 			require.NoError(t, s.End(t.Context()))
 		},
 		"cluster b: get routes: cluster unavailable": func(t *testing.T, b *fixture) { b.Clusters["b"].Crash("b1") },
-		"cluster b is inactive":                      func(t *testing.T, b *fixture) { b.Clusters["b"].RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk()) },
+		"cluster b is inactive": func(t *testing.T,
+			b *fixture,
+		) {
+			b.Clusters["b"].RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk())
+		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			withFixtureConfig(t, nodestest.Config{NodeCount: 1, ConfigureNode: func(c *nodes.Config) { c.EngineLimits.ValueBytes = 4096 }}, func(t *testing.T, b *fixture) {
-				prepare(t, b)
-				require.ErrorContains(t, b.moveWithHook("b", federation.PhaseDraining, func() { t.Error("the range was drained") }), want)
-			})
+			withFixtureConfig(t, nodestest.Config{NodeCount: 1, ConfigureNode: func(c *nodes.Config) { c.EngineLimits.ValueBytes = 4096 }},
+				func(t *testing.T, b *fixture) {
+					prepare(t, b)
+					require.ErrorContains(t, b.moveWithHook("b", federation.PhaseDraining, func() { t.Error("the range was drained") }), want)
+				})
 		})
 	}
 }

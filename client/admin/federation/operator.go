@@ -130,8 +130,9 @@ func (c *clusterConn) checkNotReplaced(entry routes.Cluster) error {
 	if c.table.LocalCluster().Epoch >= entry.Epoch {
 		return nil
 	}
-	return newRouteConflictError("cluster %s was replaced by a newer one at %q: stop the old cluster. If the newer one is gone, back up the old one and "+
-		"restore it with an --above-token that exceeds %d and every token that a resource has seen", c.name, entry.Addresses, entry.Epoch)
+	return newRouteConflictError(
+		"cluster %s was replaced by a newer one at %q: stop the old cluster. If the newer one is gone, back up the old one and "+
+			"restore it with an --above-token that exceeds %d and every token that a resource has seen", c.name, entry.Addresses, entry.Epoch)
 }
 
 // wrapError annotates an error with the cluster name.
@@ -153,7 +154,8 @@ func (c *clusterConn) fetchTable(ctx context.Context, federation string) error {
 	case table == nil:
 		return &standaloneError{cluster: c.client.Name(), federation: federation}
 	case federation != "" && table.Federation != federation:
-		return newRouteConflictError("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, federation)
+		return newRouteConflictError("cluster %s belongs to federation %s, not to %s: check the address",
+			table.Cluster, table.Federation, federation)
 	case table.Cluster != c.client.Name():
 		return newRouteConflictError("cluster %s has the data of cluster %s: restore a backup under its own name", c.client.Name(), table.Cluster)
 	}

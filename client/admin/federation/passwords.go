@@ -79,6 +79,7 @@ func (c *clusterConn) checkPasswordsKnown(ctx context.Context, trusted []*cluste
 	if c.isActive() {
 		keep = "lockstep routes sync --from " + prose.SafeShellArg(c.name, "CLUSTER")
 	}
-	return newRouteConflictError("cluster %s has passwords that are missing in %s (%s): keep them with `%s`, or run `lockstep passwords revoke ID`",
+	return newRouteConflictError(
+		"cluster %s has passwords that are missing in %s (%s): keep them with `%s`, or run `lockstep passwords revoke ID`",
 		c.name, strings.Join(names, ", "), strings.Join(unknown, ", "), keep)
 }

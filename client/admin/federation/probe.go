@@ -48,7 +48,9 @@ type addressProber struct {
 }
 
 func (o *Operator) newAddressProber() *addressProber {
-	return &addressProber{homeCluster: o.homeCluster, timeout: probeTimeout, retiredTimeout: probeTimeout, probedTargets: map[probeTarget]bool{}}
+	return &addressProber{
+		homeCluster: o.homeCluster, timeout: probeTimeout, retiredTimeout: probeTimeout, probedTargets: map[probeTarget]bool{},
+	}
 }
 
 // probeKnownAddresses probes all known addresses with short timeouts. It is not used for activation.
@@ -106,7 +108,8 @@ func (p *addressProber) probe(ctx context.Context, target probeTarget, timeout t
 func (p *addressProber) checkNameUnique(c *clusterConn) error {
 	for _, n := range p.results {
 		if n.clusterName == c.name && n.clusterID != c.clusterID && !n.table.IsClusterRemoved() {
-			return newRouteConflictError("another cluster named %s is running at %s: permanently shut down one of the two clusters", c.name, n.address)
+			return newRouteConflictError("another cluster named %s is running at %s: permanently shut down one of the two clusters",
+				c.name, n.address)
 		}
 	}
 	return nil

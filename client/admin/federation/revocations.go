@@ -89,8 +89,9 @@ func (c *clusterConn) checkRevocationsKnown(ctx context.Context, source *cluster
 	}
 	for _, r := range known.MissingRevocations(have.Revoked) {
 		if !mayRelabel[r.Password] {
-			return newRouteConflictError("cluster %s has no routes, but has revocations that are missing in %s, such as %q. A revoked operator key may "+
-				"have added them: recreate %[1]s, either empty or from its backup. If you added them yourself, repeat them on %[2]s instead",
+			return newRouteConflictError(
+				"cluster %s has no routes, but has revocations that are missing in %s, such as %q. A revoked operator key may "+
+					"have added them: recreate %[1]s, either empty or from its backup. If you added them yourself, repeat them on %[2]s instead",
 				c.name, source.name, cmp.Or(r.Password, r.Serial, r.Principal))
 		}
 		delete(mayRelabel, r.Password)

@@ -111,7 +111,9 @@ func (o *Operator) copySettingsToAll(ctx context.Context, s *Status, opts SyncOp
 		return err
 	}
 	if table := sources[0].table; len(table.Routes) == 0 || !table.Active && len(s.Routes) > 0 {
-		return newRouteConflictError("cluster %s is new, wiped or restored, so its permissions may be out of date: copy from another cluster instead", opts.SourceCluster)
+		return newRouteConflictError(
+			"cluster %s is new, wiped or restored, so its permissions may be out of date: copy from another cluster instead",
+			opts.SourceCluster)
 	}
 	var joinedErr error
 	for _, m := range s.Clusters {

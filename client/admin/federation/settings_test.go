@@ -248,7 +248,9 @@ func TestRevocationsOfANewClusterAreRejected(t *testing.T) {
 		forged, _, err := admin.New(b.dialCluster("a")).Routes(ctx)
 		require.NoError(t, err)
 		forged.Cluster, forged.Active = "d", false
-		forged.Clusters = forged.Clusters.Merge(routes.Cluster{Name: "d", Epoch: own.LocalCluster().Epoch, AddressRevision: 1, Addresses: addresses})
+		forged.Clusters = forged.Clusters.Merge(routes.Cluster{
+			Name: "d", Epoch: own.LocalCluster().Epoch, AddressRevision: 1, Addresses: addresses,
+		})
 		require.NoError(t, d.SetClusters(ctx, admin.ClusterUpdate{Federation: forged.Federation, Clusters: forged.Clusters}))
 		require.NoError(t, d.ActivateCluster(ctx, forged, admin.ActivationAssertions{}))
 		_, err = b.Operator.Add(ctx, addresses, federation.SyncOptions{})

@@ -45,7 +45,8 @@ func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptio
 		return !s.Routes.IsSpread(prefix) || namespace != "" && prefix != namespace
 	})
 	if len(spread) == 0 || len(s.activeClusterNames()) == 0 {
-		return newRouteConflictError("there are no slots to balance: first run `lockstep routes spread %s`", prose.SafeShellArg(namespace, "NAMESPACE"))
+		return newRouteConflictError("there are no slots to balance: first run `lockstep routes spread %s`",
+			prose.SafeShellArg(namespace, "NAMESPACE"))
 	}
 	var moves []routes.Route
 	for _, prefix := range spread {

@@ -62,7 +62,8 @@ func TestLossesListHeldLocksAndWaiters(t *testing.T) {
 	}
 	waiters := []client.WaiterInfo{{Session: 1, Path: "/a/2"}, {Session: 3, Path: "/a/1"}}
 	losses := func(before, after admin.ACL) []PermissionLoss {
-		p := NewLossPreview(before, after, []admin.Usage{{Principal: "a", Sessions: 1}, {Principal: "b", Leases: 1}, {Principal: "ops", Sessions: 1}})
+		p := NewLossPreview(before, after,
+			[]admin.Usage{{Principal: "a", Sessions: 1}, {Principal: "b", Leases: 1}, {Principal: "ops", Sessions: 1}})
 		p.RecordLosses(sessions, locks, waiters)
 		assert.Equal(t, len(p.Losses()) > 0, MayRemovePermissions(before, after))
 		return p.Losses()
@@ -89,7 +90,8 @@ func TestServerRejectionsArePredicted(t *testing.T) {
 			author: "ops",
 		},
 		"no admin": {
-			before: testACL, after: admin.ACL{Rules: testACL.Rules[1:]}, author: "ops", want: "could never be changed again", rejectsIfConfirmed: true,
+			before: testACL, after: admin.ACL{Rules: testACL.Rules[1:]}, author: "ops",
+			want: "could never be changed again", rejectsIfConfirmed: true,
 		},
 		"no rules any more":  {before: testACL, author: "ops", want: "disables access control"},
 		"no rules as before": {author: "ops"},

@@ -99,7 +99,9 @@ func SetQuota(acl admin.ACL, name string, change func(*admin.Quota)) admin.ACL {
 
 // CheckPermission reports whether a principal has a permission on a path, and returns the rule that grants it. The
 // rule is empty if the ACL has no rules.
-func CheckPermission(acl admin.ACL, principal string, permission admin.Permissions, path string) (grantingRule admin.AccessRule, allowed bool) {
+func CheckPermission(acl admin.ACL, principal string, permission admin.Permissions, path string) (grantingRule admin.AccessRule,
+	allowed bool,
+) {
 	rule, allowed := ToAuthzList(acl).PermissionsOf(principal).GrantingRule(authz.Permissions(permission), path)
 	return admin.AccessRule{Principal: rule.Principal, Path: rule.Path, Permissions: admin.Permissions(rule.Permissions)}, allowed
 }

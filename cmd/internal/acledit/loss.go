@@ -69,7 +69,9 @@ func NewLossPreview(before, after admin.ACL, usage []admin.Usage) *LossPreview {
 			continue
 		}
 		a := &principalChange{rulesBefore: old.PermissionsOf(u.Principal), rulesAfter: next.PermissionsOf(u.Principal)}
-		a.PermissionLoss = PermissionLoss{Principal: u.Principal, LosesAllPermissions: a.rulesBefore.HasAnyPermission() && !a.rulesAfter.HasAnyPermission()}
+		a.PermissionLoss = PermissionLoss{
+			Principal: u.Principal, LosesAllPermissions: a.rulesBefore.HasAnyPermission() && !a.rulesAfter.HasAnyPermission(),
+		}
 		p.changesByPrincipal[u.Principal] = a
 		if u.Locks+u.Waiters > 0 && len(p.LostPrefixes(u.Principal)) > 0 {
 			p.AffectedPrincipals = append(p.AffectedPrincipals, u.Principal)

@@ -20,7 +20,8 @@ func newTestResolver(seen ...admin.Credential) RevocationResolver {
 	return RevocationResolver{
 		ClusterACLs: []*admin.Access{{ACL: testACL, Passwords: []admin.Password{{ID: "0123456789ab", Principal: "ci", Issued: testIssueTime}}}},
 		FindCredentials: func(r admin.RevokedCertificate) []admin.Credential {
-			return slices.DeleteFunc(slices.Clone(seen), func(c admin.Credential) bool { return !ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) })
+			return slices.DeleteFunc(slices.Clone(seen),
+				func(c admin.Credential) bool { return !ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) })
 		},
 	}
 }
@@ -61,18 +62,23 @@ func TestAmbiguousRevocationsFail(t *testing.T) {
 		assert.ErrorContains(t, err, want)
 	}
 	early := admin.RevokedCertificate{Principal: annCredential.Principal, IssuedBefore: testIssueTime}
-	for _, entered := range []admin.RevokedCertificate{revocationByName("ann"), revocationByName("Bob"), {Serial: "ff"}, {Password: "ba9876543210"}, early} {
+	for _, entered := range []admin.RevokedCertificate{
+		revocationByName("ann"), revocationByName("Bob"), {Serial: "ff"}, {Password: "ba9876543210"}, early,
+	} {
 		all, known, err := v.Resolve(entered)
 		require.NoError(t, err)
 		assert.False(t, known, "%+v", entered)
 		assert.Equal(t, []admin.RevokedCertificate{entered}, all)
 	}
-	assert.Equal(t, []admin.RevokedCertificate{{Principal: annCredential.Principal, Serial: annCredential.Serial}}, v.FindPostdatedCredentials(early))
+	assert.Equal(t, []admin.RevokedCertificate{{Principal: annCredential.Principal, Serial: annCredential.Serial}},
+		v.FindPostdatedCredentials(early))
 }
 
 func TestUnseenSerialIsNotMistakenForADecimalOne(t *testing.T) {
 	for _, owner := range []string{"bob", "ann"} {
-		_, _, err := newTestResolver(admin.Credential{Principal: owner, Serial: "10"}).Resolve(admin.RevokedCertificate{Principal: "bob", Serial: "16"})
+		_, _, err := newTestResolver(admin.Credential{
+			Principal: owner, Serial: "10",
+		}).Resolve(admin.RevokedCertificate{Principal: "bob", Serial: "16"})
 		assert.ErrorContains(t, err, "use 0x16 or 0x10")
 	}
 }

@@ -191,12 +191,15 @@ func TestScheduleKeepsItsIntervalAndReportsFailures(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		broken := false
-		s := &Scheduler{Directory: dir, SeriesName: "orders-n1", Interval: 6 * time.Hour, MaxBackups: 3, WriteBackup: func(w io.Writer) (backup.Header, error) {
-			if broken {
-				return backup.Header{}, errSourceFailed
-			}
-			return writeEmptyBackup(w)
-		}}
+		s := &Scheduler{
+			Directory: dir, SeriesName: "orders-n1",
+			Interval: 6 * time.Hour, MaxBackups: 3, WriteBackup: func(w io.Writer) (backup.Header, error) {
+				if broken {
+					return backup.Header{}, errSourceFailed
+				}
+				return writeEmptyBackup(w)
+			},
+		}
 		last := runScheduler(t, s, 25*time.Hour)
 		assert.Len(t, listFileNames(t, dir), 3)
 		assert.Empty(t, last.GetProblem())
@@ -229,7 +232,10 @@ func TestMissingDirectoryFailsFast(t *testing.T) {
 func TestScheduledBackupsDoNotFillTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		s := &Scheduler{Directory: dir, SeriesName: "x", Interval: time.Hour, MaxBackups: 1, MinFreeBytes: 1 << 60, FreeBytes: disk.FreeBytes, WriteBackup: writeEmptyBackup}
+		s := &Scheduler{
+			Directory: dir, SeriesName: "x", Interval: time.Hour, MaxBackups: 1, MinFreeBytes: 1 << 60,
+			FreeBytes: disk.FreeBytes, WriteBackup: writeEmptyBackup,
+		}
 		last := runScheduler(t, s, 2*time.Hour)
 		assert.Contains(t, last.GetProblem(), "free some space")
 	})
@@ -274,10 +280,13 @@ func TestBackupsOfAnotherClusterAreNeverPruned(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		for _, id := range []string{"old", "new"} {
-			runScheduler(t, &Scheduler{Directory: dir, SeriesName: "x", Interval: time.Hour, MaxBackups: 2, WriteBackup: func(w io.Writer) (backup.Header, error) {
-				h := backup.Header{Cluster: "orders", ClusterID: id, SavedAt: time.Now()}
-				return h, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View())
-			}}, 5*time.Hour)
+			runScheduler(t, &Scheduler{
+				Directory: dir, SeriesName: "x",
+				Interval: time.Hour, MaxBackups: 2, WriteBackup: func(w io.Writer) (backup.Header, error) {
+					h := backup.Header{Cluster: "orders", ClusterID: id, SavedAt: time.Now()}
+					return h, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View())
+				},
+			}, 5*time.Hour)
 		}
 	})
 	var ids []string

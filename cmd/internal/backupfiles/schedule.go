@@ -82,7 +82,8 @@ func (s *Scheduler) Run(ctx context.Context) {
 			next.LastUnixNs = saved.BackupHeader.SavedAt.UnixNano()
 			next.LastFile = saved.File
 			next.LastBytes = uint64(saved.SizeBytes)
-			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.SizeBytes, "index", saved.BackupHeader.Index, "took", time.Since(startedAt))
+			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.SizeBytes, "index",
+				saved.BackupHeader.Index, "took", time.Since(startedAt))
 		}
 		if err != nil {
 			wait = min(retryDelay, s.Interval)

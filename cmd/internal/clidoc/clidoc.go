@@ -42,7 +42,8 @@ func helpToMarkdown(help string) string {
 	var b strings.Builder
 	blocks := indentedBlockPattern.FindAllString(help+"\n", -1)
 	for i, text := range indentedBlockPattern.Split(help+"\n", -1) {
-		text = codeLiteralPattern.ReplaceAllStringFunc(docgen.EscapeMarkdown(text), func(s string) string { return docgen.CodeSpans(strings.Trim(s, `"`)) })
+		text = codeLiteralPattern.ReplaceAllStringFunc(docgen.EscapeMarkdown(text),
+			func(s string) string { return docgen.CodeSpans(strings.Trim(s, `"`)) })
 		b.WriteString(docsPathPattern.ReplaceAllString(strings.TrimSpace(text), "[$0](../$1)") + "\n\n")
 		if i < len(blocks) {
 			b.WriteString(FormatCodeBlock(blocks[i]))

@@ -32,11 +32,13 @@ func (t TLS) LoadCredentials(files certreload.CredentialFiles, node string) (*ce
 
 func (c *configValidator) checkCertNamePatterns() {
 	naming := c.config.TLS.NamingRules
-	c.require("tls.nodes", naming.NodePatterns == nil || len(naming.NodePatterns) > 0, "is empty: set a pattern such as dns:*.locks.example.com")
+	c.require("tls.nodes", naming.NodePatterns == nil || len(naming.NodePatterns) > 0,
+		"is empty: set a pattern such as dns:*.locks.example.com")
 	for _, pattern := range naming.NodePatterns {
 		c.requireNoError("tls.nodes", pattern.CheckForNodes())
 	}
-	c.require("tls.clients", naming.ClientPatterns == nil || len(naming.ClientPatterns) > 0, "is empty: set a pattern such as dns:*.apps.example.com")
+	c.require("tls.clients", naming.ClientPatterns == nil || len(naming.ClientPatterns) > 0,
+		"is empty: set a pattern such as dns:*.apps.example.com")
 	for _, pattern := range naming.ClientPatterns {
 		c.requireNoError("tls.clients", pattern.Check())
 	}

@@ -44,7 +44,8 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 	f.Var((*addressListFlag)(&s.Redis.SentinelAddresses), "redis-sentinels",
 		"Redis addresses of all nodes, for Sentinel discovery; if empty, clients use their configured list")
 	f.VarPF((*boolFlag)(&s.Redis.AllowTLS12), "redis-tls12", "", "also accept TLS 1.2 on the Redis port").NoOptDefVal = "true"
-	f.VarPF((*boolFlag)(&s.Redis.AllowPlaintext), "redis-plain", "", "also accept unencrypted connections on the Redis port").NoOptDefVal = "true"
+	f.VarPF((*boolFlag)(&s.Redis.AllowPlaintext), "redis-plain", "",
+		"also accept unencrypted connections on the Redis port").NoOptDefVal = "true"
 	f.StringVar(&s.Redis.AnonymousPrincipal, "redis-anonymous", s.Redis.AnonymousPrincipal,
 		"principal assigned to unauthenticated Redis clients; requires a loopback address or redis.from. If empty, clients must authenticate")
 	f.Var((*networkListFlag)(&s.Redis.AllowedNetworks), "redis-from",
@@ -71,7 +72,8 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 		"audit log directory; defaults to audit/ in the data directory")
 	f.Var(&s.Audit.MaxSize, "audit-size",
 		"maximum audit log size, or 0B to disable it; when full, the oldest records from the most active writer are dropped")
-	f.Var((*durationFlag)(&s.Audit.Retention), "audit-keep", "audit log retention period; records are dropped sooner if the log reaches audit.size")
+	f.Var((*durationFlag)(&s.Audit.Retention), "audit-keep",
+		"audit log retention period; records are dropped sooner if the log reaches audit.size")
 	f.Var((*durationFlag)(&s.Raft.HeartbeatTimeout), "raft-heartbeat-timeout",
 		"how long a follower waits to hear from the leader before starting an election")
 	f.Var((*durationFlag)(&s.Raft.ElectionTimeout), "raft-election-timeout",
@@ -92,7 +94,8 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 		"existing directory for scheduled backups, preferably on remote storage; disabled if empty")
 	f.Var((*durationFlag)(&s.Backup.Interval), "backup-every", "interval between scheduled backups")
 	f.Var((*uint64Flag)(&s.Backup.MaxBackups), "backup-keep", "number of scheduled backups to retain for this node")
-	f.BoolVar(&s.Backup.SuppressMissingWarning, "backup-optional", s.Backup.SuppressMissingWarning, "do not warn if no node has a backup directory")
+	f.BoolVar(&s.Backup.SuppressMissingWarning, "backup-optional", s.Backup.SuppressMissingWarning,
+		"do not warn if no node has a backup directory")
 	f.Var((*uint64Flag)(&s.Bootstrap.FirstToken), "form-first-token",
 		"first fencing token for a new cluster; if 0, it is derived from the clock so that it exceeds earlier clusters' tokens")
 	f.Var((*durationFlag)(&s.Shutdown.Timeout), "stop-timeout", "timeout for graceful shutdown, including leadership transfer")

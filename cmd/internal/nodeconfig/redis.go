@@ -57,8 +57,10 @@ func (c *configValidator) checkRedisOptions() {
 	}
 	c.checkAddress("redis.listen", r.ListenAddress)
 	c.require("redis.listen", !addressesConflict(r.ListenAddress, l.Listen), "uses the same port as listen: choose another one, such as 6379")
-	c.require("redis.listen", !addressesConflict(r.ListenAddress, l.Admin.ListenAddress), "uses the same port as admin.listen: choose another one, such as 6379")
-	c.require("redis.databases", r.DatabaseCount >= 1 && r.DatabaseCount <= MaxRedisDatabases, "%d is outside the range 1 to %d", r.DatabaseCount, MaxRedisDatabases)
+	c.require("redis.listen", !addressesConflict(r.ListenAddress, l.Admin.ListenAddress),
+		"uses the same port as admin.listen: choose another one, such as 6379")
+	c.require("redis.databases", r.DatabaseCount >= 1 && r.DatabaseCount <= MaxRedisDatabases,
+		"%d is outside the range 1 to %d", r.DatabaseCount, MaxRedisDatabases)
 	if r.AdvertiseAddress != "" {
 		c.checkDialableAddress("redis.advertise", r.AdvertiseAddress)
 	}
@@ -80,7 +82,8 @@ func (c *configValidator) checkRedisOptions() {
 func (c *configValidator) checkDialableAddress(key, address string) {
 	host, port, _ := net.SplitHostPort(address)
 	number, err := strconv.ParseUint(port, 10, 16)
-	c.require(key, err == nil && number != 0 && !IsWildcardHost(host), "clients cannot connect to %q: use host:port, such as 10.0.0.1:6379", address)
+	c.require(key, err == nil && number != 0 && !IsWildcardHost(host),
+		"clients cannot connect to %q: use host:port, such as 10.0.0.1:6379", address)
 }
 
 // addressListFlag is a flag value holding host:port pairs.

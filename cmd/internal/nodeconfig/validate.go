@@ -46,13 +46,15 @@ func (co *Config) Validate() error {
 	c.checkRaftOptions()
 	c.checkRedisOptions()
 	for _, text := range co.HTTP.AllowedOrigins {
-		c.require("http.origins", httpOriginPattern.MatchString(text), "%q is not an origin: use https://HOST or https://HOST:PORT, in lowercase", text)
+		c.require("http.origins", httpOriginPattern.MatchString(text),
+			"%q is not an origin: use https://HOST or https://HOST:PORT, in lowercase", text)
 	}
 	c.require("disk.segment-size", co.Disk.SegmentSize >= 64<<10 && co.Disk.SegmentSize <= 1<<30,
 		"%v is outside the range 64KiB to 1GiB", &co.Disk.SegmentSize)
 	c.require("audit.size", co.Audit.MaxSize == 0 || co.Audit.MaxSize >= MinAuditLogSize,
 		"%v is too small: must be at least %v, or 0B to disable the audit log", &co.Audit.MaxSize, new(MinAuditLogSize))
-	c.require("audit.keep", co.Audit.Retention >= time.Hour, "%v is shorter than 1h; to disable the audit log, set audit.size to 0B", co.Audit.Retention)
+	c.require("audit.keep", co.Audit.Retention >= time.Hour, "%v is shorter than 1h; to disable the audit log, set audit.size to 0B",
+		co.Audit.Retention)
 	c.require("backup.every", co.Backup.Interval >= MinBackupInterval, "%v is below %v", co.Backup.Interval, MinBackupInterval)
 	c.require("backup.keep", co.Backup.MaxBackups >= 1, "%d is below 1", co.Backup.MaxBackups)
 	c.requireNoError("form.first-token", recovery.CheckFirstToken(co.Bootstrap.FirstToken))

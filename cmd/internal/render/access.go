@@ -57,7 +57,8 @@ func WriteACL(w io.Writer, f Format, a ACLOutput) error {
 	}
 	quotas := newTable("QUOTA FOR", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>", "LIMITERS>", "RUNS>")
 	for _, q := range a.Quotas {
-		quotas.addRow(q.Principal+q.Namespace, formatNonZero(q.Sessions), formatNonZero(q.Locks), formatNonZero(q.Waiters), formatNonZero(q.Watches),
+		quotas.addRow(q.Principal+q.Namespace, formatNonZero(q.Sessions), formatNonZero(q.Locks),
+			formatNonZero(q.Waiters), formatNonZero(q.Watches),
 			formatNonZero(q.Requests), formatNonZero(q.PriorityBelow), formatNonZero(q.Limiters), formatNonZero(q.Runs))
 	}
 	quotas.keepColumnIf("LIMITERS>", slices.ContainsFunc(a.Quotas, func(q admin.Quota) bool { return q.Limiters > 0 }))
@@ -168,7 +169,8 @@ type ClosedConnections struct {
 
 // String describes the connections in one line.
 func (c ClosedConnections) String() string {
-	return fmt.Sprintf("%s to %s (cluster %s): %s", formatCount(int(c.ConnectionCount), "connection"), prose.EscapeControl(c.Node), prose.EscapeControl(c.Cluster),
+	return fmt.Sprintf("%s to %s (cluster %s): %s", formatCount(int(c.ConnectionCount), "connection"),
+		prose.EscapeControl(c.Node), prose.EscapeControl(c.Cluster),
 		FormatRevokedCredentials(admin.RevokedCertificate{Principal: c.Principal, Serial: c.CertSerial, Password: c.PasswordID}))
 }
 
@@ -217,7 +219,8 @@ func WritePermissionTest(w io.Writer, f Format, t PermissionTest) error {
 	switch {
 	case !t.Allowed:
 		return Fprintf(w, "No: no rule grants %s the %v permission on %s. To grant it:\n  lockstep acl allow %s %s %[2]v\n",
-			prose.EscapeControl(t.Principal), t.Permission, prose.EscapeControl(t.Path), prose.SafeShellArg(t.Principal, "PRINCIPAL"), prose.SafeShellArg(t.Path, "PATH"))
+			prose.EscapeControl(t.Principal), t.Permission, prose.EscapeControl(t.Path),
+			prose.SafeShellArg(t.Principal, "PRINCIPAL"), prose.SafeShellArg(t.Path, "PATH"))
 	case t.GrantingRule.Principal == "":
 		return Fprintf(w, "Yes: %s, because there are no rules.\n", what)
 	default:

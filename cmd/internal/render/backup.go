@@ -68,7 +68,9 @@ type BackupPolicy struct {
 
 // NewBackupContents collects a backup's contents for printing.
 func NewBackupContents(file string, bytes int64, h backup.Header, v *engine.View) BackupContents {
-	b := BackupContents{File: file, SizeBytes: bytes, BackupHeader: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, PolicyRules: []BackupPolicy{}}
+	b := BackupContents{
+		File: file, SizeBytes: bytes, BackupHeader: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, PolicyRules: []BackupPolicy{},
+	}
 	sessionIndexes := map[engine.SessionID]int{}
 	for s := range v.Sessions(0) {
 		sessionIndexes[s.ID] = len(b.Sessions)
@@ -146,10 +148,12 @@ func WriteBackup(w io.Writer, f Format, b BackupContents, limit int, now time.Ti
 	leases := newTable("LEASE>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "TIME LEFT>")
 	for _, s := range b.Sessions {
 		if s.IsLease {
-			leases.addRow(formatNumber(s.Session), s.Principal, s.Label, formatTTL(s.TTL), formatNumber(s.GrantCount), textIf(s.RemainingTTL > 0, formatDuration(s.RemainingTTL)))
+			leases.addRow(formatNumber(s.Session), s.Principal, s.Label, formatTTL(s.TTL),
+				formatNumber(s.GrantCount), textIf(s.RemainingTTL > 0, formatDuration(s.RemainingTTL)))
 			continue
 		}
-		sessions.addRow(formatNumber(s.Session), s.Principal, s.Label, formatDuration(s.TTL), formatNumber(s.GrantCount), formatNumber(s.WaiterCount))
+		sessions.addRow(formatNumber(s.Session), s.Principal, s.Label, formatDuration(s.TTL),
+			formatNumber(s.GrantCount), formatNumber(s.WaiterCount))
 	}
 	for _, t := range []*table{locks, sessions, leases, rules} {
 		more := len(t.rows) - limit
@@ -166,8 +170,10 @@ func WriteBackup(w io.Writer, f Format, b BackupContents, limit int, now time.Ti
 func FormatBackupSummary(file string, bytes int64, h backup.Header, now time.Time) EscapedLines {
 	var p textBuffer
 	p.printf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
-		file, prose.FormatBytes(bytes), h.Cluster, h.Epoch, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), formatDuration(now.Sub(h.SavedAt)), h.Node, h.Version)
-	p.WriteString(textIf(h.IsOfflineBackup, "\nThis backup was taken from a stopped node's data directory. Other nodes may have had newer data."))
+		file, prose.FormatBytes(bytes), h.Cluster, h.Epoch, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
+		formatDuration(now.Sub(h.SavedAt)), h.Node, h.Version)
+	p.WriteString(textIf(h.IsOfflineBackup,
+		"\nThis backup was taken from a stopped node's data directory. Other nodes may have had newer data."))
 	return EscapedLines(p.String())
 }
 

@@ -24,10 +24,12 @@ func FormatBlockedReason(x *inspect.Explanation, w *inspect.ExplainedWaiter) str
 		case b.Holder != nil && b.Holder.Session == 0:
 			return ", which " + formatOrphanedLock(x, b.Holder)
 		case b.Holder != nil && elsewhere:
-			return fmt.Sprintf(", because %s has held %s for %s", newSessionLabels(x.Sessions).sessionName(b.Holder.Session), b.Path, formatElapsed(x, b.Holder.GrantedAt)) +
+			return fmt.Sprintf(", because %s has held %s for %s",
+				newSessionLabels(x.Sessions).sessionName(b.Holder.Session), b.Path, formatElapsed(x, b.Holder.GrantedAt)) +
 				formatLeaseExpiryClause(x, b.Holder)
 		case b.Holder != nil:
-			return fmt.Sprintf(", which %s has held for %s", newSessionLabels(x.Sessions).sessionName(b.Holder.Session), formatElapsed(x, b.Holder.GrantedAt)) +
+			return fmt.Sprintf(", which %s has held for %s",
+				newSessionLabels(x.Sessions).sessionName(b.Holder.Session), formatElapsed(x, b.Holder.GrantedAt)) +
 				formatLeaseExpiryClause(x, b.Holder)
 		case b.LockDelay != nil:
 			return fmt.Sprintf(", which is unavailable until its lock delay expires %s", formatTimeUntil(b.LockDelay.ExpiresAt, x.Lock.Now))
@@ -63,7 +65,8 @@ func FormatLockHolder(x *inspect.Explanation) string {
 	if h.Session == 0 {
 		return x.Lock.Path + " " + formatOrphanedLock(x, h)
 	}
-	s := fmt.Sprintf("%s has been held for %s by %s", x.Lock.Path, formatElapsed(x, h.GrantedAt), newSessionLabels(x.Sessions).sessionName(h.Session))
+	s := fmt.Sprintf("%s has been held for %s by %s", x.Lock.Path, formatElapsed(x, h.GrantedAt),
+		newSessionLabels(x.Sessions).sessionName(h.Session))
 	more := len(x.Lock.Holders) - 1
 	return s + textIf(more > 0, fmt.Sprintf(", and %d more", more)) + textIf(more == 0, formatLeaseExpiryClause(x, h))
 }

@@ -40,7 +40,9 @@ func TestFormatBlockedReason(t *testing.T) {
 		{"who came first", inspect.Blocker{Path: "/a/b", WaiterAhead: &client.WaiterInfo{Session: 7}}, nil, ", behind build@host"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := inspect.ExplainedWaiter{WaiterInfo: client.WaiterInfo{Path: "/a/b", AdditionalLocks: c.additionalLocks}, Blockers: []inspect.Blocker{c.order}}
+			w := inspect.ExplainedWaiter{
+				WaiterInfo: client.WaiterInfo{Path: "/a/b", AdditionalLocks: c.additionalLocks}, Blockers: []inspect.Blocker{c.order},
+			}
 			x := &inspect.Explanation{
 				Lock: client.LockInfo{Path: "/a/b", Now: 100 * logTimeSecond}, Sessions: []client.SessionInfo{{Session: 7, Label: "build@host"}},
 			}

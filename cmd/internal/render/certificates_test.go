@@ -29,7 +29,12 @@ func newClusterRotatingCA() ClusterStatus {
 
 func TestCAsAreCombined(t *testing.T) {
 	assert.Equal(t, []TrustedCA{
-		{ID: oldCA.ID, Name: oldCA.Name, ValidUntil: oldCA.ValidUntil, TrustedByNodes: []string{"n1", "n2"}, CertifiedNodes: []string{"n2"}, ClientConnCount: 6},
-		{ID: newCA.ID, Name: newCA.Name, ValidUntil: newCA.ValidUntil, TrustedByNodes: []string{"n1"}, CertifiedNodes: []string{"n1"}, ClientConnCount: 1},
+		{ID: oldCA.ID, Name: oldCA.Name, ValidUntil: oldCA.ValidUntil, TrustedByNodes: []string{
+			"n1", "n2",
+		}, CertifiedNodes: []string{"n2"}, ClientConnCount: 6},
+		{
+			ID: newCA.ID, Name: newCA.Name, ValidUntil: newCA.ValidUntil, TrustedByNodes: []string{"n1"},
+			CertifiedNodes: []string{"n1"}, ClientConnCount: 1,
+		},
 	}, newClusterRotatingCA().CAs)
 }

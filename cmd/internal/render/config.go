@@ -82,7 +82,8 @@ func WriteConfig(w io.Writer, f Format, c ClientConfig) error {
 	}
 	t := newTable("CLUSTER", "DEFAULT", "CERTIFICATE", "ENDPOINTS", "FROM")
 	for _, cluster := range c.Clusters {
-		t.addRow(cluster.Name, textIf(cluster.IsDefault, "yes"), cluster.Certificate.formatValidity(), strings.Join(cluster.Endpoints, ","), cluster.Source)
+		t.addRow(cluster.Name, textIf(cluster.IsDefault, "yes"), cluster.Certificate.formatValidity(),
+			strings.Join(cluster.Endpoints, ","), cluster.Source)
 	}
 	p.printTableIfNotEmpty(textIf(c.EffectiveSettings != nil, "\n"), t)
 	return p.flushTo(w)
@@ -111,7 +112,8 @@ func (b *textBuffer) printConnectionSettings(c ConnectionSettings) {
 		return
 	}
 	b.printf("\nThe certificate belongs to %s and is valid until %s.\n",
-		cmp.Or(c.Certificate.Principal, prose.EscapeControl(strings.Join(c.Certificate.Names, " or "))), c.Certificate.ValidUntil.Format(time.RFC3339))
+		cmp.Or(c.Certificate.Principal, prose.EscapeControl(strings.Join(c.Certificate.Names, " or "))),
+		c.Certificate.ValidUntil.Format(time.RFC3339))
 	if len(c.Certificate.Names) > 0 {
 		b.WriteString("The nodes choose one of these names. To see your principal: lockstep acl -o json\n")
 	}

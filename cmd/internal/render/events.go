@@ -25,7 +25,8 @@ func WriteEvent(w io.Writer, f Format, e client.Event) error {
 func printEvent(w io.Writer, position client.Position, at time.Time, kind, text string, locks []client.LockInfo) error {
 	const columns = "%-12s %-29s %-15s %s\n"
 	var p textBuffer
-	positionText := cmp.Or(textIf(position != client.Position{}, position.String()), emptyCellText) // multi-cluster watches have no single position
+	// multi-cluster watches have no single position
+	positionText := cmp.Or(textIf(position != client.Position{}, position.String()), emptyCellText)
 	p.printf(columns, positionText, formatTimestamp(at), kind, text)
 	for _, l := range locks {
 		p.printf(columns, strings.Repeat(" ", len(positionText)), "", "  "+strings.ToLower(l.State.String()), formatLockLine(l))
@@ -68,7 +69,8 @@ func WriteWatchGap(w io.Writer, f Format, gap *client.CompactedError) error {
 		text = FormatWatchGapReason(gap) + "; locks held now:"
 	}
 	if len(gap.UnavailableClusters) > 0 {
-		text = fmt.Sprintf("%s; locks held now, except in unavailable clusters (%s):", FormatWatchGapReason(gap), strings.Join(gap.UnavailableClusters, ", "))
+		text = fmt.Sprintf("%s; locks held now, except in unavailable clusters (%s):",
+			FormatWatchGapReason(gap), strings.Join(gap.UnavailableClusters, ", "))
 	}
 	return printEvent(w, gap.Position, gap.WallTime, "history gone", text, gap.Locks)
 }

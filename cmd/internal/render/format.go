@@ -64,7 +64,8 @@ func (f *enumFlag[T]) addToCommand(cmd *cobra.Command, name, short, usage string
 // Set implements pflag.Value.
 func (f *enumFlag[T]) Set(s string) error {
 	if !slices.Contains(f.allowedValues, s) {
-		return fmt.Errorf("no such %s: %q%s; choose one of: %s", f.nameInErrors, s, cmdline.DidYouMean(s, f.allowedValues), strings.Join(f.allowedValues, ", "))
+		return fmt.Errorf("no such %s: %q%s; choose one of: %s",
+			f.nameInErrors, s, cmdline.DidYouMean(s, f.allowedValues), strings.Join(f.allowedValues, ", "))
 	}
 	*f.value = T(s)
 	return nil

@@ -29,7 +29,8 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryOptions) err
 		return EncodeDocument(w, f, h)
 	}
 	if len(h.Records) == 0 {
-		return newEmptyResultError("The audit log has no matching records%s.\n%s", EscapedLines(formatPrefixClause(v.Prefix)), EscapedLines(v.formatFootnotes(h)))
+		return newEmptyResultError("The audit log has no matching records%s.\n%s",
+			EscapedLines(formatPrefixClause(v.Prefix)), EscapedLines(v.formatFootnotes(h)))
 	}
 	t := newTable("WHEN", "CLUSTER", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")
 	epochs := map[string]uint64{"": v.Epoch} // by cluster
@@ -110,7 +111,8 @@ func (o HistoryOptions) formatFootnotes(h *admin.History) string {
 		case gap.Action != "":
 			if !gap.Until.Before(o.Since) {
 				notes = append(notes,
-					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(o.TimeZone).Format(time.DateTime)+" and "+untilText+" were dropped due to high volume.")
+					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(o.TimeZone).Format(time.DateTime)+
+						" and "+untilText+" were dropped due to high volume.")
 			}
 		case gap.Until.IsZero():
 			notes = append(notes, clusterPrefix+"The audit log is empty.")

@@ -21,7 +21,8 @@ func WriteLimiter(w io.Writer, f Format, l RateLimiterStatus) error {
 		return EncodeDocument(w, f, l)
 	}
 	t := newTable("PATH", "REMAINING>", "NEXT PERMIT")
-	t.addRow(l.Path, formatNumber(l.RemainingPermits)+" of "+formatNumber(l.Burst), cmp.Or(textIf(l.RetryAfter == 0, "now"), "in "+formatDuration(l.RetryAfter)))
+	t.addRow(l.Path, formatNumber(l.RemainingPermits)+" of "+formatNumber(l.Burst),
+		cmp.Or(textIf(l.RetryAfter == 0, "now"), "in "+formatDuration(l.RetryAfter)))
 	var p textBuffer
 	p.printTable(t)
 	return p.flushTo(w)

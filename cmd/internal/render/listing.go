@@ -50,7 +50,9 @@ func NewListingWriter(w io.Writer, f Format, clusters ...string) *ListingWriter 
 	previousDone := make(chan struct{})
 	close(previousDone)
 	for _, name := range clusters {
-		p := &ClusterSection{listing: l, cluster: name, previousDoneCh: previousDone, doneCh: make(chan struct{}), principalTotals: map[string]PrincipalTotals{}}
+		p := &ClusterSection{
+			listing: l, cluster: name, previousDoneCh: previousDone, doneCh: make(chan struct{}), principalTotals: map[string]PrincipalTotals{},
+		}
 		l.Sections, previousDone = append(l.Sections, p), p.doneCh
 	}
 	return l

@@ -211,13 +211,16 @@ func (c *ClusterSection) WriteSessions(l SessionsPage) error {
 		if err := streamItems(c, "sessions", l.Sessions, l.ReadInfo); err != nil || l.HasMorePages {
 			return err
 		}
-		return c.bufferSummary(listingSummary{Total: l.TotalMatches, Principals: emptyIfNil(sortByRequestRate(c.principalTotals)), ReadInfo: l.ReadInfo})
+		return c.bufferSummary(listingSummary{
+			Total: l.TotalMatches, Principals: emptyIfNil(sortByRequestRate(c.principalTotals)), ReadInfo: l.ReadInfo,
+		})
 	}
 	if len(l.Sessions) == 0 && l.IsFiltered {
 		return newEmptyReadError(l.ReadInfo, "No matching sessions or leases.\n")
 	}
 	if len(l.Sessions) == 0 {
-		return newEmptyReadError(l.ReadInfo, "No open sessions. A client opens a session when it acquires a lock:\n  lockstep lock /demo -- sleep 60\n")
+		return newEmptyReadError(l.ReadInfo,
+			"No open sessions. A client opens a session when it acquires a lock:\n  lockstep lock /demo -- sleep 60\n")
 	}
 	for _, s := range l.Sessions {
 		if !s.IsLease {
@@ -246,7 +249,8 @@ func newSessionTable(sessions []client.SessionInfo) *table {
 	t := newTable("SESSION>", "STATE", "LABEL", "PRINCIPAL", "ADDRESS", "REQUESTS/S>", "TTL>", "GRACE>", "LOCKS>", "WAITING>", "HEARTBEAT>")
 	for i := range sessions {
 		s := &sessions[i]
-		t.addRow(formatNumber(s.Session), formatSessionState(s), s.Label, s.Principal, s.Address, formatRate(s.RequestsPerSecond), formatDuration(s.TTL), formatDuration(s.Grace),
+		t.addRow(formatNumber(s.Session), formatSessionState(s), s.Label, s.Principal, s.Address,
+			formatRate(s.RequestsPerSecond), formatDuration(s.TTL), formatDuration(s.Grace),
 			formatNumber(s.Grants), formatNumber(s.Waiters), textIf(s.Unresponsive != 0, formatDuration(max(s.Unresponsive, s.HeartbeatAge))))
 	}
 	return t
@@ -255,7 +259,8 @@ func newSessionTable(sessions []client.SessionInfo) *table {
 func newPrincipalTotalsTable(sums []PrincipalTotals) *table {
 	t := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "REQUESTS/S>", "LOCKS>", "WAITING>")
 	for _, sum := range sums {
-		t.addRow(sum.Principal, formatNumber(sum.SessionCount), formatNumber(sum.LeaseCount), formatRate(sum.RequestsPerSecond), formatNumber(sum.GrantCount), formatNumber(sum.WaiterCount))
+		t.addRow(sum.Principal, formatNumber(sum.SessionCount), formatNumber(sum.LeaseCount),
+			formatRate(sum.RequestsPerSecond), formatNumber(sum.GrantCount), formatNumber(sum.WaiterCount))
 	}
 	t.keepColumnIf("LEASES>", slices.ContainsFunc(sums, func(sum PrincipalTotals) bool { return sum.LeaseCount > 0 }))
 	return t
@@ -297,7 +302,8 @@ func WriteWaiters(w io.Writer, f Format, l WaiterList, prefix string) error {
 		if q.Deadline == 0 {
 			expiry = "never"
 		}
-		t.addRow(q.Path, formatNumber(q.WaitersAhead), q.Mode.String(), labels.sessionName(q.Session), formatNumber(q.Waiter), waiting, expiry, formatAdditionalLocks(q.AdditionalLocks))
+		t.addRow(q.Path, formatNumber(q.WaitersAhead), q.Mode.String(), labels.sessionName(q.Session),
+			formatNumber(q.Waiter), waiting, expiry, formatAdditionalLocks(q.AdditionalLocks))
 	}
 	t.keepColumnIf("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.AdditionalLocks) > 0 }))
 	return printTableWithStaleness(w, t, l.ReadInfo)

@@ -100,12 +100,17 @@ var (
 			},
 			{Session: 9, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
 		},
-		PageInfo: PageInfo{TotalMatches: 3, ReadInfo: client.ReadInfo{Node: "n2", Position: newPosition(118, 0), Staleness: 300 * time.Millisecond}},
+		PageInfo: PageInfo{
+			TotalMatches: 3, ReadInfo: client.ReadInfo{Node: "n2", Position: newPosition(118, 0), Staleness: 300 * time.Millisecond},
+		},
 	}
 	testWaiters = WaiterList{
 		Waiters: []client.WaiterInfo{
 			{Waiter: 3, Path: "/orders/eu/42", Session: 8, Mode: client.ModeExclusive, QueuedAt: 40 * logTimeSecond},
-			{Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, QueuedAt: 98 * logTimeSecond, Deadline: 108 * logTimeSecond, WaitersAhead: 1},
+			{
+				Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, QueuedAt: 98 * logTimeSecond,
+				Deadline: 108 * logTimeSecond, WaitersAhead: 1,
+			},
 		},
 		Sessions: []client.SessionInfo{{Session: 11, Label: "eva@desk[99] report"}},
 		ReadInfo: client.ReadInfo{Linearizable: true}, Now: 100 * logTimeSecond,
@@ -189,19 +194,24 @@ func TestGolden(t *testing.T) {
 		}},
 		{"waiters_none", func(w io.Writer, f Format) error { return WriteWaiters(w, f, WaiterList{}, "/orders") }},
 		{"status", func(w io.Writer, f Format) error {
-			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{newTestNode("n1", "follower", 98), newTestNode("n2", "leader", 100), newUnreachableNode("n3")}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{
+				newTestNode("n1", "follower", 98), newTestNode("n2", "leader", 100), newUnreachableNode("n3"),
+			}))
 		}},
 		{"status_certificates", func(w io.Writer, f Format) error {
 			return WriteStatus(w, f, newClusterRotatingCA())
 		}},
 		{"status_no_quorum", func(w io.Writer, f Format) error {
-			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{newTestNode("n1", "follower", 98), newUnreachableNode("n2"), newUnreachableNode("n3")}))
+			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{
+				newTestNode("n1", "follower", 98), newUnreachableNode("n2"), newUnreachableNode("n3"),
+			}))
 		}},
 		{"top", func(w io.Writer, f Format) error {
 			return WriteTop(w, f, newBusyTopSample(), SortByQueueLength, 0 /* width */)
 		}},
 		{"top_no_quorum", func(w io.Writer, f Format) error {
-			return WriteTop(w, f, TopSample{Cluster: NewClusterStatus([]NodeStatus{newTestNode("n1", "follower", 98), newUnreachableNode("n2")})}, SortByQueueLength, 0 /* width */)
+			return WriteTop(w, f, TopSample{Cluster: NewClusterStatus([]NodeStatus{newTestNode("n1", "follower", 98), newUnreachableNode("n2")})},
+				SortByQueueLength, 0 /* width */)
 		}},
 		{"status_replica", func(w io.Writer, f Format) error {
 			first, replica := newTestNode("n1", "follower", 98), newTestNode("n3", "follower", 97)
@@ -241,7 +251,9 @@ func TestGolden(t *testing.T) {
 			return WriteOrphans(w, f, OrphanList{Orphans: []OrphanedResource{
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLock, Token: 7, Principal: "team-a"}, WasFreed: true},
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLockDelay, Token: 8, Principal: "team-a"}},
-				{OrphanedResource: admin.OrphanedResource{Path: "/b", Kind: admin.OrphanedValue, Principal: "team-a"}, RemovalProblem: "the lock is not free"},
+				{OrphanedResource: admin.OrphanedResource{
+					Path: "/b", Kind: admin.OrphanedValue, Principal: "team-a",
+				}, RemovalProblem: "the lock is not free"},
 			}, ReadInfo: testAccess.ReadInfo})
 		}},
 		{"left_none", func(w io.Writer, f Format) error { return WriteOrphans(w, f, OrphanList{}) }},
@@ -272,7 +284,9 @@ func TestGolden(t *testing.T) {
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {
 			return WritePermissionTest(w, f,
-				PermissionTest{Principal: "team-a", Permission: admin.PermissionValue, Path: "/team-a/1", Allowed: true, GrantingRule: testAccess.Rules[1]})
+				PermissionTest{
+					Principal: "team-a", Permission: admin.PermissionValue, Path: "/team-a/1", Allowed: true, GrantingRule: testAccess.Rules[1],
+				})
 		}},
 		{"acl_test_no", func(w io.Writer, f Format) error {
 			return WritePermissionTest(w, f, PermissionTest{Principal: "team-b", Permission: admin.PermissionValue, Path: "/team-a/1"})
@@ -440,7 +454,8 @@ func TestLogTimesIncludeWallClockTime(t *testing.T) {
 
 func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
 	l := SessionsPage{Sessions: []client.SessionInfo{
-		{Principal: "a", RequestsPerSecond: 2, Grants: 1}, {Principal: "b", RequestsPerSecond: 40},
+		{Principal: "a", RequestsPerSecond: 2, Grants: 1},
+		{Principal: "b", RequestsPerSecond: 40},
 		{Principal: "a", RequestsPerSecond: 1, Grants: 2},
 	}}
 	sums := map[string]PrincipalTotals{}

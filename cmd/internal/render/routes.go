@@ -216,7 +216,8 @@ func WriteMoves(w io.Writer, f Format, m MoveReport) error {
 	}
 	for _, s := range m.Steps {
 		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
-			formatCount(s.State.Values, "value"), prose.FormatBytes(int64(s.State.ValueBytes)), formatLimiterAndRunCounts(&s.State), formatCount(s.State.BusyLocks, "lock"))
+			formatCount(s.State.Values, "value"), prose.FormatBytes(int64(s.State.ValueBytes)),
+			formatLimiterAndRunCounts(&s.State), formatCount(s.State.BusyLocks, "lock"))
 		p.printMoveBlockers(&s)
 	}
 	p.WriteString(moveClientImpactText)
@@ -243,7 +244,8 @@ func (b *textBuffer) printMoveBlockers(s *MoveStep) {
 	for _, l := range s.State.Locks {
 		for _, h := range l.Holders {
 			expiry := cmp.Or(textIf(h.Persistent, "persistent"), formatGrantExpiry(&h, l.Now))
-			t.addRow(l.Path, labels.holderName(&h), formatNonZero(h.Session), formatDuration(l.Now.Sub(h.GrantedAt)), expiry, formatNumber(l.Waiters))
+			t.addRow(l.Path, labels.holderName(&h), formatNonZero(h.Session), formatDuration(l.Now.Sub(h.GrantedAt)),
+				expiry, formatNumber(l.Waiters))
 		}
 		for _, d := range l.LockDelays {
 			t.addRow(l.Path, "a lock delay", "", "", formatTimeUntil(d.ExpiresAt, l.Now), formatNumber(l.Waiters))

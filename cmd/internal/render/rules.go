@@ -49,7 +49,8 @@ func WriteDeadlocks(w io.Writer, f Format, l DeadlockList) error {
 		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Deadlocks) == 0 {
-		return newEmptyReadError(l.ReadInfo, "No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
+		return newEmptyReadError(l.ReadInfo,
+			"No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
 	}
 	var p textBuffer
 	for _, d := range l.Deadlocks {
@@ -63,7 +64,8 @@ func WriteDeadlocks(w io.Writer, f Format, l DeadlockList) error {
 		}
 		p.printf("%s: %s.\n", when, what)
 		for i, link := range d.Links {
-			p.printf("  %d. %s waited for %s, %s\n", i+1, sessionLabels(l.ClientLabels).sessionName(link.Session), link.Path, formatDeadlockBlocker(d, i))
+			p.printf("  %d. %s waited for %s, %s\n", i+1, sessionLabels(l.ClientLabels).sessionName(link.Session),
+				link.Path, formatDeadlockBlocker(d, i))
 		}
 	}
 	p.printStaleness(l.ReadInfo)

@@ -188,7 +188,8 @@ func (t *TopSample) AddSessions(sessions []client.SessionInfo) {
 		if !s.IsLease && (s.Grants+s.Waiters > 0 || s.RequestsPerSecond >= minShownRequestRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.EscapeControl(s.Label), Principal: s.Principal,
-				GrantCount: s.Grants, WaiterCount: s.Waiters, UnresponsiveTime: s.Unresponsive, RequestsPerSecond: s.RequestsPerSecond, Address: s.Address,
+				GrantCount: s.Grants, WaiterCount: s.Waiters, UnresponsiveTime: s.Unresponsive,
+				RequestsPerSecond: s.RequestsPerSecond, Address: s.Address,
 			})
 		}
 	}
@@ -207,7 +208,8 @@ func (t *TopSample) Sort(order TopSortOrder) {
 		return time.Duration(l.WaiterCount)
 	}
 	slices.SortStableFunc(t.Locks, func(a, b TopLock) int {
-		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.WaiterCount, a.WaiterCount), cmp.Compare(b.RejectedAttempts.Rejected, a.RejectedAttempts.Rejected),
+		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.WaiterCount, a.WaiterCount),
+			cmp.Compare(b.RejectedAttempts.Rejected, a.RejectedAttempts.Rejected),
 			cmp.Compare(b.HoldTime, a.HoldTime), cmp.Compare(a.Path, b.Path))
 	})
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
@@ -250,14 +252,16 @@ func WriteTop(w io.Writer, f Format, t TopSample, order TopSortOrder, width int)
 	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REJECTED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "EXPIRES", "HOLDER")
 	for _, l := range t.Locks {
 		holder := l.OldestHolder + textIf(l.HolderCount > 1, fmt.Sprintf(" and %d more", l.HolderCount-1))
-		locks.addRow(l.Path, l.Cluster, formatNumber(l.WaiterCount), formatRejectedPercent(l.RejectedAttempts), textIf(l.FirstWaiter != "", formatDuration(l.WaitTime)), l.FirstWaiter,
+		locks.addRow(l.Path, l.Cluster, formatNumber(l.WaiterCount), formatRejectedPercent(l.RejectedAttempts),
+			textIf(l.FirstWaiter != "", formatDuration(l.WaitTime)), l.FirstWaiter,
 			textIf(l.HolderCount > 0, l.Mode.String()), textIf(l.HolderCount > 0, formatDuration(l.HoldTime)), l.LeaseExpiry, holder)
 	}
 	locks.keepColumnIf("REJECTED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.RejectedAttempts.Rejected > 0 }))
 	locks.keepColumnIf("EXPIRES", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.LeaseExpiry != "" }))
 	sessions := newTable("SESSION>", "CLUSTER", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "HEARTBEAT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
-		sessions.addRow(formatNumber(s.Session), s.Cluster, s.State.String(), formatNumber(s.GrantCount), formatNumber(s.WaiterCount), formatRate(s.RequestsPerSecond),
+		sessions.addRow(formatNumber(s.Session), s.Cluster, s.State.String(), formatNumber(s.GrantCount),
+			formatNumber(s.WaiterCount), formatRate(s.RequestsPerSecond),
 			textIf(s.UnresponsiveTime > 0, formatDuration(s.UnresponsiveTime)), s.Label, s.Principal, s.Address)
 	}
 	locks.keepColumnIf("CLUSTER", len(t.Clusters) > 0)

@@ -15,7 +15,9 @@ import (
 
 func newBusyTopSample() TopSample {
 	t := TopSample{
-		Cluster:      NewClusterStatus([]NodeStatus{newTestNode("n1", "leader", 100), newTestNode("n2", "follower", 98), newUnreachableNode("n3")}),
+		Cluster: NewClusterStatus([]NodeStatus{
+			newTestNode("n1", "leader", 100), newTestNode("n2", "follower", 98), newUnreachableNode("n3"),
+		}),
 		SamplePeriod: 2 * time.Second, GrantsPerSecond: 1234.5, RequestsPerSecond: map[string]float64{"n1": 2469, "n2": 0.4},
 		ReadInfo: testWaiters.ReadInfo,
 	}
@@ -42,8 +44,9 @@ func newBusyTopSample() TopSample {
 func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
 	top := newBusyTopSample()
 	top.Locks = []TopLock{{
-		Path: "/shop/orders/europe/warehouse-7/42", Mode: client.ModeExclusive, HolderCount: 1, OldestHolder: "deploy@ci-runner-17[24530] migrate.sh",
-		HoldTime: time.Minute, WaiterCount: 3, WaitTime: time.Second, FirstWaiter: "deploy@ci-runner-18[24531] release.sh",
+		Path: "/shop/orders/europe/warehouse-7/42", Mode: client.ModeExclusive, HolderCount: 1,
+		OldestHolder: "deploy@ci-runner-17[24530] migrate.sh",
+		HoldTime:     time.Minute, WaiterCount: 3, WaitTime: time.Second, FirstWaiter: "deploy@ci-runner-18[24531] release.sh",
 	}}
 	top.Sessions[0].Label = top.Locks[0].OldestHolder
 	for width, want := range map[int]string{
@@ -62,10 +65,13 @@ func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
 func TestTopSortOrders(t *testing.T) {
 	top := newBusyTopSample()
 	top.Locks = []TopLock{
-		{Path: "/a", WaiterCount: 1, WaitTime: 3, HoldTime: 2}, {Path: "/b", WaiterCount: 2, WaitTime: 1, HoldTime: 3},
+		{Path: "/a", WaiterCount: 1, WaitTime: 3, HoldTime: 2},
+		{Path: "/b", WaiterCount: 2, WaitTime: 1, HoldTime: 3},
 		{Path: "/c", WaiterCount: 2, WaitTime: 2, HoldTime: 1},
 	}
-	for order, want := range map[TopSortOrder][]string{SortByQueueLength: {"/b", "/c", "/a"}, SortByWaitTime: {"/a", "/c", "/b"}, SortByHoldTime: {"/b", "/a", "/c"}} {
+	for order, want := range map[TopSortOrder][]string{
+		SortByQueueLength: {"/b", "/c", "/a"}, SortByWaitTime: {"/a", "/c", "/b"}, SortByHoldTime: {"/b", "/a", "/c"},
+	} {
 		top.Sort(order)
 		var got []string
 		for _, l := range top.Locks {

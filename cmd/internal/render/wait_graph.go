@@ -70,7 +70,8 @@ func (t waitTreeBuilder) buildLockNode(l *inspect.BlockingLock) treeNode {
 		o.addLeaf(formatCount(l.OmittedRequests, "more request"))
 	}
 	if a := l.Attempts; a.RejectedSince != 0 {
-		o.addLeaf("non-blocking attempts have been rejected for " + t.formatElapsed(a.RejectedSince) + " (" + formatCount(a.Rejected, "recent attempt") + ")")
+		o.addLeaf("non-blocking attempts have been rejected for " + t.formatElapsed(a.RejectedSince) +
+			" (" + formatCount(a.Rejected, "recent attempt") + ")")
 	}
 	return o
 }
@@ -102,7 +103,9 @@ func (t waitTreeBuilder) formatLockState(l *inspect.BlockingLock) string {
 // buildRequestNode formats a request for display under the lock at path.
 func (t waitTreeBuilder) buildRequestNode(r *inspect.BlockedRequest, path string) treeNode {
 	w := &r.Waiter
-	o := treeNode{text: t.labels.sessionName(w.Session) + " has waited " + t.formatElapsed(w.QueuedAt) + textIf(w.Path != path, " for "+w.Path)}
+	o := treeNode{
+		text: t.labels.sessionName(w.Session) + " has waited " + t.formatElapsed(w.QueuedAt) + textIf(w.Path != path, " for "+w.Path),
+	}
 	o.text += " (" + textIf(w.ConvertingToken != 0, "to convert to ") + w.Mode.String() + ")"
 	o.text += textIf(len(w.AdditionalLocks) > 0, ", together with "+formatAdditionalLocks(w.AdditionalLocks)) +
 		textIf(r.BehindWaiter != 0, ", behind another request")

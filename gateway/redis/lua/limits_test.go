@@ -121,7 +121,8 @@ func TestHostileSyntaxIsRejected(t *testing.T) {
 	for wantErr, sources := range map[string][]string{
 		"longer than": {repeatToMaxSource("", " ") + " "},
 		"syntax levels": {
-			repeatToMaxSource("", "("), repeatToMaxSource("", "do "), repeatToMaxSource("f", "{"), repeatToMaxSource("return ", "#"), repeatToMaxSource("return ", "a.."), repeatToMaxSource("", "function f()"),
+			repeatToMaxSource("", "("), repeatToMaxSource("", "do "), repeatToMaxSource("f", "{"),
+			repeatToMaxSource("return ", "#"), repeatToMaxSource("return ", "a.."), repeatToMaxSource("", "function f()"),
 		},
 		"chain": {
 			repeatToMaxSource("return ", "1+"), repeatToMaxSource("a", ".a"), repeatToMaxSource("a", "()"), repeatToMaxSource("function a", ".a"),
@@ -139,8 +140,9 @@ func TestHostileSyntaxIsRejected(t *testing.T) {
 }
 
 var maxLengthScripts = map[string]string{
-	"calls": repeatToMaxSource("", "a.b()"), "list": repeatToMaxSource("return a", ",a"), "functions": repeatToMaxSource("", "a=function()end "),
-	"comments": repeatToMaxSource("", "--[====\n"),
+	"calls": repeatToMaxSource("", "a.b()"), "list": repeatToMaxSource("return a", ",a"),
+	"functions": repeatToMaxSource("", "a=function()end "),
+	"comments":  repeatToMaxSource("", "--[====\n"),
 }
 
 func TestLongScriptsCompileInLinearMemory(t *testing.T) {

@@ -42,7 +42,8 @@ func TestRecordedRepliesMatchRedis(t *testing.T) {
 func startRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
-	server := exec.CommandContext(t.Context(), testenv.FindBinaryOrSkip(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
+	server := exec.CommandContext(t.Context(), testenv.FindBinaryOrSkip(t, "redis-server"), "--port",
+		"0", "--unixsocket", socket, "--save", "")
 	server.Env = []string{"LC_ALL=C"} // string ordering depends on the locale
 	require.NoError(t, server.Start())
 	t.Cleanup(func() { server.Wait() })

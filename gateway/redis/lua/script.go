@@ -67,7 +67,9 @@ func (s *Script) Run(host Host, profile LimitProfile, keys, args []string) (repl
 	if _, atLimit := failure.(limitExceededPanic); atLimit && profile == LightLimits {
 		err = ErrLightLimitExceeded
 	} else if failure != nil {
-		abort := &AbortError{message: fmt.Sprintf("%s script: %s, on @user_script:%d.", toSingleLine(formatScriptFailure(failure)), s.sha1Digest, m.line)}
+		abort := &AbortError{
+			message: fmt.Sprintf("%s script: %s, on @user_script:%d.", toSingleLine(formatScriptFailure(failure)), s.sha1Digest, m.line),
+		}
 		if t, ok := failure.(thrownError); ok && t.value.isTable() {
 			abort.ErrorClass = t.value.obj.errorClass
 		}

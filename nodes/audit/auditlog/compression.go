@@ -157,7 +157,8 @@ func (f *fileStore) writeCompressedFile(path string, lines io.Reader) error {
 // readFileSummary returns the summary of a compressed file, or nil if it has none.
 func readFileSummary(file *os.File) *fileSummary {
 	s := new(fileSummary)
-	if json.Unmarshal(readGzipExtraFields(file, 0)[summaryExtraFieldID], s) != nil || s.Format != fileFormatVersion || s.UncompressedBytes <= 0 {
+	if json.Unmarshal(readGzipExtraFields(file, 0)[summaryExtraFieldID], s) != nil ||
+		s.Format != fileFormatVersion || s.UncompressedBytes <= 0 {
 		return nil
 	}
 	return s

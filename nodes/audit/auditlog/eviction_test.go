@@ -184,9 +184,11 @@ func TestSearchSkipsNonMatchingFiles(t *testing.T) {
 			found int
 			all   bool
 		}{
-			"everything":             {audit.Query{PathPrefix: "/"}, 100, true},
-			"rare":                   {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken}}, 1, false},
-			"rare and not":           {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken, audit.ActionGranted}}, 100, true},
+			"everything": {audit.Query{PathPrefix: "/"}, 100, true},
+			"rare":       {audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken}}, 1, false},
+			"rare and not": {
+				audit.Query{PathPrefix: "/", Actions: []audit.Action{audit.ActionLockBroken, audit.ActionGranted}}, 100, true,
+			},
 			"below a path":           {audit.Query{PathPrefix: `/"ä`}, 1, false},
 			"at a path":              {audit.Query{PathPrefix: `/"ä/b`, ExactPath: true}, 1, false},
 			"nowhere":                {audit.Query{PathPrefix: "/nowhere"}, 0, false},

@@ -57,14 +57,17 @@ type fileStore struct {
 
 // openFileStore opens the audit log directory. Closing stop signals shutdown.
 func openFileStore(cfg Config, stop chan struct{}) (*fileStore, error) {
-	f := &fileStore{cfg: cfg, uncompressedBlockIndex: blockIndexCache{}, startedAt: time.Now(), lastMaintenanceAt: time.Now(), throttleSleep: func(d time.Duration) error {
-		select {
-		case <-time.After(d):
-			return nil
-		case <-stop:
-			return errLogClosing
-		}
-	}}
+	f := &fileStore{
+		cfg: cfg, uncompressedBlockIndex: blockIndexCache{}, startedAt: time.Now(),
+		lastMaintenanceAt: time.Now(), throttleSleep: func(d time.Duration) error {
+			select {
+			case <-time.After(d):
+				return nil
+			case <-stop:
+				return errLogClosing
+			}
+		},
+	}
 	tempFiles, err := filepath.Glob(joinPath(cfg.Directory, "audit.*.tmp")) // left behind by a crash
 	for _, tempFile := range tempFiles {
 		os.Remove(tempFile)

@@ -73,7 +73,8 @@ func (b *recordBounds) extend(next recordBounds) {
 
 // mayMatch reports whether any record or gap within the bounds could match q.
 func (b *recordBounds) mayMatch(q *audit.Query) bool {
-	return (q.BeforePosition == audit.Position{} || b.FirstPosition.Compare(q.BeforePosition) < 0) && (b.EndTime.IsZero() || !b.EndTime.Before(q.Since)) &&
+	return (q.BeforePosition == audit.Position{} || b.FirstPosition.Compare(q.BeforePosition) < 0) &&
+		(b.EndTime.IsZero() || !b.EndTime.Before(q.Since)) &&
 		slices.ContainsFunc(b.Actions, func(category audit.Action) bool { return q.IsAffectedByGap(category, "") })
 }
 
@@ -100,12 +101,15 @@ func (b *logBlock) mayMatch(q *audit.Query) bool {
 		return true
 	}
 	return !slices.ContainsFunc(q.IndexKeys(), func(key []byte) bool { return !b.KeyBloomFilter.mayContain(hashFNV1a(key)) }) &&
-		(len(q.Actions) == 0 || slices.ContainsFunc(q.Actions, func(a audit.Action) bool { return b.KeyBloomFilter.mayContain(hashFNV1a(string(a))) }))
+		(len(q.Actions) == 0 || slices.ContainsFunc(q.Actions, func(a audit.Action) bool {
+			return b.KeyBloomFilter.mayContain(hashFNV1a(string(a)))
+		}))
 }
 
 // readInto appends up to limit bytes of the block to a buffer. It stops early if the block is corrupt.
 func (b *logBlock) readInto(to *bytes.Buffer, limit int64) {
-	_, _ = io.CopyN(to, newDecompressingReader(b.file.Name(), io.NewSectionReader(b.file, b.offset, b.size)), limit) // keep whatever is readable
+	// keep whatever is readable
+	_, _ = io.CopyN(to, newDecompressingReader(b.file.Name(), io.NewSectionReader(b.file, b.offset, b.size)), limit)
 }
 
 // maxSearchedFileBytes limits how much of a file is searched. It is several times the normal file size.

@@ -22,7 +22,8 @@ func openWithActiveFile(tb testing.TB, records int) *Log {
 	var text []byte
 	for i := range uint64(records) {
 		text = audit.AppendLine(text, &audit.Record{
-			Time: toRecordTime(time.Now()), Action: audit.ActionGranted, Path: fmt.Sprint("/load/", i), Principal: "loader", Client: "app@web[1] worker",
+			Time: toRecordTime(time.Now()), Action: audit.ActionGranted, Path: fmt.Sprint("/load/", i), Principal: "loader",
+			Client:  "app@web[1] worker",
 			Session: 1, Mode: "exclusive", Token: i + 1, Position: audit.Position{Epoch: 1, Index: i/50 + 1, Ordinal: uint32(i%50 + 1)},
 		})
 	}

@@ -19,7 +19,8 @@ import (
 
 // rareBrokenRecord is the rare record that the searches look for.
 var rareBrokenRecord = audit.Record{
-	Action: audit.ActionLockBroken, Path: "/deploy", Principal: "ci", Client: "ci@build-7[4711] make", Actor: "alice", Reason: "the deployment is stuck",
+	Action: audit.ActionLockBroken, Path: "/deploy", Principal: "ci", Client: "ci@build-7[4711] make",
+	Actor: "alice", Reason: "the deployment is stuck",
 }
 
 // writeCompressedFiles writes a day's worth of compressed files. The callback can modify each routine record.

@@ -172,7 +172,8 @@ func (l *Log) flush() {
 	if err == nil && l.recordsLostSinceWrite > 0 {
 		after := l.lastWrittenPosition
 		gap := audit.Record{
-			Time: time.Now(), Action: audit.ActionGap, GapAfterPosition: &after, LostRecords: l.recordsLostSinceWrite, Reason: "failed to write records to disk",
+			Time: time.Now(), Action: audit.ActionGap, GapAfterPosition: &after, LostRecords: l.recordsLostSinceWrite,
+			Reason:   "failed to write records to disk",
 			Position: l.lastLostPosition,
 		}
 		gap.Node, gap.Ordinal = l.cfg.Node, gap.Ordinal+1
@@ -197,7 +198,8 @@ func (l *Log) flush() {
 func (l *Log) warnWriteFailure(err error) {
 	if now := time.Now(); now.Sub(l.lastWarnAt) >= warnInterval {
 		l.lastWarnAt = now
-		l.logger.Warn("failed to write audit records; locking is not affected", "directory", l.cfg.Directory, "lost", l.recordsLostSinceWrite, "reason", err)
+		l.logger.Warn("failed to write audit records; locking is not affected", "directory",
+			l.cfg.Directory, "lost", l.recordsLostSinceWrite, "reason", err)
 	}
 }
 

@@ -56,7 +56,8 @@ func TestHeartbeatConfirmedAfterUnresponsiveNeedsAlive(t *testing.T) {
 	table.AddSession(1, ttl, 0)
 	require.Equal(t, expiry.StateHealthy, table.SessionState(1))
 	require.Len(t, table.Advance(ttl/4), 1)
-	assert.Equal(t, expiry.StateMarkedUnresponsive, table.AcknowledgeHeartbeat(1, time.Second), "the round ended after Unresponsive was proposed")
+	assert.Equal(t, expiry.StateMarkedUnresponsive, table.AcknowledgeHeartbeat(1, time.Second),
+		"the round ended after Unresponsive was proposed")
 	assert.Equal(t, expiry.StateHealthy, table.RecordAliveCommand(1, table.UnresponsiveCommandCount(1), 3*time.Second))
 	assert.Equal(t, expiry.StateHealthy, table.AcknowledgeHeartbeat(1, 4*time.Second))
 }

@@ -25,6 +25,7 @@ func TestAllDeadlineEventsAreHandled(t *testing.T) {
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.NotEqual(t, slices.Contains(handled, kind), slices.Contains(others, kind), "decide whether Leadership.updateDeadlines needs %s", name)
+		assert.NotEqual(t, slices.Contains(handled, kind), slices.Contains(others, kind),
+			"decide whether Leadership.updateDeadlines needs %s", name)
 	}
 }

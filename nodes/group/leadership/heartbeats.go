@@ -84,7 +84,9 @@ func (l *Leadership) proposeAliveCommand(id engine.SessionID, receivedAt expiry.
 		done(expiry.StateMarkedUnresponsive, nil)
 		return
 	}
-	completion := &aliveCommandCompletion{leadership: l, sessionID: id, unresponsiveCommandCount: l.expiryTable.UnresponsiveCommandCount(id), receivedAt: receivedAt, onDone: done}
+	completion := &aliveCommandCompletion{
+		leadership: l, sessionID: id, unresponsiveCommandCount: l.expiryTable.UnresponsiveCommandCount(id), receivedAt: receivedAt, onDone: done,
+	}
 	err := l.SubmitInternal(&engine.Alive{Term: l.term, Session: id}, completion)
 	if err == nil {
 		l.pendingAliveCommands[id]++

@@ -108,7 +108,8 @@ func TestRejectedAliveDoesNotAcknowledgeHeartbeat(t *testing.T) {
 		s.sleep(3 * time.Second) // long enough to mark the session unresponsive
 		s.setHoldCommits(true)
 		done := make(chan error, 1)
-		s.tracker.Current().HandleHeartbeats([]engine.SessionID{id}, []leadership.HeartbeatCallback{func(_ expiry.SessionState, err error) { done <- err }})
+		s.tracker.Current().HandleHeartbeats([]engine.SessionID{id},
+			[]leadership.HeartbeatCallback{func(_ expiry.SessionState, err error) { done <- err }})
 		synctest.Wait()
 		entries := s.setHoldCommits(false)
 		require.Len(t, entries, 1)
@@ -186,7 +187,8 @@ func TestUnresponsiveSessionIsAcknowledgedOnlyAfterAlive(t *testing.T) {
 		synctest.Wait()
 		s.setHoldCommits(true)
 		done := make(chan expiry.SessionState, 1)
-		s.tracker.Current().HandleHeartbeats([]engine.SessionID{id}, []leadership.HeartbeatCallback{func(v expiry.SessionState, _ error) { done <- v }})
+		s.tracker.Current().HandleHeartbeats([]engine.SessionID{id},
+			[]leadership.HeartbeatCallback{func(v expiry.SessionState, _ error) { done <- v }})
 		s.sleep(time.Second)
 		synctest.Wait()
 		require.Empty(t, done, "Alive is not in the log yet")

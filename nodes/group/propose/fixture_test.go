@@ -44,7 +44,8 @@ func (r *fakeRaft) commit(e *proposedEntry, inTerm uint64) {
 	r.lastIndex++
 	applied := &replica.AppliedEntry{Entry: e.Entry}
 	for i := range e.Commands {
-		applied.Outcome.Results = append(applied.Outcome.Results, &engine.Done{Position: engine.Position{Index: r.lastIndex, Ordinal: uint32(i + 1)}})
+		applied.Outcome.Results = append(applied.Outcome.Results,
+			&engine.Done{Position: engine.Position{Index: r.lastIndex, Ordinal: uint32(i + 1)}})
 	}
 	e.complete(applied, r.lastIndex, inTerm, nil)
 }

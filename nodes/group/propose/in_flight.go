@@ -57,7 +57,8 @@ func (p *Proposer) run() {
 
 // canPropose reports whether another entry may be proposed now.
 func (p *Proposer) canPropose() bool {
-	return len(p.inFlight) == 0 || p.hasInFlightCapacity() && p.clock.Since(p.lastProposedAt) >= p.entrySpacing() && p.raft.IsWaitingForNetwork()
+	return len(p.inFlight) == 0 ||
+		p.hasInFlightCapacity() && p.clock.Since(p.lastProposedAt) >= p.entrySpacing() && p.raft.IsWaitingForNetwork()
 }
 
 // hasInFlightCapacity reports whether the entries in flight allow another one. No entry overlaps with an ACL

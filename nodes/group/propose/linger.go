@@ -81,7 +81,8 @@ func estimateFollowUpCommands(batch []queuedCommand, applied *replica.AppliedEnt
 		}
 	}
 	isExpected := func(w *queuedCommand) bool {
-		return w.Principal != "" && !w.IsThrottled && (w.RateQuota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.RateQuota)*took.Seconds()))
+		return w.Principal != "" && !w.IsThrottled &&
+			(w.RateQuota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.RateQuota)*took.Seconds()))
 	}
 	for i := range batch {
 		if !isQueuedResult(applied.Outcome.Results[i]) && isExpected(&batch[i]) {

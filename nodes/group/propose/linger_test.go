@@ -45,7 +45,8 @@ func TestEntryWaitsForUnblockedClients(t *testing.T) {
 				submitTicks(t, p, 1)
 				first := <-l.entries
 				for range c.results {
-					require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, replyFunc(func() { submitTicks(t, p, c.atOnce) })))
+					require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{},
+						replyFunc(func() { submitTicks(t, p, c.atOnce) })))
 				}
 				l.commit(first, leaderTerm)
 				second := <-l.entries
@@ -53,7 +54,8 @@ func TestEntryWaitsForUnblockedClients(t *testing.T) {
 				submitTicks(t, p, c.before)
 				p.RecordQueueLenBeforeReply()
 				submitTicks(t, p, c.pushed)
-				second.complete(&replica.AppliedEntry{Outcome: engine.ApplyResult{Results: c.results}, HandoffCommandIndexes: c.handOffs}, 2, leaderTerm, nil)
+				second.complete(&replica.AppliedEntry{Outcome: engine.ApplyResult{Results: c.results}, HandoffCommandIndexes: c.handOffs},
+					2, leaderTerm, nil)
 				for range c.later {
 					synctest.Wait()
 					require.Empty(t, l.entries)

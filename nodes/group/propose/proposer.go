@@ -217,7 +217,8 @@ func (p *Proposer) SubmitInternal(command engine.Command, done Completion) error
 	if p.closed {
 		return ErrNotProposed
 	}
-	p.internalQueue = append(p.internalQueue, queuedCommand{callerCtx: context.Background(), command: command, completion: done, isInternal: true})
+	p.internalQueue = append(p.internalQueue,
+		queuedCommand{callerCtx: context.Background(), command: command, completion: done, isInternal: true})
 	trySignal(p.wakeCh)
 	return nil
 }
@@ -297,7 +298,8 @@ func (p *Proposer) dequeueBatch() []queuedCommand {
 	if p.closed || internal == 0 && (len(p.queue) == 0 || !p.hasUrgentCommands) {
 		return nil
 	}
-	batch := slices.Insert(p.dequeueClientCommands(min(p.cfg.MaxBatchCommands, engine.MaxBatchCommands-internal)), 0, p.internalQueue[:internal]...)
+	batch := slices.Insert(p.dequeueClientCommands(min(p.cfg.MaxBatchCommands, engine.MaxBatchCommands-internal)),
+		0, p.internalQueue[:internal]...)
 	p.internalQueue = slices.Delete(p.internalQueue, 0, internal)
 	return batch
 }
@@ -376,7 +378,8 @@ func (p *Proposer) proposeBatch(batch []queuedCommand, buffer *[]engine.Command)
 	clear(commands)
 	*buffer = commands
 	proposal := p.raft.Propose(data, encodeOrigins(batch)...)
-	p.inFlight = append(p.inFlight, &inFlightEntry{batch: batch, sizeBytes: len(data), proposal: proposal, lastQuorumRequestSeq: lastConfirmSeq, proposedAt: proposedAt})
+	p.inFlight = append(p.inFlight,
+		&inFlightEntry{batch: batch, sizeBytes: len(data), proposal: proposal, lastQuorumRequestSeq: lastConfirmSeq, proposedAt: proposedAt})
 }
 
 // encodeOrigins encodes where privileged commands, new sessions and lease operations came from. The command

@@ -27,7 +27,9 @@ type Config struct {
 // DefaultConfig returns a 50 ms linger, a 250 ms retry interval, a 750 ms timeout and a queue of
 // 65,536 requests.
 func DefaultConfig() Config {
-	return Config{Linger: 50 * time.Millisecond, RetryInterval: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, MaxQueuedRequests: 65536}
+	return Config{
+		Linger: 50 * time.Millisecond, RetryInterval: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, MaxQueuedRequests: 65536,
+	}
 }
 
 // VoterClient lists the voting members and sends them confirmation requests.
@@ -289,7 +291,8 @@ func (c *Checker) nextRoundTimeLocked() time.Time {
 	gap := c.cfg.RetryInterval
 	if newest.lastRequestSeq < c.lastRequestSeq {
 		uncovered := c.waitingRequests[max(newest.lastRequestSeq+1, first.seq)-first.seq] // the numbers are consecutive
-		gap = min(gap, max(minRoundSpacing, newest.startedAt.Sub(oldest.startedAt)/maxRoundsPerRTT, uncovered.arrivedAt.Add(linger).Sub(newest.startedAt)))
+		gap = min(gap, max(minRoundSpacing, newest.startedAt.Sub(oldest.startedAt)/maxRoundsPerRTT,
+			uncovered.arrivedAt.Add(linger).Sub(newest.startedAt)))
 	}
 	return newest.startedAt.Add(gap)
 }

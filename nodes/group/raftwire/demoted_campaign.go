@@ -13,7 +13,8 @@ import "github.com/hashicorp/raft"
 // runs a pre-vote first, which fails if the voters have a leader or a longer log.
 func (r *Raft) campaignToCommitDemotion(request raft.RequestPreVoteRequest) {
 	own := logPosition{r.LastIndex(), r.LastTerm()}
-	if _, leader := r.raft.LeaderWithID(); leader != "" || r.IsMembershipCommitted() || !(logPosition{request.LastLogIndex, request.LastLogTerm}).isOlderThan(own) {
+	if _, leader := r.raft.LeaderWithID(); leader != "" || r.IsMembershipCommitted() ||
+		!(logPosition{request.LastLogIndex, request.LastLogTerm}).isOlderThan(own) {
 		return
 	}
 	voters := r.Voters()

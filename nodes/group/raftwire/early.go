@@ -49,7 +49,9 @@ func hasMultipleVoters(running *raft.Raft) bool {
 
 // startBackgroundWrite starts a background write. No other write may be in progress.
 func (s *logStore) startBackgroundWrite(entries []*raft.Log) {
-	w := &backgroundWrite{entries: entries, firstIndex: entries[0].Index, lastIndex: entries[len(entries)-1].Index, doneCh: make(chan struct{})}
+	w := &backgroundWrite{
+		entries: entries, firstIndex: entries[0].Index, lastIndex: entries[len(entries)-1].Index, doneCh: make(chan struct{}),
+	}
 	s.pendingWrite.Store(w)
 	s.writerPool.Go(func() {
 		defer close(w.doneCh)

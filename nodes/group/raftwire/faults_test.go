@@ -63,7 +63,9 @@ func withFaultyDisks(t *testing.T, f func(t *testing.T, c *testCluster, disks ma
 
 func TestU8_DiskFailureHaltsWithoutDataLoss(t *testing.T) {
 	for name, broken := range map[string]error{"full": syscall.ENOSPC, "sync failed": syscall.EIO} {
-		for role, pick := range map[string]func(c *testCluster) *testNode{"leader": (*testCluster).waitForLeader, "follower": (*testCluster).anyFollower} {
+		for role, pick := range map[string]func(c *testCluster) *testNode{
+			"leader": (*testCluster).waitForLeader, "follower": (*testCluster).anyFollower,
+		} {
 			t.Run(name+" at the "+role, func(t *testing.T) {
 				withFaultyDisks(t, func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore) {
 					c.proposeMany("kept", 10)

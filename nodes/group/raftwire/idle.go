@@ -60,7 +60,8 @@ func isCommitOnlyAppend(r *raft.AppendEntriesRequest) bool {
 // fit minHeartbeatsPerLease heartbeats into the lease.
 func (p *appendPipeline) allowIdleIfCaughtUp(f *appendFuture) {
 	cfg := &p.transport.cfg
-	if f.response.Success && isCommitOnlyAppend(f.request) && cfg.HeartbeatTimeout/5+p.transport.clock.Since(f.sentAt) <= cfg.LeaderLease/minHeartbeatsPerLease {
+	if f.response.Success && isCommitOnlyAppend(f.request) &&
+		cfg.HeartbeatTimeout/5+p.transport.clock.Since(f.sentAt) <= cfg.LeaderLease/minHeartbeatsPerLease {
 		p.ackedCommitIndex.Store(f.request.PrevLogEntry)
 	}
 }

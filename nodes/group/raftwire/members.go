@@ -37,7 +37,9 @@ func decodeServer(s raft.Server) Server {
 	address, disk, _ := strings.Cut(string(s.Address), diskIDSeparator)
 	disk, replaces, _ := strings.Cut(disk, replacesSeparator)
 	disk, joining := strings.CutSuffix(disk, joiningSuffix)
-	return Server{Node: string(s.ID), Address: address, DiskID: disk, IsVoter: s.Suffrage == raft.Voter, IsJoining: joining, ReplacesNode: replaces}
+	return Server{
+		Node: string(s.ID), Address: address, DiskID: disk, IsVoter: s.Suffrage == raft.Voter, IsJoining: joining, ReplacesNode: replaces,
+	}
 }
 
 // CheckAddress returns an error if address is not in host:port form, or if it contains the reserved

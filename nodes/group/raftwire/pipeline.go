@@ -64,9 +64,13 @@ const droppedRequestDelay = time.Millisecond
 // Stream errors are reported through Consumer instead of being returned. This avoids a data race: on
 // an error, Raft logs the member without locking it (hashicorp/raft v1.8.0, replication.go:521), and a
 // disk ID change may be writing to it.
-func (p *appendPipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p *appendPipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture,
+	error,
+) {
 	p.transport.addEntriesToAppend(p.outbound.Node, request)
-	f := &appendFuture{sentAt: p.transport.clock.Now(), request: requestToReportAsAcked(request), response: response, done: make(chan struct{})}
+	f := &appendFuture{
+		sentAt: p.transport.clock.Now(), request: requestToReportAsAcked(request), response: response, done: make(chan struct{}),
+	}
 	if p.transport.isLeaderTermOver(request.Term) {
 		p.transport.clock.Sleep(droppedRequestDelay)
 		return f, nil

@@ -47,7 +47,9 @@ func TestLeaderSendsEachEntryToAllFollowers(t *testing.T) {
 }
 
 func TestFailedFollowerDelaysNoCommit(t *testing.T) {
-	for name, fault := range map[string]func(*testNode){"crash": (*testNode).crash, "stall": func(n *testNode) { n.slowLog().delayNextWrite.Store(true) }} {
+	for name, fault := range map[string]func(*testNode){"crash": (*testNode).crash, "stall": func(n *testNode) {
+		n.slowLog().delayNextWrite.Store(true)
+	}} {
 		for phase := range 8 {
 			withBusyLeader(t, func(t *testing.T, leader *testNode, others []*testNode) {
 				commitEntries(leader, 4*phase, 0)
@@ -65,7 +67,8 @@ func TestFollowerLagBoundedUnderLoad(t *testing.T) {
 	for _, pause := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond} {
 		withBusyLeader(t, func(t *testing.T, leader *testNode, others []*testNode) {
 			behind := func() uint64 {
-				return slices.MinFunc(others, func(a, b *testNode) int { return cmp.Compare(a.machine.lastIndex(), b.machine.lastIndex()) }).machine.lastIndex()
+				return slices.MinFunc(others,
+					func(a, b *testNode) int { return cmp.Compare(a.machine.lastIndex(), b.machine.lastIndex()) }).machine.lastIndex()
 			}
 			for range 20 {
 				for index, began := leader.machine.lastIndex(), monoClock.Now(); behind() < index; commitEntries(leader, 1, pause) {

@@ -62,7 +62,8 @@ func (r *Raft) IsWaitingForNetwork() bool {
 	age := r.proposals.oldestAge(r.deps.Clocks.Mono.Now())
 	r.proposals.mu.Lock()
 	defer r.proposals.mu.Unlock()
-	return r.CommitIndex()+uint64(len(r.proposals.submitTimes)) <= r.LastIndex() && max(age, r.proposals.lastProposalLatency) >= 2*writeTime+minNetworkWait
+	return r.CommitIndex()+uint64(len(r.proposals.submitTimes)) <= r.LastIndex() &&
+		max(age, r.proposals.lastProposalLatency) >= 2*writeTime+minNetworkWait
 }
 
 // setFutureShutdownCh makes future return when ended is closed. If Raft shuts down just as an entry commits, it never

@@ -45,7 +45,9 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	g := &storeGuard{clock: deps.Clocks.Mono, operationTimeout: cfg.WriteDeadline, halt: deps.Halt}
 	r := &Raft{
 		cfg: cfg, deps: deps,
-		fsm:                &fsm{stateMachine: deps.StateMachine, storeGuard: g, replayCost: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)}},
+		fsm: &fsm{
+			stateMachine: deps.StateMachine, storeGuard: g, replayCost: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)},
+		},
 		log:                newLogStore(deps.Stores.Log, g),
 		transferWatchdog:   &leaderTransferWatchdog{clock: deps.Clocks.Mono, maxTransferTime: cfg.MaxTransferTime, storeGuard: g},
 		leaderChangeCh:     make(chan struct{}, 1),
@@ -83,7 +85,8 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		leaderActivityCh: make(chan struct{}, 1),
 		electionTimer:    &electionTimer{cfg: cfg, clock: deps.Clocks.Mono, stable: r.stable},
 		timeouts: queueTimeouts{
-			otherRPC: cfg.CallTimeout, vote: cfg.maxVoteWait(), appendEntries: cfg.AppendTimeout, snapshotInstall: cfg.RestoreTimeout, heartbeatDiskWait: cfg.LeaderLease / 8,
+			otherRPC: cfg.CallTimeout, vote: cfg.maxVoteWait(), appendEntries: cfg.AppendTimeout,
+			snapshotInstall: cfg.RestoreTimeout, heartbeatDiskWait: cfg.LeaderLease / 8,
 		},
 		installLoop: installLoopDetector{maxInstalls: cfg.MaxRepeatedInstalls},
 	})

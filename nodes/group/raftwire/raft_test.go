@@ -388,7 +388,8 @@ func TestMembershipChanges(t *testing.T) {
 		require.Len(t, leader.raft.Members(), 4)
 		require.NoError(t, leader.raft.PutMember(t.Context(), raftwire.Server{Node: "n4", Address: "n4:1", IsVoter: true}))
 		require.Len(t, leader.raft.Voters(), 4)
-		require.ErrorIs(t, c.anyFollower().raft.PutMember(t.Context(), raftwire.Server{Node: "n5", Address: "n5:1", IsVoter: true}), raftwire.ErrNotLeader)
+		require.ErrorIs(t, c.anyFollower().raft.PutMember(t.Context(), raftwire.Server{Node: "n5", Address: "n5:1", IsVoter: true}),
+			raftwire.ErrNotLeader)
 		c.requireConverged(c.propose("with four"))
 		require.True(t, fourth.machine.hasApplied("before"))
 

@@ -143,7 +143,8 @@ func (e *electionTimer) isSlowElectionActive() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := e.clock.Now()
-	return now.Sub(e.lastPendingVoteAt) < e.cfg.ElectionTimeout || e.stable.writeTimes.slowestRecentWrite(now, e.cfg.ElectionTimeout) >= slowWriteThreshold
+	return now.Sub(e.lastPendingVoteAt) < e.cfg.ElectionTimeout ||
+		e.stable.writeTimes.slowestRecentWrite(now, e.cfg.ElectionTimeout) >= slowWriteThreshold
 }
 
 func isVoteInProgressFrame(payload []byte) bool { return bytes.Equal(payload, voteInProgressPayload) }

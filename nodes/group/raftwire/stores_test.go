@@ -413,7 +413,9 @@ func TestU11_WrappersKeepOptionalInterfaces(t *testing.T) {
 func TestU3_StuckTransferHaltsNode(t *testing.T) {
 	clock, h := clockwork.NewFakeClock(), newHaltRecorder()
 	fresh := func() *leaderTransferWatchdog {
-		return &leaderTransferWatchdog{clock: clock, maxTransferTime: 15 * time.Second, storeGuard: &storeGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt}}
+		return &leaderTransferWatchdog{
+			clock: clock, maxTransferTime: 15 * time.Second, storeGuard: &storeGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt},
+		}
 	}
 	reject := func(w *leaderTransferWatchdog, times int) {
 		for range times {

@@ -130,7 +130,9 @@ func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, er
 	if err := start.Write(stores); err != nil {
 		return EpochInfo{}, err
 	}
-	return EpochInfo{Epoch: epoch, ClusterID: id.ClusterID, FirstToken: uint64(engine.FirstToken(epoch)), LockRetention: lockRetentionOf(first)}, nil
+	return EpochInfo{
+		Epoch: epoch, ClusterID: id.ClusterID, FirstToken: uint64(engine.FirstToken(epoch)), LockRetention: lockRetentionOf(first),
+	}, nil
 }
 
 // CheckLeaseRetention validates a value for Config.MinLeaseRetention.

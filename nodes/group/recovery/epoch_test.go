@@ -56,7 +56,8 @@ func beginEpochAndRead(t require.TestingT, s SavedState, now time.Time, knownTok
 	disk := memstore.New()
 	stores := raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
 	begun, err := BeginEpoch(stores, s, Config{
-		Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: now, KnownIssuedToken: knownToken, Rand: rand.New(rand.NewPCG(1, 2)),
+		Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: now, KnownIssuedToken: knownToken,
+		Rand: rand.New(rand.NewPCG(1, 2)),
 	})
 	require.NoError(t, err)
 	next, _, err := ReadSavedState(stores, engine.DefaultLimits(), discardLogger)

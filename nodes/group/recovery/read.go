@@ -17,7 +17,9 @@ var ErrNoData = errors.New("node has no data")
 type replayPanic string
 
 // ReadSavedState rebuilds a stopped node's state from its newest snapshot and its log. The caller must set SavedState.SavedAt.
-func ReadSavedState(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s SavedState, end raftwire.StoppedNodeState, err error) {
+func ReadSavedState(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s SavedState,
+	end raftwire.StoppedNodeState, err error,
+) {
 	machine, err := replica.New(engine.Config{Epoch: 1, Limits: limits}, logger, func(reason error) { panic(replayPanic(reason.Error())) })
 	if err != nil {
 		return SavedState{}, raftwire.StoppedNodeState{}, err

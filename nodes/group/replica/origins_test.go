@@ -11,6 +11,7 @@ func FuzzOrigins(f *testing.F) {
 	f.Fuzz(func(t *testing.T, garbage []byte, relay string) {
 		decodeOrigins(garbage)
 		want := CommandOrigin{relay, string(garbage), "password:1"}
-		require.Equal(t, map[uint32]*CommandOrigin{1: {}, 300: &want}, decodeOrigins(AppendOrigin(AppendOrigin(nil, 1, CommandOrigin{}), 300, want)))
+		require.Equal(t, map[uint32]*CommandOrigin{1: {}, 300: &want},
+			decodeOrigins(AppendOrigin(AppendOrigin(nil, 1, CommandOrigin{}), 300, want)))
 	})
 }

@@ -25,6 +25,7 @@ func (s *recordingSink) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	}
 	s.appliedIndexes = append(s.appliedIndexes, a.Entry.Index)
 }
+
 func (s *recordingSink) OnRestore(e *engine.Engine) {
 	s.restoredIndexes = append(s.restoredIndexes, e.Index())
 }

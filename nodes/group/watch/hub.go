@@ -88,8 +88,9 @@ func New(cfg Config) (*Hub, error) {
 	workers := max(1, runtime.GOMAXPROCS(0)/2)
 	h := &Hub{
 		cfg: cfg, ring: make([]*[eventsPerChunk]engine.Event, min(cfg.MaxHistoryEvents, cfg.MaxHistoryBytes/eventOverheadBytes)/eventsPerChunk+1),
-		watchesByPrincipal: make(map[string]int), workerSlots: fairshare.NewFairSemaphore(workers), scratchPool: make(chan *scratchBuffers, workers),
-		cpuLimiter: newCPULimiter(), namedStreams: make(map[streamKey]*namedStream), streamUsages: make(map[*streamUsage]struct{}),
+		watchesByPrincipal: make(map[string]int), workerSlots: fairshare.NewFairSemaphore(workers),
+		scratchPool: make(chan *scratchBuffers, workers),
+		cpuLimiter:  newCPULimiter(), namedStreams: make(map[streamKey]*namedStream), streamUsages: make(map[*streamUsage]struct{}),
 	}
 	for range workers {
 		h.scratchPool <- &scratchBuffers{events: make([]engine.Event, 0, eventsPerRead)}
@@ -247,7 +248,8 @@ func (h *Hub) ReadEvents(from uint64, buffer []engine.Event) (events []engine.Ev
 func (h *Hub) SkipUnmatchedEvents(from uint64, prefixes []uint16) (next uint64, through engine.Position, ok bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if from < max(h.prefixBucketsStartSeq, h.seqAfterLastRouteChange) || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.endSeqByPrefixBucket[m] > from }) {
+	if from < max(h.prefixBucketsStartSeq, h.seqAfterLastRouteChange) ||
+		slices.ContainsFunc(prefixes, func(m uint16) bool { return h.endSeqByPrefixBucket[m] > from }) {
 		return 0, engine.Position{}, false
 	}
 	return h.nextSeq, h.headPosition, true

@@ -66,7 +66,8 @@ func (p *eventPump) closeReroutedWatches(seq uint64, e *engine.Event) {
 // rejectUnservedWatch rejects a new watch on a prefix that this cluster does not serve.
 func (p *eventPump) rejectUnservedWatch(w *activeWatch) {
 	if p.hub.HeadPosition().Index < w.startAfter.Index {
-		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_STOPPED, "this node is behind the requested position and does not serve the prefix; retry")
+		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_STOPPED,
+			"this node is behind the requested position and does not serve the prefix; retry")
 		return
 	}
 	p.sendWatchMoved(w)

@@ -24,7 +24,8 @@ func CheckWatchSet(set *lockstepv1.WatchSet) error {
 	case len(set.GetWatches()) == 0:
 		return errors.New(`watches is empty: specify at least one watch, for example {"watches": [{"prefix": "/"}]}`)
 	case freshnessInterval(set) < minFreshnessInterval:
-		return fmt.Errorf("invalid confirmIntervalMs %d: must be 0 or at least %d", set.GetConfirmIntervalMs(), minFreshnessInterval.Milliseconds())
+		return fmt.Errorf("invalid confirmIntervalMs %d: must be 0 or at least %d",
+			set.GetConfirmIntervalMs(), minFreshnessInterval.Milliseconds())
 	case len(set.GetStreamId()) > maxStreamIDBytes:
 		return fmt.Errorf("streamId is too long (%d bytes, maximum %d)", len(set.GetStreamId()), maxStreamIDBytes)
 	}
@@ -49,7 +50,8 @@ func (h *Hub) ServeWatchSet(ctx context.Context, deps Deps, set *lockstepv1.Watc
 	defer due.Stop()
 	p := newEventPump(h, deps, dst)
 	p.initialWatches = set.GetWatches()
-	p.freshnessCheck = freshnessCheck{pendingRequests: 1, nextCheckCh: due.Chan(), maxAge: interval / 4} // maxAge lets many streams share one check
+	// maxAge lets many streams share one check
+	p.freshnessCheck = freshnessCheck{pendingRequests: 1, nextCheckCh: due.Chan(), maxAge: interval / 4}
 	if id := set.GetStreamId(); id != "" {
 		unregister := h.registerNamedStream(streamKey{deps.Principal, id}, &namedStream{&p.usage, dst.cancel})
 		defer unregister()

@@ -163,7 +163,8 @@ type activeWatch struct {
 func newEventPump(h *Hub, deps Deps, dst Stream) *eventPump {
 	return &eventPump{
 		hub: h, deps: deps, stream: dst, watchesByID: make(map[uint64]*activeWatch), usage: streamUsage{principal: deps.Principal},
-		prefixWatches: make(map[string][]*activeWatch), exactWatches: make(map[string][]*activeWatch), principalLoad: h.cpuLimiter.registerStream(deps.Principal),
+		prefixWatches: make(map[string][]*activeWatch), exactWatches: make(map[string][]*activeWatch),
+		principalLoad: h.cpuLimiter.registerStream(deps.Principal),
 	}
 }
 
@@ -176,7 +177,8 @@ func (p *eventPump) run(ctx context.Context, requests <-chan *lockstepv1.WatchRe
 	p.beginTimeSlice()
 	defer func() {
 		p.endTimeSlice()
-		p.hub.cpuLimiter.chargeCPU(p.principalLoad, p.unchargedCPU, p.deps.Clock.Now(), p.cursorSeq) // any resulting pause delays the principal's next stream
+		// any resulting pause delays the principal's next stream
+		p.hub.cpuLimiter.chargeCPU(p.principalLoad, p.unchargedCPU, p.deps.Clock.Now(), p.cursorSeq)
 	}()
 	p.startInitialWatches()
 	for p.err == nil && p.deliverEvents() == nil && p.advanceFreshnessCheck() == nil {

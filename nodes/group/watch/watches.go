@@ -314,7 +314,8 @@ func (p *eventPump) sendUnsentEvents(through engine.Position) {
 func (p *eventPump) sendEvents(w *activeWatch, events []*lockstepv1.Event, through engine.Position) {
 	w.lastReportedPosition = through
 	s := p.scratch
-	if s.lastMessage == nil || protoconv.FromPosition(s.lastMessage.GetThroughPosition()) != through || !slices.Equal(s.lastMessage.GetEvents(), events) {
+	if s.lastMessage == nil || protoconv.FromPosition(s.lastMessage.GetThroughPosition()) != through ||
+		!slices.Equal(s.lastMessage.GetEvents(), events) {
 		message := &lockstepv1.WatchEvents{Events: slices.Clone(events), ThroughPosition: protoconv.Position(through)}
 		encoded, err := proto.MarshalOptions{}.MarshalAppend(s.lastMessageBytes[:0], message)
 		if err != nil {

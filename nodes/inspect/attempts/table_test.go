@@ -39,7 +39,8 @@ func TestPollerActivityUsesRetryInterval(t *testing.T) {
 	require.Len(t, table.ActivePollers(logTimeSeconds(11)), 1)
 	require.Empty(t, table.ActivePollers(logTimeSeconds(12)), "it may have been a single attempt")
 	table.RecordRejection("cron", exclusiveRequest("/a"), logTimeSeconds(61))
-	require.Equal(t, []engine.PolledLock{{LockRequest: exclusiveRequest("/a"), RejectedSince: logTimeSeconds(1)}}, table.ActivePollers(logTimeSeconds(121)))
+	require.Equal(t, []engine.PolledLock{{LockRequest: exclusiveRequest("/a"), RejectedSince: logTimeSeconds(1)}},
+		table.ActivePollers(logTimeSeconds(121)))
 	table.RecordEvents([]engine.Event{{Kind: engine.EventLeadershipBegan, Time: logTimeSeconds(121)}})
 	require.Empty(t, table.ActivePollers(logTimeSeconds(121)))
 }

@@ -28,7 +28,8 @@ func (d *lockDescriber) suggestCommands() (all []*lockstepv1.Advice) {
 		hasWaitChain = hasWaitChain || h.WaitsFor != ""
 		if effect, now := h.releaseAdvice(); effect != "" {
 			add(effect+prose.TextIf(!h.MayRevoke, " (you do not have permission; ask an operator)"),
-				`lockstep release %s --force%s --token %d --reason "..."`, prose.SafeShellArg(g.GetPath(), "PATH"), prose.TextIf(now, " --now"), g.GetToken())
+				`lockstep release %s --force%s --token %d --reason "..."`, prose.SafeShellArg(g.GetPath(), "PATH"),
+				prose.TextIf(now, " --now"), g.GetToken())
 		}
 	}
 	if awaited := d.Neighbors.AwaitedPaths; len(awaited) > 0 {

@@ -32,7 +32,9 @@ type LockDetails struct {
 // Lock describes a lock. Arguments in suggested commands are shell-quoted, but no other text is escaped.
 func Lock(facts LockDetails) *lockstepv1.Description {
 	x := facts.Explanation
-	d := &lockDescriber{LockDetails: facts, lock: x.GetLock(), sessionsByID: map[uint64]*lockstepv1.SessionInfo{}, sessionCountByLabel: map[string]int{}}
+	d := &lockDescriber{
+		LockDetails: facts, lock: x.GetLock(), sessionsByID: map[uint64]*lockstepv1.SessionInfo{}, sessionCountByLabel: map[string]int{},
+	}
 	for _, s := range x.GetSessions() {
 		d.sessionsByID[s.GetSession()] = s
 		d.sessionCountByLabel[s.GetLabel()]++
@@ -41,7 +43,8 @@ func Lock(facts LockDetails) *lockstepv1.Description {
 	for _, g := range facts.Holders {
 		h := d.newHolderDescriber(g)
 		out.Holders = append(out.Holders, &lockstepv1.Description_Holder{
-			Grant: g, Summary: h.summarySentence(), Outlook: h.describeReleaseLikelihood(), IfRevoked: h.describeRevokeEffect(), IfForced: h.describeForceEffect(),
+			Grant: g, Summary: h.summarySentence(), Outlook: h.describeReleaseLikelihood(),
+			IfRevoked: h.describeRevokeEffect(), IfForced: h.describeForceEffect(),
 			MayRevoke: h.MayRevoke, WaitsFor: h.WaitsFor,
 		})
 	}

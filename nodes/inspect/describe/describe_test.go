@@ -48,14 +48,22 @@ var describeTestCases = []describeTestCase{
 	{name: "disconnected", sessionProto: `heartbeat_age_ns: 2s`},
 	{name: "expired", sessionProto: `state: SESSION_STATE_KIND_EXPIRED`},
 	{name: "asked", sessionProto: connectedSessionProto, grantProto: `revocation_number: 3`},
-	{name: "timed hold with a lock delay", sessionProto: connectedSessionProto, grantProto: timedGrantProto, grantDetails: engine.GrantDetails{LockDelay: time.Minute}},
+	{
+		name: "timed hold with a lock delay", sessionProto: connectedSessionProto, grantProto: timedGrantProto,
+		grantDetails: engine.GrantDetails{LockDelay: time.Minute},
+	},
 	{name: "persistent and silent", sessionProto: `heartbeat_age_ns: 8s`, grantProto: `persistent: true`},
 	{name: "left behind", grantProto: `persistent: true`, grantDetails: engine.GrantDetails{LockDelay: time.Minute}},
 	{name: "lease", sessionProto: leaseSessionProto, grantProto: timedGrantProto},
 	{name: "lease of several locks, never extended", sessionProto: leaseSessionProto + ` grants: 50 ttl_ns: 90s`, grantProto: timedGrantProto},
-	{name: "restored lease", sessionProto: leaseSessionProto, grantProto: timedGrantProto, grantDetails: engine.GrantDetails{CannotExtend: true}},
+	{name: "restored lease", sessionProto: leaseSessionProto, grantProto: timedGrantProto, grantDetails: engine.GrantDetails{
+		CannotExtend: true,
+	}},
 	{name: "lease without an end", sessionProto: leaseSessionProto},
-	{name: "Terraform, below", sessionProto: leaseSessionProto + ` label: "Terraform of ann" client_kind: "terraform"`, grantProto: `path: "/a/b/#state"`},
+	{
+		name: "Terraform, below", sessionProto: leaseSessionProto + ` label: "Terraform of ann" client_kind: "terraform"`,
+		grantProto: `path: "/a/b/#state"`,
+	},
 	{
 		name: "Redis key", sessionProto: leaseSessionProto, grantProto: timedGrantProto, grantDetails: engine.GrantDetails{IsKey: true},
 		explanationProto: `lock {attempts {granted: 9 rejected: 91 rejected_since_ns: 50s}}`,
@@ -76,7 +84,9 @@ var describeTestCases = []describeTestCase{
 	{name: "conversion", blockerProto: waiterAheadProtoPrefix + `path: "/a/b" converting_token: 2}`},
 	{
 		name: "priority", blockerProto: waiterAheadProtoPrefix + `path: "/a" priority: 5}`, explanationProto: `rules {policy: POLICY_PRIORITY}`,
-		neighbors: engine.RelatedLocks{AwaitedPaths: []string{"/a"}, DelayedPaths: []string{"/a/b/c", "/a/b/d"}, DelayedUntil: 105e9, Truncated: true},
+		neighbors: engine.RelatedLocks{
+			AwaitedPaths: []string{"/a"}, DelayedPaths: []string{"/a/b/c", "/a/b/d"}, DelayedUntil: 105e9, Truncated: true,
+		},
 	},
 }
 
@@ -100,7 +110,8 @@ func (c *describeTestCase) buildFacts(t *testing.T) LockDetails {
 	}
 	x := mergeTextProtos(t, &lockstepv1.Explanation{}, `lock {path: "/a/b" waiters: 1 now_ns: 100s}
 		waiters {waiter {session: 6 mode: MODE_EXCLUSIVE queued_at_ns: 90s}}`, c.explanationProto)
-	x.Sessions = append(x.Sessions, mergeTextProtos(t, &lockstepv1.SessionInfo{}, `session: 7 label: "ci-7" principal: "ci" ttl_ns: 10s`, c.sessionProto))
+	x.Sessions = append(x.Sessions,
+		mergeTextProtos(t, &lockstepv1.SessionInfo{}, `session: 7 label: "ci-7" principal: "ci" ttl_ns: 10s`, c.sessionProto))
 	blocker := mergeTextProtos(t, &lockstepv1.Blocker{Path: g.GetPath()}, c.blockerProto)
 	x.Waiters[0].Blockers = []*lockstepv1.Blocker{blocker}
 	c.grantDetails.MayRevoke = true

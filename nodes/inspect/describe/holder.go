@@ -118,7 +118,8 @@ func (h *holderDescriber) summarySentence() string {
 		who = h.capitalizedSessionLabel(g.GetSession())
 		facts += prose.TextIf(who == s.GetLabel(), ", "+h.formatSessionID(g.GetSession()))
 	}
-	facts += prose.TextIf(s.GetPrincipal() != "", ", principal "+s.GetPrincipal()) + prose.TextIf(s.GetAddress() != "", ", from "+s.GetAddress())
+	facts += prose.TextIf(s.GetPrincipal() != "", ", principal "+s.GetPrincipal()) +
+		prose.TextIf(s.GetAddress() != "", ", from "+s.GetAddress())
 	return fmt.Sprintf("%s has held %s for %s (%s).", who, g.GetPath(), h.formatAge(g.GetGrantedAtNs()), facts)
 }
 
@@ -151,7 +152,8 @@ func (h *holderDescriber) lockDelayNotice() string {
 }
 
 func (h *holderDescriber) describeLiveness() (s string) {
-	lastHeartbeat := "Its last heartbeat was " + prose.TextIf(h.session.GetHeartbeatAgeNs() == 0, "at least ") + prose.FormatDuration(h.sinceLastHeartbeat()) + " ago"
+	lastHeartbeat := "Its last heartbeat was " + prose.TextIf(h.session.GetHeartbeatAgeNs() == 0, "at least ") +
+		prose.FormatDuration(h.sinceLastHeartbeat()) + " ago"
 	then := "the lock will be released automatically " + h.describeSessionExpiry() + "."
 	if h.outlivesSession() {
 		then = "the lock will remain held because it is persistent."

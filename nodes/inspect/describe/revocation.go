@@ -38,7 +38,8 @@ func (h *holderDescriber) describeForceEffect() string {
 	case holderUnresponsive, holderDisconnected:
 		risk = "If it is still running, it may keep working until it reconnects or its session expires."
 	case holderLeaseWithTTL:
-		risk = "It is not notified and may keep working until it tries to extend the " + h.leaseKindName() + ", which is due to expire " + h.describeGrantExpiry() + "."
+		risk = "It is not notified and may keep working until it tries to extend the " + h.leaseKindName() +
+			", which is due to expire " + h.describeGrantExpiry() + "."
 	case holderLeaseNoTTL:
 		risk = "It is not notified. If it is still running, it may keep working indefinitely."
 	case holderSessionEnded, holderOrphaned:
@@ -54,7 +55,8 @@ func (h *holderDescriber) describeForceEffect() string {
 	} else if h.IsKey {
 		protection = "Redis libraries do not check fencing tokens, so two holders could run at the same time."
 	}
-	return h.capitalizedSessionLabel(h.grant.GetSession()) + " will lose the lock immediately. " + risk + " " + next + " " + protection + h.otherLocksWarning()
+	return h.capitalizedSessionLabel(h.grant.GetSession()) + " will lose the lock immediately. " +
+		risk + " " + next + " " + protection + h.otherLocksWarning()
 }
 
 // otherLocksWarning describes how revoking a lease with a TTL affects its other locks.

@@ -18,7 +18,8 @@ func (d *lockDescriber) summarizeLock() string {
 			break
 		}
 	}
-	return s + d.describePollers() + prose.TextIf(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxRelatedLocks))
+	return s + d.describePollers() +
+		prose.TextIf(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxRelatedLocks))
 }
 
 func (d *lockDescriber) describeLockState() string {
@@ -117,5 +118,6 @@ func describeQueueOrder(r *lockstepv1.Rules) string {
 	case lockstepv1.Policy_POLICY_RANDOM:
 		first = "Requests are served in random order"
 	}
-	return fmt.Sprintf("%s (queue %s, deadlocks %s).", first, enumCLIName(r.GetPolicy(), "POLICY_"), enumCLIName(r.GetDeadlockScheme(), "DEADLOCK_SCHEME_"))
+	return fmt.Sprintf("%s (queue %s, deadlocks %s).", first, enumCLIName(r.GetPolicy(), "POLICY_"),
+		enumCLIName(r.GetDeadlockScheme(), "DEADLOCK_SCHEME_"))
 }

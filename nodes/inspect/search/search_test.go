@@ -60,7 +60,8 @@ func (f *engineFixture) newSecretHash() [32]byte { return sha256.Sum256(fmt.Appe
 
 func (f *engineFixture) openSession(principal, label string) {
 	f.applyCommand(&engine.OpenSession{
-		SecretHash: f.newSecretHash(), TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label, Host: hostsByLabel[label],
+		SecretHash: f.newSecretHash(), TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2,
+		Principal: principal, Label: label, Host: hostsByLabel[label],
 	})
 }
 
@@ -95,7 +96,9 @@ func generateSearcher(t *rapid.T) *Searcher {
 		mode := oneOf(t, engine.Shared, engine.Exclusive)
 		rejected[path] = oneOf(t, attempts.Counts{}, attempts.Counts{Rejected: 3}, attempts.Counts{Rejected: 1, RejectionStreakStart: b.now})
 		if id := oneOf[engine.SessionID](t, 0, 0, 0, 1, 2, 3, 4); id != 0 {
-			b.applyCommand(&engine.Acquire{Request: b.nextRequest(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever})
+			b.applyCommand(&engine.Acquire{
+				Request: b.nextRequest(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever,
+			})
 			continue
 		}
 		label := oneOf(t, labels...)
@@ -119,7 +122,8 @@ func containsFold(text, part string) bool {
 
 func matchesClientAndHost(s engine.SessionInfo, client, host string) bool {
 	address, _ := fakeLeaderInfo{}.ConnectionInfo(s.ID, "")
-	return (containsFold(s.Label, client) || containsFold(s.Principal, client)) && (containsFold(hostsByLabel[s.Label], host) || !s.IsLease && containsFold(address, host))
+	return (containsFold(s.Label, client) || containsFold(s.Principal, client)) &&
+		(containsFold(hostsByLabel[s.Label], host) || !s.IsLease && containsFold(address, host))
 }
 
 // referencePage sorts all matches and returns one page.
@@ -152,7 +156,9 @@ func referenceLockKeys(s *Searcher, prefix string, m *lockstepv1.LockSearch) map
 			return matchesClientAndHost(info, m.GetClient(), m.GetHost()) && (m.GetSession() == 0 || m.GetSession() == uint64(info.ID))
 		})
 		if involved && containsFold(l.Path, m.GetPath()) {
-			keys[l.Path] = [][]float64{nil, {-float64(l.Waiters), -float64(s.AttemptsByPath[l.Path].Rejected), held}, {held}, {wanted, held}}[m.GetOrder()]
+			keys[l.Path] = [][]float64{
+				nil, {-float64(l.Waiters), -float64(s.AttemptsByPath[l.Path].Rejected), held}, {held}, {wanted, held},
+			}[m.GetOrder()]
 		}
 	}
 	return keys
@@ -191,7 +197,8 @@ func referenceSessionKeys(s *Searcher, request *lockstepv1.ListSessions) map[eng
 			group = 0
 		}
 		_, rate := s.LeaderInfo.ConnectionInfo(info.ID, "")
-		if matchesClientAndHost(info, m.GetClient(), m.GetHost()) && (group == 0 || !m.GetNearExpiry()) && (!info.IsLease || !request.GetWithoutLeases()) {
+		if matchesClientAndHost(info, m.GetClient(), m.GetHost()) && (group == 0 || !m.GetNearExpiry()) &&
+			(!info.IsLease || !request.GetWithoutLeases()) {
 			keys[info.ID] = [][]float64{nil, {group, remaining}, {-float64(info.Grants), -float64(info.Waiters)}, {-rate}}[m.GetOrder()]
 		}
 	}

@@ -18,7 +18,9 @@ const noExpiry time.Duration = math.MaxInt64
 
 // SearchSessions returns a page of the candidates that match the request. The page starts after the ID in
 // After, but TotalMatches includes all matches.
-func (s *Searcher) SearchSessions(candidates iter.Seq[engine.SessionInfo], request *lockstepv1.ListSessions, limit int) ResultPage[engine.SessionID] {
+func (s *Searcher) SearchSessions(
+	candidates iter.Seq[engine.SessionInfo], request *lockstepv1.ListSessions, limit int,
+) ResultPage[engine.SessionID] {
 	m := request.GetSearch()
 	best := topMatches[engine.SessionID]{page: pageRange{int(m.GetSkip()), limit}}
 	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.LeaderInfo}

@@ -35,7 +35,9 @@ type sharedLease struct {
 }
 
 func newCacheTracker() cacheTracker {
-	return cacheTracker{pendingReads: map[uint64]cachedRead{}, loadedAtByPath: map[string]bootTime{}, leasesBySecret: map[string]*sharedLease{}}
+	return cacheTracker{
+		pendingReads: map[uint64]cachedRead{}, loadedAtByPath: map[string]bootTime{}, leasesBySecret: map[string]*sharedLease{},
+	}
 }
 
 // newWatchObserver tracks confirmations on a client's watch stream.
@@ -95,5 +97,6 @@ func (c *clientMonitor) checkCachedRead(e history.Return) {
 			validUntil = max(validUntil, l.validUntil)
 		}
 	}
-	c.require(ruleCacheHitsAreFresh, r.startedAt <= validUntil, "%s read %s from a cache %v after its validity expired", c.name, r.path, r.startedAt-validUntil)
+	c.require(ruleCacheHitsAreFresh, r.startedAt <= validUntil, "%s read %s from a cache %v after its validity expired",
+		c.name, r.path, r.startedAt-validUntil)
 }

@@ -31,7 +31,9 @@ type clientMonitor struct {
 
 // RegisterClient observes a new client process. Reading its clocks must never block.
 func (m *Monitor) RegisterClient(name string, c clocks.Clocks) {
-	m.clients[name] = &clientMonitor{monitoredProcess: monitoredProcess{m, name, c}, firstOpenAtBySecret: map[string]bootTime{}, caches: newCacheTracker()}
+	m.clients[name] = &clientMonitor{
+		monitoredProcess: monitoredProcess{m, name, c}, firstOpenAtBySecret: map[string]bootTime{}, caches: newCacheTracker(),
+	}
 }
 
 func (c *clientMonitor) newStreamObserver(purpose transport.StreamPurpose) *streamObserver {

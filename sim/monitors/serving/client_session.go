@@ -54,13 +54,15 @@ func newClientSession(c *clientMonitor, session uint64) *clientSession {
 func (cs *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
 	for cs.maxAckedSequence < h.GetAckedThrough() {
 		cs.maxAckedSequence++
-		if !cs.require(ruleSequencesStayInWindow, cs.hasResponse[cs.maxAckedSequence], "%s acknowledged response %d in session %d before receiving it",
+		if !cs.require(ruleSequencesStayInWindow, cs.hasResponse[cs.maxAckedSequence],
+			"%s acknowledged response %d in session %d before receiving it",
 			cs.name, cs.maxAckedSequence, cs.sessionID) {
 			return
 		}
 	}
 	ahead := h.GetSequence() - h.GetAckedThrough()
-	cs.require(ruleSequencesStayInWindow, ahead >= 1 && ahead <= engine.ResponseWindow, "%s sent request %d in session %d while acknowledging %d",
+	cs.require(ruleSequencesStayInWindow, ahead >= 1 && ahead <= engine.ResponseWindow,
+		"%s sent request %d in session %d while acknowledging %d",
 		cs.name, h.GetSequence(), cs.sessionID, h.GetAckedThrough())
 	if seen := toEnginePosition(h.GetEventsSeenThrough()); seen.Compare(cs.maxSeenPosition) > 0 {
 		cs.maxSeenPosition = seen

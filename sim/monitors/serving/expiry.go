@@ -56,7 +56,8 @@ func (l *leaderTerm) checkExpiryCommands(a *replica.AppliedEntry) {
 		switch c := command.(type) {
 		case *engine.ExpireSession:
 			p := getOrCreate(l.sessionDeadlines, uint64(c.Session))
-			l.require(ruleNoExpiryBeforeTTL, l.lastCommitProposedAt-p.lastContact >= p.ttl, "%s proposes to expire session %d after %v, with a TTL of %v",
+			l.require(ruleNoExpiryBeforeTTL, l.lastCommitProposedAt-p.lastContact >= p.ttl,
+				"%s proposes to expire session %d after %v, with a TTL of %v",
 				l.name, c.Session, l.lastCommitProposedAt-p.lastContact, p.ttl)
 		case *engine.Unresponsive:
 			l.checkUnresponsiveTime(uint64(c.Session))
@@ -83,10 +84,12 @@ func (l *leaderTerm) checkOverdueExpiries(e *engine.Engine, gap time.Duration) {
 
 func (l *leaderTerm) checkUnresponsiveTime(id uint64) {
 	s, elapsed := l.log.getOrCreateSession(id).stateAt(l.appliedIndex), l.lastCommitProposedAt-getOrCreate(l.sessionDeadlines, id).lastContact
-	l.require(ruleUnresponsiveTimeIsAccurate, s.unresponsiveTime <= elapsed, "%s recorded %v without heartbeats for session %d, but only %v elapsed",
+	l.require(ruleUnresponsiveTimeIsAccurate, s.unresponsiveTime <= elapsed,
+		"%s recorded %v without heartbeats for session %d, but only %v elapsed",
 		l.name, s.unresponsiveTime, id, elapsed)
 	if s.isAlive {
-		l.require(ruleUnresponsiveTimeIsAccurate, s.unresponsiveTime < s.ttl, "%s recorded session %d as unresponsive for its full TTL (%v) instead of expiring it",
+		l.require(ruleUnresponsiveTimeIsAccurate, s.unresponsiveTime < s.ttl,
+			"%s recorded session %d as unresponsive for its full TTL (%v) instead of expiring it",
 			l.name, id, s.ttl)
 	}
 }
@@ -109,7 +112,8 @@ func (n *nodeMonitor) checkHeartbeatResult(a requestArrival, h *lockstepv1.Heart
 	default:
 		return
 	}
-	n.require(ruleCurrentLeaderAcksHeartbeats, n.confirmedLeaderSince(a.arrivedAt), "%s returned %v for session %d without a quorum check after the heartbeat arrived",
+	n.require(ruleCurrentLeaderAcksHeartbeats, n.confirmedLeaderSince(a.arrivedAt),
+		"%s returned %v for session %d without a quorum check after the heartbeat arrived",
 		n.name, r.GetState(), h.GetSession())
 }
 

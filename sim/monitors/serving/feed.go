@@ -72,11 +72,13 @@ func (s *serverStream) checkFeedOrder(f *lockstepv1.NodeFrame) {
 // checkNextItem checks that the node sent the next expected item. kind and name describe the item actually sent.
 func (s *serverStream) checkNextItem(session uint64, kind string, name any, matches func(*feedItem) bool) {
 	f := s.findFeed(session)
-	if !s.require(ruleSessionEventsHaveNoGaps, f != nil, "%s sent %s %v on a stream that has not bound session %d", s.name, kind, name, session) {
+	if !s.require(ruleSessionEventsHaveNoGaps, f != nil, "%s sent %s %v on a stream that has not bound session %d",
+		s.name, kind, name, session) {
 		return
 	}
 	expected := f.nextExpected()
-	if !s.require(ruleSessionEventsHaveNoGaps, expected != nil && matches(expected), "%s sent session %d %s %v instead of %v", s.name, session, kind, name, expected) {
+	if !s.require(ruleSessionEventsHaveNoGaps, expected != nil && matches(expected),
+		"%s sent session %d %s %v instead of %v", s.name, session, kind, name, expected) {
 		return
 	}
 	f.nextItem++
@@ -91,7 +93,8 @@ func (s *serverStream) checkNextItem(session uint64, kind string, name any, matc
 func (s *serverStream) checkFeedsSentUpTo(index uint64) {
 	for _, f := range s.feeds {
 		if expected := f.nextExpected(); expected != nil {
-			s.require(ruleSessionEventsHaveNoGaps, expected.position.Index > index, "%s has passed index %d without sending session %d %v", s.name, index, f.sessionID, expected)
+			s.require(ruleSessionEventsHaveNoGaps, expected.position.Index > index,
+				"%s has passed index %d without sending session %d %v", s.name, index, f.sessionID, expected)
 		}
 	}
 }
@@ -103,7 +106,8 @@ func (s *serverStream) checkSessionState(state *lockstepv1.SessionState) {
 	if f == nil {
 		return
 	}
-	s.require(ruleSessionEventsHaveNoGaps, f.lastSentIndex <= index, "%s sent session %d its state at index %d after entry %d", s.name, id, index, f.lastSentIndex)
+	s.require(ruleSessionEventsHaveNoGaps, f.lastSentIndex <= index, "%s sent session %d its state at index %d after entry %d",
+		s.name, id, index, f.lastSentIndex)
 	if !f.log.stateAt(index).isAlive {
 		return
 	}

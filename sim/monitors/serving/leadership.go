@@ -75,7 +75,8 @@ func (l *leaderTerm) observeEntryWrite(e *raft.Log) {
 		return // the node halts when it applies the entry
 	}
 	if entry.Time != 0 {
-		l.require(ruleLeaderWaitsForFirstCommit, l.isServing, "%s timestamped entry %d before applying an entry from term %d", l.name, e.Index, l.term)
+		l.require(ruleLeaderWaitsForFirstCommit, l.isServing, "%s timestamped entry %d before applying an entry from term %d",
+			l.name, e.Index, l.term)
 		if origin := l.clocks.Mono.Now().Add(-time.Duration(entry.Time)); l.logClockOrigin.IsZero() || origin.Before(l.logClockOrigin) {
 			l.logClockOrigin = origin
 		}

@@ -31,11 +31,14 @@ type nodeMonitor struct {
 // RegisterNode registers a new node process. Reading its clocks must never block.
 func (m *Monitor) RegisterNode(name string, c clocks.Clocks) {
 	m.nodes[name] = &nodeMonitor{
-		monitoredProcess: monitoredProcess{m, name, c}, relayedAtByPayload: map[string]bootTime{}, undecidedAttempts: map[requestKey]int{}, inDoubtKeyChanges: map[string]bool{},
+		monitoredProcess: monitoredProcess{m, name, c}, relayedAtByPayload: map[string]bootTime{},
+		undecidedAttempts: map[requestKey]int{}, inDoubtKeyChanges: map[string]bool{},
 	}
 }
 
-func (n *nodeMonitor) newStreamObserver(kind lockstepv1.Hello_Kind, peer string, purpose transport.StreamPurpose, opener bool) *streamObserver {
+func (n *nodeMonitor) newStreamObserver(
+	kind lockstepv1.Hello_Kind, peer string, purpose transport.StreamPurpose, opener bool,
+) *streamObserver {
 	switch {
 	case kind == lockstepv1.Hello_KIND_PEER && opener:
 		return n.newPeerClientObserver(peer)

@@ -43,7 +43,8 @@ func (n *nodeMonitor) newPeerClientObserver(peer string) *streamObserver {
 		pending[q.GetId()] = call{n.now(), term}
 		if term != 0 {
 			l := n.findLeaderTerm(term)
-			n.require(ruleLeaderWaitsForFirstCommit, l != nil && l.isServing, "%s checked quorum before applying an entry from term %d", n.name, term)
+			n.require(ruleLeaderWaitsForFirstCommit, l != nil && l.isServing,
+				"%s checked quorum before applying an entry from term %d", n.name, term)
 		}
 	}
 	reply := func(r *lockstepv1.PeerReply) {
@@ -82,7 +83,8 @@ func (n *nodeMonitor) newPeerServerObserver() *streamObserver {
 func (n *nodeMonitor) checkRead(q *pendingRequest, f *lockstepv1.NodeFrame) {
 	switch body := frameBody(f).(type) {
 	case readInfoGetter:
-		if query, ok := frameBody(q.frame).(consistencyGetter); !ok || query.GetConsistency() == nil || query.GetConsistency().MaxStalenessNs == nil {
+		if query, ok := frameBody(q.frame).(consistencyGetter); !ok || query.GetConsistency() == nil ||
+			query.GetConsistency().MaxStalenessNs == nil {
 			n.checkLinearizable(q.requestArrival, body, responsePosition(f).Index)
 		} else if age := time.Duration(body.GetReadInfo().GetStalenessNs()); age >= 0 {
 			n.checkStaleness(q.requestArrival, age, responsePosition(f).Index)
@@ -101,8 +103,10 @@ func (n *nodeMonitor) checkRead(q *pendingRequest, f *lockstepv1.NodeFrame) {
 }
 
 func (n *nodeMonitor) checkLinearizable(a requestArrival, response any, index uint64) {
-	n.require(ruleCurrentLeaderServesReads, n.confirmedLeaderSince(a.arrivedAt), "%s sent a %T without a quorum check after the request arrived", n.name, response)
-	n.require(ruleReadsAreLinearizable, index >= a.commitIndex, "%s sent a %T at index %d, but entry %d was committed when the request arrived",
+	n.require(ruleCurrentLeaderServesReads, n.confirmedLeaderSince(a.arrivedAt),
+		"%s sent a %T without a quorum check after the request arrived", n.name, response)
+	n.require(ruleReadsAreLinearizable, index >= a.commitIndex,
+		"%s sent a %T at index %d, but entry %d was committed when the request arrived",
 		n.name, response, index, a.commitIndex)
 }
 
@@ -121,7 +125,8 @@ func (n *nodeMonitor) checkRemainingTime(a requestArrival, f *lockstepv1.NodeFra
 		return // log time does not advance without a leader
 	}
 	check := func(measured time.Duration) {
-		n.require(ruleRemainingTimeIsCurrent, measured >= a.minLogTime, "%s reported time remaining at log time %v for a request that arrived at %v",
+		n.require(ruleRemainingTimeIsCurrent, measured >= a.minLogTime,
+			"%s reported time remaining at log time %v for a request that arrived at %v",
 			n.name, measured, a.minLogTime)
 	}
 	checkHold := func(g *lockstepv1.Grant, remaining int64) {

@@ -101,7 +101,8 @@ func (s *serverStream) popPendingRequest(f *lockstepv1.NodeFrame) *pendingReques
 	i := slices.IndexFunc(s.pending, func(q *pendingRequest) bool {
 		return q.frame.GetId() == f.GetId() && (f.GetSession() == 0 || q.key.session == f.GetSession() && q.key.sequence == f.GetSequence())
 	})
-	if !s.require(ruleOneResponsePerRequest, i >= 0, "%s sent a %T with ID %d, which matches no pending request", s.name, f.GetBody(), f.GetId()) {
+	if !s.require(ruleOneResponsePerRequest, i >= 0, "%s sent a %T with ID %d, which matches no pending request",
+		s.name, f.GetBody(), f.GetId()) {
 		return nil
 	}
 	q := s.pending[i]
@@ -143,7 +144,8 @@ func (n *nodeMonitor) consumeAttempt(key requestKey, action string) {
 		return
 	}
 	n.undecidedAttempts[key]--
-	n.require(ruleResponsesMatchEffects, n.undecidedAttempts[key] >= 0, "%s %s request %d of session %d, but has already proposed or denied each copy",
+	n.require(ruleResponsesMatchEffects, n.undecidedAttempts[key] >= 0,
+		"%s %s request %d of session %d, but has already proposed or denied each copy",
 		n.name, action, key.sequence, key.session)
 }
 
@@ -156,7 +158,8 @@ func (n *nodeMonitor) newRelayObserver() *streamObserver {
 			return
 		}
 		secret := string(keys.GetSecret())
-		n.require(ruleKeyRetriesAreMarked, !n.inDoubtKeyChanges[secret], "%s retried a change to %s without is_retry", n.name, keys.GetKeys()[0].GetPath())
+		n.require(ruleKeyRetriesAreMarked, !n.inDoubtKeyChanges[secret], "%s retried a change to %s without is_retry",
+			n.name, keys.GetKeys()[0].GetPath())
 		n.inDoubtKeyChanges[secret] = true
 		secrets[f.GetId()] = secret
 	}

@@ -37,7 +37,8 @@ type validityTracker struct {
 
 func newValidityTracker() validityTracker {
 	return validityTracker{
-		holdDeadlines: map[*grantRecord]bootTime{}, releasedAt: map[*grantRecord]bootTime{}, revocationAckedAt: map[uint64]bootTime{}, conversionsByToken: map[uint64]*requestAttempt{},
+		holdDeadlines: map[*grantRecord]bootTime{}, releasedAt: map[*grantRecord]bootTime{},
+		revocationAckedAt: map[uint64]bootTime{}, conversionsByToken: map[uint64]*requestAttempt{},
 	}
 }
 
@@ -91,9 +92,11 @@ func (cs *clientSession) checkValidityClaim(v history.ValidityCheck) {
 	}
 	// Events with the same timestamp may have happened in either order.
 	isPast := func(when bootTime) bool { return when != 0 && when < now }
-	cs.require(ruleClientGrantsMatchLog, g.issuedAt.Compare(cs.grantUpdatePosition) <= 0, "%s relies on token %d from %v, but received events only through %v",
+	cs.require(ruleClientGrantsMatchLog, g.issuedAt.Compare(cs.grantUpdatePosition) <= 0,
+		"%s relies on token %d from %v, but received events only through %v",
 		cs.name, v.Token, g.issuedAt, cs.grantUpdatePosition)
-	cs.require(ruleClientGrantsMatchLog, !isPast(cs.seenPositionUpdatedAt) || !g.hasEndedAsOf(cs.maxSeenPosition), "%s relies on token %d, which ended at %v, and has seen %v",
+	cs.require(ruleClientGrantsMatchLog, !isPast(cs.seenPositionUpdatedAt) ||
+		!g.hasEndedAsOf(cs.maxSeenPosition), "%s relies on token %d, which ended at %v, and has seen %v",
 		cs.name, v.Token, g.endedAt, cs.maxSeenPosition)
 
 	checkedAt := cmp.Or(v.BootTime, now)
@@ -103,14 +106,17 @@ func (cs *clientSession) checkValidityClaim(v history.ValidityCheck) {
 			validUntil = max(validUntil, r.sentAt+r.validFor)
 		}
 	}
-	cs.require(ruleValidityRequiresHeartbeat, v.ValidFor <= validUntil-checkedAt, "%s relies on token %d for %v, but its heartbeats allow only %v",
+	cs.require(ruleValidityRequiresHeartbeat, v.ValidFor <= validUntil-checkedAt,
+		"%s relies on token %d for %v, but its heartbeats allow only %v",
 		cs.name, v.Token, v.ValidFor, validUntil-checkedAt)
 	if g.hasHoldLimit {
-		cs.require(ruleHoldLimitCountsFromRequest, v.ValidFor <= cs.holdDeadlines[g]-checkedAt, "%s relies on token %d for %v, but its hold allows only %v",
+		cs.require(ruleHoldLimitCountsFromRequest, v.ValidFor <= cs.holdDeadlines[g]-checkedAt,
+			"%s relies on token %d for %v, but its hold allows only %v",
 			cs.name, v.Token, v.ValidFor, cs.holdDeadlines[g]-checkedAt)
 	}
 
-	isReleased := isPast(cs.sessionClosedAt) || isPast(cs.revocationAckedAt[g.firstRevocationID]) || isPast(cs.releasedAt[g]) && !g.wasReentered
+	isReleased := isPast(cs.sessionClosedAt) || isPast(cs.revocationAckedAt[g.firstRevocationID]) ||
+		isPast(cs.releasedAt[g]) && !g.wasReentered
 	if c := cs.conversionsByToken[v.Token]; c != nil && isPast(c.sentAt) && v.Mode == history.Exclusive {
 		isReleased = isReleased || c.frame.GetConvert().GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE
 	}

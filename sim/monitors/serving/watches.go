@@ -59,7 +59,8 @@ func (s *watchStream) observeWatchFrame(f *lockstepv1.WatchFrame) {
 	case f.GetEvents() != nil && w != nil:
 		for _, e := range f.GetEvents().GetEvents() {
 			pos := toEnginePosition(e.GetPosition())
-			s.require(ruleWatchEventsHaveNoGaps, pos.Compare(w.deliveredThrough) > 0, "%s sent the event at %v to a watch at %v", s.name, pos, w.deliveredThrough)
+			s.require(ruleWatchEventsHaveNoGaps, pos.Compare(w.deliveredThrough) > 0,
+				"%s sent the event at %v to a watch at %v", s.name, pos, w.deliveredThrough)
 			s.advanceWatch(w, pos, true /* wasSent */)
 		}
 		s.advanceWatch(w, toEnginePosition(f.GetEvents().GetThroughPosition()), false /* sent */)
@@ -90,7 +91,8 @@ func (s *watchStream) advanceWatch(w *activeWatch, to engine.Position, wasSent b
 }
 
 func (s *watchStream) checkConfirmation(a requestArrival) {
-	hasReadIndex := s.confirmedLeaderSince(a.arrivedAt) || slices.ContainsFunc(s.readIndexes, func(r readIndexResult) bool { return r.requestedAt >= a.arrivedAt })
+	hasReadIndex := s.confirmedLeaderSince(a.arrivedAt) ||
+		slices.ContainsFunc(s.readIndexes, func(r readIndexResult) bool { return r.requestedAt >= a.arrivedAt })
 	s.require(ruleReadsReflectReadIndex, hasReadIndex, "%s confirmed watches without a read index since the request arrived", s.name)
 	for _, id := range slices.Sorted(maps.Keys(s.activeWatches)) {
 		s.advanceWatch(s.activeWatches[id], engine.Position{Index: a.commitIndex, Ordinal: math.MaxUint32}, false /* wasSent */)

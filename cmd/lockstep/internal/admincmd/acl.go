@@ -219,7 +219,9 @@ code 77 if the permission is denied.`,
 	return cmd
 }
 
-func printPermissionTest(out cli.Output, format render.Format, list admin.ACL, principal string, permission admin.Permissions, path string) error {
+func printPermissionTest(
+	out cli.Output, format render.Format, list admin.ACL, principal string, permission admin.Permissions, path string,
+) error {
 	rule, allowed := acledit.CheckPermission(list, principal, permission, path)
 	if err := render.WritePermissionTest(out.Stdout, format,
 		render.PermissionTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, GrantingRule: rule}); err != nil {

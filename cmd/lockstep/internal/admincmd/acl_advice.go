@@ -12,7 +12,8 @@ import (
 	"lockstep/internal/prose"
 )
 
-const revokedOperatorAdvice = "a new or wiped cluster has no revocations, and a restored one only has those in its backup. A revoked operator " +
+const revokedOperatorAdvice = "a new or wiped cluster has no revocations, " +
+	"and a restored one only has those in its backup. A revoked operator " +
 	"credential can still administer and activate such a cluster. If one has leaked, switch to a new operator name, remove the old name " +
 	"from the ACL and from the \"operators\" option of all current and future nodes, and take new backups. " +
 	"See docs/operate/access-control.md."

@@ -32,10 +32,12 @@ func TestRevocationAdviceDescribesRemainingAccess(t *testing.T) {
 		"pattern with a holder":  {byName("team-*"), []string{"`lockstep locks --client team-b`"}},
 		"password":               {admin.RevokedCertificate{Principal: "team-a", Password: "1"}, []string{"`lockstep acl revoke team-a`"}},
 		"certificate":            {admin.RevokedCertificate{Principal: "team-a", Serial: "1"}, []string{"`lockstep acl revoke team-a`"}},
-		"own old certificate":    {admin.RevokedCertificate{Principal: "ops", Serial: "1"}, []string{"ops --before TIME`", revokedOperatorAdvice}},
-		"operator by pattern":    {byName("ops-2"), []string{revokedOperatorAdvice}},
-		"former operator":        {byName("ann"), []string{revokedOperatorAdvice}},
-		"node":                   {byName("node/n1"), nil},
+		"own old certificate": {
+			admin.RevokedCertificate{Principal: "ops", Serial: "1"}, []string{"ops --before TIME`", revokedOperatorAdvice},
+		},
+		"operator by pattern": {byName("ops-2"), []string{revokedOperatorAdvice}},
+		"former operator":     {byName("ann"), []string{revokedOperatorAdvice}},
+		"node":                {byName("node/n1"), nil},
 	} {
 		advice := revocationAdvice(lists, []admin.RevokedCertificate{c.revoked})
 		require.Len(t, advice, len(c.want), name)

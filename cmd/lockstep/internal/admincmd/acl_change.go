@@ -52,7 +52,8 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 			return changes[i].computePlan(ctx, c)
 		})
 		planErr := errors.Join(e.errs...)
-		unchecked := flags.fileVersion != 0 && !slices.ContainsFunc(changes, func(c aclChange) bool { return c.requireFileVersion && c.currentACL != nil })
+		unchecked := flags.fileVersion != 0 &&
+			!slices.ContainsFunc(changes, func(c aclChange) bool { return c.requireFileVersion && c.currentACL != nil })
 		rejected := unchecked && planErr != nil || errors.As(planErr, new(*cli.Error))
 		if !rejected && !flags.dryRun {
 			rejected = applyACLChanges(ctx, r, changes)
@@ -128,7 +129,8 @@ func applyACLChanges(ctx context.Context, r *revocationBatch, changes []aclChang
 }
 
 func (a *aclChange) hasChanges() bool {
-	return !slices.Equal(a.currentACL.Rules, a.plannedACL.Rules) || !slices.Equal(a.currentACL.Quotas, a.plannedACL.Quotas) || len(a.plannedACL.Revoked) > 0
+	return !slices.Equal(a.currentACL.Rules, a.plannedACL.Rules) || !slices.Equal(a.currentACL.Quotas, a.plannedACL.Quotas) ||
+		len(a.plannedACL.Revoked) > 0
 }
 
 // summarizeACLChanges returns the diff for the first cluster that changes, combined with the lost permissions

@@ -26,7 +26,9 @@ const (
 	lockDownloadsPerSearch = 1000
 )
 
-func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *admin.Access, next admin.ACL) ([]acledit.PermissionLoss, error) {
+func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *admin.Access, next admin.ACL) ([]acledit.PermissionLoss,
+	error,
+) {
 	if !acledit.MayRemovePermissions(current.ACL, next) {
 		return nil, nil
 	}

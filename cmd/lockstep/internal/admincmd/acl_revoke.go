@@ -195,7 +195,9 @@ func (r *revocationBatch) affectedConnections(out cli.Output) (all []render.Clos
 		for _, n := range slices.Backward(nodes) {
 			truncated = truncated || n.Truncated
 			for _, c := range n.Credentials {
-				d := render.ClosedConnections{Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, CertSerial: c.Serial, PasswordID: c.Password}
+				d := render.ClosedConnections{
+					Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, CertSerial: c.Serial, PasswordID: c.Password,
+				}
 				if c.Connections > 0 && !listed[d] && r.coversCredential(c) {
 					listed[d] = true
 					d.ConnectionCount = c.Connections

@@ -66,7 +66,8 @@ the median throughput, in acquire/release cycles per second, and latency over se
 
 func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *benchFlags) error {
 	for _, n := range f.clientCounts {
-		f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{ClientCount: n, ConnectionCount: min(n, f.maxConnections), LockCount: f.lockCount})
+		f.cfg.Workloads = append(f.cfg.Workloads,
+			bench.Workload{ClientCount: n, ConnectionCount: min(n, f.maxConnections), LockCount: f.lockCount})
 	}
 	for _, n := range f.clientCounts {
 		if f.includeConnPerClient && n > f.maxConnections { // otherwise every client already has a dedicated connection

@@ -130,7 +130,9 @@ func checkListedClustersReached(tables []*routes.Table) error {
 		known = known.Merge(t.Clusters...)
 	}
 	incomplete := func(text string) error {
-		return &cli.Error{Message: text, ExitCode: cli.ExitUnavailable, Hint: "run the command again on an active cluster (see `lockstep routes`)"}
+		return &cli.Error{
+			Message: text, ExitCode: cli.ExitUnavailable, Hint: "run the command again on an active cluster (see `lockstep routes`)",
+		}
 	}
 	for _, name := range known.Names() {
 		entry, _ := known.Find(name)

@@ -27,11 +27,16 @@ type memberWaitCondition struct {
 }
 
 var (
-	memberConditionVoter   = memberWaitCondition{isMet: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, successFormat: "%s is now a voter."}
-	memberConditionReplica = memberWaitCondition{isMet: admin.MemberInfo.IsReplica, successFormat: "%s has caught up and is serving watches and stale reads.", requireCatchUp: true}
+	memberConditionVoter = memberWaitCondition{isMet: func(m admin.MemberInfo) bool {
+		return m.Voter && !m.Joining && m.Replaces == ""
+	}, successFormat: "%s is now a voter."}
+	memberConditionReplica = memberWaitCondition{
+		isMet: admin.MemberInfo.IsReplica, successFormat: "%s has caught up and is serving watches and stale reads.", requireCatchUp: true,
+	}
 	// memberConditionRejoined applies to a voter or replica that is rejoining with a new disk.
 	memberConditionRejoined = memberWaitCondition{
-		isMet: func(m admin.MemberInfo) bool { return !m.Joining && m.DiskID != "" }, successFormat: "%s has rejoined with its new disk.", requireCatchUp: true,
+		isMet: func(m admin.MemberInfo) bool { return !m.Joining && m.DiskID != "" }, successFormat: "%s has rejoined with its new disk.",
+		requireCatchUp: true,
 	}
 )
 
@@ -67,7 +72,9 @@ func changeMemberAndWait(
 }
 
 // awaitMemberCondition waits until a node meets the goal, and prints its progress.
-func awaitMemberCondition(ctx context.Context, out cli.Output, c *client.Client, node string, g memberWaitCondition, members []admin.MemberInfo) error {
+func awaitMemberCondition(
+	ctx context.Context, out cli.Output, c *client.Client, node string, g memberWaitCondition, members []admin.MemberInfo,
+) error {
 	var startPosition client.Position
 	if g.requireCatchUp {
 		status, err := admin.New(c).Status(ctx, "")

@@ -38,7 +38,8 @@ A password's ID is the 12 characters after "lockstep_". The ID is not secret.`,
 	list := &cobra.Command{
 		Use: "list [PRINCIPAL]", Short: "List passwords",
 		Long:    `List password IDs and restrictions. Expired passwords are listed until you revoke them.`,
-		Example: `  lockstep passwords list ci -o json`, Args: cli.MinArgs(0, "PRINCIPAL"), ValidArgsFunction: completeFromACL(conn, principalCompletions),
+		Example: `  lockstep passwords list ci -o json`, Args: cli.MinArgs(0, "PRINCIPAL"),
+		ValidArgsFunction: completeFromACL(conn, principalCompletions),
 	}
 	configurePasswordListCommand(conn, out, cmd)
 	configurePasswordListCommand(conn, out, list)
@@ -130,9 +131,11 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 			out.Notef("the password %s is permanently revoked: put a new one in %s.", id, prose.EscapeControl(file))
 			p.ID = id
 			storeRevocations(cmd.Context(), e, admin.RevokedCertificate{Principal: p.Principal, Password: id})
-			return errors.Join(render.WritePassword(out.Stdout, format, render.Password{Password: p, State: render.PasswordRevoked}), e.failureSummary())
+			return errors.Join(render.WritePassword(out.Stdout, format, render.Password{Password: p, State: render.PasswordRevoked}),
+				e.failureSummary())
 		}
-		source := max(e.firstHealthyIndex(), slices.IndexFunc(trusted, hasPassword(id))) // prefer a cluster that already has the password's limits
+		// prefer a cluster that already has the password's limits
+		source := max(e.firstHealthyIndex(), slices.IndexFunc(trusted, hasPassword(id)))
 		list, operator := lists[source].ACL, admin.New(e.clusters[source])
 		ctx, cancel := context.WithTimeout(cmd.Context(), conn.Timeout)
 		defer cancel()
@@ -201,7 +204,8 @@ restrictions are disconnected. Extending an expired password reactivates it.`,
 			incomplete := e.checkNoClusterMissed(cmd.Context())
 			for i, list := range lists {
 				if has(list) && e.errs[i] == nil {
-					return errors.Join(render.WritePassword(out.Stdout, *format, render.NewPassword(results[i], time.Now())), e.failureSummary(), incomplete)
+					return errors.Join(render.WritePassword(out.Stdout, *format, render.NewPassword(results[i], time.Now())),
+						e.failureSummary(), incomplete)
 				}
 			}
 			return errors.Join(e.errs...)

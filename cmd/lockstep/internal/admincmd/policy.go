@@ -55,7 +55,8 @@ Deadlock Handling:
 	read := cli.AddReadFlags(conn, cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.queuePolicy, "queue", "", "queue policy: fifo, priority, hybrid, deadline or random")
-	flags.StringVar(&f.hierarchyMode, "hierarchy", "", "whether locks cover their child paths: on (default) or off; the namespace must be idle")
+	flags.StringVar(&f.hierarchyMode, "hierarchy", "",
+		"whether locks cover their child paths: on (default) or off; the namespace must be idle")
 	flags.StringVar(&f.deadlockScheme, "deadlocks", "", "deadlock handling: detect, wait-die, wound-wait, ordered or timeout")
 	flags.DurationVar(&f.stepInterval, "step", 0, "interval used by the hybrid and deadline policies")
 	flags.BoolVar(&f.resetToDefault, "reset", false, "reset PATH and all locks under it to the default policy")

@@ -70,7 +70,9 @@ type routesCmdState struct {
 
 // configureRoutesCommand sets up cmd to connect and call run. --timeout applies to each request rather than the
 // whole command.
-func configureRoutesCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesCmdState, []string) error) {
+func configureRoutesCommand(
+	conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesCmdState, []string) error,
+) {
 	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		conn.ProcessLabel = cli.ProcessLabel("routes") // identify the user, since operators may share a certificate

@@ -88,7 +88,8 @@ Run this after an interrupted move or a membership change.`,
 		Args: cli.ExactArgs(),
 	}
 	var opts federation.SyncOptions
-	cmd.Flags().StringVar(&opts.SourceCluster, "from", "", "also copy permissions, quotas, passwords and policies from this `cluster` to all others")
+	cmd.Flags().StringVar(&opts.SourceCluster, "from", "",
+		"also copy permissions, quotas, passwords and policies from this `cluster` to all others")
 	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, _ []string) error {
 		opts.OnSettingsCopied = r.printCopiedSettings
 		if err := r.operator.Sync(ctx, opts); err != nil {

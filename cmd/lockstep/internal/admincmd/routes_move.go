@@ -154,7 +154,8 @@ func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptio
 		}
 	}
 	if err != nil && ctx.Err() != nil { // the caller does not print errors after a signal
-		r.out.Notef("interrupted after %s (%s); run the command again to resume", prose.Pluralize(len(p.result.Steps), "step"), cli.FormatError(err))
+		r.out.Notef("interrupted after %s (%s); run the command again to resume",
+			prose.Pluralize(len(p.result.Steps), "step"), cli.FormatError(err))
 	}
 	return errors.Join(err, writeErr)
 }
@@ -204,7 +205,8 @@ func (p *moveProgress) recordStep(s federation.Step) {
 			_ = render.WriteCompletedMove(p.out.Stdout, s) // an output error should not stop the move
 		}
 	case federation.PhaseSyncFailed:
-		p.out.Notef("some clusters did not receive the new routes; run `lockstep routes sync` later: %s", render.EscapedLines(cli.FormatError(s.Err)))
+		p.out.Notef("some clusters did not receive the new routes; run `lockstep routes sync` later: %s",
+			render.EscapedLines(cli.FormatError(s.Err)))
 	}
 }
 

@@ -94,7 +94,8 @@ Exit Codes:
 			if hasSplitBrain(cluster) {
 				return cli.ExitError(cli.ExitSplitBrain)
 			}
-			if cluster.Problems.HasCode(health.NoQuorum) || cluster.Health == health.StateUnknown || *wait == 0 && cluster.Health == health.StateDown {
+			if cluster.Problems.HasCode(health.NoQuorum) || cluster.Health == health.StateUnknown ||
+				*wait == 0 && cluster.Health == health.StateDown {
 				return cli.ExitError(cli.ExitUnavailable)
 			}
 			if len(missing) > 0 {
@@ -107,7 +108,8 @@ Exit Codes:
 		}
 		if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonIncompatibleVersion) ||
 			errors.Is(err, context.DeadlineExceeded) {
-			return errors.Join(fmt.Errorf("%w: %w", cli.ErrStatusUnavailable, err), render.WriteStatus(out.Stdout, *format, unreachableClusterStatus()))
+			return errors.Join(fmt.Errorf("%w: %w", cli.ErrStatusUnavailable, err),
+				render.WriteStatus(out.Stdout, *format, unreachableClusterStatus()))
 		}
 		return err
 	}

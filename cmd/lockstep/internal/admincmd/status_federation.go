@@ -42,7 +42,8 @@ func fetchFederationStatus(ctx context.Context, c *client.Client, timeout time.D
 }
 
 func routesUnreadableProblem(err error) (all health.Problems) {
-	all.Add(health.RoutesBroken, "", "failed to read routes: "+cli.FormatError(err), "try another cluster: `lockstep routes --endpoints ADDRESS`")
+	all.Add(health.RoutesBroken, "", "failed to read routes: "+cli.FormatError(err),
+		"try another cluster: `lockstep routes --endpoints ADDRESS`")
 	return all
 }
 

@@ -78,7 +78,8 @@ func WriteTable(out io.Writer, results []Measurement) error {
 	_, _ = fmt.Fprintln(w, "clients\tconnections\tcycles/s\tlowest\thighest\tacquire p50\tp99\trelease p50\tp99\t")
 	for _, r := range results {
 		_, _ = fmt.Fprintf(w, "%d\t%d\t%.0f\t%.0f\t%.0f\t%s\t%s\t%s\t%s\t\n", r.ClientCount, r.ConnectionCount,
-			r.CyclesPerSecond, r.LowestRate, r.HighestRate, formatMillis(r.AcquireP50), formatMillis(r.AcquireP99), formatMillis(r.ReleaseP50), formatMillis(r.ReleaseP99))
+			r.CyclesPerSecond, r.LowestRate, r.HighestRate, formatMillis(r.AcquireP50), formatMillis(r.AcquireP99),
+			formatMillis(r.ReleaseP50), formatMillis(r.ReleaseP99))
 	}
 	return w.Flush()
 }

@@ -55,7 +55,9 @@ func init() { // actions call runRandomAction, so plain initializers would form 
 		{1, func(w *testWorld) { w.togglePartition(w.randomSite()) }},
 		{4, func(w *testWorld) { w.bringOnline(w.sites...) }},
 	}
-	procedureActions = []weightedAction{{3, (*testWorld).repairFederation}, {3, (*testWorld).reviveOldCluster}, {3, (*testWorld).reuseRemovedClusterName}}
+	procedureActions = []weightedAction{
+		{3, (*testWorld).repairFederation}, {3, (*testWorld).reviveOldCluster}, {3, (*testWorld).reuseRemovedClusterName},
+	}
 }
 
 // runRandomAction performs a random action from the given groups, then probes all clusters.
@@ -84,7 +86,8 @@ func (w *testWorld) moveRandomRange() {
 }
 
 func (w *testWorld) addRandomCluster() {
-	w.runAndRecord(newCommand(w.pickCommandSite(), "routes add %s", pickRandom(w, w.currentSiteByCluster[w.randomClusterName()], w.randomSite()).preferredAddress()))
+	w.runAndRecord(newCommand(w.pickCommandSite(), "routes add %s",
+		pickRandom(w, w.currentSiteByCluster[w.randomClusterName()], w.randomSite()).preferredAddress()))
 }
 
 // rerunEarlierCommand reruns an earlier command, possibly against a different cluster.

@@ -83,7 +83,9 @@ func newSafetyChecker(r *runReport) *safetyChecker {
 func (c *safetyChecker) newIncarnation(cluster, origin string) *clusterIncarnation {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in := &clusterIncarnation{clusterName: cluster, originKind: origin, sequenceNumber: len(c.incarnations) + 1, revokedCredentials: map[credential]bool{}}
+	in := &clusterIncarnation{
+		clusterName: cluster, originKind: origin, sequenceNumber: len(c.incarnations) + 1, revokedCredentials: map[credential]bool{},
+	}
 	c.incarnations = append(c.incarnations, in)
 	return in
 }

@@ -103,7 +103,9 @@ func (w *testWorld) checkRevokedAreRejected(s *clusterSite) {
 	for c := range w.expectedRevocations(s.clusterIncarnation) {
 		var accepted bool
 		if c.passwordID == "" {
-			accepted = s.Node(leader).CheckRevoked(transport.Peer{Principal: c.principal, CertSerial: c.serial, IssuedAt: credentialIssueTime}) == nil
+			accepted = s.Node(leader).CheckRevoked(transport.Peer{
+				Principal: c.principal, CertSerial: c.serial, IssuedAt: credentialIssueTime,
+			}) == nil
 		} else {
 			ctx, cancel := context.WithTimeout(w.t.Context(), time.Millisecond) // only a rejection takes time
 			_, err := s.Node(leader).Authenticate(ctx, c.principal, c.password(), attackerAddress)

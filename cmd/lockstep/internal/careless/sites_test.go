@@ -105,7 +105,9 @@ func (s *clusterSite) setFederationOption() {
 
 // newSite creates a site whose machines are initially powered off.
 func (w *testWorld) newSite(name string) *clusterSite {
-	s := &clusterSite{checker: w.safetyChecker, clusterIncarnation: new(clusterIncarnation), nodeNamePrefix: fmt.Sprintf("%s%dn", name, len(w.sites)+1)}
+	s := &clusterSite{
+		checker: w.safetyChecker, clusterIncarnation: new(clusterIncarnation), nodeNamePrefix: fmt.Sprintf("%s%dn", name, len(w.sites)+1),
+	}
 	cfg := nodestest.Config{
 		Name: name, NodePrefix: s.nodeNamePrefix, NodeCount: 1, Seed: w.rand.Uint64(), Latency: time.Millisecond, ApplySink: s,
 		ConfigureNode: func(node *nodes.Config) {

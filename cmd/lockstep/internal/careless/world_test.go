@@ -91,7 +91,8 @@ type testWorld struct {
 
 func newWorld(t *testing.T, seed int, r *runReport) *testWorld {
 	return &testWorld{
-		safetyChecker: newSafetyChecker(r), t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)), tempDir: t.TempDir(), configListsAllClusters: seed%2 == 0,
+		safetyChecker: newSafetyChecker(r), t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)),
+		tempDir: t.TempDir(), configListsAllClusters: seed%2 == 0,
 		currentSiteByCluster: map[string]*clusterSite{}, lastTargetCluster: "a", backupsByCluster: map[string][]savedBackup{},
 	}
 }

@@ -94,7 +94,9 @@ func TestPackagePrefixIsStripped(t *testing.T) {
 
 // When `lockstep status` gets no response, it must not suggest running `lockstep status`.
 func TestStatusErrorDoesNotSuggestStatus(t *testing.T) {
-	for err, advises := range map[error]bool{client.ErrUnavailable: true, fmt.Errorf("%w: %w", ErrStatusUnavailable, client.ErrUnavailable): false} {
+	for err, advises := range map[error]bool{
+		client.ErrUnavailable: true, fmt.Errorf("%w: %w", ErrStatusUnavailable, client.ErrUnavailable): false,
+	} {
 		var out bytes.Buffer
 		assert.Equal(t, ExitUnavailable, ReportError(Output{Stderr: &out}, err))
 		assert.Equal(t, advises, strings.Contains(out.String(), "lockstep status"), out.String())

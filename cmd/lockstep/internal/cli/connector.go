@@ -93,7 +93,8 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 		client.WithAgent(cmp.Or(conn.ProcessLabel, version.UserAgent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
 		client.WithConnections(connections), client.WithSessionTTL(conn.SessionTTL),
 		client.WithBreakerTimeout(0), // keep retrying until --timeout
-		client.WithDataDir(conn.ConfigOptions.DataDir), client.WithTLSFiles(conn.ConfigOptions.CA, conn.ConfigOptions.Cert, conn.ConfigOptions.Key),
+		client.WithDataDir(conn.ConfigOptions.DataDir),
+		client.WithTLSFiles(conn.ConfigOptions.CA, conn.ConfigOptions.Cert, conn.ConfigOptions.Key),
 		client.WithConfigFile(conn.ConfigOptions.ConfigFile), client.WithCluster(conn.ConfigOptions.Cluster),
 		client.WithTransport(conn.ConfigOptions.Transport),
 	}

@@ -72,7 +72,8 @@ func (conn *Connector) dialInFederation(ctx context.Context, connections int, fa
 	}
 	found := defaultConn.ResolveConfig()
 	other.ConfigOptions.Transport = found.Transport.Value
-	if found.CA.Value != clientconfig.InlinePEMPlaceholder && found.Cert.Value != clientconfig.InlinePEMPlaceholder && found.Key.Value != clientconfig.InlinePEMPlaceholder {
+	if found.CA.Value != clientconfig.InlinePEMPlaceholder && found.Cert.Value != clientconfig.InlinePEMPlaceholder &&
+		found.Key.Value != clientconfig.InlinePEMPlaceholder {
 		other.ConfigOptions.CA, other.ConfigOptions.Cert, other.ConfigOptions.Key = found.CA.Value, found.Cert.Value, found.Key.Value
 	}
 	c, err := other.dial(ctx, connections)

@@ -82,7 +82,9 @@ func (d *Demo) startScenarioLoop(ctx context.Context, pause time.Duration, scena
 	})
 }
 
-func (d *Demo) withSession(ctx context.Context, identity []client.SessionOption, run func(*client.Session) error, opts ...client.SessionOption) error {
+func (d *Demo) withSession(
+	ctx context.Context, identity []client.SessionOption, run func(*client.Session) error, opts ...client.SessionOption,
+) error {
 	s, err := d.cluster.NewSession(ctx, slices.Concat(identity, opts)...)
 	if err != nil {
 		return err

@@ -236,7 +236,8 @@ func TestCommandInheritsFiles(t *testing.T) {
 	fd, err := unix.FcntlInt(writer.Fd(), unix.F_DUPFD, 40) // without close-on-exec
 	require.NoError(t, err)
 	require.NoError(t, writer.Close())
-	p, out := startShell(t, farDeadline, fmt.Sprintf("echo for me >/proc/$$/fd/%d; ls /proc/$$/fd | awk '$1 >= %d' | wc -l", fd, minGuardPipeFD))
+	p, out := startShell(t, farDeadline,
+		fmt.Sprintf("echo for me >/proc/$$/fd/%d; ls /proc/$$/fd | awk '$1 >= %d' | wc -l", fd, minGuardPipeFD))
 	require.NoError(t, unix.Close(fd))
 	assert.Zero(t, readOutputInt(t, out), "of the guard's descriptors, the command has these")
 	awaitExitStatus(t, p)
@@ -280,7 +281,9 @@ func TestDeadlineExpiresOnEitherClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p, _ := startShell(t, farDeadline, "sleep 600")
 			now := time.Now()
-			require.NoError(t, guardRequest{deadline: until(newDualClockDeadline(now.Add(500*time.Millisecond)), newDualClockDeadline(now.Add(farDeadline)))}.send(p.requestPipe))
+			require.NoError(t, guardRequest{
+				deadline: until(newDualClockDeadline(now.Add(500*time.Millisecond)), newDualClockDeadline(now.Add(farDeadline))),
+			}.send(p.requestPipe))
 			assert.True(t, awaitExitStatus(t, p).TimedOut)
 		})
 	}
@@ -335,7 +338,8 @@ func TestExitBeforeDeadlineIsNotATimeout(t *testing.T) {
 // The stop signal kills the parent, while its child keeps running in a separate session.
 func TestSignaledProcessIsNotADaemon(t *testing.T) {
 	testenv.FindBinaryOrSkip(t, "setsid")
-	for name, sendSignal := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": relaySignalNow} {
+	for name, sendSignal := range map[string]func(*Process,
+		syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": relaySignalNow} {
 		t.Run(name, func(t *testing.T) {
 			p, out := startShell(t, farDeadline, `setsid sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`)
 			survivor := readOutputInt(t, out)
@@ -358,7 +362,8 @@ func TestKillDaemons(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The daemon's parent has exited by the time the PID is printed.
-			p, out := startShellWithSpec(t, CommandSpec{KillDaemons: true}, farDeadline, `echo $(setsid sh -c 'sleep 60 >&- 2>&- & echo $!'); exec sleep 60`)
+			p, out := startShellWithSpec(t, CommandSpec{KillDaemons: true}, farDeadline,
+				`echo $(setsid sh -c 'sleep 60 >&- 2>&- & echo $!'); exec sleep 60`)
 			daemon := readOutputInt(t, out)
 			require.True(t, isProcessRunning(daemon))
 			stop(p)
@@ -374,7 +379,9 @@ func relaySignalNow(p *Process, sig syscall.Signal) { p.RelaySignal(sig, time.No
 func TestStalledGuardStillWaitsForAStopSignal(t *testing.T) {
 	p, out := startShell(t, farDeadline, parentAndChildScript)
 	readOutputInt(t, out)
-	g := supervisor{guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, mainExitedAt: time.Now().Add(-time.Second)}
+	g := supervisor{
+		guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, mainExitedAt: time.Now().Add(-time.Second),
+	}
 	assert.False(t, g.canKillRemaining())
 	g.pollsSinceExit = signalPollsAfterExit
 	assert.True(t, g.canKillRemaining())

@@ -97,7 +97,10 @@ func runGuard(arguments []string) int {
 	syscall.CloseOnExec(s.requestFD)
 	syscall.CloseOnExec(s.reportFD)
 	requests, reports := os.NewFile(uintptr(s.requestFD), "orders"), os.NewFile(uintptr(s.reportFD), "reports")
-	g := &supervisor{guardConfig: s, reportPipe: reports, requestCh: make(chan guardRequest), mainExitedCh: make(chan struct{}), signalCh: make(chan os.Signal, 16)}
+	g := &supervisor{
+		guardConfig: s, reportPipe: reports, requestCh: make(chan guardRequest), mainExitedCh: make(chan struct{}),
+		signalCh: make(chan os.Signal, 16),
+	}
 	// Caught signals revert to their default action in the command, while ignored signals remain ignored.
 	signal.Notify(g.signalCh, ForwardedSignals()...)
 	// Job control must not suspend the guard, or it could miss the deadline.

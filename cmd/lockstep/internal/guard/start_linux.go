@@ -72,7 +72,10 @@ func Start(spec CommandSpec, until time.Time) (*Process, error) {
 }
 
 func (p *Process) startGuard(spec CommandSpec, guardRequests, guardReports *os.File) error {
-	s := guardConfig{lockstepPath: executablePath(), childGracePeriod: spec.ChildGracePeriod, stopGracePeriod: spec.StopGracePeriod, scratchDir: spec.ScratchDir, killDaemons: spec.KillDaemons}
+	s := guardConfig{
+		lockstepPath: executablePath(), childGracePeriod: spec.ChildGracePeriod, stopGracePeriod: spec.StopGracePeriod,
+		scratchDir: spec.ScratchDir, killDaemons: spec.KillDaemons,
+	}
 	for _, pipe := range []struct {
 		from *os.File
 		to   *int

@@ -53,7 +53,8 @@ func readClock(id uintptr) int64 {
 // awaitAnyChildExit waits for a child to exit and returns its PID without reaping it.
 func awaitAnyChildExit() (pid int, err error) {
 	var info [16]uint64 // siginfo_t is 128 bytes
-	_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, waitIDAnyProcess, 0, uintptr(unsafe.Pointer(&info)), syscall.WEXITED|syscall.WNOWAIT, 0, 0)
+	_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, waitIDAnyProcess, 0, uintptr(unsafe.Pointer(&info)),
+		syscall.WEXITED|syscall.WNOWAIT, 0, 0)
 	// The PID follows three 32-bit fields, which are padded to a multiple of 8 bytes on 64-bit systems.
 	const word = unsafe.Sizeof(uintptr(0))
 	offset := (3*unsafe.Sizeof(int32(0)) + word - 1) / word * word

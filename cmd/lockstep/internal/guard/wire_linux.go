@@ -43,7 +43,8 @@ func newDualClockDeadline(t time.Time) dualClockDeadline {
 
 func (d dualClockDeadline) isWithinMillisecond(other dualClockDeadline) bool {
 	const step = int64(time.Millisecond)
-	return max(d.monotonicNanos-other.monotonicNanos, other.monotonicNanos-d.monotonicNanos, d.bootTimeNanos-other.bootTimeNanos, other.bootTimeNanos-d.bootTimeNanos) <= step
+	return max(d.monotonicNanos-other.monotonicNanos, other.monotonicNanos-d.monotonicNanos,
+		d.bootTimeNanos-other.bootTimeNanos, other.bootTimeNanos-d.bootTimeNanos) <= step
 }
 
 // timeRemaining returns the time until the deadline on each clock. If one is 0 or negative, the deadline has passed.
@@ -76,7 +77,8 @@ func receiveRequest(r io.Reader) (guardRequest, error) {
 	var mono, boot, signal uint64
 	err := readUint64s(r, &mono, &boot, &signal)
 	return guardRequest{
-		deadline: dualClockDeadline{int64(mono), int64(boot)}, signal: syscall.Signal(signal & 0xff), isRelayed: signal>>32&1 != 0, trackPID: int(signal >> 33),
+		deadline: dualClockDeadline{int64(mono), int64(boot)}, signal: syscall.Signal(signal & 0xff),
+		isRelayed: signal>>32&1 != 0, trackPID: int(signal >> 33),
 	}, err
 }
 

@@ -64,7 +64,8 @@ func recentRevocations(ctx context.Context, c *client.Client, path string, exact
 	}
 	seen := map[client.Token]bool{}
 	for _, r := range h.Records {
-		if r.Actor != "" && !seen[r.Token] && len(revocations) < maxRevocationsShown { // a revocation is logged when it starts and when it completes
+		// a revocation is logged when it starts and when it completes
+		if r.Actor != "" && !seen[r.Token] && len(revocations) < maxRevocationsShown {
 			seen[r.Token] = true
 			revocations = append(revocations, r)
 		}

@@ -86,7 +86,8 @@ Exit Codes:
 		}
 		defer c.Close()
 		// --timeout applies to each request, so the whole search may take longer.
-		notice := time.AfterFunc(slowSearchNoticeDelay, func() { out.Notef("still searching: the audit logs are large or a node is not responding") })
+		notice := time.AfterFunc(slowSearchNoticeDelay,
+			func() { out.Notef("still searching: the audit logs are large or a node is not responding") })
 		defer notice.Stop()
 		h, err := searchHistory(cmd.Context(), c, q)
 		if err != nil && (h == nil || len(h.Records) == 0) {

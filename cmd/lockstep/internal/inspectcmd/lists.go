@@ -45,12 +45,13 @@ case-insensitive.`,
 	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.PagedOptions(conn.Timeout)
 		search.Prefix, search.Order, search.Limit = cli.PrefixFromArgs(args), inspect.LockOrder(order()), limit.effectiveLimit(*flags.Format)
-		return multiread.StreamPerCluster(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, part *render.ClusterSection) error {
-			return multiread.StreamLocks(ctx, c, search, options, func(l render.LocksPage) error {
-				printOmittedCount(out, search.Limit, l.TotalMatches, "PREFIX, --search, --client or --host")
-				return part.WriteLocks(l, search.Prefix)
+		return multiread.StreamPerCluster(ctx, c, out, flags, search.Prefix,
+			func(c *client.Cluster, out cli.Output, part *render.ClusterSection) error {
+				return multiread.StreamLocks(ctx, c, search, options, func(l render.LocksPage) error {
+					printOmittedCount(out, search.Limit, l.TotalMatches, "PREFIX, --search, --client or --host")
+					return part.WriteLocks(l, search.Prefix)
+				})
 			})
-		})
 	})
 	return cmd
 }
@@ -88,17 +89,18 @@ for a lock under that path. Text filters are case-insensitive.`,
 			options = append(options, client.ReadWithoutLeases())
 		}
 		search.Order, search.Limit = inspect.SessionOrder(order()), limit.effectiveLimit(*flags.Format)
-		return multiread.StreamPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args), func(c *client.Cluster, out cli.Output, part *render.ClusterSection) error {
-			return multiread.StreamSessions(ctx, c, cli.PrefixFromArgs(args), search, options, func(l render.SessionsPage) error {
-				if len(l.Sessions) == 0 {
-					if err := checkReadAccess(ctx, c, options); err != nil {
-						return err
+		return multiread.StreamPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args),
+			func(c *client.Cluster, out cli.Output, part *render.ClusterSection) error {
+				return multiread.StreamSessions(ctx, c, cli.PrefixFromArgs(args), search, options, func(l render.SessionsPage) error {
+					if len(l.Sessions) == 0 {
+						if err := checkReadAccess(ctx, c, options); err != nil {
+							return err
+						}
 					}
-				}
-				printOmittedCount(out, search.Limit, l.TotalMatches, "--client, --host, --expiring or --no-leases")
-				return part.WriteSessions(l)
+					printOmittedCount(out, search.Limit, l.TotalMatches, "--client, --host, --expiring or --no-leases")
+					return part.WriteSessions(l)
+				})
 			})
-		})
 	})
 	return cmd
 }
@@ -125,23 +127,24 @@ Use --tree to trace blocked requests back to the holder that is blocking them.`,
 		if *flags.Format == render.FormatTable && cli.IsTerminal(out.Stdout) {
 			trees = maxWaitTreesOnTerminal
 		}
-		return multiread.PrintPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
-			if *tree {
-				return printWaitTrees(ctx, c, out, format, cli.PrefixFromArgs(args), trees, options)
-			}
-			var l render.WaiterList
-			var err error
-			l.Waiters, err = multiread.CollectWithReadInfo(c.ListWaiters(ctx, cli.PrefixFromArgs(args), options...), &l.ReadInfo)
-			if err != nil {
-				return err
-			}
-			l.Now = l.ReadInfo.Now
-			l.Sessions, err = inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(nil, l.Waiters), options...)
-			if err != nil {
-				return err
-			}
-			return render.WriteWaiters(out.Stdout, format, l, cli.PrefixFromArgs(args))
-		})
+		return multiread.PrintPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args),
+			func(c *client.Cluster, out cli.Output, format render.Format) error {
+				if *tree {
+					return printWaitTrees(ctx, c, out, format, cli.PrefixFromArgs(args), trees, options)
+				}
+				var l render.WaiterList
+				var err error
+				l.Waiters, err = multiread.CollectWithReadInfo(c.ListWaiters(ctx, cli.PrefixFromArgs(args), options...), &l.ReadInfo)
+				if err != nil {
+					return err
+				}
+				l.Now = l.ReadInfo.Now
+				l.Sessions, err = inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(nil, l.Waiters), options...)
+				if err != nil {
+					return err
+				}
+				return render.WriteWaiters(out.Stdout, format, l, cli.PrefixFromArgs(args))
+			})
 	})
 	return cmd
 }

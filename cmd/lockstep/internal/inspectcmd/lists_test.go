@@ -87,7 +87,8 @@ func TestLongListingsAreStreamed(t *testing.T) {
 
 		// If the command fails after the first page, its output must not parse as a valid document.
 		for format, parse := range parsers {
-			running := []func() ([]byte, error){startBlockedListCommand(t, a, "locks -o "+format), startBlockedListCommand(t, a, "locks /near -o "+format)}
+			running := []func() ([]byte,
+				error){startBlockedListCommand(t, a, "locks -o "+format), startBlockedListCommand(t, a, "locks /near -o "+format)}
 			a.Crash(a.Names()[0])
 			for _, finish := range running {
 				out, err := finish()

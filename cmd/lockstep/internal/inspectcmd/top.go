@@ -53,7 +53,8 @@ If the output is not a terminal, the command prints a single sample and exits.`,
 		defer c.Close()
 		sampler := &top.Sampler{Client: c, FetchNodeStatuses: multiread.NodeStatuses, Prefix: cli.PrefixFromArgs(args)}
 		if !once && *format == render.FormatTable && cli.IsTerminal(out.Stdout) {
-			return top.Run(cmd.Context(), top.Config{RefreshInterval: interval, SortOrder: *order, TakeSample: sampler.Sample, FormatError: cli.FormatError}, out.Stdout)
+			return top.Run(cmd.Context(),
+				top.Config{RefreshInterval: interval, SortOrder: *order, TakeSample: sampler.Sample, FormatError: cli.FormatError}, out.Stdout)
 		}
 		if !cmd.Flags().Changed("interval") {
 			interval = oneShotSampleInterval
@@ -65,7 +66,8 @@ If the output is not a terminal, the command prints a single sample and exits.`,
 
 // printTopOnce takes two samples to compute rates, and prints the second.
 func printTopOnce(
-	ctx context.Context, conn *cli.Connector, out cli.Output, s *top.Sampler, interval time.Duration, f render.Format, order render.TopSortOrder,
+	ctx context.Context, conn *cli.Connector, out cli.Output, s *top.Sampler, interval time.Duration,
+	f render.Format, order render.TopSortOrder,
 ) error {
 	sample := func() (render.TopSample, error) {
 		ctx, cancel := context.WithTimeout(ctx, conn.Timeout)

@@ -100,5 +100,7 @@ func newCertificateReloader(found *clientconfig.ResolvedConfig) (*certreload.Rel
 	if err != nil {
 		return nil, err
 	}
-	return certreload.New(first, certreload.Deps{ReadFiles: read, LoadCredentials: load, Clock: system.Clocks().Mono, Logger: slog.New(slog.DiscardHandler)})
+	return certreload.New(first, certreload.Deps{
+		ReadFiles: read, LoadCredentials: load, Clock: system.Clocks().Mono, Logger: slog.New(slog.DiscardHandler),
+	})
 }

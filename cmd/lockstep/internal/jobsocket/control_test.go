@@ -197,7 +197,8 @@ func TestCallFailsOutsideLock(t *testing.T) {
 // validated too.
 func TestValidateOuterLock(t *testing.T) {
 	inner := startServer(t, &fakeGrant{path: "/inner"})
-	startServer(t, &fakeGrant{path: "/outer", injectedErr: &client.Error{Err: client.ErrLost}}) // the environment variable points to this server
+	// the environment variable points to this server
+	startServer(t, &fakeGrant{path: "/outer", injectedErr: &client.Error{Err: client.ErrLost}})
 	for path, want := range map[string]bool{"/inner": false, "/outer": true} {
 		a, err := sendRaw(t, inner, fmt.Appendf(nil, `{"operation":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
 		require.NoError(t, err)

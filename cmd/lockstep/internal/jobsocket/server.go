@@ -219,7 +219,8 @@ func (s *Server) heldLocksResponse() Response {
 
 func (s *Server) describeGrant(g Grant, state client.GrantState) HeldLock {
 	return HeldLock{
-		Path: g.Path(), Token: state.Token, Floor: state.Floor, Mode: state.Mode.String(), Permits: state.Permits, PermitNumbers: s.permitNumbersByPath[g.Path()],
+		Path: g.Path(), Token: state.Token, Floor: state.Floor, Mode: state.Mode.String(),
+		Permits: state.Permits, PermitNumbers: s.permitNumbersByPath[g.Path()],
 	}
 }
 

@@ -26,7 +26,8 @@ func explainAcquireError(ctx context.Context, out cli.Output, c *client.Cluster,
 		printHolders(ctx, out, c, paths, err)
 		return err
 	}
-	if hint := ownLeaseConflictHint(c, holderFromError(err)); hint != "" { // print even with --skip, or the step could be silently skipped every time
+	// print even with --skip, or the step could be silently skipped every time
+	if hint := ownLeaseConflictHint(c, holderFromError(err)); hint != "" {
 		out.Notef("%s", hint)
 	}
 	contended, orphanedPath := isBlockedByLiveSession(ctx, c, paths, err)

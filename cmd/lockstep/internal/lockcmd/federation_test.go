@@ -43,15 +43,16 @@ func TestWaiterRetriesAcrossSlowRangeMove(t *testing.T) {
 				}}
 				connectCtx, cancel := tc.flags.connectContext(ctx)
 				defer cancel()
-				err := tc.flags.withOwningCluster(ctx, connectCtx, c, "/x/1", func(connectCtx context.Context, owner *client.Cluster, _ lockFlags) error {
-					if owner.Name() == "b" {
-						return connectCtx.Err()
-					}
-					cli.Sleep(ctx, tc.drain)
-					go func() { moved <- clusters.Operator.Move(ctx, routes.Range{Prefix: "/x"}, "b", opts) }()
-					<-given
-					return client.ReasonMoved
-				})
+				err := tc.flags.withOwningCluster(ctx, connectCtx, c, "/x/1",
+					func(connectCtx context.Context, owner *client.Cluster, _ lockFlags) error {
+						if owner.Name() == "b" {
+							return connectCtx.Err()
+						}
+						cli.Sleep(ctx, tc.drain)
+						go func() { moved <- clusters.Operator.Move(ctx, routes.Range{Prefix: "/x"}, "b", opts) }()
+						<-given
+						return client.ReasonMoved
+					})
 				require.NoError(t, <-moved)
 				assert.ErrorIs(t, err, tc.want)
 			})

@@ -153,9 +153,10 @@ func (j *lockJob) joinGroupInStrictMode(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(j.revokedCtx, cancel)()
-	j.membership, err = j.flags.joinWithProgress(ctx, j.out, j.orderedGrants[0].Path(), func(opts ...members.Option) (*members.Membership, error) {
-		return members.JoinWithGrant(ctx, j.client, j.orderedGrants[0], j.flags.lockValue, opts...)
-	})
+	j.membership, err = j.flags.joinWithProgress(ctx, j.out, j.orderedGrants[0].Path(),
+		func(opts ...members.Option) (*members.Membership, error) {
+			return members.JoinWithGrant(ctx, j.client, j.orderedGrants[0], j.flags.lockValue, opts...)
+		})
 	if j.revokedCtx.Err() != nil {
 		return cli.ExitError(cli.ExitLockLost) // handleRevocation has printed the reason
 	}

@@ -98,7 +98,8 @@ func (m *groupMember) joinInBackground(ctx context.Context) {
 
 func (m *groupMember) join(ctx context.Context, opts ...members.Option) (*members.Membership, error) {
 	opts = append(opts, members.WatchData(), members.OnStatus(newRejoinReporter(m.out, m.lockPath)))
-	joined, err := members.Join(withInheritedSpan(ctx), m.client, lockpath.Parent(m.lockPath), path.Base(m.lockPath), m.flags.lockValue, opts...)
+	joined, err := members.Join(withInheritedSpan(ctx), m.client, lockpath.Parent(m.lockPath),
+		path.Base(m.lockPath), m.flags.lockValue, opts...)
 	if err == nil {
 		context.AfterFunc(joined.Context(), func() { m.stopCommand(context.Cause(joined.Context())) })
 	}

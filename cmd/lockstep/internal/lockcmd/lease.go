@@ -37,7 +37,9 @@ func runAcquire(
 	}
 	var lease *client.Lease
 	err = f.withOwningCluster(ctx, connectCtx, c, locks[0].Path, func(_ context.Context, owner *client.Cluster, f lockFlags) (err error) {
-		w := &waitMonitor{out: out, requestTimeout: conn.Timeout, cluster: owner, paths: slices.Sorted(slices.Values(h.Paths)), isSupersedable: f.isSupersedable}
+		w := &waitMonitor{
+			out: out, requestTimeout: conn.Timeout, cluster: owner, paths: slices.Sorted(slices.Values(h.Paths)), isSupersedable: f.isSupersedable,
+		}
 		lease, err = acquireLease(ctx, w, locks, f)
 		h.Cluster = owner.Name()
 		return err
@@ -64,7 +66,9 @@ func runAcquire(
 // acquireLease acquires a lease, honoring --wait and --try. It may return a lease along with an error,
 // in which case the caller must release it.
 func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockRequest, f lockFlags) (*client.Lease, error) {
-	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire"), ClientKind: f.latestRequestTag(), OnQueued: w.setSessionID}
+	request := client.LeaseRequest{
+		Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire"), ClientKind: f.latestRequestTag(), OnQueued: w.setSessionID,
+	}
 	request.FailIfMoving = f.isSupersedable // see errRangeMovedWhileQueued
 	for _, l := range locks[1:] {
 		request.AdditionalLocks = append(request.AdditionalLocks, f.withDefaultMode(l))
@@ -173,7 +177,9 @@ func (h leaseHandle) extendAndVerify(ctx context.Context, lease *client.Lease, t
 
 // withLease connects to the handle's cluster and calls do. If the lease was lost, revoked or adopted
 // by another process, it prints an explanation and returns the cli.ExitLockLost exit code.
-func (h leaseHandle) withLease(ctx context.Context, conn *cli.Connector, out cli.Output, do func(context.Context, *client.Lease) error) error {
+func (h leaseHandle) withLease(
+	ctx context.Context, conn *cli.Connector, out cli.Output, do func(context.Context, *client.Lease) error,
+) error {
 	err := conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		if h.Cluster != c.Home().Name() {
 			if _, err := c.Clusters(ctx); err != nil { // discover the other clusters so that c.In can find the owner

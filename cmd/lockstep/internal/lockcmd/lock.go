@@ -292,7 +292,8 @@ func runUnderLocks(
 	locks := slices.DeleteFunc(slices.Clone(requested), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
 	defer catchSIGPIPE()()
 	if len(locks) == 0 {
-		return runUnderBorrowedLocks(ctx, out, lockedjob.Command{Path: executable, Args: command}, lockEnvVars(requested, borrowed), f.yieldTimeout)
+		return runUnderBorrowedLocks(ctx, out, lockedjob.Command{Path: executable, Args: command},
+			lockEnvVars(requested, borrowed), f.yieldTimeout)
 	}
 	connectCtx, cancelConnect := f.connectContext(ctx)
 	defer cancelConnect()
@@ -413,7 +414,8 @@ func sendAcquireRequest[T client.Grants | client.Lease](
 			return nil, fmt.Errorf("%s is locked, and --reentrant cannot tell whether an outer command holds it: %w",
 				strings.Join(w.paths, ", "), jobsocket.ErrOtherUser)
 		}
-		if outerPath := findOuterLockConflict(c, err); outerPath != "" && f.skipIfHeld { // otherwise the command would be skipped silently, every time
+		// otherwise the command would be skipped silently, every time
+		if outerPath := findOuterLockConflict(c, err); outerPath != "" && f.skipIfHeld {
 			return nil, fmt.Errorf("cannot wait for %s: %w", strings.Join(w.paths, ", "), newSelfDeadlockError(outerPath))
 		}
 		return got, explainAcquireError(ctx, out, c, w.paths, err, f)

@@ -110,7 +110,8 @@ func (j *lockJob) runCommand(
 	}
 	startedAt, started := time.Now(), false
 	cfg := lockedjob.Config{
-		ValidityWindow: window, LossReason: func() string { return describeLockLoss(j.session, j.grants) }, RevokedCh: j.revokedCtx.Done(), YieldTimeout: j.flags.yieldTimeout,
+		ValidityWindow: window, LossReason: func() string { return describeLockLoss(j.session, j.grants) },
+		RevokedCh: j.revokedCtx.Done(), YieldTimeout: j.flags.yieldTimeout,
 		Notef:     func(format string, args ...any) { j.out.Notef(format, args...) },
 		OnStarted: func(has func(int, bool) bool) { started = true; socket.StartServing(has) },
 	}

@@ -19,7 +19,9 @@ import (
 // borrowOuterLocks returns the requested locks that an enclosing command already holds, keyed by path. It
 // queries the enclosing lockstep processes instead of trusting the environment, which daemons inherit.
 // It returns jobsocket.ErrOtherUser if it is not allowed to connect.
-func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.LockRequest, f lockFlags) (map[string]jobsocket.HeldLock, error) {
+func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.LockRequest, f lockFlags) (map[string]jobsocket.HeldLock,
+	error,
+) {
 	resp, err := queryOuterLocks(ctx, jobsocket.Request{})
 	if errors.Is(err, jobsocket.ErrOtherUser) {
 		return nil, err
@@ -35,7 +37,8 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 				return err
 			}
 			for i, outer := range resp.OuterProcesses {
-				if clusterPrefix := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(qualifiedSessionName(owner, 0), clusterPrefix) {
+				if clusterPrefix := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(qualifiedSessionName(owner, 0),
+					clusterPrefix) {
 					continue // held in a different cluster
 				}
 				held, err := findCoveringLock(ctx, c, outer.Locks, f.withDefaultMode(wanted))
@@ -114,7 +117,9 @@ func (f lockFlags) withDefaultMode(r client.LockRequest) client.LockRequest {
 
 // findCoveringLock returns a held lock that is at least as strong as wanted, or nil. The result may be an
 // ancestor of the wanted path.
-func findCoveringLock(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, wanted client.LockRequest) (*jobsocket.HeldLock, error) {
+func findCoveringLock(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, wanted client.LockRequest) (*jobsocket.HeldLock,
+	error,
+) {
 	for _, h := range held {
 		mode, err := client.ParseMode(h.Mode)
 		switch {

@@ -128,7 +128,8 @@ the fencing token is passed automatically.`,
 			if args[1] != "" {
 				return cli.Usagef(`lockstep set: --recursive only clears values; pass "" as VALUE`)
 			}
-			return recursive.applyToSubtree(cmd.Context(), conn, out, args[0], *f.format, func(c *subtree.BulkChange) error { return c.ClearValues(cmd.Context()) })
+			return recursive.applyToSubtree(cmd.Context(), conn, out, args[0], *f.format,
+				func(c *subtree.BulkChange) error { return c.ClearValues(cmd.Context()) })
 		}
 		var options []client.ValueOption
 		if !flags.Changed("token") {

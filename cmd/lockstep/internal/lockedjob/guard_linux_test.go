@@ -73,7 +73,8 @@ func TestLateExitCodeIsPreserved(t *testing.T) {
 			var messages []string
 			notef := func(format string, args ...any) { messages = append(messages, fmt.Sprintf(format, args...)) }
 			validity := &blockingValidity{fakeValidity: newFakeValidity(t, time.Hour)}
-			r := startScriptWithConfig(t, validity, Config{ValidityWindow: time.Minute, LossReason: func() string { return "time is up" }, Notef: notef},
+			r := startScriptWithConfig(t, validity,
+				Config{ValidityWindow: time.Minute, LossReason: func() string { return "time is up" }, Notef: notef},
 				`echo $$ $PPID; kill -STOP $PPID; `+end.script)
 			line, err := r.stdout.ReadString('\n')
 			require.NoError(t, err)
@@ -96,8 +97,11 @@ func TestLateExitCodeIsPreserved(t *testing.T) {
 // A shell exits as soon as it receives SIGTERM. Its children must get as long to stop as the shell had.
 func TestChildGracePeriodLastsUntilLockExpiry(t *testing.T) {
 	validity := newFakeValidity(t, time.Hour)
-	cfg := Config{ValidityWindow: 4 * time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, YieldTimeout: time.Millisecond}
-	r := startScriptWithConfig(t, validity, cfg, `sh -c 'trap "sleep 1; echo saved; exit" TERM; echo ready; while :; do sleep 0.05; done'; true`)
+	cfg := Config{
+		ValidityWindow: 4 * time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, YieldTimeout: time.Millisecond,
+	}
+	r := startScriptWithConfig(t, validity, cfg,
+		`sh -c 'trap "sleep 1; echo saved; exit" TERM; echo ready; while :; do sleep 0.05; done'; true`)
 	r.awaitReady(t)
 	validity.setRemaining(time.Minute)
 	assert.True(t, (<-r.outcomeCh).LockLost)
@@ -112,7 +116,8 @@ func TestChildrenAreKilledAtTheirDeadline(t *testing.T) {
 		t.Run(cause, func(t *testing.T) {
 			validity, revoked := newFakeValidity(t, time.Hour), make(chan struct{})
 			r := startScriptWithConfig(t, validity, Config{
-				ValidityWindow: time.Hour, LossReason: func() string { return "time is up" }, Notef: t.Logf, RevokedCh: revoked, YieldTimeout: time.Second,
+				ValidityWindow: time.Hour, LossReason: func() string { return "time is up" }, Notef: t.Logf,
+				RevokedCh: revoked, YieldTimeout: time.Second,
 			}, `sh -c 'trap : TERM; echo ready; while :; do sleep 0.05; done'; true`)
 			r.awaitReady(t)
 			switch cause {

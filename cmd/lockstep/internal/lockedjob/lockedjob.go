@@ -310,7 +310,8 @@ func (r *commandRunner) outcomeFromStatus(status guard.ExitStatus) Outcome {
 func (r *commandRunner) enforceValidity() time.Duration {
 	// Call HeldUntil before Held. The grant may expire between the calls, but it cannot become valid again.
 	until := r.validity.HeldUntil()
-	if end := r.yieldDeadline.Add(r.stopSchedule.sigkillMargin); !r.yieldDeadline.IsZero() && end.Before(until) { // send SIGKILL at yieldDeadline
+	// send SIGKILL at yieldDeadline
+	if end := r.yieldDeadline.Add(r.stopSchedule.sigkillMargin); !r.yieldDeadline.IsZero() && end.Before(until) {
 		until = end
 	}
 	act, next := r.stopSchedule.nextAction(r.validity.Held(), time.Until(until), r.sentSIGTERM)

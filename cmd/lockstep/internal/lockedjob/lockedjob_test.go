@@ -60,7 +60,8 @@ type runningJob struct {
 
 func startScript(t *testing.T, validity GrantValidity, window time.Duration, script string) runningJob {
 	t.Helper()
-	return startScriptWithConfig(t, validity, Config{ValidityWindow: window, LossReason: func() string { return "time is up" }, Notef: t.Logf}, script)
+	return startScriptWithConfig(t, validity,
+		Config{ValidityWindow: window, LossReason: func() string { return "time is up" }, Notef: t.Logf}, script)
 }
 
 func startScriptWithConfig(t *testing.T, validity GrantValidity, cfg Config, script string) runningJob {
@@ -196,7 +197,9 @@ func TestRevokedCommandIsSignaledThenKilled(t *testing.T) {
 		yield        time.Duration
 		want         Outcome
 	}{
-		{"stops", `trap 'echo stopping; exit 9' TERM; echo ready; while :; do sleep 0.05; done`, time.Minute, Outcome{ExitCode: 9, LockLost: true}},
+		{"stops", `trap 'echo stopping; exit 9' TERM; echo ready; while :; do sleep 0.05; done`, time.Minute, Outcome{
+			ExitCode: 9, LockLost: true,
+		}},
 		{"goes on", `trap '' TERM; echo ready; while :; do sleep 0.05; done`, 2 * time.Second, Outcome{
 			ExitCode: 137, Signal: syscall.SIGKILL, LockLost: true,
 		}},
@@ -204,7 +207,9 @@ func TestRevokedCommandIsSignaledThenKilled(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			revoked := make(chan struct{})
 			r := startScriptWithConfig(t, newFakeValidity(t, time.Hour),
-				Config{ValidityWindow: time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, RevokedCh: revoked, YieldTimeout: c.yield},
+				Config{ValidityWindow: time.Minute, LossReason: func() string {
+					return "time is up"
+				}, Notef: t.Logf, RevokedCh: revoked, YieldTimeout: c.yield},
 				c.script)
 			r.awaitReady(t)
 			began := time.Now()

@@ -42,7 +42,8 @@ func NodeStatusesWithin(ctx context.Context, c *client.Cluster, timeout time.Dur
 		return nodes
 	}
 	nodes = slices.DeleteFunc(nodes, func(n render.NodeStatus) bool {
-		return !hasClusterData(n) && !slices.ContainsFunc(members, func(m client.Member) bool { return n.Node == m.Node && n.Address == m.Address })
+		return !hasClusterData(n) &&
+			!slices.ContainsFunc(members, func(m client.Member) bool { return n.Node == m.Node && n.Address == m.Address })
 	})
 	missing := slices.DeleteFunc(slices.Clone(members), func(m client.Member) bool {
 		return slices.ContainsFunc(nodes, func(n render.NodeStatus) bool { return n.Node == m.Node })

@@ -19,7 +19,9 @@ const maxResponseItems = 10_000
 // newTooManyToSortError returns the error for sorted results that do not fit in one response. They cannot
 // be paginated, because entries could change position between requests and be skipped or repeated.
 func newTooManyToSortError(sorted int, total uint64, hint string) error {
-	return &cli.Error{Message: fmt.Sprintf("--sort can return only the first %d of %d entries", sorted, total), ExitCode: cli.ExitUsage, Hint: hint}
+	return &cli.Error{
+		Message: fmt.Sprintf("--sort can return only the first %d of %d entries", sorted, total), ExitCode: cli.ExitUsage, Hint: hint,
+	}
 }
 
 // errMovedDuringListing aborts a listing if a range moves, since paths could otherwise be duplicated or omitted.
@@ -77,7 +79,9 @@ func (p *pager[T]) emitAll(list *client.List[T]) error {
 // server. Unless the locks are sorted by path, they must fit in a single response.
 //
 // No request is pending while emit runs, so it may block indefinitely. It must not retain the page.
-func StreamLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption, emit func(render.LocksPage) error) error {
+func StreamLocks(
+	ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption, emit func(render.LocksPage) error,
+) error {
 	sorted := s.Order != inspect.LocksByPath
 	progress := render.PageInfo{IsFiltered: s != inspect.LockSearch{Prefix: s.Prefix, Order: s.Order, Limit: s.Limit}}
 	if s.Limit > 0 && s.Limit <= maxResponseItems {
@@ -237,7 +241,8 @@ func searchSessions(
 			return err
 		}
 		if found.ReadInfo.More && s.Order != inspect.SessionsByID {
-			return newTooManyToSortError(len(found.Sessions), found.Total, "use a lower --limit without PREFIX, add --client or --host, or omit --sort")
+			return newTooManyToSortError(len(found.Sessions), found.Total,
+				"use a lower --limit without PREFIX, add --client or --host, or omit --sort")
 		}
 		for _, session := range found.Sessions {
 			if _, below := slices.BinarySearch(involved, session.Session); below || prefix == "/" {

@@ -45,7 +45,8 @@ func (c *BulkChange) PrintReport(ctx context.Context, format render.Format, stop
 
 func (c *BulkChange) printItems(format render.Format) error {
 	if format != render.FormatTable {
-		return render.EncodeDocument(c.Out.Stdout, format, map[string]any{"path": c.RootPath, "dry_run": c.DryRun, c.itemNoun: append([]Item{}, c.items...)})
+		return render.EncodeDocument(c.Out.Stdout, format,
+			map[string]any{"path": c.RootPath, "dry_run": c.DryRun, c.itemNoun: append([]Item{}, c.items...)})
 	}
 	w := bufio.NewWriter(c.Out.Stdout)
 	for _, item := range c.items {

@@ -40,7 +40,9 @@ func withFixture(t *testing.T, test func(t *testing.T, w *subtreeFixture)) {
 		w.operator, _ = w.cluster.Connect(t)
 		w.holderSession = w.cluster.Session(t)
 		ann, _ := w.cluster.ConnectAs(t, "ann")
-		w.BulkChange = &BulkChange{Client: ann, Out: cli.Output{Stdout: &w.output, Stderr: &w.output}, RootPath: "/a", ReleaseTimeout: 3 * time.Second}
+		w.BulkChange = &BulkChange{
+			Client: ann, Out: cli.Output{Stdout: &w.output, Stderr: &w.output}, RootPath: "/a", ReleaseTimeout: 3 * time.Second,
+		}
 		test(t, w)
 	})
 }

@@ -82,14 +82,17 @@ func keyPressMsg(r rune) tea.Msg { return tea.KeyPressMsg{Code: r, Text: string(
 
 func TestScreenRendersAndHandlesKeys(t *testing.T) {
 	busy := render.TopSample{
-		Cluster: render.ClusterStatus{Cluster: "dev", Leader: "n1", HasQuorum: true, Nodes: []render.NodeStatus{{Node: "n1", Status: new(admin.Status)}}},
+		Cluster: render.ClusterStatus{
+			Cluster: "dev", Leader: "n1", HasQuorum: true, Nodes: []render.NodeStatus{{Node: "n1", Status: new(admin.Status)}},
+		},
 	}
 	for i := range 100 {
 		busy.Locks = append(busy.Locks,
 			render.TopLock{Path: fmt.Sprintf("/q%d", i), WaiterCount: uint32(i), HoldTime: time.Duration(100 - i), HolderCount: 1})
 		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), GrantCount: 1})
 	}
-	s := tea.Model(newScreenModel(t.Context(), Config{RefreshInterval: time.Second, SortOrder: render.SortByQueueLength, FormatError: error.Error}))
+	s := tea.Model(newScreenModel(t.Context(),
+		Config{RefreshInterval: time.Second, SortOrder: render.SortByQueueLength, FormatError: error.Error}))
 	s, next := applyMessages(s, tea.WindowSizeMsg{Width: 60, Height: 20}, sampleResultMsg{sample: busy})
 	require.NotNil(t, next, "the next sample is not scheduled")
 	text := func() string { return s.View().Content }

@@ -12,7 +12,8 @@ import (
 	"lockstep/engine/authz"
 )
 
-var errCrossSiteRequest = errors.New("rejected: requests from another site are not allowed; enter the URL directly, or use a tool such as curl")
+var errCrossSiteRequest = errors.New(
+	"rejected: requests from another site are not allowed; enter the URL directly, or use a tool such as curl")
 
 // checkNotCrossSite rejects cross-site browser requests. Without this check, any website could reach the
 // server through a visitor's browser, even on loopback.

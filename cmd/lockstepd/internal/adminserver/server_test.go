@@ -142,7 +142,9 @@ func TestTokenAndCertificateAuthentication(t *testing.T) {
 			AccessControl{}, "/metrics", testToken, "prometheus", 401, "until admin.token or admin.principals is configured",
 		},
 		"token without a file": {AccessControl{AllowedPrincipals: []string{"x"}}, "/metrics", testToken, "", 401, "permission denied"},
-		"unusable token file":  {AccessControl{TokenFile: writeTempFile(t, testToken, 0o644)}, "/metrics", testToken, "", 401, "lockstepd serve --check"},
+		"unusable token file": {
+			AccessControl{TokenFile: writeTempFile(t, testToken, 0o644)}, "/metrics", testToken, "", 401, "lockstepd serve --check",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := startServer(t, Config{TLS: NewTLSConfig(a.issueNodeCredentials(t), nil), Access: c.access})
@@ -171,7 +173,8 @@ func TestTokenAndCertificateAuthentication(t *testing.T) {
 // that the attacker controls.
 func TestCrossSiteAndDNSRebindingAreRejected(t *testing.T) {
 	a := newTestCA(t)
-	public, behindProxy := AccessControl{DisableAuth: true}, AccessControl{DisableAuth: true, AllowedHosts: []string{"Metrics.example", "locks-*"}}
+	public := AccessControl{DisableAuth: true}
+	behindProxy := AccessControl{DisableAuth: true, AllowedHosts: []string{"Metrics.example", "locks-*"}}
 	withToken := AccessControl{TokenFile: writeTempFile(t, testToken, 0o600)}
 	for name, c := range map[string]struct {
 		access             AccessControl
@@ -211,7 +214,9 @@ func TestCrossSiteAndDNSRebindingAreRejected(t *testing.T) {
 			if key, value, ok := strings.Cut(c.header, ": "); ok {
 				request.Header.Set(key, value)
 			}
-			response, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: a.clientTLSConfig(t, ""), DisableKeepAlives: true}}).Do(request)
+			response, err := (&http.Client{
+				Transport: &http.Transport{TLSClientConfig: a.clientTLSConfig(t, ""), DisableKeepAlives: true},
+			}).Do(request)
 			require.NoError(t, err)
 			defer response.Body.Close()
 			assert.Equal(t, c.status, response.StatusCode)
@@ -251,7 +256,9 @@ func TestCustomServerCertificateIsReloaded(t *testing.T) {
 	cert, key := writeTempFile(t, string(pair.Cert), 0o600), writeTempFile(t, string(pair.Key), 0o600)
 	keyPair, err := LoadKeyPair(cert, key)
 	require.NoError(t, err)
-	address := startServer(t, Config{TLS: NewTLSConfig(a.issueNodeCredentials(t), keyPair), Access: AccessControl{AllowedPrincipals: []string{"prometheus"}}})
+	address := startServer(t, Config{
+		TLS: NewTLSConfig(a.issueNodeCredentials(t), keyPair), Access: AccessControl{AllowedPrincipals: []string{"prometheus"}},
+	})
 	cfg := a.clientTLSConfig(t, "prometheus")
 	_, _, err = httpGet(t, cfg, "https://"+address+"/metrics", "")
 	require.ErrorContains(t, err, "unknown authority")

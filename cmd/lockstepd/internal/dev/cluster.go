@@ -137,7 +137,9 @@ type supervisor struct {
 }
 
 func newSupervisor(clusters []clusterSpec, cfg Config, deps Deps) *supervisor {
-	c := &supervisor{dirLayout: clusters[0].dirLayout, firstTopology: clusters[0].topology, otherClusters: clusters[1:], deps: deps, verbose: cfg.Verbose}
+	c := &supervisor{
+		dirLayout: clusters[0].dirLayout, firstTopology: clusters[0].topology, otherClusters: clusters[1:], deps: deps, verbose: cfg.Verbose,
+	}
 	if len(clusters) > 1 {
 		c.deps.ServeArgs = slices.Concat(deps.ServeArgs, localcluster.FederationFlags(federationName))
 	}

@@ -37,7 +37,8 @@ type clusterSpec struct {
 // initCluster waits for the nodes to start, and creates the cluster unless it exists.
 func (s clusterSpec) initCluster(ctx context.Context) error {
 	c, err := client.Open(ctx, client.WithDataDir(s.dirLayout.RootDir), client.WithCluster(s.topology.Cluster),
-		client.WithEndpoints(s.topology.LocalAddresses()...), client.WithAgent(version.UserAgent("lockstepd-dev")), client.WithBackgroundConnect())
+		client.WithEndpoints(s.topology.LocalAddresses()...), client.WithAgent(version.UserAgent("lockstepd-dev")),
+		client.WithBackgroundConnect())
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,9 @@ func prepareClusterFiles(first localcluster.DirLayout, cfg Config) (clusters []c
 	layouts := []localcluster.DirLayout{first}
 	for i := 1; i < MaxClusters; i++ {
 		name := string(rune('a' + i))
-		layout := localcluster.DirLayout{RootDir: filepath.Join(first.RootDir, name), ClusterName: name, SharedCADir: first.CADir(), AdvertiseHost: first.AdvertiseHost}
+		layout := localcluster.DirLayout{
+			RootDir: filepath.Join(first.RootDir, name), ClusterName: name, SharedCADir: first.CADir(), AdvertiseHost: first.AdvertiseHost,
+		}
 		topology, err := layout.ReadTopology()
 		if err != nil {
 			return nil, err
@@ -71,7 +74,9 @@ func prepareClusterFiles(first localcluster.DirLayout, cfg Config) (clusters []c
 			localcluster.ErrDataDirUnusable, first.RootDir, len(layouts), cfg.ClusterCount)
 	}
 	for i, layout := range layouts {
-		topology, err := layout.Prepare(cfg.NodeCount, localcluster.BasePorts{ListenPort: cfg.BasePorts.ListenPort + i*clusterPortOffset, AdminPort: cfg.BasePorts.AdminPort + i*clusterPortOffset})
+		topology, err := layout.Prepare(cfg.NodeCount, localcluster.BasePorts{
+			ListenPort: cfg.BasePorts.ListenPort + i*clusterPortOffset, AdminPort: cfg.BasePorts.AdminPort + i*clusterPortOffset,
+		})
 		if err != nil {
 			return nil, err
 		}

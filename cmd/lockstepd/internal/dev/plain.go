@@ -15,7 +15,9 @@ const DefaultHTTPPort = 7410
 
 // servePlaintextHTTP serves the web UI and the HTTP API without TLS or authentication, and returns the base
 // URL. It proxies requests to the cluster using the operator's client certificate.
-func servePlaintextHTTP(layout localcluster.DirLayout, topology *localcluster.Topology, port uint16) (address string, server io.Closer, err error) {
+func servePlaintextHTTP(layout localcluster.DirLayout, topology *localcluster.Topology, port uint16) (address string,
+	server io.Closer, err error,
+) {
 	listen := uiproxy.Listen
 	if topology.AdvertiseHost != "" {
 		listen = listenOnAllInterfaces

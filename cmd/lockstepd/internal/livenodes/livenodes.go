@@ -53,10 +53,13 @@ func Find(
 		return nil, err
 	}
 	defer network.Close()
-	return probeNodes(ctx, network, &lockstepv1.Hello{Cluster: cluster, FromNode: creds.Node, Agent: version.UserAgent(command)}, lists...), nil
+	return probeNodes(ctx, network, &lockstepv1.Hello{Cluster: cluster, FromNode: creds.Node, Agent: version.UserAgent(command)}, lists...),
+		nil
 }
 
-func probeNodes(ctx context.Context, network transport.Network, hello *lockstepv1.Hello, lists ...map[string]string) map[string]RunningNode {
+func probeNodes(
+	ctx context.Context, network transport.Network, hello *lockstepv1.Hello, lists ...map[string]string,
+) map[string]RunningNode {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -86,7 +89,9 @@ func probeNodes(ctx context.Context, network transport.Network, hello *lockstepv
 
 // probeNode probes one node by performing the peer handshake, which returns its epoch and last log entry.
 // The handshake only requires a node certificate.
-func probeNode(ctx context.Context, network transport.Network, from *lockstepv1.Hello, node, address string) (_ RunningNode, isRunning bool) {
+func probeNode(ctx context.Context, network transport.Network, from *lockstepv1.Hello, node, address string) (_ RunningNode,
+	isRunning bool,
+) {
 	conn, err := network.Dial(ctx, address)
 	if err != nil {
 		return RunningNode{RejectionReason: err.Error()}, errors.Is(err, transport.ErrRejected) || errors.Is(err, transport.ErrBusy)
@@ -104,7 +109,8 @@ func probeNode(ctx context.Context, network transport.Network, from *lockstepv1.
 	}
 	handshake := welcome.GetHandshake()
 	return RunningNode{
-		LastLogTerm: handshake.GetLastTerm(), LastLogIndex: handshake.GetLastIndex(), Epoch: welcome.GetEpoch(), RejectionReason: welcome.GetProblem().GetDetail(),
+		LastLogTerm: handshake.GetLastTerm(), LastLogIndex: handshake.GetLastIndex(), Epoch: welcome.GetEpoch(),
+		RejectionReason:   welcome.GetProblem().GetDetail(),
 		HasChangedAddress: handshake.GetOldAddress() != "", HasLeader: handshake.GetLastIndex() > 0 && !handshake.GetQuorumUncertain(),
 	}, welcome.GetCluster() == from.GetCluster() && welcome.GetClusterId() != ""
 }

@@ -25,7 +25,8 @@ func TestRejectingNodeIsLive(t *testing.T) {
 		for caller, identity := range map[string]simnet.Identity{
 			"a member": simnet.NodeIdentity("n3"), "a client": {Principal: "ops"}, "a stranger": {Principal: "node/n3", Node: "n3", Untrusted: true},
 		} {
-			liveNodes := probeNodes(t.Context(), c.Net().AddHost(caller, identity), &lockstepv1.Hello{Cluster: nodestest.DefaultClusterName, FromNode: identity.Node}, addresses)
+			liveNodes := probeNodes(t.Context(), c.Net().AddHost(caller, identity),
+				&lockstepv1.Hello{Cluster: nodestest.DefaultClusterName, FromNode: identity.Node}, addresses)
 			for _, node := range []string{"n1", "n2"} {
 				assert.Contains(t, liveNodes, node, caller)
 				assert.Equal(t, caller == "a member", liveNodes[node].RejectionReason == "", "%s: %+v", caller, liveNodes[node])

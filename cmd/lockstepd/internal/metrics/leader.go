@@ -37,7 +37,8 @@ type leaderMetrics struct {
 var _ nodes.MetricsObserver = (*Metrics)(nil)
 
 func newLeaderMetrics(m *Metrics) leaderMetrics {
-	sessions := m.registerCounter("lockstep_sessions_ended_total", "Total number of sessions closed by the client (`ended`) or timed out (`expired`).",
+	sessions := m.registerCounter("lockstep_sessions_ended_total",
+		"Total number of sessions closed by the client (`ended`) or timed out (`expired`).",
 		"reason")
 	l := leaderMetrics{
 		commitDuration: m.registerHistogram("lockstep_commit_duration_seconds",
@@ -46,14 +47,16 @@ func newLeaderMetrics(m *Metrics) leaderMetrics {
 			"Number of commands per committed log entry.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues(),
 		handoffDuration: m.registerHistogram("lockstep_handoff_duration_seconds",
 			"Latency from sealing the batch that releases a lock to granting it to the next waiter.", latencyBuckets).WithLabelValues(),
-		commandsApplied: newCounterCache(m.registerCounter("lockstep_commands_total", "Total number of commands applied by the leader.", "command"), commandLabel),
+		commandsApplied: newCounterCache(m.registerCounter("lockstep_commands_total",
+			"Total number of commands applied by the leader.", "command"), commandLabel),
 		commandsRejected: newCounterCache(m.registerCounter("lockstep_rejections_total",
 			"Total number of commands rejected by the leader.", "reason"), reasonLabel[engine.Reason]),
 		staleTokenRejections: m.registerCounter("lockstep_rejected_tokens_total",
 			"Total number of requests rejected because of a stale fencing token.", "command"),
 		countersByEventKind: map[engine.EventKind]prometheus.Counter{
-			engine.EventLeadershipBegan: m.registerCounter("lockstep_leaderships_total", "Number of times this node became leader.").WithLabelValues(),
-			engine.EventSessionOpened:   m.registerCounter("lockstep_sessions_opened_total", "Total number of sessions opened.").WithLabelValues(),
+			engine.EventLeadershipBegan: m.registerCounter("lockstep_leaderships_total",
+				"Number of times this node became leader.").WithLabelValues(),
+			engine.EventSessionOpened: m.registerCounter("lockstep_sessions_opened_total", "Total number of sessions opened.").WithLabelValues(),
 			engine.EventSessionJeopardy: m.registerCounter("lockstep_sessions_jeopardy_total",
 				"Number of times a session entered jeopardy because of missed heartbeats.").WithLabelValues(),
 			engine.EventSessionExpired: sessions.WithLabelValues("expired"),
@@ -77,7 +80,8 @@ func newLeaderMetrics(m *Metrics) leaderMetrics {
 		tryLocksRejected: m.registerCounter("lockstep_attempts_rejected_total",
 			"Total number of non-blocking attempts (try-lock, lease, Terraform, Redis) rejected because the lock was held.", namespaceLabelName),
 		rateLimitDecisions: m.registerCounter("lockstep_rate_limit_decisions_total",
-			"Total number of rate limit decisions: `allowed`, `denied` or `queued`. Each poll by a waiter is counted.", namespaceLabelName, "decision"),
+			"Total number of rate limit decisions: `allowed`, `denied` or `queued`. Each poll by a waiter is counted.",
+			namespaceLabelName, "decision"),
 		runsEnded: m.registerCounter("lockstep_runs_ended_total",
 			"Total number of run attempts by outcome: `succeeded`, `failed` or `unfinished`. Outcomes reported late are counted again.",
 			namespaceLabelName,

@@ -37,7 +37,9 @@ func BenchmarkScrape(b *testing.B) {
 	m := New()
 	for i := range 2 * MaxNamespaceLabels {
 		m.ObserveLeaderApply(nil,
-			&replica.AppliedEntry{Outcome: engine.ApplyResult{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
+			&replica.AppliedEntry{
+				Outcome: engine.ApplyResult{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}},
+			}, 0)
 	}
 	m.SetDataSources(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },

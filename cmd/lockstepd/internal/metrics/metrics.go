@@ -78,8 +78,10 @@ func New(ignore ...string) *Metrics {
 		"Time taken by the leader to detect that a session's deadline has passed.", latencyBuckets).WithLabelValues()
 	m.logWriteDuration = m.registerHistogram("lockstep_log_write_duration_seconds",
 		"Latency of Raft log writes, including fsync.", latencyBuckets).WithLabelValues()
-	m.logEntriesWritten = m.registerCounter("lockstep_log_written_entries_total", "Total number of entries written to the Raft log.").WithLabelValues()
-	m.registry.MustRegister(newScrapeCollector(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.logEntriesWritten = m.registerCounter("lockstep_log_written_entries_total",
+		"Total number of entries written to the Raft log.").WithLabelValues()
+	m.registry.MustRegister(newScrapeCollector(m), collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 

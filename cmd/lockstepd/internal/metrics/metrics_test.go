@@ -32,7 +32,8 @@ import (
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	m.SetDataSources(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.HealthProblems, ReplicationLag: node.Lag, BlockedRequests: node.BlockingAges,
+		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.HealthProblems,
+		ReplicationLag: node.Lag, BlockedRequests: node.BlockingAges,
 		Capacity:             node.Capacity,
 		RejectedCertificates: func() uint64 { return 7 },
 		DiskFree:             func() (uint64, error) { return 4 << 30, nil },

@@ -89,7 +89,8 @@ func (l *leaderMetrics) newNamespaceMetrics(name string) *namespaceMetrics {
 	n := &namespaceMetrics{
 		grantsEnded:     newCounterCache(l.grantsEnded.MustCurryWith(labels), reasonLabel[engine.EndReason]),
 		waitsFailed:     newCounterCache(l.waitsFailed.MustCurryWith(labels), reasonLabel[engine.EndReason]),
-		acquireDuration: l.acquireDuration.WithLabelValues(name), holdDuration: l.holdDuration.WithLabelValues(name), queueLength: l.queueLength.WithLabelValues(name),
+		acquireDuration: l.acquireDuration.WithLabelValues(name), holdDuration: l.holdDuration.WithLabelValues(name),
+		queueLength:        l.queueLength.WithLabelValues(name),
 		leasesExpired:      l.leasesExpired.WithLabelValues(name),
 		rateLimitDecisions: newCounterCache(l.rateLimitDecisions.MustCurryWith(labels), func(decision string) string { return decision }),
 		runsEnded:          newCounterCache(l.runsEnded.MustCurryWith(labels), reasonLabel[engine.RunState]),

@@ -56,7 +56,8 @@ func (d *scrapeData) reportAll(metric declareMetricFunc) {
 	gauge("lockstep_raft_term", "Current Raft term. Increases with each election.", float64(s.Raft.Term))
 	gauge("lockstep_raft_commit_index", "Index of the last log entry known to be committed.", float64(s.Raft.CommitIndex))
 	gauge("lockstep_raft_applied_index", "Index of the last log entry applied by this node.", float64(s.AppliedIndex))
-	gauge("lockstep_lag_entries", "Number of entries committed by the leader but not yet applied by this node.", float64(d.replicationLag.EntriesBehind))
+	gauge("lockstep_lag_entries", "Number of entries committed by the leader but not yet applied by this node.",
+		float64(d.replicationLag.EntriesBehind))
 	gauge("lockstep_lag_seconds", "Time since this node was last confirmed to be up to date. Keeps growing during a network partition.",
 		d.replicationLag.SinceUpToDate.Seconds())
 	gauge("lockstep_raft_snapshot_index", "Index of the last log entry in the latest snapshot.", float64(s.Raft.SnapshotIndex))
@@ -73,9 +74,11 @@ func (d *scrapeData) reportAll(metric declareMetricFunc) {
 		float64(s.FailedGrantValidations))
 	counter("lockstep_audit_lost_total",
 		"Total number of audit records dropped because of overload or write errors.", float64(s.AuditRecordsLost))
-	counter("lockstep_watches_dropped_total", "Total number of watches closed because the client was too slow.", float64(s.Watches.SlowWatchesClosed))
+	counter("lockstep_watches_dropped_total", "Total number of watches closed because the client was too slow.",
+		float64(s.Watches.SlowWatchesClosed))
 	counter("lockstep_log_written_bytes_total", "Total bytes of entries written to the Raft log.", float64(s.Raft.LogBytesWritten))
-	counter("lockstep_snapshots_received_total", "Total number of snapshots received from the leader to catch up.", float64(s.Raft.SnapshotsReceived))
+	counter("lockstep_snapshots_received_total", "Total number of snapshots received from the leader to catch up.",
+		float64(s.Raft.SnapshotsReceived))
 	gauge("lockstep_disk_slow_write_seconds",
 		"Duration of the disk write in progress, or of a slow write (250 ms or more) in the last minute.", s.Raft.SlowestRecentWrite.Seconds())
 	free := metric("lockstep_disk_free_bytes", KindGauge, "Available space on the data volume, in bytes.")
@@ -100,7 +103,8 @@ func (d *scrapeData) reportAll(metric declareMetricFunc) {
 	for _, kind := range splitbrain.AllKinds() {
 		split(boolToFloat(slices.ContainsFunc(s.SplitBrainFindings, func(f splitbrain.Finding) bool { return f.Kind == kind })), string(kind))
 	}
-	rejected := metric("lockstep_streams_rejected_total", KindCounter, "Total number of client and peer streams rejected by this node.", "reason")
+	rejected := metric("lockstep_streams_rejected_total", KindCounter,
+		"Total number of client and peer streams rejected by this node.", "reason")
 	for code, n := range s.Peers.RejectedStreams {
 		rejected(float64(n), strings.ToLower(strings.TrimPrefix(code.String(), "CODE_")))
 	}
@@ -195,9 +199,12 @@ func (s *scrapeCollector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (s *scrapeCollector) Collect(ch chan<- prometheus.Metric) {
 	deps := s.metrics.deps
-	r := scrapeData{deps: deps, replicationLag: deps.ReplicationLag(), stats: deps.Stats(), problems: deps.Problems(), capacity: deps.Capacity()}
+	r := scrapeData{
+		deps: deps, replicationLag: deps.ReplicationLag(), stats: deps.Stats(), problems: deps.Problems(), capacity: deps.Capacity(),
+	}
 	blocked, labels := deps.BlockedRequests(), s.metrics.leader.namespaceLabels
-	r.oldestWaitAges, r.oldestBlockingGrantAges = labels.oldestAgeByNamespace(blocked.WaitAges, s.metrics.alertIgnoredPaths), labels.oldestAgeByNamespace(blocked.GrantAges, s.metrics.alertIgnoredPaths)
+	r.oldestWaitAges = labels.oldestAgeByNamespace(blocked.WaitAges, s.metrics.alertIgnoredPaths)
+	r.oldestBlockingGrantAges = labels.oldestAgeByNamespace(blocked.GrantAges, s.metrics.alertIgnoredPaths)
 	r.failedLogins = map[string]uint64{"tls": deps.RejectedCertificates()}
 	for _, protocol := range []serve.Protocol{serve.ProtocolHTTP, serve.ProtocolRedis} {
 		r.failedLogins[protocol.String()] = s.metrics.requests.failedLogins[protocol].Load()

@@ -11,7 +11,9 @@ import (
 )
 
 func TestSecretsAreRedacted(t *testing.T) {
-	s := newSecretScrubber([]string{"HOME=/home/ordinary", "OTEL_EXPORTER_OTLP_TRACES_HEADERS=authorization=Basic%20c2VjcmV0==,id=1,no-name-here"})
+	s := newSecretScrubber([]string{
+		"HOME=/home/ordinary", "OTEL_EXPORTER_OTLP_TRACES_HEADERS=authorization=Basic%20c2VjcmV0==,id=1,no-name-here",
+	})
 	for line, want := range map[string]string{
 		"/home/ordinary 1 lockstep_leader https://ci/job/7": "/home/ordinary 1 lockstep_leader https://ci/job/7",
 		"rejected c2VjcmV0== and no-name-here":              "rejected (hidden) and (hidden)",

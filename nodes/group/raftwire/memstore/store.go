@@ -36,7 +36,9 @@ func New() *Store { return &Store{values: make(map[string][]byte)} }
 func (s *Store) Clone() *Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &Store{firstIndex: s.firstIndex, entries: slices.Clone(s.entries), values: maps.Clone(s.values), snapshots: slices.Clone(s.snapshots)}
+	return &Store{
+		firstIndex: s.firstIndex, entries: slices.Clone(s.entries), values: maps.Clone(s.values), snapshots: slices.Clone(s.snapshots),
+	}
 }
 
 // CorruptEntry applies change to the stored data of an entry, to simulate bit rot. It returns false if
