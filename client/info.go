@@ -181,7 +181,7 @@ type ReadInfo struct {
 	// describe one of those entries.
 	Clusters []ReadInfo `json:"clusters,omitempty"`
 
-	wallTimeAnchors []wallTimeAnchor
+	clockMarks []clockMark
 }
 
 // ForCluster returns the entry in Clusters for the named cluster, or r if there is none.
@@ -194,9 +194,9 @@ func (r *ReadInfo) ForCluster(cluster string) *ReadInfo {
 	return r
 }
 
-// wallTimeAnchor maps a log time to the leader's wall-clock time. The offset between the two is constant
-// until the next wallTimeAnchor.
-type wallTimeAnchor struct {
+// clockMark maps a log time to the leader's wall-clock time. The offset between the two is constant
+// until the next clockMark.
+type clockMark struct {
 	logTime  LogTime
 	wallTime time.Time
 }
@@ -205,11 +205,11 @@ type wallTimeAnchor struct {
 // zero time if the mapping is unknown. Log time stops while there is no leader. If t falls on such a
 // pause, it returns the start of the pause.
 func (r *ReadInfo) WallTimeAt(t LogTime) time.Time {
-	if len(r.wallTimeAnchors) == 0 {
+	if len(r.clockMarks) == 0 {
 		return time.Time{}
 	}
-	mark := r.wallTimeAnchors[0]
-	for _, m := range r.wallTimeAnchors {
+	mark := r.clockMarks[0]
+	for _, m := range r.clockMarks {
 		if m.logTime < t {
 			mark = m
 		}

@@ -34,7 +34,7 @@ func maxPosition(a, b Position) Position {
 //lockstep:copy revoker(*lockstepv1.Revoker) *Revoker
 //lockstep:copy event(*lockstepv1.Event) Event WallTime=timeFromUnixNanos(WallTimeNs) Locks=- Cluster=-
 //lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Clusters=-
-//lockstep:copy mark(*lockstepv1.ClockMark) wallTimeAnchor logTime=LogTimeNs wallTime=timeFromUnixNanos(WallTimeNs)
+//lockstep:copy mark(*lockstepv1.ClockMark) clockMark logTime=LogTimeNs wallTime=timeFromUnixNanos(WallTimeNs)
 //lockstep:copy member(*lockstepv1.Member) Member
 
 func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {

@@ -315,16 +315,16 @@ func readInfo(in *lockstepv1.ReadInfo) (out ReadInfo) {
 	out.Staleness = time.Duration(in.GetStalenessNs())
 	out.Now = LogTime(in.GetNowNs())
 	if list := in.GetClockMarks(); len(list) > 0 {
-		out.wallTimeAnchors = make([]wallTimeAnchor, len(list))
+		out.clockMarks = make([]clockMark, len(list))
 		for i := range list {
-			out.wallTimeAnchors[i] = mark(list[i])
+			out.clockMarks[i] = mark(list[i])
 		}
 	}
 	return out
 }
 
-// mark converts *lockstepv1.ClockMark to wallTimeAnchor.
-func mark(in *lockstepv1.ClockMark) (out wallTimeAnchor) {
+// mark converts *lockstepv1.ClockMark to clockMark.
+func mark(in *lockstepv1.ClockMark) (out clockMark) {
 	out.logTime = LogTime(in.GetLogTimeNs())
 	out.wallTime = timeFromUnixNanos(in.GetWallTimeNs())
 	return out

@@ -32,7 +32,7 @@ func (g *generator) generateCodecs() *sourceBuffer {
 		}
 		slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int { return int(a.Number() - b.Number()) })
 		s.writeEncodeMethod(m, fields)
-		s.writeLine("func (x *%s) decode(d *decoder) {\nfor len(d.unread) > 0 {\nswitch d.readVarint() {", name)
+		s.writeLine("func (x *%s) decode(d *decoder) {\nfor len(d.unreadBytes) > 0 {\nswitch d.readVarint() {", name)
 		for _, f := range fields {
 			if hasGeneratedCodec(f) {
 				s.writeLine("case %d:\n%s", wireTag(f), g.decodeStatements(f))
