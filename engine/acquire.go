@@ -12,16 +12,17 @@ import (
 
 // acquireLocks grants, queues or rejects a request. The request needs a slot in the queue of each requested
 // lock and, if hierarchy is on, of each ancestor. It is granted when no slot is blocked by a
-// conflicting grant, lock delay or earlier waiter.
+// conflicting grant, lock delay or earlier waiter. An owner is a lock holder within a session, and a
+// lock delay keeps a lock unavailable for a while after its holder is lost.
 //
-// Each entry processes a limited number of deadlines, so some may have passed without being processed
+// Each log entry processes a limited number of deadlines, so some may have passed without being processed
 // yet. Until then, expired grants and lock delays continue to block requests, and timed-out waiters
 // stay queued but are never granted. A deadline can therefore take effect late, but never early.
 func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	if s.isOwnerWaiting(c.Owner) {
 		return e.reject(ReasonAlreadyWaiting)
 	}
-	w := &e.buffers.newRequest
+	w := &e.buffers.newRequest // describes the request even if it never waits; startWait copies it
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, holdLimit: c.Hold, lockDelay: c.LockDelay,
 		persistent: c.Persistent, priority: c.Priority, requestedLocks: c.appendRequestedLocks(w.requestedLocks[:0]),
@@ -37,7 +38,7 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 			// Wait for the expired grant to be removed regardless of mode, because an owner cannot have two grants
 			// on the same lock.
 			testprobe.Reached(testprobe.EngineBlockedByOwnExpiredGrant)
-			w.overlappingOwnGrants = 1
+			w.overlappingOwnGrants = 1 // any nonzero count makes firstBlockedSlot look for that grant
 		case len(w.requestedLocks) == 1:
 			return e.reenterGrant(s, l, g, &w.requestedLocks[0])
 		default:
@@ -47,7 +48,7 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	if rejection := e.checkPermitsAndOrder(s, w); rejection != nil {
 		return rejection
 	}
-	w.ownerAge = e.assignOwnerAge(s, c.Owner)
+	w.ownerAge = e.assignOwnerAge(s, c.Owner) // a sequence number; deadlock schemes favor older (lower) owners
 	w.queueSlots = e.appendSlots(w.queueSlots[:0], w.requestedLocks)
 	if len(w.queueSlots) > MaxQueueSlots {
 		rejection := e.rejectExhausted(limitQueueSlots)
@@ -56,13 +57,13 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	}
 	w.queueKey = e.initDeadlineAndQueueKey(w, c.Wait)
 
-	slot, blocked := e.firstBlockedSlot(s, w)
+	blockedSlot, blocked := e.firstBlockedSlot(s, w)
 	if blocked {
 		// An owner does not conflict with itself. Count its own grants only now, because most requests
 		// are not blocked.
 		w.overlappingOwnGrants = e.countOverlappingOwnGrants(s, w)
 		if w.overlappingOwnGrants > 0 {
-			slot, blocked = e.firstBlockedSlot(s, w)
+			blockedSlot, blocked = e.firstBlockedSlot(s, w)
 		}
 	}
 	if blocked && c.Wait == NoWait {
@@ -72,7 +73,7 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 		return rejection
 	}
 	if blocked {
-		return e.startWait(s, w, slot, c.Wait)
+		return e.startWait(s, w, blockedSlot, c.Wait)
 	}
 	return e.grantImmediately(s, w)
 }
@@ -87,7 +88,8 @@ func (e *Engine) grantImmediately(s *session, w *waiter) Result {
 	return e.newGrantsResponse(w, e.issueGrants(s, w))
 }
 
-// newGrantsResponse builds the response for newly issued grants whose tokens start at first.
+// newGrantsResponse builds the response for newly issued grants whose fencing tokens are
+// consecutive and start at first.
 func (e *Engine) newGrantsResponse(w *waiter, first Token) Result {
 	response := &Granted{HoldRemaining: w.holdLimit, Position: e.position()}
 	if len(w.requestedLocks) > 1 {
@@ -120,7 +122,7 @@ func (e *Engine) findOwnerGrant(s *session, owner OwnerID, path string) (l *lock
 
 // reenterGrant handles a reentrant acquisition of an existing grant.
 func (e *Engine) reenterGrant(s *session, l *lock, g *grant, req *LockRequest) Result {
-	if g.extras().revocationNumber != 0 {
+	if g.extras().revocationNumber != 0 { // the grant is being revoked
 		return e.reject(ReasonRevoked)
 	}
 	if g.mode != req.Mode || g.extras().permits != req.Permits || l.totalPermits != req.TotalPermits {
@@ -155,8 +157,8 @@ func (e *Engine) checkPermitsAndOrder(s *session, w *waiter) Result {
 	return nil
 }
 
-// initDeadlineAndQueueKey sets a new request's deadline and computes its queue key. A request for locks with different
-// rules falls back to FIFO order in every queue.
+// initDeadlineAndQueueKey sets a new request's deadline and returns the queue key that it would have if
+// it were queued now. The key determines which waiters are ahead of it.
 func (e *Engine) initDeadlineAndQueueKey(w *waiter, timeout WaitTimeout) queue.Key {
 	if timeout > 0 {
 		w.deadline = logtime.Add(e.logTime, time.Duration(timeout))
@@ -164,7 +166,9 @@ func (e *Engine) initDeadlineAndQueueKey(w *waiter, timeout WaitTimeout) queue.K
 	return e.queueKey(w, w.queueAttributes(e.appliedIndex, e.logTime, e.lastWaiter+1))
 }
 
-// queueKey computes a queue key from the current rules and drain state.
+// queueKey computes a queue key from the current rules and drain state. A drain empties a range of paths
+// so that it can move to another cluster. Owners that hold locks in the range go first, so that they
+// can finish and release them.
 func (e *Engine) queueKey(w *waiter, a queue.RequestAttributes) queue.Key {
 	r, policy := e.queuePolicyFor(w)
 	key := policy.Key(a, r.AgingStep, r.Seed)
@@ -172,7 +176,8 @@ func (e *Engine) queueKey(w *waiter, a queue.RequestAttributes) queue.Key {
 	return key
 }
 
-// queuePolicyFor returns the rules and the policy that determine a request's queue position.
+// queuePolicyFor returns the rules and the policy that determine a request's queue position. A request
+// for locks with different rules falls back to FIFO order in every queue.
 func (st *state) queuePolicyFor(w *waiter) (*pathRules, QueuePolicy) {
 	r := st.effectiveRules(w.requestedLocks[0].Path)
 	for i := range w.requestedLocks[1:] {
@@ -202,27 +207,30 @@ func (e *Engine) firstBlockingGrant(w *waiter) (first *Grant) {
 			holder := candidate.lock.exportGrant(candidate.grant)
 			first = &holder
 		}
-		return candidate.grant == nil
+		return candidate.grant == nil // continue past waiters, and stop at the first holder
 	})
 	return first
 }
 
 // startWait queues a blocked request and applies the namespace's deadlock scheme, which may reject it.
-// slot is the index of a blocked slot.
-func (e *Engine) startWait(s *session, w *waiter, slot int, timeout WaitTimeout) Result {
+// blockedSlot is an index into w.queueSlots.
+//
+// Wait-die rejects a request that would wait for an older owner. Wound-wait preempts the younger
+// owners that block it.
+func (e *Engine) startWait(s *session, w *waiter, blockedSlot int, timeout WaitTimeout) Result {
 	scheme := e.effectiveRules(w.firstPath()).DeadlockScheme
 	if scheme == SchemeWaitDie && e.isBlockedByOlderOwner(w) {
 		testprobe.Reached(testprobe.EngineWaitDieRejected)
-		s.saveVictimAge(w.owner, w.ownerAge)
+		s.saveVictimAge(w.owner, w.ownerAge) // a retry keeps this age, so the owner cannot starve
 		rejection := e.reject(ReasonWaitDie)
 		rejection.OwnerAge = w.ownerAge
 		return rejection
 	}
 	queued := *w // w is a reused buffer
 	queued.requestedLocks, queued.queueSlots = slices.Clone(w.requestedLocks), slices.Clone(w.queueSlots)
-	e.enqueueWaiter(s, &queued, slot, timeout)
+	e.enqueueWaiter(s, &queued, blockedSlot, timeout)
 	// Preemption or deadlock detection may end the wait at once. The client then gets the outcome as
-	// its response.
+	// its response. woundYoungerBlockers returns false if the wait has ended.
 	if scheme == SchemeWoundWait && !e.woundYoungerBlockers(&queued) {
 		return e.respondWithOutcome(&queued, nil)
 	}
@@ -231,7 +239,7 @@ func (e *Engine) startWait(s *session, w *waiter, slot int, timeout WaitTimeout)
 		if _, waits := cow.Get(&e.waitersByID, queued.id); !waits {
 			return e.respondWithOutcome(&queued, result.deadlock.Links)
 		}
-		if !result.isConclusive {
+		if !result.isConclusive { // the search ran out of budget
 			e.deadlockDetector.deferCheck(s, &queued)
 		}
 	}
@@ -240,7 +248,7 @@ func (e *Engine) startWait(s *session, w *waiter, slot int, timeout WaitTimeout)
 }
 
 // enqueueWaiter assigns a WaiterID to a request and adds it to the queues.
-func (e *Engine) enqueueWaiter(s *session, w *waiter, slot int, timeout WaitTimeout) {
+func (e *Engine) enqueueWaiter(s *session, w *waiter, blockedSlot int, timeout WaitTimeout) {
 	e.lastWaiter++
 	w.id = e.lastWaiter
 	w.queuedAt = e.logTime
@@ -250,5 +258,5 @@ func (e *Engine) enqueueWaiter(s *session, w *waiter, slot int, timeout WaitTime
 	}
 	w.queuedPosition = e.emitWaitEvents(s, w, Event{Kind: EventQueued, ExpiresAt: w.deadline})
 	e.insertWaiter(s, w)
-	e.markBlocked(w, slot)
+	e.markBlocked(w, blockedSlot)
 }

@@ -87,7 +87,7 @@ func (lr *lockReader) isEligible(s *session, w *waiter) bool {
 	return true
 }
 
-// firstBlockedSlot returns the index in w.slots of a lock that blocks w, or 0 and false if w can be
+// firstBlockedSlot returns the index in w.queueSlots of a lock that blocks w, or 0 and false if w can be
 // granted. It checks the requested lock before its ancestors because most conflicts occur there.
 func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
 	for i := len(w.queueSlots) - 1; i >= 0; i-- {

@@ -242,7 +242,7 @@ func (lr *lockReader) blockClassOf(w *waiter, l *lock, m Mode) blockClass {
 	}
 }
 
-// markBlocked records that w is blocked at w.slots[slot].
+// markBlocked records that w is blocked at w.queueSlots[slot].
 func (e *Engine) markBlocked(w *waiter, slot int) {
 	w.blockedSlot = w.queueSlots[slot]
 	l, _ := e.findLock(w.blockedSlot.path)

@@ -143,7 +143,7 @@ func (g *grant) extras() grantExtras {
 	return *g.optionalExtras
 }
 
-// setExtras replaces the terms with a new copy, because the old value may be shared with views.
+// setExtras replaces the extras with a new copy, because the old value may be shared with views.
 func (g *grant) setExtras(t grantExtras) {
 	g.optionalExtras = nil
 	if t != (grantExtras{}) {
@@ -152,7 +152,7 @@ func (g *grant) setExtras(t grantExtras) {
 	}
 }
 
-// updateExtras applies change to a copy of the terms and stores the result.
+// updateExtras applies change to a copy of the extras and stores the result.
 func (g *grant) updateExtras(change func(*grantExtras)) {
 	t := g.extras()
 	change(&t)

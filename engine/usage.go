@@ -310,7 +310,7 @@ func (ac *Acquire) weight() int {
 }
 
 // ReportSearchCosts calls charge with the weight of each principal's deadlock searches in the last entry,
-// ignoring short searches. Weight cannot include this cost because it is not known in advance.
+// ignoring short searches. CommandWeight cannot include this cost because it is not known in advance.
 func (e *Engine) ReportSearchCosts(charge func(principal string, weight int)) {
 	var long []string
 	for principal, searchSteps := range e.searchStepsByPrincipal {

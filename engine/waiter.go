@@ -65,7 +65,7 @@ type waiter struct {
 	fingerprintInDigest uint64
 	// blockedSlot is one of the locks that is blocking the request.
 	//
-	// Invariant: it is one of the waiter's places, and that lock's index lists the waiter under its
+	// Invariant: it is one of the waiter's slots, and that lock's index lists the waiter under its
 	// class. The lock still blocks an eligible waiter that is not parked, unless Engine.readyWaiters has work
 	// left (checkWaiterQueued).
 	blockedSlot queueSlot
@@ -99,7 +99,7 @@ func (w *waiter) requestFor(path string) *LockRequest {
 	return nil
 }
 
-// findSlot returns the index of path in w.slots and reports whether it was found.
+// findSlot returns the index of path in w.queueSlots and reports whether it was found.
 func (w *waiter) findSlot(path string) (int, bool) {
 	return slices.BinarySearchFunc(w.queueSlots, path, func(p queueSlot, path string) int { return strings.Compare(p.path, path) })
 }

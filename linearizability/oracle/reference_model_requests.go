@@ -12,6 +12,9 @@ import (
 // key links the two: the session and sequence number or, for sessionless commands (leases, rate limits
 // and runs), a hash. Different requests can share a key, and open-session requests have an empty one.
 //
+// A client operation, such as one call to Acquire, can send several requests. Reads are never logged,
+// and their command kinds start at FirstReadCommandKind. A run is a record of a scheduled job.
+//
 // Names that end in Seq are line numbers in the history, which give the order of events. Each
 // violation lists the lines that show it.
 
@@ -19,10 +22,10 @@ import (
 // its responses and executions can be matched to it.
 func (mc *refModelChecker) recordRequest(line history.Line, sent history.Request) {
 	mc.hasRecordedRequests = true
-	id := clientRequestID{sent.Client, sent.Call}
+	id := clientRequestID{sent.Client, sent.Call} // Call identifies the request and is the same for every attempt
 	req := mc.requestsByClientID[id]
 	if req == nil {
-		if isRateOrRunCommand(&sent.Command) {
+		if isRateOrRunCommand(&sent.Command) { // the node adds the principal and hashes the request ID
 			sent.Command = expectedLogCommand(sent.Command, mc.acls.principals[sent.Client])
 		}
 		req = &sentRequest{command: sent.Command, firstSentSeq: line.Seq, principal: mc.acls.principals[sent.Client]}
@@ -82,9 +85,9 @@ func (r *sentRequest) matchesCommand(logged *history.Command) bool {
 
 // recordExecution records a command and its result from the log entry at index. It checks that a client
 // had already sent the command.
-func (mc *refModelChecker) recordExecution(line history.Line, index uint64, cmd *history.Command, result history.Result) {
+func (mc *refModelChecker) recordExecution(line history.Line, logIndex uint64, cmd *history.Command, result history.Result) {
 	if cmd.Kind == history.CommandChangeKeys { // the Redis gateway generates these on behalf of its clients
-		mc.checkKeyExecution(&loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
+		mc.checkKeyExecution(&loggedExecution{seq: line.Seq, index: logIndex, command: *cmd, result: result})
 		return
 	}
 	if cmd.Sequence == 0 && cmd.Kind != history.CommandOpenSession && !isSessionless(cmd) {
@@ -92,12 +95,12 @@ func (mc *refModelChecker) recordExecution(line history.Line, index uint64, cmd 
 	}
 	key := logKeyOf(cmd)
 	mc.executionsByLogKey[key] = append(mc.executionsByLogKey[key],
-		loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
+		loggedExecution{seq: line.Seq, index: logIndex, command: *cmd, result: result})
 	if !mc.hasRecordedRequests {
-		return
+		return // without recorded requests, there is nothing to compare with
 	}
 	mc.countCheck()
-	mc.recordGeneratedSecret(cmd)
+	mc.recordGeneratedSecret(cmd) // indexes a lease request that had no log key when it was sent
 	// If two requests match, use the later one. A client reuses a sequence number only when the earlier
 	// request can never be executed.
 	for _, req := range slices.Backward(mc.requestsByLogKey[key]) {
@@ -107,7 +110,7 @@ func (mc *refModelChecker) recordExecution(line history.Line, index uint64, cmd 
 		}
 	}
 	if !mc.generatedSecrets.matchGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
-		mc.reportViolation([]uint64{line.Seq}, "entry %d contains %s, which no client has sent", index, cmd)
+		mc.reportViolation([]uint64{line.Seq}, "entry %d contains %s, which no client has sent", logIndex, cmd)
 	}
 }
 
@@ -131,7 +134,8 @@ func (mc *refModelChecker) checkResponse(line history.Line, resp history.Respons
 			req.notExecutedCount++
 		}
 		// Any error code except an unknown outcome promises that the attempt was not executed. Check
-		// that now, because once the client retries, the retry could explain an execution in the log.
+		// CodeNoLeader now, because once the client retries, the retry could explain an execution in the
+		// log. For session requests, checkFailedRequestsNotLogged covers the other codes.
 		if key := logKeyOf(&req.command); resp.Result.Code == history.CodeNoLeader &&
 			req.allAttemptsNotExecuted() && (key.sequence != 0 || key.hash != "") {
 			mc.checkRequestNotLogged(key, req, mc.requestsByLogKey[key])
@@ -226,7 +230,7 @@ func (mc *refModelChecker) checkUnloggedRejection(line history.Line, client stri
 	session := getOrCreate(mc.sessionsByID, req.command.Session)
 	mc.countCheck()
 	isJustified := true
-	oldestACLIndex := uint64(0)
+	oldestACLIndex := uint64(0) // stale reads and open-session requests may use any earlier ACL
 	if req.command.MaxStaleness == 0 && req.command.Kind != history.CommandOpenSession {
 		oldestACLIndex = mc.acls.lastACLIndexBefore(req.firstSentSeq)
 	}

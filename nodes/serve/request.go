@@ -17,6 +17,8 @@ import (
 
 // request holds the state of an in-flight request.
 type request struct {
+	// Caller is the client's request stream. It provides the server, the connection (conn), the response
+	// queue (sink) and the state that outlives a request, such as the relay to the leader.
 	*Caller
 	// ctx is canceled when the caller no longer needs the response.
 	ctx context.Context
@@ -30,9 +32,11 @@ type request struct {
 	frameBytes int
 	// command is nil for requests that do not go through the log.
 	command engine.Command
-	// sessionID is only set for requests that need a bound session.
+	// sessionID is only set for requests that need a bound session, which is one that the client has
+	// opened or reattached on this connection under the current leader.
 	sessionID engine.SessionID
-	readPath  string
+	// readPath is the lock path or prefix of a read request.
+	readPath string
 	// maxStalenessNs is -1 for unlimited staleness, and nil for a linearizable read.
 	maxStalenessNs *int64
 	// actualStaleness is an upper bound, or -1 if unknown. It is only set for stale reads.
@@ -65,14 +69,14 @@ type request struct {
 // encoding of frame. submit retains frame unless it is a command, and never retains payload. It must
 // not be called concurrently.
 func (c *Caller) submit(ctx context.Context, frame *lockstepv1.ClientFrame, payload []byte) {
-	q := &request{Caller: c, ctx: ctx, id: frame.GetId(), spec: requestSpecOf(frame), frame: frame, frameBytes: len(payload)}
+	re := &request{Caller: c, ctx: ctx, id: frame.GetId(), spec: requestSpecOf(frame), frame: frame, frameBytes: len(payload)}
 	now := c.server.clocks.Mono.Now()
-	if q.spec.cost != costHeartbeat {
+	if re.spec.cost != costHeartbeat {
 		c.countRequest(now)
 		c.meteredSink.recordArrival(frame, now)
 	}
-	if err := q.dispatch(payload, now); err != nil {
-		q.respondWithError(err)
+	if err := re.dispatch(payload, now); err != nil {
+		re.respondWithError(err)
 	}
 	c.pauseIfOverLimit(ctx) // waits if the client has exceeded a limit
 }
@@ -85,14 +89,14 @@ func (re *request) dispatch(payload []byte, arrivedAt time.Time) error {
 	}
 	if re.needsLeader() {
 		re.leadership = re.awaitLeadership()
-		wasServedAsLeader := re.stopLeadershipWatch != nil
+		wasServedAsLeader := re.stopLeadershipWatch != nil // set by disconnectOnStepDown for an earlier request
 		switch {
 		case re.leadership == nil && wasServedAsLeader:
 			// This caller has received events from this node, which must not be mixed with another leader's.
 			return &ProblemError{re.server.problemFromError(leadership.ErrLeadershipLost)}
 		case re.leadership == nil:
 			return re.relayToLeader(re.ctx, payload) // the leader responds, unless relaying fails
-		case re.leaderRelay != nil:
+		case re.leaderRelay != nil: // this node became the leader after relaying the caller's earlier requests
 			re.leaderRelay.close() // also closes this caller, whose sessions were bound on the previous leader
 			return nil
 		}
@@ -114,7 +118,8 @@ type rejectedError struct{ rejection *engine.Rejected }
 
 func (e rejectedError) Error() string { return e.rejection.Detail }
 
-// respondWithError reports an error from dispatch to the client.
+// respondWithError reports an error from dispatch to the client. A rejection is a definite denial, as the
+// engine would return it. A problem is a protocol error, such as an invalid request or a missing leader.
 func (re *request) respondWithError(err error) {
 	defer re.recoverPanic()
 	if e, ok := errors.AsType[rejectedError](err); ok {
@@ -122,8 +127,9 @@ func (re *request) respondWithError(err error) {
 	} else if problem := ProblemOf(err); problem != nil {
 		re.fail(problem)
 	} else {
-		// The credentials are revoked. Disconnect instead of rejecting the request, because an earlier
-		// attempt may have succeeded and the client can retry with a new certificate.
+		// Only checkRevoked returns other errors, so the credentials are revoked. Disconnect instead of
+		// rejecting the request, because an earlier attempt may have succeeded and the client can retry
+		// with a new certificate.
 		re.sink.disconnect(err)
 	}
 }
@@ -131,7 +137,7 @@ func (re *request) respondWithError(err error) {
 // countRequest adds a request to the statistics.
 func (c *Caller) countRequest(now time.Time) {
 	c.conn.countRequest(0 /* no session */, now)
-	if !c.conn.isRelayed {
+	if !c.conn.isRelayed { // otherwise, the relaying node has counted it
 		c.server.requestCount.Add(1)
 	}
 }
@@ -142,7 +148,7 @@ func (re *request) parseAndChargeQuota() (err error) {
 	defer re.recoverPanicAsError(&err)
 	parseErr := re.parse()
 	if problem := re.chargeQuota(); problem != nil { // invalid requests count, too
-		re.pendingThrottleDelay = rateLimitPause
+		re.pendingThrottleDelay = rateLimitPause // submit sleeps for this long in pauseIfOverLimit
 		return &ProblemError{problem}
 	}
 	if parseErr != nil {
@@ -164,7 +170,7 @@ func (re *request) parse() (err error) {
 	}
 	if re.spec.execMode == execViaLog {
 		re.command, err = re.toEngineCommand()
-		if header := engine.RequestOf(re.command); header != nil {
+		if header := engine.RequestOf(re.command); header != nil { // only session commands have one
 			re.sessionID = header.Session
 		}
 	} else if re.spec.access == accessBoundSession {
@@ -233,7 +239,8 @@ func (re *request) startTraceSpan() {
 	}
 }
 
-// authorize checks the caller's access and performs stateless validation of the command.
+// authorize checks the caller's access and session binding, counts the request for its session, and
+// performs stateless validation of the command.
 func (re *request) authorize(arrivedAt time.Time) (err error) {
 	defer re.recoverPanicAsError(&err)
 	if rejected := cmp.Or(re.checkAccess(), re.checkClusterRemoved()); rejected != nil {
@@ -255,8 +262,9 @@ func (re *request) authorize(arrivedAt time.Time) (err error) {
 	return nil
 }
 
-// startHandler runs the request's handler, which sends the response. Commands are submitted inline to
-// preserve their order.
+// startHandler runs the request's handler, which sends the response. Commands and other ordered
+// leader requests run inline to preserve their order. For the rest, serveRead runs in the background
+// and waits for the required consistency first.
 func (re *request) startHandler() {
 	if re.spec.execMode == execViaLog || re.spec.execMode == execOnLeader || re.spec.execMode == execOnLeaderNoWait {
 		re.spec.handler(re)
