@@ -57,7 +57,7 @@ type WaiterInfo struct {
 	WaitersAhead uint32 `json:"waiters_ahead"`
 	// ConvertingToken is the token of the grant being converted, or 0 if the request is for a new grant.
 	ConvertingToken Token `json:"converting_token,omitempty"`
-	// Permits is the number of semaphore permits requested, and Of is the semaphore's total.
+	// Permits is the number of semaphore permits requested, and TotalPermits is the semaphore's total.
 	Permits      uint32 `json:"permits,omitempty"`
 	TotalPermits uint32 `json:"total_permits,omitempty"`
 	// Priority is the request's priority, whether or not the namespace's policy uses it.

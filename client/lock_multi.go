@@ -16,7 +16,7 @@ type LockRequest struct {
 	// Mode is the requested mode. If zero, the mode or permits from the lock options apply. The default
 	// is exclusive.
 	Mode Mode `json:"mode"`
-	// Permits is the number of semaphore permits to acquire, and Of is the semaphore's total. Leave Mode
+	// Permits is the number of semaphore permits to acquire, and TotalPermits is the semaphore's total. Leave Mode
 	// unset when using them.
 	Permits      uint32 `json:"permits,omitempty"`
 	TotalPermits uint32 `json:"total_permits,omitempty"`

@@ -167,7 +167,7 @@ func TestRouting_WatchFollowsPermissionChanges(t *testing.T) {
 				cluster := admin.New(f.openClient(name))
 				access, err := cluster.Access(t.Context())
 				require.NoError(t, err)
-				require.NoError(t, cluster.SetACL(t.Context(), list, access.Version, false /* force */))
+				require.NoError(t, cluster.SetACL(t.Context(), list, access.Version, false /* allowLockout */))
 			}
 		}
 		allow("/users")

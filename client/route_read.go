@@ -43,7 +43,7 @@ func (p prefixRead[A]) readAll(ctx context.Context) ([]clusterResponse[A], error
 	var s clusterResponse[A]
 	err := routeRequest(ctx, p.target, routedRequest{op: p.op, path: p.prefix},
 		func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
-			s = p.readCluster(ctx, cluster, true /* alone */)
+			s = p.readCluster(ctx, cluster, true /* isOnly */)
 			return s.err
 		})
 	if err != nil {
@@ -135,7 +135,7 @@ func coveringResponses[A clientapi.ReadResponse](
 	return complete
 }
 
-// mergedReadInfo returns the ReadInfo for responses[i], with Parts populated if there are several.
+// mergedReadInfo returns the ReadInfo for responses[i], with Clusters populated if there are several.
 func mergedReadInfo[A clientapi.ReadResponse](responses []clusterResponse[A], i int) ReadInfo {
 	read := responses[i].cluster.origin().toReadInfo(responses[i].response.GetReadInfo())
 	if len(responses) > 1 {
@@ -225,7 +225,7 @@ func (m *mergedPages[T]) fetchNextPage(ctx context.Context, i int) error {
 	t, prefix, old := m.source.target, cmp.Or(m.source.prefix, routes.Root), m.pages[i]
 	ctx, cancel := m.source.options.withPageTimeout(ctx, old.cluster)
 	defer cancel()
-	next := m.source.readCluster(ctx, old.cluster, false /* alone */)
+	next := m.source.readCluster(ctx, old.cluster, false /* isOnly */)
 	if next.err != nil && !t.followMove(ctx, old.cluster, prefix, next.err) {
 		return next.err
 	}

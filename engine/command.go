@@ -93,7 +93,7 @@ type OpenSession struct {
 //lockstep:command 6
 type EndSession struct{ Request }
 
-// Unresponsive adds Observed to the time that a session has gone without a heartbeat.
+// Unresponsive adds HeartbeatAge to the time that a session has gone without a heartbeat.
 //
 //lockstep:command 7
 type Unresponsive struct {
@@ -118,7 +118,7 @@ type ExpireSession struct {
 	Session SessionID
 }
 
-// Acquire requests the lock at Path, plus any locks in And, for one of the session's owners. The locks
+// Acquire requests the lock at Path, plus any locks in AdditionalLocks, for one of the session's owners. The locks
 // are granted atomically.
 //
 //lockstep:command 10
@@ -127,7 +127,7 @@ type Acquire struct {
 	Owner OwnerID
 	Path  string
 	Mode  Mode
-	// Permits is the number of permits requested, and Of is the semaphore size. Both are set only in Permit mode.
+	// Permits is the number of permits requested, and TotalPermits is the semaphore size. Both are set only in Permit mode.
 	Permits      uint32
 	TotalPermits uint32
 	// AdditionalLocks lists additional locks. Their paths must be unique, in ascending order, and sort after Path.
@@ -158,7 +158,7 @@ type Release struct {
 
 func (r *Release) pathAndPermission() (string, authz.Permissions) { return r.Path, 0 }
 
-// Cancel cancels the request with sequence Target, whether or not it has arrived.
+// Cancel cancels the request with sequence TargetSequence, whether or not it has arrived.
 //
 //lockstep:command 12
 type Cancel struct {
@@ -199,7 +199,7 @@ type SetRules struct {
 // RuleSwitch turns a rule on or off, or leaves it unchanged.
 type RuleSwitch uint8
 
-// The values of a Switch.
+// The values of a RuleSwitch.
 const (
 	SwitchUnchanged RuleSwitch = 0
 	SwitchOn        RuleSwitch = 1
@@ -210,7 +210,7 @@ const (
 )
 
 // Revoke revokes a grant in two phases. The engine notifies the holder, and ends the grant once the
-// holder confirms that it has stopped using it. If Now is set, the grant ends immediately, and only
+// holder confirms that it has stopped using it. If Immediate is set, the grant ends immediately, and only
 // fencing protects the resource from the former holder.
 //
 //lockstep:command 16

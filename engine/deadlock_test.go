@@ -128,7 +128,7 @@ func (r *randomLockWorkload) findDeadlockedWaiters() (waiters []WaiterID) {
 	return waiters
 }
 
-// restoreCopy returns an independent copy of c, restored from v.
+// restoreCopy returns an independent copy of r, restored from v.
 func (r *randomLockWorkload) restoreCopy(v *View) *randomLockWorkload {
 	r.t.Helper()
 	var b bytes.Buffer

@@ -313,7 +313,7 @@ func checkWaiterRoutes(e *Engine, w *waiter) error {
 // AcceptRange completes a move. The target starts serving the range if its copy matches the pending
 // route's digest.
 //
-// A range may be too large to hash while applying one entry. Instead, the leader verifies Digest and Recopies
+// A range may be too large to hash while applying one entry. Instead, the leader verifies Digest and CopyRequests
 // with View.CheckAcceptRange before proposing, and Apply only checks that the copy has not changed since.
 //
 //lockstep:command 41

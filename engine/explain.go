@@ -21,7 +21,7 @@ const (
 type ExplainedWaiter struct {
 	Waiter   Waiter
 	Blockers []Blocker
-	// HasMoreBlockers is set if there are more blockers than are listed in By.
+	// HasMoreBlockers is set if there are more blockers than are listed in Blockers.
 	HasMoreBlockers bool
 	// HasHiddenBlockers is set if FilteredView omitted blockers that the caller cannot read.
 	HasHiddenBlockers bool
@@ -30,13 +30,13 @@ type ExplainedWaiter struct {
 }
 
 // Blocker describes something that blocks a request on the lock at Path. Exactly one of Holder,
-// LockDelay and Ahead is set. Mode is the mode in which the request is queued there, or 0 if Path is a
+// LockDelay and WaiterAhead is set. Mode is the mode in which the request is queued there, or 0 if Path is a
 // descendant of the requested lock.
 type Blocker struct {
 	Path   string
 	Mode   Mode
 	Holder *Grant
-	// WaitsFor is the path that the holder is itself waiting for, if any. Nested is set if that wait
+	// WaitsFor is the path that the holder is itself waiting for, if any. NestedSessionWaits is set if that wait
 	// comes from a nested session.
 	WaitsFor           string
 	NestedSessionWaits bool

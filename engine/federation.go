@@ -15,7 +15,7 @@ import (
 
 // federationState holds a cluster's routing state. It is immutable.
 type federationState struct {
-	// table is the routing table. Its Counter field is filled in only when an operator reads it.
+	// table is the routing table. Its LastToken field is filled in only when an operator reads it.
 	table *routes.Table
 	drain ActiveDrain
 	// copyFences records the highest CopyValues.FencingNumber seen for each range, so that stale copies can be rejected.
@@ -27,7 +27,7 @@ type federationState struct {
 // movingRetryAfter is the RetryAfter value used during a drain. It is roughly the time needed to move an idle range.
 const movingRetryAfter = 50 * time.Millisecond
 
-// Routes returns the routing table with Counter unset, or nil for a standalone cluster. It returns the
+// Routes returns the routing table with LastToken unset, or nil for a standalone cluster. It returns the
 // same pointer until the table changes.
 func (st *state) Routes() *routes.Table {
 	if st.federation == nil {
@@ -54,7 +54,7 @@ func (v *FilteredView) Routes() *routes.Table {
 // ServesPrefix reports whether the cluster serves all paths at and below a prefix.
 func (v *FilteredView) ServesPrefix(prefix string) bool { return v.view.Routes().ServesPrefix(prefix) }
 
-// ActiveDrain is like View.Draining, but returns the zero value to non-operators.
+// ActiveDrain is like View.ActiveDrain, but returns the zero value to non-operators.
 func (v *FilteredView) ActiveDrain() ActiveDrain {
 	if !v.permissions.IsOperator() {
 		return ActiveDrain{}

@@ -118,7 +118,7 @@ func (v *FilteredView) firstReadablePath(w *waiter) string {
 	return w.requestedLocks[slices.IndexFunc(w.requestedLocks, func(r LockRequest) bool { return v.CanRead(r.Path) })].Path
 }
 
-// redactWaiter removes unreadable locks from w.And. w.Path must be readable.
+// redactWaiter removes unreadable locks from w.AdditionalLocks. w.Path must be readable.
 func (v *FilteredView) redactWaiter(w Waiter) Waiter {
 	if v.CanReadAll() {
 		return w

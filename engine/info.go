@@ -47,7 +47,7 @@ type Waiter struct {
 	Session SessionID
 	Owner   OwnerID
 	Mode    Mode
-	// Permits is the number of permits requested, and Of is the semaphore size.
+	// Permits is the number of permits requested, and TotalPermits is the semaphore size.
 	Permits      uint32
 	TotalPermits uint32
 	// AdditionalLocks lists the other locks in a multi-lock request. They are granted atomically.
@@ -176,7 +176,7 @@ func (c Client) validate() error {
 	)
 }
 
-// client encodes c without the Lease field, which is implied by the record type.
+// client encodes c without the IsLease field, which is implied by the record type.
 func (x codec) client(c *Client) codec {
 	return x.string(&c.Principal).string(&c.Label).string(&c.Host).string(&c.Kind)
 }

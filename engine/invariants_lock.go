@@ -57,7 +57,7 @@ type grantOrDelay struct {
 	age uint64
 }
 
-// mayHaveSameOwner reports whether p and q may coexist on a lock and its ancestor even though their
+// mayHaveSameOwner reports whether d and q may coexist on a lock and its ancestor even though their
 // modes conflict. This is allowed if they were acquired by the same owner.
 func (d grantOrDelay) mayHaveSameOwner(q grantOrDelay) bool {
 	switch {

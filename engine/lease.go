@@ -39,7 +39,7 @@ type leaseState struct {
 type Leased struct {
 	// Session is the lease ID.
 	Session SessionID
-	// Grant is the grant for AcquireLease.Path, and And holds the others in path order. Both are empty
+	// Grant is the grant for AcquireLease.Path, and AdditionalGrants holds the others in path order. Both are empty
 	// while the lease is waiting.
 	Grant            Grant
 	AdditionalGrants []Grant

@@ -44,7 +44,7 @@ type AcquireLease struct {
 	// Data is an optional value for the lock at Path. It is written when the lease is claimed and
 	// cleared when the grant ends.
 	Data string
-	// If Checked is set, the value at Path must have the given Version, both when the request arrives
+	// If CheckVersion is set, the value at Path must have version IfVersion, both when the request arrives
 	// and when the caller receives the grant.
 	CheckVersion bool
 	IfVersion    Version

@@ -55,7 +55,7 @@ type Rules struct {
 	Policy         QueuePolicy
 	DeadlockScheme DeadlockScheme
 	// AgingStep is how long a request must wait to gain one priority level under the Hybrid policy. Under the Deadline
-	// policy, a request that is within Step of its deadline cannot be overtaken by new requests.
+	// policy, a request that is within AgingStep of its deadline cannot be overtaken by new requests.
 	AgingStep time.Duration
 	// Seed is the seed for the Random policy.
 	Seed uint64

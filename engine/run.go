@@ -199,7 +199,7 @@ func (rs *runStore) startRun(c *StartRun) Result {
 	return &RunStarted{Run: next.run.Run, Position: rs.entry.position()}
 }
 
-// allowsAttemptAfter reports whether c may start another attempt after last. A new grant is required so that a delayed
+// allowsAttemptAfter reports whether r may start another attempt after last. A new grant is required so that a delayed
 // duplicate cannot restart the run, and a new nonce so that the earlier caller cannot finish the new attempt.
 func (r *StartRun) allowsAttemptAfter(last *runAttempt) bool {
 	return r.Token != last.Token && r.NonceHash != last.nonceHash && (r.Rerun || r.Retry && last.State != RunSucceeded)

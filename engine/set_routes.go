@@ -247,7 +247,7 @@ func (e *Engine) checkClusterActive() Result {
 	return nil
 }
 
-// storeRoutingTable replaces the routing table and advances the token counter to at least table.Highest. s is
+// storeRoutingTable replaces the routing table and advances the token counter to at least table.MaxToken(). s is
 // nil for leader-generated commands.
 func (e *Engine) storeRoutingTable(s *session, path string, table routes.Table) Result {
 	if err := table.Validate(); err != nil {
@@ -281,7 +281,7 @@ func (e *Engine) storeRoutingTable(s *session, path string, table routes.Table) 
 }
 
 // ActivateCluster is the only command that allows a new, wiped or restored cluster to serve requests.
-// Unless OldClusterStopped or First is set, the cluster must be empty and own no ranges. It
+// Unless OldClusterStopped or NewFederation is set, the cluster must be empty and own no ranges. It
 // corresponds to Activate and Join in tla/Move.tla.
 //
 //lockstep:command 42

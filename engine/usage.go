@@ -92,7 +92,6 @@ func (st *state) refreshPermissions(u *principalUsage) {
 	}
 }
 
-// sessionPermissions returns the permissions of a session's principal.
 func (st *state) sessionPermissions(s *session) *authz.PrincipalAccess {
 	if st.acl == nil {
 		return nil

@@ -42,7 +42,7 @@ type SetValue struct {
 	Token Token
 	// Data is the new value. If it is empty, the value is removed.
 	Data string
-	// If Checked is set, the write succeeds only if the current value has the given Version. Version 0
+	// If CheckVersion is set, the write succeeds only if the current value has version IfVersion. Version 0
 	// requires that the lock has no value.
 	CheckVersion bool
 	IfVersion    Version

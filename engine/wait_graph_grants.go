@@ -33,8 +33,7 @@ type lockOccupancy [mode.MaxMode + 1]struct {
 	grantCount, delayCount int
 	// oldestGrants holds the oldest grants. It keeps one more than maxTreeHolders because the requester's own
 	// grant may be filtered out.
-	oldestGrants []*grant
-	// lastEndingDelay is the lock delay that ends last.
+	oldestGrants    []*grant
 	lastEndingDelay *LockDelay
 }
 

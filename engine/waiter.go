@@ -125,7 +125,7 @@ func (w *waiter) info(path string, ahead int) Waiter {
 type LockRequest struct {
 	Path string
 	Mode Mode
-	// Permits is the number of permits requested, and Of is the semaphore size. Both are set only in Permit mode.
+	// Permits is the number of permits requested, and TotalPermits is the semaphore size. Both are set only in Permit mode.
 	Permits      uint32
 	TotalPermits uint32
 }

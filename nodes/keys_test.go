@@ -45,7 +45,6 @@ func (c gatewayClient) mustChangeKeys(f *lockstepv1.ClientFrame) *lockstepv1.Key
 	return response.GetKeys().GetKeys()[0]
 }
 
-// readKey returns the state of a key.
 func (c gatewayClient) readKey(path string) *lockstepv1.KeyState {
 	c.t.Helper()
 	return c.mustHandle(keysFrame("read", &lockstepv1.KeyChange{Path: path})).GetKeys().GetKeys()[0]

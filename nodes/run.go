@@ -85,8 +85,8 @@ type restoreGatedRaft struct {
 	mayServeAsLeader atomic.Bool
 }
 
-// IsLeader implements leadership.Raft. It caches the result of Keeper.MayServeAsLeader, which can block on disk
-// I/O. It calls Complete even if another node was elected, because this node does not become ready
+// IsLeader implements leadership.Raft. It caches the result of Manager.MayServeAsLeader, which can block on disk
+// I/O. It calls MayServeAsLeader even if another node was elected, because this node does not become ready
 // until that call succeeds.
 func (r *restoreGatedRaft) IsLeader() bool {
 	if !r.mayServeAsLeader.Load() && r.hasLeader() && r.identity.MayServeAsLeader() {

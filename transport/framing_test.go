@@ -49,7 +49,7 @@ func TestProp_FramesSurviveAnyChunking(t *testing.T) {
 	})
 }
 
-// chunkedReader is a reader that returns at most size bytes per call.
+// chunkedReader is a reader that returns at most chunkSize bytes per call.
 type chunkedReader struct {
 	data      []byte
 	chunkSize int

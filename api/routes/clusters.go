@@ -30,7 +30,7 @@ type Cluster struct {
 	Addresses       []string `json:"addresses"`
 	AddressRevision uint32   `json:"address_revision"`
 	// FormerAddresses lists the addresses of clusters that this one replaced, newest first. They are
-	// used to detect an old cluster that comes back online. Changes also increment Revision.
+	// used to detect an old cluster that comes back online. Changes also increment AddressRevision.
 	FormerAddresses []string `json:"former_addresses,omitempty"`
 }
 

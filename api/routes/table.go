@@ -109,7 +109,7 @@ func (t *Table) sizeBytes() (n int) {
 	return n
 }
 
-// MaxToken returns the maximum of the token counter and every route's Number.
+// MaxToken returns the maximum of the token counter and every route's Version.
 func (t *Table) MaxToken() uint64 { return max(t.LastToken, t.Routes.maxRouteVersion()) }
 
 // TableChange describes an update to one cluster's routing table.

@@ -80,7 +80,7 @@ func (i *Injector) hasIntactDiskLocked(node string) bool {
 	return !i.dataLossNodes[node] && !i.retiredNodes[node] && !i.swappedDisks.hasKey(node)
 }
 
-// addPreFaultCleanup arranges for cleanup to be called, with o.mu held, before any other fault affects a
+// addPreFaultCleanup arranges for cleanup to be called, with i.mu held, before any other fault affects a
 // node. It is used to stop rogue processes that the cluster can only reject while all nodes are
 // healthy. For example, a copied disk is undetectable if no reachable node has seen the original, and
 // a wiped node may legitimately join another cluster.

@@ -284,7 +284,6 @@ func (p *clientProcess) recordReturn(op uint64, r history.Return) {
 	p.recorder.Record(r)
 }
 
-// recordError records that an operation returned an error.
 func (p *clientProcess) recordError(op uint64, operation history.Operation, err error) {
 	r := history.Return{Detail: err.Error()}
 	r.Outcome, r.Error = classifyError(operation, err)

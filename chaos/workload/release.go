@@ -98,7 +98,7 @@ func (w *worker) runRelease(ctx context.Context, step *plan.Release) bool {
 	return true
 }
 
-// runValidate validates the newest grant in w.kept or, if there is none, the worker's last grant.
+// runValidate validates the newest grant in w.keptGrants or, if there is none, the worker's last grant.
 func (w *worker) runValidate(ctx context.Context) bool {
 	tracked := w.lastGrant
 	if len(w.keptGrants) > 0 {

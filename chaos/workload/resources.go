@@ -10,7 +10,7 @@ import (
 )
 
 // WriteFunc performs a fenced write using the write's token and floor, and records it when the resource accepts or
-// rejects it. Implementations for real processes then recheck the grant with the callback. If write.Valid is set
+// rejects it. Implementations for real processes then recheck the grant with the callback. If write.GrantValid is set
 // and the callback returns true, the grant was valid during the write. After an error, the outcome is unknown.
 type WriteFunc func(ctx context.Context, write history.ResourceWrite, stillValid func() bool) error
 

@@ -58,7 +58,7 @@ func TestGateWaitRequiresReadPermissionOnItsPath(t *testing.T) {
 			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
 			{Principal: "web", Path: "/deploy/web", Permissions: admin.PermissionRead},
 		}}
-		require.NoError(t, admin.New(operator).SetACL(t.Context(), acl, 0, false /* force */))
+		require.NoError(t, admin.New(operator).SetACL(t.Context(), acl, 0, false /* allowLockout */))
 		web, _ := c.ConnectAs(t, "web")
 		require.ErrorIs(t, gate.Wait(t.Context(), web), client.ErrNotPermitted)
 		_, err := web.Value(t.Context(), "/deploy")

@@ -37,7 +37,7 @@ type hostMonitor struct {
 
 // hostCheck is the state of one periodic check.
 type hostCheck struct {
-	// startedAt is zero between checks. If a check takes longer than nodes.StallTime, stallProblems is
+	// startedAt is zero between checks. If a check takes longer than nodes.DiskStallThreshold, stallProblems is
 	// reported instead of lastProblems.
 	startedAt                   time.Time
 	lastProblems, stallProblems health.Problems

@@ -53,7 +53,7 @@ func TestNotifySystemd(t *testing.T) {
 		require.NoError(t, err)
 		return string(message[:n])
 	}
-	// news returns the next message, skipping watchdog pings.
+	// nextStatus returns the next message, skipping watchdog pings.
 	nextStatus := func() string {
 		for {
 			if m := next(); m != "WATCHDOG=1" {

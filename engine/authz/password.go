@@ -67,7 +67,7 @@ func (p *Password) UsableFrom(address string) bool {
 	})
 }
 
-// FindPassword returns the password with the given ID, or nil if there is none. l may be nil.
+// FindPassword returns the password with the given ID, or nil if there is none. ac may be nil.
 func (ac *ACL) FindPassword(id string) *Password {
 	if ac != nil {
 		if i, found := findPassword(ac.Passwords, id); found {

@@ -19,7 +19,6 @@ const (
 	MaxRevokedNames = 1 << 14
 )
 
-// nodePrincipalPrefix is the prefix of node principals.
 const nodePrincipalPrefix = "node/"
 
 var (
@@ -36,9 +35,9 @@ type Credential struct {
 	IssuedAt int64
 }
 
-// Revocation permanently revokes credentials. Exactly one of Serial, Before and Password is set.
+// Revocation permanently revokes credentials. Exactly one of Serial, IssuedBefore and Password is set.
 type Revocation struct {
-	// Principal is a pattern, as in a Rule, if Before is set. Otherwise it is only a label, so a
+	// Principal is a pattern, as in a Rule, if IssuedBefore is set. Otherwise it is only a label, so a
 	// wrong name cannot disable the revocation.
 	Principal string
 	// Serial revokes the certificate with this serial number.
@@ -126,7 +125,7 @@ func findRevocation(in []Revocation, c Credential) (by Revocation, revoked bool)
 	return Revocation{}, false
 }
 
-// UnlistedRevocations returns the revocations that are not yet in the list. l may be nil.
+// UnlistedRevocations returns the revocations that are not yet in the list. ac may be nil.
 func (ac *ACL) UnlistedRevocations(revocations []Revocation) []Revocation {
 	if ac == nil {
 		return revocations

@@ -86,7 +86,7 @@ func TestPolicyNamesAreUnique(t *testing.T) {
 	}
 }
 
-// Admit and Blockers must agree on which earlier waiters block a request.
+// Admit and BlockingModes must agree on which earlier waiters block a request.
 func TestBlockingModesMatchCanGrant(t *testing.T) {
 	for m := range mode.All.All() {
 		for ahead := range mode.All.All() {

@@ -10,7 +10,7 @@ type Entry struct {
 	// Time is the log time of the entry.
 	Time     time.Duration `json:"time_ns"`
 	Commands []Command     `json:"commands,omitempty"`
-	// Results contains one result per command, and Changes lists the resulting state changes. If Unknown
+	// Results contains one result per command, and Changes lists the resulting state changes. If NotApplied
 	// is set, the log was read without being applied, so neither is available.
 	Results    []Result `json:"results,omitempty"`
 	Changes    []Change `json:"changes,omitempty"`

@@ -41,7 +41,7 @@ type Finding struct {
 	Rule string `json:"rule,omitempty"`
 	// Message describes the violation.
 	Message string `json:"message"`
-	// Seqs lists the sequence numbers of the relevant events in order. From and To are the timestamps of
+	// Seqs lists the sequence numbers of the relevant events in order. StartTime and EndTime are the timestamps of
 	// the first and last of these events.
 	Seqs      []uint64      `json:"seqs,omitempty"`
 	StartTime time.Duration `json:"start_time_ns,omitzero"`

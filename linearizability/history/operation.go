@@ -21,7 +21,7 @@ type Call struct {
 	// Path is the lock path. For list operations, it is the prefix to list.
 	Path string `json:"path,omitzero"`
 	Mode Mode   `json:"mode,omitzero"`
-	// Permits is the number of permits requested from a semaphore of size Of.
+	// Permits is the number of permits requested from a semaphore of size TotalPermits.
 	Permits      uint32 `json:"permits,omitzero"`
 	TotalPermits uint32 `json:"total_permits,omitzero"`
 	// AdditionalLocks lists the additional locks in a multi-lock request, sorted by path.
@@ -38,7 +38,7 @@ type Call struct {
 	YieldDelay time.Duration `json:"yield_delay_ns,omitzero"`
 	// Token is the token of the grant to release, validate or convert.
 	Token uint64 `json:"token,omitzero,string"`
-	// Data is the value to write, or empty to clear it. Checked makes the write conditional on Version.
+	// Data is the value to write, or empty to clear it. CheckVersion makes the write conditional on IfVersion.
 	// Ephemeral ties the value's lifetime to the grant identified by Token.
 	Data         string `json:"data,omitzero"`
 	CheckVersion bool   `json:"check_version,omitzero"`
@@ -114,7 +114,7 @@ const (
 	OpEndSession Operation = 2
 	// OpAbandonSession stops sending heartbeats for Session without notifying the server.
 	OpAbandonSession Operation = 3
-	// OpAcquire acquires locks. It uses Session, Owner, Path, Mode, And, Wait, Hold and Delay, and returns Token, Floor and And.
+	// OpAcquire acquires locks. It uses Session, Owner, Path, Mode, AdditionalLocks, Wait, Hold and LockDelay, and returns Token, Floor and AdditionalGrants.
 	OpAcquire Operation = 4
 	// OpTryAcquire is OpAcquire with a Wait of 0.
 	OpTryAcquire Operation = 5
@@ -122,11 +122,11 @@ const (
 	OpRelease Operation = 6
 	// OpValidate checks a grant with the server. It uses Session, Owner, Path, Mode and Token.
 	OpValidate Operation = 7
-	// OpListLocks lists one page of the locks under Path. It uses Stale, Limit and After, and returns View.
+	// OpListLocks lists one page of the locks under Path. It uses MaxStaleness, Limit and AfterPath, and returns View.
 	OpListLocks Operation = 8
-	// OpListSessions lists sessions. It uses Stale and Limit, and returns View.
+	// OpListSessions lists sessions. It uses MaxStaleness and Limit, and returns View.
 	OpListSessions Operation = 9
-	// OpListWaiters lists the waiters under Path. It uses Stale and Limit, and returns View.
+	// OpListWaiters lists the waiters under Path. It uses MaxStaleness and Limit, and returns View.
 	OpListWaiters Operation = 10
 	// OpStatus asks a node for its status.
 	OpStatus Operation = 11
@@ -138,7 +138,7 @@ const (
 	// OpReadAfterPublish reads the leader or member at Path after the caller has published Data there. It returns
 	// the caller's Token and the Value that was read.
 	OpReadAfterPublish Operation = 14
-	// OpEnterBarrier enters the barrier at Path and returns Token. Of is the number of participants.
+	// OpEnterBarrier enters the barrier at Path and returns Token. TotalPermits is the number of participants.
 	OpEnterBarrier Operation = 15
 	// OpLeaveBarrier leaves the barrier at Path and returns Token.
 	OpLeaveBarrier Operation = 16
@@ -147,30 +147,30 @@ const (
 	// OpAwaitMemberListed waits for the member at Path to appear in the member list, and fails if the member
 	// has stopped. It returns Token in either case.
 	OpAwaitMemberListed Operation = 18
-	// OpSetValue writes the value at Path. It uses Session, Token, Data, Checked, Version and Ephemeral, and returns Value.
+	// OpSetValue writes the value at Path. It uses Session, Token, Data, CheckVersion, IfVersion and Ephemeral, and returns Value.
 	OpSetValue Operation = 29
-	// OpReadValue reads the value at Path. It uses Stale and Cached, and returns Value.
+	// OpReadValue reads the value at Path. It uses MaxStaleness and Cached, and returns Value.
 	OpReadValue Operation = 30
-	// OpSetRules sets the rules for Path. It uses Session, Hierarchy, Policy and Scheme. A zero field leaves that rule unchanged.
+	// OpSetRules sets the rules for Path. It uses Session, Hierarchy, Policy and DeadlockScheme. A zero field leaves that rule unchanged.
 	OpSetRules Operation = 31
 	// OpStealSession tries to use Session without its secret. OutcomeOK means that a node allowed it.
 	OpStealSession Operation = 32
-	// OpAcquireLease acquires a lease. It uses SecretHash, Path, Mode, And, Wait, Hold, Delay, Data, Checked and Version, and returns
-	// Session (the lease ID), Token, Floor and And.
+	// OpAcquireLease acquires a lease. It uses SecretHash, Path, Mode, AdditionalLocks, Wait, Hold, LockDelay, Data, CheckVersion and IfVersion, and returns
+	// Session (the lease ID), Token, Floor and AdditionalGrants.
 	OpAcquireLease Operation = 33
-	// OpExtendLease extends a lease. It uses SecretHash, Path, And and Hold, and returns the same fields as OpAcquireLease.
+	// OpExtendLease extends a lease. It uses SecretHash, Path, AdditionalLocks and Hold, and returns the same fields as OpAcquireLease.
 	OpExtendLease Operation = 34
-	// OpReleaseLease releases a lease. It uses SecretHash, Path, And and, if the caller knows it, Token.
+	// OpReleaseLease releases a lease. It uses SecretHash, Path, AdditionalLocks and, if the caller knows it, Token.
 	OpReleaseLease Operation = 35
-	// OpAcquireKeys creates the Redis keys in Path and And if none of them exist. Data is their value and
-	// Hold is their TTL. It may return Token and And.
+	// OpAcquireKeys creates the Redis keys in Path and AdditionalLocks if none of them exist. Data is their value and
+	// Hold is their TTL. It may return Token and AdditionalGrants.
 	OpAcquireKeys Operation = 36
 	// OpReadKeyToken returns the Token of the key at Path if its value equals Data.
 	OpReadKeyToken Operation = 37
-	// OpSetKeyTTL sets the TTL of the keys in Path and And to Hold if all of them have the value Data. A
+	// OpSetKeyTTL sets the TTL of the keys in Path and AdditionalLocks to Hold if all of them have the value Data. A
 	// Hold of 0 removes the TTL. Token is set if the caller knows it.
 	OpSetKeyTTL Operation = 38
-	// OpDeleteKeys deletes the keys in Path and And if all of them have the value Data. It also uses Token.
+	// OpDeleteKeys deletes the keys in Path and AdditionalLocks if all of them have the value Data. It also uses Token.
 	OpDeleteKeys Operation = 39
 	// OpRedisProgram sends the Redis commands in Program to the database at Path. It returns Replies even if
 	// the outcome is unknown.

@@ -14,7 +14,7 @@ type ValidityCheck struct {
 	Path    string `json:"path"`
 	Mode    Mode   `json:"mode"`
 	Token   uint64 `json:"token,string"`
-	// Held is the result of the check. For is the remaining validity on the client's clock.
+	// Held is the result of the check. ValidFor is the remaining validity on the client's clock.
 	Held     bool          `json:"held"`
 	ValidFor time.Duration `json:"valid_for_ns,omitzero"`
 	// BootTime is the client's boot clock reading just before the check, or 0 if unknown. The event may be

@@ -155,7 +155,7 @@ func (s *Service) checkKeyLimits(principal string, puts []history.KeyChange) his
 	case len(puts) > 0 && limit != "":
 		return s.rejectExhausted(limit)
 	case len(newPaths) > 0:
-		return s.checkLockLimits(s.newExclusiveRequest(principal, newPaths...), false /* waits */)
+		return s.checkLockLimits(s.newExclusiveRequest(principal, newPaths...), false /* mustWait */)
 	}
 	return history.Result{}
 }

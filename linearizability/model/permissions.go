@@ -22,7 +22,6 @@ func (s *Service) newACL(list history.ACL) ACL {
 	return ACL{rules: list.Rules.Items(), quotas: list.Quotas.Items(), version: s.acl.version + 1}
 }
 
-// matchesPrincipal reports whether principal matches pattern.
 func matchesPrincipal(pattern, principal string) bool {
 	if prefix, hasWildcard := strings.CutSuffix(pattern, "*"); hasWildcard {
 		return strings.HasPrefix(principal, prefix)

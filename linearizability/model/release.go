@@ -41,7 +41,7 @@ func (s *Service) findOwnerGrant(sess *session, owner uint64, path string, token
 	return g
 }
 
-// cancelAcquire cancels the acquire request whose sequence number is c.Target, even if that request has not
+// cancelAcquire cancels the acquire request whose sequence number is c.TargetSequence, even if that request has not
 // arrived yet.
 func (s *Service) cancelAcquire(sess *session, c *history.Command) history.Result {
 	if c.TargetSequence > sess.ackedSequence+sequenceWindow {

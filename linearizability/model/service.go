@@ -48,7 +48,7 @@ type Service struct {
 	dirtyLocks []*lock
 	// orphanSession holds persistent grants that have outlived their sessions.
 	orphanSession *session
-	// leases holds the sessions that represent leases, sorted by ID. receipts is sorted by time and hash.
+	// leases holds the sessions that represent leases, sorted by ID. secretReceipts is sorted by time and hash.
 	leases         []*session
 	secretReceipts []*secretReceipt
 	// endedSessions lists closed or expired sessions awaiting cleanup, sorted by ID.

@@ -28,7 +28,7 @@ const (
 	numClusterStates
 )
 
-// clusterStateOf decodes c.Stage, which counts state transitions so that the higher value is the newer.
+// clusterStateOf decodes c.StateChanges, which counts state transitions so that the higher value is the newer.
 func clusterStateOf(c history.FederatedCluster) clusterState {
 	return clusterState(c.StateChanges) % numClusterStates
 }

@@ -164,7 +164,7 @@ func (ec *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) 
 }
 
 func (ec *earlyExpiryChecker) checkChange(l history.Line, e history.Entry, c history.Change) {
-	switch c.Kind { //nolint:exhaustive // in the other changes, Until is when a hold limit expires
+	switch c.Kind { //nolint:exhaustive // in the other changes, ExpiresAt is when a hold limit expires
 	case history.ChangeSessionExpired:
 		ack := ec.acksBySession[c.Session]
 		ack.expirySeq, ack.expiredAt = l.Seq, l.At

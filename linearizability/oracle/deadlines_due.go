@@ -90,7 +90,7 @@ func (d *dueDeadlineChecker) applyChange(l history.Line, c history.Change) (fire
 		// A key's new TTL replaces the old one, even if it is shorter or unlimited.
 		delete(d.activeDeadlines, deadlineKey{deadlineHold, c.Token})
 	}
-	switch c.Kind { //nolint:exhaustive // in the other changes, Until is when a hold limit expires
+	switch c.Kind { //nolint:exhaustive // in the other changes, ExpiresAt is when a hold limit expires
 	case history.ChangeQueued:
 		d.addDeadline(deadlineKey{deadlineWait, c.Waiter}, c.ExpiresAt, l.Seq)
 	case history.ChangeWaitEnded:

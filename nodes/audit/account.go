@@ -20,7 +20,7 @@ const ActionRoutine Action = "use"
 // account for routine lock activity and one for each rare action, so a flood can only evict that
 // principal's records of the same kind. Revocations are charged to the operator.
 type QuotaAccount struct {
-	// Action is the action whose records are charged to this account, or Use for routine lock activity.
+	// Action is the action whose records are charged to this account, or ActionRoutine for routine lock activity.
 	Action    Action
 	Principal string
 }

@@ -20,7 +20,7 @@ type Action string
 const (
 	// ActionGranted records that a lock was granted. It sets Path, Mode and Token.
 	ActionGranted Action = "granted"
-	// ActionConverted records a lock conversion. It sets Path, Mode (the new mode), Token and Previous.
+	// ActionConverted records a lock conversion. It sets Path, Mode (the new mode), Token and PreviousToken.
 	ActionConverted Action = "converted"
 	// ActionReleased records that the holder released a lock or closed its session. It sets Path, Mode, Token
 	// and HeldMS. If another principal released a lease, it also sets Actor.
@@ -55,7 +55,7 @@ const (
 	ActionSessionOpened  Action = "session-opened"
 	ActionSessionEnded   Action = "session-ended"
 	ActionSessionExpired Action = "session-expired"
-	// ActionLeaseQueued records that a lease request had to wait. It sets Path and Mode. The request's Relay
+	// ActionLeaseQueued records that a lease request had to wait. It sets Path and Mode. The request's RelayNode
 	// is recorded here, because the eventual grant is triggered by another client's request.
 	ActionLeaseQueued Action = "lease-queued"
 	// ActionRunRepeated records that a run was retried or rerun. It sets Path and Token, and Reason holds the
@@ -76,7 +76,7 @@ const (
 	// Reason, and is only logged on the node that rejected the connection.
 	ActionConnectionRejected Action = "connection-rejected"
 	// ActionGap indicates that records are missing between After and this position, and Reason explains why.
-	// If Of is set, only one account is affected. Lost and Since then hold the number of missing records
+	// If GapCategory is set, only one account is affected. Lost and GapStartTime then hold the number of missing records
 	// and the time of the first one.
 	ActionGap Action = "gap"
 )

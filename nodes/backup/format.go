@@ -50,7 +50,7 @@ type Header struct {
 	// Index and Term identify the last log entry included in the backup.
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	// LogTime is the value of the replicated clock, in nanoseconds. Saved is the node's wall clock time
+	// LogTime is the value of the replicated clock, in nanoseconds. SavedAt is the node's wall clock time
 	// when the backup was taken.
 	LogTime   int64     `json:"log_time_ns"`
 	SavedAt   time.Time `json:"saved"`

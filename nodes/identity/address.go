@@ -80,7 +80,7 @@ func (ma *Manager) RecordAddressProbes(probed map[string]*lockstepv1.PeerHandsha
 }
 
 // confirmAddress reports whether the node's address allows it to join, given the handshakes that it has
-// accepted. k.mu must be held.
+// accepted. ma.mu must be held.
 func (ma *Manager) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake) bool {
 	mutual := maps.Clone(accepted)
 	maps.DeleteFunc(mutual, func(_ string, hs *lockstepv1.PeerHandshake) bool {
@@ -128,7 +128,7 @@ func (ma *Manager) unconfirmedAddressProblem() *lockstepv1.Problem {
 		ma.cfg.Node, cmp.Or(ma.storedAddress(), ma.diskIdentity.OldAddress), ma.cfg.Address, (countVoters(ma.localLogInfo().GetMembers())+1)/2)
 }
 
-// finishAddressChange clears the move once the cluster has committed another address. k.mu must be held.
+// finishAddressChange clears the move once the cluster has committed another address. ma.mu must be held.
 func (ma *Manager) finishAddressChange() {
 	if ma.diskIdentity.OldAddress != "" && ma.storedAddress() != ma.diskIdentity.OldAddress && ma.hasLeaderAndStableConfig() {
 		ma.diskIdentity.OldAddress = ""

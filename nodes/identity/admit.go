@@ -39,7 +39,7 @@ func (ma *Manager) AdmitPeer(node string, hs *lockstepv1.PeerHandshake) *lockste
 }
 
 // checkPeer checks that the peer and this node can be members of the same cluster. If not, it returns the
-// node at fault and the problem. k.mu must be held.
+// node at fault and the problem. ma.mu must be held.
 func (ma *Manager) checkPeer(node string, hs *lockstepv1.PeerHandshake) (faultyNode string, _ *lockstepv1.Problem) {
 	theirs, mine := hs.GetClusterId(), ma.diskIdentity.ClusterID
 	switch {

@@ -50,7 +50,7 @@ func (ma *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *loc
 }
 
 // continueBootstrap continues a cluster creation that an operator has started on any member. It returns what the
-// node is waiting for, or nil once the cluster exists. k.mu must be held.
+// node is waiting for, or nil once the cluster exists. ma.mu must be held.
 func (ma *Manager) continueBootstrap() *lockstepv1.Problem {
 	if len(ma.cfg.Members) == 0 {
 		return transientProblem(

@@ -158,13 +158,13 @@ func Open(cfg Config, deps Deps) (*Manager, error) {
 	return k, nil
 }
 
-// belongsToCluster reports whether the disk belongs to a cluster that has been formed. k.mu must be held.
+// belongsToCluster reports whether the disk belongs to a cluster that has been formed. ma.mu must be held.
 func (ma *Manager) belongsToCluster() bool {
 	return ma.diskIdentity.ClusterID != "" && !ma.isBootstrapping()
 }
 
 // isBootstrapping reports whether bootstrap is in progress, meaning that the initial member list has been
-// stored but the Raft log is still empty. k.mu must be held.
+// stored but the Raft log is still empty. ma.mu must be held.
 func (ma *Manager) isBootstrapping() bool {
 	return len(ma.diskIdentity.InitialMembers) > 0 && ma.deps.Raft.LastIndex() == 0
 }
@@ -253,7 +253,7 @@ func compareLogs(a, b *lockstepv1.PeerHandshake) int {
 }
 
 // tryRejoin marks a restarted node as ready once enough members have responded. Until then, it returns
-// a problem that lists the missing members. k.mu must be held.
+// a problem that lists the missing members. ma.mu must be held.
 func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 	if ma.diskIdentity.DisabledReason != "" {
 		return ma.diskIdentity.diskDisabledProblem()

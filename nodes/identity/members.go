@@ -25,7 +25,7 @@ type peerReportedConfig struct {
 }
 
 // knownMembers returns the known members. While a membership change is uncommitted, it also includes the
-// previous members, whose votes may still be needed. k.mu must be held.
+// previous members, whose votes may still be needed. ma.mu must be held.
 func (ma *Manager) knownMembers() []*lockstepv1.HandshakeMember {
 	own := ma.localLogInfo()
 	if ma.peerReportedConfig != nil && compareLogs(own, ma.peerReportedConfig.oldestWitnessHandshake) < 0 {
@@ -55,7 +55,7 @@ func (ma *Manager) RemovalReason() error {
 	return ma.removalReasonLocked()
 }
 
-// removalReasonLocked implements RemovalReason. k.mu must be held.
+// removalReasonLocked implements RemovalReason. ma.mu must be held.
 func (ma *Manager) removalReasonLocked() error {
 	if leader, _ := ma.deps.Raft.Leader(); leader != "" {
 		return nil

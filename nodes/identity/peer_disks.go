@@ -21,7 +21,7 @@ func (s peerDiskState) toProto() *lockstepv1.PeerDiskState {
 const staleDiskHaltDelay = 100 * time.Millisecond
 
 // haltIfRolledBack compares this disk with a peer's record of it. If the disk is behind, it was restored from an
-// old copy and has lost votes or log entries that other nodes rely on, so the process halts. k.mu must be held.
+// old copy and has lost votes or log entries that other nodes rely on, so the process halts. ma.mu must be held.
 func (ma *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
 	if m.GetDiskId() != ma.diskIdentity.DiskID {
 		return
@@ -79,7 +79,7 @@ func (ma *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockst
 // process may still arrive.
 const maxHandshakeDelay = 30 * time.Second
 
-// provesDiskRollback reports whether a handshake proves that the peer's disk was rolled back. k.mu must be held.
+// provesDiskRollback reports whether a handshake proves that the peer's disk was rolled back. ma.mu must be held.
 func (ma *Manager) provesDiskRollback(node string, m peerDiskState, hs *lockstepv1.PeerHandshake) bool {
 	switch {
 	case hs.GetStartCount() > m.StartCount:
@@ -114,7 +114,7 @@ func (ma *Manager) AckedIndex(node, disk string) uint64 {
 	return 0
 }
 
-// SavePeerDisks persists this node's records of its peers. It releases k.mu before writing, so that a slow disk
+// SavePeerDisks persists this node's records of its peers. It releases ma.mu before writing, so that a slow disk
 // does not block requests or status reports.
 func (ma *Manager) SavePeerDisks() {
 	ma.mu.Lock()

@@ -68,7 +68,7 @@ func (ma *Manager) OldClusterAddresses(now time.Time) map[string]string {
 	return nil
 }
 
-// recoveryStage returns the recovery state to advertise in handshakes. k.mu must be held.
+// recoveryStage returns the recovery state to advertise in handshakes. ma.mu must be held.
 func (ma *Manager) recoveryStage() lockstepv1.RecoveryStage {
 	switch {
 	case ma.diskIdentity.Recovery == nil, countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1:
@@ -81,7 +81,7 @@ func (ma *Manager) recoveryStage() lockstepv1.RecoveryStage {
 	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
 }
 
-// recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. k.mu must be held.
+// recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. ma.mu must be held.
 func (ma *Manager) recordIfMultipleVoters() {
 	if a := ma.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters &&
 		countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1 && ma.deps.Raft.IsMembershipCommitted() {
@@ -108,7 +108,7 @@ func countVoters(members []*lockstepv1.HandshakeMember) (n int) {
 }
 
 // tryServeAfterRecovery reports whether this recovered node can start serving, and persists the decision.
-// The node must first wait for awaitAllVotersTimeout in case another node was also recovered. k.mu must be held.
+// The node must first wait for awaitAllVotersTimeout in case another node was also recovered. ma.mu must be held.
 func (ma *Manager) tryServeAfterRecovery() bool {
 	if ma.diskIdentity.DisabledReason != "" || ma.deps.Clock.Since(ma.startedAt) < awaitAllVotersTimeout {
 		return false
@@ -119,7 +119,7 @@ func (ma *Manager) tryServeAfterRecovery() bool {
 	return true
 }
 
-// recoveryWaitReason explains why a recovered node is not serving yet. k.mu must be held.
+// recoveryWaitReason explains why a recovered node is not serving yet. ma.mu must be held.
 func (ma *Manager) recoveryWaitReason() error {
 	return fmt.Errorf("%s will start serving as a single node shortly, unless %s was also recovered",
 		ma.cfg.Node, strings.Join(slices.Sorted(maps.Keys(ma.diskIdentity.Recovery.FormerMembers)), " or "))
@@ -127,7 +127,7 @@ func (ma *Manager) recoveryWaitReason() error {
 
 // haltIfSuperseded halts this node if the peer was recovered separately and its cluster takes precedence (see
 // SingleNodeRecovery). It ignores peers that are still in the old epoch. It also ignores peers that were not
-// members of the old cluster, because they may be part of a test restore. k.mu must be held.
+// members of the old cluster, because they may be part of a test restore. ma.mu must be held.
 func (ma *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
 	mine := ma.recoveryStage()
 	theirs := hs.GetRecoveryStage()

@@ -92,7 +92,7 @@ func (ma *Manager) MayPromoteMembers(committed uint64) bool {
 	return have >= ma.diskIdentity.RestoreQuorum
 }
 
-// restoreWaitReason explains why a restored cluster is not serving yet. k.mu must be held.
+// restoreWaitReason explains why a restored cluster is not serving yet. ma.mu must be held.
 func (ma *Manager) restoreWaitReason() error {
 	var missing []string
 	for _, m := range ma.deps.Raft.Members() {

@@ -18,7 +18,7 @@ func (m *Manager) rejectOverStreamLimit(in *InboundStream, reason error) {
 		in.Stream.Reset()
 		return
 	}
-	m.sendWelcomeAndClose(in, rejected, nil /* introduction */)
+	m.sendWelcomeAndClose(in, rejected, nil /* handshake */)
 	m.sleep(in.Conn.Context(), streamRejectionDelay) // slow down clients that retry immediately
 }
 
@@ -49,7 +49,7 @@ func (m *Manager) serveStream(ctx context.Context, in *InboundStream) {
 		if in.Peer.Node != "" && (revoked != nil || m.identity.IsNonMember(in.Peer.Node)) {
 			m.reportNonMember(in.Peer, rejected)
 		}
-		m.sendWelcomeAndClose(in, rejected, nil /* introduction */)
+		m.sendWelcomeAndClose(in, rejected, nil /* handshake */)
 		if revoked != nil {
 			conn.Close(revoked.Error()) // the client has read the reason
 		}
@@ -152,7 +152,7 @@ func (m *Manager) acceptHello(in *InboundStream) (StreamHandler, *lockstepv1.Pro
 	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.MayRelayRequests(in.Peer.Node):
 		return nil, newProblem(lockstepv1.Code_CODE_NO_LEADER, "%s cannot confirm yet that %s is a member", m.cfg.Node, in.Peer.Node), nil
 	}
-	if err := m.sendWelcome(in, nil /* rejected */, nil /* introduction */); err != nil {
+	if err := m.sendWelcome(in, nil /* rejected */, nil /* handshake */); err != nil {
 		return nil, nil, err
 	}
 	if err := m.setDeadlines(in.Stream, time.Time{}); err != nil {

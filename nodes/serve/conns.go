@@ -201,7 +201,7 @@ func (r *connRegistry) countConns() (direct, relayed int) {
 	return len(r.openConns) - relayed, relayed
 }
 
-// loadLevel returns the value for Welcome.load. It is sent to every client, so it is deliberately too
+// loadLevel returns the value for Welcome.load_level. It is sent to every client, so it is deliberately too
 // coarse to reveal other clients' activity.
 func (r *connRegistry) loadLevel() uint32 {
 	r.mu.Lock()

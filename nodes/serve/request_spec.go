@@ -93,7 +93,7 @@ func (m execMode) isLocal() bool {
 type costClass uint8
 
 const (
-	// costNormal counts as one request, or as engine.Weight requests for a command. costLargeRead and
+	// costNormal counts as one request, or as engine.CommandWeight requests for a command. costLargeRead and
 	// costAuditSearch also incur this charge.
 	costNormal costClass = iota + 1
 	// costOverdraftAllowed charges one request. It can overdraw the quota by one second's worth, because other

@@ -55,7 +55,6 @@ func (c *Counts) Add(o Counts) {
 	c.CheckedFaultTime += o.CheckedFaultTime
 }
 
-// countEvents counts the events of a history.
 func countEvents(lines []history.Line) (c Counts) {
 	acquireCalls := map[uint64]history.Call{} // lease and Redis key acquisitions
 	for _, l := range lines {

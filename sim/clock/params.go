@@ -21,7 +21,7 @@ type clockParams struct {
 	WallAtStart time.Duration
 }
 
-// withRate returns a copy of s that switches to rate at the given true time.
+// withRate returns a copy of p that switches to rate at the given true time.
 func (p clockParams) withRate(now time.Duration, rate int64) clockParams {
 	p.MonoAtRateChange = p.monoElapsed(now)
 	p.RateChangedAt = now

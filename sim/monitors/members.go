@@ -141,7 +141,7 @@ func raisesClusterVersion(e engine.Entry) bool {
 	return slices.ContainsFunc(e.Commands, func(c engine.Command) bool { return c.Kind() == engine.KindRaiseClusterVersion })
 }
 
-// hasMemberSince reports whether node has been a member continuously between the earlier configuration and l.
+// hasMemberSince reports whether node has been a member continuously between the earlier configuration and c.
 func (c *raftConfig) hasMemberSince(earlier *raftConfig, node string) bool {
 	return c == nil || c == earlier || c.findMember(node).node == node && c.previous.hasMemberSince(earlier, node)
 }

@@ -26,8 +26,7 @@ type Report struct {
 // Checker monitors the nodes' internal state during a run. It is safe for concurrent use.
 type Checker struct {
 	disabledOracles map[string]bool
-	// eventCount returns the number of events in the history.
-	eventCount func() uint64
+	eventCount      func() uint64
 	// now returns true time.
 	now func() time.Duration
 	// clusterNodes is empty if the nodes are not known.

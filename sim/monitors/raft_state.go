@@ -47,7 +47,7 @@ type entryID struct{ index, term uint64 }
 
 func (i entryID) String() string { return fmt.Sprintf("entry %d of term %d", i.index, i.term) }
 
-// isOlderThan reports whether a log that ends at p is older than one that ends at q.
+// isOlderThan reports whether a log that ends at i is older than one that ends at q.
 func (i entryID) isOlderThan(q entryID) bool {
 	return i.term < q.term || i.term == q.term && i.index < q.index
 }
@@ -137,12 +137,12 @@ func (c *raftConfig) findMember(node string) raftMember {
 	return raftMember{}
 }
 
-// everHadMember reports whether node appears in this or any earlier configuration. l may be nil.
+// everHadMember reports whether node appears in this or any earlier configuration. c may be nil.
 func (c *raftConfig) everHadMember(node string) bool {
 	return c != nil && (c.findMember(node).node != "" || c.previous.everHadMember(node))
 }
 
-// countVoters returns the number of matching voters and the total number of voters. l may be nil.
+// countVoters returns the number of matching voters and the total number of voters. c may be nil.
 func (c *raftConfig) countVoters(matches func(node string) bool) (matching, total int) {
 	if c == nil {
 		return 0, 0

@@ -79,7 +79,7 @@ func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	return s.report, nil
 }
 
-// WriteTimeline renders a run with deps.Page and saves it in file.
+// WriteTimeline renders a run with deps.RenderTimeline and saves it in file.
 func WriteTimeline(file string, deps Deps, result *checker.Result) error {
 	var page bytes.Buffer
 	if err := deps.RenderTimeline(&page, result); err != nil {

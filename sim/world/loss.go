@@ -68,7 +68,7 @@ func (w *World) IsSafeToRestore(r fault.RestoreSpec) bool {
 	return w.Now() >= w.lastEpochAt+minEpochInterval && (r.BackupAge > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
 }
 
-// loadBackupState returns the newest backup that is at least r.Age old, or the oldest backup if there is
+// loadBackupState returns the newest backup that is at least r.BackupAge old, or the oldest backup if there is
 // none. The caller holds world.mu.
 func (w *World) loadBackupState(r *fault.RestoreSpec) (recovery.SavedState, error) {
 	chosen := w.backups[0]

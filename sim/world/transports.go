@@ -29,7 +29,7 @@ type networkHost struct {
 	// address is the node's listen address.
 	address string
 
-	// Guarded by world.mu. credentials is used for new processes and is nil with plan.Plain.
+	// Guarded by world.mu. credentials is used for new processes and is nil with plan.TransportPlain.
 	credentials      *certs.Credentials
 	currentTransport io.Closer
 	// monitor checks the current process's network.

@@ -67,7 +67,7 @@ func (g *generator) writeHistoryUnion(u unionSpec) {
 	g.trafficLogCode.writeLine("func %sOf(f *lockstepv1.%s) history.%s {\nswitch b := f.GetBody().(type) {",
 		unexportedName(u.name), u.frameMessage, u.name)
 	for _, body := range bodies {
-		fields := historyFields(body.Message(), "b."+apiFieldName(body), false /* slices */)
+		fields := historyFields(body.Message(), "b."+apiFieldName(body), false /* asSlices */)
 		kinds, all = append(kinds, historyName(body)), append(all, fields...)
 		g.trafficLogCode.writeLine("case *lockstepv1.%s_%s:", u.frameMessage, apiFieldName(body))
 		g.trafficLogCode.writeLine("return history.%[1]s{\nKind: history.%[1]s%s,\n%s}",

@@ -59,7 +59,7 @@ func (sl *socketLimiter) moveToProxiedHost(s *socket) {
 	defer sl.mu.Unlock()
 	if sl.unauthenticatedSockets.Remove(s) {
 		s.host = authn.HostKey(s.RemoteAddr())
-		sl.unauthenticatedSockets.Add(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Leave freed a slot
+		sl.unauthenticatedSockets.Add(s, s.host, maxUnauthenticatedSockets) // cannot evict, since Remove freed a slot
 		s.acceptedDuringFlood = sl.isFlooded(s)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // LinkQuality describes the impairments in one direction. The zero value has none. Latency and Jitter
 // preserve packet order. Packets queued for longer than maxQueueDelay are dropped. Duplicate and
-// Reorder only apply to UDP, and MaxBulkDelay and Reset are ignored.
+// Reorder only apply to UDP, and MaxBulkDelay and ResetPPM are ignored.
 type LinkQuality = fault.LinkQuality
 
 const (

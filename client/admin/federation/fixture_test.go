@@ -79,7 +79,6 @@ func (f *fixture) mustReadValue(cluster, path string) string {
 	return string(v.Data)
 }
 
-// servingClusters returns the clusters that serve a path.
 func (f *fixture) servingClusters(path string) (names []string) {
 	for _, name := range []string{"a", "b", "c"} {
 		_, err := f.readValue(name, path)

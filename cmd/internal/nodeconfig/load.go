@@ -57,7 +57,7 @@ func (co *Config) ReadFile(name string) error {
 }
 
 // Reread reloads and validates the configuration file, keeping the original command-line flags. It
-// does not modify l.
+// does not modify co.
 func (co *Config) Reread() (*Config, error) {
 	next := New()
 	var err error

@@ -34,7 +34,7 @@ type fileSummary struct {
 	recordBounds
 	// StartTime is the time of the first record.
 	StartTime time.Time `json:"start_time"`
-	// UncompressedBytes is the uncompressed size, and Accounts breaks it down by account.
+	// UncompressedBytes is the uncompressed size, and BytesByAccount breaks it down by account.
 	UncompressedBytes int               `json:"bytes"`
 	BytesByAccount    map[accountID]int `json:"accounts"`
 }
@@ -107,7 +107,7 @@ func (c *fileCompressor) readNextBlock() ([]byte, error) {
 	return text, err
 }
 
-// compress writes the first block to p.compressedFirst and the remaining blocks to p.compressedRest.
+// compress writes the first block to c.compressedFirst and the remaining blocks to c.compressedRest.
 func (c *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error {
 	c.lineReader.Reset(lines)
 	c.compressedFirstBlock.Reset()

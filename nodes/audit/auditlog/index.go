@@ -38,7 +38,7 @@ type recordBounds struct {
 	// FirstPosition is the position of the first record. End is the latest timestamp of any record.
 	FirstPosition audit.Position `json:"first_position"`
 	EndTime       time.Time      `json:"end_time,omitzero"`
-	// Actions lists the account categories that appear in records or gaps. Gaps is set if there are any gap records.
+	// Actions lists the account categories that appear in records or gaps. HasGaps is set if there are any gap records.
 	Actions []audit.Action `json:"actions"`
 	HasGaps bool           `json:"has_gaps,omitempty"`
 }
@@ -58,7 +58,7 @@ func scanRecordBounds(text []byte, onLine func(line []byte, s *audit.LineScanner
 	return e
 }
 
-// extend makes e include next, which must follow it in the log.
+// extend makes b include next, which must follow it in the log.
 func (b *recordBounds) extend(next recordBounds) {
 	if next.EndTime.After(b.EndTime) {
 		b.EndTime = next.EndTime

@@ -37,7 +37,7 @@ type VoteRestrictions struct {
 	lastEntryDeadline time.Time
 }
 
-// WithPeerState returns p updated with a peer's term and last log position.
+// WithPeerState returns r updated with a peer's term and last log position.
 func (r VoteRestrictions) WithPeerState(term, lastTerm, lastIndex uint64) VoteRestrictions {
 	r.MaxTerm = max(r.MaxTerm, term)
 	if last := (logPosition{lastIndex, lastTerm}); r.lastEntry.isOlderThan(last) {

@@ -102,7 +102,6 @@ func (p *eventPump) startWatch(request *lockstepv1.StartWatch) bool {
 	return p.catchUpAndAddWatch(w)
 }
 
-// validateStart validates a request.
 func (p *eventPump) validateStart(request *lockstepv1.StartWatch) error {
 	_, isDuplicate := p.watchesByID[request.GetWatch()]
 	switch {

@@ -44,10 +44,10 @@ type Tracker struct {
 }
 
 type pathStats struct {
-	// lastRejectedRequest holds the last rejected request. A grant resets its Since field to 0.
+	// lastRejectedRequest holds the last rejected request. A grant resets its RejectedSince field to 0.
 	lastRejectedRequest engine.PolledLock
 	lastRejectedAt      engine.LogTime
-	// maxRetryInterval is the longest time between two rejections since poller.Since.
+	// maxRetryInterval is the longest time between two rejections since lastRejectedRequest.RejectedSince.
 	maxRetryInterval              time.Duration
 	windowStart                   engine.LogTime
 	currentWindow, previousWindow windowCounts

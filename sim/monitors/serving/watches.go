@@ -63,7 +63,7 @@ func (s *watchStream) observeWatchFrame(f *lockstepv1.WatchFrame) {
 				"%s sent the event at %v to a watch at %v", s.name, pos, w.deliveredThrough)
 			s.advanceWatch(w, pos, true /* wasSent */)
 		}
-		s.advanceWatch(w, toEnginePosition(f.GetEvents().GetThroughPosition()), false /* sent */)
+		s.advanceWatch(w, toEnginePosition(f.GetEvents().GetThroughPosition()), false /* wasSent */)
 	case f.GetConfirmed() != nil, f.GetUnconfirmed() != nil:
 		if !s.require(ruleOneResponsePerRequest, len(s.pendingConfirmations) > 0, "%s responded twice to a confirmation request", s.name) {
 			return

@@ -55,7 +55,7 @@ func (conn *Connector) PrintSingleClusterNotice(c *client.Client) {
 
 // dialInFederation is the fallback when --cluster is not in the configuration or does not match the
 // endpoints. It reuses the default cluster's certificates and, if necessary, looks up the addresses in
-// that cluster's routing table. On success, it updates Target. If the cluster is not in the
+// that cluster's routing table. On success, it updates ConfigOptions. If the cluster is not in the
 // federation, it returns the original error, failure.
 func (conn *Connector) dialInFederation(ctx context.Context, connections int, failure error) (*client.Client, error) {
 	misdirected := errors.Is(failure, client.ReasonWrongCluster)

@@ -49,7 +49,7 @@ type guardConfig struct {
 	// requestFD and reportFD are pipe file descriptors. They use high numbers to avoid colliding with
 	// descriptors that the command inherits.
 	requestFD, reportFD int
-	// These four fields are copied from Spec.
+	// These four fields are copied from CommandSpec.
 	childGracePeriod time.Duration
 	stopGracePeriod  time.Duration
 	killDaemons      bool

@@ -49,7 +49,6 @@ the owner whose request was rejected to break the cycle.`,
 	return cmd
 }
 
-// sessionLabels returns the labels of the sessions in deadlocks.
 func sessionLabels(deadlocks []admin.Deadlock) map[client.SessionID]string {
 	clients := map[client.SessionID]string{}
 	for _, d := range deadlocks {

@@ -182,7 +182,7 @@ func (h leaseHandle) withLease(
 ) error {
 	err := conn.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		if h.Cluster != c.Home().Name() {
-			if _, err := c.Clusters(ctx); err != nil { // discover the other clusters so that c.In can find the owner
+			if _, err := c.Clusters(ctx); err != nil { // discover the other clusters so that c.ClusterByName can find the owner
 				return err
 			}
 		}

@@ -281,7 +281,7 @@ func (su *supervisor) printBannerWhenHealthy(ctx context.Context) {
 	}
 }
 
-// allMembers returns the nodes of all clusters, in the same order as c.processes.
+// allMembers returns the nodes of all clusters, in the same order as su.processes.
 func (su *supervisor) allMembers() (all []localcluster.Member) {
 	for _, s := range su.allClusters() {
 		all = append(all, s.topology.Members...)
