@@ -52,7 +52,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	return c, nil
 }
 
-// awaitFirstConnection blocks until the first connection is established or another cluster in the federation responds.
+// awaitFirstConnection blocks until the first connection is established or another cluster in the
+// federation responds.
 func (c *Client) awaitFirstConnection(ctx context.Context) error {
 	if c.home.cfg.RequestTimeout > 0 {
 		var cancel context.CancelFunc

@@ -85,8 +85,8 @@ type Cluster struct {
 	members          []*lockstepv1.Member
 	// suspectLeaderAddr is the leader's address when a connection was last lost. See markLeaderSuspect.
 	suspectLeaderAddr string
-	// lastMembersWithLeader is the last member list received from a node that had a leader. It is kept because a removed
-	// node may report an outdated list.
+	// lastMembersWithLeader is the last member list received from a node that had a leader. It is
+	// kept because a removed node may report an outdated list.
 	lastMembersWithLeader []*lockstepv1.Member
 	linkCursor            int
 }

@@ -156,8 +156,9 @@ type Deps struct {
 	// LoadEndpoints, if not nil, returns the current node addresses, or nil if they are unknown. The client
 	// calls it when all known addresses are unreachable, in case the cluster was restored elsewhere.
 	LoadEndpoints func() []string
-	// LoadClusters, if not nil, returns other clusters that may be in the same federation. The client calls it before
-	// dialing another cluster. It also fetches routes from these clusters if Config.Cluster is unreachable.
+	// LoadClusters, if not nil, returns other clusters that may be in the same federation. The
+	// client calls it before dialing another cluster. It also fetches routes from these clusters if
+	// Config.Cluster is unreachable.
 	LoadClusters func() []ConfiguredCluster
 	// Observer, if not nil, is notified of all traffic between the client and the nodes. It is only used
 	// by this module's tests.

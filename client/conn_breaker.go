@@ -16,8 +16,9 @@ import (
 // recovery is detected quickly.
 const maxProbeBackoffStep = 5
 
-// circuitBreaker is a link's circuit breaker. When requests stall, it sends a probe, and only opens if the probe also
-// stalls. The probe is retried like any other call, so application requests are never used to test for recovery.
+// circuitBreaker is a link's circuit breaker. When requests stall, it sends a probe, and only opens
+// if the probe also stalls. The probe is retried like any other call, so application requests are
+// never used to test for recovery.
 type circuitBreaker struct {
 	requestTimeout time.Duration
 	// stalledFor is how long calls have been waiting since the last response from a leader. It sums nominal sweep
@@ -107,7 +108,8 @@ func newBreakerProbe() *breakerProbe {
 	return p
 }
 
-// onResponse implements responseHandler. There is nothing to do, because dispatchResponse has already closed the breaker.
+// onResponse implements responseHandler. There is nothing to do, because dispatchResponse has
+// already closed the breaker.
 func (*breakerProbe) onResponse(*rpcCall, *lockstepv1.NodeFrame, error) {}
 
 // onTimeout implements responseHandler.

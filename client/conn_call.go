@@ -132,7 +132,8 @@ func (c *unaryCall) onTimeout(*rpcCall) bool {
 	return true
 }
 
-// noResponseError returns the error for a caller that stops waiting. ctxErr is the cancellation cause and may be nil.
+// noResponseError returns the error for a caller that stops waiting. ctxErr is the cancellation
+// cause and may be nil.
 func (c *unaryCall) noResponseError(ctxErr error) *Error {
 	uncertain, cause := c.pendingStatus()
 	e := newUnavailableError(cause)
@@ -284,7 +285,8 @@ func (l *clusterLink) discardCallLocked(c *rpcCall) {
 	l.unsentCalls = slices.DeleteFunc(l.unsentCalls, func(w *rpcCall) bool { return w == c })
 }
 
-// deliverToSession delivers a frame to its session if that session is bound to n. It reports whether the frame was applied.
+// deliverToSession delivers a frame to its session if that session is bound to n. It reports
+// whether the frame was applied.
 func (l *clusterLink) deliverToSession(n *conn, f *lockstepv1.NodeFrame) (applied bool) {
 	id := SessionID(cmp.Or(f.GetSession(), f.GetSessionEvents().GetSession()))
 	if id == 0 || f.GetProblem() != nil {

@@ -285,8 +285,9 @@ type dialResult struct {
 	err     error
 }
 
-// connectToAnyNode dials the candidates in order, starting the next dial when one fails or after dialHedgeDelay. It returns
-// the first connection to complete the handshake. If that node is not the leader, the link switches later.
+// connectToAnyNode dials the candidates in order, starting the next dial when one fails or after
+// dialHedgeDelay. It returns the first connection to complete the handshake. If that node is not
+// the leader, the link switches later.
 //
 // A dial to a dead node can be queued for minutes, so it keeps retrying the other candidates
 // until every one has failed at least once.

@@ -14,7 +14,8 @@ import (
 const (
 	// pingDelay is how long the client waits for a pending response before pinging the node.
 	pingDelay = 100 * time.Millisecond
-	// pingIntervalWhileQueued is the ping interval while a session is queued for a lock, which can take arbitrarily long.
+	// pingIntervalWhileQueued is the ping interval while a session is queued for a lock, which can
+	// take arbitrarily long.
 	pingIntervalWhileQueued = 500 * time.Millisecond
 	// pingIntervalWhileHolding is the ping interval while a session holds locks. It leaves time to fail over
 	// before they expire.
@@ -53,7 +54,8 @@ type failureDetector struct {
 	pingAge time.Duration
 	// pingID is the ID of the ping on the heartbeat stream. It is set in detectorPingSent only.
 	pingID uint64
-	// responseWaitTime is how long a response has been outstanding. It is used to update responseLag when the next frame arrives.
+	// responseWaitTime is how long a response has been outstanding. It is used to update
+	// responseLag when the next frame arrives.
 	responseWaitTime time.Duration
 
 	// roundTrip is how long the node took to send its Welcome. If the node is wrongly declared dead,
@@ -140,7 +142,8 @@ func (l *clusterLink) tickFailureDetector(n *conn, last sweepMode, maxIdle time.
 	return false, sweepIdle
 }
 
-// awaitsResponseLocked reports whether a prompt response is outstanding. AwaitLease is excluded because it is a long poll.
+// awaitsResponseLocked reports whether a prompt response is outstanding. AwaitLease is excluded
+// because it is a long poll.
 func (c *conn) awaitsResponseLocked() bool {
 	for _, pending := range c.pendingCalls {
 		if pending.frame.GetAwaitLease() == nil {

@@ -16,8 +16,8 @@ const (
 	rttMeasureInterval = time.Minute
 	// rttSampleCount is the number of round trips measured per node. The minimum is used.
 	rttSampleCount = 3
-	// Two round-trip times are considered equal if they differ by less than rttTolerance plus 1/rttToleranceDivisor
-	// of the shorter one.
+	// Two round-trip times are considered equal if they differ by less than rttTolerance plus
+	// 1/rttToleranceDivisor of the shorter one.
 	rttTolerance        = time.Millisecond
 	rttToleranceDivisor = 5
 )

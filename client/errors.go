@@ -160,7 +160,8 @@ const (
 	// ReasonMembershipChanged means that a membership change conflicted with another one. If the error
 	// also matches [ErrOutcomeUnknown], an earlier attempt may have taken effect.
 	ReasonMembershipChanged Reason = "conflicting membership change"
-	// ReasonMoved means that the path belongs to another cluster, given by Error.OwningCluster. See Client.ClusterFor.
+	// ReasonMoved means that the path belongs to another cluster, given by Error.OwningCluster. See
+	// Client.ClusterFor.
 	ReasonMoved Reason = "the path has moved"
 	// ReasonCrossShard means that the request spans clusters or slots, or would wait indefinitely while
 	// holding a lock in another cluster.
@@ -329,8 +330,9 @@ type CompactedError struct {
 	Moved bool
 	// Locks lists all locks under the watched prefix, excluding locks in UnavailableClusters.
 	Locks []LockInfo
-	// UnavailableClusters lists the clusters that are down, if the prefix spans several clusters. The state of their locks
-	// is unknown. The watch continues without them, and yields a new snapshot when one recovers.
+	// UnavailableClusters lists the clusters that are down, if the prefix spans several clusters.
+	// The state of their locks is unknown. The watch continues without them, and yields a new
+	// snapshot when one recovers.
 	UnavailableClusters []string
 	// Position, Time and WallTime are the snapshot's log position, log time and wall-clock time. Time and
 	// WallTime are zero if the snapshot is empty.

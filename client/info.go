@@ -146,7 +146,8 @@ type SessionInfo struct {
 	// Only the leader reports these fields.
 	RequestsPerSecond float64 `json:"requests_per_second,omitempty"`
 	Address           string  `json:"address,omitempty"`
-	// IsLease is set if this describes a lease, not a session. TTL is then 0 if the lease lasts until it is released.
+	// IsLease is set if this describes a lease, not a session. TTL is then 0 if the lease lasts
+	// until it is released.
 	IsLease bool `json:"is_lease,omitempty"`
 	// NearExpiry is true if a session has missed heartbeats or a lease is about to expire. For leases, that
 	// means the last quarter of the TTL or the last minute, whichever is shorter.
@@ -318,7 +319,8 @@ type Event struct {
 	Permits       uint32    `json:"permits,omitempty"`
 	Waiter        WaiterID  `json:"waiter,omitempty"`
 	Sequence      uint64    `json:"sequence,omitempty"`
-	// ExpiresAt is the log time at which a grant or lock delay expires, or a wait times out. It is 0 if there is no limit.
+	// ExpiresAt is the log time at which a grant or lock delay expires, or a wait times out. It is
+	// 0 if there is no limit.
 	ExpiresAt LogTime   `json:"expires_at_ns,omitempty"`
 	Reason    EndReason `json:"reason,omitempty"`
 	Node      string    `json:"node,omitempty"`

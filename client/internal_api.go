@@ -152,8 +152,8 @@ func (a internalAPI) Read(
 	return routeRead(ctx, a.cluster, op, path, options, build(options.readParams()), unchangedFrame)
 }
 
-// ReadWithoutReroute is like Read, but does not retry if the path is moving between clusters. ReadAcrossClusters handles
-// those retries.
+// ReadWithoutReroute is like Read, but does not retry if the path is moving between clusters.
+// ReadAcrossClusters handles those retries.
 func (a internalAPI) ReadWithoutReroute(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, error) {

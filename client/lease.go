@@ -218,13 +218,15 @@ func newLeaseCall(op, path string) *unaryCall {
 	return q
 }
 
-// newInvalidSecretError returns the error for an invalid secret. It omits the secret, because errors end up in logs.
+// newInvalidSecretError returns the error for an invalid secret. It omits the secret, because
+// errors end up in logs.
 func newInvalidSecretError(op string) error {
 	return newInvalidError(op, "the secret must be a string of 16 to 256 bytes")
 }
 
-// sendAndUpdate sends q, updates the lease from the response, and reports whether the lease is still queued. Validity is
-// measured from the first send, which is safe because the server computed the remaining time after that.
+// sendAndUpdate sends q, updates the lease from the response, and reports whether the lease is
+// still queued. Validity is measured from the first send, which is safe because the server computed
+// the remaining time after that.
 func (l *Lease) sendAndUpdate(ctx context.Context, q *unaryCall) (isQueued bool, err error) {
 	if checkString("the secret", l.secret) != nil {
 		return false, newInvalidSecretError(q.op)

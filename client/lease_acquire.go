@@ -212,7 +212,8 @@ func (l *Lease) acquire(ctx context.Context, ticket *sendTicket, m *lockstepv1.A
 	return nil
 }
 
-// awaitGrant long-polls the server for a queued lease. When it returns, the caller should resend the acquire request.
+// awaitGrant long-polls the server for a queued lease. When it returns, the caller should resend
+// the acquire request.
 func (l *Lease) awaitGrant(ctx context.Context) {
 	c := l.cluster.Load()
 	ctx, cancel := c.withTimeout(ctx, awaitLeaseTimeout)

@@ -115,7 +115,8 @@ func (l *Lock) TryAcquire(ctx context.Context) (*Grant, error) {
 	return l.Acquire(ctx, WithWait(0))
 }
 
-// checkRequest rejects requests that are oversized, malformed or would self-deadlock. The server validates the rest.
+// checkRequest rejects requests that are oversized, malformed or would self-deadlock. The server
+// validates the rest.
 func (l *Lock) checkRequest(ctx context.Context, call *lockCall, o *lockOptions) error {
 	err := o.err
 	if err == nil {

@@ -13,7 +13,8 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// grantRecord is the session's record of a grant, shared by all of the owner's acquisitions. Guarded by Session.mu.
+// grantRecord is the session's record of a grant, shared by all of the owner's acquisitions.
+// Guarded by Session.mu.
 type grantRecord struct {
 	// session, path and owner never change and can be read without Session.mu. A conversion replaces info.
 	session *Session
@@ -96,7 +97,8 @@ func (q *holdTimeQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, _ error)
 	}
 }
 
-// onTimeout implements responseHandler. The query never times out, because the grant cannot become valid without it.
+// onTimeout implements responseHandler. The query never times out, because the grant cannot become
+// valid without it.
 func (q *holdTimeQuery) onTimeout(*rpcCall) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid
@@ -158,7 +160,8 @@ func (gr *grantRecord) newLostError(detail string) *Error {
 // grantSet holds a session's grants as of the last applied event. Guarded by Session.mu.
 type grantSet struct {
 	byLock map[grantKey]*grantRecord
-	// expiryMonitored holds the grants whose expiry must be monitored because a context or nested request depends on them.
+	// expiryMonitored holds the grants whose expiry must be monitored because a context or nested
+	// request depends on them.
 	expiryMonitored map[*grantRecord]struct{}
 	// usesByOwner counts each owner's running Acquire calls and attached handles.
 	usesByOwner ownerCounts

@@ -28,7 +28,8 @@ import (
 	"lockstep/transport/quic"
 )
 
-// startDevNode starts a single-node cluster over QUIC on loopback and writes a data directory like `lockstepd dev`.
+// startDevNode starts a single-node cluster over QUIC on loopback and writes a data directory like
+// `lockstepd dev`.
 func startDevNode(t *testing.T) (dataDir string) {
 	t.Helper()
 	dataDir, _ = startDevNodeWithCA(t)

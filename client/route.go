@@ -29,7 +29,8 @@ type routedRequest struct {
 	op, path string
 	// waitLimit is the WithWait limit. If it is 0, the request is retried for up to RequestTimeout.
 	waitLimit time.Duration
-	// pinWhileOutcomeUnknown is set if the request must not be sent to another cluster while its outcome is unknown.
+	// pinWhileOutcomeUnknown is set if the request must not be sent to another cluster while its
+	// outcome is unknown.
 	pinWhileOutcomeUnknown bool
 	// lastErr is the error from the previous attempt, or nil.
 	lastErr *Error

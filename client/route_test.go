@@ -98,8 +98,8 @@ func TestRouting_NoOverheadWithoutSharding(t *testing.T) {
 	})
 }
 
-// splitOrdersToNewCluster adds cluster b and assigns /orders to it directly. A normal move would require restarting a,
-// which would reveal the federation to its clients.
+// splitOrdersToNewCluster adds cluster b and assigns /orders to it directly. A normal move would
+// require restarting a, which would reveal the federation to its clients.
 func (f *federationFixture) splitOrdersToNewCluster() {
 	t, ctx := f.t, f.t.Context()
 	f.Clusters["b"] = clienttest.Start(t, nodestest.Config{

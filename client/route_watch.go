@@ -96,8 +96,8 @@ type routedWatch struct {
 	gapErr *CompactedError
 	// restartCount counts consecutive restarts that yielded nothing.
 	restartCount int
-	// unavailableClusters lists the clusters that source skips because they are down. stopRecoveryPoll, if not nil,
-	// stops the goroutine that waits for them to recover.
+	// unavailableClusters lists the clusters that source skips because they are down.
+	// stopRecoveryPoll, if not nil, stops the goroutine that waits for them to recover.
 	unavailableClusters []string
 	stopRecoveryPoll    context.CancelFunc
 }
@@ -304,7 +304,8 @@ type clusterWatch struct {
 // confirmRound is a confirmation request that was sent to every watched cluster.
 type confirmRound struct {
 	confirmation watchConfirmation
-	// sequenceNumbers holds the request's sequence number on each cluster, in the same order as mergedWatch.clusterWatches.
+	// sequenceNumbers holds the request's sequence number on each cluster, in the same order as
+	// mergedWatch.clusterWatches.
 	sequenceNumbers []uint64
 }
 

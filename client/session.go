@@ -246,8 +246,9 @@ func (s *Session) armValidityTimerLocked(now validity.ClockReading) {
 	})
 }
 
-// checkDeadlines performs periodic session maintenance. It returns how long the connection may be idle before the node
-// should be pinged, or 0 for no limit. rejected is non-nil if the cluster is rejecting this client.
+// checkDeadlines performs periodic session maintenance. It returns how long the connection may be
+// idle before the node should be pinged, or 0 for no limit. rejected is non-nil if the cluster is
+// rejecting this client.
 func (s *Session) checkDeadlines(now time.Time, rejected error) (maxIdle time.Duration) {
 	s.mu.Lock()
 	if s.endCause != nil {

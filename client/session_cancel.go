@@ -103,7 +103,8 @@ func (r *sessionRequest) newWithdrawnError() *Error {
 	return &Error{Op: r.op, Path: r.path, Err: ErrTimeout, Detail: "the request was withdrawn"}
 }
 
-// newAbandonedError returns the error for a request that was abandoned before a response arrived. cause may be nil.
+// newAbandonedError returns the error for a request that was abandoned before a response arrived.
+// cause may be nil.
 func newAbandonedError(op, path string, uncertain bool, problem, cause error) *Error {
 	e := newUnavailableError(problem)
 	e.Op, e.Path = op, path

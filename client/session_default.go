@@ -130,8 +130,8 @@ func (d *defaultSession) getOrOpen(ctx context.Context, c *Cluster) (*Session, e
 	return d.getOrOpenFailFast(ctx, c, func() error { return nil })
 }
 
-// getOrOpenFailFast is like getOrOpen, but fails if reject returns an error. This lets callers fail fast instead of
-// queueing behind attempts that may each take RequestTimeout.
+// getOrOpenFailFast is like getOrOpen, but fails if reject returns an error. This lets callers fail
+// fast instead of queueing behind attempts that may each take RequestTimeout.
 func (d *defaultSession) getOrOpenFailFast(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
 	if err := reject(); err != nil {
 		return nil, err

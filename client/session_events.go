@@ -9,8 +9,9 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// eventApplier applies a session's responses and events. They arrive in log order without gaps, so the session's grants
-// always match a single log position. See docs/internals/protocol.md for the rules. Guarded by Session.mu.
+// eventApplier applies a session's responses and events. They arrive in log order without gaps, so
+// the session's grants always match a single log position. See docs/internals/protocol.md for the
+// rules. Guarded by Session.mu.
 type eventApplier struct {
 	session *Session
 	// appliedThrough is the last log position applied.
@@ -145,7 +146,8 @@ func (a *eventApplier) startFetchLocked() {
 	s.link.submit(&q.rpcCall)
 }
 
-// onTimeout implements responseHandler. Grants cannot become valid without the state, so the fetch never times out.
+// onTimeout implements responseHandler. Grants cannot become valid without the state, so the fetch
+// never times out.
 func (f *stateFetch) onTimeout(*rpcCall) bool { return false }
 
 // onResponse implements responseHandler.

@@ -13,7 +13,8 @@ const (
 	// minHeartbeatBackoff is the initial backoff limit after a failed heartbeat. The limit grows up to
 	// the heartbeat interval.
 	minHeartbeatBackoff = 50 * time.Millisecond
-	// batchWindowDivisor controls batching. Heartbeats due within interval/batchWindowDivisor are sent in the same frame.
+	// batchWindowDivisor controls batching. Heartbeats due within interval/batchWindowDivisor are
+	// sent in the same frame.
 	batchWindowDivisor = 8
 )
 

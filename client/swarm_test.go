@@ -15,8 +15,9 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// TestSwarmOfClientsUnderRandomFaults runs a mix of clients under seeded random faults. It checks that every locally valid grant
-// exists on the server, that nothing leaks, and that no request takes effect twice.
+// TestSwarmOfClientsUnderRandomFaults runs a mix of clients under seeded random faults. It checks
+// that every locally valid grant exists on the server, that nothing leaks, and that no request
+// takes effect twice.
 func TestSwarmOfClientsUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {

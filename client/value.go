@@ -40,7 +40,8 @@ func (v *Version) UnmarshalText(text []byte) error {
 type Value struct {
 	Data    []byte
 	Version Version
-	// GrantToken is the token of the grant that the value is tied to (see UntilReleased), or 0 for a permanent value.
+	// GrantToken is the token of the grant that the value is tied to (see UntilReleased), or 0 for
+	// a permanent value.
 	GrantToken Token
 }
 

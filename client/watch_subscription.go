@@ -16,7 +16,8 @@ type watchScope struct {
 	isExactPath bool
 }
 
-// watchTopic groups the watches that have the same scope. It has at most two subscriptions. Guarded by watchHub.mu.
+// watchTopic groups the watches that have the same scope. It has at most two subscriptions. Guarded
+// by watchHub.mu.
 type watchTopic struct {
 	watchScope
 	watches map[*watch]struct{}
@@ -58,7 +59,8 @@ func (s *subscription) addWatch(w *watch) {
 	}
 }
 
-// tryAddWatch adds w if the subscription will deliver every event it needs, and reports whether it did. s may be nil.
+// tryAddWatch adds w if the subscription will deliver every event it needs, and reports whether it
+// did. s may be nil.
 func (s *subscription) tryAddWatch(w *watch) bool {
 	if s == nil || s.state == subscriptionListing || w.needsListing {
 		return false

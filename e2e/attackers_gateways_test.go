@@ -23,7 +23,8 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// gatewayTLSConfig returns the TLS configuration for an HTTP or Redis client. It uses the certificate in dir, if set.
+// gatewayTLSConfig returns the TLS configuration for an HTTP or Redis client. It uses the
+// certificate in dir, if set.
 func gatewayTLSConfig(dir string, protocols ...string) *tls.Config {
 	cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: protocols}
 	if dir != "" {
@@ -108,7 +109,8 @@ func (a *attackClient) floodHTTP2Frames() error {
 	select {}
 }
 
-// sendCostlyHTTPBodies sends JSON that is expensive to decode, requests the API description, and disconnects early.
+// sendCostlyHTTPBodies sends JSON that is expensive to decode, requests the API description, and
+// disconnects early.
 func (a *attackClient) sendCostlyHTTPBodies() error {
 	requests := []string{
 		formatHTTPPost("ClusterService/SetACL", `{"acl":{"passwords":[`+strings.Repeat("{},", 340_000)+"{}]}}"),

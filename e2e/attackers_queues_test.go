@@ -272,8 +272,8 @@ func (a *attackClient) floodDeadlocks() error {
 	})
 }
 
-// floodNestedDeadlockChecks blocks many nested requests on a chain while their outer owner acquires a series of locks.
-// Each grant triggers deadlock detection for all of them.
+// floodNestedDeadlockChecks blocks many nested requests on a chain while their outer owner acquires
+// a series of locks. Each grant triggers deadlock detection for all of them.
 func (a *attackClient) floodNestedDeadlockChecks() error {
 	return a.runInFloodSessions(1, func(r *floodSession) error {
 		if _, err := r.buildWaitChain(1500); err != nil {

@@ -55,7 +55,8 @@ type attackSpec struct {
 	// hasSetupPhase is set if run first acquires locks. Each attacking session must then call
 	// finishSetup.
 	hasSetupPhase bool
-	// targetsGateways is set for HTTP and Redis attacks, during which new clients must still be able to acquire locks.
+	// targetsGateways is set for HTTP and Redis attacks, during which new clients must still be
+	// able to acquire locks.
 	targetsGateways bool
 }
 
@@ -186,8 +187,8 @@ func (a *attackClient) openClient(ctx context.Context) (*client.Client, error) {
 		client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
 }
 
-// floodSessionsAndListings opens sessions and lists locks as fast as possible, reading only half of the responses. It
-// also sends large, truncated requests.
+// floodSessionsAndListings opens sessions and lists locks as fast as possible, reading only half of
+// the responses. It also sends large, truncated requests.
 func (a *attackClient) floodSessionsAndListings() error {
 	session := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
 		Secret: []byte("a secret with at least 16 bytes"), TtlNs: int64(time.Hour), GraceNs: int64(20 * time.Minute),

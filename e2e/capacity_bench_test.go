@@ -54,7 +54,8 @@ func BenchmarkCapacity(b *testing.B) {
 // cycleTiming holds a cycle's scheduled and completion times, relative to the start of the load.
 type cycleTiming struct{ scheduledAt, finishedAt time.Duration }
 
-// runCyclesAtRate runs acquire/release cycles at a fixed rate while calling meanwhile. Late cycles are not skipped.
+// runCyclesAtRate runs acquire/release cycles at a fixed rate while calling meanwhile. Late cycles
+// are not skipped.
 func runCyclesAtRate(b *testing.B, c *harness.Cluster, perSecond float64, length time.Duration, meanwhile func()) []cycleTiming {
 	b.Helper()
 	nothing := func(context.Context, *client.Grant) error { return nil }

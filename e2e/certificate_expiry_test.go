@@ -85,7 +85,8 @@ func TestSeamlessCertificateRenewal(t *testing.T) {
 	testClientsSurviveCertRenewal(t, nil /* others */)
 }
 
-// testClientsSurviveCertRenewal renews short-lived certificates while each kind of client holds a lock and waits for another.
+// testClientsSurviveCertRenewal renews short-lived certificates while each kind of client holds a
+// lock and waits for another.
 func testClientsSurviveCertRenewal(t *testing.T, others []installedClient) {
 	t.Helper()
 	c := harness.StartCluster(t, harness.Options{ServeArgs: []string{

@@ -52,7 +52,8 @@ func (f *leaseFixture) acquireLease(t *testing.T, path string, ttl time.Duration
 	return l
 }
 
-// expectCommandOutput runs a command and checks that its output matches the patterns and never calls a lease a session.
+// expectCommandOutput runs a command and checks that its output matches the patterns and never
+// calls a lease a session.
 func (f *leaseFixture) expectCommandOutput(t *testing.T, command string, want int, patterns ...string) {
 	t.Helper()
 	code, out := f.RunCLI(t, strings.Fields(command)...)

@@ -100,8 +100,8 @@ func docCodeBlockAfter(t *testing.T, page, begin string) string {
 	return code
 }
 
-// runCounterWithLeaderKill kills the leader while the application is counting. Counting pauses two-thirds of the way
-// through to wait for the kill.
+// runCounterWithLeaderKill kills the leader while the application is counting. Counting pauses
+// two-thirds of the way through to wait for the kill.
 func (s appServer) runCounterWithLeaderKill(t *testing.T, dir string) {
 	t.Helper()
 	c := harness.StartCluster(t, harness.Options{})

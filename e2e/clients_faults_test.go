@@ -25,7 +25,8 @@ func (i installedClient) testCounterWithLeaderKills(t *testing.T) {
 	runCounterWithLeaderKills(t, harness.StartCluster(t, harness.Options{}), nil, slices.Repeat([]installedClient{i}, 20), 150, 450, 750)
 }
 
-// runCounterWithLeaderKills has each client increment a counter 50 times, and kills the leader at the given counts.
+// runCounterWithLeaderKills has each client increment a counter 50 times, and kills the leader at
+// the given counts.
 func runCounterWithLeaderKills(t *testing.T, c *harness.Cluster, env []string, clients []installedClient, kills ...int) {
 	t.Helper()
 	dir, total := t.TempDir(), 50*len(clients)

@@ -50,7 +50,8 @@ func startProxy(t *testing.T, c *harness.Cluster, dir, name, config string) stri
 	return address
 }
 
-// proxiedClientEnv returns the environment for a client behind a TLS-terminating proxy. The last variable is the password.
+// proxiedClientEnv returns the environment for a client behind a TLS-terminating proxy. The last
+// variable is the password.
 func proxiedClientEnv(t *testing.T, c *harness.Cluster, address, ca string) []string {
 	t.Helper()
 	password, _, err := admin.New(c.NewClient(t)).IssuePassword(t.Context(), "web", "", admin.PasswordLimits{})

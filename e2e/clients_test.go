@@ -24,7 +24,8 @@ type installedClient struct {
 	language, interpreter, dir, fileExtension string
 }
 
-// TestPythonAndTypeScriptClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and LOCKSTEP_E2E_NODE choose other interpreters.
+// TestPythonAndTypeScriptClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and
+// LOCKSTEP_E2E_NODE choose other interpreters.
 func TestPythonAndTypeScriptClients(t *testing.T) {
 	testenv.SkipIfShort(t, "packs and installs the clients")
 	for _, program := range []string{"python3", "flit", "node", "npm"} {

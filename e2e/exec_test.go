@@ -29,7 +29,8 @@ func runWithCleanEnv(t *testing.T, c *harness.Cluster, script string, env ...str
 	return cmd.ProcessState.ExitCode(), string(text)
 }
 
-// testExecMatchesStandardTools checks that lockstep executes commands the same way as env(1), flock, nohup and sudo.
+// testExecMatchesStandardTools checks that lockstep executes commands the same way as env(1),
+// flock, nohup and sudo.
 func testExecMatchesStandardTools(t *testing.T, c *harness.Cluster) {
 	script := filepath.Join(t.TempDir(), "script")
 	harness.WriteExecutable(t, script, "echo \"$1 of $#\"; exit 3\n")

@@ -65,8 +65,8 @@ func startWaiter(t *testing.T, c *harness.Cluster, path string) (<-chan timedGra
 	return next, session.Grace()
 }
 
-// TestSuspendedClientLosesLockAndIsFenced stops a client for longer than its TTL. When the client resumes, it no longer
-// considers its grant valid, and the fence rejects its late write.
+// TestSuspendedClientLosesLockAndIsFenced stops a client for longer than its TTL. When the client
+// resumes, it no longer considers its grant valid, and the fence rejects its late write.
 func TestSuspendedClientLosesLockAndIsFenced(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	r := startFencedResource(t)

@@ -26,7 +26,8 @@ import (
 
 var nodeCPUPercent = flag.Int("node-percent", 5, "share of a core for each capped node of BenchmarkFederation, from 2")
 
-// cpuQuotaPeriod is short enough that throttling does not trigger Raft timeouts. The kernel's minimum quota is 1ms.
+// cpuQuotaPeriod is short enough that throttling does not trigger Raft timeouts. The kernel's
+// minimum quota is 1ms.
 const cpuQuotaPeriod = 50 * time.Millisecond
 
 // BenchmarkFederation measures how throughput scales with the number of clusters. On a single machine, this

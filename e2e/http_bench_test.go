@@ -96,7 +96,8 @@ func BenchmarkIdleLeases(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// measureCycleCost runs all clients for three seconds and returns server CPU microseconds per cycle and cycles per second.
+// measureCycleCost runs all clients for three seconds and returns server CPU microseconds per cycle
+// and cycles per second.
 func measureCycleCost(b *testing.B, c *harness.Cluster, cycles []func() error) (cost, rate float64) {
 	b.Helper()
 	var all errgroup.Group

@@ -49,7 +49,8 @@ exec env -i container=lockstep PATH=/usr/sbin:/usr/bin:/sbin:/bin \
   setpriv --bounding-set=-sys_module,-sys_time,-sys_boot,-syslog /lib/systemd/systemd --unit=basic.target --show-status=no
 `
 
-// exampleConfigPath is the Debian package's sample configuration, once the package has been extracted to /tmp/admin.
+// exampleConfigPath is the Debian package's sample configuration, once the package has been
+// extracted to /tmp/admin.
 const exampleConfigPath = "/tmp/admin/usr/share/doc/lockstep/examples/node.yaml"
 
 // systemdMachine is an isolated environment running systemd.

@@ -73,7 +73,8 @@ func BenchmarkMillionLocks(b *testing.B) {
 	}
 }
 
-// holdSessionLocks acquires n locks in sessions with a one-day TTL, then closes the client so that it adds no load.
+// holdSessionLocks acquires n locks in sessions with a one-day TTL, then closes the client so that
+// it adds no load.
 func holdSessionLocks(b *testing.B, c *harness.Cluster, n int) {
 	b.Helper()
 	cl := c.NewClient(b, client.WithLogger(slog.New(slog.DiscardHandler))) // it would warn about each dropped grant
@@ -107,8 +108,8 @@ func holdSessionLocks(b *testing.B, c *harness.Cluster, n int) {
 	}
 }
 
-// measureLatenciesDuring calls do repeatedly until enough concurrent requests have been measured, and returns their
-// sorted latencies.
+// measureLatenciesDuring calls do repeatedly until enough concurrent requests have been measured,
+// and returns their sorted latencies.
 func measureLatenciesDuring(b *testing.B, session *client.Session, do func()) (took []time.Duration) {
 	b.Helper()
 	var requestCount atomic.Int64

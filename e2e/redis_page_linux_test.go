@@ -15,8 +15,8 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// TestRedisMigrationGuide follows the migration guide on the cluster from the Linux guide. Each node has a network namespace, so
-// no address or port has to change.
+// TestRedisMigrationGuide follows the migration guide on the cluster from the Linux guide. Each
+// node has a network namespace, so no address or port has to change.
 func TestRedisMigrationGuide(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "follows two pages of the documentation")

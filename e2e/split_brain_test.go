@@ -95,7 +95,8 @@ func testRestartOnStaleDiskCopy(t *testing.T, c splitBrainCluster) {
 	c.replaceVictimDisk(t)
 }
 
-// testOldClusterReturnsAfterRecovery recovers the cluster from one node, then restarts the two nodes that were presumed lost.
+// testOldClusterReturnsAfterRecovery recovers the cluster from one node, then restarts the two
+// nodes that were presumed lost.
 func testOldClusterReturnsAfterRecovery(t *testing.T, c splitBrainCluster) {
 	for _, n := range c.Nodes {
 		n.Kill(t)

@@ -145,7 +145,8 @@ func (b *sqlBreakpoint) proxyConn(program net.Conn, address string, testDone <-c
 	}
 }
 
-// readPostgreSQLMessages reads messages up to one of the given types. A message has a type, a length that includes itself, and a body:
+// readPostgreSQLMessages reads messages up to one of the given types. A message has a type, a
+// length that includes itself, and a body:
 // https://www.postgresql.org/docs/15/protocol-message-formats.html.
 func readPostgreSQLMessages(r io.Reader, lastTypes string) ([]byte, error) {
 	var all bytes.Buffer

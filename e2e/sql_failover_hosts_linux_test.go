@@ -126,7 +126,8 @@ func (p *failoverPair) addRelayLink(t *testing.T, to string, hosts ...*dbHost) s
 	return address
 }
 
-// forEachRelayLink applies the relay's Cut or Join to the host's links with Lockstep and with its peer. Its writer is not affected.
+// forEachRelayLink applies the relay's Cut or Join to the host's links with Lockstep and with its
+// peer. Its writer is not affected.
 func (h *dbHost) forEachRelayLink(change func(from, to string)) {
 	for _, link := range h.relayLinks {
 		change("anybody", link)

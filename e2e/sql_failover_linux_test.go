@@ -62,7 +62,8 @@ func TestDatabaseFailoverExample(t *testing.T) {
 	cases.Wait()
 }
 
-// checkFailoverAtSteps causes one failover for each step. The new primary is killed or frozen before that step, and loses its lock.
+// checkFailoverAtSteps causes one failover for each step. The new primary is killed or frozen
+// before that step, and loses its lock.
 func (p *failoverPair) checkFailoverAtSteps(t *testing.T, steps []string, frozen bool) {
 	for _, step := range steps {
 		t.Log("before", step)

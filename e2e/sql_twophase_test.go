@@ -155,7 +155,8 @@ func (f twoPhaseFixture) recoverDuringTransfer(t *testing.T) string {
 	return k.recoverAndReadBalances(t)
 }
 
-// canLatePrepareLockRow reports whether a dead coordinator can still lock the row of an account that its successor has used.
+// canLatePrepareLockRow reports whether a dead coordinator can still lock the row of an account
+// that its successor has used.
 func (f twoPhaseFixture) canLatePrepareLockRow(t *testing.T) bool {
 	k, b := f.newBank(t), breakAtPattern(stepBeforeSecondPrepare)
 	killAtStep(t, k.startProgram(t, b, "alice", "bob", "10"), b, func() {
@@ -198,7 +199,8 @@ func (tb testBank) hasPreparedTx(t *testing.T) bool {
 	return tb.sourceSchema.queryValue(t, query) != "0" || tb.targetSchema.queryValue(t, query) != "0"
 }
 
-// recoverAndReadBalances runs recovery once all locks are free, checks that it leaves nothing behind, and returns the two balances.
+// recoverAndReadBalances runs recovery once all locks are free, checks that it leaves nothing
+// behind, and returns the two balances.
 func (tb testBank) recoverAndReadBalances(t *testing.T) string {
 	t.Helper()
 	harness.Eventually(t, "the locks to be free", func() bool {

@@ -64,8 +64,8 @@ func TestClusterTutorialOutputMatchesDocs(t *testing.T) {
 	}
 }
 
-// freeAddressPrefix returns a replacement for tutorialAddressPrefix whose ports are free. It has the same length to
-// preserve table layout.
+// freeAddressPrefix returns a replacement for tutorialAddressPrefix whose ports are free. It has
+// the same length to preserve table layout.
 func freeAddressPrefix(t *testing.T) string {
 	t.Helper()
 	for range 100 {

@@ -28,8 +28,8 @@ import (
 // upgradeSessionTTL is long enough to survive several node restarts on a busy machine.
 const upgradeSessionTTL = 30 * time.Second
 
-// raftTrailingLogs is the number of log entries that nodes keep before a snapshot. A node that has missed more gets a
-// snapshot from the leader.
+// raftTrailingLogs is the number of log entries that nodes keep before a snapshot. A node that has
+// missed more gets a snapshot from the leader.
 const raftTrailingLogs = 32
 
 // raftSnapshotThreshold is the snapshot threshold set by frequentSnapshotFlags.
@@ -81,7 +81,8 @@ func TestUpgradeUnderLoad(t *testing.T) {
 	}
 }
 
-// startHoldersAndWaiters lets two clients each hold a lock until the end of the test, while another client waits for it.
+// startHoldersAndWaiters lets two clients each hold a lock until the end of the test, while another
+// client waits for it.
 func (u *rollingUpgrade) startHoldersAndWaiters(t *testing.T) (waiters []*harness.Process) {
 	t.Helper()
 	const script = `trap "exit 0" TERM; echo "token $LOCKSTEP_TOKEN"; while :; do sleep 0.1; done`

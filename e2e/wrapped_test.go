@@ -200,7 +200,8 @@ func testIgnoredSignalsStayIgnored(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// testProcessGroupStopsGracefully stops a command whose main process exits immediately while another process is still saving state.
+// testProcessGroupStopsGracefully stops a command whose main process exits immediately while
+// another process is still saving state.
 func testProcessGroupStopsGracefully(t *testing.T, c *harness.Cluster) {
 	for name, stop := range map[string]func(p *harness.Process){
 		"lockstep alone": func(p *harness.Process) { p.Signal(t, syscall.SIGTERM) },

@@ -226,8 +226,9 @@ func (st *state) isStillAuthorized(s *session, w *waiter) bool {
 	return true
 }
 
-// recheckPermissions removes waiters that have lost their permissions, in log order, until the entry's budget is spent.
-// grantUnblocked also checks permissions, so a waiter that has not been reviewed yet cannot be wrongly granted.
+// recheckPermissions removes waiters that have lost their permissions, in log order, until the
+// entry's budget is spent. grantUnblocked also checks permissions, so a waiter that has not been
+// reviewed yet cannot be wrongly granted.
 func (e *Engine) recheckPermissions() {
 	if e.acl == nil || e.acl.permissionScan.nextID == 0 {
 		return

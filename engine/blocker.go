@@ -130,9 +130,10 @@ func (l *lock) modesAhead(k queue.Key) mode.Set {
 	return queue.ModesAhead(&l.queue.waiters, k)
 }
 
-// canGrantDespiteOwnLocks handles a request whose owner already holds l or an overlapping lock. An owner never conflicts
-// with its own grants, although it does conflict with their lock delays. If it already has the requested access,
-// it bypasses the queue, because waiting behind requests that it is blocking would deadlock.
+// canGrantDespiteOwnLocks handles a request whose owner already holds l or an overlapping lock. An
+// owner never conflicts with its own grants, although it does conflict with their lock delays. If
+// it already has the requested access, it bypasses the queue, because waiting behind requests that
+// it is blocking would deadlock.
 func (lr *lockReader) canGrantDespiteOwnLocks(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
 	others, own := lr.splitModesByOwner(l, s, w.owner)
 	if coversMode(own, m) && mode.CompatibleWithAll(m, others) {

@@ -187,8 +187,8 @@ func (v *CapacityView) MeasureTotals(r capacity.UsageReport) {
 	}
 }
 
-// MeasureTopConsumers reports the largest lock, session and namespace. It scans the view concurrently with the engine
-// so that Apply does not have to track these maximums.
+// MeasureTopConsumers reports the largest lock, session and namespace. It scans the view
+// concurrently with the engine so that Apply does not have to track these maximums.
 func (v *CapacityView) MeasureTopConsumers(r capacity.UsageReport) {
 	v.measureLocks(r)
 	v.measureSessions(r)
@@ -214,7 +214,8 @@ func (v *CapacityView) measurePrincipals(r capacity.UsageReport) {
 	}
 }
 
-// measureSharedLimit reports usage for a cluster-wide limit that is shared among principals. See entryState.checkLimit.
+// measureSharedLimit reports usage for a cluster-wide limit that is shared among principals. See
+// entryState.checkLimit.
 func (v *CapacityView) measureSharedLimit(
 	r capacity.UsageReport, l *capacity.Limit, used int, limit uint64, own func(*principalUsage) int,
 ) {

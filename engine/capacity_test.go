@@ -16,7 +16,8 @@ import (
 	"lockstep/engine/cow"
 )
 
-// newMultiTenantFixture returns an engine with an operator and several teams, each with full access to its own namespace.
+// newMultiTenantFixture returns an engine with an operator and several teams, each with full access
+// to its own namespace.
 func newMultiTenantFixture(t *testing.T) *engineFixture {
 	t.Helper()
 	tr := newEngineFixture(t, func(l *Limits) { l.Locks, l.ValueBytes, l.Sessions = 256, 4096, 4096 })

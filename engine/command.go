@@ -127,7 +127,8 @@ type Acquire struct {
 	Owner OwnerID
 	Path  string
 	Mode  Mode
-	// Permits is the number of permits requested, and TotalPermits is the semaphore size. Both are set only in Permit mode.
+	// Permits is the number of permits requested, and TotalPermits is the semaphore size. Both are
+	// set only in Permit mode.
 	Permits      uint32
 	TotalPermits uint32
 	// AdditionalLocks lists additional locks. Their paths must be unique, in ascending order, and sort after Path.

@@ -320,7 +320,8 @@ func (k nestedWaiterKey) compare(l nestedWaiterKey) int {
 	return cmp.Or(cmp.Compare(k.Session, l.Session), cmp.Compare(k.Owner, l.Owner), cmp.Compare(k.waiter, l.waiter))
 }
 
-// mayHoldLocks reports whether the owner or one of its outer owners may be holding locks that block other requests.
+// mayHoldLocks reports whether the owner or one of its outer owners may be holding locks that block
+// other requests.
 func (s *session) mayHoldLocks(owner OwnerID) bool {
 	return len(s.enclosingOwners()) > 0 || s.ownerHoldsAnyLock(owner)
 }

@@ -29,7 +29,8 @@ func (d pendingDeadlockCheck) compare(k pendingDeadlockCheck) int {
 	return cmp.Or(strings.Compare(d.principal, k.principal), cmp.Compare(d.Session, k.Session), cmp.Compare(d.Owner, k.Owner))
 }
 
-// pendingCheckOrderKey orders a principal's pending checks by their next waiter, so that new checks cannot starve old ones.
+// pendingCheckOrderKey orders a principal's pending checks by their next waiter, so that new checks
+// cannot starve old ones.
 type pendingCheckOrderKey struct {
 	pendingDeadlockCheck
 	nextWaiter WaiterID
@@ -109,7 +110,8 @@ func (st *state) nextNestedWaiter(o EnclosingOwner, from WaiterID) *waiter {
 	return nil
 }
 
-// runDeferredSearches runs deferred searches once per deferredSearchInterval. previousTime is the previous entry's log time.
+// runDeferredSearches runs deferred searches once per deferredSearchInterval. previousTime is the
+// previous entry's log time.
 func (e *Engine) runDeferredSearches(previousTime LogTime) {
 	if previousTime/deferredSearchInterval == e.logTime/deferredSearchInterval {
 		return

@@ -45,8 +45,8 @@ func (d multiPrincipalDriver) runDeferredSearches(t *testing.T) {
 	require.Equal(t, twin.e.Digest(), d.e.Digest())
 }
 
-// queueExpensiveSearches creates n nested waiters for a new principal and schedules them for a recheck. Each needs most
-// of a search budget. It returns the outer owner's session.
+// queueExpensiveSearches creates n nested waiters for a new principal and schedules them for a
+// recheck. Each needs most of a search budget. It returns the outer owner's session.
 func (d multiPrincipalDriver) queueExpensiveSearches(principal string, n int) (outer int) {
 	namespace := "/" + principal
 	d.buildWaitChain(d.openSessions(principal, 1), namespace, chainOwnersPerSession)

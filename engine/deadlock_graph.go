@@ -188,7 +188,8 @@ func (g *deadlockGraph) forEachWaitingHolder(l *lock, m Mode, yield func(to int3
 	}
 }
 
-// stepsPerHoldingWaiter is the cost of checking one waiter in deadlockDetector.waitersHoldingLocks, relative to checking one holder.
+// stepsPerHoldingWaiter is the cost of checking one waiter in deadlockDetector.waitersHoldingLocks,
+// relative to checking one holder.
 const stepsPerHoldingWaiter = 4
 
 // scanWaitersForHolders is equivalent to forEachWaitingHolder, but iterates over waiters that hold
@@ -225,8 +226,8 @@ func (g *deadlockGraph) scanWaitersForHolders(l *lock, m Mode, includesIntents b
 	}
 }
 
-// findOwnerBlockingGrant returns a grant through which owner holds l in mode m, directly or as an intent. It returns
-// nil if there is none.
+// findOwnerBlockingGrant returns a grant through which owner holds l in mode m, directly or as an
+// intent. It returns nil if there is none.
 func (g *deadlockGraph) findOwnerBlockingGrant(l *lock, m Mode, includesIntents bool, s *session, owner OwnerID) *grant {
 	if holder, held := l.grantOfOwner(s, owner); held && holder.mode == m && canCauseDeadlock(holder) {
 		return holder
@@ -288,7 +289,8 @@ func (g *deadlockGraph) complexWaitersNode(l *lock, m Mode, v *waiter) (last int
 	return last
 }
 
-// addSimpleWaiterEdges adds edges from a request in mode m to earlier simple waiters (see deadlockQueueIndex) in the given mode.
+// addSimpleWaiterEdges adds edges from a request in mode m to earlier simple waiters (see
+// deadlockQueueIndex) in the given mode.
 //
 // A simple waiter can only be blocked on this lock or its ancestors. If all of its blockers also block
 // the later request, it can be omitted. Any cycle through it then has a shortcut that includes all the

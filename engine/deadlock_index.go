@@ -115,8 +115,9 @@ func (i *deadlockQueueIndex) removeWaiter(w *waiter, path string, m Mode) {
 	}
 }
 
-// reindexAfterGrantLoss updates the indexes for an owner's waiting request after the owner loses grant g. It returns the
-// waiter if it is queued on the grant's lock or one of that lock's ancestors, and nil otherwise.
+// reindexAfterGrantLoss updates the indexes for an owner's waiting request after the owner loses
+// grant g. It returns the waiter if it is queued on the grant's lock or one of that lock's
+// ancestors, and nil otherwise.
 func (e *Engine) reindexAfterGrantLoss(s *session, path string, g *grant) *waiter {
 	if s == nil || !s.isOwnerWaiting(g.owner) {
 		return nil

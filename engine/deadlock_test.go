@@ -101,8 +101,9 @@ func (r *randomLockWorkload) randomCommand(rng *rand.Rand) Command {
 	}
 }
 
-// findDeadlockedWaiters finds deadlocked waiters by simulation rather than graph search. It repeatedly releases the
-// locks of owners that are not waiting or were revoked, and returns the waiters that remain.
+// findDeadlockedWaiters finds deadlocked waiters by simulation rather than graph search. It
+// repeatedly releases the locks of owners that are not waiting or were revoked, and returns the
+// waiters that remain.
 func (r *randomLockWorkload) findDeadlockedWaiters() (waiters []WaiterID) {
 	r.t.Helper()
 	for again := true; again; {

@@ -356,7 +356,8 @@ func (lg *logGenerator) randomRoutingCommand(t *rapid.T) Command {
 	return &SetRoutes{Request: header, Table: back}
 }
 
-// CheckTransferRange validates transfers against a stale view, so an idle range must not change once it is read-only.
+// CheckTransferRange validates transfers against a stale view, so an idle range must not change
+// once it is read-only.
 func TestProp_FrozenIdleRangeIsImmutable(t *testing.T) {
 	compared := 0
 	rapid.Check(t, func(t *rapid.T) {

@@ -31,8 +31,9 @@ func FirstToken(epoch uint64) Token { return Token(epoch) * TokensPerEpoch }
 // EpochOf returns the epoch to which a token belongs in a restored cluster.
 func EpochOf(t Token) uint64 { return uint64(t / TokensPerEpoch) }
 
-// StartEpoch advances restored state to a new epoch and returns a view of the result. The engine and its existing
-// views must not be used afterward. It returns a wrapped ErrEpochMismatch if epoch cannot follow the current epoch.
+// StartEpoch advances restored state to a new epoch and returns a view of the result. The engine
+// and its existing views must not be used afterward. It returns a wrapped ErrEpochMismatch if epoch
+// cannot follow the current epoch.
 //
 // Old sessions cannot be resumed, but keep their grants for a full TTL so that their clients have time
 // to stop. Leases are kept for at least keepLeases (at most MaxHold), because they may have been
@@ -87,8 +88,9 @@ func (e *Engine) StartEpoch(epoch uint64, keepLeases time.Duration) (*View, erro
 	return e.View(), nil
 }
 
-// AttachToFederation adds an empty routing table to restored state that has none. It must be followed by StartEpoch. The restored
-// cluster then requires activation even if its leader is not configured for the federation.
+// AttachToFederation adds an empty routing table to restored state that has none. It must be
+// followed by StartEpoch. The restored cluster then requires activation even if its leader is not
+// configured for the federation.
 func (e *Engine) AttachToFederation(name, cluster string) {
 	if e.federation == nil {
 		e.federation = &federationState{table: new(e.emptyRoutingTable(name, cluster))}

@@ -18,13 +18,15 @@ type federationState struct {
 	// table is the routing table. Its LastToken field is filled in only when an operator reads it.
 	table *routes.Table
 	drain ActiveDrain
-	// copyFences records the highest CopyValues.FencingNumber seen for each range, so that stale copies can be rejected.
+	// copyFences records the highest CopyValues.FencingNumber seen for each range, so that stale
+	// copies can be rejected.
 	copyFences []copyFence
 	// pendingCopyCount counts the CopyValues commands applied to pending ranges. See AcceptRange.
 	pendingCopyCount uint64
 }
 
-// movingRetryAfter is the RetryAfter value used during a drain. It is roughly the time needed to move an idle range.
+// movingRetryAfter is the RetryAfter value used during a drain. It is roughly the time needed to
+// move an idle range.
 const movingRetryAfter = 50 * time.Millisecond
 
 // Routes returns the routing table with LastToken unset, or nil for a standalone cluster. It returns the

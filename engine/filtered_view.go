@@ -190,9 +190,10 @@ func (v *FilteredView) LeaseExpiry(id SessionID) LogTime {
 // maxLocksForDirectScan is the largest number of locks for which visibleCountsOf scans a session directly.
 const maxLocksForDirectScan = 4
 
-// visibleCountsOf counts a session's grants and waiters on readable paths. A large session may have many hidden locks,
-// so in that case it scans all readable locks once and caches the result in seen. Small sessions are scanned
-// directly, because a full scan per page would be too slow when listing 100,000 leases.
+// visibleCountsOf counts a session's grants and waiters on readable paths. A large session may have
+// many hidden locks, so in that case it scans all readable locks once and caches the result in
+// seen. Small sessions are scanned directly, because a full scan per page would be too slow when
+// listing 100,000 leases.
 func (v *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visibleCounts) (u visibleCounts) {
 	if *seen == nil && record.grantCount+record.requestedLockCount > maxLocksForDirectScan {
 		*seen = v.allVisibleCounts()

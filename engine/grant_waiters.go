@@ -180,14 +180,17 @@ type blockedIndex struct {
 	isDirty bool
 }
 
-// blockClass holds the attributes, other than queue position, that determine whether a request is blocked on a lock.
+// blockClass holds the attributes, other than queue position, that determine whether a request is
+// blocked on a lock.
 type blockClass struct {
 	mode Mode
 	// ownModes holds the modes in which the owner holds the lock or something below it.
 	ownModes mode.Set
-	// skippableModes holds the modes of earlier waiters that this request is allowed to skip. See unskippableModes.
+	// skippableModes holds the modes of earlier waiters that this request is allowed to skip. See
+	// unskippableModes.
 	skippableModes mode.Set
-	// hasExpiredOwnGrant is set if the owner has an expired grant on the requested lock that has not been removed yet.
+	// hasExpiredOwnGrant is set if the owner has an expired grant on the requested lock that has
+	// not been removed yet.
 	hasExpiredOwnGrant bool
 	// parkedByDrain is set if a drain prevents the request from being granted. The other fields are then zero.
 	parkedByDrain bool
@@ -199,8 +202,9 @@ type blockClass struct {
 type blockedGroup struct {
 	blockClass
 	waiters cow.Tree[queue.Key, *waiter]
-	// resumeKey is the key at which to resume scanning. All earlier waiters are no longer eligible for a grant. This
-	// avoids rescanning them when many waiters time out together and are removed one at a time.
+	// resumeKey is the key at which to resume scanning. All earlier waiters are no longer eligible
+	// for a grant. This avoids rescanning them when many waiters time out together and are removed
+	// one at a time.
 	resumeKey queue.Key
 }
 

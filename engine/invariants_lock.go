@@ -130,7 +130,8 @@ func checkFloors(_ *Engine, l *lock) error {
 	return nil
 }
 
-// checkOneGrantPerOwner checks that each owner has at most one grant on a lock, and that its reentrancy count is valid.
+// checkOneGrantPerOwner checks that each owner has at most one grant on a lock, and that its
+// reentrancy count is valid.
 func checkOneGrantPerOwner(_ *Engine, l *lock) error {
 	type owner struct {
 		session SessionID

@@ -14,7 +14,8 @@ import (
 	"lockstep/engine/authz"
 )
 
-// newKeysCommand returns the nth ChangeKeys command. Its secret differs from all secrets that newLeaseCommand generates.
+// newKeysCommand returns the nth ChangeKeys command. Its secret differs from all secrets that
+// newLeaseCommand generates.
 func newKeysCommand(n int, keys ...KeyChange) *ChangeKeys {
 	c := &ChangeKeys{SecretHash: testHash(n), Principal: "p", Keys: keys}
 	c.SecretHash[30] = 1

@@ -39,8 +39,8 @@ type leaseState struct {
 type Leased struct {
 	// Session is the lease ID.
 	Session SessionID
-	// Grant is the grant for AcquireLease.Path, and AdditionalGrants holds the others in path order. Both are empty
-	// while the lease is waiting.
+	// Grant is the grant for AcquireLease.Path, and AdditionalGrants holds the others in path
+	// order. Both are empty while the lease is waiting.
 	Grant            Grant
 	AdditionalGrants []Grant
 	// HoldRemaining is the remaining TTL as of Time, or 0 if the lease has no TTL or is waiting.
@@ -157,7 +157,8 @@ func (e *Engine) indexLease(s *session) {
 	e.setClaimDeadline(s, claimBy)
 }
 
-// claimDeadlineSortOffset is larger than any log index, so claim deadlines sort after other deadlines with the same time.
+// claimDeadlineSortOffset is larger than any log index, so claim deadlines sort after other
+// deadlines with the same time.
 const claimDeadlineSortOffset = 1 << 63
 
 func (s *session) claimDeadlineKey() deadlineKey {

@@ -370,7 +370,8 @@ func (e *Engine) releaseUnknownLease(hash [32]byte, principal string) Result {
 	return e.rejectMissingLease(r)
 }
 
-// rejectMissingLease returns the rejection for a missing lease. r is the secret's receipt, or zero if there is none.
+// rejectMissingLease returns the rejection for a missing lease. r is the secret's receipt, or zero
+// if there is none.
 func (e *Engine) rejectMissingLease(r requestReceipt) Result {
 	if r.reason == ReasonLeaseEnded {
 		return e.rejectFromReceipt(r)

@@ -61,8 +61,8 @@ func TestSnapshotWithLeasesIsPinned(t *testing.T) {
 	requireGoldenSnapshot(t, "testdata/snapshot_leases", newEngineWithLeases())
 }
 
-// requireGoldenSnapshot compares a snapshot with a golden file. After changing snapshotVersion, delete the file and
-// run the test with -rewrite.
+// requireGoldenSnapshot compares a snapshot with a golden file. After changing snapshotVersion,
+// delete the file and run the test with -rewrite.
 func requireGoldenSnapshot(t *testing.T, file string, want *Engine) {
 	t.Helper()
 	if _, err := os.Stat(file); err != nil && flag.Lookup("rewrite").Value.String() == "true" {

@@ -58,7 +58,8 @@ const (
 	// MaxLocksPerRequest is the maximum number of locks per request. MaxPermits is the maximum semaphore size.
 	MaxLocksPerRequest = 64
 	MaxPermits         = 1 << 30
-	// MaxKeysPerRequest is the maximum number of keys per ChangeKeys. At most MaxLocksPerRequest of them can use KeyPut.
+	// MaxKeysPerRequest is the maximum number of keys per ChangeKeys. At most MaxLocksPerRequest of
+	// them can use KeyPut.
 	MaxKeysPerRequest = 512
 	// MaxQueueSlots is the maximum number of queues that one request can join, including ancestor locks if
 	// hierarchy is on.
@@ -71,7 +72,8 @@ const (
 	MaxAgingStep     = time.Hour
 	// MaxRules is the maximum number of paths with their own rules.
 	MaxRules = 1024
-	// MaxValuesOnHierarchyChange is the maximum number of values that a namespace can have when its hierarchy setting changes.
+	// MaxValuesOnHierarchyChange is the maximum number of values that a namespace can have when its
+	// hierarchy setting changes.
 	MaxValuesOnHierarchyChange = 4_096
 	// MaxDeadlockLinks is the maximum number of links reported per deadlock. MaxRecentDeadlocks is the size of the
 	// deadlock history.
@@ -136,7 +138,8 @@ type Limits struct {
 
 	// WorkPerEntry overrides WorkPerEntry if it is nonzero. The minimum is 8.
 	WorkPerEntry uint32
-	// DeferDeadlockSearch defers all deadlock searches to later entries, as if earlier requests had used up the budget.
+	// DeferDeadlockSearch defers all deadlock searches to later entries, as if earlier requests had
+	// used up the budget.
 	DeferDeadlockSearch bool
 }
 

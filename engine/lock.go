@@ -61,7 +61,8 @@ type lock struct {
 // waitQueue holds a lock's wait queue and lock delays.
 type waitQueue struct {
 	waiters queue.WaitQueue[*waiter]
-	// directWaiterCount is the number of waiters that requested this lock itself, rather than one of its descendants.
+	// directWaiterCount is the number of waiters that requested this lock itself, rather than one
+	// of its descendants.
 	directWaiterCount int
 	// lockDelays is ordered by start position.
 	lockDelays          cow.Tree[Position, lockDelay]
@@ -294,7 +295,8 @@ func (l *lock) infoWithoutHolders() LockInfo {
 	return info
 }
 
-// ensureMutableLock returns a writable record for path, creating it if necessary. Ancestor records must be created first.
+// ensureMutableLock returns a writable record for path, creating it if necessary. Ancestor records
+// must be created first.
 func (e *Engine) ensureMutableLock(path string) *lock {
 	if l, found := e.findLock(path); found {
 		return e.mutableLock(l)

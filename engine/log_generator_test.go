@@ -216,7 +216,8 @@ var (
 	generatedPaths = []string{"/a", "/a/b", "/a/c", "/c", "/d"}
 )
 
-// randomDeadlockingAcquire tries to generate a deadlock by having a holder request a lock that one of its waiters holds.
+// randomDeadlockingAcquire tries to generate a deadlock by having a holder request a lock that one
+// of its waiters holds.
 func (lg *logGenerator) randomDeadlockingAcquire(t *rapid.T) Command {
 	for _, waits := range lg.waiters() {
 		for _, has := range lg.grants() {

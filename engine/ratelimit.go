@@ -104,10 +104,10 @@ func (l *RateLimit) limiterID() LimiterID {
 	return LimiterID{Path: l.Path, Key: l.Key, PeriodMs: periodMillis(l.Period)}
 }
 
-// limitForKeyedRequests returns how much of a limit or quota can be in use before requests with a key are rejected.
-// End users can invent keys, so the rest is reserved for limiters without one. A smaller reserve than a
-// quarter would not be enough, because a flooded principal could already exceed its fair share of it.
-// A quota of 0 remains 0, which means that it is not set.
+// limitForKeyedRequests returns how much of a limit or quota can be in use before requests with a
+// key are rejected. End users can invent keys, so the rest is reserved for limiters without one. A
+// smaller reserve than a quarter would not be enough, because a flooded principal could already
+// exceed its fair share of it. A quota of 0 remains 0, which means that it is not set.
 func limitForKeyedRequests[N uint32 | uint64](limit N) N {
 	return max(N(uint64(limit)*3/4), min(limit, 1))
 }
@@ -247,7 +247,8 @@ func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 	return rl.finishDecision(demands, RateDecision{Queued: true, RetryAfter: poll})
 }
 
-// peekDecision returns the decision that a new request would get. Unlike a denial, it never raises a limiter's rate.
+// peekDecision returns the decision that a new request would get. Unlike a denial, it never raises
+// a limiter's rate.
 func (rl *rateLimiter) peekDecision(demands []rateLimitCharge) Result {
 	var waitTime time.Duration
 	for _, d := range demands {

@@ -8,9 +8,10 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// executeOnce executes a session command exactly once. The response is cached until the client acknowledges it, and
-// is returned to any retry with the same sequence number and body. Session and sequence number errors are not
-// cached, because they have no effect and recur for as long as their cause persists.
+// executeOnce executes a session command exactly once. The response is cached until the client
+// acknowledges it, and is returned to any retry with the same sequence number and body. Session and
+// sequence number errors are not cached, because they have no effect and recur for as long as their
+// cause persists.
 func (e *Engine) executeOnce(c Command) Result {
 	header := c.header()
 	e.buffers.encodedBytes = appendRequestIdentity(e.buffers.encodedBytes[:0], c)
@@ -61,8 +62,8 @@ func (e *Engine) dispatchWithSearchBudget(s *session, c Command) Result {
 	return result
 }
 
-// deduplicateRequest returns the writable session if the request should be executed. Otherwise, it returns a cached
-// response or a rejection.
+// deduplicateRequest returns the writable session if the request should be executed. Otherwise, it
+// returns a cached response or a rejection.
 func (e *Engine) deduplicateRequest(r *Request, fingerprint uint64) (*session, Result) {
 	s, rejection := e.findOpenSession(r.Session)
 	if rejection != nil {

@@ -16,9 +16,9 @@ import (
 	"lockstep/engine/mode"
 )
 
-// Restore creates an engine from a snapshot, reading r until EOF. The result satisfies all invariants
-// and has the same digest as the original. Errors wrap ErrNewerVersion, ErrObsoleteFormat, ErrCorrupt, ErrEpochMismatch,
-// ErrLimitsMismatch or the underlying read error.
+// Restore creates an engine from a snapshot, reading r until EOF. The result satisfies all
+// invariants and has the same digest as the original. Errors wrap ErrNewerVersion,
+// ErrObsoleteFormat, ErrCorrupt, ErrEpochMismatch, ErrLimitsMismatch or the underlying read error.
 func Restore(r io.Reader, cfg Config) (*Engine, error) {
 	s := &snapshotReader{in: bufio.NewReaderSize(r, snapshotChunkBytes)}
 	e, err := s.restore(cfg)
@@ -327,8 +327,8 @@ type snapshotReader struct {
 	in  *bufio.Reader
 	buf []byte
 	crc uint32
-	// fingerprintSum is the sum of the fingerprints of all records read so far. lastFingerprint is the fingerprint of the
-	// most recent record.
+	// fingerprintSum is the sum of the fingerprints of all records read so far. lastFingerprint is
+	// the fingerprint of the most recent record.
 	fingerprintSum  uint64
 	lastFingerprint uint64
 	err             error

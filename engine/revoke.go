@@ -84,9 +84,10 @@ func (e *Engine) ackRevocation(s *session, c *AckRevocation) Result {
 	return &Done{Position: e.position()}
 }
 
-// woundYoungerBlockers implements wound-wait for a newly queued request. It revokes conflicting grants from younger
-// owners and removes their earlier waiters, skipping owners that w may not preempt. For a semaphore,
-// it revokes only as many grants as needed, youngest first. It reports whether w is still waiting.
+// woundYoungerBlockers implements wound-wait for a newly queued request. It revokes conflicting
+// grants from younger owners and removes their earlier waiters, skipping owners that w may not
+// preempt. For a semaphore, it revokes only as many grants as needed, youngest first. It reports
+// whether w is still waiting.
 //
 // Preemption happens once, when the request is queued, and is limited by the search budget. A younger
 // owner can still get ahead later through the queue policy or its existing grants. Regular deadlock

@@ -54,8 +54,9 @@ type Rules struct {
 	Hierarchy      bool
 	Policy         QueuePolicy
 	DeadlockScheme DeadlockScheme
-	// AgingStep is how long a request must wait to gain one priority level under the Hybrid policy. Under the Deadline
-	// policy, a request that is within AgingStep of its deadline cannot be overtaken by new requests.
+	// AgingStep is how long a request must wait to gain one priority level under the Hybrid policy.
+	// Under the Deadline policy, a request that is within AgingStep of its deadline cannot be
+	// overtaken by new requests.
 	AgingStep time.Duration
 	// Seed is the seed for the Random policy.
 	Seed uint64
@@ -202,8 +203,8 @@ func (e *Engine) deleteRules(r *pathRules) {
 	cow.Delete(&e.rulesByPath, e.viewGeneration, r.path)
 }
 
-// updatePerLockRules updates per-lock rules after their namespace's rules change. They are deleted if hierarchy was
-// turned on or the namespace's rules were removed.
+// updatePerLockRules updates per-lock rules after their namespace's rules change. They are deleted
+// if hierarchy was turned on or the namespace's rules were removed.
 func (e *Engine) updatePerLockRules(namespace string, r Rules, since Position, wereRemoved bool) {
 	var below []*pathRules
 	for path, own := range cow.AllFrom(&e.rulesByPath, namespace+"/") {
@@ -223,8 +224,8 @@ func (e *Engine) updatePerLockRules(namespace string, r Rules, since Position, w
 	}
 }
 
-// valueOnlyLocks returns up to MaxValuesOnHierarchyChange+1 locks in a namespace that only store a value. locked is true if
-// it finds a lock with holders, waiters or a lock delay.
+// valueOnlyLocks returns up to MaxValuesOnHierarchyChange+1 locks in a namespace that only store a
+// value. locked is true if it finds a lock with holders, waiters or a lock delay.
 func (st *state) valueOnlyLocks(namespace string) (valued []*lock, locked bool) {
 	for _, l := range st.locksAtOrBelow(namespace, "") {
 		if len(valued) > MaxValuesOnHierarchyChange {

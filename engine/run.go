@@ -199,8 +199,9 @@ func (rs *runStore) startRun(c *StartRun) Result {
 	return &RunStarted{Run: next.run.Run, Position: rs.entry.position()}
 }
 
-// allowsAttemptAfter reports whether r may start another attempt after last. A new grant is required so that a delayed
-// duplicate cannot restart the run, and a new nonce so that the earlier caller cannot finish the new attempt.
+// allowsAttemptAfter reports whether r may start another attempt after last. A new grant is
+// required so that a delayed duplicate cannot restart the run, and a new nonce so that the earlier
+// caller cannot finish the new attempt.
 func (r *StartRun) allowsAttemptAfter(last *runAttempt) bool {
 	return r.Token != last.Token && r.NonceHash != last.nonceHash && (r.Rerun || r.Retry && last.State != RunSucceeded)
 }

@@ -42,8 +42,9 @@ type session struct {
 	// Invariant: a lease has either one waiter or some grants, which all expire together
 	// (checkLeaseWellFormed).
 	lease *leaseState
-	// longestLeaseTTL is the longest TTL that a lease has had, apart from the value in ttl. After a restore, the lease
-	// is kept at least this long. The field is in this struct because its allocation size class has spare bytes.
+	// longestLeaseTTL is the longest TTL that a lease has had, apart from the value in ttl. After a
+	// restore, the lease is kept at least this long. The field is in this struct because its
+	// allocation size class has spare bytes.
 	longestLeaseTTL time.Duration
 	// adopterID is the ID of the caller that adopted a lease, or 0 if the lease has not been adopted.
 	adopterID uint64
@@ -59,7 +60,8 @@ type session struct {
 	requestedLockCount uint32
 	// cachedBytes is the number of bytes charged against Limits.MemoryBytes for cachedResponses and waitOutcomes.
 	cachedBytes int32
-	// index indexes the session's grants and waiters. It may be shared, so use session.mutableIndex to insert into it.
+	// index indexes the session's grants and waiters. It may be shared, so use session.mutableIndex
+	// to insert into it.
 	index *sessionIndex
 	// inlineGrantToken, if nonzero, identifies a lease's only grant, which is on leaseState.path. In that case,
 	// index points to emptySessionIndex.

@@ -291,7 +291,8 @@ type ActivateCluster struct {
 	Table routes.Table
 	// OldClusterStopped confirms that the previous cluster's nodes and lock holders have permanently stopped.
 	OldClusterStopped bool
-	// NewFederation confirms that no cluster in the federation has ever served requests. This cluster then owns all paths.
+	// NewFederation confirms that no cluster in the federation has ever served requests. This
+	// cluster then owns all paths.
 	NewFederation bool
 	// Token is set by the leader from its wall clock (see MaxTokenAt), so it may differ between retries.
 	Token Token

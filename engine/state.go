@@ -56,7 +56,8 @@ type state struct {
 	waitersByID cow.Tree[WaiterID, *waiter]
 	// nestedWaiters indexes the waiters of nested sessions by outer owner. It is not encoded.
 	nestedWaiters cow.Tree[nestedWaiterKey, *waiter]
-	// lastReorderPosition is the last position at which waiters may have been reordered by a rule change or a drain.
+	// lastReorderPosition is the last position at which waiters may have been reordered by a rule
+	// change or a drain.
 	lastReorderPosition Position
 	rulesByPath         cow.Tree[string, *pathRules]
 	// orphanCreators maps each orphan to the principal that it is charged to.

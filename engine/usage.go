@@ -124,7 +124,8 @@ func (es *entryState) checkLimit(permissions *authz.PrincipalAccess, name string
 	return nil
 }
 
-// exceededLimitName is like entryState.checkLimit, but returns the name of the exceeded limit, or "" if there is none.
+// exceededLimitName is like entryState.checkLimit, but returns the name of the exceeded limit, or
+// "" if there is none.
 func exceededLimitName(permissions *authz.PrincipalAccess, name string, limit uint64, used, own int) string {
 	if !permissions.IsOperator() {
 		limit -= limit / operatorReserveDivisor

@@ -188,8 +188,9 @@ func (e *Engine) cancelCompletedRequest(s *session, response Result) Result {
 	return &Cancelled{Outcome: WasEnded, Position: e.position()}
 }
 
-// lateCancelResponse builds the Cancelled response for a completed request, listing any grants that it still holds. Those
-// grants have tokens from first to last and the given waiter ID. first is 0 if the request was never granted.
+// lateCancelResponse builds the Cancelled response for a completed request, listing any grants that
+// it still holds. Those grants have tokens from first to last and the given waiter ID. first is 0
+// if the request was never granted.
 func (e *Engine) lateCancelResponse(s *session, first, last Token, waiterID WaiterID) Result {
 	response := &Cancelled{Outcome: WasEnded, Position: e.position()}
 	if first != 0 {

@@ -242,8 +242,9 @@ func (b *waitGraphBuilder) addQueueEdges(v *waitVertex, l *lock, m Mode) {
 	}
 }
 
-// choosePrimaryBlockers chooses each vertex's primary blocker. It simulates every owner releasing its locks once its requests
-// are granted. Any vertex that is still blocked afterward is part of a deadlock or is waiting on one.
+// choosePrimaryBlockers chooses each vertex's primary blocker. It simulates every owner releasing
+// its locks once its requests are granted. Any vertex that is still blocked afterward is part of a
+// deadlock or is waiting on one.
 func (b *waitGraphBuilder) choosePrimaryBlockers() {
 	ready := slices.DeleteFunc(slices.Clone(b.vertices), func(v *waitVertex) bool { return v.unresolvedWeight > 0 })
 	for i := 0; i < len(ready); i++ {
@@ -269,7 +270,8 @@ func (b *waitGraphBuilder) choosePrimaryBlockers() {
 	b.compressQueuePaths()
 }
 
-// compressQueuePaths points each vertexQueued directly at a request, which avoids walking the same queue repeatedly.
+// compressQueuePaths points each vertexQueued directly at a request, which avoids walking the same
+// queue repeatedly.
 func (b *waitGraphBuilder) compressQueuePaths() {
 	for _, v := range b.vertices {
 		request := v

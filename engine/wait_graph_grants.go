@@ -116,8 +116,9 @@ func (b *waitGraphBuilder) oldestGrant(v *waitVertex) *grant {
 	return nil
 }
 
-// heldBelowVertex returns the vertexHeldBelow for k. A lock can have millions of descendants, so this scans only the first few
-// and links to the oldest grant among them. addOwnerEdges adds any others that could be part of a deadlock.
+// heldBelowVertex returns the vertexHeldBelow for k. A lock can have millions of descendants, so
+// this scans only the first few and links to the oldest grant among them. addOwnerEdges adds any
+// others that could be part of a deadlock.
 func (b *waitGraphBuilder) heldBelowVertex(k grantSelector) *waitVertex {
 	k.selectsDescendants = true
 	if known := b.vertexByGrants[k]; known != nil {

@@ -58,8 +58,8 @@ func formatTrees(trees []BlockingLock) string {
 	return strings.Join(locks, " ")
 }
 
-// acquireAfterOneSecond advances time by one second and requests a lock for the session's first owner. Sessions are
-// numbered from 1.
+// acquireAfterOneSecond advances time by one second and requests a lock for the session's first
+// owner. Sessions are numbered from 1.
 func (d *testDriver) acquireAfterOneSecond(session int, path string, m Mode, and ...LockRequest) {
 	d.now += LogTime(time.Second)
 	c := &Acquire{Request: d.nextHeader(session - 1), Owner: 1, Path: path, Mode: m, AdditionalLocks: and, Wait: WaitForever}

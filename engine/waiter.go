@@ -71,8 +71,8 @@ type waiter struct {
 	blockedSlot queueSlot
 	// blockClass determines which group the request belongs to in the blocking lock's index.
 	blockClass blockClass
-	// overlappingOwnGrants counts the owner's grants at or below the locks that the request queues on. These grants do
-	// not block the request.
+	// overlappingOwnGrants counts the owner's grants at or below the locks that the request queues
+	// on. These grants do not block the request.
 	//
 	// Invariant: it equals a recount by countOverlappingOwnGrants (checkWaiterQueued).
 	overlappingOwnGrants int
@@ -125,7 +125,8 @@ func (w *waiter) info(path string, ahead int) Waiter {
 type LockRequest struct {
 	Path string
 	Mode Mode
-	// Permits is the number of permits requested, and TotalPermits is the semaphore size. Both are set only in Permit mode.
+	// Permits is the number of permits requested, and TotalPermits is the semaphore size. Both are
+	// set only in Permit mode.
 	Permits      uint32
 	TotalPermits uint32
 }

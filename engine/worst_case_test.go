@@ -207,7 +207,8 @@ func (c *worstCaseState) mustAcquire(session int, owner OwnerID, w LockRequest) 
 	}).(*Granted).Grant
 }
 
-// acquireForOwners sends a request for each of n owners. acquireForOwnersFrom does the same for owners numbered from first.
+// acquireForOwners sends a request for each of n owners. acquireForOwnersFrom does the same for
+// owners numbered from first.
 func (c *worstCaseState) acquireForOwners(n int, request func(i int) Acquire) {
 	c.acquireForOwnersFrom(0, n, request)
 }
@@ -360,7 +361,8 @@ func (c *worstCaseState) applyCommand(cmd Command) ApplyResult {
 	return c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.now, Commands: []Command{cmd}}})
 }
 
-// followUpTick returns the command that the leader would propose to continue pending work, or nil if no work is due.
+// followUpTick returns the command that the leader would propose to continue pending work, or nil
+// if no work is due.
 func (c *worstCaseState) followUpTick() Command {
 	due, found := c.e.NextDeadline()
 	if paced := cow.Len(&c.e.deadlockChecks) > 0 || c.e.deadlockScan.nextID != 0 ||

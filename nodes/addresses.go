@@ -50,8 +50,9 @@ func (n *Node) probeOldAddress(ctx context.Context) error {
 	return nil
 }
 
-// confirmAdvertisedAddress runs the probes of a node whose log does not have its advertised address, until the node
-// has joined or ctx is done. It returns ErrDiskDisabled if a moved node finds its original.
+// confirmAdvertisedAddress runs the probes of a node whose log does not have its advertised
+// address, until the node has joined or ctx is done. It returns ErrDiskDisabled if a moved node
+// finds its original.
 func (n *Node) confirmAdvertisedAddress(ctx context.Context, raft *raftwire.Raft) error {
 	identityMgr := n.identity.Load()
 	stored := make(map[string]string)

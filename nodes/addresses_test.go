@@ -23,8 +23,8 @@ func startDiskCopies(c *nodestest.Cluster, names ...string) {
 	}
 }
 
-// moveNodesToNewHosts is like startDiskCopies, but stops the original nodes first and waits until the cluster has stored
-// the new addresses.
+// moveNodesToNewHosts is like startDiskCopies, but stops the original nodes first and waits until
+// the cluster has stored the new addresses.
 func moveNodesToNewHosts(c *nodestest.Cluster, names ...string) {
 	for _, name := range names {
 		c.Crash(name)

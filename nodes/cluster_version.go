@@ -16,7 +16,8 @@ const clusterVersionCheckInterval = 5 * time.Second
 // simulator use it.
 func (n *Node) SetMaxClusterVersion(v engine.ClusterVersion) { n.maxClusterVersion.Store(uint32(v)) }
 
-// clusterVersionUpgrader raises the cluster version while this node is the leader. It is not safe for concurrent use.
+// clusterVersionUpgrader raises the cluster version while this node is the leader. It is not safe
+// for concurrent use.
 type clusterVersionUpgrader struct {
 	node        *Node
 	nextCheckAt time.Time
@@ -24,7 +25,8 @@ type clusterVersionUpgrader struct {
 	lastLoggedReason string
 }
 
-// maybeRaiseVersion proposes the highest cluster version that this node supports, if all other members support it too.
+// maybeRaiseVersion proposes the highest cluster version that this node supports, if all other
+// members support it too.
 func (u *clusterVersionUpgrader) maybeRaiseVersion() {
 	n := u.node
 	current, now := n.leaderTracker.Current(), n.deps.Clocks.Mono.Now()

@@ -70,7 +70,8 @@ type Config struct {
 	StopTimeout time.Duration
 }
 
-// DefaultConfig returns the default configuration. The caller must set Node, Cluster, Epoch, ListenAddress and Address.
+// DefaultConfig returns the default configuration. The caller must set Node, Cluster, Epoch,
+// ListenAddress and Address.
 func DefaultConfig() Config {
 	return Config{
 		Config: raftwire.DefaultConfig(), EngineLimits: engine.DefaultLimits(),

@@ -31,9 +31,11 @@ var (
 	ErrDiskStillInUse = errors.New("nodes: member is still running with its original disk")
 	// ErrWouldLoseQuorum means that too few other voters are reachable to form a quorum without the member.
 	ErrWouldLoseQuorum = errors.New("nodes: the cluster would lose its quorum")
-	// ErrTooFewVoters is returned by CheckSafeToStop along with ErrWouldLoseQuorum if the cluster is too small to lose any voter.
+	// ErrTooFewVoters is returned by CheckSafeToStop along with ErrWouldLoseQuorum if the cluster
+	// is too small to lose any voter.
 	ErrTooFewVoters = errors.New("a cluster with fewer than three voters needs all of them")
-	// ErrNeededForQuorum is returned by CheckSafeToStop along with ErrWouldLoseQuorum if the cluster currently has a leader.
+	// ErrNeededForQuorum is returned by CheckSafeToStop along with ErrWouldLoseQuorum if the
+	// cluster currently has a leader.
 	ErrNeededForQuorum = errors.New("keep this node running")
 	// ErrChangeInProgress means that another membership change must finish first.
 	ErrChangeInProgress = errors.New("nodes: another membership change is in progress")

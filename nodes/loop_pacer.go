@@ -29,8 +29,8 @@ type loopPacer struct {
 	// triggers an immediate check.
 	activeInterval time.Duration
 	wakeCh         <-chan struct{}
-	// raftChangedCh is the channel that Raft.NextStateChangeCh returned one interval before the last check. If it is
-	// still open, Raft's state has not changed since then.
+	// raftChangedCh is the channel that Raft.NextStateChangeCh returned one interval before the
+	// last check. If it is still open, Raft's state has not changed since then.
 	raftChangedCh <-chan struct{}
 	// sinceIdentitySave is the time since the identity state was last saved. An idle node sleeps for the remainder
 	// of identitySaveInterval.

@@ -148,8 +148,9 @@ func (n *Node) replaceVoter(ctx context.Context, old, node, address string) (cha
 	})
 }
 
-// setMemberAddress changes a member's address. Unless force is set, it returns ErrWouldLoseQuorum if too few voters
-// are reachable at their stored addresses. This keeps a series of typos from breaking quorum.
+// setMemberAddress changes a member's address. Unless force is set, it returns ErrWouldLoseQuorum
+// if too few voters are reachable at their stored addresses. This keeps a series of typos from
+// breaking quorum.
 func (n *Node) setMemberAddress(ctx context.Context, node, address string, force bool) (changed bool, err error) {
 	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
 		if _, err := requireMember(r, node); err != nil {
@@ -193,9 +194,9 @@ func (n *Node) removeMember(ctx context.Context, node string) (changed bool, err
 	})
 }
 
-// transferLeadershipInTerm transfers leadership from one node to another. If to is empty, it picks the most up-to-date
-// reachable voter. Term 0 matches any term. After a successful transfer it returns raftwire.ErrNotLeader, and a
-// retry on the new leader is a no-op.
+// transferLeadershipInTerm transfers leadership from one node to another. If to is empty, it picks
+// the most up-to-date reachable voter. Term 0 matches any term. After a successful transfer it
+// returns raftwire.ErrNotLeader, and a retry on the new leader is a no-op.
 func (n *Node) transferLeadershipInTerm(ctx context.Context, from, to string, term uint64) (changed bool, err error) {
 	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
 		if to == n.cfg.Node || to == "" && from != n.cfg.Node {
@@ -359,8 +360,9 @@ func (n *Node) ListMembers() *lockstepv1.MemberList {
 	return list
 }
 
-// ChangeMember implements serve.MembershipManager. It runs to completion even if the client disconnects. The client may
-// retry through another node, and waiting is the only way to find out which request made the change.
+// ChangeMember implements serve.MembershipManager. It runs to completion even if the client
+// disconnects. The client may retry through another node, and waiting is the only way to find out
+// which request made the change.
 func (n *Node) ChangeMember(c *lockstepv1.ChangeMember) (changed bool, err error) {
 	ctx, cancel := n.newTimeoutContext(membershipRequestTimeout)
 	defer cancel()

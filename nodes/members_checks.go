@@ -90,8 +90,9 @@ func (n *Node) checkVoterRemovable(r *raftwire.Raft, m raftwire.Server) error {
 	return nil
 }
 
-// checkAddressChange returns an error if m is not yet reachable at its new address and the other voters cannot form a
-// quorum at their stored addresses. It dials them again, because existing connections survive address changes.
+// checkAddressChange returns an error if m is not yet reachable at its new address and the other
+// voters cannot form a quorum at their stored addresses. It dials them again, because existing
+// connections survive address changes.
 func (n *Node) checkAddressChange(ctx context.Context, r *raftwire.Raft, m raftwire.Server, address string) error {
 	if !m.IsVoter {
 		return nil
@@ -146,8 +147,8 @@ func (n *Node) removeOrStepDown(ctx context.Context, r *raftwire.Raft, node stri
 	return remove(ctx, node)
 }
 
-// transferToHealthyVoter transfers leadership to the given node, or to the most up-to-date healthy voter. It returns
-// an error even on success, because the caller has to continue on the new leader.
+// transferToHealthyVoter transfers leadership to the given node, or to the most up-to-date healthy
+// voter. It returns an error even on success, because the caller has to continue on the new leader.
 func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to string) error {
 	if to == "" {
 		var bestIndex uint64

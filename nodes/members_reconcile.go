@@ -78,8 +78,9 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 	}
 }
 
-// nextReconcileStep returns the next configuration change to make for m, or nil if there is none. committed is a recent
-// commit index. A member has caught up once it has stored all entries up to that index.
+// nextReconcileStep returns the next configuration change to make for m, or nil if there is none.
+// committed is a recent commit index. A member has caught up once it has stored all entries up to
+// that index.
 //
 // When replacing a live voter, the new member is promoted first. When replacing a dead voter, the old
 // one is removed first. This order never reduces the cluster's fault tolerance.

@@ -41,8 +41,8 @@ func (a *attacker) forgedVictimHeader() *lockstepv1.RequestHeader {
 	return &lockstepv1.RequestHeader{Session: a.victimSession, Sequence: 1000}
 }
 
-// attacksByRequestType lists the expected response to an unauthorized principal for every request type. New request
-// types must be added here.
+// attacksByRequestType lists the expected response to an unauthorized principal for every request
+// type. New request types must be added here.
 var attacksByRequestType = map[protoreflect.Name]attackCase{
 	"open_session": {func(a *attacker) *lockstepv1.ClientFrame {
 		return openSessionFrame([]byte("another secret, long enough"))

@@ -24,9 +24,10 @@ import (
 // connections.
 const memberCheckInterval = 500 * time.Millisecond
 
-// Run starts Raft and serves until ctx is canceled. It then shuts down gracefully: leadership is transferred,
-// and in-flight requests either finish or fail with an unknown outcome. Canceling with ErrSimulatedCrash skips these
-// steps. Run returns nil after a requested shutdown, and must be called only once.
+// Run starts Raft and serves until ctx is canceled. It then shuts down gracefully: leadership is
+// transferred, and in-flight requests either finish or fail with an unknown outcome. Canceling with
+// ErrSimulatedCrash skips these steps. Run returns nil after a requested shutdown, and must be
+// called only once.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.cancelLifetime()
 	// Listen first, so that no state is modified if the port is already in use.

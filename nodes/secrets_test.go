@@ -11,7 +11,8 @@ import (
 	"lockstep/transport"
 )
 
-// requestsAllowedWithoutSecret returns the requests that a connection can make on the victim's session without its secret.
+// requestsAllowedWithoutSecret returns the requests that a connection can make on the victim's
+// session without its secret.
 func requestsAllowedWithoutSecret(t *testing.T, conn transport.Conn, victim *rawClient) []string {
 	t.Helper()
 	ops, beats := nodestest.NewCaller(t, conn), nodestest.NewHeartbeatCaller(t, conn)

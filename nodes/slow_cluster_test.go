@@ -85,7 +85,8 @@ func (c *slowCluster) connectTo(t *testing.T, node string) *nodestest.Caller {
 	return nodestest.NewCaller(t, c.Connect(c.clientNetwork, node))
 }
 
-// startPeriodicCalls starts a call at every interval without waiting for the previous one. stop returns the latencies.
+// startPeriodicCalls starts a call at every interval without waiting for the previous one. stop
+// returns the latencies.
 func startPeriodicCalls(interval time.Duration, call func()) (stop func() []time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var calls sync.WaitGroup

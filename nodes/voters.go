@@ -5,8 +5,8 @@ import (
 	"lockstep/nodes/group/quorum"
 )
 
-// raftVoterClient implements quorum.VoterClient on top of this node's Raft. It is only used by a leader, so Raft is
-// always open.
+// raftVoterClient implements quorum.VoterClient on top of this node's Raft. It is only used by a
+// leader, so Raft is always open.
 type raftVoterClient struct{ node *Node }
 
 var _ quorum.VoterClient = raftVoterClient{}

@@ -39,7 +39,8 @@ type ReadMeter interface {
 	// ReserveMemory is called before the reader's buffer grows by change bytes. If it returns an error,
 	// Read returns that error. After the buffer has shrunk, it is called with a negative change.
 	ReserveMemory(change int) error
-	// OnLargeFrame is called with the length of each frame larger than LargeFrameThreshold, before its payload is read.
+	// OnLargeFrame is called with the length of each frame larger than LargeFrameThreshold, before
+	// its payload is read.
 	OnLargeFrame(length int)
 	// SetAwaitingPayload is called with true before the reader blocks on the rest of a large frame, and with false
 	// once the frame is complete.
@@ -224,7 +225,8 @@ func (f *FrameReader) releaseUnusedMemory() {
 	}
 }
 
-// maybeShrinkBuffer releases a large buffer after many consecutive small frames, or immediately if the reader has a ReadMeter.
+// maybeShrinkBuffer releases a large buffer after many consecutive small frames, or immediately if
+// the reader has a ReadMeter.
 func (f *FrameReader) maybeShrinkBuffer() {
 	if len(f.buf) > maxRetainedBuffer && f.readPos == f.writePos && (f.smallFrameCount >= smallFramesBeforeShrink || f.meter != nil) {
 		f.buf = make([]byte, readAheadSize)

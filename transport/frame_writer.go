@@ -32,7 +32,8 @@ type FrameWriter struct {
 	failed bool
 	// running is set while the task is queued or executing. It remains set after the final write.
 	running bool
-	// smallWriteCount counts consecutive writes that used a buffer larger than maxRetainedBuffer without needing it.
+	// smallWriteCount counts consecutive writes that used a buffer larger than maxRetainedBuffer
+	// without needing it.
 	smallWriteCount int
 	// onBufferedChange is called with each change in the number of bytes that are pending or being written.
 	onBufferedChange func(change int)

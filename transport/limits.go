@@ -17,9 +17,11 @@ const (
 	initialReadBufferSize = 128
 	// readAheadSize is the size to which a reader's buffer grows on a busy stream of small frames.
 	readAheadSize = 32 << 10
-	// maxUnmeteredBuffer is the largest read buffer that is not charged to the ReadMeter. Most streams never need more.
+	// maxUnmeteredBuffer is the largest read buffer that is not charged to the ReadMeter. Most
+	// streams never need more.
 	maxUnmeteredBuffer = 4 << 10
-	// LargeFrameThreshold is a frame size, in bytes, that fits a request with the largest allowed lock value and path.
+	// LargeFrameThreshold is a frame size, in bytes, that fits a request with the largest allowed
+	// lock value and path.
 	LargeFrameThreshold = 5 << 10
 	// maxRetainedBuffer is the largest buffer that is retained while unused.
 	maxRetainedBuffer = 64 << 10

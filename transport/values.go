@@ -8,11 +8,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// MaxRequestProtoValues limits the number of fields and list elements in a client request. A size limit is not enough,
-// because two bytes on the wire can decode to a 100-byte struct. The largest valid ACL has about 42,000 values.
+// MaxRequestProtoValues limits the number of fields and list elements in a client request. A size
+// limit is not enough, because two bytes on the wire can decode to a 100-byte struct. The largest
+// valid ACL has about 42,000 values.
 const MaxRequestProtoValues = 48 << 10
 
-// DecodeRequest is like DecodeMessage for untrusted input. It rejects payloads with more than MaxRequestProtoValues values.
+// DecodeRequest is like DecodeMessage for untrusted input. It rejects payloads with more than
+// MaxRequestProtoValues values.
 func DecodeRequest(payload []byte, m proto.Message) error {
 	if len(payload) > MaxRequestProtoValues && CountProtoValues(payload, m.ProtoReflect().Descriptor()) > MaxRequestProtoValues {
 		return fmt.Errorf("%w: request has more than %d fields and list elements", ErrMalformed, MaxRequestProtoValues)
@@ -20,8 +22,9 @@ func DecodeRequest(payload []byte, m proto.Message) error {
 	return DecodeMessage(payload, m)
 }
 
-// CountProtoValues returns an upper bound on the number of fields and list elements in an encoded message, including
-// nested ones. It does not allocate, and stops at malformed data. The message type must not be recursive.
+// CountProtoValues returns an upper bound on the number of fields and list elements in an encoded
+// message, including nested ones. It does not allocate, and stops at malformed data. The message
+// type must not be recursive.
 func CountProtoValues(data []byte, desc protoreflect.MessageDescriptor) (n int) {
 	for len(data) > 0 {
 		number, kind, length := protowire.ConsumeField(data)

@@ -21,8 +21,9 @@ type Route struct {
 	SourceCluster string `json:"source_cluster,omitempty"`
 	// Digest is the digest of the source cluster's copy of the range. Only operators can read it.
 	Digest uint64 `json:"-"`
-	// AcceptedVersion is the value of Version when the owner accepted the range, or 0 if the range was never moved.
-	// Activating a cluster does not change it, so it can be used to check whether a backup predates the move.
+	// AcceptedVersion is the value of Version when the owner accepted the range, or 0 if the range
+	// was never moved. Activating a cluster does not change it, so it can be used to check whether
+	// a backup predates the move.
 	AcceptedVersion uint64 `json:"-"`
 }
 

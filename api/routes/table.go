@@ -16,8 +16,8 @@ const (
 	// MaxSpreadNamespaces is the maximum number of spread namespaces.
 	MaxSpreadNamespaces = 16
 
-	// maxTableBytes ensures that a table fits in one request. entryOverheadBytes is the size allowed for the numeric
-	// fields of each route or cluster.
+	// maxTableBytes ensures that a table fits in one request. entryOverheadBytes is the size
+	// allowed for the numeric fields of each route or cluster.
 	maxTableBytes      = 768 << 10
 	entryOverheadBytes = 48
 	// maxTokenCounter keeps tokens within 53 bits.

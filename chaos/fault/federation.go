@@ -80,8 +80,9 @@ type FederationControl interface {
 // RangeMove describes a process that moves a range to the target's cluster. If Path is empty, the process
 // only activates restored clusters and syncs their routing tables.
 type RangeMove struct {
-	// Path selects the range to move, which is either "/" or the namespace that contains Path. If SlotCount is set,
-	// the range is sharded into slots and only that many are moved, including the slot that contains Path.
+	// Path selects the range to move, which is either "/" or the namespace that contains Path. If
+	// SlotCount is set, the range is sharded into slots and only that many are moved, including the
+	// slot that contains Path.
 	Path      string
 	SlotCount int
 	// Pause and Revoke are passed to the move as options.

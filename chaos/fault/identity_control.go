@@ -10,7 +10,8 @@ import (
 
 // IdentityControl swaps node disks and starts rogue processes that the cluster must reject.
 type IdentityControl interface {
-	// CopyDisk copies the current contents of a node's disk, replacing the previous copy. It requires CanSwapDisks.
+	// CopyDisk copies the current contents of a node's disk, replacing the previous copy. It
+	// requires CanSwapDisks.
 	CopyDisk(node string) error
 	// SwapDisk swaps out a stopped node's disk and saves the original. It requires CanSwapDisks.
 	SwapDisk(node string, contents DiskContents) error
@@ -27,7 +28,8 @@ type IdentityControl interface {
 	// need CanStartIntruders.
 	StartIntruder(s Intruder) error
 	RemoveIntruder(name string) error
-	// AddToRivalCluster asks an intruder's cluster to add a node from the cluster under test. It requires CanRunRivalCluster.
+	// AddToRivalCluster asks an intruder's cluster to add a node from the cluster under test. It
+	// requires CanRunRivalCluster.
 	AddToRivalCluster(ctx context.Context, intruder, node string) error
 }
 

@@ -53,8 +53,9 @@ type ACLControl interface {
 type AccessList struct {
 	Rules  []AccessRule
 	Quotas []AccessQuota
-	// RevokedPrincipal, if set, is a principal or pattern to revoke, which ends its queued requests. The revocation
-	// predates the certificates that clients are using, so they can continue.
+	// RevokedPrincipal, if set, is a principal or pattern to revoke, which ends its queued
+	// requests. The revocation predates the certificates that clients are using, so they can
+	// continue.
 	RevokedPrincipal string
 }
 

@@ -110,7 +110,8 @@ type LinkQuality struct {
 	Bandwidth int
 	// DropIdleAfter is the idle time after which a middlebox blackholes a TCP connection. Zero disables it.
 	DropIdleAfter time.Duration
-	// MaxPacketSize is the size in bytes above which packets are dropped, or 0 for no limit. It needs CanDropLargePackets.
+	// MaxPacketSize is the size in bytes above which packets are dropped, or 0 for no limit. It
+	// needs CanDropLargePackets.
 	MaxPacketSize int
 	// BlockUDP and BlockTCP drop all packets of one protocol.
 	BlockUDP, BlockTCP bool
@@ -197,7 +198,8 @@ type DiskQuality struct {
 
 // ClockControl injects clock faults.
 type ClockControl interface {
-	// SetClockRate sets the drift of a process's clocks and timers. It requires CanSkewNodeClocks or CanSkewClientClocks.
+	// SetClockRate sets the drift of a process's clocks and timers. It requires CanSkewNodeClocks
+	// or CanSkewClientClocks.
 	SetClockRate(name string, rate ClockRate) error
 	// JumpWallClock moves a process's wall clock forward, or back if d is negative. It requires CanJumpWallClock.
 	JumpWallClock(name string, d time.Duration) error
@@ -249,8 +251,9 @@ const (
 	// CommandCheckGrants makes the process check whether its grants are still valid. It is sent whenever the
 	// process resumes.
 	CommandCheckGrants ClientCommandKind = 1
-	// CommandWriteUnchecked makes the process write to the resource protected by each of its grants without checking
-	// that the grant is valid. This simulates a pause between the check and the write.
+	// CommandWriteUnchecked makes the process write to the resource protected by each of its grants
+	// without checking that the grant is valid. This simulates a pause between the check and the
+	// write.
 	CommandWriteUnchecked ClientCommandKind = 2
 )
 
@@ -325,7 +328,8 @@ const (
 	CanReportEvents
 	// CanDropIdleConns enables SetLinkQuality with DropIdleAfter.
 	CanDropIdleConns
-	// CanBlockProtocol enables SetLinkQuality with BlockUDP or BlockTCP. Processes must be able to use either transport.
+	// CanBlockProtocol enables SetLinkQuality with BlockUDP or BlockTCP. Processes must be able to
+	// use either transport.
 	CanBlockProtocol
 	// CanFederate enables all FederationControl methods.
 	CanFederate

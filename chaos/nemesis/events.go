@@ -59,7 +59,8 @@ func (t *triggerTracker) addArmedFault(f plan.Fault) {
 	t.armedFaults = append(t.armedFaults, armedFault{Fault: f})
 }
 
-// waitForTriggers blocks until the given true time or until faults are triggered, and returns the triggered faults.
+// waitForTriggers blocks until the given true time or until faults are triggered, and returns the
+// triggered faults.
 func (t *triggerTracker) waitForTriggers(ctx context.Context, target fault.ReferenceClock, until time.Duration) ([]armedFault, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

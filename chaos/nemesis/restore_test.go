@@ -16,7 +16,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// runRestoreAfterFault injects a fault followed by a restore, and returns the target calls starting with the restore.
+// runRestoreAfterFault injects a fault followed by a restore, and returns the target calls starting
+// with the restore.
 func runRestoreAfterFault(t *testing.T, firstKind string, duration time.Duration) (*fakeTarget, []string, FaultTally) {
 	t.Helper()
 	settings := largeClusterSettings()

@@ -20,8 +20,9 @@ type Outcome struct {
 	HealedSet HealedSet    `json:"healed_set"`
 	// VictimCounts counts the processes that the faults hit.
 	VictimCounts VictimCounts `json:"victims,omitempty"`
-	// UnfinishedClients lists the healed clients that did not finish in time, and LaggingNodes lists the healed nodes
-	// that did not catch up. An entry in either list is a liveness violation.
+	// UnfinishedClients lists the healed clients that did not finish in time, and LaggingNodes
+	// lists the healed nodes that did not catch up. An entry in either list is a liveness
+	// violation.
 	UnfinishedClients []string `json:"unfinished_clients,omitempty"`
 	LaggingNodes      []string `json:"lagging_nodes,omitempty"`
 	// RemainingState is the state remaining on the leader after all clients have exited. Any leftover is a

@@ -89,8 +89,8 @@ func (s Step) Acquires() []Acquire {
 	return nil
 }
 
-// HasMultiLockRequests reports whether the plan has multi-lock requests. These wait in every lock's queue and block
-// the requests behind them.
+// HasMultiLockRequests reports whether the plan has multi-lock requests. These wait in every lock's
+// queue and block the requests behind them.
 func (p Plan) HasMultiLockRequests() bool {
 	return len(ActionsOfType[*AcquireAll](p)) > 0 ||
 		slices.ContainsFunc(ActionsOfType[*Lease](p), func(a *Lease) bool { return len(a.Locks) > 1 })

@@ -40,7 +40,8 @@ type RedisProgram struct {
 	FirstKey, KeyCount, DB int
 	// MaxCommands is the maximum number of generated commands.
 	MaxCommands int
-	// Timeout is the reply timeout. PauseBeforeBatch is the delay before the main batch, for example between WATCH and MULTI.
+	// Timeout is the reply timeout. PauseBeforeBatch is the delay before the main batch, for
+	// example between WATCH and MULTI.
 	Timeout, PauseBeforeBatch time.Duration
 	// If RotateNodes is set, each command is sent to a different node. RESP3 enables the RESP3 protocol.
 	RotateNodes, RESP3 bool
@@ -60,7 +61,8 @@ const (
 
 var batchKindNames = []string{BatchPipeline: "pipeline", BatchScript: "script", BatchTransaction: "transaction"}
 
-// firstRedisProgramKey is the first key number used by programs. It is chosen to avoid the keys used by generated RedisKeys steps.
+// firstRedisProgramKey is the first key number used by programs. It is chosen to avoid the keys
+// used by generated RedisKeys steps.
 const firstRedisProgramKey = 100
 
 func (p *RedisProgram) fields() []planfield.Field {

@@ -38,7 +38,8 @@ func (g *generator) addGatewayBursts(r *rand.Rand) {
 	}
 }
 
-// newGatewayBurstFault generates a fault that loses or delays the responses to a gateway. Its requests still reach the other nodes.
+// newGatewayBurstFault generates a fault that loses or delays the responses to a gateway. Its
+// requests still reach the other nodes.
 func (g *generator) newGatewayBurstFault(r *rand.Rand) Fault {
 	s := g.plan.Settings
 	f := Fault{

@@ -24,7 +24,8 @@ func (g *generator) addRandomWorker(r *rand.Rand, w Worker, think time.Duration,
 	g.plan.Workers = append(g.plan.Workers, w)
 }
 
-// addHTTPSessionWorkers adds HTTP session workers, which compete with each other and with the rest of the workload.
+// addHTTPSessionWorkers adds HTTP session workers, which compete with each other and with the rest
+// of the workload.
 func (g *generator) addHTTPSessionWorkers(r *rand.Rand) {
 	if !g.opts.UseAllAPIs && !random.OneIn(r, httpSessionsOneIn) {
 		return
@@ -48,7 +49,8 @@ func (g *generator) addHTTPSessionWorkers(r *rand.Rand) {
 	}
 }
 
-// addRedisProgramWorkers adds workers that send random Redis commands, and a Go client that competes for the same locks.
+// addRedisProgramWorkers adds workers that send random Redis commands, and a Go client that
+// competes for the same locks.
 func (g *generator) addRedisProgramWorkers(r *rand.Rand) {
 	if !g.opts.UseAllAPIs && !random.OneIn(r, redisProgramsOneIn) {
 		return
@@ -71,8 +73,8 @@ func (g *generator) addRedisProgramWorkers(r *rand.Rand) {
 	})
 }
 
-// addSharedHandleWorkers adds workers that share a lock handle between goroutines, hold many locks under one owner,
-// and use grants after releasing them.
+// addSharedHandleWorkers adds workers that share a lock handle between goroutines, hold many locks
+// under one owner, and use grants after releasing them.
 func (g *generator) addSharedHandleWorkers(r *rand.Rand) {
 	if !g.opts.UseAllAPIs && !random.OneIn(r, sharedHandlesOneIn) {
 		return

@@ -7,7 +7,8 @@ import (
 	"lockstep/chaos/random"
 )
 
-// addEdgeCaseWorkers adds workers for rarely exercised node and client behavior. Most are included in a third of the seeds.
+// addEdgeCaseWorkers adds workers for rarely exercised node and client behavior. Most are included
+// in a third of the seeds.
 func (g *generator) addEdgeCaseWorkers(r *rand.Rand) {
 	if !g.opts.allowExtraWorkers() {
 		return
@@ -133,7 +134,8 @@ func (g *generator) addRevocationWorkers(r *rand.Rand) {
 		&Revoke{Path: path, Immediate: true})
 }
 
-// addTimedHoldWorkers adds two workers that compete for a lock with a hold limit, and extend or downgrade their grants.
+// addTimedHoldWorkers adds two workers that compete for a lock with a hold limit, and extend or
+// downgrade their grants.
 func (g *generator) addTimedHoldWorkers(r *rand.Rand) {
 	for _, name := range []string{"w64", "w65"} {
 		extends := withDefaults(new(Acquire))

@@ -20,8 +20,8 @@ const (
 	// minFaultKindsPercent is the lowest nonzero percentage of fault kinds that a plan can enable. Plans at
 	// that level also enable longTriggerKindsPercent of the long event-triggered kinds.
 	minFaultKindsPercent, longTriggerKindsPercent = 8, 35
-	// shortTriggerKindsPercent is the percentage of short event-triggered kinds (see fault.Event.IsShortOperation) that are
-	// enabled in any plan with faults.
+	// shortTriggerKindsPercent is the percentage of short event-triggered kinds (see
+	// fault.Event.IsShortOperation) that are enabled in any plan with faults.
 	shortTriggerKindsPercent = 45
 )
 
@@ -45,8 +45,9 @@ func (g *generator) scheduleFaults(r *rand.Rand) {
 	g.plan.Faults = faults
 }
 
-// appendMildFaultPhase appends a phase with many failed and reordered requests, but no crashes, to two thirds of the
-// plans. A crash would erase state leaked by an error path before the liveness and leak checks could detect it.
+// appendMildFaultPhase appends a phase with many failed and reordered requests, but no crashes, to
+// two thirds of the plans. A crash would erase state leaked by an error path before the liveness
+// and leak checks could detect it.
 func (g *generator) appendMildFaultPhase(r *rand.Rand) {
 	const length = 8 * time.Second
 	if !g.opts.allowExtraFaults() || g.opts.Duration > 0 || random.OneIn(r, 3) {
@@ -113,7 +114,8 @@ func (g *generator) addFault(at, length time.Duration, spec string) {
 	}
 }
 
-// estimateSetupTime estimates the time until the first grants, given that every client first configures every namespace.
+// estimateSetupTime estimates the time until the first grants, given that every client first
+// configures every namespace.
 func (g *generator) estimateSetupTime() time.Duration {
 	const otherRoundTrips = 16 // round trips for connecting, managing sessions and acquiring
 	entries := len(g.plan.Clients())*len(g.plan.Namespaces) + otherRoundTrips

@@ -15,8 +15,9 @@ const (
 	hotLockPath  = hotNamespace + "/a"
 )
 
-// A contentionProfile generates a specific contention pattern that random workers would rarely sustain. It returns the
-// actions for one iteration of a worker's loop. The argument a is a template that acquires hotLockPath exclusively.
+// A contentionProfile generates a specific contention pattern that random workers would rarely
+// sustain. It returns the actions for one iteration of a worker's loop. The argument a is a
+// template that acquires hotLockPath exclusively.
 type contentionProfile func(r *rand.Rand, a *Acquire) []Action
 
 var contentionProfiles = []contentionProfile{

@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// addUncontendedWriter adds a worker that writes under an uncontended lock, so that the run has something to check. It is
-// needed if few steps are likely to acquire a lock and write (or just acquire, in a plan without writes). It is
-// also needed if all locks share one tree, where a single holder could block all workers until the faults start.
+// addUncontendedWriter adds a worker that writes under an uncontended lock, so that the run has
+// something to check. It is needed if few steps are likely to acquire a lock and write (or just
+// acquire, in a plan without writes). It is also needed if all locks share one tree, where a single
+// holder could block all workers until the faults start.
 func (g *generator) addUncontendedWriter() {
 	const minUseful, entries = 3, 4
 	acquires, minTimeout := ActionsOfType[*Acquire](g.plan), entries*g.plan.Settings.commitLatency()

@@ -10,7 +10,8 @@ import (
 type HijackSession struct {
 	// VictimWorker names the worker whose session is attacked, such as "c1/w2". It may belong to any process.
 	VictimWorker string
-	// Node is the node to attack. The connection stays open until the next HijackSession, so it can span leader changes.
+	// Node is the node to attack. The connection stays open until the next HijackSession, so it can
+	// span leader changes.
 	Node string
 	// If RebindOnly is set, the step only binds the session to a new connection, using the correct secret.
 	// This simulates a delayed request from an earlier connection.

@@ -18,15 +18,17 @@ type RedisKeys struct {
 	// UseScript uses a Lua script that returns the tokens, even for a single key. The default is SET NX
 	// followed by LOCKSTEP.TOKEN.
 	UseScript bool
-	// RotateNodes sends each command to the next node. Otherwise the worker stays with a node until a command fails.
+	// RotateNodes sends each command to the next node. Otherwise the worker stays with a node until
+	// a command fails.
 	RotateNodes bool
 	// If Reacquire is set, the worker tries to reacquire the keys with the same value, like an application
 	// that uses a constant value.
 	Reacquire bool
-	// HoldFor and WriteInterval are the same as in Acquire. ExtendTo, if nonzero, replaces the TTL halfway through.
-	// Generated plans never use Forever, because a crash would leak the keys.
+	// HoldFor and WriteInterval are the same as in Acquire. ExtendTo, if nonzero, replaces the TTL
+	// halfway through. Generated plans never use Forever, because a crash would leak the keys.
 	HoldFor, WriteInterval, ExtendTo time.Duration
-	// LateWriteDelay is a pause after HoldFor. The worker then writes once more, even if the keys are no longer valid.
+	// LateWriteDelay is a pause after HoldFor. The worker then writes once more, even if the keys
+	// are no longer valid.
 	LateWriteDelay time.Duration
 	// LetExpire lets the keys expire instead of deleting them.
 	LetExpire bool

@@ -36,8 +36,9 @@ type Lease struct {
 	ResendRequests bool
 }
 
-// AdoptLease adopts a lease handed over by another worker, uses it for HoldFor, and releases it. It also attempts a
-// second adoption to simulate duplicate job delivery. A lease without a TTL is extended instead of adopted.
+// AdoptLease adopts a lease handed over by another worker, uses it for HoldFor, and releases it. It
+// also attempts a second adoption to simulate duplicate job delivery. A lease without a TTL is
+// extended instead of adopted.
 type AdoptLease struct {
 	// TTL replaces the lease's remaining time. If it is zero, the lease's own TTL is used.
 	TTL     time.Duration

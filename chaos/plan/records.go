@@ -27,7 +27,8 @@ type TakeRatePermits struct {
 // RunOnce runs the job at Path unless a run with the same ID has already started.
 type RunOnce struct {
 	Path string
-	// RunIDInterval is how often the workers move to a new run ID. RunIDLag selects the ID that was current that many intervals ago.
+	// RunIDInterval is how often the workers move to a new run ID. RunIDLag selects the ID that was
+	// current that many intervals ago.
 	RunIDInterval time.Duration
 	RunIDLag      int
 	// If HasCronSchedule is set, the job has a cron schedule and its run IDs are timestamps in various formats.
@@ -38,7 +39,8 @@ type RunOnce struct {
 	// RetryFailedRun, ForceRerun and Retention are the options of package once.
 	RetryFailedRun, ForceRerun bool
 	Retention                  time.Duration
-	// DeleteRunRecord makes the step delete the run record and list the remaining records instead of running the job.
+	// DeleteRunRecord makes the step delete the run record and list the remaining records instead
+	// of running the job.
 	DeleteRunRecord bool
 }
 

@@ -45,7 +45,8 @@ type Settings struct {
 	// ShortTimeouts adds a timeout to all reads. Some reads, lease extensions and lease releases time out
 	// within a few round trips.
 	ShortTimeouts bool
-	// FinalAPICheck enables a final check that every API works through every healed node. Only the simulator supports it.
+	// FinalAPICheck enables a final check that every API works through every healed node. Only the
+	// simulator supports it.
 	FinalAPICheck bool
 	// Latency is the one-way delay, and Jitter is the maximum random delay added to it. Bandwidth is in
 	// bytes per second in each direction, or 0 for unlimited.
@@ -71,7 +72,8 @@ type Settings struct {
 	MutexDelayPPM int
 	MutexDelay    time.Duration
 
-	// HeartbeatTimeout is the Raft heartbeat timeout. ElectionTimeoutPercent and LeaderLeasePercent are percentages of it.
+	// HeartbeatTimeout is the Raft heartbeat timeout. ElectionTimeoutPercent and LeaderLeasePercent
+	// are percentages of it.
 	HeartbeatTimeout                           time.Duration
 	ElectionTimeoutPercent, LeaderLeasePercent int
 	CommitTimeout                              time.Duration

@@ -86,8 +86,8 @@ type Acquire struct {
 type AcquireBurst struct {
 	Path string
 	Mode Mode
-	// RequestCount is the number of requests. They cycle through owner IDs 1 to OwnerCount, or use unique owners if
-	// OwnerCount is zero.
+	// RequestCount is the number of requests. They cycle through owner IDs 1 to OwnerCount, or use
+	// unique owners if OwnerCount is zero.
 	RequestCount, OwnerCount int
 	// HoldFor is the minimum time to hold each lock.
 	HoldFor time.Duration
@@ -102,7 +102,8 @@ type AcquireBurst struct {
 	CloseSession bool
 	// RisingPriorities assigns increasing priorities to the requests.
 	RisingPriorities bool
-	// ShareHandle sends every request twice through a single shared lock handle. It overrides OwnerCount and DistinctLocks.
+	// ShareHandle sends every request twice through a single shared lock handle. It overrides
+	// OwnerCount and DistinctLocks.
 	ShareHandle bool
 }
 
@@ -127,8 +128,9 @@ type ReadValue struct {
 	Path string
 	// MaxStaleness is the maximum staleness of the read. See List.MaxStaleness.
 	MaxStaleness time.Duration
-	// If CacheStaleness is nonzero, the read goes through a cache with that staleness limit. If SyncCache is set, the
-	// cache is synced first. If ViaCacheList is set, the value is read with the cache's List method.
+	// If CacheStaleness is nonzero, the read goes through a cache with that staleness limit. If
+	// SyncCache is set, the cache is synced first. If ViaCacheList is set, the value is read with
+	// the cache's List method.
 	CacheStaleness          time.Duration
 	SyncCache, ViaCacheList bool
 	// GuardTTL, if nonzero, makes the read use a guarded cache and sets the TTL of the cache's lease.
@@ -152,7 +154,8 @@ type Validate struct{}
 type List struct {
 	Kind   ListKind
 	Prefix string
-	// MaxStaleness is the maximum staleness of the listing. Zero requests a linearizable read, and Forever accepts data of any age.
+	// MaxStaleness is the maximum staleness of the listing. Zero requests a linearizable read, and
+	// Forever accepts data of any age.
 	MaxStaleness time.Duration
 	// PageSize is the number of items fetched at a time; 0 means the client's default.
 	PageSize int
@@ -162,8 +165,8 @@ type List struct {
 type Watch struct {
 	WatchID int
 	Prefix  string
-	// ExactPath excludes descendants. WithInitialState requests the current state before any events. Resume continues
-	// from the last position seen under this ID.
+	// ExactPath excludes descendants. WithInitialState requests the current state before any
+	// events. Resume continues from the last position seen under this ID.
 	ExactPath, WithInitialState, Resume bool
 	// DelayPerEvent is how long the consumer takes to process each event.
 	DelayPerEvent time.Duration

@@ -47,7 +47,8 @@ const (
 	APILockHandle ClientAPI = 1
 	// APIDoFunc acquires the lock with client.Do.
 	APIDoFunc ClientAPI = 2
-	// APIClientAcquire acquires the lock with client.Client.Acquire, which handles routing and sessions automatically.
+	// APIClientAcquire acquires the lock with client.Client.Acquire, which handles routing and
+	// sessions automatically.
 	APIClientAcquire ClientAPI = 3
 )
 

@@ -84,7 +84,8 @@ func (m *machine) kill(reason string) {
 	m.cluster.recordLifecycle(m.name, history.ProcessCrashed, reason)
 }
 
-// killWithoutRecording kills the process during teardown without recording an event. The caller must hold cluster.mu.
+// killWithoutRecording kills the process during teardown without recording an event. The caller
+// must hold cluster.mu.
 func (m *machine) killWithoutRecording() {
 	if m.childProcess != nil {
 		m.detachProcess().Kill()

@@ -78,7 +78,8 @@ func (cl *Cluster) lockstepdArgs(n *nodeMachine) []string {
 	)...)
 }
 
-// Small segments let a short run exercise log rotation. minFreeDiskSpace effectively disables the free space check.
+// Small segments let a short run exercise log rotation. minFreeDiskSpace effectively disables the
+// free space check.
 const logSegmentSize, minFreeDiskSpace = "64KiB", "1MiB"
 
 // handleExit handles a process exit that was not caused by kill. The caller must hold cluster.mu.

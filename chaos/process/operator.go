@@ -63,7 +63,8 @@ func (cl *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
 	}
 }
 
-// deleteOriginalDisk deletes the node's original disk, making the current one permanent. The caller must hold cluster.mu.
+// deleteOriginalDisk deletes the node's original disk, making the current one permanent. The caller
+// must hold cluster.mu.
 func (n *nodeMachine) deleteOriginalDisk() error {
 	if _, err := os.Stat(n.dataDir() + originalDirSuffix); err != nil {
 		return nil //nolint:nilerr // already lost

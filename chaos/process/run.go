@@ -104,9 +104,9 @@ func (cl *Cluster) hadUnexpectedExit() bool {
 	return len(cl.unexpectedExits) > 0
 }
 
-// waitUntilSettled waits up to LivenessTimeout for the core clients to finish, the core nodes to catch up, and other
-// clients' state to be cleaned up. It counts polls instead of elapsed time, so that a busy machine
-// does not cause a false liveness failure.
+// waitUntilSettled waits up to LivenessTimeout for the core clients to finish, the core nodes to
+// catch up, and other clients' state to be cleaned up. It counts polls instead of elapsed time, so
+// that a busy machine does not cause a false liveness failure.
 func (cl *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome) error {
 	cl.mu.Lock()
 	cl.faultsHealed = true

@@ -90,7 +90,8 @@ func (cl *Cluster) Leader() string {
 	return ""
 }
 
-// findLeaderLocked returns the node that most recently served as leader in the latest term. The caller must hold cl.mu.
+// findLeaderLocked returns the node that most recently served as leader in the latest term. The
+// caller must hold cl.mu.
 func (cl *Cluster) findLeaderLocked() *nodeMachine {
 	var leader *nodeMachine
 	for _, n := range cl.nodes {

@@ -22,7 +22,8 @@ const (
 	StreamVictims Stream = 16
 	// StreamHealedSet selects the nodes and clients to heal at the end of a run.
 	StreamHealedSet Stream = 17
-	// StreamClients seeds client processes. The stream number is the process index times 2^16, plus its incarnation.
+	// StreamClients seeds client processes. The stream number is the process index times 2^16, plus
+	// its incarnation.
 	StreamClients Stream = 18
 	// StreamNodes seeds nodes. The stream number is computed in the same way as for StreamClients.
 	StreamNodes Stream = 19

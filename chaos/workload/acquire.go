@@ -121,8 +121,9 @@ func (r acquireRequest) acquireOptions() (options []client.LockOption) {
 	return options
 }
 
-// nestedAcquireOptions returns lock options that nest the request under the owner's most recent grant, if any. That
-// grant may belong to another worker, so the request can race with its release and with other nested requests.
+// nestedAcquireOptions returns lock options that nest the request under the owner's most recent
+// grant, if any. That grant may belong to another worker, so the request can race with its release
+// and with other nested requests.
 func (w *worker) nestedAcquireOptions(req acquireRequest, owner client.OwnerID) []client.LockOption {
 	for _, tracked := range slices.Backward(w.validityTracker.listGrants()) {
 		if g := tracked.grant; w.sharedHandle == nil && g.Session() == req.session && g.Owner() == owner && g.Held() {
@@ -204,7 +205,8 @@ func (w *worker) recordAndTrackGrant(op uint64, req acquireRequest, g *client.Gr
 	return tracked
 }
 
-// recordGrantReturn records a successful result, or an unknown outcome if the same owner has since converted the grant.
+// recordGrantReturn records a successful result, or an unknown outcome if the same owner has since
+// converted the grant.
 func (w *worker) recordGrantReturn(op uint64, g *client.Grant, mode client.Mode) {
 	state := g.State()
 	r := history.Return{
@@ -269,8 +271,8 @@ func (w *worker) runMidHoldActions(ctx context.Context, req acquireRequest, trac
 	}
 }
 
-// extendGrant extends a grant's hold limit. It ignores errors, because the oracles check the recorded traffic and the
-// resulting validity.
+// extendGrant extends a grant's hold limit. It ignores errors, because the oracles check the
+// recorded traffic and the resulting validity.
 func (w *worker) extendGrant(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
 	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()

@@ -80,8 +80,8 @@ func (w *worker) acquireLockSet(ctx context.Context, req acquireRequest, request
 	return set
 }
 
-// recordLockSetReturn records the result of a successful multi-lock request. If any grant has since been converted,
-// it records an unknown outcome instead.
+// recordLockSetReturn records the result of a successful multi-lock request. If any grant has since
+// been converted, it records an unknown outcome instead.
 func (w *worker) recordLockSetReturn(op uint64, grants *client.Grants, requests []acquireRequest) {
 	r := history.Return{Outcome: history.OutcomeOK, Session: uint64(grants.Session().ID())}
 	var additional []history.TokenAndFloor

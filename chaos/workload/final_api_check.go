@@ -80,8 +80,9 @@ func exclusiveLock(path string) []plan.LockRequest {
 	return []plan.LockRequest{{Path: path, Mode: plan.ModeExclusive}}
 }
 
-// checkWithdrawOnDisconnect disconnects a queued caller that has no secret and checks that the lock becomes available. It
-// retries until that happens, because only the gateway can withdraw the request and it makes a single attempt.
+// checkWithdrawOnDisconnect disconnects a queued caller that has no secret and checks that the lock
+// becomes available. It retries until that happens, because only the gateway can withdraw the
+// request and it makes a single attempt.
 func (w *worker) checkWithdrawOnDisconnect(ctx context.Context) {
 	locks := exclusiveLock("/hang-up")
 	for detectDelay := time.Second; ; detectDelay = 3 * time.Second {

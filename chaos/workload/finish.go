@@ -63,7 +63,8 @@ func (w *worker) reacquireLocks(ctx context.Context) {
 	slot.endSession(ctx, w.name)
 }
 
-// semaphoreSizes returns the size of each semaphore that the worker uses, so that reacquireLocks can acquire all permits.
+// semaphoreSizes returns the size of each semaphore that the worker uses, so that reacquireLocks
+// can acquire all permits.
 func (w *worker) semaphoreSizes() map[string]int {
 	sizeByPath := map[string]int{}
 	for _, s := range w.spec.Steps {

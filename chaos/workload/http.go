@@ -18,9 +18,11 @@ import (
 )
 
 const (
-	// httpAttemptTimeout is the timeout for most HTTP requests. When it expires, the caller retries on the next node.
+	// httpAttemptTimeout is the timeout for most HTTP requests. When it expires, the caller retries
+	// on the next node.
 	httpAttemptTimeout = 2 * time.Second
-	// longHTTPAttemptTimeout is the timeout for the remaining HTTP requests. It tests that gateways keep a waiting lease in the queue.
+	// longHTTPAttemptTimeout is the timeout for the remaining HTTP requests. It tests that gateways
+	// keep a waiting lease in the queue.
 	longHTTPAttemptTimeout = 12 * time.Second
 	httpRetryDelay         = 100 * time.Millisecond
 	// httpCallNumberBase keeps HTTP call numbers from colliding with the Go client's.
@@ -41,8 +43,8 @@ type httpClient struct {
 	sendsTimeoutHeader bool
 	// nodeIndex selects the node for the next request.
 	nodeIndex atomic.Int64
-	// activeBursts counts the GatewayBurst steps in progress. While it is nonzero, requests use longHTTPAttemptTimeout and
-	// go to the same node until that node fails.
+	// activeBursts counts the GatewayBurst steps in progress. While it is nonzero, requests use
+	// longHTTPAttemptTimeout and go to the same node until that node fails.
 	activeBursts atomic.Int32
 	// lastSessionID is the ID of the most recently opened session.
 	lastSessionID atomic.Uint64

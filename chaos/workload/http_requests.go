@@ -172,7 +172,8 @@ func (s *httpSession) sendForgedRequest(ctx context.Context) {
 	s.recordOutcome(op, history.OpStealSession, err)
 }
 
-// followEvents keeps a Follow stream open until ctx is done. Each stream is recorded as one operation in the history.
+// followEvents keeps a Follow stream open until ctx is done. Each stream is recorded as one
+// operation in the history.
 func (s *httpSession) followEvents(ctx context.Context) {
 	c := s.sessionCallRecord(history.OpFollowSession)
 	c.Worker += ".follower"

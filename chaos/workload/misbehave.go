@@ -13,8 +13,9 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// misbehavingClient sends well-formed requests that a correct client never would. The reference model checks the responses.
-// It opens its session over HTTP, because the monitors expect native sessions to follow the client rules.
+// misbehavingClient sends well-formed requests that a correct client never would. The reference
+// model checks the responses. It opens its session over HTTP, because the monitors expect native
+// sessions to follow the client rules.
 type misbehavingClient struct {
 	*httpSession
 	lockPath, targetNode string

@@ -305,7 +305,8 @@ func (p *clientProcess) sleep(ctx context.Context, d time.Duration) bool {
 	return p.sleepOrWake(ctx, d, nil, nil)
 }
 
-// sleepOrWake waits for d on the process's clock. It returns false if ctx is done first, or one of the channels is closed.
+// sleepOrWake waits for d on the process's clock. It returns false if ctx is done first, or one of
+// the channels is closed.
 func (p *clientProcess) sleepOrWake(ctx context.Context, d time.Duration, wake1, wake2 <-chan struct{}) bool {
 	if d <= 0 {
 		return true

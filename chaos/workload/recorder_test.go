@@ -60,7 +60,8 @@ func (r *orderedRecorder) RecordAt(at time.Duration, e history.Event) {
 	r.lines = append(r.lines, history.Line{At: at, Event: e})
 }
 
-// OnApply implements replica.ApplySink. It records each entry on first application, before its effects are visible.
+// OnApply implements replica.ApplySink. It records each entry on first application, before its
+// effects are visible.
 func (r *orderedRecorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

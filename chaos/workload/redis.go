@@ -47,8 +47,9 @@ func (w *worker) ensureRedisClient() bool {
 	return w.redisClient != nil
 }
 
-// sendPipeline pipelines commands and returns the replies received. It first sets the connection name to op. The name
-// appears in each logged request's label, which lets the oracles match log entries to the operation.
+// sendPipeline pipelines commands and returns the replies received. It first sets the connection
+// name to op. The name appears in each logged request's label, which lets the oracles match log
+// entries to the operation.
 func (r *redisClient) sendPipeline(ctx context.Context, op uint64, options redisOptions, commands ...[]string) ([]history.RedisReply,
 	error,
 ) {

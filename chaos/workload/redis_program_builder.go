@@ -28,11 +28,13 @@ var (
 		"SET key value", "SETNX key value", "GETSET key value", "PERSIST key", "MSET key value other value", "MSETNX key value other value",
 	}
 	noTTLProbeTemplates = []string{"PTTL key", "PTTL key", "PEXPIRE key ms XX", "PEXPIRE key ms NX", "PEXPIRE key 1 GT", "PEXPIRE key 9000 LT"}
-	// lastCommandTemplates are used at the end of a program, because a new key must not be modified after its token has been read.
+	// lastCommandTemplates are used at the end of a program, because a new key must not be modified
+	// after its token has been read.
 	lastCommandTemplates = []string{"LOCKSTEP.TOKEN key", "LOCKSTEP.TOKEN key value", "TTL key"}
 )
 
-// acquireKeyTemplate is often used as a program's first command, because most commands have no effect on a missing key.
+// acquireKeyTemplate is often used as a program's first command, because most commands have no
+// effect on a missing key.
 const acquireKeyTemplate = "SET key value NX PX 2500"
 
 // redisProgramBuilder generates the commands of a program step.

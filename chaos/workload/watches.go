@@ -131,8 +131,8 @@ func (w *worker) stopWatch(id int) bool {
 const (
 	// watchTriggerPath is the lock that verifyWatchesDeliver acquires to trigger watches on "/".
 	watchTriggerPath = "/watched"
-	// watchEventTimeout is how long verifyWatchesDeliver waits for an event before acquiring again. The first grant may
-	// fall into a gap in the watch history.
+	// watchEventTimeout is how long verifyWatchesDeliver waits for an event before acquiring again.
+	// The first grant may fall into a gap in the watch history.
 	watchEventTimeout = 5 * time.Second
 )
 

@@ -42,7 +42,8 @@ type worker struct {
 
 const (
 	maxWatchesPerWorker = 8
-	// maxKeptGrants is the maximum number of acquisitions that a worker keeps across steps. The oldest is released first.
+	// maxKeptGrants is the maximum number of acquisitions that a worker keeps across steps. The
+	// oldest is released first.
 	maxKeptGrants = 3
 )
 

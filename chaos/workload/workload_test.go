@@ -13,7 +13,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// TestAllStepTypesInHealthyCluster runs every step, and every way to acquire and end a grant, in a healthy cluster.
+// TestAllStepTypesInHealthyCluster runs every step, and every way to acquire and end a grant, in a
+// healthy cluster.
 func TestAllStepTypesInHealthyCluster(t *testing.T) {
 	withPlanText(t, `
 		plan 2
@@ -178,8 +179,8 @@ func TestProcessRestartsAfterCrashStep(t *testing.T) {
 	})
 }
 
-// TestRandomWorkloadsKeepMutualExclusion runs generated workloads with and without leader crashes. They must finish
-// without violating mutual exclusion.
+// TestRandomWorkloadsKeepMutualExclusion runs generated workloads with and without leader crashes.
+// They must finish without violating mutual exclusion.
 func TestRandomWorkloadsKeepMutualExclusion(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -51,7 +51,8 @@ type clientAPI interface {
 	) (*lockstepv1.NodeFrame, error)
 	// ClearValue clears a lock's value. It chooses a session in the same way as WriteAtOwner.
 	ClearValue(ctx context.Context, path string) error
-	// OwningCluster returns the cluster that owns a prefix. For "/" and a spread namespace, that is the home cluster.
+	// OwningCluster returns the cluster that owns a prefix. For "/" and a spread namespace, that is
+	// the home cluster.
 	OwningCluster(ctx context.Context, prefix string) (*client.Cluster, error)
 
 	// InitCluster, Status, Backup and DiagnosticReport use dedicated connections.

@@ -46,7 +46,8 @@ type ruleOptions struct {
 	err error
 }
 
-// newNonzeroRule returns a Rule that calls set. It rejects zero values, because the protocol treats them as "no change".
+// newNonzeroRule returns a Rule that calls set. It rejects zero values, because the protocol treats
+// them as "no change".
 func newNonzeroRule[T comparable](name string, value T, set func(*lockstepv1.SetRules)) Rule {
 	return func(o *ruleOptions) {
 		var zero T

@@ -78,7 +78,8 @@ type Status struct {
 	SlowWrite time.Duration `json:"slow_write_ns,omitempty"`
 	// DiskFreeBytes is the free space on the data disk in bytes, or nil if unknown.
 	DiskFreeBytes *uint64 `json:"disk_free_bytes,omitempty"`
-	// AuditRecordsLost is the number of dropped audit records. It is only set if records were dropped in the last day.
+	// AuditRecordsLost is the number of dropped audit records. It is only set if records were
+	// dropped in the last day.
 	AuditRecordsLost uint64 `json:"audit_records_lost,omitempty"`
 	// PeerLatencies lists the round-trip times to the other voters. HeartbeatTimeout is how long the node
 	// waits for the leader before starting an election.

@@ -33,7 +33,8 @@ type Usage struct {
 	BusiestAddress string `json:"busiest_address,omitempty"`
 }
 
-// OrphanedResource is a lock, lock delay, value, set of rules or rate limiter that outlives the session that created it.
+// OrphanedResource is a lock, lock delay, value, set of rules or rate limiter that outlives the
+// session that created it.
 type OrphanedResource struct {
 	Path string     `json:"path"`
 	Kind OrphanKind `json:"kind"`
@@ -59,7 +60,8 @@ const (
 	OrphanedValue OrphanKind = 3
 	// OrphanedRules is a set of namespace or lock rules.
 	OrphanedRules OrphanKind = 4
-	// OrphanedLimiter is a rate limiter that has not refilled yet. Listing it requires [PermissionAdmin] on its path.
+	// OrphanedLimiter is a rate limiter that has not refilled yet. Listing it requires
+	// [PermissionAdmin] on its path.
 	OrphanedLimiter OrphanKind = 5
 )
 

@@ -75,7 +75,8 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 	}
 }
 
-// enterOnCluster makes one attempt on a single cluster. The barrier cannot move while any participant holds its lock.
+// enterOnCluster makes one attempt on a single cluster. The barrier cannot move while any
+// participant holds its lock.
 func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c *client.Cluster, s *client.Session) error {
 	acquire := clientapi.Of(c).Acquire
 	if s != nil {

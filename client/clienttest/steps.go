@@ -17,7 +17,8 @@ const stepDuration = 10 * time.Millisecond
 // Fault is a failure that [InjectAtEachStep] injects.
 type Fault string
 
-// The faults injected by InjectAtEachStep. The holder is expected to keep its locks through FaultKillLeader and FaultLoseMessage.
+// The faults injected by InjectAtEachStep. The holder is expected to keep its locks through
+// FaultKillLeader and FaultLoseMessage.
 const (
 	FaultKillHolder   Fault = "holder killed"
 	FaultFreezeHolder Fault = "holder frozen"

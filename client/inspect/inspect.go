@@ -25,8 +25,9 @@ type clusterResponse[R clientapi.ReadResponse] struct {
 	response R
 }
 
-// readAcrossClusters reads from every cluster that owns paths under prefix, and returns responses that include each path
-// exactly once. It calls fetch for each cluster. isOnly is true if only one cluster is involved.
+// readAcrossClusters reads from every cluster that owns paths under prefix, and returns responses
+// that include each path exactly once. It calls fetch for each cluster. isOnly is true if only one
+// cluster is involved.
 func readAcrossClusters[R clientapi.ReadResponse](
 	ctx context.Context, t client.Target, op, prefix string, opts []client.ReadOption,
 	fetch func(ctx context.Context, from *client.Cluster, isOnly bool) (R, error),

@@ -16,8 +16,8 @@ import (
 
 const (
 	gateLockName = ".gate"
-	// defaultNameWaitTimeout is how long to wait for a member name to become free. It allows for a session with the
-	// default TTL to expire, plus a leader change.
+	// defaultNameWaitTimeout is how long to wait for a member name to become free. It allows for a
+	// session with the default TTL to expire, plus a leader change.
 	defaultNameWaitTimeout = 20 * time.Second
 	// initialGateWaitTimeout is how long a member initially waits for the group's gate lock before checking why
 	// it is blocked.

@@ -66,7 +66,8 @@ func Do(ctx context.Context, c *client.Client, path, id string, job Job, opts ..
 	return runUnderLock(ctx, c, path, status, job, opts, func() error { return nil })
 }
 
-// runUnderLock runs the job unless status shows a success. Once it holds the lock, it calls onGrant, which can prevent the run.
+// runUnderLock runs the job unless status shows a success. Once it holds the lock, it calls
+// onGrant, which can prevent the run.
 func runUnderLock(ctx context.Context, c *client.Client, path string, status Status, job Job, opts []Option, onGrant func() error) (bool,
 	error,
 ) {

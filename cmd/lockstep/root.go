@@ -22,7 +22,8 @@ import (
 	"lockstep/cmd/lockstep/internal/lockcmd"
 )
 
-// runCommandLine executes the command line. It returns the exit code, and the signal that should terminate this process, or 0.
+// runCommandLine executes the command line. It returns the exit code, and the signal that should
+// terminate this process, or 0.
 func runCommandLine(args []string, stdout, stderr io.Writer) (code int, exitSignal syscall.Signal) {
 	out := cli.Output{Stdout: stdout, Stderr: stderr}
 	root := rootCommand(out)

@@ -38,8 +38,9 @@ var errUnusableDataDir = errors.New("the data directory cannot be used")
 
 var errOldClusterRunning = errors.New("nodes of the old cluster are still running")
 
-// The operator passes oldClusterStoppedFlag to confirm that the old cluster is stopped, because restore and recover cannot
-// verify that. In a federation, the flag is passed to "lockstep routes activate" instead.
+// The operator passes oldClusterStoppedFlag to confirm that the old cluster is stopped, because
+// restore and recover cannot verify that. In a federation, the flag is passed to
+// "lockstep routes activate" instead.
 const (
 	oldClusterStoppedFlag  = "old-cluster-stopped"
 	oldClusterStoppedUsage = "confirm that the old nodes are permanently stopped and their lock holders have exited"

@@ -113,7 +113,8 @@ func checkFilesAndPorts(s *nodeconfig.Settings) error {
 	return errors.Join(append(problems, checkFreeSpace(s))...)
 }
 
-// checkDataDirIdentity returns an error if the data directory belongs to another node or its identity is unreadable.
+// checkDataDirIdentity returns an error if the data directory belongs to another node or its
+// identity is unreadable.
 func checkDataDirIdentity(s *nodeconfig.Settings) error {
 	stored, err := disk.ReadIdentity(s.DataDir)
 	switch {

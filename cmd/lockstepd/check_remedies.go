@@ -20,7 +20,8 @@ import (
 	"lockstep/internal/prose"
 )
 
-// isClearedBySystemd reports whether the check is running as the service and path is in a directory that systemd clears.
+// isClearedBySystemd reports whether the check is running as the service and path is in a directory
+// that systemd clears.
 func isClearedBySystemd(path string) bool {
 	return os.Getenv(checkAsServiceEnvVar) != "" && isUnderAnyDir(path, "/tmp", "/var/tmp", "/run", "/dev/shm")
 }

@@ -13,7 +13,8 @@ import (
 const (
 	// minHeapGoalBytes keeps a busy node with little data from collecting garbage many times a second.
 	minHeapGoalBytes = 64 << 20
-	// goMinHeapBytes is Go's own minimum heap size. See https://go.dev/doc/gc-guide#GOGC, which also defines the heap goal.
+	// goMinHeapBytes is Go's own minimum heap size. See https://go.dev/doc/gc-guide#GOGC, which
+	// also defines the heap goal.
 	goMinHeapBytes = 4 << 20
 	// minGCPercent is how much a large heap may grow between collections. Large heaps consist mostly of
 	// long-lived locks, so Go's default of 100 would double the memory used per lock.
@@ -27,8 +28,9 @@ const (
 
 // tuneGC configures the garbage collector. GOMEMLIMIT and GOGC override these settings.
 //
-// Loading a snapshot creates little garbage, so regular collections are disabled at startup. They resume once
-// loading returns false or the node has allocated maxAllocBeforeFirstGC bytes. The memory limit applies throughout.
+// Loading a snapshot creates little garbage, so regular collections are disabled at startup. They
+// resume once loading returns false or the node has allocated maxAllocBeforeFirstGC bytes. The
+// memory limit applies throughout.
 func tuneGC(loading func() bool) {
 	debug.SetMemoryLimit(softHeapLimit())
 	if os.Getenv("GOGC") != "" {
@@ -45,8 +47,8 @@ func tuneGC(loading func() bool) {
 	}()
 }
 
-// enforceMinHeapGoal raises the GC percentage above minGCPercent if the heap goal would otherwise be below minHeapGoalBytes.
-// It runs again after each collection.
+// enforceMinHeapGoal raises the GC percentage above minGCPercent if the heap goal would otherwise
+// be below minHeapGoalBytes. It runs again after each collection.
 func enforceMinHeapGoal() {
 	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/scan/globals:bytes"}}
 	metrics.Read(s)

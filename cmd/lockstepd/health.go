@@ -86,7 +86,8 @@ waiting for its peers.`,
 	return cmd
 }
 
-// pollAdminEndpoint retries queryAdminEndpoint until it succeeds or wait has elapsed. timeout applies to each attempt.
+// pollAdminEndpoint retries queryAdminEndpoint until it succeeds or wait has elapsed. timeout
+// applies to each attempt.
 func pollAdminEndpoint(ctx context.Context, admin nodeconfig.Admin, path string, timeout, wait time.Duration) (string, error) {
 	for deadline := time.Now().Add(wait); ; {
 		attempt, cancel := context.WithTimeout(ctx, timeout)

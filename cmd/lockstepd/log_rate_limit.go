@@ -18,8 +18,9 @@ const (
 	maxTrackedLogMessages = 1000
 )
 
-// rateLimitedLogHandler rate limits log messages, because clients and unauthenticated peers can trigger some of them at
-// will. The next line logged includes the number of suppressed repeats. Debug messages are not limited.
+// rateLimitedLogHandler rate limits log messages, because clients and unauthenticated peers can
+// trigger some of them at will. The next line logged includes the number of suppressed repeats.
+// Debug messages are not limited.
 type rateLimitedLogHandler struct {
 	slog.Handler
 	limiter *logRateLimiter

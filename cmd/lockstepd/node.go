@@ -196,7 +196,8 @@ func hasRaftState(stores raftwire.Stores) bool {
 	return err != nil || len(snapshots) > 0
 }
 
-// newBackupScheduler returns the node's backup schedule. File names include the node ID, so nodes can share a directory.
+// newBackupScheduler returns the node's backup schedule. File names include the node ID, so nodes
+// can share a directory.
 func newBackupScheduler(
 	s *nodeconfig.Settings, node *nodes.Node, nodeMetrics *metrics.Metrics, logger *slog.Logger,
 ) *backupfiles.Scheduler {

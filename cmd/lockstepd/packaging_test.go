@@ -38,7 +38,8 @@ func readPackagingFile(t *testing.T, name string) string {
 	return string(data)
 }
 
-// requireValidCommandLine checks that lockstepd supports the command and its flags, and returns the configuration file path.
+// requireValidCommandLine checks that lockstepd supports the command and its flags, and returns the
+// configuration file path.
 func requireValidCommandLine(t *testing.T, line []string) string {
 	t.Helper()
 	require.Equal(t, "/usr/bin/lockstepd", line[0])

@@ -70,7 +70,8 @@ func runScenarioOnNodes(t *testing.T, nodes int, body func(*scenario)) {
 
 func (s *scenario) useCluster(c *harness.Cluster) { s.cluster, s.observerClient = c, c.NewClient(s.T) }
 
-// openClient starts a driver and connects a client up front, so that startup time does not count against wait limits.
+// openClient starts a driver and connects a client up front, so that startup time does not count
+// against wait limits.
 func (s *scenario) openClient(options string, env ...string) Client {
 	s.Helper()
 	c := s.openColdClient(options, env...)

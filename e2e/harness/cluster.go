@@ -45,7 +45,8 @@ type Options struct {
 	NodeCount int
 	// UseRelay sends all traffic to each node through a relay.
 	UseRelay bool
-	// SeparateIPs gives each node its own IP address, so that the relay or a firewall can partition it. It needs Linux.
+	// SeparateIPs gives each node its own IP address, so that the relay or a firewall can partition
+	// it. It needs Linux.
 	SeparateIPs bool
 	// EnableRedis enables the Redis listener, with and without TLS. Unauthenticated clients act as
 	// localcluster.ClientPrincipal.
@@ -230,8 +231,8 @@ func FreeAddress(t testing.TB) string {
 	return ""
 }
 
-// SeparateIPAddress returns a free address on a separate loopback IP for the server with the given index. The relay identifies the
-// server by its IP address.
+// SeparateIPAddress returns a free address on a separate loopback IP for the server with the given
+// index. The relay identifies the server by its IP address.
 func SeparateIPAddress(t testing.TB, r *relay.Relay, name string, number int) netip.AddrPort {
 	t.Helper()
 	ip := netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + number)})

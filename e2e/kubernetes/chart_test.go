@@ -224,7 +224,8 @@ func testCertificateRenewal(t *testing.T, r *helmRelease) {
 	w.requireResumesAfterOutage()
 }
 
-// externalCertsScript creates Secrets in cert-manager's layout: ca.crt is the root CA, and tls.crt includes the intermediate.
+// externalCertsScript creates Secrets in cert-manager's layout: ca.crt is the root CA, and tls.crt
+// includes the intermediate.
 const externalCertsScript = `
 issue() { openssl req -x509 -config /dev/null -newkey ec:curve -nodes -days 90 -subj /CN=$1 -keyout $1.key -out $1.crt "${@:2}"; }
 openssl ecparam -name prime256v1 -out curve

@@ -23,8 +23,9 @@ const (
 	scriptTimeout = 6 * time.Minute
 )
 
-// scriptPrelude is prepended to every script. It emulates `kubectl exec` and `kubectl logs`, which need a real kubelet.
-// Helm and kubectl run at low priority so that they do not starve the nodes of CPU.
+// scriptPrelude is prepended to every script. It emulates `kubectl exec` and `kubectl logs`, which
+// need a real kubelet. Helm and kubectl run at low priority so that they do not starve the nodes of
+// CPU.
 const scriptPrelude = `
 pod_of() { kubectl get pod --selector "app.kubernetes.io/component=${1##*-}" --output 'jsonpath={.items[0].metadata.name}'; }
 kubectl() {
@@ -40,7 +41,8 @@ machine_of() { kubectl get pod "$1" --output 'jsonpath={.spec.nodeName}'; }
 volume_of() { echo "$LOCKSTEP_E2E_KUBERNETES/volumes/$(kubectl get pvc "$1" --output 'jsonpath={.metadata.uid}')"; }
 `
 
-// helmRelease is a chart installation with dedicated machines and a namespace that enforces the "restricted" standard.
+// helmRelease is a chart installation with dedicated machines and a namespace that enforces the
+// "restricted" standard.
 type helmRelease struct {
 	t         *testing.T
 	namespace string

@@ -13,7 +13,8 @@ import (
 	"lockstep/client"
 )
 
-// lockWorkload runs three clients with default settings. One holds a lock throughout, and two increment a counter under another lock.
+// lockWorkload runs three clients with default settings. One holds a lock throughout, and two
+// increment a counter under another lock.
 type lockWorkload struct {
 	release      *helmRelease
 	holderClient *client.Client
@@ -62,7 +63,8 @@ func startWorkload(r *helmRelease) *lockWorkload {
 	return w
 }
 
-// incrementCounter adds one to the counter. It fails if an acknowledged update was lost or the token did not increase.
+// incrementCounter adds one to the counter. It fails if an acknowledged update was lost or the
+// token did not increase.
 func (w *lockWorkload) incrementCounter(c *client.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -101,7 +103,8 @@ func (w *lockWorkload) requireLockNeverLost() {
 	t.Logf("%d increments, at most %v apart", w.ackedIncrements, w.longestGap.Round(time.Millisecond))
 }
 
-// requireResumesAfterOutage checks that an existing client sees the same count and gets a higher token after an outage.
+// requireResumesAfterOutage checks that an existing client sees the same count and gets a higher
+// token after an outage.
 func (w *lockWorkload) requireResumesAfterOutage() {
 	t := w.release.t
 	t.Helper()

@@ -18,7 +18,8 @@ const (
 	MaxNoteBytes = 256
 
 	passwordIDDigits = 12
-	// unmatchableNetwork is a network that matches no clients. It is needed because an empty list allows every address.
+	// unmatchableNetwork is a network that matches no clients. It is needed because an empty list
+	// allows every address.
 	unmatchableNetwork = "0.0.0.0/32"
 	// maxUnixSeconds is the end of the year 9999, the latest time that can be encoded as JSON.
 	maxUnixSeconds = 253402300799
@@ -153,8 +154,8 @@ func isNetworkCovered(network string, list []string) bool {
 	})
 }
 
-// HasOnlyCompletePasswords reports whether every password is a complete entry rather than an update. This must be true
-// for a stored list.
+// HasOnlyCompletePasswords reports whether every password is a complete entry rather than an
+// update. This must be true for a stored list.
 func (ac *ACL) HasOnlyCompletePasswords() bool {
 	return !slices.ContainsFunc(ac.Passwords, func(p Password) bool { return !p.hasHash() })
 }

@@ -59,8 +59,9 @@ func (ac *ACL) NamespaceQuota(namespace string) Quota {
 	}
 }
 
-// PrincipalQuota returns the effective quota for a principal. Each limit comes from the most specific quota that sets
-// it, with exact names taking precedence over patterns and longer patterns over shorter ones.
+// PrincipalQuota returns the effective quota for a principal. Each limit comes from the most
+// specific quota that sets it, with exact names taking precedence over patterns and longer patterns
+// over shorter ones.
 func (ac *ACL) PrincipalQuota(principal string) Quota {
 	quota := Quota{Principal: principal}
 	if ac == nil || len(ac.Quotas) == 0 {

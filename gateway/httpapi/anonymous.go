@@ -9,7 +9,8 @@ import (
 	"lockstep/transport/certs"
 )
 
-// anonymousBytesPerCostUnit is the number of bytes that an unauthenticated client may send per unit of authn.ResponseCost.
+// anonymousBytesPerCostUnit is the number of bytes that an unauthenticated client may send per unit
+// of authn.ResponseCost.
 const anonymousBytesPerCostUnit = 2 << 10
 
 // respondToAnonymous responds to an unauthenticated request. It keeps the connection open when possible,
@@ -34,8 +35,9 @@ func respondToAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Respo
 	})
 }
 
-// isReusableAfterAnonymous reports whether the connection can serve another user after an anonymous request. It returns
-// false if the connection is close to a limit for unauthenticated clients or its certificate was rejected.
+// isReusableAfterAnonymous reports whether the connection can serve another user after an anonymous
+// request. It returns false if the connection is close to a limit for unauthenticated clients or
+// its certificate was rejected.
 func (cc *clientConn) isReusableAfterAnonymous(r *http.Request) bool {
 	if r.ProtoMajor == 1 && (r.Close || r.ContentLength < 0 || r.ContentLength > anonymousBytesPerCostUnit) {
 		return false // net/http would have to read the body

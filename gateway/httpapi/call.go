@@ -29,7 +29,8 @@ type apiCall struct {
 	// body is the whole request body. It is nil for a method with a client stream.
 	body   []byte
 	writer meteredWriter
-	// accountingCaller is the caller used for memory and quota accounting. It is not replaced if it is closed mid-request.
+	// accountingCaller is the caller used for memory and quota accounting. It is not replaced if it
+	// is closed mid-request.
 	accountingCaller *sessionCaller
 	// reservedBytes is the memory currently charged for the request. finish releases it.
 	reservedBytes int
@@ -39,7 +40,8 @@ type apiCall struct {
 	// quotaCharged is set once the request has been charged to the principal's quota. Any request that
 	// reserves memory is charged.
 	quotaCharged bool
-	// isLongRunning is set for streams and for requests that waited for a lock, which are excluded from latency metrics.
+	// isLongRunning is set for streams and for requests that waited for a lock, which are excluded
+	// from latency metrics.
 	isLongRunning bool
 }
 

@@ -62,8 +62,8 @@ const (
 	// minBytesPerValue limits the decoded size of a body. A method accepts at most maxBodyBytes/minBytesPerValue
 	// fields and list elements.
 	minBytesPerValue = 12
-	// maxUnchargedRequestValues is the number of fields and list elements that a request can contain at no extra cost.
-	// Larger requests are charged cpuCostPerValue of CPU time per value.
+	// maxUnchargedRequestValues is the number of fields and list elements that a request can
+	// contain at no extra cost. Larger requests are charged cpuCostPerValue of CPU time per value.
 	maxUnchargedRequestValues = 128
 	cpuCostPerValue           = 2 * time.Microsecond
 	// cpuCostPerSchemaWrite is the fixed CPU cost per write of an OpenAPI or reflection response.

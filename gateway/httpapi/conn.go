@@ -35,8 +35,8 @@ type clientConn struct {
 	// unchargedRequests counts the requests in progress that are not charged to any principal.
 	unchargedRequests atomic.Int32
 
-	// unchargedInputCost is the cost of the input that has been read but not yet charged to a principal or refunded.
-	// frameCounter must only be accessed by Read.
+	// unchargedInputCost is the cost of the input that has been read but not yet charged to a
+	// principal or refunded. frameCounter must only be accessed by Read.
 	unchargedInputCost atomic.Int64
 	frameCounter       frameCounter
 	// loggedInCh is closed when the first caller is admitted. closedCh is closed by Close.
@@ -105,7 +105,8 @@ func (cc *clientConn) closeAfterResponse(w http.ResponseWriter, isHTTP2 bool) {
 type sessionCaller struct {
 	*serve.Caller
 	mu sync.Mutex
-	// boundSessions caches up to maxBoundSessions sessions. The key includes the secret, so a wrong secret never matches. mu guards it.
+	// boundSessions caches up to maxBoundSessions sessions. The key includes the secret, so a wrong
+	// secret never matches. mu guards it.
 	boundSessions map[sessionCredential]bool
 }
 
@@ -127,7 +128,8 @@ func (cc *clientConn) newCall(w http.ResponseWriter, r *http.Request) (*apiCall,
 	return c, nil
 }
 
-// authenticate authenticates a request by its Authorization header or, without one, by the connection's client certificate.
+// authenticate authenticates a request by its Authorization header or, without one, by the
+// connection's client certificate.
 func (cc *clientConn) authenticate(r *http.Request) (transport.Peer, error) {
 	authorization := r.Header.Get("Authorization")
 	user, password, basic := r.BasicAuth()

@@ -13,7 +13,8 @@ import (
 // minKeepaliveInterval is the shortest allowed keepalive interval. It limits the cost of idle streams.
 const minKeepaliveInterval = 250 * time.Millisecond
 
-// streamSessionEvents sends a snapshot of the session, then streams its responses and events until the session is removed.
+// streamSessionEvents sends a snapshot of the session, then streams its responses and events until
+// the session is removed.
 func (c *apiCall) streamSessionEvents(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send streamSender) error {
 	s := c.sessions[0]
 	if keepalive != 0 && keepalive < minKeepaliveInterval {
@@ -55,7 +56,8 @@ func (c *apiCall) streamSessionEvents(ctx context.Context, dedicated *serve.Call
 
 var errStreamIdle = errors.New("no new session events")
 
-// nextFrameWithTimeout is like Caller.NextEvent but returns errStreamIdle after limit. A zero limit disables the timeout.
+// nextFrameWithTimeout is like Caller.NextEvent but returns errStreamIdle after limit. A zero limit
+// disables the timeout.
 func nextFrameWithTimeout(ctx context.Context, from *serve.Caller, limit time.Duration) (*lockstepv1.NodeFrame, error) {
 	if limit == 0 {
 		return from.NextEvent(ctx)

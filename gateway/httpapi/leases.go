@@ -20,7 +20,8 @@ import (
 const (
 	defaultLeaseTTL      = 30 * time.Second
 	idempotencyKeyHeader = "Idempotency-Key"
-	// minIdempotencyKeyBytes is the minimum length of an idempotency key or adopter ID. Shorter values could collide.
+	// minIdempotencyKeyBytes is the minimum length of an idempotency key or adopter ID. Shorter
+	// values could collide.
 	minIdempotencyKeyBytes = 16
 	// quotaBackoff is how long a waiting lease pauses when its principal is over its request quota.
 	quotaBackoff = 250 * time.Millisecond
@@ -59,8 +60,8 @@ func (c *apiCall) acquireLease(ctx context.Context, m *lockstepv1.LeaseServiceAc
 	}, nil
 }
 
-// buildLeaseRequest validates a request and fills in the defaults. The secret stays empty if the client sent neither a secret nor an
-// idempotency key.
+// buildLeaseRequest validates a request and fills in the defaults. The secret stays empty if the
+// client sent neither a secret nor an idempotency key.
 func (c *apiCall) buildLeaseRequest(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.AcquireLease, error) {
 	key, keyErr := c.idempotencyKey()
 	hold, ttlErr := parseTTL(m.TtlMs)
@@ -144,9 +145,10 @@ func (c *apiCall) idempotencyKey() ([]byte, error) {
 	return sum[:minIdempotencyKeyBytes], nil
 }
 
-// awaitLeaseGrant retries a request until the lease is granted. The retries keep the lease queued, so the engine withdraws
-// it if the client or this node fails. waited is the log time between the first and last responses. If poll is
-// set, the client is responsible for retrying, and the returned lease may still be waiting.
+// awaitLeaseGrant retries a request until the lease is granted. The retries keep the lease queued,
+// so the engine withdraws it if the client or this node fails. waited is the log time between the
+// first and last responses. If poll is set, the client is responsible for retrying, and the
+// returned lease may still be waiting.
 func (c *apiCall) awaitLeaseGrant(
 	ctx context.Context, request *lockstepv1.AcquireLease, poll bool,
 ) (lease *lockstepv1.Leased, waited time.Duration, err error) {

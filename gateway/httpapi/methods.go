@@ -14,7 +14,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// maxReflectionBytes limits the total size of the requests on one server reflection stream. The responses are much larger.
+// maxReflectionBytes limits the total size of the requests on one server reflection stream. The
+// responses are much larger.
 const maxReflectionBytes = 4 << 10
 
 func allServiceMethods() (all []protoreflect.MethodDescriptor) {
@@ -58,7 +59,8 @@ func newReflectionRoute(handler http.Handler) route {
 	return route{Handler: handler, maxBodyBytes: maxReflectionBytes, isServerStream: true, isClientStream: true, servesSchema: true}
 }
 
-// withReadLimit limits the size of a message. It also disables compression, so that a small request cannot expand into a large one.
+// withReadLimit limits the size of a message. It also disables compression, so that a small request
+// cannot expand into a large one.
 func withReadLimit(maxBytes int) connect.HandlerOption {
 	return connect.WithHandlerOptions(connect.WithReadMaxBytes(maxBytes), connect.WithCompression("gzip", nil, nil))
 }
@@ -106,8 +108,8 @@ func messageType(m protoreflect.MessageDescriptor) protoreflect.MessageType {
 	return found
 }
 
-// serveUnary executes a unary method. Except for the methods listed here, a request is the body of a ClientFrame, and a response
-// has the same field numbers as NodeFrame.
+// serveUnary executes a unary method. Except for the methods listed here, a request is the body of
+// a ClientFrame, and a response has the same field numbers as NodeFrame.
 func (c *apiCall) serveUnary(ctx context.Context, request proto.Message, responses protoreflect.MessageType) (proto.Message, error) {
 	switch m := request.(type) {
 	case *lockstepv1.LeaseServiceAcquireRequest:

@@ -57,7 +57,8 @@ var openAPIDocument = sync.OnceValue(func() []byte {
 	return data
 })
 
-// openAPIBuilder converts protobuf descriptors to OpenAPI. It collects the schemas of the messages that it has seen.
+// openAPIBuilder converts protobuf descriptors to OpenAPI. It collects the schemas of the messages
+// that it has seen.
 type openAPIBuilder struct {
 	commentsByName map[string]string
 	schemasByName  jsonObject
@@ -146,7 +147,8 @@ func enumValueNames(enum protoreflect.EnumDescriptor) (names []protoreflect.Name
 	return names
 }
 
-// parseProtoComments returns the comments of messages, fields and methods, by name. It assumes one declaration per line.
+// parseProtoComments returns the comments of messages, fields and methods, by name. It assumes one
+// declaration per line.
 func parseProtoComments() map[string]string {
 	declaration := regexp.MustCompile(`^(?:message|enum|service|rpc) (\w+)|(\w+) = \d+;`)
 	all := map[string]string{}

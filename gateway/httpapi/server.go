@@ -42,7 +42,8 @@ const (
 	maxAdminBodyBytes = 1 << 20
 	// maxWatchBodyBytes is large enough for the maximum number of watches with maximum-length paths.
 	maxWatchBodyBytes = 1 << 20
-	// requestOverheadBytes estimates the memory that a request needs besides its body: a stack, headers and buffers.
+	// requestOverheadBytes estimates the memory that a request needs besides its body: a stack,
+	// headers and buffers.
 	requestOverheadBytes = 16 << 10
 	// maxStreams limits concurrent HTTP/2 streams. It is higher than the per-principal limit on waiting
 	// leases, so that a gRPC client can still send a release while its other requests are waiting.
@@ -99,7 +100,8 @@ type route struct {
 	clientFrameField protoreflect.Name
 	// servesSchema is set for OpenAPI and reflection routes, which bypass the quota accounting in serve.Handle.
 	servesSchema bool
-	// isFollowMethod is set for the Follow method, which is charged to the quota when it sends its GetSession request.
+	// isFollowMethod is set for the Follow method, which is charged to the quota when it sends its
+	// GetSession request.
 	isFollowMethod bool
 }
 

@@ -85,7 +85,8 @@ func terraformLockPath(address *url.URL) string {
 	return path
 }
 
-// lockTerraformState acquires the lock without waiting and without a TTL. It returns a *stateLockedError if someone else holds it.
+// lockTerraformState acquires the lock without waiting and without a TTL. It returns a
+// *stateLockedError if someone else holds it.
 func (c *apiCall) lockTerraformState(path string, info terraformLockInfo) error {
 	secret := serve.ScopedSecretPrefix + rand.Text()
 	value, err := json.Marshal(terraformLockValue{terraformLockInfo: info, Secret: secret})

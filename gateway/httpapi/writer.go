@@ -9,12 +9,14 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// meteredWriter is an http.ResponseWriter that charges the principal for unread responses, and limits how long the client may take to read.
+// meteredWriter is an http.ResponseWriter that charges the principal for unread responses, and
+// limits how long the client may take to read.
 type meteredWriter struct {
 	http.ResponseWriter
 	clock            clockwork.Clock
 	accountingCaller *serve.Caller
-	// isHTTP2 is set for HTTP/2, where a client can stall a single response. With HTTP/1.1, the connection's write deadline suffices.
+	// isHTTP2 is set for HTTP/2, where a client can stall a single response. With HTTP/1.1, the
+	// connection's write deadline suffices.
 	isHTTP2 bool
 	// throttleWrite is an optional function that is called before each write to throttle it. If it fails, the
 	// response is aborted.

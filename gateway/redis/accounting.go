@@ -36,7 +36,8 @@ type pendingCharges struct {
 	// reservedCommandBytes is the memory charged to the principal for scripts or large key sets in the current
 	// transaction.
 	reservedCommandBytes int
-	// heavyTaskDeadline is when the current transaction stops waiting to run heavy tasks. It is zero before the first one.
+	// heavyTaskDeadline is when the current transaction stops waiting to run heavy tasks. It is
+	// zero before the first one.
 	heavyTaskDeadline time.Time
 }
 
@@ -45,7 +46,8 @@ func (c *pendingCharges) addCPUCredit(keys int) {
 	c.cpuDebt = max(c.cpuDebt-cpuCreditPerKey*time.Duration(max(1, keys)), -maxCPUCredit)
 }
 
-// takeCPUDebt returns and clears the CPU time that the connection owes, if that is at least threshold. Otherwise it returns 0.
+// takeCPUDebt returns and clears the CPU time that the connection owes, if that is at least
+// threshold. Otherwise it returns 0.
 func (c *pendingCharges) takeCPUDebt(threshold time.Duration) (work time.Duration) {
 	if c.cpuDebt >= threshold {
 		work, c.cpuDebt = c.cpuDebt, 0
@@ -53,8 +55,8 @@ func (c *pendingCharges) takeCPUDebt(threshold time.Duration) (work time.Duratio
 	return work
 }
 
-// settleCharges runs between transactions. It releases the command's memory, and charges the CPU time to the principal. It blocks while
-// the principal is over its share.
+// settleCharges runs between transactions. It releases the command's memory, and charges the CPU
+// time to the principal. It blocks while the principal is over its share.
 func (c *conn) settleCharges() {
 	if c.reservedCommandBytes > 0 {
 		c.reserveMemory(-c.reservedCommandBytes)

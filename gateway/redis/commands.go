@@ -10,15 +10,17 @@ import (
 type commandSpec struct {
 	// arity is the number of arguments including the command's name, as in Redis: -n means n or more.
 	arity int
-	// txnHandler is the handler for a command that runs in a transaction. It may be called several times, so it must
-	// have no side effects outside the transaction. If it returns an error, its changes are rolled back.
+	// txnHandler is the handler for a command that runs in a transaction. It may be called several
+	// times, so it must have no side effects outside the transaction. If it returns an error, its
+	// changes are rolled back.
 	txnHandler func(t *txn, args []string) (reply, error)
 	// connHandler is the handler for a command that runs outside a transaction. It is called once and must
 	// write the reply.
 	connHandler func(c *conn, args []string)
 	// isWrite is set if txnHandler itself may change keys.
 	isWrite bool
-	// allowedBeforeAuth is set if the command is allowed before authentication, and bypassesMulti if it runs immediately inside MULTI.
+	// allowedBeforeAuth is set if the command is allowed before authentication, and bypassesMulti
+	// if it runs immediately inside MULTI.
 	allowedBeforeAuth, bypassesMulti bool
 	// allowedWhenSubscribed is set if the command is allowed in RESP2 subscriber mode.
 	allowedWhenSubscribed bool
@@ -112,7 +114,8 @@ func init() { // scripts call commands, so a plain initializer would be an initi
 type commandCall struct {
 	*commandSpec
 	args []string
-	// parseErr is the error for an unknown command or a wrong number of arguments. connHandler then replies with it.
+	// parseErr is the error for an unknown command or a wrong number of arguments. connHandler then
+	// replies with it.
 	parseErr error
 }
 

@@ -66,7 +66,8 @@ func (c *conn) sendReplies(replies []reply) {
 	}
 }
 
-// executeTxn executes the first n calls atomically. On success, c.txn.replies holds their replies. The caller must call txn.reset.
+// executeTxn executes the first n calls atomically. On success, c.txn.replies holds their replies.
+// The caller must call txn.reset.
 //
 // The calls run against guessed key states, and the cluster commits the changes only if the guess was
 // correct. Otherwise it returns a linearizable read, and the calls are re-executed against that.
@@ -130,8 +131,9 @@ func (c *conn) submitTxn(isOnlyCommand bool, deadline time.Time) (*lockstepv1.No
 	return c.sendRequest(t.buildRequest(changes), changes, deadline)
 }
 
-// prefetchScriptKeys adds all of a script's KEYS to the transaction if the script keeps accessing new keys, and reports
-// whether any were added. Otherwise a script that searches for a free key would need one round trip per key.
+// prefetchScriptKeys adds all of a script's KEYS to the transaction if the script keeps accessing
+// new keys, and reports whether any were added. Otherwise a script that searches for a free key
+// would need one round trip per key.
 func (t *txn) prefetchScriptKeys() bool {
 	used := len(t.keys)
 	if len(t.replies) == 1 && len(t.confirmedKeys) >= minKeysBeforePrefetch && t.hasUnconfirmedKeys() {

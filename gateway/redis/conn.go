@@ -67,8 +67,8 @@ type conn struct {
 	txn                 txn
 	lockPolling         lockPollingState
 
-	// idempotencySecret identifies the latest request so that the engine can deduplicate retries. It is initialized
-	// randomly and incremented per request.
+	// idempotencySecret identifies the latest request so that the engine can deduplicate retries.
+	// It is initialized randomly and incremented per request.
 	idempotencySecret [16]byte
 	// pipelineErr is set when a request fails, usually because there is no leader. The remaining
 	// commands in the pipeline have waited just as long, so they fail with the same error without being
@@ -129,8 +129,9 @@ func (c *conn) close() {
 	_ = c.socket.Close()
 }
 
-// drainInput discards input for up to drainTimeout. Input beyond unchargedDrainBytes is charged to the principal. If
-// that is not possible, it sleeps instead, which still gives the reply time to arrive.
+// drainInput discards input for up to drainTimeout. Input beyond unchargedDrainBytes is charged to
+// the principal. If that is not possible, it sleeps instead, which still gives the reply time to
+// arrive.
 func (c *conn) drainInput() {
 	clock := c.server.clocks.Mono
 	end := clock.Now().Add(drainTimeout)
@@ -163,7 +164,8 @@ func (c *conn) readInput() bool {
 	return n > 0
 }
 
-// keepPartialCommand moves a partial command to the front of the buffer. It grows a full buffer, and shrinks an empty one.
+// keepPartialCommand moves a partial command to the front of the buffer. It grows a full buffer,
+// and shrinks an empty one.
 func (c *conn) keepPartialCommand(rest []byte) {
 	size := cap(c.readBuf)
 	switch {
@@ -183,7 +185,8 @@ func (c *conn) keepPartialCommand(rest []byte) {
 	c.readBuf = append(c.readBuf[:0], rest...)
 }
 
-// allowBufferGrowth reports whether the principal may send a command of this size. If not, it closes the connection.
+// allowBufferGrowth reports whether the principal may send a command of this size. If not, it
+// closes the connection.
 func (c *conn) allowBufferGrowth(size int) bool {
 	err := c.login.accountingCaller.PreAuthorize(c.server.commandsCtx, "", int64(size))
 	if rejection, rejected := errors.AsType[*serve.RejectionError](err); rejected {
@@ -246,8 +249,8 @@ func (c *conn) executeNext(calls []commandCall) int {
 	return 1
 }
 
-// reserveMemory charges the principal for more bytes, or releases bytes if the number is negative. It closes the connection if the
-// principal is over its limit.
+// reserveMemory charges the principal for more bytes, or releases bytes if the number is negative.
+// It closes the connection if the principal is over its limit.
 func (c *conn) reserveMemory(bytes int) bool {
 	err := c.login.reserveMemory(bytes)
 	if err != nil {

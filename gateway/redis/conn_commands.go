@@ -11,7 +11,8 @@ import (
 
 // This file implements connection and server commands.
 
-// emulatedRedisVersion is the Redis version that the server reports. Clients use DELEX and SET IFEQ with 8.4 and later.
+// emulatedRedisVersion is the Redis version that the server reports. Clients use DELEX and SET IFEQ
+// with 8.4 and later.
 const emulatedRedisVersion = "8.4.0"
 
 // maxClientNameBytes is the maximum client name length. Names are truncated to maxLabelNameBytes in labels.
@@ -216,8 +217,8 @@ func cmdPing(_ *txn, args []string) (reply, error) {
 	}
 }
 
-// cmdWait implements WAIT. Clients send it so that a lock survives a failover. Every reply already guarantees that, so it returns the
-// requested number of replicas.
+// cmdWait implements WAIT. Clients send it so that a lock survives a failover. Every reply already
+// guarantees that, so it returns the requested number of replicas.
 func cmdWait(_ *txn, args []string) (reply, error) {
 	n, err := parseInt(args[1])
 	return intReply(max(n, 0)), err

@@ -37,11 +37,13 @@ var (
 	errKeyContention  = classifiedErrorf(errClassLimitExceeded, "TRYAGAIN the command was not executed because of contention on its keys")
 	errTokenUnknown   = errors.New("ERR the keys were changed, but the token is unknown: either a new key has already been removed, " +
 		"or the script's changes depend on the token. Acquire the lock again")
-	// errUnknownOutcome and errNoLeader are the prefixes for requests that ran out of time. More clients retry after LOADING than after
-	// TRYAGAIN, so LOADING is used only when a retry is safe.
+	// errUnknownOutcome and errNoLeader are the prefixes for requests that ran out of time. More
+	// clients retry after LOADING than after TRYAGAIN, so LOADING is used only when a retry is
+	// safe.
 	errUnknownOutcome = classifiedErrorf(errClassUnavailable, "TRYAGAIN the command may have taken effect, but no leader has confirmed it")
 	errNoLeader       = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed, try again")
-	// errKeysMoving and errKeysMoved must not start with MOVED or ASK, which clients treat as Redis Cluster redirects.
+	// errKeysMoving and errKeysMoved must not start with MOVED or ASK, which clients treat as Redis
+	// Cluster redirects.
 	errKeysMoving = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed")
 	errKeysMoved  = classifiedErrorf(errClassUnavailable,
 		"LOADING the command was not executed because the keys have moved to another cluster")

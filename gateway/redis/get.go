@@ -57,7 +57,8 @@ func cmdType(t *txn, args []string) (reply, error) {
 	return statusReply("none"), nil
 }
 
-// placeholderToken stands in for a token that the cluster has not assigned yet. Like the real token, it is larger than all earlier ones.
+// placeholderToken stands in for a token that the cluster has not assigned yet. Like the real
+// token, it is larger than all earlier ones.
 const placeholderToken = 1 << 53
 
 // cmdLockstepToken implements LOCKSTEP.TOKEN key [value]. If value is omitted, a client that has lost the lock

@@ -28,7 +28,8 @@ func keyStateFromProto(m *lockstepv1.KeyState) keyState {
 // txnKey tracks a key's assumed state and pending change within a transaction.
 type txnKey struct {
 	path string
-	// initialState is the state before the transaction. Commands never modify it. It is a guess unless isStateConfirmed is set.
+	// initialState is the state before the transaction. Commands never modify it. It is a guess
+	// unless isStateConfirmed is set.
 	initialState     keyState
 	isStateConfirmed bool
 	// netChange is 0 if the key is unchanged. If it is actionPut, newValue is the new value. newTTL is
@@ -44,11 +45,14 @@ type txnKey struct {
 	isForcedRelease bool
 	// wasValueRead is set if the current command has read the value.
 	wasValueRead bool
-	// isCreateIfAbsent is set if a command tries to create the key only if it does not exist, as a lock acquisition does.
+	// isCreateIfAbsent is set if a command tries to create the key only if it does not exist, as a
+	// lock acquisition does.
 	isCreateIfAbsent bool
-	// createCount is the number of times that the transaction has created the key. It is used by undoesEarlierCreate.
+	// createCount is the number of times that the transaction has created the key. It is used by
+	// undoesEarlierCreate.
 	createCount int
-	// wasTokenRead is set if the current command has read the token of the new key. It must not delete the key afterwards.
+	// wasTokenRead is set if the current command has read the token of the new key. It must not
+	// delete the key afterwards.
 	wasTokenRead bool
 }
 

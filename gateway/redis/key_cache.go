@@ -7,9 +7,10 @@ import (
 
 const maxCachedValueBytes = 512
 
-// keyStateCache is a direct-mapped cache of the key states that the leader has reported. It is safe for concurrent use. Entries may be
-// stale: a right guess saves a round trip, and a wrong one costs no more than a miss. Entries are per principal, because a
-// script's running time could otherwise leak a value that the principal may not read.
+// keyStateCache is a direct-mapped cache of the key states that the leader has reported. It is safe
+// for concurrent use. Entries may be stale: a right guess saves a round trip, and a wrong one costs
+// no more than a miss. Entries are per principal, because a script's running time could otherwise
+// leak a value that the principal may not read.
 type keyStateCache struct {
 	hashSeed maphash.Seed
 	slots    [1 << 14]atomic.Pointer[keyStateCacheEntry]

@@ -10,7 +10,8 @@ import (
 // maxExecScriptSteps is the number of steps after which EXEC gives up.
 const maxExecScriptSteps = 100_000
 
-// multiState is a connection's state for MULTI, WATCH and EXEC. Libraries for Redis before 8.4 use WATCH to compare and delete.
+// multiState is a connection's state for MULTI, WATCH and EXEC. Libraries for Redis before 8.4 use
+// WATCH to compare and delete.
 type multiState struct {
 	// inMulti is set between MULTI and EXEC. aborted is set if a command could not be queued, or if
 	// WATCH failed. EXEC then fails.

@@ -9,8 +9,8 @@ import "time"
 const (
 	// readyCheckInterval is the interval between node readiness checks.
 	readyCheckInterval = time.Second
-	// outageFailureThreshold is the number of consecutive failed checks that indicates an outage. It is long enough
-	// to ride out an election.
+	// outageFailureThreshold is the number of consecutive failed checks that indicates an outage.
+	// It is long enough to ride out an election.
 	outageFailureThreshold = 4
 )
 

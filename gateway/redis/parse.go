@@ -44,8 +44,8 @@ func (c *conn) parseCommand(in []byte) (args []string, rest []byte, complete boo
 	return args, rest, true, nil
 }
 
-// checkCommandHeader rejects the first command if redcon would allocate too much for it, or would parse it as Tile38, another protocol that
-// it supports.
+// checkCommandHeader rejects the first command if redcon would allocate too much for it, or would
+// parse it as Tile38, another protocol that it supports.
 func (c *conn) checkCommandHeader(in []byte) error {
 	words := 0
 	switch in[0] {

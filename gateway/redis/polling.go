@@ -42,8 +42,8 @@ func (c *conn) submitAcquire(isOnlyCommand bool, deadline time.Time) (*lockstepv
 	return response, err
 }
 
-// submitQueueableAcquire sends an acquire attempt that the leader may queue. While waiting, it monitors the connection
-// for new commands or a disconnect.
+// submitQueueableAcquire sends an acquire attempt that the leader may queue. While waiting, it
+// monitors the connection for new commands or a disconnect.
 func (c *conn) submitQueueableAcquire(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	f.GetChangeKeys().IsPolling = true
 	c.reader.startRead()

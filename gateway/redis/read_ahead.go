@@ -2,8 +2,8 @@ package redis
 
 import "io"
 
-// backgroundReader is a reader that can read in the background while a command runs, to notice that the client has disconnected.
-// Only the connection's goroutine may call its methods.
+// backgroundReader is a reader that can read in the background while a command runs, to notice that
+// the client has disconnected. Only the connection's goroutine may call its methods.
 type backgroundReader struct {
 	src io.Reader
 	// buf is the buffer for background reads. It is allocated on first use.

@@ -55,7 +55,8 @@ type Config struct {
 	DatabaseCount int
 	// AdvertisedAddress is the host:port advertised to clients. If it is empty, Sentinel emulation is disabled.
 	AdvertisedAddress string
-	// SentinelAddresses optionally lists the advertised addresses of the cluster's nodes. It may include AdvertisedAddress.
+	// SentinelAddresses optionally lists the advertised addresses of the cluster's nodes. It may
+	// include AdvertisedAddress.
 	SentinelAddresses []string
 }
 
@@ -79,7 +80,8 @@ type Server struct {
 	// inOutage is set once the node has been unavailable for several seconds, until it recovers.
 	inOutage atomic.Bool
 
-	// mu guards lastConnID and conns. It also ensures that Serve adds no connection after Close has called stopCommands.
+	// mu guards lastConnID and conns. It also ensures that Serve adds no connection after Close has
+	// called stopCommands.
 	mu         sync.Mutex
 	lastConnID int64
 	conns      map[*conn]struct{}

@@ -25,8 +25,8 @@ const (
 	maxConnsPerCaller = 128
 )
 
-// sharedCaller is a serve.Caller shared by connections with the same credentials and host. A follower relays their requests over one
-// stream, so that they share packets.
+// sharedCaller is a serve.Caller shared by connections with the same credentials and host. A
+// follower relays their requests over one stream, so that they share packets.
 type sharedCaller struct {
 	peer           transport.Peer
 	pipelineWindow *pipelineWindow
@@ -102,7 +102,8 @@ func (c *sharedCaller) activeCaller(node Node) (*serve.Caller, error) {
 // requestSender sends a connection's requests over a sharedCaller, one at a time. It reuses the same context
 // and timeout timer across requests.
 //
-// Invariant: ctx, cancel and timeoutTimer are valid only while caller is not nil. The timer is stopped between requests.
+// Invariant: ctx, cancel and timeoutTimer are valid only while caller is not nil. The timer is
+// stopped between requests.
 type requestSender struct {
 	sharedCaller *sharedCaller
 	caller       *serve.Caller

@@ -17,8 +17,8 @@ const (
 	// phaseAssumeAbsent assumes that unconfirmed keys do not exist. It is used when the cached state results in
 	// a no-op or a permission error.
 	phaseAssumeAbsent
-	// phaseReplayWithTokens means that the changes are committed. One last run replaces placeholders with the real fencing tokens, and
-	// must arrive at exactly the same changes.
+	// phaseReplayWithTokens means that the changes are committed. One last run replaces
+	// placeholders with the real fencing tokens, and must arrive at exactly the same changes.
 	phaseReplayWithTokens
 )
 
@@ -30,8 +30,9 @@ const (
 	scriptNotRunning scriptState = iota
 	// scriptRunning means that the current command comes from a script.
 	scriptRunning
-	// scriptWritesForbidden means that the running script has read the token of a key that is not committed yet. It must neither write
-	// nor fail from now on, because the placeholder could end up in a value or in an error message.
+	// scriptWritesForbidden means that the running script has read the token of a key that is not
+	// committed yet. It must neither write nor fail from now on, because the placeholder could end
+	// up in a value or in an error message.
 	scriptWritesForbidden
 )
 
@@ -62,7 +63,8 @@ type txn struct {
 	// cachedWallTime caches the wall-clock time so that re-executed commands see the same value. It is zero until
 	// first used.
 	cachedWallTime time.Time
-	// tokensByPath maps the path of each created key to its fencing token. It is nil before the phase phaseReplayWithTokens.
+	// tokensByPath maps the path of each created key to its fencing token. It is nil before the
+	// phase phaseReplayWithTokens.
 	tokensByPath map[string]uint64
 	// lastKeyPath caches the path of the last key, because most scripts use one key several times.
 	lastKeyPath struct {
@@ -92,13 +94,15 @@ type txnRunState struct {
 	scriptSteps, scriptBytes int
 	// hasReadTTL is set if a command read a key's remaining TTL, which a commit condition cannot verify.
 	hasReadTTL bool
-	// usedPlaceholderToken is set if a command got a placeholder instead of a token. Such replies must never reach the client.
+	// usedPlaceholderToken is set if a command got a placeholder instead of a token. Such replies
+	// must never reach the client.
 	usedPlaceholderToken bool
 }
 
 // commandState is the transaction state that is reset for each client command.
 type commandState struct {
-	// keysBeforeCommand is a copy of keys from the start of the command. Commands only append to keys, so the indexes match.
+	// keysBeforeCommand is a copy of keys from the start of the command. Commands only append to
+	// keys, so the indexes match.
 	keysBeforeCommand []txnKey
 	scriptState       scriptState
 	batchPolicy       batchPolicy
@@ -140,7 +144,8 @@ func (t *txn) runCalls(calls []commandCall) {
 	}
 }
 
-// enforceKeyLimits moves a command with many keys to a separate transaction, and fails it if it creates too many keys.
+// enforceKeyLimits moves a command with many keys to a separate transaction, and fails it if it
+// creates too many keys.
 func (t *txn) enforceKeyLimits() {
 	if len(t.keys) <= maxBatchKeys {
 		return
@@ -172,8 +177,9 @@ func (t *txn) failWithLimitError(limit error) {
 	t.batchPolicy = batchSeparately
 }
 
-// undoesEarlierCreate reports whether the current command has deleted or replaced a key that an earlier command created. Only the net
-// change is committed, so the earlier command would report a lock that was never granted.
+// undoesEarlierCreate reports whether the current command has deleted or replaced a key that an
+// earlier command created. Only the net change is committed, so the earlier command would report a
+// lock that was never granted.
 func (t *txn) undoesEarlierCreate() bool {
 	for i := range t.keysBeforeCommand {
 		if t.keysBeforeCommand[i].netChange == actionPut &&

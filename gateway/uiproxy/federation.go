@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// targetClusterHeader is the request header that selects a cluster in the federation. knownClustersHeader is the response
-	// header that lists the known clusters, starting with the home cluster. Names are percent-encoded.
+	// targetClusterHeader is the request header that selects a cluster in the federation.
+	// knownClustersHeader is the response header that lists the known clusters, starting with the
+	// home cluster. Names are percent-encoded.
 	targetClusterHeader = "Lockstep-Cluster"
 	knownClustersHeader = "Lockstep-Clusters"
 
@@ -78,8 +79,8 @@ func (f *federationProxy) clusterAddresses(name string) []string {
 	return c.Addresses
 }
 
-// setClustersHeader sets knownClustersHeader. It is also set on errors so that the UI can reach other clusters while
-// the home cluster is down.
+// setClustersHeader sets knownClustersHeader. It is also set on errors so that the UI can reach
+// other clusters while the home cluster is down.
 func (f *federationProxy) setClustersHeader(h http.Header) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

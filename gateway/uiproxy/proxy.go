@@ -66,7 +66,8 @@ func (f *federationProxy) newClusterProxy(target ClusterConfig) http.Handler {
 
 type clusterDialer struct {
 	ClusterConfig
-	// roundRobinCounter rotates the first node dialed. Otherwise the proxy would keep reconnecting to a partitioned node.
+	// roundRobinCounter rotates the first node dialed. Otherwise the proxy would keep reconnecting
+	// to a partitioned node.
 	roundRobinCounter atomic.Uint32
 }
 

@@ -15,7 +15,8 @@ import (
 //go:embed index.html
 var indexHTML []byte
 
-// contentSecurityPolicy is the content security policy. It allows only the bundled script and style, and same-origin requests.
+// contentSecurityPolicy is the content security policy. It allows only the bundled script and
+// style, and same-origin requests.
 var contentSecurityPolicy = sync.OnceValue(func() string {
 	return strings.Join([]string{
 		"default-src 'none'", "script-src " + cspHashForTag("script"), "style-src " + cspHashForTag("style"),

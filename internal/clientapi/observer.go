@@ -16,7 +16,8 @@ type Observer interface {
 	// OnRequest is called when a request is about to be sent. If sending fails, it is called
 	// again with the same attempt.
 	OnRequest(s RequestAttempt)
-	// OnResponse is called before the client processes a response. Responses to abandoned requests are not reported.
+	// OnResponse is called before the client processes a response. Responses to abandoned requests
+	// are not reported.
 	OnResponse(s RequestAttempt, f *lockstepv1.NodeFrame)
 	// OnKeepAliveAck is called when the server acknowledges a message that keeps a session alive.
 	OnKeepAliveAck(a KeepAliveAck)

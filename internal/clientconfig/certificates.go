@@ -30,7 +30,8 @@ func (c *ResolvedConfig) pemFiles(p *PEMCredentials) []pemFile {
 	return []pemFile{{"CA", &c.CA, &p.CA}, {"certificate", &c.Cert, &p.Cert}, {"key", &c.Key, &p.Key}}
 }
 
-// extractInlinePEM replaces inline PEM data in the file name fields with InlinePEMPlaceholder. It rejects other encodings.
+// extractInlinePEM replaces inline PEM data in the file name fields with InlinePEMPlaceholder. It
+// rejects other encodings.
 func (c *ResolvedConfig) extractInlinePEM() error {
 	for _, file := range c.pemFiles(&c.inlinePEM) {
 		given := file.path.Value

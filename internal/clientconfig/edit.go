@@ -65,7 +65,8 @@ func OpenForEdit(name string) (*FileEditor, error) {
 	return e, nil
 }
 
-// parseCommentOnlyFile reports whether s contains only comments and blank lines. If so, it also returns the comments.
+// parseCommentOnlyFile reports whether s contains only comments and blank lines. If so, it also
+// returns the comments.
 func parseCommentOnlyFile(s string) (comments string, only bool) {
 	var lines []string
 	for line := range strings.Lines(s) {
@@ -81,8 +82,8 @@ func parseCommentOnlyFile(s string) (comments string, only bool) {
 	return strings.Join(lines, "\n"), true
 }
 
-// PutCluster adds a cluster. If the cluster exists, it updates it when replace is true and returns ErrClusterExists
-// otherwise. Paths inside the file's directory are stored as relative paths.
+// PutCluster adds a cluster. If the cluster exists, it updates it when replace is true and returns
+// ErrClusterExists otherwise. Paths inside the file's directory are stored as relative paths.
 func (e *FileEditor) PutCluster(c *Cluster, replace bool) error {
 	if old := e.parsedClusters.Lookup(c.Name); old != nil && !replace {
 		return fmt.Errorf("cluster %s %w: %s", c.Name, ErrClusterExists, old.DefinedAt)

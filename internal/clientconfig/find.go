@@ -224,7 +224,8 @@ func suggestedConfigFiles() string {
 	return SystemFile
 }
 
-// recordCommonSource records place as the source of both endpoints and certificates, if neither has been found yet.
+// recordCommonSource records place as the source of both endpoints and certificates, if neither has
+// been found yet.
 func (re *resolver) recordCommonSource(place string) {
 	if len(re.resolved.Endpoints) == 0 && re.resolved.CA.Value == "" && !re.options.HasCertificates {
 		re.resolved.commonSource = place

@@ -42,7 +42,8 @@ type Options struct {
 // ExplicitOptionSource is the source of a value passed explicitly by the caller.
 const ExplicitOptionSource = "option"
 
-// SourcedValue is a setting and its source: ExplicitOptionSource, an environment variable name, or a file location.
+// SourcedValue is a setting and its source: ExplicitOptionSource, an environment variable name, or
+// a file location.
 type SourcedValue struct {
 	Value  string `json:"value"`
 	Source string `json:"source"`
@@ -57,7 +58,8 @@ type ResolvedConfig struct {
 	EndpointsSource string
 	// DataDir is the `lockstepd dev` data directory that provided the endpoints, if any.
 	DataDir string
-	// CA, Cert and Key are PEM file paths or InlinePEMPlaceholder. They are empty if the caller already has credentials.
+	// CA, Cert and Key are PEM file paths or InlinePEMPlaceholder. They are empty if the caller
+	// already has credentials.
 	CA, Cert, Key SourcedValue
 	// Transport is auto, quic, tcp, or empty if unset.
 	Transport SourcedValue

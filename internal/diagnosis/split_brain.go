@@ -32,7 +32,8 @@ func splitBrainProblems(c *lockstepv1.Cluster) (all health.Problems) {
 	return all
 }
 
-// soleDivergedNode returns the single node that has diverged from several others that agree, or "" if there is none.
+// soleDivergedNode returns the single node that has diverged from several others that agree, or ""
+// if there is none.
 func soleDivergedNode(pairs map[[2]string]bool) string {
 	counts := map[string]int{}
 	for pair := range pairs {

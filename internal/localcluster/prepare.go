@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// Prepare loads or creates the cluster's topology and writes any missing files. The number of nodes must not exceed
-// MaxNodes. If it is zero, an existing cluster keeps its size and a new cluster has three nodes.
+// Prepare loads or creates the cluster's topology and writes any missing files. The number of nodes
+// must not exceed MaxNodes. If it is zero, an existing cluster keeps its size and a new cluster has
+// three nodes.
 //
 // Prepare returns ErrDataDirUnusable if the directory contains a cluster with a different size or host, and
 // ErrInUse if one of the cluster's ports is in use.

@@ -6,8 +6,9 @@ import (
 	"net/netip"
 )
 
-// RedisFlags returns the lockstepd flags that enable a node's Redis listener for both TLS and plaintext connections.
-// Unauthenticated clients act as the principal anonymous. If it is empty, clients must log in.
+// RedisFlags returns the lockstepd flags that enable a node's Redis listener for both TLS and
+// plaintext connections. Unauthenticated clients act as the principal anonymous. If it is empty,
+// clients must log in.
 func RedisFlags(address, anonymous string) []string {
 	return []string{"--redis-listen=" + address, "--redis-plain", "--redis-anonymous=" + anonymous}
 }

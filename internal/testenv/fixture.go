@@ -15,8 +15,9 @@ import (
 // fixtures` sets it.
 const envRecordVersion = "LOCKSTEP_RECORD"
 
-// ForEachReleaseFixture runs check as a subtest for each testdata/releases/VERSION/NAME.json.gz file, and fails if there
-// are none. Under `make fixtures`, it first calls record to create the current version's fixture.
+// ForEachReleaseFixture runs check as a subtest for each testdata/releases/VERSION/NAME.json.gz
+// file, and fails if there are none. Under `make fixtures`, it first calls record to create the
+// current version's fixture.
 func ForEachReleaseFixture[T any](t *testing.T, name string, record func(*testing.T) T, check func(*testing.T, T)) {
 	t.Helper()
 	path := func(version string) string { return filepath.Join("testdata", "releases", version, name+".json.gz") }

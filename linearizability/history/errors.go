@@ -19,7 +19,8 @@ var (
 	ErrSyntax = errors.New("history: malformed line")
 )
 
-// CorruptLineError reports an unreadable line in a history. It wraps either one of the errors above or an I/O error.
+// CorruptLineError reports an unreadable line in a history. It wraps either one of the errors above
+// or an I/O error.
 type CorruptLineError struct {
 	// Line is the 1-based line number.
 	Line int

@@ -23,7 +23,8 @@ const (
 	ImpairmentLinkCut = "cut"
 	// ImpairmentSlowDisk is a disk slow enough that a leader must step down.
 	ImpairmentSlowDisk = "slow disk"
-	// ImpairmentSlowSnapshot is a snapshot transfer in progress, during which the node acknowledges only heartbeats.
+	// ImpairmentSlowSnapshot is a snapshot transfer in progress, during which the node acknowledges
+	// only heartbeats.
 	ImpairmentSlowSnapshot = "slow snapshot"
 )
 

@@ -114,7 +114,8 @@ const (
 	OpEndSession Operation = 2
 	// OpAbandonSession stops sending heartbeats for Session without notifying the server.
 	OpAbandonSession Operation = 3
-	// OpAcquire acquires locks. It uses Session, Owner, Path, Mode, AdditionalLocks, Wait, Hold and LockDelay, and returns Token, Floor and AdditionalGrants.
+	// OpAcquire acquires locks. It uses Session, Owner, Path, Mode, AdditionalLocks, Wait, Hold and
+	// LockDelay, and returns Token, Floor and AdditionalGrants.
 	OpAcquire Operation = 4
 	// OpTryAcquire is OpAcquire with a Wait of 0.
 	OpTryAcquire Operation = 5
@@ -122,7 +123,8 @@ const (
 	OpRelease Operation = 6
 	// OpValidate checks a grant with the server. It uses Session, Owner, Path, Mode and Token.
 	OpValidate Operation = 7
-	// OpListLocks lists one page of the locks under Path. It uses MaxStaleness, Limit and AfterPath, and returns View.
+	// OpListLocks lists one page of the locks under Path. It uses MaxStaleness, Limit and
+	// AfterPath, and returns View.
 	OpListLocks Operation = 8
 	// OpListSessions lists sessions. It uses MaxStaleness and Limit, and returns View.
 	OpListSessions Operation = 9
@@ -147,30 +149,36 @@ const (
 	// OpAwaitMemberListed waits for the member at Path to appear in the member list, and fails if the member
 	// has stopped. It returns Token in either case.
 	OpAwaitMemberListed Operation = 18
-	// OpSetValue writes the value at Path. It uses Session, Token, Data, CheckVersion, IfVersion and Ephemeral, and returns Value.
+	// OpSetValue writes the value at Path. It uses Session, Token, Data, CheckVersion, IfVersion
+	// and Ephemeral, and returns Value.
 	OpSetValue Operation = 29
 	// OpReadValue reads the value at Path. It uses MaxStaleness and Cached, and returns Value.
 	OpReadValue Operation = 30
-	// OpSetRules sets the rules for Path. It uses Session, Hierarchy, Policy and DeadlockScheme. A zero field leaves that rule unchanged.
+	// OpSetRules sets the rules for Path. It uses Session, Hierarchy, Policy and DeadlockScheme. A
+	// zero field leaves that rule unchanged.
 	OpSetRules Operation = 31
 	// OpStealSession tries to use Session without its secret. OutcomeOK means that a node allowed it.
 	OpStealSession Operation = 32
-	// OpAcquireLease acquires a lease. It uses SecretHash, Path, Mode, AdditionalLocks, Wait, Hold, LockDelay, Data, CheckVersion and IfVersion, and returns
-	// Session (the lease ID), Token, Floor and AdditionalGrants.
+	// OpAcquireLease acquires a lease. It uses SecretHash, Path, Mode, AdditionalLocks, Wait, Hold,
+	// LockDelay, Data, CheckVersion and IfVersion, and returns Session (the lease ID), Token, Floor
+	// and AdditionalGrants.
 	OpAcquireLease Operation = 33
-	// OpExtendLease extends a lease. It uses SecretHash, Path, AdditionalLocks and Hold, and returns the same fields as OpAcquireLease.
+	// OpExtendLease extends a lease. It uses SecretHash, Path, AdditionalLocks and Hold, and
+	// returns the same fields as OpAcquireLease.
 	OpExtendLease Operation = 34
-	// OpReleaseLease releases a lease. It uses SecretHash, Path, AdditionalLocks and, if the caller knows it, Token.
+	// OpReleaseLease releases a lease. It uses SecretHash, Path, AdditionalLocks and, if the caller
+	// knows it, Token.
 	OpReleaseLease Operation = 35
-	// OpAcquireKeys creates the Redis keys in Path and AdditionalLocks if none of them exist. Data is their value and
-	// Hold is their TTL. It may return Token and AdditionalGrants.
+	// OpAcquireKeys creates the Redis keys in Path and AdditionalLocks if none of them exist. Data
+	// is their value and Hold is their TTL. It may return Token and AdditionalGrants.
 	OpAcquireKeys Operation = 36
 	// OpReadKeyToken returns the Token of the key at Path if its value equals Data.
 	OpReadKeyToken Operation = 37
-	// OpSetKeyTTL sets the TTL of the keys in Path and AdditionalLocks to Hold if all of them have the value Data. A
-	// Hold of 0 removes the TTL. Token is set if the caller knows it.
+	// OpSetKeyTTL sets the TTL of the keys in Path and AdditionalLocks to Hold if all of them have
+	// the value Data. A Hold of 0 removes the TTL. Token is set if the caller knows it.
 	OpSetKeyTTL Operation = 38
-	// OpDeleteKeys deletes the keys in Path and AdditionalLocks if all of them have the value Data. It also uses Token.
+	// OpDeleteKeys deletes the keys in Path and AdditionalLocks if all of them have the value Data.
+	// It also uses Token.
 	OpDeleteKeys Operation = 39
 	// OpRedisProgram sends the Redis commands in Program to the database at Path. It returns Replies even if
 	// the outcome is unknown.

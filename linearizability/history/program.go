@@ -9,8 +9,9 @@ type RedisStatement struct {
 	// Script is the script body for EVAL, EVALSHA and SCRIPT LOAD. The script returns the replies to the
 	// statements that it executes.
 	Script []RedisStatement `json:"script,omitzero"`
-	// IfPrevious and UnlessPrevious make a script statement conditional. When IfPrevious is set, the statement runs only if the
-	// previous reply was neither null nor 0. UnlessPrevious inverts that condition.
+	// IfPrevious and UnlessPrevious make a script statement conditional. When IfPrevious is set,
+	// the statement runs only if the previous reply was neither null nor 0. UnlessPrevious inverts
+	// that condition.
 	IfPrevious     bool `json:"if_previous,omitzero"`
 	UnlessPrevious bool `json:"unless_previous,omitzero"`
 	// Protected is set if an error should be returned as the statement's reply instead of aborting the script.

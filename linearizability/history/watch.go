@@ -11,8 +11,8 @@ type Watch struct {
 	Prefix string `json:"prefix,omitzero"`
 	// Exact is set on a WatchBegin event if the watch excludes the path's descendants.
 	Exact bool `json:"exact,omitzero"`
-	// AfterPosition is the position from which the watch resumes if Step is WatchBegin. For WatchHistoryCompacted and
-	// WatchSnapshot, it is the position of the snapshot.
+	// AfterPosition is the position from which the watch resumes if Step is WatchBegin. For
+	// WatchHistoryCompacted and WatchSnapshot, it is the position of the snapshot.
 	AfterPosition Position `json:"after_position,omitzero"`
 	Resumed       bool     `json:"resumed,omitzero"`
 	// Change is the delivered change if Step is WatchChange.

@@ -132,8 +132,8 @@ func (l *lock) ownerHoldsMode(w *waiter, m history.Mode) bool {
 	})
 }
 
-// isBlockedByOwnAncestorLock reports whether ahead is blocked by a grant that w's owner holds on an ancestor of path.
-// Making w wait behind it would deadlock.
+// isBlockedByOwnAncestorLock reports whether ahead is blocked by a grant that w's owner holds on an
+// ancestor of path. Making w wait behind it would deadlock.
 func (s *Service) isBlockedByOwnAncestorLock(w, ahead *waiter, path string) bool {
 	for ancestor, l := range s.locks {
 		if !strings.HasPrefix(path, ancestor+"/") || !s.rulesFor(path).isHierarchical {

@@ -22,7 +22,8 @@ type lease struct {
 	// adopterID identifies the caller that has adopted the lease, or is 0 if none has. Only the adopter
 	// may extend or release an adopted lease.
 	adopterID uint64
-	// lossReason is the reason that the lease first lost a grant or its queue position. It is 0 if the lease is intact.
+	// lossReason is the reason that the lease first lost a grant or its queue position. It is 0 if
+	// the lease is intact.
 	lossReason history.EndReason
 }
 
@@ -183,7 +184,8 @@ func (s *Service) rejectLeaseEnded(reason history.EndReason) history.Result {
 	return r
 }
 
-// countUnclaimedLeases returns the number of a principal's leases whose grants have not yet been sent to the client.
+// countUnclaimedLeases returns the number of a principal's leases whose grants have not yet been
+// sent to the client.
 func (s *Service) countUnclaimedLeases(principal string) int {
 	return len(filter(s.leases, func(sess *session) bool { return sess.principal == principal && sess.lease.claimDeadline != 0 }))
 }

@@ -39,8 +39,8 @@ const (
 	// of a certificate serial number.
 	maxACLEntries   = 1024
 	maxSerialDigits = 40
-	// maxReportedCycleEdges is the maximum number of cycle edges reported per deadlock. maxDeadlockHistory is the size of
-	// the deadlock history.
+	// maxReportedCycleEdges is the maximum number of cycle edges reported per deadlock.
+	// maxDeadlockHistory is the size of the deadlock history.
 	maxReportedCycleEdges = 16
 	maxDeadlockHistory    = 16
 
@@ -52,7 +52,8 @@ const (
 	// maxAbortedOwnerAges is the number of aborted owners per session whose ages are saved.
 	maxAbortedOwnerAges = 64
 
-	// leaseClaimTimeout is how long a queued lease survives without a retry. receiptRetention is the receipt retention time.
+	// leaseClaimTimeout is how long a queued lease survives without a retry. receiptRetention is
+	// the receipt retention time.
 	leaseClaimTimeout = 10 * time.Second
 	receiptRetention  = 30 * time.Second
 	// maxReceiptsExpiredPerEntry is the maximum number of receipts deleted per entry.
@@ -73,7 +74,8 @@ const (
 	maxRunEvictions         = 4
 	maxPrunedRuns           = 100
 
-	// maxDrainDuration is the maximum drain duration. rangeMovingRetryAfter is the retry delay suggested during a drain.
+	// maxDrainDuration is the maximum drain duration. rangeMovingRetryAfter is the retry delay
+	// suggested during a drain.
 	maxDrainDuration      = time.Minute
 	rangeMovingRetryAfter = 50 * time.Millisecond
 	maxCopiedValues       = 256

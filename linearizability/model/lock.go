@@ -174,7 +174,8 @@ func (s *Service) computeFloor(pathModes []pathMode) uint64 {
 	return floor
 }
 
-// issueGrants grants all locks in a request. Floors are computed first so that the grants do not fence each other out.
+// issueGrants grants all locks in a request. Floors are computed first so that the grants do not
+// fence each other out.
 func (s *Service) issueGrants(w *waiter) []*grant {
 	var grants []*grant
 	for _, req := range w.requestedLocks {
@@ -323,8 +324,8 @@ func (s *Service) dequeueWaiter(w *waiter) {
 	})
 }
 
-// grantUnblockedWaiters grants unblocked requests in queue order until none remain or the log entry's work budget is
-// exhausted. It then deletes unused lock records.
+// grantUnblockedWaiters grants unblocked requests in queue order until none remain or the log
+// entry's work budget is exhausted. It then deletes unused lock records.
 func (s *Service) grantUnblockedWaiters() {
 	for s.workBudget > 0 {
 		var next *waiter
@@ -366,8 +367,9 @@ func (s *Service) grantUnblockedWaiters() {
 	s.dirtyLocks = slices.DeleteFunc(s.dirtyLocks, func(l *lock) bool { return s.workBudget > 0 || len(l.queue) == 0 })
 }
 
-// isEligibleForGrant reports whether a waiter is eligible for a grant. Waiters are skipped, but keep their position,
-// if their deadline has passed, their session has ended or the grant being converted has expired.
+// isEligibleForGrant reports whether a waiter is eligible for a grant. Waiters are skipped, but
+// keep their position, if their deadline has passed, their session has ended or the grant being
+// converted has expired.
 func (s *Service) isEligibleForGrant(w *waiter) bool {
 	expired := w.deadline != 0 && w.deadline <= s.now
 	if w.convertingGrant != nil {

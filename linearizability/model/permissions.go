@@ -99,7 +99,8 @@ func (s *Service) revokePrincipal(r history.RevokedCertificate) {
 	}
 }
 
-// revocationMatchesPrincipal is like matches, but only node patterns match nodes, and the pattern for a DNS name may use any case.
+// revocationMatchesPrincipal is like matches, but only node patterns match nodes, and the pattern
+// for a DNS name may use any case.
 func revocationMatchesPrincipal(pattern, principal string) bool {
 	if strings.HasPrefix(principal, "node/") != strings.HasPrefix(pattern, "node/") {
 		return false
@@ -107,7 +108,8 @@ func revocationMatchesPrincipal(pattern, principal string) bool {
 	return matchesPrincipal(pattern, principal) || strings.Contains(principal, ".") && matchesPrincipal(strings.ToLower(pattern), principal)
 }
 
-// isAllowedToWait reports whether w is not revoked, and its principal has the acquire permission on every requested lock.
+// isAllowedToWait reports whether w is not revoked, and its principal has the acquire permission on
+// every requested lock.
 func (s *Service) isAllowedToWait(w *waiter) bool {
 	return !w.isRevoked && !slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool {
 		return !s.acl.Allows(w.session.principal, history.PermissionAcquire, r.Path)

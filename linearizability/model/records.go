@@ -99,7 +99,8 @@ func (s *Service) checkRecordBudget(added ...*limiterOrRunRecord) history.Result
 	return history.Result{}
 }
 
-// roundedUpDeadline returns the log time d from now, rounded up to a whole second. The result is always in the future.
+// roundedUpDeadline returns the log time d from now, rounded up to a whole second. The result is
+// always in the future.
 func (s *Service) roundedUpDeadline(d time.Duration) time.Duration {
 	const maxOffset = 10 * tenYears // prevents an overflow
 	return (s.now + min(max(d, 1), maxOffset) + time.Second - 1).Truncate(time.Second)

@@ -41,8 +41,8 @@ func (s *Service) findOwnerGrant(sess *session, owner uint64, path string, token
 	return g
 }
 
-// cancelAcquire cancels the acquire request whose sequence number is c.TargetSequence, even if that request has not
-// arrived yet.
+// cancelAcquire cancels the acquire request whose sequence number is c.TargetSequence, even if that
+// request has not arrived yet.
 func (s *Service) cancelAcquire(sess *session, c *history.Command) history.Result {
 	if c.TargetSequence > sess.ackedSequence+sequenceWindow {
 		return s.reject(history.ReasonSequenceTooHigh)

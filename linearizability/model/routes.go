@@ -27,8 +27,8 @@ type namespaceRoutes struct {
 type SlotOwner struct {
 	Cluster string
 	Version uint64
-	// SourceCluster and HandoffDigest are set while the range is being handed over. They hold the previous owner and a
-	// checksum of the transferred data.
+	// SourceCluster and HandoffDigest are set while the range is being handed over. They hold the
+	// previous owner and a checksum of the transferred data.
 	SourceCluster string
 	HandoffDigest uint64
 	// AcceptedVersion is the value that Version had when Cluster accepted the range.

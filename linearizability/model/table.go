@@ -14,7 +14,8 @@ type routingTable struct {
 	routesConfirmed              bool
 	clusters                     map[string]history.FederatedCluster
 	routes                       Routes
-	// handoffCopyCount counts the CopyValues commands applied to ranges that have been transferred but not yet accepted.
+	// handoffCopyCount counts the CopyValues commands applied to ranges that have been transferred
+	// but not yet accepted.
 	handoffCopyCount uint64
 }
 

@@ -6,8 +6,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// woundYoungerBlockers applies wound-wait for a newly queued request. It revokes younger owners' conflicting grants
-// and dequeues their conflicting requests, then reports whether w is still waiting.
+// woundYoungerBlockers applies wound-wait for a newly queued request. It revokes younger owners'
+// conflicting grants and dequeues their conflicting requests, then reports whether w is still
+// waiting.
 func (s *Service) woundYoungerBlockers(w *waiter) (stillWaiting bool) {
 	younger := filter(s.blockersOf(w), func(target blocker) bool { return s.canWound(target, w.seniority()) })
 	slices.SortStableFunc(younger, func(a, b blocker) int { return b.seniority().compare(a.seniority()) })

@@ -89,8 +89,8 @@ func (h *aclHistory) wasEverReadable(client, path string, fromIndex, toSeq uint6
 	})
 }
 
-// couldAlwaysReadAnyBelow reports whether client was allowed to read some path at or below prefix for the whole period
-// between the given log index and event.
+// couldAlwaysReadAnyBelow reports whether client was allowed to read some path at or below prefix
+// for the whole period between the given log index and event.
 func (h *aclHistory) couldAlwaysReadAnyBelow(client, prefix string, fromIndex, toSeq uint64) bool {
 	return len(h.versions) == 0 || !slices.ContainsFunc(h.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
 		return !acl.CanReadAnyBelow(h.principals[client], pathOrRoot(prefix))

@@ -118,7 +118,8 @@ func (ec *lateExpiryChecker) startTimers(process string, seq uint64) {
 	}
 }
 
-// resetAffectedTimers resets the timer for sessions whose heartbeats may have been delayed by the given machine or link.
+// resetAffectedTimers resets the timer for sessions whose heartbeats may have been delayed by the
+// given machine or link.
 func (ec *lateExpiryChecker) resetAffectedTimers(seq uint64, machine, peer string) {
 	affectsCluster := impairmentKey{machine: machine, peer: peer}.affectsAny(ec.nodes)
 	for id, timer := range ec.sessions {

@@ -43,7 +43,8 @@ func (t *maxValidityTracker) applyEntry(e history.Entry) {
 	}
 }
 
-// minDeadlinesAfterRestore returns the earliest time at which each grant may expire after a restore, keyed by token.
+// minDeadlinesAfterRestore returns the earliest time at which each grant may expire after a
+// restore, keyed by token.
 func (t *maxValidityTracker) minDeadlinesAfterRestore(e history.Epoch) map[uint64]time.Duration {
 	deadlines := map[uint64]time.Duration{}
 	for token, holder := range t.holdersByToken {

@@ -58,7 +58,8 @@ type omittedEvent struct{}
 func (omittedEvent) Kind() history.Kind { return 0 }
 func (omittedEvent) String() string     { return "omitted" }
 
-// splitClusterLogs extracts a single cluster's history and splits it at each point where the cluster lost its data.
+// splitClusterLogs extracts a single cluster's history and splits it at each point where the
+// cluster lost its data.
 func splitClusterLogs(log *history.Log, cluster history.Cluster) []*history.Log {
 	logs := []*history.Log{{}}
 	// Session IDs are reused after a data loss. If a client survived the loss, its requests are kept but

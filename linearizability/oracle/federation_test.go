@@ -61,7 +61,8 @@ func (f *federationBuilder) recordValueOp(operation history.Operation, v history
 	f.recordInCluster("", history.Return{Op: f.lastOp, Outcome: history.OutcomeOK, Value: v})
 }
 
-// recordOverlappingGrants records a client relying on grants from both clusters that have the same session and owner IDs.
+// recordOverlappingGrants records a client relying on grants from both clusters that have the same
+// session and owner IDs.
 func (f *federationBuilder) recordOverlappingGrants() {
 	valid := history.ValidityCheck{Client: "c1", Path: "/x", Mode: history.Exclusive, Token: 5, Held: true}
 	other := valid

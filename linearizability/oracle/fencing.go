@@ -278,8 +278,9 @@ func (f *fencingChecker) checkWrite(seq uint64, write history.ResourceWrite) {
 	}
 }
 
-// checkNoStaleWrite checks that a stale holder cannot write after a later conflicting holder has. It compares tokens
-// and ignores floors. Grants from the same request are exempt because they share an owner.
+// checkNoStaleWrite checks that a stale holder cannot write after a later conflicting holder has.
+// It compares tokens and ignores floors. Grants from the same request are exempt because they share
+// an owner.
 func (f *fencingChecker) checkNoStaleWrite(seq uint64, write history.ResourceWrite) {
 	resource := write.ResourcePath()
 	if f.highestWrites[resource] == nil {

@@ -85,7 +85,8 @@ func (h *healthTracker) isDown(name string) bool {
 	return h.impairedUntil[impairmentKey{machine: name, kind: impairmentNotRunning}] == ongoingImpairmentEnd
 }
 
-// healthySince reports whether the named machines and the links between them have been healthy since the given time.
+// healthySince reports whether the named machines and the links between them have been healthy
+// since the given time.
 func (h *healthTracker) healthySince(since time.Duration, names ...string) bool {
 	for key, until := range h.impairedUntil {
 		if until > since && key.peer == "" && slices.Contains(names, key.machine) {

@@ -32,7 +32,8 @@ func (keys keyLeaseIDs) withLeaseID(g grantID) grantID {
 	return g
 }
 
-// holderFencingFloor returns the floor that a holder presents to a resource. For Redis keys, this is the token minus one.
+// holderFencingFloor returns the floor that a holder presents to a resource. For Redis keys, this
+// is the token minus one.
 func (keys keyLeaseIDs) holderFencingFloor(granted history.Change) uint64 {
 	if keys[granted.Token] != 0 {
 		return granted.Token - 1

@@ -20,8 +20,8 @@ import (
 // Linearizability is a local property (Herlihy and Wing, 1990), so each lock and value is checked
 // separately.
 type Linearizability struct {
-	// MaxSteps is the maximum number of model steps per search. If it is 0, DefaultMaxSteps is used. A search that hits the limit does not
-	// pass.
+	// MaxSteps is the maximum number of model steps per search. If it is 0, DefaultMaxSteps is
+	// used. A search that hits the limit does not pass.
 	MaxSteps int
 }
 
@@ -71,8 +71,8 @@ func (l Linearizability) Visualizations(log *history.Log) iter.Seq2[string, stri
 
 func (l Linearizability) stepLimit() int { return cmp.Or(l.MaxSteps, DefaultMaxSteps) }
 
-// searchLinearization looks for a linearization of o. It is limited by steps rather than time so that the result is
-// deterministic.
+// searchLinearization looks for a linearization of o. It is limited by steps rather than time so
+// that the result is deterministic.
 func (l Linearizability) searchLinearization(o checkedObject) porcupine.CheckResult {
 	stepsLeft, limitedModel := l.stepLimit(), o.model
 	limitedModel.Step = func(state, input, output any) (bool, any) {

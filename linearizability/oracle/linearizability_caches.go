@@ -52,7 +52,8 @@ func convertCachedReads(log *history.Log, ops []*clientOperation) (converted []*
 	return converted
 }
 
-// earliestSeqWithin returns the sequence number of the earliest event that occurred at most d before the given event.
+// earliestSeqWithin returns the sequence number of the earliest event that occurred at most d
+// before the given event.
 func earliestSeqWithin(log *history.Log, seq uint64, d time.Duration) uint64 {
 	from := log.Lines[seq-1].At - d
 	return log.Lines[sort.Search(int(seq-1), func(i int) bool { return log.Lines[i].At >= from })].Seq

@@ -133,7 +133,8 @@ func TestLinearizabilityOrdersManyWaitersInFewSteps(t *testing.T) {
 	r.requirePasses(oracle.Linearizability{MaxSteps: 2 * waiters}.Oracle())
 }
 
-// recordIndeterminateAcquire records a wait for /p with an unknown outcome. Other clients may then find the lock held.
+// recordIndeterminateAcquire records a wait for /p with an unknown outcome. Other clients may then
+// find the lock held.
 func recordIndeterminateAcquire(_ *historyBuilder, a, b *testClient) {
 	c := a.withHeader(acquireCommand(1, "/p", history.Exclusive, -1))
 	op := a.recordCall(acquireCallFor(c))

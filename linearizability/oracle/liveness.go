@@ -15,8 +15,9 @@ var Liveness = Oracle{
 		"Once a majority and some clients are healed, the clients finish, the nodes catch up, and abandoned state is removed.", checkLiveness,
 }
 
-// minStallLimit is the lower bound on how long recovery may stall before it is reported. Workers may have to wait for
-// a reconnect and then for an abandoned lock to expire. SettleTimeout allows for four such waits.
+// minStallLimit is the lower bound on how long recovery may stall before it is reported. Workers
+// may have to wait for a reconnect and then for an abandoned lock to expire. SettleTimeout allows
+// for four such waits.
 const minStallLimit = 20 * time.Second
 
 // checkLiveness reports work that the healed nodes and clients have not finished by the end of the run.

@@ -13,7 +13,8 @@ const (
 	sampleInterval = 50 * time.Millisecond
 	// maxUnappliedEntries is how far a node can lag and still be considered caught up.
 	maxUnappliedEntries = 16
-	// slowDiskCooldown is how long a follower remains ineligible to replace a slow leader after a slow write of its own.
+	// slowDiskCooldown is how long a follower remains ineligible to replace a slow leader after a
+	// slow write of its own.
 	slowDiskCooldown = 10 * time.Second
 )
 

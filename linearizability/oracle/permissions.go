@@ -41,8 +41,8 @@ type permissionChecker struct {
 	acls              *aclHistory
 	sessionPrincipals map[uint64]string
 	sentCommands      map[clientRequestID]history.Command
-	// appliedKeyCommands holds the secret hashes of the ChangeKeys commands that have been applied, so that retries
-	// can be skipped.
+	// appliedKeyCommands holds the secret hashes of the ChangeKeys commands that have been applied,
+	// so that retries can be skipped.
 	appliedKeyCommands map[string]bool
 }
 
@@ -169,8 +169,8 @@ func (p *permissionChecker) findCausingSession(e history.Entry, kind history.Com
 	return sessions[0]
 }
 
-// checkSessionPermission checks that a session's principal had permission to make a change. If the entry also updated
-// the ACL, either version may apply.
+// checkSessionPermission checks that a session's principal had permission to make a change. If the
+// entry also updated the ACL, either version may apply.
 func (p *permissionChecker) checkSessionPermission(seq uint64, c history.Change, permission history.Permissions) {
 	if principal, known := p.sessionPrincipals[c.Session]; known {
 		p.checkPrincipalPermission(seq, principal, c, permission)

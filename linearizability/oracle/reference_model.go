@@ -71,7 +71,8 @@ type refModelChecker struct {
 	acls        *aclHistory
 	// checkedResponseCount counts the responses that could be compared with the log.
 	checkedResponseCount int
-	// lastPageSeqs maps each worker to the event at which it last requested a page of a linearizable ListLocks result.
+	// lastPageSeqs maps each worker to the event at which it last requested a page of a
+	// linearizable ListLocks result.
 	lastPageSeqs map[string]uint64
 
 	// requestsByClientID indexes the sent requests by the ID that their client gave them, and

@@ -54,7 +54,8 @@ type grantHistory struct {
 	*grantCounts
 }
 
-// grantCounts counts a grant's acquires and releases across conversions, both in the log and as reported to callers.
+// grantCounts counts a grant's acquires and releases across conversions, both in the log and as
+// reported to callers.
 type grantCounts struct {
 	loggedAcquires, loggedReleases     int
 	returnedAcquires, returnedReleases int
@@ -282,7 +283,8 @@ func (mc *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c 
 	}
 }
 
-// checkNoEarlyRelease checks that a client releases a lock only after every reentrant acquisition has been released.
+// checkNoEarlyRelease checks that a client releases a lock only after every reentrant acquisition
+// has been released.
 func (mc *refModelChecker) checkNoEarlyRelease(l history.Line, g *grantHistory) {
 	if g.endReason != history.EndReleased || g.isRevoked {
 		return

@@ -56,9 +56,10 @@ func (mc *refModelChecker) checkLeaseReturn(l history.Line, op *clientOperation)
 	}
 }
 
-// leaseDurationsMatch verifies the wait time and validity in an HTTP lease response. The wait time must equal the log
-// time between two executions of the request. The validity must equal the wait time plus the remaining TTL,
-// minus the allowed client and server clock drift. Both are rounded down to milliseconds.
+// leaseDurationsMatch verifies the wait time and validity in an HTTP lease response. The wait time
+// must equal the log time between two executions of the request. The validity must equal the wait
+// time plus the remaining TTL, minus the allowed client and server clock drift. Both are rounded
+// down to milliseconds.
 func (mc *refModelChecker) leaseDurationsMatch(op *clientOperation, executions []loggedExecution) bool {
 	for i, last := range executions {
 		if !last.explainsLeaseResult(op) {

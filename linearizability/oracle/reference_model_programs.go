@@ -212,7 +212,8 @@ func (l *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismode
 	return false
 }
 
-// undoesEarlierCommit reports whether a commit undoes an earlier one, which happens when a polling client disconnects.
+// undoesEarlierCommit reports whether a commit undoes an earlier one, which happens when a polling
+// client disconnects.
 func (l *programLinearizer) undoesEarlierCommit(snapIndex int) bool {
 	return slices.ContainsFunc(l.keySnapshots[:snapIndex], func(earlier *keySnapshot) bool {
 		return earlier.commit != nil && earlier.commit.isUndoneBy(&l.keySnapshots[snapIndex].commit.command)

@@ -133,8 +133,8 @@ func (mc *refModelChecker) checkSessionRead(r *recordedRead) {
 	}
 }
 
-// checkGrantInReadResult checks a returned grant. Its time until expiry may be shorter than in the model, because the
-// leader's clock runs ahead of log time.
+// checkGrantInReadResult checks a returned grant. Its time until expiry may be shorter than in the
+// model, because the leader's clock runs ahead of log time.
 func (mc *refModelChecker) checkGrantInReadResult(r *recordedRead, i int, want history.Grant) {
 	mc.countCheck()
 	maxRemaining := time.Duration(0)

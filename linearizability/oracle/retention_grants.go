@@ -24,8 +24,8 @@ type retainedGrant struct {
 	revocationAckedAt time.Duration
 	// lastValidAt is when the application last found the grant valid.
 	lastValidAt time.Duration
-	// holdLimits lists the hold limit deadlines reported to each client. A client uses whichever is earliest on its clock, which may jump
-	// between responses.
+	// holdLimits lists the hold limit deadlines reported to each client. A client uses whichever is
+	// earliest on its clock, which may jump between responses.
 	holdLimits map[string][]holdLimitValidity
 	// extendedAt is when a client last received a successful extension. mayHaveExpired is set if the
 	// hold limit may already have expired on the client's clock.
@@ -157,8 +157,9 @@ func (rc *retentionChecker) checkReportedValidity(l history.Line, e history.Vali
 	}
 }
 
-// mayTreatGrantAsLost reports whether a client may treat a grant as lost while its session is valid. This is allowed if the
-// grant was revoked, or if its validity lapsed earlier and the application is only being notified now.
+// mayTreatGrantAsLost reports whether a client may treat a grant as lost while its session is
+// valid. This is allowed if the grant was revoked, or if its validity lapsed earlier and the
+// application is only being notified now.
 func (rc *retentionChecker) mayTreatGrantAsLost(
 	l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string,
 ) bool {

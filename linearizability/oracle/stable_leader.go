@@ -46,9 +46,11 @@ type stableLeaderChecker struct {
 	// baselineIndex is the index of the first entry since the last leader change, membership change or failed
 	// transfer, or 0 if there has been none.
 	baselineIndex uint64
-	// applyResumedAt is when entries started being applied again after the last event that could cause an election, or 0.
+	// applyResumedAt is when entries started being applied again after the last event that could
+	// cause an election, or 0.
 	applyResumedAt time.Duration
-	// lastStableEntrySeq is the latest entry's event number if the leader is expected to remain stable, and otherwise 0.
+	// lastStableEntrySeq is the latest entry's event number if the leader is expected to remain
+	// stable, and otherwise 0.
 	lastStableEntrySeq uint64
 	// transferSeq is the event number of a transfer that is expected to succeed, or 0.
 	transferSeq    uint64

@@ -98,7 +98,8 @@ func TestWatchesDetectsViolations(t *testing.T) {
 	}
 }
 
-// buildHealedWatchHistory returns a run that reaches PhaseHealed and keeps a watch open while other clients use the lock.
+// buildHealedWatchHistory returns a run that reaches PhaseHealed and keeps a watch open while other
+// clients use the lock.
 func buildHealedWatchHistory(t *testing.T, after func(r *historyBuilder)) *historyBuilder {
 	t.Helper()
 	r := buildWatchHistory(t)

@@ -49,7 +49,8 @@ type trackedKey struct {
 	valueRead, removedWithoutRead bool
 }
 
-// otherProtocolPlaceholder is the placeholder value for a key whose lock is held or requested through another protocol.
+// otherProtocolPlaceholder is the placeholder value for a key whose lock is held or requested
+// through another protocol.
 const otherProtocolPlaceholder = "lockstep: held through another protocol"
 
 func (cs *ChangeSet) loadKey(path string) *trackedKey {

@@ -28,8 +28,9 @@ type QuotaAccount struct {
 // QuotaAccount returns the account that r is charged to.
 func (r *Record) QuotaAccount() QuotaAccount { return newQuotaAccount(r.Action, r.Principal, r.Actor) }
 
-// ParseQuotaAccount returns the account for an encoded record, leaving the principal JSON-escaped. For a gap record it returns
-// the account whose records are missing, or the zero account if the gap affects all accounts.
+// ParseQuotaAccount returns the account for an encoded record, leaving the principal JSON-escaped.
+// For a gap record it returns the account whose records are missing, or the zero account if the gap
+// affects all accounts.
 func ParseQuotaAccount(line []byte) (a QuotaAccount, gap bool) {
 	action, principal := Action(jsonField(line, `"action":"`)), string(jsonField(line, `"principal":"`))
 	if action == ActionGap {

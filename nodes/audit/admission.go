@@ -18,7 +18,8 @@ const (
 	fairShareThreshold = MaxPendingEvents / 2
 )
 
-// Each account can log a burst of rejectionRecordBurst rejections, and then one more rejection every rejectionInterval.
+// Each account can log a burst of rejectionRecordBurst rejections, and then one more rejection
+// every rejectionInterval.
 const (
 	rejectionRecordBurst = 20
 	rejectionInterval    = time.Second
@@ -78,7 +79,8 @@ func (c *admissionControl) countDropped(a QuotaAccount, after Position, now time
 	c.pendingGaps[a].LostRecords++
 }
 
-// takePendingGaps removes and returns the pending gap records. Unless all is set, it skips gaps newer than minGapRecordInterval.
+// takePendingGaps removes and returns the pending gap records. Unless all is set, it skips gaps
+// newer than minGapRecordInterval.
 func (c *admissionControl) takePendingGaps(now time.Time, all bool) (gaps []*Record) {
 	clear(c.eventsByAccount)
 	maps.DeleteFunc(c.rejectionBuckets, func(_ QuotaAccount, b *ratelimit.TokenBucket) bool { return b.IsFull(rejectionRateLimit, now) })

@@ -26,7 +26,8 @@ type Collector struct {
 	wakeCh    chan struct{}
 
 	mu sync.Mutex
-	// writtenBeforeRestart and appliedBeforeRestart are the last record written and the last entry applied before the restart.
+	// writtenBeforeRestart and appliedBeforeRestart are the last record written and the last entry
+	// applied before the restart.
 	writtenBeforeRestart, appliedBeforeRestart Position
 	// epoch is the epoch of the replica's state.
 	epoch uint64
@@ -398,8 +399,9 @@ type EventBatch struct {
 // Len returns the number of records in the batch.
 func (b *EventBatch) Len() int { return b.eventCount }
 
-// TakeBatch returns the events collected since the previous call. It reuses the memory of the done batch, which may
-// be empty and must not be used afterward. If last is true, it also flushes all pending gap records.
+// TakeBatch returns the events collected since the previous call. It reuses the memory of the done
+// batch, which may be empty and must not be used afterward. If last is true, it also flushes all
+// pending gap records.
 func (c *Collector) TakeBatch(done EventBatch, last bool) EventBatch {
 	for _, chunk := range done.chunks {
 		clear(chunk)

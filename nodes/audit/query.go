@@ -112,7 +112,8 @@ func (q *Query) newLineFilter() lineFilter {
 // faster to scan every line.
 const maxPrefilterActions = 8
 
-// mayMatchChunk reports whether any line in text could match. It is much faster than calling mayMatchLine on each line.
+// mayMatchChunk reports whether any line in text could match. It is much faster than calling
+// mayMatchLine on each line.
 func (f *lineFilter) mayMatchChunk(text []byte) bool {
 	has := func(action Action) bool { return bytes.Contains(text, []byte(`"action":"`+string(action)+`"`)) }
 	if has(ActionGap) {

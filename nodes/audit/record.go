@@ -25,15 +25,18 @@ const (
 	// ActionReleased records that the holder released a lock or closed its session. It sets Path, Mode, Token
 	// and HeldMS. If another principal released a lease, it also sets Actor.
 	ActionReleased Action = "released"
-	// ActionExpired records that a lock was lost because its session or hold time expired, or its lease was abandoned.
-	// It sets Path, Mode, Token, HeldMS and Reason. If a revocation was pending, it also sets Actor.
+	// ActionExpired records that a lock was lost because its session or hold time expired, or its
+	// lease was abandoned. It sets Path, Mode, Token, HeldMS and Reason. If a revocation was
+	// pending, it also sets Actor.
 	ActionExpired Action = "expired"
-	// ActionRevoking records that the holder was asked to release a lock. It sets Path, Mode, Token, Actor and Reason.
+	// ActionRevoking records that the holder was asked to release a lock. It sets Path, Mode,
+	// Token, Actor and Reason.
 	ActionRevoking Action = "revoking"
 	// ActionRevoked records that a revocation completed, because the holder either released the lock or no
 	// longer existed. It sets Path, Mode, Token, HeldMS, Actor and Reason.
 	ActionRevoked Action = "revoked"
-	// ActionLockBroken records that an operator forcibly released a lock. It sets Path, Mode, Token, HeldMS, Actor and Reason.
+	// ActionLockBroken records that an operator forcibly released a lock. It sets Path, Mode,
+	// Token, HeldMS, Actor and Reason.
 	ActionLockBroken Action = "broken"
 	// ActionKeyDropped records that a client with the same principal as the holder deleted or overwrote a key
 	// without checking its value. It sets the same fields as ActionLockBroken, but is a separate action because
@@ -51,7 +54,8 @@ const (
 	ActionPermissionsSet Action = "permissions-set"
 	// ActionRoutesSet records a routing table update. Path is "/" or a namespace, and Reason lists the changes.
 	ActionRoutesSet Action = "routes-set"
-	// ActionSessionOpened, ActionSessionEnded and ActionSessionExpired record the session lifecycle. They set no additional fields.
+	// ActionSessionOpened, ActionSessionEnded and ActionSessionExpired record the session
+	// lifecycle. They set no additional fields.
 	ActionSessionOpened  Action = "session-opened"
 	ActionSessionEnded   Action = "session-ended"
 	ActionSessionExpired Action = "session-expired"
@@ -75,9 +79,9 @@ const (
 	// ActionConnectionRejected records that a connection from the address in Host was rejected. It sets
 	// Reason, and is only logged on the node that rejected the connection.
 	ActionConnectionRejected Action = "connection-rejected"
-	// ActionGap indicates that records are missing between After and this position, and Reason explains why.
-	// If GapCategory is set, only one account is affected. Lost and GapStartTime then hold the number of missing records
-	// and the time of the first one.
+	// ActionGap indicates that records are missing between After and this position, and Reason
+	// explains why. If GapCategory is set, only one account is affected. Lost and GapStartTime then
+	// hold the number of missing records and the time of the first one.
 	ActionGap Action = "gap"
 )
 
@@ -131,7 +135,8 @@ type Record struct {
 	// LostRecords is the number of records missing in a gap record, if known. For rejections, it
 	// is the number of similar records suppressed before this one.
 	LostRecords uint64 `json:"lost_records,omitempty"`
-	// GapAction is set if a gap record affects only one account. Low-volume principals share an account with an empty Principal.
+	// GapAction is set if a gap record affects only one account. Low-volume principals share an
+	// account with an empty Principal.
 	GapAction Action `json:"gap_action,omitempty"`
 	// GapAfterPosition is the position before a gap record.
 	GapAfterPosition *Position `json:"gap_after,omitempty"`

@@ -12,9 +12,9 @@ import (
 // of whole lines and is valid until the next iteration. The last chunk is always the start of the log.
 type ChunkSeq = iter.Seq2[[]byte, error]
 
-// Search scans an audit log backward. If ctx is done, it returns partial results and sets SearchResult.NextPosition.
-// It always scans at least one chunk, so pagination is guaranteed to make progress. Malformed lines,
-// such as torn writes, are skipped.
+// Search scans an audit log backward. If ctx is done, it returns partial results and sets
+// SearchResult.NextPosition. It always scans at least one chunk, so pagination is guaranteed to
+// make progress. Malformed lines, such as torn writes, are skipped.
 func Search(ctx context.Context, q Query, chunks ChunkSeq) (SearchResult, error) {
 	s := searchState{query: q, filter: q.newLineFilter()}
 	done := false

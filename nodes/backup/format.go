@@ -108,8 +108,8 @@ func Write(w io.Writer, h Header, state snapshotfile.StateImage) error {
 	return err
 }
 
-// Read reads a whole backup and verifies it. Its errors wrap ErrNotBackup, ErrUnsupportedVersion or ErrCorrupt, or come
-// from r.
+// Read reads a whole backup and verifies it. Its errors wrap ErrNotBackup, ErrUnsupportedVersion or
+// ErrCorrupt, or come from r.
 func Read(r io.Reader) (Header, *engine.Engine, error) {
 	var state *engine.Engine
 	h, err := readAndVerify(r, func(h Header, body io.Reader) error {

@@ -44,7 +44,8 @@ func mustOpen(t *testing.T, cfg Config) *Directory {
 	return d
 }
 
-// requireOpenFails asserts that Open fails with the given error, and that the message contains the given substrings.
+// requireOpenFails asserts that Open fails with the given error, and that the message contains the
+// given substrings.
 func requireOpenFails(t *testing.T, cfg Config, want error, wantMessage ...string) {
 	t.Helper()
 	_, err := Open(cfg, discardLogger())

@@ -24,7 +24,8 @@ type identityRecord struct {
 // dataFormatVersion is the format version of the whole directory. Lower numbers belong to pre-release builds.
 const dataFormatVersion = 10
 
-// checkFormatVersion checks the format version in an identity file. It ignores all other fields, which depend on the format.
+// checkFormatVersion checks the format version in an identity file. It ignores all other fields,
+// which depend on the format.
 func checkFormatVersion(path string, data []byte) error {
 	var record struct {
 		Format int `json:"format"`
@@ -46,7 +47,8 @@ func checkFormatVersion(path string, data []byte) error {
 }
 
 // ReadIdentity returns the identity of the directory's owner. Its error wraps fs.ErrNotExist if the
-// directory has no owner yet, ErrUnsupportedFormat if it has another format, and ErrCorrupt if the file is malformed.
+// directory has no owner yet, ErrUnsupportedFormat if it has another format, and ErrCorrupt if the
+// file is malformed.
 func ReadIdentity(directory string) (Identity, error) {
 	path := filepath.Join(directory, identityFile)
 	data, err := readFileWithLimit(path, maxIdentityFileSize)
@@ -68,8 +70,8 @@ func ReadIdentity(directory string) (Identity, error) {
 	return record.Identity, nil
 }
 
-// checkOrWriteIdentity checks that the directory has the expected identity, or writes the identity if the directory
-// is new. It returns the identity with the epoch filled in.
+// checkOrWriteIdentity checks that the directory has the expected identity, or writes the identity
+// if the directory is new. It returns the identity with the epoch filled in.
 func checkOrWriteIdentity(directory string, want Identity) (Identity, error) {
 	have, err := ReadIdentity(directory)
 	if errors.Is(err, fs.ErrNotExist) {

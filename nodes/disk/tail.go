@@ -19,8 +19,9 @@ import (
 // tailSegmentKey is the key of the tailSegmentRecord in the stable store.
 const tailSegmentKey = "disk/tail"
 
-// tailSegmentRecord identifies the newest segment that may contain acknowledged entries. raft-wal adds a segment to its
-// metadata before creating the file, so the metadata alone cannot distinguish a crash from a lost file.
+// tailSegmentRecord identifies the newest segment that may contain acknowledged entries. raft-wal
+// adds a segment to its metadata before creating the file, so the metadata alone cannot distinguish
+// a crash from a lost file.
 type tailSegmentRecord struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"`

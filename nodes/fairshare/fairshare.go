@@ -16,12 +16,14 @@ import (
 // principal leaves half of the capacity free, two leave a third, and so on.
 func CanAllocate(own, n, used, limit int64) bool { return own+n <= 2*limit-(used+n) }
 
-// ReportUsage adds a resource's usage to the capacity report. It is for resources whose limit is enforced with CanAllocate.
+// ReportUsage adds a resource's usage to the capacity report. It is for resources whose limit is
+// enforced with CanAllocate.
 func ReportUsage(r capacity.UsageReport, l *capacity.Limit, top capacity.TopConsumer, used, limit int64) {
 	r.ObserveFairShare(l, top, used, 2*limit, 1)
 }
 
-// CanAllocateWithReserve lets operators also use the reserved capacity. It only calls isOperator if CanAllocate fails.
+// CanAllocateWithReserve lets operators also use the reserved capacity. It only calls isOperator if
+// CanAllocate fails.
 func CanAllocateWithReserve(own, n, used, limit int64, isOperator func() bool) bool {
 	return CanAllocate(own, n, used, limit) || used+n <= 2*limit+OperatorReserve(limit) && isOperator()
 }
@@ -165,7 +167,8 @@ func (t *UsageTable) RefAccount(principal string) *Account {
 	return a
 }
 
-// Unref releases the reference obtained by RefAccount. Resources can still be released through the account afterward.
+// Unref releases the reference obtained by RefAccount. Resources can still be released through the
+// account afterward.
 func (a *Account) Unref() {
 	a.table.mu.Lock()
 	defer a.table.mu.Unlock()

@@ -14,7 +14,8 @@ var ErrDiskDisabled = errors.New("identity: this data directory can no longer be
 // ErrRolledBack is the ErrDiskDisabled for a disk that is missing data that the node has acknowledged.
 var ErrRolledBack = fmt.Errorf("%w", ErrDiskDisabled)
 
-// ErrDiskRejected is wrapped by NotReadyReason and RemovalReason if this node's disk is empty, replaced or an old copy.
+// ErrDiskRejected is wrapped by NotReadyReason and RemovalReason if this node's disk is empty,
+// replaced or an old copy.
 var ErrDiskRejected = errors.New("identity: the cluster does not accept this disk")
 
 // AddressMismatchError is returned by Open if the only voter advertises an address that its log does not have.

@@ -44,8 +44,8 @@ type Raft interface {
 	LastIndex() uint64
 	LastTerm() uint64
 	Members() []raftwire.Server
-	// IsMembershipCommitted reports whether the configuration returned by Members is committed. CommittedMembers returns the
-	// last committed configuration.
+	// IsMembershipCommitted reports whether the configuration returned by Members is committed.
+	// CommittedMembers returns the last committed configuration.
 	IsMembershipCommitted() bool
 	CommittedMembers() []raftwire.Server
 	// Leader returns the node that this node considers the leader, or "".
@@ -97,8 +97,8 @@ type Manager struct {
 	lastHandshakes   map[string]*lockstepv1.PeerHandshake
 	acceptedPeers    map[string]bool
 	peerRestartTimes map[string]time.Time
-	// peerReportedConfig is a newer configuration learned from peers. It is nil unless this node's log is missing a
-	// membership change.
+	// peerReportedConfig is a newer configuration learned from peers. It is nil unless this node's
+	// log is missing a membership change.
 	peerReportedConfig *peerReportedConfig
 	// reportedRemovalReason holds the reason given by peers if they no longer consider this node a member.
 	reportedRemovalReason error

@@ -17,10 +17,11 @@ import (
 type peerReportedConfig struct {
 	clusterID string
 	members   []*lockstepv1.HandshakeMember
-	// oldestWitnessHandshake is the oldest log position among the voters that confirmed the configuration. Once our log
-	// reaches it, our log contains the configuration too.
+	// oldestWitnessHandshake is the oldest log position among the voters that confirmed the
+	// configuration. Once our log reaches it, our log contains the configuration too.
 	oldestWitnessHandshake *lockstepv1.PeerHandshake
-	// hasSingleWitness is set if only one voter confirmed the configuration. That is only sufficient if this node's disk is empty.
+	// hasSingleWitness is set if only one voter confirmed the configuration. That is only
+	// sufficient if this node's disk is empty.
 	hasSingleWitness bool
 }
 
@@ -102,10 +103,11 @@ func (ma *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake
 // any real cluster.
 const maxMembershipWitnesses = 32
 
-// ConfirmMembership adopts a peer's member list if enough of the nodes returned by MembershipWitnesses agree that the peer
-// is a member. Together with the peer and this node, they must form a majority of the voters in the
-// new list. If the peer is not in our own list, a majority of the voters in that list is also
-// sufficient. A node that has data never adopts a list based on the peer's claim alone.
+// ConfirmMembership adopts a peer's member list if enough of the nodes returned by
+// MembershipWitnesses agree that the peer is a member. Together with the peer and this node, they
+// must form a majority of the voters in the new list. If the peer is not in our own list, a
+// majority of the voters in that list is also sufficient. A node that has data never adopts a list
+// based on the peer's claim alone.
 func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
 	ma.mu.Lock()
 	defer ma.mu.Unlock()

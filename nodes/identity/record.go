@@ -53,7 +53,8 @@ type initialMember struct {
 	DiskID  string `json:"disk"`
 }
 
-// peerDiskState is the last known state of a peer's disk. StartCount, Term and AckedIndex never decrease on an intact disk.
+// peerDiskState is the last known state of a peer's disk. StartCount, Term and AckedIndex never
+// decrease on an intact disk.
 type peerDiskState struct {
 	DiskID     string `json:"disk"`
 	StartCount uint64 `json:"start_count"`

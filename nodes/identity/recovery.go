@@ -12,7 +12,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// SingleNodeRecovery describes a cluster that was recovered from a single node after a majority of the disks were lost.
+// SingleNodeRecovery describes a cluster that was recovered from a single node after a majority of
+// the disks were lost.
 //
 // If an operator recovers several nodes by mistake, each becomes a separate cluster. To detect this, a recovered
 // node contacts the old members before it starts serving, and keeps doing so while it is the only voter.
@@ -81,7 +82,8 @@ func (ma *Manager) recoveryStage() lockstepv1.RecoveryStage {
 	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
 }
 
-// recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. ma.mu must be held.
+// recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has
+// multiple voters again. ma.mu must be held.
 func (ma *Manager) recordIfMultipleVoters() {
 	if a := ma.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters &&
 		countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1 && ma.deps.Raft.IsMembershipCommitted() {

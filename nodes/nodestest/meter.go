@@ -20,7 +20,8 @@ type CountingMeter struct {
 // ObserverFor returns m for every node. It can be used as Config.NewObserver.
 func (m *CountingMeter) ObserverFor(string) nodes.MetricsObserver { return m }
 
-// TakeCounts returns the counts since its last call, with keys such as "http ok", "http ok untimed", "http login" and "error forbidden".
+// TakeCounts returns the counts since its last call, with keys such as "http ok",
+// "http ok untimed", "http login" and "error forbidden".
 func (m *CountingMeter) TakeCounts() map[string]int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -26,8 +26,9 @@ func SampleACLRules() []*lockstepv1.AccessRule {
 	}
 }
 
-// RequestGenerator generates requests of every type. Most fields get plausible values in order to create contention, and
-// some get invalid ones. It fills in fields by reflection, so it covers new request types automatically.
+// RequestGenerator generates requests of every type. Most fields get plausible values in order to
+// create contention, and some get invalid ones. It fills in fields by reflection, so it covers new
+// request types automatically.
 type RequestGenerator struct {
 	*rand.Rand
 	// SessionSecret is the secret of the client's session.
@@ -81,7 +82,8 @@ func (r *RequestGenerator) NextRequest() *lockstepv1.ClientFrame {
 	return f
 }
 
-// randomKeyChange returns a valid key change, which random fields would rarely produce. The token is usually wrong.
+// randomKeyChange returns a valid key change, which random fields would rarely produce. The token
+// is usually wrong.
 func (r *RequestGenerator) randomKeyChange() *lockstepv1.KeyChange {
 	k := &lockstepv1.KeyChange{
 		Path:          pickRandom(r, "/team/a", "/team/a/key", "/user/key", "/key"),

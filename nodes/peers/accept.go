@@ -113,7 +113,8 @@ func (f *partialFrameLimiter) OnLargeFrame(length int) {
 	}
 }
 
-// SetAwaitingPayload implements transport.ReadMeter. If setting the deadline fails, the next Read returns the error.
+// SetAwaitingPayload implements transport.ReadMeter. If setting the deadline fails, the next Read
+// returns the error.
 func (f *partialFrameLimiter) SetAwaitingPayload(awaiting bool) {
 	var deadline time.Time
 	if awaiting {

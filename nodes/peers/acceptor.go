@@ -14,9 +14,10 @@ import (
 // streams, and opening one is more expensive for the server than for the client.
 var shortLivedStreamRateLimit = ratelimit.Limit{PerSecond: 20, Burst: 200}
 
-// Once a connection has used unchargedShortLivedStreams tokens from its shortLivedStreamRateLimit bucket, each new stream
-// also counts as streamOverheadBytes bytes against the principal's rate limit, like a canceled HTTP
-// request. This prevents clients from evading the per-connection limit by reconnecting.
+// Once a connection has used unchargedShortLivedStreams tokens from its shortLivedStreamRateLimit
+// bucket, each new stream also counts as streamOverheadBytes bytes against the principal's rate
+// limit, like a canceled HTTP request. This prevents clients from evading the per-connection limit
+// by reconnecting.
 const unchargedShortLivedStreams, streamOverheadBytes = 20, 4 << 10
 
 // streamAcceptor serves a connection's streams concurrently. It stops accepting at MaxStreams, at which
@@ -131,8 +132,9 @@ func (a *streamAcceptor) drainAndClose(stream transport.Stream) {
 	stream.Reset()
 }
 
-// closeIfNonMember closes conn if its certificate belongs to a revoked or non-member node. The transports give node
-// connections large buffers, so these peers only get enough time and streams to receive the rejection.
+// closeIfNonMember closes conn if its certificate belongs to a revoked or non-member node. The
+// transports give node connections large buffers, so these peers only get enough time and streams
+// to receive the rejection.
 func (m *Manager) closeIfNonMember(conn transport.Conn) {
 	if peer := conn.Peer(); peer.Node != "" && !m.hasCompletedHandshake(conn) &&
 		(m.revocationReason(peer) != nil || m.identity.IsNonMember(peer.Node)) {

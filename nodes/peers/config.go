@@ -100,7 +100,8 @@ type IdentityManager interface {
 	ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake)
 	// AdmitPeer returns nil to accept a node's connection, or the reason for rejecting it.
 	AdmitPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem
-	// RecordMisdirectedHandshake is called with the handshake of a node that reached this node while dialing a different one.
+	// RecordMisdirectedHandshake is called with the handshake of a node that reached this node
+	// while dialing a different one.
 	RecordMisdirectedHandshake(node string, hs *lockstepv1.PeerHandshake)
 	// RecordRejectionByPeer is called with the reason when another node rejected this one without sending a
 	// handshake.

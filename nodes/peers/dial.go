@@ -61,7 +61,8 @@ func (l *peerLink) monitorAndRenewConn(ctx context.Context, conn transport.Conn)
 	}
 }
 
-// waitBeforeDial waits up to d for a connection and reports whether there is one. It returns early if dialNow is called.
+// waitBeforeDial waits up to d for a connection and reports whether there is one. It returns early
+// if dialNow is called.
 func (l *peerLink) waitBeforeDial(ctx context.Context, d time.Duration) bool {
 	timer := l.manager.deps.Clocks.Mono.NewTimer(d)
 	defer timer.Stop()

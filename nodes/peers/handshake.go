@@ -138,8 +138,9 @@ func (m *Manager) hasCompletedHandshake(conn transport.Conn) bool {
 	return l != nil && l.currentConn() == conn
 }
 
-// checkDuplicateProcess checks that no other process is using the same disk identity before a new process is accepted.
-// A node running on a copied data directory would not honor the original's votes and acknowledgments.
+// checkDuplicateProcess checks that no other process is using the same disk identity before a new
+// process is accepted. A node running on a copied data directory would not honor the original's
+// votes and acknowledgments.
 //
 // It probes the node's registered address, where the original should be running. The new process is
 // accepted if the address stays unresponsive for a while and the previous process does not reconnect.
@@ -183,16 +184,16 @@ func (l *peerLink) checkDuplicateProcess(ctx context.Context, from transport.Pee
 	return nil
 }
 
-// recordAcceptedProcess records the peer's process ID as accepted. Any other process that is waiting to be accepted
-// has to start over.
+// recordAcceptedProcess records the peer's process ID as accepted. Any other process that is
+// waiting to be accepted has to start over.
 func (l *peerLink) recordAcceptedProcess(hs *lockstepv1.PeerHandshake) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.acceptedProcessID, l.unverifiedProcessID = hs.GetProcessId(), 0
 }
 
-// unverifiedWaitElapsed reports whether the given process has been the only one claiming to be this peer for at least
-// twice dialTimeout.
+// unverifiedWaitElapsed reports whether the given process has been the only one claiming to be this
+// peer for at least twice dialTimeout.
 func (l *peerLink) unverifiedWaitElapsed(process uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -279,7 +279,8 @@ func (m *Manager) OpenStream(
 	}, nil
 }
 
-// AwaitConnected blocks until node is connected or ctx is canceled. Unlike OpenStream, it keeps waiting if a dial fails.
+// AwaitConnected blocks until node is connected or ctx is canceled. Unlike OpenStream, it keeps
+// waiting if a dial fails.
 func (m *Manager) AwaitConnected(ctx context.Context, node string) error {
 	l, err := m.findLink(node)
 	if err != nil {

@@ -15,9 +15,10 @@ const quicStallTimeout = 300 * time.Millisecond
 // for a message, because no message begins with a zero byte.
 var paddingPayload [1460]byte
 
-// PaddingFrame returns the payload of a filler frame that is sent before votes and heartbeats and echoed before their
-// responses. A link that drops only large packets cannot replicate the log. Padding makes elections and
-// heartbeats fail on it too, so it behaves like an ordinary partition (as in IS-IS, RFC 3719).
+// PaddingFrame returns the payload of a filler frame that is sent before votes and heartbeats and
+// echoed before their responses. A link that drops only large packets cannot replicate the log.
+// Padding makes elections and heartbeats fail on it too, so it behaves like an ordinary partition
+// (as in IS-IS, RFC 3719).
 func PaddingFrame() []byte {
 	return paddingPayload[:]
 }
@@ -25,9 +26,10 @@ func PaddingFrame() []byte {
 // IsPaddingFrame reports whether a payload is PaddingFrame.
 func IsPaddingFrame(payload []byte) bool { return bytes.Equal(payload, PaddingFrame()) }
 
-// StartStallTimer starts a stall timer for a request that should get an immediate response. The caller must call done
-// when the response arrives or the stream closes. If a TCP handshake completes before the QUIC response arrives,
-// UDP is assumed to be blocked and the link switches to TCP without waiting for the idle timeout.
+// StartStallTimer starts a stall timer for a request that should get an immediate response. The
+// caller must call done when the response arrives or the stream closes. If a TCP handshake
+// completes before the QUIC response arrives, UDP is assumed to be blocked and the link switches to
+// TCP without waiting for the idle timeout.
 func (o *OutboundStream) StartStallTimer() (done func()) {
 	if o.conn.Peer().Transport != transport.QUIC {
 		return func() {}

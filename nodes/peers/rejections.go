@@ -50,7 +50,8 @@ func (r *rejectionTracker) copyCounts() map[lockstepv1.Code]uint64 {
 	return maps.Clone(r.countsByCode)
 }
 
-// Each node and host is reported at most once per nonMemberReportInterval. maxReportedNonMembers limits how many are tracked.
+// Each node and host is reported at most once per nonMemberReportInterval. maxReportedNonMembers
+// limits how many are tracked.
 const (
 	nonMemberReportInterval = time.Hour
 	maxReportedNonMembers   = 1000

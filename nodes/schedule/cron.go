@@ -34,8 +34,8 @@ func (b fieldBitset) hasMultipleValues() bool { return b&(b-1) != 0 }
 // cronSchedule is a parsed expression.
 type cronSchedule struct {
 	minutes, hours, days, months, weekdays fieldBitset
-	// firesInRepeatedHour is set if the schedule keeps firing during an hour repeated by DST, like wildcard jobs in
-	// Vixie cron.
+	// firesInRepeatedHour is set if the schedule keeps firing during an hour repeated by DST, like
+	// wildcard jobs in Vixie cron.
 	firesInRepeatedHour bool
 }
 

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// maxRunIDAheadOfClock limits how far in the future a timestamp ID can be, so that a bad clock cannot claim future runs.
+	// maxRunIDAheadOfClock limits how far in the future a timestamp ID can be, so that a bad clock
+	// cannot claim future runs.
 	maxRunIDAheadOfClock = day
 	// maxTimestampLength is an upper bound on the length of a timestamp. Longer IDs are not matched against the
 	// regular expression.

@@ -10,8 +10,8 @@ import (
 	"lockstep/transport"
 )
 
-// AccessController makes the access decisions that depend on this node's configuration and on the other nodes. *nodes.Node
-// implements it.
+// AccessController makes the access decisions that depend on this node's configuration and on the
+// other nodes. *nodes.Node implements it.
 type AccessController interface {
 	// IsOperator reports whether a principal may change members, permissions and quotas.
 	IsOperator(principal string) bool
@@ -177,8 +177,9 @@ func (re *request) checkAccess() *engine.Rejected {
 	return forbiddenRejection("%q is not an operator of this cluster; use an operator's certificate", re.Principal())
 }
 
-// mayAttemptPrivilegedOp reports whether a request that affects other clients, such as a revocation, can be passed to
-// the engine for authorization. If there are no ACL rules for the engine to check, only operators are allowed.
+// mayAttemptPrivilegedOp reports whether a request that affects other clients, such as a
+// revocation, can be passed to the engine for authorization. If there are no ACL rules for the
+// engine to check, only operators are allowed.
 func (re *request) mayAttemptPrivilegedOp() bool {
 	list := re.server.ACL()
 	return list != nil && len(list.Rules) > 0 || re.isOperator()

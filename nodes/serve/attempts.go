@@ -41,7 +41,8 @@ func (s *Server) countTryLocks(e *engine.Engine, a *replica.AppliedEntry) {
 	}
 }
 
-// findContestedLock returns the requested lock that conflicts with holder, or the first lock if there is no holder.
+// findContestedLock returns the requested lock that conflicts with holder, or the first lock if
+// there is no holder.
 func findContestedLock(first engine.LockRequest, others []engine.LockRequest, holder *engine.Grant) engine.LockRequest {
 	if holder == nil || holder.Path == first.Path {
 		return first
@@ -70,7 +71,8 @@ func attemptedKeys(m *lockstepv1.ChangeKeys) (bits keyBitmap) {
 	return bits
 }
 
-// countFailedTryLocks counts the keys that the caller failed to acquire. Most of these requests never reach the log.
+// countFailedTryLocks counts the keys that the caller failed to acquire. Most of these requests
+// never reach the log.
 func (c *keyChangeRequest) countFailedTryLocks(response *engine.Keys) {
 	for i := range response.Keys {
 		state, change := &response.Keys[i], &c.keysCommand.Keys[i]

@@ -81,7 +81,8 @@ func (s *Server) requireOperator(client *transport.Peer, reason string) error {
 	return notPermittedError(err.Error())
 }
 
-// writeBackup writes a backup. If client is not nil, its permissions are checked after catching up with the leader.
+// writeBackup writes a backup. If client is not nil, its permissions are checked after catching up
+// with the leader.
 func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header, error) {
 	began := s.readClocks()
 	syncErr := s.syncWithLeader()

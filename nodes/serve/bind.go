@@ -11,8 +11,8 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// minSecretBytes and maxSessionSecretBytes are the length limits for a session secret, in bytes. Shorter secrets could
-// be guessed.
+// minSecretBytes and maxSessionSecretBytes are the length limits for a session secret, in bytes.
+// Shorter secrets could be guessed.
 const (
 	minSecretBytes        = 16
 	maxSessionSecretBytes = 64

@@ -61,7 +61,8 @@ type frameSink interface {
 	disconnect(cause error)
 }
 
-// newCaller returns a Caller for a connection obtained from connRegistry.refConn. Caller.releaseResources releases both.
+// newCaller returns a Caller for a connection obtained from connRegistry.refConn.
+// Caller.releaseResources releases both.
 func (s *Server) newCaller(c *clientConn, out frameSink) *Caller {
 	return &Caller{
 		server: s, conn: c, sink: out, streamPurpose: transport.PurposeOps, readSlots: make(chan struct{}, maxPendingReads),
@@ -117,7 +118,8 @@ func (c *Caller) sendProblem(id uint64, p *lockstepv1.Problem) {
 	c.sendFrame(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_Problem{Problem: p}})
 }
 
-// sendFrame queues a response or an event. It never blocks, because it is called from goroutines that serve all clients.
+// sendFrame queues a response or an event. It never blocks, because it is called from goroutines
+// that serve all clients.
 func (c *Caller) sendFrame(f *lockstepv1.NodeFrame) {
 	if c.conn.isSlowReader(c.sink) {
 		c.disconnectOnSendError(errSlowReader)

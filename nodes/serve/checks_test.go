@@ -144,7 +144,8 @@ func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 	}
 }
 
-// fieldsCheckedElsewhere lists the string fields that are unused or validated outside parse and engine.ValidateCommand.
+// fieldsCheckedElsewhere lists the string fields that are unused or validated outside parse and
+// engine.ValidateCommand.
 var fieldsCheckedElsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.principal":              "it belongs to an answer",
 	"lockstep.v1.ACL.read_info":              "it belongs to an answer",

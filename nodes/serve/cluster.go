@@ -121,7 +121,8 @@ func (s *Server) fetchNodeStatus(node string, timeoutCh <-chan struct{}) (st *lo
 	return nil, errors.New("no response to " + s.identity.Node)
 }
 
-// StatusForPeer implements peerrpc.RequestHandler. It checks the quorum and the other voters for at most half of peerStatusTimeout.
+// StatusForPeer implements peerrpc.RequestHandler. It checks the quorum and the other voters for at
+// most half of peerStatusTimeout.
 func (s *Server) StatusForPeer() *lockstepv1.Status {
 	if s.raft == nil {
 		return nil

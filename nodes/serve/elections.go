@@ -8,8 +8,8 @@ import (
 	"lockstep/nodes/group/leadership"
 )
 
-// maxElectionWait is how long requests wait for a leader before they fail. An election usually takes less, and waiting here is
-// faster than letting each client retry.
+// maxElectionWait is how long requests wait for a leader before they fail. An election usually
+// takes less, and waiting here is faster than letting each client retry.
 const maxElectionWait = 750 * time.Millisecond
 
 // awaitElection returns this node's current leadership, or nil if it is not the leader. During an election

@@ -26,8 +26,8 @@ type freshnessTracker struct {
 	hasReplayedLog atomic.Bool
 }
 
-// clockReading is a reading of two monotonic clocks. monoTime stops while the machine is suspended. sinceBoot keeps
-// running, but may rely on the kernel's estimate of the suspended time.
+// clockReading is a reading of two monotonic clocks. monoTime stops while the machine is suspended.
+// sinceBoot keeps running, but may rely on the kernel's estimate of the suspended time.
 type clockReading struct {
 	monoTime  time.Time
 	sinceBoot time.Duration

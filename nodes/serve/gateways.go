@@ -121,9 +121,10 @@ func (c *Caller) WithResponseMemory(bytes int, send func()) error {
 	return nil
 }
 
-// RunThrottled runs a task outside of any request and charges the principal for the CPU time that the task returns. Each
-// principal, including operators, runs one task at a time and is delayed if it has used too much CPU time. It
-// returns false if ctx is canceled or the caller is closed before the task starts.
+// RunThrottled runs a task outside of any request and charges the principal for the CPU time that
+// the task returns. Each principal, including operators, runs one task at a time and is delayed if
+// it has used too much CPU time. It returns false if ctx is canceled or the caller is closed before
+// the task starts.
 func (c *Caller) RunThrottled(ctx context.Context, work func() time.Duration) bool {
 	ctx, cancel := c.Context(ctx)
 	defer cancel()
@@ -143,7 +144,8 @@ func (c *Caller) RunThrottled(ctx context.Context, work func() time.Duration) bo
 	return true
 }
 
-// IgnoreEvents discards the caller's events, for gateways that never call NextEvent. It must be called before the first request.
+// IgnoreEvents discards the caller's events, for gateways that never call NextEvent. It must be
+// called before the first request.
 func (c *Caller) IgnoreEvents() { c.gatewayInbox.ignoresEvents = true }
 
 // SetQueueTimeout makes Handle fail with CODE_RESOURCE_EXHAUSTED if a request has been queued for longer

@@ -79,9 +79,9 @@ func (s *Server) otherVoters() (names []string) {
 	return names
 }
 
-// findUnreachableVoters returns the voters that do not respond before timeoutCh is closed. An open connection is not
-// enough, because it outlives a partition by several seconds. View requests are padded like votes, so
-// they also fail on a link that drops large packets.
+// findUnreachableVoters returns the voters that do not respond before timeoutCh is closed. An open
+// connection is not enough, because it outlives a partition by several seconds. View requests are
+// padded like votes, so they also fail on a link that drops large packets.
 func (s *Server) findUnreachableVoters(timeoutCh <-chan struct{}) (unreachable []string) {
 	voters := s.otherVoters()
 	type result struct {
@@ -133,7 +133,8 @@ func (m *statusMeasurements) recordRoundTrip(node string, took time.Duration) {
 	m.rttByVoter[node] = took
 }
 
-// addHealthToStatus adds problems, split brains, the free disk space, lost audit records and round-trip times to a status.
+// addHealthToStatus adds problems, split brains, the free disk space, lost audit records and
+// round-trip times to a status.
 func (s *Server) addHealthToStatus(st *lockstepv1.Status) {
 	for _, f := range s.splitBrainMonitor.Findings() {
 		st.SplitBrain = append(st.SplitBrain, &lockstepv1.SplitBrain{Kind: string(f.Kind), Node: f.Node, Detail: f.Detail})

@@ -17,7 +17,8 @@ import (
 // the heartbeat itself.
 const maxHeartbeatsPerRequest = 1024
 
-// maxPendingHeartbeatBatches is the number of pending requests at which the node stops reading from a heartbeat stream.
+// maxPendingHeartbeatBatches is the number of pending requests at which the node stops reading from
+// a heartbeat stream.
 const maxPendingHeartbeatBatches = 64
 
 // bytesPerHeartbeat is an upper bound on a heartbeat's encoded size. It is used to convert a frame's

@@ -96,10 +96,11 @@ type auditSearchResult struct {
 	searchTime time.Duration
 }
 
-// searchAllAuditLogs searches the audit logs on all nodes and passes the merged results to the callback. If wait elapses
-// first, it passes the results received so far. It blocks until every node has finished or timed out, even if
-// the client disconnects, so that abandoned searches cannot overload the other nodes. It returns the total
-// search time, excluding time spent waiting for the network or for unavailable nodes.
+// searchAllAuditLogs searches the audit logs on all nodes and passes the merged results to the
+// callback. If wait elapses first, it passes the results received so far. It blocks until every
+// node has finished or timed out, even if the client disconnects, so that abandoned searches cannot
+// overload the other nodes. It returns the total search time, excluding time spent waiting for the
+// network or for unavailable nodes.
 func (s *Server) searchAllAuditLogs(
 	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, wait time.Duration, onResult func(*lockstepv1.History),
 ) (searchTime time.Duration) {

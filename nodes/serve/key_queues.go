@@ -32,7 +32,8 @@ type keyWaitQueueTable struct {
 
 // keyWaitQueue holds the attempts waiting for one key.
 type keyWaitQueue struct {
-	// inFlightChange is the latest proposed change of the key, or nil once its outcome is known. Other changes wait on its doneCh.
+	// inFlightChange is the latest proposed change of the key, or nil once its outcome is known.
+	// Other changes wait on its doneCh.
 	inFlightChange *keyChangeRequest
 	// waitingAttempts is in arrival order. The goroutine that removes an attempt must send exactly one value on
 	// its dequeuedCh.
@@ -42,8 +43,9 @@ type keyWaitQueue struct {
 	idleTimer clockwork.Timer
 }
 
-// beginChange registers a change and returns the queued attempts to propose immediately after it. If any of its keys
-// already has a change in flight, it instead returns a channel that is closed when that change completes.
+// beginChange registers a change and returns the queued attempts to propose immediately after it.
+// If any of its keys already has a change in flight, it instead returns a channel that is closed
+// when that change completes.
 func (qs *keyWaitQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChangeRequest, busy <-chan struct{}) {
 	if c.keysCommand.IsRetry { // a retry has not been authorized yet, so it must not block others
 		return nil, nil
@@ -135,8 +137,8 @@ func (qs *keyWaitQueueTable) awaitDequeue(ctx context.Context, c *keyChangeReque
 	return <-c.dequeuedCh
 }
 
-// enqueueAttempt queues an attempt and returns the queue, which the caller must pass to awaitDequeue. It returns nil if
-// the key has no queue.
+// enqueueAttempt queues an attempt and returns the queue, which the caller must pass to
+// awaitDequeue. It returns nil if the key has no queue.
 func (qs *keyWaitQueueTable) enqueueAttempt(c *keyChangeRequest) *keyWaitQueue {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()

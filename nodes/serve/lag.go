@@ -13,15 +13,18 @@ const (
 	applyTimeResolution = 100 * time.Millisecond
 	// lagPollInterval is the pause between a lagging node's checks with the leader.
 	lagPollInterval = 500 * time.Millisecond
-	// lagRefreshTimeout is how long RefreshLag waits for the leader. It is well below the usual probe timeout of 1 s.
+	// lagRefreshTimeout is how long RefreshLag waits for the leader. It is well below the usual
+	// probe timeout of 1 s.
 	lagRefreshTimeout = 250 * time.Millisecond
 )
 
 // ReplicationLag describes how far a node is behind the leader.
 type ReplicationLag struct {
-	// EntriesBehind is the number of committed entries not yet applied. It does not grow while the node is partitioned.
+	// EntriesBehind is the number of committed entries not yet applied. It does not grow while the
+	// node is partitioned.
 	EntriesBehind uint64
-	// SinceUpToDate is how long ago the node last confirmed that it was up to date. If it never has, this is its uptime.
+	// SinceUpToDate is how long ago the node last confirmed that it was up to date. If it never
+	// has, this is its uptime.
 	SinceUpToDate time.Duration
 }
 
@@ -97,7 +100,8 @@ func (a *applyTimeHistory) pruneSamples(now time.Time) {
 // lagState holds what the leader's read indexes have shown about this node.
 type lagState struct {
 	mu sync.Mutex
-	// leaderCommitIndex is the highest read index that a leader has reported, whether this node has reached it or not.
+	// leaderCommitIndex is the highest read index that a leader has reported, whether this node has
+	// reached it or not.
 	leaderCommitIndex uint64
 	// lastLaggingAt is when the node was last found below the leader's overdue index, and entriesBehind is how far
 	// behind it was. Both are only valid while isLagging is set.

@@ -32,7 +32,8 @@ const (
 	writeChunkBytes = 256 << 10
 	// maxPendingReads is the number of pending reads at which the node stops reading from a stream.
 	maxPendingReads = 256
-	// largeSessionThreshold is the number of grants and waiters above which a session's state is treated as a large reply.
+	// largeSessionThreshold is the number of grants and waiters above which a session's state is
+	// treated as a large reply.
 	largeSessionThreshold = 1000
 )
 

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxLeaseSecretBytes is the maximum length of a lease secret in bytes. It is larger than maxSessionSecretBytes because
-	// lease secrets are often text.
+	// maxLeaseSecretBytes is the maximum length of a lease secret in bytes. It is larger than
+	// maxSessionSecretBytes because lease secrets are often text.
 	maxLeaseSecretBytes = 256
 	// awaitLeaseTimeout is the maximum wait for AwaitLease. It is well below engine.ClaimTimeout, so that a
 	// client has time to fail over.
@@ -42,7 +42,8 @@ func leaseSecret(f *lockstepv1.ClientFrame) []byte {
 	}
 }
 
-// ScopedSecretPrefix is the prefix of lease secrets that are valid only for the principal that uses them. They need not be confidential.
+// ScopedSecretPrefix is the prefix of lease secrets that are valid only for the principal that uses
+// them. They need not be confidential.
 const ScopedSecretPrefix = "own:"
 
 // leaseSecretHash returns the hash that identifies the request's lease in the engine. Scoped and unscoped

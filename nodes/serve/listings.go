@@ -16,7 +16,8 @@ const (
 	DefaultPageSize = 1000
 	// MaxPageSize is the maximum number of items in a page.
 	MaxPageSize = 10_000
-	// maxPageBytes is the approximate size limit for a page. It keeps a large response from delaying other requests.
+	// maxPageBytes is the approximate size limit for a page. It keeps a large response from
+	// delaying other requests.
 	maxPageBytes = 64 << 10
 	// approxRecordBytes is the approximate size of a lock, holder or waiter on the wire, without paths
 	// and labels.
@@ -31,8 +32,9 @@ type readView struct {
 	readInfo *lockstepv1.ReadInfo
 }
 
-// newReadView returns a view for a read request. The engine's time only advances with writes, so the view takes the
-// current time from the leader's clock. Otherwise recent grants on an idle cluster would show an age of zero.
+// newReadView returns a view for a read request. The engine's time only advances with writes, so
+// the view takes the current time from the leader's clock. Otherwise recent grants on an idle
+// cluster would show an age of zero.
 func (re *request) newReadView() *readView {
 	filtered, clocks := re.server.replica.View().FilterFor(re.Principal()), re.server.replica.WallClockMap()
 	v := &readView{FilteredView: filtered, logTime: filtered.Time(), readInfo: &lockstepv1.ReadInfo{

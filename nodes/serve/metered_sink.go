@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// maxMeteredRequests is the maximum number of in-flight requests measured per stream. Any others are not counted.
+	// maxMeteredRequests is the maximum number of in-flight requests measured per stream. Any
+	// others are not counted.
 	maxMeteredRequests = 4096
 	// maxIdleMeterMapSize is the largest map size that an idle stream keeps allocated.
 	maxIdleMeterMapSize = 64
@@ -93,7 +94,8 @@ func (m *meteredSink) disconnect(cause error) {
 	m.frameSink.disconnect(cause)
 }
 
-// peekIDAndOutcome returns the ID and the outcome of an encoded NodeFrame. It decodes only problems and rejections.
+// peekIDAndOutcome returns the ID and the outcome of an encoded NodeFrame. It decodes only problems
+// and rejections.
 func peekIDAndOutcome(payload []byte) (id uint64, outcome Outcome) {
 	for rest := payload; len(rest) > 0; {
 		field, kind, length := protowire.ConsumeField(rest)

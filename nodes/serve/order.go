@@ -44,8 +44,8 @@ func (c *Caller) sendInOrder(f *lockstepv1.NodeFrame) {
 	c.sendFrame(f)
 }
 
-// startBuffering buffers later frames while a session's state is prepared and sent. The goroutine must hold sessionStateLock, and must call
-// flushBuffered without blocking on anything else.
+// startBuffering buffers later frames while a session's state is prepared and sent. The goroutine
+// must hold sessionStateLock, and must call flushBuffered without blocking on anything else.
 func (c *Caller) startBuffering() {
 	c.sequencer.mu.Lock()
 	defer c.sequencer.mu.Unlock()
@@ -78,7 +78,8 @@ func (c *Caller) awaitSendBufferSpace(ctx context.Context, timeout time.Duration
 	}
 }
 
-// registerInFlight registers the request so that its ID can be attached to the response, which is pushed in log order.
+// registerInFlight registers the request so that its ID can be attached to the response, which is
+// pushed in log order.
 func (re *request) registerInFlight() {
 	header := engine.RequestOf(re.command)
 	if header == nil {

@@ -25,8 +25,8 @@ const (
 
 	wrongPasswordMessage = "the password is wrong, revoked, or belongs to another user; " +
 		"ask an operator for a new one (`lockstep passwords issue`)"
-	// cannotCheckPasswordMessage is the error message used when the node cannot check passwords. It omits node names
-	// because it is sent to unauthenticated clients.
+	// cannotCheckPasswordMessage is the error message used when the node cannot check passwords. It
+	// omits node names because it is sent to unauthenticated clients.
 	cannotCheckPasswordMessage = "this node cannot check passwords and permissions because it cannot reach a leader: " +
 		"the cluster has no quorum, is electing " +
 		"a leader, or is unreachable from this node; try again or use another node; with a client certificate, `lockstep status` and " +
@@ -124,7 +124,8 @@ func (s *Server) checkPasswordUsable(list *authz.ACL, id string, peer transport.
 	return fmt.Errorf("password %s for %q %s; ask an operator for a new one", id, peer.Principal, reason)
 }
 
-// closeWhenPasswordInvalid closes a caller as soon as its password becomes invalid. It blocks until the caller is closed.
+// closeWhenPasswordInvalid closes a caller as soon as its password becomes invalid. It blocks until
+// the caller is closed.
 func (s *Server) closeWhenPasswordInvalid(in *gatewayInbox, id string) {
 	for in.ctx.Err() == nil {
 		acl := s.acl.Load()

@@ -32,8 +32,8 @@ type quotaBucket struct {
 }
 
 const (
-	// defaultRequestsPerSecond is the default quota once the cluster has access rules. It does not apply to operators. Without it, a client
-	// with few permissions could slow down all others.
+	// defaultRequestsPerSecond is the default quota once the cluster has access rules. It does not
+	// apply to operators. Without it, a client with few permissions could slow down all others.
 	defaultRequestsPerSecond = 1000
 	// Every bytesPerQuotaToken bytes in a frame are charged as one extra request.
 	bytesPerQuotaToken = 1024

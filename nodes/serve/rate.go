@@ -9,7 +9,8 @@ import (
 // movingRateWindow is the time constant of the moving average.
 const movingRateWindow = 10 * time.Second
 
-// movingRate is an exponentially weighted moving average of events per second. Rates can be added. It is not safe for concurrent use.
+// movingRate is an exponentially weighted moving average of events per second. Rates can be added.
+// It is not safe for concurrent use.
 type movingRate struct {
 	perSecond float64
 	updatedAt time.Time
@@ -32,8 +33,8 @@ func (r *movingRate) add(perSecond float64, now time.Time) {
 // ready to use.
 type principalLoad struct {
 	totalRate movingRate
-	// busiestHostCandidate may be the busiest host, and candidateRateMargin is its margin (Boyer and Moore, MJRTY: A
-	// Fast Majority Vote Algorithm).
+	// busiestHostCandidate may be the busiest host, and candidateRateMargin is its margin (Boyer
+	// and Moore, MJRTY: A Fast Majority Vote Algorithm).
 	busiestHostCandidate string
 	candidateRateMargin  movingRate
 }

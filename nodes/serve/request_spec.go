@@ -39,8 +39,8 @@ const (
 	accessSecretAndPermission
 	// accessBoundSession requires the session to be bound on the connection.
 	accessBoundSession
-	// accessEachBoundSession is like accessBoundSession, but applies to each session in a batch. An unbound session does
-	// not fail the whole request.
+	// accessEachBoundSession is like accessBoundSession, but applies to each session in a batch. An
+	// unbound session does not fail the whole request.
 	accessEachBoundSession
 	// accessPrivileged is for commands that affect other clients, such as revocations. The engine
 	// authorizes them against the ACL. If there are no ACL rules, they are restricted to operators.
@@ -107,10 +107,12 @@ const (
 	// costHeartbeat charges each heartbeat to a separate, larger quota on the client's node, and blocks
 	// instead of failing when it is exhausted. These requests are excluded from statistics.
 	costHeartbeat
-	// costLargeRead requests wait for a slot in Server.largeReplySlots, and are charged for the time spent building the response.
+	// costLargeRead requests wait for a slot in Server.largeReplySlots, and are charged for the
+	// time spent building the response.
 	costLargeRead
-	// costSessionState requests are treated as large if the session has many grants and waiters. They may overdraw the
-	// quota, because a client must fetch its session state after a leader change to keep its locks.
+	// costSessionState requests are treated as large if the session has many grants and waiters.
+	// They may overdraw the quota, because a client must fetch its session state after a leader
+	// change to keep its locks.
 	costSessionState
 	// costAuditSearch requests are charged for the total time spent searching on all nodes.
 	costAuditSearch

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// RetryTimeout is how long RetryPolicy.Do keeps trying after the first failure. An election usually takes less.
+	// RetryTimeout is how long RetryPolicy.Do keeps trying after the first failure. An election
+	// usually takes less.
 	RetryTimeout = 2 * time.Second
 	// MinRetryInterval is the minimum pause between two attempts.
 	MinRetryInterval = 20 * time.Millisecond

@@ -18,7 +18,8 @@ import (
 const (
 	// maxClockSkew is how far in the future a revocation time can be, to allow for clock skew.
 	maxClockSkew = 5 * time.Minute
-	// maxCredentialsReplyBytes limits the size of a node's response, because the response shares a stream with quorum checks.
+	// maxCredentialsReplyBytes limits the size of a node's response, because the response shares a
+	// stream with quorum checks.
 	maxCredentialsReplyBytes = 32 << 10
 )
 

@@ -119,7 +119,8 @@ func listRangeValues(view *engine.View, r routes.Range, after engine.RecordKey) 
 	return out
 }
 
-// maxTokensAheadOfClock is how far a token counter may be ahead of the clock. It allows for one minute of clock skew.
+// maxTokensAheadOfClock is how far a token counter may be ahead of the clock. It allows for one
+// minute of clock skew.
 const maxTokensAheadOfClock = 60 * engine.TokensPerEpoch
 
 // checkTokensWillIncrease rejects a replacement cluster that cannot guarantee higher tokens than its

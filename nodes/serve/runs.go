@@ -88,7 +88,8 @@ func getRun(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunInfo{RunInfo: out}})
 }
 
-// formatLateStartWarning returns a message if a job started so late that it may not be a duplicate of run, or else "".
+// formatLateStartWarning returns a message if a job started so late that it may not be a duplicate
+// of run, or else "".
 func formatLateStartWarning(m runSelector, run schedule.Run) string {
 	start, _ := time.Parse(time.RFC3339, m.GetStartTime()) // validated by resolveRun
 	delay := start.Sub(run.ScheduledAt)

@@ -85,7 +85,8 @@ func (re *request) respondToSearch(prepaid time.Duration) {
 	re.respondToLargeRead(prepaid)
 }
 
-// replyAndShareSearch sends a search response and shares it with the group. The body must not be modified afterward.
+// replyAndShareSearch sends a search response and shares it with the group. The body must not be
+// modified afterward.
 func (re *request) replyAndShareSearch(response *lockstepv1.NodeFrame) {
 	if re.coalescedSearch != nil {
 		re.coalescedSearch.response = &lockstepv1.NodeFrame{Body: response.GetBody()}

@@ -66,7 +66,8 @@ type ClusterInfo interface {
 	Members() []*lockstepv1.HandshakeMember
 }
 
-// MembershipManager creates the cluster, and lists and changes its membership on the leader. *nodes.Node implements it.
+// MembershipManager creates the cluster, and lists and changes its membership on the leader.
+// *nodes.Node implements it.
 type MembershipManager interface {
 	InitCluster(ctx context.Context) *lockstepv1.Problem
 	ListMembers() *lockstepv1.MemberList
@@ -100,7 +101,8 @@ type Deps struct {
 	InitialConnID uint64
 	// Certificates, if not nil, returns the certificates that this node uses.
 	Certificates func() *lockstepv1.Certificates
-	// FreeDiskBytes, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's heartbeat timeout. The status reports both.
+	// FreeDiskBytes, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's
+	// heartbeat timeout. The status reports both.
 	FreeDiskBytes    func() (uint64, error)
 	HeartbeatTimeout time.Duration
 	// Tracer is nil if tracing is disabled.
@@ -266,8 +268,9 @@ func (s *Server) clusterMembers() []*lockstepv1.Member {
 	return out
 }
 
-// NewWelcome returns the first message on every stream. A node restored from a backup reports no leader until a majority
-// has its data. Clients would otherwise adopt its epoch (the generation that a restore starts), and reject the live cluster.
+// NewWelcome returns the first message on every stream. A node restored from a backup reports no
+// leader until a majority has its data. Clients would otherwise adopt its epoch (the generation
+// that a restore starts), and reject the live cluster.
 func (s *Server) NewWelcome() *lockstepv1.Welcome {
 	if s.raft == nil {
 		return &lockstepv1.Welcome{}

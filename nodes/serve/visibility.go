@@ -13,9 +13,11 @@ import (
 // engine.FilteredView does the same for the lock state.
 type visibilityFilter struct {
 	principal string
-	// canSeeTotals is set if the principal may see cluster-wide counts, which include hidden locks and their clients.
+	// canSeeTotals is set if the principal may see cluster-wide counts, which include hidden locks
+	// and their clients.
 	canSeeTotals bool
-	// isOperator is set if the principal may see the ACL and other principals' addresses, credentials and resource usage.
+	// isOperator is set if the principal may see the ACL and other principals' addresses,
+	// credentials and resource usage.
 	isOperator bool
 }
 

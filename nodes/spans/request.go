@@ -60,8 +60,8 @@ func (t *Tracer) StartRequest(f *lockstepv1.ClientFrame, command engine.Command,
 	return r
 }
 
-// maybeStartRequestSpan starts a span and charges it to the principal's span budget. It returns nil if the budget is
-// exhausted or the span is not sampled.
+// maybeStartRequestSpan starts a span and charges it to the principal's span budget. It returns nil
+// if the budget is exhausted or the span is not sampled.
 func (t *Tracer) maybeStartRequestSpan(parent trace.SpanContext, f *lockstepv1.ClientFrame, principal string, cost int) *RequestSpan {
 	now := t.clocks.Mono.Now()
 	budget, needed := t.spanBudget(principal, now), cost

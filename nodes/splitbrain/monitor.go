@@ -100,7 +100,8 @@ func (m *Monitor) Digests() *lockstepv1.Digests {
 	return m.localDigests
 }
 
-// RecordPeerDigests records a response from a member and compares its digests, which may be nil, with the local ones.
+// RecordPeerDigests records a response from a member and compares its digests, which may be nil,
+// with the local ones.
 func (m *Monitor) RecordPeerDigests(node string, theirs *lockstepv1.Digests) {
 	index, equal := compareDigests(m.Digests(), theirs)
 	if index != 0 && !equal {
@@ -146,7 +147,8 @@ func (m *Monitor) RecordStaleDisk(node, disk string) {
 	})
 }
 
-// RecordRivalCluster records that a process belongs to another cluster of the same name, and that both clusters have a leader.
+// RecordRivalCluster records that a process belongs to another cluster of the same name, and that
+// both clusters have a leader.
 func (m *Monitor) RecordRivalCluster(node string, hs *lockstepv1.PeerHandshake) {
 	detail := fmt.Sprintf("%s belongs to another cluster with the same name and its own leader (ID %.32q, epoch %d)",
 		node, hs.GetClusterId(), max(1, hs.GetEpoch()))

@@ -45,7 +45,8 @@ func (d DurableView) findUnsyncedFile(dir, prefix string) (last string) {
 	return last
 }
 
-// hasUnsyncedData reports whether a power failure would change the file. It compares the bytes only if they can differ.
+// hasUnsyncedData reports whether a power failure would change the file. It compares the bytes only
+// if they can differ.
 func (i *inode) hasUnsyncedData() bool {
 	if len(i.dirtyBatches) == 0 && !i.hadFailedSync {
 		return false

@@ -11,7 +11,8 @@ type CrashKind uint8
 const (
 	// CrashLosesWrites is a power failure that destroys all unsynced writes.
 	CrashLosesWrites CrashKind = iota
-	// CrashTearsWrites is a power failure that preserves a random subset of the unsynced data, including partial writes.
+	// CrashTearsWrites is a power failure that preserves a random subset of the unsynced data,
+	// including partial writes.
 	CrashTearsWrites
 	// CrashKeepsWrites is a process crash. All writes survive, but unsynced data can still be lost in a later
 	// power failure.

@@ -84,7 +84,8 @@ func (i *inode) persistRange(r byteRange) {
 	copy(i.durableData[r.start:r.end], i.visibleData[r.start:r.end])
 }
 
-// persistRandomSectors persists a random subset of the dirty sectors. It returns the total count and the number persisted.
+// persistRandomSectors persists a random subset of the dirty sectors. It returns the total count
+// and the number persisted.
 func (i *inode) persistRandomSectors(batch *dirtyBatch, rng *rand.Rand) (total, kept int) {
 	for _, r := range batch.ranges {
 		for from := r.start; from < r.end; {

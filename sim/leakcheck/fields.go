@@ -20,9 +20,10 @@ func (c Counts) RecordMax(name string, n int) {
 	}
 }
 
-// MeasureFields measures every field reachable from roots, using names like "transport/tcp.conn.streams". It records
-// container lengths, plain signed integers and the number of child contexts, keeping the maximum across
-// instances. Container elements have the suffix "[]". Types and fields that match skip are ignored.
+// MeasureFields measures every field reachable from roots, using names like
+// "transport/tcp.conn.streams". It records container lengths, plain signed integers and the number
+// of child contexts, keeping the maximum across instances. Container elements have the suffix "[]".
+// Types and fields that match skip are ignored.
 //
 // MeasureFields does no locking, so all other goroutines must be blocked. It cannot find objects referenced
 // only by function values or stacks. Pass those as struct pointers in orphans. An orphan is measured
@@ -59,7 +60,8 @@ type structField struct {
 	name  string
 }
 
-// objectKey identifies a visited value. It includes the type because a struct and its first field share an address.
+// objectKey identifies a visited value. It includes the type because a struct and its first field
+// share an address.
 type objectKey struct {
 	address     unsafe.Pointer
 	reflectType reflect.Type
@@ -137,7 +139,8 @@ func (w *fieldWalker) fieldsOf(s namedType) []structField {
 	return w.fieldsByStruct[s]
 }
 
-// walkStdlibStruct measures standard library containers. It panics if their internal fields change in a new Go release.
+// walkStdlibStruct measures standard library containers. It panics if their internal fields change
+// in a new Go release.
 func (w *fieldWalker) walkStdlibStruct(name, typeName string, v reflect.Value) {
 	switch typeName {
 	case "sync/atomic.Int32", "sync/atomic.Int64":

@@ -75,18 +75,21 @@ func toHistoryLimits(l engine.Limits) history.Limits {
 	}
 }
 
-// commandMix controls how often optional commands are generated. A value of n means one in n, and 0 disables that kind.
+// commandMix controls how often optional commands are generated. A value of n means one in n, and 0
+// disables that kind.
 type commandMix struct {
 	aclOneIn, leaseOneIn, keyOneIn, rangeMoveOneIn int
 	// recordOneIn controls how often rate limit and run-once commands are generated.
 	recordOneIn int
 	// lowMemory makes clients hoard locks under a memory limit that one principal can exhaust.
 	lowMemory bool
-	// onlyDrainCommands restricts range moves to the commands that drainCommand generates, so that wait queues can build up.
+	// onlyDrainCommands restricts range moves to the commands that drainCommand generates, so that
+	// wait queues can build up.
 	onlyDrainCommands bool
 }
 
-// checkModelMatchesEngine applies a random log to both the engine and the model, and checks that they behave the same.
+// checkModelMatchesEngine applies a random log to both the engine and the model, and checks that
+// they behave the same.
 func checkModelMatchesEngine(t *testing.T, seed uint64, mix commandMix, coverage map[string]int) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 1))

@@ -26,7 +26,8 @@ type logGenerator struct {
 	// valueVersions are the versions of the most recently written values.
 	valueVersions     map[string]engine.Version
 	recentRevocations []revocationRef
-	// invalidOneIn controls how often invalid commands are generated. Here and below, n means one in n and 0 means never.
+	// invalidOneIn controls how often invalid commands are generated. Here and below, n means one
+	// in n and 0 means never.
 	invalidOneIn  int
 	setRulesOneIn int
 	aclOneIn      int
@@ -47,7 +48,8 @@ type logGenerator struct {
 	// recordOneIn controls how often rate limit and run-once commands are generated.
 	recordOneIn        int
 	sentRecordCommands []engine.Command
-	// lastStartedRun is the most recent successful StartRun command. It is cleared once a follow-up command is generated.
+	// lastStartedRun is the most recent successful StartRun command. It is cleared once a follow-up
+	// command is generated.
 	lastStartedRun engine.Command
 	rangeMoveOneIn int
 	currentEngine  func() *engine.Engine
@@ -241,7 +243,8 @@ func (g *logGenerator) sessionCommand(client *testClient) engine.Command {
 	return c
 }
 
-// exhaustingCommand generates commands that use up limited resources. It starts by making the first client an operator.
+// exhaustingCommand generates commands that use up limited resources. It starts by making the first
+// client an operator.
 func (g *logGenerator) exhaustingCommand(client *testClient, r engine.Request) engine.Command {
 	if g.aclVersion == 0 {
 		return &engine.SetACL{Request: r, ACL: authz.ACL{Rules: []authz.Rule{

@@ -106,7 +106,8 @@ func (g *logGenerator) malformedACL(r engine.Request) engine.Command {
 	return c
 }
 
-// requireSameFilteredViews checks that the engine and the model return the same ACL-filtered reads for each principal.
+// requireSameFilteredViews checks that the engine and the model return the same ACL-filtered reads
+// for each principal.
 func requireSameFilteredViews(t *testing.T, where string, rng *rand.Rand, v *engine.View, m *model.Service) {
 	t.Helper()
 	for _, principal := range []string{"p0", "p1", "p2", "nobody"} {

@@ -111,7 +111,8 @@ func (g *logGenerator) randomRunID() string {
 	return time.UnixMilli(500 * int64(len(g.sentRecordCommands)/40+g.rng.IntN(6))).UTC().Format(time.RFC3339Nano)
 }
 
-// addCopiedRecords adds random rate limiter, run and floor records to a CopyValues command, including some deletions.
+// addCopiedRecords adds random rate limiter, run and floor records to a CopyValues command,
+// including some deletions.
 func (g *logGenerator) addCopiedRecords(c *engine.CopyValues) {
 	for _, v := range c.Values {
 		bucket := &engine.Bucket{Rate: 1, Period: time.Minute, Used: 1, Fraction: 7}

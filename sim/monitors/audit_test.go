@@ -10,7 +10,8 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// newAuditFixture returns a Checker in which a session acquired and lost a lock, along with the correct audit records.
+// newAuditFixture returns a Checker in which a session acquired and lost a lock, along with the
+// correct audit records.
 func newAuditFixture() (*Checker, []audit.Record) {
 	i := New()
 	at := func(index uint64) history.Position { return history.Position{Index: index, Ordinal: 1} }

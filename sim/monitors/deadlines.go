@@ -14,7 +14,8 @@ var (
 )
 
 const (
-	// haltTimeoutMargin is the extra time that a node is given to halt, to allow for slow clocks and scheduling delays.
+	// haltTimeoutMargin is the extra time that a node is given to halt, to allow for slow clocks
+	// and scheduling delays.
 	haltTimeoutMargin = 1500 * time.Millisecond
 	// configReactionTimeout is the time allowed for a node to react to a configuration change, including any dial
 	// in progress.

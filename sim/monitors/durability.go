@@ -161,8 +161,9 @@ func (ch *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
 	}
 }
 
-// observeLogDeletion checks entries that are about to be deleted. They must be covered by a durable snapshot or conflict
-// with the leader's log. Entries created by that leader or committed before its term never conflict.
+// observeLogDeletion checks entries that are about to be deleted. They must be covered by a durable
+// snapshot or conflict with the leader's log. Entries created by that leader or committed before
+// its term never conflict.
 func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 	needed := entryID{}
 	for index := min(to, n.lastStoredEntry.index); index >= max(from, 1); index-- {

@@ -239,7 +239,8 @@ func (n *raftNode) everHadMember(node string) bool {
 	return n.latestConfig().everHadMember(node) || snapshot != nil && snapshot.config.everHadMember(node)
 }
 
-// checkOwnDiskIsCurrent checks that a node only proceeds if its disk is at least as recent as the peer's record of it.
+// checkOwnDiskIsCurrent checks that a node only proceeds if its disk is at least as recent as the
+// peer's record of it.
 func (ch *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if m.GetDiskId() == n.ownDisk.Disk {
 		ch.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount &&

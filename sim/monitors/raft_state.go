@@ -60,7 +60,8 @@ type raftCluster struct {
 	committedEntries map[uint64]*raftEntry
 	commitIndex      uint64
 	leaderTerms      map[uint64]*leaderTerm
-	// lastIndexByDisk maps the ID of each disk that has joined the cluster to the highest index that it has stored.
+	// lastIndexByDisk maps the ID of each disk that has joined the cluster to the highest index
+	// that it has stored.
 	lastIndexByDisk map[string]uint64
 	// These hold the last configuration index that includes each disk, node and address.
 	lastConfigByDisk                      map[memberDisk]uint64

@@ -27,7 +27,8 @@ type stateDigest struct {
 	logTime engine.LogTime
 }
 
-// CheckAppliedState checks that a node's state matches the other replicas at the same index (the replica-state oracle).
+// CheckAppliedState checks that a node's state matches the other replicas at the same index (the
+// replica-state oracle).
 func (ch *Checker) CheckAppliedState(node string, e *engine.Engine) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -53,8 +54,9 @@ func (ch *Checker) CheckRestoredState(node string, e *engine.Engine) {
 
 var ruleNoUnexpectedSplitBrain = newRule("NoUnexpectedSplitBrain")
 
-// CheckSplitBrainReport records a split-brain report and whether a fault explains it. Diverged state is attributed to the
-// replica-state oracle. Rolled-back disks and forked histories are attributed to protocol-rules.
+// CheckSplitBrainReport records a split-brain report and whether a fault explains it. Diverged
+// state is attributed to the replica-state oracle. Rolled-back disks and forked histories are
+// attributed to protocol-rules.
 func (ch *Checker) CheckSplitBrainReport(node string, f splitbrain.Finding, explained bool) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()

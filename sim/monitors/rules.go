@@ -7,8 +7,9 @@ import (
 	"lockstep/sim/monitors/serving"
 )
 
-// A protocolRule is a protocol requirement for nodes or clients, named after the matching TLA+ invariant if there is
-// one. Monitors check rules with [Checker.require]. See docs/internals/verification.md for the full list.
+// A protocolRule is a protocol requirement for nodes or clients, named after the matching TLA+
+// invariant if there is one. Monitors check rules with [Checker.require]. See
+// docs/internals/verification.md for the full list.
 type protocolRule string
 
 // declaredRules holds the names of all rules. It does not change after the package is initialized.

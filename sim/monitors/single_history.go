@@ -6,7 +6,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// SetClusterNodes sets the nodes that are allowed to be cluster members. It must be called before monitoring starts.
+// SetClusterNodes sets the nodes that are allowed to be cluster members. It must be called before
+// monitoring starts.
 func (ch *Checker) SetClusterNodes(nodes []string) {
 	ch.clusterNodes = make(map[string]bool, len(nodes))
 	for _, name := range nodes {

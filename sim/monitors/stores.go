@@ -10,7 +10,8 @@ import (
 type DurableDisk interface {
 	// StableValue returns the durable value for a stable store key, or nil.
 	StableValue(key string) []byte
-	// UnsyncedLogSegment returns the name of an unsynced log file, or "". UnsyncedSnapshot does the same for a snapshot.
+	// UnsyncedLogSegment returns the name of an unsynced log file, or "". UnsyncedSnapshot does the
+	// same for a snapshot.
 	UnsyncedLogSegment() string
 	UnsyncedSnapshot(id string) string
 }

@@ -71,7 +71,8 @@ func (t *StreamTap) dispatchMessages(s *messageSplitter, p []byte, observe func(
 	})
 }
 
-// messageSplitter splits one direction of a stream into messages. It does not use transport.FrameReader, which is under test.
+// messageSplitter splits one direction of a stream into messages. It does not use
+// transport.FrameReader, which is under test.
 type messageSplitter struct {
 	partialFrame   []byte
 	partialMessage []byte // the payloads of earlier frames of the current message

@@ -33,7 +33,8 @@ type ProcessEnv struct {
 	MaxTLSRecord, MaxUnacceptedStreams int
 	// TimeSinceResume returns the time since the process was last paused.
 	TimeSinceResume func() time.Duration
-	// TimeSinceFault returns the time since a fault has last affected the process, a peer, or the links between them.
+	// TimeSinceFault returns the time since a fault has last affected the process, a peer, or the
+	// links between them.
 	TimeSinceFault func(transport.Peer) time.Duration
 }
 
@@ -58,7 +59,8 @@ func (t *TransportMonitor) WrapNetwork(n transport.Network) transport.Network {
 	return monitoredNetwork{n, t}
 }
 
-// CheckStalls checks that the transport has no stalled work. The process must not be paused, and all other goroutines must be blocked.
+// CheckStalls checks that the transport has no stalled work. The process must not be paused, and
+// all other goroutines must be blocked.
 func (t *TransportMonitor) CheckStalls() {
 	now := t.Clock.Now()
 	t.withLock(func() {
@@ -92,7 +94,8 @@ func (t *TransportMonitor) OpenCounts() leakcheck.Counts {
 	return counts
 }
 
-// withLock calls f with checker.mu held. f must not call the transport, which calls the monitor under its own locks.
+// withLock calls f with checker.mu held. f must not call the transport, which calls the monitor
+// under its own locks.
 func (t *TransportMonitor) withLock(f func()) {
 	t.checker.mu.Lock()
 	defer t.checker.mu.Unlock()

@@ -15,8 +15,8 @@ var (
 	// mutexDelayFilesPattern matches the files that get mutex delay points. Transports are excluded because their
 	// monitors check timers with millisecond precision.
 	mutexDelayFilesPattern = regexp.MustCompile(`^(client|gateway|nodes)/.*\.go$`)
-	// mutexDelayExemptPattern matches the files that are exempt from delays. These are tests and client/fence, which
-	// runs inside the workload's atomic writes.
+	// mutexDelayExemptPattern matches the files that are exempt from delays. These are tests and
+	// client/fence, which runs inside the workload's atomic writes.
 	mutexDelayExemptPattern = regexp.MustCompile(`_test\.go$|test/|^client/fence/`)
 
 	lockLinePattern      = regexp.MustCompile(`^(\t+)([\w.]+\.R?Lock\(\))`)
@@ -65,7 +65,8 @@ func withDelayPoints(file, source string) string {
 	return woven.String()
 }
 
-// instrumentCPUTime passes the watch limiter's measurements through tunable.CPUTimeHook, because they include injected delays.
+// instrumentCPUTime passes the watch limiter's measurements through tunable.CPUTimeHook, because
+// they include injected delays.
 func instrumentCPUTime(o Overlay, root string, write func(file string, text []byte) error) error {
 	const name, elapsed = "nodes/group/watch/stream.go", "p.deps.Clock.Since(p.sliceStartedAt)"
 	file := filepath.Join(root, name)

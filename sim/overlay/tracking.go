@@ -8,12 +8,14 @@ import (
 	"regexp"
 )
 
-// stackOnlyObjects lists objects that are only referenced from goroutine stacks, where the leak check cannot find them.
+// stackOnlyObjects lists objects that are only referenced from goroutine stacks, where the leak
+// check cannot find them.
 var stackOnlyObjects = []struct{ file, object string }{
 	{"nodes/serve/caller.go", "Caller"},
 }
 
-// instrumentObjectTracking wraps the struct literal for each untracked object in a call to tunable.TrackForLeakCheck.
+// instrumentObjectTracking wraps the struct literal for each untracked object in a call to
+// tunable.TrackForLeakCheck.
 func instrumentObjectTracking(o Overlay, root string, write func(file string, text []byte) error) error {
 	for _, u := range stackOnlyObjects {
 		file := filepath.Join(root, u.file)

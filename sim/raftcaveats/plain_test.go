@@ -26,8 +26,9 @@ import (
 // realClock is the system clock, which synctest virtualizes.
 var realClock = clockwork.NewRealClock()
 
-// plainCluster is a cluster that runs hashicorp/raft without our workarounds, using the stock NetworkTransport over
-// pipes and simulated disks. A rule function controls the delivery of each request.
+// plainCluster is a cluster that runs hashicorp/raft without our workarounds, using the stock
+// NetworkTransport over pipes and simulated disks. A rule function controls the delivery of each
+// request.
 type plainCluster struct {
 	t             *testing.T
 	nodes         map[string]*plainNode

@@ -175,7 +175,8 @@ func (c *raftwireCluster) waitUntil(what string, condition func() bool) {
 	require.FailNow(c.t, "waited two minutes until "+what)
 }
 
-// requireAllApplied waits until all running nodes have applied data, and checks that they applied the same entries.
+// requireAllApplied waits until all running nodes have applied data, and checks that they applied
+// the same entries.
 func (c *raftwireCluster) requireAllApplied(data string) {
 	c.t.Helper()
 	var first *raftwireNode

@@ -11,8 +11,8 @@ import (
 	"lockstep/sim/host"
 )
 
-// TestNativeEntryPoint is the entry point for host.NativeRunner rather than a real test. It runs the simulation in a
-// synctest bubble, where time advances whenever all goroutines are blocked.
+// TestNativeEntryPoint is the entry point for host.NativeRunner rather than a real test. It runs
+// the simulation in a synctest bubble, where time advances whenever all goroutines are blocked.
 func TestNativeEntryPoint(t *testing.T) {
 	args, ok := os.LookupEnv(host.NativeArgsEnvVar)
 	if !ok {

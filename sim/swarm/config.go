@@ -32,8 +32,9 @@ type Config struct {
 	BriefOutput bool
 	// RequireMinCoverage fails the swarm if coverage is well below what is expected for its size.
 	RequireMinCoverage bool
-	// RequireFullCoverage requires full coverage regardless of the number of runs. Every applicable fault kind must be
-	// injected, every coverage mark must be reached, and every oracle must perform at least one check.
+	// RequireFullCoverage requires full coverage regardless of the number of runs. Every applicable
+	// fault kind must be injected, every coverage mark must be reached, and every oracle must
+	// perform at least one check.
 	RequireFullCoverage bool
 	// MinRuns, if nonzero, stops the swarm as soon as it has run this many seeds and met its coverage goals.
 	MinRuns int
@@ -92,8 +93,8 @@ type SimulateFunc func(ctx context.Context, p plan.Plan, opts checker.Options) (
 // Deps are the dependencies of a swarm. Simulate and Now are required.
 type Deps struct {
 	Simulate SimulateFunc
-	// SimulateDeterministic optionally runs a plan deterministically. It is used to reproduce failures when Simulate is
-	// nondeterministic.
+	// SimulateDeterministic optionally runs a plan deterministically. It is used to reproduce
+	// failures when Simulate is nondeterministic.
 	SimulateDeterministic SimulateFunc
 	// Now returns the wall-clock time.
 	Now func() time.Time

@@ -58,8 +58,9 @@ func (c FeatureFaultCounts) rarityScore(features, kinds []string) int {
 	return sum / max(len(kinds), 1)
 }
 
-// A SeedBalancer picks seeds that cover rarely tested combinations of features and faults. It never modifies plans,
-// so any run can be replayed from its seed. It is deterministic and not safe for concurrent use.
+// A SeedBalancer picks seeds that cover rarely tested combinations of features and faults. It never
+// modifies plans, so any run can be replayed from its seed. It is deterministic and not safe for
+// concurrent use.
 type SeedBalancer struct {
 	planConfig           PlanConfig
 	plannedFeatureFaults FeatureFaultCounts

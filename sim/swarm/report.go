@@ -26,7 +26,8 @@ type Report struct {
 	DeterminismReruns int `json:"determinism_reruns"`
 
 	Counts checker.Counts `json:"counts"`
-	// VirtualTime and WallTime are the simulated and wall-clock times, summed over all runs. Elapsed is the duration of the swarm.
+	// VirtualTime and WallTime are the simulated and wall-clock times, summed over all runs.
+	// Elapsed is the duration of the swarm.
 	VirtualTime time.Duration `json:"virtual_time_ns"`
 	WallTime    time.Duration `json:"wall_time_ns"`
 	Elapsed     time.Duration `json:"elapsed_ns"`
@@ -36,8 +37,8 @@ type Report struct {
 	Oracles    []OracleStats    `json:"oracles,omitempty"`
 	// RuleCheckCounts counts how many times each protocol rule was checked.
 	RuleCheckCounts map[string]uint64 `json:"rules,omitempty"`
-	// FeatureFaultCounts counts the runs for each combination of feature and fault kind. Faults that were planned but
-	// never injected are excluded.
+	// FeatureFaultCounts counts the runs for each combination of feature and fault kind. Faults
+	// that were planned but never injected are excluded.
 	FeatureFaultCounts FeatureFaultCounts `json:"feature_fault_counts,omitempty"`
 	// FaultVictims counts the processes that faults hit, by their role and activity.
 	FaultVictims nemesis.VictimCounts `json:"victims,omitempty"`
@@ -63,7 +64,8 @@ type Report struct {
 // FaultKindStats holds the statistics for one fault kind.
 type FaultKindStats struct {
 	Kind string `json:"kind"`
-	// EligibleRuns, PlannedRuns and InjectedRuns count the runs in which the fault was eligible, planned and injected.
+	// EligibleRuns, PlannedRuns and InjectedRuns count the runs in which the fault was eligible,
+	// planned and injected.
 	EligibleRuns int `json:"eligible_runs"`
 	PlannedRuns  int `json:"planned_runs"`
 	InjectedRuns int `json:"injected_runs"`

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxDeterministicAttempts is the number of reproduction attempts with Deps.SimulateDeterministic. Each attempt uses a different
-	// seed to vary the event order.
+	// maxDeterministicAttempts is the number of reproduction attempts with
+	// Deps.SimulateDeterministic. Each attempt uses a different seed to vary the event order.
 	maxDeterministicAttempts = 40
 	// maxNativeAttempts is the number of fallback attempts with Deps.Simulate.
 	maxNativeAttempts = 60
@@ -26,8 +26,9 @@ const (
 // errReproduced stops the other runs once one has failed.
 var errReproduced = errors.New("swarm: reproduced")
 
-// reproduceFailure tries to reproduce a failure, first with Deps.SimulateDeterministic under different seeds and then with
-// Deps.Simulate. It returns the function and plan that reproduced it, or a nil function if neither did.
+// reproduceFailure tries to reproduce a failure, first with Deps.SimulateDeterministic under
+// different seeds and then with Deps.Simulate. It returns the function and plan that reproduced it,
+// or a nil function if neither did.
 func (s *swarmRunner) reproduceFailure(ctx context.Context, p plan.Plan, class FailureClass) (SimulateFunc, plan.Plan) {
 	fmt.Fprintf(s.deps.Out, "\n%v: trying to reproduce the failure\n", class)
 	if s.deps.SimulateDeterministic != nil {

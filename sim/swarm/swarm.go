@@ -181,8 +181,9 @@ func RunOne(ctx context.Context, simulate SimulateFunc, seed uint64, p plan.Plan
 	return res, run, nil
 }
 
-// runAndCheckDeterminism runs a plan, repeats it if it fails or always is set, and reports whether it was repeated.
-// Runs without a digest are never repeated. A mismatch between the two runs overrides the verdict.
+// runAndCheckDeterminism runs a plan, repeats it if it fails or always is set, and reports whether
+// it was repeated. Runs without a digest are never repeated. A mismatch between the two runs
+// overrides the verdict.
 func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.Plan, opts checker.Options, always bool) (*checker.Result,
 	bool, error,
 ) {
@@ -205,8 +206,9 @@ func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.P
 	return res, true, nil
 }
 
-// ParallelMap calls work on every item, up to workers at a time, and returns the results in order. Calls to report are
-// serialized. The first error cancels the remaining work and is returned with the partial results.
+// ParallelMap calls work on every item, up to workers at a time, and returns the results in order.
+// Calls to report are serialized. The first error cancels the remaining work and is returned with
+// the partial results.
 func ParallelMap[T, R any](ctx context.Context, workers int, items []T, report func(R), work func(context.Context, T) (R, error)) ([]R,
 	error,
 ) {

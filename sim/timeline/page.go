@@ -118,7 +118,8 @@ func (p *pageData) setFinding(r *indexedHistory, f checker.Finding) {
 	}
 }
 
-// buildTimeline builds the timeline. The locks and clients that the finding mentions are expanded and listed first.
+// buildTimeline builds the timeline. The locks and clients that the finding mentions are expanded
+// and listed first.
 func (p *pageData) buildTimeline(r *indexedHistory, f checker.Finding) {
 	t := buildTimeline(r, f.Seqs)
 	mentioned := entityNamesIn(f.Message)

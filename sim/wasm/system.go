@@ -43,8 +43,9 @@ type virtualOS struct {
 
 var littleEndian = binary.LittleEndian
 
-// handleSyscall handles a system call from the Go runtime. memory is the guest's entire linear memory. Arguments and
-// layouts follow WASI preview 1: https://github.com/WebAssembly/WASI/blob/snapshot-01/phases/snapshot/docs.md.
+// handleSyscall handles a system call from the Go runtime. memory is the guest's entire linear
+// memory. Arguments and layouts follow WASI preview 1:
+// https://github.com/WebAssembly/WASI/blob/snapshot-01/phases/snapshot/docs.md.
 func (o *virtualOS) handleSyscall(name string, memory []byte, arg []uint64) (errno int32) {
 	// Guests read the clock frequently, so this is a good place to check for cancellation.
 	select {

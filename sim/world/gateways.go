@@ -99,7 +99,8 @@ func (w *World) isServingAfterHeal(node string) bool {
 	return slices.Contains(w.healedMachines.Nodes, node) && member && !w.isLinkImpaired(node, w.Leader())
 }
 
-// reportRequestBurst reports a request burst to the nemesis. It returns false if the requests could not reach a leader.
+// reportRequestBurst reports a request burst to the nemesis. It returns false if the requests could
+// not reach a leader.
 func (c *clientMachine) reportRequestBurst(node string) bool {
 	w := c.world
 	states := map[string]fault.NodeState{}

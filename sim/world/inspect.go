@@ -92,7 +92,8 @@ func (w *World) recordLinkFault(link directedLink) {
 	w.net.lastFaultAt[link] = w.Now()
 }
 
-// timeSinceFault returns the time since a fault has last affected the host, a peer, or the links between them. The caller holds world.mu.
+// timeSinceFault returns the time since a fault has last affected the host, a peer, or the links
+// between them. The caller holds world.mu.
 func (h *networkHost) timeSinceFault(peer transport.Peer) time.Duration {
 	w := h.world
 	peerHost, _, _ := strings.Cut(peer.Address, ":")

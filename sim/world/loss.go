@@ -14,10 +14,12 @@ import (
 )
 
 const (
-	// entriesPerBackup is the number of entries between backups in a federation. Route changes also trigger a backup.
+	// entriesPerBackup is the number of entries between backups in a federation. Route changes also
+	// trigger a backup.
 	entriesPerBackup = 16
-	// minEpochInterval is the minimum time between epochs. Guarantees 20 and 23 require every clock to advance by at
-	// least one second. The rest allows for simulated clock error and for the one-second wait in a real restore.
+	// minEpochInterval is the minimum time between epochs. Guarantees 20 and 23 require every clock
+	// to advance by at least one second. The rest allows for simulated clock error and for the
+	// one-second wait in a real restore.
 	minEpochInterval = 3 * time.Second
 )
 

@@ -32,7 +32,8 @@ type nodeMachine struct {
 	disk           *disk.Disk
 	id             string
 	initialMembers []string
-	// advertiseAddress overrides the advertised address once the operator has corrected it. It is guarded by world.mu.
+	// advertiseAddress overrides the advertised address once the operator has corrected it. It is
+	// guarded by world.mu.
 	advertiseAddress string
 	// clonesByNode is copied from fault.Intruder.
 	clonesByNode map[string]string
@@ -161,7 +162,8 @@ func (n *nodeMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, net t
 	}
 }
 
-// correctAdvertiseAddress acts as an operator who finishes a SetAddress by updating the only voter's configuration.
+// correctAdvertiseAddress acts as an operator who finishes a SetAddress by updating the only
+// voter's configuration.
 func (n *nodeMachine) correctAdvertiseAddress(sb *sandbox.Sandbox, address string, restart bool) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// shutdownTimeoutMargin is the extra time that a node is given to stop, to allow for slow clocks and scheduling delays.
+	// shutdownTimeoutMargin is the extra time that a node is given to stop, to allow for slow
+	// clocks and scheduling delays.
 	shutdownTimeoutMargin = 500 * time.Millisecond
 	// maxDelayAfterHeal bounds how long a thread or a write stays delayed after its fault has healed.
 	maxDelayAfterHeal = 10 * time.Second

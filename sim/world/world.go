@@ -185,7 +185,8 @@ func (s *sharedState) addCluster(deps Deps) error {
 	return nil
 }
 
-// addExternalMachines creates the machines outside the clusters. Each client is configured with one cluster's addresses.
+// addExternalMachines creates the machines outside the clusters. Each client is configured with one
+// cluster's addresses.
 func (w *World) addExternalMachines() (err error) {
 	for i, name := range w.plan.IntruderMachines() {
 		created, err := w.newNode(name, uint64(len(w.allNodes())+i))

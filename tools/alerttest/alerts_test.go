@@ -118,7 +118,8 @@ func doesAlertFire(t *testing.T, engine *promql.Engine, given testSeriesStore, r
 	return len(lasting) > 0
 }
 
-// documentedMetricLabels returns the labels of each metric, read from the generated table in docs/reference/metrics.md.
+// documentedMetricLabels returns the labels of each metric, read from the generated table in
+// docs/reference/metrics.md.
 func documentedMetricLabels(t *testing.T) map[string][]string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/reference/metrics.md")

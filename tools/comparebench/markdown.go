@@ -100,7 +100,8 @@ func (r *markdownReport) addRatioRow(label string, one, other benchCase) {
 	r.addSummaryRow(label, ours.divideBy(theirs), formatNumber(ours.median())+" against "+formatNumber(theirs.median())+" a second")
 }
 
-// addComparisonRow adds a row that compares metric q between Lockstep and another system, if that experiment was run.
+// addComparisonRow adds a row that compares metric q between Lockstep and another system, if that
+// experiment was run.
 func (r *markdownReport) addComparisonRow(label string, peer benchCase, q metric) {
 	if r.hasExperiment(peer.Scenario) {
 		r.addSummaryRow(label, r.seriesFor(benchCase{peer.Scenario, peer.ClientCount, lockstepConnPerClient}, q),

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// lockstepRedisPort is one node's Redis port in a three-node cluster. It is benchmarked with the same clients as Redis.
+// lockstepRedisPort is one node's Redis port in a three-node cluster. It is benchmarked with the
+// same clients as Redis.
 type lockstepRedisPort struct {
 	redisServer
 	dataDir   string

@@ -37,7 +37,8 @@ var (
 	redisSentinelService = lockService{name: "Redis", start: startRedis}
 )
 
-// serviceCluster is a running system whose servers communicate through the relay. The relay adds no latency by default.
+// serviceCluster is a running system whose servers communicate through the relay. The relay adds no
+// latency by default.
 type serviceCluster struct {
 	servers []*clusterServer
 	relay   *relay.Relay

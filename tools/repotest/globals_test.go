@@ -67,7 +67,8 @@ func statefulVariables(t *testing.T, file string, source any) (names []string) {
 
 var blankOrErrorNamePattern = regexp.MustCompile(`^(_$|[eE]rr[A-Z])`)
 
-// isStatelessInitializer reports whether a variable's initializer is a lookup table or one of three process-wide exceptions.
+// isStatelessInitializer reports whether a variable's initializer is a lookup table or one of three
+// process-wide exceptions.
 func isStatelessInitializer(dir string, value ast.Expr) bool {
 	switch value := value.(type) {
 	case *ast.CompositeLit:

@@ -31,8 +31,9 @@ var certificateErrors = []error{
 // will not help.
 var ErrRejectedByNode = fmt.Errorf("%w", transport.ErrRejected)
 
-// EncodeRejection encodes a certificate error for sending to the dialer. The code identifies the sentinel error from
-// package certs, and the reason holds the remaining detail, truncated to transport.MaxCloseReasonSize bytes.
+// EncodeRejection encodes a certificate error for sending to the dialer. The code identifies the
+// sentinel error from package certs, and the reason holds the remaining detail, truncated to
+// transport.MaxCloseReasonSize bytes.
 func EncodeRejection(err error) (code RejectionCode, reason string) {
 	for i, known := range certificateErrors {
 		if errors.Is(err, known) {
@@ -58,7 +59,8 @@ func (e *DialError) Error() string { return fmt.Sprintf("%v: %s: %v", e.Kind, e.
 // Unwrap returns Kind and Cause.
 func (e *DialError) Unwrap() []error { return []error{e.Kind, e.Cause} }
 
-// WrapDialError annotates a dial error with the address. Unclassified errors are wrapped in transport.ErrUnreachable.
+// WrapDialError annotates a dial error with the address. Unclassified errors are wrapped in
+// transport.ErrUnreachable.
 func WrapDialError(address string, err error) error {
 	if known, ok := errors.AsType[*DialError](err); ok {
 		return &DialError{Kind: known.Kind, Address: address, Cause: known.Cause}

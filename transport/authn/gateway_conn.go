@@ -19,8 +19,8 @@ const (
 	// maxPendingTLSConns is the maximum number of TLS gateway connections that have not authenticated yet.
 	// At the limit, each new connection evicts an existing one.
 	maxPendingTLSConns = 4 * maxHostHandshakes
-	// maxPendingPlainConns is the maximum number of unauthenticated plaintext connections. It is higher than the TLS
-	// limit because these connections are cheaper.
+	// maxPendingPlainConns is the maximum number of unauthenticated plaintext connections. It is
+	// higher than the TLS limit because these connections are cheaper.
 	maxPendingPlainConns = 4096
 )
 

@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// maxHostHandshakes is the handshake limit for a single host. The total across hosts is twice that. Anyone who can
-	// reach the port can start a handshake, and each costs about a millisecond of CPU and a few kilobytes. A
-	// higher limit would not help a burst of legitimate clients, which queue for the CPU anyway.
+	// maxHostHandshakes is the handshake limit for a single host. The total across hosts is twice
+	// that. Anyone who can reach the port can start a handshake, and each costs about a millisecond
+	// of CPU and a few kilobytes. A higher limit would not help a burst of legitimate clients,
+	// which queue for the CPU anyway.
 	maxHostHandshakes = 256
 	// These limits reserve extra capacity, because an attacker with many addresses can exhaust the
 	// normal total. A host with no recent failures can start reservedHandshakesPerHost handshakes while the total
@@ -114,8 +115,9 @@ func (h *handshakeLimiter) canStart(host netip.Prefix) bool {
 	}
 }
 
-// isSuspectHost reports whether a host has recent failures and no successes. Suspect hosts get a lower priority but
-// keep their per-host limit, because the host may be a proxy that also carries valid clients.
+// isSuspectHost reports whether a host has recent failures and no successes. Suspect hosts get a
+// lower priority but keep their per-host limit, because the host may be a proxy that also carries
+// valid clients.
 func (h *handshakeLimiter) isSuspectHost(host netip.Prefix) bool {
 	return h.failedHosts.contains(host, h.clock.Now()) && !h.isKnownHost(host)
 }
@@ -130,8 +132,8 @@ func (h *handshakeLimiter) isNodeHost(host netip.Prefix) bool {
 	return slices.Contains(slices.Collect(maps.Values(h.hostsByNodeID)), host)
 }
 
-// maxTrackedNodes caps handshakeLimiter.hostsByNodeID, because a shared node certificate can claim any number of IDs, even
-// after it is revoked.
+// maxTrackedNodes caps handshakeLimiter.hostsByNodeID, because a shared node certificate can claim
+// any number of IDs, even after it is revoked.
 const maxTrackedNodes = 256
 
 // recordNodeHost acquires mu itself, unlike the other methods.

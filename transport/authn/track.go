@@ -59,7 +59,8 @@ func (auth *Authenticator) trackVerifiedTLS(conn net.Conn, peer *VerifiedPeer) (
 	}
 }
 
-// disconnectOnExpiry calls disconnect in its own goroutine when the peer's chain expires, unless stop is called first.
+// disconnectOnExpiry calls disconnect in its own goroutine when the peer's chain expires, unless
+// stop is called first.
 func (auth *Authenticator) disconnectOnExpiry(peer *VerifiedPeer, disconnect func()) (stop func()) {
 	var mu sync.Mutex
 	var timer clockwork.Timer // nil after stop

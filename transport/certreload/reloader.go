@@ -60,8 +60,9 @@ type Reloader struct {
 	polledErr   string
 }
 
-// New returns a Reloader that starts with the given file contents, or the error from Deps.LoadCredentials. If the key and
-// certificate do not match, it rereads them for up to a second in case they are being replaced.
+// New returns a Reloader that starts with the given file contents, or the error from
+// Deps.LoadCredentials. If the key and certificate do not match, it rereads them for up to a second
+// in case they are being replaced.
 func New(first CredentialFiles, deps Deps) (*Reloader, error) {
 	creds, err := deps.LoadCredentials(first)
 	for began := deps.Clock.Now(); errors.Is(err, certs.ErrKeyMismatch) && deps.Clock.Since(began) < keyMismatchTimeout; {
@@ -85,7 +86,8 @@ func (r *Reloader) Current() *certs.Credentials { return r.currentCreds.Load() }
 // FilesUnusable reports whether the files were unreadable or invalid at the last check.
 func (r *Reloader) FilesUnusable() bool { return r.filesUnusable.Load() }
 
-// HandshakeCredentials is like Current, but first rereads the files if the certificate is about to expire or has expired.
+// HandshakeCredentials is like Current, but first rereads the files if the certificate is about to
+// expire or has expired.
 func (r *Reloader) HandshakeCredentials() *certs.Credentials {
 	if creds := r.Current(); creds.TimeUntil(creds.NotAfter) < urgentReloadThreshold {
 		r.ReloadIfChanged()
@@ -102,7 +104,8 @@ func (r *Reloader) ReloadIfChanged() {
 	r.loadIfChanged(files, err)
 }
 
-// Reload is like ReloadIfChanged, but logs the result even if nothing changed. Use it for operator-initiated reloads.
+// Reload is like ReloadIfChanged, but logs the result even if nothing changed. Use it for
+// operator-initiated reloads.
 func (r *Reloader) Reload() {
 	r.mu.Lock()
 	r.lastFiles, r.lastReadErr = CredentialFiles{}, ""
@@ -114,7 +117,8 @@ func (r *Reloader) Reload() {
 	}
 }
 
-// poll is like ReloadIfChanged, but waits until it reads the same contents twice, to avoid partially written files.
+// poll is like ReloadIfChanged, but waits until it reads the same contents twice, to avoid
+// partially written files.
 func (r *Reloader) poll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// maxChainLength is the maximum chain length, including the leaf. Any additional certificates from a peer are ignored.
+// maxChainLength is the maximum chain length, including the leaf. Any additional certificates from
+// a peer are ignored.
 const maxChainLength = 6
 
 // certChain is a certificate, followed by its issuer, and so on up to a trusted CA.
@@ -25,8 +26,9 @@ func (ch certChain) isIssuerOf(cert *x509.Certificate) bool {
 	return bytes.Equal(cert.RawIssuer, ch[0].RawSubject) && cert.CheckSignatureFrom(ch[0]) == nil
 }
 
-// issuerChains returns a chain for each trusted CA, followed by one for each intermediate in presented[1:] that chains to
-// them. It works down from the roots so that it never verifies a signature with an attacker-chosen key.
+// issuerChains returns a chain for each trusted CA, followed by one for each intermediate in
+// presented[1:] that chains to them. It works down from the roots so that it never verifies a
+// signature with an attacker-chosen key.
 func (c *Credentials) issuerChains(presented []*x509.Certificate) []certChain {
 	var all []certChain
 	for _, a := range c.trustedCAs {

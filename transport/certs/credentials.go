@@ -101,7 +101,8 @@ func LoadNode(bundle []byte, own KeyPair, wall func() time.Time, naming NamingRu
 	return c, nil
 }
 
-// MatchesHost reports whether common TLS clients accept the certificate when they dial this DNS name or IP address.
+// MatchesHost reports whether common TLS clients accept the certificate when they dial this DNS
+// name or IP address.
 func (c *Credentials) MatchesHost(host string) bool {
 	return c.certificate.Leaf.VerifyHostname(host) == nil
 }

@@ -59,8 +59,9 @@ func (c *Credentials) IdentifyServer(presented []*x509.Certificate) (principal, 
 	return c.namingRules.identify(presented[0], node)
 }
 
-// IssueTime returns when a certificate was issued. For external CAs it uses NotBefore, which may be too early. This
-// errs on the safe side, because a revocation applies to all certificates issued before it.
+// IssueTime returns when a certificate was issued. For external CAs it uses NotBefore, which may be
+// too early. This errs on the safe side, because a revocation applies to all certificates issued
+// before it.
 func IssueTime(cert *x509.Certificate) time.Time {
 	if isBuiltInCAName(cert.Issuer) {
 		return cert.NotBefore.Add(clockSkewMargin)

@@ -31,7 +31,8 @@ var (
 	namePatternRegexp = regexp.MustCompile(`^(cn:[^\s\pC]\PC*|dns:[a-z0-9_*-]+(\.[a-z0-9_-]+)*|spiffe://(\*|[a-z0-9._-]+(/[\w.*-]+)+))$`)
 )
 
-// NamePattern matches names in certificates. It has one of the forms cn:NAME, dns:NAME and spiffe://DOMAIN/PATH, with at most one "*".
+// NamePattern matches names in certificates. It has one of the forms cn:NAME, dns:NAME and
+// spiffe://DOMAIN/PATH, with at most one "*".
 type NamePattern string
 
 // Check returns an ErrInvalidName if the pattern is malformed.

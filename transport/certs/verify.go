@@ -128,7 +128,8 @@ func (c *Credentials) checkValidityPeriod(file string, ch certChain) error {
 	return nil
 }
 
-// describeLocalProcess describes this process in error messages. Nodes use their ID, because their errors are sent to peers.
+// describeLocalProcess describes this process in error messages. Nodes use their ID, because their
+// errors are sent to peers.
 func (c *Credentials) describeLocalProcess() string {
 	if c.Node == "" {
 		return "this client"

@@ -14,9 +14,9 @@ type ExpiryWarning struct {
 	Text string
 }
 
-// ExpiryWarningPeriod returns how far in advance to warn about a certificate's expiry, up to longest. The period is
-// shortened for external CAs, because tools such as cert-manager only renew with a third or half of
-// the lifetime left, which may be just hours.
+// ExpiryWarningPeriod returns how far in advance to warn about a certificate's expiry, up to
+// longest. The period is shortened for external CAs, because tools such as cert-manager only renew
+// with a third or half of the lifetime left, which may be just hours.
 func ExpiryWarningPeriod(cert *x509.Certificate, longest time.Duration) time.Duration {
 	if isBuiltInCAName(cert.Issuer) {
 		return longest

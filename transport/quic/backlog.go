@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	// maxUnacceptedStreams limits the accept queue on a client connection. Additional streams wait inside quic-go, at
-	// about 1 KB each. Nodes may queue up to Config.MaxStreams, because they relay streams for many clients.
+	// maxUnacceptedStreams limits the accept queue on a client connection. Additional streams wait
+	// inside quic-go, at about 1 KB each. Nodes may queue up to Config.MaxStreams, because they
+	// relay streams for many clients.
 	maxUnacceptedStreams = 64
 	// maxFullAcceptQueues is how many of a principal's connections may have a full accept queue at the same
 	// time. The limit for all principals combined is twice that.

@@ -144,7 +144,8 @@ func (c *conn) readPurposeAndEnqueue(quicStream *quicgo.Stream) {
 // purposeReadTimeout is how long to wait for a new stream's purpose byte.
 const purposeReadTimeout = 10 * time.Second
 
-// translateError translates a failed call's error, preferring the context's cause or the connection's close reason.
+// translateError translates a failed call's error, preferring the context's cause or the
+// connection's close reason.
 func (c *conn) translateError(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		return context.Cause(ctx)

@@ -20,7 +20,8 @@ const (
 	codeBusy                                 = quicgo.ApplicationErrorCode(authn.CodeBusy)
 )
 
-// codeHandshakeQueueTimeout is the TLS internal_error alert, which is sent when a handshake times out in the queue.
+// codeHandshakeQueueTimeout is the TLS internal_error alert, which is sent when a handshake times
+// out in the queue.
 const codeHandshakeQueueTimeout = 0x100 + quicgo.TransportErrorCode(80)
 
 // codeStreamReset is the error code of every stream reset.
@@ -64,7 +65,8 @@ func translateStreamError(operation string, err error) error {
 	return translateConnError(err)
 }
 
-// classifyDialError classifies a dial error for authn.WrapDialError. creds holds the certificate that this process presented.
+// classifyDialError classifies a dial error for authn.WrapDialError. creds holds the certificate
+// that this process presented.
 func classifyDialError(creds *certs.Credentials, err error) error {
 	if rejected, ok := errors.AsType[*quicgo.TransportError](err); ok {
 		switch {

@@ -21,7 +21,8 @@ import (
 
 var _ transport.Network = (*Network)(nil)
 
-// ListenPacketFunc opens a socket bound to address. The Network is responsible for closing it. Production code uses ListenUDP.
+// ListenPacketFunc opens a socket bound to address. The Network is responsible for closing it.
+// Production code uses ListenUDP.
 type ListenPacketFunc func(address string) (net.PacketConn, error)
 
 // Deps are the dependencies of a Network.
@@ -66,8 +67,8 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	return &Network{cfg: cfg, deps: deps, conns: map[*conn]struct{}{}}, nil
 }
 
-// disableBufferWarning suppresses the warning that quic-go prints when it cannot enlarge the socket buffers. Smaller
-// buffers work fine.
+// disableBufferWarning suppresses the warning that quic-go prints when it cannot enlarge the socket
+// buffers. Smaller buffers work fine.
 var disableBufferWarning = sync.OnceFunc(func() {
 	const variable = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 	if _, set := os.LookupEnv(variable); !set {

@@ -22,8 +22,9 @@ const (
 	maxWindowGrowth = 128 << 20
 )
 
-// windowLimiter limits receive windows so that clients cannot exhaust memory with unread data. Nodes are exempt from
-// the growth limit. They still start with a small window, because it is chosen before the peer is authenticated.
+// windowLimiter limits receive windows so that clients cannot exhaust memory with unread data.
+// Nodes are exempt from the growth limit. They still start with a small window, because it is
+// chosen before the peer is authenticated.
 type windowLimiter struct {
 	mu            sync.Mutex
 	openConnCount int
@@ -31,7 +32,8 @@ type windowLimiter struct {
 	ratelimit.UsageCounter[string]
 }
 
-// connWindow tracks the growth of an incoming connection's receive window. Its fields are guarded by windowLimiter.mu.
+// connWindow tracks the growth of an incoming connection's receive window. Its fields are guarded
+// by windowLimiter.mu.
 type connWindow struct {
 	// principal is empty until the peer has authenticated.
 	principal      string

@@ -28,8 +28,8 @@ const (
 	// connection, so we still fall back eventually. The value must exceed the two seconds for which a
 	// node may queue a handshake, yet leave time for the fallback.
 	postConnectFallbackDelay = 2300 * time.Millisecond
-	// nodePostConnectFallbackDelay is used instead of postConnectFallbackDelay when a node is dialing, because node dials
-	// time out after two seconds.
+	// nodePostConnectFallbackDelay is used instead of postConnectFallbackDelay when a node is
+	// dialing, because node dials time out after two seconds.
 	nodePostConnectFallbackDelay = 1200 * time.Millisecond
 	// waitAfterRejection is how long to wait for the other transport after a rejection. A TLS-inspecting
 	// firewall presents an untrusted certificate over TCP, but may let QUIC through.

@@ -71,7 +71,8 @@ func (h *Host) NewTransport(security tcp.Handshaker) *tcp.Network {
 	return network // NewWithDeps has validated the configuration
 }
 
-// SetIdentity changes the identity that the host presents on new connections. Existing connections are not affected.
+// SetIdentity changes the identity that the host presents on new connections. Existing connections
+// are not affected.
 func (h *Host) SetIdentity(identity Identity) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()

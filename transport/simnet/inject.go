@@ -7,8 +7,8 @@ import (
 
 var _ FaultInjector = (*Net)(nil)
 
-// CutLink implements FaultInjector. Data sent while the link is cut is delivered in order after RestoreLink, unless the
-// connection has closed.
+// CutLink implements FaultInjector. Data sent while the link is cut is delivered in order after
+// RestoreLink, unless the connection has closed.
 func (n *Net) CutLink(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

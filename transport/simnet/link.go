@@ -15,7 +15,8 @@ const (
 
 	// maxLossesPerPacket is how many times a single packet can be lost. A link with 100% loss is treated as cut.
 	maxLossesPerPacket = 6
-	// maxThrottledSegment is the maximum size of a segment on a link with limited bandwidth, so that connections interleave.
+	// maxThrottledSegment is the maximum size of a segment on a link with limited bandwidth, so
+	// that connections interleave.
 	maxThrottledSegment = 4 << 10
 )
 

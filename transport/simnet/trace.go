@@ -24,7 +24,8 @@ const (
 	EventBlocked
 	// EventBuffered means that the packet was buffered for a paused host.
 	EventBuffered
-	// EventDropped means that the packet was permanently discarded because a buffer was full or either end was gone.
+	// EventDropped means that the packet was permanently discarded because a buffer was full or
+	// either end was gone.
 	EventDropped
 	// EventConnReset means that the packet triggered a connection reset.
 	EventConnReset

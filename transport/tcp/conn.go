@@ -36,7 +36,8 @@ type conn struct {
 	parkCallback parkCallback
 	// err is set when the connection is closed or lost.
 	err error
-	// idleCheckCount is the number of idle checks since data was last received, or since the connection was closed.
+	// idleCheckCount is the number of idle checks since data was last received, or since the
+	// connection was closed.
 	idleCheckCount int
 	// controlFrameCost is reset by each idle check.
 	controlFrameCost int

@@ -85,7 +85,8 @@ func (s *stream) growWindow() int {
 	return more
 }
 
-// windowLimiter limits each principal's total window growth, so that a client cannot exhaust memory with unread data.
+// windowLimiter limits each principal's total window growth, so that a client cannot exhaust memory
+// with unread data.
 type windowLimiter struct {
 	mu sync.Mutex
 	ratelimit.UsageCounter[string]

@@ -28,9 +28,10 @@ const (
 	maxKernelUnsentBytes = 2 * maxTLSRecord
 	// maxHeartbeatBacklog is the write backlog above which heartbeats lose their priority.
 	maxHeartbeatBacklog = 4 * maxTLSRecord
-	// maxClientBacklog and maxNodeBacklog limit the unsent bytes on a connection, which is dropped if it exceeds the
-	// limit. This can only happen if the peer keeps triggering control frames without reading them. The limit is
-	// higher for nodes because they may reset all their streams at the same time.
+	// maxClientBacklog and maxNodeBacklog limit the unsent bytes on a connection, which is dropped
+	// if it exceeds the limit. This can only happen if the peer keeps triggering control frames
+	// without reading them. The limit is higher for nodes because they may reset all their streams
+	// at the same time.
 	maxClientBacklog = 6 * maxTLSRecord
 	maxNodeBacklog   = 4 << 20
 

@@ -119,7 +119,8 @@ func withClientTimeout(ctx context.Context, clock clockwork.Clock, s *socket, ti
 	}
 }
 
-// admitSocket authenticates a peer and sends the hello. The Handshaker implementation limits concurrent handshakes.
+// admitSocket authenticates a peer and sends the hello. The Handshaker implementation limits
+// concurrent handshakes.
 func (l *listener) admitSocket(s *socket) {
 	n := l.network
 	ctx, cancel := withClientTimeout(l.ctx, n.deps.Clock, s, n.cfg.HandshakeTimeout)

@@ -56,9 +56,11 @@ type Deps struct {
 	Clock clockwork.Clock
 	// Resolver resolves host names on every Dial. If it is nil, addresses are passed to Sockets unchanged.
 	Resolver happyeyeballs.Resolver
-	// OnSocketLimit, if not nil, is called when a socket is rejected or evicted because of Config.MaxSockets. It must return quickly.
+	// OnSocketLimit, if not nil, is called when a socket is rejected or evicted because of
+	// Config.MaxSockets. It must return quickly.
 	OnSocketLimit func()
-	// OnBadProxyHeader, if not nil, is called when a trusted proxy sends an invalid PROXY header. It must not block.
+	// OnBadProxyHeader, if not nil, is called when a trusted proxy sends an invalid PROXY header.
+	// It must not block.
 	OnBadProxyHeader func(remote net.Addr, cause error)
 }
 
@@ -180,8 +182,9 @@ func (n *Network) untrackConn(c *conn) {
 	}
 }
 
-// scheduleIdleCheck arms the timer for the next idle check. Idle time is measured by counting checks instead of reading
-// the clock, so that a paused process does not time out its peers when it resumes. The caller must hold mu.
+// scheduleIdleCheck arms the timer for the next idle check. Idle time is measured by counting
+// checks instead of reading the clock, so that a paused process does not time out its peers when it
+// resumes. The caller must hold mu.
 func (n *Network) scheduleIdleCheck() {
 	if n.idleTimer != nil || n.conns.Len() == 0 {
 		return

@@ -11,8 +11,8 @@ const (
 	// connOverheadBudget is each client connection's budget for control frames between two idle checks. It is
 	// enough for normal pings.
 	connOverheadBudget = 4 * responseFrameCost
-	// principalOverheadBudget is an additional budget for control frames between two idle checks, shared by all of a
-	// principal's connections. It amounts to a few milliseconds of CPU time.
+	// principalOverheadBudget is an additional budget for control frames between two idle checks,
+	// shared by all of a principal's connections. It amounts to a few milliseconds of CPU time.
 	principalOverheadBudget = 64 << 10
 	// responseFrameCost is the cost of a frame that needs a system call to respond to. Other frames cost 1.
 	responseFrameCost = 16
@@ -20,8 +20,9 @@ const (
 	discardedBytesPerCostUnit = 256
 )
 
-// overheadLimiter rate-limits each principal's frames that do not advance any stream. These frames bypass flow control
-// and are invisible to higher layers, so a client could otherwise use them to saturate a CPU.
+// overheadLimiter rate-limits each principal's frames that do not advance any stream. These frames
+// bypass flow control and are invisible to higher layers, so a client could otherwise use them to
+// saturate a CPU.
 type overheadLimiter struct {
 	mu                 sync.Mutex
 	bucketsByPrincipal map[string]*ratelimit.TokenBucket

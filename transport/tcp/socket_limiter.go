@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxUnauthenticatedSockets is the maximum number of unauthenticated sockets per port. It is higher than the limit on
-	// running and queued handshakes.
+	// maxUnauthenticatedSockets is the maximum number of unauthenticated sockets per port. It is
+	// higher than the limit on running and queued handshakes.
 	maxUnauthenticatedSockets = 8192
 	// A fraction of the socket limit, 1/socketReserveDivisor, is reserved for nodes and for peers that are
 	// still authenticating.

@@ -35,7 +35,8 @@ type stream struct {
 	// recvWindow is the receive window size. The peer's remaining credit plus the unread data never exceeds it.
 	recvWindow int
 	recvBuf    bytes.Buffer
-	// directReadBuf is the free part of a blocked Read's buffer. Incoming data is written there directly to avoid a copy.
+	// directReadBuf is the free part of a blocked Read's buffer. Incoming data is written there
+	// directly to avoid a copy.
 	directReadBuf []byte
 }
 

@@ -14,7 +14,8 @@ import (
 	"lockstep/transport/certs"
 )
 
-// ALPNProtocol is the application protocol that TLS negotiates (ALPN). Its version changes only when the frames change.
+// ALPNProtocol is the application protocol that TLS negotiates (ALPN). Its version changes only
+// when the frames change.
 const ALPNProtocol = "lockstep-tcp/1"
 
 const (
@@ -136,7 +137,8 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ HandshakeResu
 	}}, err
 }
 
-// awaitHandshakeAdmission waits until the handshake limits admit the socket. The caller must call End on the result.
+// awaitHandshakeAdmission waits until the handshake limits admit the socket. The caller must call
+// End on the result.
 func awaitHandshakeAdmission(ctx context.Context, auth *authn.Authenticator, socket net.Conn) (*authn.Handshake, error) {
 	if s, ok := socket.(interface{ peek() (byte, error) }); ok { // don't count health checks, which send no data
 		if _, err := s.peek(); err != nil {

@@ -135,7 +135,8 @@ func runAsync(call func() (any, error)) <-chan error {
 	return result
 }
 
-// runAdvancingClock runs call while advancing the clock and returns its error. The test fails if call does not return in time.
+// runAdvancingClock runs call while advancing the clock and returns its error. The test fails if
+// call does not return in time.
 func (f Fixture) runAdvancingClock(t *testing.T, call func() error) error {
 	t.Helper()
 	result := make(chan error, 1)

@@ -64,7 +64,8 @@ func (p *parentProxy) Find(worker string) (clientapi.SessionCredential, bool) {
 	return resp.Credential, err == nil && resp.SessionFound
 }
 
-// WriteResource implements workload.WriteFunc. It sends the write and then notifies the parent if the grant is still valid.
+// WriteResource implements workload.WriteFunc. It sends the write and then notifies the parent if
+// the grant is still valid.
 func (p *parentProxy) WriteResource(ctx context.Context, write history.ResourceWrite, stillValid func() bool) error {
 	valid := write.GrantValid
 	write.GrantValid = false

@@ -240,7 +240,8 @@ func (r *Relay) relayPacket(flow *udpFlow, from, to string, size int, deliver fu
 	}
 }
 
-// readPackets calls handle with each packet that arrives at a socket, until the socket is closed. handle may keep the data.
+// readPackets calls handle with each packet that arrives at a socket, until the socket is closed.
+// handle may keep the data.
 func readPackets(socket *net.UDPConn, handle func(data []byte, from netip.AddrPort)) {
 	buffer := make([]byte, maxPacketBytes)
 	for {

@@ -25,8 +25,9 @@ type ActivateOptions struct {
 	Clusters []string
 	// OnSettingsCopied, if not nil, is called whenever settings are copied to a cluster.
 	OnSettingsCopied func(SettingsDifference)
-	// OnDataMissing, if not nil, is called for each range whose values and run records are missing or outdated. This
-	// happens if the cluster was wiped, or if its backup was taken before the range moved to it.
+	// OnDataMissing, if not nil, is called for each range whose values and run records are missing
+	// or outdated. This happens if the cluster was wiped, or if its backup was taken before the
+	// range moved to it.
 	OnDataMissing func(routes.Route)
 }
 

@@ -68,12 +68,14 @@ const (
 	PhaseCopying Phase = "copying"
 	// PhaseCopied means that all values have been copied to the target.
 	PhaseCopied Phase = "copied"
-	// PhaseTransferred means that the source has stopped serving the range, but the target has not yet accepted it.
+	// PhaseTransferred means that the source has stopped serving the range, but the target has not
+	// yet accepted it.
 	PhaseTransferred Phase = "given"
 	// PhaseMoved means that the target is serving the range.
 	PhaseMoved Phase = "moved"
-	// PhaseSyncFailed is reported after the last step, with only Err set, if a cluster still has outdated routes or
-	// stale copies of the values. This is harmless, but causes extra redirects and memory use until the next Sync.
+	// PhaseSyncFailed is reported after the last step, with only Err set, if a cluster still has
+	// outdated routes or stale copies of the values. This is harmless, but causes extra redirects
+	// and memory use until the next Sync.
 	PhaseSyncFailed Phase = "unsettled"
 )
 

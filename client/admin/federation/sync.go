@@ -15,7 +15,8 @@ import (
 // maxRetryRounds limits the number of retries after concurrent changes.
 const maxRetryRounds = 8
 
-// syncClusterList sends the merged cluster list to the named active clusters and returns them with refreshed tables.
+// syncClusterList sends the merged cluster list to the named active clusters and returns them with
+// refreshed tables.
 func (o *Operator) syncClusterList(ctx context.Context, names []string) ([]*clusterConn, error) {
 	for range maxRetryRounds {
 		all, err := o.fetchTables(ctx, names...)
@@ -78,9 +79,10 @@ func (o *Operator) syncRoutes(ctx context.Context, names ...string) error {
 
 // SyncOptions configures [Operator.Sync].
 type SyncOptions struct {
-	// SourceCluster, if set, is the cluster whose permissions, quotas, rules and passwords are copied to all
-	// others. Passwords that exist only on other clusters are kept and reported as an error. Revocations
-	// and the strictest password limits are propagated even if it is empty, except from a cluster that has no routes.
+	// SourceCluster, if set, is the cluster whose permissions, quotas, rules and passwords are
+	// copied to all others. Passwords that exist only on other clusters are kept and reported as an
+	// error. Revocations and the strictest password limits are propagated even if it is empty,
+	// except from a cluster that has no routes.
 	SourceCluster string
 	// OnSettingsCopied, if not nil, is called for each difference that was resolved.
 	OnSettingsCopied func(SettingsDifference)

@@ -36,7 +36,8 @@ func MayRemovePermissions(before, after admin.ACL) bool {
 	}
 	old, next := ToAuthzList(before), ToAuthzList(after)
 	return slices.ContainsFunc(old.Rules, func(r authz.Rule) bool {
-		// If r.Principal is a wildcard pattern, PermissionsOf returns only the rules that apply to every matching principal.
+		// If r.Principal is a wildcard pattern, PermissionsOf returns only the rules that apply to
+		// every matching principal.
 		a := principalChange{rulesBefore: old.PermissionsOf(r.Principal), rulesAfter: next.PermissionsOf(r.Principal)}
 		return !a.rulesAfter.HasAnyPermission() || a.losesAcquirePermission(r.Path)
 	})

@@ -27,7 +27,8 @@ const (
 
 var (
 	serialLabelPattern = regexp.MustCompile(`^\s*serial([ _]?number)?\s*[=:]?`)
-	// decimalAndHexPattern matches a short serial number as printed by "openssl x509 -text", such as "4096 (0x1000)".
+	// decimalAndHexPattern matches a short serial number as printed by "openssl x509 -text", such
+	// as "4096 (0x1000)".
 	decimalAndHexPattern   = regexp.MustCompile(`^[0-9]+ \((0x[0-9a-f]+)\)$`)
 	hexSerialPattern       = regexp.MustCompile(`^(0x)?[0-9a-f]+([-:\s]+[0-9a-f]{2})*$`)
 	serialSeparatorPattern = regexp.MustCompile(`^0x|[-:\s]`)
@@ -173,8 +174,8 @@ func matchesName(r admin.RevokedCertificate, c admin.Credential) bool {
 	return IsRevokedBy(r, admin.Credential{Principal: c.Principal})
 }
 
-// FindPostdatedCredentials returns additional revocations for existing credentials that match r's principal but are
-// dated after its cutoff time. This happens if the issuer's clock was ahead.
+// FindPostdatedCredentials returns additional revocations for existing credentials that match r's
+// principal but are dated after its cutoff time. This happens if the issuer's clock was ahead.
 func (rr RevocationResolver) FindPostdatedCredentials(r admin.RevokedCertificate) (all []admin.RevokedCertificate) {
 	r.Principal = authz.TrimSubjectPrefix(r.Principal)
 	for _, c := range rr.findSimilarCredentials(r) {
@@ -196,8 +197,8 @@ func (rr RevocationResolver) findSimilarCredentials(r admin.RevokedCertificate) 
 	return slices.DeleteFunc(all, func(c admin.Credential) bool { return !ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) })
 }
 
-// findSimilarPrincipals searches the ACLs for principals similar to r.Principal. It returns a placeholder credential,
-// with no issue time, for each match.
+// findSimilarPrincipals searches the ACLs for principals similar to r.Principal. It returns a
+// placeholder credential, with no issue time, for each match.
 func (rr RevocationResolver) findSimilarPrincipals(r admin.RevokedCertificate) (all []admin.Credential) {
 	add := func(principal string) {
 		if c := (admin.Credential{Principal: principal}); principal != "" && ToAuthzRevocation(r).IsNearMatch(toAuthzCredential(c)) {

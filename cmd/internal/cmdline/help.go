@@ -16,7 +16,8 @@ const helpWidth = 100
 // Annotation keys.
 const (
 	footerAnnotationKey = "footer"
-	// flagGroupAnnotationKey holds a flag's group title. On a command, it holds the titles of all its flag groups, one per line.
+	// flagGroupAnnotationKey holds a flag's group title. On a command, it holds the titles of all
+	// its flag groups, one per line.
 	flagGroupAnnotationKey = "flag-group"
 )
 

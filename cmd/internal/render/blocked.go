@@ -13,7 +13,8 @@ func formatElapsed(x *inspect.Explanation, since client.LogTime) string {
 	return formatDuration(x.ReadInfo.WallTimeBetween(since, x.Lock.Now))
 }
 
-// FormatBlockedReason returns a short clause explaining why a request is blocked, to be appended after the lock path.
+// FormatBlockedReason returns a short clause explaining why a request is blocked, to be appended
+// after the lock path.
 func FormatBlockedReason(x *inspect.Explanation, w *inspect.ExplainedWaiter) string {
 	ahead := ""
 	for _, b := range w.Blockers {

@@ -168,8 +168,9 @@ func toYAML(data []byte) ([]byte, error) {
 	return prose.EscapeJSON(b.Bytes()), err // YAML has the same escape sequences
 }
 
-// setYAMLBlockStyle converts a node from JSON style to plain YAML style. Strings remain quoted if they need escaping or
-// would parse as another type, such as a number. That check is expensive, so its results are cached in plain.
+// setYAMLBlockStyle converts a node from JSON style to plain YAML style. Strings remain quoted if
+// they need escaping or would parse as another type, such as a number. That check is expensive, so
+// its results are cached in plain.
 func setYAMLBlockStyle(node *yaml.Node, plain map[string]bool) {
 	if len(node.Content) > 0 {
 		node.Style = 0

@@ -57,8 +57,8 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryOptions) err
 	return p.flushTo(w)
 }
 
-// IncompleteSearchReason returns an explanation if no records were found but the search was incomplete. Otherwise it
-// returns "".
+// IncompleteSearchReason returns an explanation if no records were found but the search was
+// incomplete. Otherwise it returns "".
 func IncompleteSearchReason(h *admin.History) string {
 	var missing []string
 	for _, n := range h.Nodes {

@@ -333,7 +333,8 @@ func formatTimeUntil(t, now client.LogTime) string {
 // maxValueRunes is the maximum number of characters to show for a lock value.
 const maxValueRunes = 40
 
-// FormatLockValue quotes and truncates a lock value so that it fits on one line. It returns "" if there is no value.
+// FormatLockValue quotes and truncates a lock value so that it fits on one line. It returns "" if
+// there is no value.
 func FormatLockValue(v *client.Value) string {
 	if v == nil {
 		return ""
@@ -352,7 +353,8 @@ func formatPrefixClause(prefix string) string {
 
 func exampleLockPath(prefix string) string { return cmp.Or(strings.TrimSuffix(prefix, "/"), "/demo") }
 
-// CollectSessionIDs returns the session and lease IDs of all holders and waiters. The result may contain duplicates.
+// CollectSessionIDs returns the session and lease IDs of all holders and waiters. The result may
+// contain duplicates.
 func CollectSessionIDs(locks []client.LockInfo, waiters []client.WaiterInfo) (ids []client.SessionID) {
 	for i := range locks {
 		for k := range locks[i].Holders {

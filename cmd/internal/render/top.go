@@ -45,7 +45,8 @@ func (o TopSortOrder) Next() TopSortOrder {
 // TopSample is the output of `lockstep top`.
 type TopSample struct {
 	Cluster ClusterStatus `json:"cluster"`
-	// SamplePeriod is the interval over which rates were measured. It is 0 for the first sample, which has no rates.
+	// SamplePeriod is the interval over which rates were measured. It is 0 for the first sample,
+	// which has no rates.
 	SamplePeriod time.Duration `json:"period_ns"`
 	// GrantsPerSecond is the number of grants and conversions per second.
 	GrantsPerSecond float64 `json:"grants_per_second"`

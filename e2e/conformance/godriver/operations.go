@@ -38,7 +38,8 @@ func (c *driverCall) run(ctx context.Context) (result any, err error) {
 	return "", err
 }
 
-// waitForGoroutinesIdle waits until all other goroutines are blocked, so that earlier calls start before later ones.
+// waitForGoroutinesIdle waits until all other goroutines are blocked, so that earlier calls start
+// before later ones.
 func waitForGoroutinesIdle() {
 	stacks := make([]byte, 1<<20)
 	for bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("[runnable")) {
@@ -229,7 +230,8 @@ type heldLocks interface {
 	Context() context.Context
 }
 
-// holdUntilRelease runs the critical section until a `release` request arrives. It reports a lost lock but keeps running.
+// holdUntilRelease runs the critical section until a `release` request arrives. It reports a lost
+// lock but keeps running.
 func (c *driverCall) holdUntilRelease(ctx context.Context, h heldLocks, token, floor client.Token) {
 	c.heldLocks, c.criticalSectionCtx = h, ctx
 	if c.hasArg("closing") {

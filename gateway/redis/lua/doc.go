@@ -1,7 +1,8 @@
 // Package lua is a Lua 5.1 interpreter for Redis lock scripts. A script runs within fixed limits, and can access only its Host.
 //
-// The parser compiles the source to Go functions in one pass, and assigns each local variable a slot. A vm holds all
-// mutable state of one run. Scripts and libraries are immutable, so all runs share them.
+// The parser compiles the source to Go functions in one pass, and assigns each local variable a
+// slot. A vm holds all mutable state of one run. Scripts and libraries are immutable, so all runs
+// share them.
 //
 // Every operation is charged steps for its time and bytes for its memory; see limits.go. Errors propagate as panics with this
 // package's own types. Compile and Run recover only those.

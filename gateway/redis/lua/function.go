@@ -99,7 +99,8 @@ func (p *parser) parseFunctionBody(s *funcScope, parameters []string, end string
 	return f
 }
 
-// parseFunctionDef parses a function, starting at its opening parenthesis. For a method, the caller passes the parameter self.
+// parseFunctionDef parses a function, starting at its opening parenthesis. For a method, the caller
+// passes the parameter self.
 func (p *parser) parseFunctionDef(parameters ...string) operand {
 	s := &funcScope{}
 	p.expect("(")

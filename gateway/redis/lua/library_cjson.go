@@ -11,7 +11,8 @@ var jsonNull = value{obj: &heapObject{typeName: "userdata"}}
 
 var cjsonLibrary = newLibrary(builtinFuncs{"decode": cjsonDecode}, map[string]value{"null": jsonNull}, "encode")
 
-// The memory used by a json.Decoder is estimated as jsonDecoderBaseBytes plus jsonDecoderInputCopies times the input size.
+// The memory used by a json.Decoder is estimated as jsonDecoderBaseBytes plus
+// jsonDecoderInputCopies times the input size.
 const jsonDecoderBaseBytes, jsonDecoderInputCopies = 1024, 6
 
 func cjsonDecode(m *vm, a builtinArgs) {

@@ -62,6 +62,7 @@ func (p *parser) incrementSyntaxTreeDepth() {
 	}
 }
 
-// statementSteps returns the number of steps to charge for the current statement, based on its token count excluding
-// nested blocks. The steps are charged up front so that simple expressions need no accounting.
+// statementSteps returns the number of steps to charge for the current statement, based on its
+// token count excluding nested blocks. The steps are charged up front so that simple expressions
+// need no accounting.
 func (p *parser) statementSteps() int { return 1 + p.unchargedTokens/tokensPerStep }

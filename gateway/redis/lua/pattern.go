@@ -2,7 +2,8 @@ package lua
 
 import "strings"
 
-// A patternMatcher matches a Lua pattern by backtracking. That can take exponential time, so each item that it tries costs a step.
+// A patternMatcher matches a Lua pattern by backtracking. That can take exponential time, so each
+// item that it tries costs a step.
 type patternMatcher struct {
 	vm       *vm
 	subject  string

@@ -18,8 +18,8 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// TestRecordedRepliesMatchRedis verifies the recorded replies against a real Redis server. To record replies for new
-// scripts, use -run TestRecordedRepliesMatchRedis -rewrite.
+// TestRecordedRepliesMatchRedis verifies the recorded replies against a real Redis server. To
+// record replies for new scripts, use -run TestRecordedRepliesMatchRedis -rewrite.
 func TestRecordedRepliesMatchRedis(t *testing.T) {
 	conn := startRedis(t)
 	in := bufio.NewReader(conn)

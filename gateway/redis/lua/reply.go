@@ -58,7 +58,8 @@ func (m *vm) newSingleFieldTable(field, s string) value {
 	return value{obj: t}
 }
 
-// valueToReply converts a script's result. It charges for every occurrence of a string or table, because each is written to the client.
+// valueToReply converts a script's result. It charges for every occurrence of a string or table,
+// because each is written to the client.
 func (m *vm) valueToReply(v value, depth int) Reply {
 	m.chargeMemory(len(v.str))
 	switch {

@@ -141,7 +141,8 @@ func (m *vm) failf(format string, args ...any) {
 	m.throw(stringValue(message))
 }
 
-// errorLinePrefix returns the prefix of an error message. line is 0 in a library function that pcall called directly.
+// errorLinePrefix returns the prefix of an error message. line is 0 in a library function that
+// pcall called directly.
 func errorLinePrefix(line int) string {
 	if line == 0 {
 		return ""

@@ -79,7 +79,8 @@ func (s *fileSummary) encodeExtraField(all map[audit.QuotaAccount]int) ([]byte, 
 // summaryExtraFieldID is the ID of the gzip extra field that holds the summary.
 const summaryExtraFieldID = "LS"
 
-// fileCompressor holds the buffers for compressing a file. It works on one block at a time to stay within the CPU cache.
+// fileCompressor holds the buffers for compressing a file. It works on one block at a time to stay
+// within the CPU cache.
 type fileCompressor struct {
 	lineReader *bufio.Reader
 	gzipWriter *gzip.Writer

@@ -15,7 +15,8 @@ import (
 // out anyone else's history. Eviction starts with the oldest records but keeps the first few in each
 // file, which preserves the activity leading up to a flood.
 const (
-	// Eviction keeps the first 1/keptShareDivisor of an account's data in a file, unless that is less than minKeptBytes.
+	// Eviction keeps the first 1/keptShareDivisor of an account's data in a file, unless that is
+	// less than minKeptBytes.
 	keptShareDivisor = 16
 	minKeptBytes     = 1 << 10
 )

@@ -24,8 +24,8 @@ const (
 	maxBlockBytes = 512 << 10
 	// blockExtraFieldID is the ID of the gzip extra field that holds the block's length and JSON metadata.
 	blockExtraFieldID = "LB"
-	// bloomBitsPerKey and bloomProbeCount give the Bloom filter a 1% false positive rate. maxBloomFilterBytes caps its size,
-	// because a gzip header is limited to 64 KiB.
+	// bloomBitsPerKey and bloomProbeCount give the Bloom filter a 1% false positive rate.
+	// maxBloomFilterBytes caps its size, because a gzip header is limited to 64 KiB.
 	bloomBitsPerKey     = 10
 	bloomProbeCount     = 7
 	maxBloomFilterBytes = 24 << 10
@@ -38,7 +38,8 @@ type recordBounds struct {
 	// FirstPosition is the position of the first record. End is the latest timestamp of any record.
 	FirstPosition audit.Position `json:"first_position"`
 	EndTime       time.Time      `json:"end_time,omitzero"`
-	// Actions lists the account categories that appear in records or gaps. HasGaps is set if there are any gap records.
+	// Actions lists the account categories that appear in records or gaps. HasGaps is set if there
+	// are any gap records.
 	Actions []audit.Action `json:"actions"`
 	HasGaps bool           `json:"has_gaps,omitempty"`
 }

@@ -25,7 +25,8 @@ type Config struct {
 	// MaxTotalBytes limits the combined size of all files. Retention is how long records are kept.
 	MaxTotalBytes uint64
 	Retention     time.Duration
-	// MinFreeBytes is the disk space reserved for the Raft log. Audit records are dropped while less than this is free.
+	// MinFreeBytes is the disk space reserved for the Raft log. Audit records are dropped while
+	// less than this is free.
 	MinFreeBytes uint64
 }
 
@@ -148,7 +149,8 @@ func (l *Log) runWriter() {
 	}
 }
 
-// writeBatch writes a batch. Records that cannot be written are counted and reported as a gap once the disk recovers.
+// writeBatch writes a batch. Records that cannot be written are counted and reported as a gap once
+// the disk recovers.
 func (l *Log) writeBatch(batch audit.EventBatch) {
 	l.translator.ForEachRecord(batch, func(r *audit.Record) {
 		l.bufferedLines, l.bufferedCount = l.encoder.AppendLine(l.bufferedLines, r), l.bufferedCount+1

@@ -204,7 +204,8 @@ func (f *fileStore) compressRotatedFile(o rotatedFile) error {
 	return f.replaceFiles([]rotatedFile{o}, file)
 }
 
-// logUnsupportedFiles logs an error for each compressed file without a valid summary. Such a file must not keep the node from starting.
+// logUnsupportedFiles logs an error for each compressed file without a valid summary. Such a file
+// must not keep the node from starting.
 func (f *fileStore) logUnsupportedFiles(logger *slog.Logger) {
 	old, _ := f.listRotatedFiles() // Open has just made the same call successfully
 	for _, o := range f.loadSummaries(old) {

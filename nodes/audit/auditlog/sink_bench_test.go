@@ -15,9 +15,10 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// BenchmarkApplyOverhead measures the audit log's overhead on the apply path while the writer goroutine is running. Two
-// replicas take turns applying the same entries. It measures thread CPU time, so other processes do not affect
-// the result. As on a busy leader, each entry has 16 acquires plus the releases for the previous entry.
+// BenchmarkApplyOverhead measures the audit log's overhead on the apply path while the writer
+// goroutine is running. Two replicas take turns applying the same entries. It measures thread CPU
+// time, so other processes do not affect the result. As on a busy leader, each entry has 16
+// acquires plus the releases for the previous entry.
 func BenchmarkApplyOverhead(b *testing.B) {
 	log, err := Open(Config{Node: "n1", Epoch: 1, Directory: b.TempDir(), MaxTotalBytes: 64 << 20, Retention: time.Hour},
 		slog.New(slog.DiscardHandler))

@@ -13,7 +13,8 @@ const (
 	bytesPerYieldCheck = 16 << 10
 )
 
-// byteThrottle adapts a ratelimit.CPUThrottle to work that is measured in bytes, and that stops when the log is closed.
+// byteThrottle adapts a ratelimit.CPUThrottle to work that is measured in bytes, and that stops
+// when the log is closed.
 type byteThrottle struct {
 	ratelimit.CPUThrottle
 	bytesSinceYield int

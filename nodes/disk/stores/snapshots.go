@@ -40,8 +40,9 @@ type snapshotStore struct {
 	tempFileCounter uint64
 }
 
-// openSnapshotStore deletes unfinished snapshots and verifies the newest one. It syncs the directory first, because
-// the log may already have been truncated for a snapshot whose rename is not yet durable.
+// openSnapshotStore deletes unfinished snapshots and verifies the newest one. It syncs the
+// directory first, because the log may already have been truncated for a snapshot whose rename is
+// not yet durable.
 func openSnapshotStore(files Files, dir string, logger *slog.Logger) (*snapshotStore, error) {
 	s := &snapshotStore{files: files, dir: dir, logger: logger}
 	if err := files.SyncDir(dir); err != nil {

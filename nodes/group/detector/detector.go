@@ -27,8 +27,9 @@ type Config struct {
 // slowestResponseHalfLifeTicks is the number of ticks after which Detector.slowestResponseTicks is halved.
 const slowestResponseHalfLifeTicks = 100
 
-// appendDelayMaxMissFactor is the multiple of Config.MissThreshold after which LeaderView stops delaying appends. Without it,
-// followers that are too few to start an election would slow down each other's replication indefinitely.
+// appendDelayMaxMissFactor is the multiple of Config.MissThreshold after which LeaderView stops
+// delaying appends. Without it, followers that are too few to start an election would slow down
+// each other's replication indefinitely.
 const appendDelayMaxMissFactor = 5
 
 // Validate checks that all fields are in range.
@@ -63,8 +64,8 @@ type Raft interface {
 type Deps struct {
 	// VoterIDs returns the IDs of the voters, including this node if it is one.
 	VoterIDs func() []string
-	// RequestLeaderView queries node for its view of the leader. It calls reply at most once, passing nil if the node
-	// did not respond.
+	// RequestLeaderView queries node for its view of the leader. It calls reply at most once,
+	// passing nil if the node did not respond.
 	RequestLeaderView func(node string, reply func(*lockstepv1.LeaderProbeReply))
 	Clock             clockwork.Clock
 	Logger            *slog.Logger
@@ -90,8 +91,9 @@ type Detector struct {
 	// they show that the link can carry full-size packets. Appends are not padded, so they stop counting
 	// as contact with the leader once this count exceeds twice Config.MissThreshold.
 	ticksSinceHeartbeat int
-	// slowestResponseTicks is the longest recent response time from a live leader, in ticks. It lets the detector adapt to
-	// overloaded machines (Chen, Toueg, Aguilera: "On the Quality of Service of Failure Detectors").
+	// slowestResponseTicks is the longest recent response time from a live leader, in ticks. It
+	// lets the detector adapt to overloaded machines (Chen, Toueg, Aguilera: "On the Quality of
+	// Service of Failure Detectors").
 	slowestResponseTicks, tickCount int
 	// peerSuspicions holds the views of other nodes that also suspect the leader. It is cleared on every tick.
 	peerSuspicions   map[string]*lockstepv1.LeaderProbeReply

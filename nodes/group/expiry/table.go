@@ -29,10 +29,11 @@ const (
 type SessionState uint8
 
 const (
-	// StateHealthy means that the heartbeat can be acknowledged once a quorum check started after its arrival succeeds.
+	// StateHealthy means that the heartbeat can be acknowledged once a quorum check started after
+	// its arrival succeeds.
 	StateHealthy SessionState = 1
-	// StateMarkedUnresponsive means that the session was marked unresponsive. An Alive command must be applied before
-	// the heartbeat can be acknowledged.
+	// StateMarkedUnresponsive means that the session was marked unresponsive. An Alive command must
+	// be applied before the heartbeat can be acknowledged.
 	StateMarkedUnresponsive SessionState = 2
 	// StateExpiring means that the session is being expired and can no longer be renewed.
 	StateExpiring SessionState = 3
@@ -63,7 +64,8 @@ type sessionTimer struct {
 	unresponsiveCommandCount uint64
 	// isExpiring is set before ExpireSession is proposed.
 	isExpiring bool
-	// rateLimitedUntil is the earliest time at which the rate limit allows an Unresponsive command for this session.
+	// rateLimitedUntil is the earliest time at which the rate limit allows an Unresponsive command
+	// for this session.
 	rateLimitedUntil Instant
 	// wakeAt is when Advance checks the session next. It may be too early, but never too late.
 	wakeAt    Instant
@@ -74,7 +76,8 @@ type sessionTimer struct {
 type Table struct {
 	timersBySession map[engine.SessionID]*sessionTimer
 	wakeQueue       wakeHeap
-	// nextAdvanceAt is the scheduled time of the next call to Advance. It is only valid if isAdvanceScheduled is set.
+	// nextAdvanceAt is the scheduled time of the next call to Advance. It is only valid if
+	// isAdvanceScheduled is set.
 	nextAdvanceAt      Instant
 	isAdvanceScheduled bool
 	// rateWindowCount counts the Unresponsive commands in the current one-second rate limit window.
@@ -144,8 +147,8 @@ func (t *Table) AcknowledgeHeartbeat(id engine.SessionID, receivedAt Instant) Se
 	return state
 }
 
-// UnresponsiveCommandCount returns the number of Unresponsive commands proposed for a session. Read it when proposing
-// an Alive command, and pass it to Table.RecordAliveCommand.
+// UnresponsiveCommandCount returns the number of Unresponsive commands proposed for a session. Read
+// it when proposing an Alive command, and pass it to Table.RecordAliveCommand.
 func (t *Table) UnresponsiveCommandCount(id engine.SessionID) uint64 {
 	if row := t.timersBySession[id]; row != nil {
 		return row.unresponsiveCommandCount
@@ -180,7 +183,8 @@ func (t *sessionTimer) recordHeartbeat(receivedAt Instant) {
 	t.unreportedSince = max(t.unreportedSince, receivedAt)
 }
 
-// SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the session is unknown.
+// SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the
+// session is unknown.
 func (t *Table) SinceLastHeartbeat(id engine.SessionID, now Instant) time.Duration {
 	row := t.timersBySession[id]
 	if row == nil {
@@ -219,7 +223,8 @@ func (t *Table) Advance(now Instant) []Decision {
 	return decisions
 }
 
-// allowUnresponsiveCommand reports whether the rate limit allows another Unresponsive command, and counts the command if so.
+// allowUnresponsiveCommand reports whether the rate limit allows another Unresponsive command, and
+// counts the command if so.
 func (t *Table) allowUnresponsiveCommand(now Instant) bool {
 	if now-t.rateWindowStart >= time.Second {
 		t.rateWindowCount, t.rateWindowStart = 0, now

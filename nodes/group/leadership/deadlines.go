@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// maxTickInterval is the maximum time between log entries while a deadline is pending. A new leader resumes the log
-	// clock from the last entry, so this limits how much elapsed time a leader change can lose.
+	// maxTickInterval is the maximum time between log entries while a deadline is pending. A new
+	// leader resumes the log clock from the last entry, so this limits how much elapsed time a
+	// leader change can lose.
 	maxTickInterval = time.Second
 	// proposalRetryDelay is the delay before retrying a proposal that Raft rejected mid-term, which happens
 	// during a leadership transfer.

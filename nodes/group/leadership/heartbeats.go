@@ -8,8 +8,9 @@ import (
 	"lockstep/nodes/group/expiry"
 )
 
-// HeartbeatCallback is called exactly once with the result of a heartbeat. The state StateMarkedUnresponsive means that
-// the client must retry. An error means that the outcome is unknown.
+// HeartbeatCallback is called exactly once with the result of a heartbeat. The state
+// StateMarkedUnresponsive means that the client must retry. An error means that the outcome is
+// unknown.
 type HeartbeatCallback func(state expiry.SessionState, err error)
 
 // HandleHeartbeats handles heartbeats that arrived together. It calls done[i] once, with the result for
@@ -113,7 +114,8 @@ func (l *Leadership) finishAliveCommand(id engine.SessionID) {
 type aliveCommandCompletion struct {
 	leadership *Leadership
 	sessionID  engine.SessionID
-	// unresponsiveCommandCount is the number of Unresponsive commands proposed for the session before this Alive command.
+	// unresponsiveCommandCount is the number of Unresponsive commands proposed for the session
+	// before this Alive command.
 	unresponsiveCommandCount uint64
 	receivedAt               expiry.Instant
 	onDone                   HeartbeatCallback
@@ -145,7 +147,8 @@ func (c *aliveCommandCompletion) OnFailure(err error) {
 	c.onDone(0, err)
 }
 
-// SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the session is unknown.
+// SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the
+// session is unknown.
 func (l *Leadership) SinceLastHeartbeat(id engine.SessionID) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -19,8 +19,9 @@ const (
 	// the queue, where they can be canceled or overtaken by an expiry. An entry behind a full batch would
 	// only wait for a slow link, and make the leader's commits look slow.
 	maxEntriesInFlight = 64
-	// Overlapping entries are spread over the round trip, so that a burst does not use up the limit. They
-	// are minEntrySpacing apart, or the age of the oldest one divided by targetEntriesPerRoundTrip if that is longer.
+	// Overlapping entries are spread over the round trip, so that a burst does not use up the
+	// limit. They are minEntrySpacing apart, or the age of the oldest one divided by
+	// targetEntriesPerRoundTrip if that is longer.
 	minEntrySpacing           = time.Millisecond
 	targetEntriesPerRoundTrip = 32
 )

@@ -25,7 +25,8 @@ type Config struct {
 	MaxQueuedPerPrincipal int
 	// MaxBatchCommands is the maximum number of client commands in an entry, at most engine.MaxBatchCommands.
 	MaxBatchCommands int
-	// MaxBatchBytes is the approximate size limit for an entry. No entry is proposed while half as many bytes are in flight.
+	// MaxBatchBytes is the approximate size limit for an entry. No entry is proposed while half as
+	// many bytes are in flight.
 	MaxBatchBytes int
 	// Linger is the maximum time to wait for follow-up commands after responding to several clients. It
 	// is tripled for 32 or more clients. Zero disables the wait.
@@ -67,7 +68,8 @@ type Caller struct {
 	// IsThrottled is set if the principal has nearly used up its quota. The command is then held until it
 	// can share an entry with other traffic, for at most 20 ms after the previous entry.
 	IsThrottled bool
-	// BatchInfo, if not nil, is filled in before the command's Completion is called, unless the command was never proposed.
+	// BatchInfo, if not nil, is filled in before the command's Completion is called, unless the
+	// command was never proposed.
 	BatchInfo *BatchInfo
 	// Credentials, if not nil, is checked just before the command is proposed.
 	Credentials RevocationChecker
@@ -112,7 +114,8 @@ type LeaderState interface {
 type Completion interface {
 	// OnResult receives the command's result from the engine.
 	OnResult(result engine.Result)
-	// OnFailure is called with ErrNotProposed if the command was not added to the log, or ErrUnknownOutcome if it may have been.
+	// OnFailure is called with ErrNotProposed if the command was not added to the log, or
+	// ErrUnknownOutcome if it may have been.
 	OnFailure(err error)
 }
 
@@ -396,8 +399,9 @@ func encodeOrigins(batch []queuedCommand) (note []byte) {
 	return note
 }
 
-// countWithinByteLimit returns how many commands from the batch fit in about MaxBatchBytes, given its encoding in data.
-// The count always includes all internal commands and at least one client command.
+// countWithinByteLimit returns how many commands from the batch fit in about MaxBatchBytes, given
+// its encoding in data. The count always includes all internal commands and at least one client
+// command.
 func (p *Proposer) countWithinByteLimit(data []byte, batch []queuedCommand) int {
 	internal := slices.IndexFunc(batch, func(w queuedCommand) bool { return !w.isInternal })
 	if internal < 0 || len(data) <= 2*p.cfg.MaxBatchBytes {

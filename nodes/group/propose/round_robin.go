@@ -2,9 +2,10 @@ package propose
 
 import "lockstep/engine"
 
-// maxExtraCommandWeight limits the cost of applying one entry. A simple command has a weight of 1 (see engine.CommandWeight), and
-// any weight above that counts toward this limit. An entry at the limit blocks other requests for a few
-// milliseconds. A command that exceeds the limit by itself gets its own entry.
+// maxExtraCommandWeight limits the cost of applying one entry. A simple command has a weight of 1
+// (see engine.CommandWeight), and any weight above that counts toward this limit. An entry at the
+// limit blocks other requests for a few milliseconds. A command that exceeds the limit by itself
+// gets its own entry.
 const maxExtraCommandWeight = 64
 
 // countWithinWeightLimit returns how many commands at the head of the queue fit into one entry of at most limit

@@ -19,8 +19,9 @@ type Config struct {
 	RetryInterval time.Duration
 	// Timeout is how long a request may wait before it fails with ErrNoQuorum.
 	Timeout time.Duration
-	// MaxQueuedRequests is the maximum number of waiting requests, beyond which they fail with ErrQueueFull. Half of it
-	// is reserved for heartbeats, so that heavy read traffic cannot cause sessions to expire.
+	// MaxQueuedRequests is the maximum number of waiting requests, beyond which they fail with
+	// ErrQueueFull. Half of it is reserved for heartbeats, so that heavy read traffic cannot cause
+	// sessions to expire.
 	MaxQueuedRequests int
 }
 
@@ -123,8 +124,9 @@ func (c *Checker) LastRequestSeq() uint64 {
 	return c.lastRequestSeq
 }
 
-// RecordCommit records that an entry from this term was committed at index. lastRequestSeq must have been read before
-// the entry was proposed. The commit is equivalent to a successful round started at that time.
+// RecordCommit records that an entry from this term was committed at index. lastRequestSeq must
+// have been read before the entry was proposed. The commit is equivalent to a successful round
+// started at that time.
 func (c *Checker) RecordCommit(lastConfirmSeq, index uint64) {
 	c.mu.Lock()
 	var callbacks []func()
@@ -225,7 +227,8 @@ func (c *Checker) startRoundLocked() []func() {
 	return nil
 }
 
-// completeIfMajorityLocked completes the round's requests if a majority has replied and the local term is unchanged.
+// completeIfMajorityLocked completes the round's requests if a majority has replied and the local
+// term is unchanged.
 func (c *Checker) completeIfMajorityLocked(round *checkRound) []func() {
 	if round.ackCount*2 <= len(round.ackedByVoter) {
 		return nil

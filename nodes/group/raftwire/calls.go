@@ -33,8 +33,9 @@ type streamPoolKey struct {
 	class streamClass
 }
 
-// streamPool caches idle streams. Each call has exclusive use of its stream. If a call fails, the stream is reset so
-// that a delayed request cannot reach Raft and a delayed response cannot be read by the next call.
+// streamPool caches idle streams. Each call has exclusive use of its stream. If a call fails, the
+// stream is reset so that a delayed request cannot reach Raft and a delayed response cannot be read
+// by the next call.
 type streamPool struct {
 	transport *Transport
 

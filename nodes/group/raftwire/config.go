@@ -49,8 +49,8 @@ type Config struct {
 	// MaxRepeatedInstalls is how many times the node may receive the same snapshot without making progress
 	// before it halts.
 	MaxRepeatedInstalls int
-	// RecordWallTime adds the leader's wall-clock time to each entry, for use by the audit log (see ProposalInfoReceiver).
-	// The setting may differ between nodes.
+	// RecordWallTime adds the leader's wall-clock time to each entry, for use by the audit log (see
+	// ProposalInfoReceiver). The setting may differ between nodes.
 	RecordWallTime bool
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// keyCommittedConfigIndex stores the index of the last configuration known to be committed. Without it, a restarted
-// node would accept removed members until it reconnected to a leader.
+// keyCommittedConfigIndex stores the index of the last configuration known to be committed. Without
+// it, a restarted node would accept removed members until it reconnected to a leader.
 const keyCommittedConfigIndex = "lockstep.agreed"
 
 // configTracker tracks membership state that hashicorp/raft does not expose.

@@ -178,10 +178,11 @@ func (d *rpcDispatcher) awaitRaftAccept(ctx context.Context, left time.Duration,
 	}
 }
 
-// trimSnapshottedEntries drops the entries in an append that the newest snapshot already covers. Raft rejects an append
-// whose previous entry is missing from the log, even if a snapshot covers it. The leader would then
-// resend the snapshot, this node would discard it, and the two would loop forever. Trimming is safe
-// because snapshots only contain committed entries, which every valid leader has.
+// trimSnapshottedEntries drops the entries in an append that the newest snapshot already covers.
+// Raft rejects an append whose previous entry is missing from the log, even if a snapshot covers
+// it. The leader would then resend the snapshot, this node would discard it, and the two would loop
+// forever. Trimming is safe because snapshots only contain committed entries, which every valid
+// leader has.
 func (d *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
 	newest := d.snapshots.lastSnapshotPosition()
 	if newest.index == 0 || a.PrevLogEntry > newest.index || a.PrevLogEntry+uint64(len(a.Entries)) == 0 {
@@ -260,7 +261,8 @@ type installLoopDetector struct {
 	installCount     int
 }
 
-// recordInstall counts a received snapshot and reports whether it has now been received Config.MaxRepeatedInstalls times.
+// recordInstall counts a received snapshot and reports whether it has now been received
+// Config.MaxRepeatedInstalls times.
 func (d *installLoopDetector) recordInstall(pos logPosition) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -23,7 +23,8 @@ const (
 	settleTime = 300 * time.Millisecond
 )
 
-// slowLogStore delays the next write by slowWriteDelay when delayNextWrite is set, and also fails it if failSlowWrite is set.
+// slowLogStore delays the next write by slowWriteDelay when delayNextWrite is set, and also fails
+// it if failSlowWrite is set.
 type slowLogStore struct {
 	*memstore.Store
 	delayNextWrite, failSlowWrite, isInSlowWrite atomic.Bool

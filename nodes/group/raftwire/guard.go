@@ -41,7 +41,8 @@ func (w *watchdog) Stop() {
 	w.timer.Stop()
 }
 
-// startWatchdog halts the process unless the caller stops the watchdog within the deadline, even if the call blocks forever.
+// startWatchdog halts the process unless the caller stops the watchdog within the deadline, even if
+// the call blocks forever.
 //
 // If the process or VM is paused, a single timer could fire on resume before a completed call gets to
 // return. To avoid this, the last quarter of the deadline uses a second timer that is only started

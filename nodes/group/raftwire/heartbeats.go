@@ -6,7 +6,8 @@ import (
 )
 
 const (
-	// heartbeatsPerTimeout is the number of heartbeats per HeartbeatTimeout. Package detector relies on this value.
+	// heartbeatsPerTimeout is the number of heartbeats per HeartbeatTimeout. Package detector
+	// relies on this value.
 	heartbeatsPerTimeout = 4
 	// minHeartbeatsPerLease is the minimum number of heartbeats per leader lease period when there are no
 	// appends to renew the lease.
@@ -22,7 +23,8 @@ type heartbeatSchedule struct {
 	nextTimeByNode map[string]time.Time
 }
 
-// reserveNextSlot returns how long to delay a heartbeat to node. A heartbeat that is already late is sent immediately.
+// reserveNextSlot returns how long to delay a heartbeat to node. A heartbeat that is already late
+// is sent immediately.
 func (s *heartbeatSchedule) reserveNextSlot(node string, now time.Time, period time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// maxPipelineIdleTime limits how long a pipeline can idle, because a stream reset is only detected by sending a request.
+// maxPipelineIdleTime limits how long a pipeline can idle, because a stream reset is only detected
+// by sending a request.
 const maxPipelineIdleTime = 10 * time.Second
 
 // changeNotifier broadcasts a change to all waiting goroutines.

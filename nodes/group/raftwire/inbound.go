@@ -14,7 +14,8 @@ import (
 	"lockstep/transport"
 )
 
-// newStreamHandler adapts serve to a peers.StreamHandler. Closing the transport resets the stream and cancels the context.
+// newStreamHandler adapts serve to a peers.StreamHandler. Closing the transport resets the stream
+// and cancels the context.
 func (t *Transport) newStreamHandler(serve func(context.Context, *peers.InboundStream) error) peers.StreamHandler {
 	return func(ctx context.Context, in *peers.InboundStream) {
 		defer in.Stream.Reset()

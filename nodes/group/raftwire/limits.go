@@ -39,8 +39,8 @@ const (
 	maxCachedEntryBytes = 256 << 10
 	// campaignTimeout is how long Campaign waits for Raft to accept the request.
 	campaignTimeout = 100 * time.Millisecond
-	// If two proposals are rejected more than maxTransferRejectionGap apart, they are assumed to have been rejected
-	// by different leadership transfers.
+	// If two proposals are rejected more than maxTransferRejectionGap apart, they are assumed to
+	// have been rejected by different leadership transfers.
 	maxTransferRejectionGap = 5 * time.Second
 	// repeatedLogInterval is the minimum interval between identical Raft log messages.
 	repeatedLogInterval = 10 * time.Second

@@ -12,7 +12,8 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// mainLoopPausingSink uses a metrics hook to pause Raft's main loop right after it wakes the replication goroutines.
+// mainLoopPausingSink uses a metrics hook to pause Raft's main loop right after it wakes the
+// replication goroutines.
 type mainLoopPausingSink struct{ metrics.BlackholeSink }
 
 func (*mainLoopPausingSink) AddSampleWithLabels(key []string, _ float32, _ []metrics.Label) {

@@ -66,8 +66,9 @@ func (r *Raft) IsWaitingForNetwork() bool {
 		max(age, r.proposals.lastProposalLatency) >= 2*writeTime+minNetworkWait
 }
 
-// setFutureShutdownCh makes future return when ended is closed. If Raft shuts down just as an entry commits, it never
-// resolves the future. Futures have a shutdown channel for this case, but Raft only sets it on internal ones.
+// setFutureShutdownCh makes future return when ended is closed. If Raft shuts down just as an entry
+// commits, it never resolves the future. Futures have a shutdown channel for this case, but Raft
+// only sets it on internal ones.
 func setFutureShutdownCh(future raft.Future, ended chan struct{}) {
 	if f := reflect.ValueOf(future); f.Kind() == reflect.Pointer {
 		f.Elem().FieldByName("deferError").FieldByName("ShutdownCh").Set(reflect.ValueOf(ended)) // looking up the promoted field allocates

@@ -14,9 +14,10 @@ func ReplaceDiskAdvice(node string) string {
 		"`lockstep members replace " + node + "`; otherwise keep the directory and bring the other nodes back, or see `lockstepd recover --help`"
 }
 
-// reconcileLogWithSnapshot checks at startup that the log is contiguous with the newest snapshot (rule U4). A log that ends
-// before the snapshot or conflicts with it is left over from a crash during truncation. The snapshot then covers
-// everything the node has acknowledged, so the log is deleted. The term, vote and snapshots are never touched.
+// reconcileLogWithSnapshot checks at startup that the log is contiguous with the newest snapshot
+// (rule U4). A log that ends before the snapshot or conflicts with it is left over from a crash
+// during truncation. The snapshot then covers everything the node has acknowledged, so the log is
+// deleted. The term, vote and snapshots are never touched.
 //
 // If the log begins after the snapshot's end, entries are missing that this node may have
 // acknowledged. reconcileLogWithSnapshot then returns ErrLogGap, because the node must not rejoin the cluster.

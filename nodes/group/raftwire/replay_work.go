@@ -17,7 +17,8 @@ const (
 // replayCostTracker estimates how long it would take to replay the log after a restart. Raft's entry count is
 // a poor estimate, because one entry may contain a thousand commands.
 type replayCostTracker struct {
-	// totalApplyTime is the total apply time since the last snapshot. It is only accessed from Raft's FSM goroutine.
+	// totalApplyTime is the total apply time since the last snapshot. It is only accessed from
+	// Raft's FSM goroutine.
 	totalApplyTime    time.Duration
 	lastSnapshotNanos atomic.Int64
 	snapshotDueCh     chan struct{}

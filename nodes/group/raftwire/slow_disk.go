@@ -29,7 +29,8 @@ type writeTimeTracker struct {
 	// lastSlowDuration is the duration of the last slow write, and lastSlowAt is when it finished.
 	lastSlowDuration time.Duration
 	lastSlowAt       time.Time
-	// slowStreakDuration is the total duration of the latest consecutive writes that each took at least slowStreakThreshold.
+	// slowStreakDuration is the total duration of the latest consecutive writes that each took at
+	// least slowStreakThreshold.
 	slowStreakDuration time.Duration
 	// averageDuration is a moving average of write durations. Each sample is capped at slowWriteThreshold.
 	averageDuration time.Duration
@@ -84,14 +85,16 @@ func (w *writeTimeTracker) slowestRecentWrite(now time.Time, within time.Duratio
 	return took
 }
 
-// SlowestRecentWrite returns the longer of two durations: how long the current write has been running, and how long the
-// last slow write (250 ms or more) took, if it finished within the given window. It never blocks on the disk.
+// SlowestRecentWrite returns the longer of two durations: how long the current write has been
+// running, and how long the last slow write (250 ms or more) took, if it finished within the given
+// window. It never blocks on the disk.
 func (r *Raft) SlowestRecentWrite(within time.Duration) time.Duration {
 	now := r.deps.Clocks.Mono.Now()
 	return max(r.log.writeTimes.slowestRecentWrite(now, within), r.stable.writeTimes.slowestRecentWrite(now, within))
 }
 
-// EstimatedWriteTime estimates how long this node takes to store an entry. It is at least SlowestRecentWrite(within).
+// EstimatedWriteTime estimates how long this node takes to store an entry. It is at least
+// SlowestRecentWrite(within).
 func (r *Raft) EstimatedWriteTime(within time.Duration) time.Duration {
 	slow := r.SlowestRecentWrite(within)
 	r.log.writeTimes.mu.Lock()
@@ -105,7 +108,8 @@ func (r *Raft) IsWriteOverdue() bool {
 	return r.SlowestRecentWrite(0 /* only the current one */) >= r.log.writeTimes.overdueTimeout(r.log.overdueThreshold)
 }
 
-// OverdueWriteCh returns a channel that receives a value when a log write exceeds its time limit. See IsWriteOverdue.
+// OverdueWriteCh returns a channel that receives a value when a log write exceeds its time limit.
+// See IsWriteOverdue.
 func (r *Raft) OverdueWriteCh() <-chan struct{} { return r.log.overdueWriteCh }
 
 // Resign gives up leadership for term without touching the disk. The transport drops all outgoing
@@ -162,8 +166,8 @@ type unpersistedLeader struct {
 	seenAt time.Time
 }
 
-// recordUnpersistedLeader records the sender of an append that is blocked by a slow disk, so that client requests can
-// be forwarded to the new leader in the meantime.
+// recordUnpersistedLeader records the sender of an append that is blocked by a slow disk, so that
+// client requests can be forwarded to the new leader in the meantime.
 func (r *Raft) recordUnpersistedLeader(request *raft.AppendEntriesRequest) {
 	running := r.log.configTracker.raft.Load()
 	if running == nil || request.Term <= running.CurrentTerm() || r.SlowestRecentWrite(r.cfg.WriteDeadline) < slowWriteThreshold {

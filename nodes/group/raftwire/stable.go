@@ -41,7 +41,8 @@ type stableStore struct {
 	lastVoteRequest atomic.Pointer[raft.RequestVoteRequest]
 	writeTimes      writeTimeTracker
 
-	// lockCh is the lock for writes and the fields below. A channel lets virtual time advance while a test waits for it.
+	// lockCh is the lock for writes and the fields below. A channel lets virtual time advance while
+	// a test waits for it.
 	lockCh              chan struct{}
 	term                uint64
 	vote                voteRecord

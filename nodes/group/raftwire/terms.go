@@ -24,9 +24,10 @@ func (t *Transport) checkTermPlausible(node string, term uint64) error {
 
 var errStaleTerm = errors.New("raftwire: no longer the leader for the request's term")
 
-// isLeaderTermOver reports whether requests created as the leader of term must be dropped. The old replication goroutines
-// may still be reading the log while a new leader overwrites its tail (rule U17). The term is updated before the
-// log is, so a request that passes this check only contains entries from the old leader's log.
+// isLeaderTermOver reports whether requests created as the leader of term must be dropped. The old
+// replication goroutines may still be reading the log while a new leader overwrites its tail (rule
+// U17). The term is updated before the log is, so a request that passes this check only contains
+// entries from the old leader's log.
 func (t *Transport) isLeaderTermOver(term uint64) bool {
 	running := t.dispatcher.voteFilter.raft.Load()
 	return t.hasResigned(term) || running != nil && running.CurrentTerm() > term

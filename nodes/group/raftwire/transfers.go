@@ -17,8 +17,8 @@ type leaderTransferWatchdog struct {
 	storeGuard      *storeGuard
 
 	mu sync.Mutex
-	// firstRejectedAt and lastRejectedAt are the start and end of the current run of transfer-related rejections, or zero if
-	// there is none.
+	// firstRejectedAt and lastRejectedAt are the start and end of the current run of
+	// transfer-related rejections, or zero if there is none.
 	firstRejectedAt, lastRejectedAt time.Time
 }
 

@@ -40,7 +40,8 @@ type Transport struct {
 	appendLimits      appendLimits
 	// onHeartbeat is called before each heartbeat is sent.
 	onHeartbeat func(term uint64)
-	// activeLeaderTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go idle while it is nonzero.
+	// activeLeaderTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go
+	// idle while it is nonzero.
 	activeLeaderTransfers atomic.Int64
 	// resignedTerm is the last term for which Raft.Resign was called, or 0.
 	resignedTerm atomic.Uint64
@@ -117,8 +118,8 @@ func (t *Transport) AppendEntries(
 	return nil
 }
 
-// handleAppendResponse must be called with every append response before it reaches Raft. It waits for the local copy
-// of the entries to be synced (rule E1) and calls Deps.OnAppendAcked.
+// handleAppendResponse must be called with every append response before it reaches Raft. It waits
+// for the local copy of the entries to be synced (rule E1) and calls Deps.OnAppendAcked.
 func (t *Transport) handleAppendResponse(node string, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
 	if n := len(request.Entries); n > 0 && response.Success {
 		t.dispatcher.log.syncBeforeCommit(request.Entries[n-1].Index)

@@ -10,7 +10,8 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// voteFilter works around two cases in which Raft could permanently deny its vote to a candidate with a longer log.
+// voteFilter works around two cases in which Raft could permanently deny its vote to a candidate
+// with a longer log.
 //
 // Rule U12: Raft votes only for candidates that are voters in its own latest configuration. That
 // configuration may never be committed, while the candidate's configuration, which needs this vote,
@@ -46,16 +47,17 @@ func (r VoteRestrictions) WithPeerState(term, lastTerm, lastIndex uint64) VoteRe
 	return r
 }
 
-// AbstainFromVoting prevents this node from granting or requesting votes in terms up to bounds.MaxTerm. The node also
-// rejects candidates whose logs end before the position recorded in bounds, until it has that entry
-// itself or the given duration has elapsed.
+// AbstainFromVoting prevents this node from granting or requesting votes in terms up to
+// bounds.MaxTerm. The node also rejects candidates whose logs end before the position recorded in
+// bounds, until it has that entry itself or the given duration has elapsed.
 func (r *Raft) AbstainFromVoting(bounds VoteRestrictions, within time.Duration) {
 	bounds.lastEntryDeadline = r.deps.Clocks.Mono.Now().Add(within)
 	r.transport.dispatcher.voteFilter.restrictions.Store(&bounds)
 }
 
-// rejectIfAbstaining returns a rejection if AbstainFromVoting forbids an incoming or outgoing vote request, and nil otherwise.
-// Pre-votes are allowed in any term, because they are not binding and help a lagging candidate advance its term.
+// rejectIfAbstaining returns a rejection if AbstainFromVoting forbids an incoming or outgoing vote
+// request, and nil otherwise. Pre-votes are allowed in any term, because they are not binding and
+// help a lagging candidate advance its term.
 func (d *rpcDispatcher) rejectIfAbstaining(request any) any {
 	bounds := d.voteFilter.restrictions.Load()
 	if bounds == nil {
@@ -75,7 +77,8 @@ func (d *rpcDispatcher) rejectIfAbstaining(request any) any {
 	return nil
 }
 
-// mayLackAckedEntries reports whether a log ending at last may be missing entries that this node once acknowledged.
+// mayLackAckedEntries reports whether a log ending at last may be missing entries that this node
+// once acknowledged.
 func (d *rpcDispatcher) mayLackAckedEntries(bounds *VoteRestrictions, last logPosition) bool {
 	return last.isOlderThan(bounds.lastEntry) && !d.hasEntriesThrough(bounds.lastEntry) && d.clock.Now().Before(bounds.lastEntryDeadline)
 }
@@ -99,8 +102,8 @@ func (f *voteFilter) rewriteVoteRequest(request any) {
 	}
 }
 
-// substituteKnownVoterID replaces the sender's ID with a known voter's ID if the sender is not a voter in the local
-// configuration. Raft would otherwise reject the vote request (rule U12).
+// substituteKnownVoterID replaces the sender's ID with a known voter's ID if the sender is not a
+// voter in the local configuration. Raft would otherwise reject the vote request (rule U12).
 func substituteKnownVoterID(running *raft.Raft, sender *raft.RPCHeader) {
 	servers := running.GetConfiguration().Configuration().Servers
 	isVoter := func(s raft.Server) bool { return s.Suffrage == raft.Voter }

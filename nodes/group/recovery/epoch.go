@@ -21,7 +21,8 @@ var (
 	ErrInvalidMembers = errors.New("invalid member list")
 )
 
-// maxClockSkew is the clock difference tolerated between the machine that saved the state and the one restoring it.
+// maxClockSkew is the clock difference tolerated between the machine that saved the state and the
+// one restoring it.
 const maxClockSkew = 5 * time.Minute
 
 // SavedState is the saved state that a new epoch starts from.

@@ -16,7 +16,8 @@ var ErrNoData = errors.New("node has no data")
 // replayPanic is the panic value for an entry that the replica cannot apply.
 type replayPanic string
 
-// ReadSavedState rebuilds a stopped node's state from its newest snapshot and its log. The caller must set SavedState.SavedAt.
+// ReadSavedState rebuilds a stopped node's state from its newest snapshot and its log. The caller
+// must set SavedState.SavedAt.
 func ReadSavedState(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s SavedState,
 	end raftwire.StoppedNodeState, err error,
 ) {

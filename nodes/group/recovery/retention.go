@@ -9,8 +9,8 @@ import (
 
 // LockRetention reports how long restored locks remain held once the cluster starts serving, not including lock delays.
 type LockRetention struct {
-	// SessionsExpireIn and LeasesExpireIn are the times until the last session and the last time-limited lease expire,
-	// or 0 if there are none.
+	// SessionsExpireIn and LeasesExpireIn are the times until the last session and the last
+	// time-limited lease expire, or 0 if there are none.
 	SessionsExpireIn time.Duration `json:"sessions_ns"`
 	LeasesExpireIn   time.Duration `json:"leases_ns"`
 }

@@ -6,8 +6,9 @@ import (
 	"lockstep/engine"
 )
 
-// WallClockMap maps log time to the leader's wall-clock time. The offset between them changes, because log time pauses
-// while there is no leader. The zero value is an empty mapping. It is not safe for concurrent use.
+// WallClockMap maps log time to the leader's wall-clock time. The offset between them changes,
+// because log time pauses while there is no leader. The zero value is an empty mapping. It is not
+// safe for concurrent use.
 type WallClockMap struct{ marks []ClockMark }
 
 // ClockMark pairs a log time with the leader's wall-clock time at that moment. The offset
@@ -37,7 +38,8 @@ func (c *WallClockMap) Record(log engine.LogTime, at time.Time) {
 	c.marks = append(c.marks, ClockMark{log, at})
 }
 
-// WallTimeAt converts a log time to wall-clock time. It returns the zero time if no wall-clock times have been recorded.
+// WallTimeAt converts a log time to wall-clock time. It returns the zero time if no wall-clock
+// times have been recorded.
 func (c *WallClockMap) WallTimeAt(log engine.LogTime) time.Time {
 	if len(c.marks) == 0 {
 		return time.Time{}

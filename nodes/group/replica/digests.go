@@ -11,7 +11,8 @@ const (
 	// DigestInterval is how often, in log time, a replica records a state digest. It does so after the
 	// first entry of each interval, so all replicas pick the same entries.
 	DigestInterval = engine.LogTime(5 * time.Second)
-	// MaxRetainedDigests is the number of digests retained, enough to compare with a replica that is two minutes behind.
+	// MaxRetainedDigests is the number of digests retained, enough to compare with a replica that
+	// is two minutes behind.
 	MaxRetainedDigests = 24
 )
 

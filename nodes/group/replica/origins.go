@@ -5,7 +5,8 @@ import "encoding/binary"
 // CommandOrigin records where a command came from, as observed by the server. It is only used for the audit
 // log and is not visible to the engine.
 type CommandOrigin struct {
-	// RelayNode is the node that forwarded the command to the leader. It is empty if the command was not forwarded.
+	// RelayNode is the node that forwarded the command to the leader. It is empty if the command
+	// was not forwarded.
 	RelayNode string
 	// ClientAddress is the client's address. Credential is either the client certificate's serial number or
 	// "password:" followed by the password ID.

@@ -24,8 +24,9 @@ type AppliedEntry struct {
 	// Origins maps a command's 1-based index in the entry to its origin. Origins are only recorded for
 	// certain audited commands.
 	Origins map[uint32]*CommandOrigin
-	// HandoffCommandIndexes has one element for each waiter that was granted a lock. The element is the 1-based index of the
-	// command that caused the grant. Unlike the events, it remains valid after the next entry is applied.
+	// HandoffCommandIndexes has one element for each waiter that was granted a lock. The element is
+	// the 1-based index of the command that caused the grant. Unlike the events, it remains valid
+	// after the next entry is applied.
 	HandoffCommandIndexes []uint32
 }
 
@@ -53,8 +54,8 @@ type Replica struct {
 	cfg    engine.Config
 	logger *slog.Logger
 	halt   func(reason error)
-	// nextEntryProposedAt and nextEntryOrigins describe the next entry to be applied. They are only accessed from the
-	// apply goroutine.
+	// nextEntryProposedAt and nextEntryOrigins describe the next entry to be applied. They are only
+	// accessed from the apply goroutine.
 	nextEntryProposedAt time.Time
 	nextEntryOrigins    map[uint32]*CommandOrigin
 

@@ -8,13 +8,13 @@ import (
 
 // Config sets the limits for the event history and for watch streams. Use DefaultConfig for default values.
 type Config struct {
-	// MaxHistoryEvents and MaxHistoryBytes limit the in-memory history by number of events and by total size. Old events are
-	// dropped when either limit is reached.
+	// MaxHistoryEvents and MaxHistoryBytes limit the in-memory history by number of events and by
+	// total size. Old events are dropped when either limit is reached.
 	MaxHistoryEvents, MaxHistoryBytes int
 	// MaxStreamWatches is the maximum number of watches per stream.
 	MaxStreamWatches int
-	// MaxFrameEvents is the maximum number of events per frame. MaxLocksPerListingFrame is the maximum number of locks
-	// in each frame of a watch's initial snapshot.
+	// MaxFrameEvents is the maximum number of events per frame. MaxLocksPerListingFrame is the
+	// maximum number of locks in each frame of a watch's initial snapshot.
 	MaxFrameEvents, MaxLocksPerListingFrame int
 	// ProgressInterval is how often idle watches receive a position update.
 	ProgressInterval time.Duration

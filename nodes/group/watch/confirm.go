@@ -21,7 +21,8 @@ func freshnessInterval(set *lockstepv1.WatchSet) time.Duration {
 type freshnessCheck struct {
 	state           freshnessState
 	pendingRequests int
-	// resultCh receives the result of Deps.ConfirmUpToDate. It is only used while the state is freshnessNodeCatchingUp.
+	// resultCh receives the result of Deps.ConfirmUpToDate. It is only used while the state is
+	// freshnessNodeCatchingUp.
 	resultCh chan *lockstepv1.Problem
 	// targetSeq is the event sequence number that the stream must reach before it sends the confirmation. It
 	// is only used while the state is freshnessStreamCatchingUp.

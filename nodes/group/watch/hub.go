@@ -36,9 +36,10 @@ type Hub struct {
 	// headPosition is the position up to which the hub has seen every event.
 	headPosition engine.Position
 	wallClockMap replica.WallClockMap
-	// endSeqByPrefixBucket is indexed by path prefix hash (see forEachPrefixBucket). Each element is one more than the sequence
-	// number of the latest event under a prefix with that hash. It is unreliable for sequence numbers
-	// below prefixBucketsStartSeq, because restoring a snapshot skips events.
+	// endSeqByPrefixBucket is indexed by path prefix hash (see forEachPrefixBucket). Each element
+	// is one more than the sequence number of the latest event under a prefix with that hash. It is
+	// unreliable for sequence numbers below prefixBucketsStartSeq, because restoring a snapshot
+	// skips events.
 	endSeqByPrefixBucket  [prefixBucketCount]uint64
 	prefixBucketsStartSeq uint64
 	// routes is the current routing table, or nil if there is none. seqAfterLastRouteChange is one more than the
@@ -242,9 +243,10 @@ func (h *Hub) ReadEvents(from uint64, buffer []engine.Event) (events []engine.Ev
 	return events, next, events[len(events)-1].Position, nil
 }
 
-// SkipUnmatchedEvents lets a stream skip irrelevant events, even if they have been dropped from the history. prefixes
-// holds the hashes of the watched prefixes. If no event at or after from matches them or changes the
-// routing table, it returns the next sequence number, the head position and true.
+// SkipUnmatchedEvents lets a stream skip irrelevant events, even if they have been dropped from the
+// history. prefixes holds the hashes of the watched prefixes. If no event at or after from matches
+// them or changes the routing table, it returns the next sequence number, the head position and
+// true.
 func (h *Hub) SkipUnmatchedEvents(from uint64, prefixes []uint16) (next uint64, through engine.Position, ok bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// cpuCostPerTimeSlice is the estimated CPU overhead of scheduling a stream for one time slice. cpuCostPerByte is the
-	// estimated CPU time needed to send one byte.
+	// cpuCostPerTimeSlice is the estimated CPU overhead of scheduling a stream for one time slice.
+	// cpuCostPerByte is the estimated CPU time needed to send one byte.
 	cpuCostPerTimeSlice = 2 * time.Microsecond
 	cpuCostPerByte      = 5 * time.Nanosecond
 	// maxCPUCostPerTimeSlice is the maximum CPU time charged for one time slice. It prevents overcharging if the
@@ -47,8 +47,8 @@ type principalLoad struct {
 	listingSlots chan struct{}
 	// cpuLimiter.mu guards the remaining fields.
 	streamCount int
-	// cpuBudget holds the principal's CPU budget, in seconds. lastCreditedEventSeq is the sequence number up to which the
-	// per-event allowance (cpuCreditPerEvent) has been credited.
+	// cpuBudget holds the principal's CPU budget, in seconds. lastCreditedEventSeq is the sequence
+	// number up to which the per-event allowance (cpuCreditPerEvent) has been credited.
 	cpuBudget            ratelimit.TokenBucket
 	lastCreditedEventSeq uint64
 }

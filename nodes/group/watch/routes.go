@@ -45,8 +45,9 @@ func (w *activeWatch) isOtherClusterEvent(e *engine.Event) bool {
 	return len(e.Path) > len(lockpath.Root) && !w.routes.ServesPath(e.Path)
 }
 
-// applyRouteChange applies a routing change and reports whether the watch can continue. The change applies even if the
-// watcher resumed from a later position, because WatchStarted described the routes before the change.
+// applyRouteChange applies a routing change and reports whether the watch can continue. The change
+// applies even if the watcher resumed from a later position, because WatchStarted described the
+// routes before the change.
 func (w *activeWatch) applyRouteChange(e *engine.Event) bool {
 	w.routes = e.Routes.After
 	return w.isServedByCluster() && !e.Routes.AffectsPrefix(w.prefix)

@@ -95,7 +95,8 @@ func (p *eventPump) readRequests(frames *transport.FrameReader, requests chan<- 
 	}
 }
 
-// eventPump delivers events to a stream's watches. All fields except stoppingWatchID and usage are owned by its goroutine.
+// eventPump delivers events to a stream's watches. All fields except stoppingWatchID and usage are
+// owned by its goroutine.
 //
 // All watches on a stream share one cursor into the history, so each event is examined only once. A
 // watch that starts earlier catches up to the cursor first. Nothing is buffered for a slow watcher;
@@ -114,7 +115,8 @@ type eventPump struct {
 	usage          streamUsage
 	// prefixWatches and exactWatches index the watches by path.
 	prefixWatches, exactWatches map[string][]*activeWatch
-	// watchedBuckets caches the hashes of all watched prefixes. It is reset to nil when a watch is added or removed.
+	// watchedBuckets caches the hashes of all watched prefixes. It is reset to nil when a watch is
+	// added or removed.
 	watchedBuckets []uint16
 	// cursorSeq is the sequence number of the next event to examine. cursorPosition is the log position up to
 	// which every event has been examined.
@@ -140,7 +142,8 @@ type eventPump struct {
 // scratchBuffers holds buffers that a stream borrows from the Hub for one time slice.
 type scratchBuffers struct {
 	events []engine.Event
-	// lastMessage and lastMessageBytes cache the last message and its encoding, since many watches often receive the same events.
+	// lastMessage and lastMessageBytes cache the last message and its encoding, since many watches
+	// often receive the same events.
 	lastMessage                *lockstepv1.WatchEvents
 	lastMessageBytes, frameBuf []byte
 }
@@ -150,7 +153,8 @@ type activeWatch struct {
 	id      uint64
 	prefix  string
 	isExact bool
-	// startAfter is the log position after which the watch starts. startSeq is the corresponding event sequence number.
+	// startAfter is the log position after which the watch starts. startSeq is the corresponding
+	// event sequence number.
 	startAfter engine.Position
 	startSeq   uint64
 	// lastReportedPosition is the last position reported to the watcher.
@@ -235,7 +239,8 @@ func (p *eventPump) awaitWork(requests <-chan *lockstepv1.WatchRequest, progress
 	}
 }
 
-// newEventsChan returns a channel that is closed when new events are available, or nil if the stream has no watches.
+// newEventsChan returns a channel that is closed when new events are available, or nil if the
+// stream has no watches.
 func (p *eventPump) newEventsChan() <-chan struct{} {
 	if len(p.watchesByID) == 0 {
 		return nil

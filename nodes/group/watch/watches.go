@@ -60,7 +60,8 @@ func (p *eventPump) handleStart(request *lockstepv1.StartWatch) {
 	}
 }
 
-// startWatch starts a watch that is already registered with the hub. It returns false if the watch failed to start.
+// startWatch starts a watch that is already registered with the hub. It returns false if the watch
+// failed to start.
 func (p *eventPump) startWatch(request *lockstepv1.StartWatch) bool {
 	w := &activeWatch{id: request.GetWatch(), prefix: request.GetPrefix(), isExact: request.GetExact()}
 	var listing *engine.FilteredView
@@ -117,8 +118,8 @@ func (p *eventPump) validateStart(request *lockstepv1.StartWatch) error {
 	return lockpath.Validate(request.GetPrefix())
 }
 
-// acquireListingSlot waits until the principal is allowed to receive another initial snapshot (see maxConcurrentListings).
-// It returns false if the connection closes first.
+// acquireListingSlot waits until the principal is allowed to receive another initial snapshot (see
+// maxConcurrentListings). It returns false if the connection closes first.
 func (p *eventPump) acquireListingSlot() bool {
 	select {
 	case p.principalLoad.listingSlots <- struct{}{}:

@@ -29,7 +29,8 @@ func (h *holderDescriber) describeRevokeEffect() (s string) {
 	return s + h.lockDelayNotice()
 }
 
-// describeForceEffect describes the effect of an immediate revocation. It returns "" if there is no reason to force one.
+// describeForceEffect describes the effect of an immediate revocation. It returns "" if there is no
+// reason to force one.
 func (h *holderDescriber) describeForceEffect() string {
 	var risk string
 	switch h.kind() {

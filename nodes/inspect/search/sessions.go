@@ -87,8 +87,9 @@ func (s *Searcher) timeUntilExpiry(info *engine.SessionInfo, expiries leaseExpir
 // leaseExpiryLookup returns a lease's expiry time, or 0.
 type leaseExpiryLookup func(engine.SessionID) engine.LogTime
 
-// newLeaseExpiryLookup returns a function that looks up lease expiry times. The function switches to a single full scan if
-// it is called often enough. If onlySoon is set, it may return 0 for leases that are not expiring soon.
+// newLeaseExpiryLookup returns a function that looks up lease expiry times. The function switches
+// to a single full scan if it is called often enough. If onlySoon is set, it may return 0 for
+// leases that are not expiring soon.
 func (s *Searcher) newLeaseExpiryLookup(onlySoon bool) leaseExpiryLookup {
 	grants, n := s.View.GrantExpiries()
 	lookups := n / lookupToScanCostRatio

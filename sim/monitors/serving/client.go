@@ -18,7 +18,8 @@ var (
 	ruleClientRebindsAfterInterruption = newRule("ClientRebindsAfterInterruption")
 )
 
-// maxRoundTripsAfterInterrupt is the number of round trips allowed for draining requests that were queued before an interruption.
+// maxRoundTripsAfterInterrupt is the number of round trips allowed for draining requests that were
+// queued before an interruption.
 const maxRoundTripsAfterInterrupt = 2
 
 // clientMonitor is a client process.
@@ -54,10 +55,11 @@ type clientStream struct {
 // sessionBinding tracks a session that receives its events on a particular stream.
 type sessionBinding struct {
 	*clientSession
-	// awaitsSessionState is set until the client receives the session state. Until then, it must skip the session's events.
+	// awaitsSessionState is set until the client receives the session state. Until then, it must
+	// skip the session's events.
 	awaitsSessionState bool
-	// roundTripsSinceInterrupt counts the session's round trips since its event stream was interrupted. It is 0 if there
-	// has been no interruption.
+	// roundTripsSinceInterrupt counts the session's round trips since its event stream was
+	// interrupted. It is 0 if there has been no interruption.
 	roundTripsSinceInterrupt int
 }
 

@@ -32,14 +32,15 @@ type clientSession struct {
 	// hasResponse is the set of requests with a known outcome.
 	attemptsBySequence map[uint64][]*requestAttempt
 	hasResponse        map[uint64]bool
-	// maxAckedSequence and maxSeenPosition are the highest values sent in request headers. seenPositionUpdatedAt is
-	// when maxSeenPosition last increased.
+	// maxAckedSequence and maxSeenPosition are the highest values sent in request headers.
+	// seenPositionUpdatedAt is when maxSeenPosition last increased.
 	maxAckedSequence      uint64
 	maxSeenPosition       engine.Position
 	seenPositionUpdatedAt bootTime
 	// grantUpdatePosition is the position through which the client has received grant updates.
 	grantUpdatePosition engine.Position
-	// lostGrants holds grants that an error response reported as lost. A grant may briefly remain in the log after its hold limit expires.
+	// lostGrants holds grants that an error response reported as lost. A grant may briefly remain
+	// in the log after its hold limit expires.
 	lostGrants map[*grantRecord]bool
 	validityTracker
 }

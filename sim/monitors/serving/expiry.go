@@ -66,8 +66,9 @@ func (l *leaderTerm) checkExpiryCommands(a *replica.AppliedEntry) {
 	}
 }
 
-// checkOverdueExpiries checks that the leader does not ignore an unresponsive session for longer than its TTL. gap is
-// the time since the previous entry. It is capped because the leader may have been stalled or unable to commit.
+// checkOverdueExpiries checks that the leader does not ignore an unresponsive session for longer
+// than its TTL. gap is the time since the previous entry. It is capped because the leader may have
+// been stalled or unable to commit.
 func (l *leaderTerm) checkOverdueExpiries(e *engine.Engine, gap time.Duration) {
 	const maxGap, margin = 250 * time.Millisecond, 2 * time.Second
 	for _, id := range slices.Sorted(maps.Keys(l.timeSinceUnresponsiveEntry)) {

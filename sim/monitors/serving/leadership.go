@@ -37,7 +37,8 @@ type leaderTerm struct {
 	// the first timestamp.
 	logClockOrigin   time.Time
 	sessionDeadlines map[uint64]*sessionDeadline
-	// timeSinceUnresponsiveEntry holds the time spent committing entries since each session's inactivity was last recorded.
+	// timeSinceUnresponsiveEntry holds the time spent committing entries since each session's
+	// inactivity was last recorded.
 	timeSinceUnresponsiveEntry map[uint64]time.Duration
 }
 
@@ -111,7 +112,8 @@ func (l *leaderTerm) observeApplied(e *engine.Engine, a *replica.AppliedEntry, v
 	l.checkExpiryCommands(a)
 }
 
-// hasQuorumAckSince reports whether a majority acknowledged a quorum check or entry that started at or after since.
+// hasQuorumAckSince reports whether a majority acknowledged a quorum check or entry that started at
+// or after since.
 func (l *leaderTerm) hasQuorumAckSince(since bootTime) bool {
 	return l.lastCommitProposedAt >= since || slices.ContainsFunc(l.voterSets, func(c voterSet) bool {
 		acks := 0

@@ -9,7 +9,8 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// committedLog summarizes the committed log. It trusts the engine, which the reference-model oracle checks separately.
+// committedLog summarizes the committed log. It trusts the engine, which the reference-model oracle
+// checks separately.
 type committedLog struct {
 	// appliedIndex is the highest index applied by any node.
 	appliedIndex uint64

@@ -24,7 +24,8 @@ type nodeMonitor struct {
 	relayedAtByPayload map[string]bootTime
 	// undecidedAttempts counts the received attempts of each request that have been neither proposed nor rejected.
 	undecidedAttempts map[requestKey]int
-	// inDoubtKeyChanges is the set of forwarded ChangeKeys requests that may have been executed, keyed by their secrets.
+	// inDoubtKeyChanges is the set of forwarded ChangeKeys requests that may have been executed,
+	// keyed by their secrets.
 	inDoubtKeyChanges map[string]bool
 }
 

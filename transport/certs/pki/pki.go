@@ -105,7 +105,8 @@ func IssueClient(a *certs.CA, dir, principal string, validity certs.Validity) er
 
 type keyPairFiles struct{ cert, key string }
 
-// saveKeyPair writes a key, its certificate and the CA bundle, in that order. The key is only readable by its owner.
+// saveKeyPair writes a key, its certificate and the CA bundle, in that order. The key is only
+// readable by its owner.
 func saveKeyPair(dir string, names keyPairFiles, pair certs.KeyPair, a *certs.CA) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

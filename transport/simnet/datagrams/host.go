@@ -41,8 +41,9 @@ func (h *Host) SetResetKey(key [32]byte) {
 	h.resetKey, h.hasResetKey = key, true
 }
 
-// ListenPacket implements quic.ListenPacketFunc. address is HOST:PORT, where HOST is this host's name, its IP address or
-// empty. Port 0 selects a free port. Errors wrap transport.ErrInvalidAddress or syscall.EADDRINUSE.
+// ListenPacket implements quic.ListenPacketFunc. address is HOST:PORT, where HOST is this host's
+// name, its IP address or empty. Port 0 selects a free port. Errors wrap
+// transport.ErrInvalidAddress or syscall.EADDRINUSE.
 func (h *Host) ListenPacket(address string) (net.PacketConn, error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {

@@ -45,7 +45,8 @@ func (n *Net) ResetConnections(a, b string) int {
 	return max(n.resetAllFlows(n.getOrCreateLink(a, b)), n.resetAllFlows(n.getOrCreateLink(b, a)))
 }
 
-// Pause implements simnet.FaultInjector. Writes block, and incoming packets are buffered until the sockets are full.
+// Pause implements simnet.FaultInjector. Writes block, and incoming packets are buffered until the
+// sockets are full.
 func (n *Net) Pause(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -74,7 +74,8 @@ func (l *link) withProbability(chance float64) bool {
 	return chance > 0 && l.net.deps.Rand.Float64() < chance
 }
 
-// reserveBandwidth applies the bandwidth limit and returns the packet's departure time, or false if the queue is full.
+// reserveBandwidth applies the bandwidth limit and returns the packet's departure time, or false if
+// the queue is full.
 func (l *link) reserveBandwidth(size int) (departs time.Duration, ok bool) {
 	now := l.net.eventQueue.Now()
 	bandwidth := l.quality.Bandwidth

@@ -134,8 +134,9 @@ func (r *revocationBatch) resolveAndAdd(ctx context.Context, entered admin.Revok
 	return nil
 }
 
-// addExistingCredentials revokes all credentials issued to a principal so far. Issue times have one-second resolution, so
-// it rounds the cutoff up and waits for it to pass. Credentials issued afterward are valid.
+// addExistingCredentials revokes all credentials issued to a principal so far. Issue times have
+// one-second resolution, so it rounds the cutoff up and waits for it to pass. Credentials issued
+// afterward are valid.
 func (r *revocationBatch) addExistingCredentials(ctx context.Context, entered admin.RevokedCertificate) error {
 	var clocks []time.Time
 	for _, n := range r.findCredentials(ctx, admin.RevokedCertificate{}) {

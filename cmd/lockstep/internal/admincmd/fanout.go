@@ -154,8 +154,9 @@ func checkListedClustersReached(tables []*routes.Table) error {
 	return nil
 }
 
-// isListedByActiveCluster reports whether c appears with the same epoch in an active cluster's routing table. A replacement
-// cluster only appears there after the operator has confirmed that the old cluster is stopped.
+// isListedByActiveCluster reports whether c appears with the same epoch in an active cluster's
+// routing table. A replacement cluster only appears there after the operator has confirmed that the
+// old cluster is stopped.
 func isListedByActiveCluster(c routes.Cluster, tables []*routes.Table) bool {
 	return slices.ContainsFunc(tables, func(t *routes.Table) bool {
 		entry, _ := t.Clusters.Find(c.Name)

@@ -28,7 +28,8 @@ func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
 	return f
 }
 
-// parseLimits converts the flags to password limits. Empty values are rejected so that an unset shell variable cannot remove a limit.
+// parseLimits converts the flags to password limits. Empty values are rejected so that an unset
+// shell variable cannot remove a limit.
 func (f *passwordFlags) parseLimits(now time.Time) (limits admin.PasswordLimits, err error) {
 	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
 		limits.Expires = parseExpiry(f.expires, now)

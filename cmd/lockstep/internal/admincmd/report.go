@@ -162,7 +162,8 @@ func fetchReportsFromMembers(ctx context.Context, c *client.Client) []nodeReport
 	return nodes
 }
 
-// fetchReportsViaEndpoints fetches reports through the configured endpoints, which may be tunnels or load balancers.
+// fetchReportsViaEndpoints fetches reports through the configured endpoints, which may be tunnels
+// or load balancers.
 func fetchReportsViaEndpoints(ctx context.Context, c *client.Client, endpoints []string, nodes []nodeReport) []nodeReport {
 	for _, endpoint := range endpoints {
 		if slices.ContainsFunc(c.Home().Members(), func(m client.Member) bool { return m.Address == endpoint }) {

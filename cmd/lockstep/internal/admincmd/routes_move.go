@@ -160,7 +160,8 @@ func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptio
 	return errors.Join(err, writeErr)
 }
 
-// lookUpBlockingSessions looks up the sessions that are blocking a step. If the lookup fails, only session IDs are shown.
+// lookUpBlockingSessions looks up the sessions that are blocking a step. If the lookup fails, only
+// session IDs are shown.
 func (r *routesCmdState) lookUpBlockingSessions(ctx context.Context, step *render.MoveStep) {
 	if len(step.State.Locks) == 0 {
 		return

@@ -60,7 +60,8 @@ func fetchOtherClusterStatus(ctx context.Context, c *client.Cluster, timeout tim
 	return cluster
 }
 
-// findStandaloneSplitBrain reports a split brain if the cluster has no routing table but is listed in a federation.
+// findStandaloneSplitBrain reports a split brain if the cluster has no routing table but is listed
+// in a federation.
 func findStandaloneSplitBrain(ctx context.Context, c *client.Client) health.Problems {
 	o := federation.New(c)
 	defer o.Close()

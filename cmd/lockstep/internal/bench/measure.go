@@ -17,8 +17,8 @@ import (
 // DialFunc opens a client with the given number of connections.
 type DialFunc func(ctx context.Context, connections int) (*client.Client, error)
 
-// Run measures every workload of a valid Config and returns one result for each, in order. It calls progress before each
-// measurement, and stops at the first error.
+// Run measures every workload of a valid Config and returns one result for each, in order. It calls
+// progress before each measurement, and stops at the first error.
 func Run(ctx context.Context, cfg Config, dial DialFunc, progress func(workload Workload, run int)) ([]Measurement, error) {
 	results := make([]Measurement, 0, len(cfg.Workloads))
 	for _, workload := range cfg.Workloads {

@@ -107,8 +107,8 @@ func (w *testWorld) activateWithoutConfirmation() {
 	w.runAndRecord(newCommand(w.pickCommandSite(), "routes activate %s --address %s", name, w.currentSiteByCluster[name].preferredAddress()))
 }
 
-// activateRandomCluster runs "routes activate". It passes confirmation flags only if their conditions hold, but may
-// omit addresses or name the wrong cluster.
+// activateRandomCluster runs "routes activate". It passes confirmation flags only if their
+// conditions hold, but may omit addresses or name the wrong cluster.
 func (w *testWorld) activateRandomCluster() {
 	w.stopOldClusters()
 	name := w.randomClusterName()

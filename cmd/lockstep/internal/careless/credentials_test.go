@@ -50,8 +50,9 @@ func (w *testWorld) issuePasswordCommand(target *clusterSite, c credential) oper
 	return operatorCommand{target, []string{"passwords", "issue", c.principal, "--file", w.writeFile(c.passwordID, c.password())}}
 }
 
-// revokeRandomCredential disables a credential. If the command succeeds, every member must reject the credential from then on.
-// This includes clusters that are later activated alongside a member or restored from a newer backup.
+// revokeRandomCredential disables a credential. If the command succeeds, every member must reject
+// the credential from then on. This includes clusters that are later activated alongside a member
+// or restored from a newer backup.
 func (w *testWorld) revokeRandomCredential() {
 	c := pickRandom(w, formerOperatorCerts...)
 	line := "acl revoke " + pickRandom(w, c.principal, c.principal[:2]+"*", c.principal+" --serial 00:"+c.serial)
@@ -118,8 +119,9 @@ func (w *testWorld) checkRevokedAreRejected(s *clusterSite) {
 	}
 }
 
-// attackWithRevokedCert tries to take over all paths by sending raw requests with a former operator's certificate. It targets
-// removed clusters and members that have revoked the certificate, where it must have no effect.
+// attackWithRevokedCert tries to take over all paths by sending raw requests with a former
+// operator's certificate. It targets removed clusters and members that have revoked the
+// certificate, where it must have no effect.
 func (w *testWorld) attackWithRevokedCert() {
 	attacker := pickRandom(w, formerOperatorCerts...)
 	for _, s := range filter(w.sites, (*clusterSite).hasLeader) {

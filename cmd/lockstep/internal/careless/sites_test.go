@@ -20,7 +20,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// clusterSite is a group of machines that hosts a cluster. Wiping or restoring the machines starts a new incarnation.
+// clusterSite is a group of machines that hosts a cluster. Wiping or restoring the machines starts
+// a new incarnation.
 type clusterSite struct {
 	*nodestest.Cluster
 	*clusterIncarnation

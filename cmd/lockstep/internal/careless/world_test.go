@@ -122,7 +122,8 @@ func (w *testWorld) randomSite() *clusterSite {
 	return pickRandom(w, filter(w.sites, func(s *clusterSite) bool { return !s.retired })...)
 }
 
-// pickCommandSite returns the site to run a command against. It usually picks a sensible one so that runs make progress.
+// pickCommandSite returns the site to run a command against. It usually picks a sensible one so
+// that runs make progress.
 func (w *testWorld) pickCommandSite() *clusterSite {
 	if healthy := filter(w.sites, (*clusterSite).isHealthy); len(healthy) > 0 && !w.oneChanceIn(4) {
 		return pickRandom(w, healthy...)

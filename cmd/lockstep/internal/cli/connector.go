@@ -26,7 +26,8 @@ type Connector struct {
 	ConfigOptions clientconfig.Options
 	// Timeout is how long to retry while the cluster is unavailable.
 	Timeout time.Duration
-	// UseAnyNode makes the client prefer the nodes in --endpoints. It is set by commands that do not need the leader.
+	// UseAnyNode makes the client prefer the nodes in --endpoints. It is set by commands that do
+	// not need the leader.
 	UseAnyNode bool
 	// UseNearestNode sends watches and stale reads to the nearest node.
 	UseNearestNode bool

@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-// maxConsecutiveMovedErrors is how many consecutive ReasonMoved errors WithOwningCluster tolerates from the same cluster. A
-// retry can succeed if the range has since moved back to that cluster.
+// maxConsecutiveMovedErrors is how many consecutive ReasonMoved errors WithOwningCluster tolerates
+// from the same cluster. A retry can succeed if the range has since moved back to that cluster.
 const maxConsecutiveMovedErrors = 3
 
 // clusterLookupTimeout is the timeout for discovering the addresses for --cluster.
@@ -38,14 +38,15 @@ func WithOwningCluster(ctx context.Context, c *client.Client, path string, try f
 	}
 }
 
-// MarkSingleCluster makes cmd and its subcommands print which cluster in a federation they apply to. It returns cmd.
+// MarkSingleCluster makes cmd and its subcommands print which cluster in a federation they apply
+// to. It returns cmd.
 func (conn *Connector) MarkSingleCluster(cmd *cobra.Command) *cobra.Command {
 	cmd.PersistentPreRun = func(*cobra.Command, []string) { conn.isSingleClusterCommand = true }
 	return cmd
 }
 
-// PrintSingleClusterNotice prints a reminder that the command applies to only one cluster in the federation, unless
-// --cluster was specified.
+// PrintSingleClusterNotice prints a reminder that the command applies to only one cluster in the
+// federation, unless --cluster was specified.
 func (conn *Connector) PrintSingleClusterNotice(c *client.Client) {
 	if c.Federated() && conn.ConfigOptions.Cluster == "" {
 		Output{Stderr: conn.logWriter}.Notef("this command applies only to cluster %s; use --cluster to select another cluster in the federation",

@@ -78,7 +78,8 @@ func (d *Demo) simulateDeadlock(ctx context.Context) error {
 	return errors.Join(errs[:]...)
 }
 
-// simulateClientCrash disconnects a holder without releasing its lock, so the next client must wait for the session to expire.
+// simulateClientCrash disconnects a holder without releasing its lock, so the next client must wait
+// for the session to expire.
 func (d *Demo) simulateClientCrash(ctx context.Context) error {
 	const path = RootPath + "/reports/sales"
 	c, err := d.OpenExtraClient(ctx)

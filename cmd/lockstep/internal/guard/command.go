@@ -20,7 +20,8 @@ type CommandSpec struct {
 	// StdioFiles are standard input, output and error. The command also inherits any other file descriptors
 	// that were passed to this process.
 	StdioFiles [3]*os.File
-	// ChildGracePeriod is how long child processes have to exit after the main process exits in response to a stop signal.
+	// ChildGracePeriod is how long child processes have to exit after the main process exits in
+	// response to a stop signal.
 	ChildGracePeriod time.Duration
 	// StopGracePeriod replaces ChildGracePeriod if it is longer and the stop signal came from
 	// Process.Signal.

@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// listenPIDEnvVar is the variable that identifies the recipient of systemd's activation sockets. See sd_listen_fds(3).
+// listenPIDEnvVar is the variable that identifies the recipient of systemd's activation sockets.
+// See sd_listen_fds(3).
 const listenPIDEnvVar = "LISTEN_PID"
 
 // listenPIDShimName is argv[0] for a shim that sets LISTEN_PID to its own PID and then execs the command.

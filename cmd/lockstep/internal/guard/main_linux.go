@@ -21,7 +21,8 @@ const (
 	// maxSignalDeliveryDelay is the expected maximum delay between lockstep and the guard receiving the same
 	// broadcast signal from a terminal or service manager.
 	maxSignalDeliveryDelay = 50 * time.Millisecond
-	// signalPollsAfterExit is how many times the guard polls during maxSignalDeliveryDelay after the main process exits.
+	// signalPollsAfterExit is how many times the guard polls during maxSignalDeliveryDelay after
+	// the main process exits.
 	signalPollsAfterExit = 5
 )
 
@@ -177,7 +178,8 @@ func (s *supervisor) startMainProcess(path string, args []string) error {
 
 var jobControlSignals = []os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
 
-// detachFromTerminal disconnects the guard from the terminal and closes its copies of the command's file descriptors.
+// detachFromTerminal disconnects the guard from the terminal and closes its copies of the command's
+// file descriptors.
 func (s *supervisor) detachFromTerminal() {
 	if s.killDaemons {
 		_, _ = syscall.Setsid() // the forwarder relays the process group's signals from now on
@@ -209,8 +211,8 @@ func (s *supervisor) readRequests(requests io.Reader) {
 	}
 }
 
-// reapUntilMainExits reaps child processes until the main process exits. It leaves the main process unreaped so that
-// its PID cannot be reused.
+// reapUntilMainExits reaps child processes until the main process exits. It leaves the main process
+// unreaped so that its PID cannot be reused.
 func (s *supervisor) reapUntilMainExits() {
 	defer close(s.mainExitedCh)
 	for {
@@ -336,9 +338,10 @@ func (s *supervisor) processDeadlines() time.Duration {
 	return max(next, time.Millisecond)
 }
 
-// canKillRemaining reports whether the remaining processes can be killed now that the main process has exited. After a
-// stop signal, it allows the grace period if any process may still be handling the signal. Otherwise it waits
-// briefly, in case the main process was terminated by a signal that has not reached the guard yet.
+// canKillRemaining reports whether the remaining processes can be killed now that the main process
+// has exited. After a stop signal, it allows the grace period if any process may still be handling
+// the signal. Otherwise it waits briefly, in case the main process was terminated by a signal that
+// has not reached the guard yet.
 func (s *supervisor) canKillRemaining() bool {
 	if isOnlyChildProcess(s.processes.mainPID) {
 		return true

@@ -201,8 +201,9 @@ func (p *Process) IsRunning() bool {
 	return !p.hasExited && p.processes.isMainRunning()
 }
 
-// HasProcess reports whether a process belongs to the command. Daemons are only included if CommandSpec.KillDaemons is set. If
-// track is true, the process will be killed along with the command even if it later daemonizes.
+// HasProcess reports whether a process belongs to the command. Daemons are only included if
+// CommandSpec.KillDaemons is set. If track is true, the process will be killed along with the
+// command even if it later daemonizes.
 func (p *Process) HasProcess(pid int, track bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

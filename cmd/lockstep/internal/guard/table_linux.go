@@ -111,8 +111,9 @@ func isOnlyChildProcess(child int) bool {
 	return err == nil
 }
 
-// EnclosingScratchDir returns CommandSpec.ScratchDir for the closest ancestor that is a guard, or "". It reads the guard's command
-// line, which is visible to all users and, unlike the environment, cannot be cleared by an intermediate process.
+// EnclosingScratchDir returns CommandSpec.ScratchDir for the closest ancestor that is a guard, or
+// "". It reads the guard's command line, which is visible to all users and, unlike the environment,
+// cannot be cleared by an intermediate process.
 func EnclosingScratchDir() string {
 	for pid := os.Getppid(); pid > 1 && hasProcessTable(); {
 		dir := "/proc/" + strconv.Itoa(pid)

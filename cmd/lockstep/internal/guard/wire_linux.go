@@ -33,8 +33,8 @@ func readUint64s(r io.Reader, numbers ...*uint64) error {
 // deadline expires as soon as either clock reaches it.
 type dualClockDeadline struct{ monotonicNanos, bootTimeNanos int64 }
 
-// newDualClockDeadline converts t to a deadline. It reads the system clocks first, so that a pause between the reads can
-// only make the deadline earlier.
+// newDualClockDeadline converts t to a deadline. It reads the system clocks first, so that a pause
+// between the reads can only make the deadline earlier.
 func newDualClockDeadline(t time.Time) dualClockDeadline {
 	mono, boot := readClock(clockMonotonic), readClock(clockBootTime)
 	left := int64(time.Until(t))
@@ -47,7 +47,8 @@ func (d dualClockDeadline) isWithinMillisecond(other dualClockDeadline) bool {
 		d.bootTimeNanos-other.bootTimeNanos, other.bootTimeNanos-d.bootTimeNanos) <= step
 }
 
-// timeRemaining returns the time until the deadline on each clock. If one is 0 or negative, the deadline has passed.
+// timeRemaining returns the time until the deadline on each clock. If one is 0 or negative, the
+// deadline has passed.
 func (d dualClockDeadline) timeRemaining() (mono, boot time.Duration) {
 	return time.Duration(d.monotonicNanos - readClock(clockMonotonic)), time.Duration(d.bootTimeNanos - readClock(clockBootTime))
 }

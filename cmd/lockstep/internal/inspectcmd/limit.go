@@ -25,7 +25,8 @@ func addLimitFlag(cmd *cobra.Command, out cli.Output) *limitFlag {
 	return f
 }
 
-// effectiveLimit returns the limit, or 0 for no limit. Output for scripts is never truncated unless --limit is set.
+// effectiveLimit returns the limit, or 0 for no limit. Output for scripts is never truncated unless
+// --limit is set.
 func (f *limitFlag) effectiveLimit(format render.Format) int {
 	if !f.cmd.Flags().Changed("limit") && format == render.FormatTable && cli.IsTerminal(f.out.Stdout) {
 		return defaultTerminalRowLimit

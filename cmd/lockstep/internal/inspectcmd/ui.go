@@ -70,7 +70,8 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 	return server.Close()
 }
 
-// uiProxyAddresses returns the configured endpoints, plus the other members' addresses unless OnlyEndpoints is set.
+// uiProxyAddresses returns the configured endpoints, plus the other members' addresses unless
+// OnlyEndpoints is set.
 func uiProxyAddresses(c *client.Client, found *clientconfig.ResolvedConfig) []string {
 	addresses := slices.Clone(found.Endpoints)
 	for _, m := range c.Home().Members() {

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// memberNameReleaseMargin is how long beyond its TTL a crashed member may hold its name, for example during a failover.
+	// memberNameReleaseMargin is how long beyond its TTL a crashed member may hold its name, for
+	// example during a failover.
 	memberNameReleaseMargin = 10 * time.Second
 	// unpublishTimeout is the timeout for unpublishing a member's address before its command is stopped.
 	unpublishTimeout = 3 * time.Second

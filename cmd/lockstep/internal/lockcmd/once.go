@@ -35,7 +35,8 @@ type runOnceFlags struct {
 
 // runOnceJob holds the state of a --once or --once-per job. It is preserved across reconnections.
 type runOnceJob struct {
-	// If --once-per is set, runOnceFlags.runID is empty until the cluster has derived the run ID from the schedule.
+	// If --once-per is set, runOnceFlags.runID is empty until the cluster has derived the run ID
+	// from the schedule.
 	runOnceFlags
 	startedAt time.Time
 	// If waitUntilNextRun is set, resolveRun updates waitDeadline to the next scheduled time.
@@ -158,7 +159,8 @@ func (r *runOnceJob) resolveRun(ctx context.Context, out cli.Output, c *client.C
 	return err == nil, err
 }
 
-// checkNextRunNotDue returns an error after the next scheduled time, to avoid starting every missed run after an outage.
+// checkNextRunNotDue returns an error after the next scheduled time, to avoid starting every missed
+// run after an outage.
 func (r *runOnceJob) checkNextRunNotDue() error {
 	if !r.waitUntilNextRun || !time.Now().After(r.waitDeadline) {
 		return nil

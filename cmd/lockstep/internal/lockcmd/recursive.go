@@ -46,7 +46,8 @@ func (f *recursiveFlags) argsValidator(plain cobra.PositionalArgs, names ...stri
 	}
 }
 
-// applyToSubtree applies the change and prints the result. --timeout applies to each request rather than the whole change.
+// applyToSubtree applies the change and prints the result. --timeout applies to each request rather
+// than the whole change.
 func (f *recursiveFlags) applyToSubtree(
 	ctx context.Context, conn *cli.Connector, out cli.Output, path string, format render.Format, do func(*subtree.BulkChange) error,
 ) error {

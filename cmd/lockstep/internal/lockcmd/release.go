@@ -197,8 +197,9 @@ func awaitGrantsReleased(ctx context.Context, out cli.Output, c *client.Client, 
 	return nil
 }
 
-// refreshReleaseStatus updates released from the lock's current holders. It sets Ended for grants that are gone and
-// updates the expiry of the others, which may have been extended just before the revocation.
+// refreshReleaseStatus updates released from the lock's current holders. It sets Ended for grants
+// that are gone and updates the expiry of the others, which may have been extended just before the
+// revocation.
 func refreshReleaseStatus(released []render.RevokedGrant, lock *client.LockInfo) {
 	expiries := make(map[client.Token]client.LogTime, len(lock.Holders))
 	for _, h := range lock.Holders {

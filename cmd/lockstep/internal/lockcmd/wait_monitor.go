@@ -24,7 +24,8 @@ const (
 	// maxProgressInterval, because some CI systems kill jobs after five minutes without output.
 	progressInterval    = time.Minute
 	maxProgressInterval = 4 * time.Minute
-	// defaultOutageTimeout is how long a waiting request tolerates an unreachable cluster, unless --timeout is set.
+	// defaultOutageTimeout is how long a waiting request tolerates an unreachable cluster, unless
+	// --timeout is set.
 	defaultOutageTimeout = 30 * time.Second
 	controlSocketTimeout = 10 * time.Second
 	// clientWaitMargin is added to --wait for the client-side timeout. The server normally enforces --wait, so
@@ -346,8 +347,9 @@ func withOuterSessions(c *client.Cluster) client.SessionOption {
 	return client.WithEnclosingOwners(outers...)
 }
 
-// findOuterLockConflict returns the path of the lock that caused err if an enclosing command holds it, or "". Semaphores
-// are only considered for deadlock errors, because other holders may still release their permits.
+// findOuterLockConflict returns the path of the lock that caused err if an enclosing command holds
+// it, or "". Semaphores are only considered for deadlock errors, because other holders may still
+// release their permits.
 func findOuterLockConflict(c *client.Cluster, err error) string {
 	h := holderFromError(err)
 	if h != nil && (h.Permits == 0 || errors.Is(err, client.ReasonDeadlock)) && slices.Contains(outerSessionIDs(c), h.Session) {

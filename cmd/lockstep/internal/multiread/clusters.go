@@ -33,7 +33,8 @@ func OwningClusters(ctx context.Context, c *client.Client, prefix string, option
 	return []*client.Cluster{owner}, err
 }
 
-// isSpreadNamespace reports whether prefix is a spread namespace. It queries all clusters and uses the first response.
+// isSpreadNamespace reports whether prefix is a spread namespace. It queries all clusters and uses
+// the first response.
 func isSpreadNamespace(ctx context.Context, all []*client.Cluster, prefix string) bool {
 	ctx, responded := context.WithCancel(ctx)
 	defer responded()

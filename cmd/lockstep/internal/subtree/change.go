@@ -60,7 +60,8 @@ type BulkChange struct {
 	// itemNoun is "grants" or "values", for use in messages.
 	itemNoun string
 	items    []Item
-	// skippedNewGrantCount is the number of grants that were skipped because they were created after the initial scan.
+	// skippedNewGrantCount is the number of grants that were skipped because they were created
+	// after the initial scan.
 	skippedNewGrantCount int
 }
 
@@ -81,7 +82,8 @@ func (c *BulkChange) scanLocks(ctx context.Context, visit func(client.LockInfo))
 // itemRequestFunc changes one item.
 type itemRequestFunc func(context.Context, *Item) (Outcome, error)
 
-// applyToUntouchedItems sends a request for each untouched item. It continues past rejections, but stops on any other error.
+// applyToUntouchedItems sends a request for each untouched item. It continues past rejections, but
+// stops on any other error.
 func (c *BulkChange) applyToUntouchedItems(ctx context.Context, send itemRequestFunc) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxConcurrentRequests)

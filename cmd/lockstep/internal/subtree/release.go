@@ -48,7 +48,8 @@ func (c *BulkChange) ReleaseGrants(ctx context.Context, revokeGrant RevokeFunc) 
 	return c.awaitGrantsReleased(ctx, revoke)
 }
 
-// awaitGrantsReleased waits for the grants to be released. Converted grants are revoked again using their new tokens.
+// awaitGrantsReleased waits for the grants to be released. Converted grants are revoked again using
+// their new tokens.
 func (c *BulkChange) awaitGrantsReleased(ctx context.Context, revoke itemRequestFunc) error {
 	deadline := time.Now().Add(c.ReleaseTimeout)
 	for pause := cli.PollInterval; ; pause = progressInterval {

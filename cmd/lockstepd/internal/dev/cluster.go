@@ -49,8 +49,8 @@ type Config struct {
 	InsecureHost string
 	// HTTPPort is the port for the plaintext HTTP API and the web UI. Zero disables both.
 	HTTPPort uint16
-	// RedisAddress is the first node's Redis address (see localcluster.DirLayout.AssignRedisAddresses). The zero value
-	// disables the Redis listeners.
+	// RedisAddress is the first node's Redis address (see
+	// localcluster.DirLayout.AssignRedisAddresses). The zero value disables the Redis listeners.
 	RedisAddress netip.AddrPort
 	// RequireRedisLogin requires Redis clients to authenticate with a password or a certificate.
 	RequireRedisLogin bool
@@ -252,8 +252,8 @@ func (su *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, ru
 	}
 }
 
-// printBannerWhenHealthy waits for the cluster to become healthy and prints the banner. It prints a warning if that
-// takes longer than unhealthyWarningDelay.
+// printBannerWhenHealthy waits for the cluster to become healthy and prints the banner. It prints a
+// warning if that takes longer than unhealthyWarningDelay.
 func (su *supervisor) printBannerWhenHealthy(ctx context.Context) {
 	startedAt := time.Now()
 	warned := false

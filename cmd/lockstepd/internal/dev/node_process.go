@@ -17,7 +17,8 @@ import (
 const NodeEnvVar = "LOCKSTEP_DEV_NODE"
 
 const (
-	// minRestartBackoff and maxRestartBackoff limit the delay before a child is restarted. The delay doubles with each restart.
+	// minRestartBackoff and maxRestartBackoff limit the delay before a child is restarted. The
+	// delay doubles with each restart.
 	minRestartBackoff = 250 * time.Millisecond
 	maxRestartBackoff = 10 * time.Second
 	// backoffResetUptime is how long a child must run before its restart delay is reset.

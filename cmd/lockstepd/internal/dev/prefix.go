@@ -34,7 +34,8 @@ func (p *linePrefixer) stopBuffering() {
 	p.isBuffering, p.buffer = false, nil
 }
 
-// writeLine writes or buffers one line. If the buffer exceeds maxBufferedOutputBytes, the oldest lines are dropped.
+// writeLine writes or buffers one line. If the buffer exceeds maxBufferedOutputBytes, the oldest
+// lines are dropped.
 func (p *linePrefixer) writeLine(line []byte) {
 	out := slices.Concat(p.prefix, bytes.TrimSuffix(line, []byte("\n")), []byte("\n"))
 	p.mu.Lock()

@@ -15,7 +15,8 @@ var (
 var (
 	// latencyBuckets holds the buckets for internal latencies, from 0.1 ms to 10 s.
 	latencyBuckets = append(bucketsForDecades(-4, 1, fineBucketSteps), 10)
-	// waitAndHoldBuckets holds the buckets for wait and hold durations, from 0.1 ms to 18 h. Each bucket adds one series per namespace.
+	// waitAndHoldBuckets holds the buckets for wait and hold durations, from 0.1 ms to 18 h. Each
+	// bucket adds one series per namespace.
 	waitAndHoldBuckets = slices.Concat(bucketsForDecades(-4, -3, coarseBucketSteps),
 		bucketsForDecades(-3, 2, fineBucketSteps), bucketsForDecades(2, 5, coarseBucketSteps))
 )

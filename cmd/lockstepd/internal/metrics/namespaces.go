@@ -53,8 +53,8 @@ func (n *namespaceLabels) labelFor(name string) string {
 	return name
 }
 
-// oldestAgeByNamespace returns the age of the oldest entry in each namespace, keyed by label value. Namespaces with
-// no entries report 0.
+// oldestAgeByNamespace returns the age of the oldest entry in each namespace, keyed by label value.
+// Namespaces with no entries report 0.
 func (n *namespaceLabels) oldestAgeByNamespace(all []serve.PathAge, ignore engine.IgnoredPaths) map[string]time.Duration {
 	ages := map[string]time.Duration{overflowNamespaceLabel: 0}
 	n.mu.Lock()

@@ -10,13 +10,14 @@ import (
 
 const (
 	maxPasswordExpirySeries = 20
-	// expiredPasswordReportWindow is how long an expired password is still reported. The password itself remains in the
-	// ACL until it is revoked.
+	// expiredPasswordReportWindow is how long an expired password is still reported. The password
+	// itself remains in the ACL until it is revoked.
 	expiredPasswordReportWindow = time.Hour
 )
 
-// nextPasswordsToExpire returns up to maxPasswordExpirySeries passwords with the earliest expiry, excluding any that
-// expired more than expiredPasswordReportWindow ago. It modifies the input slice.
+// nextPasswordsToExpire returns up to maxPasswordExpirySeries passwords with the earliest expiry,
+// excluding any that expired more than expiredPasswordReportWindow ago. It modifies the input
+// slice.
 func nextPasswordsToExpire(all []nodes.PasswordExpiry, now time.Time) []nodes.PasswordExpiry {
 	all = slices.DeleteFunc(all, func(p nodes.PasswordExpiry) bool { return now.Sub(p.ExpiresAt) > expiredPasswordReportWindow })
 	slices.SortFunc(all, func(a, b nodes.PasswordExpiry) int {

@@ -6,7 +6,8 @@ import (
 	"lockstep/engine"
 )
 
-// recordRateLimitDecision counts a rate limit decision. It is attributed to the namespace of the first limit in the request.
+// recordRateLimitDecision counts a rate limit decision. It is attributed to the namespace of the
+// first limit in the request.
 func (l *leaderMetrics) recordRateLimitDecision(c *engine.TakePermits, d *engine.RateDecision) {
 	if c.Withdraw || c.Peek {
 		return

@@ -35,7 +35,8 @@ func clearSensitiveFields(m protoreflect.Message) {
 	})
 }
 
-// untilQuotePattern matches up to the closing quote of a quoted string. untilSpacePattern also stops at whitespace.
+// untilQuotePattern matches up to the closing quote of a quoted string. untilSpacePattern also
+// stops at whitespace.
 const untilQuotePattern, untilSpacePattern = `(?:[^"\\]|\\.)*`, `(?:[^\s"\\]|\\.)*`
 
 // redactionRules lists the redactions applied to each line. Every pattern has a literal prefix for fast matching.
