@@ -103,7 +103,7 @@ var All = [...]Limit{
 	{Package: "engine", Name: "snapshotChunkBytes", Min: 64, Max: 512},
 	{Package: "engine", Name: "maxDirtyRecords", Min: 1, Max: 4},
 	{Package: "engine", Name: "maxReusedEvents", Min: 1, Max: 4},
-	{Package: "engine", Name: "maxRecycled", Min: 1, Max: 2},
+	{Package: "engine", Name: "maxRecycledRecords", Min: 1, Max: 2},
 	{Package: "engine", Name: "maxGrantsExamined", Min: 1, Max: 2},
 	{Package: "engine", Name: "maxLocksForDirectScan", Min: 1, Max: 1, GoType: "uint32"},
 	// These change the engine's results, so the history header passes them to the reference model.

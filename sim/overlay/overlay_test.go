@@ -41,5 +41,5 @@ func TestWatchLimiterUsesSimulatedCPUTime(t *testing.T) {
 	require.NoError(t, o.Instrument("../..", t.TempDir()))
 	woven, err := os.ReadFile(o.Replace[filepath.Join("../..", "nodes/group/watch/stream.go")])
 	require.NoError(t, err)
-	require.Contains(t, string(woven), "p.unchargedCPU += min(cpu_.CPUTime(")
+	require.Contains(t, string(woven), "p.unchargedCPU += min(cpu_.CPUTimeHook(")
 }

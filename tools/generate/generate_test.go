@@ -48,14 +48,16 @@ func TestInvalidDirectivesAndFieldsAreRejected(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ file, old, new, want string }{
 		"field without a source":    {"client/info.go", "Member struct {", "Member struct {\nZone string", "no source for the field Zone"},
-		"exception without a field": {"client/admin/convert.go", "Leader=Leading", "Chief=Leading", "has no field Chief"},
-		"malformed copy":            {"client/admin/convert.go", "Leader=Leading", "Leader", "is not name(From) To"},
+		"exception without a field": {"client/admin/convert.go", "LagTime=", "Chief=", "has no field Chief"},
+		"malformed copy":            {"client/admin/convert.go", "LagTime=LagTimeNs", "LagTime", "is not name(From) To"},
 		"two copiers": {
 			"client/proto.go", "func maxPosition(", "func other(*lockstepv1.Position) Position\nfunc maxPosition(", "name one",
 		},
-		"command without a method":  {"engine/grant.go", "c *Release", "c Release", "signature *session *Release Result"},
-		"field without an encoding": {"engine/command.go", "Target uint64", "Target float64", "no method for Cancel.Target"},
-		"command without a number":  {"engine/command.go", "command 12", "command twelve", "must specify a number"},
+		"command without a method": {"engine/grant.go", "c *Release", "c Release", "signature *session *Release Result"},
+		"field without an encoding": {
+			"engine/command.go", "TargetSequence uint64", "TargetSequence float64", "no method for Cancel.TargetSequence",
+		},
+		"command without a number": {"engine/command.go", "command 12", "command twelve", "must specify a number"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			changed := t.TempDir()

@@ -53,7 +53,8 @@ fixtures: service $(BUF) ## record the release's data, frames and schema for com
 	@[ -z "$$(git tag --list v$(RELEASE))" ] || { echo '$(RELEASE) is released, so its fixtures must stay: raise RELEASE first'; exit 1; }
 	@mkdir -p $(dir $(SCHEMA)) && $(BUF) build --exclude-source-info --output $(SCHEMA)
 	LOCKSTEP_RECORD=$(RELEASE) LOCKSTEP_E2E_BIN='$(abspath $(BIN))' \
-	  $(GO) test -vet=off -count=1 -run 'OfEveryRelease$$' ./engine ./nodes/group/raftwire ./e2e/compatibility
+	  $(GO) test -vet=off -count=1 -run 'OfEveryRelease$$|^TestReleasedLogsReplayIdentically$$' \
+	    ./engine ./nodes/group/raftwire ./e2e/compatibility
 
 quickstart: ## follow the README's quick start in a fresh clone with empty caches
 	@tools/scripts/quickstart.sh

@@ -30,7 +30,7 @@ var limitChecks = map[string][]*capacity.Limit{
 	"limitLimiters":        {capacity.RateLimiters},
 	"limitRuns":            {capacity.RunRecords},
 	"limitKeyedLimiters":   {capacity.RateLimiters},
-	"b.name":               {capacity.RateLimiters, capacity.RunRecords},
+	"b.limitName":          {capacity.RateLimiters, capacity.RunRecords},
 	"limitRateReceipts":    {capacity.RateReceipts},
 	"limitRateWaiters":     {capacity.RateWaiters},
 	"limitRequestsPerLock": {capacity.RequestsPerLock},
@@ -48,8 +48,8 @@ var limitChecks = map[string][]*capacity.Limit{
 	`"locks held or waited for by this principal"`: {capacity.LockQuota},
 	`"waiting requests of this principal"`:         {capacity.WaiterQuota},
 	`"locks in use in " + namespace`:               {capacity.NamespaceLockQuota},
-	`b.name + " of this principal"`:                {capacity.LimiterQuota, capacity.RunQuota},
-	`b.name + " in " + namespace`:                  {capacity.NamespaceLimiterQuota, capacity.NamespaceRunQuota},
+	`b.limitName + " of this principal"`:           {capacity.LimiterQuota, capacity.RunQuota},
+	`b.limitName + " in " + namespace`:             {capacity.NamespaceLimiterQuota, capacity.NamespaceRunQuota},
 
 	"peers.AdmitClient":           {capacity.Connections},
 	"peers.rejectOverStreamLimit": {capacity.Connections, capacity.Streams},
@@ -137,7 +137,8 @@ func engineLimitName(node ast.Node) string {
 	return ""
 }
 
-var nodeLimitCheckPattern = regexp.MustCompile(`\.CanAllocate(WithReserve)?$|Code_CODE_RESOURCE_EXHAUSTED$|WatchEnded_REASON_QUOTA$`)
+var nodeLimitCheckPattern = regexp.MustCompile(
+	`\.(CanAllocate(WithReserve)?|HasCapacityFor)$|Code_CODE_RESOURCE_EXHAUSTED$|WatchEnded_REASON_QUOTA$`)
 
 // enforcesNodeLimit reports whether code checks a fair share, or builds a capacity error.
 func enforcesNodeLimit(node ast.Node) bool {

@@ -233,7 +233,7 @@ func TestHeartbeatMemoryIsBounded(t *testing.T) {
 		}
 		sendHeartbeats(77, 2*quorum.DefaultConfig().MaxQueuedRequests)
 		_, err := s.sendHeartbeat(id)
-		require.ErrorIs(t, err, quorum.ErrNoQuorum, "not ErrFull")
+		require.ErrorIs(t, err, quorum.ErrNoQuorum, "not ErrQueueFull")
 
 		s.sleep(3 * time.Second)
 		s.setHoldCommits(true)

@@ -22,7 +22,7 @@ func explainCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Show who holds the lock at PATH, what is blocking each waiter, and how to unblock it. The output
 also includes forced releases from the last 24 hours.`,
 		Example: `  lockstep explain /deploy
-  lockstep explain /deploy -o json | jq -r '.waiters[].because[]'`,
+  lockstep explain /deploy -o json | jq -r '.waiters[].reasons[]'`,
 		Args:              cli.ExactArgs("PATH"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
