@@ -172,7 +172,7 @@ func testListingCommands(t *testing.T, c *harness.Cluster) {
 				Mode  string
 			}
 		}
-		Read struct{ Linearizable bool }
+		ReadInfo struct{ Linearizable bool } `json:"read_info"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(out), &response), out)
 	require.Len(t, response.Locks, 1)
@@ -180,7 +180,7 @@ func testListingCommands(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, "HELD", response.Locks[0].State)
 	assert.Equal(t, 1, response.Locks[0].Waiters)
 	assert.Equal(t, "exclusive", response.Locks[0].Holders[0].Mode)
-	assert.True(t, response.Read.Linearizable)
+	assert.True(t, response.ReadInfo.Linearizable)
 
 	_, out = c.RunCLI(t, "sessions", "/cli/list", "-o", "yaml")
 	assert.Equal(t, 2, strings.Count(out, "- session:"), out)

@@ -15,7 +15,7 @@
 (* Not modeled: request contents (effects are only counted) and detection  *)
 (* of reused sequence numbers.                                             *)
 (*                                                                         *)
-(* Code: engine: request.go, session.go, cancel.go; client:                *)
+(* Code: engine: request.go, session.go, wait.go; client:                  *)
 (* session_request.go, conn_link.go.                                       *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets

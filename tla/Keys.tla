@@ -13,8 +13,8 @@
 (* Not modeled: multiple keys, other commands, time (see Lease) and        *)
 (* receipt expiration. Linearizable reads are atomic (see ReadIndex).      *)
 (*                                                                         *)
-(* Code: nodes/serve: keys.go; engine: key_check.go, key_change.go;        *)
-(* transactions in gateway/redis.                                          *)
+(* Code: nodes/serve: keys.go; engine: key.go; transactions in             *)
+(* gateway/redis.                                                          *)
 (***************************************************************************)
 EXTENDS Naturals
 

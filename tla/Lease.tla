@@ -24,7 +24,7 @@
 (* duplicate extensions each move the deadline. A Hold beyond MaxTime      *)
 (* represents a lease without a TTL.                                       *)
 (*                                                                         *)
-(* Code: engine: lease.go, receipt.go, due.go and the three commands;      *)
+(* Code: engine: lease.go, deadlines.go and the three commands;            *)
 (* nodes/group/leadership; client/validity; and the validity that the HTTP *)
 (* API reports.                                                            *)
 (***************************************************************************)

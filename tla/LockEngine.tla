@@ -23,8 +23,8 @@
 (* SessionExpiry), multi-lock requests and deadlocks (see MultiLock), the  *)
 (* revocation protocol (see Revocation), semaphores, values and limits.    *)
 (*                                                                         *)
-(* Code: engine: acquire.go, release.go, convert.go, cancel.go, extend.go, *)
-(* grant.go, due.go, ending.go, and engine/mode, engine/queue.             *)
+(* Code: engine: acquire.go, grant.go, convert.go, wait.go, deadlines.go,  *)
+(* session_lifecycle.go, and engine/mode, engine/queue.                    *)
 (***************************************************************************)
 EXTENDS Integers, FiniteSets
 

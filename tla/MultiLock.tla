@@ -17,8 +17,8 @@
 (* semaphores, wound-wait (see Revocation for its second phase) and        *)
 (* ordered acquisition, which cannot deadlock.                             *)
 (*                                                                         *)
-(* Code: engine: acquire.go, grant.go, settle.go, blocker.go, deadlock.go, *)
-(* stuck.go, graph.go, and engine/queue.                                   *)
+(* Code: engine: acquire.go, grant.go, grant_waiters.go, blocker.go,       *)
+(* deadlock.go, deadlock_graph.go, and engine/queue.                       *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 

@@ -14,7 +14,7 @@
 (* correct), membership changes and time. There are therefore no stale     *)
 (* reads or timeouts.                                                      *)
 (*                                                                         *)
-(* Code: nodes/group/quorum, nodes/serve (reads.go, fresh.go),             *)
+(* Code: nodes/group/quorum, nodes/serve (reads.go, freshness.go),         *)
 (* nodes/group/leadership (leadership.go), nodes/group/replica.            *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets

@@ -18,7 +18,7 @@
 (* given to stop its work.                                                 *)
 (*                                                                         *)
 (* Code: client: lock_grant.go, lock_revoke.go, session_events.go; engine: *)
-(* grant.go, release.go; nodes/serve: push.go, reads.go.                   *)
+(* grant.go; nodes/serve: push.go, reads.go.                               *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 

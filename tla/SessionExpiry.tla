@@ -23,7 +23,7 @@
 (* client suspension, which only shortens validity.                        *)
 (*                                                                         *)
 (* Code: nodes/group/leadership, nodes/group/expiry, nodes/group/quorum,   *)
-(* client/validity; engine: leadership.go, open.go.                        *)
+(* client/validity; engine: session_lifecycle.go.                          *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 

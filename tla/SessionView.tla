@@ -13,7 +13,7 @@
 (* Not modeled: internal state and liveness. A leader that never expires   *)
 (* sessions conforms to this module, but fails the deadlines oracle.       *)
 (*                                                                         *)
-(* Code: engine: leadership.go, open.go, state.go; nodes/group/expiry,     *)
+(* Code: engine: session_lifecycle.go, state.go; nodes/group/expiry,       *)
 (* nodes/group/leadership; client/validity.                                *)
 (***************************************************************************)
 EXTENDS Integers, FiniteSets
