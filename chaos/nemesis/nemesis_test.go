@@ -65,7 +65,7 @@ func TestOverlappingFaultsHealTogether(t *testing.T) {
 		}
 	}
 	assert.Equal(t, 4, joins)
-	assert.Contains(t, target.callLog, "8s disk n1 {SyncDelay:2s Stall:false FailSyncs:false Full:false}", "the worse of the two stays")
+	assert.Contains(t, target.callLog, "8s disk n1 {SyncDelay:2s StallIO:false FailSyncs:false NoSpace:false}", "the worse of the two stays")
 	assert.Len(t, records, 10)
 }
 

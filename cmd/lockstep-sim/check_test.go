@@ -88,13 +88,13 @@ func TestCheckWritesHTMLReport(t *testing.T) {
 	assert.Equal(t, 10, runCommandLine([]string{"check", writeDoubleGrantHistory(t), "--page", file, "-o", "json"}, &out, &errs))
 	assert.Equal(t, "verdict=safety", lastLine(errs.String()))
 	var document struct {
-		File, Outcome, Page string
-		Oracles             []struct{ Oracle, Outcome string }
+		File, Outcome, Timeline string
+		Oracles                 []struct{ Oracle, Outcome string }
 	}
 	require.NoError(t, json.Unmarshal(out.Bytes(), &document))
 	assert.Equal(t, "safety", document.Outcome)
 	assert.Equal(t, "linearizability", document.Oracles[0].Oracle)
-	assert.Equal(t, file, document.Page)
+	assert.Equal(t, file, document.Timeline)
 	page, err := os.ReadFile(file)
 	require.NoError(t, err)
 	assert.Contains(t, string(page), "<title>linearizability: ")

@@ -46,7 +46,7 @@ unit: guest ## all unit tests, including the slow ones
 	  $(GO_TEST) -tags probes,wazero ./internal/testprobe ./sim/wasm; } | $(REPORT)
 
 properties: ## the engine's long property tests, against both of its models
-	@$(GO_TEST) -timeout 10m -run '^TestProp' ./engine ./sim/modeltest | $(REPORT)
+	@$(GO_TEST) -timeout 10m -run '^TestProp' ./engine ./engine/tokenbucket ./sim/modeltest | $(REPORT)
 
 hunt-properties: ## all property tests with fresh random cases (SEED=n replays)
 	@$(SCRIPTS)/hunt-properties.sh '$(SEED)' $(PROPERTY_PACKAGES)
