@@ -106,11 +106,11 @@ func newCluster(cfg Config, deps Deps) *Cluster {
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.linkCtx, c.cancelLinks = context.WithCancelCause(context.Background())
 	for i := range cfg.Connections {
-		c.links = append(c.links, newLink(c, i))
+		c.links = append(c.links, newClusterLink(c, i))
 	}
 	c.readLink = c.links[0]
 	if cfg.NearestReads {
-		c.readLink = newLink(c, len(c.links))
+		c.readLink = newClusterLink(c, len(c.links))
 		c.readLink.prefersNearest = true
 		c.links = append(c.links, c.readLink)
 	}

@@ -63,7 +63,7 @@ type clusterLink struct {
 	breaker circuitBreaker
 }
 
-func newLink(c *Cluster, index int) *clusterLink {
+func newClusterLink(c *Cluster, index int) *clusterLink {
 	l := &clusterLink{
 		cluster: c, index: index, ctx: c.linkCtx,
 		connectedCh: make(chan struct{}), dialFailureCh: make(chan dialRoundFailure, 1), betterConnCh: make(chan *conn),

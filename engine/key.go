@@ -312,29 +312,31 @@ func (lr *lockReader) isKeyBlocked(path string, grants bool) bool {
 }
 
 // A ChangeKeys receipt records whether the changes were applied.
-var keysChangedReceipt, keysUnchangedReceipt = requestReceipt{reason: ReasonSecretReused}, requestReceipt{reason: ReasonCancelled}
+var appliedChangeKeysReceipt, unappliedChangeKeysReceipt = requestReceipt{reason: ReasonSecretReused},
+	requestReceipt{reason: ReasonCancelled}
 
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	u := e.ensureUsage(c.Principal)
 	if r, repeated := e.receiptStore.findReceipt(c.SecretHash); repeated {
 		testprobe.Reached(testprobe.EngineKeyChangeRetried)
 		defer e.dropUsageIfEmpty(u)
-		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != keysChangedReceipt.reason {
+		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != appliedChangeKeysReceipt.reason {
 			return cmp.Or(e.checkKeysReadable(u, c), rejection) // do not report the state of keys owned by another cluster
 		}
-		return cmp.Or(e.checkKeysReadable(u, c), e.keysResponse(c, r.reason == keysChangedReceipt.reason))
+		return cmp.Or(e.checkKeysReadable(u, c), e.keysResponse(c, r.reason == appliedChangeKeysReceipt.reason))
 	}
 	if response := e.validateKeys(u, c); response != nil {
 		testprobe.Reached(testprobe.EngineKeyChangeFailedValidation)
 		// Record a receipt so that a delayed duplicate cannot create an orphaned key.
-		return cmp.Or(e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, keysUnchangedReceipt), response)
+		return cmp.Or(e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, unappliedChangeKeysReceipt), response)
 	}
 	if slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut || k.Action == KeyDelete }) {
-		e.receiptStore.storeReceipt(e.logTime, c.SecretHash, u, keysChangedReceipt) // memory was checked earlier, or is freed by the deletion
+		// memory was checked earlier, or is freed by the deletion
+		e.receiptStore.storeReceipt(e.logTime, c.SecretHash, u, appliedChangeKeysReceipt)
 	} else {
 		// Extending a key must succeed even at the memory limit. The receipt is optional because a retry
 		// would see a different expiry and do nothing.
-		_ = e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, keysChangedReceipt)
+		_ = e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, appliedChangeKeysReceipt)
 	}
 	for i := range c.Keys {
 		switch k := &c.Keys[i]; k.Action {

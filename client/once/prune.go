@@ -70,19 +70,19 @@ func Prune(ctx context.Context, c *client.Client, path string, o PruneOptions) (
 		}
 	}
 	result.DeletedRuns = len(scheduled) + len(named)
-	floor, err := fetchFloor(ctx, c, path)
+	floor, err := fetchPruneWatermark(ctx, c, path)
 	if err == nil && floor != "" && o.DeleteFloor {
 		// Name the floor, so that a delayed retry cannot delete a later one.
 		if err := sendDeleteRun(ctx, c, &lockstepv1.DeleteRun{Path: path, Id: floor, ClearFloor: true}); err != nil {
 			return PruneResult{}, err
 		}
-		floor, err = fetchFloor(ctx, c, path)
+		floor, err = fetchPruneWatermark(ctx, c, path)
 	}
 	result.Floor = floor
 	return result, err
 }
 
-func fetchFloor(ctx context.Context, c *client.Client, path string) (string, error) {
+func fetchPruneWatermark(ctx context.Context, c *client.Client, path string) (string, error) {
 	status, err := Get(ctx, c, path, "any") // the floor does not depend on the ID
 	return status.Floor, err
 }

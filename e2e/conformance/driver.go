@@ -84,7 +84,7 @@ func (d *Driver) appendTranscriptLocked(test, text string) {
 	d.transcript = append(d.transcript, transcriptLine{test, time.Now().Format("04:05.000 ") + text})
 }
 
-func (d *Driver) transcriptForTest(test string) (lines []string) {
+func (d *Driver) transcriptByTestName(test string) (lines []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, line := range d.transcript {
@@ -96,7 +96,7 @@ func (d *Driver) transcriptForTest(test string) (lines []string) {
 }
 
 // LogOutput returns the log output of the driver's clients so far.
-func (d *Driver) LogOutput() string { return strings.Join(d.transcriptForTest(""), "\n") }
+func (d *Driver) LogOutput() string { return strings.Join(d.transcriptByTestName(""), "\n") }
 
 // PrintOnFailure prints the last calls and events of t, and the end of the log, if t has failed.
 func (d *Driver) PrintOnFailure(t *testing.T) {
@@ -105,8 +105,8 @@ func (d *Driver) PrintOnFailure(t *testing.T) {
 		return
 	}
 	tail := func(lines []string, n int) string { return strings.Join(lines[max(0, len(lines)-n):], "\n") }
-	t.Logf("%s driver:\n%s\n\n%s", d.Language, tail(d.transcriptForTest(t.Name()), maxTranscriptLines),
-		tail(d.transcriptForTest(""), maxTranscriptLines/4))
+	t.Logf("%s driver:\n%s\n\n%s", d.Language, tail(d.transcriptByTestName(t.Name()), maxTranscriptLines),
+		tail(d.transcriptByTestName(""), maxTranscriptLines/4))
 }
 
 // Signal sends a signal to the process.

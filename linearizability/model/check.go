@@ -45,7 +45,7 @@ func isInvalidCommand(c *history.Command) bool {
 
 func isInvalidAcquire(c *history.Command) bool {
 	return c.Owner == 0 || !hasValidLocks(c) || c.Priority > maxPriority || !isValidWait(c.Wait) ||
-		!isInRange(c.Hold, minHoldLimit, maxHoldLimit) && c.Hold != 0 || !isInRange(c.LockDelay, 0, maxLockDelay)
+		!isDurationBetween(c.Hold, minHoldLimit, maxHoldLimit) && c.Hold != 0 || !isDurationBetween(c.LockDelay, 0, maxLockDelay)
 }
 
 func isInvalidConvert(c *history.Command) bool {
@@ -60,7 +60,7 @@ func isInvalidSetValue(c *history.Command) bool {
 func isInvalidSetRules(c *history.Command) bool {
 	setsOtherRules := c.Policy != 0 || c.DeadlockScheme != 0 || c.AgingStep != 0 || c.Seed != 0
 	return c.Path != rootPath && !isValidPath(c.Path) || c.Hierarchy > history.SwitchUnset || c.Policy > history.Random ||
-		c.DeadlockScheme > history.Ordered || c.AgingStep != 0 && !isInRange(c.AgingStep, minPriorityStep, maxPriorityStep) ||
+		c.DeadlockScheme > history.Ordered || c.AgingStep != 0 && !isDurationBetween(c.AgingStep, minPriorityStep, maxPriorityStep) ||
 		c.Hierarchy == 0 && !setsOtherRules || c.Hierarchy == history.SwitchUnset && setsOtherRules
 }
 
@@ -96,14 +96,14 @@ func hasValidLocks(c *history.Command) bool {
 }
 
 func hasInvalidTTL(c *history.Command) bool {
-	return !isInRange(c.TTL, minTTL, maxTTL) || c.Grace < minGracePeriod(c.TTL) || c.Grace >= c.TTL
+	return !isDurationBetween(c.TTL, minTTL, maxTTL) || c.Grace < minGracePeriod(c.TTL) || c.Grace >= c.TTL
 }
 
 func isValidWait(wait time.Duration) bool {
-	return wait == 0 || wait == -1 || isInRange(wait, minWaitTimeout, maxWaitTimeout)
+	return wait == 0 || wait == -1 || isDurationBetween(wait, minWaitTimeout, maxWaitTimeout)
 }
 
-func isInRange(d, low, high time.Duration) bool { return d >= low && d <= high }
+func isDurationBetween(d, low, high time.Duration) bool { return d >= low && d <= high }
 
 // minGracePeriod returns the minimum grace period for clock drift r: 2r TTL / (1+r), rounded up.
 func minGracePeriod(ttl time.Duration) time.Duration {
@@ -135,7 +135,7 @@ func isInvalidSpreadNamespace(c *history.Command) bool {
 }
 
 func isInvalidDrain(c *history.Command) bool {
-	return !isValidRange(c.Range) || c.TargetCluster == "" || !isInRange(c.Timeout, 0, maxDrainDuration)
+	return !isValidRange(c.Range) || c.TargetCluster == "" || !isDurationBetween(c.Timeout, 0, maxDrainDuration)
 }
 
 func isInvalidCopyValues(c *history.Command) bool {

@@ -36,7 +36,7 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 		s.routingTable.handoffCopyCount++
 	}
 	s.copyVersions[c.Range] = c.FencingNumber
-	s.pruneCopyVersions()
+	s.pruneFinishedRangeCopies()
 	for _, v := range c.Values.Items() {
 		if v.Kind != 0 {
 			s.storeCopiedRecord(v)
@@ -73,8 +73,8 @@ func (s *Service) isStaleCopy(c *history.Command) bool {
 			func(o SlotOwner) bool { return s.routingTable.storesRouteData(o) || o.Version > c.FencingNumber })
 }
 
-// pruneCopyVersions stops tracking a range's copy once all routes in the range are at least as new as the copy.
-func (s *Service) pruneCopyVersions() {
+// pruneFinishedRangeCopies stops tracking a range's copy once all routes in the range are at least as new as the copy.
+func (s *Service) pruneFinishedRangeCopies() {
 	maps.DeleteFunc(s.copyVersions, func(r history.Range, version uint64) bool {
 		return !slices.ContainsFunc(s.routingTable.routes.ownersInRange(r), func(o SlotOwner) bool { return o.Version < version })
 	})

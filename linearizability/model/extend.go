@@ -7,7 +7,7 @@ import (
 )
 
 func isInvalidExtend(c *history.Command) bool {
-	return isInvalidGrantRef(c) || !isInRange(c.Hold, minHoldLimit, maxHoldLimit)
+	return isInvalidGrantRef(c) || !isDurationBetween(c.Hold, minHoldLimit, maxHoldLimit)
 }
 
 // extendGrant extends a grant's hold limit to at least c.Hold from now, unless the grant has expired or is

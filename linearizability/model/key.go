@@ -29,7 +29,7 @@ func isInvalidChangeKeys(c *history.Command) bool {
 			return true
 		case i > 0 && (k.Path <= keys[i-1].Path || strings.Count(k.Path, "/") != strings.Count(keys[i-1].Path, "/")):
 			return true
-		case len(k.Data) > maxValueBytes || k.Hold != 0 && !isInRange(k.Hold, minHoldLimit, maxKeyTTL):
+		case len(k.Data) > maxValueBytes || k.Hold != 0 && !isDurationBetween(k.Hold, minHoldLimit, maxKeyTTL):
 			return true
 		case k.Action != 0 && (k.ExpectedBlocked || k.ExpectedToken == 0 && k.Action != history.KeyPut):
 			return true

@@ -55,7 +55,7 @@ func isInvalidLeaseCommand(c *history.Command) bool {
 		return isInvalidAcquire(leaseAcquireCommand(c)) || isInvalidSetValue(c) || len(c.Label) > maxLabelBytes ||
 			c.Data != "" && c.Mode != history.Exclusive
 	}
-	return c.Path != "" && !isValidPath(c.Path) || c.Hold != 0 && !isInRange(c.Hold, minHoldLimit, maxHoldLimit)
+	return c.Path != "" && !isValidPath(c.Path) || c.Hold != 0 && !isDurationBetween(c.Hold, minHoldLimit, maxHoldLimit)
 }
 
 // acquireLease creates a lease, or returns its current status if the request is a retry.

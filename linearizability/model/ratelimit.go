@@ -88,7 +88,8 @@ func isInvalidTakePermits(c *history.Command) bool {
 		switch {
 		case !isValidPath(l.Path), min(l.Rate, l.Cost) == 0, l.Cost > l.Burst, max(l.Rate, l.Burst) > maxRateLimitPermits:
 			return true
-		case !isInRange(l.Period, time.Millisecond, tenYears), refillTime(big.NewRat(int64(l.Burst), 1), permitsPerNanosecond(l)) > tenYears:
+		case !isDurationBetween(l.Period, time.Millisecond, tenYears),
+			refillTime(big.NewRat(int64(l.Burst), 1), permitsPerNanosecond(l)) > tenYears:
 			return true
 		}
 	}

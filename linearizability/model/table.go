@@ -253,7 +253,7 @@ func (s *Service) installTable(sess *session, path string, next *routingTable, c
 	if s.activeDrain.id != 0 && (!old.hasSameClusters(next) || !s.canTransferRange(s.activeDrain.pathRange, s.activeDrain.targetCluster)) {
 		s.activeDrain = rangeDrain{}
 	}
-	s.pruneCopyVersions()
+	s.pruneFinishedRangeCopies()
 	s.emitChange(history.Change{Kind: history.ChangeRoutesSet, Path: path, Session: sess.id, Name: sess.principal})
 	s.requeueForRouteChange()
 	return s.doneResult()

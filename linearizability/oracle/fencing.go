@@ -54,7 +54,7 @@ func checkFencing(log *history.Log) Assessment {
 
 type fencingChecker struct {
 	Assessment
-	hierarchy *hierarchySettings
+	hierarchy *hierarchySettingTracker
 	keyLeases keyLeaseIDs
 	// hasLog means that the history contains the log, so that every grant is known.
 	hasLog bool

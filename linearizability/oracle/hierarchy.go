@@ -8,8 +8,8 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// hierarchySettings tracks when hierarchical locking is enabled in each namespace. It is enabled by default.
-type hierarchySettings struct {
+// hierarchySettingTracker tracks when hierarchical locking is enabled in each namespace. It is enabled by default.
+type hierarchySettingTracker struct {
 	// changesByPath lists each path's hierarchy setting changes in log order.
 	changesByPath map[string][]hierarchyChange
 	// seenRequests tracks executed requests by session and sequence number, so that retries are ignored.
@@ -21,11 +21,11 @@ type hierarchyChange struct {
 	enabled bool
 }
 
-func newHierarchySettings() *hierarchySettings {
-	return &hierarchySettings{changesByPath: map[string][]hierarchyChange{}, seenRequests: map[[2]uint64]bool{}}
+func newHierarchySettings() *hierarchySettingTracker {
+	return &hierarchySettingTracker{changesByPath: map[string][]hierarchyChange{}, seenRequests: map[[2]uint64]bool{}}
 }
 
-func collectHierarchySettings(log *history.Log) *hierarchySettings {
+func collectHierarchySettings(log *history.Log) *hierarchySettingTracker {
 	h := newHierarchySettings()
 	for _, l := range log.Lines {
 		if e, ok := l.Event.(history.Entry); ok {
@@ -36,7 +36,7 @@ func collectHierarchySettings(log *history.Log) *hierarchySettings {
 }
 
 // applyEntry records the rules that an entry sets.
-func (h *hierarchySettings) applyEntry(seq uint64, e history.Entry) {
+func (h *hierarchySettingTracker) applyEntry(seq uint64, e history.Entry) {
 	for i, c := range e.Commands {
 		if c.Kind != history.CommandSetRules || i >= len(e.Results) || e.Results[i].Kind != history.ResultDone || namespaceOf(c.Path) != c.Path {
 			continue
@@ -55,7 +55,7 @@ func (h *hierarchySettings) applyEntry(seq uint64, e history.Entry) {
 }
 
 // isEnabledAt reports whether hierarchical locking is enabled in path's namespace at event seq.
-func (h *hierarchySettings) isEnabledAt(path string, seq uint64) bool {
+func (h *hierarchySettingTracker) isEnabledAt(path string, seq uint64) bool {
 	for _, rulesPath := range []string{namespaceOf(path), rootPath} {
 		for _, change := range slices.Backward(h.changesByPath[rulesPath]) {
 			if change.seq <= seq {
@@ -68,7 +68,7 @@ func (h *hierarchySettings) isEnabledAt(path string, seq uint64) bool {
 
 // conflictScope returns the conflict scope of path at event seq: its namespace if hierarchical locking is
 // enabled, and otherwise the path itself.
-func (h *hierarchySettings) conflictScope(path string, seq uint64) string {
+func (h *hierarchySettingTracker) conflictScope(path string, seq uint64) string {
 	if h.isEnabledAt(path, seq) {
 		return namespaceOf(path)
 	}

@@ -53,9 +53,9 @@ func checkSearch(m searchFields, order protoreflect.Enum, hasCursor bool) error 
 // leaderSessionInfo provides the session details that only the leader has. Addresses and request rates
 // are only visible to the session's principal and to operators.
 type leaderSessionInfo struct {
-	request    *request
-	visibility visibilityFilter
-	now        time.Time
+	request          *request
+	visibilityFilter visibilityFilter
+	now              time.Time
 }
 
 var _ search.LeaderSessionInfo = leaderSessionInfo{}
@@ -70,7 +70,7 @@ func (i leaderSessionInfo) SinceLastHeartbeat(id engine.SessionID) time.Duration
 
 // ConnectionInfo implements search.LeaderSessionInfo.
 func (i leaderSessionInfo) ConnectionInfo(id engine.SessionID, principal string) (address string, rate float64) {
-	if i.request.leadership == nil || !i.visibility.canSeeConnectionsOf(principal) {
+	if i.request.leadership == nil || !i.visibilityFilter.canSeeConnectionsOf(principal) {
 		return "", 0
 	}
 	if c := i.request.server.sessionPusher.subscriberConn(id); c != nil {
@@ -82,7 +82,7 @@ func (i leaderSessionInfo) ConnectionInfo(id engine.SessionID, principal string)
 func (re *request) newSearcher() *search.Searcher {
 	info := leaderSessionInfo{request: re}
 	if re.leadership != nil {
-		info.visibility, info.now = re.newVisibilityFilter(), re.server.clocks.Mono.Now()
+		info.visibilityFilter, info.now = re.newVisibilityFilter(), re.server.clocks.Mono.Now()
 	}
 	return &search.Searcher{
 		View: re.view.FilteredView, ReadTime: re.view.logTime, LeaderInfo: info, OnRecordScanned: re.timeSlice.stepAndMaybeYield,

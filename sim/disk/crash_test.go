@@ -197,7 +197,7 @@ func openUnwrappedWAL(t *testing.T, b *diskFixture) raft.LogStore {
 	t.Helper()
 	m := b.storage
 	h := &Handle{disk: b.Disk, exitedCh: make(chan struct{})}
-	b.handle = h
+	b.openHandle = h
 	w, err := wal.Open(logDir,
 		wal.WithSegmentSize(b.device.cfg.SegmentSize),
 		wal.WithSegmentFiler(segment.NewFiler(logDir, &fileSystem{m, h})),

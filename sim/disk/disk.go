@@ -17,8 +17,8 @@ type Disk struct {
 
 	mu      sync.Mutex
 	storage *fileStorage
-	// handle belongs to the process that has the disk open, or is nil.
-	handle *Handle
+	// openHandle belongs to the process that has the disk open, or is nil.
+	openHandle *Handle
 }
 
 // openedStores holds a process's open stores and the function that closes them.
@@ -50,11 +50,11 @@ func New(cfg Config, clock clockwork.Clock, rng *rand.Rand) (*Disk, error) {
 func (d *Disk) Open(hooks ProcessHooks) (*Handle, error) {
 	h := &Handle{disk: d, waitWhilePaused: hooks.WaitWhilePaused, exitedCh: make(chan struct{})}
 	d.mu.Lock()
-	if d.handle != nil {
+	if d.openHandle != nil {
 		d.mu.Unlock()
 		return nil, ErrInUse
 	}
-	d.handle = h
+	d.openHandle = h
 	storage := d.storage
 	d.mu.Unlock()
 
@@ -76,7 +76,7 @@ func (d *Disk) Open(hooks ProcessHooks) (*Handle, error) {
 // progress exit. Use SetCrashKind to choose which unsynced writes survive.
 func (d *Disk) Crash() {
 	d.mu.Lock()
-	h := d.handle
+	h := d.openHandle
 	d.mu.Unlock()
 	if h != nil {
 		h.markExited()
@@ -87,7 +87,7 @@ func (d *Disk) Crash() {
 func (d *Disk) detachHandle(h *Handle) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.handle == h {
-		d.handle = nil
+	if d.openHandle == h {
+		d.openHandle = nil
 	}
 }

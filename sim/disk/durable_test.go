@@ -51,7 +51,7 @@ func TestReadableSnapshotIsComplete(t *testing.T) {
 		kept, err := b.open().Stores().Snapshots.List()
 		require.NoError(t, err)
 		require.NotEmpty(t, kept)
-		_, source, err := b.handle.Stores().Snapshots.Open(kept[0].ID)
+		_, source, err := b.openHandle.Stores().Snapshots.Open(kept[0].ID)
 		require.NoError(t, err)
 		data, err := io.ReadAll(source)
 		require.NoError(t, err)

@@ -116,7 +116,7 @@ func TestFullDiskRejectsWrites(t *testing.T) {
 func TestCapacityLimit(t *testing.T) {
 	b := newFixture(t, Config{Capacity: 64 << 10, SegmentSize: 4 << 10})
 	snapshot := func(size int) error {
-		sink, err := b.handle.Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
+		sink, err := b.openHandle.Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
 		require.NoError(t, err)
 		_, err = sink.Write(make([]byte, size))
 		if err != nil {

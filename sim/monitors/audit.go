@@ -59,15 +59,15 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 			leases[e.Results[n].Session] = true
 		}
 		if (c.Kind == history.CommandOpenSession || c.Kind == history.CommandAcquireLease) && e.Results[n].Kind != history.ResultRejected {
-			ch.auditLogs.principalsBySession[e.Results[n].Session] = c.Principal
+			ch.auditTracker.principalsBySession[e.Results[n].Session] = c.Principal
 		}
 	}
 	for _, c := range e.Changes {
 		// A lease that would deadlock is queued and then rejected, so its ID never appears in a result.
-		_, known := ch.auditLogs.principalsBySession[c.Session]
+		_, known := ch.auditTracker.principalsBySession[c.Session]
 		isLease := leases[c.Session] || leaseRejected && !known
 		if auditActionsByChange[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
-			ch.auditLogs.expected = append(ch.auditLogs.expected, expectedAuditRecord{Change: c, epoch: epoch, keyDeleter: deleters[c.Token]})
+			ch.auditTracker.expected = append(ch.auditTracker.expected, expectedAuditRecord{Change: c, epoch: epoch, keyDeleter: deleters[c.Token]})
 		}
 	}
 	for n, c := range e.Runs {
@@ -79,7 +79,7 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 			d.runAction = audit.ActionRunDeleted
 		}
 		if c.Deleted || c.Run.State == history.RunRunning && c.Run.Attempts > 1 {
-			ch.auditLogs.expected = append(ch.auditLogs.expected, d)
+			ch.auditTracker.expected = append(ch.auditTracker.expected, d)
 		}
 	}
 }
@@ -103,8 +103,9 @@ func (ch *Checker) CheckAuditRecord(node string, r *audit.Record) {
 	defer ch.mu.Unlock()
 	switch {
 	case r.Action == audit.ActionGap && r.GapAction == "":
-		ch.checkAuditComplete(node, ch.auditLogs.firstIndexAfter(r.GapAfterPosition.Index, math.MaxUint32))
-		ch.auditLogs.nextExpectedByNode[node] = max(ch.auditLogs.nextExpectedByNode[node], ch.auditLogs.firstIndexAfter(r.Index, math.MaxUint32))
+		ch.checkAuditComplete(node, ch.auditTracker.firstIndexAfter(r.GapAfterPosition.Index, math.MaxUint32))
+		ch.auditTracker.nextExpectedByNode[node] = max(ch.auditTracker.nextExpectedByNode[node],
+			ch.auditTracker.firstIndexAfter(r.Index, math.MaxUint32))
 	case r.Node == "": // node-local records are not in the replicated log
 		ch.checkAuditRecordMatchesLog(node, r)
 	}
@@ -114,7 +115,7 @@ func (ch *Checker) CheckAuditRecord(node string, r *audit.Record) {
 func (ch *Checker) CheckAuditProgress(node string, index uint64) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	ch.checkAuditComplete(node, ch.auditLogs.firstIndexAfter(index, math.MaxUint32))
+	ch.checkAuditComplete(node, ch.auditTracker.firstIndexAfter(index, math.MaxUint32))
 }
 
 // firstIndexAfter returns the index in expected of the first change after a position.
@@ -131,29 +132,29 @@ func (a *auditTracker) firstIndexAfter(index uint64, n uint32) int {
 
 // checkAuditComplete checks that a node has audited the first count expected changes.
 func (ch *Checker) checkAuditComplete(node string, count int) {
-	if next := ch.auditLogs.nextExpectedByNode[node]; next < count {
+	if next := ch.auditTracker.nextExpectedByNode[node]; next < count {
 		ch.reportViolation(history.OracleAuditLog, "AuditLogIsComplete",
 			"audit log on %s is missing %d changes without reporting a gap, starting with: %v",
-			node, count-next, ch.auditLogs.expected[next].Change)
-		ch.auditLogs.nextExpectedByNode[node] = count
+			node, count-next, ch.auditTracker.expected[next].Change)
+		ch.auditTracker.nextExpectedByNode[node] = count
 	}
 }
 
 func (ch *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
 	ch.countCheck(history.OracleAuditLog)
-	pos := ch.auditLogs.firstIndexAfter(r.Index, r.Ordinal) - 1
-	if pos < 0 || ch.auditLogs.expected[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
+	pos := ch.auditTracker.firstIndexAfter(r.Index, r.Ordinal) - 1
+	if pos < 0 || ch.auditTracker.expected[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
 		ch.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
 			"%s recorded %s at %d.%d, but the log has no matching change", node, r.Action, r.Index, r.Ordinal)
 		return
 	}
-	d := ch.auditLogs.expected[pos]
-	if pos < ch.auditLogs.nextExpectedByNode[node] {
+	d := ch.auditTracker.expected[pos]
+	if pos < ch.auditTracker.nextExpectedByNode[node] {
 		ch.reportViolation(history.OracleAuditLog, "AuditRecordsAreOrdered", "%s recorded a change twice or out of order: %v", node, d.Change)
 		return
 	}
 	ch.checkAuditComplete(node, pos)
-	ch.auditLogs.nextExpectedByNode[node] = pos + 1
+	ch.auditTracker.nextExpectedByNode[node] = pos + 1
 	actionMatches := slices.Contains(auditActionsByChange[d.Kind], r.Action) || d.runAction != "" && r.Action == d.runAction
 	if want, isInvoluntary := auditActionsByEndReason[d.Reason]; isInvoluntary && d.Kind == history.ChangeGrantEnded {
 		if d.keyDeleter != nil && *d.keyDeleter == r.Principal {
@@ -161,7 +162,7 @@ func (ch *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
 		}
 		actionMatches = r.Action == want
 	}
-	principal, known := ch.auditLogs.principalsBySession[d.Session]
+	principal, known := ch.auditTracker.principalsBySession[d.Session]
 	if !actionMatches || r.Epoch != d.epoch || r.Path != d.Path || r.Session != d.Session || r.Token != d.Token ||
 		r.PreviousToken != d.PreviousToken || known && r.Principal != principal {
 		ch.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",

@@ -31,7 +31,7 @@ func (ch *Checker) RecordDiskSwap(node string) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	delete(ch.raft.nodes, node)
-	delete(ch.auditLogs.nextExpectedByNode, node)
+	delete(ch.auditTracker.nextExpectedByNode, node)
 }
 
 // RecordDiskCorruption records that a fault corrupted a node's disk.

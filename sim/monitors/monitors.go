@@ -38,7 +38,7 @@ type Checker struct {
 	report             Report
 	replicaStates      replicaStateTracker
 	raft               raftState
-	auditLogs          auditTracker
+	auditTracker       auditTracker
 	findingCountByRule map[string]int
 	// pipesByTag tracks each direction of a stream, indexed by a tag that the writer sends first. An entry is
 	// cleared once the reader receives the tag.
@@ -60,7 +60,7 @@ func New(disabledOracles ...string) *Checker {
 		i.disabledOracles[name] = true
 	}
 	i.replicaStates.digestsByIndex = map[epochIndex]stateDigest{}
-	i.auditLogs = auditTracker{principalsBySession: map[uint64]string{}, nextExpectedByNode: map[string]int{}}
+	i.auditTracker = auditTracker{principalsBySession: map[uint64]string{}, nextExpectedByNode: map[string]int{}}
 	i.raft.init()
 	i.servingMonitor = i.newServingMonitor()
 	return i

@@ -61,7 +61,7 @@ type Replica struct {
 
 	mu           sync.RWMutex
 	engine       *engine.Engine
-	sinks        []ApplySink
+	applySinks   []ApplySink
 	indexWaiters indexWaiterHeap
 	digests      []Digest
 	wallClockMap WallClockMap
@@ -86,7 +86,7 @@ func New(cfg engine.Config, logger *slog.Logger, halt func(reason error)) (*Repl
 func (r *Replica) Subscribe(s ApplySink) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.sinks = append(r.sinks, s)
+	r.applySinks = append(r.applySinks, s)
 }
 
 // SetProposalInfo implements raftwire.ProposalInfoReceiver.
@@ -109,7 +109,7 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 	r.epoch.Store(r.engine.Epoch())
 	r.recordDigestIfDue(before)
 	r.wallClockMap.Record(r.engine.Time(), r.nextEntryProposedAt)
-	for _, s := range r.sinks {
+	for _, s := range r.applySinks {
 		s.OnApply(r.engine, applied)
 	}
 	callbacks := r.indexWaiters.popCallbacksUpTo(index)
@@ -147,7 +147,7 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	r.engine = restored
 	r.epoch.Store(restored.Epoch())
 	r.digests = []Digest{r.currentDigest()}
-	for _, s := range r.sinks {
+	for _, s := range r.applySinks {
 		s.OnRestore(restored)
 	}
 	callbacks := r.indexWaiters.popCallbacksUpTo(index)

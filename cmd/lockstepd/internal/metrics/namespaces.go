@@ -29,7 +29,7 @@ type namespaceMetrics struct {
 	grantsEnded, waitsFailed                   counterCache[engine.EndReason]
 	leasesExpired                              prometheus.Counter
 	rateLimitDecisions                         counterCache[string]
-	runsEnded                                  counterCache[engine.RunState]
+	jobRunsEnded                               counterCache[engine.RunState]
 	label                                      string
 }
 
@@ -93,12 +93,12 @@ func (l *leaderMetrics) newNamespaceMetrics(name string) *namespaceMetrics {
 		queueLength:        l.queueLength.WithLabelValues(name),
 		leasesExpired:      l.leasesExpired.WithLabelValues(name),
 		rateLimitDecisions: newCounterCache(l.rateLimitDecisions.MustCurryWith(labels), func(decision string) string { return decision }),
-		runsEnded:          newCounterCache(l.runsEnded.MustCurryWith(labels), reasonLabel[engine.RunState]),
+		jobRunsEnded:       newCounterCache(l.runsEnded.MustCurryWith(labels), reasonLabel[engine.RunState]),
 		label:              name,
 	}
 	// Initialize the series used by alerts, because Prometheus misses the first increase of a new series.
-	n.runsEnded.get(engine.RunFailed)
-	n.runsEnded.get(engine.RunUnfinished)
+	n.jobRunsEnded.get(engine.RunFailed)
+	n.jobRunsEnded.get(engine.RunUnfinished)
 	n.grantsEnded.get(engine.EndSessionExpired)
 	n.waitsFailed.get(engine.EndWaitTimedOut)
 	l.tryLocksRejected.WithLabelValues(name) // the dashboard's sum would be empty if this series were missing

@@ -29,7 +29,7 @@ func (l *leaderMetrics) recordRunChange(run *engine.RunChange) {
 		return
 	}
 	n := l.metricsForPath(run.Path)
-	n.runsEnded.get(run.State).Inc()
+	n.jobRunsEnded.get(run.State).Inc()
 	if run.State != engine.RunSucceeded {
 		l.lastFailedRunTime.WithLabelValues(n.label).Set(float64(time.Now().Unix()))
 	}
