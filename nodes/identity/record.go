@@ -27,9 +27,9 @@ type diskIdentity struct {
 	ClusterID string `json:"cluster,omitempty"`
 	// InitialMembers lists the cluster's initial members. It is empty on nodes that were added later.
 	InitialMembers []initialMember `json:"initial_members,omitempty"`
-	// StartCount counts how many times the node has started from this disk and then contacted a peer. Silent
-	// is true until the current process contacts a peer. Starts without any contact are not counted, so
-	// that a stale copy cannot catch up with the original's count by restarting in isolation.
+	// StartCount counts how many times the node has started from this disk and then contacted a peer.
+	// NoPeerContact is true until the current process contacts one. Starts without any contact are not
+	// counted, so that a stale copy cannot catch up with the original's count by restarting in isolation.
 	StartCount    uint64 `json:"start_count"`
 	NoPeerContact bool   `json:"no_peer_contact,omitempty"`
 	// RestoreQuorum is the number of voters that a restored cluster needs before it starts serving. It is reset

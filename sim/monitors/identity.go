@@ -33,9 +33,10 @@ const allVotersWaitTimeout = 1950 * time.Millisecond
 // diskRecord is the persisted metadata for a local or peer disk.
 type diskRecord struct {
 	Disk, Cluster string
-	StartCount    uint64 `json:"Start"`
-	ProcessID     uint64 `json:"Process"`
-	Term, Index   uint64
+	StartCount    uint64 `json:"start_count"`
+	ProcessID     uint64 `json:"process_id"`
+	Term          uint64
+	Index         uint64 `json:"acked_index"`
 }
 
 func (r diskRecord) isAtLeastAsRecentAs(earlier diskRecord) bool {
@@ -101,7 +102,7 @@ func (a *admissionState) init(now time.Duration, hasData bool) {
 func (ch *Checker) observeIdentityStored(n *raftNode, value []byte) {
 	var stored struct {
 		diskRecord
-		Outdated string
+		DisabledReason string `json:"disabled_reason"`
 	}
 	if json.Unmarshal(value, &stored) != nil {
 		return // a node with a corrupt identity fails to start
@@ -111,7 +112,7 @@ func (ch *Checker) observeIdentityStored(n *raftNode, value []byte) {
 		(previous.Cluster == "" || stored.Cluster == previous.Cluster),
 		"%s changed its identity from %v to %v", n.name, previous, stored)
 	n.ownDisk = stored.diskRecord
-	n.isMarkedStale = stored.Outdated != ""
+	n.isMarkedStale = stored.DisabledReason != ""
 	n.cluster = ch.raft.getOrCreateCluster(stored.Cluster)
 	if _, joined := n.cluster.lastIndexByDisk[stored.Disk]; !joined {
 		n.cluster.lastIndexByDisk[stored.Disk] = 0
