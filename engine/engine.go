@@ -94,7 +94,7 @@ func newEngine(st state) *Engine {
 
 // wireComponents gives each part of the engine access to the parts that it depends on.
 func (e *Engine) wireComponents() {
-	e.entryState.replicatedState = &e.state
+	e.replicatedState = &e.state
 	deps := storeDeps{state: &e.state, entry: &e.entryState, usage: &e.usageTracker, digest: &e.digest}
 	e.recordStore.storeDeps = deps
 	e.receiptStore.storeDeps = deps
@@ -127,7 +127,7 @@ func (e *Engine) Apply(entry Entry) ApplyResult {
 	}
 	before := e.logTime
 	e.logTime = max(e.logTime, entry.Time)
-	e.entryState.reset(len(entry.Commands), e.entryBudgets.workUnits)
+	e.reset(len(entry.Commands), e.entryBudgets.workUnits)
 	e.searchStepsLeft = e.entryBudgets.searchSteps
 
 	e.runDeferredWork(before)

@@ -151,7 +151,7 @@ func (ur *usageRecount) addUsage(u *principalUsage, share, memory int) {
 
 // countOrphan counts a leftover and returns the usage that it is charged to.
 func (ur *usageRecount) countOrphan(l OrphanedResource) *principalUsage {
-	principal, known := cow.Get(&ur.Engine.orphanCreators, l)
+	principal, known := cow.Get(&ur.orphanCreators, l)
 	if !known {
 		ur.unchargedOrphans = append(ur.unchargedOrphans, l)
 		return nil

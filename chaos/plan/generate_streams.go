@@ -3,21 +3,21 @@ package plan
 // These constants number the random streams of each random.Stream. A number must be unique within its
 // purpose, and changing one changes the plan that every seed generates.
 const (
-	// random.StreamGenCluster
+	// Streams of random.StreamGenCluster.
 	streamCluster             = 0
 	streamSmallSegmentsChoice = 1
 	streamLogSegments         = 2
 	streamLogCompaction       = 3
 
-	// random.StreamGenSettings
+	// Streams of random.StreamGenSettings.
 	streamSettings    = 0
 	streamTinyLimits  = 1
 	streamMutexDelays = 81
 
-	// random.StreamGenClocks
+	// Streams of random.StreamGenClocks.
 	streamClocks = 0
 
-	// random.StreamGenWorkload
+	// Streams of random.StreamGenWorkload.
 	streamWorkload             = 0
 	streamNamespaceRules       = 1
 	streamLeases               = 2
@@ -38,14 +38,14 @@ const (
 	streamLookalikeWorkers     = 81
 	streamLookalikePaths       = 82
 
-	// random.StreamGenFaults
+	// Streams of random.StreamGenFaults.
 	streamFaults         = 0
 	streamMildFaults     = 1
 	streamDeposePhase    = 2
 	streamAdminChanges   = 70
 	streamTargetedFaults = 81
 
-	// random.StreamGenDirected
+	// Streams of random.StreamGenDirected.
 	streamDirectedPlan = 0
 	streamCanary       = 1
 )

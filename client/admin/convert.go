@@ -14,10 +14,12 @@ import (
 //lockstep:copy member(*lockstepv1.Member) client.Member
 //lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock
 //lockstep:copy orphanedResource(*lockstepv1.OrphanedResource) OrphanedResource
-//lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=- Until=timeFromUnixNanos(UntilNs) Since=timeFromUnixNanos(SinceNs)
+//lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=-
+//lockstep:also Until=timeFromUnixNanos(UntilNs) Since=timeFromUnixNanos(SinceNs)
 //lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo
 //lockstep:copy status(*lockstepv1.Status) Status LogWallTime=timeFromUnixNanos(LogWallTimeNs) DiskFreeBytes=- Problems=- LagTime=LagTimeNs
-//lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=timeFromUnixSeconds(IssuedS) ValidUntil=timeFromUnixSeconds(ValidUntilS)
+//lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=timeFromUnixSeconds(IssuedS)
+//lockstep:also ValidUntil=timeFromUnixSeconds(ValidUntilS)
 //lockstep:copy ca(*lockstepv1.CA) CA ValidUntil=timeFromUnixSeconds(ValidUntilS)
 //lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups LastTime=-
 //lockstep:copy access(*lockstepv1.ACL) *Access ACL=- ReadInfo=-

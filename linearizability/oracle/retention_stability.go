@@ -25,7 +25,7 @@ type stabilityTracker struct {
 }
 
 func (t *stabilityTracker) handleEvent(l history.Line) {
-	t.healthTracker.trackHealth(l)
+	t.trackHealth(l)
 	switch e := l.Event.(type) {
 	case history.Header:
 		t.hasExactTiming = e.Target != history.TargetProcess && e.DriftPercent <= e.MaxDriftPercent

@@ -74,7 +74,7 @@ func (s *stableLeaderChecker) handleEvent(l history.Line) {
 		s.checkTransfer(l, e)
 	}
 	oldMembers := s.members
-	changed := s.healthTracker.trackHealth(l)
+	changed := s.trackHealth(l)
 	reconfigured := !slices.Equal(oldMembers.Voters, s.members.Voters) || !slices.Equal(oldMembers.Nonvoters, s.members.Nonvoters)
 	if !reconfigured && (changed == impairmentKey{} || !changed.affectsAny(s.memberNames())) {
 		return

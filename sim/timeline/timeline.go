@@ -123,7 +123,7 @@ func (t *timelineBuilder) getOrCreateLane(title, label string) *timelineLane {
 // beginBar draws a bar that starts at the current event and lasts until endBar is called with its key.
 func (t *timelineBuilder) beginBar(key, title, laneLabel, class, barLabel string, event fmt.Stringer) *timelineBar {
 	b := &timelineBar{
-		CSSClass: class, StartTime: t.currentLine.At, EndTime: t.indexedHistory.endTime, StartSeq: t.currentLine.Seq, Label: barLabel,
+		CSSClass: class, StartTime: t.currentLine.At, EndTime: t.endTime, StartSeq: t.currentLine.Seq, Label: barLabel,
 		Tooltip: t.describeEvent(t.currentLine.Cluster, event), InFinding: slices.Contains(t.findingSeqs, t.currentLine.Seq),
 	}
 	l := t.getOrCreateLane(title, laneLabel)

@@ -288,7 +288,7 @@ func WriteTop(w io.Writer, f Format, t TopSample, order TopSortOrder, width int)
 
 func (t *TopSample) formatClusterSummary(c TopCluster) string {
 	if c.ConnectionProblem != "" {
-		return c.ClusterStatus.Cluster + ": NO DATA: " + c.ConnectionProblem
+		return c.Cluster + ": NO DATA: " + c.ConnectionProblem
 	}
 	s := "no leader with a quorum"
 	if c.HasQuorum {
@@ -305,7 +305,7 @@ func (t *TopSample) formatClusterSummary(c TopCluster) string {
 		break
 	}
 	s += textIf(t.SamplePeriod > 0, fmt.Sprintf(" · %.0f grants/s", c.GrantsPerSecond))
-	return fmt.Sprintf("%s: %s", cmp.Or(c.ClusterStatus.Cluster, "Lockstep"), s)
+	return fmt.Sprintf("%s: %s", cmp.Or(c.Cluster, "Lockstep"), s)
 }
 
 // ClipToScreen truncates text to the given number of lines and columns.
