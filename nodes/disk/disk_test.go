@@ -106,9 +106,9 @@ func TestCorruptIdentityFileIsRejected(t *testing.T) {
 	for name, content := range map[string]string{
 		"empty":         "",
 		"no JSON":       "node=n1",
-		"unknown field": `{"format":10,"cluster":"c1","node":"n1","epoch":3,"color":"red"}`,
+		"unknown field": `{"format":11,"cluster":"c1","node":"n1","epoch":3,"color":"red"}`,
 		"no format":     `{"cluster":"c1","node":"n1","epoch":3}`,
-		"incomplete":    `{"format":10,"cluster":"c1","node":"n1"}`,
+		"incomplete":    `{"format":11,"cluster":"c1","node":"n1"}`,
 		"huge":          string(bytes.Repeat([]byte(" "), maxIdentityFileSize+1)),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestCorruptIdentityFileIsRejected(t *testing.T) {
 func TestUnsupportedFormatVersionsAreRejected(t *testing.T) {
 	for advice, content := range map[string]string{
 		"start a new cluster": `{"format":7,"cluster":"c1","node":"n1","retired":3}`,
-		"upgrade this node":   `{"format":11,"cluster":"c1","node":"n1","color":"red"}`,
+		"upgrade this node":   `{"format":12,"cluster":"c1","node":"n1","color":"red"}`,
 	} {
 		cfg := testConfig(t)
 		require.NoError(t, mustOpen(t, cfg).Close())

@@ -22,7 +22,7 @@ type identityRecord struct {
 }
 
 // dataFormatVersion is the format version of the whole directory. Lower numbers belong to pre-release builds.
-const dataFormatVersion = 10
+const dataFormatVersion = 11
 
 // checkFormatVersion checks the format version in an identity file. It ignores all other fields,
 // which depend on the format.

@@ -202,7 +202,7 @@ func TestMembersAreNotValidatedAfterBootstrap(t *testing.T) {
 	require.NoError(t, os.Mkdir(l.DataDir, 0o700))
 	identity, err := json.Marshal(disk.Identity{Cluster: "dev", Node: "n1", Epoch: 1})
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(l.DataDir, "identity.json"), append([]byte(`{"format":10,`), identity[1:]...), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(l.DataDir, "identity.json"), append([]byte(`{"format":11,`), identity[1:]...), 0o600))
 	require.NoError(t, l.Validate())
 }
 

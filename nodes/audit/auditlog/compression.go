@@ -19,7 +19,7 @@ import (
 
 const (
 	compressedSuffix  = ".gz"
-	fileFormatVersion = 2
+	fileFormatVersion = 3
 	// Principals whose records make up less than 1/lowVolumeShareDivisor of a file share a single account.
 	lowVolumeShareDivisor = 64
 )
