@@ -104,19 +104,19 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			l := get(e, "/c")
 			l.baseToken, l.lastTokens = e.lastToken+1, lastTokenByMode{}
 		}},
-		{"FloorsCoverTheIncompatible", "a floor at the token", func(e *Engine) { g := held(e, "/b"); g.floor = g.token }},
-		{"FloorsCoverTheIncompatible", "a grant that the record has not seen", func(e *Engine) {
+		{"FloorsCoverConflictingGrants", "a floor at the token", func(e *Engine) { g := held(e, "/b"); g.floor = g.token }},
+		{"FloorsCoverConflictingGrants", "a grant that the record has not seen", func(e *Engine) {
 			get(e, "/b").lastTokens.set(Shared, get(e, "/b").baseToken+1)
 			held(e, "/b").token++
 		}},
-		{"FloorsCoverTheIncompatible", "a floor too low", func(e *Engine) {
+		{"FloorsCoverConflictingGrants", "a floor too low", func(e *Engine) {
 			l := get(e, "/b")
 			held(e, "/b").floor = 0
 			l.baseToken = 0
 			l.lastTokens.set(Exclusive, held(e, "/b").token-1)
 		}},
-		{"OwnersHoldOnce", "twice the same owner", func(e *Engine) { add(e, "/b", 3, Shared); held(e, "/b").owner = 77 }},
-		{"OwnersHoldOnce", "nothing to release", func(e *Engine) { held(e, "/b").holdCount = 0 }},
+		{"OneGrantPerOwner", "twice the same owner", func(e *Engine) { add(e, "/b", 3, Shared); held(e, "/b").owner = 77 }},
+		{"OneGrantPerOwner", "nothing to release", func(e *Engine) { held(e, "/b").holdCount = 0 }},
 		{"NoOvertaking", "a reader before the writer that waited", func(e *Engine) {
 			reopenAll(e, "/c")
 			e.events = make([]Event, 99)
@@ -130,10 +130,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 				&waiter{id: e.lastWaiter, session: 3, owner: 5, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendSlots(nil, requested)})
 			mutableSession(e, 3).waitOutcomes = nil
 		}},
-		{"NoWaiterForgotten", "waiter not woken", func(e *Engine) {
+		{"NoGrantableWaiter", "waiter not woken", func(e *Engine) {
 			reopenAll(e, "/c")
 		}},
-		{"NoWaiterForgotten", "conversion not woken", func(e *Engine) {
+		{"NoGrantableWaiter", "conversion not woken", func(e *Engine) {
 			addConversion(e, held(e, "/b"), Shared)
 			held(e, "/b").mode = IntentShared
 		}},
@@ -148,9 +148,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"WaitersInTheirQueues", "stuck nowhere", func(e *Engine) { firstWaiter(get(e, "/c")).blockedSlot = queueSlot{} }},
 		{"WaitersInTheirQueues", "not found where it is stuck", func(e *Engine) { firstWaiter(get(e, "/c")).blockClass.mode = 0 }},
 		{"WaitersInTheirQueues", "stuck where nothing is", func(e *Engine) { reopenAll(e, "/c") }},
-		{"ConversionsOfHolders", "unknown grant", func(e *Engine) { addConversion(e, held(e, "/b"), Exclusive).convertingToken = 1 }},
-		{"ConversionsOfHolders", "to what is held", func(e *Engine) { addConversion(e, held(e, "/b"), IntentShared) }},
-		{"ConversionsOfHolders", "two in each other's way", func(e *Engine) {
+		{"ConversionsHaveGrants", "unknown grant", func(e *Engine) { addConversion(e, held(e, "/b"), Exclusive).convertingToken = 1 }},
+		{"ConversionsHaveGrants", "to what is held", func(e *Engine) { addConversion(e, held(e, "/b"), IntentShared) }},
+		{"ConversionsHaveGrants", "two in each other's way", func(e *Engine) {
 			add(e, "/b", 3, Shared)
 			for g := range get(e, "/b").holders.all() {
 				addConversion(e, g, Exclusive)
@@ -191,13 +191,13 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LeasesWellFormed", "the hold of a key", func(e *Engine) { leased(e, 0).ttl = MaxKeyTTL }},
 		{"LeasesWellFormed", "a key that waits", func(e *Engine) { leased(e, 1).secretHash = [32]byte{} }},
 		{"LeasesWellFormed", "a key of two locks", func(e *Engine) { leased(e, 0).secretHash = [32]byte{} }},
-		{"LocksOfTheLiving", "an end without a hold", func(e *Engine) { leased(e, 0).ttl = 0 }},
+		{"RequestsHaveLiveSessions", "an end without a hold", func(e *Engine) { leased(e, 0).ttl = 0 }},
 		{"ReceiptsWellFormed", "no reason", func(e *Engine) { e.receiptStore.tryAddReceipt(testHash(9), "p", requestReceipt{}) }},
 		{"ReceiptsWellFormed", "one that is not found", func(e *Engine) { leased(e, 0); e.receiptStore.sequenceByHash[testHash(2)]-- }},
 		{"ReceiptsWellFormed", "one that is only indexed", func(e *Engine) { e.receiptStore.sequenceByHash[testHash(9)] = 1 }},
 		{"IndexesMatchTheState", "the secret of a lease", func(e *Engine) { leased(e, 0).secretHash[9]++ }},
-		{"UsersAreCharged", "a waiting lease too many", func(e *Engine) { leased(e, 1).usage.unclaimedLeases++ }},
-		{"UsersAreCharged", "a receipt too many", func(e *Engine) { leased(e, 1).usage.receiptCount++ }},
+		{"UsageMatchesState", "a waiting lease too many", func(e *Engine) { leased(e, 1).usage.unclaimedLeases++ }},
+		{"UsageMatchesState", "a receipt too many", func(e *Engine) { leased(e, 1).usage.receiptCount++ }},
 		{"NoIdleRecords", "a record of nothing", func(e *Engine) { e.createLock("/idle") }},
 		{"ValuesWellFormed", "an empty value", func(e *Engine) { get(e, "/v").value = &Value{Version: 1} }},
 		{"ValuesWellFormed", "a version to come", func(e *Engine) {
@@ -209,13 +209,13 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		},
 		{"ValuesCounted", "a total", func(e *Engine) { e.valueBytes++ }},
 		{"ValuesCounted", "more than is allowed", func(e *Engine) { e.limits.ValueBytes = 3 }},
-		{"LocksOfTheLiving", "grant with an unknown session", func(e *Engine) { held(e, "/b").session = 99 }},
-		{"LocksOfTheLiving", "a hold that ended before it began", func(e *Engine) {
+		{"RequestsHaveLiveSessions", "grant with an unknown session", func(e *Engine) { held(e, "/b").session = 99 }},
+		{"RequestsHaveLiveSessions", "a hold that ended before it began", func(e *Engine) {
 			g := held(e, "/b")
 			g.optionalExtras, g.grantedAt = &grantExtras{expiresAt: 1}, 2
 		}},
-		{"LocksOfTheLiving", "a waiter without an owner", func(e *Engine) { firstWaiter(get(e, "/c")).owner = 0 }},
-		{"LocksOfTheLiving", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
+		{"RequestsHaveLiveSessions", "a waiter without an owner", func(e *Engine) { firstWaiter(get(e, "/c")).owner = 0 }},
+		{"RequestsHaveLiveSessions", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
 		{"SessionIndexMatchesLocks", "a grant that the session does not know", func(e *Engine) { mutableSession(e, 3).grantCount++ }},
 		{"SessionIndexMatchesLocks", "a grant on a free lock", func(e *Engine) {
 			cow.Insert(&mutableSession(e, 3).index.pathsByToken, e.viewGeneration, 99, "/nowhere")
@@ -248,7 +248,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			mutableSession(e, 3).lastSequence = MaxSequence + 1
 		}},
 		{"OutcomesInOrder", "an outcome of nothing", func(e *Engine) { mutableSession(e, 2).waitOutcomes[0].Reason = 0 }},
-		{"NothingFromTheFuture", "a future wait outcome", func(e *Engine) {
+		{"NoFutureTimestamps", "a future wait outcome", func(e *Engine) {
 			waits := mutableSession(e, 2).waitOutcomes
 			waits[len(waits)-1].Position.Index = e.appliedIndex + 1
 		}},
@@ -256,19 +256,19 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"SessionsWellFormed", "more silence than TTL", func(e *Engine) { mutableSession(e, 2).unresponsiveFor = MaxTTL }},
 		{"SessionsWellFormed", "silence without jeopardy", func(e *Engine) { mutableSession(e, 3).unresponsiveFor = 1 }},
 		{"SessionsWellFormed", "no state", func(e *Engine) { mutableSession(e, 3).state = 9 }},
-		{"NothingFromTheFuture", "a grant", func(e *Engine) { held(e, "/b").grantedAt = MaxLogTime }},
-		{"NothingFromTheFuture", "a waiter", func(e *Engine) { firstWaiter(get(e, "/c")).queuedPosition.Index = 1 << 50 }},
-		{"NothingFromTheFuture", "a lock delay", func(e *Engine) { closed(e, func(c *lockDelay) { c.Token = 1 << 50 }) }},
-		{"NothingFromTheFuture", "an age", func(e *Engine) { mutableSession(e, 3).victimAges = []victimAge{{1, e.lastOwnerAge + 1}} }},
-		{"NothingFromTheFuture", "a session", func(e *Engine) { mutableSession(e, 3).openedPosition.Index = 1 << 50 }},
+		{"NoFutureTimestamps", "a grant", func(e *Engine) { held(e, "/b").grantedAt = MaxLogTime }},
+		{"NoFutureTimestamps", "a waiter", func(e *Engine) { firstWaiter(get(e, "/c")).queuedPosition.Index = 1 << 50 }},
+		{"NoFutureTimestamps", "a lock delay", func(e *Engine) { closed(e, func(c *lockDelay) { c.Token = 1 << 50 }) }},
+		{"NoFutureTimestamps", "an age", func(e *Engine) { mutableSession(e, 3).victimAges = []victimAge{{1, e.lastOwnerAge + 1}} }},
+		{"NoFutureTimestamps", "a session", func(e *Engine) { mutableSession(e, 3).openedPosition.Index = 1 << 50 }},
 		{"WithinLimits", "requests", func(e *Engine) { e.limits.RequestsPerLock = 1 }},
 		{"WithinLimits", "holdings", func(e *Engine) { e.limits.LocksPerSession = 0 }},
 		{"WithinLimits", "waits", func(e *Engine) { e.limits.WaitsPerSession = 0 }},
 		{"WithinLimits", "ages", func(e *Engine) { mutableSession(e, 3).victimAges = slices.Repeat([]victimAge{{1, 1}}, MaxVictimAges+1) }},
 		{"WithinLimits", "a label", func(e *Engine) { mutableSession(e, 3).client.Label = strings.Repeat("l", MaxLabelBytes+1) }},
 		{"WithinLimits", "locks", func(e *Engine) { e.limits.Locks = 1 }},
-		{"LeadershipNotFromTheFuture", "a leadership that began later", func(e *Engine) { e.leadership.StartedAt = MaxLogTime }},
-		{"LeadershipNotFromTheFuture", "a leadership of a later term", func(e *Engine) { e.leadership.Term = 9 }},
+		{"NoFutureLeadership", "a leadership that began later", func(e *Engine) { e.leadership.StartedAt = MaxLogTime }},
+		{"NoFutureLeadership", "a leadership of a later term", func(e *Engine) { e.leadership.Term = 9 }},
 		{"IndexesMatchTheState", "the number of used locks", func(e *Engine) { e.usedLockCount++ }},
 		{"IndexesMatchTheState", "a total", func(e *Engine) { e.grantCount++ }},
 		{"ModesCounted", "mode without a holder", func(e *Engine) { get(e, "/b").heldModes.Add(Shared) }},
@@ -285,13 +285,13 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			e.deadlockDetector.deferChecksFrom(pendingDeadlockCheck{"p", EnclosingOwner{3, 99}}, 1)
 		}},
 		{"IndexesMatchTheState", "a secret", func(e *Engine) { mutableSession(e, 3).secretHash[9]++ }},
-		{"UsersAreCharged", "a session of another user", func(e *Engine) { mutableSession(e, 3).usage = new(principalUsage) }},
-		{"UsersAreCharged", "something that is gone", func(e *Engine) {
+		{"UsageMatchesState", "a session of another user", func(e *Engine) { mutableSession(e, 3).usage = new(principalUsage) }},
+		{"UsageMatchesState", "something that is gone", func(e *Engine) {
 			cow.Insert(&e.orphanCreators, e.viewGeneration, OrphanedResource{"/v", OrphanedRules, 0}, "p")
 		}},
-		{"UsersAreCharged", "more than there is", func(e *Engine) { e.chargeUsage(e.byPrincipal["p"], 1, 0) }},
-		{"UsersAreCharged", "memory without an owner", func(e *Engine) { e.chargeUsage(nil, 0, 1) }},
-		{"UsersAreCharged", "a principal without anything", func(e *Engine) { e.ensureUsage("idle") }},
+		{"UsageMatchesState", "more than there is", func(e *Engine) { e.chargeUsage(e.byPrincipal["p"], 1, 0) }},
+		{"UsageMatchesState", "memory without an owner", func(e *Engine) { e.chargeUsage(nil, 0, 1) }},
+		{"UsageMatchesState", "a principal without anything", func(e *Engine) { e.ensureUsage("idle") }},
 		{"RecordsWellFormed", "a limiter that never expires", func(e *Engine) { e.recordStore.setExpiry(keyed(e, limiterKey), 0) }},
 		{"RecordsWellFormed", "a rate of zero", func(e *Engine) { keyed(e, limiterKey).bucket.Rate = 0 }},
 		{"RecordsWellFormed", "a floor that is no time", func(e *Engine) { keyed(e, RecordKey{Kind: RecordFloor, Path: "/b"}).runFloor = "x" }},
@@ -300,7 +300,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"ReceiptsWellFormed", "a future rate limit receipt", func(e *Engine) {
 			e.rateLimiter.storeRateReceipt(rateReceipt{createdAt: MaxLogTime})
 		}},
-		{"UsersAreCharged", "another principal's waiter", func(e *Engine) { keyed(e, limiterKey).waiters[0].principal = "q" }},
+		{"UsageMatchesState", "another principal's waiter", func(e *Engine) { keyed(e, limiterKey).waiters[0].principal = "q" }},
 		{"RoutesWellFormed", "a drain in an unconfirmed cluster", func(e *Engine) {
 			e.requireRoutes(&RequireRoutes{"f", "c"})
 			e.storeDrain(ActiveDrain{Range: parseRange("/a"), TargetCluster: "c", DrainNumber: 1})

@@ -135,7 +135,7 @@ HoldersCompatible ==
 TokensStrictlyIncrease ==
     \A i \in Grants : \A j \in Grants : i < j => made[i].token < made[j].token
 
-FloorsCoverTheIncompatible ==
+FloorsCoverConflictingGrants ==
     \A j \in Grants :
         /\ made[j].floor < made[j].token
         /\ \A i \in 1..j - 1 :

@@ -471,14 +471,14 @@ TokensStrictlyIncrease ==
 
 \* A floor is below the token of its grant, and no incompatible grant was made between the
 \* two.
-FloorsCoverTheIncompatible ==
+FloorsCoverConflictingGrants ==
     \A g \in book.grants :
         /\ g.floor < g.token
         /\ \A p \in g.places : \A m \in (Modes \ With(p.mode)) \cup {"made"} :
                book.past[p.lock][m] < g.token => book.past[p.lock][m] <= g.floor
 
 \* An owner has at most one grant on a lock, and waits for it at most once.
-OwnersHoldOnce ==
+OneGrantPerOwner ==
     /\ \A g \in book.grants : \A h \in book.grants : (g # h /\ SameOwner(g, h)) => g.lock # h.lock
     /\ \A v \in book.waiters : \A w \in book.waiters : (v # w /\ SameOwner(v, w)) => v.lock # w.lock
 
@@ -489,11 +489,11 @@ NoOvertaking ==
         (w.asked < g.asked /\ w.key < g.key /\ w.convert = 0 /\ ~g.inside /\ ~SameOwner(g, w)) => GetOn(w, g)
 
 \* No waiting request is grantable.
-NoWaiterForgotten == Grantable(book) = {}
+NoGrantableWaiter == Grantable(book) = {}
 
 \* An owner that waits for a conversion holds the grant to convert, and no two holders of a
 \* lock wait for each other.
-ConversionsOfHolders ==
+ConversionsHaveGrants ==
     /\ \A w \in book.waiters : w.convert # 0 => \E g \in Held(book, w) : g.token = w.convert
     /\ \A v \in book.waiters : \A w \in book.waiters :
         (v # w /\ v.convert # 0 /\ w.convert # 0 /\ v.lock = w.lock) =>
@@ -501,7 +501,7 @@ ConversionsOfHolders ==
 
 \* Every grant and every waiter belongs to a session that is not gone, except grants that
 \* outlive their sessions.
-LocksOfTheLiving ==
+RequestsHaveLiveSessions ==
     /\ \A g \in book.grants : IF g.session = Nobody THEN g.terms.stays ELSE session[g.session] # "gone"
     /\ \A w \in book.waiters : session[w.session] # "gone"
 
@@ -512,6 +512,6 @@ NothingEndsEarly == "ended early" \notin book.broken
 DelaysAreKept == "left open" \notin book.broken
 
 \* Tokens in lock records never exceed the counter.
-NothingFromTheFuture == \A l \in Locks : \A m \in Modes \cup {"made"} : book.past[l][m] <= book.token
+NoFutureTimestamps == \A l \in Locks : \A m \in Modes \cup {"made"} : book.past[l][m] <= book.token
 
 =============================================================================

@@ -485,7 +485,7 @@ TokensStrictlyIncrease ==
 Floor(c, p) ==
     IF Mutant = "floorWithoutTheRoute" THEN issued[c][p] ELSE Highest({issued[c][p], table[c].routes[p].number})
 
-FloorsCoverTheIncompatible ==
+FloorsCoverConflictingGrants ==
     \A p \in Path : \A c \in Owners(p) : \A x \in Cluster : issued[x][p] <= Floor(c, p)
 
 \* A path keeps its value unless its Keeper is restored.

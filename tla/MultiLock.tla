@@ -186,7 +186,7 @@ HoldersCompatible ==
 \* A waiting request holds none of its locks.
 AllOrNothing == \A w \in waiting : \A h \in holdings : h.owner = w.owner => \A x \in w.needs : x.lock # h.lock
 
-NoWaiterForgotten == Grantable(holdings, waiting) = {}
+NoGrantableWaiter == Grantable(holdings, waiting) = {}
 
 \* Every deadlock is detected: no owner waits forever, whatever the others do.
 NoDeadlock == ~AnyDeadlocked(holdings, waiting)

@@ -11,8 +11,8 @@ export const base = 'LockEngine';
 // own lists the steps that LockTrace adds to LockEngine.
 export const own = ['LeaseWaits', 'LeaseClaimed', 'LeaseExtended', 'LeaseReleased', 'LeaseAbandoned', 'KeyHeld'];
 export const invariants = [
-  'HoldersCompatible', 'TokensStrictlyIncrease', 'FloorsCoverTheIncompatible', 'OwnersHoldOnce', 'NoOvertaking',
-  'NoWaiterForgotten', 'ConversionsOfHolders', 'LocksOfTheLiving', 'NothingToTheDead', 'NothingEndsEarly', 'DelaysAreKept',
+  'HoldersCompatible', 'TokensStrictlyIncrease', 'FloorsCoverConflictingGrants', 'OneGrantPerOwner', 'NoOvertaking',
+  'NoGrantableWaiter', 'ConversionsHaveGrants', 'RequestsHaveLiveSessions', 'NothingToTheDead', 'NothingEndsEarly', 'DelaysAreKept',
 ];
 
 const modes = {
