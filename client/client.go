@@ -36,7 +36,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	}
 	home := newCluster(cfg, deps)
 	c := &Client{home: home, router: &router{home: home, firstTableCh: make(chan struct{})}}
-	c.apiHandle = clientapi.NewHandle(internalAPI{target: c, cluster: home})
+	c.apiHandle = clientapi.NewInternalAPIHandle(internalAPI{target: c, cluster: home})
 	c.router.attachCluster(home)
 	home.start()
 	if cfg.BackgroundConnect {
@@ -123,7 +123,7 @@ func (c *Client) Federated() bool { return c.home.isFederated.Load() }
 // It returns [ErrUnavailable] if the owner does not respond in time or the path currently has no
 // owner ([ReasonMoving]).
 func (c *Client) ClusterFor(ctx context.Context, path string) (*Cluster, error) {
-	if !c.router.isActive() {
+	if !c.router.needsRouting() {
 		return c.home, nil
 	}
 	var owner *Cluster
@@ -140,7 +140,7 @@ func (c *Client) ClusterFor(ctx context.Context, path string) (*Cluster, error) 
 // checkOwnsPath fetches the cluster's routing table and returns an error if the cluster would reject a
 // read of path.
 func (c *Cluster) checkOwnsPath(ctx context.Context, path string) error {
-	table, err := c.readTable(ctx)
+	table, err := c.fetchRouteTable(ctx)
 	switch {
 	case err != nil || table.ServesPath(path):
 		return err
@@ -161,15 +161,15 @@ func (c *Cluster) checkOwnsPath(ctx context.Context, path string) error {
 // The list comes from the first cluster to respond. If none responds, Clusters returns [ErrUnavailable].
 func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 	r := c.router
-	if !r.isActive() {
+	if !r.needsRouting() {
 		return []*Cluster{c.home}, nil
 	}
 	known, err := r.getOrDialClusters(r.clusters().Names())
 	if err != nil {
 		return nil, withOp("list clusters", "", err)
 	}
-	first, errs := r.raceClusters(ctx, known, func(ctx context.Context, i int) error {
-		table, err := known[i].readTable(ctx)
+	first, errs := r.tryClustersInParallel(ctx, known, func(ctx context.Context, i int) error {
+		table, err := known[i].fetchRouteTable(ctx)
 		if table == nil {
 			return err
 		}
@@ -186,10 +186,10 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 	return all, withOp("list clusters", "", err)
 }
 
-// raceClusters calls try on all clusters concurrently. When a call succeeds, it cancels the rest and returns
+// tryClustersInParallel calls try on all clusters concurrently. When a call succeeds, it cancels the rest and returns
 // its index. If all calls fail, it returns -1 and their errors, using errRerouted for clusters that
 // have left the federation.
-func (r *router) raceClusters(ctx context.Context, clusters []*Cluster, try func(ctx context.Context, i int) error) (first int,
+func (r *router) tryClustersInParallel(ctx context.Context, clusters []*Cluster, try func(ctx context.Context, i int) error) (first int,
 	errs []error,
 ) {
 	ctx, finish := context.WithCancel(ctx)

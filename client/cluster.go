@@ -32,16 +32,16 @@ type Cluster struct {
 	belongsToSameClient func(*Cluster) bool
 
 	health clusterHealth
-	// tableReloadSem serializes the router's reads of this cluster's table.
-	tableReloadSem chan struct{}
-	isFederated    atomic.Bool
+	// routeTableReloadSem serializes the router's reads of this cluster's table.
+	routeTableReloadSem chan struct{}
+	isFederated         atomic.Bool
 	// expectedFederation, if set, is the federation that nodes must belong to. This guards against a cluster
 	// that lost its table and would serve every path.
 	expectedFederation string
 
 	// isLoggingLongWait is set while logLongWait is running.
 	isLoggingLongWait atomic.Bool
-	pollLimiter       pollLimiter
+	rateLimitPollers  rateLimitPollers
 
 	cfg  Config
 	deps Deps
@@ -72,9 +72,9 @@ type Cluster struct {
 	mu sync.Mutex
 	// endpoints comes from the Config or the most recent call to Deps.LoadEndpoints.
 	endpoints []string
-	// tableAddresses holds the cluster's addresses from the routing table.
-	tableAddresses []string
-	name           string
+	// routeTableAddresses holds the cluster's addresses from the routing table.
+	routeTableAddresses []string
+	name                string
 	// clusterID is the first cluster ID reported by a node.
 	clusterID string
 	epoch     uint64
@@ -95,11 +95,11 @@ type Cluster struct {
 func newCluster(cfg Config, deps Deps) *Cluster {
 	c := &Cluster{
 		cfg: cfg, deps: deps, rng: &lockedRand{source: deps.Rand}, log: deps.Logger, name: cfg.Cluster, endpoints: cfg.Endpoints,
-		isStandalone: true, tableReloadSem: make(chan struct{}, 1), lastOwnerID: new(atomic.Uint64),
+		isStandalone: true, routeTableReloadSem: make(chan struct{}, 1), lastOwnerID: new(atomic.Uint64),
 	}
-	c.apiHandle = clientapi.NewHandle(internalAPI{target: c, cluster: c})
+	c.apiHandle = clientapi.NewInternalAPIHandle(internalAPI{target: c, cluster: c})
 	c.defaultSession.sem = make(chan struct{}, 1)
-	c.lastOwnerID.Store(uint64(firstAutomaticOwner) - 1)
+	c.lastOwnerID.Store(uint64(firstAutoOwnerID) - 1)
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}
@@ -369,8 +369,8 @@ func (c *Cluster) configuredClusters() []ConfiguredCluster {
 	return c.deps.LoadClusters()
 }
 
-// findConfigured returns the named cluster's configuration, or the zero value if there is none.
-func (c *Cluster) findConfigured(name string) ConfiguredCluster {
+// findConfiguredCluster returns the named cluster's configuration, or the zero value if there is none.
+func (c *Cluster) findConfiguredCluster(name string) ConfiguredCluster {
 	for _, cluster := range c.configuredClusters() {
 		if cluster.Name == name {
 			return cluster
@@ -398,10 +398,10 @@ func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, 
 	if name == c.Name() {
 		cfg.Endpoints = c.appendTableAddresses(slices.Clone(c.currentEndpoints()))
 	} else {
-		configured = c.findConfigured(name)
+		configured = c.findConfiguredCluster(name)
 		cfg.Endpoints = configured.Endpoints
 		cfg.OnlyEndpoints, cfg.PreferEndpoints = configured.OnlyEndpoints, false
-		deps.LoadEndpoints = func() []string { return c.findConfigured(name).Endpoints }
+		deps.LoadEndpoints = func() []string { return c.findConfiguredCluster(name).Endpoints }
 	}
 	if len(cfg.Endpoints) == 0 {
 		cfg.Endpoints = addresses
@@ -423,7 +423,7 @@ func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, 
 		deps.Observer = deps.Observer.ForCluster(name)
 	}
 	other := newCluster(cfg, deps)
-	other.tableAddresses = addresses
+	other.routeTableAddresses = addresses
 	return other, nil
 }
 
@@ -432,7 +432,7 @@ func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, 
 func (c *Cluster) appendTableAddresses(addresses []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, address := range c.tableAddresses {
+	for _, address := range c.routeTableAddresses {
 		if !c.cfg.OnlyEndpoints && !slices.Contains(addresses, address) {
 			addresses = append(addresses, address)
 		}

@@ -167,9 +167,9 @@ type Deps struct {
 	// dialLimiter is shared by all clients that Open returns.
 	dialLimiter *dialLimiter
 
-	// leakLogger receives warnings about dropped grants. Only Open sets it, because the timing of
+	// grantLeakLogger receives warnings about dropped grants. Only Open sets it, because the timing of
 	// garbage collection is not deterministic.
-	leakLogger *slog.Logger
+	grantLeakLogger *slog.Logger
 }
 
 func (d Deps) validate() error {

@@ -17,8 +17,8 @@ import (
 const (
 	// requestBufferBytes is the size of the request write buffer in bytes.
 	requestBufferBytes = 4 << 20
-	// smallBufferBytes is the write buffer size for heartbeats and watch requests.
-	smallBufferBytes = 256 << 10
+	// controlBufferBytes is the write buffer size for heartbeats and watch requests.
+	controlBufferBytes = 256 << 10
 )
 
 // conn is an established connection to a node. It is closed when any of its streams fails.
@@ -45,14 +45,14 @@ type conn struct {
 	// if it steps down.
 	isLeader        bool
 	heartbeats      *heartbeatStream
-	detector        failureDetector
+	failureDetector failureDetector
 	heartbeatWakeCh chan struct{}
 	// readLoopDoneCh is closed when readLoop has returned.
 	readLoopDoneCh chan struct{}
 
-	// isConfirmPending is set while a watch confirmation is pending.
-	isConfirmPending atomic.Bool
-	closeOnce        sync.Once
+	// awaitsWatchProgress is set while a watch confirmation is pending.
+	awaitsWatchProgress atomic.Bool
+	closeOnce           sync.Once
 }
 
 // frameStream is a stream with many writers and one reader.
@@ -87,7 +87,7 @@ func (c *conn) openStream(purpose transport.StreamPurpose) (*frameStream, error)
 	client := c.link.cluster
 	ctx, cancel := client.withTimeout(c.ctx, client.cfg.DialTimeout)
 	defer cancel()
-	ch, err := openFrameStream(ctx, c.transport, purpose, client.newHello(), smallBufferBytes)
+	ch, err := openFrameStream(ctx, c.transport, purpose, client.newHello(), controlBufferBytes)
 	if err == nil {
 		context.AfterFunc(c.ctx, func() { ch.close(context.Cause(c.ctx)) })
 	}
@@ -193,7 +193,7 @@ func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 		}
 		return err
 	}
-	c.welcome, c.detector.roundTrip = w, c.link.cluster.clock().Since(sentAt)
+	c.welcome, c.failureDetector.roundTrip = w, c.link.cluster.clock().Since(sentAt)
 	if !ignoreEpoch {
 		return c.link.cluster.applyWelcome(w)
 	}
@@ -221,7 +221,7 @@ func (c *conn) nodeID() string { return c.welcome.GetNode() }
 // markAliveLocked records that the node is alive.
 func (c *conn) markAliveLocked() {
 	c.lastFrameAt = c.link.cluster.clock().Now()
-	c.detector.recordFrame()
+	c.failureDetector.recordFrame()
 	c.unresponsiveSince = time.Time{}
 	c.hasResponded = true
 }
@@ -259,9 +259,9 @@ func (c *conn) readLoop() {
 	}
 }
 
-// observerNow returns the current time on the observer's clock, or 0 if there is no observer. Call it just
+// observerClockNow returns the current time on the observer's clock, or 0 if there is no observer. Call it just
 // before reading the client's clocks.
-func (c *Cluster) observerNow() time.Duration {
+func (c *Cluster) observerClockNow() time.Duration {
 	if c.deps.Observer == nil {
 		return 0
 	}
@@ -287,8 +287,8 @@ func (l *clusterLink) observeResponse(c *rpcCall, n *conn, f *lockstepv1.NodeFra
 	}
 }
 
-// observeAck reports an acknowledgment to the observer. sent is the send time on the observer's clock.
-func (s *Session) observeAck(kind clientapi.KeepAliveKind, sent time.Duration, behind bool) {
+// observeKeepAliveAck reports an acknowledgment to the observer. sent is the send time on the observer's clock.
+func (s *Session) observeKeepAliveAck(kind clientapi.KeepAliveKind, sent time.Duration, behind bool) {
 	if o := s.cluster.deps.Observer; o != nil {
 		o.OnKeepAliveAck(clientapi.KeepAliveAck{
 			Session: uint64(s.id), Kind: kind, SentAt: sent,

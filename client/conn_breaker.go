@@ -12,9 +12,9 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// maxProbeBackoffStep is the number of attempts after which the probe backoff stops growing, so that
+// maxProbeBackoffExp is the number of attempts after which the probe backoff stops growing, so that
 // recovery is detected quickly.
-const maxProbeBackoffStep = 5
+const maxProbeBackoffExp = 5
 
 // circuitBreaker is a link's circuit breaker. When requests stall, it sends a probe, and only opens
 // if the probe also stalls. The probe is retried like any other call, so application requests are

@@ -181,14 +181,14 @@ func (l *clusterLink) popPendingCall(n *conn, id uint64) *rpcCall {
 	return c
 }
 
-// errAwaitingState means that a response arrived but cannot be applied until the session state is fetched.
-var errAwaitingState = errors.New("the node responded but has not sent the session state yet")
+// errAwaitingSessionState means that a response arrived but cannot be applied until the session state is fetched.
+var errAwaitingSessionState = errors.New("the node responded but has not sent the session state yet")
 
 // dispatchResponse delivers a response to its handler, or sends the call again.
 func (l *clusterLink) dispatchResponse(c *rpcCall, n *conn, f *lockstepv1.NodeFrame) {
 	if responsePosition(f) != nil {
 		// The session is fetching its state, which will include this response.
-		l.scheduleRetry(c, nil, errAwaitingState, true /* uncertain */)
+		l.scheduleRetry(c, nil, errAwaitingSessionState, true /* uncertain */)
 		return
 	}
 	l.observeResponse(c, n, f)
@@ -197,20 +197,20 @@ func (l *clusterLink) dispatchResponse(c *rpcCall, n *conn, f *lockstepv1.NodeFr
 		l.closeBreaker()
 	}
 	if p == nil {
-		if l.markDone(c) {
+		if l.markCallDone(c) {
 			c.handler.onResponse(c, f, nil)
 		}
 		return
 	}
 	action, err := classifyProblem(p)
 	switch action {
-	case actionRetry, actionRebind:
+	case actionRetry, actionRebindSession:
 		l.scheduleRetry(c, p, err, false /* uncertain */)
 	case actionRetryUncertain:
 		testprobe.Reached(testprobe.ClientRetriedUnknownOutcome)
 		l.scheduleRetry(c, p, err, true /* uncertain */)
 	case actionFail:
-		if l.markDone(c) {
+		if l.markCallDone(c) {
 			c.handler.onResponse(c, nil, err)
 		}
 	case actionEndSession:
@@ -220,10 +220,10 @@ func (l *clusterLink) dispatchResponse(c *rpcCall, n *conn, f *lockstepv1.NodeFr
 		n.close(err)
 		l.scheduleRetry(c, p, err, false /* uncertain */)
 	}
-	if action == actionRebind && c.session != nil {
+	if action == actionRebindSession && c.session != nil {
 		l.rebindSession(c.session, n)
 	}
-	l.handleProblem(n, p)
+	l.handleNodeProblem(n, p)
 }
 
 func (l *clusterLink) scheduleRetry(c *rpcCall, p *lockstepv1.Problem, cause error, uncertain bool) {
@@ -236,7 +236,7 @@ func (l *clusterLink) scheduleRetry(c *rpcCall, p *lockstepv1.Problem, cause err
 	c.lastErr, c.hasResponse = cause, false
 	c.mayHaveExecuted = c.mayHaveExecuted || uncertain
 	c.retryAt = now.Add(max(l.cluster.backoffDelay(c.retryCount), time.Duration(p.GetRetryAfterNs())))
-	if _, probes := c.handler.(*breakerProbe); !probes || c.retryCount < maxProbeBackoffStep {
+	if _, probes := c.handler.(*breakerProbe); !probes || c.retryCount < maxProbeBackoffExp {
 		c.retryCount++
 	}
 	if l.failIfSessionEndedLocked(c) || l.rejectsAsClosedLocked(c) {
@@ -246,8 +246,8 @@ func (l *clusterLink) scheduleRetry(c *rpcCall, p *lockstepv1.Problem, cause err
 	l.scheduleFlushLocked(c.retryAt)
 }
 
-// markDone returns false if the call was already done.
-func (l *clusterLink) markDone(c *rpcCall) bool {
+// markCallDone returns false if the call was already done.
+func (l *clusterLink) markCallDone(c *rpcCall) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.done {

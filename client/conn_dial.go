@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// minSearchBackoff and maxSearchBackoff limit the delay between attempts to replace a working connection
+	// minNodeSearchBackoff and maxNodeSearchBackoff limit the delay between attempts to replace a working connection
 	// with a better one.
-	minSearchBackoff = 250 * time.Millisecond
-	maxSearchBackoff = 10 * time.Second
+	minNodeSearchBackoff = 250 * time.Millisecond
+	maxNodeSearchBackoff = 10 * time.Second
 )
 
 // dialRoundFailure is the result of a dial round in which every node failed.
@@ -64,7 +64,7 @@ func (e *dialRoundError) Unwrap() []error { return e.errs }
 
 func (e *dialRoundError) isPermanent() bool {
 	for _, err := range e.errs {
-		if !isPermanent(err) {
+		if !isPermanentError(err) {
 			return false
 		}
 	}
@@ -111,7 +111,7 @@ type nodeSearch struct {
 
 // hasRecoveredLocked reports whether the unresponsive node that triggered the search has since responded.
 func (s nodeSearch) hasRecoveredLocked(n *conn) bool {
-	return s.isUnresponsive && (n.lastFrameAt.After(s.lastFrameAt) || s.pingTimedOut && !n.detector.isPinging())
+	return s.isUnresponsive && (n.lastFrameAt.After(s.lastFrameAt) || s.pingTimedOut && !n.failureDetector.isPinging())
 }
 
 // followLeader tries to switch to the leader, unless n is already connected to it or the client
@@ -123,8 +123,8 @@ func (l *clusterLink) followLeader(n *conn, leader *lockstepv1.Member) {
 	l.startNodeSearch(n, nodeSearch{leaderAddr: leader.GetAddress()})
 }
 
-// handleProblem handles a problem that the node on n has reported.
-func (l *clusterLink) handleProblem(n *conn, p *lockstepv1.Problem) {
+// handleNodeProblem handles a problem that the node on n has reported.
+func (l *clusterLink) handleNodeProblem(n *conn, p *lockstepv1.Problem) {
 	if leader := p.GetLeader(); l.cluster.mayDial(leader.GetAddress()) && leader.GetNode() != n.nodeID() {
 		l.cluster.recordLeader(leader)
 		l.mu.Lock()
@@ -147,10 +147,10 @@ func (l *clusterLink) startNodeSearch(n *conn, g nodeSearch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.cluster.clock().Now()
-	if l.ctx.Err() != nil || l.isSearching || l.conn != n || now.Before(l.nextSearchAt) {
+	if l.ctx.Err() != nil || l.isNodeSearchRunning || l.conn != n || now.Before(l.nextNodeSearchAt) {
 		return
 	}
-	l.isSearching, g.lastFrameAt = true, n.lastFrameAt
+	l.isNodeSearchRunning, g.lastFrameAt = true, n.lastFrameAt
 	l.cluster.goroutines.Go(func() {
 		if g.cause != nil { // log outside mu, because the logger may block
 			l.cluster.log.Warn("looking for another node", "link", l.index, "reason", g.cause)
@@ -209,7 +209,7 @@ func (l *clusterLink) drainHeartbeats(n *conn) {
 	for began := mono.Now(); mono.Since(began) < drainTimeout; {
 		l.mu.Lock()
 		sent, isAwaiting := n.heartbeats.oldestUnacked()
-		isAwaiting = isAwaiting && !n.detector.isDead()
+		isAwaiting = isAwaiting && !n.failureDetector.isDead()
 		l.mu.Unlock()
 		if !isAwaiting || sent.After(began) {
 			return
@@ -230,37 +230,37 @@ func (l *clusterLink) runNodeSearch(n *conn, g nodeSearch) {
 	l.mu.Lock()
 	if better != nil && g.hasRecoveredLocked(n) {
 		testprobe.Reached(testprobe.ClientPresumedDeadNodeResponded)
-		n.detector.roundTrip = max(n.detector.roundTrip, pingTimeout)
+		n.failureDetector.roundTrip = max(n.failureDetector.roundTrip, pingTimeout)
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		better = nil
 	}
-	l.isSearching, l.leaderDialFailed = false, better == nil && g.leaderAddr != "" && l.conn == n
+	l.isNodeSearchRunning, l.leaderDialFailed = false, better == nil && g.leaderAddr != "" && l.conn == n
 	if l.conn != n || g.seeksNearerNode || g.hasRecoveredLocked(n) {
-		l.searchCount = 0 // a false alarm must not delay the response to a real failure
+		l.nodeSearchCount = 0 // a false alarm must not delay the response to a real failure
 	}
-	l.nextSearchAt = l.cluster.clock().Now().Add(minSearchBackoff/2 +
-		jitteredBackoff(l.searchCount, minSearchBackoff, maxSearchBackoff, l.cluster.rng.int64N))
-	l.searchCount++
+	l.nextNodeSearchAt = l.cluster.clock().Now().Add(minNodeSearchBackoff/2 +
+		jitteredBackoff(l.nodeSearchCount, minNodeSearchBackoff, maxNodeSearchBackoff, l.cluster.rng.int64N))
+	l.nodeSearchCount++
 	if n.ctx.Err() != nil {
-		l.nextSearchAt = time.Time{} // the next connection may need to follow a new leader immediately
+		l.nextNodeSearchAt = time.Time{} // the next connection may need to follow a new leader immediately
 	}
 	if better != nil {
-		l.searchCount = 0
+		l.nodeSearchCount = 0
 	}
 	l.mu.Unlock()
 	if better != nil {
-		l.offerConn(n, better)
+		l.offerBetterConn(n, better)
 	}
 }
 
-// renewBeforeCertExpiry replaces n before it expires, once the certificates have been renewed.
-func (l *clusterLink) renewBeforeCertExpiry(n *conn) {
-	for transport.AwaitRenewal(n.ctx, n.transport, l.cluster.deps.Clocks) {
+// redialBeforeCertExpiry replaces n before it expires, once the certificates have been renewed.
+func (l *clusterLink) redialBeforeCertExpiry(n *conn) {
+	for transport.AwaitConnRenewal(n.ctx, n.transport, l.cluster.deps.Clocks) {
 		next, err := l.openConn(n.ctx, n.address)
 		switch {
 		case err == nil && transport.CertExpiresLater(next.transport, n.transport):
 			l.drainHeartbeats(n)
-			l.offerConn(n, next)
+			l.offerBetterConn(n, next)
 		case err == nil:
 			next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		case n.ctx.Err() == nil:
@@ -269,8 +269,8 @@ func (l *clusterLink) renewBeforeCertExpiry(n *conn) {
 	}
 }
 
-// offerConn asks the link to switch from n to a better connection.
-func (l *clusterLink) offerConn(n, better *conn) {
+// offerBetterConn asks the link to switch from n to a better connection.
+func (l *clusterLink) offerBetterConn(n, better *conn) {
 	select {
 	case l.betterConnCh <- better:
 	case <-n.ctx.Done():

@@ -23,8 +23,8 @@ func (c *Cluster) newHello() *lockstepv1.Hello {
 // errUnconfirmedEpoch means that a node reports a different epoch, but no cluster is known to be serving in it.
 var errUnconfirmedEpoch = errors.New("no cluster is serving in the node's epoch yet")
 
-// errEmptyNode means that a node has no cluster ID, although the client has already seen one.
-var errEmptyNode = errors.New("has no cluster data because its disk is new or was wiped: see `lockstep status`")
+// errNodeHasNoData means that a node has no cluster ID, although the client has already seen one.
+var errNodeHasNoData = errors.New("has no cluster data because its disk is new or was wiped: see `lockstep status`")
 
 // applyWelcome validates a node's Welcome and records the cluster information in it. A newer epoch
 // expires all older sessions. A node with an older epoch has missed a restore and is rejected.
@@ -64,7 +64,7 @@ func (c *Cluster) applyWelcome(w *lockstepv1.Welcome) error {
 	}
 	if !restored && c.clusterID != "" && w.GetClusterId() == "" { // the node could go on to form a different cluster
 		defer c.mu.Unlock()
-		return fmt.Errorf("node %s %w", w.GetNode(), errEmptyNode)
+		return fmt.Errorf("node %s %w", w.GetNode(), errNodeHasNoData)
 	}
 	if restored {
 		c.clusterID = "" // a restored cluster has a new ID
@@ -126,10 +126,10 @@ func (c *Cluster) confirmEpoch() uint64 {
 // handleNewEpoch expires all sessions from earlier epochs.
 func (c *Cluster) handleNewEpoch(epoch uint64) {
 	c.log.Warn("cluster started a new epoch; all sessions have expired", "epoch", epoch)
-	c.expireEpochsBefore(epoch)
+	c.expireSessionsBeforeEpoch(epoch)
 }
 
-func (c *Cluster) expireEpochsBefore(epoch uint64) {
+func (c *Cluster) expireSessionsBeforeEpoch(epoch uint64) {
 	for _, l := range c.links {
 		for _, s := range l.sessionsBeforeEpoch(epoch) {
 			s.markEnded(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonNewEpoch})

@@ -68,7 +68,7 @@ type failureDetector struct {
 
 // tick advances the detector by one sweep and reports whether a ping is now due. last is the previous sweep's
 // mode, and isAwaiting is true if a prompt response is outstanding. maxIdle is 0 for no limit.
-func (d *failureDetector) tick(last sweepMode, isAwaiting bool, maxIdle time.Duration) (ping bool) {
+func (d *failureDetector) tick(last deadlineSweepMode, isAwaiting bool, maxIdle time.Duration) (ping bool) {
 	elapsed := last.interval()
 	if d.isPinging() {
 		d.pingAge += elapsed
@@ -87,7 +87,7 @@ func (d *failureDetector) tick(last sweepMode, isAwaiting bool, maxIdle time.Dur
 		return false
 	}
 	d.idleTime += elapsed
-	if isAwaiting && last == sweepBusy {
+	if isAwaiting && last == sweepModeBusy {
 		d.responseWaitTime += elapsed
 	}
 	responseLate := isAwaiting && d.idleTime >= pingDelay+2*d.responseLag
@@ -122,24 +122,24 @@ func (d *failureDetector) reset() {
 
 // tickFailureDetector advances n's failure detector. It reports whether the node is considered dead and returns
 // the next sweep mode.
-func (l *clusterLink) tickFailureDetector(n *conn, last sweepMode, maxIdle time.Duration) (dead bool, next sweepMode) {
+func (l *clusterLink) tickFailureDetector(n *conn, last deadlineSweepMode, maxIdle time.Duration) (dead bool, next deadlineSweepMode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n.heartbeats == nil {
-		return false, sweepIdle
+		return false, sweepModeIdle
 	}
 	_, awaitsHeartbeat := n.heartbeats.oldestUnacked()
 	isAwaiting := awaitsHeartbeat || n.awaitsResponseLocked()
-	if !isAwaiting && (len(n.pendingCalls) > 0 || n.isConfirmPending.Load()) { // only lease polls or watch confirmations are pending
+	if !isAwaiting && (len(n.pendingCalls) > 0 || n.awaitsWatchProgress.Load()) { // only lease polls or watch confirmations are pending
 		maxIdle = pingIntervalWhileQueued
 	}
-	if n.detector.tick(last, isAwaiting, maxIdle) {
+	if n.failureDetector.tick(last, isAwaiting, maxIdle) {
 		n.wakeHeartbeatsLocked()
 	}
-	if isAwaiting || n.detector.isPinging() {
-		return n.detector.isDead(), sweepBusy
+	if isAwaiting || n.failureDetector.isPinging() {
+		return n.failureDetector.isDead(), sweepModeBusy
 	}
-	return false, sweepIdle
+	return false, sweepModeIdle
 }
 
 // awaitsResponseLocked reports whether a prompt response is outstanding. AwaitLease is excluded
@@ -157,13 +157,13 @@ func (c *conn) awaitsResponseLocked() bool {
 func (c *conn) sendPing() error {
 	l := c.link
 	l.mu.Lock()
-	if c.detector.state != detectorPingDue {
+	if c.failureDetector.state != detectorPingDue {
 		l.mu.Unlock()
 		return nil
 	}
 	c.heartbeats.lastID++
 	id := c.heartbeats.lastID
-	c.detector.state, c.detector.pingID = detectorPingSent, id
+	c.failureDetector.state, c.failureDetector.pingID = detectorPingSent, id
 	l.mu.Unlock()
 	return c.sendHeartbeatFrame(id, nil)
 }
@@ -172,42 +172,42 @@ func (c *conn) sendPing() error {
 func (c *conn) handlePong(id uint64) bool {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
-	if c.detector.state != detectorPingSent || id != c.detector.pingID {
+	if c.failureDetector.state != detectorPingSent || id != c.failureDetector.pingID {
 		return false
 	}
 	testprobe.Reached(testprobe.ClientReceivedPong)
-	c.detector.recordFrame()
+	c.failureDetector.recordFrame()
 	return true
 }
 
-// sweepMode determines the interval until the next sweep.
-type sweepMode uint8
+// deadlineSweepMode determines the interval until the next sweep.
+type deadlineSweepMode uint8
 
 const (
-	// sweepIdle is used when no response is outstanding.
-	sweepIdle sweepMode = iota + 1
-	// sweepBusy is used while a response is outstanding.
-	sweepBusy
+	// sweepModeIdle is used when no response is outstanding.
+	sweepModeIdle deadlineSweepMode = iota + 1
+	// sweepModeBusy is used while a response is outstanding.
+	sweepModeBusy
 )
 
-func (m sweepMode) interval() time.Duration {
-	if m == sweepBusy {
+func (m deadlineSweepMode) interval() time.Duration {
+	if m == sweepModeBusy {
 		return busySweepInterval
 	}
-	return sweepInterval
+	return deadlineSweepInterval
 }
 
-// sweepLoop checks all deadlines periodically, which avoids a timer per request. It runs more often
+// deadlineSweepLoop checks all deadlines periodically, which avoids a timer per request. It runs more often
 // while a response is outstanding, to detect a dead node quickly.
-func (l *clusterLink) sweepLoop() {
-	mode := sweepIdle
+func (l *clusterLink) deadlineSweepLoop() {
+	mode := sweepModeIdle
 	timer := l.cluster.clock().NewTimer(mode.interval())
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.Chan():
 			mode = l.checkDeadlines(mode)
-			if mode == sweepIdle {
+			if mode == sweepModeIdle {
 				timer.Reset(nextSweepDelay(l.cluster.deps.Clocks.Wall()))
 			} else {
 				timer.Reset(mode.interval())
@@ -219,7 +219,7 @@ func (l *clusterLink) sweepLoop() {
 }
 
 // checkDeadlines runs one sweep. last is the mode that the previous sweep returned.
-func (l *clusterLink) checkDeadlines(last sweepMode) sweepMode {
+func (l *clusterLink) checkDeadlines(last deadlineSweepMode) deadlineSweepMode {
 	now := l.cluster.clock().Now()
 	l.mu.Lock()
 	var late []*rpcCall
@@ -248,7 +248,7 @@ func (l *clusterLink) checkDeadlines(last sweepMode) sweepMode {
 		l.nextLeaderCheckAt = now.Add(leaderCheckInterval)
 	}
 	sessions := slices.Collect(maps.Values(l.sessions))
-	isStalled := n == nil || n.detector.isDead() || awaitsLeader && l.breaker.stalledFor > 0
+	isStalled := n == nil || n.failureDetector.isDead() || awaitsLeader && l.breaker.stalledFor > 0
 	l.mu.Unlock()
 
 	if awaitsLeader && rejected == nil {
@@ -274,7 +274,7 @@ func (l *clusterLink) checkDeadlines(last sweepMode) sweepMode {
 		l.cluster.reportHealth(isStalled || unresponsive)
 	}
 	if n == nil {
-		return sweepIdle
+		return sweepModeIdle
 	}
 	if unresponsive {
 		testprobe.Reached(testprobe.ClientNodeUnresponsive)

@@ -19,12 +19,12 @@ func TestBusyNodeGetsLongerPingTimeouts(t *testing.T) {
 	// responseAfter returns the times at which the client pinged the node and declared it dead, or 0 if
 	// it never did.
 	responseAfter := func(d time.Duration) (pinged, died time.Duration) {
-		defer n.detector.recordFrame()
+		defer n.failureDetector.recordFrame()
 		for at := time.Duration(0); at < d; at += busySweepInterval {
-			if dead, _ := l.tickFailureDetector(n, sweepBusy, 0); dead && died == 0 {
+			if dead, _ := l.tickFailureDetector(n, sweepModeBusy, 0); dead && died == 0 {
 				died = at
 			}
-			if n.detector.isPinging() && pinged == 0 {
+			if n.failureDetector.isPinging() && pinged == 0 {
 				pinged = at
 			}
 		}
@@ -44,9 +44,9 @@ func TestBusyNodeGetsLongerPingTimeouts(t *testing.T) {
 	responseAfter(time.Minute)
 	clear(n.pendingCalls)
 	for range 4 * maxResponseLag / busySweepInterval {
-		l.tickFailureDetector(n, sweepBusy, 0)
+		l.tickFailureDetector(n, sweepModeBusy, 0)
 	}
-	assert.Zero(t, n.detector.responseLag)
+	assert.Zero(t, n.failureDetector.responseLag)
 }
 
 func TestSearchSkipsDialAfterNodeResponds(t *testing.T) {
@@ -61,7 +61,7 @@ func TestSearchSkipsDialAfterNodeResponds(t *testing.T) {
 		for range 10 {
 			l.runNodeSearch(n, nodeSearch{isUnresponsive: true, lastFrameAt: began})
 		}
-		assert.Equal(t, 1, l.searchCount, "false alarms do not add up")
+		assert.Equal(t, 1, l.nodeSearchCount, "false alarms do not add up")
 	})
 }
 
@@ -70,11 +70,11 @@ func TestPingSendFailureClosesConnection(t *testing.T) {
 		c := newFakeService(t, "n1").connect(t, "c")
 		sleep(time.Second)
 		l, n := markSearching(c)
-		full := transport.NewFrameWriter(io.Discard, smallBufferBytes)
+		full := transport.NewFrameWriter(io.Discard, controlBufferBytes)
 		full.Fail(transport.ErrQueueFull)
 		l.mu.Lock()
 		n.heartbeats.stream = &frameStream{writer: full}
-		n.detector.state = detectorPingDue
+		n.failureDetector.state = detectorPingDue
 		n.wakeHeartbeatsLocked()
 		l.mu.Unlock()
 		synctest.Wait()

@@ -27,7 +27,7 @@ type dialLimiter struct {
 }
 
 type dialQueue struct {
-	slots chan struct{}
+	dialSlots chan struct{}
 
 	// Guarded by dialLimiter.mu.
 
@@ -46,7 +46,7 @@ func (d *dialLimiter) runDial(ctx context.Context, clock clockwork.Clock, addres
 	q := d.refQueue(address)
 	defer d.unrefQueue(address, q)
 	select {
-	case q.slots <- struct{}{}:
+	case q.dialSlots <- struct{}{}:
 		began := clock.Now()
 		c, err := dial()
 		d.finishDial(ctx, q, clock.Since(began), err)
@@ -70,16 +70,16 @@ func (d *dialLimiter) finishDial(ctx context.Context, q *dialQueue, took time.Du
 	}
 	q.reservedSlots++ // this dial's slot
 	for ; q.reservedSlots > maxConcurrentDials-int(q.limit); q.reservedSlots-- {
-		<-q.slots
+		<-q.dialSlots
 	}
 }
 
 func newDialQueue() *dialQueue {
 	q := &dialQueue{
-		slots: make(chan struct{}, maxConcurrentDials), limit: initialDialLimit, reservedSlots: maxConcurrentDials - initialDialLimit,
+		dialSlots: make(chan struct{}, maxConcurrentDials), limit: initialDialLimit, reservedSlots: maxConcurrentDials - initialDialLimit,
 	}
 	for range q.reservedSlots {
-		q.slots <- struct{}{}
+		q.dialSlots <- struct{}{}
 	}
 	return q
 }

@@ -38,10 +38,10 @@ type clusterLink struct {
 	mu       sync.Mutex
 	conn     *conn
 	sessions map[SessionID]*Session
-	// openingSessions is the number of sessions that are being opened. It helps to spread sessions evenly.
-	openingSessions int
-	unsentCalls     []*rpcCall
-	closed          bool
+	// openingSessionCount is the number of sessions that are being opened. It helps to spread sessions evenly.
+	openingSessionCount int
+	unsentCalls         []*rpcCall
+	closed              bool
 	// lastConnErr is the last connection error while the link is disconnected.
 	lastConnErr error
 	// authErr is the authentication error, set once a majority of nodes have been rejecting the client
@@ -52,11 +52,11 @@ type clusterLink struct {
 	flushTimer   clockwork.Timer
 	hasConnected bool
 
-	isSearching       bool
-	leaderDialFailed  bool
-	searchCount       int
-	nextSearchAt      time.Time
-	nextLeaderCheckAt time.Time
+	isNodeSearchRunning bool
+	leaderDialFailed    bool
+	nodeSearchCount     int
+	nextNodeSearchAt    time.Time
+	nextLeaderCheckAt   time.Time
 	// nextRTTMeasureAt is when to next reevaluate the nearest node.
 	nextRTTMeasureAt time.Time
 
@@ -76,7 +76,7 @@ func newClusterLink(c *Cluster, index int) *clusterLink {
 
 func (l *clusterLink) start() {
 	l.cluster.goroutines.Go(l.connectLoop)
-	l.cluster.goroutines.Go(l.sweepLoop)
+	l.cluster.goroutines.Go(l.deadlineSweepLoop)
 }
 
 // connectLoop maintains a connection until the client is closed.
@@ -166,7 +166,7 @@ func (l *clusterLink) attachConn(c *conn) {
 	l.cluster.goroutines.Go(c.readLoop)
 	l.cluster.goroutines.Go(c.heartbeatLoop)
 	if !c.transport.Peer().ExpiresAt.IsZero() {
-		l.cluster.goroutines.Go(func() { l.renewBeforeCertExpiry(c) })
+		l.cluster.goroutines.Go(func() { l.redialBeforeCertExpiry(c) })
 	}
 	l.watchHub.attachConn(c)
 	l.followLeader(c, c.welcome.GetLeader())
@@ -261,7 +261,7 @@ func (l *clusterLink) trySendLocked(c *rpcCall) bool {
 		return false
 	}
 	if c.tracksSendTime && !c.wasSent {
-		c.observerSentAt, c.firstSentAt = l.cluster.observerNow(), l.cluster.readClocks()
+		c.observerSentAt, c.firstSentAt = l.cluster.observerClockNow(), l.cluster.readClocks()
 	}
 	n.lastWireID++
 	c.frame.Id = n.lastWireID
@@ -319,7 +319,7 @@ func (l *clusterLink) scheduleFlushLocked(t time.Time) {
 func (l *clusterLink) sessionCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.sessions) + l.openingSessions
+	return len(l.sessions) + l.openingSessionCount
 }
 
 func (l *clusterLink) sessionsBeforeEpoch(epoch uint64) []*Session {

@@ -202,7 +202,7 @@ func markSearching(c *clientProcess) (*clusterLink, *conn) {
 	l := c.home.links[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.isSearching = true
+	l.isNodeSearchRunning = true
 	return l, l.conn
 }
 

@@ -47,7 +47,7 @@ func (l *clusterLink) searchNearestIfDue(n *conn, now time.Time) {
 
 // connectNearest connects to the nearest node. current is the node now in use, if any.
 func (l *clusterLink) connectNearest(ctx context.Context, avoid, current string) (*conn, error) {
-	found, errs := l.measureNodes(ctx, avoid)
+	found, errs := l.measureNodeRTTs(ctx, avoid)
 	if len(found) == 0 {
 		return nil, &dialRoundError{errs: errs}
 	}
@@ -81,9 +81,9 @@ func pickNearestConn(found []nodeRTTResult, current string) *conn {
 	return best
 }
 
-// measureNodes measures all candidates concurrently, including any members discovered along the way.
+// measureNodeRTTs measures all candidates concurrently, including any members discovered along the way.
 // Once a node with a leader has responded, much slower nodes are abandoned.
-func (l *clusterLink) measureNodes(ctx context.Context, avoid string) (found []nodeRTTResult, errs []error) {
+func (l *clusterLink) measureNodeRTTs(ctx context.Context, avoid string) (found []nodeRTTResult, errs []error) {
 	ctx, cancel := l.cluster.withTimeout(ctx, 2*l.cluster.cfg.DialTimeout)
 	defer cancel()
 	results, dialled := make(chan nodeRTTResult), map[string]bool{}
@@ -92,7 +92,7 @@ func (l *clusterLink) measureNodes(ctx context.Context, avoid string) (found []n
 		for _, address := range l.cluster.dialCandidates(avoid) {
 			if !dialled[address] {
 				dialled[address] = true
-				go func() { results <- l.measureNode(ctx, address) }()
+				go func() { results <- l.measureNodeRTT(ctx, address) }()
 			}
 		}
 		if len(found)+len(errs) == len(dialled) {
@@ -114,17 +114,17 @@ func (l *clusterLink) measureNodes(ctx context.Context, avoid string) (found []n
 	}
 }
 
-// measureNode connects to a node and pings it.
-func (l *clusterLink) measureNode(ctx context.Context, address string) nodeRTTResult {
+// measureNodeRTT connects to a node and pings it.
+func (l *clusterLink) measureNodeRTT(ctx context.Context, address string) nodeRTTResult {
 	n, err := l.openConn(ctx, address)
 	if err != nil {
 		return nodeRTTResult{dialResult: dialResult{err: err}}
 	}
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
-	shortest := n.detector.roundTrip
+	shortest := n.failureDetector.roundTrip
 	for i := 0; i < rttSampleCount && err == nil; i++ {
 		sent := l.cluster.clock().Now()
-		err = n.pingUnattached()
+		err = n.pingBeforeAttach()
 		shortest = min(shortest, l.cluster.clock().Since(sent))
 	}
 	if !stop() {
@@ -137,8 +137,8 @@ func (l *clusterLink) measureNode(ctx context.Context, address string) nodeRTTRe
 	return nodeRTTResult{dialResult{conn: n}, shortest}
 }
 
-// pingUnattached pings over a connection that is not yet attached to a link.
-func (c *conn) pingUnattached() error {
+// pingBeforeAttach pings over a connection that is not yet attached to a link.
+func (c *conn) pingBeforeAttach() error {
 	c.lastWireID++
 	ping := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{}}
 	if err := c.requestStream.writer.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: c.lastWireID, Body: ping}); err != nil {

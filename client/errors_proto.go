@@ -40,8 +40,8 @@ const (
 	actionRetry problemAction = iota + 1
 	// actionRetryUncertain is like actionRetry, but the request may have been executed.
 	actionRetryUncertain
-	// actionRebind binds the session to the connection again and then resends the request.
-	actionRebind
+	// actionRebindSession binds the session to the connection again and then resends the request.
+	actionRebindSession
 	// actionFail returns the error to the caller.
 	actionFail
 	// actionEndSession ends the session because it belongs to an earlier epoch.
@@ -61,7 +61,7 @@ func classifyProblem(p *lockstepv1.Problem) (problemAction, error) {
 	case lockstepv1.Code_CODE_UNKNOWN_OUTCOME:
 		return actionRetryUncertain, cause
 	case lockstepv1.Code_CODE_NOT_BOUND:
-		return actionRebind, cause
+		return actionRebindSession, cause
 	case lockstepv1.Code_CODE_INVALID:
 		return fail(ErrInvalid, "")
 	case lockstepv1.Code_CODE_WRONG_CLUSTER:
@@ -86,8 +86,8 @@ func classifyProblem(p *lockstepv1.Problem) (problemAction, error) {
 	return actionRetryUncertain, cause
 }
 
-// isPermanent reports whether retrying on the same node would fail again.
-func isPermanent(err error) bool {
+// isPermanentError reports whether retrying on the same node would fail again.
+func isPermanentError(err error) bool {
 	return errors.Is(err, ErrNotPermitted) || errors.Is(err, ErrInvalid)
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 // apiHandle is an alias so that embedding it adds no exported field.
-type apiHandle[API any] = clientapi.Handle[API]
+type apiHandle[API any] = clientapi.InternalAPIHandle[API]
 
 // internalAPI is exposed to other packages through clientapi.Of. The op and path arguments of its methods
 // appear in error messages.
@@ -57,21 +57,21 @@ func (a internalAPI) Host() string { return a.cluster.cfg.Host }
 func (a internalAPI) Now() time.Time { return a.cluster.deps.Clocks.Wall() }
 
 func (a internalAPI) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo {
-	return a.cluster.origin().toReadInfo(m)
+	return a.cluster.logID().toReadInfo(m)
 }
 
-func (a internalAPI) LockInfo(m *lockstepv1.Lock) LockInfo { return a.cluster.origin().toLockInfo(m) }
+func (a internalAPI) LockInfo(m *lockstepv1.Lock) LockInfo { return a.cluster.logID().toLockInfo(m) }
 
 func (a internalAPI) SessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
-	return a.cluster.origin().toSessionInfo(m)
+	return a.cluster.logID().toSessionInfo(m)
 }
 
 // FederatedClusterName returns the cluster's name, or "" if the cluster is not in a federation.
-func (a internalAPI) FederatedClusterName() string { return a.cluster.origin().Cluster }
+func (a internalAPI) FederatedClusterName() string { return a.cluster.logID().Cluster }
 
-func (a internalAPI) SetGrantOrigin(g *GrantInfo) { a.cluster.origin().tagGrant(g) }
+func (a internalAPI) SetGrantOrigin(g *GrantInfo) { a.cluster.logID().tagGrant(g) }
 
-func (a internalAPI) SetWaiterOrigin(w *WaiterInfo) { a.cluster.origin().tagWaiter(w) }
+func (a internalAPI) SetWaiterOrigin(w *WaiterInfo) { a.cluster.logID().tagWaiter(w) }
 
 func (a internalAPI) Clock() clockwork.Clock { return a.cluster.clock() }
 
@@ -84,7 +84,7 @@ func (internalAPI) CheckString(op, name, s string) error {
 
 // Acquire acquires a lock in the default session.
 func (a internalAPI) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
-	return acquireAtOwner(ctx, a.target, path, opts)
+	return routeAcquire(ctx, a.target, path, opts)
 }
 
 // WithWaitLimitOf returns an option with the same wait limit as g's lock.
@@ -98,8 +98,8 @@ func (internalAPI) WithWaitLimitOf(g *Grant) LockOption {
 func (internalAPI) EndOnJeopardy(g *Grant) {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	g.record.endsOnJeopardy = true
-	g.record.contextLocked(g.session.cluster.readClocks())
+	g.grantRecord.endsOnJeopardy = true
+	g.grantRecord.contextLocked(g.session.cluster.readClocks())
 }
 
 // SurviveJeopardy allows a grant in the default session to recover from jeopardy. The caller must
@@ -107,7 +107,7 @@ func (internalAPI) EndOnJeopardy(g *Grant) {
 func (internalAPI) SurviveJeopardy(g *Grant) {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	g.record.endsOnJeopardy = false
+	g.grantRecord.endsOnJeopardy = false
 }
 
 // LossError returns an error if the grant was lost or released, and nil if it is valid or in jeopardy.
@@ -127,7 +127,7 @@ func (a internalAPI) ClearValue(ctx context.Context, path string) (err error) {
 	if a.session != nil {
 		_, err = a.session.SetValue(ctx, path, nil)
 	} else {
-		_, err = setValueAtOwner(ctx, a.target, path, nil /* data */, nil /* opts */)
+		_, err = routeSetValue(ctx, a.target, path, nil /* data */, nil /* opts */)
 	}
 	return err
 }
@@ -149,7 +149,7 @@ func (a internalAPI) Read(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, error) {
 	options := newReadOptions(opts)
-	return routeRead(ctx, a.cluster, op, path, options, build(options.readParams()), unchangedFrame)
+	return routeRead(ctx, a.cluster, op, path, options, build(options.readParams()), identityFrame)
 }
 
 // ReadWithoutReroute is like Read, but does not retry if the path is moving between clusters.
@@ -158,15 +158,15 @@ func (a internalAPI) ReadWithoutReroute(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, error) {
 	options := newReadOptions(opts)
-	return readFromCluster(ctx, a.cluster, op, path, options, build(options.readParams()), unchangedFrame)
+	return readFromCluster(ctx, a.cluster, op, path, options, build(options.readParams()), identityFrame)
 }
 
-// ReadAtOwner sends a read to the owner of its path, and also returns that cluster.
-func (a internalAPI) ReadAtOwner(
+// ReadRouted sends a read to the owner of its path, and also returns that cluster.
+func (a internalAPI) ReadRouted(
 	ctx context.Context, op, path string, opts []ReadOption, build clientapi.ReadRequestBuilder,
 ) (*lockstepv1.NodeFrame, *Cluster, error) {
 	options := newReadOptions(opts)
-	return readAtOwner(ctx, a.target, op, path, options, build(options.readParams()), unchangedFrame)
+	return routeReadWithCluster(ctx, a.target, op, path, options, build(options.readParams()), identityFrame)
 }
 
 // ReadAcrossClusters calls fetch concurrently for every cluster that owns paths under prefix. It retries until the
@@ -190,7 +190,7 @@ func (a internalAPI) Send(ctx context.Context, op string, changes bool, frame *l
 	q := newUnaryCall(op, "")
 	q.isWrite = changes
 	q.frame.Body = frame.GetBody()
-	response, err := invoke(ctx, a.cluster.links[0], q, unchangedFrame)
+	response, err := invokeUnary(ctx, a.cluster.links[0], q, identityFrame)
 	// A rejected retry does not show what happened to an attempt whose response was lost.
 	if e, failed := errors.AsType[*Error](err); failed && changes && q.link != nil && q.isOutcomeUnknown() &&
 		!errors.Is(e, ErrOutcomeUnknown) {
@@ -205,28 +205,28 @@ func (a internalAPI) Write(
 	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 ) (*lockstepv1.NodeFrame, error) {
 	a.target = a.cluster
-	return a.WriteAtOwner(ctx, op, path, withdraw, build)
+	return a.WriteRouted(ctx, op, path, withdraw, build)
 }
 
-func (a internalAPI) WriteAtOwner(
+func (a internalAPI) WriteRouted(
 	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 ) (response *lockstepv1.NodeFrame, err error) {
 	write := func(s *Session) (err error) {
 		r := s.newRequest(op, path, nil)
 		r.withdrawOnCancel = withdraw
 		r.frame.Body = build(&r.header).GetBody()
-		response, err = invokeWrite(ctx, r, unchangedFrame)
+		response, err = invokeWrite(ctx, r, identityFrame)
 		return err
 	}
 	if a.session != nil {
 		err = write(a.session)
 	} else {
-		err = writeAtOwner(ctx, a.target, op, path, write)
+		err = routeWrite(ctx, a.target, op, path, write)
 	}
 	return response, err
 }
 
-func unchangedFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
+func identityFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
 
 // Status implements admin.Client.Status.
 func (a internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error) {
@@ -236,7 +236,7 @@ func (a internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.S
 		return routeRead(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
 	}
 	n, err := c.links[0].openWithRetry(ctx, endpoint, false /* ignoreEpoch */)
-	if errors.Is(err, errUnconfirmedEpoch) || errors.Is(err, errEmptyNode) { // the status explains what the node is waiting for
+	if errors.Is(err, errUnconfirmedEpoch) || errors.Is(err, errNodeHasNoData) { // the status explains what the node is waiting for
 		n, err = c.links[0].openWithRetry(ctx, endpoint, true /* ignoreEpoch */)
 	}
 	if err != nil {
@@ -301,9 +301,9 @@ func (c cacheWatch) Next(ctx context.Context) (Event, *watchConfirmation, error)
 	return item.event, item.confirmation, item.err
 }
 
-// RequestConfirm asks the server to confirm that the watch is up to date, and returns a sequence number. Any
+// RequestProgress asks the server to confirm that the watch is up to date, and returns a sequence number. Any
 // confirmation with that number or higher was requested after this call started.
-func (c cacheWatch) RequestConfirm() uint64 { return c.watch.requestConfirm() }
+func (c cacheWatch) RequestProgress() uint64 { return c.watch.requestProgress() }
 
 func (c cacheWatch) Stop() { c.watch.stop() }
 
@@ -335,7 +335,7 @@ func (a internalAPI) Backup(ctx context.Context, w io.Writer) error {
 			case dst.written > 0, errors.Is(err, ErrNotPermitted): // other nodes would also deny it and log duplicate audit records
 				return withOp("backup", "", err)
 			}
-			errs, fatal = append(errs, err), fatal && isPermanent(err)
+			errs, fatal = append(errs, err), fatal && isPermanentError(err)
 		}
 		if fatal {
 			return withOp("backup", "", joinErrors(errs...))

@@ -53,6 +53,6 @@ func (a internalAPI) ProbeNode(ctx context.Context, name, address string) (*lock
 	if f.GetRoutes() == nil {
 		return n.welcome, nil, newUnexpectedError("get routes", "", f)
 	}
-	table, err := c.parseTable(f.GetRoutes().GetTable())
+	table, err := c.parseRouteTable(f.GetRoutes().GetTable())
 	return n.welcome, table, err
 }

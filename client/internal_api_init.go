@@ -18,7 +18,7 @@ func (a internalAPI) InitCluster(ctx context.Context) error {
 	var lastErr error
 	for n := 0; ; n++ {
 		err := attempts.sendRequest(ctx)
-		if err == nil || isPermanent(err) {
+		if err == nil || isPermanentError(err) {
 			return withOp(op, "", err)
 		}
 		if lastErr == nil || ctx.Err() == nil { // an interrupted attempt does not show what is missing
@@ -82,7 +82,7 @@ func (i *clusterInitializer) chooseTarget(endpoints []dialResult) (*conn, error)
 	var target *conn
 	var dialErr error
 	for _, e := range endpoints {
-		if isPermanent(e.err) {
+		if isPermanentError(e.err) {
 			return nil, e.err
 		}
 		if e.err != nil {

@@ -8,44 +8,44 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// maxPollers is the maximum number of calls without a wait limit that can poll the same rate limiters
+// maxRateLimitPollers is the maximum number of calls without a wait limit that can poll the same rate limiters
 // at a time. Any more would overflow the server's queue and exhaust the request quota.
-const maxPollers = 1000
+const maxRateLimitPollers = 1000
 
-// pollLimiter limits concurrent polling of each set of rate limiters to maxPollers calls. Additional calls
+// rateLimitPollers limits concurrent polling of each set of rate limiters to maxRateLimitPollers calls. Additional calls
 // wait in the client, in arrival order.
-type pollLimiter struct {
+type rateLimitPollers struct {
 	mu          sync.Mutex
 	groupsByKey map[string]*pollerGroup
 }
 
 type pollerGroup struct {
-	slots    chan struct{}
-	refCount int
+	pollSlots chan struct{}
+	refCount  int
 }
 
 // acquireSlot waits until a call may poll, or until ctx is done. The caller must call leave in both cases.
-func (p *pollLimiter) acquireSlot(ctx context.Context, limits []*lockstepv1.RateLimit) (leave func(), admitted bool) {
+func (p *rateLimitPollers) acquireSlot(ctx context.Context, limits []*lockstepv1.RateLimit) (leave func(), admitted bool) {
 	var name []byte
 	for _, l := range limits {
 		name = fmt.Appendf(name, "%q%q%d", l.GetPath(), l.GetKey(), l.GetPeriodNs())
 	}
 	g := p.adjustRefCount(string(name), 1)
 	select {
-	case g.slots <- struct{}{}:
+	case g.pollSlots <- struct{}{}:
 		admitted = true
 	case <-ctx.Done():
 	}
 	return func() {
 		if admitted {
-			<-g.slots
+			<-g.pollSlots
 		}
 		p.adjustRefCount(string(name), -1)
 	}, admitted
 }
 
 // adjustRefCount adjusts a group's reference count, deleting the group when it reaches zero.
-func (p *pollLimiter) adjustRefCount(name string, delta int) *pollerGroup {
+func (p *rateLimitPollers) adjustRefCount(name string, delta int) *pollerGroup {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.groupsByKey == nil {
@@ -53,7 +53,7 @@ func (p *pollLimiter) adjustRefCount(name string, delta int) *pollerGroup {
 	}
 	g := p.groupsByKey[name]
 	if g == nil {
-		g = &pollerGroup{slots: make(chan struct{}, maxPollers)}
+		g = &pollerGroup{pollSlots: make(chan struct{}, maxRateLimitPollers)}
 		p.groupsByKey[name] = g
 	}
 	g.refCount += delta

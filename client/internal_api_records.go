@@ -16,15 +16,15 @@ const opRateLimit = "rate limit"
 // NewNonce returns a random ID that makes a request idempotent.
 func (a internalAPI) NewNonce() string { return a.cluster.newLeaseSecret() }
 
-// SendToOwner sends an idempotent write to the cluster that owns its path.
-func (a internalAPI) SendToOwner(
+// SendRouted sends an idempotent write to the cluster that owns its path.
+func (a internalAPI) SendRouted(
 	ctx context.Context, op, path string, frame *lockstepv1.ClientFrame,
 ) (response *lockstepv1.NodeFrame, err error) {
 	request := routedRequest{op: op, path: path, pinWhileOutcomeUnknown: true}
 	err = routeRequest(ctx, a.target, request, func(ctx context.Context, c *Cluster, _ time.Duration) (err error) {
 		q := newUnaryCall(op, path)
 		q.frame.Body, q.isWrite = frame.GetBody(), true
-		response, err = invoke(ctx, c.links[0], q, unchangedFrame)
+		response, err = invokeUnary(ctx, c.links[0], q, identityFrame)
 		return err
 	})
 	return response, err
@@ -50,7 +50,7 @@ func (a internalAPI) ListRuns(ctx context.Context, prefix string, opts []ReadOpt
 		l, err := readFromCluster(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetRunList)
 		return listPage[*lockstepv1.Run]{items: l.GetRuns(), readInfo: l.GetReadInfo(), hasMore: l.GetMore()}, err
 	}
-	return listByPath(ctx, source, func(_ logOrigin, run *lockstepv1.Run) *lockstepv1.Run { return run }, fetch)
+	return listByPath(ctx, source, func(_ logID, run *lockstepv1.Run) *lockstepv1.Run { return run }, fetch)
 }
 
 // TakePermits requests permits from one or more rate limiters, and blocks until the request is allowed
@@ -58,12 +58,12 @@ func (a internalAPI) ListRuns(ctx context.Context, prefix string, opts []ReadOpt
 func (a internalAPI) TakePermits(
 	ctx context.Context, limits []*lockstepv1.RateLimit, wait time.Duration,
 ) (decision *lockstepv1.RateDecision, err error) {
-	r := permitRequest{path: limits[0].GetPath(), id: a.NewNonce(), limits: limits}
+	r := rateLimitRequest{path: limits[0].GetPath(), id: a.NewNonce(), limits: limits}
 	for _, l := range limits {
 		r.path = min(r.path, l.GetPath()) // route by the first path
 	}
 	if wait == noWaitLimit && ctx.Err() == nil {
-		leave, admitted := a.cluster.pollLimiter.acquireSlot(ctx, limits)
+		leave, admitted := a.cluster.rateLimitPollers.acquireSlot(ctx, limits)
 		defer leave()
 		if !admitted {
 			return nil, r.canceledError(ctx, nil)
@@ -81,13 +81,13 @@ func (a internalAPI) TakePermits(
 	return decision, err
 }
 
-// permitRequest holds the state shared by a rate limit request, its polls and its cancellation.
-type permitRequest struct {
+// rateLimitRequest holds the state shared by a rate limit request, its polls and its cancellation.
+type rateLimitRequest struct {
 	path, id string
 	limits   []*lockstepv1.RateLimit
 }
 
-func (r permitRequest) newCall(m *lockstepv1.TakePermits) *unaryCall {
+func (r rateLimitRequest) newCall(m *lockstepv1.TakePermits) *unaryCall {
 	m.RequestId, m.Limits = r.id, r.limits
 	q := newUnaryCall(opRateLimit, r.path)
 	q.frame.Body, q.isWrite = &lockstepv1.ClientFrame_TakePermits{TakePermits: m}, true
@@ -95,7 +95,7 @@ func (r permitRequest) newCall(m *lockstepv1.TakePermits) *unaryCall {
 }
 
 // poll resends the request until it is allowed or denied.
-func (r permitRequest) poll(ctx context.Context, c *Cluster, wait time.Duration) (*lockstepv1.RateDecision, error) {
+func (r rateLimitRequest) poll(ctx context.Context, c *Cluster, wait time.Duration) (*lockstepv1.RateDecision, error) {
 	began := c.clock().Now()
 	remaining := func() time.Duration {
 		if wait == noWaitLimit {
@@ -105,7 +105,7 @@ func (r permitRequest) poll(ctx context.Context, c *Cluster, wait time.Duration)
 	}
 	for queued := false; ; queued = true {
 		q := r.newCall(&lockstepv1.TakePermits{WaitNs: int64(remaining())})
-		decision, err := invoke(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRateDecision)
+		decision, err := invokeUnary(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRateDecision)
 		if decision.GetQueued() {
 			c.sleep(ctx, time.Duration(decision.GetRetryAfterNs())) // the next request checks ctx
 			continue
@@ -124,13 +124,13 @@ func (r permitRequest) poll(ctx context.Context, c *Cluster, wait time.Duration)
 	}
 }
 
-func (r permitRequest) canceledError(ctx context.Context, outcomeErr error) error {
+func (r rateLimitRequest) canceledError(ctx context.Context, outcomeErr error) error {
 	return &Error{Op: opRateLimit, Path: r.path, Err: ErrTimeout, Reason: ReasonRateLimited, Cause: joinErrors(outcomeErr, contextCause(ctx))}
 }
 
 // withdraw removes the request from the server's queue in the background. If that fails, the queue
 // entry eventually expires.
-func (r permitRequest) withdraw(c *Cluster) {
+func (r rateLimitRequest) withdraw(c *Cluster) {
 	c.links[0].submit(&r.newCall(&lockstepv1.TakePermits{Withdraw: true}).rpcCall)
 }
 
@@ -142,7 +142,7 @@ func (internalAPI) WaitLimit(opts []LockOption) (wait time.Duration, isSet bool)
 
 // Warn logs a likely application bug. For a client from Open, it falls back to the default logger.
 func (a internalAPI) Warn(message string, args ...any) {
-	cmp.Or(a.cluster.deps.leakLogger, a.cluster.log).Warn(message, args...)
+	cmp.Or(a.cluster.deps.grantLeakLogger, a.cluster.log).Warn(message, args...)
 }
 
 // OnValueWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be

@@ -41,8 +41,8 @@ type Lease struct {
 	grants   []GrantInfo
 	validity validity.Span
 	// ended is set once the handle has sent a release or found that the lease has ended or was adopted.
-	ended           bool
-	reportedExpired bool
+	ended             bool
+	hasReportedExpiry bool
 }
 
 // unlimitedValidity is the validity of a lease without a TTL.
@@ -127,11 +127,11 @@ func (l *Lease) HeldUntil() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	end := l.heldUntilLocked()
-	l.reportedExpired = end.IsZero() && len(l.grants) > 0
+	l.hasReportedExpiry = end.IsZero() && len(l.grants) > 0
 	return end
 }
 
-// isValid is like Held, but does not set reportedExpired.
+// isValid is like Held, but does not set hasReportedExpiry.
 func (l *Lease) isValid() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -139,7 +139,7 @@ func (l *Lease) isValid() bool {
 }
 
 func (l *Lease) heldUntilLocked() time.Time {
-	if l.ended || l.reportedExpired {
+	if l.ended || l.hasReportedExpiry {
 		return time.Time{}
 	}
 	now := l.readClocks()
@@ -165,7 +165,7 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error {
 	q := newLeaseCall(op, l.firstGrant().Path)
 	l.mu.Lock()
-	lapsed := l.reportedExpired && !l.ended // otherwise the server returns a more specific error
+	lapsed := l.hasReportedExpiry && !l.ended // otherwise the server returns a more specific error
 	l.mu.Unlock()
 	if lapsed {
 		return &Error{Op: op, Path: q.path, Err: ErrLost, Detail: "the lease was not extended in time"}
@@ -198,7 +198,7 @@ func (l *Lease) Release(ctx context.Context) error {
 	if checkString("the secret", l.secret) != nil {
 		return newInvalidSecretError("release")
 	}
-	_, err := callLeaseCluster(ctx, l, l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
+	_, err := invokeOnLeaseCluster(ctx, l, l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
 	return err
 }
 
@@ -231,7 +231,7 @@ func (l *Lease) sendAndUpdate(ctx context.Context, q *unaryCall) (isQueued bool,
 	if checkString("the secret", l.secret) != nil {
 		return false, newInvalidSecretError(q.op)
 	}
-	response, err := callLeaseCluster(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
+	response, err := invokeOnLeaseCluster(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
 	if response.GetWaiter() != 0 && l.onQueued != nil {
 		l.onQueued(SessionID(response.GetSession()))
 	}
@@ -245,7 +245,7 @@ func (l *Lease) sendAndUpdate(ctx context.Context, q *unaryCall) (isQueued bool,
 	for _, g := range response.GetAdditionalGrants() {
 		l.grants = append(l.grants, grantInfo(g))
 	}
-	forEach(l.grants, l.origin().tagGrant)
+	forEach(l.grants, l.logID().tagGrant)
 	remaining := cmp.Or(time.Duration(response.GetHoldRemainingNs()), unlimitedValidity)
 	l.validity = validity.LaterSpan(l.validity, validity.NewSpan(q.firstSentAt, validity.HoldLength(remaining)), l.readClocks())
 	return false, nil
@@ -253,25 +253,25 @@ func (l *Lease) sendAndUpdate(ctx context.Context, q *unaryCall) (isQueued bool,
 
 // Cluster returns the name of the lease's cluster. It returns "" outside a federation or if the
 // cluster is not yet known.
-func (l *Lease) Cluster() string { return l.origin().Cluster }
+func (l *Lease) Cluster() string { return l.logID().Cluster }
 
-func (l *Lease) origin() logOrigin {
+func (l *Lease) logID() logID {
 	if cluster := l.cluster.Load(); cluster != nil {
-		return cluster.origin()
+		return cluster.logID()
 	}
-	return logOrigin{}
+	return logID{}
 }
 
-// callLeaseCluster sends a request to the lease's cluster. The secret does not identify the cluster, so the
+// invokeOnLeaseCluster sends a request to the lease's cluster. The secret does not identify the cluster, so the
 // request goes to every cluster if it is not yet known.
-func callLeaseCluster[A any](ctx context.Context, l *Lease, q *unaryCall, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
+func invokeOnLeaseCluster[A any](ctx context.Context, l *Lease, q *unaryCall, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	cluster := l.cluster.Load()
 	if cluster != nil {
-		response, err := invoke(ctx, cluster.links[0], q, get)
+		response, err := invokeUnary(ctx, cluster.links[0], q, get)
 		return response, cluster.annotateError(err)
 	}
 	if !l.client.Federated() {
-		response, err := invoke(ctx, l.client.home.links[0], q, get)
+		response, err := invokeUnary(ctx, l.client.home.links[0], q, get)
 		if err == nil {
 			l.cluster.Store(l.client.home)
 		}
@@ -285,10 +285,10 @@ func callLeaseCluster[A any](ctx context.Context, l *Lease, q *unaryCall, get fu
 	}
 	q.firstSentAt = l.readClocks() // before any of the requests is sent
 	responses := make([]*A, len(clusters))
-	first, errs := l.client.router.raceClusters(ctx, clusters, func(ctx context.Context, i int) (err error) {
+	first, errs := l.client.router.tryClustersInParallel(ctx, clusters, func(ctx context.Context, i int) (err error) {
 		again := newLeaseCall(q.op, q.path)
 		again.frame.Body = q.frame.GetBody()
-		responses[i], err = invoke(ctx, clusters[i].links[0], again, get)
+		responses[i], err = invokeUnary(ctx, clusters[i].links[0], again, get)
 		return err
 	})
 	if first < 0 {

@@ -82,15 +82,15 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 	}
 	var l *Lease
 	err := traceAcquire(ctx, r.Path, func(ctx context.Context) (err error) {
-		l, err = routeLease(ctx, t, r, options)
+		l, err = routeLeaseAcquire(ctx, t, r, options)
 		return err
 	})
 	return l, err
 }
 
-// routeLease acquires a lease from the cluster that owns its locks. A caller-supplied secret is never
+// routeLeaseAcquire acquires a lease from the cluster that owns its locks. A caller-supplied secret is never
 // sent to a second cluster while its outcome on the first is unknown.
-func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
+func routeLeaseAcquire(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
 	q := routedRequest{
 		op: "acquire", path: r.Path, waitLimit: options.waitLimit, pinWhileOutcomeUnknown: r.Secret != "", failIfMoving: r.FailIfMoving,
 	}
@@ -99,7 +99,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 		paths = append(paths, other.Path)
 	}
 	q.path = slices.Min(paths) // route by the first path
-	ticket := t.homeCluster().defaultSession.sendOrder.enqueue(paths, options.mode == ModeShared && len(r.AdditionalLocks) == 0)
+	ticket := t.homeCluster().defaultSession.sequencer.enqueue(paths, options.mode == ModeShared && len(r.AdditionalLocks) == 0)
 	defer ticket.dequeue()
 	var l *Lease
 	var orphans []*Lease
@@ -134,7 +134,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 }
 
 func (c *Cluster) newLeaseSecret() string {
-	var random [secretBytes / 2]byte
+	var random [sessionSecretBytes / 2]byte
 	c.rng.fillBytes(random[:])
 	return hex.EncodeToString(random[:])
 }
@@ -220,7 +220,7 @@ func (l *Lease) awaitGrant(ctx context.Context) {
 	defer cancel()
 	q := newUnaryCall("acquire", "")
 	q.frame.Body = &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: []byte(l.secret)}}
-	if _, err := invoke(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetDone); err != nil {
+	if _, err := invokeUnary(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetDone); err != nil {
 		c.backOff(ctx, 0)
 	}
 }
@@ -241,7 +241,7 @@ func (l *Lease) releaseInBackground() *unaryCall {
 // withdraw releases a lease whose acquire request is still pending, and returns the error for that request.
 func (l *Lease) withdraw(ctx context.Context, request *unaryCall) error {
 	q := l.releaseInBackground()
-	timer := l.cluster.Load().clock().NewTimer(cancelTimeout)
+	timer := l.cluster.Load().clock().NewTimer(acquireCancelTimeout)
 	defer timer.Stop()
 	var confirmed bool
 	select {

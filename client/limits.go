@@ -18,9 +18,9 @@ const (
 	// maxHeartbeatsPerBatch is the maximum number of heartbeats in one frame. A client with more sessions
 	// sends several frames.
 	maxHeartbeatsPerBatch = 1024
-	// maxBatchesInFlight is the number of unacknowledged heartbeat frames tracked per connection. Older
+	// maxUnackedHeartbeatBatches is the number of unacknowledged heartbeat frames tracked per connection. Older
 	// frames are treated as lost.
-	maxBatchesInFlight = 32
+	maxUnackedHeartbeatBatches = 32
 	// MaxWatchBuffer is the number of events buffered per watch. When the buffer fills up, the client
 	// pauses the watch until the consumer catches up, so a slow consumer does not delay other watches.
 	MaxWatchBuffer = 4096
@@ -36,22 +36,22 @@ const (
 	MaxPageSize = 10_000
 	// DefaultPageSize is the default number of items per page in a list request.
 	DefaultPageSize = 1_000
-	// firstAutomaticOwner is the lowest automatically assigned owner ID. Lower IDs are reserved for applications.
-	firstAutomaticOwner OwnerID = 1 << 32
+	// firstAutoOwnerID is the lowest automatically assigned owner ID. Lower IDs are reserved for applications.
+	firstAutoOwnerID OwnerID = 1 << 32
 )
 
 const (
-	// sweepInterval is how often the client checks request deadlines. busySweepInterval is used instead
+	// deadlineSweepInterval is how often the client checks request deadlines. busySweepInterval is used instead
 	// while a response is outstanding.
-	sweepInterval     = 250 * time.Millisecond
-	busySweepInterval = 100 * time.Millisecond
+	deadlineSweepInterval = 250 * time.Millisecond
+	busySweepInterval     = 100 * time.Millisecond
 	// leaderCheckInterval is how often a client connected to a follower looks up the current leader.
 	leaderCheckInterval = 10 * time.Second
 	// dialHedgeDelay is how long a dial may take before the next endpoint is tried in parallel.
 	dialHedgeDelay = 300 * time.Millisecond
-	// cancelTimeout is how long a canceled acquire waits for the server to confirm the cancellation
+	// acquireCancelTimeout is how long a canceled acquire waits for the server to confirm the cancellation
 	// before returning ErrOutcomeUnknown.
-	cancelTimeout = time.Second
+	acquireCancelTimeout = time.Second
 	// maxAgentBytes is the maximum length of Config.Agent. It matches the server's limit on session labels.
 	maxAgentBytes = 256
 	// maxHostBytes is the maximum length of Config.Host that the server accepts, in bytes.

@@ -27,7 +27,7 @@ func (s *Session) Lock(path string, opts ...LockOption) *Lock {
 		l.owner = s.cluster.newOwner()
 	} else if uint64(l.owner) > s.cluster.lastOwnerID.Load() {
 		l.options.err = fmt.Errorf("invalid owner %d: must be between 1 and %d, or come from Client.NewOwner",
-			l.owner, firstAutomaticOwner-1)
+			l.owner, firstAutoOwnerID-1)
 	}
 	return l
 }
@@ -71,7 +71,7 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 // acquire acquires locks together, and retries while their paths are moving.
 func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lock) ([]*Grant, error) {
 	isShared := options.mode == ModeShared && !slices.ContainsFunc(locks, func(l *Lock) bool { return l.options.mode != ModeShared })
-	call, err := beginLockCall(s.cluster, &s.sendOrder, &options, isShared, pathsOf(locks)...)
+	call, err := beginLockCall(s.cluster, &s.sequencer, &options, isShared, pathsOf(locks)...)
 	if err != nil {
 		return nil, err
 	}
@@ -149,14 +149,14 @@ func (l *Lock) checkRequest(ctx context.Context, call *lockCall, o *lockOptions)
 }
 
 // Grant represents an acquired lock. It is safe for concurrent use.
-type Grant struct{ *acquisition }
+type Grant struct{ *grantHandleState }
 
-// acquisition holds a Grant's state. It is a separate type so that the client can detect when the
+// grantHandleState holds a Grant's state. It is a separate type so that the client can detect when the
 // application leaks a Grant without releasing it.
-type acquisition struct {
+type grantHandleState struct {
 	session      *Session
 	lock         *Lock
-	record       *grantRecord
+	grantRecord  *grantRecord
 	lockCall     *lockCall
 	onValueWrite func(data []byte) // see internalAPI.OnValueWrite
 	releasedByDo bool
@@ -176,11 +176,11 @@ type acquisition struct {
 func (g *Grant) currentInfo() GrantInfo {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return g.record.info
+	return g.grantRecord.info
 }
 
 // Path returns the lock's path.
-func (g *Grant) Path() string { return g.record.path }
+func (g *Grant) Path() string { return g.grantRecord.path }
 
 // Mode returns the mode in which the lock is held. A conversion changes the mode, token and floor
 // together, so use [Grant.State] to read them consistently.
@@ -211,14 +211,14 @@ func (g *Grant) State() GrantState {
 	s := g.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	info := &g.record.info
+	info := &g.grantRecord.info
 	st := GrantState{Mode: info.Mode, Token: info.Token, Floor: info.Floor, Permits: info.Permits}
 	if g.releaseRequest == nil {
 		now := s.cluster.readClocks()
-		if g.record.checkValidLocked(now) == nil {
-			st.HeldUntil = validUntil(now, g.record.validForLocked(now))
+		if g.grantRecord.checkValidLocked(now) == nil {
+			st.HeldUntil = validUntil(now, g.grantRecord.validForLocked(now))
 		}
-		if _, watched := s.grants.expiryMonitored[g.record]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.validityTimerAt) {
+		if _, watched := s.grants.monitoredForExpiry[g.grantRecord]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.validityTimerAt) {
 			s.armValidityTimerLocked(now) // the timer is late after a system suspend, so reset it to fire at HeldUntil
 		}
 	}
@@ -226,7 +226,7 @@ func (g *Grant) State() GrantState {
 }
 
 // Owner returns the owner that holds the lock.
-func (g *Grant) Owner() OwnerID { return g.record.owner }
+func (g *Grant) Owner() OwnerID { return g.grantRecord.owner }
 
 // Session returns the session that the grant belongs to.
 func (g *Grant) Session() *Session { return g.session }
@@ -258,7 +258,7 @@ func (g *Grant) Context() context.Context {
 		cancel(cmp.Or[error](g.lossErr, errReleased))
 		return ctx
 	}
-	return g.record.contextLocked(s.cluster.readClocks())
+	return g.grantRecord.contextLocked(s.cluster.readClocks())
 }
 
 // String describes the grant for logs.
@@ -270,7 +270,7 @@ func (g *Grant) String() string {
 func (g *Grant) isReleasedOrLost() bool {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return g.releaseRequest != nil || g.record.endCause != nil
+	return g.releaseRequest != nil || g.grantRecord.endCause != nil
 }
 
 // Holder is the interface that packages such as election and semaphore use to acquire locks and write

@@ -31,10 +31,10 @@ type acquireRequest struct {
 	// consecutive tokens.
 	locks            []requestedLock
 	singleLockBuffer [1]requestedLock
-	// pendingReleases is the number of grants that releaseGrantsLocked is still releasing. When it reaches zero,
-	// the call returns the error in failure, or a cancellation error if failure is nil.
-	pendingReleases int
-	failure         error
+	// pendingReleaseCount is the number of grants that releaseGrantsLocked is still releasing. When it reaches zero,
+	// the call returns errAfterRelease, or a cancellation error if that is nil.
+	pendingReleaseCount int
+	errAfterRelease     error
 }
 
 // requestedLock is one lock in an acquire request.
@@ -89,15 +89,15 @@ func (a *acquireRequest) run(ctx context.Context, o *lockOptions) error {
 		return err
 	}
 	if h := a.reenteredGrant; h != nil {
-		h.pendingReentries++
-		defer func() { h.pendingReentries-- }()
+		h.pendingReentryCount++
+		defer func() { h.pendingReentryCount-- }()
 	}
-	s.grants.usesByOwner[a.owner()]++
-	defer s.grants.usesByOwner.decrement(a.owner())
+	s.grants.refCountsByOwner[a.owner()]++
+	defer s.grants.refCountsByOwner.decrement(a.owner())
 	if err := a.awaitIdleOwnerLocked(ctx); err != nil {
 		return err
 	}
-	s.grants.inFlightByOwner[a.owner()]++
+	s.grants.pendingRequestsByOwner[a.owner()]++
 	a.submitLocked()
 	s.mu.Unlock()
 	defer s.mu.Lock()
@@ -130,9 +130,9 @@ func (a *acquireRequest) awaitValidGrants(ctx context.Context) error {
 // onOutcomeLocked implements outcomeHandler.
 func (a *acquireRequest) onOutcomeLocked(d requestOutcome) {
 	s := a.session
-	s.grants.inFlightByOwner.decrement(a.owner())
+	s.grants.pendingRequestsByOwner.decrement(a.owner())
 	s.signalChangeLocked()
-	a.advanceSendOrderLocked(false /* queued */, d.err)
+	a.advanceSequencerLocked(false /* queued */, d.err)
 	switch {
 	case d.err != nil:
 		a.notifyCallerLocked(d.err)
@@ -149,16 +149,16 @@ func (a *acquireRequest) onOutcomeLocked(d requestOutcome) {
 			testprobe.Reached(testprobe.ClientGrantAfterCallerTimeout)
 		}
 	}
-	if a.isAbandoned || a.failure != nil {
+	if a.isAbandoned || a.errAfterRelease != nil {
 		a.releaseGrantsLocked()
 		return
 	}
 	a.notifyCallerLocked(nil)
 }
 
-// advanceSendOrderLocked notifies the sendOrder that this request has received a response, so that the next
-// request for the path can be sent. It does nothing if the caller has stopped waiting.
-func (a *acquireRequest) advanceSendOrderLocked(queued bool, err error) {
+// advanceSequencerLocked notifies the acquireSequencer that this request has received a response, so
+// that the next request for the path can be sent. It does nothing if the caller has stopped waiting.
+func (a *acquireRequest) advanceSequencerLocked(queued bool, err error) {
 	if !a.callerNotified && !a.isAbandoned {
 		a.lockCall.ticket.recordResponse(queued, err)
 	}
@@ -170,7 +170,7 @@ func (a *acquireRequest) attachGrantLocked(p *requestedLock, token Token, remain
 	h := a.session.grants.findByToken(a.owner(), p.lock.path, token)
 	if h == nil {
 		testprobe.Reached(testprobe.ClientGrantEndedBeforeDelivery)
-		a.failure = cmp.Or(a.failure, newGrantEndedError(p.lock.path))
+		a.errAfterRelease = cmp.Or(a.errAfterRelease, newGrantEndedError(p.lock.path))
 		return
 	}
 	if errors.Is(h.endCause, ReasonReleased) && !h.revoked {
@@ -189,29 +189,29 @@ func (a *acquireRequest) attachGrantLocked(p *requestedLock, token Token, remain
 		lock = new(*lock)
 		lock.options.outerGrants = nil
 	}
-	p.grant = &Grant{&acquisition{session: a.session, lock: lock, record: h, lockCall: a.lockCall, releasedByDo: a.releasedByDo}}
-	a.session.grants.usesByOwner[h.owner]++
+	p.grant = &Grant{&grantHandleState{session: a.session, lock: lock, grantRecord: h, lockCall: a.lockCall, releasedByDo: a.releasedByDo}}
+	a.session.grants.refCountsByOwner[h.owner]++
 	h.handles = append(h.handles, p.grant)
 }
 
 // awaitValidityLocked waits for all grants to become valid and reports whether they did. If not, it
-// sets a.failure unless ctx is done.
+// sets errAfterRelease unless ctx is done.
 func (a *acquireRequest) awaitValidityLocked(ctx context.Context) bool {
 	s := a.session
 	now := s.cluster.readClocks()
 	for granted := now.Mono; ; now = s.cluster.readClocks() {
 		valid := true
-		a.failure = s.checkOpenLocked(a.op, a.path)
+		a.errAfterRelease = s.checkOpenLocked(a.op, a.path)
 		for i := range a.locks {
-			h := a.locks[i].grant.record
-			valid, a.failure = valid && h.validForLocked(now) > 0, cmp.Or(a.failure, h.endCause)
+			h := a.locks[i].grant.grantRecord
+			valid, a.errAfterRelease = valid && h.validForLocked(now) > 0, cmp.Or(a.errAfterRelease, h.endCause)
 		}
-		if valid || a.failure != nil {
+		if valid || a.errAfterRelease != nil {
 			return valid
 		}
 		if s.validity.lastLateAckAt.Sub(granted) >= s.validity.ttl {
 			// At this latency the grants will never become valid, and would only block other clients.
-			a.failure = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "the lock was granted, but the latency is too high " +
+			a.errAfterRelease = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "the lock was granted, but the latency is too high " +
 				"for the TTL: heartbeats are acknowledged too late to keep the session valid; use a longer TTL"}
 			return false
 		}
@@ -227,21 +227,21 @@ func (a *acquireRequest) awaitValidityLocked(ctx context.Context) bool {
 func (a *acquireRequest) releaseGrantsLocked() {
 	// The caller of a closing session does not wait for the releases.
 	isClosing := a.session.isEnding && !a.isAbandoned
-	a.isAbandoned, a.pendingReleases = true, 1
+	a.isAbandoned, a.pendingReleaseCount = true, 1
 	for i := range a.locks {
 		switch g := a.locks[i].grant; {
 		case g == nil:
-		case g.isDetached || !g.record.needsReleaseLocked():
-			a.failure = cmp.Or(a.failure, g.record.endCause, a.session.checkOpenLocked(a.op, a.path))
+		case g.isDetached || !g.grantRecord.needsReleaseLocked():
+			a.errAfterRelease = cmp.Or(a.errAfterRelease, g.grantRecord.endCause, a.session.checkOpenLocked(a.op, a.path))
 			g.detachLocked()
 		case isClosing:
-			a.failure = cmp.Or(a.failure, a.session.checkOpenLocked(a.op, a.path))
+			a.errAfterRelease = cmp.Or(a.errAfterRelease, a.session.checkOpenLocked(a.op, a.path))
 			g.releaseLocked(nil)
 		default:
-			if a.failure != nil {
+			if a.errAfterRelease != nil {
 				testprobe.Reached(testprobe.ClientReleasedPartialMultiLock)
 			}
-			a.pendingReleases++
+			a.pendingReleaseCount++
 			g.releaseLocked(a)
 		}
 	}
@@ -252,13 +252,13 @@ func (a *acquireRequest) releaseGrantsLocked() {
 func (a *acquireRequest) onReleasedLocked(err error) {
 	switch {
 	case errors.Is(err, ReasonNotHeld):
-		a.failure = cmp.Or(a.failure, newGrantEndedError(a.path))
+		a.errAfterRelease = cmp.Or(a.errAfterRelease, newGrantEndedError(a.path))
 	case err != nil:
-		a.failure = err
+		a.errAfterRelease = err
 	}
-	a.pendingReleases--
-	if a.pendingReleases == 0 {
-		a.notifyCallerLocked(cmp.Or[error](a.failure, a.newWithdrawnError()))
+	a.pendingReleaseCount--
+	if a.pendingReleaseCount == 0 {
+		a.notifyCallerLocked(cmp.Or[error](a.errAfterRelease, a.newWithdrawnError()))
 	}
 }
 

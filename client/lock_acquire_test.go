@@ -227,7 +227,7 @@ func TestLateCancelReportsGrantLostInStateFetch(t *testing.T) {
 		synctest.Wait()
 		s.withMutex(func() { s.dropRequest = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil } })
 		s.net.CutConnections("c", "n1") // the client fetches the state
-		sleep(cancelTimeout / 3)
+		sleep(acquireCancelTimeout / 3)
 		mustAcquireLock(t, session.Lock("/b")) // and acknowledges it
 		s.withMutex(func() {
 			assert.Empty(t, s.sessions[uint64(session.ID())].waitOutcomes)

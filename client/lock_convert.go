@@ -14,7 +14,7 @@ type convertRequest struct {
 	sessionRequest
 	frameBody        lockstepv1.ClientFrame_Convert
 	msg              lockstepv1.Convert
-	record           *grantRecord
+	grantRecord      *grantRecord
 	fromMode, toMode Mode
 }
 
@@ -79,7 +79,7 @@ func (g *Grant) Downgrade(ctx context.Context) error { return g.Convert(ctx, Mod
 // beginConversion downgrades the client-side lock mode to permit only what both the old and new modes allow, and
 // then sends the conversion request.
 func (g *Grant) beginConversion(ctx context.Context, to Mode, wait time.Duration) (*convertRequest, error) {
-	s, h := g.session, g.record
+	s, h := g.session, g.grantRecord
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	reject := func(err error, reason Reason, detail string, cause error) (*convertRequest, error) { //nolint:unparam // the method's results
@@ -91,13 +91,13 @@ func (g *Grant) beginConversion(ctx context.Context, to Mode, wait time.Duration
 		return nil, closedErr
 	case ctx.Err() != nil:
 		return nil, newNotSentError(ctx, "convert", h.path, ErrTimeout)
-	case accessBits(to) == 0:
+	case modeAccessBits(to) == 0:
 		return reject(ErrInvalid, "", "unknown mode", nil)
 	case g.releaseRequest != nil || h.endCause != nil || !s.grants.has(h):
 		return reject(ErrLost, ReasonNotHeld, "", h.endCause)
 	case h.isConverting:
 		return reject(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant is in progress", nil)
-	case len(h.handles)+h.pendingReentries > 1 && !to.Covers(h.info.Mode):
+	case len(h.handles)+h.pendingReentryCount > 1 && !to.Covers(h.info.Mode):
 		return reject(ErrInvalid, "", "a reentrant call shares the grant and relies on its mode: release one of them first", nil)
 	}
 	c := newConvertRequest(h, to, wait)
@@ -107,7 +107,7 @@ func (g *Grant) beginConversion(ctx context.Context, to Mode, wait time.Duration
 }
 
 func newConvertRequest(h *grantRecord, to Mode, wait time.Duration) *convertRequest {
-	c := &convertRequest{record: h, fromMode: h.info.Mode, toMode: to}
+	c := &convertRequest{grantRecord: h, fromMode: h.info.Mode, toMode: to}
 	c.init(h.session, "convert", h.path, c)
 	c.withdrawOnCancel, c.doneCh = true, make(chan struct{})
 	c.msg.Header = &c.header
@@ -122,7 +122,7 @@ func newConvertRequest(h *grantRecord, to Mode, wait time.Duration) *convertRequ
 
 // onOutcomeLocked implements outcomeHandler. On success, the grant already has its new token.
 func (c *convertRequest) onOutcomeLocked(d requestOutcome) {
-	h := c.record
+	h := c.grantRecord
 	h.isConverting = false
 	switch {
 	case d.err == nil && !c.session.grants.has(h):
@@ -130,7 +130,7 @@ func (c *convertRequest) onOutcomeLocked(d requestOutcome) {
 	case d.err == nil: // the server may already have had this mode after a canceled downgrade
 		h.info.Mode = c.toMode
 	case errors.Is(d.err, ReasonNotHeld):
-		h.removeAsLostLocked(h.newMissedEndError())
+		h.removeAsLostLocked(h.newGrantGoneError())
 	case h.info.Mode != c.toMode, errors.Is(d.err, ReasonRunActive):
 		h.info.Mode = c.fromMode
 	}

@@ -153,7 +153,7 @@ func (l *Lock) checkSelfDeadlock(ctx context.Context, call *lockCall, o *lockOpt
 	}
 	permits := uint64(l.options.permits)
 	for i, g := range owners {
-		reentered := slices.ContainsFunc(owners[:i], func(before *Grant) bool { return before.record == g.record })
+		reentered := slices.ContainsFunc(owners[:i], func(before *Grant) bool { return before.grantRecord == g.grantRecord })
 		if reentered || g.session.cluster != l.session.cluster || g.lockCall.chain == call.chain {
 			continue
 		}

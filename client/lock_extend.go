@@ -14,7 +14,7 @@ import (
 // canceled if the caller stops waiting.
 type extendRequest struct {
 	sessionRequest
-	record *grantRecord
+	grantRecord *grantRecord
 }
 
 // Extend extends a hold set by [WithHold] to expire d from now, where d is between 1ms and 30 days.
@@ -36,7 +36,7 @@ type extendRequest struct {
 //   - [ErrInvalid]: d is out of range.
 func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	const op = "extend"
-	s, h := g.session, g.record
+	s, h := g.session, g.grantRecord
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lost, closed := g.lossErrorLocked(), s.checkOpenLocked(op, h.path)
@@ -52,7 +52,7 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	case ctx.Err() != nil:
 		return newNotSentError(ctx, op, h.path, ErrUnavailable)
 	}
-	x := &extendRequest{record: h}
+	x := &extendRequest{grantRecord: h}
 	x.init(s, op, h.path, x)
 	x.tracksSendTime = true
 	x.frame.Body = &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{
@@ -60,7 +60,7 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	}}
 	x.doneCh = make(chan struct{})
 	x.setTraceContext(ctx)
-	h.pendingExtends++
+	h.pendingExtendCount++
 	x.submitLocked()
 	s.mu.Unlock()
 	defer s.mu.Lock()
@@ -69,11 +69,11 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 
 // onOutcomeLocked implements outcomeHandler.
 func (r *extendRequest) onOutcomeLocked(d requestOutcome) {
-	h, granted := r.record, d.response.GetGranted()
-	h.pendingExtends--
+	h, granted := r.grantRecord, d.response.GetGranted()
+	h.pendingExtendCount--
 	switch {
 	case errors.Is(d.err, ReasonNotHeld):
-		h.removeAsLostLocked(h.newMissedEndError())
+		h.removeAsLostLocked(h.newGrantGoneError())
 	case d.err != nil:
 	case granted == nil:
 		d.err = newUnexpectedError(r.op, r.path, d.response)
@@ -89,7 +89,7 @@ func (r *extendRequest) onOutcomeLocked(d requestOutcome) {
 // first send, which precedes the commit even if the request was retried. Holds never shrink, so it
 // keeps the previous expiry if that is later.
 func (r *extendRequest) applyNewHoldLocked(remaining time.Duration) error {
-	h, now := r.record, r.session.cluster.readClocks()
+	h, now := r.grantRecord, r.session.cluster.readClocks()
 	h.holdValidity = validity.LaterSpan(h.holdValidity, h.usableHoldSpan(r.firstSentAt, remaining), now)
 	r.session.refreshValidityLocked(now)
 	if h.holdValidity.Remaining(now) <= 0 {

@@ -33,10 +33,10 @@ type grantRecord struct {
 	// enters jeopardy and may recover.
 	endsOnJeopardy bool
 	// stopMarginTimer starts when the grant is lost, and again when it is revoked.
-	stopMarginTimer clockwork.Timer
-	pendingExtends  int
-	// pendingReentries counts the running Acquire calls that will share the grant.
-	pendingReentries int
+	stopMarginTimer    clockwork.Timer
+	pendingExtendCount int
+	// pendingReentryCount counts the running Acquire calls that will share the grant.
+	pendingReentryCount int
 	// revoked is set once a revocation has invalidated the grant.
 	revoked bool
 	// revocationID identifies the pending revocation, or is 0 if there is none.
@@ -71,12 +71,12 @@ func (gr *grantRecord) setHoldLimit(from validity.ClockReading, remaining time.D
 // grant event is not enough, because its delivery delay is unknown.
 type holdTimeQuery struct {
 	rpcCall
-	record *grantRecord
+	grantRecord *grantRecord
 }
 
 func (gr *grantRecord) queryHoldTimeLocked() {
 	testprobe.Reached(testprobe.ClientQueriedRemainingHoldTime)
-	s, q := gr.session, &holdTimeQuery{record: gr}
+	s, q := gr.session, &holdTimeQuery{grantRecord: gr}
 	q.handler = q
 	q.session = s
 	q.tracksSendTime = true
@@ -88,7 +88,7 @@ func (gr *grantRecord) queryHoldTimeLocked() {
 
 // onResponse implements responseHandler. A grant that has already ended is reported by a separate event.
 func (q *holdTimeQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, _ error) {
-	s, h := q.session, q.record
+	s, h := q.session, q.grantRecord
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if v := f.GetValidated(); v.GetHeld() && !h.isHoldTimeKnown {
@@ -107,7 +107,7 @@ func (gr *grantRecord) contextLocked(now validity.ClockReading) context.Context 
 	valid := gr.validForLocked(now) > 0
 	if gr.ctx == nil || valid && gr.ctx.Err() != nil {
 		gr.ctx, gr.cancel = context.WithCancelCause(context.Background())
-		gr.session.grants.expiryMonitored[gr] = struct{}{}
+		gr.session.grants.monitoredForExpiry[gr] = struct{}{}
 	}
 	if valid {
 		gr.session.armValidityTimerLocked(now)
@@ -118,7 +118,7 @@ func (gr *grantRecord) contextLocked(now validity.ClockReading) context.Context 
 }
 
 func (gr *grantRecord) cancelContextLocked(cause error) {
-	delete(gr.session.grants.expiryMonitored, gr)
+	delete(gr.session.grants.monitoredForExpiry, gr)
 	if gr.cancel != nil {
 		gr.cancel(cause)
 	}
@@ -140,8 +140,8 @@ func (gr *grantRecord) onEndedLocked(reason EndReason, by *Revoker) {
 	gr.removeAsLostLocked(cause)
 }
 
-// newMissedEndError returns the error for a grant that ended without the client seeing the event.
-func (gr *grantRecord) newMissedEndError() *Error {
+// newGrantGoneError returns the error for a grant that ended without the client seeing the event.
+func (gr *grantRecord) newGrantGoneError() *Error {
 	return gr.newLostError("the grant no longer exists on the server")
 }
 
@@ -160,13 +160,13 @@ func (gr *grantRecord) newLostError(detail string) *Error {
 // grantSet holds a session's grants as of the last applied event. Guarded by Session.mu.
 type grantSet struct {
 	byLock map[grantKey]*grantRecord
-	// expiryMonitored holds the grants whose expiry must be monitored because a context or nested
+	// monitoredForExpiry holds the grants whose expiry must be monitored because a context or nested
 	// request depends on them.
-	expiryMonitored map[*grantRecord]struct{}
-	// usesByOwner counts each owner's running Acquire calls and attached handles.
-	usesByOwner ownerCounts
-	// inFlightByOwner counts each owner's pending acquires and releases.
-	inFlightByOwner ownerCounts
+	monitoredForExpiry map[*grantRecord]struct{}
+	// refCountsByOwner counts each owner's running Acquire calls and attached handles.
+	refCountsByOwner ownerCounts
+	// pendingRequestsByOwner counts each owner's pending acquires and releases.
+	pendingRequestsByOwner ownerCounts
 }
 
 // grantKey identifies a grant. An owner has at most one grant per lock at a time.
@@ -177,8 +177,8 @@ type grantKey struct {
 
 func newGrantSet() grantSet {
 	return grantSet{
-		byLock: make(map[grantKey]*grantRecord), expiryMonitored: make(map[*grantRecord]struct{}),
-		usesByOwner: ownerCounts{}, inFlightByOwner: ownerCounts{},
+		byLock: make(map[grantKey]*grantRecord), monitoredForExpiry: make(map[*grantRecord]struct{}),
+		refCountsByOwner: ownerCounts{}, pendingRequestsByOwner: ownerCounts{},
 	}
 }
 
@@ -214,7 +214,7 @@ func (g *grantSet) addOrUpdate(s *Session, info GrantInfo) *grantRecord {
 		return h
 	}
 	if h != nil {
-		h.removeAsLostLocked(h.newMissedEndError())
+		h.removeAsLostLocked(h.newGrantGoneError())
 	}
 	h = &grantRecord{
 		session: s, path: info.Path, owner: info.Owner, info: info, hasHoldLimit: info.ExpiresAt != 0, isHoldTimeKnown: info.ExpiresAt == 0,
@@ -224,14 +224,14 @@ func (g *grantSet) addOrUpdate(s *Session, info GrantInfo) *grantRecord {
 	return h
 }
 
-// acquisitions returns the unreleased acquisitions of valid and recoverable grants, ordered by token.
-func (g *grantSet) acquisitions() []*Grant {
+// allHandles returns the unreleased acquisitions of valid and recoverable grants, ordered by token.
+func (g *grantSet) allHandles() []*Grant {
 	var all []*Grant
 	for _, h := range g.byLock {
 		if h.endCause == nil {
 			all = append(all, h.handles...)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b *Grant) int { return cmp.Compare(a.record.info.Token, b.record.info.Token) })
+	slices.SortStableFunc(all, func(a, b *Grant) int { return cmp.Compare(a.grantRecord.info.Token, b.grantRecord.info.Token) })
 	return all
 }

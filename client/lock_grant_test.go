@@ -78,7 +78,7 @@ func TestHoldIsFetchedAfterWait(t *testing.T) {
 		// The lock was granted at 8s. The client received the event at 8.3s and queried the remaining hold
 		// time, which was 4.7s.
 		asked := testClock.Now().Add(-300 * time.Millisecond)
-		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100-4700*time.Millisecond/holdMarginDivisor), got.grant.HeldUntil())
+		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100-4700*time.Millisecond/stopMarginDivisor), got.grant.HeldUntil())
 	})
 }
 
@@ -106,7 +106,7 @@ func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
 		c := s.connect(t, "c", func(cfg *Config) { cfg.TTL = 5 * time.Second })
-		c.home.deps.leakLogger = slog.New(slog.NewTextHandler(warnings, nil))
+		c.home.deps.grantLeakLogger = slog.New(slog.NewTextHandler(warnings, nil))
 		g, err := c.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		assert.Equal(t, 5*time.Second, g.Session().TTL())

@@ -14,16 +14,16 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// holdMarginDivisor keeps the stop margin small for grants with a short hold limit. The margin is at most
-// the remaining time divided by holdMarginDivisor.
-const holdMarginDivisor = 6
+// stopMarginDivisor keeps the stop margin small for grants with a short hold limit. The margin is at most
+// the remaining time divided by stopMarginDivisor.
+const stopMarginDivisor = 6
 
 // usableHoldSpan returns the period during which the client may use a grant whose hold limit is reached at
 // from plus remaining. It allows for clock drift and the stop margin.
 func (gr *grantRecord) usableHoldSpan(from validity.ClockReading, remaining time.Duration) validity.Span {
 	length := validity.HoldLength(remaining)
 	if !gr.session.isHoldMarginDisabled {
-		length -= min(gr.session.Grace(), remaining/holdMarginDivisor)
+		length -= min(gr.session.Grace(), remaining/stopMarginDivisor)
 	}
 	return validity.NewSpan(from, length)
 }
@@ -48,7 +48,7 @@ func (gr *grantRecord) checkValidLocked(now validity.ClockReading) error {
 	case gr.hasHoldLimit && gr.holdValidity.Remaining(now) <= 0:
 		testprobe.Reached(testprobe.ClientHoldLimitExpired)
 		cause.Detail = "the hold has expired"
-		recoverable = recoverable && gr.pendingExtends > 0
+		recoverable = recoverable && gr.pendingExtendCount > 0
 	default:
 		cause.Cause = s.AuthError()
 	}
@@ -72,7 +72,7 @@ func (g *Grant) lossErrorLocked() error {
 	if g.isDetached {
 		return g.lossErr
 	}
-	if err := g.record.checkValidLocked(g.session.cluster.readClocks()); errors.Is(err, ErrLost) {
+	if err := g.grantRecord.checkValidLocked(g.session.cluster.readClocks()); errors.Is(err, ErrLost) {
 		return err
 	}
 	return nil
@@ -89,11 +89,11 @@ func (gr *grantRecord) markLostLocked(cause error) {
 		}
 	}
 	gr.session.signalChangeLocked()
-	gr.startStopMarginLocked(gr.session.Grace())
+	gr.armStopMarginTimerLocked(gr.session.Grace())
 }
 
-// startStopMarginLocked starts the timer that gives up an invalid grant, unless it has already started.
-func (gr *grantRecord) startStopMarginLocked(margin time.Duration) {
+// armStopMarginTimerLocked starts the timer that gives up an invalid grant, unless it has already started.
+func (gr *grantRecord) armStopMarginTimerLocked(margin time.Duration) {
 	s, wasRevoked := gr.session, gr.revoked
 	if len(gr.handles) == 0 || gr.stopMarginTimer != nil || errors.Is(s.endCause, ReasonClosed) {
 		return
@@ -150,7 +150,7 @@ func waitUnlessLost(ctx context.Context, grants []*Grant, wait func(context.Cont
 // cancelOnLoss arranges for cancel to be called if the grant is lost. Releasing the grant or calling
 // stop removes the callback.
 func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
-	s, h := g.session, g.record
+	s, h := g.session, g.grantRecord
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g.lossCancelFuncs = append(g.lossCancelFuncs, &cancel)
@@ -159,7 +159,7 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 	case loss != nil:
 		cancel(loss)
 	default:
-		s.grants.expiryMonitored[h] = struct{}{}
+		s.grants.monitoredForExpiry[h] = struct{}{}
 		s.armValidityTimerLocked(s.cluster.readClocks())
 	}
 	return func() {
@@ -185,7 +185,7 @@ func (gr *grantRecord) endStopMarginLocked() {
 // withLeakWarning returns a copy of the handle that the session does not reference. It logs a warning if
 // the copy is garbage collected while the lock is still held.
 func (g *Grant) withLeakWarning() *Grant {
-	log := g.session.cluster.deps.leakLogger
+	log := g.session.cluster.deps.grantLeakLogger
 	if log == nil || g.releasedByDo || g.lock.options.yieldConfig.callback != nil { // a yield function still receives the grant
 		return g
 	}

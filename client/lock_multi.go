@@ -78,7 +78,7 @@ func CheckRequests(requested []LockRequest) error {
 		}
 		seen[w.Path] = true
 		if w.Mode != 0 && w.Mode != ModePermit && (w.Permits != 0 || w.TotalPermits != 0) {
-			return reject("%s: %s", w.Path, modeWithPermitsDetail)
+			return reject("%s: %s", w.Path, modeWithPermitsMessage)
 		}
 	}
 	return nil

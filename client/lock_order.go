@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// sendOrder makes requests for a path reach the server's queue in call order. Retries can reorder
+// acquireSequencer makes requests for a path reach the server's queue in call order. Retries can reorder
 // requests that are in flight together, so each is sent once the previous one is queued or done.
 // Consecutive shared requests do not wait for each other.
-type sendOrder struct {
+type acquireSequencer struct {
 	// mu may be acquired while Session.mu is held.
 	mu           sync.Mutex
 	lastTicket   uint64
-	queuesByPath map[string]*pathQueue
+	queuesByPath map[string]*pathSendQueue
 }
 
-// pathQueue holds the calls for one path that have not yet reached the server's queue.
-type pathQueue struct {
+// pathSendQueue holds the calls for one path that have not yet reached the server's queue.
+type pathSendQueue struct {
 	// tickets holds the calls in arrival order. It is never empty.
 	tickets          ticketList
 	nonSharedTickets ticketList
@@ -32,12 +32,12 @@ type pathQueue struct {
 	movingErr error
 }
 
-// sendTicket represents one call in a sendOrder. The call waits in a separate queue for each of its
+// sendTicket represents one call in an acquireSequencer. The call waits in a separate queue for each of its
 // paths.
 type sendTicket struct {
-	order  *sendOrder
-	number uint64
-	paths  []string
+	sequencer *acquireSequencer
+	number    uint64
+	paths     []string
 	// isShared is set if the call requests all of its locks in shared mode.
 	isShared bool
 	// isNested is set if the call's owner may hold other locks.
@@ -47,14 +47,14 @@ type sendTicket struct {
 	wakeCh chan struct{}
 }
 
-func (o *sendOrder) enqueue(paths []string, isShared bool) *sendTicket {
+func (o *acquireSequencer) enqueue(paths []string, isShared bool) *sendTicket {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.queuesByPath == nil {
-		o.queuesByPath = make(map[string]*pathQueue)
+		o.queuesByPath = make(map[string]*pathSendQueue)
 	}
 	o.lastTicket++
-	t := &sendTicket{order: o, number: o.lastTicket, paths: paths, isShared: isShared}
+	t := &sendTicket{sequencer: o, number: o.lastTicket, paths: paths, isShared: isShared}
 	t.insertLocked()
 	return t
 }
@@ -81,7 +81,7 @@ func (l ticketList) withoutTicket(t *sendTicket) ticketList {
 }
 
 // isBlocking reports whether t must wait for an earlier call.
-func (q *pathQueue) isBlocking(t *sendTicket) bool {
+func (q *pathSendQueue) isBlocking(t *sendTicket) bool {
 	conflicting := q.tickets
 	if t.isShared {
 		conflicting = q.nonSharedTickets
@@ -91,10 +91,10 @@ func (q *pathQueue) isBlocking(t *sendTicket) bool {
 
 func (t *sendTicket) insertLocked() {
 	for _, path := range t.paths {
-		l := t.order.queuesByPath[path]
+		l := t.sequencer.queuesByPath[path]
 		if l == nil {
-			l = new(pathQueue)
-			t.order.queuesByPath[path] = l
+			l = new(pathSendQueue)
+			t.sequencer.queuesByPath[path] = l
 		}
 		l.tickets = l.tickets.withTicket(t)
 		if !t.isShared {
@@ -106,11 +106,11 @@ func (t *sendTicket) insertLocked() {
 // recordResponse records a response to the call. err is nil if the request was queued or granted. After an
 // error, the call keeps its place in the queue because it may be retried.
 func (t *sendTicket) recordResponse(queued bool, err error) {
-	t.order.mu.Lock()
-	defer t.order.mu.Unlock()
+	t.sequencer.mu.Lock()
+	defer t.sequencer.mu.Unlock()
 	t.insertLocked()
 	for _, path := range t.paths {
-		l := t.order.queuesByPath[path]
+		l := t.sequencer.queuesByPath[path]
 		l.responseCount++
 		l.isContended, l.movingErr = queued, nil
 		if errors.Is(err, ReasonMoving) {
@@ -123,20 +123,20 @@ func (t *sendTicket) recordResponse(queued bool, err error) {
 }
 
 func (t *sendTicket) dequeue() {
-	t.order.mu.Lock()
-	defer t.order.mu.Unlock()
+	t.sequencer.mu.Lock()
+	defer t.sequencer.mu.Unlock()
 	t.removeLocked()
 }
 
 func (t *sendTicket) removeLocked() {
 	for _, path := range t.paths {
-		l := t.order.queuesByPath[path]
+		l := t.sequencer.queuesByPath[path]
 		if l == nil {
 			continue
 		}
 		l.tickets, l.nonSharedTickets = l.tickets.withoutTicket(t), l.nonSharedTickets.withoutTicket(t)
 		if len(l.tickets) == 0 {
-			delete(t.order.queuesByPath, path)
+			delete(t.sequencer.queuesByPath, path)
 		}
 		for _, next := range l.tickets {
 			if l.isBlocking(next) {
@@ -155,18 +155,18 @@ func (t *sendTicket) removeLocked() {
 
 // findBlockingQueue reports whether an earlier call is ahead of this one for any of its paths. If so, it
 // returns a copy of that path's queue.
-func (t *sendTicket) findBlockingQueue() (_ pathQueue, blocked bool) {
-	t.order.mu.Lock()
-	defer t.order.mu.Unlock()
+func (t *sendTicket) findBlockingQueue() (_ pathSendQueue, blocked bool) {
+	t.sequencer.mu.Lock()
+	defer t.sequencer.mu.Unlock()
 	for _, path := range t.paths {
-		if l := t.order.queuesByPath[path]; l != nil && l.isBlocking(t) {
+		if l := t.sequencer.queuesByPath[path]; l != nil && l.isBlocking(t) {
 			if t.wakeCh == nil {
 				t.wakeCh = make(chan struct{}, 1)
 			}
 			return *l, true
 		}
 	}
-	return pathQueue{}, false
+	return pathSendQueue{}, false
 }
 
 // awaitTurn blocks until the call may send its request, and returns the remaining wait time. A call with
@@ -188,8 +188,8 @@ func (t *sendTicket) awaitTurn(ctx context.Context, c *Cluster, wait time.Durati
 // awaitQueueFront blocks until no earlier call is ahead of this one. l is the queue returned by findBlockingQueue.
 // If the earlier calls are blocked by a move or an outage, awaitQueueFront returns the error that this
 // request would have received.
-func (t *sendTicket) awaitQueueFront(ctx context.Context, c *Cluster, l pathQueue, wait time.Duration) error {
-	ticker := c.clock().NewTicker(sweepInterval)
+func (t *sendTicket) awaitQueueFront(ctx context.Context, c *Cluster, l pathSendQueue, wait time.Duration) error {
+	ticker := c.clock().NewTicker(deadlineSweepInterval)
 	defer ticker.Stop()
 	path := t.paths[0]
 	began := c.clock().Now()

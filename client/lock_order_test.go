@@ -31,12 +31,12 @@ func TestRetriedRequestKeepsItsPlaceInCallOrder(t *testing.T) {
 			assert.Equal(t, i, <-served)
 		}
 		sleep(time.Second)
-		assert.Empty(t, c.home.defaultSession.sendOrder.queuesByPath)
+		assert.Empty(t, c.home.defaultSession.sequencer.queuesByPath)
 	})
 }
 
 func TestOnlyConsecutiveSharedCallsAreSentTogether(t *testing.T) {
-	var order sendOrder
+	var order acquireSequencer
 	var turns []*sendTicket
 	for _, mode := range "SSXSSX" {
 		turns = append(turns, order.enqueue([]string{"/a"}, mode == 'S'))

@@ -54,8 +54,8 @@ func Within(outer Parent) LockOption {
 // grant, and has no effect unless Within is also used.
 func Reentrant() LockOption { return func(o *lockOptions) { o.reentrant = true } }
 
-// callChain is a chain of nested calls, the outermost first. It may span clusters.
-type callChain struct {
+// lockCallChain is a chain of nested calls, the outermost first. It may span clusters.
+type lockCallChain struct {
 	// mu is acquired before Session.mu.
 	mu    sync.Mutex
 	calls []*lockCall
@@ -63,7 +63,7 @@ type callChain struct {
 
 // lockCall tracks one Acquire call across retries, sessions and clusters.
 type lockCall struct {
-	chain *callChain
+	chain *lockCallChain
 	// enclosingGrants holds the grants that the outer calls held when this call started. It is cleared when
 	// the call returns.
 	enclosingGrants []*Grant
@@ -76,10 +76,10 @@ type lockCall struct {
 
 // beginLockCall starts an Acquire call. It registers the call as the child of its outer grant, if any, and
 // adds it to order. The caller must then call run.
-func beginLockCall(c *Cluster, order *sendOrder, o *lockOptions, isShared bool, paths ...string) (*lockCall, error) {
+func beginLockCall(c *Cluster, order *acquireSequencer, o *lockOptions, isShared bool, paths ...string) (*lockCall, error) {
 	call := new(lockCall)
 	if len(o.outerGrants) == 0 {
-		call.chain = &callChain{calls: []*lockCall{call}}
+		call.chain = &lockCallChain{calls: []*lockCall{call}}
 	} else if err := call.nestWithin(c, o.outerGrants); err != nil {
 		err.Op, err.Path = "acquire", paths[0]
 		return nil, err
@@ -99,7 +99,7 @@ func (call *lockCall) nestWithin(c *Cluster, outer []*Grant) *Error {
 	}
 	for _, g := range outer {
 		if err := g.lossError(); err != nil {
-			return newOuterLostError(g, err)
+			return newOuterGrantLostError(g, err)
 		}
 	}
 	parent := outer[0].lockCall
@@ -122,7 +122,7 @@ func (call *lockCall) nestWithin(c *Cluster, outer []*Grant) *Error {
 	return nil
 }
 
-func newOuterLostError(g *Grant, cause error) *Error {
+func newOuterGrantLostError(g *Grant, cause error) *Error {
 	return &Error{Op: "acquire", Path: g.Path(), Err: ErrLost, Detail: "the outer grant is no longer held", Cause: cause}
 }
 
@@ -134,7 +134,7 @@ func (call *lockCall) run(ctx context.Context, acquire func(context.Context) ([]
 		return err
 	})
 	if lost != nil {
-		err = newOuterLostError(lost, err)
+		err = newOuterGrantLostError(lost, err)
 	}
 	call.ticket.dequeue()
 	call.chain.mu.Lock()
@@ -207,7 +207,7 @@ func (a *acquireRequest) chooseOwnerLocked(o *lockOptions) error {
 	}
 	// Reuse the handle's owner if possible, because deadlock schemes favor older owners.
 	a.msg.Owner = uint64(a.locks[0].lock.owner)
-	switch inUse := s.grants.usesByOwner[a.owner()] > 0; {
+	switch inUse := s.grants.refCountsByOwner[a.owner()] > 0; {
 	case o.owner != 0 && inUse:
 		return &Error{Op: a.op, Path: a.path, Err: ErrInvalid, Detail: fmt.Sprintf(
 			"owner %d is already waiting for or holding a lock: to nest this call, pass Within with the outer grant", o.owner)}
@@ -219,10 +219,10 @@ func (a *acquireRequest) chooseOwnerLocked(o *lockOptions) error {
 
 // reenterLocked makes the request reuse an enclosing grant for the same path, if the options allow it.
 func (a *acquireRequest) reenterLocked(g *Grant, o *lockOptions) error {
-	if cause := g.record.endCause; cause != nil {
-		return newOuterLostError(g, cause)
+	if cause := g.grantRecord.endCause; cause != nil {
+		return newOuterGrantLostError(g, cause)
 	}
-	info := g.record.info
+	info := g.grantRecord.info
 	covers := info.Mode.Covers(o.mode)
 	if info.Mode == ModePermit || o.mode == ModePermit {
 		covers = o.totalPermits == g.lock.options.totalPermits && o.permits <= info.Permits
@@ -237,7 +237,7 @@ func (a *acquireRequest) reenterLocked(g *Grant, o *lockOptions) error {
 		advice = "pass Reentrant to share its grant"
 	default:
 		a.msg.Mode, a.msg.Permits = lockstepv1.Mode(info.Mode), info.Permits
-		a.reenteredGrant = g.record
+		a.reenteredGrant = g.grantRecord
 		return nil
 	}
 	return &Error{
@@ -249,7 +249,7 @@ func (a *acquireRequest) reenterLocked(g *Grant, o *lockOptions) error {
 // abandoned grant that this request would reenter.
 func (a *acquireRequest) isOwnerIdleLocked() bool {
 	grants := &a.session.grants
-	return grants.inFlightByOwner[a.owner()] == 0 && !slices.ContainsFunc(a.locks, func(p requestedLock) bool {
+	return grants.pendingRequestsByOwner[a.owner()] == 0 && !slices.ContainsFunc(a.locks, func(p requestedLock) bool {
 		h := grants.get(a.owner(), p.lock.path)
 		return h != nil && len(h.handles) == 0
 	})

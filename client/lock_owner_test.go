@@ -70,7 +70,7 @@ func TestHandOverHandDoesNotRetainReleasedGrants(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		session := newFakeService(t, "n1").connect(t, "c").openSession(t)
 		g := mustAcquireLock(t, session.Lock("/first"))
-		first := weak.Make(g.acquisition)
+		first := weak.Make(g.grantHandleState)
 		for i := range 100 {
 			next := mustAcquireLock(t, session.Lock(fmt.Sprint("/", i), Within(g)))
 			require.NoError(t, g.Release(t.Context()))

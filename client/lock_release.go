@@ -50,11 +50,11 @@ func (g *Grant) beginRelease() chan error {
 		g.detachLocked()
 		done <- g.mapExpiryToLost(newSessionEndedError("release", g.Path(), s.endCause))
 		return done
-	case r == nil && !g.record.needsReleaseLocked():
+	case r == nil && !g.grantRecord.needsReleaseLocked():
 		g.detachLocked()
-		endCause := g.record.endCause
-		if g.record.revoked { // even after an earlier loss: the server ends the grant only after the acknowledgment
-			endCause = g.record.revokedError()
+		endCause := g.grantRecord.endCause
+		if g.grantRecord.revoked { // even after an earlier loss: the server ends the grant only after the acknowledgment
+			endCause = g.grantRecord.revokedError()
 		}
 		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: endCause}
 		return done
@@ -120,10 +120,10 @@ func (g *Grant) detachLocked() {
 	if g.isDetached {
 		return
 	}
-	s, h := g.session, g.record
+	s, h := g.session, g.grantRecord
 	g.isDetached, g.lossErr = true, h.endCause
 	h.handles = slices.DeleteFunc(h.handles, func(other *Grant) bool { return other.isDetached })
-	s.grants.usesByOwner.decrement(h.owner)
+	s.grants.refCountsByOwner.decrement(h.owner)
 	s.signalChangeLocked()
 	if len(h.handles) == 0 && h.stopMarginTimer != nil {
 		h.stopMarginTimer.Stop()
@@ -136,16 +136,16 @@ func (g *Grant) detachLocked() {
 func (g *Grant) releaseLocked(abandoned *acquireRequest) *releaseRequest {
 	g.releaseRequest = newReleaseRequest(g, abandoned)
 	g.detachLocked()
-	if h := g.record; len(h.handles) == 0 {
+	if h := g.grantRecord; len(h.handles) == 0 {
 		h.markLostLocked(errReleased)
 	}
-	g.session.grants.inFlightByOwner[g.Owner()]++
+	g.session.grants.pendingRequestsByOwner[g.Owner()]++
 	g.releaseRequest.submitLocked()
 	return g.releaseRequest
 }
 
 func newReleaseRequest(g *Grant, abandoned *acquireRequest) *releaseRequest {
-	h := g.record
+	h := g.grantRecord
 	r := &releaseRequest{grant: g, abandonedAcquire: abandoned}
 	r.init(h.session, "release", h.path, r)
 	r.handler = r
@@ -160,11 +160,11 @@ func newReleaseRequest(g *Grant, abandoned *acquireRequest) *releaseRequest {
 
 // onOutcomeLocked implements outcomeHandler.
 func (r *releaseRequest) onOutcomeLocked(d requestOutcome) {
-	r.session.grants.inFlightByOwner.decrement(r.grant.Owner())
+	r.session.grants.pendingRequestsByOwner.decrement(r.grant.Owner())
 	r.session.signalChangeLocked()
 	released := d.response.GetReleased()
 	if released != nil && released.GetRemainingHolds() == 0 || errors.Is(d.err, ReasonNotHeld) {
-		r.grant.record.removeAsLostLocked(errReleased)
+		r.grant.grantRecord.removeAsLostLocked(errReleased)
 	}
 	if d.err == nil && released == nil {
 		d.err = newUnexpectedError(r.op, r.path, d.response)

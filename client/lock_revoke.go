@@ -22,7 +22,7 @@ type yieldConfig struct {
 //
 // In both cases, the next holder acquires the lock once the grant is released or its stop margin elapses.
 func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) LockOption {
-	return newLockLevelOption("WithYield", func(o *lockOptions) {
+	return newPerLockOption("WithYield", func(o *lockOptions) {
 		o.yieldConfig = (yieldConfig{within, do})
 		if do == nil {
 			o.err = errors.New("the WithYield function is nil")
@@ -150,5 +150,5 @@ func (r Revoker) String() string {
 func (g *Grant) Revoker() *Revoker {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return g.record.revoker
+	return g.grantRecord.revoker
 }

@@ -76,7 +76,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := New(ctx, o.buildConfig(found), Deps{
 		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
-		leakLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, dialLimiter: &processDialLimiter,
+		grantLeakLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, dialLimiter: &processDialLimiter,
 		LoadEndpoints: func() []string { return o.reloadEndpoints(found) },
 		LoadClusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
 	})
@@ -109,7 +109,7 @@ func (o *openOptions) buildConfig(found *clientconfig.ResolvedConfig) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, defaultAgent()), o.connections
 	cfg.Host = hostname()
-	cfg.TTL = o.ttl
+	cfg.TTL = o.sessionTTL
 	cfg.PreferEndpoints, cfg.BackgroundConnect = o.preferEndpoints, o.backgroundConnect
 	cfg.OnlyEndpoints = found.OnlyEndpoints.Value == "true"
 	cfg.NearestReads = o.nearestReads
@@ -148,14 +148,14 @@ func (o *openOptions) findSettings() (*clientconfig.ResolvedConfig, error) {
 	if o.pemCredentials != nil && (o.ca != "" || o.cert != "" || o.key != "") {
 		return nil, newConfigError(nil, "WithTLS and WithTLSFiles are mutually exclusive")
 	}
-	found, err := clientconfig.Resolve(o.configRequest())
+	found, err := clientconfig.Resolve(o.toConfigOptions())
 	if err != nil {
 		return nil, newConfigError(err, "")
 	}
 	return found, nil
 }
 
-func (o *openOptions) configRequest() clientconfig.Options {
+func (o *openOptions) toConfigOptions() clientconfig.Options {
 	return clientconfig.Options{
 		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pemCredentials != nil,
 		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
@@ -165,7 +165,7 @@ func (o *openOptions) configRequest() clientconfig.Options {
 
 // reloadEndpoints rereads the configuration and returns the cluster's current endpoints, or nil.
 func (o *openOptions) reloadEndpoints(before *clientconfig.ResolvedConfig) []string {
-	now, err := clientconfig.Resolve(o.configRequest())
+	now, err := clientconfig.Resolve(o.toConfigOptions())
 	if err != nil || now.Cluster.Value != before.Cluster.Value {
 		return nil
 	}
@@ -200,7 +200,7 @@ func withConfigSource(err error, found *clientconfig.ResolvedConfig) error {
 // otherClusters returns the configured clusters that share our CA and so may be in the same
 // federation. It returns nil if the configuration cannot be read.
 func (o *openOptions) otherClusters(found *clientconfig.ResolvedConfig) (others []ConfiguredCluster) {
-	all, err := clientconfig.LoadClusters(o.configRequest())
+	all, err := clientconfig.LoadClusters(o.toConfigOptions())
 	if err != nil {
 		return nil
 	}
@@ -324,7 +324,7 @@ func (c *clientCredentials) current() *certs.Credentials {
 
 // watchCertificates monitors the certificates until stop is called. It closes connections to nodes that are no
 // longer trusted and warns about upcoming expiry.
-func (c *clientCredentials) watchCertificates(network certreload.ConnSource) (stop func()) {
+func (c *clientCredentials) watchCertificates(network certreload.StaleConnSource) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go c.reloader.Watch(ctx, certReloadInterval, network)
 	return cancel

@@ -28,7 +28,7 @@ type openOptions struct {
 	configFile        string
 	cluster, agent    string
 	transport         string
-	ttl               time.Duration
+	sessionTTL        time.Duration
 	connections       int
 	requestTimeout    time.Duration
 	requestTimeoutSet bool
@@ -105,7 +105,7 @@ func WithTransport(name string) Option { return func(o *openOptions) { o.transpo
 // WithSessionTTL sets how long the cluster keeps the client's locks after its last heartbeat. The TTL
 // must be between 3s and 24h, and defaults to 10s. The last 2/5 of the TTL is the stop margin.
 // [WithTTL] overrides it for an explicit session.
-func WithSessionTTL(d time.Duration) Option { return func(o *openOptions) { o.ttl = d } }
+func WithSessionTTL(d time.Duration) Option { return func(o *openOptions) { o.sessionTTL = d } }
 
 // WithConnections spreads sessions across n connections, where n is between 1 and [MaxConnections].
 func WithConnections(n int) Option { return func(o *openOptions) { o.connections = n } }

@@ -121,8 +121,8 @@ func (o lockOptions) withWaitLimit(wait time.Duration) lockOptions {
 	return o
 }
 
-// newLockLevelOption returns an option that cannot be set per request.
-func newLockLevelOption(name string, set func(*lockOptions)) LockOption {
+// newPerLockOption returns an option that cannot be set per request.
+func newPerLockOption(name string, set func(*lockOptions)) LockOption {
 	return func(o *lockOptions) {
 		if o.isPerRequest {
 			o.err = errors.New(name + " cannot be set per request: pass it to Session.Lock or Client.Acquire")
@@ -134,7 +134,7 @@ func newLockLevelOption(name string, set func(*lockOptions)) LockOption {
 
 // WithMode sets the lock mode. The default is [ModeExclusive]. Use [ModeShared] to allow other shared holders.
 func WithMode(m Mode) LockOption {
-	return newLockLevelOption("WithMode", func(o *lockOptions) {
+	return newPerLockOption("WithMode", func(o *lockOptions) {
 		o.mode, o.modeSet = m, true
 		o.rejectModeWithPermits()
 	})
@@ -144,7 +144,7 @@ func WithMode(m Mode) LockOption {
 // total. While the semaphore is in use, requests with a different total or with a mode fail with
 // [ReasonPermitsMismatch]. Permits are granted in queue order, so small requests cannot starve a large one.
 func WithPermits(n, total uint32) LockOption {
-	return newLockLevelOption("WithPermits", func(o *lockOptions) {
+	return newPerLockOption("WithPermits", func(o *lockOptions) {
 		o.mode = ModePermit
 		o.permits = n
 		o.totalPermits = total
@@ -155,17 +155,17 @@ func WithPermits(n, total uint32) LockOption {
 
 func (o *lockOptions) rejectModeWithPermits() {
 	if o.modeSet && o.permitsSet {
-		o.err = errors.New(modeWithPermitsDetail)
+		o.err = errors.New(modeWithPermitsMessage)
 	}
 }
 
-const modeWithPermitsDetail = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
+const modeWithPermitsMessage = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
 
 // WithHold limits how long the lock can be held. The server releases it after d. To leave time for
 // work to stop, the client treats the grant as lost earlier, by d/6 or the grace period, whichever is
 // shorter. Use [Grant.Extend] to extend the hold. Reentering the grant does not extend it.
 func WithHold(d time.Duration) LockOption {
-	return newLockLevelOption("WithHold", func(o *lockOptions) {
+	return newPerLockOption("WithHold", func(o *lockOptions) {
 		o.holdLimit = d
 		if d <= 0 {
 			o.err = fmt.Errorf("the hold must be positive, got %v: omit WithHold to hold the lock indefinitely", d)
@@ -177,14 +177,14 @@ func WithHold(d time.Duration) LockOption {
 // time to finish. The delay applies when the session or hold expires and when an operator breaks the
 // lock. It also extends the stop margin of a grant from Acquire that is lost or closed.
 func WithLockDelay(d time.Duration) LockOption {
-	return newLockLevelOption("WithLockDelay", func(o *lockOptions) { o.lockDelay = d })
+	return newPerLockOption("WithLockDelay", func(o *lockOptions) { o.lockDelay = d })
 }
 
 // WithPersistence keeps the lock held after its session ends. The lock then has no owner, and remains held until
 // its hold expires or it is revoked by an operator or the same principal (with admin.Client.Revoke or `lockstep
 // release PATH --force`). Use it for work that needs manual inspection if it is interrupted.
 func WithPersistence() LockOption {
-	return newLockLevelOption("WithPersistence", func(o *lockOptions) { o.persistent = true })
+	return newPerLockOption("WithPersistence", func(o *lockOptions) { o.persistent = true })
 }
 
 // WithOwner sets the request's owner. Deadlocks are resolved in favor of older owners, so reusing an
@@ -192,7 +192,7 @@ func WithPersistence() LockOption {
 // number from 1 to 1<<32-1. The request fails with ErrInvalid if the owner is already waiting for or
 // holding a lock in the session. To nest calls, use [Within], which takes precedence.
 func WithOwner(id OwnerID) LockOption {
-	return newLockLevelOption("WithOwner", func(o *lockOptions) {
+	return newPerLockOption("WithOwner", func(o *lockOptions) {
 		o.owner = id
 		if id == 0 {
 			o.err = errors.New("invalid owner 0: must be positive")
@@ -279,10 +279,10 @@ func ReadWithoutLeases() ReadOption { return func(o *readOptions) { o.withoutLea
 type WatchOption func(*watchOptions)
 
 type watchOptions struct {
-	isExactPath     bool
-	startAfter      *Position
-	withListing     bool
-	confirmInterval time.Duration
+	isExactPath      bool
+	startPosition    *Position
+	withListing      bool
+	progressInterval time.Duration
 	// The router sets the following fields. matchesRoutes and changedCh are copied to the watch fields
 	// with the same names. If startErr is not nil, the watch immediately fails with that error.
 	matchesRoutes func(*routes.Table) bool
@@ -298,7 +298,7 @@ type watchOptions struct {
 // [EventUnconfirmed] for each interval without a successful check. Each check costs one request.
 func WatchConfirmInterval(interval time.Duration) WatchOption {
 	return func(o *watchOptions) {
-		o.confirmInterval = interval
+		o.progressInterval = interval
 		if interval <= 0 {
 			o.err = fmt.Errorf("WatchConfirmInterval must be positive, got %v", interval)
 		}
@@ -310,7 +310,7 @@ func WatchExact() WatchOption { return func(o *watchOptions) { o.isExactPath = t
 
 // WatchAfter starts the watch with the events after p. By default a watch starts with the next event.
 // If the cluster has been restored since p, the watch starts with a [*CompactedError].
-func WatchAfter(p Position) WatchOption { return func(o *watchOptions) { o.startAfter = &p } }
+func WatchAfter(p Position) WatchOption { return func(o *watchOptions) { o.startPosition = &p } }
 
 // WatchListing starts the watch with an [EventListing], which holds a snapshot of the current locks.
 // All later events follow. The snapshot comes from the connected node, which may lag behind the

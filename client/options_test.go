@@ -65,7 +65,7 @@ func TestWithOwnerRequiresSameClient(t *testing.T) {
 		c := s.connect(t, "a")
 		session := c.openSession(t)
 		first := session.Lock("/a")
-		for _, owner := range []OwnerID{1, firstAutomaticOwner - 1, first.Owner(), c.NewOwner()} {
+		for _, owner := range []OwnerID{1, firstAutoOwnerID - 1, first.Owner(), c.NewOwner()} {
 			g, err := session.Lock("/a", WithOwner(owner), WithWait(time.Second)).Acquire(t.Context())
 			require.NoError(t, err)
 			assert.Equal(t, owner, g.Owner())

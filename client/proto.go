@@ -37,7 +37,7 @@ func maxPosition(a, b Position) Position {
 //lockstep:copy mark(*lockstepv1.ClockMark) clockMark logTime=LogTimeNs wallTime=timeFromUnixNanos(WallTimeNs)
 //lockstep:copy member(*lockstepv1.Member) Member
 
-func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {
+func postProcessLockInfo(l *LockInfo, _ *lockstepv1.Lock) {
 	for i := range l.Holders {
 		l.Holders[i].Path = l.Path
 	}
@@ -51,14 +51,14 @@ func timeFromUnixNanos(ns int64) time.Time {
 	return time.Unix(0, ns).UTC()
 }
 
-// logOrigin identifies the cluster and epoch that a response came from. Its methods tag responses with
+// logID identifies the cluster and epoch that a response came from. Its methods tag responses with
 // them, because positions, log times and session IDs are only meaningful within one log.
-type logOrigin logpos.LogID
+type logID logpos.LogID
 
-func (c *Cluster) origin() logOrigin { return c.originInEpoch(c.Epoch()) }
+func (c *Cluster) logID() logID { return c.logIDInEpoch(c.Epoch()) }
 
-func (c *Cluster) originInEpoch(epoch uint64) logOrigin {
-	var o logOrigin
+func (c *Cluster) logIDInEpoch(epoch uint64) logID {
+	var o logID
 	if c.isFederated.Load() {
 		o.Cluster = c.Name()
 	}
@@ -68,65 +68,65 @@ func (c *Cluster) originInEpoch(epoch uint64) logOrigin {
 	return o
 }
 
-func (o logOrigin) tagPosition(p *Position) {
+func (o logID) tagPosition(p *Position) {
 	if *p != (Position{}) {
 		*p = Position(logpos.Position(*p).WithLogID(logpos.LogID(o)))
 	}
 }
 
-func (o logOrigin) tagGrant(g *GrantInfo) { o.tagPosition(&g.GrantedPosition) }
+func (o logID) tagGrant(g *GrantInfo) { o.tagPosition(&g.GrantedPosition) }
 
-func (o logOrigin) tagRejection(err error) {
+func (o logID) tagRejection(err error) {
 	if e, ok := errors.AsType[*Error](err); ok && e.Holder != nil {
 		o.tagGrant(e.Holder)
 	}
 }
 
-func (o logOrigin) tagLock(l *LockInfo) {
+func (o logID) tagLock(l *LockInfo) {
 	l.Cluster = o.Cluster
 	forEach(l.Holders, o.tagGrant)
 }
 
-func (o logOrigin) tagWaiter(w *WaiterInfo) {
+func (o logID) tagWaiter(w *WaiterInfo) {
 	w.Cluster = o.Cluster
 	o.tagPosition(&w.QueuedPosition)
 }
 
-func (o logOrigin) tagSession(s *SessionInfo) {
+func (o logID) tagSession(s *SessionInfo) {
 	s.Cluster = o.Cluster
 	o.tagPosition(&s.OpenedPosition)
 }
 
-func (o logOrigin) tagRead(r *ReadInfo) {
+func (o logID) tagReadInfo(r *ReadInfo) {
 	r.Cluster = o.Cluster
 	o.tagPosition(&r.Position)
 }
 
-func (o logOrigin) tagEvent(e *Event) {
+func (o logID) tagEvent(e *Event) {
 	e.Cluster = o.Cluster
 	o.tagPosition(&e.Position)
 	forEach(e.Locks, o.tagLock)
 }
 
-func (o logOrigin) toReadInfo(m *lockstepv1.ReadInfo) ReadInfo {
+func (o logID) toReadInfo(m *lockstepv1.ReadInfo) ReadInfo {
 	r := readInfo(m)
-	o.tagRead(&r)
+	o.tagReadInfo(&r)
 	return r
 }
 
-func (o logOrigin) toLockInfo(m *lockstepv1.Lock) LockInfo {
+func (o logID) toLockInfo(m *lockstepv1.Lock) LockInfo {
 	l := lockInfo(m)
 	o.tagLock(&l)
 	return l
 }
 
-func (o logOrigin) toWaiterInfo(m *lockstepv1.Waiter) WaiterInfo {
+func (o logID) toWaiterInfo(m *lockstepv1.Waiter) WaiterInfo {
 	w := waiterInfo(m)
 	o.tagWaiter(&w)
 	return w
 }
 
-func (o logOrigin) toSessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
+func (o logID) toSessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
 	s := sessionInfo(m)
 	o.tagSession(&s)
 	return s

@@ -11,8 +11,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// invoke submits q, waits for the response, and extracts its body with get.
-func invoke[A any](ctx context.Context, l *clusterLink, q *unaryCall, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
+// invokeUnary submits q, waits for the response, and extracts its body with get.
+func invokeUnary[A any](ctx context.Context, l *clusterLink, q *unaryCall, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
 		return nil, newNotSentError(ctx, q.op, q.path, ErrUnavailable)
 	}
@@ -27,7 +27,7 @@ func invoke[A any](ctx context.Context, l *clusterLink, q *unaryCall, get func(*
 	}
 	response, err := decodeResult(q, r, get)
 	if r.frame.GetRejection() != nil {
-		l.cluster.origin().tagRejection(err)
+		l.cluster.logID().tagRejection(err)
 	}
 	return response, err
 }
@@ -65,17 +65,17 @@ func (g *Grant) Validate(ctx context.Context) error {
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 		Session: uint64(s.id), Owner: uint64(g.Owner()), Path: g.Path(), Token: uint64(g.Token()),
 	}}
-	response, err := invoke(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
+	response, err := invokeUnary(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !response.GetHeld() {
-		g.record.markLostLocked(g.record.newMissedEndError())
+		g.grantRecord.markLostLocked(g.grantRecord.newGrantGoneError())
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
 	}
-	return g.record.endCause // a loss is final, even while the server still has the grant
+	return g.grantRecord.endCause // a loss is final, even while the server still has the grant
 }
 
 // consistency returns the requested consistency as a message.
@@ -108,12 +108,12 @@ func (o readOptions) withPageTimeout(ctx context.Context, c *Cluster) (context.C
 func routeRead[A any](
 	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
-	response, _, err := readAtOwner(ctx, t, op, path, o, frame, get)
+	response, _, err := routeReadWithCluster(ctx, t, op, path, o, frame, get)
 	return response, err
 }
 
-// readAtOwner is like routeRead, but also returns the cluster that served the request.
-func readAtOwner[A any](
+// routeReadWithCluster is like routeRead, but also returns the cluster that served the request.
+func routeReadWithCluster[A any](
 	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (response *A, from *Cluster, err error) {
 	from = t.homeCluster()
@@ -150,7 +150,7 @@ func readFromCluster[A any](
 		if err := l.breaker.check(ctx, op, path, noWaitLimit); err != nil && q.needsLeader() {
 			return nil, err
 		}
-		return invoke(ctx, l, q, get)
+		return invokeUnary(ctx, l, q, get)
 	}
 	if o.maxStaleness != nil && c.readLink.prefersNearest {
 		if response, err := send(c.readLink); !errors.Is(err, ReasonTooStale) {
@@ -237,15 +237,15 @@ func getLock(ctx context.Context, t Target, path string, opts []ReadOption) (Loc
 	options := newReadOptions(opts)
 	m := &lockstepv1.GetLock{Path: path, Consistency: options.consistency()}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: m}}
-	response, from, err := readAtOwner(ctx, t, "read", path, options, frame, (*lockstepv1.NodeFrame).GetLockInfo)
+	response, from, err := routeReadWithCluster(ctx, t, "read", path, options, frame, (*lockstepv1.NodeFrame).GetLockInfo)
 	if err != nil {
 		return LockInfo{}, ReadInfo{}, err
 	}
 	lock := LockInfo{Path: path, State: LockFree}
 	if response.GetLock() != nil {
-		lock = from.origin().toLockInfo(response.GetLock())
+		lock = from.logID().toLockInfo(response.GetLock())
 	}
-	return lock, from.origin().toReadInfo(response.GetReadInfo()), nil
+	return lock, from.logID().toReadInfo(response.GetReadInfo()), nil
 }
 
 // List is a paginated result whose pages are fetched on demand. It is not safe for concurrent use.
@@ -277,7 +277,7 @@ type listPage[T any] struct {
 	items    []T
 	readInfo *lockstepv1.ReadInfo
 	hasMore  bool
-	origin   logOrigin
+	logID    logID
 }
 
 // newPagedList returns a List backed by fetch, which is called with the last item of the previous page, or
@@ -293,7 +293,7 @@ func newPagedList[T, U any](convert func(T) U, fetch func(last T) (listPage[T], 
 				yield(none, err)
 				return
 			}
-			l.readInfo = p.origin.toReadInfo(p.readInfo)
+			l.readInfo = p.logID.toReadInfo(p.readInfo)
 			l.readInfo.More = p.hasMore
 			for _, last = range p.items {
 				if !yield(convert(last), nil) {
@@ -333,20 +333,20 @@ func listLocks(ctx context.Context, t Target, prefix string, opts []ReadOption) 
 		l, err := readFromCluster(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
 		return listPage[*lockstepv1.Lock]{items: l.GetLocks(), readInfo: l.GetReadInfo(), hasMore: l.GetMore()}, err
 	}
-	return listByPath(ctx, source, logOrigin.toLockInfo, fetch)
+	return listByPath(ctx, source, logID.toLockInfo, fetch)
 }
 
 // ListSessions lists the cluster's sessions, sorted by ID. See [Client.ListLocks] for consistency and errors.
 func (c *Cluster) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
 	options := newReadOptions(opts)
-	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.origin().toSessionInfo(m) }
+	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.logID().toSessionInfo(m) }
 	return newPagedList(convert, func(last *lockstepv1.SessionInfo) (listPage[*lockstepv1.SessionInfo], error) {
 		m := &lockstepv1.ListSessions{
 			Consistency: options.consistency(), Limit: options.pageSize, AfterSession: last.GetSession(), WithoutLeases: options.withoutLeases,
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 		l, err := routeRead(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
-		return listPage[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetReadInfo(), l.GetMore(), c.origin()}, err
+		return listPage[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetReadInfo(), l.GetMore(), c.logID()}, err
 	})
 }
 
@@ -372,5 +372,5 @@ func listWaiters(ctx context.Context, t Target, prefix string, opts []ReadOption
 		l, err := readFromCluster(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
 		return listPage[*lockstepv1.Waiter]{items: l.GetWaiters(), readInfo: l.GetReadInfo(), hasMore: l.GetMore()}, err
 	}
-	return listByPath(ctx, source, logOrigin.toWaiterInfo, fetch)
+	return listByPath(ctx, source, logID.toWaiterInfo, fetch)
 }

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// maxFastRetries is the number of times a request is retried with a short backoff while its path is
+	// maxFastMoveRetries is the number of times a request is retried with a short backoff while its path is
 	// moving. It is sized for a move's default pause.
-	maxFastRetries = 64
-	// maxFastBackoffStep caps the backoff exponent for fast retries.
-	maxFastBackoffStep = 3
+	maxFastMoveRetries = 64
+	// maxFastRetryExponent caps the backoff exponent for fast retries.
+	maxFastRetryExponent = 3
 	// minRetryWait is the shortest wait timeout used for a retry. A timeout of 0 would fail with ErrHeld
 	// instead of ErrTimeout.
 	minRetryWait = time.Millisecond
@@ -45,7 +45,7 @@ type routedRequest struct {
 // Target is the destination for requests from packages admin and inspect. It is either a [*Client],
 // which routes requests by path, or a single [*Cluster].
 type Target interface {
-	clientapi.Provider[internalAPI]
+	clientapi.InternalAPIProvider[internalAPI]
 
 	// homeCluster returns the cluster for requests without a path.
 	homeCluster() *Cluster
@@ -109,7 +109,7 @@ func routeRequest(
 
 // runAttempt calls try. It returns errRerouted if the cluster is unresponsive and the path is found to have moved.
 func (c *Client) runAttempt(ctx context.Context, cluster *Cluster, q routedRequest, try func(context.Context) error) error {
-	if !c.router.isActive() {
+	if !c.router.needsRouting() {
 		return try(ctx)
 	}
 	r, path := c.router, q.path
@@ -142,7 +142,7 @@ func (c *Cluster) awaitConnection(ctx context.Context, q routedRequest) error {
 	}
 	probe := newUnaryCall(q.op, q.path)
 	probe.frame.Body = &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}
-	_, err := invoke(ctx, c.links[0], probe, unchangedFrame)
+	_, err := invokeUnary(ctx, c.links[0], probe, identityFrame)
 	return err
 }
 
@@ -155,7 +155,7 @@ func (c *Client) followMove(ctx context.Context, cluster *Cluster, path string, 
 		return false
 	case rejection.Reason == ReasonMoving:
 		if rejection.isClusterInactive {
-			r.refreshFromOthers(cluster)
+			r.refreshFromOtherClusters(cluster)
 		}
 		return true
 	case rejection.Reason == ReasonMoved:
@@ -165,7 +165,7 @@ func (c *Client) followMove(ctx context.Context, cluster *Cluster, path string, 
 			r.reloadTable(ctx, cluster, outdated)
 		}
 		if outdated() {
-			r.refreshFromOthers(cluster)
+			r.refreshFromOtherClusters(cluster)
 		}
 		return true
 	}
@@ -189,10 +189,10 @@ func (r *routedRequest) backOff(ctx context.Context, c *Cluster, cause error) er
 		r.wasRedirected = true
 		return nil
 	}
-	if r.rejectionCount == maxFastRetries {
+	if r.rejectionCount == maxFastMoveRetries {
 		c.log.Warn("still waiting for a cluster to serve a path", "reason", r.newMoveTimeoutError(ctx, rejection))
 	}
-	length := max(rejection.RetryAfter, c.backoffDelay(max(min(r.rejectionCount, maxFastBackoffStep), r.rejectionCount-maxFastRetries)))
+	length := max(rejection.RetryAfter, c.backoffDelay(max(min(r.rejectionCount, maxFastRetryExponent), r.rejectionCount-maxFastMoveRetries)))
 	r.rejectionCount++
 	limit := r.waitLimit
 	if limit == 0 {

@@ -40,7 +40,7 @@ func (c *Client) locateWatchTargets(ctx context.Context, prefix string, options 
 		defer mu.Unlock()
 		failed[cluster] = errors.Is(err, ErrUnavailable)
 		if err == nil {
-			targets.positionsByCluster[cluster] = new(cluster.origin().toReadInfo(list.GetReadInfo()).Position)
+			targets.positionsByCluster[cluster] = new(cluster.logID().toReadInfo(list.GetReadInfo()).Position)
 		}
 		return list, err
 	}
@@ -64,9 +64,9 @@ func (c *Client) locateWatchTargets(ctx context.Context, prefix string, options 
 	return targets, nil
 }
 
-// awaitRecovery blocks until one of the named clusters recovers or is no longer needed, or ctx is done.
-func (c *Client) awaitRecovery(ctx context.Context, prefix string, options readOptions, names []string) {
-	for tries := maxProbeBackoffStep; c.home.backOff(ctx, tries); tries++ {
+// awaitClusterRecovery blocks until one of the named clusters recovers or is no longer needed, or ctx is done.
+func (c *Client) awaitClusterRecovery(ctx context.Context, prefix string, options readOptions, names []string) {
+	for tries := maxProbeBackoffExp; c.home.backOff(ctx, tries); tries++ {
 		targets, err := c.locateWatchTargets(ctx, prefix, options, true /* partial */)
 		if err == nil && slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(targets.unavailableClusters, name) }) {
 			return

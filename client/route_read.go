@@ -38,7 +38,7 @@ func (p prefixRead[A]) readAll(ctx context.Context) ([]clusterResponse[A], error
 	ctx, cancel := p.options.withPageTimeout(ctx, p.target.homeCluster())
 	defer cancel()
 	if c, ok := p.target.(*Client); ok {
-		return p.readAllOwners(ctx, c)
+		return p.readOwningClusters(ctx, c)
 	}
 	var s clusterResponse[A]
 	err := routeRequest(ctx, p.target, routedRequest{op: p.op, path: p.prefix},
@@ -52,9 +52,9 @@ func (p prefixRead[A]) readAll(ctx context.Context) ([]clusterResponse[A], error
 	return []clusterResponse[A]{s}, nil
 }
 
-// readAllOwners reads from every cluster that owns paths under the prefix. It retries if a range
+// readOwningClusters reads from every cluster that owns paths under the prefix. It retries if a range
 // moves between two of the reads, so that no path is missed or duplicated.
-func (p prefixRead[A]) readAllOwners(ctx context.Context, c *Client) ([]clusterResponse[A], error) {
+func (p prefixRead[A]) readOwningClusters(ctx context.Context, c *Client) ([]clusterResponse[A], error) {
 	prefix := cmp.Or(p.prefix, routes.Root)
 	q := routedRequest{op: p.op, path: p.prefix, startedAt: c.home.clock().Now()}
 	var latest routes.Routes
@@ -66,7 +66,7 @@ func (p prefixRead[A]) readAllOwners(ctx context.Context, c *Client) ([]clusterR
 		responses := make([]clusterResponse[A], len(owners))
 		forEachCluster(owners, func(i int, cluster *Cluster) { responses[i] = p.readCluster(ctx, cluster, len(owners) == 1) })
 		latest = p.mergeRoutes(c.router, latest, responses)
-		if complete := coveringResponses(latest, prefix, responses); complete != nil {
+		if complete := owningClusterResponses(latest, prefix, responses); complete != nil {
 			return complete, nil
 		}
 		var cause error = errRerouted
@@ -92,7 +92,7 @@ func (p prefixRead[A]) readCluster(ctx context.Context, cluster *Cluster, isOnly
 		return err
 	})
 	if err == nil {
-		s.table, err = cluster.parseTable(s.response.GetReadInfo().GetRoutes())
+		s.table, err = cluster.parseRouteTable(s.response.GetReadInfo().GetRoutes())
 	}
 	s.err = cluster.annotateError(err)
 	return s
@@ -117,9 +117,9 @@ func (p prefixRead[A]) mergeRoutes(r *router, latest routes.Routes, responses []
 	return latest
 }
 
-// coveringResponses returns one response for each cluster that owns paths under prefix. It returns nil if a
+// owningClusterResponses returns one response for each cluster that owns paths under prefix. It returns nil if a
 // response is missing or its routing table disagrees with the given routes.
-func coveringResponses[A clientapi.ReadResponse](
+func owningClusterResponses[A clientapi.ReadResponse](
 	all routes.Routes, prefix string, responses []clusterResponse[A],
 ) (complete []clusterResponse[A]) {
 	if len(responses) == 1 && responses[0].err == nil && responses[0].table.ServesPrefix(prefix) {
@@ -137,10 +137,10 @@ func coveringResponses[A clientapi.ReadResponse](
 
 // mergedReadInfo returns the ReadInfo for responses[i], with Clusters populated if there are several.
 func mergedReadInfo[A clientapi.ReadResponse](responses []clusterResponse[A], i int) ReadInfo {
-	read := responses[i].cluster.origin().toReadInfo(responses[i].response.GetReadInfo())
+	read := responses[i].cluster.logID().toReadInfo(responses[i].response.GetReadInfo())
 	if len(responses) > 1 {
 		for _, s := range responses {
-			read.Clusters = append(read.Clusters, s.cluster.origin().toReadInfo(s.response.GetReadInfo()))
+			read.Clusters = append(read.Clusters, s.cluster.logID().toReadInfo(s.response.GetReadInfo()))
 		}
 	}
 	return read
@@ -164,7 +164,7 @@ func (p listPage[T]) GetReadInfo() *lockstepv1.ReadInfo { return p.readInfo }
 
 // listByPath is like newPagedList, but merges the pages of all clusters that have paths at or below prefix.
 func listByPath[T pathItem, U any](
-	ctx context.Context, source prefixRead[listPage[T]], convert func(logOrigin, T) U,
+	ctx context.Context, source prefixRead[listPage[T]], convert func(logID, T) U,
 	fetch func(ctx context.Context, cluster *Cluster, last T) (listPage[T], error),
 ) *List[U] {
 	l := new(List[U])
@@ -181,7 +181,7 @@ func listByPath[T pathItem, U any](
 				return
 			}
 			m.lastItem, m.unreadItems[i] = m.unreadItems[i][0], m.unreadItems[i][1:]
-			if !yield(convert(logOrigin{Cluster: l.readInfo.Cluster, Epoch: l.readInfo.Position.origin().Epoch}, m.lastItem), nil) {
+			if !yield(convert(logID{Cluster: l.readInfo.Cluster, Epoch: l.readInfo.Position.logID().Epoch}, m.lastItem), nil) {
 				return
 			}
 			if len(m.unreadItems[i]) == 0 && m.pages[i].response.hasMore {

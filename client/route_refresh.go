@@ -14,21 +14,21 @@ import (
 // whether its paths or nodes have moved.
 
 const (
-	// suspectTimeout is how long a cluster must be unresponsive before the client queries other clusters.
-	suspectTimeout = 200 * time.Millisecond
-	// Refreshes query at most maxRouteSources clusters and back off, so that one cluster's outage does
+	// clusterSuspectTimeout is how long a cluster must be unresponsive before the client queries other clusters.
+	clusterSuspectTimeout = 200 * time.Millisecond
+	// Refreshes query at most maxClustersPerRefresh clusters and back off, so that one cluster's outage does
 	// not overload the others.
-	maxRouteSources   = 3
-	minRefreshBackoff = 500 * time.Millisecond
-	maxRefreshBackoff = 8 * time.Second
+	maxClustersPerRefresh = 3
+	minRefreshBackoff     = 500 * time.Millisecond
+	maxRefreshBackoff     = 8 * time.Second
 )
 
 // clusterHealth tracks an outage of one cluster. It is guarded by router.mu.
 type clusterHealth struct {
 	// unresponsiveSince is when the cluster became unresponsive, or zero if it is healthy.
 	unresponsiveSince time.Time
-	// neededSinceRefresh is set if a request has needed the cluster since the last refresh began.
-	neededSinceRefresh bool
+	// wasNeededSinceRefresh is set if a request has needed the cluster since the last refresh began.
+	wasNeededSinceRefresh bool
 	// isRefreshing is set while a refresh is running, and nextRefreshAt is the earliest time for the next one.
 	// refreshCount counts the refreshes during this outage.
 	isRefreshing  bool
@@ -51,7 +51,7 @@ type pendingRequest struct {
 func (r *router) trackRequest(p *pendingRequest) (done func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.cluster.health.neededSinceRefresh = true
+	p.cluster.health.wasNeededSinceRefresh = true
 	element := r.pendingRequests.PushBack(p)
 	return func() {
 		r.mu.Lock()
@@ -63,30 +63,30 @@ func (r *router) trackRequest(p *pendingRequest) (done func()) {
 // updateHealth updates a cluster's health and refreshes the routes if necessary. It is called periodically
 // for each open cluster.
 func (r *router) updateHealth(cluster *Cluster, unresponsive bool) {
-	if !r.isActive() {
+	if !r.needsRouting() {
 		return
 	}
 	needed := unresponsive && cluster.hasSessionsOrCalls()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	cluster.health.neededSinceRefresh = cluster.health.neededSinceRefresh || needed
+	cluster.health.wasNeededSinceRefresh = cluster.health.wasNeededSinceRefresh || needed
 	switch h := &cluster.health; {
 	case !unresponsive:
 		h.unresponsiveSince, h.refreshCount = time.Time{}, 0
-		h.neededSinceRefresh = false
+		h.wasNeededSinceRefresh = false
 		if r.needsTable() { // fetch it now, in case the home cluster fails later
 			r.beginRefreshLocked(cluster, func() { r.reloadTable(cluster.ctx, cluster, r.needsTable) })
 		}
 	case h.unresponsiveSince.IsZero():
 		h.unresponsiveSince = cluster.clock().Now()
-	case cluster.clock().Since(h.unresponsiveSince) >= suspectTimeout:
+	case cluster.clock().Since(h.unresponsiveSince) >= clusterSuspectTimeout:
 		r.handleOutageLocked(cluster)
 	}
 }
 
-// refreshFromOthers refreshes the routes from other clusters when a reachable cluster can neither serve nor
+// refreshFromOtherClusters refreshes the routes from other clusters when a reachable cluster can neither serve nor
 // redirect a request.
-func (r *router) refreshFromOthers(cluster *Cluster) {
+func (r *router) refreshFromOtherClusters(cluster *Cluster) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.beginRefreshLocked(cluster, func() { r.refreshRoutes(cluster) })
@@ -99,7 +99,7 @@ func (r *router) handleOutageLocked(cluster *Cluster) {
 		switch p := e.Value.(*pendingRequest); {
 		case p.cluster != cluster:
 		case p.isStillRouted():
-			cluster.health.neededSinceRefresh = true
+			cluster.health.wasNeededSinceRefresh = true
 		default:
 			p.interrupt()
 		}
@@ -108,7 +108,7 @@ func (r *router) handleOutageLocked(cluster *Cluster) {
 	case r.isRemoved(cluster) && r.otherClusters[name] == cluster && !r.closed:
 		delete(r.otherClusters, name)
 		r.spawnLocked(cluster.close)
-	case cluster.health.neededSinceRefresh || r.table.Load() == nil:
+	case cluster.health.wasNeededSinceRefresh || r.table.Load() == nil:
 		r.beginRefreshLocked(cluster, func() { r.refreshRoutes(cluster) })
 	}
 }
@@ -125,7 +125,7 @@ func (r *router) beginRefreshLocked(cluster *Cluster, refresh func()) {
 	if h.isRefreshing || cluster.clock().Now().Before(h.nextRefreshAt) {
 		return
 	}
-	h.isRefreshing, h.neededSinceRefresh = true, false
+	h.isRefreshing, h.wasNeededSinceRefresh = true, false
 	r.spawnLocked(func() {
 		refresh()
 		r.mu.Lock()
@@ -141,7 +141,7 @@ func (r *router) beginRefreshLocked(cluster *Cluster, refresh func()) {
 // suspect's paths.
 func (r *router) refreshRoutes(suspect *Cluster) {
 	var fetches sync.WaitGroup
-	for _, name := range r.chooseRouteSources(suspect.Name()) {
+	for _, name := range r.chooseRefreshClusters(suspect.Name()) {
 		fetches.Go(func() {
 			if table := r.fetchTable(name); table != nil {
 				r.mergeTable(table, hasNewerRoute(table.Routes, r.routes(), suspect.Name()))
@@ -152,7 +152,7 @@ func (r *router) refreshRoutes(suspect *Cluster) {
 	r.reconnectIfRecreated(suspect)
 }
 
-func (r *router) chooseRouteSources(suspect string) []string {
+func (r *router) chooseRefreshClusters(suspect string) []string {
 	names := r.clusters().Names()
 	for _, configured := range r.home.configuredClusters() {
 		if !slices.Contains(names, configured.Name) {
@@ -161,7 +161,7 @@ func (r *router) chooseRouteSources(suspect string) []string {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == suspect })
 	r.home.rng.shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	return names[:min(len(names), maxRouteSources)]
+	return names[:min(len(names), maxClustersPerRefresh)]
 }
 
 // hasNewerRoute reports whether next has a newer route for any path that old assigns to cluster.
@@ -176,7 +176,7 @@ func hasNewerRoute(next, old routes.Routes, cluster string) (later bool) {
 // fetchTable fetches a cluster's routing table. It returns nil on failure.
 func (r *router) fetchTable(name string) *routes.Table {
 	r.mu.Lock()
-	cluster := r.findOpenLocked(name)
+	cluster := r.findOpenClusterLocked(name)
 	r.mu.Unlock()
 	ctx, cancel := r.home.withTimeout(r.home.ctx, r.home.cfg.DialTimeout)
 	defer cancel()
@@ -184,7 +184,7 @@ func (r *router) fetchTable(name string) *routes.Table {
 		table, _ := r.probeCluster(ctx, name)
 		return table
 	}
-	table, _ := cluster.readTable(ctx)
+	table, _ := cluster.fetchRouteTable(ctx)
 	return table
 }
 
@@ -197,7 +197,7 @@ func (r *router) probeCluster(ctx context.Context, name string) (*routes.Table, 
 		return nil, nil
 	}
 	defer probe.close()
-	table, _ := probe.readTable(ctx)
+	table, _ := probe.fetchRouteTable(ctx)
 	return table, probe
 }
 
@@ -237,7 +237,7 @@ func (c *Cluster) switchClusterID(id string, epoch uint64) {
 		return
 	}
 	c.log.Warn("cluster was recreated; all sessions have expired", "id", id)
-	c.expireEpochsBefore(math.MaxUint64)
+	c.expireSessionsBeforeEpoch(math.MaxUint64)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clusterID, c.epoch = id, epoch

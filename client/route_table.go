@@ -44,7 +44,7 @@ func (r *router) attachCluster(c *Cluster) {
 func (r *router) hasCluster(c *Cluster) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.findOpenLocked(c.Name()) == c
+	return r.findOpenClusterLocked(c.Name()) == c
 }
 
 // routes returns the current routes, or nil if there is no table.
@@ -63,9 +63,9 @@ func (r *router) clusters() routes.Clusters {
 	return nil
 }
 
-// isActive reports whether requests need to be routed across clusters. Until the first connection is
+// needsRouting reports whether requests need to be routed across clusters. Until the first connection is
 // established, it returns true if the configuration may list other clusters.
-func (r *router) isActive() bool {
+func (r *router) needsRouting() bool {
 	select {
 	case <-r.home.links[0].connectedCh:
 		return r.home.isFederated.Load()
@@ -133,8 +133,8 @@ func (r *router) getOrDialClusters(names []string) (all []*Cluster, err error) {
 	return all, nil
 }
 
-// findOpenLocked returns the named cluster if it is already open, and nil otherwise.
-func (r *router) findOpenLocked(name string) *Cluster {
+// findOpenClusterLocked returns the named cluster if it is already open, and nil otherwise.
+func (r *router) findOpenClusterLocked(name string) *Cluster {
 	if name == r.home.Name() {
 		return r.home
 	}
@@ -162,9 +162,9 @@ func (r *router) mergeTable(table *routes.Table, prefer bool) {
 	r.table.Store(&next)
 	r.home.isFederated.Store(true)
 	for _, entry := range next.Clusters {
-		if cluster := r.findOpenLocked(entry.Name); cluster != nil {
+		if cluster := r.findOpenClusterLocked(entry.Name); cluster != nil {
 			cluster.mu.Lock()
-			cluster.tableAddresses = entry.Addresses
+			cluster.routeTableAddresses = entry.Addresses
 			cluster.mu.Unlock()
 		}
 	}
@@ -176,15 +176,15 @@ func (r *router) reloadTable(ctx context.Context, from *Cluster, needed func() b
 	ctx, cancel := from.withTimeout(ctx, from.cfg.DialTimeout)
 	defer cancel()
 	select {
-	case from.tableReloadSem <- struct{}{}:
-		defer func() { <-from.tableReloadSem }()
+	case from.routeTableReloadSem <- struct{}{}:
+		defer func() { <-from.routeTableReloadSem }()
 	case <-ctx.Done():
 		return
 	}
 	if !needed() {
 		return
 	}
-	if table, _ := from.readTable(ctx); table != nil { // on failure, the next rejection triggers another reload
+	if table, _ := from.fetchRouteTable(ctx); table != nil { // on failure, the next rejection triggers another reload
 		r.mergeTable(table, true /* prefer */)
 		r.recordEpoch(from, table)
 	}
@@ -228,21 +228,21 @@ func (r *router) close(isAwaited func(*Grant) bool) {
 	}
 }
 
-// readTable returns the cluster's routing table, or nil if it has none. It does not require a quorum.
-func (c *Cluster) readTable(ctx context.Context) (*routes.Table, error) {
+// fetchRouteTable returns the cluster's routing table, or nil if it has none. It does not require a quorum.
+func (c *Cluster) fetchRouteTable(ctx context.Context) (*routes.Table, error) {
 	q := newUnaryCall("get routes", "")
 	q.isStaleRead = true
 	m := &lockstepv1.GetRoutes{Consistency: readOptions{maxStaleness: new(AnyAge)}.consistency()}
 	q.frame.Body = &lockstepv1.ClientFrame_GetRoutes{GetRoutes: m}
-	response, err := invoke(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRoutes)
+	response, err := invokeUnary(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRoutes)
 	if err != nil {
 		return nil, err
 	}
-	return c.parseTable(response.GetTable())
+	return c.parseRouteTable(response.GetTable())
 }
 
-// parseTable converts and validates a routing table. m may be nil.
-func (c *Cluster) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
+// parseRouteTable converts and validates a routing table. m may be nil.
+func (c *Cluster) parseRouteTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
 	table := routeTable(m)
 	if table == nil {
 		return nil, nil

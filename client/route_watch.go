@@ -18,9 +18,9 @@ import (
 // watchSource is a watch on one or more clusters. It ends with ReasonMoved if a watched path moves.
 type watchSource interface {
 	watchStream
-	// requestConfirm asks the server to confirm that the watch is up to date, and returns the request's
+	// requestProgress asks the server to confirm that the watch is up to date, and returns the request's
 	// sequence number. Unlike the other methods, it is safe for concurrent use.
-	requestConfirm() uint64
+	requestProgress() uint64
 	// gapError returns the error to report when this watch is replaced, or nil if it never started.
 	gapError() *CompactedError
 }
@@ -44,15 +44,15 @@ func (c *Client) clustersToWatch(prefix string, all routes.Routes) ([]*Cluster, 
 func (c *Client) startWatch(prefix string, o watchOptions, targets watchTargets) watchSource {
 	all := c.router.routes()
 	clusters, err := c.clustersToWatch(prefix, all)
-	if err == nil && o.startAfter != nil && (len(clusters) > 1 || !clusters[0].hasPosition(*o.startAfter, all.Find(prefix))) {
-		err = errForeignPosition
+	if err == nil && o.startPosition != nil && (len(clusters) > 1 || !clusters[0].hasPosition(*o.startPosition, all.Find(prefix))) {
+		err = errOtherClusterPosition
 	}
 	if err != nil {
 		return c.home.readLink.watchHub.addWatch(prefix, watchOptions{err: o.err, startErr: err})
 	}
 	start := func(cluster *Cluster, o watchOptions) *watch {
 		if o.withListing && targets.positionsByCluster[cluster] != nil {
-			o.startAfter = targets.positionsByCluster[cluster]
+			o.startPosition = targets.positionsByCluster[cluster]
 		}
 		o.matchesRoutes = func(table *routes.Table) bool { return tableMatchesRoutes(all, prefix, cluster.Name(), table) }
 		w := cluster.readLink.watchHub.addWatch(prefix, o)
@@ -112,14 +112,14 @@ func (w *routedWatch) next(ctx context.Context) (watchItem, bool) {
 			case err == nil:
 			case !Retryable(err):
 				return watchItem{err: err, isLast: true}, true
-			case w.options.confirmInterval > 0:
-				return newUnconfirmedItem(err), true
+			case w.options.progressInterval > 0:
+				return newUnconfirmedWatchItem(err), true
 			}
 			continue
 		}
 		item, ok := w.source.next(ctx)
 		if !item.isLast || !errors.Is(item.err, ReasonMoved) {
-			return w.prepareItem(item), ok
+			return w.applyGapAndOutages(item), ok
 		}
 		if !w.options.withListing { // otherwise a snapshot is already pending
 			w.recordGap(w.source.gapError())
@@ -128,7 +128,7 @@ func (w *routedWatch) next(ctx context.Context) (watchItem, bool) {
 	}
 }
 
-func newUnconfirmedItem(cause error) watchItem {
+func newUnconfirmedWatchItem(cause error) watchItem {
 	event := Event{Kind: EventUnconfirmed}
 	if e, ok := errors.AsType[*Error](cause); ok {
 		event.Cluster = e.Cluster
@@ -141,11 +141,11 @@ func newUnconfirmedItem(cause error) watchItem {
 func (w *routedWatch) recordGap(gapErr *CompactedError) {
 	if gapErr != nil {
 		w.gapErr = gapErr
-		w.options.withListing, w.options.startAfter = true, nil
+		w.options.withListing, w.options.startPosition = true, nil
 	}
 }
 
-func (w *routedWatch) prepareItem(item watchItem) watchItem {
+func (w *routedWatch) applyGapAndOutages(item watchItem) watchItem {
 	if item.event.Kind == EventUnconfirmed {
 		return item
 	}
@@ -156,7 +156,7 @@ func (w *routedWatch) prepareItem(item watchItem) watchItem {
 		w.gapErr.UnavailableClusters = slices.Clone(w.unavailableClusters)
 		item = watchItem{err: w.gapErr.withListing(item.event)}
 	}
-	w.options.withListing, w.options.startAfter = false, nil
+	w.options.withListing, w.options.startPosition = false, nil
 	w.gapErr, w.restartCount = nil, 0
 	return item
 }
@@ -165,10 +165,10 @@ func (w *routedWatch) prepareItem(item watchItem) watchItem {
 func (w *routedWatch) restart(ctx context.Context) error {
 	c := w.client
 	if w.restartCount > 0 {
-		c.home.backOff(ctx, min(w.restartCount, maxProbeBackoffStep))
+		c.home.backOff(ctx, min(w.restartCount, maxProbeBackoffExp))
 	}
 	w.restartCount++
-	options := readOptions{pageTimeout: max(w.options.confirmInterval, c.home.cfg.DialTimeout)}
+	options := readOptions{pageTimeout: max(w.options.progressInterval, c.home.cfg.DialTimeout)}
 	targets, err := c.locateWatchTargets(ctx, w.prefix, options, w.gapErr != nil /* partial */)
 	if err != nil {
 		return err
@@ -182,7 +182,7 @@ func (w *routedWatch) restart(ctx context.Context) error {
 		polling, stop := context.WithCancel(c.home.ctx)
 		w.stopRecoveryPoll = stop
 		go func() {
-			c.awaitRecovery(polling, w.prefix, options, targets.unavailableClusters)
+			c.awaitClusterRecovery(polling, w.prefix, options, targets.unavailableClusters)
 			merged.clusterWatches[0].interrupt()
 		}()
 	}
@@ -194,13 +194,13 @@ func (w *routedWatch) checkPosition() error {
 	all := w.client.router.routes()
 	clusters, _ := w.client.clustersToWatch(w.prefix, all) // startWatch returns the same error
 	switch {
-	case w.options.startAfter == nil || len(clusters) == 0:
+	case w.options.startPosition == nil || len(clusters) == 0:
 	case w.options.withListing:
-		w.options.startAfter = nil // the new snapshot will be at least as recent
+		w.options.startPosition = nil // the new snapshot will be at least as recent
 	case len(clusters) > 1:
 		return &Error{Op: "watch", Path: w.prefix, Err: ErrInvalid, Detail: "the watch covers several clusters, " +
 			"but a position is only valid in one: start with a listing, or watch a narrower prefix"}
-	case !clusters[0].hasPosition(*w.options.startAfter, all.Find(w.prefix)):
+	case !clusters[0].hasPosition(*w.options.startPosition, all.Find(w.prefix)):
 		w.recordGap(&CompactedError{Moved: true})
 	}
 	return nil
@@ -216,16 +216,16 @@ func (w *routedWatch) stop() {
 	}
 }
 
-func (w *watch) requestConfirm() uint64 {
+func (w *watch) requestProgress() uint64 {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	return w.requestConfirmLocked()
+	return w.requestProgressLocked()
 }
 
 func (w *watch) gapError() *CompactedError {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	if !w.hasSubscribed && w.resumeAfter == nil && w.gapErr == nil {
+	if !w.hasSubscribed && w.resumePosition == nil && w.gapErr == nil {
 		return nil
 	}
 	return new(*cmp.Or(w.gapErr, &CompactedError{Moved: true}))
@@ -244,20 +244,20 @@ func (w *watch) interrupt() {
 	w.failLocked(errRerouted)
 }
 
-// acceptsTableLocked reports whether the watch can use a subscription that was started with the given
+// acceptsRouteTableLocked reports whether the watch can use a subscription that was started with the given
 // routing table. The cluster must be serving the paths that the watch expects. A resumed watch skips
 // this check, because the node ends the subscription when it replays a move.
-func (w *watch) acceptsTableLocked(table *routes.Table) bool {
+func (w *watch) acceptsRouteTableLocked(table *routes.Table) bool {
 	resumes := w.hasSubscribed && !w.needsListing
 	return resumes || w.matchesRoutes == nil || w.matchesRoutes(table)
 }
 
-// onStartedLocked handles the first frame of a subscription.
-func (h *watchHub) onStartedLocked(s *subscription, m *lockstepv1.WatchStarted) {
-	table, err := h.link.cluster.parseTable(m.GetRoutes())
-	s.table = table
+// onSubscriptionStartedLocked handles the first frame of a subscription.
+func (h *watchHub) onSubscriptionStartedLocked(s *subscription, m *lockstepv1.WatchStarted) {
+	table, err := h.link.cluster.parseRouteTable(m.GetRoutes())
+	s.routeTable = table
 	for w := range s.watches {
-		if err != nil || !w.acceptsTableLocked(table) {
+		if err != nil || !w.acceptsRouteTableLocked(table) {
 			w.failLocked(cmp.Or[error](err, errRerouted))
 			delete(s.watches, w)
 			w.subscription = nil
@@ -266,7 +266,7 @@ func (h *watchHub) onStartedLocked(s *subscription, m *lockstepv1.WatchStarted) 
 		w.hasSubscribed = true
 	}
 	if s.state == subscriptionStarting {
-		h.markRunningLocked(s, positionFromProto(m.GetPosition()))
+		h.activateSubscriptionLocked(s, positionFromProto(m.GetPosition()))
 	}
 }
 
@@ -284,14 +284,14 @@ type mergedWatch struct {
 	readyItems []watchItem
 	// gapErr is set if any cluster's watch has missed events.
 	gapErr *CompactedError
-	// confirmTimer is nil unless WatchConfirmInterval is used.
-	confirmTimer    clockwork.Timer
-	confirmInterval time.Duration
+	// progressTimer is nil unless WatchConfirmInterval is used.
+	progressTimer    clockwork.Timer
+	progressInterval time.Duration
 
 	mu sync.Mutex
-	// confirmRounds holds at most two pending rounds of confirmations, the oldest and the newest.
-	confirmRounds   []confirmRound
-	lastRoundNumber uint64
+	// progressRounds holds at most two pending rounds of confirmations, the oldest and the newest.
+	progressRounds          []watchProgressRound
+	lastProgressRoundNumber uint64
 }
 
 // clusterWatch is the watch on a single cluster within a mergedWatch.
@@ -301,8 +301,8 @@ type clusterWatch struct {
 	lastConfirmation watchConfirmation
 }
 
-// confirmRound is a confirmation request that was sent to every watched cluster.
-type confirmRound struct {
+// watchProgressRound is a confirmation request that was sent to every watched cluster.
+type watchProgressRound struct {
 	confirmation watchConfirmation
 	// sequenceNumbers holds the request's sequence number on each cluster, in the same order as
 	// mergedWatch.clusterWatches.
@@ -310,14 +310,14 @@ type confirmRound struct {
 }
 
 func mergeWatches(clusters []*Cluster, o watchOptions, start func(*Cluster, watchOptions) *watch) *mergedWatch {
-	m := &mergedWatch{cluster: clusters[0], changedCh: make(chan struct{}, 1), confirmInterval: o.confirmInterval}
+	m := &mergedWatch{cluster: clusters[0], changedCh: make(chan struct{}, 1), progressInterval: o.progressInterval}
 	if o.withListing {
 		m.pendingListing = &Event{Kind: EventListing}
 	}
-	if o.confirmInterval > 0 {
-		m.confirmTimer = m.cluster.clock().NewTimer(0)
+	if o.progressInterval > 0 {
+		m.progressTimer = m.cluster.clock().NewTimer(0)
 	}
-	o.confirmInterval, o.changedCh = 0, m.changedCh
+	o.progressInterval, o.changedCh = 0, m.changedCh
 	for _, cluster := range clusters {
 		m.clusterWatches = append(m.clusterWatches, &clusterWatch{watch: start(cluster, o)})
 	}
@@ -326,15 +326,15 @@ func mergeWatches(clusters []*Cluster, o watchOptions, start func(*Cluster, watc
 
 func (m *mergedWatch) next(ctx context.Context) (watchItem, bool) {
 	var confirmDue <-chan time.Time
-	if m.confirmTimer != nil {
-		confirmDue = m.confirmTimer.Chan()
+	if m.progressTimer != nil {
+		confirmDue = m.progressTimer.Chan()
 	}
 	for ctx.Err() == nil {
 		if len(m.readyItems) > 0 {
 			item := m.readyItems[0]
 			m.readyItems = m.readyItems[1:]
-			if isConfirmDue(item, confirmDue) {
-				m.onConfirmTimer()
+			if isProgressRequestDue(item, confirmDue) {
+				m.onProgressTimer()
 			}
 			return item, true
 		}
@@ -344,7 +344,7 @@ func (m *mergedWatch) next(ctx context.Context) (watchItem, bool) {
 		select {
 		case <-m.changedCh:
 		case <-confirmDue:
-			m.onConfirmTimer()
+			m.onProgressTimer()
 		case <-ctx.Done():
 		}
 	}
@@ -382,7 +382,7 @@ func (m *mergedWatch) handleItem(p *clusterWatch, item watchItem) {
 		m.addListing(p, item.event)
 	case item.confirmation != nil:
 		p.lastConfirmation = *item.confirmation
-		m.finishConfirmRounds()
+		m.finishProgressRounds()
 	default:
 		item.err = p.hub.link.cluster.annotateError(item.err)
 		m.readyItems = append(m.readyItems, item)
@@ -403,49 +403,49 @@ func (m *mergedWatch) addListing(p *clusterWatch, listing Event) {
 	m.pendingListing = nil
 }
 
-func (m *mergedWatch) requestConfirm() uint64 {
+func (m *mergedWatch) requestProgress() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.startConfirmRoundLocked()
+	return m.startProgressRoundLocked()
 }
 
-// startConfirmRoundLocked starts a round of confirmations and returns its sequence number. It never discards the
+// startProgressRoundLocked starts a round of confirmations and returns its sequence number. It never discards the
 // oldest pending round, so that rounds still complete when requests are frequent.
-func (m *mergedWatch) startConfirmRoundLocked() uint64 {
-	m.lastRoundNumber++
-	round := confirmRound{confirmation: watchConfirmation{Sequence: m.lastRoundNumber, SentAt: m.cluster.readClocks()}}
+func (m *mergedWatch) startProgressRoundLocked() uint64 {
+	m.lastProgressRoundNumber++
+	round := watchProgressRound{confirmation: watchConfirmation{Sequence: m.lastProgressRoundNumber, SentAt: m.cluster.readClocks()}}
 	for _, p := range m.clusterWatches {
-		round.sequenceNumbers = append(round.sequenceNumbers, p.requestConfirm())
+		round.sequenceNumbers = append(round.sequenceNumbers, p.requestProgress())
 	}
-	m.confirmRounds = append(m.confirmRounds[:min(len(m.confirmRounds), 1)], round)
-	return m.lastRoundNumber
+	m.progressRounds = append(m.progressRounds[:min(len(m.progressRounds), 1)], round)
+	return m.lastProgressRoundNumber
 }
 
-// onConfirmTimer starts a round of confirmations. If one is still pending, it instead emits
+// onProgressTimer starts a round of confirmations. If one is still pending, it instead emits
 // EventUnconfirmed for each cluster that has not responded.
-func (m *mergedWatch) onConfirmTimer() {
-	m.confirmTimer.Reset(m.confirmInterval)
+func (m *mergedWatch) onProgressTimer() {
+	m.progressTimer.Reset(m.progressInterval)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.confirmRounds) == 0 {
-		m.startConfirmRoundLocked()
+	if len(m.progressRounds) == 0 {
+		m.startProgressRoundLocked()
 		return
 	}
 	for i, p := range m.clusterWatches {
-		if p.lastConfirmation.Sequence < m.confirmRounds[0].sequenceNumbers[i] && !m.isAwaitingListings(p) {
+		if p.lastConfirmation.Sequence < m.progressRounds[0].sequenceNumbers[i] && !m.isAwaitingListings(p) {
 			m.readyItems = append(m.readyItems, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.cluster.Name()}})
 		}
 	}
 }
 
-// finishConfirmRounds emits EventConfirmed for each round of confirmations that all clusters have completed.
-func (m *mergedWatch) finishConfirmRounds() {
+// finishProgressRounds emits EventConfirmed for each round of confirmations that all clusters have completed.
+func (m *mergedWatch) finishProgressRounds() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for ; len(m.confirmRounds) > 0; m.confirmRounds = m.confirmRounds[1:] {
-		confirmation := m.confirmRounds[0].confirmation
+	for ; len(m.progressRounds) > 0; m.progressRounds = m.progressRounds[1:] {
+		confirmation := m.progressRounds[0].confirmation
 		for i, p := range m.clusterWatches {
-			if p.lastConfirmation.Sequence < m.confirmRounds[0].sequenceNumbers[i] {
+			if p.lastConfirmation.Sequence < m.progressRounds[0].sequenceNumbers[i] {
 				return
 			}
 			confirmation.ACLVersion += p.lastConfirmation.ACLVersion // versions only increase, so any change alters the sum
@@ -465,8 +465,8 @@ func (m *mergedWatch) gapError() *CompactedError {
 }
 
 func (m *mergedWatch) stop() {
-	if m.confirmTimer != nil {
-		m.confirmTimer.Stop()
+	if m.progressTimer != nil {
+		m.progressTimer.Stop()
 	}
 	for _, p := range m.clusterWatches {
 		p.stop()

@@ -122,7 +122,7 @@ func listRules(ctx context.Context, t Target, path string, opts []ReadOption) *L
 	return newPagedList(rulesInfo, func(*lockstepv1.Rules) (listPage[*lockstepv1.Rules], error) {
 		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
-		l, from, err := readAtOwner(ctx, t, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
-		return listPage[*lockstepv1.Rules]{items: l.GetRules(), readInfo: l.GetReadInfo(), origin: from.origin()}, err
+		l, from, err := routeReadWithCluster(ctx, t, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
+		return listPage[*lockstepv1.Rules]{items: l.GetRules(), readInfo: l.GetReadInfo(), logID: from.logID()}, err
 	})
 }

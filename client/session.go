@@ -22,7 +22,7 @@ type Session struct {
 	secret  []byte
 	// isDefault is set for the session used by Client.Acquire and Client.Do.
 	isDefault bool
-	sendOrder sendOrder
+	sequencer acquireSequencer
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -44,8 +44,8 @@ type Session struct {
 	isEnding bool
 	// isClientClosed is set once Client.Close has reached the session.
 	isClientClosed bool
-	// stopDeadline is the time at which a closing session stops waiting for the application to release its grants.
-	stopDeadline time.Time
+	// closeWaitDeadline is the time at which a closing session stops waiting for the application to release its grants.
+	closeWaitDeadline time.Time
 
 	// isHoldMarginDisabled keeps grants valid until their hold limit, with no stop margin. It is set by
 	// sessionAPI.DisableHoldMargin.
@@ -135,7 +135,7 @@ func (s *Session) Events() <-chan SessionEvent {
 func (s *Session) Grants() []*Grant {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.grants.acquisitions()
+	return s.grants.allHandles()
 }
 
 // setStateLocked changes the state and notifies the listeners.
@@ -179,7 +179,7 @@ func (s *Session) refreshValidityLocked(now validity.ClockReading) {
 	} else {
 		s.setStateLocked(StateJeopardy, now.Mono)
 	}
-	for h := range s.grants.expiryMonitored {
+	for h := range s.grants.monitoredForExpiry {
 		if err := h.checkValidLocked(now); err != nil {
 			h.cancelContextLocked(err)
 		}
@@ -225,7 +225,7 @@ func (s *Session) armValidityTimerLocked(now validity.ClockReading) {
 		}
 	}
 	consider(s.validity.grantSpan.Remaining(now))
-	for h := range s.grants.expiryMonitored {
+	for h := range s.grants.monitoredForExpiry {
 		consider(h.validForLocked(now))
 	}
 	if next <= 0 {

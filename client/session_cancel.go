@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// withdraw cancels the request after the caller's context is done. It waits up to cancelTimeout for the outcome.
+// withdraw cancels the request after the caller's context is done. It waits up to acquireCancelTimeout for the outcome.
 func (r *sessionRequest) withdraw(cause error) error {
 	s := r.session
 	s.mu.Lock()
@@ -21,7 +21,7 @@ func (r *sessionRequest) withdraw(cause error) error {
 		unknown.Err, unknown.Cause = ErrOutcomeUnknown, cause
 	}
 	s.mu.Unlock()
-	timer := s.cluster.clock().NewTimer(cancelTimeout)
+	timer := s.cluster.clock().NewTimer(acquireCancelTimeout)
 	defer timer.Stop()
 	select {
 	case <-r.doneCh:

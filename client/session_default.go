@@ -16,9 +16,9 @@ type defaultSession struct {
 	sem     chan struct{}
 	session *Session
 	closed  atomic.Bool
-	// sendOrder keeps Acquire calls for the same path in sequence. Only the home cluster's sendOrder is used, so
-	// that calls remain ordered when a path moves.
-	sendOrder sendOrder
+	// sequencer keeps Acquire calls for the same path in order. Only the home cluster's sequencer is
+	// used, so that calls remain ordered when a path moves.
+	sequencer acquireSequencer
 }
 
 // Do acquires the lock at path, calls fn, and releases the lock, even if fn panics. The context passed
@@ -41,7 +41,7 @@ type defaultSession struct {
 // Otherwise it returns the error from fn, joined with any release error and with [ErrLost] if the lock
 // was lost while fn was running.
 func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Context, g *Grant) error, opts ...LockOption) error {
-	g, err := acquireAtOwner(ctx, c, path, withReleasedByDo(opts))
+	g, err := routeAcquire(ctx, c, path, withReleasedByDo(opts))
 	if err != nil {
 		return err
 	}
@@ -60,14 +60,14 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 // expires. Acquire returns the same errors as [Lock.Acquire], except that it retries if the session
 // expires while waiting.
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
-	return acquireAtOwner(ctx, c, path, opts)
+	return routeAcquire(ctx, c, path, opts)
 }
 
-// acquireAtOwner acquires a lock in the default session of the cluster that owns its path.
-func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOption) (*Grant, error) {
+// routeAcquire acquires a lock in the default session of the cluster that owns its path.
+func routeAcquire(ctx context.Context, t Target, path string, opts []LockOption) (*Grant, error) {
 	options := newLockOptions(opts)
 	home := t.homeCluster()
-	call, err := beginLockCall(home, &home.defaultSession.sendOrder, &options, options.mode == ModeShared, path)
+	call, err := beginLockCall(home, &home.defaultSession.sequencer, &options, options.mode == ModeShared, path)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path str
 			lock := outer.session.Lock(path, opts...)
 			grants, err := outer.session.acquireAttempt(ctx, call, lock.options.withWaitLimit(rest), lock)
 			if errors.Is(err, ErrSessionExpired) {
-				return nil, newOuterLostError(outer, err)
+				return nil, newOuterGrantLostError(outer, err)
 			}
 			return grants, err
 		}
@@ -114,8 +114,8 @@ func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path str
 	}
 }
 
-// writeAtOwner calls write with the default session of the cluster that owns a path.
-func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Session) error) error {
+// routeWrite calls write with the default session of the cluster that owns a path.
+func routeWrite(ctx context.Context, t Target, op, path string, write func(*Session) error) error {
 	return routeRequest(ctx, t, routedRequest{op: op, path: path, pinWhileOutcomeUnknown: true},
 		func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
 			s, err := cluster.defaultSession.getOrOpen(ctx, cluster)

@@ -35,7 +35,7 @@ func (s *Session) End(ctx context.Context) error {
 	}
 	s.beginEndLocked()
 	if s.hasGrantLocked((*Grant).isReleasedByDo) && isInsideDo() {
-		f.notifyCallerLocked(errWorkRunning)
+		f.notifyCallerLocked(errEndAwaitsWork)
 	}
 	if s.hasBlockingGrantLocked() {
 		go f.sendWhenWorkStops()
@@ -46,7 +46,7 @@ func (s *Session) End(ctx context.Context) error {
 	return f.await(ctx)
 }
 
-var errWorkRunning = &Error{Op: "end session", Err: ErrOutcomeUnknown, Detail: "work is still running: the session ends when it stops"}
+var errEndAwaitsWork = &Error{Op: "end session", Err: ErrOutcomeUnknown, Detail: "work is still running: the session ends when it stops"}
 
 func (s *Session) newEndRequest() *endRequest {
 	f := new(endRequest)
@@ -63,9 +63,9 @@ func (r *endRequest) sendWhenWorkStops() {
 	defer s.mu.Unlock()
 	s.awaitReleasesLocked((*Grant).blocksSessionEnd)
 	if s.endCause == nil && s.hasGrantLocked((*Grant).outlastsStopMargin) {
-		r.notifyCallerLocked(errWorkRunning)
+		r.notifyCallerLocked(errEndAwaitsWork)
 		for _, h := range s.grants.byLock {
-			h.startStopMarginLocked(0) // the session has already waited for the margin
+			h.armStopMarginTimerLocked(0) // the session has already waited for the margin
 		}
 		for s.endCause == nil && s.hasBlockingGrantLocked() {
 			s.awaitChangeLocked(s.ctx)
@@ -84,7 +84,7 @@ func (r *endRequest) sendLocked() {
 
 // beginEndLocked marks the session as closing, which invalidates its grants and fails its pending acquires.
 func (s *Session) beginEndLocked() {
-	s.isEnding, s.stopDeadline = true, s.cluster.clock().Now().Add(s.Grace())
+	s.isEnding, s.closeWaitDeadline = true, s.cluster.clock().Now().Add(s.Grace())
 	s.refreshValidityLocked(s.cluster.readClocks())
 	s.failLockRequestsLocked()
 }
@@ -139,7 +139,7 @@ func (g *Grant) blocksSessionEnd() bool {
 }
 
 // hasCancelableWork reports whether the grant's work can be signaled to stop through its context.
-func (g *Grant) hasCancelableWork() bool { return g.releasedByDo || g.record.ctx != nil }
+func (g *Grant) hasCancelableWork() bool { return g.releasedByDo || g.grantRecord.ctx != nil }
 
 // outlastsStopMargin reports whether the grant keeps a closing session alive beyond the stop margin. A lock
 // delay does, because the server skips it when a session is ended explicitly.
@@ -162,7 +162,7 @@ func (s *Session) hasGrantLocked(matches func(*Grant) bool) bool {
 // awaitReleasesLocked waits until all matching grants are released. It returns false if the stop margin
 // elapses or the session ends first.
 func (s *Session) awaitReleasesLocked(matches func(*Grant) bool) bool {
-	margin, cancel := s.cluster.withTimeout(s.ctx, s.cluster.clock().Until(s.stopDeadline))
+	margin, cancel := s.cluster.withTimeout(s.ctx, s.cluster.clock().Until(s.closeWaitDeadline))
 	defer cancel()
 	for s.hasGrantLocked(matches) {
 		if !s.awaitChangeLocked(margin) {

@@ -17,7 +17,7 @@ type eventApplier struct {
 	// appliedThrough is the last log position applied.
 	appliedThrough Position
 	// stateFetch is non-nil while the session state is being refetched after a gap.
-	stateFetch *stateFetch
+	stateFetch *sessionStateFetch
 }
 
 // onSessionBound is called when the session is bound to a new stream whose events start after the given
@@ -29,7 +29,7 @@ func (a *eventApplier) onSessionBound(pos Position) {
 	switch {
 	case s.endCause != nil:
 	case len(s.grants.byLock)+len(s.requestWindow.openRequests) > 0 || a.stateFetch != nil:
-		a.startFetchLocked()
+		a.startStateFetchLocked()
 	default: // no grants or requests could have changed during the gap
 		a.appliedThrough = maxPosition(a.appliedThrough, pos)
 		s.tryExtendGrantsLocked()
@@ -127,17 +127,17 @@ func grantInfoFromEvent(e *lockstepv1.Event) GrantInfo {
 	}
 }
 
-// stateFetch requests a snapshot of the session state, which supersedes all earlier events.
-type stateFetch struct{ rpcCall }
+// sessionStateFetch requests a snapshot of the session state, which supersedes all earlier events.
+type sessionStateFetch struct{ rpcCall }
 
-// startFetchLocked starts a state fetch. It discards any fetch in progress, since events may have been
+// startStateFetchLocked starts a state fetch. It discards any fetch in progress, since events may have been
 // missed after that snapshot.
-func (a *eventApplier) startFetchLocked() {
+func (a *eventApplier) startStateFetchLocked() {
 	s := a.session
 	if a.stateFetch != nil {
 		s.link.discardCall(&a.stateFetch.rpcCall)
 	}
-	q := new(stateFetch)
+	q := new(sessionStateFetch)
 	q.handler = q
 	q.session = s
 	q.tracksSendTime = true
@@ -148,10 +148,10 @@ func (a *eventApplier) startFetchLocked() {
 
 // onTimeout implements responseHandler. Grants cannot become valid without the state, so the fetch
 // never times out.
-func (f *stateFetch) onTimeout(*rpcCall) bool { return false }
+func (f *sessionStateFetch) onTimeout(*rpcCall) bool { return false }
 
 // onResponse implements responseHandler.
-func (f *stateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFrame, err error) {
+func (f *sessionStateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFrame, err error) {
 	s := f.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,12 +175,12 @@ func (f *stateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFrame, err 
 }
 
 // retry retries the fetch unless it has been superseded.
-func (f *stateFetch) retry() {
+func (f *sessionStateFetch) retry() {
 	s := f.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.endCause == nil && s.eventApplier.stateFetch == f {
-		s.eventApplier.startFetchLocked()
+		s.eventApplier.startStateFetchLocked()
 	}
 }
 
@@ -206,7 +206,7 @@ func (a *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentA
 	}
 	for _, h := range s.grants.byLock {
 		if !present[h] {
-			h.removeAsLostLocked(h.newMissedEndError())
+			h.removeAsLostLocked(h.newGrantGoneError())
 		}
 	}
 }

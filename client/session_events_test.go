@@ -141,7 +141,7 @@ func TestGrantAfterTimeoutIsReleased(t *testing.T) {
 		session := s.connect(t, "c").openSession(t, WithTTL(time.Minute))
 		ctx, giveUp := context.WithCancel(t.Context())
 		waiting := acquireInBackground(ctx, session.Lock("/a"))
-		s.net.SetLatency("n1", "c", cancelTimeout*3/2)
+		s.net.SetLatency("n1", "c", acquireCancelTimeout*3/2)
 		require.NoError(t, blocker.Release(t.Context()))
 		giveUp()
 		require.ErrorIs(t, (<-waiting).err, ErrOutcomeUnknown)

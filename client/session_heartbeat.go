@@ -13,9 +13,9 @@ const (
 	// minHeartbeatBackoff is the initial backoff limit after a failed heartbeat. The limit grows up to
 	// the heartbeat interval.
 	minHeartbeatBackoff = 50 * time.Millisecond
-	// batchWindowDivisor controls batching. Heartbeats due within interval/batchWindowDivisor are
+	// heartbeatBatchDivisor controls batching. Heartbeats due within interval/heartbeatBatchDivisor are
 	// sent in the same frame.
-	batchWindowDivisor = 8
+	heartbeatBatchDivisor = 8
 )
 
 // heartbeatStream is a connection's heartbeat stream. It is guarded by clusterLink.mu, but stream methods may be
@@ -103,7 +103,7 @@ func (c *conn) popDueHeartbeats(now time.Time) (due []*Session, next time.Time) 
 		if s.boundConn != c || s.heartbeatsStopped {
 			continue
 		}
-		if !now.Before(s.nextHeartbeatAt.Add(-s.heartbeatInterval / batchWindowDivisor)) {
+		if !now.Before(s.nextHeartbeatAt.Add(-s.heartbeatInterval / heartbeatBatchDivisor)) {
 			due = append(due, s)
 			s.nextHeartbeatAt = now.Add(nextHeartbeatDelay(wall, s.heartbeatInterval))
 		}
@@ -125,8 +125,8 @@ func (c *conn) sendHeartbeatBatch(sessions []*Session) error {
 	b := c.heartbeats
 	b.lastID++
 	id := b.lastID
-	delete(b.batchesByID, b.lastID-maxBatchesInFlight)
-	b.batchesByID[b.lastID] = heartbeatBatch{observerSentAt: l.cluster.observerNow(), sentAt: l.cluster.readClocks(), sessions: sessions}
+	delete(b.batchesByID, b.lastID-maxUnackedHeartbeatBatches)
+	b.batchesByID[b.lastID] = heartbeatBatch{observerSentAt: l.cluster.observerClockNow(), sentAt: l.cluster.readClocks(), sessions: sessions}
 	l.mu.Unlock()
 	return c.sendHeartbeatFrame(id, heartbeats)
 }
@@ -239,7 +239,7 @@ func (l *clusterLink) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions .
 	}
 	c.wakeHeartbeatsLocked()
 	l.mu.Unlock()
-	l.handleProblem(c, p)
+	l.handleNodeProblem(c, p)
 }
 
 // maxHeartbeatAlignment is the coarsest wall-clock boundary that heartbeats are aligned to. Waking up and
@@ -248,19 +248,19 @@ func (l *clusterLink) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions .
 const maxHeartbeatAlignment = 250 * time.Millisecond
 
 // nextHeartbeatDelay returns the time until the next heartbeat. It shortens interval by up to
-// interval/batchWindowDivisor so that the heartbeat falls on a wall-clock multiple of maxHeartbeatAlignment. For
+// interval/heartbeatBatchDivisor so that the heartbeat falls on a wall-clock multiple of maxHeartbeatAlignment. For
 // short intervals, it halves that unit as often as needed, which keeps different clients aligned.
 func nextHeartbeatDelay(wall time.Time, interval time.Duration) time.Duration {
 	grid := maxHeartbeatAlignment
-	for grid > interval/batchWindowDivisor {
+	for grid > interval/heartbeatBatchDivisor {
 		grid /= 2
 	}
 	return wall.Add(interval).Truncate(grid).Sub(wall)
 }
 
-// nextSweepDelay returns the time until the next idle sweep, at most sweepInterval. Sweeps send pings, so they are
+// nextSweepDelay returns the time until the next idle sweep, at most deadlineSweepInterval. Sweeps send pings, so they are
 // aligned as well. They are offset from the heartbeats to give heartbeat responses time to arrive.
 func nextSweepDelay(wall time.Time) time.Duration {
-	const offset = sweepInterval / 2
-	return wall.Add(offset).Truncate(sweepInterval).Add(offset).Sub(wall)
+	const offset = deadlineSweepInterval / 2
+	return wall.Add(offset).Truncate(deadlineSweepInterval).Add(offset).Sub(wall)
 }

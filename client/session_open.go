@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// secretBytes is the length of a session's secret.
-	secretBytes = 32
-	defaultTTL  = 10 * time.Second
+	// sessionSecretBytes is the length of a session's secret.
+	sessionSecretBytes = 32
+	defaultTTL         = 10 * time.Second
 )
 
 // openSessionRequest is a request to open a session. If it succeeds after timing out, the session gets no
@@ -57,7 +57,7 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 	if err := options.check(); err != nil {
 		return nil, err
 	}
-	secret := make([]byte, secretBytes)
+	secret := make([]byte, sessionSecretBytes)
 	c.rng.fillBytes(secret)
 	o := c.newOpenSessionRequest(secret)
 	o.newSession.isDefault = options.isDefault
@@ -96,7 +96,7 @@ func (o sessionOptions) check() error {
 func (c *Cluster) newOpenSessionRequest(secret []byte) *openSessionRequest {
 	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.eventApplier.session = s
-	s.apiHandle = clientapi.NewHandle(sessionAPI{internalAPI{target: c, cluster: c, session: s}})
+	s.apiHandle = clientapi.NewInternalAPIHandle(sessionAPI{internalAPI{target: c, cluster: c, session: s}})
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &openSessionRequest{unaryCall: newUnaryCall("open session", ""), newSession: s}
 	o.handler = o
@@ -117,7 +117,7 @@ func (o *openSessionRequest) initSession(f *lockstepv1.NodeFrame) error {
 	s.validity.ttl, s.validity.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
 	s.heartbeatInterval = heartbeatInterval(s.validity.ttl, s.validity.grace)
 	s.eventApplier.appliedThrough = positionFromProto(opened.GetPosition())
-	s.observeAck(clientapi.KeepAliveOpenSession, o.observerSentAt, false /* behind */)
+	s.observeKeepAliveAck(clientapi.KeepAliveOpenSession, o.observerSentAt, false /* behind */)
 	// The server starts the TTL at commit time, which is after our first send, so the response is
 	// equivalent to an acknowledged heartbeat.
 	s.validity.sessionSpan = validity.NewSpan(o.firstSentAt, validity.SessionLength(s.validity.ttl, s.validity.grace))
@@ -130,11 +130,11 @@ func (o *openSessionRequest) initSession(f *lockstepv1.NodeFrame) error {
 func (o *openSessionRequest) await(ctx context.Context) (*Session, error) {
 	l := o.newSession.link
 	l.mu.Lock()
-	l.openingSessions++
+	l.openingSessionCount++
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
-		l.openingSessions--
+		l.openingSessionCount--
 		l.mu.Unlock()
 	}()
 	l.submit(&o.rpcCall)

@@ -18,8 +18,8 @@ import (
 // retries. It remains open until it completes or the session ends, even if the caller stops waiting.
 type sessionRequest struct {
 	rpcCall
-	header            lockstepv1.RequestHeader
-	eventsSeenThrough lockstepv1.Position
+	header                lockstepv1.RequestHeader
+	lastSeenEventPosition lockstepv1.Position
 	// op and path are used in error messages.
 	op, path       string
 	outcomeHandler outcomeHandler
@@ -141,10 +141,10 @@ func (r *sessionRequest) submitLocked() {
 	}
 	r.sequence, s.requestWindow.openRequests[sequence] = sequence, r
 	seen := logpos.Position(s.eventApplier.appliedThrough)
-	r.eventsSeenThrough.Index, r.eventsSeenThrough.Ordinal = seen.Index(), seen.Ordinal()
+	r.lastSeenEventPosition.Index, r.lastSeenEventPosition.Ordinal = seen.Index(), seen.Ordinal()
 	r.header.Session = uint64(s.id)
 	r.header.Sequence, r.header.AckedThrough = sequence, s.requestWindow.ackedThrough
-	r.header.EventsSeenThrough = &r.eventsSeenThrough
+	r.header.EventsSeenThrough = &r.lastSeenEventPosition
 	s.link.submit(&r.rpcCall)
 }
 
@@ -171,7 +171,7 @@ func (r *sessionRequest) handleResponseLocked(f *lockstepv1.NodeFrame) {
 	case f.GetQueued() != nil && r.isLockRequest():
 		r.isQueued = true
 		if a, ok := r.outcomeHandler.(*acquireRequest); ok {
-			a.advanceSendOrderLocked(true /* queued */, nil)
+			a.advanceSequencerLocked(true /* queued */, nil)
 		}
 		r.session.requestWindow.acknowledge(r.sequence)
 	case f.GetRejection() != nil:
@@ -183,7 +183,7 @@ func (r *sessionRequest) handleResponseLocked(f *lockstepv1.NodeFrame) {
 
 func (r *sessionRequest) handleRejectionLocked(m *lockstepv1.Rejection) {
 	s, rejection := r.session, newRejectionError(r.op, r.path, m)
-	s.cluster.origin().tagRejection(rejection)
+	s.cluster.logID().tagRejection(rejection)
 	switch {
 	case isSessionEnded(m):
 		r.completeLocked(requestOutcome{err: rejection})
@@ -206,8 +206,8 @@ func (r *sessionRequest) onGrantEventLocked(e *lockstepv1.Event) {
 	}
 }
 
-// woundedDetail is the error detail for a request preempted under wound-wait.
-const woundedDetail = "an older owner needs the lock and takes precedence in this namespace: try again"
+// woundedErrorMessage is the error detail for a request preempted under wound-wait.
+const woundedErrorMessage = "an older owner needs the lock and takes precedence in this namespace: try again"
 
 // onWaitEndedLocked handles a wait that ended without a grant. r is nil if the request has already failed.
 func (r *sessionRequest) onWaitEndedLocked(reason EndReason) {
@@ -227,7 +227,7 @@ func (r *sessionRequest) onWaitEndedLocked(reason EndReason) {
 	case lockstepv1.EndReason_END_REASON_WOUNDED:
 		e.Err = ErrHeld
 		e.Reason = ReasonDeadlock
-		e.Detail = woundedDetail
+		e.Detail = woundedErrorMessage
 	case lockstepv1.EndReason_END_REASON_FORBIDDEN:
 		e = newForbiddenError(r.op, r.path)
 	case lockstepv1.EndReason_END_REASON_MOVED:
@@ -325,7 +325,7 @@ func (w *sequenceWindow) hasCapacity() bool {
 	return len(w.freeSequences) > 0 || w.lastSequence-w.ackedThrough < maxInFlightWrites
 }
 
-func (w *sequenceWindow) freeSequence(sequence uint64) {
+func (w *sequenceWindow) addFreeSequence(sequence uint64) {
 	w.freeSequences = append(w.freeSequences, sequence)
 }
 
@@ -356,7 +356,7 @@ func (w *sequenceWindow) finishRequest(sequence uint64) {
 // recycleSequence recycles the sequence number of a request that was never executed.
 func (w *sequenceWindow) recycleSequence(sequence uint64) {
 	delete(w.openRequests, sequence)
-	w.freeSequence(sequence)
+	w.addFreeSequence(sequence)
 	w.drainBacklog()
 }
 

@@ -55,7 +55,7 @@ func (s *Session) onHeartbeatAck(from validity.ClockReading, observerSentAt time
 	if behind {
 		testprobe.Reached(testprobe.ClientHeartbeatAckOvertookEvents)
 	}
-	s.observeAck(clientapi.KeepAliveHeartbeat, observerSentAt, behind)
+	s.observeKeepAliveAck(clientapi.KeepAliveHeartbeat, observerSentAt, behind)
 	now := s.cluster.readClocks()
 	if s.state == StateJeopardy && s.validity.sessionSpan != (validity.Span{}) {
 		testprobe.Reached(testprobe.ClientHeartbeatAckedInJeopardy)

@@ -211,7 +211,7 @@ func lockInfo(in *lockstepv1.Lock) (out LockInfo) {
 	out.WaitingSince = LogTime(in.GetWaitingSinceNs())
 	out.Attempts = fromAttempts(in.GetAttempts())
 	out.OmittedHolders = in.GetOmittedHolders()
-	finishLockInfo(&out, in)
+	postProcessLockInfo(&out, in)
 	return out
 }
 

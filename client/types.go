@@ -57,9 +57,9 @@ type Position logpos.Position
 func (p Position) Compare(q Position) int { return logpos.Position(p).Compare(logpos.Position(q)) }
 
 // Cluster returns the name of the cluster that the position belongs to, or "" outside a federation.
-func (p Position) Cluster() string { return p.origin().Cluster }
+func (p Position) Cluster() string { return p.logID().Cluster }
 
-func (p Position) origin() logOrigin { return logOrigin(logpos.Position(p).LogID()) }
+func (p Position) logID() logID { return logID(logpos.Position(p).LogID()) }
 
 // String returns the position in the format accepted by [ParsePosition].
 func (p Position) String() string {
@@ -138,8 +138,8 @@ var modeNames = []string{
 // String returns the mode's name.
 func (m Mode) String() string { return enumName(modeNames, "mode", uint8(m)) }
 
-// accessBits returns the access that a mode grants, as a bit set. It returns 0 for an unknown mode.
-func accessBits(m Mode) uint8 {
+// modeAccessBits returns the access that a mode grants, as a bit set. It returns 0 for an unknown mode.
+func modeAccessBits(m Mode) uint8 {
 	const readSome, readAll, changeSome, changeAll = 1, 2, 4, 8
 	switch m {
 	case ModeIntentShared:
@@ -161,7 +161,7 @@ func accessBits(m Mode) uint8 {
 
 func strongestCommonMode(a, b Mode) Mode {
 	for m := ModeIntentShared; m <= ModeExclusive; m++ {
-		if accessBits(m) == accessBits(a)&accessBits(b) {
+		if modeAccessBits(m) == modeAccessBits(a)&modeAccessBits(b) {
 			return m
 		}
 	}
@@ -170,7 +170,7 @@ func strongestCommonMode(a, b Mode) Mode {
 
 // Covers reports whether m permits everything that o permits.
 func (m Mode) Covers(o Mode) bool {
-	return accessBits(m)|accessBits(o) == accessBits(m) && accessBits(o) != 0
+	return modeAccessBits(m)|modeAccessBits(o) == modeAccessBits(m) && modeAccessBits(o) != 0
 }
 
 // ParseMode parses a mode's name, or its usual abbreviation: IS, IX, S, SIX, X.

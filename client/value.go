@@ -137,8 +137,8 @@ func UntilReleased() ValueOption { return func(o *valueOptions) { o.msg.Ephemera
 func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) (Version, error) {
 	s := g.session
 	s.mu.Lock()
-	token, ended := g.record.info.Token, g.releaseRequest != nil || g.record.endCause != nil
-	cause := g.record.endCause
+	token, ended := g.grantRecord.info.Token, g.releaseRequest != nil || g.grantRecord.endCause != nil
+	cause := g.grantRecord.endCause
 	s.mu.Unlock()
 	if ended {
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: cause}
@@ -173,12 +173,12 @@ func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts .
 
 // SetValue is like [Session.SetValue], but uses the client's default session.
 func (c *Client) SetValue(ctx context.Context, path string, data []byte, opts ...ValueOption) (Version, error) {
-	return setValueAtOwner(ctx, c, path, data, opts)
+	return routeSetValue(ctx, c, path, data, opts)
 }
 
-func setValueAtOwner(ctx context.Context, t Target, path string, data []byte, opts []ValueOption) (Version, error) {
+func routeSetValue(ctx context.Context, t Target, path string, data []byte, opts []ValueOption) (Version, error) {
 	var version Version
-	err := writeAtOwner(ctx, t, opWrite, path, func(s *Session) (err error) {
+	err := routeWrite(ctx, t, opWrite, path, func(s *Session) (err error) {
 		version, err = s.setValue(ctx, path, data, opts)
 		return err
 	})

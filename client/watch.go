@@ -42,14 +42,14 @@ func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) 
 func (c *Cluster) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
 	options := newWatchOptions(prefix, opts)
 	return watchEvents(ctx, func() watchStream {
-		if options.startAfter != nil && !c.hasPosition(*options.startAfter, routes.Route{}) {
-			return c.readLink.watchHub.addWatch(prefix, watchOptions{err: options.err, startErr: errForeignPosition})
+		if options.startPosition != nil && !c.hasPosition(*options.startPosition, routes.Route{}) {
+			return c.readLink.watchHub.addWatch(prefix, watchOptions{err: options.err, startErr: errOtherClusterPosition})
 		}
 		return c.readLink.watchHub.addWatch(prefix, options)
 	})
 }
 
-var errForeignPosition = &Error{
+var errOtherClusterPosition = &Error{
 	Err: ErrInvalid, Reason: ReasonMoved, Detail: "the position belongs to another cluster: start with a listing instead",
 }
 
@@ -98,9 +98,9 @@ type watch struct {
 	hub       *watchHub
 	topic     *watchTopic
 	changedCh chan struct{}
-	// confirmTimer is nil unless WatchConfirmInterval is used.
-	confirmTimer    clockwork.Timer
-	confirmInterval time.Duration
+	// progressTimer is nil unless WatchConfirmInterval is used.
+	progressTimer    clockwork.Timer
+	progressInterval time.Duration
 	// matchesRoutes reports whether a cluster's table matches the router's view of the watched paths.
 	// unregister removes the watch from the router. Both are nil for Cluster.Watch.
 	matchesRoutes func(*routes.Table) bool
@@ -110,10 +110,10 @@ type watch struct {
 
 	// subscription is nil while the watch is not receiving events.
 	subscription *subscription
-	// resumeAfter is the log position to resume from. If the watch needs a snapshot, the snapshot must be at
+	// resumePosition is the log position to resume from. If the watch needs a snapshot, the snapshot must be at
 	// least this recent. If it is nil, the watch starts with the next event.
-	resumeAfter *Position
-	// needsEpochCheck is set while resumeAfter is a position from the caller, which may predate a restore.
+	resumePosition *Position
+	// needsEpochCheck is set while resumePosition is a position from the caller, which may predate a restore.
 	needsEpochCheck bool
 	// isReplaying is set if the watch may be far behind the latest event.
 	isReplaying bool
@@ -122,9 +122,9 @@ type watch struct {
 	needsListing bool
 	gapErr       *CompactedError
 	buffer       []watchItem
-	// awaitedConfirmSeq is the sequence number of the confirmation that the watch is waiting for, or 0 if there is
+	// awaitedProgressSeq is the sequence number of the confirmation that the watch is waiting for, or 0 if there is
 	// none. Any later confirmation also satisfies it.
-	awaitedConfirmSeq uint64
+	awaitedProgressSeq uint64
 	// hasSubscribed is set once the watch has subscribed to a cluster that was serving the expected paths.
 	hasSubscribed bool
 	// isBufferFull is set when the buffer fills up, and cleared when the consumer catches up.
@@ -135,29 +135,29 @@ type watch struct {
 // next waits for the next item. It returns false if the watch ended without one.
 func (w *watch) next(ctx context.Context) (watchItem, bool) {
 	var confirmDue <-chan time.Time
-	if w.confirmTimer != nil {
-		confirmDue = w.confirmTimer.Chan()
+	if w.progressTimer != nil {
+		confirmDue = w.progressTimer.Chan()
 	}
 	for ctx.Err() == nil {
 		if item, found := w.popItem(); found {
-			if isConfirmDue(item, confirmDue) {
-				w.onConfirmTimer()
+			if isProgressRequestDue(item, confirmDue) {
+				w.onProgressTimer()
 			}
 			return item, true
 		}
 		select {
 		case <-w.changedCh:
 		case <-confirmDue:
-			w.onConfirmTimer()
+			w.onProgressTimer()
 		case <-ctx.Done():
 		}
 	}
 	return watchItem{}, false
 }
 
-// isConfirmDue polls the confirmation timer while a watch has a backlog. It skips the poll after a
+// isProgressRequestDue polls the confirmation timer while a watch has a backlog. It skips the poll after a
 // confirmation event, because otherwise a slow consumer would receive nothing else.
-func isConfirmDue(item watchItem, due <-chan time.Time) bool {
+func isProgressRequestDue(item watchItem, due <-chan time.Time) bool {
 	if item.event.Kind == EventConfirmed || item.event.Kind == EventUnconfirmed {
 		return false
 	}
@@ -187,7 +187,7 @@ func (w *watch) popItem() (item watchItem, found bool) {
 
 func (w *watch) pushItemLocked(item watchItem) {
 	if item.err == nil {
-		w.hub.originLocked().tagEvent(&item.event)
+		w.hub.logIDLocked().tagEvent(&item.event)
 	}
 	w.buffer = append(w.buffer, item)
 	select {
@@ -205,8 +205,8 @@ func (w *watch) failLocked(cause error) {
 }
 
 func (w *watch) stop() {
-	if w.confirmTimer != nil {
-		w.confirmTimer.Stop()
+	if w.progressTimer != nil {
+		w.progressTimer.Stop()
 	}
 	if w.unregister != nil {
 		w.unregister()
@@ -216,7 +216,7 @@ func (w *watch) stop() {
 
 // checkEpochLocked discards a starting position from another epoch. The client must be connected.
 func (w *watch) checkEpochLocked() {
-	if w.needsEpochCheck && w.resumeAfter != nil && w.resumeAfter.origin().Epoch != w.hub.originLocked().Epoch {
+	if w.needsEpochCheck && w.resumePosition != nil && w.resumePosition.logID().Epoch != w.hub.logIDLocked().Epoch {
 		w.resetForRestoreLocked()
 	}
 	w.needsEpochCheck = false
@@ -224,21 +224,21 @@ func (w *watch) checkEpochLocked() {
 
 // resetForRestoreLocked discards the watch's position, so that it restarts with a snapshot.
 func (w *watch) resetForRestoreLocked() {
-	if w.resumeAfter != nil {
-		w.resumeAfter, w.needsListing = nil, true
+	if w.resumePosition != nil {
+		w.resumePosition, w.needsListing = nil, true
 		w.gapErr = &CompactedError{Restored: true}
 	}
 }
 
 // isCaughtUpLocked reports whether the watch has received all events up to p.
 func (w *watch) isCaughtUpLocked(p Position) bool {
-	return w.resumeAfter != nil && w.resumeAfter.Compare(p) >= 0
+	return w.resumePosition != nil && w.resumePosition.Compare(p) >= 0
 }
 
 // advanceToLocked records that all events up to p have been received.
 func (w *watch) advanceToLocked(p Position) {
 	if !w.isCaughtUpLocked(p) {
-		w.resumeAfter = &p
+		w.resumePosition = &p
 	}
 }
 
@@ -266,7 +266,7 @@ func (w *watch) pushListingLocked(listing Event) {
 		listing.Locks = append(listing.Locks, l.Clone())
 	}
 	if w.gapErr != nil {
-		w.hub.originLocked().tagEvent(&listing)
+		w.hub.logIDLocked().tagEvent(&listing)
 		w.pushItemLocked(watchItem{err: w.gapErr.withListing(listing)})
 	} else {
 		w.pushItemLocked(watchItem{event: listing})
@@ -285,87 +285,87 @@ type watchConfirmation struct {
 	ACLVersion uint64
 }
 
-// confirmState tracks the hub's confirmation requests. At most one is in flight, and it is shared by all watches.
-type confirmState struct {
+// progressRequestState tracks the hub's confirmation requests. At most one is in flight, and it is shared by all watches.
+type progressRequestState struct {
 	lastRequest watchConfirmation
 	// isPending is set while a request is in flight or backing off.
 	isPending  bool
 	retryCount int
 }
 
-// requestConfirmLocked asks the server to confirm that the watch is up to date, and returns the request's
+// requestProgressLocked asks the server to confirm that the watch is up to date, and returns the request's
 // sequence number. The request is retried until it succeeds.
-func (w *watch) requestConfirmLocked() uint64 {
-	w.awaitedConfirmSeq = w.hub.confirmState.lastRequest.Sequence + 1
+func (w *watch) requestProgressLocked() uint64 {
+	w.awaitedProgressSeq = w.hub.progressState.lastRequest.Sequence + 1
 	if w.subscription != nil {
-		w.hub.sendConfirmLocked()
+		w.hub.sendProgressRequestLocked()
 	}
-	return w.awaitedConfirmSeq
+	return w.awaitedProgressSeq
 }
 
-// onConfirmTimer requests a confirmation, or emits EventUnconfirmed if the previous one is still pending.
-func (w *watch) onConfirmTimer() {
-	w.confirmTimer.Reset(w.confirmInterval)
+// onProgressTimer requests a confirmation, or emits EventUnconfirmed if the previous one is still pending.
+func (w *watch) onProgressTimer() {
+	w.progressTimer.Reset(w.progressInterval)
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	if w.awaitedConfirmSeq != 0 {
+	if w.awaitedProgressSeq != 0 {
 		w.pushItemLocked(watchItem{event: Event{Kind: EventUnconfirmed}})
 		return
 	}
-	w.requestConfirmLocked()
+	w.requestProgressLocked()
 }
 
-func (h *watchHub) sendConfirmLocked() {
-	c := &h.confirmState
+func (h *watchHub) sendProgressRequestLocked() {
+	c := &h.progressState
 	if c.isPending {
 		return
 	}
 	c.isPending = true
 	c.lastRequest = watchConfirmation{Sequence: c.lastRequest.Sequence + 1, SentAt: h.link.cluster.readClocks()}
-	h.conn.isConfirmPending.Store(true)
+	h.conn.awaitsWatchProgress.Store(true)
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Confirm{Confirm: &lockstepv1.ConfirmWatches{}}})
 }
 
-// endConfirmLocked completes the current request and sends another if any watch is still waiting.
-func (h *watchHub) endConfirmLocked() {
-	h.confirmState.isPending = false
-	h.conn.isConfirmPending.Store(false)
+// endProgressRequestLocked completes the current request and sends another if any watch is still waiting.
+func (h *watchHub) endProgressRequestLocked() {
+	h.progressState.isPending = false
+	h.conn.awaitsWatchProgress.Store(false)
 	for w := range h.allWatchesLocked() {
-		if w.awaitedConfirmSeq != 0 && w.subscription != nil {
-			h.sendConfirmLocked()
+		if w.awaitedProgressSeq != 0 && w.subscription != nil {
+			h.sendProgressRequestLocked()
 			return
 		}
 	}
 }
 
-// onConfirmedLocked queues EventConfirmed for each waiting watch. The node has already sent the
+// onProgressConfirmedLocked queues EventConfirmed for each waiting watch. The node has already sent the
 // preceding events for all running subscriptions.
-func (h *watchHub) onConfirmedLocked(m *lockstepv1.WatchConfirmed) {
-	confirmation := h.confirmState.lastRequest
+func (h *watchHub) onProgressConfirmedLocked(m *lockstepv1.WatchConfirmed) {
+	confirmation := h.progressState.lastRequest
 	confirmation.ACLVersion = m.GetAclVersion()
 	for w := range h.allWatchesLocked() {
-		if w.awaitedConfirmSeq == 0 || w.subscription == nil || w.subscription.state != subscriptionRunning {
+		if w.awaitedProgressSeq == 0 || w.subscription == nil || w.subscription.state != subscriptionRunning {
 			continue
 		}
-		if w.awaitedConfirmSeq <= confirmation.Sequence {
-			w.awaitedConfirmSeq = 0
-		} else if w.confirmTimer != nil {
+		if w.awaitedProgressSeq <= confirmation.Sequence {
+			w.awaitedProgressSeq = 0
+		} else if w.progressTimer != nil {
 			continue // only the cache can use an older confirmation, because it checks the send time
 		}
-		w.pushItemLocked(watchItem{event: Event{Kind: EventConfirmed, Position: *w.resumeAfter}, confirmation: &confirmation})
+		w.pushItemLocked(watchItem{event: Event{Kind: EventConfirmed, Position: *w.resumePosition}, confirmation: &confirmation})
 	}
-	h.confirmState.retryCount = 0
-	h.endConfirmLocked()
+	h.progressState.retryCount = 0
+	h.endProgressRequestLocked()
 }
 
-func (h *watchHub) onUnconfirmedLocked(p *lockstepv1.Problem) {
+func (h *watchHub) onProgressFailedLocked(p *lockstepv1.Problem) {
 	c, failed := h.link.cluster, h.stream
-	c.clock().AfterFunc(max(c.backoffDelay(min(h.confirmState.retryCount, maxProbeBackoffStep)), time.Duration(p.GetRetryAfterNs())), func() {
+	c.clock().AfterFunc(max(c.backoffDelay(min(h.progressState.retryCount, maxProbeBackoffExp)), time.Duration(p.GetRetryAfterNs())), func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.stream == failed {
-			h.endConfirmLocked()
+			h.endProgressRequestLocked()
 		}
 	})
-	h.confirmState.retryCount++
+	h.progressState.retryCount++
 }

@@ -23,9 +23,9 @@ type watchHub struct {
 	conn              *conn
 	stream            *frameStream
 	isOpeningStream   bool
-	lastID            uint64
+	lastWireID        uint64
 	closed            bool
-	confirmState      confirmState
+	progressState     progressRequestState
 }
 
 func newWatchHub(l *clusterLink) *watchHub {
@@ -44,13 +44,13 @@ func (h *watchHub) allWatchesLocked() iter.Seq[*watch] {
 	}
 }
 
-// originLocked returns the origin of the hub's events. It uses the connection's epoch, because another
-// connection may have just discovered a newer one.
-func (h *watchHub) originLocked() logOrigin {
+// logIDLocked returns the ID of the log that the hub's events come from. It uses the connection's
+// epoch, because another connection may have just discovered a newer one.
+func (h *watchHub) logIDLocked() logID {
 	if h.conn == nil {
-		return h.link.cluster.origin()
+		return h.link.cluster.logID()
 	}
-	return h.link.cluster.originInEpoch(h.conn.welcome.GetEpoch())
+	return h.link.cluster.logIDInEpoch(h.conn.welcome.GetEpoch())
 }
 
 // addWatch starts a watch, which the caller must stop.
@@ -62,14 +62,14 @@ func (h *watchHub) addWatch(prefix string, o watchOptions) *watch {
 		h.topics[key] = &watchTopic{watchScope: key, watches: make(map[*watch]struct{})}
 	}
 	w := &watch{
-		hub: h, topic: h.topics[key], resumeAfter: o.startAfter, isReplaying: o.startAfter != nil,
+		hub: h, topic: h.topics[key], resumePosition: o.startPosition, isReplaying: o.startPosition != nil,
 		needsListing: o.withListing, changedCh: make(chan struct{}, 1),
 	}
 	w.matchesRoutes, w.changedCh = o.matchesRoutes, cmp.Or(o.changedCh, w.changedCh)
-	w.needsEpochCheck = o.startAfter != nil && *o.startAfter != Position{}
+	w.needsEpochCheck = o.startPosition != nil && *o.startPosition != Position{}
 	w.topic.watches[w] = struct{}{}
-	if o.confirmInterval > 0 {
-		w.confirmTimer, w.confirmInterval = h.link.cluster.clock().NewTimer(0), o.confirmInterval
+	if o.progressInterval > 0 {
+		w.progressTimer, w.progressInterval = h.link.cluster.clock().NewTimer(0), o.progressInterval
 	}
 	switch {
 	case o.err != nil:
@@ -135,7 +135,7 @@ var errOldEpoch = errors.New("cluster started a new epoch")
 func (h *watchHub) resetForRestore() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.stream != nil || h.originLocked() != h.link.cluster.origin() { // another connection discovered the new epoch
+	if h.stream != nil || h.logIDLocked() != h.link.cluster.logID() { // another connection discovered the new epoch
 		h.conn.close(errOldEpoch)
 		h.detachConnLocked()
 	}
@@ -189,7 +189,7 @@ func (h *watchHub) readLoop(n *conn, ch *frameStream) error {
 	if err != nil {
 		return err
 	}
-	if h.failIfRejected(ch, welcome.GetProblem()) {
+	if h.failIfStreamRejected(ch, welcome.GetProblem()) {
 		return nil
 	}
 	if err := h.link.cluster.applyWelcome(welcome); err != nil {
@@ -205,14 +205,14 @@ func (h *watchHub) readLoop(n *conn, ch *frameStream) error {
 		h.link.mu.Unlock()
 		h.handleFrame(n, f)
 		if p := f.GetUnconfirmed(); p != nil {
-			h.link.handleProblem(n, p)
+			h.link.handleNodeProblem(n, p)
 		}
 	}
 }
 
-// failIfRejected fails all watches and returns true if the node has no capacity for the watch stream or does
+// failIfStreamRejected fails all watches and returns true if the node has no capacity for the watch stream or does
 // not support it.
-func (h *watchHub) failIfRejected(ch *frameStream, p *lockstepv1.Problem) bool {
+func (h *watchHub) failIfStreamRejected(ch *frameStream, p *lockstepv1.Problem) bool {
 	_, cause := classifyProblem(p)
 	switch p.GetCode() { //nolint:exhaustive // the others concern the whole connection
 	case lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
@@ -233,11 +233,11 @@ func (h *watchHub) failIfRejected(ch *frameStream, p *lockstepv1.Problem) bool {
 
 // dropStreamLocked discards the stream. The next watch opens a new one.
 func (h *watchHub) dropStreamLocked() {
-	h.stream, h.lastID = nil, 0
+	h.stream, h.lastWireID = nil, 0
 	for _, s := range h.subscriptionsByID {
 		h.removeSubscriptionLocked(s)
 	}
-	h.endConfirmLocked()
+	h.endProgressRequestLocked()
 }
 
 // handleFrame applies one frame, ignoring late frames for stopped subscriptions.
@@ -247,17 +247,17 @@ func (h *watchHub) handleFrame(n *conn, f *lockstepv1.WatchFrame) {
 	switch s := h.subscriptionsByID[f.GetWatch()]; {
 	case h.conn != n:
 	case f.GetConfirmed() != nil:
-		h.onConfirmedLocked(f.GetConfirmed())
+		h.onProgressConfirmedLocked(f.GetConfirmed())
 	case f.GetUnconfirmed() != nil:
-		h.onUnconfirmedLocked(f.GetUnconfirmed())
+		h.onProgressFailedLocked(f.GetUnconfirmed())
 	case s == nil:
 	case f.GetStarted() != nil:
-		h.onStartedLocked(s, f.GetStarted())
+		h.onSubscriptionStartedLocked(s, f.GetStarted())
 	case f.GetListing() != nil && s.state == subscriptionListing:
 		h.onListingLocked(s, f.GetListing())
 	case f.GetEvents() != nil:
 		h.onEventsLocked(s, f.GetEvents())
 	case f.GetEnded() != nil:
-		h.onEndedLocked(s, f.GetEnded())
+		h.onSubscriptionEndedLocked(s, f.GetEnded())
 	}
 }

@@ -35,11 +35,11 @@ type subscription struct {
 	wireID  uint64
 	state   subscriptionState
 	watches map[*watch]struct{}
-	// receivedThrough is the log position through which events have been received, or nil if it is not yet known.
-	receivedThrough *Position
-	listedLocks     []LockInfo
-	// table is the routing table from WatchStarted, or nil.
-	table *routes.Table
+	// receivedPosition is the log position through which events have been received, or nil if it is not yet known.
+	receivedPosition *Position
+	listedLocks      []LockInfo
+	// routeTable is the routing table from WatchStarted, or nil.
+	routeTable *routes.Table
 }
 
 type subscriptionState uint8
@@ -54,8 +54,8 @@ func (s *subscription) addWatch(w *watch) {
 	s.watches[w] = struct{}{}
 	w.subscription = s
 	w.hasSubscribed = w.hasSubscribed || s.state == subscriptionRunning
-	if w.awaitedConfirmSeq != 0 {
-		w.hub.sendConfirmLocked()
+	if w.awaitedProgressSeq != 0 {
+		w.hub.sendProgressRequestLocked()
 	}
 }
 
@@ -65,11 +65,11 @@ func (s *subscription) tryAddWatch(w *watch) bool {
 	if s == nil || s.state == subscriptionListing || w.needsListing {
 		return false
 	}
-	if s.state == subscriptionRunning && !w.acceptsTableLocked(s.table) {
+	if s.state == subscriptionRunning && !w.acceptsRouteTableLocked(s.routeTable) {
 		return false
 	}
-	if w.resumeAfter != nil {
-		if s.receivedThrough == nil || !w.isCaughtUpLocked(*s.receivedThrough) {
+	if w.resumePosition != nil {
+		if s.receivedPosition == nil || !w.isCaughtUpLocked(*s.receivedPosition) {
 			return false
 		}
 		s.addWatch(w)
@@ -77,7 +77,7 @@ func (s *subscription) tryAddWatch(w *watch) bool {
 	}
 	for other := range s.watches {
 		if !other.isReplaying {
-			w.resumeAfter = other.resumeAfter
+			w.resumePosition = other.resumePosition
 			s.addWatch(w)
 			return true
 		}
@@ -104,13 +104,13 @@ func (h *watchHub) subscribeLocked(w *watch) {
 	if t.liveSub.tryAddWatch(w) || t.catchUpSub.tryAddWatch(w) || t.catchUpSub != nil {
 		return
 	}
-	h.lastID++
-	s := &subscription{topic: t, wireID: h.lastID, state: subscriptionStarting, watches: make(map[*watch]struct{})}
+	h.lastWireID++
+	s := &subscription{topic: t, wireID: h.lastWireID, state: subscriptionStarting, watches: make(map[*watch]struct{})}
 	t.catchUpSub, h.subscriptionsByID[s.wireID] = s, s
 	start := &lockstepv1.StartWatch{Watch: s.wireID, Prefix: t.prefix, Exact: t.isExactPath, WithListing: w.needsListing}
-	if w.resumeAfter != nil && !w.needsListing {
+	if w.resumePosition != nil && !w.needsListing {
 		testprobe.Reached(testprobe.ClientResumedWatch)
-		s.receivedThrough, start.AfterPosition = w.resumeAfter, positionToProto(*w.resumeAfter)
+		s.receivedPosition, start.AfterPosition = w.resumePosition, positionToProto(*w.resumePosition)
 	}
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
 	s.addWatch(w)
@@ -132,7 +132,7 @@ func (h *watchHub) subscribeLocked(w *watch) {
 func (h *watchHub) resumeTopicLocked(t *watchTopic) {
 	waiting := slices.DeleteFunc(slices.Collect(maps.Keys(t.watches)), func(w *watch) bool { return !w.needsSubscriptionLocked() })
 	slices.SortFunc(waiting, func(a, b *watch) int {
-		return cmp.Or(a.resumeAfter, new(Position)).Compare(*cmp.Or(b.resumeAfter, new(Position)))
+		return cmp.Or(a.resumePosition, new(Position)).Compare(*cmp.Or(b.resumePosition, new(Position)))
 	})
 	for _, w := range waiting {
 		h.subscribeLocked(w)
@@ -183,14 +183,14 @@ func (h *watchHub) removeSubscriptionLocked(s *subscription) {
 	}
 }
 
-// markRunningLocked marks a subscription as running. If the topic already has one, it keeps whichever is
+// activateSubscriptionLocked marks a subscription as running. If the topic already has one, it keeps whichever is
 // further behind, since that one can serve all watches.
-func (h *watchHub) markRunningLocked(s *subscription, after Position) {
+func (h *watchHub) activateSubscriptionLocked(s *subscription, after Position) {
 	t := s.topic
 	s.state, t.catchUpSub = subscriptionRunning, nil
 	s.advanceTo(after)
 	switch {
-	case len(s.watches) == 0, t.liveSub != nil && t.liveSub.receivedThrough.Compare(after) <= 0:
+	case len(s.watches) == 0, t.liveSub != nil && t.liveSub.receivedPosition.Compare(after) <= 0:
 		h.stopSubscriptionLocked(s)
 	case t.liveSub != nil:
 		h.stopSubscriptionLocked(t.liveSub)
@@ -201,7 +201,7 @@ func (h *watchHub) markRunningLocked(s *subscription, after Position) {
 	lagging := false
 	for w := range t.watches {
 		if w.needsSubscriptionLocked() && !t.liveSub.tryAddWatch(w) {
-			lagging = lagging || w.needsListing && w.resumeAfter != nil && w.resumeAfter.Compare(after) > 0
+			lagging = lagging || w.needsListing && w.resumePosition != nil && w.resumePosition.Compare(after) > 0
 		}
 	}
 	if lagging { // this node's snapshot is older than events that a watch has already seen
@@ -214,8 +214,8 @@ func (h *watchHub) markRunningLocked(s *subscription, after Position) {
 
 // advanceTo records that all events up to p have been received.
 func (s *subscription) advanceTo(p Position) {
-	if s.receivedThrough == nil || s.receivedThrough.Compare(p) < 0 {
-		s.receivedThrough = &p
+	if s.receivedPosition == nil || s.receivedPosition.Compare(p) < 0 {
+		s.receivedPosition = &p
 	}
 	for w := range s.watches {
 		w.advanceToLocked(p)
@@ -242,14 +242,14 @@ func (h *watchHub) onListingLocked(s *subscription, page *lockstepv1.LockList) {
 	}
 	s.listedLocks = nil
 	for w := range s.watches {
-		if w.resumeAfter != nil && w.resumeAfter.Compare(read.Position) > 0 { // too old for this watch
+		if w.resumePosition != nil && w.resumePosition.Compare(read.Position) > 0 { // too old for this watch
 			delete(s.watches, w)
 			w.subscription = nil
 			continue
 		}
 		w.pushListingLocked(listing)
 	}
-	h.markRunningLocked(s, read.Position)
+	h.activateSubscriptionLocked(s, read.Position)
 }
 
 func (h *watchHub) onEventsLocked(s *subscription, batch *lockstepv1.WatchEvents) {
@@ -266,8 +266,8 @@ func (h *watchHub) onEventsLocked(s *subscription, batch *lockstepv1.WatchEvents
 	s.advanceTo(positionFromProto(batch.GetThroughPosition()))
 }
 
-// onEndedLocked handles a subscription that was ended by the server.
-func (h *watchHub) onEndedLocked(s *subscription, end *lockstepv1.WatchEnded) {
+// onSubscriptionEndedLocked handles a subscription that was ended by the server.
+func (h *watchHub) onSubscriptionEndedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	h.removeSubscriptionLocked(s)
 	fail := func(category error, reason Reason) {
 		for w := range s.watches {
@@ -278,7 +278,7 @@ func (h *watchHub) onEndedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
 		testprobe.Reached(testprobe.ClientWatchHistoryCompacted)
 		oldest := positionFromProto(end.GetOldestPosition())
-		h.originLocked().tagPosition(&oldest)
+		h.logIDLocked().tagPosition(&oldest)
 		for w := range s.watches {
 			if !w.isCaughtUpLocked(oldest) {
 				w.gapErr, w.needsListing = &CompactedError{OldestPosition: oldest}, true

@@ -110,7 +110,7 @@ func startAttackCluster(b *testing.B, a attackSpec) *harness.Cluster {
 // principalTLSOptions returns client options that authenticate as principal.
 func principalTLSOptions(c *harness.Cluster, principal string) []client.Option {
 	file := func(name string) string { return filepath.Join(c.DataDir, principal, name) }
-	return []client.Option{client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile))}
+	return []client.Option{client.WithTLSFiles(file(pki.CAFile), file(pki.ClientCertFile), file(pki.ClientKeyFile))}
 }
 
 // startAttacker starts a process that attacks until it is killed. cores sets the baseline process's CPU load.

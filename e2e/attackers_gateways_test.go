@@ -29,7 +29,7 @@ func gatewayTLSConfig(dir string, protocols ...string) *tls.Config {
 	cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: protocols}
 	if dir != "" {
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			own, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile))
+			own, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.ClientCertFile), filepath.Join(dir, pki.ClientKeyFile))
 			return &own, err
 		}
 	}

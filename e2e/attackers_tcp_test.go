@@ -54,7 +54,7 @@ func (a *attackClient) sendSlowHandshakes() error {
 // the format.
 func (a *attackClient) floodTransportFrames() error {
 	dir := os.Getenv("LOCKSTEP_DATA")
-	own, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile))
+	own, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.ClientCertFile), filepath.Join(dir, pki.ClientKeyFile))
 	if err != nil {
 		return err
 	}

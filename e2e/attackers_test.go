@@ -139,7 +139,7 @@ func runAttacker() error {
 		burnCPU(cores)
 		return err
 	}
-	network, err := newNetworkWithCert(os.Getenv("LOCKSTEP_DATA"), pki.ClientFile, pki.ClientKeyFile)
+	network, err := newNetworkWithCert(os.Getenv("LOCKSTEP_DATA"), pki.ClientCertFile, pki.ClientKeyFile)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (a *attackClient) openClient(ctx context.Context) (*client.Client, error) {
 	dir := os.Getenv("LOCKSTEP_DATA")
 	file := func(name string) string { return filepath.Join(dir, name) }
 	return client.Open(ctx, client.WithEndpoints(a.nodeAddrs...),
-		client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
+		client.WithTLSFiles(file(pki.CAFile), file(pki.ClientCertFile), file(pki.ClientKeyFile)))
 }
 
 // floodSessionsAndListings opens sessions and lists locks as fast as possible, reading only half of

@@ -25,7 +25,7 @@ const nonMemberNode = "n9"
 
 // impersonatePeer uses a non-member's key to pose as a peer with cluster data and relay requests as the operator.
 func (a *attackClient) impersonatePeer() error {
-	asNode, err := newNetworkWithCert(os.Getenv("LOCKSTEP_DATA"), pki.NodeFile, pki.NodeKeyFile)
+	asNode, err := newNetworkWithCert(os.Getenv("LOCKSTEP_DATA"), pki.NodeCertFile, pki.NodeKeyFile)
 	if err != nil {
 		return err
 	}

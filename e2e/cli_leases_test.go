@@ -43,7 +43,7 @@ func (f *leaseFixture) newClientAs(t *testing.T, principal string) *client.Clien
 	dir := filepath.Join(f.DataDir, principal)
 	require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
 	return f.NewClient(t,
-		client.WithTLSFiles(filepath.Join(dir, pki.CAFile), filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile)))
+		client.WithTLSFiles(filepath.Join(dir, pki.CAFile), filepath.Join(dir, pki.ClientCertFile), filepath.Join(dir, pki.ClientKeyFile)))
 }
 
 func (f *leaseFixture) acquireLease(t *testing.T, path string, ttl time.Duration) *client.Lease {

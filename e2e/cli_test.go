@@ -413,7 +413,7 @@ func testMinHoldKeepsLock(t *testing.T, c *harness.Cluster) {
 	assert.Empty(t, out, "cron mails what is printed")
 	term = c.StartTerminal(t, "sh", "-c", "trap : INT; "+lockstep+" lock /cli/cron --min-hold 10m -- true; echo code-$?")
 	term.WaitText(t, "holding the lock for another ")
-	term.Type(t, "\x03")
+	term.SendKeys(t, "\x03")
 	term.WaitText(t, "code-130") // this breaks a bash loop
 	p := c.StartCLI(t, "lock", "/cli/cron", "--min-hold", "10m", "--", "echo", "ran")
 	p.WaitLineWithPrefix(t, "ran")

@@ -76,7 +76,7 @@ func collectGrantIntervals(t *testing.T, processes []*harness.Process) *harness.
 				require.Regexp(t, "^ready$|until a node responds|still waiting for|--trace-warnings", line, p.Output())
 				continue
 			}
-			v.Begin, v.End = time.Unix(0, begin), time.Unix(0, end)
+			v.StartTime, v.EndTime = time.Unix(0, begin), time.Unix(0, end)
 			intervals.Add(v)
 		}
 	}

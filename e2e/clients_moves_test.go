@@ -72,10 +72,10 @@ func incrementCounterRow(t *testing.T, c conformance.Client, db *sql.DB, path st
 	holder := c.MustAcquire("lock %s", path)
 	var n int
 	require.NoError(t, db.QueryRow("SELECT n FROM counters WHERE path = $1", path).Scan(&n))
-	require.Equal(t, strconv.Itoa(n), cmp.Or(c.Do("get %s", path), "0"))
+	require.Equal(t, strconv.Itoa(n), cmp.Or(c.MustCall("get %s", path), "0"))
 	_, err := db.Exec("SELECT store($1, $2, $3, $4, $5)", path, holder.Token, holder.Floor, n+1, c.Language)
 	require.NoError(t, err)
-	holder.Send(fmt.Sprint("write value=", n+1)).Expect("ok")
+	holder.StartFollowUpCall(fmt.Sprint("write value=", n+1)).Expect("ok")
 	holder.Release()
 }
 

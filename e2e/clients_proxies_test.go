@@ -93,7 +93,7 @@ func TestGoClientDoesNotBypassIngress(t *testing.T) {
 	testenv.SkipIfShort(t, "needs HAProxy")
 	c := harness.StartCluster(t, harness.Options{BeforeStart: func(c *harness.Cluster) {
 		for _, n := range c.Nodes {
-			runBashScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --ca-dir "+c.Layout().CADir())
+			runBashScript(t, c.FileLayout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --ca-dir "+c.FileLayout().CADir())
 		}
 	}})
 	leader := c.WaitLeader(t)

@@ -78,7 +78,7 @@ func TestStatusWarnsOfAFullDisk(t *testing.T) {
 func TestIdleNodeHaltsWithoutItsDataDirectory(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
-	n, data := c.Nodes[0], c.Layout().NodeDataDir("n1")
+	n, data := c.Nodes[0], c.FileLayout().NodeDataDir("n1")
 	require.NoError(t, os.Rename(data, data+".moved"))
 	assert.Equal(t, 74, n.Process.Wait(t), n.Process.Output())
 	code, out := c.RunCLI(t, "status", "--timeout", "1s")

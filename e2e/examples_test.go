@@ -126,7 +126,7 @@ func buildExamples(t *testing.T, blocks []snippet.Snippet) []harness.Command {
 	require.NoError(t, err)
 	files := map[string]string{"main.go": string(runner)}
 	table := "package main\n\nimport (\"context\"; \"lockstep/client\")\n\nvar examples = map[string]func(" +
-		snippet.WrapperParameters + ") error{\n"
+		snippet.WrapperFuncParameters + ") error{\n"
 	var commands []harness.Command
 	for i, b := range blocks {
 		id := strconv.Itoa(i)

@@ -69,7 +69,7 @@ func startExternalCACluster(t *testing.T, script string) externalCACluster {
 			"--admin-certificate", files + "nodes/tls.crt", "--admin-key", files + "nodes/tls.key", "--admin-principals=*",
 		},
 		BeforeStart: func(c *harness.Cluster) {
-			runBashScript(t, c.Layout().ClientDir(), fmt.Sprintf(
+			runBashScript(t, c.FileLayout().ClientDir(), fmt.Sprintf(
 				"ln -sf %[1]qca.crt ca.pem; ln -sf %[1]qoperator/tls.crt client.pem; ln -sf %[1]qoperator/tls.key client-key.pem", files))
 		},
 	})
@@ -170,7 +170,7 @@ func (c externalCACluster) checkNodeRejected(t *testing.T, node, who, pattern, r
 	t.Helper()
 	address, files, victim := harness.FreeAddress(t), c.caDir+"/old/"+who, c.Nodes[0]
 	p := harness.StartProcess(t, harness.Command{Path: harness.BinaryPath(t, "lockstepd"), Args: []string{
-		"serve", "--config", c.Layout().NodeConfigPath("n1"), "--node", node, "--listen", address, "--admin-listen=", "--data", t.TempDir(),
+		"serve", "--config", c.FileLayout().NodeConfigPath("n1"), "--node", node, "--listen", address, "--admin-listen=", "--data", t.TempDir(),
 		"--members", "n1=" + victim.Address + "," + node + "=" + address, "--tls-nodes", pattern + ",dns:*.locks.example.com",
 		"--tls-ca", c.caDir + "/mounted/ca.crt", "--tls-certificate", files + "/tls.crt", "--tls-key", files + "/tls.key",
 		"--tls-clients=cn:operator",
@@ -192,7 +192,7 @@ func (c externalCACluster) checkRestoreDetectsRunningNodes(t *testing.T) {
 	t.Helper()
 	c.MustRunCLI(t, "backup", "save", c.caDir+"/backup")
 	runBashScript(t, c.caDir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
-		c.Layout().NodeConfigPath("n1")+
+		c.FileLayout().NodeConfigPath("n1")+
 		` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
 	code, output := harness.RunLockstepd(t, "backup", "restore", c.caDir+"/backup", "--config", c.caDir+"/node.yaml")
 	assert.NotZero(t, code)
@@ -263,7 +263,7 @@ func TestCertificateDoesNotImplyAdmin(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	c.Nodes[0].Kill(t)
-	runBashScript(t, c.Layout().NodeDir("n1"), "sed -i.old /^operators:/d "+filepath.Base(c.Layout().NodeConfigPath("n1")))
+	runBashScript(t, c.FileLayout().NodeDir("n1"), "sed -i.old /^operators:/d "+filepath.Base(c.FileLayout().NodeConfigPath("n1")))
 	c.Nodes[0].Start(t)
 	_, err := c.NewClient(t).Acquire(t.Context(), "/job")
 	require.NoError(t, err)
@@ -274,14 +274,14 @@ func TestCertificateDoesNotImplyAdmin(t *testing.T) {
 		code, output := c.RunCLI(t, strings.Fields(line)...)
 		assert.Equal(t, 77, code, "%s: %s", line, output)
 	}
-	assert.Contains(t, runBashScript(t, c.DataDir, "lockstepd serve --check --config "+c.Layout().NodeConfigPath("n1")), "operators is empty")
+	assert.Contains(t, runBashScript(t, c.DataDir, "lockstepd serve --check --config "+c.FileLayout().NodeConfigPath("n1")), "operators is empty")
 }
 
 func TestServeCheckWarnsOfUnusableNames(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
 	check := func(flags string) string {
-		return runBashScript(t, c.DataDir, "lockstepd serve --check --config "+c.Layout().NodeConfigPath("n1")+" "+flags)
+		return runBashScript(t, c.DataDir, "lockstepd serve --check --config "+c.FileLayout().NodeConfigPath("n1")+" "+flags)
 	}
 	const (
 		narrow = "--tls-clients 'dns:*.example.com,spiffe://example.com/*' "

@@ -26,10 +26,10 @@ func TestWipedClusterWaitsForInitOrRestore(t *testing.T) {
 	auditRoot, backup := t.TempDir(), filepath.Join(t.TempDir(), "x.backup")
 	c := harness.StartCluster(t, harness.Options{ServeArgs: []string{"--form-first-token", "0"}, BeforeStart: func(c *harness.Cluster) {
 		for _, n := range c.Nodes {
-			text, err := os.ReadFile(c.Layout().NodeConfigPath(n.Name))
+			text, err := os.ReadFile(c.FileLayout().NodeConfigPath(n.Name))
 			require.NoError(t, err)
 			text = fmt.Appendf(text, "audit.directory: %s\n", filepath.Join(auditRoot, n.Name))
-			require.NoError(t, os.WriteFile(c.Layout().NodeConfigPath(n.Name), text, 0o600))
+			require.NoError(t, os.WriteFile(c.FileLayout().NodeConfigPath(n.Name), text, 0o600))
 		}
 	}})
 	wipeAll := func() {
@@ -89,13 +89,13 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	var addresses, members []string
 	for i, n := range c.Nodes {
 		n.Kill(t)
-		require.NoError(t, os.CopyFS(filepath.Join(snapshots, n.Name), os.DirFS(c.Layout().NodeDataDir(n.Name))))
+		require.NoError(t, os.CopyFS(filepath.Join(snapshots, n.Name), os.DirFS(c.FileLayout().NodeDataDir(n.Name))))
 		addresses = append(addresses, harness.FreeAddress(t))
 		members = append(members, n.Name+"="+addresses[i])
 	}
 	argsOfCopy := func(i int, command ...string) []string {
 		name := c.Nodes[i].Name
-		return append(command, "--config", c.Layout().NodeConfigPath(name), "--data", filepath.Join(snapshots, name),
+		return append(command, "--config", c.FileLayout().NodeConfigPath(name), "--data", filepath.Join(snapshots, name),
 			"--listen", addresses[i], "--admin-listen=", "--members", strings.Join(members, ","))
 	}
 	startCopy := func(i int) *harness.Process {
@@ -151,7 +151,7 @@ func TestRestoreRejectsAddressesOfOtherMachines(t *testing.T) {
 	c.MustRunCLI(t, "backup", "save", backup)
 	c.Nodes[0].Kill(t)
 	c.WipeNodeData(t, c.Nodes[0])
-	config := c.Layout().NodeConfigPath("n1")
+	config := c.FileLayout().NodeConfigPath("n1")
 	text, err := os.ReadFile(config)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(config, []byte(strings.ReplaceAll(string(text), c.Nodes[0].Address, harness.FreeAddress(t))), 0o600))

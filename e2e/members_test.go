@@ -264,7 +264,7 @@ func TestMembersAddReportsUntrustedNodeCertificate(t *testing.T) {
 	ca, err := pki.ReadCA(other)
 	require.NoError(t, err)
 	dir := filepath.Join(c.DataDir, untrusted.Name)
-	for _, name := range []string{pki.CAFile, pki.NodeFile, pki.NodeKeyFile} {
+	for _, name := range []string{pki.CAFile, pki.NodeCertFile, pki.NodeKeyFile} {
 		require.NoError(t, os.Remove(filepath.Join(dir, name)))
 	}
 	require.NoError(t, pki.IssueNode(ca, dir, untrusted.Name, nil, valid))

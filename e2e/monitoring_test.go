@@ -55,25 +55,25 @@ func TestMetricsEndpointAndTopCommand(t *testing.T) {
 			t.Run(how, func(t *testing.T) {
 				term := c.StartTerminal(t, "bash", "--norc", "--noprofile", "-i")
 				term.WaitText(t, harness.ShellPrompt)
-				term.Type(t, "lockstep top\n")
+				term.SendKeys(t, "lockstep top\n")
 				term.WaitText(t, "REQUESTS/S")
-				term.Type(t, keys)
+				term.SendKeys(t, keys)
 				after := func() string {
 					_, after, _ := strings.Cut(term.Screen(), "\x1b[?1049l") // leaves the alternate screen
 					return after
 				}
 				harness.Eventually(t, "the prompt", func() bool { return strings.Contains(after(), harness.ShellPrompt) })
-				term.Type(t, "stty -a; echo $((40 + 2))\n")
+				term.SendKeys(t, "stty -a; echo $((40 + 2))\n")
 				term.WaitText(t, "\n42\n")
 				assert.Contains(t, after(), " icanon")
 				assert.Contains(t, after(), " echo ")
 				assert.Contains(t, after(), "\x1b[?25h", "the cursor is hidden")
 				if how == "suspend" {
-					term.Type(t, "fg\n")
+					term.SendKeys(t, "fg\n")
 					harness.Eventually(t, "top again", func() bool {
 						return strings.LastIndex(term.Screen(), "\x1b[?1049h") > strings.LastIndex(term.Screen(), "\n42\n")
 					})
-					term.Type(t, "q")
+					term.SendKeys(t, "q")
 				}
 			})
 		}
@@ -94,7 +94,7 @@ func TestMetricsEndpointAndTopCommand(t *testing.T) {
 		assert.Equal(t, 120, strings.Count(out, "\n/many/"))
 		term := c.StartTerminal(t, "bash", "--norc", "--noprofile", "-i")
 		term.WaitText(t, harness.ShellPrompt)
-		term.Type(t, "lockstep locks /many\n")
+		term.SendKeys(t, "lockstep locks /many\n")
 		term.WaitText(t, "20 more not shown (120 total)")
 	})
 

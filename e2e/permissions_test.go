@@ -62,7 +62,7 @@ func TestListingsReportMissingPermission(t *testing.T) {
 			require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}))
 		}
 		return c.RunCLI(t, append([]string{
-			"--ca", filepath.Join(dir, pki.CAFile), "--cert", filepath.Join(dir, pki.ClientFile), "--key", filepath.Join(dir, pki.ClientKeyFile),
+			"--ca", filepath.Join(dir, pki.CAFile), "--cert", filepath.Join(dir, pki.ClientCertFile), "--key", filepath.Join(dir, pki.ClientKeyFile),
 		}, args...)...)
 	}
 	for _, listing := range []string{"locks", "waiters", "sessions", "deadlocks"} {

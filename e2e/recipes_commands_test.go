@@ -39,10 +39,10 @@ func runDeployScript(t *testing.T, p *exampleEnv, code string) {
 	message := regexp.MustCompile(`(?m)^lockstep: waiting for /deploy, which \S+@\S+\[\d+\] deploy has held for [\dhms.]+`)
 	assert.Regexp(t, message, readGuide(t, "ci-cd"))
 	harness.Eventually(t, "the name of who deploys", func() bool { return message.MatchString(two.Screen()) })
-	two.Type(t, "\x03")
+	two.SendKeys(t, "\x03")
 	two.WaitClosed(t)
 	assert.NotContains(t, two.Screen(), "copying")
-	one.Type(t, "\n")
+	one.SendKeys(t, "\n")
 	one.WaitText(t, "ssh web1 systemctl restart shop\ncode-0")
 }
 
@@ -57,7 +57,7 @@ echo "the answer is $answer"
 	term := p.startInTerminal(t, code+"echo code-$?")
 	if !strings.Contains(code, "plan") {
 		term.WaitText(t, "Enter a value: ")
-		term.Type(t, "yes\n")
+		term.SendKeys(t, "yes\n")
 		term.WaitText(t, "the answer is yes")
 	}
 	term.WaitText(t, "apply\n")

@@ -59,7 +59,7 @@ func TestRestoreRehearsalIsIsolatedFromFederation(t *testing.T) {
 	rehearsed := filepath.Join(dir, "rehearsed.backup")
 	must("backup", "save", rehearsed)
 
-	config, err := os.ReadFile(f["b"].Layout().NodeConfigPath("b1"))
+	config, err := os.ReadFile(f["b"].FileLayout().NodeConfigPath("b1"))
 	require.NoError(t, err)
 	other := filepath.Join(dir, "other.yaml")
 	changed := strings.Replace(string(config), "  first-token: 1\n", "federation: other\n", 1)

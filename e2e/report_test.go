@@ -63,7 +63,7 @@ func TestDiagnosticReportHasNoSecrets(t *testing.T) {
 	})
 	run, node := newCLIRunner(t, c), c.WaitLeader(t)
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci --expires 3d"))
-	key, err := os.ReadFile(filepath.Join(c.Layout().NodeDir(node.Name), "node-key.pem"))
+	key, err := os.ReadFile(filepath.Join(c.FileLayout().NodeDir(node.Name), "node-key.pem"))
 	require.NoError(t, err)
 	secrets = append(secrets, password, password[len(password)-32:], strings.Split(string(key), "\n")[2])
 

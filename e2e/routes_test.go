@@ -188,7 +188,7 @@ func testListingsCoverAllClusters(t *testing.T, a, _ *harness.Cluster) {
 
 // acceptsPassword reports whether a cluster's HTTP API accepts the password.
 func acceptsPassword(t *testing.T, c *harness.Cluster, password string) bool {
-	ca, err := os.ReadFile(filepath.Join(c.Layout().ClientDir(), "ca.pem"))
+	ca, err := os.ReadFile(filepath.Join(c.FileLayout().ClientDir(), "ca.pem"))
 	require.NoError(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)

@@ -54,7 +54,7 @@ type splitBrainCluster struct {
 
 func testDivergedReplica(t *testing.T, c splitBrainCluster) {
 	cfg := disk.DefaultConfig()
-	cfg.Directory = c.Layout().NodeDataDir(c.victimNode.Name)
+	cfg.Directory = c.FileLayout().NodeDataDir(c.victimNode.Name)
 	c.victimNode.Kill(t)
 	var err error
 	cfg.Identity, err = disk.ReadIdentity(cfg.Directory)
@@ -75,7 +75,7 @@ func testSecondProcessOnCopiedDisk(t *testing.T, c splitBrainCluster) {
 	address := harness.FreeAddress(t)
 	second := harness.StartProcess(t, harness.Command{
 		Path: harness.BinaryPath(t, "lockstepd"),
-		Args: c.Layout().ServeArgs(c.victimNode.Name, "--data", c.copyVictimDisk(t),
+		Args: c.FileLayout().ServeArgs(c.victimNode.Name, "--data", c.copyVictimDisk(t),
 			"--listen", address, "--advertise", c.victimNode.Address, "--admin-listen", ""),
 	})
 	c.awaitSplitBrainReport(t, "copied_disk", "a second process on 127.0.0.1 is using a copy of the disk of "+c.victimNode.Name)
@@ -87,7 +87,7 @@ func testRestartOnStaleDiskCopy(t *testing.T, c splitBrainCluster) {
 	old := c.copyVictimDisk(t)
 	c.victimNode.Kill(t)
 	c.WipeNodeData(t, c.victimNode)
-	require.NoError(t, os.Rename(old, c.Layout().NodeDataDir(c.victimNode.Name)))
+	require.NoError(t, os.Rename(old, c.FileLayout().NodeDataDir(c.victimNode.Name)))
 	c.victimNode.Start(t)
 	require.NotZero(t, c.victimNode.Process.Wait(t))
 	c.awaitSplitBrainReport(t, "copied_disk", c.victimNode.Name+" was started on an old copy of its disk")
@@ -103,7 +103,7 @@ func testOldClusterReturnsAfterRecovery(t *testing.T, c splitBrainCluster) {
 	}
 	recovery := harness.StartProcess(t, harness.Command{
 		Path: harness.BinaryPath(t, "lockstepd"),
-		Args: []string{"recover", "--config", c.Layout().NodeConfigPath(c.healthyNode.Name), "--accept-loss", "--old-cluster-stopped"},
+		Args: []string{"recover", "--config", c.FileLayout().NodeConfigPath(c.healthyNode.Name), "--accept-loss", "--old-cluster-stopped"},
 	})
 	require.Zero(t, recovery.Wait(t), recovery.Output())
 	for _, n := range c.Nodes {
@@ -142,7 +142,7 @@ func (c splitBrainCluster) copyVictimDisk(t *testing.T) string {
 	t.Helper()
 	c.victimNode.Kill(t)
 	directory := t.TempDir()
-	require.NoError(t, os.CopyFS(directory, os.DirFS(c.Layout().NodeDataDir(c.victimNode.Name))))
+	require.NoError(t, os.CopyFS(directory, os.DirFS(c.FileLayout().NodeDataDir(c.victimNode.Name))))
 	c.victimNode.Start(t)
 	c.mustRun(t, "status", "--wait", "20s")
 	return directory

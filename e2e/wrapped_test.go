@@ -66,7 +66,7 @@ func testCtrlCEndsShellLoop(t *testing.T, c *harness.Cluster) {
 			term := c.StartTerminal(t, shell, "-c",
 				fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on $h; exec sleep 600\"; done; true", shell))
 			term.WaitText(t, "on a")
-			term.Type(t, "\x03")
+			term.SendKeys(t, "\x03")
 			term.WaitClosed(t)
 			assert.NotContains(t, term.Screen(), "on b")
 		})
@@ -74,9 +74,9 @@ func testCtrlCEndsShellLoop(t *testing.T, c *harness.Cluster) {
 			term := c.StartTerminal(t, shell,
 				map[string][]string{"bash": {"--norc", "-i"}, "zsh": {"-f", "-i"}, "dash": {"-i"}, "sh": {"-i"}}[shell]...)
 			term.WaitText(t, harness.ShellPrompt)
-			term.Type(t, fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on-$h; exec sleep 600\"; done\n", shell))
+			term.SendKeys(t, fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on-$h; exec sleep 600\"; done\n", shell))
 			term.WaitText(t, "on-a")
-			term.Type(t, "\x03")
+			term.SendKeys(t, "\x03")
 			harness.Eventually(t, "the next prompt", func() bool {
 				_, after, _ := strings.Cut(term.Screen(), "on-a")
 				return strings.Contains(after, harness.ShellPrompt) // shells discard earlier input
@@ -91,7 +91,7 @@ func testCtrlCEndsWaitingLoop(t *testing.T, c *harness.Cluster) {
 	held.WaitLineWithPrefix(t, "holding")
 	term := c.StartTerminal(t, "sh", "-c", "for h in a b; do lockstep lock /wrapped/busy -- true; echo after $h; done")
 	term.WaitText(t, "waiting for /wrapped/busy")
-	term.Type(t, "\x03")
+	term.SendKeys(t, "\x03")
 	term.WaitClosed(t)
 	assert.NotContains(t, term.Screen(), "after b")
 	held.Signal(t, syscall.SIGTERM)
@@ -103,7 +103,7 @@ func testCommandCanPromptOnTerminal(t *testing.T, c *harness.Cluster) {
 	term := c.StartTerminal(t, "sh", "-c",
 		`echo data | lockstep lock /wrapped/ask -- sh -c 'echo password:; read p </dev/tty; echo "got $p and $(cat)"'`)
 	term.WaitText(t, "password:")
-	term.Type(t, "secret\n")
+	term.SendKeys(t, "secret\n")
 	term.WaitText(t, "got secret and data")
 }
 
@@ -117,7 +117,7 @@ func testPagerPipelines(t *testing.T, c *harness.Cluster) {
 			testenv.FindBinaryOrSkip(t, "less")
 			term := c.StartTerminal(t, "sh", "-c", script)
 			term.WaitText(t, "\n20")
-			term.Type(t, "q")
+			term.SendKeys(t, "q")
 			term.WaitText(t, "left=0")
 		})
 	}
@@ -127,20 +127,20 @@ func testPagerPipelines(t *testing.T, c *harness.Cluster) {
 func testShellJobControl(t *testing.T, c *harness.Cluster) {
 	testenv.FindBinaryOrSkip(t, "bash")
 	term := c.StartTerminal(t, "bash", "--norc", "-i")
-	term.Type(t, "lockstep lock /wrapped/job --ttl 60s -- sh -c 'echo begun-$((1+1)); read x; echo read-$x'\n")
+	term.SendKeys(t, "lockstep lock /wrapped/job --ttl 60s -- sh -c 'echo begun-$((1+1)); read x; echo read-$x'\n")
 	term.WaitText(t, "begun-2")
 	suspendWithCtrlZ(t, term)
-	term.Type(t, "fg\n")
-	term.Type(t, "word\n")
+	term.SendKeys(t, "fg\n")
+	term.SendKeys(t, "word\n")
 	term.WaitText(t, "read-word")
-	term.Type(t, "echo code-$?\n")
+	term.SendKeys(t, "echo code-$?\n")
 	term.WaitText(t, "code-0")
 }
 
 // suspendWithCtrlZ types Ctrl-Z, and waits until the shell has taken its terminal back.
 func suspendWithCtrlZ(t *testing.T, term *harness.Terminal) {
 	t.Helper()
-	term.Type(t, "\x1a")
+	term.SendKeys(t, "\x1a")
 	harness.Eventually(t, "a prompt after the command was suspended", func() bool {
 		_, after, _ := strings.Cut(term.Screen(), "Stopped")
 		return strings.Contains(after, harness.ShellPrompt)
@@ -150,7 +150,7 @@ func suspendWithCtrlZ(t *testing.T, term *harness.Terminal) {
 // testClosedTerminalReleasesLock closes the terminal while the command is suspended.
 func testClosedTerminalReleasesLock(t *testing.T, c *harness.Cluster) {
 	term := c.StartTerminal(t, "sh", "-i")
-	term.Type(t, "lockstep lock /wrapped/closed --ttl 60s -- sh -c 'echo begun-$((1+1)); exec sleep 600'\n")
+	term.SendKeys(t, "lockstep lock /wrapped/closed --ttl 60s -- sh -c 'echo begun-$((1+1)); exec sleep 600'\n")
 	term.WaitText(t, "begun-2")
 	suspendWithCtrlZ(t, term)
 	term.Close()

@@ -35,41 +35,41 @@ type versionedACL struct {
 	authz.ACL
 	// version is incremented on every change.
 	version uint64
-	// permissionScan tracks the waiters whose permissions still need to be rechecked.
-	permissionScan waiterScan
-	// revocationCutoffs identifies the waiters of revoked principals until permissionScan has removed
+	// permissionRecheckScan tracks the waiters whose permissions still need to be rechecked.
+	permissionRecheckScan waiterScan
+	// revokedWaiters identifies the waiters of revoked principals until permissionRecheckScan has removed
 	// them. It is sorted by pattern.
-	revocationCutoffs []waiterCutoff
+	revokedWaiters []revokedWaiterRange
 }
 
-// waiterCutoff records the last waiter that was queued before a revocation by name. Later waiters are
+// revokedWaiterRange records the last waiter that was queued before a revocation by name. Later waiters are
 // unaffected, because the leader proposes no further commands for the revoked credentials.
-type waiterCutoff struct {
-	principalPattern string
-	lastWaiter       WaiterID
+type revokedWaiterRange struct {
+	principalPattern    string
+	lastRevokedWaiterID WaiterID
 }
 
-// cutoffsWithRevocations returns the pending cutoffs, updated for new revocations.
-func (st *state) cutoffsWithRevocations(added []authz.Revocation) (all []waiterCutoff) {
+// updatedRevokedWaiters returns the pending ranges, updated for new revocations.
+func (st *state) updatedRevokedWaiters(added []authz.Revocation) (all []revokedWaiterRange) {
 	if st.acl != nil {
-		all = slices.Clone(st.acl.revocationCutoffs)
+		all = slices.Clone(st.acl.revokedWaiters)
 	}
 	for _, r := range added {
 		if r.IssuedBefore != 0 {
-			all = append(all, waiterCutoff{r.Principal, st.lastWaiter})
+			all = append(all, revokedWaiterRange{r.Principal, st.lastWaiterID})
 		}
 	}
-	slices.SortFunc(all, func(a, b waiterCutoff) int {
-		return cmp.Or(strings.Compare(a.principalPattern, b.principalPattern), cmp.Compare(b.lastWaiter, a.lastWaiter))
+	slices.SortFunc(all, func(a, b revokedWaiterRange) int {
+		return cmp.Or(strings.Compare(a.principalPattern, b.principalPattern), cmp.Compare(b.lastRevokedWaiterID, a.lastRevokedWaiterID))
 	})
-	return slices.CompactFunc(all, func(a, b waiterCutoff) bool { return a.principalPattern == b.principalPattern })
+	return slices.CompactFunc(all, func(a, b revokedWaiterRange) bool { return a.principalPattern == b.principalPattern })
 }
 
-// lastRevokedWaiter returns the ID up to which a principal's waiters are revoked, or 0.
-func (a *versionedACL) lastRevokedWaiter(principal string) (last WaiterID) {
-	for _, c := range a.revocationCutoffs {
+// lastRevokedWaiterID returns the ID up to which a principal's waiters are revoked, or 0.
+func (a *versionedACL) lastRevokedWaiterID(principal string) (last WaiterID) {
+	for _, c := range a.revokedWaiters {
 		if (authz.Revocation{Principal: c.principalPattern}).MatchesPrincipal(principal) {
-			last = max(last, c.lastWaiter)
+			last = max(last, c.lastRevokedWaiterID)
 		}
 	}
 	return last
@@ -129,9 +129,9 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 		return e.rejectLockout(fmt.Sprintf("you (%q) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
 			s.client.Principal))
 	}
-	next := &versionedACL{ACL: list, version: version + 1, revocationCutoffs: e.cutoffsWithRevocations(old.UnlistedRevocations(c.ACL.Revoked))}
-	if len(c.ACL.Rules) > 0 || len(next.revocationCutoffs) > 0 {
-		next.permissionScan.scheduleFrom(1)
+	next := &versionedACL{ACL: list, version: version + 1, revokedWaiters: e.updatedRevokedWaiters(old.UnlistedRevocations(c.ACL.Revoked))}
+	if len(c.ACL.Rules) > 0 || len(next.revokedWaiters) > 0 {
+		next.permissionRecheckScan.scheduleFrom(1)
 	}
 	e.acl = next
 	e.emitEvent(Event{Kind: EventACLSet, Path: rootPath, Session: s.id, Name: s.client.Principal, Client: s.client})
@@ -139,7 +139,7 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	return &Done{Position: e.position()}
 }
 
-func (es *entryState) rejectLockout(detail string) *Rejected {
+func (es *applyContext) rejectLockout(detail string) *Rejected {
 	return &Rejected{Reason: ReasonLockout, Detail: detail, Position: es.position()}
 }
 
@@ -195,7 +195,7 @@ func (e *Engine) checkPermissions(s *session, c Command) Result {
 }
 
 // rejectForbidden returns a rejection for a missing permission on path.
-func (es *entryState) rejectForbidden(permission authz.Permissions, path string) Result {
+func (es *applyContext) rejectForbidden(permission authz.Permissions, path string) Result {
 	return es.rejectWithCause(ReasonForbidden, Cause{Permission: permission, Path: path})
 }
 
@@ -212,7 +212,7 @@ func (lr *lockReader) isDowngrade(s *session, c *Convert) bool {
 // and has not been revoked since the waiter was queued.
 func (st *state) isStillAuthorized(s *session, w *waiter) bool {
 	permissions := st.sessionPermissions(s) // also refreshes the cutoff
-	if w.id <= s.usage.waiterCutoff {
+	if w.id <= s.usage.lastRevokedWaiterID {
 		return false
 	}
 	if permissions == nil {
@@ -227,28 +227,28 @@ func (st *state) isStillAuthorized(s *session, w *waiter) bool {
 }
 
 // recheckPermissions removes waiters that have lost their permissions, in log order, until the
-// entry's budget is spent. grantUnblocked also checks permissions, so a waiter that has not been
+// entry's budget is spent. grantUnblockedWaiters also checks permissions, so a waiter that has not been
 // reviewed yet cannot be wrongly granted.
 func (e *Engine) recheckPermissions() {
-	if e.acl == nil || e.acl.permissionScan.nextID == 0 {
+	if e.acl == nil || e.acl.permissionRecheckScan.nextID == 0 {
 		return
 	}
 	next := *e.acl
 	for {
-		id, w, found := firstWaiterFrom(&e.waitersByID, next.permissionScan.nextID)
+		id, w, found := firstWaiterFrom(&e.waitersByID, next.permissionRecheckScan.nextID)
 		if !found {
-			next.permissionScan.finishPass()
-			next.revocationCutoffs = nil
+			next.permissionRecheckScan.finishPass()
+			next.revokedWaiters = nil
 			break
 		}
-		next.permissionScan.nextID = id
+		next.permissionRecheckScan.nextID = id
 		if e.workBudget == 0 {
 			break
 		}
-		next.permissionScan.nextID++
+		next.permissionRecheckScan.nextID++
 		e.chargeWork(1)
 		if s, _ := cow.Get(&e.sessions, w.session); s.state != SessionExpired && !e.isStillAuthorized(s, w) {
-			e.chargeWork(workPerRemoval * workCost(w))
+			e.chargeWork(workPerWaiterRemoval * requestWorkUnits(w))
 			e.endWaitAndGrantNext(w, EndForbidden)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // Removing many unauthorized waiters takes several entries. None of them may be granted in the meantime.
 func TestPermissionRecheckSpansEntries(t *testing.T) {
 	e := New(DefaultConfig(1))
-	e.entryBudgets.workUnits = 64
+	e.workLimits.workUnits = 64
 	sequence := map[SessionID]uint64{}
 	header := func(id SessionID) Request {
 		sequence[id]++
@@ -132,7 +132,7 @@ func TestRevokedWaitersAreNotGrantedBeforeTheirRemoval(t *testing.T) {
 	}
 	require.Zero(t, tr.UsageOf("ann").Waiters)
 	require.EqualValues(t, 1, tr.UsageOf("ann").Grants, "only the request that followed the revocation is granted")
-	require.Empty(t, tr.acl.revocationCutoffs)
+	require.Empty(t, tr.acl.revokedWaiters)
 }
 
 // Each command is round-tripped through the codec and then retried on an engine restored from a snapshot.
@@ -183,8 +183,8 @@ func TestFullRevocationListFitsASnapshotAndStillRevokes(t *testing.T) {
 		list.Revoked = append(list.Revoked, authz.Revocation{Principal: name(i + 1), IssuedBefore: 1 << 40})
 	}
 	const rulesQuotasAndPasswords = 6 << 20
-	cutoffs := (&state{lastWaiter: 1 << 63}).cutoffsWithRevocations(list.Revoked)
-	require.Less(t, len(appendACL(nil, &versionedACL{ACL: list, revocationCutoffs: cutoffs})), maxRecordBytes-rulesQuotasAndPasswords)
+	cutoffs := (&state{lastWaiterID: 1 << 63}).updatedRevokedWaiters(list.Revoked)
+	require.Less(t, len(appendACL(nil, &versionedACL{ACL: list, revokedWaiters: cutoffs})), maxRecordBytes-rulesQuotasAndPasswords)
 	for r, fits := range map[authz.Revocation]bool{
 		{Serial: "a1"}:                              false,
 		{Principal: "ann", IssuedBefore: 1}:         false,

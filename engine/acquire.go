@@ -22,7 +22,7 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	if s.isOwnerWaiting(c.Owner) {
 		return e.reject(ReasonAlreadyWaiting)
 	}
-	w := &e.buffers.newRequest // describes the request even if it never waits; startWait copies it
+	w := &e.buffers.candidateWaiter // describes the request even if it never waits; startWait copies it
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, holdLimit: c.Hold, lockDelay: c.LockDelay,
 		persistent: c.Persistent, priority: c.Priority, requestedLocks: c.appendRequestedLocks(w.requestedLocks[:0]),
@@ -38,7 +38,7 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 			// Wait for the expired grant to be removed regardless of mode, because an owner cannot have two grants
 			// on the same lock.
 			testprobe.Reached(testprobe.EngineBlockedByOwnExpiredGrant)
-			w.overlappingOwnGrants = 1 // any nonzero count makes firstBlockedSlot look for that grant
+			w.overlappingOwnGrants = 1 // any nonzero count makes firstBlockedQueueSlot look for that grant
 		case len(w.requestedLocks) == 1:
 			return e.reenterGrant(s, l, g, &w.requestedLocks[0])
 		default:
@@ -49,7 +49,7 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 		return rejection
 	}
 	w.ownerAge = e.assignOwnerAge(s, c.Owner) // a sequence number; deadlock schemes favor older (lower) owners
-	w.queueSlots = e.appendSlots(w.queueSlots[:0], w.requestedLocks)
+	w.queueSlots = e.appendQueueSlots(w.queueSlots[:0], w.requestedLocks)
 	if len(w.queueSlots) > MaxQueueSlots {
 		rejection := e.rejectExhausted(limitQueueSlots)
 		rejection.RetryAfter = 0 // retrying will not help
@@ -57,17 +57,17 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 	}
 	w.queueKey = e.initDeadlineAndQueueKey(w, c.Wait)
 
-	blockedSlot, blocked := e.firstBlockedSlot(s, w)
+	blockedSlot, blocked := e.firstBlockedQueueSlot(s, w)
 	if blocked {
 		// An owner does not conflict with itself. Count its own grants only now, because most requests
 		// are not blocked.
 		w.overlappingOwnGrants = e.countOverlappingOwnGrants(s, w)
 		if w.overlappingOwnGrants > 0 {
-			blockedSlot, blocked = e.firstBlockedSlot(s, w)
+			blockedSlot, blocked = e.firstBlockedQueueSlot(s, w)
 		}
 	}
 	if blocked && c.Wait == NoWait {
-		return e.rejectHeld(w)
+		return e.rejectLockHeld(w)
 	}
 	if rejection := e.checkCapacity(s, w, blocked); rejection != nil {
 		return rejection
@@ -163,7 +163,7 @@ func (e *Engine) initDeadlineAndQueueKey(w *waiter, timeout WaitTimeout) queue.K
 	if timeout > 0 {
 		w.deadline = logtime.Add(e.logTime, time.Duration(timeout))
 	}
-	return e.queueKey(w, w.queueAttributes(e.appliedIndex, e.logTime, e.lastWaiter+1))
+	return e.queueKey(w, w.queueAttributes(e.appliedIndex, e.logTime, e.lastWaiterID+1))
 }
 
 // queueKey computes a queue key from the current rules and drain state. A drain empties a range of paths
@@ -172,7 +172,7 @@ func (e *Engine) initDeadlineAndQueueKey(w *waiter, timeout WaitTimeout) queue.K
 func (e *Engine) queueKey(w *waiter, a queue.RequestAttributes) queue.Key {
 	r, policy := e.queuePolicyFor(w)
 	key := policy.Key(a, r.AgingStep, r.Seed)
-	key.HoldsDrainingLock = e.holdsLockInDrain(w.session, w.owner) && e.isAffectedByDrain(w)
+	key.HoldsDrainingLock = e.holdsDrainingLock(w.session, w.owner) && e.isAffectedByDrain(w)
 	return key
 }
 
@@ -194,8 +194,8 @@ func (w *waiter) queueAttributes(index uint64, since LogTime, id WaiterID) queue
 	}
 }
 
-// rejectHeld rejects a request that may not wait, and names a conflicting holder if there is one.
-func (e *Engine) rejectHeld(w *waiter) Result {
+// rejectLockHeld rejects a request that may not wait, and names a conflicting holder if there is one.
+func (e *Engine) rejectLockHeld(w *waiter) Result {
 	rejection := e.reject(ReasonHeld)
 	rejection.Holder = e.firstBlockingGrant(w)
 	return rejection
@@ -213,7 +213,7 @@ func (e *Engine) firstBlockingGrant(w *waiter) (first *Grant) {
 }
 
 // startWait queues a blocked request and applies the namespace's deadlock scheme, which may reject it.
-// blockedSlot is an index into w.queueSlots.
+// blockedQueueSlot is an index into w.queueSlots.
 //
 // Wait-die rejects a request that would wait for an older owner. Wound-wait preempts the younger
 // owners that block it.
@@ -232,12 +232,12 @@ func (e *Engine) startWait(s *session, w *waiter, blockedSlot int, timeout WaitT
 	// Preemption or deadlock detection may end the wait at once. The client then gets the outcome as
 	// its response. woundYoungerBlockers returns false if the wait has ended.
 	if scheme == SchemeWoundWait && !e.woundYoungerBlockers(&queued) {
-		return e.respondWithOutcome(&queued, nil)
+		return e.waitOutcomeToResponse(&queued, nil)
 	}
 	if scheme.detectsDeadlocks() {
-		result := e.breakDeadlock(&queued, searchInline)
+		result := e.breakDeadlock(&queued, deadlockSearchInline)
 		if _, waits := cow.Get(&e.waitersByID, queued.id); !waits {
-			return e.respondWithOutcome(&queued, result.deadlock.Links)
+			return e.waitOutcomeToResponse(&queued, result.deadlock.Links)
 		}
 		if !result.isConclusive { // the search ran out of budget
 			e.deadlockDetector.deferCheck(s, &queued)
@@ -249,8 +249,8 @@ func (e *Engine) startWait(s *session, w *waiter, blockedSlot int, timeout WaitT
 
 // enqueueWaiter assigns a WaiterID to a request and adds it to the queues.
 func (e *Engine) enqueueWaiter(s *session, w *waiter, blockedSlot int, timeout WaitTimeout) {
-	e.lastWaiter++
-	w.id = e.lastWaiter
+	e.lastWaiterID++
+	w.id = e.lastWaiterID
 	w.queuedAt = e.logTime
 	w.deadline = 0
 	if timeout != WaitForever {

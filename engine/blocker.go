@@ -68,9 +68,9 @@ func (lr *lockReader) spendSearchSteps(n int) bool {
 	return lr.searchStepsLeft > 0
 }
 
-// isEligible reports whether a waiter in session s is still eligible for a grant. Ineligible waiters stay
+// isEligibleForGrant reports whether a waiter in session s is still eligible for a grant. Ineligible waiters stay
 // queued until they are cleaned up (see acquire).
-func (lr *lockReader) isEligible(s *session, w *waiter) bool {
+func (lr *lockReader) isEligibleForGrant(s *session, w *waiter) bool {
 	if logtime.HasPassed(w.deadline, lr.logTime) {
 		testprobe.Reached(testprobe.EngineSkippedTimedOutWaiter)
 		return false // its client may already have given up
@@ -87,11 +87,11 @@ func (lr *lockReader) isEligible(s *session, w *waiter) bool {
 	return true
 }
 
-// firstBlockedSlot returns the index in w.queueSlots of a lock that blocks w, or 0 and false if w can be
+// firstBlockedQueueSlot returns the index in w.queueSlots of a lock that blocks w, or 0 and false if w can be
 // granted. It checks the requested lock before its ancestors because most conflicts occur there.
-func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
+func (lr *lockReader) firstBlockedQueueSlot(s *session, w *waiter) (slot int, blocked bool) {
 	for i := len(w.queueSlots) - 1; i >= 0; i-- {
-		if l, found := lr.findLock(w.queueSlots[i].path); found && !lr.canGrantSlot(l, s, w, w.queueSlots[i].mode) {
+		if l, found := lr.findLock(w.queueSlots[i].path); found && !lr.canGrantQueueSlot(l, s, w, w.queueSlots[i].mode) {
 			if i < len(w.queueSlots)-1 && l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
 				testprobe.Reached(testprobe.EngineBlockedByAncestorLockDelay)
 			}
@@ -102,17 +102,17 @@ func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked
 }
 
 func (lr *lockReader) isBlocked(s *session, w *waiter) bool {
-	_, blocked := lr.firstBlockedSlot(s, w)
+	_, blocked := lr.firstBlockedQueueSlot(s, w)
 	return blocked
 }
 
-// canGrantSlot reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
-func (lr *lockReader) canGrantSlot(l *lock, s *session, w *waiter, m Mode) bool {
+// canGrantQueueSlot reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
+func (lr *lockReader) canGrantQueueSlot(l *lock, s *session, w *waiter, m Mode) bool {
 	granted, ahead := l.heldModes.Modes(), l.modesAhead(w.queueKey)
 	if !queue.CanGrant(m, granted, ahead) && (w.overlappingOwnGrants == 0 || !lr.canGrantDespiteOwnLocks(l, s, w, m, ahead)) {
 		return false
 	}
-	req := w.requestFor(l.path)
+	req := w.lockRequestFor(l.path)
 	switch {
 	case req == nil:
 		return true
@@ -245,7 +245,7 @@ func (lr *lockReader) forEachBlocker(w *waiter, yield func(blocker) bool) {
 		}
 	}
 	for i := range w.requestedLocks {
-		if !lr.yieldBlockersBelow(w, &w.requestedLocks[i], yield) {
+		if !lr.yieldDescendantBlockers(w, &w.requestedLocks[i], yield) {
 			return
 		}
 	}
@@ -257,7 +257,7 @@ func (lr *lockReader) yieldBlockingHolders(l *lock, w *waiter, m Mode, yield fun
 			return false
 		}
 		own := g.session != 0 && g.session == w.session && g.owner == w.owner
-		if own && (w.convertingToken != 0 || w.requestFor(l.path) == nil) {
+		if own && (w.convertingToken != 0 || w.lockRequestFor(l.path) == nil) {
 			continue // an owner is only blocked by its own grant if that grant has expired
 		}
 		permit := m == mode.Permit && g.mode == mode.Permit
@@ -288,8 +288,8 @@ func (lr *lockReader) yieldBlockingWaiters(l *lock, w *waiter, modes mode.Set, y
 	return true
 }
 
-// yieldBlockersBelow yields the conflicting holders of a requested lock's descendants.
-func (lr *lockReader) yieldBlockersBelow(w *waiter, req *LockRequest, yield func(blocker) bool) bool {
+// yieldDescendantBlockers yields the conflicting holders of a requested lock's descendants.
+func (lr *lockReader) yieldDescendantBlockers(w *waiter, req *LockRequest, yield func(blocker) bool) bool {
 	if !lr.effectiveRules(req.Path).Hierarchy {
 		return true
 	}
@@ -317,9 +317,9 @@ func (lr *lockReader) yieldBlockersBelow(w *waiter, req *LockRequest, yield func
 
 // ownerSeniority orders owners by age. Session and owner IDs break ties.
 type ownerSeniority struct {
-	age     uint64
-	session SessionID
-	owner   OwnerID
+	ownerAge uint64
+	session  SessionID
+	owner    OwnerID
 }
 
 func (g *grant) seniority() ownerSeniority { return ownerSeniority{g.ownerAge, g.session, g.owner} }
@@ -328,7 +328,7 @@ func (w *waiter) seniority() ownerSeniority { return ownerSeniority{w.ownerAge, 
 
 // compare returns -1 if a is older than b, 1 if it is younger, and 0 if they are equal.
 func (s ownerSeniority) compare(b ownerSeniority) int {
-	return cmp.Or(cmp.Compare(s.age, b.age), cmp.Compare(s.session, b.session), cmp.Compare(s.owner, b.owner))
+	return cmp.Or(cmp.Compare(s.ownerAge, b.ownerAge), cmp.Compare(s.session, b.session), cmp.Compare(s.owner, b.owner))
 }
 
 func (b blocker) seniority() ownerSeniority {

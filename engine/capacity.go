@@ -30,7 +30,7 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	for i := range w.requestedLocks {
 		if next := lockpath.Namespace(w.requestedLocks[i].Path); e.acl != nil && missing > 0 && next != namespace {
 			namespace = next
-			if rejection := e.checkNamespaceQuota(namespace, func() int { return e.countMissingLocks(w, namespace) }); rejection != nil {
+			if rejection := e.checkNamespaceQuota(namespace, func() int { return e.countNewLockRecords(w, namespace) }); rejection != nil {
 				return rejection
 			}
 		}
@@ -45,7 +45,7 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	case waits && freeWaits <= 0:
 		return e.rejectExhausted(limitWaitsPerSession)
 	case waits && s.maxWaitersPerLock(w.requestedLocks) >= freeWaits: // a hot lock leaves capacity for other locks
-		return e.rejectExhausted(limitWaitsOnLock)
+		return e.rejectExhausted(limitSessionWaitsPerLock)
 	case waits && s.lease != nil && s.usage.unclaimedLeases >= e.limits.MaxWaitingLeases():
 		return e.rejectExhausted(limitWaitingLeases)
 	}
@@ -55,17 +55,17 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	return e.checkQuota(s, w, waits)
 }
 
-// countMissingLocks returns the number of new lock records that w needs in a namespace.
-func (lr *lockReader) countMissingLocks(w *waiter, namespace string) (n int) {
+// countNewLockRecords returns the number of new lock records that w needs in a namespace.
+func (lr *lockReader) countNewLockRecords(w *waiter, namespace string) (n int) {
 	missing := func(p queueSlot) {
 		if _, found := lr.findLock(p.path); !found {
 			n++
 		}
 	}
-	if i, stands := w.findSlot(namespace); stands {
+	if i, stands := w.findQueueSlot(namespace); stands {
 		missing(w.queueSlots[i])
 	}
-	for i, _ := w.findSlot(namespace + "/"); i < len(w.queueSlots) && lockpath.IsAncestor(namespace, w.queueSlots[i].path); i++ {
+	for i, _ := w.findQueueSlot(namespace + "/"); i < len(w.queueSlots) && lockpath.IsAncestor(namespace, w.queueSlots[i].path); i++ {
 		missing(w.queueSlots[i])
 	}
 	return n
@@ -137,7 +137,7 @@ func (st *state) countNamespaceLocks(namespace string) int {
 	return used
 }
 
-func (es *entryState) rejectOverQuota(quota uint32, limit string) *Rejected {
+func (es *applyContext) rejectOverQuota(quota uint32, limit string) *Rejected {
 	return es.rejectWithCause(ReasonQuota, Cause{Limit: limit, Quota: quota})
 }
 
@@ -215,7 +215,7 @@ func (v *CapacityView) measurePrincipals(r capacity.UsageReport) {
 }
 
 // measureSharedLimit reports usage for a cluster-wide limit that is shared among principals. See
-// entryState.checkLimit.
+// applyContext.checkLimit.
 func (v *CapacityView) measureSharedLimit(
 	r capacity.UsageReport, l *capacity.Limit, used int, limit uint64, own func(*principalUsage) int,
 ) {
@@ -314,6 +314,6 @@ func (v *CapacityView) measureNamespace(r capacity.UsageReport, namespace string
 	}
 	quota, spans := v.acl.NamespaceQuota(namespace), authz.SubtreeSpans(namespace)
 	observe(capacity.NamespaceLockQuota, v.countNamespaceLocks(namespace), quota.Locks)
-	observe(capacity.NamespaceLimiterQuota, v.countRecords(limiterRecordLimit.kinds, spans...), limitForKeyedRequests(quota.Limiters))
-	observe(capacity.NamespaceRunQuota, v.countRecords(runRecordLimit.kinds, spans...), quota.Runs)
+	observe(capacity.NamespaceLimiterQuota, v.countKeyedRecords(limiterRecordLimit.kinds, spans...), limitForKeyedRequests(quota.Limiters))
+	observe(capacity.NamespaceRunQuota, v.countKeyedRecords(runRecordLimit.kinds, spans...), quota.Runs)
 }

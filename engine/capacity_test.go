@@ -33,7 +33,7 @@ func newMultiTenantFixture(t *testing.T) *engineFixture {
 func (f *engineFixture) openSessionAs(principal string) SessionID {
 	f.Helper()
 	next := newOpenCommand(0)
-	next.Principal, next.SecretHash[1], next.SecretHash[2], next.SecretHash[3] = principal, byte(f.lastSession), byte(f.lastSession>>8), 1
+	next.Principal, next.SecretHash[1], next.SecretHash[2], next.SecretHash[3] = principal, byte(f.lastSessionID), byte(f.lastSessionID>>8), 1
 	opened := f.apply(next)
 	require.IsType(f, &Opened{}, opened)
 	return opened.(*Opened).Session
@@ -292,7 +292,7 @@ func TestCommandWeight(t *testing.T) {
 			newKeysCommand(0, KeyChange{Path: strings.Repeat("/k", 256), Data: strings.Repeat("v", MaxValueBytes)}), 9,
 		},
 		"a release":                 {&Release{Path: "/a"}, 1},
-		"rules":                     {&SetRules{Path: "/a"}, rulesWeight},
+		"rules":                     {&SetRules{Path: "/a"}, setRulesCommandWeight},
 		"a decision of the service": {&ExpireSession{}, 1},
 	} {
 		assert.Equal(t, c.want, CommandWeight(c.command), name)

@@ -83,19 +83,19 @@ func (x codec) openSession(c *OpenSession) codec {
 func (x codec) acquire(c *Acquire) codec {
 	x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.LockDelay)
 	special := c.hasOptionalFields()
-	x = x.flagAndSource(&special, &c.Source)
+	x = x.boolAndOptionalSource(&special, &c.Source)
 	if !special {
 		return x // the common case
 	}
 	x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.TotalPermits).uint32(&c.Priority).lockRequests(&c.AdditionalLocks)
-	return x.require(c.hasOptionalFields())
+	return x.failUnless(c.hasOptionalFields())
 }
 
 func (x codec) acquireLease(c *AcquireLease) codec {
 	x = x.hash(&c.SecretHash).string(&c.Principal).string(&c.Label).string(&c.Host).string(&c.ClientKind)
 	x = x.string(&c.Path).byte((*byte)(&c.Mode))
 	x = x.uint32(&c.Permits).uint32(&c.TotalPermits).lockRequests(&c.AdditionalLocks).int((*int64)(&c.Wait)).uint32(&c.Priority)
-	return x.duration(&c.Hold).duration(&c.LockDelay).string(&c.Data).flagAndSource(&c.CheckVersion, &c.Source).version(&c.IfVersion)
+	return x.duration(&c.Hold).duration(&c.LockDelay).string(&c.Data).boolAndOptionalSource(&c.CheckVersion, &c.Source).version(&c.IfVersion)
 }
 
 func (ac *Acquire) hasOptionalFields() bool {
@@ -103,7 +103,7 @@ func (ac *Acquire) hasOptionalFields() bool {
 }
 
 func (x codec) lockRequests(requested *[]LockRequest) codec {
-	x = codeListLength(x, requested, minLockRequestBytes)
+	x = encodeOrDecodeLength(x, requested, minLockRequestBytes)
 	for i := range *requested {
 		w := &(*requested)[i]
 		x = x.string(&w.Path).byte((*byte)(&w.Mode)).uint32(&w.Permits).uint32(&w.TotalPermits)
@@ -125,7 +125,7 @@ func (x codec) revoke(c *Revoke) codec {
 	if !x.isEncoding() {
 		c.Immediate, c.ForMove = flags&now != 0, flags&forMove != 0
 	}
-	return x.require(flags <= now|forMove).string(&c.Reason)
+	return x.failUnless(flags <= now|forMove).string(&c.Reason)
 }
 
 // cachedResultKind identifies the type of a cached response. It is 0 for responses that are not cached.
@@ -141,7 +141,7 @@ func (x codec) cachedResponse(result *Result) codec {
 	if !x.isEncoding() {
 		if int(kind) >= len(newCachedResult) || newCachedResult[kind] == nil {
 			*result = new(Done)
-			return x.require(false)
+			return x.failUnless(false)
 		}
 		*result = newCachedResult[kind]()
 	}
@@ -157,7 +157,7 @@ func (x codec) cancelled(a *Cancelled) codec {
 }
 
 func (x codec) rejected(a *Rejected) codec {
-	x = x.byte((*byte)(&a.Reason)).optionalGrant(&a.Holder).cause(&a.Cause).boundedDuration(&a.RetryAfter, time.Duration(MaxLogTime))
+	x = x.byte((*byte)(&a.Reason)).optionalGrant(&a.Holder).rejectionCause(&a.Cause).boundedDuration(&a.RetryAfter, time.Duration(MaxLogTime))
 	x = x.uint(&a.OwnerAge).deadlockLinks(&a.Links).position(&a.Position)
 	if a.Reason.hasCustomDetail() {
 		return x.string(&a.Detail)
@@ -168,7 +168,7 @@ func (x codec) rejected(a *Rejected) codec {
 	return x
 }
 
-func (x codec) cause(c *Cause) codec {
+func (x codec) rejectionCause(c *Cause) codec {
 	x = x.string(&c.Limit).uint32(&c.Quota).byte((*byte)(&c.Permission)).string(&c.Path)
 	return x.byte((*byte)(&c.EndReason)).string(&c.Cluster).bool(&c.Inactive)
 }
@@ -177,7 +177,7 @@ const minGrantBytes = 13
 
 // grants encodes the grants of one request.
 func (x codec) grants(first *Grant, additional *[]Grant) codec {
-	x = codeListLength(x.grant(first), additional, minGrantBytes)
+	x = encodeOrDecodeLength(x.grant(first), additional, minGrantBytes)
 	for i := range *additional {
 		x = x.grant(&(*additional)[i])
 	}
@@ -191,12 +191,12 @@ func (x codec) grant(g *Grant) codec {
 		return x
 	}
 	more := g.FirstToken != 0 || g.Permits != 0 || g.RevocationNumber != 0 || g.Persistent
-	x = x.session(&g.Session).owner(&g.Owner).modeAndFlag(&g.Mode, &more)
+	x = x.session(&g.Session).owner(&g.Owner).modeAndOptionalFlag(&g.Mode, &more)
 	x = x.token(&g.Token).token(&g.Floor).uint32(&g.HoldCount)
 	x = x.position(&g.GrantedPosition).logTime(&g.GrantedAt).waiter(&g.Waiter).logTime(&g.ExpiresAt)
 	if more {
 		x = x.optionalGrantFields(&g.FirstToken, &g.Permits, &g.RevocationNumber, &g.Persistent, &g.Source)
-		x = x.require(g.Source == nil)
+		x = x.failUnless(g.Source == nil)
 	}
 	return x
 }
@@ -225,8 +225,8 @@ func (x codec) mode(m *Mode) codec {
 // optionalFieldsFlag is set in the mode byte if the record is followed by optional fields.
 const optionalFieldsFlag = 0x80
 
-// modeAndFlag encodes a mode and the optionalFieldsFlag flag in one byte.
-func (x codec) modeAndFlag(m *Mode, more *bool) codec {
+// modeAndOptionalFlag encodes a mode and the optionalFieldsFlag flag in one byte.
+func (x codec) modeAndOptionalFlag(m *Mode, more *bool) codec {
 	marked := *m
 	if *more {
 		marked |= optionalFieldsFlag
@@ -236,16 +236,16 @@ func (x codec) modeAndFlag(m *Mode, more *bool) codec {
 		return x
 	}
 	*m, *more = marked&^optionalFieldsFlag, marked&optionalFieldsFlag != 0
-	return x.require(m.Valid())
+	return x.failUnless(m.Valid())
 }
 
 // Bit flags that indicate which optional grant fields are present.
 const (
-	flagOriginalToken = 1 << 0
-	flagPermits       = 1 << 1
-	flagRevocation    = 1 << 2
-	flagPersistent    = 1 << 3 // no value follows
-	flagSource        = 1 << 4
+	grantFlagOriginalToken = 1 << 0
+	grantFlagPermits       = 1 << 1
+	grantFlagRevocation    = 1 << 2
+	grantFlagPersistent    = 1 << 3 // no value follows
+	grantFlagSource        = 1 << 4
 )
 
 func (x codec) optionalGrantFields(first *Token, permits *uint32, revocation *uint64, persistent *bool, source **Source) codec {
@@ -255,21 +255,21 @@ func (x codec) optionalGrantFields(first *Token, permits *uint32, revocation *ui
 			present |= 1 << i
 		}
 	}
-	x = x.uint(&present).require(present != 0 && present < flagSource<<1)
-	if present&flagOriginalToken != 0 {
-		x = x.token(first).require(*first != 0)
+	x = x.uint(&present).failUnless(present != 0 && present < grantFlagSource<<1)
+	if present&grantFlagOriginalToken != 0 {
+		x = x.token(first).failUnless(*first != 0)
 	}
-	if present&flagPermits != 0 {
-		x = x.uint32(permits).require(*permits != 0)
+	if present&grantFlagPermits != 0 {
+		x = x.uint32(permits).failUnless(*permits != 0)
 	}
-	if present&flagRevocation != 0 {
-		x = x.uint(revocation).require(*revocation != 0)
+	if present&grantFlagRevocation != 0 {
+		x = x.uint(revocation).failUnless(*revocation != 0)
 	}
-	if present&flagSource != 0 {
+	if present&grantFlagSource != 0 {
 		x = x.source(source)
 	}
 	if !x.isEncoding() {
-		*persistent = present&flagPersistent != 0
+		*persistent = present&grantFlagPersistent != 0
 	}
 	return x
 }

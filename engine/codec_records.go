@@ -8,48 +8,48 @@ import (
 
 // Minimum encoded sizes, used to reject impossible element counts before allocating memory.
 const (
-	minRulesBytes          = 8
-	minACLRuleBytes        = 3
-	minQuotaBytes          = 10
-	minPasswordBytes       = 39
-	minRevocationBytes     = 4
-	minWaiterCutoffBytes   = 2
-	minDeadlockBytes       = 5
-	minDeadlockLinkBytes   = 5
-	minResponseBytes       = 5
-	minWaitOutcomeBytes    = 7
-	minVictimAgeBytes      = 2
-	minEnclosingOwnerBytes = 2
-	minHolderBytes         = 13
-	minLockDelayBytes      = 6
+	minRulesBytes              = 8
+	minACLRuleBytes            = 3
+	minQuotaBytes              = 10
+	minPasswordBytes           = 39
+	minRevocationBytes         = 4
+	minRevokedWaiterRangeBytes = 2
+	minDeadlockBytes           = 5
+	minDeadlockLinkBytes       = 5
+	minResponseBytes           = 5
+	minWaitOutcomeBytes        = 7
+	minVictimAgeBytes          = 2
+	minEnclosingOwnerBytes     = 2
+	minHolderBytes             = 13
+	minLockDelayBytes          = 6
 )
 
-// recordCounts holds the number of records of each kind in a snapshot.
-type recordCounts struct {
-	hasACL                                                     bool
-	orphans, sessions, locks, waiters, pendingChecks, receipts uint64
-	keyedRecords, rateReceipts                                 uint64
+// snapshotRecordCounts holds the number of records of each kind in a snapshot.
+type snapshotRecordCounts struct {
+	hasACL                                                      bool
+	orphans, sessions, locks, waiters, deadlockChecks, receipts uint64
+	keyedRecords, rateReceipts                                  uint64
 }
 
-func (st *state) recordCounts() recordCounts {
-	return recordCounts{
+func (st *state) snapshotRecordCounts() snapshotRecordCounts {
+	return snapshotRecordCounts{
 		hasACL: st.acl != nil, orphans: uint64(cow.Len(&st.orphanCreators)), sessions: uint64(cow.Len(&st.sessions)),
 		locks:   uint64(cow.Len(&st.locks)),
-		waiters: uint64(cow.Len(&st.waitersByID)), pendingChecks: uint64(cow.Len(&st.deadlockChecks)), receipts: uint64(st.receipts.Len()),
+		waiters: uint64(cow.Len(&st.waitersByID)), deadlockChecks: uint64(cow.Len(&st.deadlockChecks)), receipts: uint64(st.requestReceipts.Len()),
 		keyedRecords: uint64(cow.Len(&st.keyedRecords)), rateReceipts: uint64(st.rateReceipts.Len()),
 	}
 }
 
 // snapshotHeader encodes the top-level state fields and the record counts.
-func (x codec) snapshotHeader(st *state, n *recordCounts) codec {
+func (x codec) snapshotHeader(st *state, n *snapshotRecordCounts) codec {
 	x = x.uint32((*uint32)(&st.clusterVersion)).position(&st.lastReorderPosition)
 	x = x.uint(&st.epoch).uint(&st.appliedIndex).uint(&st.appliedTerm).logTime(&st.logTime)
 	for _, limit := range st.limits.encodedFields() {
 		x = x.uint32(limit)
 	}
 	x = x.string(&st.leadership.Node).uint(&st.leadership.Term).logTime(&st.leadership.StartedAt)
-	x = x.session(&st.lastSession).waiter(&st.lastWaiter).token(&st.lastToken).uint(&st.lastRevocationNumber).uint(&st.lastOwnerAge)
-	x = codeListLength(x.allRules(st), &st.recentDeadlocks, minDeadlockBytes)
+	x = x.session(&st.lastSessionID).waiter(&st.lastWaiterID).token(&st.lastToken).uint(&st.lastRevocationNumber).uint(&st.lastOwnerAge)
+	x = encodeOrDecodeLength(x.allRules(st), &st.recentDeadlocks, minDeadlockBytes)
 	for i := range st.recentDeadlocks {
 		s := &st.recentDeadlocks[i]
 		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.CycleLength).deadlockLinks(&s.Links)
@@ -61,7 +61,7 @@ func (x codec) snapshotHeader(st *state, n *recordCounts) codec {
 		}
 	}
 	x = x.waiter(&st.deadlockScan.nextID).waiter(&st.deadlockScan.restartID).waiter(&st.requeueScan.nextID).waiter(&st.requeueScan.restartID)
-	x = x.bool(&n.hasACL).uint(&n.orphans).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)
+	x = x.bool(&n.hasACL).uint(&n.orphans).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.deadlockChecks).uint(&n.receipts)
 	return x.uint(&n.keyedRecords).uint(&n.rateReceipts).uint(&st.lastRateWaiterSeq).federation(st)
 }
 
@@ -78,10 +78,10 @@ func (x codec) allRules(st *state) codec {
 		next := new(pathRules)
 		x = x.rules(next)
 		if last, _, exists := cow.Max(&st.rulesByPath); x.failed() || exists && last >= next.path {
-			return x.require(false)
+			return x.failUnless(false)
 		}
 		cow.Insert(&st.rulesByPath, 0, next.path, next)
-		x = x.require(next.setPosition.Compare(st.lastReorderPosition) <= 0)
+		x = x.failUnless(next.setPosition.Compare(st.lastReorderPosition) <= 0)
 	}
 	return x
 }
@@ -92,23 +92,23 @@ func (x codec) rules(r *pathRules) codec {
 	if x.isEncoding() {
 		return x
 	}
-	return x.require(r.path == rootPath || lockpath.Validate(r.path) == nil).require(r.Policy.Valid() && r.DeadlockScheme.Valid())
+	return x.failUnless(r.path == rootPath || lockpath.Validate(r.path) == nil).failUnless(r.Policy.Valid() && r.DeadlockScheme.Valid())
 }
 
 func (x codec) acl(l *authz.ACL) codec {
 	x = x.passwords(&l.Passwords)
-	x = codeListLength(x, &l.Rules, minACLRuleBytes)
+	x = encodeOrDecodeLength(x, &l.Rules, minACLRuleBytes)
 	for i := range l.Rules {
 		r := &l.Rules[i]
 		x = x.string(&r.Principal).string(&r.Path).byte((*byte)(&r.Permissions))
 	}
-	x = codeListLength(x, &l.Quotas, minQuotaBytes)
+	x = encodeOrDecodeLength(x, &l.Quotas, minQuotaBytes)
 	for i := range l.Quotas {
 		q := &l.Quotas[i]
 		x = x.string(&q.Principal).string(&q.Namespace).uint32(&q.Sessions).uint32(&q.Locks).uint32(&q.Waiters).uint32(&q.Watches)
 		x = x.uint32(&q.Requests).uint32(&q.PriorityBelow).uint32(&q.Limiters).uint32(&q.Runs)
 	}
-	x = codeListLength(x, &l.Revoked, minRevocationBytes)
+	x = encodeOrDecodeLength(x, &l.Revoked, minRevocationBytes)
 	for i := range l.Revoked {
 		r := &l.Revoked[i]
 		x = x.string(&r.Principal).string(&r.Serial).int(&r.IssuedBefore).string(&r.Password)
@@ -117,11 +117,11 @@ func (x codec) acl(l *authz.ACL) codec {
 }
 
 func (x codec) passwords(list *[]authz.Password) codec {
-	x = codeListLength(x, list, minPasswordBytes)
+	x = encodeOrDecodeLength(x, list, minPasswordBytes)
 	for i := range *list {
 		p := &(*list)[i]
 		x = x.string(&p.ID).hash(&p.Hash).string(&p.Principal).string(&p.Note).int(&p.Issued).int(&p.Expires).bool(&p.Revoke)
-		x = codeListLength(x, &p.Networks, 1)
+		x = encodeOrDecodeLength(x, &p.Networks, 1)
 		for k := range p.Networks {
 			x = x.string(&p.Networks[k])
 		}
@@ -130,20 +130,20 @@ func (x codec) passwords(list *[]authz.Password) codec {
 }
 
 func (x codec) versionedACL(a *versionedACL) codec {
-	x = x.acl(&a.ACL).uint(&a.version).waiter(&a.permissionScan.nextID).waiter(&a.permissionScan.restartID)
-	x = codeListLength(x, &a.revocationCutoffs, minWaiterCutoffBytes)
-	for i := range a.revocationCutoffs {
-		x = x.string(&a.revocationCutoffs[i].principalPattern).waiter(&a.revocationCutoffs[i].lastWaiter)
+	x = x.acl(&a.ACL).uint(&a.version).waiter(&a.permissionRecheckScan.nextID).waiter(&a.permissionRecheckScan.restartID)
+	x = encodeOrDecodeLength(x, &a.revokedWaiters, minRevokedWaiterRangeBytes)
+	for i := range a.revokedWaiters {
+		x = x.string(&a.revokedWaiters[i].principalPattern).waiter(&a.revokedWaiters[i].lastRevokedWaiterID)
 	}
 	if x.isEncoding() {
 		return x
 	}
-	return x.require(a.version > 0 && a.HasOnlyCompletePasswords() && a.Validate(checkPrincipal) == nil &&
+	return x.failUnless(a.version > 0 && a.HasOnlyCompletePasswords() && a.Validate(checkPrincipal) == nil &&
 		(len(a.Rules) == 0 || a.HasOperator()))
 }
 
 func (x codec) deadlockLinks(links *[]DeadlockLink) codec {
-	x = codeListLength(x, links, minDeadlockLinkBytes)
+	x = encodeOrDecodeLength(x, links, minDeadlockLinkBytes)
 	for i := range *links {
 		l := &(*links)[i]
 		x = x.session(&l.Session).owner(&l.Owner).string(&l.Path).mode(&l.Mode).token(&l.Token)
@@ -159,12 +159,12 @@ func (x codec) sessionRecord(s *session) codec {
 	}
 	x = x.byte((*byte)(&s.state)).bool(&s.closedByClient)
 	if !x.isEncoding() {
-		s.client, s.clientState = new(Client), new(clientState)
+		s.client, s.sessionProtocolState = new(Client), new(sessionProtocolState)
 	}
 	x = x.hash(&s.secretHash).client(s.client)
 	x = x.boundedDuration(&s.ttl, MaxTTL).boundedDuration(&s.gracePeriod, MaxTTL).boundedDuration(&s.unresponsiveFor, MaxTTL)
 	x = x.position(&s.openedPosition).logTime(&s.openedAt).position(&s.lastGrantChange)
-	x = codeListLength(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.cachedResponses, minResponseBytes)
+	x = encodeOrDecodeLength(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.cachedResponses, minResponseBytes)
 	for i := range s.cachedResponses {
 		r := &s.cachedResponses[i]
 		x = x.uint(&r.sequence).uint(&r.fingerprint).cachedResponse(&r.result)
@@ -188,16 +188,16 @@ func (x codec) leaseRecord(s *session) codec {
 		x = x.uint(&s.adopterID)
 	}
 	if !x.isEncoding() {
-		s.clientState = &emptyClientState
+		s.sessionProtocolState = &emptySessionProtocolState
 		if string(x.data) != "\x00\x00\x00" { // the lease has wait outcomes, saved ages or outer owners
-			s.unshareClientState()
+			s.unshareSessionProtocolState()
 		}
 	}
 	return x.waitOutcomes(s).deadlockFields(s)
 }
 
 func (x codec) waitOutcomes(s *session) codec {
-	x = codeListLength(x, &s.waitOutcomes, minWaitOutcomeBytes)
+	x = encodeOrDecodeLength(x, &s.waitOutcomes, minWaitOutcomeBytes)
 	for i := range s.waitOutcomes {
 		o := &s.waitOutcomes[i]
 		x = x.waiter(&o.Waiter).uint(&o.Sequence).token(&o.Token).byte((*byte)(&o.Reason)).position(&o.Position).uint(&o.OwnerAge)
@@ -207,7 +207,7 @@ func (x codec) waitOutcomes(s *session) codec {
 
 // deadlockFields encodes a session's victim ages and enclosing owners.
 func (x codec) deadlockFields(s *session) codec {
-	x = codeListLength(x, &s.victimAges, minVictimAgeBytes)
+	x = encodeOrDecodeLength(x, &s.victimAges, minVictimAgeBytes)
 	for i := range s.victimAges {
 		x = x.owner(&s.victimAges[i].owner).uint(&s.victimAges[i].age)
 	}
@@ -221,7 +221,7 @@ func (x codec) deadlockFields(s *session) codec {
 }
 
 func (x codec) enclosingOwners(enclosing *[]EnclosingOwner) codec {
-	x = codeListLength(x, enclosing, minEnclosingOwnerBytes)
+	x = encodeOrDecodeLength(x, enclosing, minEnclosingOwnerBytes)
 	for i := range *enclosing {
 		x = x.session(&(*enclosing)[i].Session).owner(&(*enclosing)[i].Owner)
 	}
@@ -234,7 +234,7 @@ func (x codec) lockRecord(l *lock) codec {
 	if x.isEncoding() {
 		return x
 	}
-	return x.require(lockpath.Validate(l.path) == nil)
+	return x.failUnless(lockpath.Validate(l.path) == nil)
 }
 
 func (x codec) lockHeader(l *lock) codec {
@@ -263,7 +263,7 @@ func (x codec) holders(l *lock) codec {
 		var g grant
 		x = x.grantRecord(&g)
 		if x.failed() || g.token <= before {
-			return x.require(false) // stop before using g.mode, which may be invalid
+			return x.failUnless(false) // stop before using g.mode, which may be invalid
 		}
 		before = g.token
 		l.holders.add(0, g)
@@ -282,7 +282,7 @@ func (x codec) grantRecord(g *grant) codec {
 	x = x.uint(&g.positionIndex).uint32(&g.positionOrdinal).logTime(&g.grantedAt).waiter(&t.waiterID)
 	x = x.logTime(&t.expiresAt).boundedDuration(&t.lockDelay, MaxLockDelay).uint(&g.ownerAge)
 	more := t.originalToken != 0 || t.permits != 0 || t.revocationNumber != 0 || g.persistent || t.source != nil
-	x = x.modeAndFlag(&g.mode, &more).uint32(&g.holdCount)
+	x = x.modeAndOptionalFlag(&g.mode, &more).uint32(&g.holdCount)
 	if more {
 		x = x.optionalGrantFields(&t.originalToken, &t.permits, &t.revocationNumber, &g.persistent, &t.source)
 	}
@@ -291,21 +291,21 @@ func (x codec) grantRecord(g *grant) codec {
 	}
 	if !x.isEncoding() {
 		g.setExtras(t)
-		x = x.require(t.source.validate() == nil)
+		x = x.failUnless(t.source.validate() == nil)
 	}
 	return x
 }
 
 // value encodes a lock's value. A nil value is encoded as one byte.
 func (x codec) value(v **Value) codec {
-	if *v == nil && x.oneByteLimit != 0 {
+	if *v == nil && x.oneByteVarintLimit != 0 {
 		x.data = append(x.data, 0)
 		return x
 	}
-	return x.slowValue(v)
+	return x.valueSlowPath(v)
 }
 
-func (x codec) slowValue(v **Value) codec {
+func (x codec) valueSlowPath(v **Value) codec {
 	data := ""
 	if *v != nil {
 		data = (*v).Data
@@ -321,14 +321,14 @@ func (x codec) slowValue(v **Value) codec {
 }
 
 func (x codec) lockDelays(l *lock) codec {
-	if l.queue == nil && x.oneByteLimit != 0 {
+	if l.queue == nil && x.oneByteVarintLimit != 0 {
 		x.data = append(x.data, 0)
 		return x
 	}
-	return x.slowLockDelays(l)
+	return x.lockDelaysSlowPath(l)
 }
 
-func (x codec) slowLockDelays(l *lock) codec {
+func (x codec) lockDelaysSlowPath(l *lock) codec {
 	n := 0
 	if l.queue != nil {
 		n = cow.Len(&l.queue.lockDelays)
@@ -348,7 +348,7 @@ func (x codec) slowLockDelays(l *lock) codec {
 		var c lockDelay
 		x = x.lockDelay(&c)
 		if last, _, exists := cow.Max(&l.queue.lockDelays); x.failed() || exists && last.Compare(c.startPosition) >= 0 {
-			return x.require(false)
+			return x.failUnless(false)
 		}
 		cow.Insert(&l.queue.lockDelays, 0, c.startPosition, c)
 		l.queue.delayFingerprintSum += c.fingerprint()
@@ -367,7 +367,7 @@ func (x codec) waiterRecord(w *waiter) codec {
 	x = x.waiter(&w.id).int(&w.queueKey.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
 	x = x.position(&w.queuedPosition).logTime(&w.queuedAt).logTime(&w.deadline).boundedDuration(&w.holdLimit,
 		MaxHold).boundedDuration(&w.lockDelay, MaxLockDelay)
-	x = x.uint32(&w.priority).uint(&w.ownerAge).token(&w.convertingToken).lockRequests(&w.requestedLocks).flagAndSource(&w.persistent,
+	x = x.uint32(&w.priority).uint(&w.ownerAge).token(&w.convertingToken).lockRequests(&w.requestedLocks).boolAndOptionalSource(&w.persistent,
 		&w.source)
 	x = x.bool(&w.parkedByDrain).bool(&w.queueKey.HoldsDrainingLock)
 	if x.isEncoding() {
@@ -375,13 +375,13 @@ func (x codec) waiterRecord(w *waiter) codec {
 	}
 	w.queueKey.WaiterID, w.queueKey.IsConversion = uint64(w.id), w.convertingToken != 0
 	for i := range w.requestedLocks {
-		x = x.require(w.requestedLocks[i].validate() == nil && (i == 0 || w.requestedLocks[i].Path > w.requestedLocks[i-1].Path))
+		x = x.failUnless(w.requestedLocks[i].validate() == nil && (i == 0 || w.requestedLocks[i].Path > w.requestedLocks[i-1].Path))
 	}
-	return x.require(len(w.requestedLocks) > 0 && len(w.requestedLocks) <= MaxLocksPerRequest && w.source.validate() == nil)
+	return x.failUnless(len(w.requestedLocks) > 0 && len(w.requestedLocks) <= MaxLocksPerRequest && w.source.validate() == nil)
 }
 
-func appendHeader(dst []byte, st *state) []byte {
-	counts := st.recordCounts()
+func appendSnapshotHeader(dst []byte, st *state) []byte {
+	counts := st.snapshotRecordCounts()
 	return newEncoder(dst).snapshotHeader(st, &counts).data
 }
 

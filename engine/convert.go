@@ -33,11 +33,11 @@ func (e *Engine) convertGrant(s *session, c *Convert) Result {
 	if g.mode == mode.Permit {
 		return e.reject(ReasonPermitsMismatch)
 	}
-	if _, running := e.recordStore.activeRuns[g.token]; running {
+	if _, running := e.recordStore.activeRunsByToken[g.token]; running {
 		return e.reject(ReasonRunActive) // a run needs its exclusive grant until it ends
 	}
 	if mode.Covers(g.mode, c.Mode) {
-		return e.convertNow(s, l, g.token, c.Mode)
+		return e.convertGrantImmediately(s, l, g.token, c.Mode)
 	}
 	return e.upgradeGrant(s, l, g, c)
 }
@@ -60,20 +60,20 @@ func (e *Engine) findGrantForUpdate(s *session, path string, owner OwnerID, toke
 
 // upgradeGrant upgrades a grant, queuing the conversion if it cannot be granted immediately.
 func (e *Engine) upgradeGrant(s *session, l *lock, g *grant, c *Convert) Result {
-	w := &e.buffers.newRequest
+	w := &e.buffers.candidateWaiter
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, convertingToken: g.token, convertingFromMode: g.mode, ownerAge: g.ownerAge,
 		requestedLocks: append(w.requestedLocks[:0], LockRequest{Path: c.Path, Mode: c.Mode}), queueSlots: w.queueSlots[:0],
 	}
-	w.queueSlots = e.appendSlots(w.queueSlots, w.requestedLocks)
+	w.queueSlots = e.appendQueueSlots(w.queueSlots, w.requestedLocks)
 	w.overlappingOwnGrants = e.countOverlappingOwnGrants(s, w)
-	w.queueKey = queue.ConversionKey(w.queueAttributes(e.appliedIndex, e.logTime, e.lastWaiter+1))
-	slot, blocked := e.firstBlockedSlot(s, w)
+	w.queueKey = queue.ConversionKey(w.queueAttributes(e.appliedIndex, e.logTime, e.lastWaiterID+1))
+	slot, blocked := e.firstBlockedQueueSlot(s, w)
 	if !blocked {
-		return e.convertNow(s, l, g.token, c.Mode)
+		return e.convertGrantImmediately(s, l, g.token, c.Mode)
 	}
 	if c.Wait == NoWait {
-		return e.rejectHeld(w)
+		return e.rejectLockHeld(w)
 	}
 	if other := cmp.Or(e.findUpgradeConflict(l, g, w), e.findConversionBlockedBy(l, w)); other != nil {
 		testprobe.Reached(testprobe.EngineRejectedConflictingUpgrade)
@@ -168,13 +168,13 @@ func (l *lock) queuedConversions(from, to Mode) iter.Seq[*waiter] {
 	}
 }
 
-// convertNow converts a grant immediately and grants any requests that this unblocks.
-func (e *Engine) convertNow(s *session, l *lock, t Token, m Mode) Result {
+// convertGrantImmediately converts a grant immediately and grants any requests that this unblocks.
+func (e *Engine) convertGrantImmediately(s *session, l *lock, t Token, m Mode) Result {
 	path, grants := l.path, e.grantCount
 	token := e.changeGrantMode(s, l, t, m, nil)
 	l, _ = e.findLock(path)
-	e.markPathDirty(l)
-	e.grantUnblocked()
+	e.markLockAndAncestorsChanged(l)
+	e.grantUnblockedWaiters()
 	if e.grantCount > grants {
 		testprobe.Reached(testprobe.EngineConversionUnblockedWaiters)
 	}
@@ -196,8 +196,8 @@ func (e *Engine) changeGrantMode(s *session, l *lock, t Token, m Mode, w *waiter
 
 	e.lastToken++
 	token := e.lastToken
-	slots := e.appendSlots(make([]queueSlot, 0, 8), []LockRequest{{Path: l.path, Mode: m}})
-	locks, floor := e.loadLockPath(slots)
+	slots := e.appendQueueSlots(make([]queueSlot, 0, 8), []LockRequest{{Path: l.path, Mode: m}})
+	locks, floor := e.mutableLockAndAncestors(slots)
 	ev := Event{
 		Kind: EventConverted, Path: l.path, Session: s.id, Owner: g.owner, Mode: m, Token: token,
 		PreviousToken: g.token, Floor: floor, HoldCount: g.holdCount, ExpiresAt: g.extras().expiresAt,
@@ -261,12 +261,12 @@ func (e *Engine) extendGrant(s *session, c *Extend) Result {
 	if rejection != nil {
 		return rejection
 	}
-	return e.grantResponse(e.extendExpiry(s, l, g, c.Hold))
+	return e.grantResponse(e.extendGrantExpiry(s, l, g, c.Hold))
 }
 
-// extendExpiry extends a time-limited grant to at least hold from now. Callers must use the returned
+// extendGrantExpiry extends a time-limited grant to at least hold from now. Callers must use the returned
 // records instead of l and g.
-func (e *Engine) extendExpiry(s *session, l *lock, g *grant, hold time.Duration) (*lock, *grant) {
+func (e *Engine) extendGrantExpiry(s *session, l *lock, g *grant, hold time.Duration) (*lock, *grant) {
 	if until := logtime.Add(e.logTime, hold); g.extras().expiresAt != 0 && until > g.extras().expiresAt {
 		return e.setGrantExpiry(s, l, g, until)
 	}

@@ -17,8 +17,8 @@ import (
 const (
 	// MaxCopiedValues is the maximum number of values in one CopyValues command.
 	MaxCopiedValues = 256
-	// maxCopyFences is the maximum number of ranges that can have an unfinished copy.
-	maxCopyFences = 4096
+	// maxRangeCopyFences is the maximum number of ranges that can have an unfinished copy.
+	maxRangeCopyFences = 4096
 	// maxBusyLocksListed limits the number of locks, and holders per lock, in a RangeSummary.
 	maxBusyLocksListed = 16
 )
@@ -60,7 +60,7 @@ type CopiedValue struct {
 	Floor     string
 }
 
-type copyFence struct {
+type rangeCopyFence struct {
 	routes.Range
 	fencingNumber Token
 }
@@ -72,13 +72,13 @@ func (c *CopyValues) validate() error {
 		return fmt.Errorf("a copy request can have at most %d values, and its number must fit in 53 bits", MaxCopiedValues)
 	}
 	for i, v := range c.Values {
-		if err := cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), v.checkRecord()); err != nil {
+		if err := cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), v.checkKeyedRecord()); err != nil {
 			return err
 		}
 		switch {
 		case v.Run != nil && v.Run.State == RunRunning:
 			return errors.New("cannot copy a run that is in progress")
-		case i > 0 && v.key().compare(c.Values[i-1].key()) <= 0:
+		case i > 0 && v.recordKey().compare(c.Values[i-1].recordKey()) <= 0:
 			return errors.New("values must be sorted by path in ascending order")
 		case len(v.Data) > MaxValueBytes || (v.Data == "") != (v.Version == 0) || Token(v.Version) >= FirstToken(MaxEpoch):
 			return fmt.Errorf("a copied value must have both data (1 to %d bytes) and a 53-bit version, or neither", MaxValueBytes)
@@ -96,17 +96,17 @@ func (c *CopyValues) weight() int {
 }
 
 func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
-	if rejection := e.checkCopy(c); rejection != nil {
+	if rejection := e.checkRangeCopy(c); rejection != nil {
 		return rejection
 	}
 	next := *e.federation
-	next.copyFences = slices.DeleteFunc(slices.Clone(next.copyFences), func(m copyFence) bool { return m.Range == c.Range })
-	next.copyFences = append(next.copyFences, neededCopyFences([]copyFence{{c.Range, c.FencingNumber}}, next.table.Routes)...)
-	if len(next.copyFences) > maxCopyFences {
-		return e.rejectRouteConflict("the cluster is already tracking copies of %d ranges: move some of those ranges first", maxCopyFences)
+	next.copyFences = slices.DeleteFunc(slices.Clone(next.copyFences), func(m rangeCopyFence) bool { return m.Range == c.Range })
+	next.copyFences = append(next.copyFences, neededRangeCopyFences([]rangeCopyFence{{c.Range, c.FencingNumber}}, next.table.Routes)...)
+	if len(next.copyFences) > maxRangeCopyFences {
+		return e.rejectRouteConflict("the cluster is already tracking copies of %d ranges: move some of those ranges first", maxRangeCopyFences)
 	}
 	if _, pending := e.findPendingRoute(c.Range, c.FencingNumber); pending {
-		next.pendingCopyCount++
+		next.appliedCopyRequestCount++
 	}
 	e.federation = &next
 	for _, v := range c.Values {
@@ -126,13 +126,15 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 	return &Done{Position: e.position()}
 }
 
-func (e *Engine) checkCopy(c *CopyValues) Result {
+func (e *Engine) checkRangeCopy(c *CopyValues) Result {
 	if rejection := e.checkClusterActive(); rejection != nil {
 		return rejection
 	}
 	table := e.Routes()
-	later := slices.DeleteFunc(slices.Clone(e.federation.copyFences), func(m copyFence) bool { return m.fencingNumber <= c.FencingNumber })
-	outdated := slices.ContainsFunc(later, func(m copyFence) bool { return m.Range == c.Range }) ||
+	later := slices.DeleteFunc(slices.Clone(e.federation.copyFences), func(m rangeCopyFence) bool {
+		return m.fencingNumber <= c.FencingNumber
+	})
+	outdated := slices.ContainsFunc(later, func(m rangeCopyFence) bool { return m.Range == c.Range }) ||
 		slices.ContainsFunc(table.Routes.ClipToRange(c.Range),
 			func(r routes.Route) bool { return table.StoresRouteData(r) || Token(r.Version) > c.FencingNumber })
 	if _, pending := e.findPendingRoute(c.Range, c.FencingNumber); pending {
@@ -141,7 +143,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	var records, bytes int
 	for _, v := range c.Values {
 		outdated = outdated || !table.Routes.RangeContains(c.Range, v.Path) ||
-			slices.ContainsFunc(later, func(m copyFence) bool { return table.Routes.RangeContains(m.Range, v.Path) })
+			slices.ContainsFunc(later, func(m rangeCopyFence) bool { return table.Routes.RangeContains(m.Range, v.Path) })
 		if v.Kind != 0 {
 			continue
 		}
@@ -162,10 +164,10 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	return e.recordStore.checkCopiedRecords(c.Values)
 }
 
-// neededCopyFences returns the fences that are still needed to reject stale copies. An entry is
+// neededRangeCopyFences returns the fences that are still needed to reject stale copies. An entry is
 // redundant once every route in its range has an equal or higher Version.
-func neededCopyFences(fences []copyFence, all routes.Routes) []copyFence {
-	return slices.DeleteFunc(slices.Clone(fences), func(m copyFence) bool {
+func neededRangeCopyFences(fences []rangeCopyFence, all routes.Routes) []rangeCopyFence {
+	return slices.DeleteFunc(slices.Clone(fences), func(m rangeCopyFence) bool {
 		return !slices.ContainsFunc(all.ClipToRange(m.Range), func(r routes.Route) bool { return Token(r.Version) < m.fencingNumber })
 	})
 }
@@ -214,8 +216,8 @@ func (v *View) ValuesIn(r routes.Range, after RecordKey) iter.Seq[CopiedValue] {
 				}
 			}
 		}
-		for record := range v.recordsInRange(r, after) {
-			if !yield(record.exportAt(v.logTime)) {
+		for record := range v.keyedRecordsInRange(r, after) {
+			if !yield(record.toCopiedValue(v.logTime)) {
 				return
 			}
 		}
@@ -238,18 +240,18 @@ func (v *View) SummarizeRange(r routes.Range) RangeSummary {
 			s.Digest = fingerprint.Of(s.Digest, encoded)
 		}
 	}
-	for record := range v.recordsInRange(r, RecordKey{}) {
+	for record := range v.keyedRecordsInRange(r, RecordKey{}) {
 		if record.key.Kind == RecordLimiter {
 			s.Limiters++
 			continue
 		}
-		run := record.exportAt(v.logTime)
+		run := record.toCopiedValue(v.logTime)
 		run.ExpiresIn = 0 // excluded because log time differs between clusters
 		encoded = newEncoder(encoded[:0]).copiedValue(&run).data
 		s.Runs++
 		s.Digest = fingerprint.Of(s.Digest, encoded)
 	}
-	s.CopyRequests = v.federation.pendingCopyCount
+	s.CopyRequests = v.federation.appliedCopyRequestCount
 	limiters, runs := v.countLimitersAndRuns()
 	s.FreeLimiters = v.limits.MaxLimiters() - uint64(limiters)
 	s.FreeRuns = v.limits.MaxRunRecords() - uint64(runs)
@@ -273,8 +275,8 @@ func (s *RangeSummary) addBusyLock(l *lock) {
 	s.Locks = append(s.Locks, info)
 }
 
-// recordsAfter yields the records of one kind within spans, starting after the given key. spans must be sorted.
-func (st *state) recordsAfter(kind RecordKind, spans []authz.PathSpan, after RecordKey) iter.Seq[*keyedRecord] {
+// keyedRecordsAfter yields the records of one kind within spans, starting after the given key. spans must be sorted.
+func (st *state) keyedRecordsAfter(kind RecordKind, spans []authz.PathSpan, after RecordKey) iter.Seq[*keyedRecord] {
 	return func(yield func(*keyedRecord) bool) {
 		for _, span := range spans {
 			from := RecordKey{Kind: kind, Path: span.From}
@@ -293,12 +295,12 @@ func (st *state) recordsAfter(kind RecordKind, spans []authz.PathSpan, after Rec
 	}
 }
 
-// recordsInRange yields the keyed records in a range, starting after the given key. The cluster must
+// keyedRecordsInRange yields the keyed records in a range, starting after the given key. The cluster must
 // have a routing table.
-func (v *View) recordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedRecord] {
+func (v *View) keyedRecordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedRecord] {
 	return func(yield func(*keyedRecord) bool) {
 		for kind := RecordLimiter; kind <= RecordFloor; kind++ {
-			for r := range v.recordsAfter(kind, authz.SubtreeSpans(in.Prefix), after) {
+			for r := range v.keyedRecordsAfter(kind, authz.SubtreeSpans(in.Prefix), after) {
 				if v.Routes().Routes.RangeContains(in, r.key.Path) && !yield(r) {
 					return
 				}
@@ -307,15 +309,15 @@ func (v *View) recordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedR
 	}
 }
 
-// exportAt exports the record's state as of now. It uses relative times because log time differs between clusters.
-func (r *keyedRecord) exportAt(now LogTime) CopiedValue {
-	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal, Floor: r.runFloor}
+// toCopiedValue exports the record's state as of now. It uses relative times because log time differs between clusters.
+func (r *keyedRecord) toCopiedValue(now LogTime) CopiedValue {
+	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal, Floor: r.runCutoff}
 	switch r.key.Kind {
 	case RecordLimiter:
 		v.Bucket = new(r.bucket.AfterRefill(now.Sub(r.updatedAt)))
 	case RecordRun:
-		v.Run = new(r.run.Run)
-		v.NonceHash = r.run.nonceHash
+		v.Run = new(r.jobRun.Run)
+		v.NonceHash = r.jobRun.nonceHash
 		if r.expiresAt != 0 {
 			v.ExpiresIn = max(r.expiresAt.Sub(now), 1)
 		}
@@ -324,13 +326,13 @@ func (r *keyedRecord) exportAt(now LogTime) CopiedValue {
 	return v
 }
 
-func (v *CopiedValue) key() RecordKey { return RecordKey{v.Kind, v.Path, v.ID} }
+func (v *CopiedValue) recordKey() RecordKey { return RecordKey{v.Kind, v.Path, v.ID} }
 
-// hasRecord reports whether v writes a keyed record. Otherwise it is a value or a deletion.
-func (v *CopiedValue) hasRecord() bool { return v.Bucket != nil || v.Run != nil || v.Floor != "" }
+// hasKeyedRecord reports whether v writes a keyed record. Otherwise it is a value or a deletion.
+func (v *CopiedValue) hasKeyedRecord() bool { return v.Bucket != nil || v.Run != nil || v.Floor != "" }
 
-// checkRecord validates the fields of a keyed record.
-func (v *CopiedValue) checkRecord() error {
+// checkKeyedRecord validates the fields of a keyed record.
+func (v *CopiedValue) checkKeyedRecord() error {
 	want := CopiedValue{Kind: v.Kind, Path: v.Path, ID: v.ID, Principal: v.Principal}
 	err := checkText("record ID", v.ID, len(namedRunPrefix)+MaxRunIDBytes)
 	switch {
@@ -338,17 +340,17 @@ func (v *CopiedValue) checkRecord() error {
 		want = CopiedValue{Path: v.Path, Data: v.Data, Version: v.Version, Principal: v.Principal}
 	case v.Kind == RecordLimiter && v.Bucket != nil:
 		want.Bucket = v.Bucket
-		limit := RateLimit{Path: v.Path, Key: v.key().limiterID().Key, Period: v.Bucket.Period}
+		limit := RateLimit{Path: v.Path, Key: v.recordKey().limiterID().Key, Period: v.Bucket.Period}
 		want.ID = limit.limiterID().recordKey().ID
-		err = cmp.Or(checkHash(limit.Key), checkBucket(*v.Bucket))
-	case v.Kind == RecordRun && v.Run != nil && v.key() == runKey(v.Run.Path, v.Run.ID):
+		err = cmp.Or(checkHashString(limit.Key), checkBucket(*v.Bucket))
+	case v.Kind == RecordRun && v.Run != nil && v.recordKey() == jobRunKey(v.Run.Path, v.Run.ID):
 		want.Run = v.Run
 		want.NonceHash = v.NonceHash
 		want.ExpiresIn = max(v.ExpiresIn, 0)
 		if isScheduledRunID(v.Run.ID) && isScheduledRunID(v.Floor) {
 			want.Floor = v.Floor
 		}
-		err = cmp.Or(checkHash(v.NonceHash), v.Run.validate())
+		err = cmp.Or(checkHashString(v.NonceHash), v.Run.validate())
 	case v.Kind == RecordFloor && v.ID == "" && isScheduledRunID(v.Floor):
 		want.Floor = v.Floor
 	}
@@ -359,11 +361,11 @@ func (v *CopiedValue) checkRecord() error {
 }
 
 // checkCopiedRecords rejects a batch of copied records if storing them would exceed the cluster's limits.
-func (rs *recordStore) checkCopiedRecords(page []CopiedValue) Result {
+func (rs *keyedRecordStore) checkCopiedRecords(page []CopiedValue) Result {
 	limiters, runs := rs.countLimitersAndRuns()
 	for i := range page {
-		switch _, found := cow.Get(&rs.keyedRecords, page[i].key()); {
-		case found || !page[i].hasRecord():
+		switch _, found := cow.Get(&rs.keyedRecords, page[i].recordKey()); {
+		case found || !page[i].hasKeyedRecord():
 		case page[i].Kind == RecordLimiter:
 			limiters++
 		default:
@@ -372,29 +374,29 @@ func (rs *recordStore) checkCopiedRecords(page []CopiedValue) Result {
 	}
 	switch {
 	case uint64(limiters) > rs.limits.MaxLimiters():
-		return rs.entry.rejectExhausted(limitLimiters)
+		return rs.applyCtx.rejectExhausted(limitLimiters)
 	case uint64(runs) > rs.limits.MaxRunRecords():
-		return rs.entry.rejectExhausted(limitRuns)
+		return rs.applyCtx.rejectExhausted(limitRuns)
 	default:
 		return nil
 	}
 }
 
 // putCopiedRecord replaces or deletes a keyed record.
-func (rs *recordStore) putCopiedRecord(v *CopiedValue) {
-	if old, found := cow.Get(&rs.keyedRecords, v.key()); found {
+func (rs *keyedRecordStore) putCopiedRecord(v *CopiedValue) {
+	if old, found := cow.Get(&rs.keyedRecords, v.recordKey()); found {
 		rs.deleteRecord(old)
 	}
-	if !v.hasRecord() {
+	if !v.hasKeyedRecord() {
 		return
 	}
-	r := &keyedRecord{key: v.key(), principal: v.Principal, runFloor: v.Floor}
+	r := &keyedRecord{key: v.recordKey(), principal: v.Principal, runCutoff: v.Floor}
 	switch v.Kind {
 	case RecordLimiter:
 		r.limiterState = limiterState{bucket: *v.Bucket, updatedAt: rs.logTime}
 		r.expiresAt = roundedExpiry(rs.logTime, r.bucket.RefillTime())
 	case RecordRun:
-		r.run = &runAttempt{Run: *v.Run, nonceHash: v.NonceHash}
+		r.jobRun = &jobRunAttempt{Run: *v.Run, nonceHash: v.NonceHash}
 		if v.ExpiresIn != 0 {
 			r.expiresAt = roundedExpiry(rs.logTime, v.ExpiresIn)
 		}

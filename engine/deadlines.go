@@ -54,7 +54,7 @@ func (e *Engine) processDeadlines() {
 		}
 		switch item.kind {
 		case deadlineWait:
-			e.chargeWork(workPerRemoval * workCost(item.waiter))
+			e.chargeWork(workPerWaiterRemoval * requestWorkUnits(item.waiter))
 			e.endWaitAndGrantNext(item.waiter, EndWaitTimedOut)
 		case deadlineHold:
 			e.chargeWork(lockpath.Depth(item.path))
@@ -73,7 +73,7 @@ func (e *Engine) processDeadlines() {
 // work deferred from an earlier entry. It returns false if nothing is pending.
 func (e *Engine) NextDeadline() (LogTime, bool) {
 	hasSearches := e.deadlockScan.nextID != 0 || cow.Len(&e.deadlockChecks) > 0
-	if cow.Len(&e.endingSessions) > 0 || e.acl != nil && e.acl.permissionScan.nextID != 0 || cow.Len(&e.readyWaiters) > 0 {
+	if cow.Len(&e.endingSessions) > 0 || e.acl != nil && e.acl.permissionRecheckScan.nextID != 0 || cow.Len(&e.grantableWaiters) > 0 {
 		return e.logTime, true
 	}
 	key, _, found := cow.Min(&e.deadlines)
@@ -81,7 +81,7 @@ func (e *Engine) NextDeadline() (LogTime, bool) {
 	if at := e.nextRequeueTime(); e.requeueScan.nextID != 0 && (!found || at < due) {
 		due, found = at, true
 	}
-	if at := (e.logTime/deferredSearchInterval + 1) * deferredSearchInterval; hasSearches && (!found || at < due) {
+	if at := (e.logTime/deadlockCheckInterval + 1) * deadlockCheckInterval; hasSearches && (!found || at < due) {
 		due, found = at, true
 	}
 	if d := e.ActiveDrain(); d.DrainNumber != 0 && (!found || d.ExpiresAt < due) {
@@ -95,7 +95,7 @@ func (e *Engine) NextDeadline() (LogTime, bool) {
 			due, found = at, true
 		}
 	}
-	if !found && len(e.recordStore.activeRuns) > 0 {
+	if !found && len(e.recordStore.activeRunsByToken) > 0 {
 		// Report a deadline so that the leader keeps proposing ticks. Otherwise, after a leader change,
 		// the run's duration would not include the time since the last entry.
 		return MaxLogTime, true

@@ -53,15 +53,15 @@ type deadlockDetector struct {
 type deadlockSearchKind uint8
 
 const (
-	// searchInline runs when a request may have just created a cycle. It has a small budget and defers
-	// to searchFull if that is not enough.
-	searchInline deadlockSearchKind = 1
-	// searchFull uses the entire budget. If the search is still incomplete, it rejects the request,
+	// deadlockSearchInline runs when a request may have just created a cycle. It has a small budget and defers
+	// to deadlockSearchFull if that is not enough.
+	deadlockSearchInline deadlockSearchKind = 1
+	// deadlockSearchFull uses the entire budget. If the search is still incomplete, it rejects the request,
 	// which breaks any cycle that the request might be part of.
-	searchFull deadlockSearchKind = 2
-	// searchAfterRuleChange rechecks existing waiters after a rule change, with half the budget of
-	// searchInline. If the search is inconclusive, the request keeps waiting.
-	searchAfterRuleChange deadlockSearchKind = 3
+	deadlockSearchFull deadlockSearchKind = 2
+	// deadlockSearchAfterRuleChange rechecks existing waiters after a rule change, with half the budget of
+	// deadlockSearchInline. If the search is inconclusive, the request keeps waiting.
+	deadlockSearchAfterRuleChange deadlockSearchKind = 3
 )
 
 // inlineSearchesPerEntry is the number of inline searches that fit into an entry's budget.
@@ -83,7 +83,7 @@ type deadlockSearchResult struct {
 
 // breakDeadlock checks whether w is deadlocked, and rejects the victim if there is one.
 func (e *Engine) breakDeadlock(w *waiter, kind deadlockSearchKind) deadlockSearchResult {
-	result := e.deadlockDetector.findDeadlock(w, kind, e.entryBudgets.searchSteps)
+	result := e.deadlockDetector.findDeadlock(w, kind, e.workLimits.searchSteps)
 	if result.victim == nil {
 		return result
 	}
@@ -92,27 +92,27 @@ func (e *Engine) breakDeadlock(w *waiter, kind deadlockSearchKind) deadlockSearc
 		result.deadlock.Position = e.position()
 		e.recordDeadlock(result.deadlock)
 	}
-	e.grantUnblocked()
+	e.grantUnblockedWaiters()
 	return result
 }
 
 // findDeadlock checks whether w is deadlocked. If so, it returns the youngest request whose removal
 // breaks every cycle through w, and one of those cycles. budget is the number of steps for a full search.
 func (dd *deadlockDetector) findDeadlock(w *waiter, kind deadlockSearchKind, budget int) deadlockSearchResult {
-	w, _ = cow.Get(&dd.waitersByID, w.id) // reload w, since grantUnblocked may have replaced it with a parked copy
+	w, _ = cow.Get(&dd.waitersByID, w.id) // reload w, since grantUnblockedWaiters may have replaced it with a parked copy
 	switch kind {
-	case searchInline:
+	case deadlockSearchInline:
 		if dd.limits.DeferDeadlockSearch {
 			return deadlockSearchResult{}
 		}
 		budget /= inlineSearchesPerEntry
-	case searchAfterRuleChange:
+	case deadlockSearchAfterRuleChange:
 		budget /= 2 * inlineSearchesPerEntry
-	case searchFull:
+	case deadlockSearchFull:
 	}
 	reservedSteps := max(0, dd.searchStepsLeft-budget)
 	dd.searchStepsLeft -= reservedSteps
-	hadFullBudget := dd.searchStepsLeft == budget && kind != searchInline
+	hadFullBudget := dd.searchStepsLeft == budget && kind != deadlockSearchInline
 	if !dd.mayBlockOthers(w) {
 		dd.searchStepsLeft += reservedSteps
 		return deadlockSearchResult{isConclusive: true}
@@ -136,7 +136,7 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, kind deadlockSearchKind, bud
 		links, length := g.cycleLinks(cycle, victim)
 		result.deadlock = Deadlock{Time: dd.logTime, Links: links, Labels: dd.sessionLabels(links), CycleLength: length}
 		testprobe.Reached(testprobe.EngineDeadlockVictimRejected)
-	case isComplete || kind == searchAfterRuleChange:
+	case isComplete || kind == deadlockSearchAfterRuleChange:
 		return result
 	}
 	result.victim = g.waiterByNode[victim]
@@ -173,7 +173,7 @@ func (dd *deadlockDetector) ownerMayBlockOthers(o EnclosingOwner) bool {
 		}
 		l, _ := dd.findLock(k.path)
 		g, _ := l.holders.get(token)
-		for _, p := range dd.appendSlots(make([]queueSlot, 0, 8), []LockRequest{{Path: k.path, Mode: g.mode}}) {
+		for _, p := range dd.appendQueueSlots(make([]queueSlot, 0, 8), []LockRequest{{Path: k.path, Mode: g.mode}}) {
 			if l, _ := dd.findLock(p.path); l.queue != nil && queue.Modes(&l.queue.waiters).HasAny(queue.BlockingModes(p.mode)) {
 				return true
 			}
@@ -199,23 +199,23 @@ func (e *Engine) recheckDeadlock(w *waiter) {
 		return
 	}
 	s, _ := cow.Get(&e.sessions, w.session)
-	if _, waits := cow.Get(&e.waitersByID, w.id); !waits || !e.isEligible(s, w) ||
+	if _, waits := cow.Get(&e.waitersByID, w.id); !waits || !e.isEligibleForGrant(s, w) ||
 		!e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() {
 		return
 	}
-	if !e.breakDeadlock(w, searchInline).isConclusive {
+	if !e.breakDeadlock(w, deadlockSearchInline).isConclusive {
 		e.deadlockDetector.deferCheck(s, w)
 	}
 }
 
-// respondWithOutcome handles a wait that started and ended in the same entry. It removes the recorded wait
+// waitOutcomeToResponse handles a wait that started and ended in the same entry. It removes the recorded wait
 // outcome and returns the equivalent direct response.
-func (e *Engine) respondWithOutcome(w *waiter, links []DeadlockLink) Result {
+func (e *Engine) waitOutcomeToResponse(w *waiter, links []DeadlockLink) Result {
 	s, _ := cow.Get(&e.sessions, w.session)
 	i := slices.IndexFunc(s.waitOutcomes, func(o WaitOutcome) bool { return o.Waiter == w.id })
 	outcome := s.waitOutcomes[i]
 	s.waitOutcomes = slices.Delete(s.waitOutcomes, i, i+1)
-	e.chargeCachedBytes(s, -waitOutcomeBytes)
+	e.chargeResponseBytes(s, -waitOutcomeBytes)
 	if outcome.Reason == 0 {
 		return e.newGrantsResponse(w, outcome.Token)
 	}
@@ -232,13 +232,14 @@ func (e *Engine) respondWithOutcome(w *waiter, links []DeadlockLink) Result {
 func (e *Engine) recordDeadlock(deadlock Deadlock) {
 	history := append(slices.Clone(e.recentDeadlocks), deadlock) // a view may share the old slice
 	if len(history) > MaxRecentDeadlocks {
-		drop := oldestInBusiestNamespace(history)
+		drop := deadlockIndexToEvict(history)
 		history = slices.Delete(history, drop, drop+1)
 	}
 	e.recentDeadlocks = history
 }
 
-func oldestInBusiestNamespace(all []Deadlock) (oldest int) {
+// deadlockIndexToEvict returns the index of the oldest deadlock in the namespace that has the most.
+func deadlockIndexToEvict(all []Deadlock) (oldest int) {
 	most := 0
 	for i := range all {
 		n := 0
@@ -268,7 +269,7 @@ func (lr *lockReader) eligibleWaiterOf(session SessionID, owner OwnerID) *waiter
 	if !found || s.waiterCount == 0 {
 		return nil
 	}
-	if w, isWaiting := cow.Get(&s.index.waitersByOwner, owner); isWaiting && lr.isEligible(s, w) {
+	if w, isWaiting := cow.Get(&s.index.waitersByOwner, owner); isWaiting && lr.isEligibleForGrant(s, w) {
 		return w
 	}
 	return nil
@@ -313,11 +314,11 @@ func (st *state) validEnclosingOwners(c *OpenSession) (enclosing []EnclosingOwne
 // nestedWaiterKey indexes the waiters of nested sessions by outer owner.
 type nestedWaiterKey struct {
 	EnclosingOwner
-	waiter WaiterID
+	waiterID WaiterID
 }
 
 func (k nestedWaiterKey) compare(l nestedWaiterKey) int {
-	return cmp.Or(cmp.Compare(k.Session, l.Session), cmp.Compare(k.Owner, l.Owner), cmp.Compare(k.waiter, l.waiter))
+	return cmp.Or(cmp.Compare(k.Session, l.Session), cmp.Compare(k.Owner, l.Owner), cmp.Compare(k.waiterID, l.waiterID))
 }
 
 // mayHoldLocks reports whether the owner or one of its outer owners may be holding locks that block
@@ -338,7 +339,7 @@ func (lr *lockReader) appendOwnerWaiters(o EnclosingOwner, dst []*waiter) []*wai
 		if k.EnclosingOwner != o || !lr.spendSearchStep() {
 			break
 		}
-		if s, _ := cow.Get(&lr.sessions, w.session); lr.isEligible(s, w) {
+		if s, _ := cow.Get(&lr.sessions, w.session); lr.isEligibleForGrant(s, w) {
 			dst = append(dst, w)
 		}
 	}

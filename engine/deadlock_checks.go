@@ -14,9 +14,9 @@ import (
 // intervals of log time with principals scheduled round-robin. This prevents a small request from
 // consuming CPU on every replica and delaying deadlock detection for other principals.
 
-// deferredSearchInterval is how often deferred searches run. Each round can take 10 ms, so the interval is
+// deadlockCheckInterval is how often deferred searches run. Each round can take 10 ms, so the interval is
 // long enough that few requests are delayed.
-const deferredSearchInterval = LogTime(time.Second)
+const deadlockCheckInterval = LogTime(time.Second)
 
 // pendingDeadlockCheck identifies an owner whose waiting requests still need to be checked for deadlocks. This
 // includes requests from nested sessions.
@@ -33,11 +33,11 @@ func (d pendingDeadlockCheck) compare(k pendingDeadlockCheck) int {
 // cannot starve old ones.
 type pendingCheckOrderKey struct {
 	pendingDeadlockCheck
-	nextWaiter WaiterID
+	nextWaiterID WaiterID
 }
 
 func (k pendingCheckOrderKey) compare(l pendingCheckOrderKey) int {
-	return cmp.Or(strings.Compare(k.principal, l.principal), cmp.Compare(k.nextWaiter, l.nextWaiter),
+	return cmp.Or(strings.Compare(k.principal, l.principal), cmp.Compare(k.nextWaiterID, l.nextWaiterID),
 		k.pendingDeadlockCheck.compare(l.pendingDeadlockCheck))
 }
 
@@ -110,26 +110,26 @@ func (st *state) nextNestedWaiter(o EnclosingOwner, from WaiterID) *waiter {
 	return nil
 }
 
-// runDeferredSearches runs deferred searches once per deferredSearchInterval. previousTime is the
+// runDeferredDeadlockChecks runs deferred searches once per deadlockCheckInterval. previousTime is the
 // previous entry's log time.
-func (e *Engine) runDeferredSearches(previousTime LogTime) {
-	if previousTime/deferredSearchInterval == e.logTime/deferredSearchInterval {
+func (e *Engine) runDeferredDeadlockChecks(previousTime LogTime) {
+	if previousTime/deadlockCheckInterval == e.logTime/deadlockCheckInterval {
 		return
 	}
-	e.searchStepsLeft = e.entryBudgets.searchSteps
+	e.searchStepsLeft = e.workLimits.searchSteps
 	for _, principal := range e.deadlockDetector.principalsRoundRobin() {
-		e.runPendingChecks(principal)
+		e.runPrincipalDeadlockChecks(principal)
 	}
-	e.searchStepsLeft = e.entryBudgets.searchSteps / scanBudgetDivisor
+	e.searchStepsLeft = e.workLimits.searchSteps / deadlockScanBudgetDivisor
 	e.continueDeadlockScan()
-	e.searchStepsLeft = e.entryBudgets.searchSteps
+	e.searchStepsLeft = e.workLimits.searchSteps
 }
 
-// scanBudgetDivisor limits rechecks after a rule change to 1/scanBudgetDivisor of the search budget per interval.
-const scanBudgetDivisor = 4
+// deadlockScanBudgetDivisor limits rechecks after a rule change to 1/deadlockScanBudgetDivisor of the search budget per interval.
+const deadlockScanBudgetDivisor = 4
 
 // principalsRoundRobin returns the principals with pending checks, sorted by name and rotated by one
-// for each deferredSearchInterval.
+// for each deadlockCheckInterval.
 func (dd *deadlockDetector) principalsRoundRobin() (principals []string) {
 	for d, found := dd.firstPendingCheck(""); found; d, found = dd.firstPendingCheck(d.principal + "\x00") {
 		principals = append(principals, d.principal)
@@ -137,7 +137,7 @@ func (dd *deadlockDetector) principalsRoundRobin() (principals []string) {
 	if len(principals) == 0 {
 		return nil
 	}
-	first := int(dd.logTime / deferredSearchInterval % LogTime(len(principals)))
+	first := int(dd.logTime / deadlockCheckInterval % LogTime(len(principals)))
 	return slices.Concat(principals[first:], principals[:first])
 }
 
@@ -149,8 +149,8 @@ func (dd *deadlockDetector) firstPendingCheck(principal string) (d pendingDeadlo
 	return d, false
 }
 
-// runPendingChecks runs a principal's pending deadlock checks until the entry's budget is spent.
-func (e *Engine) runPendingChecks(principal string) {
+// runPrincipalDeadlockChecks runs a principal's pending deadlock checks until the entry's budget is spent.
+func (e *Engine) runPrincipalDeadlockChecks(principal string) {
 	for since := e.deadlockDetector.traversalCount; e.searchStepsLeft > 0; e.spendSearchStep() {
 		d, found := e.deadlockDetector.firstPendingCheck(principal)
 		if !found || d.principal != principal {
@@ -166,7 +166,7 @@ func (e *Engine) runPendingChecks(principal string) {
 		}
 		next.nextID = w.id + 1
 		e.deadlockDetector.setPendingCheck(d, next) // save first, because breaking a deadlock may update the check
-		if !e.checkForDeadlock(w, searchFull, &since) {
+		if !e.checkForDeadlock(w, deadlockSearchFull, &since) {
 			e.deadlockDetector.setPendingCheck(d, r)
 			return
 		}
@@ -187,7 +187,7 @@ func (e *Engine) continueDeadlockScan() {
 			return
 		}
 		e.deadlockScan.nextID = id
-		if !e.checkForDeadlock(w, searchAfterRuleChange, &since) {
+		if !e.checkForDeadlock(w, deadlockSearchAfterRuleChange, &since) {
 			return
 		}
 		e.deadlockScan.nextID = id + 1
@@ -200,8 +200,8 @@ func (e *Engine) continueDeadlockScan() {
 // checkForDeadlock checks one waiter for a deadlock. It skips the waiter if a graph traversal numbered higher than
 // *since has already visited it, because that traversal found no deadlock and the state has not changed.
 func (e *Engine) checkForDeadlock(w *waiter, kind deadlockSearchKind, since *uint64) (isConclusive bool) {
-	if s, _ := cow.Get(&e.sessions, w.session); w.lastTraversal > *since ||
-		!e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() || !e.isEligible(s, w) {
+	if s, _ := cow.Get(&e.sessions, w.session); w.lastDeadlockTraversal > *since ||
+		!e.effectiveRules(w.firstPath()).DeadlockScheme.detectsDeadlocks() || !e.isEligibleForGrant(s, w) {
 		return true
 	}
 	result := e.breakDeadlock(w, kind)
@@ -212,14 +212,14 @@ func (e *Engine) checkForDeadlock(w *waiter, kind deadlockSearchKind, since *uin
 }
 
 func (dd *deadlockDetector) pendingCheckFingerprint(d pendingDeadlockCheck, r waiterScan) uint64 {
-	dd.digest.scratch = appendPendingCheck(dd.digest.scratch[:0], d, r)
-	return fingerprint.Of(seedPendingCheck, dd.digest.scratch)
+	dd.digest.scratch = appendDeadlockCheck(dd.digest.scratch[:0], d, r)
+	return fingerprint.Of(hashSeedDeadlockCheck, dd.digest.scratch)
 }
 
-func appendPendingCheck(dst []byte, d pendingDeadlockCheck, r waiterScan) []byte {
-	return newEncoder(dst).pendingCheck(&d, &r).data
+func appendDeadlockCheck(dst []byte, d pendingDeadlockCheck, r waiterScan) []byte {
+	return newEncoder(dst).pendingDeadlockCheck(&d, &r).data
 }
 
-func (x codec) pendingCheck(d *pendingDeadlockCheck, r *waiterScan) codec {
+func (x codec) pendingDeadlockCheck(d *pendingDeadlockCheck, r *waiterScan) codec {
 	return x.string(&d.principal).session(&d.Session).owner(&d.Owner).waiter(&r.nextID).waiter(&r.restartID)
 }

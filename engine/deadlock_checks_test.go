@@ -117,7 +117,7 @@ func TestSearchBudgetIsPerPrincipal(t *testing.T) {
 			&Acquire{Request: d.nextHeader(inner), Owner: OwnerID(1000 + i), Path: "/eve/00000", Mode: Exclusive, Wait: WaitForever})
 	}
 	commands = append(commands, &Acquire{Request: d.nextHeader(victim), Owner: 2, Path: "/die/a", Mode: Exclusive, Wait: WaitForever}, closes)
-	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: deferredSearchInterval, Commands: commands}}).Results
+	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: deadlockCheckInterval, Commands: commands}}).Results
 	for i, want := range []Reason{ReasonWaitDie, ReasonDeadlock} {
 		require.IsType(t, &Rejected{}, results[2*inlineSearchesPerEntry+i])
 		assert.Equal(t, want, results[2*inlineSearchesPerEntry+i].(*Rejected).Reason)

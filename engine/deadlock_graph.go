@@ -29,13 +29,13 @@ type deadlockGraph struct {
 
 // groupNodeKey identifies a group node, which represents one of the following:
 //   - If owner is set, all requests that the owner is waiting on.
-//   - If lastWaiter is set, that waiter and all earlier complex waiters (see deadlockQueueIndex) in the same mode.
+//   - If lastWaiterID is set, that waiter and all earlier complex waiters (see deadlockQueueIndex) in the same mode.
 //   - Otherwise, the lock's holders in the given mode.
 type groupNodeKey struct {
-	queueIndex *deadlockQueueIndex
-	mode       Mode
-	lastWaiter WaiterID
-	owner      EnclosingOwner
+	queueIndex   *deadlockQueueIndex
+	mode         Mode
+	lastWaiterID WaiterID
+	owner        EnclosingOwner
 }
 
 // buildGraph builds the wait-for graph for w. The graph is incomplete if the search budget runs out.
@@ -56,11 +56,11 @@ func (dd *deadlockDetector) buildGraph(w *waiter) *deadlockGraph {
 
 // requestNode returns the node for w, creating it if necessary.
 func (g *deadlockGraph) requestNode(w *waiter) int32 {
-	if w.lastTraversal != g.traversalCount {
-		w.lastTraversal, w.graphNode = g.traversalCount, g.AddNode(true /* isRequest */)
+	if w.lastDeadlockTraversal != g.traversalCount {
+		w.lastDeadlockTraversal, w.deadlockGraphNode = g.traversalCount, g.AddNode(true /* isRequest */)
 		g.waiterByNode = append(g.waiterByNode, w)
 	}
-	return w.graphNode
+	return w.deadlockGraphNode
 }
 
 // groupNode returns the node for a group, creating it if necessary.
@@ -137,7 +137,7 @@ func (g *deadlockGraph) holdersNode(l *lock, m Mode) int32 {
 // to an expired grant and are treated as available.
 func (g *deadlockGraph) addSemaphoreEdges(i int32, s *session, l *lock) {
 	w, n := g.waiterByNode[i], g.holdersNode(l, mode.Permit)
-	permits := int64(w.requestFor(l.path).Permits)
+	permits := int64(w.lockRequestFor(l.path).Permits)
 	if holder, held := l.grantOfOwner(s, w.owner); held && canCauseDeadlock(holder) {
 		permits -= int64(holder.extras().permits)
 		g.forEachWaitingHolder(l, mode.Permit, func(to int32, holder *grant) {
@@ -161,7 +161,7 @@ func (g *deadlockGraph) forEachWaitingHolder(l *lock, m Mode, yield func(to int3
 		from, to := lockpath.DescendantRange(l.path)
 		records += cow.CountBefore(&g.locks, to) - cow.CountBefore(&g.locks, from)
 	}
-	if records > stepsPerHoldingWaiter*cow.Len(&g.waitersHoldingLocks) {
+	if records > searchStepsPerWaitingHolder*cow.Len(&g.waitersHoldingLocks) {
 		g.scanWaitersForHolders(l, m, includesIntents, yield)
 		return
 	}
@@ -188,9 +188,9 @@ func (g *deadlockGraph) forEachWaitingHolder(l *lock, m Mode, yield func(to int3
 	}
 }
 
-// stepsPerHoldingWaiter is the cost of checking one waiter in deadlockDetector.waitersHoldingLocks,
+// searchStepsPerWaitingHolder is the cost of checking one waiter in deadlockDetector.waitersHoldingLocks,
 // relative to checking one holder.
-const stepsPerHoldingWaiter = 4
+const searchStepsPerWaitingHolder = 4
 
 // scanWaitersForHolders is equivalent to forEachWaitingHolder, but iterates over waiters that hold
 // locks. This is faster when there are many holders and few of them are waiting.
@@ -216,7 +216,7 @@ func (g *deadlockGraph) scanWaitersForHolders(l *lock, m Mode, includesIntents b
 			return
 		}
 		s, _ := cow.Get(&g.sessions, v.session)
-		if !g.isEligible(s, v) {
+		if !g.isEligibleForGrant(s, v) {
 			continue
 		}
 		visit(EnclosingOwner{v.session, v.owner})
@@ -272,7 +272,7 @@ func (g *deadlockGraph) addQueueEdges(i int32, s *session, l *lock, m Mode) {
 func (g *deadlockGraph) complexWaitersNode(l *lock, m Mode, v *waiter) (last int32) {
 	behind := int32(0)
 	for found := true; found; v, found = l.queue.deadlockIndex.complexWaiterBefore(m, v.queueKey) {
-		n, isNew := g.groupNode(groupNodeKey{queueIndex: l.queue.deadlockIndex, mode: m, lastWaiter: v.id})
+		n, isNew := g.groupNode(groupNodeKey{queueIndex: l.queue.deadlockIndex, mode: m, lastWaiterID: v.id})
 		if behind == 0 {
 			last = n
 		} else {
@@ -281,7 +281,7 @@ func (g *deadlockGraph) complexWaitersNode(l *lock, m Mode, v *waiter) (last int
 		if !isNew || !g.spendSearchStep() {
 			break
 		}
-		if s, _ := cow.Get(&g.sessions, v.session); g.isEligible(s, v) {
+		if s, _ := cow.Get(&g.sessions, v.session); g.isEligibleForGrant(s, v) {
 			g.addEdge(waitfor.Edge{From: n, To: g.requestNode(v), IsBlocking: true})
 		}
 		behind = n
@@ -304,14 +304,14 @@ func (g *deadlockGraph) addSimpleWaiterEdges(i int32, l *lock, m, otherMode Mode
 	covered := w.overlappingOwnGrants == 0 && queue.BlockingModes(otherMode)&^queue.BlockingModes(m) == 0
 	remaining := 2
 	add := func(v *waiter) {
-		if s, _ := cow.Get(&g.sessions, v.session); g.isEligible(s, v) {
+		if s, _ := cow.Get(&g.sessions, v.session); g.isEligibleForGrant(s, v) {
 			g.addEdge(waitfor.Edge{From: i, To: g.requestNode(v), IsBlocking: true})
 			remaining--
 		}
 	}
 	if otherMode == mode.Permit {
 		for k, v := range l.queue.deadlockIndex.permitRequestsUpTo(w.queueKey) {
-			if remaining == 0 || covered && k.permits <= w.requestFor(l.path).Permits || !g.spendSearchStep() {
+			if remaining == 0 || covered && k.permits <= w.lockRequestFor(l.path).Permits || !g.spendSearchStep() {
 				break
 			}
 			if v.queueKey.Compare(w.queueKey) < 0 {
@@ -342,7 +342,7 @@ func (g *deadlockGraph) simpleWaiterBefore(l *lock, m Mode, key queue.Key) (simp
 			simple = v
 			break
 		}
-		at := groupNodeKey{queueIndex: l.queue.deadlockIndex, mode: m, lastWaiter: v.id}
+		at := groupNodeKey{queueIndex: l.queue.deadlockIndex, mode: m, lastWaiterID: v.id}
 		if cached, known := g.lastSimpleWaiter[at]; known {
 			simple = cached
 			break

@@ -24,12 +24,12 @@ type deadlockQueueIndex struct {
 
 // modeQueueKey orders waiters by mode, then by queue key.
 type modeQueueKey struct {
-	mode Mode
-	key  queue.Key
+	mode     Mode
+	queueKey queue.Key
 }
 
 func (k modeQueueKey) compare(l modeQueueKey) int {
-	return cmp.Or(cmp.Compare(k.mode, l.mode), k.key.Compare(l.key))
+	return cmp.Or(cmp.Compare(k.mode, l.mode), k.queueKey.Compare(l.queueKey))
 }
 
 // complexWaiterBefore returns the last complex waiter that has mode m and is queued ahead of k.
@@ -39,12 +39,12 @@ func (i *deadlockQueueIndex) complexWaiterBefore(m Mode, k queue.Key) (*waiter, 
 }
 
 type permitRequestKey struct {
-	permits uint32
-	key     queue.Key
+	permits  uint32
+	queueKey queue.Key
 }
 
 func (k permitRequestKey) compare(l permitRequestKey) int {
-	return cmp.Or(cmp.Compare(l.permits, k.permits), k.key.Compare(l.key))
+	return cmp.Or(cmp.Compare(l.permits, k.permits), k.queueKey.Compare(l.queueKey))
 }
 
 // permitRequestsUpTo yields the simple semaphore requests, largest first. For each request size, it stops
@@ -58,7 +58,7 @@ func (i *deadlockQueueIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitR
 				if !yield(k, w) {
 					return
 				}
-				if k.key.Compare(key) >= 0 {
+				if k.queueKey.Compare(key) >= 0 {
 					next = cow.AllFrom(&i.permitRequests, permitRequestKey{k.permits, queue.MaxKey})
 					break
 				}
@@ -70,11 +70,11 @@ func (i *deadlockQueueIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitR
 // conversionKey orders conversions by current mode, requested mode and waiter ID.
 type conversionKey struct {
 	fromMode, toMode Mode
-	id               WaiterID
+	waiterID         WaiterID
 }
 
 func (k conversionKey) compare(l conversionKey) int {
-	return cmp.Or(cmp.Compare(k.fromMode, l.fromMode), cmp.Compare(k.toMode, l.toMode), cmp.Compare(k.id, l.id))
+	return cmp.Or(cmp.Compare(k.fromMode, l.fromMode), cmp.Compare(k.toMode, l.toMode), cmp.Compare(k.waiterID, l.waiterID))
 }
 
 func newDeadlockQueueIndex() *deadlockQueueIndex {
@@ -127,15 +127,15 @@ func (e *Engine) reindexAfterGrantLoss(s *session, path string, g *grant) *waite
 		cow.Delete(&e.deadlockDetector.waitersHoldingLocks, 0, w.id)
 	}
 	lostOverlaps := 0
-	for _, p := range e.appendSlots(make([]queueSlot, 0, 8), []LockRequest{{Path: path, Mode: g.mode}}) {
-		if _, found := w.findSlot(p.path); found {
+	for _, p := range e.appendQueueSlots(make([]queueSlot, 0, 8), []LockRequest{{Path: path, Mode: g.mode}}) {
+		if _, found := w.findQueueSlot(p.path); found {
 			lostOverlaps++
 		}
 	}
-	if lostOverlaps == 0 && !lockpath.Contains(path, w.blockedSlot.path) {
+	if lostOverlaps == 0 && !lockpath.Contains(path, w.blockedQueueSlot.path) {
 		return nil
 	}
-	slot, _ := w.findSlot(w.blockedSlot.path)
+	slot, _ := w.findQueueSlot(w.blockedQueueSlot.path)
 	e.unmarkBlocked(w)
 	if w.overlappingOwnGrants > lostOverlaps || lostOverlaps == 0 {
 		w.overlappingOwnGrants -= lostOverlaps
@@ -151,8 +151,8 @@ func (e *Engine) reindexAfterGrantLoss(s *session, path string, g *grant) *waite
 		}
 	}
 	e.markBlocked(w, slot)
-	l, _ := e.findLock(w.blockedSlot.path)
-	e.markDirty(l)
+	l, _ := e.findLock(w.blockedQueueSlot.path)
+	e.markLockChanged(l)
 	if lostOverlaps == 0 {
 		return nil
 	}

@@ -335,7 +335,7 @@ func requireYoungerWounded(t *testing.T, e *Engine, id WaiterID) {
 	e.forEachBlocker(w, func(o blocker) bool {
 		asked := o.isPermitHolder || o.grant != nil && o.grant.extras().revocationNumber != 0
 		elder := o.seniority().compare(w.seniority()) < 0 || !e.canPreempt(w.session, o.seniority().session, o.lock.path)
-		require.True(t, asked || elder, "waiter %d of age %d waits for age %d", id, w.ownerAge, o.seniority().age)
+		require.True(t, asked || elder, "waiter %d of age %d waits for age %d", id, w.ownerAge, o.seniority().ownerAge)
 		return true
 	})
 }
@@ -393,13 +393,13 @@ func TestProp_BudgetsOnlyDeferWork(t *testing.T) {
 	for seed := range uint64(160) {
 		rng := rand.New(rand.NewPCG(seed, 77))
 		c := newRandomLockWorkload(t, rng, []DeadlockScheme{SchemeDetect, SchemeWoundWait, SchemeWaitDie}[seed%3])
-		small := entryBudgets{searchSteps: 48, workUnits: 24}
+		small := perEntryWorkLimits{searchSteps: 48, workUnits: 24}
 		if seed >= 80 {
-			small = entryBudgets{searchSteps: 16 + rng.IntN(32<<rng.IntN(5)), workUnits: 8 + rng.IntN(57)}
+			small = perEntryWorkLimits{searchSteps: 16 + rng.IntN(32<<rng.IntN(5)), workUnits: 8 + rng.IntN(57)}
 		}
-		c.e.entryBudgets = small
+		c.e.workLimits = small
 		for step := range 80 {
-			entry := Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.e.Time() + deferredSearchInterval/3}}
+			entry := Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.e.Time() + deadlockCheckInterval/3}}
 			for range 1 + rng.IntN(4) {
 				entry.Commands = append(entry.Commands, c.randomCommand(rng))
 			}
@@ -408,7 +408,7 @@ func TestProp_BudgetsOnlyDeferWork(t *testing.T) {
 					&SetRules{Request: c.nextHeader(1), Path: rootPath, Policy: QueuePolicy(1 + rng.IntN(5)), Seed: 1 + rng.Uint64()})
 			}
 			twin := c.restoreCopy(c.e.View())
-			twin.e.entryBudgets = small
+			twin.e.workLimits = small
 			out, same := c.e.Apply(entry), twin.e.Apply(entry)
 			require.Equal(t, out, same, "seed %d step %d", seed, step)
 			require.NoError(t, c.e.CheckInvariants(), "seed %d step %d", seed, step)

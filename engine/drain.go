@@ -195,9 +195,9 @@ func (e *Engine) transferRange(s *session, c *TransferRange) Result {
 // the range cannot become idle until they finish. All other waiters in the range are parked, which means that
 // they stay queued but cannot be granted. Their order is preserved in case the move is aborted.
 
-// maxDrainScan limits the number of paths that holdsLockInDrain and isAffectedByDrain examine. Missing a path
+// maxPathsScannedForDrain limits the number of paths that holdsDrainingLock and isAffectedByDrain examine. Missing a path
 // can cause a move to time out, but does not affect safety.
-const maxDrainScan = 256
+const maxPathsScannedForDrain = 256
 
 // isPathDraining reports whether a path is in the draining range.
 func (st *state) isPathDraining(path string) bool {
@@ -205,9 +205,9 @@ func (st *state) isPathDraining(path string) bool {
 	return f != nil && f.drain.DrainNumber != 0 && f.table.Routes.RangeContains(f.drain.Range, path)
 }
 
-// holdsLockInDrain reports whether an owner or any of its outer owners has a grant in the draining range.
+// holdsDrainingLock reports whether an owner or any of its outer owners has a grant in the draining range.
 // Only "/" and slot ranges require a scan, because their paths are not contiguous.
-func (st *state) holdsLockInDrain(id SessionID, owner OwnerID) bool {
+func (st *state) holdsDrainingLock(id SessionID, owner OwnerID) bool {
 	if st.federation == nil || st.federation.drain.DrainNumber == 0 {
 		return false
 	}
@@ -223,7 +223,7 @@ func (st *state) holdsLockInDrain(id SessionID, owner OwnerID) bool {
 		}
 		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
 			for k := range holder.ownerGrantsFrom(ownerGrantKey{o.Owner, intent, strings.TrimSuffix(prefix, "/") + "/"}) {
-				if k.owner != o.Owner || k.intent != intent || !lockpath.Contains(prefix, k.path) || examined == maxDrainScan {
+				if k.owner != o.Owner || k.intent != intent || !lockpath.Contains(prefix, k.path) || examined == maxPathsScannedForDrain {
 					break
 				}
 				if st.isPathDraining(k.path) {
@@ -258,7 +258,7 @@ func (lr *lockReader) isAffectedByDrain(w *waiter) bool {
 					return true
 				}
 				examined += len(other.requestedLocks)
-				if examined >= maxDrainScan {
+				if examined >= maxPathsScannedForDrain {
 					return false
 				}
 			}
@@ -269,7 +269,7 @@ func (lr *lockReader) isAffectedByDrain(w *waiter) bool {
 
 // mustParkForDrain reports whether the drain forbids granting a waiter.
 func (st *state) mustParkForDrain(w *waiter) bool {
-	return st.needsDrainingRange(w) && w.convertingToken == 0 && !st.holdsLockInDrain(w.session, w.owner)
+	return st.needsDrainingRange(w) && w.convertingToken == 0 && !st.holdsDrainingLock(w.session, w.owner)
 }
 
 // needsUnservedLock reports whether a waiter needs a lock that the cluster no longer serves. Conversions are
@@ -278,7 +278,7 @@ func (st *state) needsUnservedLock(w *waiter) bool {
 	return w.convertingToken == 0 && slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return !st.Routes().ServesPath(r.Path) })
 }
 
-// parkWaiter prevents w from being granted during a drain by replacing it with a copy that grantUnblocked ignores.
+// parkWaiter prevents w from being granted during a drain by replacing it with a copy that grantUnblockedWaiters ignores.
 func (e *Engine) parkWaiter(w *waiter) {
 	parked := *w
 	parked.parkedByDrain = true
@@ -331,8 +331,8 @@ type AcceptRange struct {
 }
 
 const (
-	rangeNotPendingDetail = "the range is not waiting for this cluster to accept it: see `lockstep routes`"
-	copyChangedDetail     = "the copy of the range has changed since its digest was read: run `lockstep routes sync`"
+	rangeNotPendingDetail  = "the range is not waiting for this cluster to accept it: see `lockstep routes`"
+	rangeCopyChangedDetail = "the copy of the range has changed since its digest was read: run `lockstep routes sync`"
 )
 
 func (*AcceptRange) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
@@ -370,7 +370,7 @@ func (v *View) CheckAcceptRange(c *AcceptRange) *Rejected {
 		}
 	}
 	if summary := v.SummarizeRange(c.Range); summary.Digest != c.Digest || summary.CopyRequests != c.CopyRequests {
-		return &Rejected{Reason: ReasonRouteConflict, Detail: copyChangedDetail}
+		return &Rejected{Reason: ReasonRouteConflict, Detail: rangeCopyChangedDetail}
 	}
 	return nil
 }
@@ -379,8 +379,8 @@ func (e *Engine) acceptRange(s *session, c *AcceptRange) Result {
 	switch route, pending := e.findPendingRoute(c.Range, c.RouteVersion); {
 	case !pending:
 		return e.rejectRouteConflict(rangeNotPendingDetail)
-	case c.CopyRequests != e.federation.pendingCopyCount:
-		return e.rejectRouteConflict(copyChangedDetail)
+	case c.CopyRequests != e.federation.appliedCopyRequestCount:
+		return e.rejectRouteConflict(rangeCopyChangedDetail)
 	case c.Digest != route.Digest && !c.AllowLoss:
 		return e.rejectRouteConflict("the copy of %v differs from what cluster %s sent: run `lockstep routes sync`", c.Range, route.SourceCluster)
 	}

@@ -14,14 +14,14 @@ import (
 type Engine struct {
 	// The engine's own methods change locks and sessions. They build on these three layers.
 	lockReader
-	entryState
+	applyContext
 	usageTracker
 
 	// Each of these parts owns its indexes, and cannot change locks or sessions.
-	recordStore      recordStore
+	recordStore      keyedRecordStore
 	rateLimiter      rateLimiter
 	runStore         runStore
-	receiptStore     receiptStore
+	receiptStore     requestReceiptStore
 	deadlockDetector deadlockDetector
 	digest           stateDigest
 
@@ -31,26 +31,26 @@ type Engine struct {
 	deadlines        cow.Tree[deadlineKey, deadlineItem]
 	// endingSessions holds the ended sessions that are still being cleaned up.
 	endingSessions cow.Tree[SessionID, struct{}]
-	// readyWaiters holds the waiters that can be granted, in queue order. It may be incomplete, but
+	// grantableWaiters holds the waiters that can be granted, in queue order. It may be incomplete, but
 	// always includes the first grantable waiter for each lock.
-	readyWaiters cow.Tree[queue.Key, *waiter]
+	grantableWaiters cow.Tree[queue.Key, *waiter]
 
-	// dirtyPaths lists the modified locks that grantUnblocked has not processed yet.
-	dirtyPaths []string
-	// leasesWithLosses lists the leases that have lost a grant or waiter since endEmptyLeases last ran.
-	leasesWithLosses []SessionID
+	// changedLockPaths lists the modified locks that grantUnblockedWaiters has not processed yet.
+	changedLockPaths []string
+	// possiblyEmptyLeases lists the leases that have lost a grant or waiter since endEmptyLeases last ran.
+	possiblyEmptyLeases []SessionID
 
-	// entryBudgets limits the work done per entry. Tests lower it.
-	entryBudgets entryBudgets
-	buffers      scratchBuffers
-	recordPool   recordPool
+	// workLimits limits the work done per entry. Tests lower it.
+	workLimits perEntryWorkLimits
+	buffers    scratchBuffers
+	recordPool recordPool
 }
 
 // scratchBuffers holds memory that is reused to avoid allocations. The function that fills a buffer passes it
 // on as an argument or result, so no function reads what another has left here.
 type scratchBuffers struct {
-	// newRequest is the request being evaluated. It is copied if it has to wait.
-	newRequest       waiter
+	// candidateWaiter is the request being evaluated. It is copied if it has to wait.
+	candidateWaiter  waiter
 	leaseAsAcquire   Acquire
 	normalizedLease  AcquireLease
 	lockAndAncestors []*lock
@@ -59,8 +59,8 @@ type scratchBuffers struct {
 	encodedBytes     []byte
 }
 
-// entryBudgets holds the per-entry work limits. See SearchStepsPerEntry and WorkPerEntry.
-type entryBudgets struct{ searchSteps, workUnits int }
+// perEntryWorkLimits holds the per-entry work limits. See SearchStepsPerEntry and WorkPerEntry.
+type perEntryWorkLimits struct{ searchSteps, workUnits int }
 
 // New returns an empty engine. It panics if cfg is invalid, so callers should validate it first.
 func New(cfg Config) *Engine {
@@ -73,10 +73,11 @@ func New(cfg Config) *Engine {
 func newEngine(st state) *Engine {
 	e := &Engine{
 		lockReader:   lockReader{state: st},
-		entryState:   entryState{searchStepsByPrincipal: make(map[string]int)},
+		applyContext: applyContext{searchStepsByPrincipal: make(map[string]int)},
 		usageTracker: usageTracker{byPrincipal: make(map[string]*principalUsage)},
-		recordStore:  recordStore{expiryIndex: cow.New[expiryKey, struct{}](expiryKey.compare), activeRuns: make(map[Token]RecordKey)},
-		receiptStore: receiptStore{sequenceByHash: make(map[[32]byte]uint64)},
+		recordStore: keyedRecordStore{expiryIndex: cow.New[recordExpiryKey, struct{}](recordExpiryKey.compare),
+			activeRunsByToken: make(map[Token]RecordKey)},
+		receiptStore: requestReceiptStore{sequenceByHash: make(map[[32]byte]uint64)},
 		deadlockDetector: deadlockDetector{
 			waitersHoldingLocks: cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
 			pendingCheckOrder:   cow.New[pendingCheckOrderKey, struct{}](pendingCheckOrderKey.compare),
@@ -85,8 +86,8 @@ func newEngine(st state) *Engine {
 		leasesBySecret:   make(map[[32]byte]SessionID),
 		deadlines:        cow.New[deadlineKey, deadlineItem](deadlineKey.compare),
 		endingSessions:   cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
-		readyWaiters:     cow.New[queue.Key, *waiter](queue.Key.Compare),
-		entryBudgets:     entryBudgets{searchSteps: SearchStepsPerEntry, workUnits: int(cmp.Or(st.limits.WorkPerEntry, WorkPerEntry))},
+		grantableWaiters: cow.New[queue.Key, *waiter](queue.Key.Compare),
+		workLimits:       perEntryWorkLimits{searchSteps: SearchStepsPerEntry, workUnits: int(cmp.Or(st.limits.WorkPerEntry, WorkPerEntry))},
 	}
 	e.wireComponents()
 	return e
@@ -95,20 +96,20 @@ func newEngine(st state) *Engine {
 // wireComponents gives each part of the engine access to the parts that it depends on.
 func (e *Engine) wireComponents() {
 	e.replicatedState = &e.state
-	deps := storeDeps{state: &e.state, entry: &e.entryState, usage: &e.usageTracker, digest: &e.digest}
+	deps := storeDeps{state: &e.state, applyCtx: &e.applyContext, usage: &e.usageTracker, digest: &e.digest}
 	e.recordStore.storeDeps = deps
 	e.receiptStore.storeDeps = deps
-	e.rateLimiter.recordStore = &e.recordStore
-	e.runStore = runStore{recordStore: &e.recordStore, reader: &e.lockReader}
+	e.rateLimiter.keyedRecordStore = &e.recordStore
+	e.runStore = runStore{keyedRecordStore: &e.recordStore, reader: &e.lockReader}
 	e.deadlockDetector.lockReader, e.deadlockDetector.digest = &e.lockReader, &e.digest
 }
 
 // storeDeps holds what a store needs to keep records in the state, charge for them and build responses.
 type storeDeps struct {
 	*state
-	entry  *entryState
-	usage  *usageTracker
-	digest *stateDigest
+	applyCtx *applyContext
+	usage    *usageTracker
+	digest   *stateDigest
 }
 
 // Apply applies a committed entry. It first fires up to Limits.DeadlinesPerEntry deadlines and removes up to
@@ -127,39 +128,39 @@ func (e *Engine) Apply(entry Entry) ApplyResult {
 	}
 	before := e.logTime
 	e.logTime = max(e.logTime, entry.Time)
-	e.reset(len(entry.Commands), e.entryBudgets.workUnits)
-	e.searchStepsLeft = e.entryBudgets.searchSteps
+	e.reset(len(entry.Commands), e.workLimits.workUnits)
+	e.searchStepsLeft = e.workLimits.searchSteps
 
 	e.runDeferredWork(before)
 	var results []Result
 	e.runApplyPhase(func() { results = e.executeCommands(entry.Commands) })
 
 	e.digest.rehashIfTooDirty()
-	return ApplyResult{Results: results, Events: e.events, RunChanges: e.runChanges}
+	return ApplyResult{Results: results, Events: e.events, RunChanges: e.jobRunChanges}
 }
 
 // runDeferredWork processes expired deadlines and work deferred from earlier entries. previousTime is the previous
 // entry's log time.
 func (e *Engine) runDeferredWork(previousTime LogTime) {
 	e.expireDrain()
-	e.runApplyPhase(e.grantUnblocked)
+	e.runApplyPhase(e.grantUnblockedWaiters)
 	e.runApplyPhase(e.processDeadlines)
 	e.runApplyPhase(e.continueSessionCleanup)
 	e.runApplyPhase(func() { e.continueRequeue(previousTime) })
-	if e.acl != nil && e.acl.permissionScan.nextID != 0 {
+	if e.acl != nil && e.acl.permissionRecheckScan.nextID != 0 {
 		e.runApplyPhase(e.recheckPermissions)
 	}
-	e.runDeferredSearches(previousTime) // has a separate search budget
+	e.runDeferredDeadlockChecks(previousTime) // has a separate search budget
 	e.endEmptyLeases()
 	e.receiptStore.expireReceipts()
 	e.rateLimiter.expireRateReceipts()
-	e.expireRecords()
+	e.expireKeyedRecords()
 }
 
 // runApplyPhase runs one phase of Apply. Each phase is guaranteed at least an eighth of the entry's work
 // budget, so that earlier phases cannot starve later ones.
 func (e *Engine) runApplyPhase(run func()) {
-	e.workBudget = max(e.workBudget, e.entryBudgets.workUnits/8)
+	e.workBudget = max(e.workBudget, e.workLimits.workUnits/8)
 	run()
 }
 
@@ -185,7 +186,7 @@ func (e *Engine) executeCommand(c Command) Result {
 	if c.header() == nil {
 		return e.dispatchSessionless(c)
 	}
-	return e.executeOnce(c)
+	return e.executeExactlyOnce(c)
 }
 
 // panicOnBug panics on an internal inconsistency, since the state can no longer be trusted.
@@ -218,12 +219,12 @@ type ApplyResult struct {
 	RunChanges []RunChange
 }
 
-// entryState holds the output and the remaining work budgets of the entry being applied. It also builds
+// applyContext holds the output and the remaining work budgets of the entry being applied. It also builds
 // rejections, because they include the current position.
-type entryState struct {
+type applyContext struct {
 	replicatedState *state
 	events          []Event
-	runChanges      []RunChange
+	jobRunChanges   []RunChange
 	// commandIndex is the 1-based index of the current command, or 0 before the first.
 	commandIndex uint32
 	// cleanupBudget and workBudget are what is left of Limits.CleanupsPerEntry and WorkPerEntry.
@@ -238,19 +239,19 @@ type entryState struct {
 const maxReusedEvents = 1024
 
 // reset starts a new entry with the given number of commands and work budget.
-func (es *entryState) reset(commands, workBudget int) {
+func (es *applyContext) reset(commands, workBudget int) {
 	if cap(es.events) < commands+1 || cap(es.events) > maxReusedEvents {
 		es.events = make([]Event, 0, commands+1)
 	}
 	clear(es.searchStepsByPrincipal)
-	*es = entryState{
+	*es = applyContext{
 		replicatedState: es.replicatedState, events: es.events[:0], cleanupBudget: es.replicatedState.limits.CleanupsPerEntry,
 		workBudget: workBudget, searchStepsByPrincipal: es.searchStepsByPrincipal,
 	}
 }
 
 // emitEvent records an event and returns its position.
-func (es *entryState) emitEvent(ev Event) Position {
+func (es *applyContext) emitEvent(ev Event) Position {
 	ev.Position = Position{Index: es.replicatedState.appliedIndex, Ordinal: uint32(len(es.events) + 1)}
 	ev.Time, ev.Command = es.replicatedState.logTime, es.commandIndex
 	es.events = append(es.events, ev)
@@ -259,7 +260,7 @@ func (es *entryState) emitEvent(ev Event) Position {
 
 // position returns the position of the most recent event. A client receives all of its events up to a
 // response's position before it receives that response.
-func (es *entryState) position() Position {
+func (es *applyContext) position() Position {
 	return Position{Index: es.replicatedState.appliedIndex, Ordinal: uint32(len(es.events))}
 }
 

@@ -85,7 +85,8 @@ func requireNoDeadlock(t require.TestingT, e *Engine) {
 		return
 	}
 	for _, w := range cow.All(&e.waitersByID) {
-		if s, _ := cow.Get(&e.sessions, w.session); e.effectiveRules(w.firstPath()).DeadlockScheme != SchemeDetect || !e.isEligible(s, w) {
+		if s, _ := cow.Get(&e.sessions, w.session); e.effectiveRules(w.firstPath()).DeadlockScheme != SchemeDetect ||
+			!e.isEligibleForGrant(s, w) {
 			continue
 		}
 		newest := true

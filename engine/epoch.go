@@ -52,7 +52,7 @@ func (e *Engine) StartEpoch(epoch uint64, keepLeases time.Duration) (*View, erro
 			e.moveLeaseToNewEpoch(s, keepLeases)
 		} else {
 			s.enterNewEpoch(epoch)
-			e.extendHolds(s, s.ttl) // a grant may have been extended after the backup, but cannot outlast its session
+			e.extendSessionGrants(s, s.ttl) // a grant may have been extended after the backup, but cannot outlast its session
 		}
 		if s.grantCount == 0 {
 			emptySessions = append(emptySessions, id)
@@ -83,7 +83,7 @@ func (e *Engine) StartEpoch(epoch uint64, keepLeases time.Duration) (*View, erro
 	e.requeueScan = waiterScan{}
 	e.epoch = epoch
 	e.lastToken = lastOldToken
-	e.federation = e.federation.deactivatedCopy(lastOldToken + 1)
+	e.federation = e.federation.cloneAsInactive(lastOldToken + 1)
 	e.leadership = Leadership{}
 	return e.View(), nil
 }
@@ -138,11 +138,11 @@ func (e *Engine) moveLeaseToNewEpoch(s *session, atLeast time.Duration) {
 		e.leaseCount--
 	}
 	s.leaseLossReason, s.lease.claimDeadline = cmp.Or(s.leaseLossReason, EndBroken), 0
-	e.extendHolds(s, max(s.ttl, s.longestLeaseTTL, atLeast))
+	e.extendSessionGrants(s, max(s.ttl, s.longestLeaseTTL, atLeast))
 }
 
-// extendHolds extends all of s's time-limited grants to at least d from now.
-func (e *Engine) extendHolds(s *session, d time.Duration) {
+// extendSessionGrants extends all of s's time-limited grants to at least d from now.
+func (e *Engine) extendSessionGrants(s *session, d time.Duration) {
 	for _, g := range e.grantsOf(s) {
 		if g.extras().expiresAt != 0 {
 			g.updateExtras(func(t *grantExtras) { t.expiresAt = max(t.expiresAt, logtime.Add(e.logTime, d)) })

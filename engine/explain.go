@@ -13,8 +13,8 @@ import (
 const (
 	// MaxBlockersListed is the maximum number of blockers that Explain reports per request.
 	MaxBlockersListed = 8
-	// maxLocksExamined limits how many descendant locks are searched for lock delays.
-	maxLocksExamined = 1000
+	// maxLocksScannedForDelays limits how many descendant locks are searched for lock delays.
+	maxLocksScannedForDelays = 1000
 )
 
 // ExplainedWaiter describes a waiting request and what is blocking it.
@@ -61,7 +61,7 @@ func (lr *lockReader) explainWaiters(path string, limit int) (all []ExplainedWai
 		if len(all) == limit || !lr.spendSearchStep() {
 			break
 		}
-		if w.requestFor(path) != nil {
+		if w.lockRequestFor(path) != nil {
 			all = append(all, lr.explainWaiter(w, path, ahead))
 		}
 		ahead++
@@ -95,7 +95,7 @@ func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) Expl
 			if o.grant == expired {
 				return true // already listed
 			}
-			want := w.requestFor(p.path)
+			want := w.lockRequestFor(p.path)
 			// not a blocker if enough permits are free
 			return o.isPermitHolder && l.usedPermits+want.Permits <= want.TotalPermits || report(lr.describeHolder(o, p.mode))
 		}
@@ -110,18 +110,18 @@ func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) Expl
 		}
 	}
 	for i := range w.requestedLocks {
-		if !lr.yieldBlockersBelow(w, &w.requestedLocks[i], func(o blocker) bool { return report(lr.describeHolder(o, 0)) }) {
+		if !lr.yieldDescendantBlockers(w, &w.requestedLocks[i], func(o blocker) bool { return report(lr.describeHolder(o, 0)) }) {
 			return x
 		}
 	}
-	lr.yieldBlockingDelays(w, report)
+	lr.yieldBlockingLockDelays(w, report)
 	return x
 }
 
 // expiredOwnGrant returns the grant that w's owner still has on l, if w requests l. It blocks w in
 // every mode until it is removed. s is w's session, and may be nil if the owner holds nothing.
 func (l *lock) expiredOwnGrant(s *session, w *waiter) *grant {
-	if s == nil || w.convertingToken != 0 || w.requestFor(l.path) == nil {
+	if s == nil || w.convertingToken != 0 || w.lockRequestFor(l.path) == nil {
 		return nil
 	}
 	if g, held := l.grantOfOwner(s, w.owner); held {
@@ -175,8 +175,8 @@ func firstWaiterAhead(l *lock, w *waiter, modes mode.Set) (first *waiter) {
 	return first
 }
 
-// yieldBlockingDelays reports the lock delays that block w, including delays on ancestor and descendant locks.
-func (st *state) yieldBlockingDelays(w *waiter, report func(Blocker) bool) {
+// yieldBlockingLockDelays reports the lock delays that block w, including delays on ancestor and descendant locks.
+func (st *state) yieldBlockingLockDelays(w *waiter, report func(Blocker) bool) {
 	visitDelays := func(l *lock, slotMode Mode, wanted Mode, asIntent bool) bool {
 		if l.queue == nil {
 			return true
@@ -206,7 +206,7 @@ func (st *state) yieldBlockingDelays(w *waiter, report func(Blocker) bool) {
 		searchSteps := 0
 		for path, l := range cow.AllFrom(&st.locks, want.Path+"/") {
 			searchSteps++
-			if searchSteps > maxLocksExamined || !lockpath.Contains(want.Path, path) || !visitDelays(l, 0, want.Mode, true) {
+			if searchSteps > maxLocksScannedForDelays || !lockpath.Contains(want.Path, path) || !visitDelays(l, 0, want.Mode, true) {
 				break
 			}
 		}

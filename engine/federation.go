@@ -20,14 +20,14 @@ type federationState struct {
 	drain ActiveDrain
 	// copyFences records the highest CopyValues.FencingNumber seen for each range, so that stale
 	// copies can be rejected.
-	copyFences []copyFence
-	// pendingCopyCount counts the CopyValues commands applied to pending ranges. See AcceptRange.
-	pendingCopyCount uint64
+	copyFences []rangeCopyFence
+	// appliedCopyRequestCount counts the CopyValues commands applied to pending ranges. See AcceptRange.
+	appliedCopyRequestCount uint64
 }
 
-// movingRetryAfter is the RetryAfter value used during a drain. It is roughly the time needed to
+// rangeMoveRetryAfter is the RetryAfter value used during a drain. It is roughly the time needed to
 // move an idle range.
-const movingRetryAfter = 50 * time.Millisecond
+const rangeMoveRetryAfter = 50 * time.Millisecond
 
 // Routes returns the routing table with LastToken unset, or nil for a standalone cluster. It returns the
 // same pointer until the table changes.
@@ -93,7 +93,7 @@ func (st *state) checkPathServed(path string) *Rejected {
 		return newRouteRejection(ReasonMoved, Cause{Cluster: owner}, 0)
 	}
 	if table.Active { // the route is pending
-		return newRouteRejection(ReasonMoving, Cause{}, movingRetryAfter)
+		return newRouteRejection(ReasonMoving, Cause{}, rangeMoveRetryAfter)
 	}
 	return newRouteRejection(ReasonMoving, Cause{Inactive: true}, DefaultRetryAfter)
 }
@@ -112,7 +112,7 @@ type pathAccess struct {
 func (lr *lockReader) pathAccessesOf(s *session, c Command) (uses []pathAccess) {
 	switch c := c.(type) {
 	case *Acquire:
-		nested := s != nil && (s.ownerHoldsLock(c.Owner, c.Path) && len(c.AdditionalLocks) == 0 || lr.holdsLockInDrain(s.id, c.Owner))
+		nested := s != nil && (s.ownerHoldsLock(c.Owner, c.Path) && len(c.AdditionalLocks) == 0 || lr.holdsDrainingLock(s.id, c.Owner))
 		for _, want := range c.appendRequestedLocks(nil) {
 			uses = append(uses, pathAccess{path: want.Path, mayAcquire: !nested})
 		}
@@ -167,7 +167,7 @@ func (st *state) checkPathAccesses(uses []pathAccess) *Rejected {
 	}
 	for _, u := range uses {
 		if (u.mayAcquire || u.mayWrite && !drain.Writable) && st.isPathDraining(u.path) {
-			return newRouteRejection(ReasonMoving, Cause{}, movingRetryAfter)
+			return newRouteRejection(ReasonMoving, Cause{}, rangeMoveRetryAfter)
 		}
 	}
 	return nil
@@ -196,18 +196,18 @@ func (e *Engine) checkLeaseRoutes(principal string, request *Acquire) Result {
 	return rejection
 }
 
-// routeFloor returns the minimum floor for grants on path. It fences out tokens that other clusters
+// routeTokenFloor returns the minimum floor for grants on path. It fences out tokens that other clusters
 // issued for the path, which the local lock record does not reflect.
-func (st *state) routeFloor(path string) Token {
+func (st *state) routeTokenFloor(path string) Token {
 	if st.federation == nil {
 		return 0
 	}
 	return Token(st.federation.table.Routes.Find(path).Version)
 }
 
-// deactivatedCopy returns the inactive routing state for a new epoch. A restored table cannot be trusted,
+// cloneAsInactive returns the inactive routing state for a new epoch. A restored table cannot be trusted,
 // because ranges may have moved since the backup.
-func (f *federationState) deactivatedCopy(first Token) *federationState {
+func (f *federationState) cloneAsInactive(first Token) *federationState {
 	if f == nil {
 		return nil
 	}
@@ -218,7 +218,7 @@ func (f *federationState) deactivatedCopy(first Token) *federationState {
 }
 
 // rejectRouteConflict returns a ReasonRouteConflict rejection with a formatted message.
-func (es *entryState) rejectRouteConflict(format string, args ...any) *Rejected {
+func (es *applyContext) rejectRouteConflict(format string, args ...any) *Rejected {
 	return &Rejected{Reason: ReasonRouteConflict, Detail: fmt.Sprintf(format, args...), Position: es.position()}
 }
 
@@ -243,10 +243,10 @@ func checkRoutingTable(e *Engine) error {
 
 // Minimum encoded sizes.
 const (
-	minRouteBytes       = 8
-	minClusterBytes     = 6
-	minCopiedValueBytes = 11
-	minCopyFenceBytes   = 4
+	minRouteBytes          = 8
+	minClusterBytes        = 6
+	minCopiedValueBytes    = 11
+	minRangeCopyFenceBytes = 4
 )
 
 func (x codec) pathRange(r *routes.Range) codec {
@@ -254,7 +254,7 @@ func (x codec) pathRange(r *routes.Range) codec {
 }
 
 func (x codec) clusters(all *routes.Clusters) codec {
-	x = codeListLength(x, (*[]routes.Cluster)(all), minClusterBytes)
+	x = encodeOrDecodeLength(x, (*[]routes.Cluster)(all), minClusterBytes)
 	for i := range *all {
 		c := &(*all)[i]
 		x = x.string(&c.Name).uint(&c.Epoch).uint32(&c.StateChanges).uint32(&c.AddressRevision).
@@ -264,7 +264,7 @@ func (x codec) clusters(all *routes.Clusters) codec {
 }
 
 func (x codec) addresses(all *[]string) codec {
-	x = codeListLength(x, all, 1)
+	x = encodeOrDecodeLength(x, all, 1)
 	for i := range *all {
 		x = x.string(&(*all)[i])
 	}
@@ -273,7 +273,7 @@ func (x codec) addresses(all *[]string) codec {
 
 func (x codec) table(t *routes.Table) codec {
 	x = x.string(&t.Federation).string(&t.Cluster).bool(&t.Active).uint(&t.LastToken).clusters(&t.Clusters)
-	x = codeListLength(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
+	x = encodeOrDecodeLength(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
 	for i := range t.Routes {
 		r := &t.Routes[i]
 		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Version).string(&r.SourceCluster).uint(&r.Digest).uint(&r.AcceptedVersion)
@@ -283,13 +283,13 @@ func (x codec) table(t *routes.Table) codec {
 
 func (x codec) copiedValue(v *CopiedValue) codec {
 	x = x.string(&v.Path).string(&v.Data).version(&v.Version).string(&v.Principal).byte((*byte)(&v.Kind)).string(&v.ID)
-	x = optionalValue(x, &v.Bucket, codec.bucket)
-	x = optionalValue(x, &v.Run, codec.run)
+	x = encodeOrDecodeOptional(x, &v.Bucket, codec.bucket)
+	x = encodeOrDecodeOptional(x, &v.Run, codec.jobRun)
 	return x.string(&v.NonceHash).duration(&v.ExpiresIn).string(&v.Floor)
 }
 
 func (x codec) copiedValues(values *[]CopiedValue) codec {
-	x = codeListLength(x, values, minCopiedValueBytes)
+	x = encodeOrDecodeLength(x, values, minCopiedValueBytes)
 	for i := range *values {
 		x = x.copiedValue(&(*values)[i])
 	}
@@ -307,7 +307,7 @@ func (x codec) federation(st *state) codec {
 	}
 	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.TargetCluster).token(&f.drain.DrainNumber).logTime(&f.drain.ExpiresAt)
 	x = x.bool(&f.drain.Writable)
-	x = codeListLength(x.uint(&f.pendingCopyCount), &f.copyFences, minCopyFenceBytes)
+	x = encodeOrDecodeLength(x.uint(&f.appliedCopyRequestCount), &f.copyFences, minRangeCopyFenceBytes)
 	for i := range f.copyFences {
 		x = x.pathRange(&f.copyFences[i].Range).token(&f.copyFences[i].fencingNumber)
 	}

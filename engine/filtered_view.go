@@ -130,8 +130,8 @@ func (v *FilteredView) redactWaiter(w Waiter) Waiter {
 	return w
 }
 
-// visibleCounts counts a session's grants and waiters on readable paths.
-type visibleCounts struct{ grants, waiters uint32 }
+// visibleSessionCounts counts a session's grants and waiters on readable paths.
+type visibleSessionCounts struct{ grants, waiters uint32 }
 
 // Sessions is like View.Sessions, but yields only the principal's own sessions and sessions that hold or are
 // waiting for a readable lock. For other principals' sessions, activity on unreadable paths is hidden.
@@ -140,7 +140,7 @@ func (v *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
 		return v.view.Sessions(after)
 	}
 	return func(yield func(SessionInfo) bool) {
-		var seen map[SessionID]visibleCounts
+		var seen map[SessionID]visibleSessionCounts
 		for id, record := range cow.AllFrom(&v.view.sessions, after) {
 			if id == after {
 				continue
@@ -154,7 +154,7 @@ func (v *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
 
 // SessionsByID looks up sessions by ID, skipping any that are hidden from the principal.
 func (v *FilteredView) SessionsByID(ids []SessionID) (all []SessionInfo) {
-	var seen map[SessionID]visibleCounts
+	var seen map[SessionID]visibleSessionCounts
 	for _, id := range ids {
 		if record, found := cow.Get(&v.view.sessions, id); found {
 			if info, visible := v.redactSession(record, &seen); visible {
@@ -194,7 +194,7 @@ const maxLocksForDirectScan = 4
 // many hidden locks, so in that case it scans all readable locks once and caches the result in
 // seen. Small sessions are scanned directly, because a full scan per page would be too slow when
 // listing 100,000 leases.
-func (v *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visibleCounts) (u visibleCounts) {
+func (v *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visibleSessionCounts) (u visibleSessionCounts) {
 	if *seen == nil && record.grantCount+record.requestedLockCount > maxLocksForDirectScan {
 		*seen = v.allVisibleCounts()
 	}
@@ -215,8 +215,8 @@ func (v *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visi
 }
 
 // allVisibleCounts counts every session's grants and waiters on readable paths.
-func (v *FilteredView) allVisibleCounts() map[SessionID]visibleCounts {
-	seen := map[SessionID]visibleCounts{}
+func (v *FilteredView) allVisibleCounts() map[SessionID]visibleSessionCounts {
+	seen := map[SessionID]visibleSessionCounts{}
 	for path, l := range v.readableLocks(rootPath, "") {
 		for g := range l.holders.all() {
 			u := seen[g.session]
@@ -237,7 +237,7 @@ func (v *FilteredView) allVisibleCounts() map[SessionID]visibleCounts {
 	return seen
 }
 
-func (v *FilteredView) redactSession(record *session, seen *map[SessionID]visibleCounts) (SessionInfo, bool) {
+func (v *FilteredView) redactSession(record *session, seen *map[SessionID]visibleSessionCounts) (SessionInfo, bool) {
 	info := record.info()
 	if v.CanReadAll() || info.Principal == v.principal {
 		return info, true
@@ -247,7 +247,7 @@ func (v *FilteredView) redactSession(record *session, seen *map[SessionID]visibl
 	info.Waiters = u.waiters
 	info.LastGrantChange = Position{}
 	info.LastSequence = 0
-	visible := u != visibleCounts{}
+	visible := u != visibleSessionCounts{}
 	return info, visible
 }
 
@@ -319,7 +319,7 @@ func (v *FilteredView) ACL() (list authz.ACL, version uint64) {
 
 // LockRef is a reference to a lock in a view. Unlike LockInfo, it requires no allocation, which makes
 // it suitable for full scans.
-type LockRef struct{ record *lock }
+type LockRef struct{ lockRecord *lock }
 
 // LockRefs yields the readable locks at and below prefix in path order, including locks for which InUse is false.
 func (v *FilteredView) LockRefs(prefix string) iter.Seq2[string, LockRef] {
@@ -378,25 +378,25 @@ func (v *FilteredView) GrantExpiries() (all iter.Seq2[SessionID, LogTime], n int
 }
 
 // InUse reports whether the lock is held, waited for, under a lock delay, or has a value.
-func (r LockRef) InUse() bool { return r.record.isInUse() }
+func (r LockRef) InUse() bool { return r.lockRecord.isInUse() }
 
 // WaiterCount returns the number of requests waiting for the lock.
 func (r LockRef) WaiterCount() int {
-	if r.record.queue == nil {
+	if r.lockRecord.queue == nil {
 		return 0
 	}
-	return r.record.queue.directWaiterCount
+	return r.lockRecord.queue.directWaiterCount
 }
 
 // HeldSince returns the log time of the oldest grant.
 func (r LockRef) HeldSince() (since LogTime, held bool) {
-	if only := &r.record.holders.inlineGrant; only.token != 0 {
+	if only := &r.lockRecord.holders.inlineGrant; only.token != 0 {
 		return only.grantedAt, true
 	}
-	if r.record.holders.len() == 0 {
+	if r.lockRecord.holders.len() == 0 {
 		return 0, false
 	}
-	_, first, _ := cow.Min(&r.record.holders.tree.Tree) // the lowest token is the oldest
+	_, first, _ := cow.Min(&r.lockRecord.holders.tree.Tree) // the lowest token is the oldest
 	return first.grantedAt, true
 }
 
@@ -407,8 +407,8 @@ func (r LockRef) OldestWaiter() (SessionID, LogTime) {
 		return 0, 0
 	}
 	var oldest *waiter
-	for _, w := range queue.All(&r.record.queue.waiters) {
-		if (oldest == nil || w.id < oldest.id) && w.requestFor(r.record.path) != nil {
+	for _, w := range queue.All(&r.lockRecord.queue.waiters) {
+		if (oldest == nil || w.id < oldest.id) && w.lockRequestFor(r.lockRecord.path) != nil {
 			oldest = w
 		}
 	}
@@ -417,7 +417,7 @@ func (r LockRef) OldestWaiter() (SessionID, LogTime) {
 
 // InvolvesSession reports whether matches returns true for any holder's or waiter's session.
 func (r LockRef) InvolvesSession(matches func(SessionID) bool) bool {
-	for g := range r.record.holders.all() {
+	for g := range r.lockRecord.holders.all() {
 		if g.session != 0 && matches(g.session) {
 			return true
 		}
@@ -425,8 +425,8 @@ func (r LockRef) InvolvesSession(matches func(SessionID) bool) bool {
 	if r.WaiterCount() == 0 {
 		return false
 	}
-	for _, w := range queue.All(&r.record.queue.waiters) {
-		if w.requestFor(r.record.path) != nil && matches(w.session) {
+	for _, w := range queue.All(&r.lockRecord.queue.waiters) {
+		if w.lockRequestFor(r.lockRecord.path) != nil && matches(w.session) {
 			return true
 		}
 	}
@@ -435,12 +435,12 @@ func (r LockRef) InvolvesSession(matches func(SessionID) bool) bool {
 
 // Info describes the lock and up to limit of its oldest holders. It also returns the number of holders omitted.
 func (r LockRef) Info(limit int) (info LockInfo, more int) {
-	info = r.record.infoWithoutHolders()
-	for g := range r.record.holders.all() {
+	info = r.lockRecord.infoWithoutHolders()
+	for g := range r.lockRecord.holders.all() {
 		if len(info.Holders) == limit {
 			break
 		}
-		info.Holders = append(info.Holders, r.record.exportGrantWithSource(g))
+		info.Holders = append(info.Holders, r.lockRecord.exportGrantWithSource(g))
 	}
-	return info, r.record.holders.len() - len(info.Holders)
+	return info, r.lockRecord.holders.len() - len(info.Holders)
 }

@@ -13,7 +13,7 @@ import (
 // consecutive tokens in path order. s must be writable.
 func (e *Engine) issueGrants(s *session, w *waiter) Token {
 	if len(w.requestedLocks) == 1 {
-		locks, floor := e.loadLockPath(w.queueSlots)
+		locks, floor := e.mutableLockAndAncestors(w.queueSlots)
 		e.issueGrant(s, w, &w.requestedLocks[0], w.queueSlots, locks, floor)
 	} else {
 		e.issueMultiLockGrants(s, w)
@@ -35,24 +35,24 @@ func (e *Engine) issueMultiLockGrants(s *session, w *waiter) {
 	floors := make([]Token, len(w.requestedLocks))
 	slots := make([]queueSlot, 0, len(w.queueSlots))
 	for i := range w.requestedLocks {
-		_, floors[i] = e.loadLockPath(e.appendSlots(slots, w.requestedLocks[i:i+1]))
+		_, floors[i] = e.mutableLockAndAncestors(e.appendQueueSlots(slots, w.requestedLocks[i:i+1]))
 	}
 	for i := range w.requestedLocks {
-		lockSlots := e.appendSlots(slots, w.requestedLocks[i:i+1])
-		locks, _ := e.loadLockPath(lockSlots)
+		lockSlots := e.appendQueueSlots(slots, w.requestedLocks[i:i+1])
+		locks, _ := e.mutableLockAndAncestors(lockSlots)
 		e.issueGrant(s, w, &w.requestedLocks[i], lockSlots, locks, floors[i])
 	}
 }
 
-// loadLockPath returns writable records for a lock and its ancestors, as listed in slots. Missing records are
+// mutableLockAndAncestors returns writable records for a lock and its ancestors, as listed in slots. Missing records are
 // created. The slice is valid until the next call. floor is the token of the most recent conflicting
 // grant on any of those locks.
-func (e *Engine) loadLockPath(slots []queueSlot) (locks []*lock, floor Token) {
+func (e *Engine) mutableLockAndAncestors(slots []queueSlot) (locks []*lock, floor Token) {
 	locks = e.buffers.lockAndAncestors[:0]
-	floor = e.routeFloor(slots[len(slots)-1].path)
+	floor = e.routeTokenFloor(slots[len(slots)-1].path)
 	for _, p := range slots {
 		l := e.ensureMutableLock(p.path)
-		floor = max(floor, l.floorFor(p.mode))
+		floor = max(floor, l.tokenFloorFor(p.mode))
 		locks = append(locks, l)
 	}
 	e.buffers.lockAndAncestors = locks
@@ -114,15 +114,15 @@ func (e *Engine) removeIntents(path string, m Mode) {
 	}
 }
 
-// markPathDirty marks l and, if hierarchy is on, its ancestors.
-func (e *Engine) markPathDirty(l *lock) {
+// markLockAndAncestorsChanged marks l and, if hierarchy is on, its ancestors.
+func (e *Engine) markLockAndAncestorsChanged(l *lock) {
 	if e.effectiveRules(l.path).Hierarchy {
 		for ancestor := range lockpath.Ancestors(l.path) {
 			l, _ := e.findLock(ancestor)
-			e.markDirty(l)
+			e.markLockChanged(l)
 		}
 	}
-	e.markDirty(l)
+	e.markLockChanged(l)
 }
 
 // indexGrant adds a grant to all indexes. s is nil if the grant has no owner.
@@ -136,7 +136,7 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	} else {
 		u = e.orphanCreator(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
-	e.chargeUsage(u, lockWeight(l.path), g.memoryBytes())
+	e.chargeUsage(u, lockFairShareWeight(l.path), g.memoryBytes())
 	e.grantCount++
 	if g.extras().expiresAt != 0 {
 		cow.Insert(&e.deadlines, 0, deadlineKey{g.extras().expiresAt, g.position()},
@@ -154,7 +154,7 @@ func (e *Engine) unindexGrant(s *session, l *lock, g *grant) (u *principalUsage)
 	} else {
 		u = e.removeOrphan(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
-	e.chargeUsage(u, -lockWeight(l.path), -g.memoryBytes())
+	e.chargeUsage(u, -lockFairShareWeight(l.path), -g.memoryBytes())
 	e.grantCount--
 	e.runStore.interruptRun(g.token)
 	if g.extras().expiresAt != 0 {
@@ -205,8 +205,8 @@ func (e *Engine) endGrantWithRevoker(path string, token Token, reason EndReason,
 		e.removeIntents(path, g.mode)
 	}
 	affectedWaiter := e.reindexAfterGrantLoss(s, path, &g)
-	e.markPathDirty(l)
-	e.grantUnblocked()
+	e.markLockAndAncestorsChanged(l)
+	e.grantUnblockedWaiters()
 	e.recheckDeadlock(affectedWaiter)
 }
 
@@ -263,7 +263,7 @@ func (e *Engine) startLockDelay(l *lock, g *grant, chargedUser *principalUsage) 
 }
 
 func (e *Engine) indexLockDelay(l *lock, c *lockDelay) {
-	e.chargeUsage(e.orphanCreator(OrphanedResource{l.path, OrphanedDelay, c.Token}), lockWeight(l.path), lockEntryBytes)
+	e.chargeUsage(e.orphanCreator(OrphanedResource{l.path, OrphanedDelay, c.Token}), lockFairShareWeight(l.path), lockEntryBytes)
 	cow.Insert(&e.deadlines, 0, deadlineKey{c.ExpiresAt, c.startPosition}, deadlineItem{kind: deadlineLockDelay, path: l.path, token: c.Token})
 }
 
@@ -278,12 +278,12 @@ func (e *Engine) endLockDelay(path string, since Position) {
 		testprobe.Reached(testprobe.EngineLockDelayEndedWithWaiters)
 	}
 	cow.Delete(&e.deadlines, 0, deadlineKey{c.ExpiresAt, c.startPosition})
-	e.chargeUsage(e.removeOrphan(OrphanedResource{path, OrphanedDelay, c.Token}), -lockWeight(path), -lockEntryBytes)
+	e.chargeUsage(e.removeOrphan(OrphanedResource{path, OrphanedDelay, c.Token}), -lockFairShareWeight(path), -lockEntryBytes)
 	e.emitEvent(Event{Kind: EventDelayEnded, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
 	l.decrementHeldCounts(c.Mode, c.Permits)
 	e.removeIntents(path, c.Mode)
-	e.markPathDirty(l)
-	e.grantUnblocked()
+	e.markLockAndAncestorsChanged(l)
+	e.grantUnblockedWaiters()
 }
 
 // releaseGrant undoes one acquisition. The token check ensures that a delayed retry cannot release a newer grant.

@@ -7,49 +7,49 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// markDirty marks a lock's waiters for reevaluation after its holders, delays or queue change. The caller
-// must call grantUnblocked before making any other decision.
-func (e *Engine) markDirty(l *lock) {
+// markLockChanged marks a lock's waiters for reevaluation after its holders, delays or queue change. The caller
+// must call grantUnblockedWaiters before making any other decision.
+func (e *Engine) markLockChanged(l *lock) {
 	if l.queue == nil {
 		e.pruneLock(l) // no waiters to wake
-	} else if !l.queue.blockedIndex.isDirty {
-		l.queue.blockedIndex.isDirty = true
-		e.dirtyPaths = append(e.dirtyPaths, l.path)
+	} else if !l.queue.blockedIndex.needsReevaluation {
+		l.queue.blockedIndex.needsReevaluation = true
+		e.changedLockPaths = append(e.changedLockPaths, l.path)
 	}
 }
 
-// grantUnblocked grants newly unblocked waiters in queue order until none are left. A waiter can only be
+// grantUnblockedWaiters grants newly unblocked waiters in queue order until none are left. A waiter can only be
 // unblocked by a change to the lock that is blocking it, so only modified locks are checked.
 //
-// If the WorkPerEntry budget runs out, the remaining waiters stay in ready for later entries. They
+// If the WorkPerEntry budget runs out, the remaining waiters stay in grantableWaiters for later entries. They
 // keep their queue positions in the meantime.
 //
-// During a drain, settle may replace waiters with copies, so callers must look them up again afterward.
-func (e *Engine) grantUnblocked() {
-	if len(e.dirtyPaths) == 0 && (cow.Len(&e.readyWaiters) == 0 || e.workBudget == 0) {
+// During a drain, it may replace waiters with copies, so callers must look them up again afterward.
+func (e *Engine) grantUnblockedWaiters() {
+	if len(e.changedLockPaths) == 0 && (cow.Len(&e.grantableWaiters) == 0 || e.workBudget == 0) {
 		return
 	}
 	reevaluated, granted := e.buffers.reevaluatedPaths[:0], 0
 	for {
-		for len(e.dirtyPaths) > 0 {
-			last := len(e.dirtyPaths) - 1
-			path := e.dirtyPaths[last]
-			e.dirtyPaths = e.dirtyPaths[:last]
+		for len(e.changedLockPaths) > 0 {
+			last := len(e.changedLockPaths) - 1
+			path := e.changedLockPaths[last]
+			e.changedLockPaths = e.changedLockPaths[:last]
 			reevaluated = append(reevaluated, path)
 			if l, found := e.findLock(path); found && l.queue != nil {
-				l.queue.blockedIndex.isDirty = false
-				e.addReadyWaiter(e.nextGrantableWaiter(l))
+				l.queue.blockedIndex.needsReevaluation = false
+				e.addGrantableWaiter(e.nextGrantableWaiter(l))
 			}
 		}
-		k, w, found := cow.Min(&e.readyWaiters)
+		k, w, found := cow.Min(&e.grantableWaiters)
 		if !found || e.workBudget == 0 {
 			break
 		}
-		cow.Delete(&e.readyWaiters, 0, k)
+		cow.Delete(&e.grantableWaiters, 0, k)
 		s, _ := cow.Get(&e.sessions, w.session)
-		if !e.isEligible(s, w) || e.isBlocked(s, w) {
-			l, _ := e.findLock(w.blockedSlot.path) // another waiter on this lock may now be grantable
-			e.markDirty(l)
+		if !e.isEligibleForGrant(s, w) || e.isBlocked(s, w) {
+			l, _ := e.findLock(w.blockedQueueSlot.path) // another waiter on this lock may now be grantable
+			e.markLockChanged(l)
 			continue
 		}
 		e.chargeRequestWork(w)
@@ -77,33 +77,35 @@ func (e *Engine) grantUnblocked() {
 }
 
 // chargeRequestWork charges the cost of granting or requeueing w to the entry's budget.
-func (es *entryState) chargeRequestWork(w *waiter) { es.chargeWork(workPerRequest + workCost(w)) }
+func (es *applyContext) chargeRequestWork(w *waiter) {
+	es.chargeWork(workPerRequest + requestWorkUnits(w))
+}
 
-// workCost returns the cost of updating all of a request's queue entries. Entries beyond the first
-// baseSlotCount cost more, because their paths are longer and their queues are shared by fewer requests.
-func workCost(w *waiter) int {
-	return len(w.queueSlots) + workPerExtraQueueSlot*max(0, len(w.queueSlots)-baseSlotCount)
+// requestWorkUnits returns the cost of updating all of a request's queue entries. Entries beyond the first
+// baseQueueSlotCount cost more, because their paths are longer and their queues are shared by fewer requests.
+func requestWorkUnits(w *waiter) int {
+	return len(w.queueSlots) + workPerExtraQueueSlot*max(0, len(w.queueSlots)-baseQueueSlotCount)
 }
 
 // workPerExtraQueueSlot is the extra cost, charged against WorkPerEntry, of each queue entry beyond the
-// first baseSlotCount.
+// first baseQueueSlotCount.
 const workPerExtraQueueSlot = 3
 
 // workPerRequest is the fixed cost charged against WorkPerEntry for each request.
 const workPerRequest = 4
 
-// workPerRemoval is the cost of removing a waiter from one queue, which may unblock other requests.
-const workPerRemoval = 2
+// workPerWaiterRemoval is the cost of removing a waiter from one queue, which may unblock other requests.
+const workPerWaiterRemoval = 2
 
-func (es *entryState) chargeWork(units int) { es.workBudget = max(0, es.workBudget-units) }
+func (es *applyContext) chargeWork(units int) { es.workBudget = max(0, es.workBudget-units) }
 
-// addReadyWaiter does nothing if w is nil or is already listed.
-func (e *Engine) addReadyWaiter(w *waiter) {
+// addGrantableWaiter does nothing if w is nil or is already listed.
+func (e *Engine) addGrantableWaiter(w *waiter) {
 	if w == nil {
 		return
 	}
-	if _, known := cow.Get(&e.readyWaiters, w.queueKey); !known {
-		cow.Insert(&e.readyWaiters, 0, w.queueKey, w)
+	if _, known := cow.Get(&e.grantableWaiters, w.queueKey); !known {
+		cow.Insert(&e.grantableWaiters, 0, w.queueKey, w)
 	}
 }
 
@@ -121,17 +123,17 @@ func (e *Engine) nextGrantableWaiter(l *lock) (best *waiter) {
 				break
 			}
 			s, _ := cow.Get(&e.sessions, w.session)
-			if !e.isEligible(s, w) {
+			if !e.isEligibleForGrant(s, w) {
 				if isAtFront {
 					group.resumeKey = k
 				}
 				continue
 			}
 			isAtFront = false
-			if !e.canGrantSlot(l, s, w, group.mode) {
+			if !e.canGrantQueueSlot(l, s, w, group.mode) {
 				break // the same blocker also blocks all requests behind it
 			}
-			slot, blocked := e.firstBlockedSlot(s, w)
+			slot, blocked := e.firstBlockedQueueSlot(s, w)
 			if !blocked {
 				best = w
 				break
@@ -141,7 +143,7 @@ func (e *Engine) nextGrantableWaiter(l *lock) (best *waiter) {
 	}
 	for _, m := range reblocked {
 		e.unmarkBlocked(m.waiter)
-		e.markBlocked(m.waiter, m.slot)
+		e.markBlocked(m.waiter, m.queueSlotIndex)
 	}
 	e.buffers.reblockedWaiters = reblocked
 	return best
@@ -150,7 +152,7 @@ func (e *Engine) nextGrantableWaiter(l *lock) (best *waiter) {
 // reblockedWaiter is a waiter that is now blocked by a different lock, identified by an index into its slots.
 type reblockedWaiter struct {
 	*waiter
-	slot int
+	queueSlotIndex int
 }
 
 func (e *Engine) grantWaiter(w *waiter) {
@@ -166,23 +168,23 @@ func (e *Engine) grantWaiter(w *waiter) {
 	// requests are served in order.
 	for _, p := range w.queueSlots {
 		if l, _ := e.findLock(p.path); l.queue != nil {
-			e.markDirty(l)
+			e.markLockChanged(l)
 		}
 	}
 }
 
-// blockedIndex indexes the waiters that are blocked on a lock. The other waiters in its queue are blocked
+// blockedWaiterIndex indexes the waiters that are blocked on a lock. The other waiters in its queue are blocked
 // elsewhere, so changes to this lock cannot unblock them. The index is only an optimization and does
 // not affect which requests are granted.
-type blockedIndex struct {
-	groups []blockedGroup
-	// isDirty is set if the lock is in the engine's list of changed locks.
-	isDirty bool
+type blockedWaiterIndex struct {
+	groups []blockedWaiterGroup
+	// needsReevaluation is set if the lock is in the engine's list of changed locks.
+	needsReevaluation bool
 }
 
-// blockClass holds the attributes, other than queue position, that determine whether a request is
+// blockedWaiterClass holds the attributes, other than queue position, that determine whether a request is
 // blocked on a lock.
-type blockClass struct {
+type blockedWaiterClass struct {
 	mode Mode
 	// ownModes holds the modes in which the owner holds the lock or something below it.
 	ownModes mode.Set
@@ -196,11 +198,11 @@ type blockClass struct {
 	parkedByDrain bool
 }
 
-// blockedGroup holds the waiters of one class in queue order. If the first is blocked, they all are. This
+// blockedWaiterGroup holds the waiters of one class in queue order. If the first is blocked, they all are. This
 // is true even if the blocking holder is itself one of these waiters, because owners in a class hold
 // the same modes and therefore block each other.
-type blockedGroup struct {
-	blockClass
+type blockedWaiterGroup struct {
+	blockedWaiterClass
 	waiters cow.Tree[queue.Key, *waiter]
 	// resumeKey is the key at which to resume scanning. All earlier waiters are no longer eligible
 	// for a grant. This avoids rescanning them when many waiters time out together and are removed
@@ -212,46 +214,46 @@ type blockedGroup struct {
 var minQueueKey = queue.Key{IsConversion: true}
 
 // groupFor returns the list of waiters for a class, creating it if necessary.
-func (b *blockedIndex) groupFor(class blockClass) *blockedGroup {
+func (b *blockedWaiterIndex) groupFor(class blockedWaiterClass) *blockedWaiterGroup {
 	empty := -1
 	for i := range b.groups {
 		switch {
-		case b.groups[i].blockClass == class:
+		case b.groups[i].blockedWaiterClass == class:
 			return &b.groups[i]
 		case cow.Len(&b.groups[i].waiters) == 0:
 			empty = i
 		}
 	}
 	if empty < 0 {
-		b.groups = append(b.groups, blockedGroup{waiters: cow.New[queue.Key, *waiter](queue.Key.Compare)})
+		b.groups = append(b.groups, blockedWaiterGroup{waiters: cow.New[queue.Key, *waiter](queue.Key.Compare)})
 		empty = len(b.groups) - 1
 	}
-	b.groups[empty].blockClass, b.groups[empty].resumeKey = class, minQueueKey
+	b.groups[empty].blockedWaiterClass, b.groups[empty].resumeKey = class, minQueueKey
 	return &b.groups[empty]
 }
 
-// blockClassOf returns the class of a request that is queued on l in mode m.
-func (lr *lockReader) blockClassOf(w *waiter, l *lock, m Mode) blockClass {
+// blockedClassOf returns the class of a request that is queued on l in mode m.
+func (lr *lockReader) blockedClassOf(w *waiter, l *lock, m Mode) blockedWaiterClass {
 	if w.parkedByDrain {
-		return blockClass{parkedByDrain: true}
+		return blockedWaiterClass{parkedByDrain: true}
 	}
 	if w.overlappingOwnGrants == 0 {
-		return blockClass{mode: m}
+		return blockedWaiterClass{mode: m}
 	}
 	s, _ := cow.Get(&lr.sessions, w.session)
 	_, own := lr.splitModesByOwner(l, s, w.owner)
-	return blockClass{
+	return blockedWaiterClass{
 		mode: m, ownModes: own, skippableModes: mode.All &^ lr.unskippableModes(l.path, s, w.owner, mode.All),
-		hasExpiredOwnGrant: w.convertingToken == 0 && w.requestFor(l.path) != nil && s.ownerHoldsLock(w.owner, l.path),
+		hasExpiredOwnGrant: w.convertingToken == 0 && w.lockRequestFor(l.path) != nil && s.ownerHoldsLock(w.owner, l.path),
 	}
 }
 
 // markBlocked records that w is blocked at w.queueSlots[slot].
 func (e *Engine) markBlocked(w *waiter, slot int) {
-	w.blockedSlot = w.queueSlots[slot]
-	l, _ := e.findLock(w.blockedSlot.path)
-	w.blockClass = e.blockClassOf(w, l, w.blockedSlot.mode)
-	group := l.queue.blockedIndex.groupFor(w.blockClass)
+	w.blockedQueueSlot = w.queueSlots[slot]
+	l, _ := e.findLock(w.blockedQueueSlot.path)
+	w.blockedClass = e.blockedClassOf(w, l, w.blockedQueueSlot.mode)
+	group := l.queue.blockedIndex.groupFor(w.blockedClass)
 	if w.queueKey.Compare(group.resumeKey) <= 0 {
 		group.resumeKey = minQueueKey
 	}
@@ -260,7 +262,7 @@ func (e *Engine) markBlocked(w *waiter, slot int) {
 
 // unmarkBlocked removes w from the index of the lock that was blocking it.
 func (e *Engine) unmarkBlocked(w *waiter) {
-	l, _ := e.findLock(w.blockedSlot.path)
-	cow.Delete(&l.queue.blockedIndex.groupFor(w.blockClass).waiters, 0, w.queueKey)
-	w.blockedSlot = queueSlot{}
+	l, _ := e.findLock(w.blockedQueueSlot.path)
+	cow.Delete(&l.queue.blockedIndex.groupFor(w.blockedClass).waiters, 0, w.queueKey)
+	w.blockedQueueSlot = queueSlot{}
 }

@@ -190,10 +190,10 @@ const (
 	// of lock records and listings.
 	MaxSourcesPerLock = 1000
 
-	// sourceBytes is the fixed overhead of a Source, excluding its strings.
-	sourceBytes = 96
-	// sourceSearchSteps is the search budget for BlockersWithSources.
-	sourceSearchSteps = 64
+	// sourceOverheadBytes is the fixed overhead of a Source, excluding its strings.
+	sourceOverheadBytes = 96
+	// maxBlockerSearchSteps is the search budget for BlockersWithSources.
+	maxBlockerSearchSteps = 64
 )
 
 // Source identifies the job or trace that requested a lock. It is informational only and may differ
@@ -231,7 +231,7 @@ func (s *Source) memoryBytes() int {
 	if s == nil {
 		return 0
 	}
-	return sourceBytes + s.SizeBytes()
+	return sourceOverheadBytes + s.SizeBytes()
 }
 
 func (g *grant) memoryBytes() int { return lockEntryBytes + g.extras().source.memoryBytes() }
@@ -251,7 +251,7 @@ func (st *state) BlockersWithSources(id WaiterID) (holders []Grant) {
 	if !waits {
 		return nil
 	}
-	lr := lockReader{state: *st, searchStepsLeft: sourceSearchSteps}
+	lr := lockReader{state: *st, searchStepsLeft: maxBlockerSearchSteps}
 	lr.forEachBlocker(lr.copyWaiterForRead(w), func(o blocker) bool {
 		if o.grant != nil && o.grant.extras().source != nil {
 			holders = append(holders, o.lock.exportGrantWithSource(o.grant))
@@ -261,8 +261,8 @@ func (st *state) BlockersWithSources(id WaiterID) (holders []Grant) {
 	return holders
 }
 
-// flagAndSource encodes a flag and an optional source. It uses a single byte if the source is nil.
-func (x codec) flagAndSource(flag *bool, s **Source) codec {
+// boolAndOptionalSource encodes a flag and an optional source. It uses a single byte if the source is nil.
+func (x codec) boolAndOptionalSource(flag *bool, s **Source) codec {
 	const flagSet, sourceFollows = 1, 2
 	var marks byte
 	if *flag {
@@ -278,7 +278,7 @@ func (x codec) flagAndSource(flag *bool, s **Source) codec {
 	if marks&sourceFollows != 0 {
 		x = x.source(s)
 	}
-	return x.require(marks <= flagSet|sourceFollows)
+	return x.failUnless(marks <= flagSet|sourceFollows)
 }
 
 func (x codec) source(s **Source) codec {

@@ -29,7 +29,7 @@ type invariant struct {
 var invariants = []invariant{
 	{name: "HoldersCompatible", checkLock: checkHoldersCompatible},
 	{name: "TokensStrictlyIncrease", checkLock: checkTokensIncrease},
-	{name: "FloorsCoverConflictingGrants", checkLock: checkFloors},
+	{name: "FloorsCoverConflictingGrants", checkLock: checkTokenFloors},
 	{name: "OneGrantPerOwner", checkLock: checkOneGrantPerOwner},
 	{name: "ConversionsHaveGrants", checkLock: checkQueuedConversions},
 	{name: "NoOvertaking", checkLock: checkFIFOGrantOrder},
@@ -47,10 +47,10 @@ var invariants = []invariant{
 	{name: "RevocationsHaveGrants", checkSession: checkRevocationsHaveGrants},
 	{name: "SessionIndexMatchesLocks", checkSession: checkSessionIndex, ensuredByRestore: true},
 	{name: "SequencesStayInWindow", checkSession: checkResponsesInWindow},
-	{name: "OutcomesInOrder", checkSession: checkOutcomeOrder},
+	{name: "OutcomesInOrder", checkSession: checkWaitOutcomeOrder},
 	{name: "SessionsWellFormed", checkSession: checkSessionWellFormed},
 	{name: "LeasesWellFormed", checkSession: checkLeaseWellFormed},
-	{name: "ReceiptsWellFormed", checkState: checkReceipts},
+	{name: "ReceiptsWellFormed", checkState: checkRequestReceipts},
 	{name: "NoFutureTimestamps", checkLock: checkLockTimestamps},
 	{name: "NoFutureTimestamps", checkWaiter: checkWaiterTimestamps},
 	{name: "NoFutureTimestamps", checkSession: checkSessionTimestamps},
@@ -63,7 +63,7 @@ var invariants = []invariant{
 	{name: "DeadlinesIndexed", checkWaiter: checkWaitDeadlineIndexed},
 	{name: "IndexesMatchTheState", checkState: checkIndexes},
 	{name: "RecordsWellFormed", checkState: checkKeyedRecords},
-	{name: "RunsHoldTheirLock", checkState: checkRunsHoldLocks},
+	{name: "RunsHoldTheirLock", checkState: checkJobRunsHoldLocks},
 	{name: "ReceiptsWellFormed", checkState: checkRateReceipts},
 	{name: "UsageMatchesState", checkState: checkUsageTotals},
 	{name: "RoutesWellFormed", checkState: checkRoutingTable},
@@ -142,7 +142,7 @@ func checkModeCounts(e *Engine) error {
 	announced, wanted := e.countIntents(), map[string]int{}
 	for _, w := range cow.All(&e.waitersByID) {
 		for _, p := range w.queueSlots {
-			if w.requestFor(p.path) != nil {
+			if w.lockRequestFor(p.path) != nil {
 				wanted[p.path]++
 			}
 		}
@@ -278,36 +278,36 @@ func checkIndexes(e *Engine) error {
 // checkDigest checks that the incrementally updated digest equals one computed from scratch.
 func checkDigest(e *Engine) error {
 	var buf []byte
-	buf = appendHeader(buf[:0], &e.state)
-	sum := fingerprint.Of(seedHeader, buf)
+	buf = appendSnapshotHeader(buf[:0], &e.state)
+	sum := fingerprint.Of(hashSeedHeader, buf)
 	for _, s := range cow.All(&e.sessions) {
 		buf = appendSession(buf[:0], s)
-		sum += fingerprint.Of(seedSession, buf)
+		sum += fingerprint.Of(hashSeedSession, buf)
 	}
 	for _, l := range cow.All(&e.locks) {
-		sum += lockFingerprint(&buf, l, l.recomputeGrantAndDelaySum())
+		sum += lockFingerprint(&buf, l, l.rehashGrantsAndDelays())
 	}
 	for _, w := range cow.All(&e.waitersByID) {
 		buf = appendWaiter(buf[:0], w)
-		sum += fingerprint.Of(seedWaiter, buf)
+		sum += fingerprint.Of(hashSeedWaiter, buf)
 	}
 	for l, principal := range cow.All(&e.orphanCreators) {
-		sum += fingerprint.Of(seedOrphan, appendOrphan(buf[:0], l, principal))
+		sum += fingerprint.Of(hashSeedOrphan, appendOrphan(buf[:0], l, principal))
 	}
 	for d, r := range cow.All(&e.deadlockChecks) {
-		sum += fingerprint.Of(seedPendingCheck, appendPendingCheck(buf[:0], d, r))
+		sum += fingerprint.Of(hashSeedDeadlockCheck, appendDeadlockCheck(buf[:0], d, r))
 	}
-	for _, r := range e.receipts.All() {
+	for _, r := range e.requestReceipts.All() {
 		sum += e.receiptStore.receiptFingerprint(r)
 	}
 	for _, r := range cow.All(&e.keyedRecords) {
-		sum += fingerprint.Of(seedKeyedRecord, newEncoder(buf[:0]).keyedRecord(r).data)
+		sum += fingerprint.Of(hashSeedKeyedRecord, newEncoder(buf[:0]).keyedRecord(r).data)
 	}
 	for _, r := range e.rateReceipts.All() {
 		sum += e.rateLimiter.rateReceiptFingerprint(r)
 	}
 	if e.acl != nil {
-		sum += fingerprint.Of(seedACL, appendACL(buf[:0], e.acl))
+		sum += fingerprint.Of(hashSeedACL, appendACL(buf[:0], e.acl))
 	}
 	if stored := e.Digest(); stored != sum {
 		return violationf("stored digest %016x, recomputed %016x", stored, sum)
@@ -315,7 +315,7 @@ func checkDigest(e *Engine) error {
 	return nil
 }
 
-func (l *lock) recomputeGrantAndDelaySum() (sum uint64) {
+func (l *lock) rehashGrantsAndDelays() (sum uint64) {
 	for g := range l.holders.all() {
 		sum += g.fingerprint()
 	}

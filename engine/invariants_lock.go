@@ -53,16 +53,16 @@ type grantOrDelay struct {
 	owner    OwnerID
 	// converted is set if position refers to a conversion rather than the original grant.
 	converted bool
-	// age is the current or former owner's age, or 0 for a lock delay.
-	age uint64
+	// ownerAge is the current or former owner's age, or 0 for a lock delay.
+	ownerAge uint64
 }
 
 // mayHaveSameOwner reports whether d and q may coexist on a lock and its ancestor even though their
 // modes conflict. This is allowed if they were acquired by the same owner.
 func (d grantOrDelay) mayHaveSameOwner(q grantOrDelay) bool {
 	switch {
-	case d.age != 0 && q.age != 0 && (d.session == 0 || q.session == 0):
-		return d.age == q.age
+	case d.ownerAge != 0 && q.ownerAge != 0 && (d.session == 0 || q.session == 0):
+		return d.ownerAge == q.ownerAge
 	case d.session != 0 && q.session != 0:
 		return d.session == q.session && d.owner == q.owner
 	case d.session != 0:
@@ -111,9 +111,9 @@ func checkTokensIncrease(e *Engine, l *lock) error {
 	return nil
 }
 
-// checkFloors checks that each grant's floor is below its token, and that no
+// checkTokenFloors checks that each grant's floor is below its token, and that no
 // conflicting grant has a token between the two.
-func checkFloors(_ *Engine, l *lock) error {
+func checkTokenFloors(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
 		if g.floor >= g.token || g.floor < l.baseToken || g.extras().originalToken >= g.token {
 			return violationf("token %d has floor %d, base %d, first token %d", g.token, g.floor, l.baseToken, g.extras().originalToken)
@@ -232,7 +232,7 @@ func (st *state) checkHolder(g *grant) (*session, error) {
 	switch t := g.extras(); {
 	case found != (g.session != 0):
 		return nil, violationf("token %d: session %d", g.token, g.session)
-	case t.expiresAt != 0 && t.expiresAt < g.grantedAt || t.waiterID > st.lastWaiter:
+	case t.expiresAt != 0 && t.expiresAt < g.grantedAt || t.waiterID > st.lastWaiterID:
 		return nil, violationf("token %d: until %d, since %d, waiter %d", g.token, t.expiresAt, g.grantedAt, t.waiterID)
 	case !found || s.lease == nil:
 	case g.owner != leaseOwner || g.holdCount != 1 || g.persistent || (t.expiresAt == 0) != (s.ttl == 0):

@@ -28,10 +28,10 @@ func checkKeyedRecords(e *Engine) error {
 	return nil
 }
 
-func (rs *recordStore) checkStoredRecord(r *keyedRecord) error {
-	_, indexed := cow.Get(&rs.expiryIndex, expiryKey{r.expiresAt, r.key})
+func (rs *keyedRecordStore) checkStoredRecord(r *keyedRecord) error {
+	_, indexed := cow.Get(&rs.expiryIndex, recordExpiryKey{r.expiresAt, r.key})
 	switch {
-	case indexed != (r.expiresAt != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
+	case indexed != (r.expiresAt != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunningJob()):
 		return errors.New("wrong expiry")
 	case r.key.Kind == RecordLimiter &&
 		(!indexed || r.updatedAt > rs.logTime || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
@@ -42,15 +42,15 @@ func (rs *recordStore) checkStoredRecord(r *keyedRecord) error {
 			return errors.New("invalid queue")
 		}
 	}
-	v := r.exportAt(rs.logTime)
-	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkRequiredField("content", v.hasRecord()), v.checkRecord())
+	v := r.toCopiedValue(rs.logTime)
+	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkRequiredField("content", v.hasKeyedRecord()), v.checkKeyedRecord())
 }
 
-// checkRunsHoldLocks checks that each active run has its own exclusive grant, so that a job's runs never overlap.
-func checkRunsHoldLocks(e *Engine) error {
+// checkJobRunsHoldLocks checks that each active run has its own exclusive grant, so that a job's runs never overlap.
+func checkJobRunsHoldLocks(e *Engine) error {
 	running := 0
 	for key, r := range cow.All(&e.keyedRecords) {
-		if !r.isRunning() {
+		if !r.isRunningJob() {
 			continue
 		}
 		running++
@@ -58,12 +58,12 @@ func checkRunsHoldLocks(e *Engine) error {
 		if !found {
 			return violationf("%v is running without a lock", key)
 		}
-		if g, held := l.holders.get(r.run.Token); !held || g.mode != Exclusive || e.recordStore.activeRuns[g.token] != key {
-			return violationf("%v is running without its own exclusive grant, token %d", key, r.run.Token)
+		if g, held := l.holders.get(r.jobRun.Token); !held || g.mode != Exclusive || e.recordStore.activeRunsByToken[g.token] != key {
+			return violationf("%v is running without its own exclusive grant, token %d", key, r.jobRun.Token)
 		}
 	}
-	if running != len(e.recordStore.activeRuns) {
-		return violationf("%d runs are running, %d indexed", running, len(e.recordStore.activeRuns))
+	if running != len(e.recordStore.activeRunsByToken) {
+		return violationf("%d runs are running, %d indexed", running, len(e.recordStore.activeRunsByToken))
 	}
 	return nil
 }
@@ -96,8 +96,8 @@ func checkUsageTotals(e *Engine) error {
 	for _, l := range cow.All(&e.locks) {
 		c.countLock(l)
 	}
-	for _, r := range e.receipts.All() {
-		c.usageOf(r.principal).receiptCount++
+	for _, r := range e.requestReceipts.All() {
+		c.usageOf(r.principal).requestReceiptCount++
 		c.addUsage(c.usageOf(r.principal), 0, r.memoryBytes())
 	}
 	c.countKeyedRecords()
@@ -117,7 +117,7 @@ func checkUsageTotals(e *Engine) error {
 	for principal, u := range e.byPrincipal {
 		recounted := c.usageOf(principal)
 		if u.Usage != recounted.Usage || u.weightedLockCount != recounted.weightedLockCount ||
-			u.receiptCount != recounted.receiptCount || u.unclaimedLeases != recounted.unclaimedLeases ||
+			u.requestReceiptCount != recounted.requestReceiptCount || u.unclaimedLeases != recounted.unclaimedLeases ||
 			u.rateWaiterCount != recounted.rateWaiterCount || u.rateReceiptCount != recounted.rateReceiptCount {
 			return violationf("%q is charged for %+v, share %d; want %+v, share %d",
 				principal, u.Usage, u.weightedLockCount, recounted.Usage, recounted.weightedLockCount)
@@ -174,7 +174,7 @@ func (ur *usageRecount) countSession(s *session) {
 		}
 	}
 	for _, path := range s.grantsFrom(0) {
-		ur.addUsage(u, lockWeight(path), lockEntryBytes)
+		ur.addUsage(u, lockFairShareWeight(path), lockEntryBytes)
 	}
 	u.Grants += s.grantCount
 	u.Waiters += s.waiterCount
@@ -189,7 +189,7 @@ func (ur *usageRecount) countSession(s *session) {
 func (ur *usageRecount) countLock(l *lock) {
 	for g := range l.holders.all() {
 		if g.session == 0 {
-			ur.addUsage(ur.countOrphan(OrphanedResource{l.path, OrphanedGrant, g.token}), lockWeight(l.path), g.memoryBytes())
+			ur.addUsage(ur.countOrphan(OrphanedResource{l.path, OrphanedGrant, g.token}), lockFairShareWeight(l.path), g.memoryBytes())
 		} else if extra := g.memoryBytes() - lockEntryBytes; extra > 0 { // usageRecount.countSession has counted the rest
 			s, _ := cow.Get(&ur.sessions, g.session)
 			ur.addUsage(ur.usageOf(s.client.Principal), 0, extra)
@@ -197,20 +197,20 @@ func (ur *usageRecount) countLock(l *lock) {
 	}
 	if l.queue != nil {
 		for _, d := range cow.All(&l.queue.lockDelays) {
-			ur.addUsage(ur.countOrphan(OrphanedResource{l.path, OrphanedDelay, d.Token}), lockWeight(l.path), lockEntryBytes)
+			ur.addUsage(ur.countOrphan(OrphanedResource{l.path, OrphanedDelay, d.Token}), lockFairShareWeight(l.path), lockEntryBytes)
 		}
 	}
 	if l.value != nil {
 		if u := ur.countOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil {
 			u.ValueBytes += int(l.valueBytes())
-			ur.addUsage(u, lockWeight(l.path), 0)
+			ur.addUsage(u, lockFairShareWeight(l.path), 0)
 		}
 	}
 }
 
 func (ur *usageRecount) countKeyedRecords() {
 	for key, r := range cow.All(&ur.keyedRecords) {
-		*ur.usageOf(r.principal).recordCounter(key.Kind)++
+		*ur.usageOf(r.principal).keyedRecordCounter(key.Kind)++
 		for _, w := range r.waiters {
 			ur.usageOf(w.principal).rateWaiterCount++
 		}

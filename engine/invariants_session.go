@@ -72,8 +72,8 @@ func checkResponsesInWindow(_ *Engine, s *session) error {
 	return nil
 }
 
-// checkOutcomeOrder checks that wait outcomes are sorted by position.
-func checkOutcomeOrder(e *Engine, s *session) error {
+// checkWaitOutcomeOrder checks that wait outcomes are sorted by position.
+func checkWaitOutcomeOrder(e *Engine, s *session) error {
 	before := Position{}
 	for _, o := range s.waitOutcomes {
 		granted := o.Token != 0 && o.Reason == 0
@@ -88,8 +88,8 @@ func checkOutcomeOrder(e *Engine, s *session) error {
 
 // checkSessionWellFormed checks that a session's TTL, grace period, unresponsive time and state are consistent.
 func checkSessionWellFormed(e *Engine, s *session) error {
-	if s.id == 0 || s.id > e.lastSession {
-		return violationf("the last session is %d", e.lastSession)
+	if s.id == 0 || s.id > e.lastSessionID {
+		return violationf("the last session is %d", e.lastSessionID)
 	}
 	if s.lease != nil {
 		return nil
@@ -150,7 +150,7 @@ func checkSessionLimits(e *Engine, s *session) error {
 // checkNoGrantableWaiter checks that no grantable request is left waiting.
 func checkNoGrantableWaiter(e *Engine, w *waiter) error {
 	s, found := cow.Get(&e.sessions, w.session)
-	if found && !w.parkedByDrain && e.isEligible(s, w) && !e.isBlocked(s, w) && cow.Len(&e.readyWaiters) == 0 {
+	if found && !w.parkedByDrain && e.isEligibleForGrant(s, w) && !e.isBlocked(s, w) && cow.Len(&e.grantableWaiters) == 0 {
 		return violationf("grantable request is still waiting")
 	}
 	return nil
@@ -159,7 +159,7 @@ func checkNoGrantableWaiter(e *Engine, w *waiter) error {
 // checkWaiterQueued checks that a waiter is queued on every lock that it needs, and is indexed
 // under one of the locks that block it.
 func checkWaiterQueued(e *Engine, w *waiter) error {
-	if !slices.Equal(w.queueSlots, e.appendSlots(nil, w.requestedLocks)) {
+	if !slices.Equal(w.queueSlots, e.appendQueueSlots(nil, w.requestedLocks)) {
 		return violationf("waiter has wrong places %v", w.queueSlots)
 	}
 	if w.queueKey.IsConversion != (w.convertingToken != 0) || w.queueKey.WaiterID != uint64(w.id) {
@@ -187,18 +187,19 @@ func checkWaiterQueued(e *Engine, w *waiter) error {
 			return violationf("wrong ranks entry at %q: special=%v", p.path, special)
 		}
 	}
-	if !slices.Contains(w.queueSlots, w.blockedSlot) {
-		return violationf("waiter is blocked at unknown place %v", w.blockedSlot)
+	if !slices.Contains(w.queueSlots, w.blockedQueueSlot) {
+		return violationf("waiter is blocked at unknown place %v", w.blockedQueueSlot)
 	}
-	l, _ := cow.Get(&e.locks, w.blockedSlot.path)
-	if w.blockClass != e.blockClassOf(w, l, w.blockedSlot.mode) {
-		return violationf("waiter blocked at %v has wrong class %v", w.blockedSlot, w.blockClass)
+	l, _ := cow.Get(&e.locks, w.blockedQueueSlot.path)
+	if w.blockedClass != e.blockedClassOf(w, l, w.blockedQueueSlot.mode) {
+		return violationf("waiter blocked at %v has wrong class %v", w.blockedQueueSlot, w.blockedClass)
 	}
-	if at, found := cow.Get(&l.queue.blockedIndex.groupFor(w.blockClass).waiters, w.queueKey); !found || at != w {
-		return violationf("waiter is missing from the stuck index at %v", w.blockedSlot)
+	if at, found := cow.Get(&l.queue.blockedIndex.groupFor(w.blockedClass).waiters, w.queueKey); !found || at != w {
+		return violationf("waiter is missing from the stuck index at %v", w.blockedQueueSlot)
 	}
-	if !w.parkedByDrain && e.isEligible(s, w) && e.canGrantSlot(l, s, w, w.blockedSlot.mode) && cow.Len(&e.readyWaiters) == 0 {
-		return violationf("waiter is no longer blocked at %v", w.blockedSlot)
+	if !w.parkedByDrain && e.isEligibleForGrant(s, w) && e.canGrantQueueSlot(l, s, w, w.blockedQueueSlot.mode) &&
+		cow.Len(&e.grantableWaiters) == 0 {
+		return violationf("waiter is no longer blocked at %v", w.blockedQueueSlot)
 	}
 	return nil
 }
@@ -208,8 +209,8 @@ func checkWaiterSession(e *Engine, w *waiter) error {
 	if _, found := cow.Get(&e.sessions, w.session); !found || w.owner == 0 {
 		return violationf("session %d, owner %d", w.session, w.owner)
 	}
-	if w.id == 0 || w.id > e.lastWaiter || w.deadline != 0 && w.deadline < w.queuedAt {
-		return violationf("the last waiter is %d; deadline %d, since %d", e.lastWaiter, w.deadline, w.queuedAt)
+	if w.id == 0 || w.id > e.lastWaiterID || w.deadline != 0 && w.deadline < w.queuedAt {
+		return violationf("the last waiter is %d; deadline %d, since %d", e.lastWaiterID, w.deadline, w.queuedAt)
 	}
 	return nil
 }
@@ -274,7 +275,7 @@ func checkLeaseWellFormed(e *Engine, s *session) error {
 		return violationf("intact lease does not hold %q", s.lease.path)
 	}
 	for _, w := range cow.All(&s.index.waitersByID) {
-		if w.owner != leaseOwner || w.persistent || w.holdLimit != s.ttl || w.requestFor(s.lease.path) == nil {
+		if w.owner != leaseOwner || w.persistent || w.holdLimit != s.ttl || w.lockRequestFor(s.lease.path) == nil {
 			return violationf("owner %d is waiting to hold %q for %v; the lease is for %q and %v",
 				w.owner, w.firstPath(), w.holdLimit, s.lease.path, s.ttl)
 		}
@@ -296,19 +297,19 @@ func checkLeaseWellFormed(e *Engine, s *session) error {
 	return nil
 }
 
-// checkReceipts checks that receipts have a reason, are in time order, and are indexed by hash.
-func checkReceipts(e *Engine) error {
+// checkRequestReceipts checks that receipts have a reason, are in time order, and are indexed by hash.
+func checkRequestReceipts(e *Engine) error {
 	before := LogTime(0)
-	for number, r := range e.receipts.All() {
+	for number, r := range e.requestReceipts.All() {
 		indexed, found := e.receiptStore.sequenceByHash[r.secretHash]
-		if !found || indexed != number || r.createdAt < before || r.createdAt > e.logTime || r.reason == 0 {
+		if !found || indexed != number || r.createdAt < before || r.createdAt > e.logTime || r.rejectReason == 0 {
 			return violationf("receipt %d, indexed as %d, reason %d, time %d after %d, now %d",
-				number, indexed, r.reason, r.createdAt, before, e.logTime)
+				number, indexed, r.rejectReason, r.createdAt, before, e.logTime)
 		}
 		before = r.createdAt
 	}
-	if len(e.receiptStore.sequenceByHash) != e.receipts.Len() {
-		return violationf("%d receipts, indexed %d", e.receipts.Len(), len(e.receiptStore.sequenceByHash))
+	if len(e.receiptStore.sequenceByHash) != e.requestReceipts.Len() {
+		return violationf("%d receipts, indexed %d", e.requestReceipts.Len(), len(e.receiptStore.sequenceByHash))
 	}
 	return nil
 }

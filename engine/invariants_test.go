@@ -34,13 +34,13 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	add := func(e *Engine, path string, id SessionID, m Mode) {
 		requested := []LockRequest{{Path: path, Mode: m}}
 		e.issueGrants(mutableSession(e, id),
-			&waiter{session: id, owner: 77, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendSlots(nil, requested)})
+			&waiter{session: id, owner: 77, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendQueueSlots(nil, requested)})
 	}
 	// queueUp queues a request even if nothing blocks it.
 	queueUp := func(e *Engine, w waiter) *waiter {
-		w.ownerAge, w.queueSlots = 1, e.appendSlots(nil, w.requestedLocks)
+		w.ownerAge, w.queueSlots = 1, e.appendQueueSlots(nil, w.requestedLocks)
 		if w.queueKey.WaiterID == 0 {
-			w.queueKey = queue.FIFO.Key(queue.RequestAttributes{LogIndex: e.appliedIndex, WaiterID: uint64(e.lastWaiter) + 1}, 0, 0)
+			w.queueKey = queue.FIFO.Key(queue.RequestAttributes{LogIndex: e.appliedIndex, WaiterID: uint64(e.lastWaiterID) + 1}, 0, 0)
 		}
 		e.enqueueWaiter(mutableSession(e, w.session), &w, 0, WaitForever)
 		return &w
@@ -53,9 +53,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	}
 	addConversion := func(e *Engine, g *grant, to Mode) *waiter {
 		return queueUp(e, waiter{
-			session: g.session, owner: g.owner, sequence: 60 + uint64(e.lastWaiter), convertingToken: g.token,
+			session: g.session, owner: g.owner, sequence: 60 + uint64(e.lastWaiterID), convertingToken: g.token,
 			convertingFromMode: g.mode, overlappingOwnGrants: 1, requestedLocks: []LockRequest{{Path: "/b", Mode: to}},
-			queueKey: queue.ConversionKey(queue.RequestAttributes{LogIndex: e.appliedIndex, WaiterID: uint64(e.lastWaiter) + 1}),
+			queueKey: queue.ConversionKey(queue.RequestAttributes{LogIndex: e.appliedIndex, WaiterID: uint64(e.lastWaiterID) + 1}),
 		})
 	}
 	reopenAll := func(e *Engine, path string) {
@@ -124,10 +124,11 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		}},
 		{"NoOvertaking", "a later waiter was granted first", func(e *Engine) {
 			reopenAll(e, "/c")
-			e.lastWaiter++
+			e.lastWaiterID++
 			requested := []LockRequest{{Path: "/c", Mode: Shared}}
 			e.issueGrants(mutableSession(e, 3),
-				&waiter{id: e.lastWaiter, session: 3, owner: 5, ownerAge: 1, requestedLocks: requested, queueSlots: e.appendSlots(nil, requested)})
+				&waiter{id: e.lastWaiterID, session: 3, owner: 5, ownerAge: 1, requestedLocks: requested,
+					queueSlots: e.appendQueueSlots(nil, requested)})
 			mutableSession(e, 3).waitOutcomes = nil
 		}},
 		{"NoGrantableWaiter", "waiter not woken", func(e *Engine) {
@@ -145,8 +146,8 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			queue.Remove(&l.queue.waiters, e.viewGeneration, firstWaiter(l).queueKey)
 		}},
 		{"WaitersInTheirQueues", "missing queue", func(e *Engine) { get(e, "/c").queue = nil }},
-		{"WaitersInTheirQueues", "stuck nowhere", func(e *Engine) { firstWaiter(get(e, "/c")).blockedSlot = queueSlot{} }},
-		{"WaitersInTheirQueues", "not found where it is stuck", func(e *Engine) { firstWaiter(get(e, "/c")).blockClass.mode = 0 }},
+		{"WaitersInTheirQueues", "stuck nowhere", func(e *Engine) { firstWaiter(get(e, "/c")).blockedQueueSlot = queueSlot{} }},
+		{"WaitersInTheirQueues", "not found where it is stuck", func(e *Engine) { firstWaiter(get(e, "/c")).blockedClass.mode = 0 }},
 		{"WaitersInTheirQueues", "stuck where nothing is", func(e *Engine) { reopenAll(e, "/c") }},
 		{"ConversionsHaveGrants", "unknown grant", func(e *Engine) { addConversion(e, held(e, "/b"), Exclusive).convertingToken = 1 }},
 		{"ConversionsHaveGrants", "to what is held", func(e *Engine) { addConversion(e, held(e, "/b"), IntentShared) }},
@@ -187,7 +188,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LeasesWellFormed", "a claim without deadline", func(e *Engine) { leased(e, 3).lease.claimDeadline++ }},
 		{"LeasesWellFormed", "a wait for another lock", func(e *Engine) { leased(e, 1).lease.path = "/x" }},
 		{"LeasesWellFormed", "a loss that was not noted", func(e *Engine) { leased(e, 0).lease.path = "/x" }},
-		{"LeasesWellFormed", "two ends", func(e *Engine) { e.extendExpiry(leased(e, 0), get(e, "/l"), held(e, "/l"), time.Hour) }},
+		{"LeasesWellFormed", "two ends", func(e *Engine) { e.extendGrantExpiry(leased(e, 0), get(e, "/l"), held(e, "/l"), time.Hour) }},
 		{"LeasesWellFormed", "the hold of a key", func(e *Engine) { leased(e, 0).ttl = MaxKeyTTL }},
 		{"LeasesWellFormed", "a key that waits", func(e *Engine) { leased(e, 1).secretHash = [32]byte{} }},
 		{"LeasesWellFormed", "a key of two locks", func(e *Engine) { leased(e, 0).secretHash = [32]byte{} }},
@@ -197,7 +198,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"ReceiptsWellFormed", "one that is only indexed", func(e *Engine) { e.receiptStore.sequenceByHash[testHash(9)] = 1 }},
 		{"IndexesMatchTheState", "the secret of a lease", func(e *Engine) { leased(e, 0).secretHash[9]++ }},
 		{"UsageMatchesState", "a waiting lease too many", func(e *Engine) { leased(e, 1).usage.unclaimedLeases++ }},
-		{"UsageMatchesState", "a receipt too many", func(e *Engine) { leased(e, 1).usage.receiptCount++ }},
+		{"UsageMatchesState", "a receipt too many", func(e *Engine) { leased(e, 1).usage.requestReceiptCount++ }},
 		{"NoIdleRecords", "a record of nothing", func(e *Engine) { e.createLock("/idle") }},
 		{"ValuesWellFormed", "an empty value", func(e *Engine) { get(e, "/v").value = &Value{Version: 1} }},
 		{"ValuesWellFormed", "a version to come", func(e *Engine) {
@@ -215,7 +216,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			g.optionalExtras, g.grantedAt = &grantExtras{expiresAt: 1}, 2
 		}},
 		{"RequestsHaveLiveSessions", "a waiter without an owner", func(e *Engine) { firstWaiter(get(e, "/c")).owner = 0 }},
-		{"RequestsHaveLiveSessions", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
+		{"RequestsHaveLiveSessions", "a waiter to come", func(e *Engine) { e.lastWaiterID = 0 }},
 		{"SessionIndexMatchesLocks", "a grant that the session does not know", func(e *Engine) { mutableSession(e, 3).grantCount++ }},
 		{"SessionIndexMatchesLocks", "a grant on a free lock", func(e *Engine) {
 			cow.Insert(&mutableSession(e, 3).index.pathsByToken, e.viewGeneration, 99, "/nowhere")
@@ -252,7 +253,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			waits := mutableSession(e, 2).waitOutcomes
 			waits[len(waits)-1].Position.Index = e.appliedIndex + 1
 		}},
-		{"SessionsWellFormed", "a session to come", func(e *Engine) { e.lastSession = 1 }},
+		{"SessionsWellFormed", "a session to come", func(e *Engine) { e.lastSessionID = 1 }},
 		{"SessionsWellFormed", "more silence than TTL", func(e *Engine) { mutableSession(e, 2).unresponsiveFor = MaxTTL }},
 		{"SessionsWellFormed", "silence without jeopardy", func(e *Engine) { mutableSession(e, 3).unresponsiveFor = 1 }},
 		{"SessionsWellFormed", "no state", func(e *Engine) { mutableSession(e, 3).state = 9 }},
@@ -294,9 +295,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"UsageMatchesState", "a principal without anything", func(e *Engine) { e.ensureUsage("idle") }},
 		{"RecordsWellFormed", "a limiter that never expires", func(e *Engine) { e.recordStore.setExpiry(keyed(e, limiterKey), 0) }},
 		{"RecordsWellFormed", "a rate of zero", func(e *Engine) { keyed(e, limiterKey).bucket.Rate = 0 }},
-		{"RecordsWellFormed", "a floor that is no time", func(e *Engine) { keyed(e, RecordKey{Kind: RecordFloor, Path: "/b"}).runFloor = "x" }},
-		{"RecordsWellFormed", "a floor in a named run", func(e *Engine) { keyed(e, runKey("/a", "name")).runFloor = runIDAtMinute(1) }},
-		{"RunsHoldTheirLock", "two runs at once", func(e *Engine) { keyed(e, runKey("/a", runIDAtMinute(3))).run.State = RunRunning }},
+		{"RecordsWellFormed", "a floor that is no time", func(e *Engine) { keyed(e, RecordKey{Kind: RecordFloor, Path: "/b"}).runCutoff = "x" }},
+		{"RecordsWellFormed", "a floor in a named run", func(e *Engine) { keyed(e, jobRunKey("/a", "name")).runCutoff = runIDAtMinute(1) }},
+		{"RunsHoldTheirLock", "two runs at once", func(e *Engine) { keyed(e, jobRunKey("/a", runIDAtMinute(3))).jobRun.State = RunRunning }},
 		{"ReceiptsWellFormed", "a future rate limit receipt", func(e *Engine) {
 			e.rateLimiter.storeRateReceipt(rateReceipt{createdAt: MaxLogTime})
 		}},

@@ -133,8 +133,8 @@ func (c *ChangeKeys) validate() error {
 
 func (k *KeyChange) validate() error {
 	switch {
-	case lockpath.Depth(k.Path) > baseSlotCount:
-		return fmt.Errorf("key path is too deep: %d segments (maximum %d)", lockpath.Depth(k.Path), baseSlotCount)
+	case lockpath.Depth(k.Path) > baseQueueSlotCount:
+		return fmt.Errorf("key path is too deep: %d segments (maximum %d)", lockpath.Depth(k.Path), baseQueueSlotCount)
 	case k.Action > KeyDelete:
 		return errors.New("unknown key action")
 	case k.Action != 0 && k.ExpectedBlocked, k.Action > KeyPut && k.ExpectedToken == 0:
@@ -150,7 +150,7 @@ func (k *KeyChange) validate() error {
 const minKeyChangeBytes = 8
 
 func (x codec) keyChanges(keys *[]KeyChange) codec {
-	x = codeListLength(x, keys, minKeyChangeBytes)
+	x = encodeOrDecodeLength(x, keys, minKeyChangeBytes)
 	for i := range *keys {
 		k := &(*keys)[i]
 		x = x.string(&k.Path).token(&k.ExpectedToken).int((*int64)(&k.ExpectedExpiry)).bool(&k.ExpectedBlocked)
@@ -168,7 +168,7 @@ func (e *Engine) DryRunKeys(c *ChangeKeys) (response Result, needsLog bool) {
 	}
 	u := e.ensureUsage(c.Principal)
 	defer e.dropUsageIfEmpty(u)
-	response = e.validateKeys(u, c)
+	response = e.validateKeyChanges(u, c)
 	return response, response == nil
 }
 
@@ -181,9 +181,9 @@ func (e *Engine) IsAllowedKeyCreation(c *ChangeKeys) bool {
 		e.checkKeysReadable(u, c) == nil && e.checkKeyAction(u, nil, k) == nil && e.checkKeyCapacity(u, c) == nil
 }
 
-// validateKeys returns nil if all changes can be applied. Otherwise, it returns a rejection or the
+// validateKeyChanges returns nil if all changes can be applied. Otherwise, it returns a rejection or the
 // current key states.
-func (e *Engine) validateKeys(u *principalUsage, c *ChangeKeys) Result {
+func (e *Engine) validateKeyChanges(u *principalUsage, c *ChangeKeys) Result {
 	if rejection := e.checkKeysReadable(u, c); rejection != nil {
 		return rejection
 	}
@@ -247,12 +247,12 @@ func (e *Engine) checkKeyAction(u *principalUsage, s *session, k *KeyChange) Res
 
 // checkKeyCapacity checks new keys against limits and quotas, treating them as one multi-lock request.
 func (e *Engine) checkKeyCapacity(u *principalUsage, c *ChangeKeys) Result {
-	w, memory := &e.buffers.newRequest, receiptBytes
+	w, memory := &e.buffers.candidateWaiter, requestReceiptBytes
 	*w = waiter{requestedLocks: w.requestedLocks[:0], queueSlots: w.queueSlots}
 	for i := range c.Keys {
 		if k := &c.Keys[i]; k.Action == KeyPut {
 			memory += leaseBytes + lockEntryBytes + len(k.Data)
-			if k.ExpectedToken == 0 || e.keySession(k.Path).usage != u {
+			if k.ExpectedToken == 0 || e.findKeyLease(k.Path).usage != u {
 				w.requestedLocks = append(w.requestedLocks, LockRequest{Path: k.Path, Mode: Exclusive})
 			}
 		}
@@ -264,8 +264,8 @@ func (e *Engine) checkKeyCapacity(u *principalUsage, c *ChangeKeys) Result {
 	if len(w.requestedLocks) == 0 {
 		return nil
 	}
-	w.queueSlots = e.appendSlots(w.queueSlots[:0], w.requestedLocks)
-	return e.checkCapacity(&session{clientState: &emptyClientState, usage: u}, w, false /* waits */)
+	w.queueSlots = e.appendQueueSlots(w.queueSlots[:0], w.requestedLocks)
+	return e.checkCapacity(&session{sessionProtocolState: &emptySessionProtocolState, usage: u}, w, false /* waits */)
 }
 
 // keysResponse returns the current states of a command's keys.
@@ -291,7 +291,7 @@ func (lr *lockReader) findKey(path string) (KeyState, *session) {
 	return KeyState{Blocked: lr.isKeyBlocked(path, true /* grants */)}, nil
 }
 
-func (lr *lockReader) keySession(path string) *session {
+func (lr *lockReader) findKeyLease(path string) *session {
 	_, s := lr.findKey(path)
 	return s
 }
@@ -300,8 +300,8 @@ func (lr *lockReader) keySession(path string) *session {
 // that one change in a command cannot wake a waiter that takes a lock needed by a later change. If
 // grants is true, grants and lock delays are checked as well.
 func (lr *lockReader) isKeyBlocked(path string, grants bool) bool {
-	var buf [baseSlotCount]queueSlot
-	for _, p := range lr.appendSlots(buf[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
+	var buf [baseQueueSlotCount]queueSlot
+	for _, p := range lr.appendQueueSlots(buf[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
 		l, found := lr.findLock(p.path)
 		if found && (grants && !mode.CompatibleWithAll(p.mode, l.heldModes.Modes()) ||
 			l.queue != nil && !mode.CompatibleWithAll(p.mode, queue.Modes(&l.queue.waiters))) {
@@ -312,20 +312,20 @@ func (lr *lockReader) isKeyBlocked(path string, grants bool) bool {
 }
 
 // A ChangeKeys receipt records whether the changes were applied.
-var appliedChangeKeysReceipt, unappliedChangeKeysReceipt = requestReceipt{reason: ReasonSecretReused},
-	requestReceipt{reason: ReasonCancelled}
+var appliedChangeKeysReceipt, unappliedChangeKeysReceipt = requestReceipt{rejectReason: ReasonSecretReused},
+	requestReceipt{rejectReason: ReasonCancelled}
 
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	u := e.ensureUsage(c.Principal)
 	if r, repeated := e.receiptStore.findReceipt(c.SecretHash); repeated {
 		testprobe.Reached(testprobe.EngineKeyChangeRetried)
 		defer e.dropUsageIfEmpty(u)
-		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != appliedChangeKeysReceipt.reason {
+		if rejection := e.checkRoutes(nil, c); rejection != nil && r.rejectReason != appliedChangeKeysReceipt.rejectReason {
 			return cmp.Or(e.checkKeysReadable(u, c), rejection) // do not report the state of keys owned by another cluster
 		}
-		return cmp.Or(e.checkKeysReadable(u, c), e.keysResponse(c, r.reason == appliedChangeKeysReceipt.reason))
+		return cmp.Or(e.checkKeysReadable(u, c), e.keysResponse(c, r.rejectReason == appliedChangeKeysReceipt.rejectReason))
 	}
-	if response := e.validateKeys(u, c); response != nil {
+	if response := e.validateKeyChanges(u, c); response != nil {
 		testprobe.Reached(testprobe.EngineKeyChangeFailedValidation)
 		// Record a receipt so that a delayed duplicate cannot create an orphaned key.
 		return cmp.Or(e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, unappliedChangeKeysReceipt), response)
@@ -357,7 +357,7 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 	if k.ExpectedToken == 0 {
 		return
 	}
-	if !k.Forced && e.keySession(k.Path).client.Principal == c.Principal {
+	if !k.Forced && e.findKeyLease(k.Path).client.Principal == c.Principal {
 		e.endGrant(k.Path, k.ExpectedToken, EndReleased)
 		return
 	}
@@ -370,17 +370,17 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 
 func (e *Engine) putKey(u *principalUsage, c *ChangeKeys, k *KeyChange) {
 	s := e.createLease(u, c.client(), [32]byte{}, k.Hold, leaseState{requestFingerprint: c.fingerprint(), path: k.Path, keyValue: k.Data})
-	w := &e.buffers.newRequest
+	w := &e.buffers.candidateWaiter
 	*w = waiter{
 		session: s.id, owner: leaseOwner, holdLimit: k.Hold, ownerAge: e.assignOwnerAge(s, leaseOwner),
 		requestedLocks: append(w.requestedLocks[:0], LockRequest{Path: k.Path, Mode: Exclusive}), queueSlots: w.queueSlots,
 	}
-	w.queueSlots = e.appendSlots(w.queueSlots[:0], w.requestedLocks)
+	w.queueSlots = e.appendQueueSlots(w.queueSlots[:0], w.requestedLocks)
 	e.issueGrants(s, w)
 }
 
 func (e *Engine) setKeyExpiry(k *KeyChange) {
-	s, until := e.mutableSession(e.keySession(k.Path)), LogTime(0)
+	s, until := e.mutableSession(e.findKeyLease(k.Path)), LogTime(0)
 	s.longestLeaseTTL = max(s.longestLeaseTTL, s.ttl)
 	s.ttl = k.Hold
 	if k.Hold != 0 {

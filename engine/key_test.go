@@ -142,7 +142,7 @@ func TestChangeKeysOverLimitIsAtomic(t *testing.T) {
 func TestFullMemoryRejectsOnlyNewKeys(t *testing.T) {
 	tr := newEngineFixture(t, func(l *Limits) { l.Locks = 4 })
 	tr.requireKeysChanged(tr.apply(newKeysCommand(0, newKeyPuts("/k", 1)...)))
-	for n := range int(tr.limits.MemoryBytes() / receiptBytes) {
+	for n := range int(tr.limits.MemoryBytes() / requestReceiptBytes) {
 		tr.apply(newKeysCommand(100+n, KeyChange{Path: "/k/00"}))
 	}
 	tr.requireLimitRejection(limitMemory, tr.apply(newKeysCommand(1, newKeyPuts("/l", 1)...)))

@@ -187,7 +187,7 @@ func (e *Engine) endUnclaimedLease(id SessionID) {
 	s = e.mutableSession(s)
 	e.setClaimDeadline(s, 0)
 	for _, w := range cow.All(&s.index.waitersByID) {
-		e.chargeWork(workPerRemoval * workCost(w))
+		e.chargeWork(workPerWaiterRemoval * requestWorkUnits(w))
 	}
 	for _, path := range s.grantsFrom(0) {
 		e.chargeWork(lockpath.Depth(path))
@@ -212,18 +212,18 @@ func (e *Engine) clearLease(s *session, waitReason, grantReason EndReason) {
 func (e *Engine) recordLeaseLoss(s *session, reason EndReason) {
 	if s.lease != nil {
 		s.leaseLossReason = cmp.Or(s.leaseLossReason, reason)
-		e.leasesWithLosses = append(e.leasesWithLosses, s.id)
+		e.possiblyEmptyLeases = append(e.possiblyEmptyLeases, s.id)
 	}
 }
 
 // endEmptyLeases deletes leases that have no grants or waiters, so that commands never observe an empty lease.
 func (e *Engine) endEmptyLeases() {
-	for _, id := range e.leasesWithLosses {
+	for _, id := range e.possiblyEmptyLeases {
 		if s, found := cow.Get(&e.sessions, id); found && s.grantCount+s.waiterCount == 0 {
 			e.endLease(s, endedLeaseReceipt(s.leaseLossReason))
 		}
 	}
-	e.leasesWithLosses = e.leasesWithLosses[:0]
+	e.possiblyEmptyLeases = e.possiblyEmptyLeases[:0]
 }
 
 // endLease deletes a lease that has no grants or waiters, and stores a receipt for use by retries. s must be
@@ -234,7 +234,7 @@ func (e *Engine) endLease(s *session, r requestReceipt) {
 	e.digest.dropSession(s)
 	e.leaseCount--
 	s.usage.Leases--
-	e.chargeUsage(s.usage, 0, -leaseBytes-len(s.lease.keyValue)-int(s.cachedBytes))
+	e.chargeUsage(s.usage, 0, -leaseBytes-len(s.lease.keyValue)-int(s.cachedResponseBytes))
 	delete(e.leasesBySecret, s.secretHash)
 	if s.isKey() || s.leaseLossReason == EndMoved {
 		e.dropUsageIfEmpty(s.usage)
@@ -254,18 +254,18 @@ func (e *Engine) chargeLeaseWork(principal string, s *session) Result {
 	if s.grantCount+s.requestedLockCount == 1 {
 		return nil
 	}
-	if e.searchStepsByPrincipal[principal] >= e.entryBudgets.searchSteps {
+	if e.searchStepsByPrincipal[principal] >= e.workLimits.searchSteps {
 		return e.rejectExhausted(limitLeaseWork)
 	}
 	weight := 0
 	for _, path := range s.grantsFrom(0) {
-		weight += slotWeight(lockpath.Depth(path))
+		weight += weightOfQueueSlots(lockpath.Depth(path))
 	}
 	for _, w := range cow.All(&s.index.waitersByID) {
-		weight += max(len(w.requestedLocks), slotWeight(len(w.queueSlots)))
+		weight += max(len(w.requestedLocks), weightOfQueueSlots(len(w.queueSlots)))
 	}
 	e.searchStepsByPrincipal[principal] = min(e.searchStepsByPrincipal[principal]+(weight-1)*searchStepsPerLeaseLock,
-		e.entryBudgets.searchSteps)
+		e.workLimits.searchSteps)
 	return nil
 }
 
@@ -275,12 +275,12 @@ type requestReceipt struct {
 	// principal is charged for the receipt's memory.
 	principal string
 	// These fields store the rejection's Reason and a subset of its Cause. Storing the full Cause would
-	// exceed receiptBytes.
-	reason          Reason
-	endReason       EndReason
-	permission      authz.Permissions
-	quota           uint32
-	limitName, path string
+	// exceed requestReceiptBytes.
+	rejectReason      Reason
+	endReason         EndReason
+	missingPermission authz.Permissions
+	exceededQuota     uint32
+	limitName, path   string
 	// createdAt is the log time at which the request was rejected or the lease ended.
 	createdAt  LogTime
 	secretHash [32]byte
@@ -289,51 +289,52 @@ type requestReceipt struct {
 // endedLeaseReceipt returns the receipt for a lease that ended for the given reason.
 func endedLeaseReceipt(reason EndReason) requestReceipt {
 	if reason == EndWaitTimedOut {
-		return requestReceipt{reason: ReasonTimedOut}
+		return requestReceipt{rejectReason: ReasonTimedOut}
 	}
-	return requestReceipt{reason: ReasonLeaseEnded, endReason: reason}
+	return requestReceipt{rejectReason: ReasonLeaseEnded, endReason: reason}
 }
 
 func rejectionReceipt(r *Rejected) requestReceipt {
-	return requestReceipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limitName: r.Limit, path: r.Path}
+	return requestReceipt{rejectReason: r.Reason, endReason: r.EndReason, missingPermission: r.Permission,
+		exceededQuota: r.Quota, limitName: r.Limit, path: r.Path}
 }
 
-func (es *entryState) rejectFromReceipt(r requestReceipt) Result {
-	cause := Cause{EndReason: r.endReason, Permission: r.permission, Quota: r.quota, Limit: r.limitName, Path: r.path}
-	return &Rejected{Reason: r.reason, Detail: leaseRejectionDetail(r.reason, cause), Cause: cause, Position: es.position()}
+func (es *applyContext) rejectFromReceipt(r requestReceipt) Result {
+	cause := Cause{EndReason: r.endReason, Permission: r.missingPermission, Quota: r.exceededQuota, Limit: r.limitName, Path: r.path}
+	return &Rejected{Reason: r.rejectReason, Detail: leaseRejectionDetail(r.rejectReason, cause), Cause: cause, Position: es.position()}
 }
 
 // replayRejection replays a cached rejection. The original cause may no longer apply, so the message
 // explains that the response is cached.
-func (es *entryState) replayRejection(r requestReceipt) Result {
+func (es *applyContext) replayRejection(r requestReceipt) Result {
 	rejection := es.rejectFromReceipt(r).(*Rejected)
-	if r.reason != ReasonLeaseEnded && r.reason != ReasonTimedOut {
+	if r.rejectReason != ReasonLeaseEnded && r.rejectReason != ReasonTimedOut {
 		rejection.Detail += " (this is the cached response for this secret; use a new secret to try again)"
 	}
 	return rejection
 }
 
-// receiptStore keeps the receipts of lease and key requests for ReceiptRetention.
-type receiptStore struct {
+// requestReceiptStore keeps the receipts of lease and key requests for ReceiptRetention.
+type requestReceiptStore struct {
 	storeDeps
 	// sequenceByHash maps a secret hash to the sequence number of its entry in the receipts queue.
 	sequenceByHash map[[32]byte]uint64
 }
 
-func (rs *receiptStore) findReceipt(hash [32]byte) (requestReceipt, bool) {
+func (rs *requestReceiptStore) findReceipt(hash [32]byte) (requestReceipt, bool) {
 	number, found := rs.sequenceByHash[hash]
 	if !found {
 		return requestReceipt{}, false
 	}
-	return *rs.receipts.At(number), true
+	return *rs.requestReceipts.At(number), true
 }
 
 // usageIfMemoryAllows returns the usage for principal, or a rejection if the additional bytes would exceed
 // its memory limit. On success, the caller must charge the memory to the usage.
-func (rs *receiptStore) usageIfMemoryAllows(principal string, more int) (*principalUsage, Result) {
+func (rs *requestReceiptStore) usageIfMemoryAllows(principal string, more int) (*principalUsage, Result) {
 	u := rs.usage.ensureUsage(principal)
 	rs.refreshPermissions(u)
-	rejection := rs.entry.checkLimit(u.permissions, limitMemory, rs.limits.MemoryBytes(), rs.usage.memoryBytes+more, u.MemoryBytes+more)
+	rejection := rs.applyCtx.checkLimit(u.permissions, limitMemory, rs.limits.MemoryBytes(), rs.usage.memoryBytes+more, u.MemoryBytes+more)
 	if rejection != nil {
 		rs.usage.dropUsageIfEmpty(u)
 	}
@@ -342,7 +343,7 @@ func (rs *receiptStore) usageIfMemoryAllows(principal string, more int) (*princi
 
 // tryAddReceipt stores a receipt for which no memory has been reserved. It returns a rejection if the
 // memory limit has been reached.
-func (rs *receiptStore) tryAddReceipt(hash [32]byte, principal string, r requestReceipt) Result {
+func (rs *requestReceiptStore) tryAddReceipt(hash [32]byte, principal string, r requestReceipt) Result {
 	u, rejection := rs.usageIfMemoryAllows(principal, r.memoryBytes())
 	if rejection == nil {
 		rs.storeReceipt(rs.logTime, hash, u, r)
@@ -353,10 +354,10 @@ func (rs *receiptStore) tryAddReceipt(hash [32]byte, principal string, r request
 // memoryBytes returns the number of bytes charged for the receipt. The size varies because the path and
 // limit fields may be long.
 func (r requestReceipt) memoryBytes() int {
-	return receiptBytes * (1 + (len(r.limitName)+len(r.path))/(receiptBytes/2))
+	return requestReceiptBytes * (1 + (len(r.limitName)+len(r.path))/(requestReceiptBytes/2))
 }
 
-func (rs *receiptStore) storeReceipt(at LogTime, hash [32]byte, u *principalUsage, r requestReceipt) {
+func (rs *requestReceiptStore) storeReceipt(at LogTime, hash [32]byte, u *principalUsage, r requestReceipt) {
 	if _, used := rs.sequenceByHash[hash]; used {
 		rs.usage.dropUsageIfEmpty(u)
 		return // duplicate hashes can occur only in a hand-crafted log
@@ -364,51 +365,53 @@ func (rs *receiptStore) storeReceipt(at LogTime, hash [32]byte, u *principalUsag
 	r.createdAt = at
 	r.secretHash = hash
 	r.principal = u.Principal
-	rs.sequenceByHash[hash] = rs.receipts.Push(r)
+	rs.sequenceByHash[hash] = rs.requestReceipts.Push(r)
 	rs.digest.fingerprintSum += rs.receiptFingerprint(&r)
-	u.receiptCount++
+	u.requestReceiptCount++
 	rs.usage.chargeUsage(u, 0, r.memoryBytes())
 }
 
 // HasExpiredReceipts reports whether applying an entry at time now would free expired receipts.
 func (e *Engine) HasExpiredReceipts(now LogTime) bool {
-	return e.receipts.Len() > 0 && now.Sub(e.receipts.Oldest().createdAt) >= ReceiptRetention
+	return e.requestReceipts.Len() > 0 && now.Sub(e.requestReceipts.Oldest().createdAt) >= ReceiptRetention
 }
 
 // expireReceipts deletes expired receipts, at most MaxBatchCommands per log entry. Receipt expiry does
 // not trigger a Tick, so an idle cluster retains them.
-func (rs *receiptStore) expireReceipts() {
-	for range min(rs.receipts.Len(), MaxBatchCommands) {
-		r := rs.receipts.Oldest()
+func (rs *requestReceiptStore) expireReceipts() {
+	for range min(rs.requestReceipts.Len(), MaxBatchCommands) {
+		r := rs.requestReceipts.Oldest()
 		if rs.logTime.Sub(r.createdAt) < ReceiptRetention {
 			return
 		}
-		rs.receipts.Pop()
+		rs.requestReceipts.Pop()
 		delete(rs.sequenceByHash, r.secretHash)
 		rs.digest.fingerprintSum -= rs.receiptFingerprint(r)
 		u := rs.usage.byPrincipal[r.principal]
-		u.receiptCount--
+		u.requestReceiptCount--
 		rs.usage.chargeUsage(u, 0, -r.memoryBytes())
 		rs.usage.dropUsageIfEmpty(u)
 	}
 }
 
-func (rs *receiptStore) receiptFingerprint(r *requestReceipt) uint64 {
-	rs.digest.scratch = appendReceipt(rs.digest.scratch[:0], r)
-	return fingerprint.Of(seedReceipt, rs.digest.scratch)
+func (rs *requestReceiptStore) receiptFingerprint(r *requestReceipt) uint64 {
+	rs.digest.scratch = appendRequestReceipt(rs.digest.scratch[:0], r)
+	return fingerprint.Of(hashSeedRequestReceipt, rs.digest.scratch)
 }
 
-func (x codec) receipt(r *requestReceipt) codec {
-	x = x.logTime(&r.createdAt).hash(&r.secretHash).string(&r.principal).byte((*byte)(&r.reason))
-	return x.byte((*byte)(&r.endReason)).byte((*byte)(&r.permission)).uint32(&r.quota).string(&r.limitName).string(&r.path)
+func (x codec) requestReceipt(r *requestReceipt) codec {
+	x = x.logTime(&r.createdAt).hash(&r.secretHash).string(&r.principal).byte((*byte)(&r.rejectReason))
+	return x.byte((*byte)(&r.endReason)).byte((*byte)(&r.missingPermission)).uint32(&r.exceededQuota).string(&r.limitName).string(&r.path)
 }
 
-func appendReceipt(dst []byte, r *requestReceipt) []byte { return newEncoder(dst).receipt(r).data }
+func appendRequestReceipt(dst []byte, r *requestReceipt) []byte {
+	return newEncoder(dst).requestReceipt(r).data
+}
 
-func (rs snapshotRestorer) restoreReceipts(s *snapshotReader, count uint64) (valid bool) {
+func (rs snapshotRestorer) restoreRequestReceipts(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var r requestReceipt
-		if !newDecoder(s.readRecord(seedReceipt)).receipt(&r).isFullyDecoded() {
+		if !newDecoder(s.readRecord(hashSeedRequestReceipt)).requestReceipt(&r).isFullyDecoded() {
 			return false
 		}
 		if _, twice := rs.receiptStore.sequenceByHash[r.secretHash]; twice {

@@ -141,7 +141,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 }
 
 func (e *Engine) createLease(u *principalUsage, client Client, secretHash [32]byte, hold time.Duration, rest leaseState) *session {
-	e.lastSession++
+	e.lastSessionID++
 	client.Principal = u.Principal // the principal's leases share one copy of the string
 	s := e.recordPool.allocLease()
 	if s.client == nil || *s.client != client {
@@ -149,9 +149,9 @@ func (e *Engine) createLease(u *principalUsage, client Client, secretHash [32]by
 	}
 	*s.lease = rest
 	*s = session{
-		recordHeader: recordHeader{generation: e.viewGeneration}, id: e.lastSession, state: SessionAlive, secretHash: secretHash,
+		recordHeader: recordHeader{generation: e.viewGeneration}, id: e.lastSessionID, state: SessionAlive, secretHash: secretHash,
 		client: s.client, ttl: hold, openedPosition: e.position(), openedAt: e.logTime, lease: s.lease, usage: u,
-		clientState: &emptyClientState, index: &emptySessionIndex,
+		sessionProtocolState: &emptySessionProtocolState, index: &emptySessionIndex,
 	}
 	cow.Insert(&e.sessions, e.viewGeneration, s.id, s)
 	e.digest.markSessionDirty(s)
@@ -278,7 +278,7 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		return rejection
 	}
 	if s.lease.claimDeadline != 0 || !s.hasMatchingGrant(c.Path, c.Token) {
-		return e.rejectFromReceipt(requestReceipt{reason: ReasonNotHolder})
+		return e.rejectFromReceipt(requestReceipt{rejectReason: ReasonNotHolder})
 	}
 	if c.Adopter != s.adopterID {
 		if s.ttl == 0 {
@@ -295,12 +295,12 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		}
 		// Extending a lease must succeed even at the memory limit. Without the receipt, a retry harmlessly
 		// extends it again.
-		_ = e.receiptStore.tryAddReceipt(hash, c.Principal, requestReceipt{reason: ReasonSecretReused})
+		_ = e.receiptStore.tryAddReceipt(hash, c.Principal, requestReceipt{rejectReason: ReasonSecretReused})
 	}
 	s = e.mutableSession(s)
 	s.longestLeaseTTL = max(s.longestLeaseTTL, c.Hold)
 	for l, g := range e.grantsOf(s) {
-		e.extendExpiry(s, l, g, cmp.Or(c.Hold, s.ttl))
+		e.extendGrantExpiry(s, l, g, cmp.Or(c.Hold, s.ttl))
 	}
 	return e.leaseResponse(s)
 }
@@ -340,7 +340,7 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 	case e.isLeaseExpired(s): // let it expire so that the lock delay applies
 		return e.checkLeaseStillHeld(s)
 	case !s.hasMatchingGrant(c.Path, c.Token):
-		return e.rejectFromReceipt(requestReceipt{reason: ReasonNotHolder})
+		return e.rejectFromReceipt(requestReceipt{rejectReason: ReasonNotHolder})
 	}
 	s = e.mutableSession(s)
 	e.clearLease(s, EndCancelled, EndReleased)
@@ -359,11 +359,11 @@ func (e *Engine) checkAdopter(s *session, adopter uint64) Result {
 // releaseUnknownLease handles a release for a secret that matches no lease.
 func (e *Engine) releaseUnknownLease(hash [32]byte, principal string) Result {
 	r, used := e.receiptStore.findReceipt(hash)
-	if r.reason == ReasonLeaseEnded && r.endReason == EndReleased {
+	if r.rejectReason == ReasonLeaseEnded && r.endReason == EndReleased {
 		return &Done{Position: e.position()}
 	}
 	if !used { // the AcquireLease may still be in flight
-		if rejection := e.receiptStore.tryAddReceipt(hash, principal, requestReceipt{reason: ReasonCancelled}); rejection != nil {
+		if rejection := e.receiptStore.tryAddReceipt(hash, principal, requestReceipt{rejectReason: ReasonCancelled}); rejection != nil {
 			return rejection
 		}
 	}
@@ -373,7 +373,7 @@ func (e *Engine) releaseUnknownLease(hash [32]byte, principal string) Result {
 // rejectMissingLease returns the rejection for a missing lease. r is the secret's receipt, or zero
 // if there is none.
 func (e *Engine) rejectMissingLease(r requestReceipt) Result {
-	if r.reason == ReasonLeaseEnded {
+	if r.rejectReason == ReasonLeaseEnded {
 		return e.rejectFromReceipt(r)
 	}
 	return e.reject(ReasonLeaseUnknown)

@@ -138,7 +138,7 @@ func TestRestoredLeasesKeepFullTTL(t *testing.T) {
 func TestFullMemoryRejectsOnlyNewLeases(t *testing.T) {
 	tr := newEngineFixture(t, func(l *Limits) { l.Locks = 2 })
 	tr.requireAccepted(tr.apply(newLeaseCommand(0, "/a")))
-	for n := range int(tr.limits.MemoryBytes() / receiptBytes) {
+	for n := range int(tr.limits.MemoryBytes() / requestReceiptBytes) {
 		tr.apply(&ReleaseLease{SecretHash: testHash(100 + n), Principal: "q"})
 	}
 	tr.requireLimitRejection(limitMemory, tr.apply(&ReleaseLease{SecretHash: testHash(1), Principal: "r"}))
@@ -179,7 +179,7 @@ func TestReceiptsExpireLazilyInBatches(t *testing.T) {
 	_, due := e.NextDeadline()
 	assert.False(t, due)
 	applyAfterDelay(e, ReceiptRetention)
-	assert.Equal(t, 1, e.receipts.Len())
+	assert.Equal(t, 1, e.requestReceipts.Len())
 	applyAfterDelay(e, 0)
 	assert.Empty(t, e.Usages())
 }
@@ -238,7 +238,7 @@ func TestInlineGrantMatchesTreeIndex(t *testing.T) {
 		d.mustApply(request)
 		s, _ := d.e.findLease(request.SecretHash)
 		require.Same(t, &emptySessionIndex, s.index)
-		require.Same(t, &emptyClientState, s.clientState)
+		require.Same(t, &emptySessionProtocolState, s.sessionProtocolState)
 		inline := lookups(s)
 		require.Equal(t, 1, cow.Len(&s.mutableIndex().pathsByToken))
 		require.Equal(t, lookups(s), inline)

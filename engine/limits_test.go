@@ -112,7 +112,7 @@ func TestLimitValuesOnHierarchyChange(t *testing.T) {
 		return c.applyCommand(&SetRules{Request: c.nextHeader(secondSessionIndex), Path: c.hotPath, Hierarchy: SwitchOff}).Results[0]
 	}
 	c.mustApply(&SetValue{Request: c.nextHeader(secondSessionIndex), Path: c.hotPath + "/more", Data: "value"})
-	require.Equal(t, limitHierarchyValues, set().(*Rejected).Limit)
+	require.Equal(t, limitHierarchyChangeValues, set().(*Rejected).Limit)
 	c.mustApply(&SetValue{Request: c.nextHeader(secondSessionIndex), Path: c.hotPath + "/more"})
 	require.IsType(t, &Done{}, set())
 }
@@ -171,8 +171,8 @@ func TestHotLockCannotUseAllSessionWaits(t *testing.T) {
 		for range 8 >> i {
 			require.IsType(t, &Queued{}, wait(path))
 		}
-		tr.requireLimitRejection(limitWaitsOnLock, wait(path))
-		tr.requireLimitRejection(limitWaitsOnLock, wait("/a", LockRequest{Path: path, Mode: Exclusive}))
+		tr.requireLimitRejection(limitSessionWaitsPerLock, wait(path))
+		tr.requireLimitRejection(limitSessionWaitsPerLock, wait("/a", LockRequest{Path: path, Mode: Exclusive}))
 	}
 }
 
@@ -403,8 +403,8 @@ func TestOutOfOrderEntriesPanic(t *testing.T) {
 		})
 	}
 	assert.Panics(t, func() { AppendBatch(nil, Batch{Commands: []Command{&unknownCommand{}}}) })
-	unencodable := &clientState{cachedResponses: []cachedResponse{{result: &Opened{}}}}
-	assert.Panics(t, func() { appendSession(nil, &session{client: new(Client), clientState: unencodable}) })
+	unencodable := &sessionProtocolState{cachedResponses: []cachedResponse{{result: &Opened{}}}}
+	assert.Panics(t, func() { appendSession(nil, &session{client: new(Client), sessionProtocolState: unencodable}) })
 }
 
 type unknownCommand struct{ Request }

@@ -21,12 +21,12 @@ type lock struct {
 	// baseToken is an upper bound on the tokens of earlier grants that lastTokens does not track. All of
 	// those grants have ended.
 	//
-	// Invariant: baseToken <= floor < token for every holder (checkFloors).
+	// Invariant: baseToken <= floor < token for every holder (checkTokenFloors).
 	baseToken Token
 	// lastTokens holds the most recent token for each mode, including intents from descendants.
 	//
 	// Invariant: each token is 0, or above baseToken and at most state.lastToken (checkTokensIncrease). A
-	// holder's token is at most the one for its mode (checkFloors).
+	// holder's token is at most the one for its mode (checkTokenFloors).
 	lastTokens lastTokenByMode
 	// heldModes counts holders and lock delays by mode, including intents from descendants.
 	//
@@ -68,14 +68,14 @@ type waitQueue struct {
 	lockDelays          cow.Tree[Position, lockDelay]
 	delayFingerprintSum uint64
 	// blockedIndex and deadlockIndex are used only by the engine. All copies of the record share them.
-	blockedIndex  *blockedIndex
+	blockedIndex  *blockedWaiterIndex
 	deadlockIndex *deadlockQueueIndex
 }
 
 func newWaitQueue() *waitQueue {
 	return &waitQueue{
 		waiters: queue.New[*waiter](), lockDelays: cow.New[Position, lockDelay](Position.Compare),
-		blockedIndex: new(blockedIndex), deadlockIndex: newDeadlockQueueIndex(),
+		blockedIndex: new(blockedWaiterIndex), deadlockIndex: newDeadlockQueueIndex(),
 	}
 }
 
@@ -225,8 +225,8 @@ func (l *lock) requestCount() int {
 	return n
 }
 
-// floorFor returns the last token of a grant that is incompatible with mode m.
-func (l *lock) floorFor(m Mode) Token {
+// tokenFloorFor returns the last token of a grant that is incompatible with mode m.
+func (l *lock) tokenFloorFor(m Mode) Token {
 	floor := l.baseToken
 	for i, last := range l.lastTokens.toArray() {
 		if last > floor && !mode.Compatible(m, Mode(i+1)) {

@@ -78,7 +78,7 @@ func (u *principalUsage) orphanCounter(k OrphanKind) *uint32 {
 
 func (e *Engine) orphanFingerprint(l OrphanedResource, principal string) uint64 {
 	e.buffers.encodedBytes = appendOrphan(e.buffers.encodedBytes[:0], l, principal)
-	return fingerprint.Of(seedOrphan, e.buffers.encodedBytes)
+	return fingerprint.Of(hashSeedOrphan, e.buffers.encodedBytes)
 }
 
 func appendOrphan(dst []byte, l OrphanedResource, principal string) []byte {
@@ -87,7 +87,7 @@ func appendOrphan(dst []byte, l OrphanedResource, principal string) []byte {
 
 func (x codec) orphan(l *OrphanedResource, principal *string) codec {
 	x = x.string(&l.Path).byte((*byte)(&l.Kind)).token(&l.Token).string(principal)
-	return x.require(l.Kind >= OrphanedGrant && l.Kind <= OrphanedRules)
+	return x.failUnless(l.Kind >= OrphanedGrant && l.Kind <= OrphanedRules)
 }
 
 // Orphans yields the leftovers at and below prefix with their principals, starting after the given leftover.
@@ -151,9 +151,9 @@ func (e *Engine) orphanPersistentGrant(s *session, path string, token Token, rea
 	s.removeGrant(l, g)
 	s.grantCount--
 	s.usage.Grants--
-	e.chargeUsage(s.usage, -lockWeight(path), -g.memoryBytes())
+	e.chargeUsage(s.usage, -lockFairShareWeight(path), -g.memoryBytes())
 	e.addOrphan(OrphanedResource{path, OrphanedGrant, token}, s.usage)
-	e.chargeUsage(s.usage, lockWeight(path), g.memoryBytes())
+	e.chargeUsage(s.usage, lockFairShareWeight(path), g.memoryBytes())
 	s.lastGrantChange = e.emitEvent(Event{
 		Kind: EventOrphaned, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
 	})

@@ -55,7 +55,7 @@ func (d *testDriver) acquire(session int, owner OwnerID, path string, wait WaitT
 
 // continueSearches applies an entry that runs the deferred deadlock checks.
 func (d *testDriver) continueSearches() {
-	d.now += deferredSearchInterval
+	d.now += deadlockCheckInterval
 	d.mustApply(&Tick{Term: 1})
 }
 

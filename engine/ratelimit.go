@@ -142,7 +142,7 @@ func (p *TakePermits) validate() error {
 }
 
 func (l *RateLimit) validate() error {
-	switch err := cmp.Or(checkPath(l.Path), checkHash(l.Key), checkRate(l.Rate, l.Period)); {
+	switch err := cmp.Or(checkPath(l.Path), checkHashString(l.Key), checkRate(l.Rate, l.Period)); {
 	case err != nil:
 		return err
 	case l.Burst == 0 || l.Burst > MaxRate:
@@ -174,18 +174,18 @@ func checkRate(rate uint64, period time.Duration) error {
 	}
 }
 
-func checkHash(hash string) error { return checkText("hash", hash, MaxHashStringBytes) }
+func checkHashString(hash string) error { return checkText("hash", hash, MaxHashStringBytes) }
 
 func (l *ResetLimiter) validate() error {
 	if l.PeriodMs == 0 || l.PeriodMs > periodMillis(MaxPeriod) {
 		return fmt.Errorf("invalid period of %d ms: specify the limiter's period, between %v and 10 years", l.PeriodMs, MinPeriod)
 	}
-	return cmp.Or(checkPath(l.Path), checkHash(l.Key), checkPrincipal(l.Principal))
+	return cmp.Or(checkPath(l.Path), checkHashString(l.Key), checkPrincipal(l.Principal))
 }
 
 // rateLimiter executes rate limit commands.
 type rateLimiter struct {
-	*recordStore
+	*keyedRecordStore
 	rateReceiptIndex rateReceiptIndex
 }
 
@@ -209,7 +209,7 @@ func (c *rateLimitCharge) availablePermits(setAside uint64) uint64 {
 func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 	id := requestIDOf(&c.RequestHash)
 	if r := rl.findRateReceipt(id); r != nil && !c.Peek {
-		return &RateDecision{Allowed: true, Remaining: r.remainingPermits, Position: rl.entry.position()}
+		return &RateDecision{Allowed: true, Remaining: r.remainingPermits, Position: rl.applyCtx.position()}
 	}
 	u := rl.callerUsage(c.Principal)
 	uses := make([]pathAccess, 0, MaxLimitsPerRequest)
@@ -228,7 +228,7 @@ func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 	}
 	arrival := rl.leaveRateQueue(demands, id)
 	if c.Withdraw {
-		return rl.finishDecision(demands, RateDecision{})
+		return rl.completeRateDecision(demands, RateDecision{})
 	}
 	allowed := true
 	for i := range demands {
@@ -241,10 +241,10 @@ func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 	}
 	blocker, waitTime := findLongestRateWait(demands)
 	if c.Wait != WaitForever && waitTime > time.Duration(c.Wait) {
-		return rl.finishDecision(demands, RateDecision{RetryAfter: waitTime})
+		return rl.completeRateDecision(demands, RateDecision{RetryAfter: waitTime})
 	}
 	poll := rl.joinRateQueue(u, blocker, rateWaiter{requestID: id, arrivalSeq: arrival}, waitTime, c.Wait)
-	return rl.finishDecision(demands, RateDecision{Queued: true, RetryAfter: poll})
+	return rl.completeRateDecision(demands, RateDecision{Queued: true, RetryAfter: poll})
 }
 
 // peekDecision returns the decision that a new request would get. Unlike a denial, it never raises
@@ -256,7 +256,7 @@ func (rl *rateLimiter) peekDecision(demands []rateLimitCharge) Result {
 			waitTime = max(waitTime, d.record.bucket.WaitTime(rl.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
 		}
 	}
-	return rl.finishDecision(demands, RateDecision{Allowed: waitTime == 0, RetryAfter: waitTime})
+	return rl.completeRateDecision(demands, RateDecision{Allowed: waitTime == 0, RetryAfter: waitTime})
 }
 
 // consumePermits consumes the permits for an allowed request. It fails if the cluster has no capacity to record
@@ -274,7 +274,7 @@ func (rl *rateLimiter) consumePermits(u *principalUsage, id requestID, demands [
 		d.record.bucket = d.record.bucket.WithRate(d.Rate, d.Period)
 		d.record.bucket.Used += d.Cost
 	}
-	decision := rl.finishDecision(demands, RateDecision{Allowed: true})
+	decision := rl.completeRateDecision(demands, RateDecision{Allowed: true})
 	rl.storeRateReceipt(rateReceipt{requestID: id, principal: u.Principal, createdAt: rl.logTime, remainingPermits: decision.Remaining})
 	return decision
 }
@@ -289,7 +289,7 @@ func (rl *rateLimiter) checkRateCapacity(u *principalUsage, demands []rateLimitC
 		if d.record == nil {
 			missing = append(missing, d.Path)
 			if d.Key != "" {
-				budget = &keyedLimiterRecordLimit
+				budget = &perKeyLimiterRecordLimit
 			}
 		}
 	}
@@ -300,16 +300,16 @@ func (rl *rateLimiter) checkRateCapacity(u *principalUsage, demands []rateLimitC
 	return rl.checkRecordCapacity(u, budget, limiters, missing...)
 }
 
-// keyedLimiterRecordLimit applies instead of limiterRecordLimit to a request that creates a limiter with a key.
-var keyedLimiterRecordLimit = recordLimit{
+// perKeyLimiterRecordLimit applies instead of limiterRecordLimit to a request that creates a limiter with a key.
+var perKeyLimiterRecordLimit = keyedRecordLimit{
 	limitName: limitKeyedLimiters, kinds: []RecordKind{RecordLimiter},
-	limit: func(l Limits) uint64 { return limitForKeyedRequests(l.MaxLimiters()) },
-	quota: func(q authz.Quota) uint32 { return limitForKeyedRequests(q.Limiters) },
+	limitFn: func(l Limits) uint64 { return limitForKeyedRequests(l.MaxLimiters()) },
+	quotaFn: func(q authz.Quota) uint32 { return limitForKeyedRequests(q.Limiters) },
 }
 
 func (rl *rateLimiter) checkRateReceiptCapacity(u *principalUsage, hasKey bool) Result {
 	limit := availableLimit(hasKey, rl.limits.MaxRateReceipts())
-	return rl.entry.checkLimit(u.permissions, limitRateReceipts, limit, rl.rateReceipts.Len()+1, u.rateReceiptCount+1)
+	return rl.applyCtx.checkLimit(u.permissions, limitRateReceipts, limit, rl.rateReceipts.Len()+1, u.rateReceiptCount+1)
 }
 
 // findLongestRateWait returns the limit that blocks a request the longest, and the wait time. It also applies
@@ -331,10 +331,10 @@ func findLongestRateWait(demands []rateLimitCharge) (blocker *rateLimitCharge, l
 	return blocker, longest
 }
 
-// finishDecision reschedules expiry for a request's limiters and fills in the rest of the response.
-func (rl *rateLimiter) finishDecision(demands []rateLimitCharge, decision RateDecision) *RateDecision {
+// completeRateDecision reschedules expiry for a request's limiters and fills in the rest of the response.
+func (rl *rateLimiter) completeRateDecision(demands []rateLimitCharge, decision RateDecision) *RateDecision {
 	decision.Remaining = math.MaxUint64
-	decision.Position = rl.entry.position()
+	decision.Position = rl.applyCtx.position()
 	for _, d := range demands {
 		decision.Remaining = min(decision.Remaining, d.availablePermits(rl.costAhead(d.record, 0 /* arrival */)))
 		if d.record != nil {
@@ -347,7 +347,7 @@ func (rl *rateLimiter) finishDecision(demands []rateLimitCharge, decision RateDe
 func (rl *rateLimiter) resetLimiter(c *ResetLimiter) Result {
 	id := requestIDOf(&c.RequestHash)
 	if rl.findRateReceipt(id) != nil {
-		return &Done{Position: rl.entry.position()}
+		return &Done{Position: rl.applyCtx.position()}
 	}
 	u := rl.callerUsage(c.Principal)
 	if rejection := rl.checkCallerAccess(u, authz.Acquire, pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
@@ -361,7 +361,7 @@ func (rl *rateLimiter) resetLimiter(c *ResetLimiter) Result {
 		rl.expireLimiter(r)
 	}
 	rl.storeRateReceipt(rateReceipt{requestID: id, principal: c.Principal, createdAt: rl.logTime})
-	return &Done{Position: rl.entry.position()}
+	return &Done{Position: rl.applyCtx.position()}
 }
 
 // findLimiter looks up a limiter and refills it to the current time. It returns nil if the limiter has

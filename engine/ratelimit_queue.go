@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// overflowPollInterval is the minimum poll interval for callers that do not fit in the queue.
-	overflowPollInterval = time.Second
-	// maxStallBackoff is the maximum backoff while the first waiter in the queue has missed its next poll time.
-	maxStallBackoff = 250 * time.Millisecond
+	// fullRateQueuePollInterval is the minimum poll interval for callers that do not fit in the queue.
+	fullRateQueuePollInterval = time.Second
+	// maxRateQueueStallBackoff is the maximum backoff while the first waiter in the queue has missed its next poll time.
+	maxRateQueueStallBackoff = 250 * time.Millisecond
 )
 
 // rateWaiter is an entry in a limiter's queue. It prevents later requests from taking its permits, but
@@ -33,7 +33,7 @@ type rateWaiter struct {
 
 func matchAllRateWaiters(*rateWaiter) bool { return true }
 
-func (rs *recordStore) adjustRateWaiterCount(w *rateWaiter, delta int) {
+func (rs *keyedRecordStore) adjustRateWaiterCount(w *rateWaiter, delta int) {
 	u := rs.usage.ensureUsage(w.principal)
 	u.rateWaiterCount += delta
 	rs.rateWaiterCount += delta
@@ -41,7 +41,7 @@ func (rs *recordStore) adjustRateWaiterCount(w *rateWaiter, delta int) {
 }
 
 // dropRateWaiters removes the matching waiters. r must be writable.
-func (rs *recordStore) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter) bool) {
+func (rs *keyedRecordStore) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter) bool) {
 	kept := 0
 	for i := range r.waiters {
 		if matches(&r.waiters[i]) {
@@ -104,14 +104,14 @@ func (rl *rateLimiter) joinRateQueue(
 	}
 	r, limit := d.record, availableLimit(d.Key != "", rl.limits.MaxTotalRateWaiters())
 	if len(r.waiters) >= MaxRateWaiters || w.arrivalSeq == 0 &&
-		rl.entry.checkLimit(u.permissions, limitRateWaiters, limit, rl.rateWaiterCount+1, u.rateWaiterCount+1) != nil {
-		return min(max(waitTime, overflowPollInterval), latest)
+		rl.applyCtx.checkLimit(u.permissions, limitRateWaiters, limit, rl.rateWaiterCount+1, u.rateWaiterCount+1) != nil {
+		return min(max(waitTime, fullRateQueuePollInterval), latest)
 	}
 	var backoff time.Duration
 	if d.costAhead+d.Cost > d.Burst {
 		// This request cannot succeed until earlier waiters poll. Back off to avoid busy polling if the first waiter
 		// has crashed. Use only a fraction of its delay, because backing off makes this waiter late too.
-		backoff = min(rl.logTime.Sub(r.waiters[0].nextPollAt)/4, maxStallBackoff, latest)
+		backoff = min(rl.logTime.Sub(r.waiters[0].nextPollAt)/4, maxRateQueueStallBackoff, latest)
 	}
 	if w.arrivalSeq == 0 {
 		rl.lastRateWaiterSeq++
@@ -203,5 +203,5 @@ func (rl *rateLimiter) expireRateReceipts() {
 
 func (rl *rateLimiter) rateReceiptFingerprint(r *rateReceipt) uint64 {
 	rl.digest.scratch = newEncoder(rl.digest.scratch[:0]).rateReceipt(r).data
-	return fingerprint.Of(seedRateReceipt, rl.digest.scratch)
+	return fingerprint.Of(hashSeedRateReceipt, rl.digest.scratch)
 }

@@ -51,62 +51,62 @@ type keyedRecord struct {
 
 	// The key's kind determines which of these is set. A job's oldest scheduled run can also have a floor.
 	limiterState
-	run      *runAttempt
-	runFloor string
+	jobRun    *jobRunAttempt
+	runCutoff string
 }
 
-type expiryKey struct {
+type recordExpiryKey struct {
 	expiresAt LogTime
 	key       RecordKey
 }
 
-func (k expiryKey) compare(l expiryKey) int {
+func (k recordExpiryKey) compare(l recordExpiryKey) int {
 	if k.expiresAt != l.expiresAt {
 		return cmp.Compare(k.expiresAt, l.expiresAt)
 	}
 	return k.key.compare(l.key)
 }
 
-// recordStore adds, changes and deletes keyed records, and keeps their indexes and charges up to date.
+// keyedRecordStore adds, changes and deletes keyed records, and keeps their indexes and charges up to date.
 // rateLimiter and runStore implement the commands on top of it.
-type recordStore struct {
+type keyedRecordStore struct {
 	storeDeps
-	// expiryIndex orders keyed records by expiry time. activeRuns indexes runs by grant token.
-	expiryIndex cow.Tree[expiryKey, struct{}]
-	activeRuns  map[Token]RecordKey
+	// expiryIndex orders keyed records by expiry time. activeRunsByToken indexes runs by grant token.
+	expiryIndex       cow.Tree[recordExpiryKey, struct{}]
+	activeRunsByToken map[Token]RecordKey
 }
 
 // insertRecord adds a record, which remains writable afterward.
-func (rs *recordStore) insertRecord(r *keyedRecord) {
+func (rs *keyedRecordStore) insertRecord(r *keyedRecord) {
 	r.generation = rs.viewGeneration
 	rs.digest.markRecordDirty(r)
 	rs.indexRecord(r)
 }
 
-func (rs *recordStore) indexRecord(r *keyedRecord) {
+func (rs *keyedRecordStore) indexRecord(r *keyedRecord) {
 	u := rs.usage.ensureUsage(r.principal)
 	r.principal = u.Principal // reuse the principal's copy of the string to save memory
-	*u.recordCounter(r.key.Kind)++
+	*u.keyedRecordCounter(r.key.Kind)++
 	cow.Insert(&rs.keyedRecords, rs.viewGeneration, r.key, r)
 	if r.expiresAt != 0 {
-		cow.Insert(&rs.expiryIndex, 0, expiryKey{r.expiresAt, r.key}, struct{}{})
+		cow.Insert(&rs.expiryIndex, 0, recordExpiryKey{r.expiresAt, r.key}, struct{}{})
 	}
 	for i := range r.waiters {
 		rs.adjustRateWaiterCount(&r.waiters[i], 1)
 	}
-	if r.isRunning() {
-		rs.activeRuns[r.run.Token] = r.key
+	if r.isRunningJob() {
+		rs.activeRunsByToken[r.jobRun.Token] = r.key
 	}
 }
 
 // mutableRecord returns a writable version of r. The caller must use the result instead of r.
-func (rs *recordStore) mutableRecord(r *keyedRecord) *keyedRecord {
+func (rs *keyedRecordStore) mutableRecord(r *keyedRecord) *keyedRecord {
 	if r.generation != rs.viewGeneration {
 		r = new(*r)
 		r.generation = rs.viewGeneration
 		r.waiters = slices.Clone(r.waiters)
-		if r.run != nil {
-			r.run = new(*r.run)
+		if r.jobRun != nil {
+			r.jobRun = new(*r.jobRun)
 		}
 		cow.Replace(&rs.keyedRecords, rs.viewGeneration, r.key, r)
 	}
@@ -114,23 +114,23 @@ func (rs *recordStore) mutableRecord(r *keyedRecord) *keyedRecord {
 	return r
 }
 
-func (rs *recordStore) deleteRecord(r *keyedRecord) {
+func (rs *keyedRecordStore) deleteRecord(r *keyedRecord) {
 	r = rs.mutableRecord(r)
 	rs.setExpiry(r, 0)
 	rs.dropRateWaiters(r, matchAllRateWaiters)
-	if r.isRunning() {
-		delete(rs.activeRuns, r.run.Token)
+	if r.isRunningJob() {
+		delete(rs.activeRunsByToken, r.jobRun.Token)
 	}
 	cow.Delete(&rs.keyedRecords, rs.viewGeneration, r.key)
 	rs.digest.dropRecord(r)
 	u := rs.usage.byPrincipal[r.principal]
-	*u.recordCounter(r.key.Kind)--
+	*u.keyedRecordCounter(r.key.Kind)--
 	rs.usage.dropUsageIfEmpty(u)
 }
 
-// recordCounter returns the principal's usage counter for the given kind of record. RecordFloor shares the
+// keyedRecordCounter returns the principal's usage counter for the given kind of record. RecordFloor shares the
 // counter for runs.
-func (u *principalUsage) recordCounter(kind RecordKind) *uint32 {
+func (u *principalUsage) keyedRecordCounter(kind RecordKind) *uint32 {
 	if kind == RecordLimiter {
 		return &u.Limiters
 	}
@@ -142,8 +142,8 @@ func (st *state) countLimitersAndRuns() (limiters, runs int) {
 	return limiters, cow.Len(&st.keyedRecords) - limiters
 }
 
-// countRecords counts the records of the given kinds within spans.
-func (st *state) countRecords(kinds []RecordKind, spans ...authz.PathSpan) (n int) {
+// countKeyedRecords counts the records of the given kinds within spans.
+func (st *state) countKeyedRecords(kinds []RecordKind, spans ...authz.PathSpan) (n int) {
 	for _, kind := range kinds {
 		for _, span := range spans {
 			n += cow.CountBefore(&st.keyedRecords, RecordKey{Kind: kind, Path: span.To}) - cow.CountBefore(&st.keyedRecords,
@@ -155,7 +155,7 @@ func (st *state) countRecords(kinds []RecordKind, spans ...authz.PathSpan) (n in
 
 // callerUsage returns the usage, permissions and quota for a sessionless command's principal. The result is
 // read-only because it may be a temporary value.
-func (rs *recordStore) callerUsage(principal string) *principalUsage {
+func (rs *keyedRecordStore) callerUsage(principal string) *principalUsage {
 	u := rs.usage.byPrincipal[principal]
 	if u == nil {
 		u = &principalUsage{Usage: Usage{Principal: principal}}
@@ -166,10 +166,10 @@ func (rs *recordStore) callerUsage(principal string) *principalUsage {
 
 // checkCallerAccess checks that the caller of a sessionless command has the required permission, and that
 // this cluster serves the paths.
-func (rs *recordStore) checkCallerAccess(u *principalUsage, needs authz.Permissions, uses ...pathAccess) Result {
+func (rs *keyedRecordStore) checkCallerAccess(u *principalUsage, needs authz.Permissions, uses ...pathAccess) Result {
 	for _, used := range uses {
 		if !u.permissions.Allows(needs, used.path) {
-			return rs.entry.rejectForbidden(needs, used.path)
+			return rs.applyCtx.rejectForbidden(needs, used.path)
 		}
 	}
 	if rs.federation == nil {
@@ -179,46 +179,46 @@ func (rs *recordStore) checkCallerAccess(u *principalUsage, needs authz.Permissi
 	if rejection == nil {
 		return nil
 	}
-	rejection.Position = rs.entry.position()
+	rejection.Position = rs.applyCtx.position()
 	return rejection
 }
 
-// recordLimit describes the limit and quota that apply to either rate limiters or run records.
-type recordLimit struct {
+// keyedRecordLimit describes the limit and quota that apply to either rate limiters or run records.
+type keyedRecordLimit struct {
 	limitName string
 	kinds     []RecordKind
-	limit     func(Limits) uint64
-	quota     func(authz.Quota) uint32
+	limitFn   func(Limits) uint64
+	quotaFn   func(authz.Quota) uint32
 }
 
 var (
-	limiterRecordLimit = recordLimit{
+	limiterRecordLimit = keyedRecordLimit{
 		limitName: limitLimiters, kinds: []RecordKind{RecordLimiter},
-		limit: Limits.MaxLimiters, quota: func(q authz.Quota) uint32 { return q.Limiters },
+		limitFn: Limits.MaxLimiters, quotaFn: func(q authz.Quota) uint32 { return q.Limiters },
 	}
-	runRecordLimit = recordLimit{
+	runRecordLimit = keyedRecordLimit{
 		limitName: limitRuns, kinds: []RecordKind{RecordRun, RecordFloor},
-		limit: Limits.MaxRunRecords, quota: func(q authz.Quota) uint32 { return q.Runs },
+		limitFn: Limits.MaxRunRecords, quotaFn: func(q authz.Quota) uint32 { return q.Runs },
 	}
 )
 
 // checkRecordCapacity returns a rejection if adding one record per path would exceed a limit or quota.
-func (rs *recordStore) checkRecordCapacity(u *principalUsage, b *recordLimit, used int, paths ...string) Result {
-	own := int(*u.recordCounter(b.kinds[0])) + len(paths)
-	if rejection := rs.entry.checkLimit(u.permissions, b.limitName, b.limit(rs.limits), used+len(paths), own); rejection != nil ||
+func (rs *keyedRecordStore) checkRecordCapacity(u *principalUsage, b *keyedRecordLimit, used int, paths ...string) Result {
+	own := int(*u.keyedRecordCounter(b.kinds[0])) + len(paths)
+	if rejection := rs.applyCtx.checkLimit(u.permissions, b.limitName, b.limitFn(rs.limits), used+len(paths), own); rejection != nil ||
 		rs.acl == nil {
 		return rejection
 	}
-	if quota := b.quota(u.quota); quota != 0 && own > int(quota) {
-		return rs.entry.rejectOverQuota(quota, b.limitName+" of this principal")
+	if quota := b.quotaFn(u.quota); quota != 0 && own > int(quota) {
+		return rs.applyCtx.rejectOverQuota(quota, b.limitName+" of this principal")
 	}
 	added := map[string]int{}
 	for _, path := range paths {
 		namespace := lockpath.Namespace(path)
 		added[namespace]++
-		quota := b.quota(rs.acl.NamespaceQuota(namespace))
-		if quota != 0 && rs.countRecords(b.kinds, authz.SubtreeSpans(namespace)...)+added[namespace] > int(quota) {
-			return rs.entry.rejectOverQuota(quota, b.limitName+" in "+namespace)
+		quota := b.quotaFn(rs.acl.NamespaceQuota(namespace))
+		if quota != 0 && rs.countKeyedRecords(b.kinds, authz.SubtreeSpans(namespace)...)+added[namespace] > int(quota) {
+			return rs.applyCtx.rejectOverQuota(quota, b.limitName+" in "+namespace)
 		}
 	}
 	return nil
@@ -232,18 +232,18 @@ func roundedExpiry(t LogTime, d time.Duration) LogTime {
 }
 
 // setExpiry changes a record's expiry time. r must be writable.
-func (rs *recordStore) setExpiry(r *keyedRecord, at LogTime) {
+func (rs *keyedRecordStore) setExpiry(r *keyedRecord, at LogTime) {
 	if r.expiresAt != 0 {
-		cow.Delete(&rs.expiryIndex, 0, expiryKey{r.expiresAt, r.key})
+		cow.Delete(&rs.expiryIndex, 0, recordExpiryKey{r.expiresAt, r.key})
 	}
 	r.expiresAt = at
 	if at != 0 {
-		cow.Insert(&rs.expiryIndex, 0, expiryKey{at, r.key}, struct{}{})
+		cow.Insert(&rs.expiryIndex, 0, recordExpiryKey{at, r.key}, struct{}{})
 	}
 }
 
-// expireRecords examines at most Limits.DeadlinesPerEntry records whose expiry has passed.
-func (e *Engine) expireRecords() {
+// expireKeyedRecords examines at most Limits.DeadlinesPerEntry records whose expiry has passed.
+func (e *Engine) expireKeyedRecords() {
 	for range e.limits.DeadlinesPerEntry {
 		due, _, found := cow.Min(&e.recordStore.expiryIndex)
 		if !found || due.expiresAt > e.logTime {
@@ -265,7 +265,7 @@ const (
 )
 
 func (x codec) rateLimits(limits *[]RateLimit) codec {
-	x = codeListLength(x, limits, minRateLimitBytes)
+	x = encodeOrDecodeLength(x, limits, minRateLimitBytes)
 	for i := range *limits {
 		l := &(*limits)[i]
 		x = x.string(&l.Path).string(&l.Key).uint(&l.Rate).duration(&l.Period).uint(&l.Burst).uint(&l.Cost)
@@ -277,13 +277,13 @@ func (x codec) bucket(b *Bucket) codec {
 	return x.uint(&b.Rate).duration(&b.Period).uint(&b.Used).uint(&b.Fraction)
 }
 
-func (x codec) run(r *Run) codec {
+func (x codec) jobRun(r *Run) codec {
 	x = x.string(&r.Path).string(&r.ID).byte((*byte)(&r.State)).uint32(&r.Attempts).token(&r.Token)
 	return x.string(&r.Principal).string(&r.Host).string(&r.StartTime).uint(&r.DurationMs).uint(&r.RetentionMs)
 }
 
-// optionalValue encodes a pointer that may be nil.
-func optionalValue[T any](x codec, v **T, encode func(codec, *T) codec) codec {
+// encodeOrDecodeOptional encodes a pointer that may be nil.
+func encodeOrDecodeOptional[T any](x codec, v **T, encode func(codec, *T) codec) codec {
 	present := *v != nil
 	x = x.bool(&present)
 	if !present {
@@ -305,7 +305,7 @@ func (x codec) keyedRecord(r *keyedRecord) codec {
 	x = x.byte((*byte)(&r.key.Kind)).string(&r.key.Path).string(&r.key.ID).string(&r.principal).logTime(&r.expiresAt)
 	switch r.key.Kind {
 	case RecordLimiter:
-		x = codeListLength(x.bucket(&r.bucket).logTime(&r.updatedAt), &r.waiters, minRateWaiterBytes)
+		x = encodeOrDecodeLength(x.bucket(&r.bucket).logTime(&r.updatedAt), &r.waiters, minRateWaiterBytes)
 		for i := range r.waiters {
 			w := &r.waiters[i]
 			x = x.requestID(&w.requestID).string(&w.principal).uint(&w.cost).uint(&w.arrivalSeq).logTime(&w.nextPollAt)
@@ -313,20 +313,20 @@ func (x codec) keyedRecord(r *keyedRecord) codec {
 		return x
 	case RecordRun:
 		if !x.isEncoding() {
-			r.run = new(runAttempt)
+			r.jobRun = new(jobRunAttempt)
 		}
-		return x.run(&r.run.Run).string(&r.run.nonceHash).logTime(&r.run.startedAt).string(&r.runFloor)
+		return x.jobRun(&r.jobRun.Run).string(&r.jobRun.nonceHash).logTime(&r.jobRun.startedAt).string(&r.runCutoff)
 	case RecordFloor:
-		return x.string(&r.runFloor)
+		return x.string(&r.runCutoff)
 	default:
-		return x.require(false)
+		return x.failUnless(false)
 	}
 }
 
 func (rs snapshotRestorer) restoreKeyedRecords(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		r := new(keyedRecord)
-		if !newDecoder(s.readRecord(seedKeyedRecord)).keyedRecord(r).isFullyDecoded() {
+		if !newDecoder(s.readRecord(hashSeedKeyedRecord)).keyedRecord(r).isFullyDecoded() {
 			return false
 		}
 		if last, _, exists := cow.Max(&rs.keyedRecords); exists && last.compare(r.key) >= 0 {
@@ -342,7 +342,7 @@ func (rs snapshotRestorer) restoreKeyedRecords(s *snapshotReader, count uint64) 
 func (rs snapshotRestorer) restoreRateReceipts(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var r rateReceipt
-		if !newDecoder(s.readRecord(seedRateReceipt)).rateReceipt(&r).isFullyDecoded() || rs.rateLimiter.findRateReceipt(r.requestID) != nil {
+		if !newDecoder(s.readRecord(hashSeedRateReceipt)).rateReceipt(&r).isFullyDecoded() || rs.rateLimiter.findRateReceipt(r.requestID) != nil {
 			return false
 		}
 		rs.rateLimiter.storeRateReceipt(r)

@@ -12,22 +12,22 @@ import (
 // Limit names for Rejected.Limit. They are stored with cached responses, so changing one changes
 // snapshots and digests.
 const (
-	limitSessions        = "sessions"
-	limitLocks           = "locks"
-	limitMemory          = "memory for locks and waiting requests"
-	limitQueueSlots      = "locks per request (including ancestors)"
-	limitRequestsPerLock = "requests per lock"
-	limitLocksPerSession = "locks held per session"
-	limitWaitsPerSession = "waits per session"
-	limitWaitingLeases   = "waiting leases per principal"
-	limitLeaseWork       = "simultaneous extensions and releases per principal"
-	limitHoldCount       = "acquisitions per grant"
-	limitValueBytes      = "bytes of values"
-	limitHierarchyValues = "values affected by a hierarchy change"
-	limitPriority        = "priority"
-	limitRules           = "paths with custom rules"
+	limitSessions              = "sessions"
+	limitLocks                 = "locks"
+	limitMemory                = "memory for locks and waiting requests"
+	limitQueueSlots            = "locks per request (including ancestors)"
+	limitRequestsPerLock       = "requests per lock"
+	limitLocksPerSession       = "locks held per session"
+	limitWaitsPerSession       = "waits per session"
+	limitWaitingLeases         = "waiting leases per principal"
+	limitLeaseWork             = "simultaneous extensions and releases per principal"
+	limitHoldCount             = "acquisitions per grant"
+	limitValueBytes            = "bytes of values"
+	limitHierarchyChangeValues = "values affected by a hierarchy change"
+	limitPriority              = "priority"
+	limitRules                 = "paths with custom rules"
 
-	limitWaitsOnLock = "waits per session for one lock"
+	limitSessionWaitsPerLock = "waits per session for one lock"
 
 	limitLimiters      = "rate limiters"
 	limitKeyedLimiters = "rate limiters with keys"
@@ -37,11 +37,11 @@ const (
 )
 
 // reject returns a rejection with the standard message for reason.
-func (es *entryState) reject(reason Reason) *Rejected {
+func (es *applyContext) reject(reason Reason) *Rejected {
 	return es.rejectWithCause(reason, Cause{})
 }
 
-func (es *entryState) rejectWithCause(reason Reason, cause Cause) *Rejected {
+func (es *applyContext) rejectWithCause(reason Reason, cause Cause) *Rejected {
 	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, Position: es.position()}
 }
 
@@ -52,12 +52,12 @@ func (r Reason) hasCustomDetail() bool {
 }
 
 // rejectInvalid rejects a command that is invalid in the current state.
-func (es *entryState) rejectInvalid(detail string) *Rejected {
+func (es *applyContext) rejectInvalid(detail string) *Rejected {
 	return &Rejected{Reason: ReasonInvalid, Detail: detail, Position: es.position()}
 }
 
 // rejectExhausted rejects a request that would exceed the named limit.
-func (es *entryState) rejectExhausted(limit string) *Rejected {
+func (es *applyContext) rejectExhausted(limit string) *Rejected {
 	testprobe.Reached(testprobe.EngineRejectedOverLimit)
 	rejection := es.rejectWithCause(ReasonResourceExhausted, Cause{Limit: limit})
 	rejection.RetryAfter = DefaultRetryAfter

@@ -8,11 +8,11 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// executeOnce executes a session command exactly once. The response is cached until the client
+// executeExactlyOnce executes a session command exactly once. The response is cached until the client
 // acknowledges it, and is returned to any retry with the same sequence number and body. Session and
 // sequence number errors are not cached, because they have no effect and recur for as long as their
 // cause persists.
-func (e *Engine) executeOnce(c Command) Result {
+func (e *Engine) executeExactlyOnce(c Command) Result {
 	header := c.header()
 	e.buffers.encodedBytes = appendRequestIdentity(e.buffers.encodedBytes[:0], c)
 	fingerprint := fingerprint.Of(uint64(c.Kind()), e.buffers.encodedBytes) | 1 // set a bit so that it never equals wildcardFingerprint
@@ -52,11 +52,11 @@ func appendRequestIdentity(dst []byte, c Command) []byte {
 // dispatchWithSearchBudget executes a request against its principal's search budget, so that one principal
 // cannot starve deadlock handling for the others.
 func (e *Engine) dispatchWithSearchBudget(s *session, c Command) Result {
-	sharedSteps, principalSteps := e.searchStepsLeft, e.entryBudgets.searchSteps-e.searchStepsByPrincipal[s.client.Principal]
+	sharedSteps, principalSteps := e.searchStepsLeft, e.workLimits.searchSteps-e.searchStepsByPrincipal[s.client.Principal]
 	e.searchStepsLeft = principalSteps
 	result := e.dispatchRequest(s, c)
 	if e.searchStepsLeft != principalSteps {
-		e.searchStepsByPrincipal[s.client.Principal] = e.entryBudgets.searchSteps - e.searchStepsLeft
+		e.searchStepsByPrincipal[s.client.Principal] = e.workLimits.searchSteps - e.searchStepsLeft
 	}
 	e.searchStepsLeft = sharedSteps
 	return result
@@ -108,14 +108,14 @@ func (e *Engine) cacheResponse(s *session, sequence, fingerprint uint64, result 
 	i, _ := s.findCachedResponse(sequence)
 	s.cachedResponses = slices.Insert(s.cachedResponses, i, cachedResponse{sequence, fingerprint, result})
 	s.lastSequence = max(s.lastSequence, sequence)
-	e.chargeCachedBytes(s, responseBytes(result))
+	e.chargeResponseBytes(s, responseBytes(result))
 }
 
 // recordWaitOutcome stores a wait outcome until the client acknowledges it.
 func (e *Engine) recordWaitOutcome(s *session, o WaitOutcome) {
-	s.unshareClientState()
+	s.unshareSessionProtocolState()
 	s.waitOutcomes = append(s.waitOutcomes, o)
-	e.chargeCachedBytes(s, waitOutcomeBytes)
+	e.chargeResponseBytes(s, waitOutcomeBytes)
 }
 
 // dropCachedResponses deletes cached responses up to and including the given sequence number.
@@ -126,7 +126,7 @@ func (e *Engine) dropCachedResponses(s *session, through uint64) {
 		i++
 	}
 	s.cachedResponses = slices.Delete(s.cachedResponses, 0, i)
-	e.chargeCachedBytes(s, -memory)
+	e.chargeResponseBytes(s, -memory)
 }
 
 // processAcks deletes the responses and outcomes that the client no longer needs.
@@ -140,5 +140,5 @@ func (e *Engine) processAcks(s *session, r *Request) {
 		i++
 	}
 	s.waitOutcomes = slices.Delete(s.waitOutcomes, 0, i)
-	e.chargeCachedBytes(s, -i*waitOutcomeBytes)
+	e.chargeResponseBytes(s, -i*waitOutcomeBytes)
 }

@@ -40,8 +40,8 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 		return nil, newFormatVersionError("snapshot", version, snapshotVersion)
 	}
 	st := newState(0, Limits{})
-	var counts recordCounts
-	rec := newDecoder(s.readRecord(seedHeader)).snapshotHeader(&st, &counts)
+	var counts snapshotRecordCounts
+	rec := newDecoder(s.readRecord(hashSeedHeader)).snapshotHeader(&st, &counts)
 	if s.err != nil || !rec.isFullyDecoded() || st.validateHeader() != nil {
 		return nil, fmt.Errorf("%w: header", ErrCorrupt)
 	}
@@ -58,23 +58,24 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	}
 	if counts.hasACL {
 		st.acl = new(versionedACL)
-		if !newDecoder(s.readRecord(seedACL)).versionedACL(st.acl).isFullyDecoded() || s.err != nil || !st.acl.permissionScan.isValid(&st) {
+		if !newDecoder(s.readRecord(hashSeedACL)).versionedACL(st.acl).isFullyDecoded() || s.err != nil ||
+			!st.acl.permissionRecheckScan.isValid(&st) {
 			return nil, fmt.Errorf("%w: access control list", ErrCorrupt)
 		}
 	}
 	e := snapshotRestorer{newEngine(st)}
 	for i := range counts.orphans {
-		if err := e.restoreOrphan(s.readRecord(seedOrphan)); err != nil {
+		if err := e.restoreOrphan(s.readRecord(hashSeedOrphan)); err != nil {
 			return nil, fmt.Errorf("leftover %d of %d: %w", i+1, counts.orphans, err)
 		}
 	}
 	for i := range counts.sessions {
-		if err := e.restoreSession(s.readRecord(seedSession), s.lastFingerprint); err != nil {
+		if err := e.restoreSession(s.readRecord(hashSeedSession), s.lastFingerprint); err != nil {
 			return nil, fmt.Errorf("session %d of %d: %w", i+1, counts.sessions, err)
 		}
 	}
 	for i := range counts.locks {
-		if err := e.restoreLock(s.readRecord(seedLock)); err != nil {
+		if err := e.restoreLock(s.readRecord(hashSeedLock)); err != nil {
 			return nil, fmt.Errorf("lock %d of %d: %w", i+1, counts.locks, err)
 		}
 	}
@@ -82,14 +83,14 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	for i := range counts.waiters {
-		if err := e.restoreWaiter(s.readRecord(seedWaiter), s.lastFingerprint); err != nil {
+		if err := e.restoreWaiter(s.readRecord(hashSeedWaiter), s.lastFingerprint); err != nil {
 			return nil, fmt.Errorf("waiter %d of %d: %w", i+1, counts.waiters, err)
 		}
 	}
-	if !e.restorePendingChecks(s, counts.pendingChecks) {
+	if !e.restoreDeadlockChecks(s, counts.deadlockChecks) {
 		return nil, fmt.Errorf("%w: pending deadlock checks", ErrCorrupt)
 	}
-	if !e.restoreReceipts(s, counts.receipts) {
+	if !e.restoreRequestReceipts(s, counts.receipts) {
 		return nil, fmt.Errorf("%w: receipts", ErrCorrupt)
 	}
 	if !e.restoreKeyedRecords(s, counts.keyedRecords) || !e.restoreRateReceipts(s, counts.rateReceipts) {
@@ -126,14 +127,14 @@ func (st *state) validateHeader() error {
 }
 
 func (s waiterScan) isValid(st *state) bool {
-	return s.nextID <= st.lastWaiter+1 && (s.restartID == 0 || s.restartID < s.nextID)
+	return s.nextID <= st.lastWaiterID+1 && (s.restartID == 0 || s.restartID < s.nextID)
 }
 
-func (rs snapshotRestorer) restorePendingChecks(s *snapshotReader, count uint64) (valid bool) {
+func (rs snapshotRestorer) restoreDeadlockChecks(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var d pendingDeadlockCheck
 		var r waiterScan
-		if !newDecoder(s.readRecord(seedPendingCheck)).pendingCheck(&d, &r).isFullyDecoded() {
+		if !newDecoder(s.readRecord(hashSeedDeadlockCheck)).pendingDeadlockCheck(&d, &r).isFullyDecoded() {
 			return false
 		}
 		if last, _, exists := cow.Max(&rs.deadlockChecks); r.nextID == 0 || exists && last.compare(d) >= 0 {
@@ -163,7 +164,7 @@ func (rs snapshotRestorer) restoreSession(data []byte, sum uint64) error {
 	for i := range s.cachedResponses {
 		memory += responseBytes(s.cachedResponses[i].result)
 	}
-	rs.chargeCachedBytes(s, memory)
+	rs.chargeResponseBytes(s, memory)
 	s.client = rs.internClient(s.client)
 	cow.Insert(&rs.sessions, rs.viewGeneration, s.id, s)
 	if s.lease != nil {
@@ -201,7 +202,7 @@ func (rs snapshotRestorer) restoreLock(data []byte) error {
 	if last, _, exists := cow.Max(&rs.locks); exists && last >= l.path {
 		return fmt.Errorf("%w: locks %q and %q out of order", ErrCorrupt, last, l.path)
 	}
-	l.generation, l.fingerprintInDigest = rs.viewGeneration, lockFingerprint(&rs.buffers.encodedBytes, l, l.grantAndDelaySum())
+	l.generation, l.fingerprintInDigest = rs.viewGeneration, lockFingerprint(&rs.buffers.encodedBytes, l, l.grantAndDelayFingerprint())
 	rs.digest.fingerprintSum += l.fingerprintInDigest
 	rs.insertLock(l)
 	rs.addValueUsage(l)
@@ -290,12 +291,12 @@ func (rs snapshotRestorer) restoreWaiter(data []byte, sum uint64) error {
 		}
 		w.convertingFromMode = g.mode
 	}
-	w.queueSlots, w.fingerprintInDigest = rs.appendSlots(nil, w.requestedLocks), sum
+	w.queueSlots, w.fingerprintInDigest = rs.appendQueueSlots(nil, w.requestedLocks), sum
 	rs.digest.fingerprintSum += sum
 	w.overlappingOwnGrants = rs.countOverlappingOwnGrants(s, w)
 	for _, p := range w.queueSlots {
 		l, found := cow.Get(&rs.locks, p.path)
-		if want := w.requestFor(p.path); !found || want != nil && want.TotalPermits != l.totalPermits {
+		if want := w.lockRequestFor(p.path); !found || want != nil && want.TotalPermits != l.totalPermits {
 			return fmt.Errorf("%w: waiter %d is queued at %q, which has no matching record", ErrCorrupt, w.id, p.path)
 		}
 		l.addWaiter(rs.viewGeneration, w, p.mode)
@@ -309,10 +310,10 @@ func (rs snapshotRestorer) restoreWaiter(data []byte, sum uint64) error {
 func (rs snapshotRestorer) restoreBlockedIndex() {
 	for _, w := range cow.All(&rs.waitersByID) {
 		s, _ := cow.Get(&rs.sessions, w.session)
-		slot, blocked := rs.firstBlockedSlot(s, w)
+		slot, blocked := rs.firstBlockedQueueSlot(s, w)
 		rs.markBlocked(w, slot)
-		if !blocked && !w.parkedByDrain && rs.isEligible(s, w) { // grantable, but the last entry ran out of budget
-			rs.addReadyWaiter(w)
+		if !blocked && !w.parkedByDrain && rs.isEligibleForGrant(s, w) { // grantable, but the last entry ran out of budget
+			rs.addGrantableWaiter(w)
 		}
 	}
 }
@@ -360,7 +361,7 @@ func (s *snapshotReader) readRecord(seed uint64) []byte {
 		}
 	}
 	var n int64
-	if !newDecoder(prefix).slowBoundedInt(&n, maxRecordBytes).isFullyDecoded() || s.err != nil {
+	if !newDecoder(prefix).boundedIntSlowPath(&n, maxRecordBytes).isFullyDecoded() || s.err != nil {
 		return nil
 	}
 	s.crc = crc32.Update(s.crc, crc32cTable, prefix)

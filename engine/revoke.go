@@ -31,7 +31,7 @@ func (e *Engine) revokeGrant(s *session, c *Revoke) Result {
 		e.endGrantWithRevoker(c.Path, c.Token, EndBroken, by)
 	default:
 		number := e.startRevocation(l, g, EndRevoked, by)
-		e.grantUnblocked()
+		e.grantUnblockedWaiters()
 		return &Revoked{RevocationNumber: number, Position: e.position()}
 	}
 	return &Revoked{Position: e.position()}
@@ -41,7 +41,7 @@ func (e *Engine) revokeGrant(s *session, c *Revoke) Result {
 // is pending. The grant must belong to a session, and will end with the given reason. by is nil unless
 // an operator requested the revocation.
 //
-// The caller must call grantUnblocked, because canceling a pending conversion may unblock other requests.
+// The caller must call grantUnblockedWaiters, because canceling a pending conversion may unblock other requests.
 func (e *Engine) startRevocation(l *lock, g *grant, reason EndReason, by *Revoker) uint64 {
 	if number := g.extras().revocationNumber; number != 0 {
 		testprobe.Reached(testprobe.EngineRevocationAlreadyPending)
@@ -137,13 +137,13 @@ func (e *Engine) woundYoungerBlockers(w *waiter) (waits bool) {
 				testprobe.Reached(testprobe.EngineWoundWaitAbortedWaiter)
 				e.removeWaiter(ahead, EndWounded)
 			}
-		case !v.permit || l.lacksPermits(w.requestFor(v.path)):
+		case !v.permit || l.lacksPermits(w.lockRequestFor(v.path)):
 			testprobe.Reached(testprobe.EngineWoundWaitRevokedHolder)
 			g, _ := l.holders.get(v.token)
 			e.startRevocation(l, g, EndWounded, nil)
 		}
 	}
-	e.grantUnblocked()
+	e.grantUnblockedWaiters()
 	_, waits = cow.Get(&e.waitersByID, w.id)
 	return waits
 }

@@ -126,9 +126,9 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 			testprobe.Reached(testprobe.EngineRejectedHierarchyChange)
 			return e.reject(ReasonNamespaceInUse)
 		case len(valued) > MaxValuesOnHierarchyChange:
-			return e.rejectExhausted(limitHierarchyValues)
+			return e.rejectExhausted(limitHierarchyChangeValues)
 		}
-		e.resetFloors(valued)
+		e.resetTokenFloors(valued)
 	}
 	if !set {
 		if rejection := e.checkRulesCapacity(s); rejection != nil {
@@ -152,7 +152,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	}
 	e.requeueScan.scheduleFrom(1)
 	e.requeueWaiters(immediateRequeueBudget)
-	rest := max(0, e.searchStepsLeft-e.entryBudgets.searchSteps/inlineSearchesPerEntry)
+	rest := max(0, e.searchStepsLeft-e.workLimits.searchSteps/inlineSearchesPerEntry)
 	e.searchStepsLeft -= rest
 	e.continueDeadlockScan()
 	e.searchStepsLeft += rest
@@ -239,9 +239,9 @@ func (st *state) valueOnlyLocks(namespace string) (valued []*lock, locked bool) 
 	return valued, false
 }
 
-// resetFloors resets the floors of unused locks to the token counter, as for new records. The old floors were
+// resetTokenFloors resets the floors of unused locks to the token counter, as for new records. The old floors were
 // computed under a different hierarchy setting and may not account for grants on ancestors.
-func (e *Engine) resetFloors(valued []*lock) {
+func (e *Engine) resetTokenFloors(valued []*lock) {
 	for _, l := range valued {
 		l = e.mutableLock(l)
 		l.baseToken, l.lastTokens = e.lastToken, lastTokenByMode{}
@@ -295,7 +295,7 @@ func (e *Engine) requeueWaiters(budget int) {
 		e.requeueScan.nextID++
 		e.chargeWork(1)
 		if e.needsUnservedLock(w) {
-			e.chargeWork(workPerRemoval * workCost(w))
+			e.chargeWork(workPerWaiterRemoval * requestWorkUnits(w))
 			e.removeWaiter(w, EndMoved)
 			continue
 		}
@@ -314,18 +314,18 @@ func (e *Engine) requeueWaiters(budget int) {
 	for _, w := range requeued {
 		e.reevaluateWaiter(w)
 	}
-	e.grantUnblocked()
+	e.grantUnblockedWaiters()
 }
 
 // reevaluateWaiter records which lock is blocking a requeued waiter, and schedules the waiter's locks to be
-// reevaluated by grantUnblocked.
+// reevaluated by grantUnblockedWaiters.
 func (e *Engine) reevaluateWaiter(w *waiter) {
 	s, _ := cow.Get(&e.sessions, w.session)
-	slot, _ := e.firstBlockedSlot(s, w)
+	slot, _ := e.firstBlockedQueueSlot(s, w)
 	e.markBlocked(w, slot)
 	for _, p := range w.queueSlots {
 		l, _ := e.findLock(p.path)
-		e.markDirty(l)
+		e.markLockChanged(l)
 	}
 }
 

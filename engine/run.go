@@ -29,8 +29,8 @@ type Run struct {
 	RetentionMs uint64
 }
 
-// runAttempt is the content of a RecordRun.
-type runAttempt struct {
+// jobRunAttempt is the content of a RecordRun.
+type jobRunAttempt struct {
 	Run
 	nonceHash string
 	// startedAt is the log time at which the attempt started. It is used only while the run is in progress.
@@ -110,7 +110,7 @@ type RunChange struct {
 	Command uint32
 }
 
-func checkRunIdentity(principal, path, id string) error {
+func checkJobRunIdentity(principal, path, id string) error {
 	return cmp.Or(checkPrincipal(principal), checkPath(path), checkRequiredField("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
 }
 
@@ -119,7 +119,7 @@ func (r *Run) validate() error {
 		return fmt.Errorf("invalid retention %d ms: must be at most 10 years, or 0 for no limit", r.RetentionMs)
 	}
 	return cmp.Or(
-		checkRunIdentity(r.Principal, r.Path, r.ID), checkRequiredField("token", r.Token > 0),
+		checkJobRunIdentity(r.Principal, r.Path, r.ID), checkRequiredField("token", r.Token > 0),
 		checkRequiredField("state", r.State >= RunRunning && r.State <= RunUnfinished),
 		checkText("host", r.Host, MaxHostBytes), checkText("start time", r.StartTime, len(time.RFC3339Nano)),
 	)
@@ -134,14 +134,14 @@ func (r *StartRun) firstAttempt() Run {
 
 func (r *StartRun) validate() error {
 	run := r.firstAttempt()
-	return cmp.Or(run.validate(), checkHash(r.NonceHash))
+	return cmp.Or(run.validate(), checkHashString(r.NonceHash))
 }
 
 func (r *FinishRun) validate() error {
 	if r.Outcome != RunSucceeded && r.Outcome != RunFailed {
 		return errors.New("the outcome must be RUN_STATE_SUCCEEDED or RUN_STATE_FAILED")
 	}
-	return cmp.Or(checkRunIdentity(r.Principal, r.Path, r.ID), checkHash(r.NonceHash))
+	return cmp.Or(checkJobRunIdentity(r.Principal, r.Path, r.ID), checkHashString(r.NonceHash))
 }
 
 func (r *DeleteRun) validate() error {
@@ -152,14 +152,16 @@ func (r *DeleteRun) validate() error {
 	case !isSingleRun && !isScheduledRunID(r.ID):
 		return errors.New("to prune runs or clear a floor, the ID must be a timestamp")
 	}
-	return cmp.Or(checkRunIdentity(r.Principal, r.Path, r.ID), checkRequiredField("token", r.Token > 0 || !isSingleRun))
+	return cmp.Or(checkJobRunIdentity(r.Principal, r.Path, r.ID), checkRequiredField("token", r.Token > 0 || !isSingleRun))
 }
 
-func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }
+func (r *keyedRecord) isRunningJob() bool {
+	return r != nil && r.jobRun != nil && r.jobRun.State == RunRunning
+}
 
 // runStore executes run commands and maintains each job's history.
 type runStore struct {
-	*recordStore
+	*keyedRecordStore
 	// reader is used to check that the caller holds the job's lock.
 	reader *lockReader
 }
@@ -173,36 +175,36 @@ func (rs *runStore) startRun(c *StartRun) Result {
 	if rejection := rs.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
 		return rejection
 	}
-	key := runKey(c.Path, c.ID)
+	key := jobRunKey(c.Path, c.ID)
 	r, found := cow.Get(&rs.keyedRecords, key)
-	_, busy := rs.activeRuns[c.Token]
+	_, busy := rs.activeRunsByToken[c.Token]
 	switch {
-	case r.isRunning() && r.run.nonceHash == c.NonceHash:
-		return &RunStarted{Run: r.run.Run, Position: rs.entry.position()}
-	case found && !c.allowsAttemptAfter(r.run):
-		return rs.rejectAlreadyRun(r)
+	case r.isRunningJob() && r.jobRun.nonceHash == c.NonceHash:
+		return &RunStarted{Run: r.jobRun.Run, Position: rs.applyCtx.position()}
+	case found && !c.allowsAttemptAfter(r.jobRun):
+		return rs.rejectDuplicateRun(r)
 	case busy:
-		return rs.entry.reject(ReasonRunActive)
+		return rs.applyCtx.reject(ReasonRunActive)
 	}
 	next := &keyedRecord{
-		key: key, principal: c.Principal, run: &runAttempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, startedAt: rs.logTime},
+		key: key, principal: c.Principal, jobRun: &jobRunAttempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, startedAt: rs.logTime},
 	}
 	if found {
-		next.principal, next.runFloor = r.principal, r.runFloor
-		next.run.Attempts += r.run.Attempts
+		next.principal, next.runCutoff = r.principal, r.runCutoff
+		next.jobRun.Attempts += r.jobRun.Attempts
 		rs.deleteRecord(r)
 	} else if rejection := rs.admitNewRun(u, next); rejection != nil {
 		return rejection
 	}
 	rs.insertRecord(next)
-	rs.entry.reportRunChange(RunChange{Run: next.run.Run})
-	return &RunStarted{Run: next.run.Run, Position: rs.entry.position()}
+	rs.applyCtx.reportJobRunChange(RunChange{Run: next.jobRun.Run})
+	return &RunStarted{Run: next.jobRun.Run, Position: rs.applyCtx.position()}
 }
 
 // allowsAttemptAfter reports whether r may start another attempt after last. A new grant is
 // required so that a delayed duplicate cannot restart the run, and a new nonce so that the earlier
 // caller cannot finish the new attempt.
-func (r *StartRun) allowsAttemptAfter(last *runAttempt) bool {
+func (r *StartRun) allowsAttemptAfter(last *jobRunAttempt) bool {
 	return r.Token != last.Token && r.NonceHash != last.nonceHash && (r.Rerun || r.Retry && last.State != RunSucceeded)
 }
 
@@ -210,63 +212,63 @@ func (r *StartRun) allowsAttemptAfter(last *runAttempt) bool {
 func (rs *runStore) checkRunGrant(principal, path string, token Token) Result {
 	g, reason := rs.reader.checkWriteToken(path, token)
 	if reason != 0 {
-		return rs.entry.reject(reason)
+		return rs.applyCtx.reject(reason)
 	}
 	switch s, found := cow.Get(&rs.sessions, g.session); {
 	case !found || s.client.Principal != principal || s.leaseLossReason != 0:
-		return rs.entry.reject(ReasonNotHolder)
+		return rs.applyCtx.reject(ReasonNotHolder)
 	case g.extras().revocationNumber != 0:
-		return rs.entry.reject(ReasonRevoked)
+		return rs.applyCtx.reject(ReasonRevoked)
 	default:
 		return nil
 	}
 }
 
-func (rs *runStore) rejectAlreadyRun(r *keyedRecord) Result {
-	rejection := rs.entry.reject(ReasonAlreadyRun)
-	rejection.Run = new(r.run.Run)
+func (rs *runStore) rejectDuplicateRun(r *keyedRecord) Result {
+	rejection := rs.applyCtx.reject(ReasonAlreadyRun)
+	rejection.Run = new(r.jobRun.Run)
 	return rejection
 }
 
 func (rs *runStore) finishRun(c *FinishRun) Result {
-	r, found := cow.Get(&rs.keyedRecords, runKey(c.Path, c.ID))
+	r, found := cow.Get(&rs.keyedRecords, jobRunKey(c.Path, c.ID))
 	// If the run has lost its lock, a move may already have copied its record, so the write must be
 	// rejected while the range is read-only.
-	isUnfinished := found && r.run.State == RunUnfinished
+	isUnfinished := found && r.jobRun.State == RunUnfinished
 	if rejection := rs.checkCallerAccess(rs.callerUsage(c.Principal), authz.Acquire,
 		pathAccess{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
 		return rejection
 	}
 	switch {
-	case !found || r.run.nonceHash != c.NonceHash || r.run.Principal != c.Principal:
-		return rs.entry.reject(ReasonRunUnknown)
-	case isUnfinished || r.isRunning():
+	case !found || r.jobRun.nonceHash != c.NonceHash || r.jobRun.Principal != c.Principal:
+		return rs.applyCtx.reject(ReasonRunUnknown)
+	case isUnfinished || r.isRunningJob():
 		r = rs.endRun(r, c.Outcome)
-	case r.run.State != c.Outcome:
-		return rs.rejectAlreadyRun(r)
+	case r.jobRun.State != c.Outcome:
+		return rs.rejectDuplicateRun(r)
 	}
-	return &RunFinished{Run: r.run.Run, Position: rs.entry.position()}
+	return &RunFinished{Run: r.jobRun.Run, Position: rs.applyCtx.position()}
 }
 
 // endRun sets the outcome of an active or unfinished run and returns its writable record.
 func (rs *runStore) endRun(r *keyedRecord, state RunState) *keyedRecord {
 	r = rs.mutableRecord(r)
-	if r.isRunning() {
-		delete(rs.activeRuns, r.run.Token)
-		r.run.DurationMs = uint64(rs.logTime.Sub(r.run.startedAt).Milliseconds())
+	if r.isRunningJob() {
+		delete(rs.activeRunsByToken, r.jobRun.Token)
+		r.jobRun.DurationMs = uint64(rs.logTime.Sub(r.jobRun.startedAt).Milliseconds())
 	}
-	if r.run.RetentionMs != 0 {
-		rs.setExpiry(r, roundedExpiry(rs.logTime, time.Duration(r.run.RetentionMs)*time.Millisecond))
+	if r.jobRun.RetentionMs != 0 {
+		rs.setExpiry(r, roundedExpiry(rs.logTime, time.Duration(r.jobRun.RetentionMs)*time.Millisecond))
 	}
-	r.run.State = state
-	rs.entry.reportRunChange(RunChange{Run: r.run.Run})
+	r.jobRun.State = state
+	rs.applyCtx.reportJobRunChange(RunChange{Run: r.jobRun.Run})
 	return r
 }
 
 // interruptRun marks a grant's active run, if any, as unfinished. It is called when the grant or its
 // session ends.
 func (rs *runStore) interruptRun(token Token) {
-	if key, found := rs.activeRuns[token]; found {
+	if key, found := rs.activeRunsByToken[token]; found {
 		r, _ := cow.Get(&rs.keyedRecords, key)
 		rs.endRun(r, RunUnfinished)
 	}
@@ -277,25 +279,25 @@ func (rs *runStore) deleteRun(c *DeleteRun) Result {
 		pathAccess{path: c.Path, mayWrite: true}); rejection != nil {
 		return rejection
 	}
-	key := runKey(c.Path, c.ID)
+	key := jobRunKey(c.Path, c.ID)
 	switch r, found := cow.Get(&rs.keyedRecords, key); {
 	case c.ClearFloor:
-		rs.clearFloor(c.Path, c.ID)
+		rs.clearHistoryCutoff(c.Path, c.ID)
 	case c.Prune:
 		rs.pruneRuns(key)
 	case !found:
-	case r.run.Token != c.Token:
-		return rs.entry.reject(ReasonRunUnknown)
-	case r.isRunning():
-		return rs.entry.reject(ReasonRunActive)
+	case r.jobRun.Token != c.Token:
+		return rs.applyCtx.reject(ReasonRunUnknown)
+	case r.isRunningJob():
+		return rs.applyCtx.reject(ReasonRunActive)
 	default:
-		rs.entry.reportRunChange(RunChange{Run: r.run.Run, Deleted: true})
-		rs.removeRun(r, r.runFloor)
+		rs.applyCtx.reportJobRunChange(RunChange{Run: r.jobRun.Run, Deleted: true})
+		rs.removeRun(r, r.runCutoff)
 	}
-	return &Done{Position: rs.entry.position()}
+	return &Done{Position: rs.applyCtx.position()}
 }
 
-func (es *entryState) reportRunChange(change RunChange) {
+func (es *applyContext) reportJobRunChange(change RunChange) {
 	change.Command = es.commandIndex
-	es.runChanges = append(es.runChanges, change)
+	es.jobRunChanges = append(es.jobRunChanges, change)
 }

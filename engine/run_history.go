@@ -23,9 +23,9 @@ const MaxPrunedRuns = 100
 const (
 	// These prefixes of RecordKey.ID keep a job's scheduled runs together.
 	namedRunPrefix, scheduledRunPrefix, scheduledRunKeyEnd = "n", "t", "u"
-	// maxEvictionsPerStart is the maximum number of old run records evicted when a run starts. It is greater
+	// maxEvictionsPerRunStart is the maximum number of old run records evicted when a run starts. It is greater
 	// than 1 so that a job's history can shrink.
-	maxEvictionsPerStart = 4
+	maxEvictionsPerRunStart = 4
 	// runExpiryDeferral is how long a run's expiry is postponed while its range is moving.
 	runExpiryDeferral = time.Minute
 )
@@ -35,9 +35,9 @@ func isScheduledRunID(id string) bool {
 	return err == nil && at.UTC().Format(time.RFC3339Nano) == id
 }
 
-// runKey returns the record key for a run. It strips the trailing Z from timestamps so that they sort
+// jobRunKey returns the record key for a run. It strips the trailing Z from timestamps so that they sort
 // correctly with or without fractional seconds.
-func runKey(path, id string) RecordKey {
+func jobRunKey(path, id string) RecordKey {
 	if isScheduledRunID(id) {
 		return RecordKey{RecordRun, path, scheduledRunPrefix + strings.TrimSuffix(id, "Z")}
 	}
@@ -65,8 +65,9 @@ func (st *state) countScheduledRuns(path string) int {
 	return end - cow.CountBefore(&st.keyedRecords, RecordKey{RecordRun, path, scheduledRunPrefix})
 }
 
-// findFloorRecord returns the record that stores a job's floor, or nil if the job has no scheduled history.
-func (st *state) findFloorRecord(path string) *keyedRecord {
+// findRunCutoffRecord returns the record that stores a job's history cutoff (floor), or nil if the job
+// has no scheduled history.
+func (st *state) findRunCutoffRecord(path string) *keyedRecord {
 	if r, found := cow.Get(&st.keyedRecords, RecordKey{Kind: RecordFloor, Path: path}); found {
 		return r
 	}
@@ -79,12 +80,12 @@ func (st *state) findFloorRecord(path string) *keyedRecord {
 // admitNewRun frees capacity for a new run record and sets its floor and principal. If it cannot, it
 // returns a rejection and leaves the state unchanged.
 func (rs *runStore) admitNewRun(u *principalUsage, next *keyedRecord) Result {
-	path, id := next.key.Path, next.run.ID
+	path, id := next.key.Path, next.jobRun.ID
 	checkCapacity := func() Result {
 		_, runs := rs.countLimitersAndRuns()
 		return rs.checkRecordCapacity(u, &runRecordLimit, runs, path)
 	}
-	oldest := rs.findFloorRecord(path)
+	oldest := rs.findRunCutoffRecord(path)
 	if oldest == nil || !isScheduledRunID(id) {
 		return checkCapacity()
 	}
@@ -92,34 +93,34 @@ func (rs *runStore) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 	window := rs.scheduledHistorySize(u, path, runs)
 	isWindowFull := func() bool { return rs.countScheduledRuns(path) >= window }
 	isBeforeNext := func(r *keyedRecord) bool { return r != nil && (r.key.Kind == RecordFloor || r.key.ID < next.key.ID) }
-	if !isLaterScheduledTime(id, oldest.runFloor) || !isBeforeNext(oldest) && isWindowFull() {
-		return rs.entry.reject(ReasonRunTooOld)
+	if !isLaterScheduledTime(id, oldest.runCutoff) || !isBeforeNext(oldest) && isWindowFull() {
+		return rs.applyCtx.reject(ReasonRunTooOld)
 	}
 	if !isBeforeNext(oldest) { // a backfill, which must not evict later runs
 		if rejection := checkCapacity(); rejection != nil {
 			return rejection
 		}
-		next.runFloor = oldest.runFloor
-		rs.mutableRecord(oldest).runFloor = ""
+		next.runCutoff = oldest.runCutoff
+		rs.mutableRecord(oldest).runCutoff = ""
 		return nil
 	}
 	// No evicted run is in progress, because the caller holds the job's lock and has no active run.
-	for range maxEvictionsPerStart {
+	for range maxEvictionsPerRunStart {
 		if !isBeforeNext(oldest) || oldest.key.Kind == RecordRun && !isWindowFull() && checkCapacity() == nil {
 			break
 		}
-		next.runFloor = laterScheduledTime(next.runFloor, oldest.floorAfterEviction())
+		next.runCutoff = laterScheduledTime(next.runCutoff, oldest.runCutoffAfterEviction())
 		next.principal = oldest.principal
 		rs.deleteRecord(oldest)
-		oldest = rs.findFloorRecord(path)
+		oldest = rs.findRunCutoffRecord(path)
 	}
 	// A caller without capacity leaves the charge with the evicted record's principal, so no usage grows.
 	if checkCapacity() == nil {
 		next.principal = u.Principal
 	}
 	if isBeforeNext(oldest) {
-		rs.raiseFloor(oldest, next.runFloor)
-		next.runFloor = ""
+		rs.raiseHistoryCutoff(oldest, next.runCutoff)
+		next.runCutoff = ""
 	}
 	return nil
 }
@@ -131,17 +132,18 @@ func laterScheduledTime(a, b string) string {
 	return b
 }
 
-// floorAfterEviction returns the lowest floor that keeps r and all earlier evicted runs from starting again.
-func (r *keyedRecord) floorAfterEviction() string {
+// runCutoffAfterEviction returns the lowest history cutoff (floor) that keeps r and all earlier evicted
+// runs from starting again.
+func (r *keyedRecord) runCutoffAfterEviction() string {
 	if strings.HasPrefix(r.key.ID, scheduledRunPrefix) {
-		return laterScheduledTime(r.runFloor, r.run.ID)
+		return laterScheduledTime(r.runCutoff, r.jobRun.ID)
 	}
-	return r.runFloor
+	return r.runCutoff
 }
 
-func (rs *runStore) raiseFloor(oldest *keyedRecord, floor string) {
-	if isLaterScheduledTime(floor, oldest.runFloor) {
-		rs.mutableRecord(oldest).runFloor = floor
+func (rs *runStore) raiseHistoryCutoff(oldest *keyedRecord, floor string) {
+	if isLaterScheduledTime(floor, oldest.runCutoff) {
+		rs.mutableRecord(oldest).runCutoff = floor
 	}
 }
 
@@ -150,13 +152,13 @@ func (rs *runStore) raiseFloor(oldest *keyedRecord, floor string) {
 // crowding out named runs and other jobs.
 func (rs *runStore) scheduledHistorySize(u *principalUsage, path string, runs int) int {
 	padded := func(used int) int { return (used + 1) * 4 / 3 }
-	own := padded(int(*u.recordCounter(RecordRun)))
+	own := padded(int(*u.keyedRecordCounter(RecordRun)))
 	nearLimit := exceededLimitName(u.permissions, runRecordLimit.limitName, rs.limits.MaxRunRecords(), padded(runs), own) != ""
 	if !nearLimit && rs.acl != nil {
 		namespace := lockpath.Namespace(path)
-		ownQuota, sharedQuota := int(runRecordLimit.quota(u.quota)), int(runRecordLimit.quota(rs.acl.NamespaceQuota(namespace)))
+		ownQuota, sharedQuota := int(runRecordLimit.quotaFn(u.quota)), int(runRecordLimit.quotaFn(rs.acl.NamespaceQuota(namespace)))
 		nearLimit = ownQuota != 0 && own > ownQuota ||
-			sharedQuota != 0 && padded(rs.countRecords(runRecordLimit.kinds, authz.SubtreeSpans(namespace)...)) > sharedQuota
+			sharedQuota != 0 && padded(rs.countKeyedRecords(runRecordLimit.kinds, authz.SubtreeSpans(namespace)...)) > sharedQuota
 	}
 	if nearLimit {
 		return max(2, int(rs.limits.MaxRunRecords()/10_000))
@@ -167,10 +169,10 @@ func (rs *runStore) scheduledHistorySize(u *principalUsage, path string, runs in
 // removeRun deletes a run record and raises the job's floor to at least the given time, which may be empty.
 func (rs *runStore) removeRun(r *keyedRecord, floor string) {
 	rs.deleteRecord(r)
-	if oldest := rs.findFloorRecord(r.key.Path); oldest != nil {
-		rs.raiseFloor(oldest, floor)
+	if oldest := rs.findRunCutoffRecord(r.key.Path); oldest != nil {
+		rs.raiseHistoryCutoff(oldest, floor)
 	} else if floor != "" {
-		rs.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, runFloor: floor})
+		rs.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, runCutoff: floor})
 	}
 }
 
@@ -181,31 +183,31 @@ func (rs *runStore) pruneRuns(upTo RecordKey) {
 		if r.key.ID > upTo.ID || len(pruned) == MaxPrunedRuns {
 			break
 		}
-		if !r.isRunning() {
+		if !r.isRunningJob() {
 			pruned = append(pruned, r)
 		}
 	}
 	if len(pruned) == 0 {
 		return
 	}
-	rs.entry.reportRunChange(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
+	rs.applyCtx.reportJobRunChange(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].jobRun.ID}, Deleted: true})
 	for _, r := range pruned {
 		r, _ = cow.Get(&rs.keyedRecords, r.key) // raising the floor may have copied the record
-		rs.removeRun(r, r.floorAfterEviction())
+		rs.removeRun(r, r.runCutoffAfterEviction())
 	}
 }
 
-// clearFloor deletes a job's history cutoff, unless the cutoff is later than the given time.
-func (rs *runStore) clearFloor(path, upTo string) {
-	r := rs.findFloorRecord(path)
-	if r == nil || r.runFloor == "" || isLaterScheduledTime(r.runFloor, upTo) {
+// clearHistoryCutoff deletes a job's history cutoff, unless the cutoff is later than the given time.
+func (rs *runStore) clearHistoryCutoff(path, upTo string) {
+	r := rs.findRunCutoffRecord(path)
+	if r == nil || r.runCutoff == "" || isLaterScheduledTime(r.runCutoff, upTo) {
 		return
 	}
-	rs.entry.reportRunChange(RunChange{Run: Run{Path: path, ID: r.runFloor}, Deleted: true})
+	rs.applyCtx.reportJobRunChange(RunChange{Run: Run{Path: path, ID: r.runCutoff}, Deleted: true})
 	if r.key.Kind == RecordFloor {
 		rs.deleteRecord(r)
 	} else {
-		rs.mutableRecord(r).runFloor = ""
+		rs.mutableRecord(r).runCutoff = ""
 	}
 }
 
@@ -216,33 +218,33 @@ func (rs *runStore) expireRun(r *keyedRecord) {
 		rs.setExpiry(rs.mutableRecord(r), roundedExpiry(rs.logTime, runExpiryDeferral))
 		return
 	}
-	rs.removeRun(r, r.floorAfterEviction())
+	rs.removeRun(r, r.runCutoffAfterEviction())
 }
 
 // Run looks up a run by job path and ID. It returns nil if the run does not exist or is not visible.
 func (v *FilteredView) Run(path, id string) *Run {
-	r, found := cow.Get(&v.view.keyedRecords, runKey(path, id))
+	r, found := cow.Get(&v.view.keyedRecords, jobRunKey(path, id))
 	if !found || !v.CanRead(path) || !v.view.Routes().ServesPath(path) {
 		return nil
 	}
-	return new(r.run.Run)
+	return new(r.jobRun.Run)
 }
 
 // RunFloor returns a job's floor. It returns "" if the job has none or is not visible.
 func (v *FilteredView) RunFloor(path string) string {
-	r := v.view.findFloorRecord(path)
+	r := v.view.findRunCutoffRecord(path)
 	if r == nil || !v.CanRead(path) || !v.view.Routes().ServesPath(path) {
 		return ""
 	}
-	return r.runFloor
+	return r.runCutoff
 }
 
 // Runs yields the runs at and below prefix in path order, starting after the given run. Within a job,
 // named runs come first, followed by scheduled runs from oldest to newest.
 func (v *FilteredView) Runs(prefix, afterPath, afterID string) iter.Seq[Run] {
 	return func(yield func(Run) bool) {
-		for r := range v.view.recordsAfter(RecordRun, v.permissions.ReadableSpans(prefix), runKey(afterPath, afterID)) {
-			if v.view.Routes().ServesPath(r.key.Path) && !yield(r.run.Run) {
+		for r := range v.view.keyedRecordsAfter(RecordRun, v.permissions.ReadableSpans(prefix), jobRunKey(afterPath, afterID)) {
+			if v.view.Routes().ServesPath(r.key.Path) && !yield(r.jobRun.Run) {
 				return
 			}
 		}

@@ -10,7 +10,7 @@ import (
 // session is the record for a session or lease.
 type session struct {
 	recordHeader
-	// Invariant: 0 < id <= state.lastSession (checkSessionWellFormed).
+	// Invariant: 0 < id <= state.lastSessionID (checkSessionWellFormed).
 	id SessionID
 	// Invariant: until a session expires, it is in SessionJeopardy exactly if it has recorded
 	// unresponsive time (checkSessionWellFormed). Engine.endingSessions has one entry per expired session
@@ -36,7 +36,7 @@ type session struct {
 	// lastGrantChange is the position of the last change to the grants.
 	lastGrantChange Position
 
-	*clientState
+	*sessionProtocolState
 	// lease is nil for regular sessions.
 	//
 	// Invariant: a lease has either one waiter or some grants, which all expire together
@@ -58,8 +58,8 @@ type session struct {
 	// requestedLockCount is the total number of locks in the waiting requests.
 	waiterCount        uint32
 	requestedLockCount uint32
-	// cachedBytes is the number of bytes charged against Limits.MemoryBytes for cachedResponses and waitOutcomes.
-	cachedBytes int32
+	// cachedResponseBytes is the number of bytes charged against Limits.MemoryBytes for cachedResponses and waitOutcomes.
+	cachedResponseBytes int32
 	// index indexes the session's grants and waiters. It may be shared, so use session.mutableIndex
 	// to insert into it.
 	index *sessionIndex
@@ -72,8 +72,8 @@ type session struct {
 	usage *principalUsage
 }
 
-// clientState holds the session fields that are zero in most leases.
-type clientState struct {
+// sessionProtocolState holds the session fields that are zero in most leases.
+type sessionProtocolState struct {
 	gracePeriod     time.Duration
 	unresponsiveFor time.Duration
 	// enclosingOwnerList lists the owners that the session is nested in. It is nil for most sessions.
@@ -88,20 +88,20 @@ type clientState struct {
 	cachedResponses []cachedResponse
 	// waitOutcomes holds the unacknowledged wait outcomes in log order.
 	//
-	// Invariant: each has either a token or a reason (checkOutcomeOrder). Together with the waiters, they
+	// Invariant: each has either a token or a reason (checkWaitOutcomeOrder). Together with the waiters, they
 	// number at most Limits.WaitsPerSession (checkSessionLimits).
 	waitOutcomes []WaitOutcome
 	// victimAges holds the saved ages of deadlock victims in insertion order. See saveVictimAge.
 	victimAges []victimAge
 }
 
-// emptyClientState is a read-only zero value shared by most leases. See unshareClientState.
-var emptyClientState clientState
+// emptySessionProtocolState is a read-only zero value shared by most leases. See unshareSessionProtocolState.
+var emptySessionProtocolState sessionProtocolState
 
-// unshareClientState must be called before modifying clientState if s may be a lease.
-func (s *session) unshareClientState() {
-	if s.clientState == &emptyClientState {
-		s.clientState = new(clientState)
+// unshareSessionProtocolState must be called before modifying sessionProtocolState if s may be a lease.
+func (s *session) unshareSessionProtocolState() {
+	if s.sessionProtocolState == &emptySessionProtocolState {
+		s.sessionProtocolState = new(sessionProtocolState)
 	}
 }
 
@@ -127,8 +127,8 @@ func (s *session) clone(generation uint64) *session {
 	if s.lease != nil {
 		c.lease = new(*s.lease)
 	}
-	if s.clientState != &emptyClientState {
-		c.clientState = new(*s.clientState)
+	if s.sessionProtocolState != &emptySessionProtocolState {
+		c.sessionProtocolState = new(*s.sessionProtocolState)
 		c.cachedResponses = slices.Clone(s.cachedResponses)
 		c.waitOutcomes = slices.Clone(s.waitOutcomes)
 		c.victimAges = slices.Clone(s.victimAges)

@@ -26,18 +26,18 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		cow.Len(&e.sessions)-e.leaseCount+1, own); rejection != nil {
 		return rejection
 	}
-	e.lastSession++
+	e.lastSessionID++
 	s := &session{
-		recordHeader: recordHeader{generation: e.viewGeneration},
-		id:           e.lastSession,
-		state:        SessionAlive,
-		secretHash:   c.SecretHash,
-		client:       e.internClient(new(c.client())),
-		ttl:          c.TTL,
-		clientState:  &clientState{gracePeriod: c.Grace},
-		openedAt:     e.logTime,
-		index:        &emptySessionIndex,
-		usage:        e.ensureUsage(c.Principal),
+		recordHeader:         recordHeader{generation: e.viewGeneration},
+		id:                   e.lastSessionID,
+		state:                SessionAlive,
+		secretHash:           c.SecretHash,
+		client:               e.internClient(new(c.client())),
+		ttl:                  c.TTL,
+		sessionProtocolState: &sessionProtocolState{gracePeriod: c.Grace},
+		openedAt:             e.logTime,
+		index:                &emptySessionIndex,
+		usage:                e.ensureUsage(c.Principal),
 	}
 	if enclosing := e.validEnclosingOwners(c); len(enclosing) > 0 {
 		s.enclosingOwnerList = new(enclosing)
@@ -106,7 +106,7 @@ func (e *Engine) findOpenSessionInTerm(term uint64, id SessionID) (*session, Res
 	return e.findOpenSession(id)
 }
 
-func (es *entryState) rejectStaleTerm() Result {
+func (es *applyContext) rejectStaleTerm() Result {
 	testprobe.Reached(testprobe.EngineRejectedStaleTermCommand)
 	return es.reject(ReasonStaleTerm)
 }
@@ -208,7 +208,7 @@ func (e *Engine) cleanUpSession(s *session) {
 		testprobe.Reached(testprobe.EngineSessionEndedWithWaiter)
 		e.cleanupBudget--
 		_, w, _ := cow.Min(&s.index.waitersByID)
-		e.chargeWork(workPerRemoval * workCost(w))
+		e.chargeWork(workPerWaiterRemoval * requestWorkUnits(w))
 		e.endWaitAndGrantNext(w, reason)
 	}
 	for s.grantCount > 0 && e.cleanupBudget > 0 && e.workBudget > 0 {
@@ -227,7 +227,7 @@ func (e *Engine) cleanUpSession(s *session) {
 	cow.Delete(&e.endingSessions, 0, s.id)
 	cow.Delete(&e.sessions, e.viewGeneration, s.id)
 	delete(e.sessionsBySecret, s.secretHash)
-	e.chargeCachedBytes(s, -int(s.cachedBytes))
+	e.chargeResponseBytes(s, -int(s.cachedResponseBytes))
 	s.usage.Sessions--
 	e.dropUsageIfEmpty(s.usage)
 	e.digest.dropSession(s)

@@ -96,10 +96,10 @@ func (n *SpreadNamespace) validate() error {
 		//nolint:staticcheck // Redis is a proper noun
 		return errors.New("Redis clients cannot be redirected by slot, so " + redisNamespace + " cannot be spread: move it as a whole")
 	}
-	return cmp.Or(n.checkHeader(), n.slots().Validate(), checkPath(n.Path))
+	return cmp.Or(n.checkHeader(), n.fullSlotRange().Validate(), checkPath(n.Path))
 }
 
-func (n *SpreadNamespace) slots() routes.Range {
+func (n *SpreadNamespace) fullSlotRange() routes.Range {
 	return routes.Range{Prefix: n.Path, SlotCount: routes.SlotsPerNamespace}
 }
 
@@ -212,11 +212,11 @@ func (e *Engine) spreadNamespace(s *session, c *SpreadNamespace) Result {
 	if l, found := e.findLock(c.Path); found && l.isInUse() {
 		return e.rejectRouteConflict("%s itself is locked or has a value, and no cluster would own it: see `lockstep explain PATH`", c.Path)
 	}
-	if e.countRecords(runRecordLimit.kinds, authz.PathSpan{From: c.Path, To: c.Path + "\x00"}) > 0 {
+	if e.countKeyedRecords(runRecordLimit.kinds, authz.PathSpan{From: c.Path, To: c.Path + "\x00"}) > 0 {
 		return e.rejectRouteConflict("%s itself has run records, and no cluster would own them: see `lockstep runs prune --help`", c.Path)
 	}
 	route := next.Routes.Find(c.Path)
-	route.Range = c.slots()
+	route.Range = c.fullSlotRange()
 	next.Routes = next.Routes.WithRoute(route)
 	prefixes := next.Routes.Prefixes()
 	spread := slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return !next.Routes.IsSpread(prefix) })
@@ -259,8 +259,8 @@ func (e *Engine) storeRoutingTable(s *session, path string, table routes.Table) 
 		if old.Active == table.Active && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
 			return &Done{Position: e.position()}
 		}
-		next.pendingCopyCount = e.federation.pendingCopyCount
-		next.copyFences = neededCopyFences(e.federation.copyFences, table.Routes)
+		next.appliedCopyRequestCount = e.federation.appliedCopyRequestCount
+		next.copyFences = neededRangeCopyFences(e.federation.copyFences, table.Routes)
 		if old.Clusters.SameMembership(table.Clusters) { // keep the drain only if no cluster was added, removed or restored
 			next.drain = e.federation.drain
 		}

@@ -32,42 +32,42 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	s := snapshotWriter{out: w, buf: make([]byte, 0, 2*snapshotChunkBytes)}
 	s.buf = append(s.buf, snapshotMagic...)
 	s.buf = append(s.buf, snapshotVersion)
-	s.writeRecord(seedHeader, appendHeader(nil, &v.state))
+	s.writeRecord(hashSeedHeader, appendSnapshotHeader(nil, &v.state))
 	if v.acl != nil {
-		s.writeRecord(seedACL, appendACL(nil, v.acl))
+		s.writeRecord(hashSeedACL, appendACL(nil, v.acl))
 	}
 	var scratch []byte
 	for l, principal := range cow.All(&v.orphanCreators) {
 		scratch = appendOrphan(scratch[:0], l, principal)
-		s.writeRecord(seedOrphan, scratch)
+		s.writeRecord(hashSeedOrphan, scratch)
 	}
 	for _, rec := range cow.All(&v.sessions) {
 		scratch = appendSession(scratch[:0], rec)
-		s.writeRecord(seedSession, scratch)
+		s.writeRecord(hashSeedSession, scratch)
 	}
 	for _, rec := range cow.All(&v.locks) {
 		scratch = appendLock(scratch[:0], rec)
-		s.writeRecord(seedLock, scratch)
+		s.writeRecord(hashSeedLock, scratch)
 	}
 	for _, rec := range cow.All(&v.waitersByID) {
 		scratch = appendWaiter(scratch[:0], rec)
-		s.writeRecord(seedWaiter, scratch)
+		s.writeRecord(hashSeedWaiter, scratch)
 	}
 	for d, r := range cow.All(&v.deadlockChecks) {
-		scratch = appendPendingCheck(scratch[:0], d, r)
-		s.writeRecord(seedPendingCheck, scratch)
+		scratch = appendDeadlockCheck(scratch[:0], d, r)
+		s.writeRecord(hashSeedDeadlockCheck, scratch)
 	}
-	for _, r := range v.receipts.All() {
-		scratch = appendReceipt(scratch[:0], r)
-		s.writeRecord(seedReceipt, scratch)
+	for _, r := range v.requestReceipts.All() {
+		scratch = appendRequestReceipt(scratch[:0], r)
+		s.writeRecord(hashSeedRequestReceipt, scratch)
 	}
 	for _, r := range cow.All(&v.keyedRecords) {
 		scratch = newEncoder(scratch[:0]).keyedRecord(r).data
-		s.writeRecord(seedKeyedRecord, scratch)
+		s.writeRecord(hashSeedKeyedRecord, scratch)
 	}
 	for _, r := range v.rateReceipts.All() {
 		scratch = newEncoder(scratch[:0]).rateReceipt(r).data
-		s.writeRecord(seedRateReceipt, scratch)
+		s.writeRecord(hashSeedRateReceipt, scratch)
 	}
 	s.buf = binary.LittleEndian.AppendUint64(s.buf, s.fingerprintSum)
 	s.flush()
@@ -114,18 +114,18 @@ const DigestFormat = snapshotVersion + 1
 
 // Each kind of record is hashed with a different seed.
 const (
-	seedHeader       = 1
-	seedSession      = 2
-	seedLock         = 3
-	seedWaiter       = 4
-	seedACL          = 5
-	seedOrphan       = 6
-	seedPendingCheck = 7
-	seedReceipt      = 8
-	seedKeyedRecord  = 9
-	seedRateReceipt  = 10
-	seedGrant        = 11
-	seedLockDelay    = 12
+	hashSeedHeader         = 1
+	hashSeedSession        = 2
+	hashSeedLock           = 3
+	hashSeedWaiter         = 4
+	hashSeedACL            = 5
+	hashSeedOrphan         = 6
+	hashSeedDeadlockCheck  = 7
+	hashSeedRequestReceipt = 8
+	hashSeedKeyedRecord    = 9
+	hashSeedRateReceipt    = 10
+	hashSeedGrant          = 11
+	hashSeedLockDelay      = 12
 )
 
 // maxDirtyRecords is the number of dirty records that triggers a digest update in Apply. It limits the cost
@@ -136,10 +136,10 @@ const maxDirtyRecords = 4096
 // modified, its fingerprint is subtracted and it is added to a dirty list. Dirty records are rehashed
 // when the digest is needed.
 type stateDigest struct {
-	fingerprintSum uint64
-	dirtySessions  []*session
-	dirtyLocks     []*lock
-	dirtyRecords   []*keyedRecord
+	fingerprintSum    uint64
+	dirtySessions     []*session
+	dirtyLocks        []*lock
+	dirtyKeyedRecords []*keyedRecord
 	// scratch is a reused buffer for encoding a record before hashing it.
 	scratch []byte
 }
@@ -172,15 +172,15 @@ func (d *stateDigest) markRecordDirty(r *keyedRecord) {
 	if r.dirtyIndex == 0 {
 		d.fingerprintSum -= r.fingerprintInDigest
 		r.fingerprintInDigest = 0
-		d.dirtyRecords = append(d.dirtyRecords, r)
-		r.dirtyIndex = uint32(len(d.dirtyRecords))
+		d.dirtyKeyedRecords = append(d.dirtyKeyedRecords, r)
+		r.dirtyIndex = uint32(len(d.dirtyKeyedRecords))
 		return
 	}
-	d.dirtyRecords[r.dirtyIndex-1] = r
+	d.dirtyKeyedRecords[r.dirtyIndex-1] = r
 }
 
 // dropRecord removes a deleted record from the list. Its fingerprint has already been subtracted.
-func (d *stateDigest) dropRecord(r *keyedRecord) { d.dirtyRecords[r.dirtyIndex-1] = nil }
+func (d *stateDigest) dropRecord(r *keyedRecord) { d.dirtyKeyedRecords[r.dirtyIndex-1] = nil }
 
 // dropSession removes a deleted record from the list. Its fingerprint has already been subtracted.
 func (d *stateDigest) dropSession(s *session) { d.dirtySessions[s.dirtyIndex-1] = nil }
@@ -189,7 +189,7 @@ func (d *stateDigest) dropSession(s *session) { d.dirtySessions[s.dirtyIndex-1] 
 func (d *stateDigest) dropLock(l *lock) { d.dirtyLocks[l.dirtyIndex-1] = nil }
 
 func (d *stateDigest) rehashIfTooDirty() {
-	if len(d.dirtySessions)+len(d.dirtyLocks)+len(d.dirtyRecords) > maxDirtyRecords {
+	if len(d.dirtySessions)+len(d.dirtyLocks)+len(d.dirtyKeyedRecords) > maxDirtyRecords {
 		d.rehashDirty()
 	}
 }
@@ -202,26 +202,26 @@ func (d *stateDigest) rehashDirty() {
 			continue
 		}
 		buf = appendSession(buf[:0], s)
-		s.fingerprintInDigest, s.dirtyIndex = fingerprint.Of(seedSession, buf), 0
+		s.fingerprintInDigest, s.dirtyIndex = fingerprint.Of(hashSeedSession, buf), 0
 		d.fingerprintSum += s.fingerprintInDigest
 	}
 	for _, l := range d.dirtyLocks {
 		if l == nil {
 			continue
 		}
-		l.fingerprintInDigest, l.dirtyIndex = lockFingerprint(&buf, l, l.grantAndDelaySum()), 0
+		l.fingerprintInDigest, l.dirtyIndex = lockFingerprint(&buf, l, l.grantAndDelayFingerprint()), 0
 		d.fingerprintSum += l.fingerprintInDigest
 	}
-	for _, r := range d.dirtyRecords {
+	for _, r := range d.dirtyKeyedRecords {
 		if r == nil {
 			continue
 		}
 		buf = newEncoder(buf[:0]).keyedRecord(r).data
-		r.fingerprintInDigest, r.dirtyIndex = fingerprint.Of(seedKeyedRecord, buf), 0
+		r.fingerprintInDigest, r.dirtyIndex = fingerprint.Of(hashSeedKeyedRecord, buf), 0
 		d.fingerprintSum += r.fingerprintInDigest
 	}
-	clear(d.dirtyRecords)
-	d.dirtyRecords = d.dirtyRecords[:0]
+	clear(d.dirtyKeyedRecords)
+	d.dirtyKeyedRecords = d.dirtyKeyedRecords[:0]
 	clear(d.dirtySessions)
 	clear(d.dirtyLocks)
 	d.dirtySessions, d.dirtyLocks = d.dirtySessions[:0], d.dirtyLocks[:0]
@@ -232,11 +232,11 @@ func (d *stateDigest) rehashDirty() {
 // delays, so it hashes the sum of their fingerprints instead of encoding them all again.
 func lockFingerprint(scratch *[]byte, l *lock, holdingsSum uint64) uint64 {
 	*scratch = newEncoder((*scratch)[:0]).lockHeader(l).value(&l.value).uint(&holdingsSum).data
-	return fingerprint.Of(seedLock, *scratch)
+	return fingerprint.Of(hashSeedLock, *scratch)
 }
 
-// grantAndDelaySum returns the sum of the fingerprints of all grants and lock delays, in constant time.
-func (l *lock) grantAndDelaySum() uint64 {
+// grantAndDelayFingerprint returns the sum of the fingerprints of all grants and lock delays, in constant time.
+func (l *lock) grantAndDelayFingerprint() uint64 {
 	if l.queue == nil {
 		return l.holders.fingerprintSum()
 	}
@@ -245,23 +245,23 @@ func (l *lock) grantAndDelaySum() uint64 {
 
 func (g *grant) fingerprint() uint64 {
 	var buf [128]byte
-	return fingerprint.Of(seedGrant, newEncoder(buf[:0]).grantRecord(g).data)
+	return fingerprint.Of(hashSeedGrant, newEncoder(buf[:0]).grantRecord(g).data)
 }
 
 func (d *lockDelay) fingerprint() uint64 {
 	var buf [64]byte
-	return fingerprint.Of(seedLockDelay, newEncoder(buf[:0]).lockDelay(d).data)
+	return fingerprint.Of(hashSeedLockDelay, newEncoder(buf[:0]).lockDelay(d).data)
 }
 
 // Digest returns a fingerprint of the entire state. Replicas at the same index have the same digest, including
 // after Restore. The cost is proportional to the number of records modified since the last call.
 func (e *Engine) Digest() uint64 {
 	e.digest.rehashDirty()
-	e.buffers.encodedBytes = appendHeader(e.buffers.encodedBytes[:0], &e.state)
-	sum := e.digest.fingerprintSum + fingerprint.Of(seedHeader, e.buffers.encodedBytes)
+	e.buffers.encodedBytes = appendSnapshotHeader(e.buffers.encodedBytes[:0], &e.state)
+	sum := e.digest.fingerprintSum + fingerprint.Of(hashSeedHeader, e.buffers.encodedBytes)
 	if e.acl != nil {
 		e.buffers.encodedBytes = appendACL(e.buffers.encodedBytes[:0], e.acl)
-		sum += fingerprint.Of(seedACL, e.buffers.encodedBytes)
+		sum += fingerprint.Of(hashSeedACL, e.buffers.encodedBytes)
 	}
 	return sum
 }

@@ -297,20 +297,20 @@ func recomputeChecksums(data []byte) []byte {
 		}
 		return last
 	}
-	var counts recordCounts
+	var counts snapshotRecordCounts
 	st := newState(0, Limits{})
-	newDecoder(read(seedHeader, 1)).snapshotHeader(&st, &counts)
+	newDecoder(read(hashSeedHeader, 1)).snapshotHeader(&st, &counts)
 	if counts.hasACL {
-		read(seedACL, 1)
+		read(hashSeedACL, 1)
 	}
-	read(seedOrphan, counts.orphans)
-	read(seedSession, counts.sessions)
-	read(seedLock, counts.locks)
-	read(seedWaiter, counts.waiters)
-	read(seedPendingCheck, counts.pendingChecks)
-	read(seedReceipt, counts.receipts)
-	read(seedKeyedRecord, counts.keyedRecords)
-	read(seedRateReceipt, counts.rateReceipts)
+	read(hashSeedOrphan, counts.orphans)
+	read(hashSeedSession, counts.sessions)
+	read(hashSeedLock, counts.locks)
+	read(hashSeedWaiter, counts.waiters)
+	read(hashSeedDeadlockCheck, counts.deadlockChecks)
+	read(hashSeedRequestReceipt, counts.receipts)
+	read(hashSeedKeyedRecord, counts.keyedRecords)
+	read(hashSeedRateReceipt, counts.rateReceipts)
 	out := binary.LittleEndian.AppendUint64(bytes.Clone(body), digest)
 	return binary.LittleEndian.AppendUint32(out, crc32.Checksum(out, crc32cTable))
 }
@@ -392,7 +392,7 @@ func TestLargestRecordsFit(t *testing.T) {
 	})
 	assert.Less(t, (1<<17)*len(x.data)+MaxSourcesPerLock*2*lockpath.MaxLinkBytes+1024, maxRecordBytes)
 
-	s := &session{client: new(Client), clientState: new(clientState)}
+	s := &session{client: new(Client), sessionProtocolState: new(sessionProtocolState)}
 	s.waitOutcomes = []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}
 	with := len(appendSession(nil, s))
 	s.waitOutcomes = nil

@@ -82,7 +82,7 @@ func TestSourcesAreChargedAndBounded(t *testing.T) {
 		applyAfterDelay(linked, 0, c)
 		return linked.UsageOf("p").MemoryBytes - plain.UsageOf("p").MemoryBytes
 	}
-	each := sourceBytes + len("https://ci/job") + TraceContextBytes
+	each := sourceOverheadBytes + len("https://ci/job") + TraceContextBytes
 	for n := 1; n <= MaxSourcesPerLock+1; n++ {
 		require.Equal(t, min(n, MaxSourcesPerLock)*each, add(n, Shared))
 	}

@@ -28,8 +28,8 @@ type state struct {
 	leadership Leadership
 
 	// These counters hold the most recently assigned values. Values are never reused.
-	lastSession       SessionID
-	lastWaiter        WaiterID
+	lastSessionID     SessionID
+	lastWaiterID      WaiterID
 	lastToken         Token
 	lastOwnerAge      uint64
 	lastRateWaiterSeq uint64
@@ -62,8 +62,8 @@ type state struct {
 	rulesByPath         cow.Tree[string, *pathRules]
 	// orphanCreators maps each orphan to the principal that it is charged to.
 	orphanCreators cow.Tree[OrphanedResource, string]
-	// receipts caches the outcomes of recent lease and key requests for retries, oldest first.
-	receipts cow.Queue[requestReceipt]
+	// requestReceipts caches the outcomes of recent lease and key requests for retries, oldest first.
+	requestReceipts cow.Queue[requestReceipt]
 	// keyedRecords holds the rate limiters and run history.
 	keyedRecords    cow.Tree[RecordKey, *keyedRecord]
 	rateWaiterCount int

@@ -272,7 +272,7 @@ func TestIllegalSessionTransitionsPanic(t *testing.T) {
 		{"EXPIRED to EXPIRED", SessionExpired, func(s *session) { s.markExpired(true) }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := &session{state: c.from, clientState: new(clientState)}
+			s := &session{state: c.from, sessionProtocolState: new(sessionProtocolState)}
 			if c.want == 0 {
 				assert.Panics(t, func() { c.edge(s) })
 				return

@@ -28,16 +28,16 @@ type Usage struct {
 // used by views.
 type principalUsage struct {
 	Usage
-	// weightedLockCount is the principal's usage for the fair-share lock limit. See lockWeight.
+	// weightedLockCount is the principal's usage for the fair-share lock limit. See lockFairShareWeight.
 	weightedLockCount int
 	// unclaimedLeases is the number of leases whose callers have not received their grants yet.
-	unclaimedLeases, receiptCount     uint32
-	rateWaiterCount, rateReceiptCount int
+	unclaimedLeases, requestReceiptCount uint32
+	rateWaiterCount, rateReceiptCount    int
 	// The next three fields are cached from the ACL. aclVersion is the ACL version that they were computed from.
-	permissions  *authz.PrincipalAccess
-	quota        authz.Quota
-	waiterCutoff WaiterID
-	aclVersion   uint64
+	permissions         *authz.PrincipalAccess
+	quota               authz.Quota
+	lastRevokedWaiterID WaiterID
+	aclVersion          uint64
 }
 
 // usageTracker tracks the resources that are charged to each principal. Restore rebuilds it.
@@ -76,7 +76,7 @@ func (ut *usageTracker) ensureUsage(principal string) *principalUsage {
 }
 
 func (ut *usageTracker) dropUsageIfEmpty(u *principalUsage) {
-	if u.Sessions+u.Leases+u.receiptCount+u.OrphanedLocks+u.Values+u.Rules+u.Limiters+u.Runs == 0 &&
+	if u.Sessions+u.Leases+u.requestReceiptCount+u.OrphanedLocks+u.Values+u.Rules+u.Limiters+u.Runs == 0 &&
 		u.rateWaiterCount+u.rateReceiptCount == 0 {
 		delete(ut.byPrincipal, u.Principal)
 	}
@@ -87,7 +87,7 @@ func (st *state) refreshPermissions(u *principalUsage) {
 	if st.acl != nil && u.aclVersion != st.acl.version {
 		u.permissions = st.acl.PermissionsOf(u.Principal)
 		u.quota = st.acl.PrincipalQuota(u.Principal)
-		u.waiterCutoff = st.acl.lastRevokedWaiter(u.Principal)
+		u.lastRevokedWaiterID = st.acl.lastRevokedWaiterID(u.Principal)
 		u.aclVersion = st.acl.version
 	}
 }
@@ -117,14 +117,14 @@ const (
 // checkLimit returns a rejection if a request would exceed a limit or the principal's fair share of it.
 // used and own are the resulting total and per-principal usage. Fair shares do not apply to operators
 // or when access control is off.
-func (es *entryState) checkLimit(permissions *authz.PrincipalAccess, name string, limit uint64, used, own int) Result {
+func (es *applyContext) checkLimit(permissions *authz.PrincipalAccess, name string, limit uint64, used, own int) Result {
 	if name := exceededLimitName(permissions, name, limit, used, own); name != "" {
 		return es.rejectExhausted(name)
 	}
 	return nil
 }
 
-// exceededLimitName is like entryState.checkLimit, but returns the name of the exceeded limit, or
+// exceededLimitName is like applyContext.checkLimit, but returns the name of the exceeded limit, or
 // "" if there is none.
 func exceededLimitName(permissions *authz.PrincipalAccess, name string, limit uint64, used, own int) string {
 	if !permissions.IsOperator() {
@@ -140,17 +140,17 @@ func exceededLimitName(permissions *authz.PrincipalAccess, name string, limit ui
 	}
 }
 
-// segmentsPerLock is the number of path segments charged as one lock toward a principal's share. It
+// pathSegmentsPerLockWeight is the number of path segments charged as one lock toward a principal's share. It
 // approximates the cost of ancestor records, which are often shared between locks.
-const segmentsPerLock = 4
+const pathSegmentsPerLockWeight = 4
 
-func lockWeight(path string) int {
-	return (lockpath.Depth(path) + segmentsPerLock - 1) / segmentsPerLock
+func lockFairShareWeight(path string) int {
+	return (lockpath.Depth(path) + pathSegmentsPerLockWeight - 1) / pathSegmentsPerLockWeight
 }
 
 func totalLockWeight(requested []LockRequest) (share int) {
 	for i := range requested {
-		share += lockWeight(requested[i].Path)
+		share += lockFairShareWeight(requested[i].Path)
 	}
 	return share
 }
@@ -169,8 +169,8 @@ const (
 	deadlockBytes = 8192
 	// leaseBytes is the worst-case size of a lease record. It is also large enough for the receipt that
 	// replaces the record when the lease ends.
-	leaseBytes   = 1536
-	receiptBytes = 256
+	leaseBytes          = 1536
+	requestReceiptBytes = 256
 )
 
 // MemoryBytes returns the memory limit in bytes for grants, waiters, leases, wait outcomes and large cached
@@ -231,10 +231,10 @@ func (ut *usageTracker) chargeUsage(u *principalUsage, share, memory int) {
 	}
 }
 
-// chargeCachedBytes adjusts the memory charged for a session's unacknowledged responses and wait outcomes.
-func (ut *usageTracker) chargeCachedBytes(s *session, memory int) {
+// chargeResponseBytes adjusts the memory charged for a session's unacknowledged responses and wait outcomes.
+func (ut *usageTracker) chargeResponseBytes(s *session, memory int) {
 	if memory != 0 {
-		s.cachedBytes += int32(memory)
+		s.cachedResponseBytes += int32(memory)
 		ut.chargeUsage(s.usage, 0, memory)
 	}
 }
@@ -245,12 +245,12 @@ func (e *Engine) checkMemory(s *session, more int) Result {
 	return e.checkLimit(e.sessionPermissions(s), limitMemory, e.limits.MemoryBytes(), e.memoryBytes+more, s.usage.MemoryBytes+more)
 }
 
-// A request for one lock with up to baseSlotCount path segments has a weight of 1. Each PerWeight
+// A request for one lock with up to baseQueueSlotCount path segments has a weight of 1. Each PerWeight
 // constant is the amount of extra work that adds 1 to the weight.
 const (
-	baseSlotCount  = 8
-	slotsPerWeight = 4
-	bytesPerWeight = 1024
+	baseQueueSlotCount  = 8
+	queueSlotsPerWeight = 4
+	bytesPerWeight      = 1024
 	// pathBytesPerWeight is the number of path bytes per unit of weight. It is low because every node writes a
 	// path to its audit log twice and indexes it.
 	pathBytesPerWeight = 128
@@ -258,8 +258,8 @@ const (
 	// searches, because they block all other requests on every node.
 	searchStepsPerWeight = 16
 	// Cancellations may update many queues, and rule changes cause later entries to revisit every waiter.
-	cancelWeight = 4
-	rulesWeight  = 64
+	cancelCommandWeight   = 4
+	setRulesCommandWeight = 64
 )
 
 // CommandWeight estimates the cost of applying a command. Nodes use it to limit batch sizes and enforce
@@ -278,16 +278,16 @@ func CommandWeight(c Command) int {
 	case *TakePermits:
 		return max(1, len(c.Limits))
 	case *SetRoutes, *ActivateCluster, *SetClusters, *TransferRange, *AcceptRange, *SpreadNamespace:
-		return rulesWeight
+		return setRulesCommandWeight
 	case *SetValue:
-		return slotWeight(lockpath.Depth(c.Path)) + len(c.Data)/bytesPerWeight
+		return weightOfQueueSlots(lockpath.Depth(c.Path)) + len(c.Data)/bytesPerWeight
 	case singleLockCommand:
 		path, _ := c.pathAndPermission()
-		return slotWeight(lockpath.Depth(path))
+		return weightOfQueueSlots(lockpath.Depth(path))
 	case *Cancel, *AckRevocation:
-		return cancelWeight
+		return cancelCommandWeight
 	case *SetRules, *SetACL:
-		return rulesWeight
+		return setRulesCommandWeight
 	default:
 		return 1
 	}
@@ -306,7 +306,7 @@ func (ac *Acquire) weight() int {
 		previous = path
 	}
 	bytes += ac.Source.SizeBytes() * (1 + len(ac.AdditionalLocks)) // the link is written to the audit log once per lock
-	return max(slotWeight(slots)+bytes/bytesPerWeight, 1+long)
+	return max(weightOfQueueSlots(slots)+bytes/bytesPerWeight, 1+long)
 }
 
 // ReportSearchCosts calls charge with the weight of each principal's deadlock searches in the last entry,
@@ -324,8 +324,10 @@ func (e *Engine) ReportSearchCosts(charge func(principal string, weight int)) {
 	}
 }
 
-// slotWeight returns the weight of a request for a number of locks, including their ancestors.
-func slotWeight(slots int) int { return 1 + max(0, slots-baseSlotCount)/slotsPerWeight }
+// weightOfQueueSlots returns the weight of a request for a number of locks, including their ancestors.
+func weightOfQueueSlots(slots int) int {
+	return 1 + max(0, slots-baseQueueSlotCount)/queueSlotsPerWeight
+}
 
 // commonSegmentCount returns the number of leading segments that two paths have in common.
 func commonSegmentCount(a, b string) int {

@@ -82,7 +82,7 @@ func (e *Engine) putValue(l *lock, v *Value, writer *principalUsage) {
 		e.valueBytes -= l.valueBytes()
 		u := e.removeOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue})
 		u.ValueBytes -= int(l.valueBytes())
-		e.chargeUsage(u, -lockWeight(l.path), 0)
+		e.chargeUsage(u, -lockFairShareWeight(l.path), 0)
 		l.value = nil
 		e.uncountLockIfUnused(l)
 	}
@@ -103,7 +103,7 @@ func (e *Engine) addValueUsage(l *lock) {
 	e.valueBytes += l.valueBytes()
 	if u := e.orphanCreator(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil { // nil in a damaged snapshot
 		u.ValueBytes += int(l.valueBytes())
-		e.chargeUsage(u, lockWeight(l.path), 0)
+		e.chargeUsage(u, lockFairShareWeight(l.path), 0)
 	}
 }
 
@@ -165,7 +165,7 @@ func (e *Engine) writeValue(s *session, c *SetValue) Version {
 func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	permissions := e.sessionPermissions(s)
 	more := len(c.Data) - int(l.valueBytes())
-	bytes, locks := s.usage.ValueBytes+len(c.Data), s.usage.weightedLockCount+lockWeight(c.Path)
+	bytes, locks := s.usage.ValueBytes+len(c.Data), s.usage.weightedLockCount+lockFairShareWeight(c.Path)
 	if e.orphanCreator(OrphanedResource{Path: c.Path, Kind: OrphanedValue}) == s.usage {
 		bytes -= int(l.valueBytes())
 	}
@@ -185,10 +185,10 @@ func (e *Engine) checkValueWrite(path string, t Token) Result {
 		// Treat an unfenced write as an instantaneous exclusive grant. It conflicts with holders but does
 		// not wait behind queued requests.
 		w := waiter{requestedLocks: []LockRequest{{Path: path, Mode: Exclusive}}}
-		w.queueSlots = e.appendSlots(nil, w.requestedLocks)
+		w.queueSlots = e.appendQueueSlots(nil, w.requestedLocks)
 		for _, p := range w.queueSlots {
 			if l, found := e.findLock(p.path); found && !mode.CompatibleWithAll(p.mode, l.heldModes.Modes()) {
-				return e.rejectHeld(&w)
+				return e.rejectLockHeld(&w)
 			}
 		}
 		return nil

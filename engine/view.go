@@ -122,7 +122,7 @@ func waiterInfosOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter W
 			skip := path == afterPath
 			ahead := 0
 			for _, w := range queue.All(&l.queue.waiters) {
-				if !skip && w.requestFor(path) != nil && !yield(w.info(path, ahead)) {
+				if !skip && w.lockRequestFor(path) != nil && !yield(w.info(path, ahead)) {
 					return
 				}
 				if skip && w.id == afterWaiter {

@@ -162,7 +162,7 @@ func TestProp_EveryLockChangeEmitsEvent(t *testing.T) {
 
 // mayRaiseLastToken reports whether an event at another path may change a lock's last token.
 func mayRaiseLastToken(ev Event, l LockInfo) bool {
-	if ev.Kind == EventRulesSet { // see resetFloors
+	if ev.Kind == EventRulesSet { // see resetTokenFloors
 		onlyValue := len(l.Holders) == 0 && len(l.LockDelays) == 0 && l.Waiters == 0
 		return onlyValue && (ev.Path == rootPath || ev.Path == lockpath.Namespace(l.Path))
 	}
@@ -288,7 +288,7 @@ func compareFilteredView(t *rapid.T, view *View, list authz.ACL, principal strin
 	require.Equal(t, sessions, shown)
 	counted := filtered.allVisibleCounts()
 	for id, record := range cow.All(&view.sessions) {
-		require.Equal(t, counted[id], filtered.visibleCountsOf(record, new(map[SessionID]visibleCounts)), "session %d", id)
+		require.Equal(t, counted[id], filtered.visibleCountsOf(record, new(map[SessionID]visibleSessionCounts)), "session %d", id)
 	}
 	listedRules := maps.Collect(filtered.AllRules())
 	for path := range view.AllRules() {

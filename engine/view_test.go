@@ -206,7 +206,7 @@ func TestDigestCoversHeaderFields(t *testing.T) {
 	for i, change := range []func(){
 		func() { e.epoch++ }, func() { e.appliedIndex++ }, func() { e.appliedTerm++ }, func() { e.logTime++ },
 		func() { e.leadership.Node = "other" }, func() { e.leadership.Term++ }, func() { e.leadership.StartedAt++ },
-		func() { e.lastSession++ }, func() { e.lastWaiter++ }, func() { e.lastToken++ },
+		func() { e.lastSessionID++ }, func() { e.lastWaiterID++ }, func() { e.lastToken++ },
 	} {
 		change()
 		note(10+i, e)

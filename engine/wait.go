@@ -8,7 +8,7 @@ import (
 )
 
 // emitWaitEvents fills in ev from w and emits it once per requested lock. It returns the first event's position.
-func (es *entryState) emitWaitEvents(s *session, w *waiter, ev Event) (first Position) {
+func (es *applyContext) emitWaitEvents(s *session, w *waiter, ev Event) (first Position) {
 	ev.Session = s.id
 	ev.Client = s.client
 	ev.Owner = w.owner
@@ -36,7 +36,7 @@ func (e *Engine) dequeueWaiter(w *waiter) *session {
 		l, _ := e.findLock(p.path)
 		l = e.mutableLock(l)
 		queue.Remove(&l.queue.waiters, e.viewGeneration, w.queueKey)
-		if w.requestFor(p.path) != nil {
+		if w.lockRequestFor(p.path) != nil {
 			l.queue.directWaiterCount--
 			l.resetPermitsIfUnused()
 			e.uncountLockIfUnused(l)
@@ -45,8 +45,8 @@ func (e *Engine) dequeueWaiter(w *waiter) *session {
 	}
 	e.digest.fingerprintSum -= w.fingerprintInDigest
 	cow.Delete(&e.waitersByID, e.viewGeneration, w.id)
-	if _, ready := cow.Get(&e.readyWaiters, w.queueKey); ready {
-		cow.Delete(&e.readyWaiters, 0, w.queueKey)
+	if _, ready := cow.Get(&e.grantableWaiters, w.queueKey); ready {
+		cow.Delete(&e.grantableWaiters, 0, w.queueKey)
 	}
 
 	s, _ := cow.Get(&e.sessions, w.session)
@@ -75,10 +75,10 @@ func (e *Engine) dequeueWaiter(w *waiter) *session {
 
 func (e *Engine) endWaitAndGrantNext(w *waiter, reason EndReason) {
 	e.removeWaiter(w, reason)
-	e.grantUnblocked()
+	e.grantUnblockedWaiters()
 }
 
-// removeWaiter ends a wait. The caller must call grantUnblocked.
+// removeWaiter ends a wait. The caller must call grantUnblockedWaiters.
 func (e *Engine) removeWaiter(w *waiter, reason EndReason) {
 	s := e.dequeueWaiter(w)
 	e.deadlockDetector.dropPendingChecks(s, w)
@@ -95,19 +95,19 @@ func (e *Engine) removeWaiter(w *waiter, reason EndReason) {
 	}
 	for _, p := range w.queueSlots {
 		l, _ := e.findLock(p.path)
-		e.markDirty(l)
+		e.markLockChanged(l)
 	}
 }
 
 // insertWaiter adds a request to its queues and indexes. It does not record which lock is blocking the request.
 func (e *Engine) insertWaiter(s *session, w *waiter) {
 	e.buffers.encodedBytes = appendWaiter(e.buffers.encodedBytes[:0], w)
-	w.fingerprintInDigest = fingerprint.Of(seedWaiter, e.buffers.encodedBytes)
+	w.fingerprintInDigest = fingerprint.Of(hashSeedWaiter, e.buffers.encodedBytes)
 	e.digest.fingerprintSum += w.fingerprintInDigest
 	for _, p := range w.queueSlots {
 		l := e.ensureMutableLock(p.path)
 		l.addWaiter(e.viewGeneration, w, p.mode)
-		if w.requestFor(p.path) != nil {
+		if w.lockRequestFor(p.path) != nil {
 			e.countLockIfNewlyUsed(l)
 		}
 	}
@@ -121,7 +121,7 @@ func (l *lock) addWaiter(generation uint64, w *waiter, m Mode) {
 		l.queue = newWaitQueue()
 	}
 	queue.Insert(&l.queue.waiters, generation, w.queueKey, m, w)
-	if req := w.requestFor(l.path); req != nil {
+	if req := w.lockRequestFor(l.path); req != nil {
 		l.queue.directWaiterCount++
 		l.totalPermits = req.TotalPermits
 	}

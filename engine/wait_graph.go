@@ -13,15 +13,15 @@ import (
 
 // Size limits for a WaitGraph. Omitted items are still included in the counts.
 const (
-	// maxTreeHolders and maxTreeRequests limit the number of holders and requests listed for each lock.
-	// maxTreeHeldLocks limits the number of held locks listed for each request.
-	maxTreeHolders   = 5
-	maxTreeRequests  = 10
-	maxTreeHeldLocks = 5
-	// maxTreeDepth is the maximum number of locks from a root to a leaf.
-	maxTreeDepth = 16
-	// maxTreeRecords is an approximate limit on the number of locks, grants and requests listed across all trees.
-	maxTreeRecords = 2000
+	// maxWaitTreeHolders and maxWaitTreeRequests limit the number of holders and requests listed for each lock.
+	// maxWaitTreeHeldLocks limits the number of held locks listed for each request.
+	maxWaitTreeHolders   = 5
+	maxWaitTreeRequests  = 10
+	maxWaitTreeHeldLocks = 5
+	// maxWaitTreeDepth is the maximum number of locks from a root to a leaf.
+	maxWaitTreeDepth = 16
+	// maxWaitTreeRecords is an approximate limit on the number of locks, grants and requests listed across all trees.
+	maxWaitTreeRecords = 2000
 )
 
 // PolledLock is a lock that clients are polling for instead of queuing. RejectedSince is when their
@@ -81,7 +81,7 @@ type BlockedRequest struct {
 func (v *FilteredView) WaitGraph(q WaitGraphQuery) WaitGraph {
 	builder := newWaitGraphBuilder(v, q.Pollers, q.Throttle)
 	f := waitForest{
-		waitGraphBuilder: builder, query: &q, nodeByKey: map[lockNodeKey]*lockNode{}, nodeByHeldVertex: map[*waitVertex]*lockNode{},
+		waitGraphBuilder: builder, query: &q, nodeByKey: map[lockNodeKey]*lockNode{}, nodeByHoldersVertex: map[*waitVertex]*lockNode{},
 	}
 	f.addOwnerEdges()
 	f.choosePrimaryBlockers()
@@ -91,24 +91,24 @@ func (v *FilteredView) WaitGraph(q WaitGraphQuery) WaitGraph {
 		graph.TotalWaiters += root.waiterCount
 	}
 	roots = roots[:min(len(roots), q.MaxTrees)]
-	records := maxTreeRecords
+	records := maxWaitTreeRecords
 	for i, root := range roots {
 		share := records / min(len(roots)-i, 10) // the highest-ranked trees get the largest share
-		t := treeExporter{waitGraphBuilder: builder, root: root, recordBudget: share}
+		t := waitTreeExporter{waitGraphBuilder: builder, root: root, recordBudget: share}
 		graph.Roots = append(graph.Roots, t.exportLock(root, 1))
 		records -= share - t.recordBudget
 	}
 	return graph
 }
 
-// treeExporter converts one tree to its exported form, truncating it when the record budget is spent.
-type treeExporter struct {
+// waitTreeExporter converts one tree to its exported form, truncating it when the record budget is spent.
+type waitTreeExporter struct {
 	*waitGraphBuilder
 	root         *lockNode
 	recordBudget int
 }
 
-func (t *treeExporter) exportLock(b *lockNode, depth int) BlockingLock {
+func (t *waitTreeExporter) exportLock(b *lockNode, depth int) BlockingLock {
 	out := BlockingLock{InDeadlock: b.inDeadlock, AlreadyListed: b == t.root && depth > 1}
 	if b.lock != nil {
 		out.Path = b.lock.path
@@ -129,7 +129,7 @@ func (t *treeExporter) exportLock(b *lockNode, depth int) BlockingLock {
 		}
 	}
 	slices.SortFunc(waiters, (*requestNode).compare)
-	for _, r := range waiters[:min(len(waiters), maxTreeRequests)] {
+	for _, r := range waiters[:min(len(waiters), maxWaitTreeRequests)] {
 		if t.recordBudget > 0 {
 			out.Requests = append(out.Requests, t.exportRequest(r, depth))
 		}
@@ -138,9 +138,9 @@ func (t *treeExporter) exportLock(b *lockNode, depth int) BlockingLock {
 	return out
 }
 
-func (t *treeExporter) exportRequest(r *requestNode, depth int) BlockedRequest {
+func (t *waitTreeExporter) exportRequest(r *requestNode, depth int) BlockedRequest {
 	l := r.blockingLock.lock
-	if l == nil || r.requestFor(l.path) == nil {
+	if l == nil || r.lockRequestFor(l.path) == nil {
 		l, _ = t.reader.findLock(t.view.firstReadablePath(r.waiter))
 	}
 	out := BlockedRequest{
@@ -148,9 +148,9 @@ func (t *treeExporter) exportRequest(r *requestNode, depth int) BlockedRequest {
 	}
 	t.recordBudget -= 1 + len(out.Waiter.AdditionalLocks)
 	slices.SortStableFunc(r.heldLocks, (*lockNode).compare)
-	for _, b := range r.heldLocks[:min(len(r.heldLocks), maxTreeHeldLocks)] {
-		if t.recordBudget > 0 && depth < maxTreeDepth {
-			t.recordBudget -= 1 + min(len(b.heldVertices), maxTreeHolders)
+	for _, b := range r.heldLocks[:min(len(r.heldLocks), maxWaitTreeHeldLocks)] {
+		if t.recordBudget > 0 && depth < maxWaitTreeDepth {
+			t.recordBudget -= 1 + min(len(b.holderVertices), maxWaitTreeHolders)
 			out.HeldLocks = append(out.HeldLocks, t.exportLock(b, depth+1))
 		}
 	}
@@ -159,10 +159,10 @@ func (t *treeExporter) exportRequest(r *requestNode, depth int) BlockedRequest {
 }
 
 // exportHolders fills in the blocking grants and lock delay.
-func (t *treeExporter) exportHolders(out *BlockingLock, b *lockNode) {
+func (t *waitTreeExporter) exportHolders(out *BlockingLock, b *lockNode) {
 	var grants []*grant
 	var counts [mode.MaxMode + 1]int
-	for _, v := range b.heldVertices {
+	for _, v := range b.holderVertices {
 		in := &t.occupancyOf(b.lock)[v.selector.mode]
 		counts[v.selector.mode] = max(counts[v.selector.mode], t.countMatchingGrants(v.selector)-in.delayCount)
 		out.LockDelay = cmp.Or(out.LockDelay, in.lastEndingDelay)
@@ -177,7 +177,7 @@ func (t *treeExporter) exportHolders(out *BlockingLock, b *lockNode) {
 	}
 	slices.SortFunc(grants, func(g, h *grant) int { return cmp.Compare(g.token, h.token) })
 	grants = slices.Compact(grants)
-	for _, g := range grants[:min(len(grants), maxTreeHolders)] {
+	for _, g := range grants[:min(len(grants), maxWaitTreeHolders)] {
 		out.Holders = append(out.Holders, b.lock.exportGrantWithSource(g))
 	}
 	total := 0
@@ -201,16 +201,16 @@ func (v *View) WaitsAndBlockers(pollers []PolledLock) (waits, grants []PathStart
 		waits = append(waits, PathStartTime{r.waiter.firstPath(), r.startedAt})
 	}
 	for _, held := range b.vertices {
-		if held.kind == vertexHeld && b.oldestGrant(held) != nil {
+		if held.kind == vertexKindHolders && b.oldestGrant(held) != nil {
 			grants = append(grants, PathStartTime{held.selector.lock.path, held.startedAt})
 		}
 	}
 	return waits, grants
 }
 
-// StuckThreshold is how long a lock can be held before it is reported as stuck. It applies only to locks that are
+// StuckLockThreshold is how long a lock can be held before it is reported as stuck. It applies only to locks that are
 // blocking a request and are not in IgnoredPaths. The LockstepLockStuck alert uses the same threshold.
-const StuckThreshold = 10 * time.Minute
+const StuckLockThreshold = 10 * time.Minute
 
 // IgnoredPaths lists the paths where long waits and expired leases are normal, such as leader election locks. It
 // is set by the alerts.ignore option. Each entry also matches its descendants, and a trailing * is a wildcard.
@@ -226,31 +226,31 @@ func (p IgnoredPaths) Contains(path string) bool {
 	})
 }
 
-// treeUrgency ranks wait trees. A tree is as urgent as its most urgent lock or request.
-type treeUrgency uint8
+// waitTreeUrgency ranks wait trees. A tree is as urgent as its most urgent lock or request.
+type waitTreeUrgency uint8
 
 const (
-	urgencyExpectedWait treeUrgency = iota
+	urgencyExpectedWait waitTreeUrgency = iota
 	urgencyNormal
 	urgencyStuck
 )
 
-func (f *waitForest) pathUrgency(path string) treeUrgency {
+func (f *waitForest) pathUrgency(path string) waitTreeUrgency {
 	if f.query.IgnoredPaths.Contains(path) {
 		return urgencyExpectedWait
 	}
 	return urgencyNormal
 }
 
-func (f *waitForest) lockUrgency(b *lockNode) treeUrgency {
+func (f *waitForest) lockUrgency(b *lockNode) waitTreeUrgency {
 	if b.lock == nil || b.inDeadlock && f.query.IgnoredPaths.Contains(b.lock.path) {
 		return urgencyNormal
 	}
 	u := f.pathUrgency(b.lock.path)
 	overdue := func(v *waitVertex) bool {
-		return f.oldestGrant(v) != nil && f.query.Now.Sub(v.startedAt) > StuckThreshold
+		return f.oldestGrant(v) != nil && f.query.Now.Sub(v.startedAt) > StuckLockThreshold
 	}
-	if u == urgencyNormal && slices.ContainsFunc(b.heldVertices, overdue) {
+	if u == urgencyNormal && slices.ContainsFunc(b.holderVertices, overdue) {
 		return urgencyStuck
 	}
 	return u

@@ -20,8 +20,8 @@ type waitGraphBuilder struct {
 	reader *lockReader
 	// onStep is called after each small unit of work.
 	onStep func()
-	// unsharedStepsLeft is the number of steps left before maxUnsharedSteps is reached.
-	unsharedStepsLeft int
+	// quadraticStepsLeft is the number of steps left before maxQuadraticGraphSteps is reached.
+	quadraticStepsLeft int
 
 	vertices []*waitVertex
 	// requests holds the waiters in ID order, followed by the pollers.
@@ -29,32 +29,32 @@ type waitGraphBuilder struct {
 	vertexByWaiter map[*waiter]*waitVertex
 	queueVertices  map[queueVertexKey]*waitVertex
 	vertexByGrants map[grantSelector]*waitVertex
-	// heldVerticesByPath and heldBelowVerticesByPath index the vertexHeld and vertexHeldBelow vertices by path.
-	heldVerticesByPath, heldBelowVerticesByPath map[string][]*waitVertex
-	occupancyByLock                             map[*lock]*lockOccupancy
+	// holdersByPath and subtreeHoldersByPath index the vertexKindHolders and vertexKindSubtreeHolders vertices by path.
+	holdersByPath, subtreeHoldersByPath map[string][]*waitVertex
+	occupancyByLock                     map[*lock]*lockOccupancy
 	// hiddenLocksVertex represents all locks that the principal cannot read.
 	hiddenLocksVertex *waitVertex
 }
 
-// maxUnsharedSteps limits the potentially quadratic work for requests that cannot share a vertex. Past
+// maxQuadraticGraphSteps limits the potentially quadratic work for requests that cannot share a vertex. Past
 // the limit, arcs are omitted. Every request is still listed, but a deadlock may be missed.
-const maxUnsharedSteps = 1 << 18
+const maxQuadraticGraphSteps = 1 << 18
 
 type vertexKind uint8
 
 const (
-	// vertexRequest represents a queued request or a polling client.
-	vertexRequest vertexKind = iota + 1
-	// vertexHeld represents a lock's grants and lock delays in one mode. It has edges to the holders
+	// vertexKindRequest represents a queued request or a polling client.
+	vertexKindRequest vertexKind = iota + 1
+	// vertexKindHolders represents a lock's grants and lock delays in one mode. It has edges to the holders
 	// that are themselves waiting.
-	vertexHeld
-	// vertexHeldBelow represents all grants below a lock that place the same intent mode on it.
-	vertexHeldBelow
-	// vertexQueued represents a waiter and all earlier waiters in the same mode.
-	vertexQueued
-	// vertexOwner represents an owner. It has edges to the owner's pending requests, including requests
+	vertexKindHolders
+	// vertexKindSubtreeHolders represents all grants below a lock that place the same intent mode on it.
+	vertexKindSubtreeHolders
+	// vertexKindQueue represents a waiter and all earlier waiters in the same mode.
+	vertexKindQueue
+	// vertexKindOwner represents an owner. It has edges to the owner's pending requests, including requests
 	// from nested sessions.
-	vertexOwner
+	vertexKindOwner
 )
 
 // waitVertex is a node in the wait-for graph.
@@ -62,15 +62,15 @@ type waitVertex struct {
 	kind vertexKind
 	// isGrantable is set if the vertex is neither part of a deadlock nor blocked by one.
 	isGrantable bool
-	// waiter is the request that a vertexRequest represents. Its ID is 0 for a polling client.
+	// waiter is the request that a vertexKindRequest represents. Its ID is 0 for a polling client.
 	waiter *waiter
-	// selector identifies the grants that a vertexHeld or vertexHeldBelow represents.
+	// selector identifies the grants that a vertexKindHolders or vertexKindSubtreeHolders represents.
 	selector *grantSelector
 	// startedAt is when a request was queued, or when the oldest grant began.
 	startedAt         LogTime
 	outEdges, inEdges []waitEdge
-	// unresolvedWeight is the total weight of the outgoing arcs that must be resolved before this vertex.
-	unresolvedWeight int64
+	// unresolvedEdgeWeight is the total weight of the outgoing arcs that must be resolved before this vertex.
+	unresolvedEdgeWeight int64
 	// primaryBlocker has no target for a root blocker.
 	primaryBlocker waitEdge
 	// treeNode is the request's node in the output tree.
@@ -80,7 +80,7 @@ type waitVertex struct {
 // endOfTime is later than every log time.
 const endOfTime LogTime = math.MaxInt64
 
-// waitEdge is an edge to another vertex. grant is set on arcs between a vertexHeld and an owner.
+// waitEdge is an edge to another vertex. grant is set on arcs between a vertexKindHolders and an owner.
 type waitEdge struct {
 	target *waitVertex
 	grant  *grant
@@ -95,7 +95,7 @@ func (e waitEdge) weight() int64 {
 
 func (v *waitVertex) addEdge(a waitEdge) {
 	v.outEdges = append(v.outEdges, a)
-	v.unresolvedWeight += a.weight()
+	v.unresolvedEdgeWeight += a.weight()
 	a.target.inEdges = append(a.target.inEdges, waitEdge{v, a.grant})
 }
 
@@ -108,13 +108,13 @@ type queueVertexKey struct {
 // link grants to their owners.
 func newWaitGraphBuilder(view *FilteredView, pollers []PolledLock, step func()) *waitGraphBuilder {
 	b := &waitGraphBuilder{
-		view: view, reader: &lockReader{state: view.view.state}, onStep: step, unsharedStepsLeft: maxUnsharedSteps,
+		view: view, reader: &lockReader{state: view.view.state}, onStep: step, quadraticStepsLeft: maxQuadraticGraphSteps,
 		vertexByWaiter: map[*waiter]*waitVertex{}, queueVertices: map[queueVertexKey]*waitVertex{},
-		vertexByGrants:     map[grantSelector]*waitVertex{},
-		heldVerticesByPath: map[string][]*waitVertex{}, heldBelowVerticesByPath: map[string][]*waitVertex{},
+		vertexByGrants: map[grantSelector]*waitVertex{},
+		holdersByPath:  map[string][]*waitVertex{}, subtreeHoldersByPath: map[string][]*waitVertex{},
 		occupancyByLock: map[*lock]*lockOccupancy{},
 	}
-	b.hiddenLocksVertex = b.addVertex(&waitVertex{kind: vertexHeld, selector: new(grantSelector), startedAt: endOfTime})
+	b.hiddenLocksVertex = b.addVertex(&waitVertex{kind: vertexKindHolders, selector: new(grantSelector), startedAt: endOfTime})
 	for _, w := range cow.All(&b.reader.waitersByID) {
 		step()
 		if slices.ContainsFunc(w.requestedLocks, func(r LockRequest) bool { return view.CanRead(r.Path) }) {
@@ -125,7 +125,7 @@ func newWaitGraphBuilder(view *FilteredView, pollers []PolledLock, step func()) 
 		if view.CanRead(p.Path) {
 			requested := []LockRequest{p.LockRequest}
 			b.addRequest(&waiter{
-				queueKey: queue.MaxKey, requestedLocks: requested, queueSlots: b.reader.appendSlots(nil, requested), queuedAt: p.RejectedSince,
+				queueKey: queue.MaxKey, requestedLocks: requested, queueSlots: b.reader.appendQueueSlots(nil, requested), queuedAt: p.RejectedSince,
 			})
 		}
 	}
@@ -142,7 +142,7 @@ func (b *waitGraphBuilder) addVertex(v *waitVertex) *waitVertex {
 }
 
 func (b *waitGraphBuilder) addRequest(w *waiter) *waitVertex {
-	v := b.addVertex(&waitVertex{kind: vertexRequest, waiter: w, startedAt: w.queuedAt})
+	v := b.addVertex(&waitVertex{kind: vertexKindRequest, waiter: w, startedAt: w.queuedAt})
 	b.requests = append(b.requests, v)
 	return v
 }
@@ -174,11 +174,11 @@ func (b *waitGraphBuilder) fallbackBlocker(w *waiter, holder *session) *waitVert
 			if !b.view.CanRead(l.path) {
 				return b.hiddenLocksVertex
 			}
-			return b.heldVertex(grantSelector{lock: l, expiredGrant: g})
+			return b.holdersVertex(grantSelector{lock: l, expiredGrant: g})
 		}
 	}
 	l, _ := b.reader.findLock(b.view.firstReadablePath(w))
-	return b.heldVertex(grantSelector{lock: l})
+	return b.holdersVertex(grantSelector{lock: l})
 }
 
 // addSlotEdges adds the arcs for a request that is queued on l in mode m. holder is the request's session,
@@ -197,7 +197,7 @@ func (b *waitGraphBuilder) addSlotEdges(v *waitVertex, holder *session, l *lock,
 	held &= queue.BlockingModes(m)
 	var toleratedPermits uint32
 	if m == mode.Permit {
-		want := w.requestFor(l.path)
+		want := w.lockRequestFor(l.path)
 		toleratedPermits = want.TotalPermits - want.Permits
 		if l.usedPermits <= toleratedPermits {
 			held = held.Without(m)
@@ -234,7 +234,7 @@ func (b *waitGraphBuilder) addQueueEdges(v *waitVertex, l *lock, m Mode) {
 			v.addEdge(waitEdge{target: known})
 			return
 		}
-		group := b.addVertex(&waitVertex{kind: vertexQueued, startedAt: endOfTime})
+		group := b.addVertex(&waitVertex{kind: vertexKindQueue, startedAt: endOfTime})
 		b.queueVertices[queueVertexKey{l, before}] = group
 		group.addEdge(waitEdge{target: b.vertexByWaiter[before]}) // always visible, because permissions also apply to descendants
 		v.addEdge(waitEdge{target: group})
@@ -246,18 +246,18 @@ func (b *waitGraphBuilder) addQueueEdges(v *waitVertex, l *lock, m Mode) {
 // its locks once its requests are granted. Any vertex that is still blocked afterward is part of a
 // deadlock or is waiting on one.
 func (b *waitGraphBuilder) choosePrimaryBlockers() {
-	ready := slices.DeleteFunc(slices.Clone(b.vertices), func(v *waitVertex) bool { return v.unresolvedWeight > 0 })
+	ready := slices.DeleteFunc(slices.Clone(b.vertices), func(v *waitVertex) bool { return v.unresolvedEdgeWeight > 0 })
 	for i := 0; i < len(ready); i++ {
 		b.onStep()
 		v := ready[i]
 		v.isGrantable = true
-		if v.kind != vertexHeld || len(v.outEdges) == b.countMatchingGrants(v.selector) { // otherwise some holder is not waiting
+		if v.kind != vertexKindHolders || len(v.outEdges) == b.countMatchingGrants(v.selector) { // otherwise some holder is not waiting
 			v.choosePrimaryBlocker()
 		}
 		for _, a := range v.inEdges {
-			waited := a.target.unresolvedWeight > 0
-			a.target.unresolvedWeight -= a.weight()
-			if waited && a.target.unresolvedWeight <= 0 {
+			waited := a.target.unresolvedEdgeWeight > 0
+			a.target.unresolvedEdgeWeight -= a.weight()
+			if waited && a.target.unresolvedEdgeWeight <= 0 {
 				ready = append(ready, a.target)
 			}
 		}
@@ -267,15 +267,15 @@ func (b *waitGraphBuilder) choosePrimaryBlockers() {
 			v.choosePrimaryBlocker()
 		}
 	}
-	b.compressQueuePaths()
+	b.shortcutQueueVertices()
 }
 
-// compressQueuePaths points each vertexQueued directly at a request, which avoids walking the same
+// shortcutQueueVertices points each vertexKindQueue directly at a request, which avoids walking the same
 // queue repeatedly.
-func (b *waitGraphBuilder) compressQueuePaths() {
+func (b *waitGraphBuilder) shortcutQueueVertices() {
 	for _, v := range b.vertices {
 		request := v
-		for request.kind == vertexQueued {
+		for request.kind == vertexKindQueue {
 			request = request.primaryBlocker.target
 		}
 		for at := v; at != request; {

@@ -31,7 +31,7 @@ func (s *grantSelector) excludes(g *grant) bool {
 // lockOccupancy summarizes a lock's grants and lock delays by mode.
 type lockOccupancy [mode.MaxMode + 1]struct {
 	grantCount, delayCount int
-	// oldestGrants holds the oldest grants. It keeps one more than maxTreeHolders because the requester's own
+	// oldestGrants holds the oldest grants. It keeps one more than maxWaitTreeHolders because the requester's own
 	// grant may be filtered out.
 	oldestGrants    []*grant
 	lastEndingDelay *LockDelay
@@ -51,7 +51,7 @@ func (b *waitGraphBuilder) occupancyOf(l *lock) *lockOccupancy {
 		b.onStep()
 		in := &c[g.mode]
 		in.grantCount++
-		if len(in.oldestGrants) <= maxTreeHolders {
+		if len(in.oldestGrants) <= maxWaitTreeHolders {
 			in.oldestGrants = append(in.oldestGrants, g)
 		}
 	}
@@ -81,32 +81,32 @@ func (b *waitGraphBuilder) countMatchingGrants(k *grantSelector) int {
 // addGrantEdges links a request to the grants that match k on the lock and its descendants.
 func (b *waitGraphBuilder) addGrantEdges(v *waitVertex, k grantSelector) {
 	if b.countMatchingGrants(&k) > 0 {
-		v.addEdge(waitEdge{target: b.heldVertex(k)})
+		v.addEdge(waitEdge{target: b.holdersVertex(k)})
 	}
 	if in := &b.occupancyOf(k.lock)[k.mode]; int(k.lock.heldModes.Count(k.mode)) > in.grantCount+in.delayCount {
-		if below := b.heldBelowVertex(k); len(below.outEdges) > 0 {
+		if below := b.subtreeHoldersVertex(k); len(below.outEdges) > 0 {
 			v.addEdge(waitEdge{target: below})
 		}
 	}
 }
 
-// heldVertex returns the vertexHeld for k, creating it if necessary.
-func (b *waitGraphBuilder) heldVertex(k grantSelector) *waitVertex {
+// holdersVertex returns the vertexKindHolders for k, creating it if necessary.
+func (b *waitGraphBuilder) holdersVertex(k grantSelector) *waitVertex {
 	if known := b.vertexByGrants[k]; known != nil {
 		return known
 	}
 	v := b.addVertex(&waitVertex{
-		kind: vertexHeld, selector: new(k), startedAt: b.reader.logTime, unresolvedWeight: -int64(k.toleratedPermits),
+		kind: vertexKindHolders, selector: new(k), startedAt: b.reader.logTime, unresolvedEdgeWeight: -int64(k.toleratedPermits),
 	})
 	if g := b.oldestGrant(v); g != nil {
 		v.startedAt = g.grantedAt
 	}
 	b.vertexByGrants[k] = v
-	b.heldVerticesByPath[k.lock.path] = append(b.heldVerticesByPath[k.lock.path], v)
+	b.holdersByPath[k.lock.path] = append(b.holdersByPath[k.lock.path], v)
 	return v
 }
 
-// oldestGrant returns the oldest grant of a vertexHeld, or nil.
+// oldestGrant returns the oldest grant of a vertexKindHolders, or nil.
 func (b *waitGraphBuilder) oldestGrant(v *waitVertex) *grant {
 	for _, g := range b.occupancyOf(v.selector.lock)[v.selector.mode].oldestGrants {
 		if !v.selector.excludes(g) {
@@ -116,20 +116,20 @@ func (b *waitGraphBuilder) oldestGrant(v *waitVertex) *grant {
 	return nil
 }
 
-// heldBelowVertex returns the vertexHeldBelow for k. A lock can have millions of descendants, so
+// subtreeHoldersVertex returns the vertexKindSubtreeHolders for k. A lock can have millions of descendants, so
 // this scans only the first few and links to the oldest grant among them. addOwnerEdges adds any
 // others that could be part of a deadlock.
-func (b *waitGraphBuilder) heldBelowVertex(k grantSelector) *waitVertex {
+func (b *waitGraphBuilder) subtreeHoldersVertex(k grantSelector) *waitVertex {
 	k.selectsDescendants = true
 	if known := b.vertexByGrants[k]; known != nil {
 		return known
 	}
-	v := b.addVertex(&waitVertex{kind: vertexHeldBelow, selector: new(k), startedAt: endOfTime})
+	v := b.addVertex(&waitVertex{kind: vertexKindSubtreeHolders, selector: new(k), startedAt: endOfTime})
 	b.vertexByGrants[k] = v
-	b.heldBelowVerticesByPath[k.lock.path] = append(b.heldBelowVerticesByPath[k.lock.path], v)
+	b.subtreeHoldersByPath[k.lock.path] = append(b.subtreeHoldersByPath[k.lock.path], v)
 	oldest, examined := grantSelector{excludedOwner: k.excludedOwner}, 0
 	for path, l := range cow.AllFrom(&b.reader.locks, k.lock.path+"/") {
-		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !b.spendScanStep(&k) {
+		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksScannedForDelays || !b.spendScanStep(&k) {
 			break
 		}
 		examined++
@@ -138,7 +138,7 @@ func (b *waitGraphBuilder) heldBelowVertex(k grantSelector) *waitVertex {
 		}
 	}
 	if oldest.lock != nil {
-		v.addEdge(waitEdge{target: b.heldVertex(oldest)})
+		v.addEdge(waitEdge{target: b.holdersVertex(oldest)})
 	}
 	return v
 }
@@ -168,20 +168,20 @@ func (b *waitGraphBuilder) firstGrantWithIntent(l *lock, k *grantSelector) (Mode
 }
 
 // spendScanStep records one step of work and reports whether the scan may continue. Only scans that are
-// specific to one owner count toward maxUnsharedSteps.
+// specific to one owner count toward maxQuadraticGraphSteps.
 func (b *waitGraphBuilder) spendScanStep(k *grantSelector) bool {
 	b.onStep()
 	if k.excludedOwner == (EnclosingOwner{}) {
 		return true
 	}
-	b.unsharedStepsLeft--
-	return b.unsharedStepsLeft >= 0
+	b.quadraticStepsLeft--
+	return b.quadraticStepsLeft >= 0
 }
 
-// truncateToBudget truncates a list of vertices to fit the remaining maxUnsharedSteps budget.
+// truncateToBudget truncates a list of vertices to fit the remaining maxQuadraticGraphSteps budget.
 func (b *waitGraphBuilder) truncateToBudget(all []*waitVertex) []*waitVertex {
-	n := min(len(all), mode.MaxMode+max(b.unsharedStepsLeft, 0))
-	b.unsharedStepsLeft -= max(n-mode.MaxMode, 0)
+	n := min(len(all), mode.MaxMode+max(b.quadraticStepsLeft, 0))
+	b.quadraticStepsLeft -= max(n-mode.MaxMode, 0)
 	return all[:n]
 }
 
@@ -189,13 +189,13 @@ func (b *waitGraphBuilder) truncateToBudget(all []*waitVertex) []*waitVertex {
 // because they will end regardless.
 func (b *waitGraphBuilder) addOwnerEdges() {
 	owners, vertices := b.waitingOwners()
-	if len(b.heldBelowVerticesByPath) > 0 {
+	if len(b.subtreeHoldersByPath) > 0 {
 		for k, token := range b.grantsOfOwners(owners) {
 			b.addAncestorEdges(k, token)
 		}
 	}
 	for k, token := range b.grantsOfOwners(owners) {
-		for _, v := range b.truncateToBudget(b.heldVerticesByPath[k.path]) {
+		for _, v := range b.truncateToBudget(b.holdersByPath[k.path]) {
 			if g, _ := v.selector.lock.holders.get(token); g.mode == v.selector.mode && !v.selector.excludes(g) && canCauseDeadlock(g) {
 				v.addEdge(waitEdge{vertices[EnclosingOwner{g.session, g.owner}], g})
 			}
@@ -203,26 +203,26 @@ func (b *waitGraphBuilder) addOwnerEdges() {
 	}
 }
 
-// addAncestorEdges adds an edge to a grant from the vertexHeldBelow of each of its ancestor locks.
+// addAncestorEdges adds an edge to a grant from the vertexKindSubtreeHolders of each of its ancestor locks.
 func (b *waitGraphBuilder) addAncestorEdges(k ownerGrantKey, token Token) {
 	for path := range lockpath.Ancestors(k.path) {
-		for _, v := range b.truncateToBudget(b.heldBelowVerticesByPath[path]) {
+		for _, v := range b.truncateToBudget(b.subtreeHoldersByPath[path]) {
 			l, _ := b.reader.findLock(k.path)
 			if g, _ := l.holders.get(token); k.intent == v.selector.mode && !v.selector.excludes(g) {
-				v.addEdge(waitEdge{target: b.heldVertex(grantSelector{lock: l, mode: g.mode, excludedOwner: v.selector.excludedOwner})})
+				v.addEdge(waitEdge{target: b.holdersVertex(grantSelector{lock: l, mode: g.mode, excludedOwner: v.selector.excludedOwner})})
 			}
 		}
 	}
 }
 
-// waitingOwners returns the owners that are waiting while holding locks, and a vertexOwner for each.
+// waitingOwners returns the owners that are waiting while holding locks, and a vertexKindOwner for each.
 func (b *waitGraphBuilder) waitingOwners() (owners []EnclosingOwner, vertices map[EnclosingOwner]*waitVertex) {
 	vertices = map[EnclosingOwner]*waitVertex{}
 	for _, v := range b.requests {
 		b.onStep()
 		w := v.waiter
 		inner, exists := cow.Get(&b.reader.sessions, w.session)
-		if !exists || !inner.mayHoldLocks(w.owner) || !b.reader.isEligible(inner, w) {
+		if !exists || !inner.mayHoldLocks(w.owner) || !b.reader.isEligibleForGrant(inner, w) {
 			continue
 		}
 		for _, o := range append(slices.Clip(inner.enclosingOwners()), EnclosingOwner{w.session, w.owner}) {
@@ -230,7 +230,7 @@ func (b *waitGraphBuilder) waitingOwners() (owners []EnclosingOwner, vertices ma
 				continue
 			}
 			if vertices[o] == nil {
-				vertices[o] = b.addVertex(&waitVertex{kind: vertexOwner, startedAt: v.startedAt})
+				vertices[o] = b.addVertex(&waitVertex{kind: vertexKindOwner, startedAt: v.startedAt})
 				owners = append(owners, o)
 			}
 			vertices[o].addEdge(waitEdge{target: v})

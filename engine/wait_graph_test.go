@@ -186,13 +186,13 @@ func TestWaitGraphTruncatesAndCountsOmitted(t *testing.T) {
 	g := unfilteredView(d.e).WaitGraph(query)
 	require.Equal(t, []uint32{301, 4700, 1000}, []uint32{g.TotalRoots, g.TotalWaiters, g.Roots[0].Waiters})
 	require.Len(t, g.Roots, 250)
-	require.Equal(t, maxTreeDepth, strings.Count(formatTrees(g.Roots), "/deep"))
+	require.Equal(t, maxWaitTreeDepth, strings.Count(formatTrees(g.Roots), "/deep"))
 	listed := 0
 	forEachTreeLock(g.Roots[1:], nil, func(l *BlockingLock, _ *Waiter) {
 		listed += len(l.Requests)
 		require.EqualValues(t, l.Waiters, len(l.Requests)+int(l.OmittedRequests))
 	})
-	require.LessOrEqual(t, listed, maxTreeRecords)
+	require.LessOrEqual(t, listed, maxWaitTreeRecords)
 	require.Less(t, steps, 20*4700)
 
 	before := steps
@@ -328,7 +328,7 @@ func TestWaitGraphRanksStuckFirstAndIgnoredLast(t *testing.T) {
 	d.acquireAfterOneSecond(2, "/elections/a", Exclusive)
 	d.acquireAfterOneSecond(3, "/elections/a", Exclusive)
 	d.acquireAfterOneSecond(4, "/deploy", Exclusive)
-	threshold := d.now + LogTime(StuckThreshold)
+	threshold := d.now + LogTime(StuckLockThreshold)
 	d.acquireAfterOneSecond(5, "/busy", Exclusive)
 	d.acquireAfterOneSecond(6, "/busy", Exclusive)
 	d.acquireAfterOneSecond(7, "/deploy", Exclusive)

@@ -11,9 +11,9 @@ import (
 type lockNode struct {
 	lockNodeKey
 	subtreeStats
-	// heldVertices lists the lock's vertices that block requests.
-	heldVertices []*waitVertex
-	requests     []*requestNode
+	// holderVertices lists the lock's vertices that block requests.
+	holderVertices []*waitVertex
+	requests       []*requestNode
 	// cycleSearchID identifies the first findCycle call that visited this branch.
 	cycleSearchID int
 }
@@ -45,7 +45,7 @@ type subtreeStats struct {
 	matchesPrefix bool
 	// inDeadlock is set if the subtree's root is part of a cycle.
 	inDeadlock bool
-	urgency    treeUrgency
+	urgency    waitTreeUrgency
 }
 
 func (s *subtreeStats) merge(part subtreeStats) {
@@ -84,10 +84,10 @@ func (n *requestNode) compare(u *requestNode) int {
 // waitForest arranges the requests of a resolved wait graph in trees.
 type waitForest struct {
 	*waitGraphBuilder
-	query            *WaitGraphQuery
-	lockNodes        []*lockNode
-	nodeByKey        map[lockNodeKey]*lockNode
-	nodeByHeldVertex map[*waitVertex]*lockNode
+	query               *WaitGraphQuery
+	lockNodes           []*lockNode
+	nodeByKey           map[lockNodeKey]*lockNode
+	nodeByHoldersVertex map[*waitVertex]*lockNode
 }
 
 // buildTrees returns the trees that match the query, most severe first.
@@ -117,9 +117,9 @@ func (f *waitForest) buildTrees() (roots []*lockNode) {
 // along the way, to that lock's branch.
 func (f *waitForest) attachRequest(v *waitVertex) {
 	var passed []*requestNode
-	for ; v.kind != vertexHeld; v = v.primaryBlocker.target {
+	for ; v.kind != vertexKindHolders; v = v.primaryBlocker.target {
 		f.onStep()
-		if v.kind != vertexRequest {
+		if v.kind != vertexKindRequest {
 			continue
 		}
 		if len(passed) > 0 {
@@ -138,12 +138,12 @@ func (f *waitForest) attachRequest(v *waitVertex) {
 	b.requests = append(b.requests, passed...)
 }
 
-// lockNodeOf returns the branch for v, which must be a vertexHeld or a request that is already in a tree.
+// lockNodeOf returns the branch for v, which must be a vertexKindHolders or a request that is already in a tree.
 func (f *waitForest) lockNodeOf(v *waitVertex) *lockNode {
 	if v.treeNode != nil {
 		return v.treeNode.blockingLock
 	}
-	if known := f.nodeByHeldVertex[v]; known != nil {
+	if known := f.nodeByHoldersVertex[v]; known != nil {
 		return known
 	}
 	key := lockNodeKey{lock: v.selector.lock}
@@ -156,8 +156,8 @@ func (f *waitForest) lockNodeOf(v *waitVertex) *lockNode {
 		f.nodeByKey[key] = b
 		f.lockNodes = append(f.lockNodes, b)
 	}
-	b.heldVertices = append(b.heldVertices, v)
-	f.nodeByHeldVertex[v] = b
+	b.holderVertices = append(b.holderVertices, v)
+	f.nodeByHoldersVertex[v] = b
 	return b
 }
 

@@ -13,10 +13,10 @@ import (
 // waiter is a queued request, or a new request being evaluated. Once queued, it is immutable except
 // for fields that views do not read. The invariants apply only to queued requests.
 //
-// Invariant: an eligible waiter that is not parked is blocked, unless Engine.readyWaiters has work left
+// Invariant: an eligible waiter that is not parked is blocked, unless Engine.grantableWaiters has work left
 // (checkNoGrantableWaiter).
 type waiter struct {
-	// Invariant: 0 < id <= state.lastWaiter (checkWaiterSession).
+	// Invariant: 0 < id <= state.lastWaiterID (checkWaiterSession).
 	id WaiterID
 	// Invariant: it contains id, and sorts first exactly for conversions
 	// (checkWaiterQueued).
@@ -63,23 +63,23 @@ type waiter struct {
 	// queue of each of these locks (checkWaiterQueued).
 	queueSlots          []queueSlot
 	fingerprintInDigest uint64
-	// blockedSlot is one of the locks that is blocking the request.
+	// blockedQueueSlot is one of the locks that is blocking the request.
 	//
 	// Invariant: it is one of the waiter's slots, and that lock's index lists the waiter under its
-	// class. The lock still blocks an eligible waiter that is not parked, unless Engine.readyWaiters has work
+	// class. The lock still blocks an eligible waiter that is not parked, unless Engine.grantableWaiters has work
 	// left (checkWaiterQueued).
-	blockedSlot queueSlot
-	// blockClass determines which group the request belongs to in the blocking lock's index.
-	blockClass blockClass
+	blockedQueueSlot queueSlot
+	// blockedClass determines which group the request belongs to in the blocking lock's index.
+	blockedClass blockedWaiterClass
 	// overlappingOwnGrants counts the owner's grants at or below the locks that the request queues
 	// on. These grants do not block the request.
 	//
 	// Invariant: it equals a recount by countOverlappingOwnGrants (checkWaiterQueued).
 	overlappingOwnGrants int
-	// lastTraversal identifies the last graph traversal that reached this waiter, and graphNode is its
+	// lastDeadlockTraversal identifies the last graph traversal that reached this waiter, and deadlockGraphNode is its
 	// index in that graph.
-	lastTraversal uint64
-	graphNode     int32
+	lastDeadlockTraversal uint64
+	deadlockGraphNode     int32
 }
 
 func (w *waiter) firstPath() string { return w.requestedLocks[0].Path }
@@ -89,8 +89,8 @@ func (w *waiter) firstMode() Mode { return w.requestedLocks[0].Mode }
 // ownsGrant reports whether a grant belongs to the owner of the request.
 func (w *waiter) ownsGrant(g *grant) bool { return g.session == w.session && g.owner == w.owner }
 
-// requestFor returns the LockRequest for path, or nil if w did not request that exact lock.
-func (w *waiter) requestFor(path string) *LockRequest {
+// lockRequestFor returns the LockRequest for path, or nil if w did not request that exact lock.
+func (w *waiter) lockRequestFor(path string) *LockRequest {
 	for i := range w.requestedLocks {
 		if w.requestedLocks[i].Path == path {
 			return &w.requestedLocks[i]
@@ -99,8 +99,8 @@ func (w *waiter) requestFor(path string) *LockRequest {
 	return nil
 }
 
-// findSlot returns the index of path in w.queueSlots and reports whether it was found.
-func (w *waiter) findSlot(path string) (int, bool) {
+// findQueueSlot returns the index of path in w.queueSlots and reports whether it was found.
+func (w *waiter) findQueueSlot(path string) (int, bool) {
 	return slices.BinarySearchFunc(w.queueSlots, path, func(p queueSlot, path string) int { return strings.Compare(p.path, path) })
 }
 
@@ -139,9 +139,9 @@ type queueSlot struct {
 	mode Mode
 }
 
-// appendSlots appends the slots for the requested locks to dst in path order, merging slots that have the
+// appendQueueSlots appends the slots for the requested locks to dst in path order, merging slots that have the
 // same path.
-func (st *state) appendSlots(dst []queueSlot, requested []LockRequest) []queueSlot {
+func (st *state) appendQueueSlots(dst []queueSlot, requested []LockRequest) []queueSlot {
 	for i := range requested {
 		w := &requested[i]
 		if st.effectiveRules(w.Path).Hierarchy {
@@ -191,7 +191,7 @@ func (e *Engine) assignOwnerAge(s *session, owner OwnerID) uint64 {
 // saveVictimAge saves a deadlock victim's age. If the session already has MaxVictimAges entries, the earliest is
 // evicted. s must be writable.
 func (s *session) saveVictimAge(owner OwnerID, age uint64) {
-	s.unshareClientState()
+	s.unshareSessionProtocolState()
 	s.clearVictimAge(owner)
 	if len(s.victimAges) == MaxVictimAges {
 		s.victimAges = slices.Delete(s.victimAges, 0, 1)
@@ -202,7 +202,7 @@ func (s *session) saveVictimAge(owner OwnerID, age uint64) {
 // clearVictimAge discards an owner's saved age after it acquires a lock.
 func (s *session) clearVictimAge(owner OwnerID) {
 	if len(s.victimAges) == 0 {
-		return // avoid writing to the shared emptyClientState
+		return // avoid writing to the shared emptySessionProtocolState
 	}
 	s.victimAges = slices.DeleteFunc(s.victimAges, func(saved victimAge) bool { return saved.owner == owner })
 }

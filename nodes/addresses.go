@@ -86,7 +86,7 @@ func (n *Node) confirmAdvertisedAddress(ctx context.Context, raft *raftwire.Raft
 // the new address and no other process does at the old one. It reports whether all requests were handled.
 func (n *Node) applyAddressChanges(ctx context.Context, raft *raftwire.Raft) (allApplied bool) {
 	identityMgr := n.identity.Load()
-	requested := identityMgr.RequestedAddresses()
+	requested := identityMgr.PendingAddressChanges()
 	if len(requested) == 0 {
 		return true
 	}

@@ -62,13 +62,13 @@ func TestMembershipChangesRecordedOnce(t *testing.T) {
 				ClientLabel: "alice@laptop[7] members", Host: "laptop",
 			}}}
 			first := c.Connect(network, c.AwaitLeader())
-			caller := nodestest.NewCaller(t, first)
+			caller := nodestest.NewRawClient(t, first)
 			_, err := caller.Send(request)
 			require.NoError(t, err)
 			<-c.Clocks().Mono.After(15 * time.Millisecond) // the leader has the request but has not replicated it yet
 			require.NoError(t, first.Close("the client goes to another node"))
 			for done := false; !done; {
-				caller := nodestest.NewCaller(t, c.Connect(network, c.AwaitLeader()))
+				caller := nodestest.NewRawClient(t, c.Connect(network, c.AwaitLeader()))
 				response, err := caller.Call(request)
 				done = err == nil && response.GetMemberList() != nil
 				if !done {
@@ -99,7 +99,7 @@ func TestRejectionsRecordClientHost(t *testing.T) {
 		network, host := c.NewClientHost("guest")
 		remove := changeMemberFrame(lockstepv1.ChangeMember_CHANGE_REMOVE, follower, "")
 		rejected := func(node string) audit.Record {
-			response := nodestest.NewCaller(t, c.Connect(network, node)).MustCall(remove)
+			response := nodestest.NewRawClient(t, c.Connect(network, node)).MustCall(remove)
 			require.Equal(t, lockstepv1.Reason_REASON_FORBIDDEN, response.GetRejection().GetReason(), response)
 			records := log.TakeRecords(audit.ActionRejected)
 			require.Len(t, records, 1)
@@ -126,7 +126,7 @@ func (o *sessionOpenRecorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry)
 	defer o.mu.Unlock()
 	for _, ev := range a.Outcome.Events {
 		if ev.Kind == engine.EventSessionOpened {
-			o.descriptions = append(o.descriptions, ev.Name+" through "+a.Origins[ev.Command].RelayNode)
+			o.descriptions = append(o.descriptions, ev.Name+" through "+a.CommandOrigins[ev.Command].RelayNode)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"lockstep/transport"
 )
 
-// Authenticate verifies a password and returns the peer to pass to Admit. user must be empty or match the
+// Authenticate verifies a password and returns the peer to pass to AdmitGatewayClient. user must be empty or match the
 // password's principal. address is the client IP address, with or without a port. Callers created from the peer
 // are closed when the password is revoked, expires, or is no longer allowed from that address.
 //
@@ -27,16 +27,16 @@ func (n *Node) Authenticate(ctx context.Context, user, password, address string)
 	return n.server.Authenticate(ctx, user, password, address)
 }
 
-// Admit registers a gateway client and returns the caller to pass to serve.Handle. It returns
-// ErrNotRunning if the node is not running. See serve.Server.Admit for other errors.
-func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
+// AdmitGatewayClient registers a gateway client and returns the caller to pass to serve.HandleRequest. It returns
+// ErrNotRunning if the node is not running. See serve.Server.AdmitGatewayClient for other errors.
+func (n *Node) AdmitGatewayClient(peer transport.Peer) (*serve.Caller, error) {
 	if !n.isRunning() {
 		return nil, ErrNotRunning
 	}
-	return n.server.Admit(peer)
+	return n.server.AdmitGatewayClient(peer)
 }
 
-// Watch serves a set of watches for a caller returned by Admit, passing one frame at a time to send.
+// Watch serves a set of watches for a caller returned by AdmitGatewayClient, passing one frame at a time to send.
 // In addition to the errors from watch.Hub.ServeWatchSet, it fails with serve.ErrCallerClosed if the caller is
 // closed, and fails if this node is not a member. It is safe to call concurrently for the same caller.
 func (n *Node) Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.SendFunc) error {

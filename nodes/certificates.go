@@ -10,8 +10,8 @@ import (
 	"lockstep/transport"
 )
 
-// CheckRevoked returns an error if a peer's certificate was revoked.
-func (n *Node) CheckRevoked(peer transport.Peer) error { return n.server.CheckRevoked(peer) }
+// CheckCertificateRevoked returns an error if a peer's certificate was revoked.
+func (n *Node) CheckCertificateRevoked(peer transport.Peer) error { return n.server.CheckRevoked(peer) }
 
 // OnCertificatesRevoked implements serve.AccessController.
 func (n *Node) OnCertificatesRevoked() { go n.peers.DisconnectRevoked() }

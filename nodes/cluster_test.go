@@ -45,7 +45,7 @@ func TestClusterServesClientsOnEveryNode(t *testing.T) {
 		leader := c.AwaitLeader()
 		for i, name := range c.Names() {
 			network, _ := c.NewClientHost("someone")
-			caller := nodestest.NewCaller(t, c.Connect(network, name))
+			caller := nodestest.NewRawClient(t, c.Connect(network, name))
 			frame := defaultOpenSessionFrame()
 			frame.GetOpenSession().Secret = append([]byte(name), testSecret...)
 			c.Await(name+" knows the leader", func() bool { return c.Node(name).CheckReadiness() == nil })

@@ -22,12 +22,12 @@ func benchmarkAcquireRelease(b *testing.B, sessions int) {
 	c := nodestest.Start(b, nodestest.Config{})
 	leader := c.AwaitLeader()
 	network, _ := c.NewClientHost("bench")
-	callers := make([]*nodestest.Caller, min(4, sessions))
+	callers := make([]*nodestest.RawClient, min(4, sessions))
 	for i := range callers {
-		callers[i] = nodestest.NewCaller(b, c.Connect(network, leader))
+		callers[i] = nodestest.NewRawClient(b, c.Connect(network, leader))
 	}
 	type worker struct {
-		caller  *nodestest.Caller
+		caller  *nodestest.RawClient
 		session uint64
 	}
 	workers := make([]worker, sessions)

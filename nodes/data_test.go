@@ -102,7 +102,7 @@ func writeSampleData(t *testing.T, c *nodestest.Cluster) {
 func assertSampleData(t *testing.T, c *nodestest.Cluster) {
 	t.Helper()
 	network, _ := c.NewClientHost("operator")
-	caller := nodestest.NewCaller(t, c.Connect(network, c.AwaitLeader()))
+	caller := nodestest.NewRawClient(t, c.Connect(network, c.AwaitLeader()))
 	listed := caller.MustCall(&lockstepv1.ClientFrame{
 		Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/"}},
 	}).GetLockList()

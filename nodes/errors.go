@@ -41,8 +41,8 @@ var (
 	ErrChangeInProgress = errors.New("nodes: another membership change is in progress")
 	// ErrDuplicateNode means that two processes are running with the same node ID.
 	ErrDuplicateNode = errors.New("nodes: duplicate node")
-	// ErrUnresponsive means that the target of a leadership transfer is unreachable or unhealthy.
-	ErrUnresponsive = errors.New("nodes: the node is unreachable or unhealthy")
-	// ErrTransferFailed means that the leadership could not be transferred.
-	ErrTransferFailed = errors.New("nodes: the leadership transfer failed")
+	// ErrNodeUnresponsive means that the target of a leadership transfer is unreachable or unhealthy.
+	ErrNodeUnresponsive = errors.New("nodes: the node is unreachable or unhealthy")
+	// ErrLeaderTransferFailed means that the leadership could not be transferred.
+	ErrLeaderTransferFailed = errors.New("nodes: the leadership transfer failed")
 )

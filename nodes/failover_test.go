@@ -76,7 +76,7 @@ func TestShortDiskStallKeepsLeader(t *testing.T) {
 	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		leader := c.AwaitLeader()
 		network, _ := c.NewClientHost("someone")
-		caller := nodestest.NewCaller(t, c.Connect(network, leader))
+		caller := nodestest.NewRawClient(t, c.Connect(network, leader))
 		session := caller.MustCall(defaultOpenSessionFrame()).GetSessionOpened().GetSession()
 		term := c.Node(leader).Status().GetTerm()
 		sequence := uint64(0)
@@ -140,7 +140,7 @@ func TestSlowDiskResignationRules(t *testing.T) {
 				for range 10 {
 					began := monoClock.Now()
 					cluster.Await("a response through the first leader", func() bool {
-						response, _ := nodestest.NewCaller(t, cluster.Connect(network, old)).Call(defaultOpenSessionFrame())
+						response, _ := nodestest.NewRawClient(t, cluster.Connect(network, old)).Call(defaultOpenSessionFrame())
 						return response.GetSessionOpened() != nil
 					})
 					if c.resigns {
@@ -168,7 +168,7 @@ func TestStalledLeaderRechecksPeerDiskLatency(t *testing.T) {
 	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		old, follower := c.AwaitLeader(), c.Followers()[0]
 		network, _ := c.NewClientHost("someone")
-		caller := nodestest.NewCaller(t, c.Connect(network, old))
+		caller := nodestest.NewRawClient(t, c.Connect(network, old))
 		sleepFor(time.Second)
 		latencies[follower].Store(int64(600 * time.Millisecond))
 		caller.MustCall(defaultOpenSessionFrame())

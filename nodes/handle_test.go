@@ -41,7 +41,7 @@ func runOnLeaderAndFollower(t *testing.T, cfg nodestest.Config, f func(t *testin
 	}
 }
 
-// gatewayClient is a client that uses Handle instead of a stream.
+// gatewayClient is a client that uses HandleRequest instead of a stream.
 type gatewayClient struct {
 	*serve.Caller
 	t *testing.T
@@ -49,14 +49,14 @@ type gatewayClient struct {
 
 func newGatewayClient(t *testing.T, c *nodestest.Cluster, node, principal string) gatewayClient {
 	t.Helper()
-	caller, err := c.Node(node).Admit(transport.Peer{Principal: principal, Address: "door:1"})
+	caller, err := c.Node(node).AdmitGatewayClient(transport.Peer{Principal: principal, Address: "door:1"})
 	require.NoError(t, err)
 	return gatewayClient{caller, t}
 }
 
 func (c gatewayClient) mustHandle(request *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	c.t.Helper()
-	response, err := serve.Handle(c.t.Context(), c.Caller, request)
+	response, err := serve.HandleRequest(c.t.Context(), c.Caller, request)
 	require.NoError(c.t, err)
 	return response
 }
@@ -64,7 +64,7 @@ func (c gatewayClient) mustHandle(request *lockstepv1.ClientFrame) *lockstepv1.N
 // handleForCode sends a request and returns its problem code, or 0 if there is no problem.
 func (c gatewayClient) handleForCode(request *lockstepv1.ClientFrame) lockstepv1.Code {
 	c.t.Helper()
-	_, err := serve.Handle(c.t.Context(), c.Caller, request)
+	_, err := serve.HandleRequest(c.t.Context(), c.Caller, request)
 	return problemCodeOf(c.t, err)
 }
 
@@ -221,7 +221,7 @@ func TestCancelingRequestDoesNotSkipBackoff(t *testing.T) {
 		for range 5000 {
 			began := c.Clocks().Mono.Now()
 			shortCtx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			_, err := serve.Handle(shortCtx, h.Caller, listLocksFrame(nil, "no path", "", 0))
+			_, err := serve.HandleRequest(shortCtx, h.Caller, listLocksFrame(nil, "no path", "", 0))
 			cancel()
 			if serve.ProblemOf(err).GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
 				require.GreaterOrEqual(t, c.Clocks().Mono.Since(began), 10*time.Millisecond)
@@ -243,7 +243,7 @@ func TestRetriedGatewayRequestTakesEffectOnce(t *testing.T) {
 		c.Crash(c.AwaitLeader())
 		_, err := h.NextEvent(t.Context())
 		require.ErrorIs(t, err, serve.ErrCallerClosed)
-		_, err = serve.Handle(t.Context(), h.Caller, request)
+		_, err = serve.HandleRequest(t.Context(), h.Caller, request)
 		require.ErrorIs(t, err, serve.ErrCallerClosed)
 
 		h = newGatewayClient(t, c, c.AwaitLeader(), "someone")
@@ -282,13 +282,13 @@ func TestHandleReturnsOnContextCancel(t *testing.T) {
 		canceledCtx, cancel := context.WithCancel(t.Context())
 		cancel()
 		for range 20 {
-			_, err := serve.Handle(canceledCtx, h.Caller, newAcquireFrame(session, 1, "/never", 0))
+			_, err := serve.HandleRequest(canceledCtx, h.Caller, newAcquireFrame(session, 1, "/never", 0))
 			require.ErrorIs(t, err, context.Canceled)
 		}
 		for _, request := range []*lockstepv1.ClientFrame{newAcquireFrame(session, 1, "/x", 0), listLocksFrame(nil, "/", "", 0)} {
 			began := c.Clocks().Mono.Now()
 			shortCtx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			_, err := serve.Handle(shortCtx, h.Caller, request)
+			_, err := serve.HandleRequest(shortCtx, h.Caller, request)
 			cancel()
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			assert.Equal(t, time.Millisecond, c.Clocks().Mono.Since(began))
@@ -330,14 +330,14 @@ func TestGatewayCallersObeyConnectionLimitAndRevocation(t *testing.T) {
 	few := nodestest.Config{ConfigureNode: func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceConnections] = 2 }}
 	runOnLeaderAndFollower(t, few, func(t *testing.T, c *nodestest.Cluster, node string) {
 		rejected := func(peer transport.Peer) lockstepv1.Code {
-			_, err := c.Node(node).Admit(peer)
+			_, err := c.Node(node).AdmitGatewayClient(peer)
 			return problemCodeOf(t, err)
 		}
 		ops := newRawClient(t, c, "ops", c.AwaitLeader())
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, rejected(transport.Peer{}))
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, rejected(transport.Peer{Principal: "node/n1", Node: "n1"}))
 		thief := transport.Peer{Principal: "thief", CertSerial: "ab"}
-		caller, err := c.Node(node).Admit(thief)
+		caller, err := c.Node(node).AdmitGatewayClient(thief)
 		require.NoError(t, err)
 		revocation := aclFrame(ops, 0)
 		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Serial: "ab"}}
@@ -365,10 +365,10 @@ func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
 			_, err := g.opsStream.Send(request)
 			require.NoError(t, err)
 		}
-		c.Await("the reads wait", func() bool { return resourceUsage(c, leader, fairshare.ResourceReads) >= reads/2 })
+		c.Await("the reads wait", func() bool { return resourceUsage(c, leader, fairshare.ResourceInFlightReads) >= reads/2 })
 		synctest.Wait()
-		assert.Greater(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes), resourceUsage(c, leader, fairshare.ResourceReads)*padding)
-		c.Await("the reads complete", func() bool { return resourceUsage(c, leader, fairshare.ResourceReads) == 0 })
+		assert.Greater(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes), resourceUsage(c, leader, fairshare.ResourceInFlightReads)*padding)
+		c.Await("the reads complete", func() bool { return resourceUsage(c, leader, fairshare.ResourceInFlightReads) == 0 })
 		assert.Less(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes), int64(reads/2*padding))
 	})
 }
@@ -428,7 +428,7 @@ func TestLaggingFollowerDeniesBackupAfterRevocation(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		ops, _ := setUpACL(t, c)
 		follower := c.Followers()[0]
-		thief, err := c.Node(follower).Admit(transport.Peer{Principal: "ops", CertSerial: "ab"})
+		thief, err := c.Node(follower).AdmitGatewayClient(transport.Peer{Principal: "ops", CertSerial: "ab"})
 		require.NoError(t, err)
 		c.Net().SetLatency(c.AwaitLeader(), follower, 50*time.Millisecond)
 		revocation := aclFrame(ops, 1, allowRule("ops", "/", authz.Admin))
@@ -458,7 +458,7 @@ func TestClosedCallerIsRejected(t *testing.T) {
 		ctx, cancel := h.Context(t.Context())
 		defer cancel()
 		errs["Context"] = context.Cause(ctx)
-		_, errs["Handle"] = serve.Handle(t.Context(), h.Caller,
+		_, errs["Handle"] = serve.HandleRequest(t.Context(), h.Caller,
 			&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}})
 		_, errs["Backup"] = h.Backup(&got, func() {})
 		errs["WriteBugReport"] = h.WriteBugReport(&got, func() {})
@@ -476,7 +476,8 @@ func TestClosedCallerIsRejected(t *testing.T) {
 		assert.True(t, h.IsClosed())
 		servesNothing := []string{
 			"Close", "Principal", "IsClosed", "IgnoreEvents", "SetQueueTimeout", "PreAuthorize",
-			"ChargeRequest", "ChargeEncoding", "ChargeOverhead", "ReserveMemory", "ThrottleLargeRequest", "WithResponseMemory", "RunThrottled",
+			"ChargeRequest", "ChargeEncodingCPUTime", "ChargeOverheadBytes", "ReserveMemory",
+			"ThrottleLargeRequest", "WithResponseMemory", "RunThrottled",
 		}
 		for method := range reflect.TypeOf(h.Caller).Methods() {
 			if !slices.Contains(servesNothing, method.Name) {

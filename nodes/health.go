@@ -106,7 +106,7 @@ func (n *Node) localProblems() (problems health.Problems) {
 	self := transport.Peer{
 		Principal: "node/" + node, Node: node, CertSerial: ownCerts.GetSerial(), IssuedAt: time.Unix(ownCerts.GetIssuedS(), 0),
 	}
-	if err := n.CheckRevoked(self); ownCerts != nil && err != nil {
+	if err := n.CheckCertificateRevoked(self); ownCerts != nil && err != nil {
 		problems.Add(health.CertificateRevoked, node, err.Error(), "")
 	}
 	return slices.Concat(problems, diagnosis.CertificateProblems(node, ownCerts, n.deps.Clocks.Wall()), n.server.HealthProblems())

@@ -45,7 +45,7 @@ func tryOpenStream(g *rawClient, conn transport.Conn) *lockstepv1.Problem {
 // tryOnNewStream sends a request on a new stream and returns the rejection, if any.
 func (c *rawClient) tryOnNewStream(node string, f *lockstepv1.ClientFrame) *lockstepv1.Problem {
 	c.t.Helper()
-	return nodestest.NewCaller(c.t, c.cluster.Connect(c.network, node)).MustCall(f).GetProblem()
+	return nodestest.NewRawClient(c.t, c.cluster.Connect(c.network, node)).MustCall(f).GetProblem()
 }
 
 // sendConcurrently sends a request and returns the first rejection. The hostile client sends several copies
@@ -99,7 +99,7 @@ var exhaustionCases = map[string]exhaustionCase{
 		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceSessionBindings] = 20 }, 20,
 		"limit for sessions bound on connections on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
-			return nodestest.NewCaller(g.t, g.cluster.Connect(g.network, g.cluster.AwaitLeader())).MustCall(g.bindFrame()).GetProblem()
+			return nodestest.NewRawClient(g.t, g.cluster.Connect(g.network, g.cluster.AwaitLeader())).MustCall(g.bindFrame()).GetProblem()
 		},
 	},
 	"requests that never end": {
@@ -119,7 +119,7 @@ var exhaustionCases = map[string]exhaustionCase{
 		},
 	},
 	"reads": {
-		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceReads] = 20 }, 1, "limit for reads in progress on this node",
+		func(cfg *nodes.Config) { cfg.FairShareLimits[fairshare.ResourceInFlightReads] = 20 }, 1, "limit for reads in progress on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return sendConcurrently(g, 21, listLocksFrame(nil, "/", "", 0))
 		},
@@ -213,7 +213,7 @@ func TestAbandonedSearchesCountTowardLimit(t *testing.T) {
 	withCluster(t, nodestest.Config{AuditLog: log}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newRawClient(t, c, "hostile", c.AwaitLeader())
 		for i := range 40 {
-			caller := nodestest.NewCaller(t, g.conn)
+			caller := nodestest.NewRawClient(t, g.conn)
 			search := &lockstepv1.ListHistory{Prefix: "/mine"}
 			if i%2 == 0 {
 				search.TimeoutNs = 1
@@ -235,7 +235,7 @@ func TestAbandonedSearchesCountTowardLimit(t *testing.T) {
 func TestIncompleteRequestIsDropped(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newRawClient(t, c, "g", c.AwaitLeader())
-		caller := nodestest.NewCaller(t, g.conn)
+		caller := nodestest.NewRawClient(t, g.conn)
 		_, err := caller.Stream.Write(transport.AppendFrame(nil, make([]byte, 100<<10))[:50<<10])
 		require.NoError(t, err)
 		began := c.Clocks().Mono.Now()
@@ -276,7 +276,7 @@ func TestHostileClientDoesNotDelayOthers(t *testing.T) {
 
 		stopped := make(chan struct{})
 		flood := func(times int, f *lockstepv1.ClientFrame) {
-			caller := nodestest.NewCaller(t, c.Connect(hostile.network, c.AwaitLeader()))
+			caller := nodestest.NewRawClient(t, c.Connect(hostile.network, c.AwaitLeader()))
 			for range times {
 				go func() {
 					for {

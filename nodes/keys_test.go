@@ -70,7 +70,7 @@ func TestKeyRequestsRequireQuorum(t *testing.T) {
 		} {
 			h := newGatewayClient(t, c, old, "p")
 			all.Go(func() {
-				response, err := serve.Handle(t.Context(), h.Caller, keysFrame(i, k))
+				response, err := serve.HandleRequest(t.Context(), h.Caller, keysFrame(i, k))
 				assert.Error(t, err, "%v got the response %v", k, response)
 			})
 		}
@@ -87,7 +87,7 @@ func TestKeyRequestsRequireQuorum(t *testing.T) {
 		})
 		shortCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		response, err := serve.Handle(shortCtx, newGatewayClient(t, c, old, "p").Caller,
+		response, err := serve.HandleRequest(shortCtx, newGatewayClient(t, c, old, "p").Caller,
 			keysFrame("last", putKeyChange("/k", ""), putKeyChange("/m", "")))
 		require.NoError(t, err)
 		assert.True(t, response.GetKeys().GetChanged())

@@ -21,7 +21,7 @@ type lagCluster struct {
 	leader, slowFollower, otherFollower string
 	syncLatency                         *atomic.Int64
 	writerClient                        *rawClient
-	operatorCaller                      *nodestest.Caller
+	operatorCaller                      *nodestest.RawClient
 }
 
 func withLagCluster(t *testing.T, f func(t *testing.T, c *lagCluster)) {
@@ -38,7 +38,7 @@ func withLagCluster(t *testing.T, f func(t *testing.T, c *lagCluster)) {
 		}
 		c.syncLatency, c.writerClient = latencies[c.slowFollower], newRawClient(t, cluster, "writer", c.leader)
 		network, _ := c.NewClientHost("operator")
-		c.operatorCaller = nodestest.NewCaller(t, c.Connect(network, c.otherFollower))
+		c.operatorCaller = nodestest.NewRawClient(t, c.Connect(network, c.otherFollower))
 		f(t, c)
 	})
 }

@@ -20,9 +20,9 @@ func (n *Node) isQuiescent(raft *raftwire.Raft) bool {
 		n.identity.Load().HasJoined() && n.clusterVersion() >= engine.MaxClusterVersion
 }
 
-// loopPacer paces a background loop. It sleeps longer while the node is quiescent, because wakeups
+// backgroundLoopPacer paces a background loop. It sleeps longer while the node is quiescent, because wakeups
 // dominate the CPU usage of an idle node.
-type loopPacer struct {
+type backgroundLoopPacer struct {
 	node *Node
 	raft *raftwire.Raft
 	// activeInterval is the polling interval while there may be work to do. The optional wakeCh
@@ -37,8 +37,8 @@ type loopPacer struct {
 	sinceIdentitySave time.Duration
 }
 
-// waitForNextCheck blocks until the next check is due. It returns false if ctx is done.
-func (p *loopPacer) waitForNextCheck(ctx context.Context) bool {
+// waitForNextPoll blocks until the next poll is due. It returns false if ctx is done.
+func (p *backgroundLoopPacer) waitForNextPoll(ctx context.Context) bool {
 	if p.raftChangedCh == p.raft.NextStateChangeCh() && p.node.isQuiescent(p.raft) {
 		p.sleep(ctx, identitySaveInterval-p.sinceIdentitySave, p.raftChangedCh)
 	} else {
@@ -48,7 +48,7 @@ func (p *loopPacer) waitForNextCheck(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-func (p *loopPacer) sleep(ctx context.Context, d time.Duration, changed <-chan struct{}) {
+func (p *backgroundLoopPacer) sleep(ctx context.Context, d time.Duration, changed <-chan struct{}) {
 	timer := p.node.deps.Clocks.Mono.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -101,7 +101,7 @@ func TestProblemSeverityDeterminesFailingProbes(t *testing.T) {
 				assert.NoError(t, c.Node(victim).CheckSafeToStop())
 				assert.Equal(t, failing, errors.Is(leader.CheckSafeToStop(), nodes.ErrWouldLoseQuorum), "stopping another node")
 				assert.Equal(t, failing, errors.Is(leader.Remove(t.Context(), other), nodes.ErrWouldLoseQuorum), "removing another node")
-				require.Equal(t, failing, errors.Is(leader.TransferChecked(t.Context(), "", victim), nodes.ErrUnresponsive), "transfer")
+				require.Equal(t, failing, errors.Is(leader.TransferChecked(t.Context(), "", victim), nodes.ErrNodeUnresponsive), "transfer")
 				if failing {
 					c.Crash(other)
 					assert.ErrorIs(t, c.Node(victim).CheckSafeToStop(), nodes.ErrNeededForQuorum)

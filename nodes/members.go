@@ -213,7 +213,7 @@ func (n *Node) transferLeadershipInTerm(ctx context.Context, from, to string, te
 			case !m.IsVoter:
 				return fmt.Errorf("%w: %s cannot become the leader; run `lockstep members promote %s` first", ErrNotVoter, to, to)
 			case !n.healthyNodes(to)[to]:
-				return fmt.Errorf("%w: %s; see `lockstep status`, or choose another node", ErrUnresponsive, to)
+				return fmt.Errorf("%w: %s; see `lockstep status`, or choose another node", ErrNodeUnresponsive, to)
 			}
 		}
 		return n.transferToHealthyVoter(ctx, r, to)
@@ -292,23 +292,23 @@ func (n *Node) isResponsive(node string) bool { return n.responsiveNodes(node)[n
 // responsiveNodes checks the liveness of several nodes in parallel. An open connection is not enough,
 // because it can outlive the remote process by several seconds.
 func (n *Node) responsiveNodes(nodes ...string) map[string]bool {
-	return n.pollNodes(nodes, &lockstepv1.PeerRequest{
+	return n.pollRespondingNodes(nodes, &lockstepv1.PeerRequest{
 		Body: &lockstepv1.PeerRequest_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckRequest{}},
 	})
 }
 
 // healthyNodes is like responsiveNodes, but excludes nodes that cannot serve requests or persist data.
 func (n *Node) healthyNodes(nodes ...string) map[string]bool {
-	ok := n.pollNodes(nodes, &lockstepv1.PeerRequest{
+	ok := n.pollRespondingNodes(nodes, &lockstepv1.PeerRequest{
 		Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}},
 	})
 	ok[n.cfg.Node] = !n.hasLocalFailure()
 	return ok
 }
 
-// pollNodes sends a request to each node and returns the set of nodes that respond in time without
+// pollRespondingNodes sends a request to each node and returns the set of nodes that respond in time without
 // reporting a failure.
-func (n *Node) pollNodes(nodes []string, request *lockstepv1.PeerRequest) map[string]bool {
+func (n *Node) pollRespondingNodes(nodes []string, request *lockstepv1.PeerRequest) map[string]bool {
 	type response struct {
 		node string
 		ok   bool
@@ -375,7 +375,7 @@ func (n *Node) ChangeMember(c *lockstepv1.ChangeMember) (changed bool, err error
 }
 
 func (n *Node) dispatchMemberChange(ctx context.Context, c *lockstepv1.ChangeMember) (changed bool, err error) {
-	ctx = raftwire.WithMembersIndex(ctx, c.GetVersion().GetIndex())
+	ctx = raftwire.WithExpectedMembersIndex(ctx, c.GetVersion().GetIndex())
 	switch c.GetChange() {
 	case lockstepv1.ChangeMember_CHANGE_ADD:
 		return n.addMember(ctx, c.GetNode(), c.GetAddress(), true /* withVote */)

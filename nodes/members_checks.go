@@ -160,11 +160,11 @@ func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to 
 		}
 	}
 	if to == "" {
-		return fmt.Errorf("%w: no other voter; start or repair one, or add a node", ErrUnresponsive)
+		return fmt.Errorf("%w: no other voter; start or repair one, or add a node", ErrNodeUnresponsive)
 	}
 	err := r.TransferLeadership(ctx, to)
 	if raftwire.IsRejection(err) {
-		return fmt.Errorf("%w: %s did not take over in time; try again, or choose another node", ErrTransferFailed, to)
+		return fmt.Errorf("%w: %s did not take over in time; try again, or choose another node", ErrLeaderTransferFailed, to)
 	}
 	if err != nil {
 		return err

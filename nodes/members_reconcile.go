@@ -22,12 +22,12 @@ const (
 // promotes members that have caught up, and raises the cluster version. On all nodes, it periodically
 // saves identity state.
 func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
-	pacer := loopPacer{node: n, raft: raft, activeInterval: reconcileInterval, wakeCh: n.identity.Load().AddressRequestCh()}
+	pacer := backgroundLoopPacer{node: n, raft: raft, activeInterval: reconcileInterval, wakeCh: n.identity.Load().AddressChangeCh()}
 	savedAt := n.deps.Clocks.Mono.Now()
 	var committed uint64
 	var committedAt, retryAddressesAt time.Time
 	upgrader := clusterVersionUpgrader{node: n}
-	for pacer.waitForNextCheck(ctx) {
+	for pacer.waitForNextPoll(ctx) {
 		n.identity.Load().Tick()
 		if raft.IsLeader() {
 			n.reconcileMembers(raft, committed)
@@ -44,7 +44,7 @@ func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
 		}
 		pacer.sinceIdentitySave = now.Sub(savedAt)
 		if pacer.sinceIdentitySave >= identitySaveInterval {
-			n.identity.Load().SavePeerDisks()
+			n.identity.Load().SavePeerDiskStates()
 			savedAt, pacer.sinceIdentitySave = now, 0
 		}
 	}
@@ -63,7 +63,7 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 		return
 	}
 	for _, m := range raft.Members() {
-		what, change := n.nextReconcileStep(raft, m, committed)
+		what, change := n.nextMembershipChange(raft, m, committed)
 		if change == nil {
 			continue
 		}
@@ -78,13 +78,13 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 	}
 }
 
-// nextReconcileStep returns the next configuration change to make for m, or nil if there is none.
+// nextMembershipChange returns the next configuration change to make for m, or nil if there is none.
 // committed is a recent commit index. A member has caught up once it has stored all entries up to
 // that index.
 //
 // When replacing a live voter, the new member is promoted first. When replacing a dead voter, the old
 // one is removed first. This order never reduces the cluster's fault tolerance.
-func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string,
+func (n *Node) nextMembershipChange(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string,
 	change func(context.Context) error,
 ) {
 	identityMgr := n.identity.Load()

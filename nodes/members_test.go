@@ -51,7 +51,7 @@ func TestNodeIsAdded(t *testing.T) {
 		assert.Contains(t, c.Node("n4").Status().GetJoinWaitReason(), "lockstep members add n4")
 
 		network, _ := c.NewClientHost("operator")
-		caller := nodestest.NewCaller(t, c.Connect(network, c.Followers()[0]))
+		caller := nodestest.NewRawClient(t, c.Connect(network, c.Followers()[0]))
 		add := changeMemberFrame(lockstepv1.ChangeMember_CHANGE_ADD, "n4", "n4:1")
 		for range 2 { // must be idempotent
 			list := caller.MustCall(add).GetMemberList().GetMembers()
@@ -79,7 +79,7 @@ func TestNodeIsAdded(t *testing.T) {
 func TestAddInvalidMembers(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		network, _ := c.NewClientHost("operator")
-		caller := nodestest.NewCaller(t, c.Connect(network, c.AwaitLeader()))
+		caller := nodestest.NewRawClient(t, c.Connect(network, c.AwaitLeader()))
 		for name, rejected := range map[string]struct{ node, address, reason string }{
 			"another address": {
 				"n1", "elsewhere:1", "already a member: n1 is at n1:1; to move it, run `lockstep members set-address n1 ADDRESS`",
@@ -168,7 +168,7 @@ func TestMemberRemovalMustPreserveQuorum(t *testing.T) {
 		require.NoError(t, c.Node(leader).Remove(t.Context(), followers[0]), "it may be repeated")
 
 		network, _ := c.NewClientHost("operator")
-		caller := nodestest.NewCaller(t, c.Connect(network, leader))
+		caller := nodestest.NewRawClient(t, c.Connect(network, leader))
 		problem := caller.MustCall(changeMemberFrame(lockstepv1.ChangeMember_CHANGE_REMOVE, leader, "")).GetProblem()
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, problem.GetCode(), "it hands over, and the client asks the next one")
 		c.Await("the other one leads", func() bool { return c.CurrentLeader() == followers[1] })
@@ -182,7 +182,7 @@ func TestUnconfirmedChangeHasUnknownOutcome(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, followers := c.AwaitLeader(), c.Followers()
 		network, _ := c.NewClientHost("operator")
-		caller := nodestest.NewCaller(t, c.Connect(network, leader))
+		caller := nodestest.NewRawClient(t, c.Connect(network, leader))
 		require.NoError(t, c.Node(leader).Remove(t.Context(), followers[0]))
 		c.Crash(followers[1])
 		problem := caller.MustCall(changeMemberFrame(lockstepv1.ChangeMember_CHANGE_REMOVE, followers[0], "")).GetProblem()
@@ -383,9 +383,9 @@ func TestDemotedLeaderStepsDown(t *testing.T) {
 	})
 }
 
-func newOperatorCaller(t *testing.T, c *nodestest.Cluster) *nodestest.Caller {
+func newOperatorCaller(t *testing.T, c *nodestest.Cluster) *nodestest.RawClient {
 	network, _ := c.NewClientHost("operator")
-	return nodestest.NewCaller(t, c.Connect(network, c.AwaitLeader()))
+	return nodestest.NewRawClient(t, c.Connect(network, c.AwaitLeader()))
 }
 
 // An operator mistypes the addresses of several nodes, one after the other.
@@ -455,7 +455,7 @@ func TestLeadershipTransfer(t *testing.T) {
 		require.NoError(t, c.Node(leader).TransferChecked(t.Context(), leader, leader))
 		require.NoError(t, c.Node(leader).TransferChecked(t.Context(), followers[0], ""), "that node does not lead any more")
 		c.Crash(followers[0])
-		require.ErrorIs(t, c.Node(leader).TransferChecked(t.Context(), leader, followers[0]), nodes.ErrUnresponsive)
+		require.ErrorIs(t, c.Node(leader).TransferChecked(t.Context(), leader, followers[0]), nodes.ErrNodeUnresponsive)
 		require.ErrorIs(t, c.Node(leader).TransferChecked(t.Context(), leader, ""), raftwire.ErrNotLeader)
 		c.Await("the responsive node is the leader", func() bool { return c.CurrentLeader() == followers[1] })
 	})

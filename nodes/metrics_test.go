@@ -75,9 +75,9 @@ func TestStreamRequestsAreMeteredOnce(t *testing.T) {
 			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}}
 		}
 		network, _ := c.NewClientHost("stranger")
-		var caller *nodestest.Caller
+		var caller *nodestest.RawClient
 		for _, node := range []string{c.AwaitLeader(), c.Followers()[0]} {
-			caller = nodestest.NewCaller(t, c.Connect(network, node))
+			caller = nodestest.NewRawClient(t, c.Connect(network, node))
 			meter.TakeCounts()
 			for _, path := range []string{"/mine/a", "/victim/a", "no path"} {
 				_, err := caller.Call(explain(path))

@@ -147,7 +147,7 @@ func (n *Node) buildComponents() error {
 	n.peers, err = peers.New(cfg.peersConfig(), peers.Deps{
 		Network: deps.Network, Clocks: deps.Clocks, Rand: deps.Rand, Logger: deps.Logger,
 		NewWelcome: func() *lockstepv1.Welcome { return n.server.NewWelcome() }, Epoch: n.replica.Epoch,
-		RevocationReason: n.CheckRevoked, OnNonMemberRejected: n.auditNonMemberRejection,
+		RevocationReason: n.CheckCertificateRevoked, OnNonMemberRejected: n.auditNonMemberRejection,
 		IsOperator: n.mayUseOperatorReserve, OnDuplicateProcess: n.splitBrainMonitor.RecordDuplicateProcess,
 	})
 	if err != nil {
@@ -156,7 +156,7 @@ func (n *Node) buildComponents() error {
 	leaderCfg := leadership.Config{Proposer: cfg.Proposer, QuorumCheck: cfg.QuorumCheck, FirstToken: cfg.FirstToken}
 	leaderCfg.Federation, leaderCfg.Cluster = cfg.Federation, cfg.Cluster
 	n.leaderTracker = leadership.New(cfg.Node, leaderCfg, leadership.Deps{
-		Voters: raftVoterClient{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,
+		VoterClient: raftVoterClient{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,
 		OnLeaderChange: func() { n.server.OnLeaderChange() }, IsOperator: n.mayUseOperatorReserve,
 	})
 	n.replica.Subscribe(n.leaderTracker)

@@ -48,7 +48,7 @@ func logIn(t *testing.T, node *nodes.Node, text string) gatewayClient {
 	t.Helper()
 	peer, err := node.Authenticate(t.Context(), "", text, loginAddress)
 	require.NoError(t, err)
-	caller, err := node.Admit(peer)
+	caller, err := node.AdmitGatewayClient(peer)
 	require.NoError(t, err)
 	return gatewayClient{caller, t}
 }
@@ -108,7 +108,7 @@ func TestPasswordChangesOnLaggingFollower(t *testing.T) {
 		thief := logIn(t, c.Node(follower), text)
 		session := thief.openSession()
 		require.NotNil(t, changePassword(ops, &lockstepv1.Password{Id: id, Revoke: true}).GetDone())
-		_, err := serve.Handle(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/x", 0))
+		_, err := serve.HandleRequest(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/x", 0))
 		require.ErrorIs(t, err, serve.ErrCallerClosed)
 		sleep(c, time.Second)
 		assert.NotNil(t, ops.acquire("/x"), "the lock is still free")
@@ -165,7 +165,7 @@ func BenchmarkAuthenticate(b *testing.B) {
 	c := nodestest.Start(b, nodestest.Config{NodeCount: 1})
 	node := c.Node(c.AwaitLeader())
 	network, _ := c.NewClientHost("ops")
-	ops := nodestest.NewCaller(b, c.Connect(network, c.AwaitLeader()))
+	ops := nodestest.NewRawClient(b, c.Connect(network, c.AwaitLeader()))
 	text, change := newTestPassword()
 	change.Networks = []string{"10.0.0.0/8"}
 	ops.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{

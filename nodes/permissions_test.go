@@ -134,7 +134,7 @@ func TestHistoryUnavailableUntilACLIsLoaded(t *testing.T) {
 		waitFor(c, time.Second)
 		network, _ := c.NewClientHost("stranger")
 		history := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/victim"}}}
-		response := nodestest.NewCaller(t, c.Connect(network, node)).MustCall(history)
+		response := nodestest.NewRawClient(t, c.Connect(network, node)).MustCall(history)
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, response.GetProblem().GetCode(), "%v", response)
 		for _, name := range c.Names() {
 			if name != node {
@@ -143,7 +143,7 @@ func TestHistoryUnavailableUntilACLIsLoaded(t *testing.T) {
 		}
 		c.AwaitLeader()
 		c.Await("it knows the permissions", func() bool {
-			return isForbidden(nodestest.NewCaller(t, c.Connect(network, node)).MustCall(history))
+			return isForbidden(nodestest.NewRawClient(t, c.Connect(network, node)).MustCall(history))
 		})
 	})
 }
@@ -157,7 +157,7 @@ func TestRestartedNodeReportsTheClusterWithoutCounts(t *testing.T) {
 		c.StartNode("n1")
 		sleep(c, 5*time.Second)
 		network, _ := c.NewClientHost("stranger")
-		outsider := nodestest.NewCaller(t, c.Connect(network, "n1"))
+		outsider := nodestest.NewRawClient(t, c.Connect(network, "n1"))
 		survivor := func() *lockstepv1.Cluster_Node {
 			request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
 			return outsider.MustCall(request).GetCluster().GetNodes()[4]
@@ -278,7 +278,7 @@ func TestSessionRequiresPermissions(t *testing.T) {
 		before := leader.Status().GetCommitIndex()
 		network, _ := c.NewClientHost("nobody")
 		for _, node := range some {
-			caller := nodestest.NewCaller(t, c.Connect(network, node))
+			caller := nodestest.NewRawClient(t, c.Connect(network, node))
 			for range 20 {
 				assert.True(t, isForbidden(caller.MustCall(openSessionFrame(testSecret))))
 			}

@@ -160,7 +160,7 @@ func TestMoreStreamsDoNotRaiseRejectionRate(t *testing.T) {
 			counts, until := make(chan int, streams), mono.Now().Add(2*time.Second)
 			for range streams {
 				network, _ := c.NewClientHost("hasty")
-				stream := nodestest.NewCaller(t, c.Connect(network, leader))
+				stream := nodestest.NewRawClient(t, c.Connect(network, leader))
 				go func() {
 					rejected := 0
 					for mono.Now().Before(until) {
@@ -278,7 +278,7 @@ func TestAllNodesDisconnectRevokedCertificates(t *testing.T) {
 		for _, node := range c.Names() {
 			c.Await(node+" knows the leader", func() bool { return c.Node(node).CheckReadiness() == nil })
 			conns = append(conns, c.Connect(thief, node))
-			nodestest.NewCaller(t, conns[len(conns)-1]).MustCall(listLocksFrame(nil, "/", "", 0))
+			nodestest.NewRawClient(t, conns[len(conns)-1]).MustCall(listLocksFrame(nil, "/", "", 0))
 		}
 		f := ops.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
 			Header: ops.nextHeader(), Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "thief", IssuedBefore: 1}}},

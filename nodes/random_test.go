@@ -28,7 +28,7 @@ const (
 	requestsPerFuzzClient = 250
 )
 
-// FuzzRequestsOnStreams sends arbitrary requests from various principals on all stream types and through Handle.
+// FuzzRequestsOnStreams sends arbitrary requests from various principals on all stream types and through HandleRequest.
 // No node may halt or panic, and an unrelated client must keep its lock and be able to acquire another.
 func FuzzRequestsOnStreams(f *testing.F) {
 	for seed := range uint64(defaultSeedCount) {
@@ -85,8 +85,8 @@ type fuzzClient struct {
 	network   transport.Network
 	// isOperator is set if the client can remove permissions and nodes.
 	isOperator bool
-	caller     *nodestest.Caller
-	// gatewayCaller is the caller for Handle. It may be closed.
+	caller     *nodestest.RawClient
+	// gatewayCaller is the caller for HandleRequest. It may be closed.
 	gatewayCaller *serve.Caller
 	session       uint64
 }
@@ -121,8 +121,8 @@ func (c *fuzzClient) sendRandomRequest() {
 		if !open {
 			c.caller = nil
 		}
-		c.RecordID(a.GetGranted().GetGrant().GetToken())
-		c.RecordID(a.GetQueued().GetWaiter())
+		c.RecordSeenID(a.GetGranted().GetGrant().GetToken())
+		c.RecordSeenID(a.GetQueued().GetWaiter())
 		if c.IsSessionLost(a.GetRejection().GetReason()) {
 			c.openSession()
 		}
@@ -130,26 +130,26 @@ func (c *fuzzClient) sendRandomRequest() {
 	}
 }
 
-// sendViaGateway calls Handle on a random node with a short timeout and checks the response type.
+// sendViaGateway calls HandleRequest on a random node with a short timeout and checks the response type.
 func (c *fuzzClient) sendViaGateway(f *lockstepv1.ClientFrame) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Duration(1+c.IntN(20_000))*time.Microsecond)
 	defer cancel()
 	if c.gatewayCaller == nil || c.IntN(10) == 0 {
 		var err error
-		c.gatewayCaller, err = c.cluster.Node(c.cluster.Names()[c.IntN(3)]).Admit(transport.Peer{Principal: c.principal})
+		c.gatewayCaller, err = c.cluster.Node(c.cluster.Names()[c.IntN(3)]).AdmitGatewayClient(transport.Peer{Principal: c.principal})
 		if err != nil {
 			return
 		}
 	}
 	if c.IntN(2) == 0 { // move the session's events between the stream and this caller
-		_, _ = serve.Handle(ctx, c.gatewayCaller, bindSessionFrame(c.session, c.SessionSecret))
+		_, _ = serve.HandleRequest(ctx, c.gatewayCaller, bindSessionFrame(c.session, c.SessionSecret))
 	}
-	reply, err := serve.Handle(ctx, c.gatewayCaller, f)
+	reply, err := serve.HandleRequest(ctx, c.gatewayCaller, f)
 	if err != nil || reply.GetRejection() != nil {
 		return
 	}
-	c.RecordID(reply.GetGranted().GetGrant().GetToken())
+	c.RecordSeenID(reply.GetGranted().GetGrant().GetToken())
 	if strings.HasSuffix(string(f.BodyName()), "_lease") { // lease requests have no dedicated method
 		require.True(c.t, reply.GetLeased() != nil || reply.GetDone() != nil, "%v", reply)
 		return
@@ -179,7 +179,7 @@ func bodyField(frame proto.Message) protoreflect.FieldDescriptor {
 // connect opens a stream and a session on a random node.
 func (c *fuzzClient) connect() {
 	c.t.Helper()
-	c.caller = nodestest.NewCaller(c.t, c.cluster.Connect(c.network, c.cluster.Names()[c.IntN(3)]))
+	c.caller = nodestest.NewRawClient(c.t, c.cluster.Connect(c.network, c.cluster.Names()[c.IntN(3)]))
 	c.openSession()
 }
 

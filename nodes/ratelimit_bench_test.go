@@ -42,7 +42,7 @@ func benchmarkCalls(b *testing.B, frame func(h *lockstepv1.RequestHeader, n int6
 	b.Helper()
 	c := nodestest.Start(b, nodestest.Config{})
 	network, _ := c.NewClientHost("bench")
-	caller := nodestest.NewCaller(b, c.Connect(network, c.AwaitLeader()))
+	caller := nodestest.NewRawClient(b, c.Connect(network, c.AwaitLeader()))
 	sessions := make([]uint64, 64)
 	for i := range sessions {
 		sessions[i] = caller.MustCall(openSessionFrame(fmt.Appendf(nil, "the secret of worker %d", i))).GetSessionOpened().GetSession()

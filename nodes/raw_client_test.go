@@ -23,8 +23,8 @@ type rawClient struct {
 	session         uint64
 	sequence        uint64
 	conn            transport.Conn
-	opsStream       *nodestest.Caller
-	heartbeatStream *nodestest.HeartbeatCaller
+	opsStream       *nodestest.RawClient
+	heartbeatStream *nodestest.HeartbeatClient
 }
 
 const (
@@ -54,8 +54,8 @@ func openSessionFrame(secret []byte) *lockstepv1.ClientFrame {
 func (c *rawClient) connect(node string) {
 	c.t.Helper()
 	c.conn = c.cluster.Connect(c.network, node)
-	c.opsStream = nodestest.NewCaller(c.t, c.conn)
-	c.heartbeatStream = nodestest.NewHeartbeatCaller(c.t, c.conn)
+	c.opsStream = nodestest.NewRawClient(c.t, c.conn)
+	c.heartbeatStream = nodestest.NewHeartbeatClient(c.t, c.conn)
 }
 
 // reconnectAndBind connects to a node and binds the session there as soon as the cluster has a leader.

@@ -36,7 +36,7 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 		follower := c.Followers()[0]
 		c.Await("the follower knows the leader", func() bool { return c.Node(follower).CheckReadiness() == nil })
 		network, _ := c.NewClientHost("reader")
-		reader := nodestest.NewCaller(t, c.Connect(network, follower))
+		reader := nodestest.NewRawClient(t, c.Connect(network, follower))
 
 		fresh := reader.MustCall(listLocksFrame(maxStaleness(time.Second), "/", "", 0)).GetLockList()
 		require.NotNil(t, fresh)
@@ -104,7 +104,7 @@ func TestLeaderlessNodeDoesNotReportFreeLocks(t *testing.T) {
 		c.StartNode(first)
 		c.Await("the node runs", func() bool { return c.Node(first).CheckLiveness() == nil })
 		network, _ := c.NewClientHost("reader")
-		reader := nodestest.NewCaller(t, c.Connect(network, first))
+		reader := nodestest.NewRawClient(t, c.Connect(network, first))
 		denied := reader.MustCall(listLocksFrame(maxStaleness(-1), "/", "", 0)).GetProblem()
 		require.NotNil(t, denied)
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, denied.GetCode(), "clients ask another node")
@@ -126,7 +126,7 @@ func TestLinearizableListPagination(t *testing.T) {
 		g.acquire("/tt")
 		for _, node := range c.Names() {
 			c.Await(node+" knows the leader", func() bool { return c.Node(node).CheckReadiness() == nil })
-			reader := nodestest.NewCaller(t, c.Connect(g.network, node))
+			reader := nodestest.NewRawClient(t, c.Connect(g.network, node))
 			var paths []string
 			for after, more := "", true; more; {
 				list := reader.MustCall(listLocksFrame(nil, "/t", after, 3)).GetLockList()

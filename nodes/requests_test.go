@@ -324,7 +324,7 @@ func TestMalformedRequestsReturnErrors(t *testing.T) {
 			"huge length":     {0xff, 0xff, 0xff, 0xff, 1, 2, 3},
 			"larger than may": transport.AppendFrame(nil, make([]byte, 2<<20)),
 		} {
-			caller := nodestest.NewCaller(t, g.conn)
+			caller := nodestest.NewRawClient(t, g.conn)
 			go caller.Stream.Write(bytes) // may block, because the node need not read everything
 			<-caller.Done()
 			require.NoError(t, c.Node(leader).CheckLiveness(), name)

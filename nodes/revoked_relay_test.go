@@ -25,7 +25,7 @@ func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 				ops, _ := setUpACL(t, c)
 				follower := c.Followers()[0]
 				ann := func(serial string, issued int64) gatewayClient {
-					caller, err := c.Node(follower).Admit(transport.Peer{Principal: "ann", CertSerial: serial, IssuedAt: time.Unix(issued, 0)})
+					caller, err := c.Node(follower).AdmitGatewayClient(transport.Peer{Principal: "ann", CertSerial: serial, IssuedAt: time.Unix(issued, 0)})
 					require.NoError(t, err)
 					return gatewayClient{caller, t}
 				}
@@ -43,10 +43,10 @@ func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 
 				read := make(chan error, 1)
 				go func() { // the follower catches up for this read
-					_, err := serve.Handle(t.Context(), reader.Caller, listLocksFrame(new(int64(200*time.Millisecond)), "/", "", 0))
+					_, err := serve.HandleRequest(t.Context(), reader.Caller, listLocksFrame(new(int64(200*time.Millisecond)), "/", "", 0))
 					read <- err
 				}()
-				_, err := serve.Handle(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/x", 0))
+				_, err := serve.HandleRequest(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/x", 0))
 				assert.ErrorIs(t, err, serve.ErrCallerClosed)
 				assert.NotNil(t, ops.acquire("/x"), "the lock is still free")
 				assert.ErrorIs(t, <-read, serve.ErrCallerClosed)
@@ -61,7 +61,7 @@ func TestRequestQueuedBehindItsRevocationIsDropped(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		ops, _ := setUpACL(t, c)
 		admit := func(principal string) gatewayClient {
-			caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{Principal: principal, CertSerial: "ab", IssuedAt: time.Unix(1000, 0)})
+			caller, err := c.Node(c.AwaitLeader()).AdmitGatewayClient(transport.Peer{Principal: principal, CertSerial: "ab", IssuedAt: time.Unix(1000, 0)})
 			require.NoError(t, err)
 			return gatewayClient{caller, t}
 		}
@@ -78,7 +78,7 @@ func TestRequestQueuedBehindItsRevocationIsDropped(t *testing.T) {
 		sleep(c, 5*time.Millisecond)
 		requests.Go(func() { assert.NotNil(t, ops.opsStream.MustCall(revocation).GetDone()) })
 		sleep(c, 20*time.Millisecond)
-		_, err := serve.Handle(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/mine", 0))
+		_, err := serve.HandleRequest(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/mine", 0))
 		requests.Wait()
 		assert.Error(t, err)
 		assert.NotNil(t, ops.acquire("/mine"), "the lock is still free")

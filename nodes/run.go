@@ -20,9 +20,9 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// memberCheckInterval is how often the node looks for members that joined or left, and updates its
+// peerSyncInterval is how often the node looks for members that joined or left, and updates its
 // connections.
-const memberCheckInterval = 500 * time.Millisecond
+const peerSyncInterval = 500 * time.Millisecond
 
 // Run starts Raft and serves until ctx is canceled. It then shuts down gracefully: leadership is
 // transferred, and in-flight requests either finish or fail with an unknown outcome. Canceling with
@@ -63,7 +63,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer loops.Wait()
 	loops.Go(func() { n.leaderTracker.Run(serveCtx, n.wrapRaftIfRestored(raft)) })
 	loops.Go(func() { failureDetector.Run(serveCtx) })
-	loops.Go(func() { n.resignWhenSlow(serveCtx, raft) })
+	loops.Go(func() { n.runSlowLeaderMonitor(serveCtx, raft) })
 	loops.Go(func() { n.syncPeerConnections(serveCtx, raft) })
 	loops.Go(func() { n.runMembershipLoop(serveCtx, raft) })
 	loops.Go(func() { n.runDigestComparisons(serveCtx, raft) })
@@ -161,7 +161,7 @@ func (n *Node) newTimeoutContext(d time.Duration) (context.Context, context.Canc
 // syncPeerConnections keeps this node connected to the members of the latest configuration. Before the
 // first configuration exists, it uses Config.InitialMembers.
 func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
-	pacer := loopPacer{node: n, raft: raft, activeInterval: memberCheckInterval, wakeCh: raft.MembershipCommitCh()}
+	pacer := backgroundLoopPacer{node: n, raft: raft, activeInterval: peerSyncInterval, wakeCh: raft.MembershipCommitCh()}
 	var known map[string]string
 	var lastReason string
 	for {
@@ -188,7 +188,7 @@ func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
 			n.peers.DisconnectClients(reason) // otherwise their watches would hang forever
 		}
 		lastReason = reason
-		if !pacer.waitForNextCheck(ctx) {
+		if !pacer.waitForNextPoll(ctx) {
 			return
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // session without its secret.
 func requestsAllowedWithoutSecret(t *testing.T, conn transport.Conn, victim *rawClient) []string {
 	t.Helper()
-	ops, beats := nodestest.NewCaller(t, conn), nodestest.NewHeartbeatCaller(t, conn)
+	ops, beats := nodestest.NewRawClient(t, conn), nodestest.NewHeartbeatClient(t, conn)
 	var may []string
 	for name, f := range map[string]*lockstepv1.ClientFrame{
 		"reads": {Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: victim.session}}},

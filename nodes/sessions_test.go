@@ -183,7 +183,7 @@ func TestSessionRequiresSecret(t *testing.T) {
 		for _, node := range c.Names() {
 			c.Await(node+" is ready", func() bool { return c.Node(node).CheckReadiness() == nil })
 			conn := c.Connect(g.network, node)
-			ops, beats := nodestest.NewCaller(t, conn), nodestest.NewHeartbeatCaller(t, conn)
+			ops, beats := nodestest.NewRawClient(t, conn), nodestest.NewHeartbeatClient(t, conn)
 			for _, f := range []*lockstepv1.ClientFrame{g.acquireFrame("/b", 0, 0), {Body: &lockstepv1.ClientFrame_GetSession{
 				GetSession: &lockstepv1.GetSession{Session: g.session},
 			}}} {
@@ -203,7 +203,7 @@ func TestSessionRequiresSecret(t *testing.T) {
 			bind.GetBindSession().Session = 99
 			assert.Equal(t, lockstepv1.Reason_REASON_SESSION_UNKNOWN, ops.MustCall(bind).GetRejection().GetReason())
 			network, _ := c.NewClientHost("thief")
-			thief := nodestest.NewCaller(t, c.Connect(network, node))
+			thief := nodestest.NewRawClient(t, c.Connect(network, node))
 			assert.Equal(t, lockstepv1.Reason_REASON_WRONG_CREDENTIAL, thief.MustCall(g.bindFrame()).GetRejection().GetReason(),
 				"another principal at %s", node)
 		}

@@ -70,7 +70,7 @@ func withSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duratio
 }
 
 // acquireLease makes one attempt to commit a write.
-func (c *slowCluster) acquireLease(caller *nodestest.Caller) (isGranted bool) {
+func (c *slowCluster) acquireLease(caller *nodestest.RawClient) (isGranted bool) {
 	path := fmt.Sprintf("/lease/%020d", c.leaseCount.Add(1))
 	response, _ := caller.Call(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{
 		AcquireLease: &lockstepv1.AcquireLease{
@@ -80,9 +80,9 @@ func (c *slowCluster) acquireLease(caller *nodestest.Caller) (isGranted bool) {
 	return response.GetLeased() != nil
 }
 
-func (c *slowCluster) connectTo(t *testing.T, node string) *nodestest.Caller {
+func (c *slowCluster) connectTo(t *testing.T, node string) *nodestest.RawClient {
 	t.Helper()
-	return nodestest.NewCaller(t, c.Connect(c.clientNetwork, node))
+	return nodestest.NewRawClient(t, c.Connect(c.clientNetwork, node))
 }
 
 // startPeriodicCalls starts a call at every interval without waiting for the previous one. stop
@@ -112,9 +112,11 @@ func startPeriodicCalls(interval time.Duration, call func()) (stop func() []time
 
 func TestRequestsTakeOneRoundTrip(t *testing.T) {
 	for _, roundTrip := range []time.Duration{30 * time.Millisecond, 300 * time.Millisecond} {
-		for name, call := range map[string]func(*testing.T, *slowCluster, *nodestest.Caller){
-			"write": func(t *testing.T, c *slowCluster, leader *nodestest.Caller) { assert.True(t, c.acquireLease(leader)) },
-			"read": func(t *testing.T, _ *slowCluster, leader *nodestest.Caller) {
+		for name, call := range map[string]func(*testing.T, *slowCluster, *nodestest.RawClient){
+			"write": func(t *testing.T, c *slowCluster, leader *nodestest.RawClient) {
+				assert.True(t, c.acquireLease(leader))
+			},
+			"read": func(t *testing.T, _ *slowCluster, leader *nodestest.RawClient) {
 				read := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/a"}}}
 				assert.Nil(t, leader.MustCall(read).GetProblem())
 			},

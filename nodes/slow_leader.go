@@ -18,9 +18,9 @@ const (
 	slowWriteReportWindow = 10 * time.Second
 )
 
-// resignWhenSlow makes the leader step down if a write takes too long or its commits stay slow,
+// runSlowLeaderMonitor makes the leader step down if a write takes too long or its commits stay slow,
 // provided that the other voters have fast disks. It runs until ctx is canceled.
-func (n *Node) resignWhenSlow(ctx context.Context, raft *raftwire.Raft) {
+func (n *Node) runSlowLeaderMonitor(ctx context.Context, raft *raftwire.Raft) {
 	var recheck <-chan time.Time
 	for {
 		select {

@@ -15,9 +15,9 @@ func (n *Node) SplitBrainFindings() []splitbrain.Finding { return n.splitBrainMo
 // runDigestComparisons periodically compares state digests with the other members until ctx is canceled. It
 // runs on every member, so that operators can tell which replica is the outlier.
 func (n *Node) runDigestComparisons(ctx context.Context, raft *raftwire.Raft) {
-	pacer := loopPacer{node: n}
+	pacer := backgroundLoopPacer{node: n}
 	for {
-		pacer.sleep(ctx, splitbrain.RoundInterval, nil /* changed */)
+		pacer.sleep(ctx, splitbrain.DetectionRoundInterval, nil /* changed */)
 		if ctx.Err() != nil {
 			return
 		}

@@ -33,7 +33,7 @@ func collectSplitBrainFindings(c *nodestest.Cluster) (all []string) {
 // while waiting.
 func runForThreeDigestRounds(c *nodestest.Cluster, each func()) {
 	clock := c.Clocks().Mono
-	for began := clock.Now(); clock.Since(began) < 3*splitbrain.RoundInterval+time.Second; {
+	for began := clock.Now(); clock.Since(began) < 3*splitbrain.DetectionRoundInterval+time.Second; {
 		each()
 		waitFor(c, 100*time.Millisecond)
 	}
@@ -61,7 +61,7 @@ func runIdleAndBusy(t *testing.T, cfg nodestest.Config, test func(t *testing.T, 
 func acquirePermanentLease(t *testing.T, c *nodestest.Cluster, path string) {
 	t.Helper()
 	network, _ := c.NewClientHost("holder")
-	response := nodestest.NewCaller(t, c.Connect(network, c.AwaitLeader())).MustCall(&lockstepv1.ClientFrame{
+	response := nodestest.NewRawClient(t, c.Connect(network, c.AwaitLeader())).MustCall(&lockstepv1.ClientFrame{
 		Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: &lockstepv1.AcquireLease{
 			Secret: append([]byte(path), testSecret...), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE,
 		}},

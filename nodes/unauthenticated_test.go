@@ -159,7 +159,7 @@ func TestRemovedNodeLosesPeerAccess(t *testing.T) {
 		leader := c.AwaitLeader()
 		g := newRawClient(t, c, "holder", leader)
 		token := g.acquire("/held").GetToken()
-		relayed := nodestest.NewCaller(t, c.Connect(g.network, removed))
+		relayed := nodestest.NewRawClient(t, c.Connect(g.network, removed))
 		require.NotNil(t, relayed.MustCall(listLocksFrame(nil, "/", "", 0)).GetLockList())
 
 		require.NoError(t, c.Node(leader).Remove(t.Context(), removed))
@@ -181,7 +181,7 @@ func TestRemovedNodeLosesPeerAccess(t *testing.T) {
 		}
 		require.ErrorContains(t, err, wantMessage)
 		assert.Contains(t, c.Node(removed).Status().GetJoinWaitReason(), wantMessage)
-		response := nodestest.NewCaller(t, c.Connect(g.network, removed)).MustCall(listLocksFrame(nil, "/", "", 0))
+		response := nodestest.NewRawClient(t, c.Connect(g.network, removed)).MustCall(listLocksFrame(nil, "/", "", 0))
 		assert.Contains(t, response.GetProblem().GetDetail(), wantMessage)
 
 		c.Crash(removed)

@@ -89,7 +89,7 @@ func createHiddenState(t *testing.T, c *nodestest.Cluster) {
 	)
 	acl.GetSetAcl().GetAcl().Quotas = []*lockstepv1.Quota{{Principal: "*", Requests: 100_000}}
 	require.NotNil(t, ops.opsStream.MustCall(acl).GetDone())
-	caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{
+	caller, err := c.Node(c.AwaitLeader()).AdmitGatewayClient(transport.Peer{
 		Principal: "neighbor", Address: "private-address:1", CertSerial: "private-serial",
 	})
 	require.NoError(t, err)
@@ -121,7 +121,7 @@ func sendEveryRequest(h gatewayClient) map[protoreflect.Name]string {
 		kind := kinds.Get(i)
 		for _, path := range []string{"", "/", "/mine/1", "/hidden-path"} {
 			for _, request := range requestVariants(kind, path) {
-				response, err := serve.Handle(h.t.Context(), h.Caller, request)
+				response, err := serve.HandleRequest(h.t.Context(), h.Caller, request)
 				require.NotEqual(h.t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, problemCodeOf(h.t, err))
 				text := fmt.Sprint(prototext.Format(response), err)
 				if isForbidden(response) && path == "/hidden-path" { // the error echoes the requested path

@@ -22,8 +22,8 @@ type FrameReader struct {
 	readPos, writePos int
 	// pendingErr is deferred until the buffered data has been consumed.
 	pendingErr error
-	// shouldGrow is set when a read filled the whole buffer.
-	shouldGrow bool
+	// shouldGrowBuffer is set when a read filled the whole buffer.
+	shouldGrowBuffer bool
 	// smallFrameCount counts consecutive frames that would fit in maxRetainedBuffer.
 	smallFrameCount int
 	// partialMessage accumulates a message that spans multiple frames.
@@ -63,12 +63,12 @@ func (f *FrameReader) ReleaseBuffer() {
 // have no size limit, so use it only with trusted peers.
 func NewFrameReader(src io.Reader, maxFrame int) *FrameReader {
 	f := &FrameReader{src: src}
-	f.SetLimit(maxFrame)
+	f.SetMaxFrameSize(maxFrame)
 	return f
 }
 
-// SetLimit changes maxFrame for the following frames.
-func (f *FrameReader) SetLimit(maxFrame int) {
+// SetMaxFrameSize changes maxFrame for the following frames.
+func (f *FrameReader) SetMaxFrameSize(maxFrame int) {
 	if maxFrame < 0 || maxFrame > MaxFrameSize {
 		panic(fmt.Sprintf("transport: frame limit %d is outside the range 0..%d", maxFrame, MaxFrameSize))
 	}
@@ -153,7 +153,7 @@ func (f *FrameReader) fillBuffer(n int) error {
 		read, err := f.src.Read(space)
 		f.writePos += read
 		f.pendingErr = err
-		f.shouldGrow = read == len(space)
+		f.shouldGrowBuffer = read == len(space)
 		if read == 0 && err == nil {
 			empty++
 			if empty == maxEmptyReads {
@@ -188,7 +188,7 @@ func (f *FrameReader) ensureSpace() error {
 		f.buf = make([]byte, initialReadBufferSize)
 	case f.readPos == f.writePos:
 		f.readPos, f.writePos = 0, 0
-		if f.shouldGrow && len(f.buf) < readAheadSize && f.reserveMemory(2*len(f.buf)) == nil {
+		if f.shouldGrowBuffer && len(f.buf) < readAheadSize && f.reserveMemory(2*len(f.buf)) == nil {
 			f.buf = make([]byte, 2*len(f.buf))
 		}
 	case f.writePos < len(f.buf):

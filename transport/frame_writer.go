@@ -16,12 +16,12 @@ import (
 type FrameWriter struct {
 	dst             io.Writer
 	maxPendingBytes int
-	// pool runs writeTask whenever there are frames to write. writeTask stores w.writeLoop to avoid
+	// workerPool runs writeLoopFunc whenever there are frames to write. writeLoopFunc stores w.writeLoop to avoid
 	// allocating it each time.
-	pool         *WorkerPool
-	ownsPool     bool
-	writeTask    func()
-	lastWriteBuf []byte
+	workerPool    *WorkerPool
+	ownsPool      bool
+	writeLoopFunc func()
+	lastWriteBuf  []byte
 	// doneCh is closed after the last write.
 	doneCh chan struct{}
 
@@ -30,8 +30,8 @@ type FrameWriter struct {
 	// err is set once the writer stops accepting frames. If failed is also set, pending frames are discarded.
 	err    error
 	failed bool
-	// running is set while the task is queued or executing. It remains set after the final write.
-	running bool
+	// isWriteScheduled is set while the task is queued or executing. It remains set after the final write.
+	isWriteScheduled bool
 	// smallWriteCount counts consecutive writes that used a buffer larger than maxRetainedBuffer
 	// without needing it.
 	smallWriteCount int
@@ -61,8 +61,8 @@ func (p *WorkerPool) NewWriter(dst io.Writer, limit int, onChange func(change in
 	if limit <= 0 {
 		panic(fmt.Sprintf("transport: write queue limit %d is not positive", limit))
 	}
-	w := &FrameWriter{dst: dst, maxPendingBytes: limit, pool: p, doneCh: make(chan struct{}), onBufferedChange: onChange}
-	w.writeTask = w.writeLoop
+	w := &FrameWriter{dst: dst, maxPendingBytes: limit, workerPool: p, doneCh: make(chan struct{}), onBufferedChange: onChange}
+	w.writeLoopFunc = w.writeLoop
 	return w
 }
 
@@ -170,7 +170,7 @@ func (w *FrameWriter) enqueueMessage(m proto.Message, direct NonBlockingWriter) 
 	if err != nil {
 		return err
 	}
-	if direct != nil && !w.running && direct.TryWrite(pending) {
+	if direct != nil && !w.isWriteScheduled && direct.TryWrite(pending) {
 		w.pendingBuf = pending[:0]
 		return nil
 	}
@@ -182,9 +182,9 @@ func (w *FrameWriter) enqueueMessage(m proto.Message, direct NonBlockingWriter) 
 }
 
 func (w *FrameWriter) scheduleWrite() {
-	if !w.running {
-		w.running = true
-		w.pool.Go(w.writeTask)
+	if !w.isWriteScheduled {
+		w.isWriteScheduled = true
+		w.workerPool.Go(w.writeLoopFunc)
 	}
 }
 
@@ -225,7 +225,7 @@ func (w *FrameWriter) writeLoop() {
 		}
 	}
 	if w.ownsPool {
-		w.pool.Close()
+		w.workerPool.Close()
 	}
 	close(w.doneCh)
 }
@@ -245,6 +245,6 @@ func (w *FrameWriter) swapBuffers() (batch []byte, last bool) {
 		written = nil
 	}
 	batch, w.pendingBuf = w.pendingBuf, written[:0]
-	w.lastWriteBuf, w.running = batch, len(batch) > 0 || w.err != nil
+	w.lastWriteBuf, w.isWriteScheduled = batch, len(batch) > 0 || w.err != nil
 	return batch, w.err != nil
 }

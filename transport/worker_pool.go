@@ -21,12 +21,12 @@ type WorkerPool struct {
 	YieldBeforeWork bool
 
 	mu sync.Mutex
-	// tasks[nextTask:] holds the tasks that are waiting to run.
-	tasks    []func()
-	nextTask int
-	// idleWorkers holds each idle worker's wakeup channel. isWorkerWaking is set while one is starting
+	// tasks[nextTaskIndex:] holds the tasks that are waiting to run.
+	tasks         []func()
+	nextTaskIndex int
+	// idleWorkerChs holds each idle worker's wakeup channel. isWorkerWaking is set while one is starting
 	// up.
-	idleWorkers            []chan struct{}
+	idleWorkerChs          []chan struct{}
 	isWorkerWaking, closed bool
 }
 
@@ -42,10 +42,10 @@ func (p *WorkerPool) Go(task func()) {
 func (p *WorkerPool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, wake := range p.idleWorkers {
+	for _, wake := range p.idleWorkerChs {
 		close(wake)
 	}
-	p.idleWorkers, p.closed = nil, true
+	p.idleWorkerChs, p.closed = nil, true
 }
 
 // wakeWorker wakes or starts a worker if tasks are queued and none is already waking.
@@ -54,9 +54,9 @@ func (p *WorkerPool) wakeWorker() {
 		return
 	}
 	p.isWorkerWaking = true
-	if last := len(p.idleWorkers) - 1; last >= 0 {
-		p.idleWorkers[last] <- struct{}{}
-		p.idleWorkers = p.idleWorkers[:last]
+	if last := len(p.idleWorkerChs) - 1; last >= 0 {
+		p.idleWorkerChs[last] <- struct{}{}
+		p.idleWorkerChs = p.idleWorkerChs[:last]
 	} else {
 		go p.runWorker()
 	}
@@ -77,10 +77,10 @@ func (p *WorkerPool) runWorker() {
 			task()
 			p.mu.Lock()
 		}
-		if p.closed || len(p.idleWorkers) == maxIdleWorkers {
+		if p.closed || len(p.idleWorkerChs) == maxIdleWorkers {
 			close(wake)
 		} else {
-			p.idleWorkers = append(p.idleWorkers, wake)
+			p.idleWorkerChs = append(p.idleWorkerChs, wake)
 		}
 		p.mu.Unlock()
 	}
@@ -88,12 +88,12 @@ func (p *WorkerPool) runWorker() {
 
 // popTask dequeues the oldest task. len(tasks) is zero whenever the queue is empty.
 func (p *WorkerPool) popTask() func() {
-	task := p.tasks[p.nextTask]
-	p.nextTask++
-	if 2*p.nextTask >= len(p.tasks) {
-		left := copy(p.tasks, p.tasks[p.nextTask:])
+	task := p.tasks[p.nextTaskIndex]
+	p.nextTaskIndex++
+	if 2*p.nextTaskIndex >= len(p.tasks) {
+		left := copy(p.tasks, p.tasks[p.nextTaskIndex:])
 		clear(p.tasks[left:])
-		p.tasks, p.nextTask = p.tasks[:left], 0
+		p.tasks, p.nextTaskIndex = p.tasks[:left], 0
 	}
 	return task
 }

@@ -29,7 +29,7 @@ func TestWorkerPool_BlockedTasksAreIsolated(t *testing.T) {
 			require.EqualValues(t, tasks, begun.Load())
 			close(end)
 			synctest.Wait()
-			require.Len(t, pool.idleWorkers, idle)
+			require.Len(t, pool.idleWorkerChs, idle)
 		}
 	})
 }

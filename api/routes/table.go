@@ -16,10 +16,10 @@ const (
 	// MaxSpreadNamespaces is the maximum number of spread namespaces.
 	MaxSpreadNamespaces = 16
 
-	// maxTableBytes ensures that a table fits in one request. entryOverheadBytes is the size
+	// maxTableBytes ensures that a table fits in one request. tableEntryOverheadBytes is the size
 	// allowed for the numeric fields of each route or cluster.
-	maxTableBytes      = 768 << 10
-	entryOverheadBytes = 48
+	maxTableBytes           = 768 << 10
+	tableEntryOverheadBytes = 48
 	// maxTokenCounter keeps tokens within 53 bits.
 	maxTokenCounter = 1<<53 - 1<<40
 )
@@ -101,10 +101,10 @@ func (t *Table) Validate() error {
 
 func (t *Table) sizeBytes() (n int) {
 	for _, r := range t.Routes {
-		n += entryOverheadBytes + len(r.Prefix) + len(r.Cluster) + len(r.SourceCluster)
+		n += tableEntryOverheadBytes + len(r.Prefix) + len(r.Cluster) + len(r.SourceCluster)
 	}
 	for _, c := range t.Clusters {
-		n += entryOverheadBytes + len(c.Name) + len(strings.Join(c.AllAddresses(), ", "))
+		n += tableEntryOverheadBytes + len(c.Name) + len(strings.Join(c.AllAddresses(), ", "))
 	}
 	return n
 }

@@ -11,8 +11,8 @@ type backgroundTasks struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	// lastSerialDone is closed when the most recent spawnSerial action finishes.
-	lastSerialDone chan struct{}
+	// lastSerialDoneCh is closed when the most recent spawnSerial action finishes.
+	lastSerialDoneCh chan struct{}
 }
 
 func newBackgroundTasks() *backgroundTasks {
@@ -27,8 +27,8 @@ func (b *backgroundTasks) spawn(do func(ctx context.Context)) {
 
 // spawnSerial is like spawn, but runs functions one at a time in submission order.
 func (b *backgroundTasks) spawnSerial(do func(ctx context.Context)) {
-	prevDone, done := b.lastSerialDone, make(chan struct{})
-	b.lastSerialDone = done
+	prevDone, done := b.lastSerialDoneCh, make(chan struct{})
+	b.lastSerialDoneCh = done
 	b.spawn(func(ctx context.Context) {
 		defer close(done)
 		if prevDone != nil {

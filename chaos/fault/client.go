@@ -5,7 +5,7 @@ import (
 )
 
 // Faults that kill, stop or pause client processes.
-var clientKinds = []Kind{
+var clientFaultKinds = []Kind{
 	{
 		Name: "client-crash", Family: familyClient, RequiredCaps: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Guarantee:       guaranteeDeadSessionsExpire,
@@ -13,7 +13,7 @@ var clientKinds = []Kind{
 		HealDescription: "the process restarts with new sessions",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.crash(client, UnsyncedKept) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.crash(client, UnsyncedWritesKept) })
 		},
 	},
 	{
@@ -22,7 +22,7 @@ var clientKinds = []Kind{
 		Description:     "all client processes are killed simultaneously",
 		HealDescription: "the processes start again with new sessions",
 		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToAll(in.liveClients(), func(name string) { in.crash(name, UnsyncedKept) })
+			return in.applyToAll(in.liveClients(), func(name string) { in.crash(name, UnsyncedWritesKept) })
 		},
 	},
 	{
@@ -36,13 +36,13 @@ var clientKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-pause", Family: familyClient, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond, DurationClass: DurationNearTTL,
+		Name: "client-pause", Family: familyClient, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond, DurationClass: DurationClassNearTTL,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client process is paused, possibly for longer than its TTL",
 		HealDescription: "the process resumes and checks which grants are still valid",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pause(client, PauseProcess) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pause(client, PauseModeProcess) })
 		},
 	},
 	{
@@ -50,28 +50,28 @@ var clientKinds = []Kind{
 		Guarantee:       guaranteeGrantValidity,
 		Description:     "a client process has frequent short pauses, like GC pauses",
 		HealDescription: "the process runs without interruption",
-		params:          []paramDef{clientParam, pauseTimeParam, runTimeParam},
+		params:          []paramDef{clientParam, pauseDurationParam, timeBetweenPausesParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pauseRepeatedly(client, v.pauseTime, v.runTime) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pauseRepeatedly(client, v.pauseDuration, v.timeBetweenPauses) })
 		},
 	},
 	{
 		Name: "zombie", Family: familyClient, RequiredCaps: CanPause | CanCommandClients,
-		MinDuration: 3 * time.Second, DurationClass: DurationPastTTL,
+		MinDuration: 3 * time.Second, DurationClass: DurationClassPastTTL,
 		Guarantee:       guaranteeFencing,
 		Description:     "a client process is paused past its TTL between checking its grant and writing",
 		HealDescription: "the process writes without checking again, so only fencing can reject the write",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), in.pauseThenWrite)
+			return in.applyToVictim(v.clientSelector, in.liveClients(), in.pauseThenWriteUnchecked)
 		},
 	},
 }
 
 const familyClient = "client"
 
-// pauseThenWrite pauses a client and makes it write, without checking its grants, when it resumes.
-func (in *Injection) pauseThenWrite(client string) {
-	in.pause(client, PauseProcess)
+// pauseThenWriteUnchecked pauses a client and makes it write, without checking its grants, when it resumes.
+func (in *Injection) pauseThenWriteUnchecked(client string) {
+	in.pause(client, PauseModeProcess)
 	in.healActions = append(in.healActions, func() { in.sendCommand(client, ClientCommand{Kind: CommandWriteUnchecked}) })
 }

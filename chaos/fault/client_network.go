@@ -2,12 +2,12 @@ package fault
 
 import "time"
 
-// clientNetworkKinds lists the faults that disrupt the network between clients and nodes.
-var clientNetworkKinds = []Kind{
+// clientNetworkFaultKinds lists the faults that disrupt the network between clients and nodes.
+var clientNetworkFaultKinds = []Kind{
 	{
 		Name: "client-without-leader", Family: familyNetwork, RequiredCaps: CanCutLinks,
 		MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
-		Guarantee:       guaranteeOneNodeSuffices,
+		Guarantee:       guaranteeReachableViaOneNode,
 		Description:     "a client can reach every node except the leader",
 		HealDescription: "the client can reach that node again",
 		params:          []paramDef{clientParam},
@@ -15,7 +15,7 @@ var clientNetworkKinds = []Kind{
 	},
 	{
 		Name: "client-cut-off", Family: familyNetwork, RequiredCaps: CanCutLinks,
-		MinDuration: 200 * time.Millisecond, DurationClass: DurationNearTTL,
+		MinDuration: 200 * time.Millisecond, DurationClass: DurationClassNearTTL,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client cannot reach any node",
 		HealDescription: "the client can reach the nodes again",
@@ -27,18 +27,18 @@ var clientNetworkKinds = []Kind{
 	{
 		Name: "client-one-node", Family: familyNetwork, RequiredCaps: CanCutLinks,
 		MinDuration: 200 * time.Millisecond, precondition: hasMultipleNodes,
-		Guarantee:       guaranteeOneNodeSuffices,
+		Guarantee:       guaranteeReachableViaOneNode,
 		Description:     "a client can reach only one node",
 		HealDescription: "the client can reach all nodes again",
 		params:          []paramDef{clientParam, followerParam},
-		inject:          injectSingleNodeAccess,
+		inject:          injectClientReachesOneNode,
 	},
 	{
 		Name: "client-one-way", Family: familyNetwork, RequiredCaps: CanCutLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client can send to the nodes but not receive from them, or the reverse",
 		HealDescription: "both directions work again",
-		params:          []paramDef{clientParam, directionParam(cutInbound)},
+		params:          []paramDef{clientParam, directionParam(directionInbound)},
 		inject: func(in *Injection, v paramValues) error {
 			return in.applyToVictim(v.clientSelector, in.clients(), func(client string) { in.cutOneWay(client, in.members(), v.direction) })
 		},
@@ -83,7 +83,7 @@ func injectClientWithoutLeader(in *Injection, v paramValues) error {
 	return in.applyToVictim(selectorLeader, in.members(), func(leader string) { in.cutBothWays(client, leader) })
 }
 
-func injectSingleNodeAccess(in *Injection, v paramValues) error {
+func injectClientReachesOneNode(in *Injection, v paramValues) error {
 	client, err := in.pickVictim(v.clientSelector, in.clients())
 	if err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"lockstep/chaos/random"
 )
 
-// clockKinds lists the faults that make node and client clocks drift or jump.
-var clockKinds = []Kind{
+// clockFaultKinds lists the faults that make node and client clocks drift or jump.
+var clockFaultKinds = []Kind{
 	{
 		Name: "node-clock-rate", Family: familyClock, RequiredCaps: CanSkewNodeClocks, MinDuration: 500 * time.Millisecond,
 		Guarantee:       guaranteeNoEarlyExpiry,
@@ -78,13 +78,13 @@ var clockKinds = []Kind{
 	},
 	{
 		Name: "client-suspend", Family: familyClock, RequiredCaps: CanPause | CanSuspendMachine,
-		MinDuration: 50 * time.Millisecond, DurationClass: DurationNearTTL,
+		MinDuration: 50 * time.Millisecond, DurationClass: DurationClassNearTTL,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client's machine is suspended: its monotonic clock stops, and its other clocks continue",
 		HealDescription: "the machine resumes, and the client must notice that time has passed",
 		params:          []paramDef{clientParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(name string) { in.pause(name, PauseMachine) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(), func(name string) { in.pause(name, PauseModeMachine) })
 		},
 	},
 }

@@ -2,8 +2,8 @@ package fault
 
 import "time"
 
-// diskKinds lists the faults that make disks slow down, fail, fill up or lose data.
-var diskKinds = []Kind{
+// diskFaultKinds lists the faults that make disks slow down, fail, fill up or lose data.
+var diskFaultKinds = []Kind{
 	{
 		Name: "slow-disk", Family: familyDisk, RequiredCaps: CanSlowDisk, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeSurvivesOneFailure,
@@ -50,7 +50,9 @@ var diskKinds = []Kind{
 		Description:     "a node loses power and all unsynced writes",
 		HealDescription: "the node starts with the synced data",
 		params:          []paramDef{nodeParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(v.nodeSelector, UnsyncedLost) },
+		inject: func(in *Injection, v paramValues) error {
+			return in.crashSelectedNode(v.nodeSelector, UnsyncedWritesLost)
+		},
 	},
 	{
 		Name: "torn-writes", Family: familyDisk, RequiredCaps: CanCrash | CanLoseUnsyncedWrites, MinDuration: 100 * time.Millisecond,
@@ -58,7 +60,9 @@ var diskKinds = []Kind{
 		Description:     "a node loses power during a write, and its disk keeps parts of the unsynced writes",
 		HealDescription: "the node starts with the data on its disk",
 		params:          []paramDef{nodeParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(v.nodeSelector, UnsyncedTorn) },
+		inject: func(in *Injection, v paramValues) error {
+			return in.crashSelectedNode(v.nodeSelector, UnsyncedWritesTorn)
+		},
 	},
 	{
 		Name: "power-cut", Family: familyDisk, RequiredCaps: CanCrash | CanLoseUnsyncedWrites, MinDuration: 100 * time.Millisecond,
@@ -71,7 +75,7 @@ var diskKinds = []Kind{
 	{
 		Name: "rot", Family: familyDisk, RequiredCaps: CanCorruptDisk | CanCrash, MinDuration: 200 * time.Millisecond,
 		DoubleSelectionWeight: true,
-		precondition:          hasThreeVoters,
+		precondition:          hasAtLeastThreeVoters,
 		Guarantee:             guaranteeDurability,
 		Description:           "synced data on a node's disk is corrupted, and the node is never restarted",
 		HealDescription:       "the node is shut down and replaced by a spare, if available",
@@ -88,9 +92,9 @@ func (in *Injection) impairSelectedDisk(selector string, q DiskQuality) error {
 
 func injectPowerCut(in *Injection, v paramValues) error {
 	if v.tornWrites {
-		return in.crashEach(in.runningNodes(), UnsyncedTorn)
+		return in.crashNodes(in.runningNodes(), UnsyncedWritesTorn)
 	}
-	return in.crashEach(in.runningNodes(), UnsyncedLost)
+	return in.crashNodes(in.runningNodes(), UnsyncedWritesLost)
 }
 
 func injectDiskCorruption(in *Injection, v paramValues) error {

@@ -37,8 +37,8 @@ const (
 	EventRemovingMember Event = 11
 	// EventGatewayBurst fires just before a burst of requests is sent to a node's gateways.
 	EventGatewayBurst Event = 12
-	// EventMoveStep fires when a range move reaches the step set in RangeMove.InterruptStep.
-	EventMoveStep Event = 13
+	// EventRangeMoveStep fires when a range move reaches the step set in RangeMove.InterruptAtStep.
+	EventRangeMoveStep Event = 13
 	// EventCampaigning fires when a candidate persists its new term.
 	EventCampaigning Event = 14
 	// EventSendingSnapshot and EventReceivingSnapshot fire when a snapshot transfer starts.
@@ -63,7 +63,7 @@ var eventNames = []string{
 	EventDiskSwapped: "other-disk", EventSessionUnresponsive: "silence", EventQuorumCheck: "quorum-check",
 	EventAppendingLog: "appending", EventVoted: "voted", EventDiscardingLog: "discarding",
 	EventJoining: "joining", EventRemovingMember: "removal",
-	EventGatewayBurst: "rush", EventMoveStep: "mover",
+	EventGatewayBurst: "rush", EventRangeMoveStep: "mover",
 	EventCampaigning: "campaigning", EventSendingSnapshot: "sending-snapshot", EventReceivingSnapshot: "receiving-snapshot",
 	EventOpeningSession: "opening", EventAcquiring: "acquiring", EventConverting: "converting", EventReleasing: "releasing",
 	EventRequestQueued: "waiting", EventHoldingGrant: "holding", EventJeopardy: "jeopardy",
@@ -88,7 +88,7 @@ var eventSpecs = []struct {
 	EventJoining:             {"an empty node joins", "wiped-minority", []string{"stalled-disk"}},
 	EventRemovingMember:      {"an operator removes a member", "remove", []string{"crash"}},
 	EventGatewayBurst:        {}, // generated together with the workload
-	EventMoveStep:            {}, // generated together with the move
+	EventRangeMoveStep:       {}, // generated together with the move
 
 	// The generator combines the remaining events freely with faults, so they have no pairs.
 	EventCampaigning:       {causingKind: "transfer"},
@@ -146,40 +146,40 @@ func appendTriggeredKinds(all []Kind) []Kind {
 }
 
 // Faults that isolate the leader for longer than a TTL.
-var deposeKinds = []Kind{
-	newDeposeKind("cut", "the leader is partitioned", 0),
-	newDeposeKind("freeze", "the leader is frozen and partitioned", CanPause),
-	newDeposeKind("kill", "the leader crashes and is partitioned", CanCrash),
+var deposeLeaderFaultKinds = []Kind{
+	newDeposeLeaderKind("cut", "the leader is partitioned", 0),
+	newDeposeLeaderKind("freeze", "the leader is frozen and partitioned", CanPause),
+	newDeposeLeaderKind("kill", "the leader crashes and is partitioned", CanCrash),
 }
 
-func newDeposeKind(how, description string, needs Capabilities) Kind {
+func newDeposeLeaderKind(how, description string, needs Capabilities) Kind {
 	return Kind{
 		Name: "depose how=" + how, Family: familyNetwork, RequiredCaps: CanCutLinks | needs,
-		MinDuration: 2 * resumeLeadTime, DurationClass: DurationPastTTL, DoubleSelectionWeight: true,
-		Guarantee:       guaranteeConfirmedTerm,
+		MinDuration: 2 * resumeBeforeHealMargin, DurationClass: DurationClassPastTTL, DoubleSelectionWeight: true,
+		Guarantee:       guaranteeAckAfterQuorumCheck,
 		Description:     description + ", with some nodes and one client on its side",
 		HealDescription: "the old leader reconnects and discovers the new leader",
-		precondition:    hasMultipleVoters, params: []paramDef{leaderSideNodesParam, clientParam},
-		inject: func(in *Injection, v paramValues) error { return injectDepose(in, v, how) },
+		precondition:    hasMultipleVoters, params: []paramDef{leaderSideNodeCountParam, clientParam},
+		inject: func(in *Injection, v paramValues) error { return injectDeposeLeader(in, v, how) },
 	}
 }
 
-// resumeLeadTime is how long before the partition heals that a paused leader resumes. During that time it
+// resumeBeforeHealMargin is how long before the partition heals that a paused leader resumes. During that time it
 // receives messages only from its side of the partition.
-const resumeLeadTime = 100 * time.Millisecond
+const resumeBeforeHealMargin = 100 * time.Millisecond
 
-// injectDepose partitions the leader and up to v.leaderSideNodes other nodes from the rest. The
+// injectDeposeLeader partitions the leader and up to v.leaderSideNodes other nodes from the rest. The
 // leader's side never contains more than half of the nodes.
-func injectDepose(in *Injection, v paramValues, how string) error {
+func injectDeposeLeader(in *Injection, v paramValues, how string) error {
 	leader, err := in.pickVictim(selectorLeader, in.runningNodes())
 	if err != nil {
 		return err
 	}
 	// A node that has just been removed is not a member, but may still be needed for a quorum.
 	otherSide := in.pickRandom(in.filterNodes(func(n NodeState) bool { return n.Name != leader && (n.IsMember || n.Running) }), 1<<10)
-	extra := min(v.leaderSideNodes, max(len(otherSide)-1, 0)/2)
+	extra := min(v.leaderSideNodeCount, max(len(otherSide)-1, 0)/2)
 	leaderSide, otherSide := append([]string{leader}, otherSide[:extra]...), otherSide[extra:]
-	in.addDetail("%s | %s", formatProcessGroup(leaderSide), formatProcessGroup(otherSide))
+	in.addParamDetail("%s | %s", formatProcessGroup(leaderSide), formatProcessGroup(otherSide))
 	clients := in.clients()
 	if client, err := in.pickVictim(v.clientSelector, in.liveClients()); err == nil {
 		in.partitionGroups([]string{client}, otherSide)
@@ -188,10 +188,10 @@ func injectDepose(in *Injection, v paramValues, how string) error {
 	in.partitionGroups(leaderSide, slices.Concat(otherSide, clients))
 	switch how {
 	case "freeze":
-		in.pause(leader, PauseProcess)
-		in.runAfter(in.duration-resumeLeadTime, func() { in.resume(leader) })
+		in.pause(leader, PauseModeProcess)
+		in.runAfter(in.duration-resumeBeforeHealMargin, func() { in.resume(leader) })
 	case "kill":
-		in.crash(leader, UnsyncedKept)
+		in.crash(leader, UnsyncedWritesKept)
 	}
 	return nil
 }

@@ -8,22 +8,22 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// federationKinds lists the faults that move ranges between clusters or destroy a cluster's data.
-var federationKinds = []Kind{{
+// federationFaultKinds lists the faults that move ranges between clusters or destroy a cluster's data.
+var federationFaultKinds = []Kind{{
 	Name: "move", Family: familyMembership, RequiredCaps: CanFederate, precondition: isFederated,
 	Guarantee:       guaranteeHeldLocksNeverMove,
 	Description:     "a range is moved to the cluster",
 	HealDescription: "the range stays there",
-	params:          moveParams,
+	params:          rangeMoveParams,
 	inject:          func(in *Injection, v paramValues) error { return in.startRangeMove(v.rangeMove) },
 }, {
 	Name: "crashed-move", Family: familyMembership, RequiredCaps: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeOneClusterPerPath,
 	Description:     "a range move crashes partway through",
 	HealDescription: "an operator syncs the routes",
-	params:          moveParams,
+	params:          rangeMoveParams,
 	inject: func(in *Injection, v paramValues) error {
-		v.rangeMove.CrashAtStep = true
+		v.rangeMove.CrashOnInterrupt = true
 		in.healActions = append(in.healActions, in.syncRoutes)
 		return in.startRangeMove(v.rangeMove)
 	},
@@ -32,7 +32,7 @@ var federationKinds = []Kind{{
 	Guarantee:       guaranteeOneClusterPerPath,
 	Description:     "a range move is paused partway through",
 	HealDescription: "the move resumes with stale state",
-	params:          moveParams,
+	params:          rangeMoveParams,
 	inject: func(in *Injection, v paramValues) error {
 		v.rangeMove.StallDuration = in.duration
 		return in.startRangeMove(v.rangeMove)
@@ -43,7 +43,7 @@ var federationKinds = []Kind{{
 	Description:     "a route sync is paused after reading the routing tables",
 	HealDescription: "the sync writes the merged tables",
 	inject: func(in *Injection, _ paramValues) error {
-		return in.startRangeMove(RangeMove{InterruptStep: MoveStepSyncingRoutes, StallDuration: in.duration})
+		return in.startRangeMove(RangeMove{InterruptAtStep: MoveStepSyncingRoutes, StallDuration: in.duration})
 	},
 }, {
 	Name: "old-backup", Family: familyMembership, RequiredCaps: CanFederate | CanRestore,
@@ -88,11 +88,11 @@ type RangeMove struct {
 	// Pause and Revoke are passed to the move as options.
 	Pause  time.Duration
 	Revoke bool
-	// EventMoveStep fires the first time the move reaches InterruptStep. CrashAtStep and StallDuration
+	// EventRangeMoveStep fires the first time the move reaches InterruptAtStep. CrashOnInterrupt and StallDuration
 	// optionally interrupt it at that point.
-	InterruptStep MoveStep
-	CrashAtStep   bool
-	StallDuration time.Duration
+	InterruptAtStep  MoveStep
+	CrashOnInterrupt bool
+	StallDuration    time.Duration
 }
 
 // MoveStep identifies a point during a move: either a reported phase or an upcoming request.
@@ -117,7 +117,7 @@ var moveStepNames = []string{"none", "checked", "draining", "copying", "copied",
 // String returns the step's name in plans. Steps that correspond to a phase use the phase name.
 func (s MoveStep) String() string { return planfield.EnumName(s, moveStepNames) }
 
-var moveParams = []paramDef{
+var rangeMoveParams = []paramDef{
 	func(v *paramValues) planfield.Field {
 		return planfield.WordSpec{
 			Ptr: &v.rangeMove.Path, Default: "/", Validate: checkLockPath, SampleWords: []string{"/", "/a", "/s/1"},
@@ -129,7 +129,7 @@ var moveParams = []paramDef{
 	},
 	func(v *paramValues) planfield.Field { return planfield.Bool("revoke", &v.rangeMove.Revoke) },
 	func(v *paramValues) planfield.Field {
-		return planfield.Enum("step", &v.rangeMove.InterruptStep, moveStepNames, 0)
+		return planfield.Enum("step", &v.rangeMove.InterruptAtStep, moveStepNames, 0)
 	},
 }
 
@@ -144,16 +144,16 @@ func (in *Injection) startRangeMove(m RangeMove) error {
 
 // loseClusterData restores the cluster to an older or empty state.
 func (in *Injection) loseClusterData(r RestoreSpec, restartClients bool) error {
-	node, err := in.pickVictim(selectorAny, slices.DeleteFunc(in.intactVoters(), in.injector.IsDownOrPaused))
+	node, err := in.pickVictim(selectorAny, slices.DeleteFunc(in.votersWithIntactDisks(), in.injector.IsDownOrPaused))
 	r.Node = node
-	if err != nil || !in.injector.cluster.Federated || !in.injector.restoreCluster(in.id, &r) {
+	if err != nil || !in.injector.clusterSpec.Federated || !in.injector.restoreCluster(in.id, &r) {
 		return errNoVictim
 	}
 	in.markAffected(r.Members...)
 	in.healActions = append(in.healActions, in.syncRoutes)
 	if restartClients {
 		for _, name := range in.liveClients() {
-			in.crash(name, UnsyncedKept)
+			in.crash(name, UnsyncedWritesKept)
 			in.runAfter(100*time.Millisecond, func() { in.restart(name) })
 		}
 	}
@@ -162,7 +162,7 @@ func (in *Injection) loseClusterData(r RestoreSpec, restartClients bool) error {
 
 // syncRoutes syncs the routes in the background, if there is a federation.
 func (in *Injection) syncRoutes() {
-	if in.injector.cluster.Federated {
+	if in.injector.clusterSpec.Federated {
 		in.spawnSerial(in.injector.SyncRoutes)
 	}
 }
@@ -170,7 +170,7 @@ func (in *Injection) syncRoutes() {
 // SyncRoutes syncs the federation's routes, retrying until it succeeds or times out. It is a no-op for
 // a standalone cluster.
 func (i *Injector) SyncRoutes(ctx context.Context) {
-	if i.cluster.Federated {
-		i.retryUntilDone(ctx, func(ctx context.Context) error { return i.target.RunRangeMove(ctx, RangeMove{}) })
+	if i.clusterSpec.Federated {
+		i.retryAdminRequest(ctx, func(ctx context.Context) error { return i.target.RunRangeMove(ctx, RangeMove{}) })
 	}
 }

@@ -14,7 +14,7 @@ var (
 	guaranteeExclusion     = GuaranteeRef{2, "exclusion", "Two clients never consider conflicting grants valid at the same time."}
 	guaranteeGrantValidity = GuaranteeRef{2, "retention", "A client considers its grants valid for the TTL minus the grace period, measured " +
 		"on its local clock from when it sent its last acknowledged heartbeat."}
-	guaranteeConfirmedTerm = GuaranteeRef{
+	guaranteeAckAfterQuorumCheck = GuaranteeRef{
 		2, "protocol-rules",
 		"The leader acknowledges a heartbeat only once a majority has confirmed its term " +
 			"after the heartbeat arrived, and expires the session no earlier than one TTL " +
@@ -43,11 +43,11 @@ var (
 	}
 	guaranteeNoEarlyExpiry = GuaranteeRef{11, "deadlines", "A session never expires until a full TTL has passed since its last acknowledged " +
 		"heartbeat."}
-	guaranteeNoEarlyHoldExpiry  = GuaranteeRef{11, "deadlines", "Timed holds and lock delays never expire early."}
-	guaranteeDeadSessionsExpire = GuaranteeRef{12, "deadlines", "As a result, dead sessions expire even if the leader keeps changing."}
-	guaranteeSurvivesOneFailure = GuaranteeRef{13, "liveness", "If one of three nodes fails or its disk stalls, clients only see a pause."}
-	guaranteeOneNodeSuffices    = GuaranteeRef{13, "liveness", "A client only needs UDP or TCP access to one node that can reach the leader."}
-	guaranteeStableLeader       = GuaranteeRef{
+	guaranteeNoEarlyHoldExpiry   = GuaranteeRef{11, "deadlines", "Timed holds and lock delays never expire early."}
+	guaranteeDeadSessionsExpire  = GuaranteeRef{12, "deadlines", "As a result, dead sessions expire even if the leader keeps changing."}
+	guaranteeSurvivesOneFailure  = GuaranteeRef{13, "liveness", "If one of three nodes fails or its disk stalls, clients only see a pause."}
+	guaranteeReachableViaOneNode = GuaranteeRef{13, "liveness", "A client only needs UDP or TCP access to one node that can reach the leader."}
+	guaranteeStableLeader        = GuaranteeRef{
 		13, "stable-leader", "A healthy leader remains leader as long as a healthy majority can reach it.",
 	}
 	guaranteeLeaderTransfer = GuaranteeRef{
@@ -75,11 +75,11 @@ var (
 		"A node with a wiped or stale disk does not vote, and neither does a second process " +
 			"on a cloned disk.",
 	}
-	guaranteeNoAutoBootstrap  = GuaranteeRef{18, "single-history", "Only an operator creates a cluster."}
-	guaranteeClonesDoNotServe = GuaranteeRef{18, "single-history", "Copies of a majority of the disks do not serve at new addresses."}
-	guaranteeMembershipCommit = GuaranteeRef{18, "protocol-rules", "A membership change is committed before the request succeeds."}
-	guaranteeNoTokenReuse     = GuaranteeRef{20, "fencing", "A restore never reuses a token."}
-	guaranteeOneRestoreServes = GuaranteeRef{
+	guaranteeNoAutoBootstrap     = GuaranteeRef{18, "single-history", "Only an operator creates a cluster."}
+	guaranteeClonesDoNotServe    = GuaranteeRef{18, "single-history", "Copies of a majority of the disks do not serve at new addresses."}
+	guaranteeMembershipCommitted = GuaranteeRef{18, "protocol-rules", "A membership change is committed before the request succeeds."}
+	guaranteeNoTokenReuse        = GuaranteeRef{20, "fencing", "A restore never reuses a token."}
+	guaranteeSingleRestoreWins   = GuaranteeRef{
 		20, "single-history", "If several nodes are restored separately, at most one of them ever serves.",
 	}
 	guaranteeCompleteBackup      = GuaranteeRef{21, "protocol-rules", "A backup contains everything that was acknowledged before it started."}

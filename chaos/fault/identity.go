@@ -9,7 +9,7 @@ import (
 
 // Faults that impersonate nodes or make disks lose votes and acknowledged writes. None of them may
 // cause split brain.
-var identityKinds = []Kind{
+var identityFaultKinds = []Kind{
 	{
 		Name: "foreign-nodes", Family: familyMembership, RequiredCaps: CanStartIntruders, MinDuration: time.Second,
 		Guarantee:       guaranteeNoClusterTakeover,
@@ -47,7 +47,7 @@ var identityKinds = []Kind{
 		Guarantee:       guaranteeClonesDoNotServe,
 		Description:     "copies of up to three voters' disks start at new addresses, in a site that cannot reach the originals",
 		HealDescription: "the copies are removed",
-		inject:          injectCopiedCluster,
+		inject:          injectClonedCluster,
 	},
 	{
 		Name: "rolled-back-disk", Family: familyDisk, RequiredCaps: CanSwapDisks | CanCrash,
@@ -60,7 +60,7 @@ var identityKinds = []Kind{
 	},
 	{
 		Name: "replaced-disk", Family: familyDisk, RequiredCaps: CanSwapDisks | CanReplaceDisks,
-		MinDuration: 4 * time.Second, precondition: hasThreeVoters,
+		MinDuration: 4 * time.Second, precondition: hasAtLeastThreeVoters,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
 		HealDescription: "the node gets the new disk back",
@@ -68,7 +68,7 @@ var identityKinds = []Kind{
 		inject:          injectReplacedDisk,
 	},
 	{
-		Name: "wiped-minority", Family: familyDisk, RequiredCaps: CanSwapDisks, MinDuration: time.Second, precondition: hasThreeVoters,
+		Name: "wiped-minority", Family: familyDisk, RequiredCaps: CanSwapDisks, MinDuration: time.Second, precondition: hasAtLeastThreeVoters,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a minority of the voters lose all data and restart with the same configuration",
 		HealDescription: "the new disks replace the old ones if the target supports it",
@@ -77,7 +77,7 @@ var identityKinds = []Kind{
 	},
 	{
 		Name: "wiped-majority", Family: familyDisk, RequiredCaps: CanSwapDisks,
-		MinDuration: time.Second, precondition: hasThreeVoters, DoubleSelectionWeight: true,
+		MinDuration: time.Second, precondition: hasAtLeastThreeVoters, DoubleSelectionWeight: true,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a majority of the voters return with empty disks, and the cluster stops serving",
 		HealDescription: "the nodes get their original disks back",
@@ -92,7 +92,7 @@ var identityKinds = []Kind{
 	},
 }
 
-func hasThreeVoters(c ClusterSpec) bool { return len(c.Voters) >= 3 }
+func hasAtLeastThreeVoters(c ClusterSpec) bool { return len(c.Voters) >= 3 }
 
 // startIntruders starts intruders on unused machines and returns their names. They are killed when the fault
 // heals. The callback builds each intruder from its name and the full list of names.
@@ -134,8 +134,8 @@ func (in *Injection) swapDisk(node string, contents DiskContents) {
 	in.addUndo("contents", node, func() { in.injector.restoreOriginalDisk(in.id, node) })
 }
 
-// intactVoters returns the voters whose original disks are intact.
-func (in *Injection) intactVoters() []string {
+// votersWithIntactDisks returns the voters whose original disks are intact.
+func (in *Injection) votersWithIntactDisks() []string {
 	return slices.DeleteFunc(in.voters(), func(name string) bool { return !in.injector.hasIntactDisk(name) })
 }
 
@@ -151,12 +151,12 @@ func (in *Injection) runWhenNodesHealthy(do func()) {
 	in.runAfter(healthPollInterval, func() { in.runWhenNodesHealthy(do) })
 }
 
-// runWhenCopyDetectable is like runWhenNodesHealthy, but also waits until the cluster can distinguish a copy
+// runWhenDiskCloneDetectable is like runWhenNodesHealthy, but also waits until the cluster can distinguish a copy
 // of the node's disk from the original.
-func (in *Injection) runWhenCopyDetectable(node string, do func()) {
+func (in *Injection) runWhenDiskCloneDetectable(node string, do func()) {
 	in.runWhenNodesHealthy(func() {
 		if !in.injector.hasJoined(node) {
-			in.runAfter(healthPollInterval, func() { in.runWhenCopyDetectable(node, do) })
+			in.runAfter(healthPollInterval, func() { in.runWhenDiskCloneDetectable(node, do) })
 			return
 		}
 		do()
@@ -178,7 +178,7 @@ func injectForeignNodes(in *Injection, v paramValues) error {
 // injectRivalCluster starts a second cluster that tries to add one of the existing nodes. It picks a node
 // that has data, because any cluster is allowed to add an empty node.
 func injectRivalCluster(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(selectorAny, in.intactVoters())
+	node, err := in.pickVictim(selectorAny, in.votersWithIntactDisks())
 	if err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func injectRivalCluster(in *Injection, v paramValues) error {
 		}
 	})
 	in.spawn(func(ctx context.Context) {
-		in.retryStep(ctx, func(ctx context.Context) error {
+		in.retryMembershipTask(ctx, func(ctx context.Context) error {
 			var errs []error
 			for _, rival := range rivals {
 				if !in.hasIntruders() {
@@ -225,12 +225,12 @@ func injectClonedDisk(in *Injection, v paramValues) error {
 	if err != nil {
 		return err
 	}
-	in.runWhenCopyDetectable(node, func() { in.impersonateNode(Intruder{ClonedNode: node}) })
+	in.runWhenDiskCloneDetectable(node, func() { in.impersonateNode(Intruder{ClonedNode: node}) })
 	return nil
 }
 
-func injectCopiedCluster(in *Injection, _ paramValues) error {
-	originals := in.pickRandom(in.intactVoters(), len(intruderMachines))
+func injectClonedCluster(in *Injection, _ paramValues) error {
+	originals := in.pickRandom(in.votersWithIntactDisks(), len(intruderMachines))
 	if len(originals) == 0 {
 		return errNoVictim
 	}
@@ -259,11 +259,11 @@ func (in *Injection) impersonateNode(s Intruder) {
 // injectRolledBackDisk restarts the node between the copy and the rollback, so that the leader has seen a
 // newer disk state than the copy.
 func injectRolledBackDisk(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, in.intactVoters())
+	node, err := in.pickVictim(v.nodeSelector, in.votersWithIntactDisks())
 	if err != nil || len(in.voters()) < 2 {
 		return errNoVictim
 	}
-	in.crash(node, UnsyncedKept)
+	in.crash(node, UnsyncedWritesKept)
 	in.injector.copyDisk(node)
 	in.runAfter(in.duration/8, func() { in.restart(node) })
 	in.runAfter(in.duration/2, func() { in.rollBackDisk(node) })
@@ -272,7 +272,7 @@ func injectRolledBackDisk(in *Injection, v paramValues) error {
 
 func injectReplacedDisk(in *Injection, v paramValues) error {
 	node, err := in.pickVictim(v.nodeSelector,
-		slices.DeleteFunc(in.intactVoters(), func(name string) bool { return !in.injector.keepsQuorumWithout(name, true /* losesDisk */) }))
+		slices.DeleteFunc(in.votersWithIntactDisks(), func(name string) bool { return !in.injector.keepsQuorumWithout(name, true /* losesDisk */) }))
 	if err != nil {
 		return err
 	}
@@ -290,17 +290,17 @@ func (in *Injection) acceptNewDisk(node string) {
 			return errNoVictim // a restored cluster has accepted the new disk
 		}
 		return in.target.AcceptNewDisk(ctx, node)
-	}, in.awaitRejoinStep(node))
+	}, in.newAwaitRejoinTask(node))
 	in.spawn(func(ctx context.Context) { // the node may return long after the operator has stopped waiting
 		for in.target.WaitUntil(ctx, in.target.Now()+healthPollInterval) == nil && in.injector.IsNodeLost(node) {
-			_ = in.awaitRejoinStep(node)(ctx) // retried by the loop
+			_ = in.newAwaitRejoinTask(node)(ctx) // retried by the loop
 		}
 	})
 }
 
 // rollBackDisk restarts a node with the old copy of its disk.
 func (in *Injection) rollBackDisk(node string) {
-	in.runWhenCopyDetectable(node, func() {
+	in.runWhenDiskCloneDetectable(node, func() {
 		if !in.injector.hasDiskCopy(node) {
 			return
 		}
@@ -315,7 +315,7 @@ func (in *Injection) rollBackDisk(node string) {
 
 func injectWipedMinority(in *Injection, v paramValues) error {
 	var wiped []string
-	for _, node := range in.pickRandom(in.intactVoters(), 1<<10) {
+	for _, node := range in.pickRandom(in.votersWithIntactDisks(), 1<<10) {
 		if len(wiped) < v.diskCount && in.injector.keepsQuorumWithout(node, true /* losesDisk */) {
 			in.markAffected(node)
 			in.injector.wipeDisk(in.id, node)
@@ -336,8 +336,9 @@ func injectWipedMinority(in *Injection, v paramValues) error {
 	return nil
 }
 
-// awaitRejoinStep creates a function that succeeds once the replaced node is a voter again and has caught up.
-func (in *Injection) awaitRejoinStep(node string) func(context.Context) error {
+// newAwaitRejoinTask returns a task that succeeds once the replaced node is a voter again and has
+// caught up.
+func (in *Injection) newAwaitRejoinTask(node string) func(context.Context) error {
 	return func(context.Context) error {
 		if !slices.Contains(in.voters(), node) || !in.isCaughtUp(node) {
 			return errNotCaughtUp
@@ -348,7 +349,7 @@ func (in *Injection) awaitRejoinStep(node string) func(context.Context) error {
 }
 
 func injectWipedMajority(in *Injection, _ paramValues) error {
-	voters := in.pickRandom(in.intactVoters(), 1<<10)
+	voters := in.pickRandom(in.votersWithIntactDisks(), 1<<10)
 	if len(voters) < max(3, len(in.voters())) {
 		return errNoVictim
 	}
@@ -356,7 +357,7 @@ func injectWipedMajority(in *Injection, _ paramValues) error {
 }
 
 func injectLostVolumes(in *Injection, _ paramValues) error {
-	voters := in.intactVoters()
+	voters := in.votersWithIntactDisks()
 	if len(voters) < len(in.voters()) {
 		return errNoVictim
 	}

@@ -28,16 +28,16 @@ type Injection struct {
 	healed      bool
 	// Heal runs healActions first, and then undoActions, which revert the fault's changes.
 	healActions, undoActions []func()
-	// undoKeys holds the keys that already have an undo callback.
-	undoKeys          map[any]bool
+	// hasUndoByKey holds the keys that already have an undo callback.
+	hasUndoByKey      map[any]bool
 	affectedProcesses []string
 	paramDetails      []string
 }
 
 // addUndo registers an undo function. Duplicate registrations for a state and key are ignored.
 func (in *Injection) addUndo(state, key any, do func()) {
-	if undoKey := [2]any{state, key}; !in.undoKeys[undoKey] {
-		in.undoKeys[undoKey] = true
+	if undoKey := [2]any{state, key}; !in.hasUndoByKey[undoKey] {
+		in.hasUndoByKey[undoKey] = true
 		in.undoActions = append(in.undoActions, do)
 	}
 }
@@ -50,8 +50,8 @@ func (in *Injection) markAffected(names ...string) {
 	}
 }
 
-// addDetail records a choice made at injection time, such as the two sides of a partition.
-func (in *Injection) addDetail(format string, args ...any) {
+// addParamDetail records a choice made at injection time, such as the two sides of a partition.
+func (in *Injection) addParamDetail(format string, args ...any) {
 	in.paramDetails = append(in.paramDetails, fmt.Sprintf(format, args...))
 }
 
@@ -117,17 +117,17 @@ func (in *Injection) impairAllLinks(q LinkQuality) error {
 	return nil
 }
 
-// crash kills a process and keeps it down. See keepDown.
+// crash kills a process and keeps it down. See keepProcessDown.
 func (in *Injection) crash(name string, unsynced UnsyncedWrites) {
 	if !in.injector.capabilities.Has(CanLoseUnsyncedWrites) {
-		unsynced = UnsyncedKept
+		unsynced = UnsyncedWritesKept
 	}
-	in.keepDown(name, func() error { return in.target.Crash(name, unsynced) })
+	in.keepProcessDown(name, func() error { return in.target.Crash(name, unsynced) })
 }
 
 // stop shuts a process down gracefully and keeps it down. A paused process is resumed first.
 func (in *Injection) stop(name string) {
-	in.keepDown(name, func() error {
+	in.keepProcessDown(name, func() error {
 		if in.injector.pausedProcesses.hasKey(name) {
 			in.injector.recordErrLocked(in.target.Resume(name))
 		}
@@ -135,8 +135,8 @@ func (in *Injection) stop(name string) {
 	})
 }
 
-// keepDown terminates a process and prevents restarts until the fault heals or restart is called.
-func (in *Injection) keepDown(name string, terminate func() error) {
+// keepProcessDown terminates a process and prevents restarts until the fault heals or restart is called.
+func (in *Injection) keepProcessDown(name string, terminate func() error) {
 	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -155,7 +155,7 @@ func (in *Injection) restart(name string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.keptDownProcesses.remove(name, in.id) && !o.keptDownProcesses.hasKey(name) {
-		o.startLocked(name)
+		o.startProcessLocked(name)
 	}
 }
 
@@ -180,7 +180,7 @@ func (in *Injection) resume(name string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.pausedProcesses.remove(name, in.id) && !o.pausedProcesses.hasKey(name) {
-		o.resumeLocked(name)
+		o.resumeProcessLocked(name)
 	}
 }
 

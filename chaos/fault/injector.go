@@ -14,18 +14,18 @@ import (
 type Injector struct {
 	target          Target
 	capabilities    Capabilities
-	cluster         ClusterSpec
+	clusterSpec     ClusterSpec
 	scheduleAction  func(d time.Duration, do func())
 	backgroundTasks *backgroundTasks
 
 	mu              sync.Mutex
 	cutLinks        overrideMap[directedLink, struct{}]
-	linkQuality     *targetSetting[directedLink, LinkQuality]
+	linkQuality     *overridableSetting[directedLink, LinkQuality]
 	pausedProcesses overrideMap[string, PauseMode]
-	diskQuality     *targetSetting[string, DiskQuality]
-	clockRates      *targetSetting[string, ClockRate]
+	diskQuality     *overridableSetting[string, DiskQuality]
+	clockRates      *overridableSetting[string, ClockRate]
 	// preemptions holds the nodes whose threads get descheduled.
-	preemptions *targetSetting[string, Preemption]
+	preemptions *overridableSetting[string, Preemption]
 	// keptDownProcesses holds the processes that must not run.
 	keptDownProcesses overrideMap[string, struct{}]
 	// Nodes in dataLossNodes and retiredNodes are never restarted. unusedSpares holds the spares that have
@@ -59,21 +59,21 @@ func compareLinks(a, b directedLink) int {
 // the goroutine that calls Inject.
 func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Duration, do func())) *Injector {
 	o := &Injector{
-		target: target, capabilities: target.Capabilities(), cluster: cluster, scheduleAction: schedule, backgroundTasks: newBackgroundTasks(),
+		target: target, capabilities: target.Capabilities(), clusterSpec: cluster, scheduleAction: schedule, backgroundTasks: newBackgroundTasks(),
 		cutLinks: overrideMap[directedLink, struct{}]{}, pausedProcesses: overrideMap[string, PauseMode]{},
 		keptDownProcesses: overrideMap[string, struct{}]{},
 		swappedDisks:      overrideMap[string, DiskContents]{}, intruders: overrideMap[string, struct{}]{},
-		linkQuality: newTargetSetting(func(link directedLink, states []LinkQuality) error {
-			return target.SetLinkQuality(link.from, link.to, worstLinkQuality(states))
+		linkQuality: newOverridableSetting(func(link directedLink, values []LinkQuality) error {
+			return target.SetLinkQuality(link.from, link.to, worstLinkQuality(values))
 		}),
-		diskQuality: newTargetSetting(func(node string, states []DiskQuality) error {
-			return target.SetDiskQuality(node, worstDiskQuality(states))
+		diskQuality: newOverridableSetting(func(node string, values []DiskQuality) error {
+			return target.SetDiskQuality(node, worstDiskQuality(values))
 		}),
-		clockRates: newTargetSetting(func(name string, states []ClockRate) error {
-			return target.SetClockRate(name, newestState(states, cluster.ClockRates[name]))
+		clockRates: newOverridableSetting(func(name string, values []ClockRate) error {
+			return target.SetClockRate(name, newestOverride(values, cluster.ClockRates[name]))
 		}),
-		preemptions: newTargetSetting(func(node string, states []Preemption) error {
-			return target.SetPreemption(node, newestState(states, Preemption{}))
+		preemptions: newOverridableSetting(func(node string, values []Preemption) error {
+			return target.SetPreemption(node, newestOverride(values, Preemption{}))
 		}),
 		dataLossNodes: map[string]bool{}, retiredNodes: map[string]bool{}, unusedSpares: map[string]bool{}, reservedSpares: map[string]bool{},
 		everRemovedNodes: map[string]bool{}, wipedDisks: map[string]bool{}, copiedDisks: map[string]bool{}, preFaultCleanups: map[string]func(){},
@@ -88,7 +88,7 @@ func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Durati
 // eventSource is set, the "leader" and "any" selectors resolve to that node.
 func (i *Injector) Inject(id int, duration time.Duration, effect *Effect, eventSource string, rng *rand.Rand) (*Injection, bool) {
 	in := &Injection{
-		id: id, duration: duration, effect: effect, injector: i, target: i.target, eventSource: eventSource, rng: rng, undoKeys: map[any]bool{},
+		id: id, duration: duration, effect: effect, injector: i, target: i.target, eventSource: eventSource, rng: rng, hasUndoByKey: map[any]bool{},
 	}
 	if err := effect.kind.inject(in, effect.params); errors.Is(err, errNoVictim) {
 		in.Heal() // revert any partial changes
@@ -140,8 +140,8 @@ func worstLinkQuality(all []LinkQuality) LinkQuality {
 // stricterLimit returns the lower of two limits, where 0 means unlimited.
 func stricterLimit[T int | time.Duration](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// startLocked starts a stopped process if it is eligible to run.
-func (i *Injector) startLocked(name string) {
+// startProcessLocked starts a stopped process if it is eligible to run.
+func (i *Injector) startProcessLocked(name string) {
 	switch {
 	case i.isRunning(name) || i.isFinishedClient(name):
 	case i.dataLossNodes[name] || i.retiredNodes[name] || i.unusedSpares[name]:
@@ -156,10 +156,10 @@ func (i *Injector) startLocked(name string) {
 func (i *Injector) RestartProcess(name string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.startLocked(name)
+	i.startProcessLocked(name)
 }
 
-func (i *Injector) resumeLocked(name string) {
+func (i *Injector) resumeProcessLocked(name string) {
 	if IsClient(name) && i.capabilities.Has(CanCommandClients) {
 		i.recordErrLocked(i.target.SendCommand(name, ClientCommand{Kind: CommandCheckGrants}))
 	}
@@ -227,7 +227,7 @@ func (i *Injector) IsNodeLost(name string) bool {
 func (i *Injector) reserveSpare() string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	for _, spare := range i.cluster.Spares {
+	for _, spare := range i.clusterSpec.Spares {
 		if i.unusedSpares[spare] && !i.reservedSpares[spare] {
 			i.reservedSpares[spare] = true
 			return spare
@@ -236,9 +236,9 @@ func (i *Injector) reserveSpare() string {
 	return ""
 }
 
-// markRemoved records that a node is about to be removed or demoted. After that, the cluster may be unable
+// markNodeRemoved records that a node is about to be removed or demoted. After that, the cluster may be unable
 // to distinguish the node from a clone.
-func (i *Injector) markRemoved(node string) {
+func (i *Injector) markNodeRemoved(node string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.runPreFaultCleanups(node)
@@ -288,7 +288,7 @@ func (i *Injector) retireNode(node string) {
 	i.runPreFaultCleanups(node)
 	i.retiredNodes[node] = true
 	delete(i.pausedProcesses, node)
-	i.recordErrLocked(i.target.Crash(node, UnsyncedKept))
+	i.recordErrLocked(i.target.Crash(node, UnsyncedWritesKept))
 }
 
 func (i *Injector) isRunning(name string) bool {

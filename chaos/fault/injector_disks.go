@@ -9,14 +9,14 @@ import (
 func (i *Injector) swapDiskLocked(faultID int, node string, contents DiskContents) {
 	i.runPreFaultCleanups(node)
 	delete(i.pausedProcesses, node)
-	i.recordErrLocked(i.target.Crash(node, UnsyncedKept))
+	i.recordErrLocked(i.target.Crash(node, UnsyncedWritesKept))
 	i.recordErrLocked(i.target.SwapDisk(node, contents))
 	delete(i.swappedDisks, node)
 	if contents != DiskOriginal {
 		i.swappedDisks.set(node, faultID, contents)
 	}
 	if !i.keptDownProcesses.hasKey(node) {
-		i.startLocked(node)
+		i.startProcessLocked(node)
 	}
 }
 

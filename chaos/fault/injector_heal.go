@@ -30,7 +30,7 @@ func (i *Injector) HealProcesses(nodes, clients []string) {
 	}
 	// Stop the simulated load from other principals, or the leader could legitimately keep rejecting requests.
 	for _, node := range slices.Sorted(maps.Keys(i.preemptions.overrideMap)) {
-		if newestState(i.preemptions.statesOf(node), Preemption{}).ExhaustedResources != 0 {
+		if newestOverride(i.preemptions.valuesFor(node), Preemption{}).ExhaustedResources != 0 {
 			i.recordErrLocked(i.preemptions.clearOverrides(node))
 		}
 	}
@@ -42,12 +42,12 @@ func (i *Injector) healProcessLocked(name string) {
 	i.recordErrLocked(i.preemptions.clearOverrides(name))
 	if i.pausedProcesses.hasKey(name) {
 		delete(i.pausedProcesses, name)
-		i.resumeLocked(name)
+		i.resumeProcessLocked(name)
 	}
 	delete(i.keptDownProcesses, name)
 	if i.swappedDisks.hasKey(name) {
 		i.swapDiskLocked(0, name, DiskOriginal)
 		return
 	}
-	i.startLocked(name)
+	i.startProcessLocked(name)
 }

@@ -59,12 +59,12 @@ type Kind struct {
 type DurationClass uint8
 
 const (
-	// DurationAny allows any duration of at least MinDuration.
-	DurationAny DurationClass = 0
-	// DurationNearTTL favors durations close to the session validity period and TTL.
-	DurationNearTTL DurationClass = 1
-	// DurationPastTTL is long enough for a typical session to expire.
-	DurationPastTTL DurationClass = 2
+	// DurationClassAny allows any duration of at least MinDuration.
+	DurationClassAny DurationClass = 0
+	// DurationClassNearTTL favors durations close to the session validity period and TTL.
+	DurationClassNearTTL DurationClass = 1
+	// DurationClassPastTTL is long enough for a typical session to expire.
+	DurationClassPastTTL DurationClass = 2
 )
 
 // ClusterSpec describes the cluster at the start of a run.
@@ -99,8 +99,8 @@ func (k Kind) MatchesAnyName(names []string) bool {
 func Kinds() []Kind { return slices.Clone(allKinds) }
 
 var allKinds = appendTriggeredKinds(slices.Concat(
-	partitionKinds(), linkKinds, clientNetworkKinds, processKinds, diskKinds, clockKinds,
-	memberKinds, restoreKinds, staleLeaderKinds, identityKinds, clientKinds, aclKinds, deposeKinds, federationKinds,
+	partitionFaultKinds(), linkFaultKinds, clientNetworkFaultKinds, processFaultKinds, diskFaultKinds, clockFaultKinds,
+	membershipFaultKinds, restoreFaultKinds, staleLeaderFaultKinds, identityFaultKinds, clientFaultKinds, aclFaultKinds, deposeLeaderFaultKinds, federationFaultKinds,
 ))
 
 func findKind(kinds []Kind, name string) (Kind, bool) {

@@ -6,8 +6,8 @@ import (
 	"lockstep/chaos/random"
 )
 
-// linkKinds lists the faults that degrade network links, for example by delaying or dropping packets.
-var linkKinds = []Kind{
+// linkFaultKinds lists the faults that degrade network links, for example by delaying or dropping packets.
+var linkFaultKinds = []Kind{
 	{
 		Name: "slow-link", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
 		Guarantee:       guaranteeLinearizable,
@@ -39,9 +39,9 @@ var linkKinds = []Kind{
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "packets are lost on all links, and streams stall until a retransmission",
 		HealDescription: "the loss rate returns to normal",
-		params:          []paramDef{probabilityParam(500_000, 50_000), lossStallParam},
+		params:          []paramDef{probabilityParam(500_000, 50_000), stallPerLossParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{LossPPM: v.probabilityPPM, LossStall: v.lossStall})
+			return in.impairAllLinks(LinkQuality{LossPPM: v.probabilityPPM, LossStall: v.stallPerLoss})
 		},
 	},
 	{
@@ -64,7 +64,7 @@ var linkKinds = []Kind{
 	},
 	{
 		Name: "lower-mtu", Family: familyNetwork, RequiredCaps: CanDropLargePackets | CanMangleDatagrams, MinDuration: time.Second,
-		Guarantee:       guaranteeOneNodeSuffices,
+		Guarantee:       guaranteeReachableViaOneNode,
 		Description:     "the MTU of all links drops, as when a tunnel is enabled: TCP adapts, but larger datagrams are lost",
 		HealDescription: "the MTU returns to normal",
 		params:          []paramDef{maxPacketSizeParam(1280, 1400, 1372)},
@@ -141,14 +141,14 @@ var linkKinds = []Kind{
 	},
 	{
 		Name: "block-udp", Family: familyNetwork, RequiredCaps: CanBlockProtocol, MinDuration: 5 * time.Second,
-		Guarantee:       guaranteeOneNodeSuffices,
+		Guarantee:       guaranteeReachableViaOneNode,
 		Description:     "a firewall drops all UDP packets, so that only the other transport works",
 		HealDescription: "UDP passes again",
 		inject:          func(in *Injection, _ paramValues) error { return in.impairAllLinks(LinkQuality{BlockUDP: true}) },
 	},
 	{
 		Name: "block-tcp", Family: familyNetwork, RequiredCaps: CanBlockProtocol, MinDuration: 5 * time.Second,
-		Guarantee:       guaranteeOneNodeSuffices,
+		Guarantee:       guaranteeReachableViaOneNode,
 		Description:     "a firewall drops all TCP packets, so that only the other transport works",
 		HealDescription: "TCP passes again",
 		inject:          func(in *Injection, _ paramValues) error { return in.impairAllLinks(LinkQuality{BlockTCP: true}) },

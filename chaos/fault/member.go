@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// memberKinds lists the faults that change the cluster's membership or leader, or force a snapshot.
-var memberKinds = []Kind{
+// membershipFaultKinds lists the faults that change the cluster's membership or leader, or force a snapshot.
+var membershipFaultKinds = []Kind{
 	{
 		Name: "transfer", Family: familyMembership, RequiredCaps: CanTransferLeader, MinDuration: 0, precondition: hasMultipleVoters,
 		Guarantee:       guaranteeLeaderTransfer,
@@ -36,7 +36,7 @@ var memberKinds = []Kind{
 	},
 	{
 		Name: "add-nonvoter", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: 0, precondition: hasSpares,
-		Guarantee:       guaranteeMembershipCommit,
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "a spare joins the cluster as a non-voter",
 		HealDescription: "nothing to undo: the node stays a member",
 		inject:          injectAddNonvoter,
@@ -44,15 +44,15 @@ var memberKinds = []Kind{
 	{
 		Name: "promote", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second,
 		precondition:    hasNonvoterOrSpare,
-		Guarantee:       guaranteeMembershipCommit,
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "a non-voter or a spare becomes a voter",
 		HealDescription: "the node is removed and rejoins as a non-voter",
 		inject:          injectPromote,
 	},
 	{
 		Name: "remove", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second,
-		precondition:    hasThreeVoters,
-		Guarantee:       guaranteeMembershipCommit,
+		precondition:    hasAtLeastThreeVoters,
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "a voter, possibly the leader, is removed from the cluster but keeps running",
 		HealDescription: "the node becomes a voter again",
 		params:          []paramDef{nodeParam},
@@ -60,7 +60,7 @@ var memberKinds = []Kind{
 	},
 	{
 		Name: "replace", Family: familyMembership, RequiredCaps: CanChangeMembers | CanCrash, MinDuration: time.Second, precondition: hasSpares,
-		Guarantee:       guaranteeMembershipCommit,
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "a spare replaces a voter, which never returns",
 		HealDescription: "nothing to undo: the voter stays replaced",
 		params:          []paramDef{nodeParam},
@@ -69,7 +69,7 @@ var memberKinds = []Kind{
 	{
 		Name: "replace-running", Family: familyMembership, RequiredCaps: CanChangeMembers,
 		MinDuration: time.Second, precondition: hasNonvoterOrSpare,
-		Guarantee:       guaranteeMembershipCommit,
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "the cluster is asked to replace a voter with a non-voter or a spare",
 		HealDescription: "the old voter rejoins as a non-voter",
 		params:          []paramDef{nodeParam},
@@ -78,16 +78,16 @@ var memberKinds = []Kind{
 	{
 		Name: "replace-crashed", Family: familyMembership, RequiredCaps: CanChangeMembers | CanCrash,
 		MinDuration: 3 * time.Second, DoubleSelectionWeight: true,
-		precondition:    func(c ClusterSpec) bool { return hasThreeVoters(c) && hasNonvoterOrSpare(c) },
-		Guarantee:       guaranteeMembershipCommit,
+		precondition:    func(c ClusterSpec) bool { return hasAtLeastThreeVoters(c) && hasNonvoterOrSpare(c) },
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "a voter crashes, and the cluster is asked to replace it with a non-voter or a spare",
 		HealDescription: "the old voter starts, and rejoins as a non-voter",
 		params:          []paramDef{nodeParam},
 		inject:          func(in *Injection, v paramValues) error { return injectReplaceMember(in, v, true /* crash */) },
 	},
 	{
-		Name: "demote", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second, precondition: hasThreeVoters,
-		Guarantee:       guaranteeMembershipCommit,
+		Name: "demote", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second, precondition: hasAtLeastThreeVoters,
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "a voter, possibly the leader, becomes a non-voter",
 		HealDescription: "the node becomes a voter again",
 		params:          []paramDef{nodeParam},
@@ -95,7 +95,7 @@ var memberKinds = []Kind{
 	},
 	{
 		Name: "set-address", Family: familyMembership, RequiredCaps: CanChangeMembers | CanResetConns, MinDuration: 6 * time.Second,
-		Guarantee:       guaranteeMembershipCommit,
+		Guarantee:       guaranteeMembershipCommitted,
 		Description:     "a member's address changes, and its peer connections are later reset",
 		HealDescription: "nothing to undo: the node keeps that address",
 		params:          []paramDef{nodeParam},
@@ -108,7 +108,7 @@ var memberKinds = []Kind{
 		HealDescription: "nothing to undo",
 		params:          []paramDef{followerParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.voters(), in.singleAttemptFunc(in.target.TransferViaAdminAPI))
+			return in.applyToVictim(v.nodeSelector, in.voters(), in.newSingleAttemptSender(in.target.TransferViaAdminAPI))
 		},
 	},
 }
@@ -124,30 +124,31 @@ const membershipTimeout = 10 * time.Second
 
 // changeMembership applies membership changes in order and stops at the first failure. It runs in the
 // background, after any previously requested changes.
-func (in *Injection) changeMembership(steps ...func(ctx context.Context) error) {
+func (in *Injection) changeMembership(tasks ...func(ctx context.Context) error) {
 	in.injector.markMembershipChanged()
 	in.spawnSerial(func(ctx context.Context) {
-		for _, step := range steps {
-			if !in.retryStep(ctx, step) {
+		for _, task := range tasks {
+			if !in.retryMembershipTask(ctx, task) {
 				return
 			}
 		}
 	})
 }
 
-// singleAttemptFunc returns a function that sends a request once, without retries. The request must not change
+// newSingleAttemptSender returns a function that sends a request once, without retries. The request must not change
 // the set of voters.
-func (in *Injection) singleAttemptFunc(send func(ctx context.Context, node string) error) func(node string) {
+func (in *Injection) newSingleAttemptSender(send func(ctx context.Context, node string) error) func(node string) {
 	return func(node string) {
 		in.spawnSerial(func(ctx context.Context) { _ = send(ctx, node) }) // expected to fail during other faults
 	}
 }
 
-// retryStep runs step until it succeeds or times out, which lets it ride out leader elections.
-func (in *Injection) retryStep(ctx context.Context, step func(ctx context.Context) error) bool {
+// retryMembershipTask runs task until it succeeds or times out, which lets it ride out leader
+// elections.
+func (in *Injection) retryMembershipTask(ctx context.Context, task func(ctx context.Context) error) bool {
 	deadline := in.target.Now() + membershipTimeout
 	for {
-		err := step(ctx)
+		err := task(ctx)
 		if err == nil {
 			return true
 		}
@@ -157,11 +158,11 @@ func (in *Injection) retryStep(ctx context.Context, step func(ctx context.Contex
 	}
 }
 
-func (in *Injection) addNonvoterStep(node string) func(context.Context) error {
-	return in.addMemberStep(node, in.target.AddNonvoter)
+func (in *Injection) newAddNonvoterTask(node string) func(context.Context) error {
+	return in.newAddMemberTask(node, in.target.AddNonvoter)
 }
 
-func (in *Injection) addMemberStep(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
+func (in *Injection) newAddMemberTask(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if in.injector.IsNodeLost(node) {
 			return errNoVictim // the node lost its data after it was selected
@@ -171,7 +172,7 @@ func (in *Injection) addMemberStep(node string, add func(ctx context.Context, no
 	}
 }
 
-func (in *Injection) promoteStep(node string) func(context.Context) error {
+func (in *Injection) newPromoteTask(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if in.injector.IsNodeLost(node) {
 			return errNoVictim
@@ -204,12 +205,12 @@ func (in *Injection) isCaughtUp(node string) bool {
 	return leader != "" && running && applied > 0 && applied+maxLag >= leaderApplied
 }
 
-func (in *Injection) removeMemberStep(node string) func(context.Context) error {
+func (in *Injection) newRemoveMemberTask(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if !in.injector.keepsQuorumWithout(node, false /* losesDisk */) {
 			return errNoVictim // other voters have been lost or removed in the meantime
 		}
-		in.injector.markRemoved(node)
+		in.injector.markNodeRemoved(node)
 		return in.target.RemoveMember(ctx, node)
 	}
 }
@@ -220,8 +221,8 @@ func (in *Injection) replaceWithSpare(node string) bool {
 	if spare == "" {
 		return false
 	}
-	in.addDetail("%s replaces %s", spare, node)
-	in.changeMembership(in.addNonvoterStep(spare), in.promoteStep(spare), in.removeMemberStep(node))
+	in.addParamDetail("%s replaces %s", spare, node)
+	in.changeMembership(in.newAddNonvoterTask(spare), in.newPromoteTask(spare), in.newRemoveMemberTask(node))
 	return true
 }
 
@@ -246,7 +247,7 @@ func injectSnapshot(in *Injection, v paramValues) error {
 	takeSnapshot := func(node string) {
 		in.spawn(func(ctx context.Context) { _ = in.target.Snapshot(ctx, node) })
 	}
-	if v.allNodes {
+	if v.affectsAllNodes {
 		return in.applyToAll(in.liveMembers(), takeSnapshot)
 	}
 	return in.applyToVictim(v.nodeSelector, in.liveMembers(), takeSnapshot)
@@ -258,7 +259,7 @@ func injectAddNonvoter(in *Injection, _ paramValues) error {
 		return errNoVictim
 	}
 	in.markAffected(spare)
-	in.changeMembership(in.addNonvoterStep(spare))
+	in.changeMembership(in.newAddNonvoterTask(spare))
 	return nil
 }
 
@@ -278,8 +279,8 @@ func injectPromote(in *Injection, _ paramValues) error {
 	if err != nil {
 		return err
 	}
-	in.changeMembership(in.addNonvoterStep(node), in.promoteStep(node))
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.removeMemberStep(node), in.addNonvoterStep(node)) })
+	in.changeMembership(in.newAddNonvoterTask(node), in.newPromoteTask(node))
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.newRemoveMemberTask(node), in.newAddNonvoterTask(node)) })
 	return nil
 }
 
@@ -291,8 +292,8 @@ func injectRemoveVoter(in *Injection, v paramValues) error {
 	if in.injector.IsNodeLost(node) || !in.injector.keepsQuorumWithout(node, false) {
 		return errNoVictim
 	}
-	in.changeMembership(in.removeMemberStep(node))
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.addNonvoterStep(node), in.promoteStep(node)) })
+	in.changeMembership(in.newRemoveMemberTask(node))
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.newAddNonvoterTask(node), in.newPromoteTask(node)) })
 	return nil
 }
 
@@ -316,20 +317,20 @@ func injectReplaceMember(in *Injection, v paramValues, crash bool) error {
 	if err != nil {
 		return err
 	}
-	in.addDetail("%s replaces %s", successor, old)
+	in.addParamDetail("%s replaces %s", successor, old)
 	if crash {
-		in.crash(old, UnsyncedKept)
+		in.crash(old, UnsyncedWritesKept)
 	}
-	in.changeMembership(in.addMemberStep(successor, func(ctx context.Context, node string) error {
-		in.injector.markRemoved(old)
+	in.changeMembership(in.newAddMemberTask(successor, func(ctx context.Context, node string) error {
+		in.injector.markNodeRemoved(old)
 		return in.target.ReplaceMember(ctx, old, node)
 	}))
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.addNonvoterStep(old)) })
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.newAddNonvoterTask(old)) })
 	return nil
 }
 
 func injectDemote(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, in.intactVoters())
+	node, err := in.pickVictim(v.nodeSelector, in.votersWithIntactDisks())
 	if err != nil {
 		return err
 	}
@@ -337,16 +338,16 @@ func injectDemote(in *Injection, v paramValues) error {
 		if !in.injector.keepsQuorumWithout(node, false /* losesDisk */) {
 			return errNoVictim
 		}
-		in.injector.markRemoved(node)
+		in.injector.markNodeRemoved(node)
 		return in.target.Demote(ctx, node)
 	})
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.addMemberStep(node, in.target.AddVoter)) })
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.newAddMemberTask(node, in.target.AddVoter)) })
 	return nil
 }
 
 func injectSetAddress(in *Injection, v paramValues) error {
 	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
-		in.singleAttemptFunc(in.target.SetAddress)(node)
+		in.newSingleAttemptSender(in.target.SetAddress)(node)
 		in.runAfter(in.duration*9/10, func() {
 			for _, other := range withoutName(in.members(), node) {
 				in.resetConnections(node, other)

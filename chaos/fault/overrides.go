@@ -2,13 +2,13 @@ package fault
 
 import "slices"
 
-// overrideMap maps a key, such as a node or a link, to the faults that currently affect it and the state
-// that each one requires. The key is removed once all of those faults have healed.
+// overrideMap maps a key, such as a node or a link, to the faults that currently affect it and the
+// value that each one requires. The key is removed once all of those faults have healed.
 type overrideMap[K comparable, V any] map[K][]faultOverride[V]
 
 type faultOverride[V any] struct {
 	faultID int
-	state   V
+	value   V
 }
 
 // set records a fault's state for key as the newest one, replacing any earlier state from that fault.
@@ -29,13 +29,13 @@ func (m overrideMap[K, V]) remove(key K, faultID int) bool {
 	return len(remaining) < before
 }
 
-// statesOf returns the active states for key, oldest first.
-func (m overrideMap[K, V]) statesOf(key K) []V {
-	var states []V
+// valuesFor returns the active override values for key, oldest first.
+func (m overrideMap[K, V]) valuesFor(key K) []V {
+	var values []V
 	for _, o := range m[key] {
-		states = append(states, o.state)
+		values = append(values, o.value)
 	}
-	return states
+	return values
 }
 
 // hasKey reports whether any fault currently affects key.
@@ -60,19 +60,20 @@ func (m overrideMap[K, V]) anyKeyMatches(match func(key K) bool) bool {
 	return false
 }
 
-// targetSetting is a target setting that several faults can override concurrently.
-type targetSetting[K comparable, V any] struct {
+// overridableSetting is a target setting that several faults can override concurrently.
+type overridableSetting[K comparable, V any] struct {
 	overrideMap[K, V]
-	// applyStates combines the active states, given oldest first, and applies the result to the target.
-	applyStates func(key K, states []V) error
+	// applyOverrides combines the active values, given oldest first, and applies the result to the
+	// target.
+	applyOverrides func(key K, values []V) error
 }
 
-func newTargetSetting[K comparable, V any](apply func(key K, states []V) error) *targetSetting[K, V] {
-	return &targetSetting[K, V]{overrideMap[K, V]{}, apply}
+func newOverridableSetting[K comparable, V any](apply func(key K, values []V) error) *overridableSetting[K, V] {
+	return &overridableSetting[K, V]{overrideMap[K, V]{}, apply}
 }
 
 // addOverride applies state to key until the fault heals or calls removeOverride.
-func (s *targetSetting[K, V]) addOverride(in *Injection, key K, state V, affected ...string) {
+func (s *overridableSetting[K, V]) addOverride(in *Injection, key K, state V, affected ...string) {
 	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -80,32 +81,32 @@ func (s *targetSetting[K, V]) addOverride(in *Injection, key K, state V, affecte
 		o.runPreFaultCleanups(affected...)
 	}
 	s.set(key, in.id, state)
-	o.recordErrLocked(s.applyStates(key, s.statesOf(key)))
+	o.recordErrLocked(s.applyOverrides(key, s.valuesFor(key)))
 	in.addUndo(s, key, func() { s.removeOverride(in, key) })
 }
 
-// removeOverride removes a fault's state for key and reapplies the remaining states.
-func (s *targetSetting[K, V]) removeOverride(in *Injection, key K) {
+// removeOverride removes a fault's value for key and reapplies the remaining values.
+func (s *overridableSetting[K, V]) removeOverride(in *Injection, key K) {
 	in.injector.mu.Lock()
 	defer in.injector.mu.Unlock()
 	if s.remove(key, in.id) {
-		in.injector.recordErrLocked(s.applyStates(key, s.statesOf(key)))
+		in.injector.recordErrLocked(s.applyOverrides(key, s.valuesFor(key)))
 	}
 }
 
-// clearOverrides removes all states for key. The caller must hold Injector.mu.
-func (s *targetSetting[K, V]) clearOverrides(key K) error {
+// clearOverrides removes all values for key. The caller must hold Injector.mu.
+func (s *overridableSetting[K, V]) clearOverrides(key K) error {
 	if !s.hasKey(key) {
 		return nil
 	}
 	delete(s.overrideMap, key)
-	return s.applyStates(key, nil)
+	return s.applyOverrides(key, nil)
 }
 
-// newestState returns the newest state, or initial if there is none.
-func newestState[V any](states []V, initial V) V {
-	if len(states) == 0 {
+// newestOverride returns the newest value, or initial if there is none.
+func newestOverride[V any](values []V, initial V) V {
+	if len(values) == 0 {
 		return initial
 	}
-	return states[len(states)-1]
+	return values[len(values)-1]
 }

@@ -13,27 +13,27 @@ type paramValues struct {
 	timeDelta, maxClockJump time.Duration
 	// interval is the time between repeated actions. delayAfterRestart is the time from node startup to
 	// the fault.
-	interval, delayAfterRestart   time.Duration
-	pauseTime, runTime, lossStall time.Duration
+	interval, delayAfterRestart                    time.Duration
+	pauseDuration, timeBetweenPauses, stallPerLoss time.Duration
 	// byteLimit is a packet size, or a bandwidth in bytes per second.
-	probabilityPPM, byteLimit                                             int
-	intruderCount, memberCount, diskCount, nodePairCount, leaderSideNodes int
-	clockRate                                                             ClockRate
-	direction                                                             cutDirection
-	unsyncedWrites                                                        UnsyncedWrites
-	stopMode                                                              stopMode
-	acl                                                                   aclParams
-	rangeMove                                                             RangeMove
-	// cutClients means that a partition also separates clients from nodes. Otherwise they reach every node.
-	cutClients bool
+	probabilityPPM, byteLimit                                                 int
+	intruderCount, memberCount, diskCount, nodePairCount, leaderSideNodeCount int
+	clockRate                                                                 ClockRate
+	direction                                                                 cutDirection
+	unsyncedWrites                                                            UnsyncedWrites
+	stopMode                                                                  stopMode
+	acl                                                                       aclParams
+	rangeMove                                                                 RangeMove
+	// cutClientLinks means that a partition also separates clients from nodes. Otherwise they reach every node.
+	cutClientLinks bool
 	// If skipNodeReplacement is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
 	skipNodeReplacement bool
-	// leaveOldDisk means that the operator forgets to erase a disk.
-	leaveOldDisk bool
+	// skipDiskErase means that the operator forgets to erase a disk.
+	skipDiskErase bool
 	// If cutAllVoters is set, the old leader receives no messages from voters once a new leader is
 	// elected.
-	cutAllVoters                                      bool
-	allNodes, restartClients, tornWrites, inboundOnly bool
+	cutAllVoters                                             bool
+	affectsAllNodes, restartClients, tornWrites, inboundOnly bool
 }
 
 // paramDef defines the name, range and default of a fault parameter.
@@ -51,9 +51,9 @@ func clientParam(v *paramValues) planfield.Field {
 	return clientSelectorField("client", &v.clientSelector)
 }
 
-func allNodesParam(v *paramValues) planfield.Field { return planfield.Bool("all", &v.allNodes) }
-func leaveOldDiskParam(v *paramValues) planfield.Field {
-	return planfield.Bool("forgotten", &v.leaveOldDisk)
+func allNodesParam(v *paramValues) planfield.Field { return planfield.Bool("all", &v.affectsAllNodes) }
+func skipDiskEraseParam(v *paramValues) planfield.Field {
+	return planfield.Bool("forgotten", &v.skipDiskErase)
 }
 
 func restartClientsParam(v *paramValues) planfield.Field {
@@ -72,7 +72,9 @@ func skipNodeReplacementParam(v *paramValues) planfield.Field {
 	return planfield.Bool("rejected", &v.skipNodeReplacement)
 }
 func tornWritesParam(v *paramValues) planfield.Field { return planfield.Bool("torn", &v.tornWrites) }
-func cutClientsParam(v *paramValues) planfield.Field { return planfield.Bool("clients", &v.cutClients) }
+func cutClientLinksParam(v *paramValues) planfield.Field {
+	return planfield.Bool("clients", &v.cutClientLinks)
+}
 
 func bandwidthParam(v *paramValues) planfield.Field {
 	return planfield.Int("bytes", &v.byteLimit, 1<<10, 1<<30, 64<<10)
@@ -94,24 +96,24 @@ func nodePairCountParam(v *paramValues) planfield.Field {
 	return planfield.Int("pairs", &v.nodePairCount, 1, 8, 1)
 }
 
-func leaderSideNodesParam(v *paramValues) planfield.Field {
-	return planfield.OptionalInt("with", &v.leaderSideNodes, 4, 2)
+func leaderSideNodeCountParam(v *paramValues) planfield.Field {
+	return planfield.OptionalInt("with", &v.leaderSideNodeCount, 4, 2)
 }
 
 func stopModeParam(v *paramValues) planfield.Field {
-	return planfield.Enum("how", &v.stopMode, stopModeNames, stopGraceful)
+	return planfield.Enum("how", &v.stopMode, stopModeNames, stopModeGraceful)
 }
 
 func unsyncedWritesParam(v *paramValues) planfield.Field {
-	return planfield.Enum("unsynced", &v.unsyncedWrites, unsyncedWritesNames, UnsyncedKept)
+	return planfield.Enum("unsynced", &v.unsyncedWrites, unsyncedWritesNames, UnsyncedWritesKept)
 }
 
-func runTimeParam(v *paramValues) planfield.Field {
-	return shortDurationField("free", &v.runTime, 200*time.Millisecond)
+func timeBetweenPausesParam(v *paramValues) planfield.Field {
+	return shortDurationField("free", &v.timeBetweenPauses, 200*time.Millisecond)
 }
 
-func pauseTimeParam(v *paramValues) planfield.Field {
-	return shortDurationField("frozen", &v.pauseTime, 200*time.Millisecond)
+func pauseDurationParam(v *paramValues) planfield.Field {
+	return shortDurationField("frozen", &v.pauseDuration, 200*time.Millisecond)
 }
 
 func delayParam(v *paramValues) planfield.Field {
@@ -122,8 +124,8 @@ func delayAfterRestartParam(v *paramValues) planfield.Field {
 	return shortDurationField("after", &v.delayAfterRestart, 100*time.Millisecond)
 }
 
-func lossStallParam(v *paramValues) planfield.Field {
-	return shortDurationField("stall", &v.lossStall, 100*time.Millisecond)
+func stallPerLossParam(v *paramValues) planfield.Field {
+	return shortDurationField("stall", &v.stallPerLoss, 100*time.Millisecond)
 }
 
 // shortDurationField returns a duration field with a range of 1ms to 10s.

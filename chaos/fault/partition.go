@@ -7,31 +7,31 @@ import (
 	"lockstep/chaos/random"
 )
 
-// Partition topologies. partitionKinds fills in the common fields.
+// Partition topologies. partitionFaultKinds fills in the common fields.
 var partitionShapes = []Kind{
 	{
-		Name: "split", precondition: hasMultipleNodes, params: []paramDef{cutClientsParam}, inject: injectSplitPartition,
+		Name: "split", precondition: hasMultipleNodes, params: []paramDef{cutClientLinksParam}, inject: injectSplitPartition,
 		Guarantee:   guaranteeLinearizable,
 		Description: "the nodes are divided into two halves that cannot reach each other",
 	},
 	{
-		Name: "isolate", precondition: hasMultipleNodes, params: []paramDef{nodeParam, cutClientsParam},
+		Name: "isolate", precondition: hasMultipleNodes, params: []paramDef{nodeParam, cutClientLinksParam},
 		Guarantee:   guaranteeStableLeader,
 		Description: "a node is partitioned from all other nodes",
-		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(v.nodeSelector, v.cutClients) },
+		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(v.nodeSelector, v.cutClientLinks) },
 	},
 	{
-		Name: "isolate-leader", precondition: hasMultipleNodes, params: []paramDef{cutClientsParam},
-		Guarantee:   guaranteeConfirmedTerm,
+		Name: "isolate-leader", precondition: hasMultipleNodes, params: []paramDef{cutClientLinksParam},
+		Guarantee:   guaranteeAckAfterQuorumCheck,
 		Description: "the leader is partitioned from all other nodes, and optionally from clients",
-		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(selectorLeader, v.cutClients) },
+		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(selectorLeader, v.cutClientLinks) },
 	},
 	{
-		Name: "one-way", precondition: hasMultipleNodes, params: []paramDef{nodeParam, directionParam(cutOutbound), cutClientsParam},
+		Name: "one-way", precondition: hasMultipleNodes, params: []paramDef{nodeParam, directionParam(directionOutbound), cutClientLinksParam},
 		Guarantee:   guaranteeLinearizable,
 		Description: "a node can receive from the other nodes but not send to them, or the reverse",
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClients), v.direction) })
+			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClientLinks), v.direction) })
 		},
 	},
 	{
@@ -40,7 +40,7 @@ var partitionShapes = []Kind{
 		Description: "random pairs of nodes cannot reach each other",
 	},
 	{
-		Name: "bridge", precondition: hasMultipleNodes, params: []paramDef{cutClientsParam}, inject: injectBridgePartition,
+		Name: "bridge", precondition: hasMultipleNodes, params: []paramDef{cutClientLinksParam}, inject: injectBridgePartition,
 		Guarantee:   guaranteeLinearizable,
 		Description: "two halves of the cluster reach each other only through one node that belongs to both",
 	},
@@ -51,7 +51,7 @@ var partitionShapes = []Kind{
 		params:      []paramDef{intervalParam(5*time.Millisecond, 100*time.Millisecond)}, inject: injectLostCatchUpAcks,
 	},
 	{
-		Name: "ring", precondition: hasFourNodes, inject: injectRingPartition,
+		Name: "ring", precondition: hasAtLeastFourNodes, inject: injectRingPartition,
 		Guarantee:   guaranteeLinearizable,
 		Description: "each node reaches only its two neighbors in a ring",
 	},
@@ -76,8 +76,8 @@ var partitionShapes = []Kind{
 	},
 }
 
-// partitionKinds returns one kind per shape, so that shapes are generated and counted separately.
-func partitionKinds() (nodes []Kind) {
+// partitionFaultKinds returns one kind per shape, so that shapes are generated and counted separately.
+func partitionFaultKinds() (nodes []Kind) {
 	for _, k := range partitionShapes {
 		k.Name = "partition shape=" + k.Name
 		k.Family = familyNetwork
@@ -90,8 +90,8 @@ func partitionKinds() (nodes []Kind) {
 
 const familyNetwork = "network"
 
-func hasMultipleNodes(c ClusterSpec) bool { return len(c.Voters)+len(c.Nonvoters) > 1 }
-func hasFourNodes(c ClusterSpec) bool     { return len(c.Voters)+len(c.Nonvoters) >= 4 }
+func hasMultipleNodes(c ClusterSpec) bool    { return len(c.Voters)+len(c.Nonvoters) > 1 }
+func hasAtLeastFourNodes(c ClusterSpec) bool { return len(c.Voters)+len(c.Nonvoters) >= 4 }
 
 // partitionGroups partitions two groups of processes.
 func (in *Injection) partitionGroups(groupA, groupB []string) {
@@ -102,7 +102,7 @@ func (in *Injection) partitionGroups(groupA, groupB []string) {
 	}
 }
 
-// splitCluster partitions two groups of nodes. If cutClients is set, each client is placed on a random
+// splitCluster partitions two groups of nodes. If cutClientLinks is set, each client is placed on a random
 // side.
 func (in *Injection) splitCluster(groupA, groupB []string, cutClients bool) {
 	in.partitionGroups(groupA, groupB)
@@ -130,8 +130,8 @@ func injectSplitPartition(in *Injection, v paramValues) error {
 	half := (len(nodes) - in.rng.IntN(2)) / 2
 	half = max(half, 1)
 	in.markAffected(nodes[:half]...)
-	in.addDetail("%s | %s", formatProcessGroup(nodes[:half]), formatProcessGroup(nodes[half:]))
-	in.splitCluster(nodes[:half], nodes[half:], v.cutClients)
+	in.addParamDetail("%s | %s", formatProcessGroup(nodes[:half]), formatProcessGroup(nodes[half:]))
+	in.splitCluster(nodes[:half], nodes[half:], v.cutClientLinks)
 	return nil
 }
 
@@ -143,16 +143,16 @@ func (in *Injection) isolateNode(selector string, cutClients bool) error {
 type cutDirection uint8
 
 const (
-	cutOutbound cutDirection = 1
-	cutInbound  cutDirection = 2
+	directionOutbound cutDirection = 1
+	directionInbound  cutDirection = 2
 )
 
-var cutDirectionNames = []string{cutOutbound: "mute", cutInbound: "deaf"}
+var cutDirectionNames = []string{directionOutbound: "mute", directionInbound: "deaf"}
 
 // cutOneWay cuts one direction of the links between a process and others.
 func (in *Injection) cutOneWay(name string, others []string, direction cutDirection) {
 	for _, other := range others {
-		if direction == cutOutbound {
+		if direction == directionOutbound {
 			in.cutLink(name, other)
 		} else {
 			in.cutLink(other, name)
@@ -208,8 +208,8 @@ func injectBridgePartition(in *Injection, v paramValues) error {
 	}
 	half := 1 + (len(nodes)-1)/2
 	in.markAffected(nodes[0])
-	in.addDetail("%s | %s | %s", formatProcessGroup(nodes[1:half]), nodes[0], formatProcessGroup(nodes[half:]))
-	in.splitCluster(nodes[1:half], nodes[half:], v.cutClients)
+	in.addParamDetail("%s | %s | %s", formatProcessGroup(nodes[1:half]), nodes[0], formatProcessGroup(nodes[half:]))
+	in.splitCluster(nodes[1:half], nodes[half:], v.cutClientLinks)
 	return nil
 }
 
@@ -218,7 +218,7 @@ func injectRingPartition(in *Injection, _ paramValues) error {
 	if len(nodes) < 4 {
 		return errNoVictim
 	}
-	in.addDetail("%s", formatProcessGroup(nodes))
+	in.addParamDetail("%s", formatProcessGroup(nodes))
 	for i, a := range nodes {
 		for j, b := range nodes {
 			if gap := (j - i + len(nodes)) % len(nodes); gap != 1 && gap != len(nodes)-1 {
@@ -252,7 +252,7 @@ func injectRollingPartition(in *Injection, _ paramValues) error {
 	for i := 1; i < len(cutOrder); i++ {
 		in.runAfter(step*time.Duration(i), func() { in.partitionGroups(cutOrder[i:i+1], in.allProcesses()) })
 	}
-	in.addDetail("%s, then %s", formatProcessGroup(cutOrder), formatProcessGroup(restoreOrder))
+	in.addParamDetail("%s, then %s", formatProcessGroup(cutOrder), formatProcessGroup(restoreOrder))
 	stillCut := slices.Clone(cutOrder)
 	for i, node := range restoreOrder {
 		in.runAfter(step*time.Duration(len(cutOrder)+1+i), func() {

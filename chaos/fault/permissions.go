@@ -11,7 +11,7 @@ import (
 )
 
 // Faults that change the ACL.
-var aclKinds = []Kind{{
+var aclFaultKinds = []Kind{{
 	Name: "permissions", Family: familyClient, RequiredCaps: CanSetACL, MinDuration: 200 * time.Millisecond,
 	Guarantee: guaranteeACLEnforced,
 	Description: "an operator sets an access control list: " +
@@ -29,7 +29,7 @@ var aclKinds = []Kind{{
 			return planfield.Enum("all", &v.acl.globalPermission, permissionNames, 1)
 		},
 		func(v *paramValues) planfield.Field {
-			return planfield.Enum("beside", &v.acl.siblingPermission, permissionNames, 0)
+			return planfield.Enum("beside", &v.acl.lookalikePathPermission, permissionNames, 0)
 		},
 		func(v *paramValues) planfield.Field { return quotaField("sessions", &v.acl.maxSessions) },
 		func(v *paramValues) planfield.Field { return quotaField("locks", &v.acl.maxLocks) },
@@ -83,9 +83,9 @@ const allClientsPattern = "client*"
 // aclParams describes an ACL with up to three rules: one for selected clients under a path, one for
 // all clients on all paths, and one for the selected clients on a similarly named path.
 type aclParams struct {
-	principal, pathPermission, globalPermission, siblingPermission, revokedPrincipal uint8
-	path                                                                             string
-	maxSessions, maxLocks, maxWaiters, maxNamespaceLocks                             int
+	principal, pathPermission, globalPermission, lookalikePathPermission, revokedPrincipal uint8
+	path                                                                                   string
+	maxSessions, maxLocks, maxWaiters, maxNamespaceLocks                                   int
 }
 
 var (
@@ -126,7 +126,7 @@ func (p *aclParams) accessList() AccessList {
 		addRule(principalNames[p.principal], p.path, p.pathPermission)
 	}
 	if sibling, ok := lookalikePaths[p.path]; ok {
-		addRule(principalNames[p.principal], sibling, p.siblingPermission)
+		addRule(principalNames[p.principal], sibling, p.lookalikePathPermission)
 	}
 	addRule(allClientsPattern, "/", p.globalPermission)
 	if p.maxSessions+p.maxLocks+p.maxWaiters > 0 {
@@ -155,19 +155,19 @@ func (in *Injection) applyACL(list AccessList) {
 	in.spawnSerial(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, membershipTimeout)
 		defer cancel()
-		in.retryStep(ctx, func(ctx context.Context) error { return in.target.SetACL(ctx, list) })
+		in.retryMembershipTask(ctx, func(ctx context.Context) error { return in.target.SetACL(ctx, list) })
 	})
 }
 
 // ClearACL removes any ACL set by a fault, retrying until it succeeds or times out.
 func (i *Injector) ClearACL(ctx context.Context) {
 	if i.aclWasSet {
-		i.retryUntilDone(ctx, func(ctx context.Context) error { return i.target.SetACL(ctx, AccessList{}) })
+		i.retryAdminRequest(ctx, func(ctx context.Context) error { return i.target.SetACL(ctx, AccessList{}) })
 	}
 }
 
-// retryUntilDone retries an operator request until it succeeds or times out.
-func (i *Injector) retryUntilDone(ctx context.Context, request func(context.Context) error) {
+// retryAdminRequest retries an operator request until it succeeds or times out.
+func (i *Injector) retryAdminRequest(ctx context.Context, request func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*membershipTimeout)
 	defer cancel()
 	for request(ctx) != nil {

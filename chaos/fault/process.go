@@ -7,15 +7,17 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// processKinds lists the faults that crash, stop, pause or slow down node processes.
-var processKinds = []Kind{
+// processFaultKinds lists the faults that crash, stop, pause or slow down node processes.
+var processFaultKinds = []Kind{
 	{
 		Name: "crash", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond,
 		Guarantee:       guaranteeStableLeader,
 		Description:     "a node crashes",
 		HealDescription: "the node starts with the data on its disk",
 		params:          []paramDef{nodeParam, unsyncedWritesParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(v.nodeSelector, v.unsyncedWrites) },
+		inject: func(in *Injection, v paramValues) error {
+			return in.crashSelectedNode(v.nodeSelector, v.unsyncedWrites)
+		},
 	},
 	{
 		Name: "crash-leader", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond, DoubleSelectionWeight: true,
@@ -23,7 +25,9 @@ var processKinds = []Kind{
 		Description:     "the leader crashes",
 		HealDescription: "the node starts with the data on its disk",
 		params:          []paramDef{unsyncedWritesParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(selectorLeader, v.unsyncedWrites) },
+		inject: func(in *Injection, v paramValues) error {
+			return in.crashSelectedNode(selectorLeader, v.unsyncedWrites)
+		},
 	},
 	{
 		Name: "crash-majority", Family: familyProcess, RequiredCaps: CanCrash,
@@ -32,7 +36,7 @@ var processKinds = []Kind{
 		Description:     "a majority of the voters crash simultaneously",
 		HealDescription: "the nodes start with the data on their disks",
 		params:          []paramDef{unsyncedWritesParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashEach(in.randomMajority(), v.unsyncedWrites) },
+		inject:          func(in *Injection, v paramValues) error { return in.crashNodes(in.randomMajority(), v.unsyncedWrites) },
 	},
 	{
 		Name: "crash-all", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond,
@@ -40,7 +44,7 @@ var processKinds = []Kind{
 		Description:     "all nodes crash simultaneously",
 		HealDescription: "the nodes start with the data on their disks",
 		params:          []paramDef{unsyncedWritesParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashEach(in.runningNodes(), v.unsyncedWrites) },
+		inject:          func(in *Injection, v paramValues) error { return in.crashNodes(in.runningNodes(), v.unsyncedWrites) },
 	},
 	{
 		Name: "crash-loop", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 500 * time.Millisecond,
@@ -57,7 +61,7 @@ var processKinds = []Kind{
 		HealDescription: "the node restarts",
 		params:          []paramDef{delayAfterRestartParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.runDuringCatchUp(v.delayAfterRestart, func(node string) { in.crash(node, UnsyncedKept) })
+			return in.runDuringCatchUp(v.delayAfterRestart, func(node string) { in.crash(node, UnsyncedWritesKept) })
 		},
 	},
 	{
@@ -93,16 +97,16 @@ var processKinds = []Kind{
 		HealDescription: "the node resumes and receives the waiting messages",
 		params:          []paramDef{nodeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseModeProcess) })
 		},
 	},
 	{
 		Name: "pause-leader", Family: familyProcess, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond, DoubleSelectionWeight: true,
-		Guarantee:       guaranteeConfirmedTerm,
+		Guarantee:       guaranteeAckAfterQuorumCheck,
 		Description:     "the leader is frozen and does not notice that another leader is elected",
 		HealDescription: "the node resumes and still considers itself leader",
 		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToVictim(selectorLeader, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
+			return in.applyToVictim(selectorLeader, in.liveMembers(), func(node string) { in.pause(node, PauseModeProcess) })
 		},
 	},
 	{
@@ -112,7 +116,7 @@ var processKinds = []Kind{
 		Description:     "a majority of the voters are frozen",
 		HealDescription: "the nodes resume",
 		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToAll(in.randomMajority(), func(name string) { in.pause(name, PauseProcess) })
+			return in.applyToAll(in.randomMajority(), func(name string) { in.pause(name, PauseModeProcess) })
 		},
 	},
 	{
@@ -120,9 +124,9 @@ var processKinds = []Kind{
 		Guarantee:       guaranteeNoEarlyExpiry,
 		Description:     "a node has frequent short pauses, as on an overloaded machine",
 		HealDescription: "the node runs without interruption",
-		params:          []paramDef{nodeParam, pauseTimeParam, runTimeParam},
+		params:          []paramDef{nodeParam, pauseDurationParam, timeBetweenPausesParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pauseRepeatedly(node, v.pauseTime, v.runTime) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pauseRepeatedly(node, v.pauseDuration, v.timeBetweenPauses) })
 		},
 	},
 	{
@@ -132,7 +136,7 @@ var processKinds = []Kind{
 		HealDescription: "the machine resumes",
 		params:          []paramDef{nodeParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseMachine) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseModeMachine) })
 		},
 	},
 	{
@@ -165,12 +169,12 @@ var processKinds = []Kind{
 
 const familyProcess = "process"
 
-var unsyncedWritesNames = []string{UnsyncedKept: "kept", UnsyncedLost: "lost", UnsyncedTorn: "torn"}
+var unsyncedWritesNames = []string{UnsyncedWritesKept: "kept", UnsyncedWritesLost: "lost", UnsyncedWritesTorn: "torn"}
 
 // String returns the name used in plans.
 func (u UnsyncedWrites) String() string { return planfield.EnumName(u, unsyncedWritesNames) }
 
-var pauseModeNames = []string{PauseProcess: "process", PauseMachine: "machine"}
+var pauseModeNames = []string{PauseModeProcess: "process", PauseModeMachine: "machine"}
 
 // String returns the name of the pause mode.
 func (p PauseMode) String() string { return planfield.EnumName(p, pauseModeNames) }
@@ -181,18 +185,18 @@ func (in *Injection) randomMajority() []string {
 	return in.pickRandom(in.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !n.Paused }), voters/2+1)
 }
 
-func (in *Injection) crashSelected(selector string, unsynced UnsyncedWrites) error {
+func (in *Injection) crashSelectedNode(selector string, unsynced UnsyncedWrites) error {
 	return in.applyToVictim(selector, in.liveMembers(), func(node string) { in.crash(node, unsynced) })
 }
 
-func (in *Injection) crashEach(nodes []string, unsynced UnsyncedWrites) error {
+func (in *Injection) crashNodes(nodes []string, unsynced UnsyncedWrites) error {
 	return in.applyToAll(nodes, func(node string) { in.crash(node, unsynced) })
 }
 
 // runDuringCatchUp crashes a follower, restarts it halfway through the fault, and calls do after delay.
 func (in *Injection) runDuringCatchUp(delay time.Duration, do func(follower string)) error {
 	return in.applyToVictim(selectorFollower, in.liveMembers(), func(node string) {
-		in.crash(node, UnsyncedKept)
+		in.crash(node, UnsyncedWritesKept)
 		in.runAfter(in.duration/2, func() {
 			in.restart(node)
 			in.runAfter(delay, func() { do(node) })
@@ -214,7 +218,7 @@ func injectCrashLoop(in *Injection, v paramValues) error {
 func injectLeaderCrashInCatchUp(in *Injection, v paramValues) error {
 	return in.runDuringCatchUp(v.delayAfterRestart, func(string) {
 		if leader := in.target.Leader(); leader != "" {
-			in.crash(leader, UnsyncedKept)
+			in.crash(leader, UnsyncedWritesKept)
 		}
 	})
 }
@@ -223,11 +227,11 @@ func injectLeaderCrashInCatchUp(in *Injection, v paramValues) error {
 type stopMode uint8
 
 const (
-	stopGraceful stopMode = 1
-	stopCrash    stopMode = 2
+	stopModeGraceful stopMode = 1
+	stopModeCrash    stopMode = 2
 )
 
-var stopModeNames = []string{stopGraceful: "stop", stopCrash: "crash"}
+var stopModeNames = []string{stopModeGraceful: "stop", stopModeCrash: "crash"}
 
 func injectRollingRestart(in *Injection, v paramValues) error {
 	nodes := in.pickRandom(in.members(), 1<<10)
@@ -238,10 +242,10 @@ func injectRollingRestart(in *Injection, v paramValues) error {
 	slot := in.duration / time.Duration(len(nodes))
 	for i, node := range nodes {
 		restart := func() {
-			if v.stopMode == stopGraceful {
+			if v.stopMode == stopModeGraceful {
 				in.stop(node)
 			} else {
-				in.crash(node, UnsyncedKept)
+				in.crash(node, UnsyncedWritesKept)
 			}
 			in.runAfter(slot/2, func() { in.restart(node) })
 		}
@@ -255,7 +259,7 @@ func injectRollingRestart(in *Injection, v paramValues) error {
 }
 
 func (in *Injection) pauseRepeatedly(name string, pauseTime, runTime time.Duration) {
-	in.pause(name, PauseProcess)
+	in.pause(name, PauseModeProcess)
 	in.runAfter(pauseTime, func() {
 		in.resume(name)
 		in.runAfter(runTime, func() { in.pauseRepeatedly(name, pauseTime, runTime) })

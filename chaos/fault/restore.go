@@ -8,17 +8,17 @@ import (
 	"lockstep/chaos/random"
 )
 
-var restoreKinds = []Kind{{
+var restoreFaultKinds = []Kind{{
 	Name: "restore", Family: familyMembership, RequiredCaps: CanRestore | CanSwapDisks, MinDuration: 2 * time.Second,
 	Guarantee:       guaranteeNoTokenReuse,
 	Description:     "all nodes stop, one is restored from the newest state on any disk, and the others copy it to empty disks",
 	HealDescription: "the new epoch continues, and a node that was started with its old disk gets an empty one",
-	params:          []paramDef{nodeParam, leaveOldDiskParam},
+	params:          []paramDef{nodeParam, skipDiskEraseParam},
 	inject:          injectRestore,
 }, {
 	Name: "restore-twice", Family: familyMembership, RequiredCaps: CanRestore | CanSwapDisks | CanStartIntruders,
 	MinDuration: 4 * time.Second, precondition: hasMultipleVoters,
-	Guarantee:       guaranteeOneRestoreServes,
+	Guarantee:       guaranteeSingleRestoreWins,
 	Description:     "the cluster is restored, and the same backup is later restored on another machine under a member's name",
 	HealDescription: "the first epoch continues, and the other machine is removed",
 	inject:          injectRestoreTwice,
@@ -48,14 +48,14 @@ func injectBackups(in *Injection, _ paramValues) error {
 }
 
 func injectRestore(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, slices.DeleteFunc(in.intactVoters(), in.injector.IsDownOrPaused))
+	node, err := in.pickVictim(v.nodeSelector, slices.DeleteFunc(in.votersWithIntactDisks(), in.injector.IsDownOrPaused))
 	if err != nil {
 		return err
 	}
 	r := RestoreSpec{Node: node}
 	// Only leave a disk unerased if its node is a minority. Otherwise, it would keep the old cluster running.
-	others := withoutName(in.intactVoters(), node)
-	if v.leaveOldDisk && len(others) >= 2 {
+	others := withoutName(in.votersWithIntactDisks(), node)
+	if v.skipDiskErase && len(others) >= 2 {
 		r.UnerasedNode, _ = in.pickVictim(selectorAny, others)
 	}
 	if !in.injector.restoreCluster(in.id, &r) {
@@ -63,9 +63,9 @@ func injectRestore(in *Injection, v paramValues) error {
 	}
 	in.markAffected(r.Members...)
 	in.healActions = append(in.healActions, in.syncRoutes)
-	in.addDetail("%s begins the epoch", node)
+	in.addParamDetail("%s begins the epoch", node)
 	if node := r.UnerasedNode; node != "" {
-		in.addDetail("%s has its old disk", node)
+		in.addParamDetail("%s has its old disk", node)
 		in.addUndo("contents", node, func() { in.injector.restoreOriginalDisk(in.id, node) })
 	}
 	return nil
@@ -113,7 +113,7 @@ func (i *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
 			r.Members = append(r.Members, n.Name)
 		}
 	}
-	if intactVoters <= voters/2 || !slices.Contains(r.SourceNodes, r.Node) || i.cluster.Federated && !i.target.IsSafeToRestore(*r) {
+	if intactVoters <= voters/2 || !slices.Contains(r.SourceNodes, r.Node) || i.clusterSpec.Federated && !i.target.IsSafeToRestore(*r) {
 		return false
 	}
 	i.membershipChanged = true
@@ -127,7 +127,7 @@ func (i *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
 			i.swappedDisks.set(name, faultID, DiskOldCopy)
 		}
 		if !i.keptDownProcesses.hasKey(name) {
-			i.startLocked(name)
+			i.startProcessLocked(name)
 		}
 	}
 	return true

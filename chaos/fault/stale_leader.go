@@ -8,12 +8,12 @@ import (
 
 // Faults in which an old leader keeps running after its successor has taken over, or acts on decisions
 // from an earlier term.
-var staleLeaderKinds = []Kind{
+var staleLeaderFaultKinds = []Kind{
 	{
 		Name: "unheard-transfer", Family: familyMembership, RequiredCaps: CanTransferLeader | CanImpairLinks | CanCutLinks,
 		MinDuration:  200 * time.Millisecond,
 		precondition: hasMultipleVoters,
-		Guarantee:    guaranteeConfirmedTerm,
+		Guarantee:    guaranteeAckAfterQuorumCheck,
 		Description: "leadership is transferred, but the old leader receives nothing from its successor, " +
 			"and messages from the other voters arrive late or never; non-voters stay with the old leader",
 		HealDescription: "the old leader discovers the new leader",
@@ -23,7 +23,7 @@ var staleLeaderKinds = []Kind{
 	{
 		Name: "failed-transfer", Family: familyMembership, RequiredCaps: CanTransferLeader | CanCutLinks,
 		MinDuration: 2 * time.Second, DoubleSelectionWeight: true,
-		precondition:    hasThreeVoters,
+		precondition:    hasAtLeastThreeVoters,
 		Guarantee:       guaranteeDeadSessionsExpire,
 		Description:     "the leader attempts a transfer to an unreachable voter, and Raft rejects entries until the transfer fails",
 		HealDescription: "the leader can reach that voter again",
@@ -33,7 +33,7 @@ var staleLeaderKinds = []Kind{
 		Name: "late-answers", Family: familyMembership, RequiredCaps: CanImpairLinks | CanCutLinks,
 		MinDuration: 200 * time.Millisecond, DoubleSelectionWeight: true,
 		precondition: hasMultipleVoters,
-		Guarantee:    guaranteeConfirmedTerm,
+		Guarantee:    guaranteeAckAfterQuorumCheck,
 		Description: "messages from the voters to the leader are delayed more and more, " +
 			"and then all messages from the leader are lost, so it still receives responses while another leader is elected",
 		HealDescription: "the leader can reach the voters again",

@@ -153,24 +153,24 @@ type Preemption struct {
 type UnsyncedWrites uint8
 
 const (
-	// UnsyncedKept preserves the writes, as in a process crash.
-	UnsyncedKept UnsyncedWrites = 1
-	// UnsyncedLost discards the writes, as in a power failure. It requires CanLoseUnsyncedWrites.
-	UnsyncedLost UnsyncedWrites = 2
-	// UnsyncedTorn simulates a power failure that preserves only some of the data: a prefix of the
+	// UnsyncedWritesKept preserves the writes, as in a process crash.
+	UnsyncedWritesKept UnsyncedWrites = 1
+	// UnsyncedWritesLost discards the writes, as in a power failure. It requires CanLoseUnsyncedWrites.
+	UnsyncedWritesLost UnsyncedWrites = 2
+	// UnsyncedWritesTorn simulates a power failure that preserves only some of the data: a prefix of the
 	// writes, out-of-order fragments, or part of the last write. It requires CanLoseUnsyncedWrites.
-	UnsyncedTorn UnsyncedWrites = 3
+	UnsyncedWritesTorn UnsyncedWrites = 3
 )
 
 // PauseMode specifies how a pause affects the process's clocks.
 type PauseMode uint8
 
 const (
-	// PauseProcess keeps the monotonic, boot and wall clocks running, as SIGSTOP does.
-	PauseProcess PauseMode = 1
-	// PauseMachine simulates a system suspend, which stops the monotonic clock but not the boot and wall
+	// PauseModeProcess keeps the monotonic, boot and wall clocks running, as SIGSTOP does.
+	PauseModeProcess PauseMode = 1
+	// PauseModeMachine simulates a system suspend, which stops the monotonic clock but not the boot and wall
 	// clocks. It requires CanSuspendMachine.
-	PauseMachine PauseMode = 2
+	PauseModeMachine PauseMode = 2
 )
 
 // DiskControl injects disk faults.
@@ -276,11 +276,11 @@ const (
 	CanResetConns
 	// CanCrash enables Crash, StartNode and Stop for nodes.
 	CanCrash
-	// CanLoseUnsyncedWrites enables Crash with UnsyncedLost and UnsyncedTorn.
+	// CanLoseUnsyncedWrites enables Crash with UnsyncedWritesLost and UnsyncedWritesTorn.
 	CanLoseUnsyncedWrites
 	// CanPause enables Pause and Resume for nodes and client processes.
 	CanPause
-	// CanSuspendMachine enables Pause with PauseMachine.
+	// CanSuspendMachine enables Pause with PauseModeMachine.
 	CanSuspendMachine
 	// CanSlowDisk enables SetDiskQuality with SyncDelay.
 	CanSlowDisk

@@ -10,8 +10,8 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// errTriggered interrupts a wait when an event triggers a fault.
-var errTriggered = errors.New("nemesis: fault triggered by an event")
+// errFaultTriggered interrupts a wait when an event triggers a fault.
+var errFaultTriggered = errors.New("nemesis: fault triggered by an event")
 
 // triggerTracker tracks event-triggered faults. It is safe for concurrent use.
 type triggerTracker struct {
@@ -25,8 +25,8 @@ type triggerTracker struct {
 // armedFault is a fault waiting for its trigger.
 type armedFault struct {
 	plan.Fault
-	// sawPriorEvent is true if Fault.PriorEvent has fired under the current leader.
-	sawPriorEvent bool
+	// priorEventFired is true if Fault.PriorEvent has fired under the current leader.
+	priorEventFired bool
 	// eventSource is the process that reported the event, if known.
 	eventSource string
 }
@@ -40,14 +40,14 @@ func (n *Nemesis) ReportEvent(event fault.Event, source string) {
 	e.lastEventByProcess[source] = recentEvent{event, now}
 	var remaining []armedFault
 	for _, f := range e.armedFaults {
-		f.sawPriorEvent = f.sawPriorEvent && event != fault.EventElected
-		if event == f.Trigger && (f.sawPriorEvent || f.PriorEvent == 0) {
+		f.priorEventFired = f.priorEventFired && event != fault.EventElected
+		if event == f.Trigger && (f.priorEventFired || f.PriorEvent == 0) {
 			f.eventSource = source
 			e.triggeredFaults = append(e.triggeredFaults, f)
-			e.cancelWait(errTriggered)
+			e.cancelWait(errFaultTriggered)
 			continue
 		}
-		f.sawPriorEvent = f.sawPriorEvent || event == f.PriorEvent
+		f.priorEventFired = f.priorEventFired || event == f.PriorEvent
 		remaining = append(remaining, f)
 	}
 	e.armedFaults = remaining
@@ -67,10 +67,10 @@ func (t *triggerTracker) waitForTriggers(ctx context.Context, target fault.Refer
 	t.mu.Lock()
 	t.cancelWait = cancel
 	if len(t.triggeredFaults) > 0 {
-		cancel(errTriggered)
+		cancel(errFaultTriggered)
 	}
 	t.mu.Unlock()
-	if err := target.WaitUntil(ctx, until); err != nil && !errors.Is(err, errTriggered) {
+	if err := target.WaitUntil(ctx, until); err != nil && !errors.Is(err, errFaultTriggered) {
 		return nil, err
 	}
 	t.mu.Lock()

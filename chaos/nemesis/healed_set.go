@@ -77,7 +77,7 @@ func (c targetCluster) pickQuorum(sample func(names []string, count int) []strin
 	return nodes, nil
 }
 
-func (c targetCluster) filterOwnNodes(names []string) (own []string) {
+func (c targetCluster) filterNodesInCluster(names []string) (own []string) {
 	for _, s := range c.target.Nodes() {
 		if slices.Contains(names, s.Name) {
 			own = append(own, s.Name)

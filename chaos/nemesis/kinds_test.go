@@ -47,7 +47,7 @@ func checkKindLifecycle(t *testing.T, kind fault.Kind, seed uint64) {
 		ID: 7, StartAt: 5 * time.Second, Trigger: kind.Trigger, Duration: max(kind.MinDuration, 10*time.Second),
 		Effect: fault.NewEffect(kind.Name),
 	}
-	cluster := plan.Plan{Settings: settings}.FirstCluster()
+	cluster := plan.Plan{Settings: settings}.FirstClusterSpec()
 	cluster.Clients = []string{"c1", "c2", "c3"}
 	require.True(t, kind.AppliesTo(cluster))
 	var records []history.Fault

@@ -22,14 +22,14 @@ type Nemesis struct {
 	clusters []targetCluster
 	recorder history.Recorder
 
-	actions  actionQueue
-	triggers triggerTracker
+	scheduledActions actionQueue
+	triggers         triggerTracker
 	// startTime is the time on the target's reference clock when fault injection started.
-	startTime       time.Duration
-	activeFaults    []activeFault
-	talliesByKind   map[string]*FaultTally
-	victimCounts    VictimCounts
-	deadAtLastCheck map[string]bool
+	startTime         time.Duration
+	activeFaults      []activeFault
+	talliesByKind     map[string]*FaultTally
+	victimCounts      VictimCounts
+	wasDownAtLastPoll map[string]bool
 }
 
 // targetCluster is a target with its active faults.
@@ -58,11 +58,11 @@ type FaultTally struct {
 func New(p plan.Plan, target fault.Target, rec history.Recorder, others ...fault.Target) *Nemesis {
 	n := &Nemesis{
 		plan: p, recorder: rec, triggers: triggerTracker{lastEventByProcess: map[string]recentEvent{}}, victimCounts: VictimCounts{},
-		talliesByKind: map[string]*FaultTally{}, deadAtLastCheck: map[string]bool{},
+		talliesByKind: map[string]*FaultTally{}, wasDownAtLastPoll: map[string]bool{},
 	}
-	schedule := func(d time.Duration, do func()) { n.actions.push(n.elapsed()+d, do) }
+	schedule := func(d time.Duration, do func()) { n.scheduledActions.push(n.elapsed()+d, do) }
 	for i, t := range append([]fault.Target{target}, others...) {
-		n.clusters = append(n.clusters, targetCluster{t, fault.NewInjector(p.ClusterAt(i), t, schedule)})
+		n.clusters = append(n.clusters, targetCluster{t, fault.NewInjector(p.ClusterSpecAt(i), t, schedule)})
 	}
 	n.targetCluster = n.clusters[0]
 	return n
@@ -75,24 +75,24 @@ func (n *Nemesis) InjectFaults(ctx context.Context) error {
 	end := n.plan.Settings.Duration
 	for _, f := range n.plan.Faults {
 		if f.StartAt < end {
-			n.actions.push(f.StartAt, func() { n.armFault(f) })
+			n.scheduledActions.push(f.StartAt, func() { n.armFault(f) })
 		}
 	}
-	n.actions.push(n.plan.Settings.RestartDelay, n.superviseProcesses)
+	n.scheduledActions.push(n.plan.Settings.RestartDelay, n.superviseProcesses)
 	for {
-		nextAt := n.actions.nextDueAt() // never empty, because supervise reschedules itself
+		nextAt := n.scheduledActions.nextDueAt() // never empty, because supervise reschedules itself
 		triggered, err := n.triggers.waitForTriggers(ctx, n.target, n.startTime+min(nextAt, end))
 		switch {
 		case err != nil:
 			return err
 		case len(triggered) > 0:
 			for _, f := range triggered {
-				n.actions.push(n.elapsed()+f.TriggerDelay, func() { n.injectFault(f.Fault, f.eventSource) })
+				n.scheduledActions.push(n.elapsed()+f.TriggerDelay, func() { n.injectFault(f.Fault, f.eventSource) })
 			}
 		case nextAt >= end:
 			return nil
 		default:
-			n.actions.pop()()
+			n.scheduledActions.pop()()
 		}
 		if err := n.targetErr(); err != nil {
 			return err
@@ -144,11 +144,11 @@ func (n *Nemesis) injectFault(f plan.Fault, source string) {
 	}
 	a := activeFault{f, in}
 	n.activeFaults = append(n.activeFaults, a)
-	n.recordFaultEdge(a, history.FaultBegins)
-	n.actions.push(n.elapsed()+f.Duration, func() {
+	n.recordFaultTransition(a, history.FaultBegins)
+	n.scheduledActions.push(n.elapsed()+f.Duration, func() {
 		n.activeFaults = slices.DeleteFunc(n.activeFaults, func(other activeFault) bool { return other.injection == in })
 		in.Heal()
-		n.recordFaultEdge(a, history.FaultHeals)
+		n.recordFaultTransition(a, history.FaultHeals)
 	})
 }
 
@@ -159,7 +159,7 @@ func (n *Nemesis) tallyOf(kind string) *FaultTally {
 	return n.talliesByKind[kind]
 }
 
-func (n *Nemesis) recordFaultEdge(a activeFault, edge history.FaultEdge) {
+func (n *Nemesis) recordFaultTransition(a activeFault, edge history.FaultEdge) {
 	parameters := a.injection.FormatParams()
 	if len(n.clusters) > 1 {
 		parameters = "in=" + plan.ClusterName(int(a.ClusterIndex)%len(n.clusters)) + " " + parameters
@@ -176,7 +176,7 @@ func (n *Nemesis) elapsed() time.Duration { return n.target.Now() - n.startTime 
 // down.
 func (n *Nemesis) superviseProcesses() {
 	n.restartDeadProcesses(func(string) bool { return true })
-	n.actions.push(n.elapsed()+n.plan.Settings.RestartDelay, n.superviseProcesses)
+	n.scheduledActions.push(n.elapsed()+n.plan.Settings.RestartDelay, n.superviseProcesses)
 }
 
 func (n *Nemesis) restartDeadProcesses(include func(name string) bool) {
@@ -184,7 +184,7 @@ func (n *Nemesis) restartDeadProcesses(include func(name string) bool) {
 	check := func(owner targetCluster, name string, alive bool) {
 		switch {
 		case alive || !include(name) || slices.ContainsFunc(n.clusters, func(c targetCluster) bool { return c.injector.IsDownOrPaused(name) }):
-		case n.deadAtLastCheck[name]:
+		case n.wasDownAtLastPoll[name]:
 			owner.injector.RestartProcess(name)
 		default:
 			dead[name] = true
@@ -198,7 +198,7 @@ func (n *Nemesis) restartDeadProcesses(include func(name string) bool) {
 	for _, s := range n.target.Clients() {
 		check(n.targetCluster, s.Name, s.Running || s.Done)
 	}
-	n.deadAtLastCheck = dead
+	n.wasDownAtLastPoll = dead
 }
 
 // Heal stops injecting faults and heals the core: a quorum of voters and some clients, chosen from the plan's
@@ -211,14 +211,14 @@ func (n *Nemesis) Heal(ctx context.Context) (HealedSet, error) {
 		return HealedSet{}, err
 	}
 	for _, c := range n.clusters {
-		c.injector.HealProcesses(c.filterOwnNodes(healed.Nodes), healed.Clients)
+		c.injector.HealProcesses(c.filterNodesInCluster(healed.Nodes), healed.Clients)
 	}
 	for _, a := range n.activeFaults {
 		if !a.injection.IsActive() {
-			n.recordFaultEdge(a, history.FaultHeals)
+			n.recordFaultTransition(a, history.FaultHeals)
 		}
 	}
-	n.deadAtLastCheck = map[string]bool{}
+	n.wasDownAtLastPoll = map[string]bool{}
 	if err := ctx.Err(); err != nil {
 		return healed, context.Cause(ctx)
 	}
@@ -230,7 +230,7 @@ func (n *Nemesis) cancelActions() {
 	for _, c := range n.clusters {
 		c.injector.StopBackground()
 	}
-	n.actions = actionQueue{}
+	n.scheduledActions = actionQueue{}
 }
 
 // SuperviseHealedSet restarts any healed process that exits, until ctx is done.

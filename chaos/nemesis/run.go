@@ -97,7 +97,7 @@ func HistoryHeader(p plan.Plan, target string, limits history.Limits, mutants []
 	}
 	if p.Settings.Federated() {
 		for i := range p.Settings.Clusters {
-			c := p.ClusterAt(i)
+			c := p.ClusterSpecAt(i)
 			h.Clusters = append(h.Clusters, history.Cluster{Name: plan.ClusterName(i), Nodes: slices.Concat(c.Voters, c.Nonvoters, c.Spares)})
 		}
 	}

@@ -43,14 +43,14 @@ func (a *AcquireAll) fields() []planfield.Field {
 		{Name: "locks", Value: lockListValue{&a.Locks}},
 		planfield.Int("priority", &a.Priority, 0, maxPriority, 0),
 		durationOrForeverField("wait", &a.MaxWait, Forever),
-		planfield.Duration("hold", &a.HoldLimit, 0, maxDuration, 0),
-		planfield.Duration("delay", &a.LockDelay, 0, maxDuration, 0),
-		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		planfield.Duration("hold", &a.HoldLimit, 0, maxDurationFieldValue, 0),
+		planfield.Duration("delay", &a.LockDelay, 0, maxDurationFieldValue, 0),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDurationFieldValue, 0),
 		planfield.Int("owner", &a.Owner, 0, 1<<16, 0),
-		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
-		planfield.Duration("yield", &a.RevokeReleaseDelay, 0, maxDuration, 0),
-		planfield.Enum("end", &a.EndAction, endActionNames, EndRelease),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDurationFieldValue, 0),
+		planfield.Duration("act", &a.WriteInterval, 0, maxDurationFieldValue, 0),
+		planfield.Duration("yield", &a.RevokeReleaseDelay, 0, maxDurationFieldValue, 0),
+		planfield.Enum("end", &a.EndAction, endActionNames, EndActionRelease),
 	}
 }
 
@@ -78,8 +78,8 @@ func (a *AcquireAll) dedupeLocks() {
 	a.Locks = unique
 }
 
-// Acquires returns one Acquire for each lock that the step requests.
-func (s Step) Acquires() []Acquire {
+// PerLockAcquires returns one Acquire for each lock that the step requests.
+func (s Step) PerLockAcquires() []Acquire {
 	switch a := s.Action.(type) {
 	case *Acquire:
 		return []Acquire{*a}
@@ -93,7 +93,7 @@ func (s Step) Acquires() []Acquire {
 // queue and block the requests behind them.
 func (p Plan) HasMultiLockRequests() bool {
 	return len(ActionsOfType[*AcquireAll](p)) > 0 ||
-		slices.ContainsFunc(ActionsOfType[*Lease](p), func(a *Lease) bool { return len(a.Locks) > 1 })
+		slices.ContainsFunc(ActionsOfType[*AcquireLease](p), func(a *AcquireLease) bool { return len(a.Locks) > 1 })
 }
 
 // String returns the path, followed by the mode or permits unless the lock is exclusive, such as

@@ -57,9 +57,9 @@ func (s Settings) MaxOutage() time.Duration {
 	return 2*s.HeartbeatTimeout + 2*s.ElectionTimeout() + clientRetry + 5*s.MaxWriteLatency()
 }
 
-// addCanary adds the canary client and starts the run with a single long fault. Regular faults overlap or
+// addCanaryClient adds the canary client and starts the run with a single long fault. Regular faults overlap or
 // heal too quickly to show whether the cluster can recover on its own.
-func (g *generator) addCanary(r *rand.Rand) {
+func (g *generator) addCanaryClient(r *rand.Rand) {
 	const interval, maxLength = 300 * time.Millisecond, 15 * time.Second
 	s := &g.plan.Settings
 	spec := randomMinorityFault(r, s.Transport)
@@ -77,7 +77,7 @@ func (g *generator) addCanary(r *rand.Rand) {
 	}
 	length := min(2*s.MaxOutage(), maxLength).Round(time.Second)
 	g.postponeFaults(length + time.Second)
-	g.addFault(minFaultStart+logUniformTime(r, time.Millisecond, time.Second), length, spec)
+	g.addFault(minFaultStartTime+logUniformTime(r, time.Millisecond, time.Second), length, spec)
 }
 
 // hasTinyStreamBuffers reports whether the stream buffers are so small that sending a few kilobytes takes

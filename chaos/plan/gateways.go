@@ -7,8 +7,8 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// HTTPSession opens a session over HTTP, runs acquire/release cycles, and ends the session.
-type HTTPSession struct {
+// RunHTTPSession opens a session over HTTP, runs acquire/release cycles, and ends the session.
+type RunHTTPSession struct {
 	Path string
 	Mode Mode
 	// MaxWait and HoldFor have the same meaning as in Acquire.
@@ -21,20 +21,20 @@ type HTTPSession struct {
 	LetExpire bool
 }
 
-func (h *HTTPSession) fields() []planfield.Field {
+func (h *RunHTTPSession) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &h.Path, "/a"),
 		planfield.Enum("mode", &h.Mode, modeNames, ModeExclusive),
-		planfield.Duration("wait", &h.MaxWait, 0, maxDuration, 0),
-		planfield.Duration("keep", &h.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("wait", &h.MaxWait, 0, maxDurationFieldValue, 0),
+		planfield.Duration("keep", &h.HoldFor, 0, maxDurationFieldValue, 0),
 		planfield.Int("times", &h.AcquireCycles, 1, 1000, 1),
 		planfield.Bool("follows", &h.FollowEvents), planfield.Bool("repeats", &h.ResendRequests), planfield.Bool("abandons", &h.LetExpire),
 	}
 }
 
-// RedisProgram sends a newly generated sequence of Redis commands. The commands ignore key ownership, so
-// their keys must not overlap with any RedisKeys step.
-type RedisProgram struct {
+// RunRedisProgram sends a newly generated sequence of Redis commands. The commands ignore key ownership, so
+// their keys must not overlap with any AcquireRedisKeys step.
+type RunRedisProgram struct {
 	BatchKind BatchKind
 	// The step uses KeyCount consecutive keys in database DB, starting at FirstKey.
 	FirstKey, KeyCount, DB int
@@ -47,7 +47,7 @@ type RedisProgram struct {
 	RotateNodes, RESP3 bool
 }
 
-// BatchKind selects how a RedisProgram batches its commands.
+// BatchKind selects how a RunRedisProgram batches its commands.
 type BatchKind uint8
 
 const (
@@ -62,18 +62,18 @@ const (
 var batchKindNames = []string{BatchPipeline: "pipeline", BatchScript: "script", BatchTransaction: "transaction"}
 
 // firstRedisProgramKey is the first key number used by programs. It is chosen to avoid the keys
-// used by generated RedisKeys steps.
+// used by generated AcquireRedisKeys steps.
 const firstRedisProgramKey = 100
 
-func (p *RedisProgram) fields() []planfield.Field {
+func (p *RunRedisProgram) fields() []planfield.Field {
 	return []planfield.Field{
 		planfield.Enum("form", &p.BatchKind, batchKindNames, BatchPipeline),
 		planfield.Int("first", &p.FirstKey, 0, 1000, firstRedisProgramKey),
 		planfield.Int("count", &p.KeyCount, 1, maxLocksPerRequest, 1),
 		planfield.Int("db", &p.DB, 0, 1, 0),
 		planfield.Int("length", &p.MaxCommands, 1, 32, 1),
-		planfield.Duration("timeout", &p.Timeout, time.Millisecond, maxDuration, 3*time.Second),
-		planfield.Duration("pause", &p.PauseBeforeBatch, 0, maxDuration, 0),
+		planfield.Duration("timeout", &p.Timeout, time.Millisecond, maxDurationFieldValue, 3*time.Second),
+		planfield.Duration("pause", &p.PauseBeforeBatch, 0, maxDurationFieldValue, 0),
 		planfield.Bool("roams", &p.RotateNodes), planfield.Bool("resp3", &p.RESP3),
 	}
 }
@@ -89,12 +89,12 @@ func (b *GatewayBurst) fields() []planfield.Field {
 // UsesRedis reports whether the plan uses the Redis API.
 func (p Plan) UsesRedis() bool {
 	return p.Settings.FinalAPICheck ||
-		len(ActionsOfType[*RedisKeys](p))+len(ActionsOfType[*RedisProgram](p))+len(ActionsOfType[*GatewayBurst](p)) > 0
+		len(ActionsOfType[*AcquireRedisKeys](p))+len(ActionsOfType[*RunRedisProgram](p))+len(ActionsOfType[*GatewayBurst](p)) > 0
 }
 
 // UsesHTTP reports whether the plan might use the HTTP API.
 func (p Plan) UsesHTTP() bool {
-	return p.Settings.FinalAPICheck || len(ActionsOfType[*Lease](p))+len(ActionsOfType[*HTTPSession](p))+
+	return p.Settings.FinalAPICheck || len(ActionsOfType[*AcquireLease](p))+len(ActionsOfType[*RunHTTPSession](p))+
 		len(ActionsOfType[*SendBadRequests](p))+len(ActionsOfType[*GatewayBurst](p)) > 0
 }
 
@@ -102,7 +102,7 @@ func (p Plan) UsesHTTP() bool {
 // of those keys and of all other non-semaphore locks.
 func (p Plan) RedisKeysAndLockPaths() (keys []int, locks []string) {
 	keys = []int{0}
-	for _, a := range ActionsOfType[*RedisKeys](p) {
+	for _, a := range ActionsOfType[*AcquireRedisKeys](p) {
 		keys = append(keys, a.FirstKey, a.FirstKey+a.KeyCount-1)
 	}
 	slices.Sort(keys)

@@ -105,24 +105,24 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 		g.plan.Settings.Duration = opts.Duration
 	}
 	if !opts.NoFaults && opts.Scene == SceneMixed {
-		g.scheduleFaults(random.New(seed, random.StreamGenFaults, streamFaults))
+		g.scheduleFaults(random.New(seed, random.StreamGenFaults, rngFaults))
 	}
-	g.addLookalikeWorkers(random.New(seed, random.StreamGenWorkload, streamLookalikeWorkers))
-	g.addGatewayBursts(random.New(seed, random.StreamGenWorkload, streamGatewayBursts))
-	g.addReadOnlyClient(random.New(seed, random.StreamGenWorkload, streamReadOnlyClient))
-	g.addConcurrentCacheReads(random.New(seed, random.StreamGenWorkload, streamConcurrentCacheReads))
-	g.addRecipeWorkers(random.New(seed, random.StreamGenWorkload, streamRecipes), opts)
-	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, streamDirectedPlan))
+	g.addLookalikePathWorkers(random.New(seed, random.StreamGenWorkload, rngLookalikeWorkers))
+	g.addGatewayBursts(random.New(seed, random.StreamGenWorkload, rngGatewayBursts))
+	g.addReadOnlyClient(random.New(seed, random.StreamGenWorkload, rngReadOnlyClient))
+	g.addConcurrentCacheReads(random.New(seed, random.StreamGenWorkload, rngConcurrentCacheReads))
+	g.addRecipeWorkers(random.New(seed, random.StreamGenWorkload, rngRecipes), opts)
+	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, rngDirectedPlan))
 	g.raiseLockLimit() // must follow every step that adds a writer
 	g.raiseLimitsForRecipes()
-	g.addTargetedFaults(random.New(seed, random.StreamGenFaults, streamTargetedFaults))
-	g.chooseMutexDelays(random.New(seed, random.StreamGenSettings, streamMutexDelays))
+	g.addTargetedFaults(random.New(seed, random.StreamGenFaults, rngTargetedFaults))
+	g.chooseMutexDelays(random.New(seed, random.StreamGenSettings, rngMutexDelays))
 	// Directed plans depend on their fault times. They also cover idle-cluster bugs, which canary writes would mask.
-	if opts.allowExtraFaults() && !isDirected {
-		g.prependDeposePhase(random.New(seed, random.StreamGenFaults, streamDeposePhase))
-		g.addCanary(random.New(seed, random.StreamGenDirected, streamCanary))
+	if opts.allowsExtraFaults() && !isDirected {
+		g.prependDeposeLeaderPhase(random.New(seed, random.StreamGenFaults, rngDeposeLeaderPhase))
+		g.addCanaryClient(random.New(seed, random.StreamGenDirected, rngCanaryClient))
 	}
-	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, streamMildFaults))
+	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, rngMildFaults))
 	g.postponeFaults(g.estimateSetupTime() - time.Second)
 	g.plan.Settings.raiseWatchBuffer() // must follow addDirectedPlan, which can change the latency
 	g.plan.Settings.LivenessTimeout = g.livenessTimeout()
@@ -137,32 +137,32 @@ type generator struct {
 
 // buildMixedScene generates the settings, workload and clocks for SceneMixed.
 func (g *generator) buildMixedScene() {
-	g.randomizeCluster(random.New(g.seed, random.StreamGenCluster, streamCluster))
-	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, streamSettings))
-	g.compactLogAggressively(random.New(g.seed, random.StreamGenCluster, streamLogCompaction))
-	g.addMainWorkload(random.New(g.seed, random.StreamGenWorkload, streamWorkload))
-	g.addNamespaceRules(random.New(g.seed, random.StreamGenWorkload, streamNamespaceRules))
-	g.addLeaseWorkers(random.New(g.seed, random.StreamGenWorkload, streamLeases))
+	g.randomizeCluster(random.New(g.seed, random.StreamGenCluster, rngCluster))
+	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, rngSettings))
+	g.compactLogAggressively(random.New(g.seed, random.StreamGenCluster, rngLogCompaction))
+	g.addMainWorkload(random.New(g.seed, random.StreamGenWorkload, rngWorkload))
+	g.addNamespaceRules(random.New(g.seed, random.StreamGenWorkload, rngNamespaceRules))
+	g.addLeaseWorkers(random.New(g.seed, random.StreamGenWorkload, rngLeases))
 	g.addUncontendedWriter()
-	g.addRedisKeyWorkers(random.New(g.seed, random.StreamGenWorkload, streamRedisKeys))
-	g.addCacheWorkers(random.New(g.seed, random.StreamGenWorkload, streamCaches))
-	g.addHTTPSessionWorkers(random.New(g.seed, random.StreamGenWorkload, streamHTTPSessions))
-	g.addRedisProgramWorkers(random.New(g.seed, random.StreamGenWorkload, streamRedisPrograms))
-	g.addSharedHandleWorkers(random.New(g.seed, random.StreamGenWorkload, streamLockHandles))
-	g.chooseFinalAPICheck(random.New(g.seed, random.StreamGenWorkload, streamFinalAPICheck))
-	g.chooseTinyLimits(random.New(g.seed, random.StreamGenSettings, streamTinyLimits))
+	g.addRedisKeyWorkers(random.New(g.seed, random.StreamGenWorkload, rngRedisKeys))
+	g.addCacheWorkers(random.New(g.seed, random.StreamGenWorkload, rngCaches))
+	g.addHTTPSessionWorkers(random.New(g.seed, random.StreamGenWorkload, rngHTTPSessions))
+	g.addRedisProgramWorkers(random.New(g.seed, random.StreamGenWorkload, rngRedisPrograms))
+	g.addSharedHandleWorkers(random.New(g.seed, random.StreamGenWorkload, rngSharedHandleWorkers))
+	g.chooseFinalAPICheck(random.New(g.seed, random.StreamGenWorkload, rngFinalAPICheck))
+	g.chooseTinyLimits(random.New(g.seed, random.StreamGenSettings, rngTinyLimits))
 	if n := random.SplitMix64(g.seed ^ hashName("principals")); n%3 == 0 {
 		g.plan.Settings.PrincipalCount = 2 + int(n/3%2)
 	}
 	g.plan.Settings.ReadFromNearestNode = random.SplitMix64(g.seed^hashName("nearest-reads"))%5 == 0
 	g.plan.Settings.CloseConnsOnExit = random.SplitMix64(g.seed^hashName("hang-up"))%3 == 0
-	g.addEdgeCaseWorkers(random.New(g.seed, random.StreamGenWorkload, streamEdgeCaseWorkers))
-	g.addContentionProfile(random.New(g.seed, random.StreamGenWorkload, streamContentionProfile))
-	if g.opts.allowExtraWorkers() {
-		g.addMisbehavingWorkers(random.New(g.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/rogue")
+	g.addEdgeCaseWorkers(random.New(g.seed, random.StreamGenWorkload, rngEdgeCaseWorkers))
+	g.addContentionProfile(random.New(g.seed, random.StreamGenWorkload, rngContentionProfile))
+	if g.opts.allowsExtraWorkers() {
+		g.addMisbehavingWorkers(random.New(g.seed, random.StreamGenWorkload, rngMisbehavingWorkers), "/rogue")
 	}
-	g.addRateLimitsAndJobs(random.New(g.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
-	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, streamClocks))
+	g.addRateLimitsAndJobs(random.New(g.seed, random.StreamGenWorkload, rngRateLimitsAndJobs))
+	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, rngClocks))
 }
 
 // buildIdleScene generates a cluster with a single idle session.
@@ -178,9 +178,9 @@ func (g *generator) buildIdleScene() {
 // of the others.
 func (g *generator) chooseTransport() {
 	g.plan.Settings.Transport = cmp.Or(g.opts.Transport, g.plan.Settings.Transport)
-	r := random.New(g.seed, random.StreamGenCluster, streamSmallSegmentsChoice)
+	r := random.New(g.seed, random.StreamGenCluster, rngSmallSegmentsChoice)
 	if g.opts.Scene == SceneMixed && (g.opts.Transport >= TransportQUIC || random.OneIn(r, 4)) {
-		g.shrinkLogSegments(random.New(g.seed, random.StreamGenCluster, streamLogSegments))
+		g.shrinkLogSegments(random.New(g.seed, random.StreamGenCluster, rngLogSegments))
 	}
 }
 
@@ -276,8 +276,8 @@ func logUniformInt(r *rand.Rand, lo, hi int) int {
 	return int(random.LogUniform(r, int64(lo), int64(hi)))
 }
 
-// setWithOneInNChance sets a value with probability 1/n.
-func setWithOneInNChance[T any](r *rand.Rand, n int, ptr *T, value T) {
+// maybeSet sets a value with probability 1/n.
+func maybeSet[T any](r *rand.Rand, n int, ptr *T, value T) {
 	if random.OneIn(r, n) {
 		*ptr = value
 	}

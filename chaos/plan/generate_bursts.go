@@ -19,7 +19,7 @@ const (
 // rarely hit a gateway with a request in flight.
 func (g *generator) addGatewayBursts(r *rand.Rand) {
 	opts, s := g.opts, g.plan.Settings
-	if !opts.allowExtraWorkers() || !random.OneIn(r, gatewayBurstsOneIn) {
+	if !opts.allowsExtraWorkers() || !random.OneIn(r, gatewayBurstsOneIn) {
 		return
 	}
 	step := Step{
@@ -29,10 +29,10 @@ func (g *generator) addGatewayBursts(r *rand.Rand) {
 	if len(g.plan.Faults) == 0 || len(opts.FaultKinds) > 0 {
 		return
 	}
-	for at := minFaultStart; at < s.Duration; at += logUniformTime(r, 6*time.Second, 12*time.Second) {
+	for at := minFaultStartTime; at < s.Duration; at += logUniformTime(r, 6*time.Second, 12*time.Second) {
 		f := g.newGatewayBurstFault(r)
 		f.ID, f.StartAt = len(g.plan.Faults)+1, at
-		if fault.KindOf(f.Effect).AppliesTo(g.plan.FirstCluster()) {
+		if fault.KindOf(f.Effect).AppliesTo(g.plan.FirstClusterSpec()) {
 			g.plan.Faults = append(g.plan.Faults, f)
 		}
 	}
@@ -53,8 +53,8 @@ func (g *generator) newGatewayBurstFault(r *rand.Rand) Fault {
 	}
 	if random.OneIn(r, 4) { // keep the fault short enough for a retry to succeed
 		f.Duration = logUniformTime(r, 500*time.Millisecond, gatewayRetryTimeout)
-		setWithOneInNChance(r, 2, &f.Effect, fault.NewEffect(random.Pick(r, "slow-link", "stalled-disk")))
+		maybeSet(r, 2, &f.Effect, fault.NewEffect(random.Pick(r, "slow-link", "stalled-disk")))
 	}
-	setWithOneInNChance(r, 3, &f.TriggerDelay, random.Between(r, 0, 6*s.commitLatency()).Round(time.Microsecond))
+	maybeSet(r, 3, &f.TriggerDelay, random.Between(r, 0, 6*s.commitLatency()).Round(time.Microsecond))
 	return f
 }

@@ -11,9 +11,9 @@ const (
 	// At most maxCacheWorkers processes run a worker that reads through a cache.
 	cacheWorkerName = "w80"
 	maxCacheWorkers = 3
-	// guardedLockPath is the lock used by guarded caches. Other steps avoid it, because breaking a guard's lease
+	// guardedCacheLockPath is the lock used by guarded caches. Other steps avoid it, because breaking a guard's lease
 	// voids its guarantee.
-	guardedLockPath = "/guarded"
+	guardedCacheLockPath = "/guarded"
 )
 
 // addCacheWorkers adds readers for both cache types, and a writer for the guarded lock, if the plan writes values.
@@ -30,16 +30,16 @@ func (g *generator) addCacheWorkers(r *rand.Rand) {
 			a := &ReadValue{
 				Path: random.Pick(r, writes...).Path, CacheStaleness: maxStale, SyncCache: random.OneIn(r, 6), ViaCacheList: random.OneIn(r, 4),
 			}
-			setWithOneInNChance(r, 3, &a.Path, guardedLockPath)
+			maybeSet(r, 3, &a.Path, guardedCacheLockPath)
 			if random.OneIn(r, 3) {
-				a = &ReadValue{Path: guardedLockPath, GuardTTL: guardTTL}
+				a = &ReadValue{Path: guardedCacheLockPath, GuardTTL: guardTTL}
 			}
 			w.Steps = append(w.Steps, Step{ThinkTime: logUniformTime(r, 10*time.Millisecond, 500*time.Millisecond), Action: a})
 		}
 		g.plan.Workers = append(g.plan.Workers, w)
 	}
 	write := withDefaults(new(Acquire))
-	write.Path, write.ValueKind = guardedLockPath, ValuePersistent
+	write.Path, write.ValueKind = guardedCacheLockPath, ValuePersistent
 	write.HoldFor = 2 * time.Millisecond
 	step := Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: write}
 	g.plan.Workers = append(g.plan.Workers, Worker{Client: clients[len(clients)-1], Name: "w81", Steps: []Step{step}})
@@ -52,7 +52,7 @@ func (g *generator) addConcurrentCacheReads(r *rand.Rand) {
 	}
 	for _, a := range ActionsOfType[*ReadValue](g.plan) {
 		if a.CacheStaleness > 0 || a.GuardTTL > 0 {
-			a.ExtraReaders = r.IntN(3)
+			a.ExtraReaderCount = r.IntN(3)
 		}
 	}
 }

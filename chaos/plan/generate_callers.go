@@ -33,11 +33,11 @@ func (g *generator) addHTTPSessionWorkers(r *rand.Rand) {
 	_, locks := g.plan.RedisKeysAndLockPaths()
 	for i := range 2 {
 		g.addRandomWorker(r, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: numberedName("w", 101+i)}, 2*time.Second, func() Action {
-			a := &HTTPSession{Path: "/http", Mode: ModeExclusive, AcquireCycles: random.Between(r, 1, 3)}
+			a := &RunHTTPSession{Path: "/http", Mode: ModeExclusive, AcquireCycles: random.Between(r, 1, 3)}
 			a.MaxWait, a.HoldFor = logUniformTime(r, 100*time.Millisecond, 4*time.Second), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
-			setWithOneInNChance(r, 3, &a.Path, random.Pick(r, locks...))
-			setWithOneInNChance(r, 6, &a.Mode, ModeShared)
-			setWithOneInNChance(r, 8, &a.MaxWait, 0)
+			maybeSet(r, 3, &a.Path, random.Pick(r, locks...))
+			maybeSet(r, 6, &a.Mode, ModeShared)
+			maybeSet(r, 8, &a.MaxWait, 0)
 			a.FollowEvents = !random.OneIn(r, 4)
 			a.ResendRequests = random.OneIn(r, 4)
 			a.LetExpire = random.OneIn(r, 12)
@@ -58,18 +58,18 @@ func (g *generator) addRedisProgramWorkers(r *rand.Rand) {
 	clients := g.plan.Clients()
 	for i := range 3 {
 		g.addRandomWorker(r, Worker{Client: clients[i%len(clients)], Name: numberedName("w", 111+i)}, time.Second, func() Action {
-			a := withDefaults(new(RedisProgram))
+			a := withDefaults(new(RunRedisProgram))
 			a.BatchKind = random.Pick(r, BatchPipeline, BatchScript, BatchTransaction)
 			a.KeyCount, a.MaxCommands = random.Between(r, 1, contendedKeyCount), random.Pick(r, 2, 4, 6, 12)
 			a.RotateNodes, a.RESP3 = random.OneIn(r, 3), random.OneIn(r, 3)
-			setWithOneInNChance(r, 8, &a.DB, 1)
-			setWithOneInNChance(r, 6, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
-			setWithOneInNChance(r, 2, &a.PauseBeforeBatch, logUniformTime(r, 10*time.Millisecond, time.Second))
+			maybeSet(r, 8, &a.DB, 1)
+			maybeSet(r, 6, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
+			maybeSet(r, 2, &a.PauseBeforeBatch, logUniformTime(r, 10*time.Millisecond, time.Second))
 			return a
 		})
 	}
 	g.addRandomWorker(r, Worker{Client: random.Pick(r, clients...), Name: "w115"}, 6*time.Second, func() Action {
-		return randomRedisCompetitor(r, firstRedisProgramKey)
+		return randomRedisConflictStep(r, firstRedisProgramKey)
 	})
 }
 
@@ -96,13 +96,13 @@ func (g *generator) addSharedHandleWorkers(r *rand.Rand) {
 		}
 		a.RequestCount, a.HoldFor = random.Between(r, 2, 4), logUniformTime(r, time.Millisecond, 200*time.Millisecond)
 		a.ShareHandle = true
-		setWithOneInNChance(r, 2, &a.Timeout, logUniformTime(r, time.Millisecond, 2*a.HoldFor))
+		maybeSet(r, 2, &a.Timeout, logUniformTime(r, time.Millisecond, 2*a.HoldFor))
 		return a
 	})
 	g.addRandomWorker(r, Worker{Client: client, Name: "w122", SessionOwner: "w121"}, 2*time.Second, func() Action {
 		a := withDefaults(new(Acquire))
 		a.Path = numberedName(pathPrefix+"-", random.Between(r, 1, size))
-		setWithOneInNChance(r, 4, &a.Path, "/many")
+		maybeSet(r, 4, &a.Path, "/many")
 		a.Owner, a.ReentryCount = random.Pick(r, 1, 1, 2), r.IntN(3)
 		a.MaxWait, a.HoldFor = logUniformTime(r, 20*time.Millisecond, time.Second), logUniformTime(r, time.Millisecond, 200*time.Millisecond)
 		a.UseAfterRelease = true
@@ -113,7 +113,7 @@ func (g *generator) addSharedHandleWorkers(r *rand.Rand) {
 // chooseFinalAPICheck always enables the check in plans that use Redis keys, because polling for a key
 // leaves state on the leader.
 func (g *generator) chooseFinalAPICheck(r *rand.Rand) {
-	g.plan.Settings.FinalAPICheck = len(ActionsOfType[*RedisKeys](g.plan)) > 0 || random.OneIn(r, finalAPICheckOneIn)
+	g.plan.Settings.FinalAPICheck = len(ActionsOfType[*AcquireRedisKeys](g.plan)) > 0 || random.OneIn(r, finalAPICheckOneIn)
 }
 
 // addMisbehavingWorkers adds two misbehaving callers, and a correct one whose grants they try to use.

@@ -14,7 +14,7 @@ import (
 // limits keep their production values, because other values may legitimately slow the recovery.
 func (g *generator) buildDegradedScene() {
 	const ms = time.Millisecond
-	s, r := &g.plan.Settings, random.New(g.seed, random.StreamGenCluster, streamCluster)
+	s, r := &g.plan.Settings, random.New(g.seed, random.StreamGenCluster, rngCluster)
 	s.Voters = random.Pick(r, 3, 3, 3, 5)
 	s.CloseConnsOnExit = random.OneIn(r, 2)
 	s.SyncLatency = logUniformTime(r, 20*time.Microsecond, 2*ms)
@@ -27,13 +27,13 @@ func (g *generator) buildDegradedScene() {
 	if slowDisks == 0 || random.OneIn(r, 2) {
 		s.Latency = random.Pick(r, logUniformTime(r, ms, 150*ms), random.Pick(r, 15*ms, 40*ms, 150*ms))
 	}
-	g.addSteadyLoad(random.New(g.seed, random.StreamGenWorkload, streamWorkload))
-	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, streamClocks))
+	g.addSteadyLoad(random.New(g.seed, random.StreamGenWorkload, rngWorkload))
+	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, rngClocks))
 
-	failure := random.Pick(r, "crash-leader", "pause-leader", crashFastFollowerSpec, crashFastFollowerSpec)
-	s.MaxGrantGap = s.maxDegradedOutage(slowSync, failure != crashFastFollowerSpec)
+	failure := random.Pick(r, "crash-leader", "pause-leader", crashFastFollowerFaultText, crashFastFollowerFaultText)
+	s.MaxGrantGap = s.maxDegradedOutage(slowSync, failure != crashFastFollowerFaultText)
 	s.TTL = max(s.TTL, s.MaxGrantGap) // so that no session may expire
-	slowAt := minFaultStart + g.estimateSetupTime()
+	slowAt := minFaultStartTime + g.estimateSetupTime()
 	failAt := slowAt + random.Between(r, 5*time.Second, 15*time.Second).Round(ms)
 	s.Duration = cmp.Or(g.opts.Duration, (failAt + s.MaxGrantGap + 2*time.Second).Round(time.Second))
 	if g.opts.NoFaults {
@@ -52,12 +52,12 @@ func (g *generator) buildDegradedScene() {
 	}
 	g.addFault(failAt, length, failure)
 	if s.Voters == 5 {
-		g.addFault(failAt, s.Duration, crashFastFollowerSpec)
+		g.addFault(failAt, s.Duration, crashFastFollowerFaultText)
 	}
 }
 
-// crashFastFollowerSpec makes commits depend on a slow follower, if there is one.
-const crashFastFollowerSpec = "crash who=fast-follower"
+// crashFastFollowerFaultText makes commits depend on a slow follower, if there is one.
+const crashFastFollowerFaultText = "crash who=fast-follower"
 
 // maxDegradedOutage returns how long clients may go without a grant after a minority fails, if syncs
 // take up to slowSync. With 400 ms syncs, it allows less than 10 s to replace the leader. With 200 ms

@@ -26,15 +26,15 @@ const (
 	simCapabilities = fault.AllCapabilities &^ (fault.CanMangleDatagrams | fault.CanDropIdleConns | fault.CanBlockProtocol)
 )
 
-// allowExtraFaults reports whether the options permit additional faults and their workers.
-func (o GenerateOptions) allowExtraFaults() bool {
+// allowsExtraFaults reports whether the options permit additional faults and their workers.
+func (o GenerateOptions) allowsExtraFaults() bool {
 	restricted := o.NoFaults || len(o.FaultKinds) > 0 || o.MaxClients > 0 || o.MaxOpsPerSecond > 0
 	return !o.NoDirectedPlans && !restricted && o.Scene == SceneMixed && o.Capabilities.Has(simCapabilities)
 }
 
 // addDirectedPlan merges a handwritten plan into some generated plans, and reports whether it did so.
 func (g *generator) addDirectedPlan(r *rand.Rand) bool {
-	if !g.opts.allowExtraFaults() || !random.OneIn(r, directedPlanOneIn) {
+	if !g.opts.allowsExtraFaults() || !random.OneIn(r, directedPlanOneIn) {
 		return false
 	}
 	files := must(directedPlansFS.ReadDir("directed"))
@@ -65,8 +65,8 @@ func (g *generator) mergePlanText(text string) {
 	*s = extra.Settings
 	s.Duration = cmp.Or(g.opts.Duration, max(s.Duration, base.Settings.Duration))
 	s.OldVersionVoters = 0 // directed plans assume the current version
-	s.ensureProgress()
-	if !allFaultsApply(extra.Faults, g.plan.FirstCluster()) {
+	s.adjustForLiveness()
+	if !allFaultsApply(extra.Faults, g.plan.FirstClusterSpec()) {
 		s.Voters = DefaultSettings().Voters
 	}
 	g.plan.Workers = append(slices.Clip(base.Workers), extra.Workers...)

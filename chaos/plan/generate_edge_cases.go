@@ -10,11 +10,11 @@ import (
 // addEdgeCaseWorkers adds workers for rarely exercised node and client behavior. Most are included
 // in a third of the seeds.
 func (g *generator) addEdgeCaseWorkers(r *rand.Rand) {
-	if !g.opts.allowExtraWorkers() {
+	if !g.opts.allowsExtraWorkers() {
 		return
 	}
 	for _, add := range []func(*rand.Rand){
-		g.addFollowerReads, g.addRevocationWorkers, g.addTimedHoldWorkers, g.addSessionHijacker, g.addCacheInvalidationRace,
+		g.addFollowerReads, g.addRevocationWorkers, g.addHoldLimitWorkers, g.addSessionHijacker, g.addCacheInvalidationRace,
 	} {
 		if random.OneIn(r, 3) {
 			add(r)
@@ -26,7 +26,7 @@ func (g *generator) addEdgeCaseWorkers(r *rand.Rand) {
 	g.plan.Settings.ShortTimeouts = random.OneIn(r, 2)
 }
 
-func (o GenerateOptions) allowExtraWorkers() bool {
+func (o GenerateOptions) allowsExtraWorkers() bool {
 	return o.MaxOpsPerSecond == 0 && o.Scene == SceneMixed && o.Capabilities.Has(simCapabilities)
 }
 
@@ -34,7 +34,7 @@ func (o GenerateOptions) allowExtraWorkers() bool {
 // mask recovery bugs.
 func (g *generator) addReadOnlyClient(r *rand.Rand) {
 	const path, outage = "/seldom", 6 * time.Second
-	if !g.opts.allowExtraWorkers() || g.opts.MaxClients > 0 || !random.OneIn(r, 3) {
+	if !g.opts.allowsExtraWorkers() || g.opts.MaxClients > 0 || !random.OneIn(r, 3) {
 		return
 	}
 	s, clients := &g.plan.Settings, len(g.plan.Clients())+1
@@ -52,10 +52,10 @@ func (g *generator) addReadOnlyClient(r *rand.Rand) {
 	client := numberedName("c", clients)
 	g.plan.Workers = append(g.plan.Workers,
 		Worker{Client: client, Name: "w1", Steps: []Step{{ThinkTime: 200 * time.Millisecond, Action: read}}})
-	if len(g.plan.Faults) == 0 || len(g.opts.FaultKinds) > 0 || s.Duration <= minFaultStart+2*outage {
+	if len(g.plan.Faults) == 0 || len(g.opts.FaultKinds) > 0 || s.Duration <= minFaultStartTime+2*outage {
 		return
 	}
-	for _, at := range []time.Duration{minFaultStart, s.Duration - outage} {
+	for _, at := range []time.Duration{minFaultStartTime, s.Duration - outage} {
 		g.addFault(at, outage, "client-cut-off client="+client)
 	}
 }
@@ -73,10 +73,10 @@ func (g *generator) addLoopingWorker(r *rand.Rand, name string, think time.Durat
 func (g *generator) addFollowerReads(r *rand.Rand) {
 	g.plan.Settings.ReadFromNearestNode = true
 	read := func(maxStale time.Duration) Action {
-		return &ReadValue{Path: guardedLockPath, MaxStaleness: logUniformTime(r, maxStale/10, maxStale)}
+		return &ReadValue{Path: guardedCacheLockPath, MaxStaleness: logUniformTime(r, maxStale/10, maxStale)}
 	}
 	g.addLoopingWorker(r, "w60", 400*time.Millisecond, read(50*time.Millisecond), read(200*time.Millisecond), read(3*time.Second))
-	g.addLoopingWorker(r, "w56", 500*time.Millisecond, &ReadValue{Path: guardedLockPath, MaxStaleness: Forever})
+	g.addLoopingWorker(r, "w56", 500*time.Millisecond, &ReadValue{Path: guardedCacheLockPath, MaxStaleness: Forever})
 	acquires := ActionsOfType[*Acquire](g.plan)
 	for _, client := range g.plan.Clients() {
 		if len(acquires) > 0 {
@@ -134,9 +134,9 @@ func (g *generator) addRevocationWorkers(r *rand.Rand) {
 		&Revoke{Path: path, Immediate: true})
 }
 
-// addTimedHoldWorkers adds two workers that compete for a lock with a hold limit, and extend or
+// addHoldLimitWorkers adds two workers that compete for a lock with a hold limit, and extend or
 // downgrade their grants.
-func (g *generator) addTimedHoldWorkers(r *rand.Rand) {
+func (g *generator) addHoldLimitWorkers(r *rand.Rand) {
 	for _, name := range []string{"w64", "w65"} {
 		extends := withDefaults(new(Acquire))
 		extends.Path = "/timed"

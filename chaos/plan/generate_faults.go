@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// minFaultStart is the earliest fault time. It lets clients acquire some locks first, because some
+	// minFaultStartTime is the earliest fault time. It lets clients acquire some locks first, because some
 	// plans lose quorum for the rest of the run.
-	minFaultStart = 2 * time.Second
+	minFaultStartTime = 2 * time.Second
 	// maxFaultDuration is the maximum duration of a generated fault, unless its kind requires a longer one.
 	maxFaultDuration = 10 * time.Second
-	// minFaultKindsPercent is the lowest nonzero percentage of fault kinds that a plan can enable. Plans at
+	// minEnabledKindsPercent is the lowest nonzero percentage of fault kinds that a plan can enable. Plans at
 	// that level also enable longTriggerKindsPercent of the long event-triggered kinds.
-	minFaultKindsPercent, longTriggerKindsPercent = 8, 35
+	minEnabledKindsPercent, longTriggerKindsPercent = 8, 35
 	// shortTriggerKindsPercent is the percentage of short event-triggered kinds (see
 	// fault.Event.IsShortOperation) that are enabled in any plan with faults.
 	shortTriggerKindsPercent = 45
@@ -50,7 +50,7 @@ func (g *generator) scheduleFaults(r *rand.Rand) {
 // and leak checks could detect it.
 func (g *generator) appendMildFaultPhase(r *rand.Rand) {
 	const length = 8 * time.Second
-	if !g.opts.allowExtraFaults() || g.opts.Duration > 0 || random.OneIn(r, 3) {
+	if !g.opts.allowsExtraFaults() || g.opts.Duration > 0 || random.OneIn(r, 3) {
 		return
 	}
 	s := &g.plan.Settings
@@ -74,19 +74,19 @@ func (g *generator) appendMildFaultPhase(r *rand.Rand) {
 	s.Duration += length
 }
 
-// prependDeposePhase prepends a phase to half of the plans. The phase causes each rare event in turn, deposes the
+// prependDeposeLeaderPhase prepends a phase to half of the plans. The phase causes each rare event in turn, deposes the
 // leader when it fires, and lets the cluster recover. Among other faults, there is usually no leader to depose.
-func (g *generator) prependDeposePhase(r *rand.Rand) {
+func (g *generator) prependDeposeLeaderPhase(r *rand.Rand) {
 	if len(g.plan.Faults) == 0 || g.opts.Duration > 0 || random.OneIn(r, 2) {
 		return
 	}
-	s, at := g.plan.Settings, minFaultStart
+	s, at := g.plan.Settings, minFaultStartTime
 	var phase []Fault
 	// The disk comes first, because a three-voter cluster cannot lose one after a membership change.
 	for _, event := range []fault.Event{
 		fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive,
 	} {
-		kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k.Trigger != event || !k.AppliesTo(g.plan.FirstCluster()) })
+		kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k.Trigger != event || !k.AppliesTo(g.plan.FirstClusterSpec()) })
 		if len(kinds) == 0 {
 			continue
 		}
@@ -96,7 +96,7 @@ func (g *generator) prependDeposePhase(r *rand.Rand) {
 		phase = append(phase, f, Fault{StartAt: f.StartAt, Duration: f.Duration, Effect: fault.NewEffect(cause.Name)})
 		at += (f.Duration + s.MaxOutage()).Round(time.Millisecond)
 	}
-	g.postponeFaults(at - minFaultStart)
+	g.postponeFaults(at - minFaultStartTime)
 	for _, f := range phase {
 		f.ID = len(g.plan.Faults) + 1
 		g.plan.Faults = append(g.plan.Faults, f)
@@ -109,7 +109,7 @@ func (g *generator) addFault(at, length time.Duration, spec string) {
 	for _, client := range g.plan.Clients() { // the fault may refer to a client
 		text += "worker " + client + "/w1\n"
 	}
-	if faults := must(Parse(text)).Faults; allFaultsApply(faults, g.plan.FirstCluster()) {
+	if faults := must(Parse(text)).Faults; allFaultsApply(faults, g.plan.FirstClusterSpec()) {
 		g.plan.Faults = append(g.plan.Faults, faults...)
 	}
 }
@@ -145,7 +145,7 @@ func (g *generator) newFaultSeries(r *rand.Rand, kinds []fault.Kind, density int
 	}
 	s := g.plan.Settings
 	var faults, causes []Fault
-	for at := minFaultStart + logUniformTime(r, time.Millisecond, 4*time.Second); at < s.Duration; {
+	for at := minFaultStartTime + logUniformTime(r, time.Millisecond, 4*time.Second); at < s.Duration; {
 		faultRNG := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
 		// Use each kind once before repeating any.
 		kind := kinds[len(faults)%len(kinds)]
@@ -173,7 +173,7 @@ func (g *generator) randomizeTrigger(r *rand.Rand, f *Fault) (causes []Fault) {
 	at := f.StartAt
 	provoke := func(e fault.Event) bool {
 		cause, needed := e.CausingKind()
-		if !g.opts.Capabilities.Has(cause.RequiredCaps) || !cause.AppliesTo(g.plan.FirstCluster()) {
+		if !g.opts.Capabilities.Has(cause.RequiredCaps) || !cause.AppliesTo(g.plan.FirstClusterSpec()) {
 			return false
 		}
 		if needed {
@@ -204,12 +204,12 @@ func randomTriggerDelay(r *rand.Rand, s Settings) time.Duration {
 func (g *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault {
 	s := g.plan.Settings
 	electionTime := 3 * s.HeartbeatTimeout
-	at := minFaultStart + logUniformTime(r, time.Millisecond, s.Duration/2)
+	at := minFaultStartTime + logUniformTime(r, time.Millisecond, s.Duration/2)
 	if kind.RequiredCaps.Has(fault.CanChangeMembers) || kind.RequiredCaps.Has(fault.CanSwapDisks) {
 		at = random.Between(r, s.Duration/2, s.Duration*3/4) // run late, because a three-voter cluster cannot lose a disk afterward
 	}
 	f := g.newRandomFault(r, kind, at)
-	f.targetEventSource()
+	f.setVictimToEventSource()
 	f.Duration = kind.MinDuration + random.Between(r, 0, 2*s.HeartbeatTimeout).Round(time.Millisecond)
 	if kind.RequiredCaps.Has(fault.CanStallDisk) {
 		f.Duration += electionTime
@@ -230,9 +230,9 @@ func (g *generator) newInterruptingFaults(r *rand.Rand, kind fault.Kind) []Fault
 // does not affect the others. Long event-triggered faults are only used in seeds with few timed kinds,
 // because other runs are rarely healthy for long enough.
 func (g *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTriggered []fault.Kind) {
-	cluster := g.plan.FirstCluster()
+	cluster := g.plan.FirstClusterSpec()
 	// The percentage of kinds to enable.
-	percent := pickWeighted(r, []weightedChoice[int]{{1, 0}, {3, minFaultKindsPercent}, {6, 20}, {2, 45}})
+	percent := pickWeighted(r, []weightedChoice[int]{{1, 0}, {3, minEnabledKindsPercent}, {6, 20}, {2, 45}})
 	type ranked struct {
 		kind fault.Kind
 		rank uint64
@@ -250,7 +250,7 @@ func (g *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTri
 				shortTriggered = append(shortTriggered, k)
 			}
 		case forced, k.Trigger == 0 && int(rank%100) < percent, k.DoubleSelectionWeight && int(rank%100) < 2*percent,
-			k.Trigger != 0 && percent == minFaultKindsPercent && rank%100 < longTriggerKindsPercent:
+			k.Trigger != 0 && percent == minEnabledKindsPercent && rank%100 < longTriggerKindsPercent:
 			rank /= 2
 			if k.Trigger == fault.EventDiskSwapped || k.RequiredCaps.Has(fault.CanSwapDisks|fault.CanReplaceDisks) {
 				// Schedule these first. A three-voter cluster cannot safely lose a disk after a membership change.
@@ -293,10 +293,10 @@ func (g *generator) newRandomFault(r *rand.Rand, kind fault.Kind, at time.Durati
 	}
 	f.Duration = logUniformTime(r, kind.MinDuration, max(maxFaultDuration, 2*kind.MinDuration))
 	switch kind.DurationClass {
-	case fault.DurationAny:
-	case fault.DurationNearTTL:
+	case fault.DurationClassAny:
+	case fault.DurationClassNearTTL:
 		f.Duration = durationNearTTL(r, g.plan.Settings)
-	case fault.DurationPastTTL:
+	case fault.DurationClassPastTTL:
 		f.Duration = durationPastTTL(r, g.plan.Settings)
 	}
 	return f

@@ -19,10 +19,10 @@ var colocatedPaths = [][]string{{"/a", "/a/b"}, {"/s/1", "/s/x{1}", "/s/1/y"}, {
 // buildFederationScene generates a federation with continuous range moves.
 func (g *generator) buildFederationScene() {
 	s, defaults := &g.plan.Settings, DefaultSettings()
-	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, streamSettings))
-	g.compactLogAggressively(random.New(g.seed, random.StreamGenCluster, streamLogCompaction))
-	g.chooseTinyLimits(random.New(g.seed, random.StreamGenSettings, streamTinyLimits))
-	r := random.New(g.seed, random.StreamGenCluster, streamCluster)
+	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, rngSettings))
+	g.compactLogAggressively(random.New(g.seed, random.StreamGenCluster, rngLogCompaction))
+	g.chooseTinyLimits(random.New(g.seed, random.StreamGenSettings, rngTinyLimits))
+	r := random.New(g.seed, random.StreamGenCluster, rngCluster)
 	s.Clusters = random.Pick(r, 2, 2, 3)
 	s.Voters = random.Pick(r, 1, 3)
 	s.Duration = cmp.Or(g.opts.Duration, s.Duration)
@@ -35,9 +35,9 @@ func (g *generator) buildFederationScene() {
 	s.MaxSessions = defaults.MaxSessions
 	s.MaxLocks = defaults.MaxLocks
 
-	m := &moveGenerator{generator: g, clusterByPath: map[string]int{}, mayLoseData: random.OneIn(r, 2)}
+	m := &rangeMoveGenerator{generator: g, clusterByPath: map[string]int{}, mayLoseData: random.OneIn(r, 2)}
 	if len(g.opts.FaultKinds) > 0 {
-		m.mayLoseData = m.allowsKind("old-backup") || m.allowsKind("wiped-cluster")
+		m.mayLoseData = m.allowsFaultKind("old-backup") || m.allowsFaultKind("wiped-cluster")
 	}
 	if m.mayLoseData { // after data loss, tokens are derived from the wall clock
 		g.opts.Capabilities &^= fault.CanJumpWallClock
@@ -46,13 +46,13 @@ func (g *generator) buildFederationScene() {
 	if s.Voters > 1 && !m.mayLoseData && g.opts.Capabilities.Has(fault.CanChangeMembers) {
 		s.Spares = 1
 	}
-	g.addFederationWorkers(random.New(g.seed, random.StreamGenWorkload, streamWorkload))
-	g.addFederationHTTPWorkers(random.New(g.seed, random.StreamGenWorkload, streamHTTPSessions))
-	g.addMisbehavingWorkers(random.New(g.seed, random.StreamGenWorkload, streamMisbehavingWorkers), "/s/rogue{1}")
-	g.addRateLimitsAndJobs(random.New(g.seed, random.StreamGenWorkload, streamRateLimitsAndJobs))
-	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, streamClocks))
-	m.scheduleMoves(random.New(g.seed, random.StreamGenFaults, streamFaults))
-	m.scheduleAdminChanges(random.New(g.seed, random.StreamGenFaults, streamAdminChanges))
+	g.addFederationWorkers(random.New(g.seed, random.StreamGenWorkload, rngWorkload))
+	g.addFederationHTTPWorkers(random.New(g.seed, random.StreamGenWorkload, rngHTTPSessions))
+	g.addMisbehavingWorkers(random.New(g.seed, random.StreamGenWorkload, rngMisbehavingWorkers), "/s/rogue{1}")
+	g.addRateLimitsAndJobs(random.New(g.seed, random.StreamGenWorkload, rngRateLimitsAndJobs))
+	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, rngClocks))
+	m.scheduleMoves(random.New(g.seed, random.StreamGenFaults, rngFaults))
+	m.scheduleAdminChanges(random.New(g.seed, random.StreamGenFaults, rngAdminChanges))
 }
 
 // addFederationWorkers generates three workers per client: one with explicit sessions, one that uses
@@ -64,8 +64,8 @@ func (g *generator) addFederationWorkers(r *rand.Rand) {
 		gen.hotPaths, gen.coldPaths = random.Pick(r, colocatedPaths...), slices.Concat(colocatedPaths...)
 		explicit, routed := Worker{Client: numberedName("c", i+1), Name: "w1"}, Worker{Client: numberedName("c", i+1), Name: "w2"}
 		for range steps {
-			step := random.Pick(r, gen.acquireStep, gen.sharedAcquireStep, gen.canceledAcquireStep, gen.timedHoldStep,
-				gen.reentrantStep, gen.convertStep, gen.valueStep, gen.valueStep, gen.multiLockStep, gen.singleAcquireStep, gen.watchStep)
+			step := random.Pick(r, gen.acquireStep, gen.sharedAcquireStep, gen.canceledAcquireStep, gen.holdLimitStep,
+				gen.reentrantStep, gen.convertStep, gen.readOrWriteValueStep, gen.readOrWriteValueStep, gen.multiLockStep, gen.singleAcquireStep, gen.watchStep)
 			explicit.Steps = append(explicit.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: step(r)})
 			routed.Steps = append(routed.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: gen.clientRoutedStep(r)})
 		}
@@ -78,19 +78,19 @@ func (g *generator) addFederationWorkers(r *rand.Rand) {
 
 // clientRoutedStep generates a call for which the client library selects the cluster.
 func (g *stepGenerator) clientRoutedStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	a.API, a.Owner = APIClientAcquire, 0
-	setWithOneInNChance(r, 3, &a.ValueKind, ValuePersistent)
-	lease := &Lease{
+	maybeSet(r, 3, &a.ValueKind, ValuePersistent)
+	lease := &AcquireLease{
 		Locks: []LockRequest{{Path: a.Path, Mode: ModeExclusive}}, TTL: logUniformTime(r, 100*time.Millisecond, 2*time.Second),
 		MaxWait: a.MaxWait, Timeout: a.Timeout, HoldFor: a.HoldFor, WriteInterval: a.WriteInterval,
 		SetValue: random.OneIn(r, 4), LetExpire: random.OneIn(r, 3),
 	}
-	setWithOneInNChance(r, 2, &lease.LockDelay, logUniformTime(r, 100*time.Millisecond, 2*time.Second))
-	setWithOneInNChance(r, 3, &lease.ExtendTo, lease.TTL)
+	maybeSet(r, 2, &lease.LockDelay, logUniformTime(r, 100*time.Millisecond, 2*time.Second))
+	maybeSet(r, 3, &lease.ExtendTo, lease.TTL)
 	read := &ReadValue{Path: a.Path}
-	setWithOneInNChance(r, 3, &read.CacheStaleness, time.Second)
-	list := &List{Kind: ListLocks, Prefix: random.Pick(r, "/", shardedNamespace, a.Path), PageSize: r.IntN(3)}
+	maybeSet(r, 3, &read.CacheStaleness, time.Second)
+	list := &List{Kind: ListKindLocks, Prefix: random.Pick(r, "/", shardedNamespace, a.Path), PageSize: r.IntN(3)}
 	write := &WriteValue{Path: a.Path, ViaClient: true, CheckVersion: random.OneIn(r, 3), Clear: random.OneIn(r, 6)}
 	return pickWeighted(r, []weightedChoice[Action]{{3, a}, {3, lease}, {3, read}, {3, write}, {1, list}, {1, new(ReuseLeaseSecret)}})
 }
@@ -103,11 +103,11 @@ func (g *generator) addFederationHTTPWorkers(r *rand.Rand) {
 	for _, name := range []string{"w101", "w102"} {
 		path := random.Pick(r, slices.Concat(colocatedPaths...)...)
 		wait, keep := logUniformTime(r, 100*time.Millisecond, 4*time.Second), logUniformTime(r, 10*time.Millisecond, 300*time.Millisecond)
-		lease := &Lease{
+		lease := &AcquireLease{
 			Locks: []LockRequest{{Path: path, Mode: ModeExclusive}}, TTL: time.Second, ExtendTo: time.Second, MaxWait: wait, HoldFor: keep,
-			UseHTTP: true, ResendRequests: random.OneIn(r, 3), IdempotencyKeys: random.OneIn(r, 3), LetExpire: random.OneIn(r, 4),
+			UseHTTP: true, ResendRequests: random.OneIn(r, 3), UseIdempotencyKey: random.OneIn(r, 3), LetExpire: random.OneIn(r, 4),
 		}
-		session := &HTTPSession{
+		session := &RunHTTPSession{
 			Path: path, Mode: ModeExclusive, MaxWait: wait, HoldFor: keep, AcquireCycles: 2, FollowEvents: true,
 			ResendRequests: lease.ResendRequests,
 		}

@@ -20,8 +20,8 @@ func (g *generator) addRedisKeyWorkers(r *rand.Rand) {
 	}
 	clients := g.plan.Clients()
 	for i := range maxLeaseWorkers {
-		uncontended := withDefaults(new(RedisKeys)) // an uncontended key guarantees some grants
-		uncontended.FirstKey = 20 + i               // shares a name prefix with a contended key
+		uncontended := withDefaults(new(AcquireRedisKeys)) // an uncontended key guarantees some grants
+		uncontended.FirstKey = 20 + i                      // shares a name prefix with a contended key
 		uncontended.Reacquire = true
 		uncontended.AcquireCycles = 3
 		w := Worker{Client: clients[i%len(clients)], Name: numberedName("w", 91+i), Steps: []Step{{Action: uncontended}}}
@@ -33,21 +33,21 @@ func (g *generator) addRedisKeyWorkers(r *rand.Rand) {
 	competitor := Worker{Client: random.Pick(r, clients...), Name: "w95"}
 	for range 4 {
 		competitor.Steps = append(competitor.Steps,
-			Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: randomRedisCompetitor(r, 0)})
+			Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: randomRedisConflictStep(r, 0)})
 	}
 	g.plan.Workers = append(g.plan.Workers, competitor)
 }
 
-func randomRedisKeysStep(r *rand.Rand) *RedisKeys {
-	a := withDefaults(new(RedisKeys))
-	setWithOneInNChance(r, 2, &a.FirstKey, r.IntN(contendedKeyCount))
-	setWithOneInNChance(r, 3, &a.KeyCount, random.Between(r, 1, contendedKeyCount-a.FirstKey))
+func randomRedisKeysStep(r *rand.Rand) *AcquireRedisKeys {
+	a := withDefaults(new(AcquireRedisKeys))
+	maybeSet(r, 2, &a.FirstKey, r.IntN(contendedKeyCount))
+	maybeSet(r, 3, &a.KeyCount, random.Between(r, 1, contendedKeyCount-a.FirstKey))
 	a.TTL, a.MaxWait = logUniformTime(r, 50*time.Millisecond, 2*time.Second), logUniformTime(r, 10*time.Millisecond, 2*time.Second)
 	a.HoldFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 0, 1, 1, 4, 16)) / 8
 	a.WriteInterval = a.HoldFor / 4
-	setWithOneInNChance(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
-	setWithOneInNChance(r, 8, &a.LateWriteDelay, 2*a.TTL)
+	maybeSet(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
+	maybeSet(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
+	maybeSet(r, 8, &a.LateWriteDelay, 2*a.TTL)
 	a.UseScript = random.OneIn(r, 3)
 	a.RotateNodes = random.OneIn(r, 3)
 	a.Reacquire = random.OneIn(r, 3)
@@ -64,17 +64,17 @@ func randomRedisKeysStep(r *rand.Rand) *RedisKeys {
 	return a
 }
 
-// randomRedisCompetitor generates a step that interferes with Redis keys by holding, waiting for or revoking
+// randomRedisConflictStep generates a step that interferes with Redis keys by holding, waiting for or revoking
 // their locks.
-func randomRedisCompetitor(r *rand.Rand, firstKey int) Action {
+func randomRedisConflictStep(r *rand.Rand, firstKey int) Action {
 	a := withDefaults(new(Acquire))
 	a.Path = RedisKeyPath(firstKey + r.IntN(contendedKeyCount))
 	if random.OneIn(r, 6) {
 		return &Revoke{Path: a.Path, Immediate: random.OneIn(r, 2)}
 	}
 	a.HoldFor, a.MaxWait = logUniformTime(r, time.Millisecond, 200*time.Millisecond), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
-	setWithOneInNChance(r, 6, &a.Path, "/redis/0")
-	setWithOneInNChance(r, 3, &a.Mode, ModeShared)
-	setWithOneInNChance(r, 3, &a.LockDelay, a.HoldFor)
+	maybeSet(r, 6, &a.Path, "/redis/0")
+	maybeSet(r, 3, &a.Mode, ModeShared)
+	maybeSet(r, 3, &a.LockDelay, a.HoldFor)
 	return a
 }

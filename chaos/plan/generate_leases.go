@@ -41,12 +41,12 @@ func (g *generator) addLeaseWorkers(r *rand.Rand) {
 		// An uncontended lock guarantees some grants. The long TTL keeps request latency from masking a
 		// missing clock drift margin.
 		const longTTL = 20 * time.Second
-		add(&Lease{Locks: []LockRequest{{Path: "/leased-" + client, Mode: ModeExclusive}}, TTL: longTTL, ExtendTo: longTTL, UseHTTP: http})
+		add(&AcquireLease{Locks: []LockRequest{{Path: "/leased-" + client, Mode: ModeExclusive}}, TTL: longTTL, ExtendTo: longTTL, UseHTTP: http})
 		for range random.Between(r, 3, 8) {
 			a := g.randomLeaseStep(r, locks)
 			a.UseHTTP = http
-			a.IdempotencyKeys, a.ResendRequests = http && random.OneIn(r, 3), random.OneIn(r, 3)
-			setWithOneInNChance(r, 5, &a.HandOffTo, random.Pick(r, clients...)+"/"+leaseWorkerName)
+			a.UseIdempotencyKey, a.ResendRequests = http && random.OneIn(r, 3), random.OneIn(r, 3)
+			maybeSet(r, 5, &a.HandOffTo, random.Pick(r, clients...)+"/"+leaseWorkerName)
 			add(a)
 			if random.OneIn(r, 2) {
 				add(&ReuseLeaseSecret{SendAcquire: random.OneIn(r, 3), SendExtend: !random.OneIn(r, 3), SendRelease: random.OneIn(r, 2), UseHTTP: http})
@@ -62,28 +62,28 @@ func (g *generator) addLeaseWorkers(r *rand.Rand) {
 
 // randomLeaseStep generates a lease step. It only uses values or multiple locks if the plan already does, so
 // that the other runs can be replayed against the specification.
-func (g *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *Lease {
+func (g *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *AcquireLease {
 	request := AcquireAll{Locks: []LockRequest{random.Pick(r, locks...)}}
-	setWithOneInNChance(r, 3, &request.Locks[0], locks[0]) // this lock is only used by leases
+	maybeSet(r, 3, &request.Locks[0], locks[0]) // this lock is only used by leases
 	for g.plan.HasMultiLockRequests() && len(request.Locks) < maxLocksPerRequest && random.OneIn(r, 2) {
 		request.Locks = append(request.Locks, random.Pick(r, locks...))
 	}
 	request.dedupeLocks()
-	a := &Lease{Locks: request.Locks, TTL: logUniformTime(r, 50*time.Millisecond, 3*time.Second)}
+	a := &AcquireLease{Locks: request.Locks, TTL: logUniformTime(r, 50*time.Millisecond, 3*time.Second)}
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{
 		{3, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0},
 	})
 	a.HoldFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 1, 1, 4, 8, 16)) / 8
 	a.WriteInterval = a.HoldFor / 4
-	setWithOneInNChance(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, 4*time.Second))
-	setWithOneInNChance(r, 8, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, time.Second))
-	setWithOneInNChance(r, 3, &a.Priority, random.Between(r, 1, 9))
+	maybeSet(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
+	maybeSet(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, 4*time.Second))
+	maybeSet(r, 8, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, time.Second))
+	maybeSet(r, 3, &a.Priority, random.Between(r, 1, 9))
 	usesValues := len(ActionsOfType[*WriteValue](g.plan)) > 0
-	setWithOneInNChance(r, 2, &a.SetValue, usesValues && a.Locks[0].Mode == ModeExclusive && a.Locks[0].Permits == 0)
+	maybeSet(r, 2, &a.SetValue, usesValues && a.Locks[0].Mode == ModeExclusive && a.Locks[0].Permits == 0)
 	a.CheckVersion, a.LetExpire = usesValues && random.OneIn(r, 4), random.OneIn(r, 4)
 	if g.opts.Capabilities.Has(fault.CanCrashClients) {
-		setWithOneInNChance(r, 24, &a.CrashDelay, logUniformTime(r, 200*time.Millisecond, 2*time.Second))
+		maybeSet(r, 24, &a.CrashWhilePendingAfter, logUniformTime(r, 200*time.Millisecond, 2*time.Second))
 	}
 	return a
 }

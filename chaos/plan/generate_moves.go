@@ -15,8 +15,8 @@ var federationFaultKinds = []string{
 	"client-cut-off", "client-one-way", "client-crash", "client-pause", "zombie",
 }
 
-// moveGenerator generates the faults of a federation.
-type moveGenerator struct {
+// rangeMoveGenerator generates the faults of a federation.
+type rangeMoveGenerator struct {
 	*generator
 	// clusterByPath maps each path to the destination of its latest move.
 	clusterByPath map[string]int
@@ -24,16 +24,16 @@ type moveGenerator struct {
 	mayLoseData bool
 }
 
-// allowsKind reports whether the options permit a fault kind. Ordinary moves are always permitted.
-func (m *moveGenerator) allowsKind(kind string) bool {
+// allowsFaultKind reports whether the options permit a fault kind. Ordinary moves are always permitted.
+func (m *rangeMoveGenerator) allowsFaultKind(kind string) bool {
 	k := fault.KindOf(fault.NewEffect(kind))
-	return kind == "move" || !m.opts.NoFaults && k.AppliesTo(m.plan.FirstCluster()) &&
+	return kind == "move" || !m.opts.NoFaults && k.AppliesTo(m.plan.FirstClusterSpec()) &&
 		(len(m.opts.FaultKinds) == 0 || k.MatchesAnyName(m.opts.FaultKinds))
 }
 
 // scheduleMoves creates a sequence of moves. Most are interrupted by a competing move or by a fault in the
 // source or destination cluster.
-func (m *moveGenerator) scheduleMoves(r *rand.Rand) {
+func (m *rangeMoveGenerator) scheduleMoves(r *rand.Rand) {
 	s := m.plan.Settings
 	for at := time.Second; at < s.Duration; at += logUniformTime(r, 500*time.Millisecond, 4*time.Second) {
 		path := random.Pick(r, "/", "/a", "/a", "/s/1", "/s/1", "/s/2")
@@ -43,23 +43,23 @@ func (m *moveGenerator) scheduleMoves(r *rand.Rand) {
 		step := fault.MoveStep(1 + r.IntN(int(fault.MoveStepCleaning)))
 		m.addMove(r, random.Pick(r, "move", "move", "crashed-move", "stalled-move"), Fault{StartAt: at, ClusterIndex: uint8(to)}, path, step)
 
-		next := Fault{StartAt: at, Trigger: fault.EventMoveStep, ClusterIndex: uint8(random.Pick(r, from, to))}
+		next := Fault{StartAt: at, Trigger: fault.EventRangeMoveStep, ClusterIndex: uint8(random.Pick(r, from, to))}
 		switch n := r.IntN(8); {
 		case n < 2:
 			next.ClusterIndex = uint8(r.IntN(s.Clusters))
 			m.addMove(r, "move", next, random.Pick(r, path, path, path, "/"), 0 /* step */)
 		case n < 4 && m.mayLoseData:
-			m.addIfAllowed(r, random.Pick(r, "old-backup", "old-backup", "wiped-cluster"), next)
+			m.addFaultIfAllowed(r, random.Pick(r, "old-backup", "old-backup", "wiped-cluster"), next)
 			if random.OneIn(r, 3) {
-				m.addIfAllowed(r, "stalled-sync", next)
+				m.addFaultIfAllowed(r, "stalled-sync", next)
 			}
 		case n < 7:
-			setWithOneInNChance(r, 3, &next.Trigger, 0)
-			m.addIfAllowed(r, random.Pick(r, federationFaultKinds...), next)
+			maybeSet(r, 3, &next.Trigger, 0)
+			m.addFaultIfAllowed(r, random.Pick(r, federationFaultKinds...), next)
 		}
 		if m.mayLoseData && random.OneIn(r, 12) {
-			m.addIfAllowed(r, random.Pick(r, "old-backup", "wiped-cluster"), Fault{StartAt: at, ClusterIndex: next.ClusterIndex})
-			m.addIfAllowed(r, "stalled-sync", Fault{StartAt: at})
+			m.addFaultIfAllowed(r, random.Pick(r, "old-backup", "wiped-cluster"), Fault{StartAt: at, ClusterIndex: next.ClusterIndex})
+			m.addFaultIfAllowed(r, "stalled-sync", Fault{StartAt: at})
 		}
 	}
 }
@@ -68,29 +68,29 @@ func (m *moveGenerator) scheduleMoves(r *rand.Rand) {
 var membershipFaultKinds = []string{"promote", "remove", "demote", "replace", "replace-running", "replace-crashed", "set-address"}
 
 // scheduleAdminChanges adds ACL and membership changes. Half of them begin in the middle of a move.
-func (m *moveGenerator) scheduleAdminChanges(r *rand.Rand) {
+func (m *rangeMoveGenerator) scheduleAdminChanges(r *rand.Rand) {
 	s, changeACL := m.plan.Settings, random.OneIn(r, 2)
-	for at := minFaultStart; at < s.Duration; at += logUniformTime(r, 3*time.Second, 12*time.Second) {
-		timing := Fault{StartAt: at, Trigger: random.Pick(r, 0, fault.EventMoveStep)}
+	for at := minFaultStartTime; at < s.Duration; at += logUniformTime(r, 3*time.Second, 12*time.Second) {
+		timing := Fault{StartAt: at, Trigger: random.Pick(r, 0, fault.EventRangeMoveStep)}
 		if changeACL {
-			m.addIfAllowed(r, "permissions", timing)
+			m.addFaultIfAllowed(r, "permissions", timing)
 		}
 		if s.Spares > 0 {
 			timing.ClusterIndex = uint8(r.IntN(s.Clusters))
-			m.addIfAllowed(r, random.Pick(r, membershipFaultKinds...), timing)
+			m.addFaultIfAllowed(r, random.Pick(r, membershipFaultKinds...), timing)
 		}
 	}
 }
 
-func (m *moveGenerator) addMove(r *rand.Rand, kind string, timing Fault, path string, step fault.MoveStep) {
-	if !m.allowsKind(kind) {
+func (m *rangeMoveGenerator) addMove(r *rand.Rand, kind string, timing Fault, path string, step fault.MoveStep) {
+	if !m.allowsFaultKind(kind) {
 		kind = "move"
 	}
 	values := map[string]string{"path": path, "step": step.String()}
 	if path != "/" && NamespaceOf(path) == shardedNamespace {
 		values["slots"] = random.Pick(r, "1", "16", "32")
 	}
-	m.addIfAllowed(r, kind, timing)
+	m.addFaultIfAllowed(r, kind, timing)
 	for _, f := range m.plan.Faults[len(m.plan.Faults)-1].Effect.Fields() {
 		if text, ok := values[f.Name]; ok {
 			_ = f.Set(text) // the values above are always valid
@@ -98,9 +98,9 @@ func (m *moveGenerator) addMove(r *rand.Rand, kind string, timing Fault, path st
 	}
 }
 
-// addIfAllowed adds a fault of the given kind. Its time, trigger and cluster are copied from timing.
-func (m *moveGenerator) addIfAllowed(r *rand.Rand, kind string, timing Fault) {
-	if !m.allowsKind(kind) {
+// addFaultIfAllowed adds a fault of the given kind. Its time, trigger and cluster are copied from timing.
+func (m *rangeMoveGenerator) addFaultIfAllowed(r *rand.Rand, kind string, timing Fault) {
+	if !m.allowsFaultKind(kind) {
 		return
 	}
 	f := m.newRandomFault(r, fault.KindOf(fault.NewEffect(kind)), timing.StartAt)
@@ -108,7 +108,7 @@ func (m *moveGenerator) addIfAllowed(r *rand.Rand, kind string, timing Fault) {
 	f.Trigger, f.ClusterIndex = timing.Trigger, timing.ClusterIndex
 	switch kind {
 	case "stalled-move", "stalled-sync":
-		setWithOneInNChance(r, 2, &f.Duration, logUniformTime(r, 5*time.Second, 9*time.Second)) // longer than it takes to drain the range
+		maybeSet(r, 2, &f.Duration, logUniformTime(r, 5*time.Second, 9*time.Second)) // longer than it takes to drain the range
 	case "client-crash", "client-pause", "zombie":
 		f.ClusterIndex = 0 // client faults can only overlap safely if they belong to the same cluster
 	default:

@@ -17,15 +17,15 @@ func lookalikePath(r *rand.Rand, path string) string {
 	return path + random.Pick(r, "-b", ".b", ".", "!", "%2Fb", "0", "0", "b", "*", "é")
 }
 
-// addLookalikeWorkers adds workers that lock and write to paths resembling the plan's locks, keys, namespaces
+// addLookalikePathWorkers adds workers that lock and write to paths resembling the plan's locks, keys, namespaces
 // and watch prefixes. ACL rules and range moves use the same paths.
-func (g *generator) addLookalikeWorkers(r *rand.Rand) {
-	opts, paths := g.opts, g.stepPaths()
+func (g *generator) addLookalikePathWorkers(r *rand.Rand) {
+	opts, paths := g.opts, g.pathsUsedBySteps()
 	if opts.Scene == SceneFederation {
 		opts.Scene = SceneMixed
 	}
 	// With a low lock limit, these workers would starve the rest of the workload.
-	if !opts.allowExtraWorkers() || len(paths) == 0 || g.plan.Settings.MaxLocks < 32 || random.OneIn(r, 2) {
+	if !opts.allowsExtraWorkers() || len(paths) == 0 || g.plan.Settings.MaxLocks < 32 || random.OneIn(r, 2) {
 		return
 	}
 	for i := range 2 {
@@ -35,10 +35,10 @@ func (g *generator) addLookalikeWorkers(r *rand.Rand) {
 			path := random.Pick(r, paths...)
 			a.Path = lookalikePath(r, random.Pick(r, path, NamespaceOf(path)))
 			a.MaxWait, a.HoldFor = time.Second, logUniformTime(r, 100*time.Millisecond, time.Second)
-			setWithOneInNChance(r, 2, &a.ValueKind, ValueEphemeral)
+			maybeSet(r, 2, &a.ValueKind, ValueEphemeral)
 			if g.plan.Settings.Federated() {
 				a.API = APIClientAcquire
-				setWithOneInNChance(r, 2, &a.ValueKind, ValuePersistent) // range moves only copy values that outlive their grant
+				maybeSet(r, 2, &a.ValueKind, ValuePersistent) // range moves only copy values that outlive their grant
 			}
 			w.Steps = append(w.Steps, Step{ThinkTime: 100 * time.Millisecond, Action: a})
 		}
@@ -46,8 +46,8 @@ func (g *generator) addLookalikeWorkers(r *rand.Rand) {
 	}
 }
 
-// stepPaths returns every path used in the plan's steps, including duplicates.
-func (g *generator) stepPaths() (paths []string) {
+// pathsUsedBySteps returns every path used in the plan's steps, including duplicates.
+func (g *generator) pathsUsedBySteps() (paths []string) {
 	for _, a := range ActionsOfType[Action](g.plan) {
 		for _, f := range a.fields() {
 			if (f.Name == "path" || f.Name == "prefix") && len(f.Text()) > len("/") {

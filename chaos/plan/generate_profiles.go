@@ -9,7 +9,7 @@ import (
 
 const (
 	contentionProfileOneIn = 3
-	profileWorkerCount     = 4
+	contentionWorkerCount  = 4
 	// Profiles have their own namespace, so the rest of the workload cannot dilute their pattern.
 	hotNamespace = "/hot"
 	hotLockPath  = hotNamespace + "/a"
@@ -21,20 +21,20 @@ const (
 type contentionProfile func(r *rand.Rand, a *Acquire) []Action
 
 var contentionProfiles = []contentionProfile{
-	profileReadersWriters, profileUpgrades, profileExpiringHolds, profileOppositeLockOrder,
-	profileNestedLocks, profileOverlappingLockSets, profileRevocations,
+	readWriteContentionActions, upgradeContentionActions, expiringHoldActions, oppositeLockOrderActions,
+	nestedLockActions, overlappingLockSetActions, revocationActions,
 }
 
 // addContentionProfile adds workers that all follow one profile, under a random queue and deadlock policy.
 func (g *generator) addContentionProfile(r *rand.Rand) {
-	if !g.opts.allowExtraWorkers() || !random.OneIn(r, contentionProfileOneIn) {
+	if !g.opts.allowsExtraWorkers() || !random.OneIn(r, contentionProfileOneIn) {
 		return
 	}
 	profile := random.Pick(r, contentionProfiles...)
 	policy := randomWaitPolicy(r)
-	policy.DeadlockPolicy = random.Pick(r, deadlockDetect, deadlockDetect, deadlockWaitDie, deadlockWoundWait)
+	policy.DeadlockPolicy = random.Pick(r, deadlockPolicyDetect, deadlockPolicyDetect, deadlockPolicyWaitDie, deadlockPolicyWoundWait)
 	g.plan.Namespaces = append(g.plan.Namespaces, NamespaceRules{Path: hotNamespace, WaitPolicy: policy, Hierarchy: ToggleOn})
-	for i := range profileWorkerCount {
+	for i := range contentionWorkerCount {
 		var actions []Action
 		for range 3 {
 			a := withDefaults(new(Acquire))
@@ -48,13 +48,13 @@ func (g *generator) addContentionProfile(r *rand.Rand) {
 	g.raiseLockLimit()
 }
 
-func profileReadersWriters(r *rand.Rand, a *Acquire) []Action {
+func readWriteContentionActions(r *rand.Rand, a *Acquire) []Action {
 	a.Mode = random.Pick(r, ModeShared, ModeShared, ModeExclusive)
 	return []Action{a}
 }
 
-// profileUpgrades makes several workers upgrade a shared lock concurrently while writers wait for it.
-func profileUpgrades(r *rand.Rand, a *Acquire) []Action {
+// upgradeContentionActions makes several workers upgrade a shared lock concurrently while writers wait for it.
+func upgradeContentionActions(r *rand.Rand, a *Acquire) []Action {
 	if !random.OneIn(r, 4) {
 		a.Mode = ModeShared
 		a.ConvertTo, a.MaxConvertWait = ModeExclusive, a.MaxWait
@@ -62,33 +62,33 @@ func profileUpgrades(r *rand.Rand, a *Acquire) []Action {
 	return []Action{a}
 }
 
-// profileExpiringHolds makes workers abandon their grants, so the next waiter must wait for both the hold
+// expiringHoldActions makes workers abandon their grants, so the next waiter must wait for both the hold
 // limit and the lock delay to expire.
-func profileExpiringHolds(r *rand.Rand, a *Acquire) []Action {
-	a.HoldLimit, a.EndAction = 2*a.HoldFor, EndAbandonGrant
+func expiringHoldActions(r *rand.Rand, a *Acquire) []Action {
+	a.HoldLimit, a.EndAction = 2*a.HoldFor, EndActionAbandonGrant
 	a.LockDelay = logUniformTime(r, 200*time.Millisecond, 2*time.Second)
-	setWithOneInNChance(r, 2, &a.ExtendTo, random.Pick(r, a.HoldLimit/2, 2*a.HoldLimit))
-	return profileReadersWriters(r, a)
+	maybeSet(r, 2, &a.ExtendTo, random.Pick(r, a.HoldLimit/2, 2*a.HoldLimit))
+	return readWriteContentionActions(r, a)
 }
 
-// profileOppositeLockOrder makes each worker hold one lock while waiting for another, which causes deadlocks
+// oppositeLockOrderActions makes each worker hold one lock while waiting for another, which causes deadlocks
 // between two or three workers.
-func profileOppositeLockOrder(r *rand.Rand, a *Acquire) []Action {
-	a.Owner, a.EndAction = 1, EndKeepGrant
+func oppositeLockOrderActions(r *rand.Rand, a *Acquire) []Action {
+	a.Owner, a.EndAction = 1, EndActionKeepGrant
 	next, order := *a, r.Perm(3)
 	a.Path, next.Path = numberedName(hotLockPath, order[0]), numberedName(hotLockPath, order[1])
 	return []Action{a, &next, &Release{All: true}}
 }
 
-// profileNestedLocks makes workers compete for parent and child locks, and for siblings with a common prefix.
-func profileNestedLocks(r *rand.Rand, a *Acquire) []Action {
+// nestedLockActions makes workers compete for parent and child locks, and for siblings with a common prefix.
+func nestedLockActions(r *rand.Rand, a *Acquire) []Action {
 	a.Path = random.Pick(r, hotNamespace, hotLockPath, hotLockPath+"/b", hotLockPath+"/bc", hotLockPath+"/b-c", hotLockPath+"/b/c")
-	setWithOneInNChance(r, 3, &a.MaxWait, 0)
+	maybeSet(r, 3, &a.MaxWait, 0)
 	return []Action{a}
 }
 
-// profileOverlappingLockSets mixes multi-lock and single-lock requests for the same locks.
-func profileOverlappingLockSets(r *rand.Rand, a *Acquire) []Action {
+// overlappingLockSetActions mixes multi-lock and single-lock requests for the same locks.
+func overlappingLockSetActions(r *rand.Rand, a *Acquire) []Action {
 	order := r.Perm(3)
 	a.Path = numberedName(hotLockPath, order[0])
 	multi := withDefaults(new(AcquireAll))
@@ -99,8 +99,8 @@ func profileOverlappingLockSets(r *rand.Rand, a *Acquire) []Action {
 	return []Action{a, multi}
 }
 
-// profileRevocations makes workers revoke each other's grants and respond slowly to revocation.
-func profileRevocations(r *rand.Rand, a *Acquire) []Action {
+// revocationActions makes workers revoke each other's grants and respond slowly to revocation.
+func revocationActions(r *rand.Rand, a *Acquire) []Action {
 	a.RevokeReleaseDelay, a.WriteInterval = a.HoldFor, a.HoldFor/4
 	a.ReentryCount = r.IntN(2)
 	return []Action{a, &Revoke{Path: hotLockPath}}

@@ -43,7 +43,7 @@ func (g *generator) raiseLockLimit() {
 	}
 	for _, w := range g.plan.Workers {
 		for _, s := range w.Steps {
-			for _, a := range s.Acquires() {
+			for _, a := range s.PerLockAcquires() {
 				maxDepth = max(maxDepth, strings.Count(a.Path, "/"))
 				if a.ValueKind == ValuePersistent {
 					retain(a.Path)

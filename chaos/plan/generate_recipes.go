@@ -13,7 +13,7 @@ func (g *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
 	if opts.Scene == SceneFederation {
 		prefix, opts.Scene = "/a", SceneMixed // /a is moved between clusters during the run
 	}
-	if !opts.allowExtraWorkers() || !random.OneIn(r, 3) {
+	if !opts.allowsExtraWorkers() || !random.OneIn(r, 3) {
 		return
 	}
 	const participants = 3
@@ -34,17 +34,17 @@ func (g *generator) addRecipeWorkers(r *rand.Rand, opts GenerateOptions) {
 	case 1:
 		size := random.Between(r, 2, participants)
 		for range participants {
-			add(2*time.Second, &Barrier{Path: prefix + "/barrier", Participants: size, HoldFor: upTo(2 * time.Second)})
+			add(2*time.Second, &EnterBarrier{Path: prefix + "/barrier", Participants: size, HoldFor: upTo(2 * time.Second)})
 		}
-		add(2*time.Second, &Gate{Path: prefix + "/gate", CloseFor: upTo(4 * time.Second)})
-		add(2*time.Second, &Gate{Path: prefix + "/gate"})
+		add(2*time.Second, &UseGate{Path: prefix + "/gate", CloseFor: upTo(4 * time.Second)})
+		add(2*time.Second, &UseGate{Path: prefix + "/gate"})
 	default:
 		for i := range participants {
 			a := &JoinGroup{Path: prefix + numberedName("/group/m", i), HoldFor: upTo(time.Minute), StrictMembership: random.OneIn(r, 4)}
 			if !g.plan.Settings.Federated() { // the oracle can only check name reuse within one cluster
-				setWithOneInNChance(r, 2, &a.Path, prefix+"/group/m0")
+				maybeSet(r, 2, &a.Path, prefix+"/group/m0")
 			}
-			setWithOneInNChance(r, 2, &a.DrainFor, upTo(2*time.Second))
+			maybeSet(r, 2, &a.DrainFor, upTo(2*time.Second))
 			add(time.Second, a)
 		}
 		closeGate := withDefaults(new(Acquire))

@@ -37,13 +37,13 @@ func (g *generator) addRateLimitWorkers(r *rand.Rand, path string) {
 			a := base
 			a.Cost = random.Pick(r, 1, 1, a.Burst)
 			a.MaxWait = random.Pick(r, 0, 0, a.Period, Forever)
-			setWithOneInNChance(r, 3, &a.Timeout, logUniformTime(r, 2*time.Millisecond, a.Period))
-			setWithOneInNChance(r, 3, &a.GlobalRate, total)
+			maybeSet(r, 3, &a.Timeout, logUniformTime(r, 2*time.Millisecond, a.Period))
+			maybeSet(r, 3, &a.GlobalRate, total)
 			if random.OneIn(r, 3) {
 				a.Key = 1
 				a.Rate += r.IntN(3)
 				a.Burst += r.IntN(3)
-				setWithOneInNChance(r, 3, &a.Period, time.Second)
+				maybeSet(r, 3, &a.Period, time.Second)
 				a.ResetLimiter = random.OneIn(r, 5)
 			}
 			steps = append(steps, &a)
@@ -54,8 +54,8 @@ func (g *generator) addRateLimitWorkers(r *rand.Rand, path string) {
 
 // addRunOnceWorkers adds workers that compete for the same run IDs, and sometimes an operator who interferes.
 func (g *generator) addRunOnceWorkers(r *rand.Rand, path string) {
-	base := RunOnce{Path: path, RunIDInterval: logUniformTime(r, 500*time.Millisecond, 3*time.Second)}
-	setWithOneInNChance(r, 3, &base.Retention, logUniformTime(r, base.RunIDInterval, 4*base.RunIDInterval))
+	base := RunJobOnce{Path: path, RunIDInterval: logUniformTime(r, 500*time.Millisecond, 3*time.Second)}
+	maybeSet(r, 3, &base.Retention, logUniformTime(r, base.RunIDInterval, 4*base.RunIDInterval))
 	for i := range 3 {
 		var steps []Action
 		for range 4 {

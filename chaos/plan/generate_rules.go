@@ -44,15 +44,15 @@ func (g *generator) addNamespaceRules(r *rand.Rand) {
 		for _, s := range w.Steps {
 			switch a := s.Action.(type) {
 			case *Acquire:
-				setWithOneInNChance(r, 2, &a.Priority, random.Between(r, 1, 9))
+				maybeSet(r, 2, &a.Priority, random.Between(r, 1, 9))
 			case *AcquireAll:
-				setWithOneInNChance(r, 2, &a.Priority, random.Between(r, 1, 9))
+				maybeSet(r, 2, &a.Priority, random.Between(r, 1, 9))
 			}
 		}
 		if !changesRules || !random.OneIn(r, 3) {
 			continue
 		}
-		a := withDefaults(new(SetRules))
+		a := withDefaults(new(SetNamespaceRules))
 		a.Path, a.WaitPolicy = random.Pick(r, namespaces...), randomWaitPolicy(r)
 		if togglesHierarchy {
 			a.Hierarchy = random.Pick(r, ToggleOn, ToggleOff)
@@ -65,8 +65,8 @@ func (g *generator) addNamespaceRules(r *rand.Rand) {
 func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
 	w.QueuePolicy = pickWeighted(r, []weightedChoice[QueuePolicy]{{4, 0}, {2, 1}, {4, 2}, {2, 3}, {1, 4}, {1, 5}})
 	w.DeadlockPolicy = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{3, 0}, {1, 1}, {4, 2}, {3, 3}, {3, 4}, {2, 5}})
-	setWithOneInNChance(r, 3, &w.AgingInterval, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
-	setWithOneInNChance(r, 3, &w.QueueSeed, random.Between(r, 1, 1000))
+	maybeSet(r, 3, &w.AgingInterval, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
+	maybeSet(r, 3, &w.QueueSeed, random.Between(r, 1, 1000))
 	return w
 }
 
@@ -75,7 +75,7 @@ func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
 func (g *generator) provokeDeadlocks(r *rand.Rand) {
 	for i := range g.plan.Namespaces {
 		g.plan.Namespaces[i].WaitPolicy.DeadlockPolicy = pickWeighted(r,
-			[]weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
+			[]weightedChoice[DeadlockPolicy]{{4, deadlockPolicyDetect}, {3, deadlockPolicyWaitDie}, {3, deadlockPolicyWoundWait}, {2, deadlockPolicyOrdered}})
 	}
 	namespace := random.Pick(r, g.plan.Namespaces...).Path
 	if namespace == "/" {
@@ -94,11 +94,11 @@ func (g *generator) provokeDeadlocks(r *rand.Rand) {
 			// The server can only detect the deadlock if the same owner is holding and waiting.
 			a.Path = path
 			a.Owner = 100 + i
-			a.EndAction = EndKeepGrant
+			a.EndAction = EndActionKeepGrant
 			a.HoldFor = logUniformTime(r, time.Millisecond, 100*time.Millisecond)
-			setWithOneInNChance(r, 5, &a.Mode, ModeShared)
-			setWithOneInNChance(r, 8, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 4*time.Second))
-			setWithOneInNChance(r, 3, &a.Priority, random.Between(r, 1, 9))
+			maybeSet(r, 5, &a.Mode, ModeShared)
+			maybeSet(r, 8, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 4*time.Second))
+			maybeSet(r, 3, &a.Priority, random.Between(r, 1, 9))
 			steps = append(steps, Step{Action: a})
 		}
 		release := withDefaults(new(Release))
@@ -110,7 +110,7 @@ func (g *generator) provokeDeadlocks(r *rand.Rand) {
 
 // remapToRelatedPaths consistently remaps most locks onto a few related paths.
 func (g *generator) remapToRelatedPaths(r *rand.Rand) {
-	nameRNG := random.New(g.seed, random.StreamGenWorkload, streamLookalikePaths)
+	nameRNG := random.New(g.seed, random.StreamGenWorkload, rngLookalikePaths)
 	sibling := lookalikePath(nameRNG, "/a")
 	related := []string{"/a", "/a/b", "/a/b/c", lookalikePath(nameRNG, "/a/b"), sibling, sibling + "/c"}
 	remapped := map[string]string{}
@@ -134,7 +134,7 @@ func (g *generator) convertToSemaphores(r *rand.Rand) {
 	convert := func(path string, permits, total *int) {
 		if _, ok := sizeByPath[path]; !ok {
 			n := 0
-			setWithOneInNChance(r, 4, &n, random.Between(r, 2, 6))
+			maybeSet(r, 4, &n, random.Between(r, 2, 6))
 			sizeByPath[path] = n
 		}
 		if n := sizeByPath[path]; n > 0 {

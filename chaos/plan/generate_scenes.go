@@ -10,20 +10,20 @@ import (
 
 const (
 	// The number of client processes, and workers per process, in the load scene.
-	loadSceneClients = 4
-	loadSceneWorkers = 8
+	loadSceneClientCount      = 4
+	loadSceneWorkersPerClient = 8
 	// The number of client processes, and workers per process, in the clock drift scenes.
-	driftSceneClients = 4
-	driftSceneWorkers = 12
+	driftSceneClientCount      = 4
+	driftSceneWorkersPerClient = 12
 	// With excessive drift, holders write more often so that the resource observes the overlap.
 	driftWritesPerHold, excessDriftWritesPerHold = 8, 40
 )
 
 // buildLoadScene generates a workload that saturates a healthy cluster, using both private and contended locks.
 func (g *generator) buildLoadScene() {
-	r := random.New(g.seed, random.StreamGenWorkload, streamWorkload)
-	for i := range cappedLimit(g.opts.MaxClients, loadSceneClients) {
-		for j := range loadSceneWorkers {
+	r := random.New(g.seed, random.StreamGenWorkload, rngWorkload)
+	for i := range cappedLimit(g.opts.MaxClients, loadSceneClientCount) {
+		for j := range loadSceneWorkersPerClient {
 			w := Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1)}
 			for range 8 {
 				a := withDefaults(new(Acquire))
@@ -31,7 +31,7 @@ func (g *generator) buildLoadScene() {
 				if random.OneIn(r, 4) {
 					a.Path = fmt.Sprintf("/load/hot/%d", r.IntN(8))
 				}
-				setWithOneInNChance(r, 4, &a.Mode, ModeShared)
+				maybeSet(r, 4, &a.Mode, ModeShared)
 				a.MaxWait = 5 * time.Second
 				w.Steps = append(w.Steps, Step{Action: a})
 			}
@@ -48,8 +48,8 @@ func (g *generator) buildDriftScene(rate fault.ClockRate) {
 	s.Duration = 2 * time.Minute
 	s.Grace = GraceMinimum
 	s.HealedClients = 64
-	clients := cappedLimit(g.opts.MaxClients, driftSceneClients)
-	r := random.New(g.seed, random.StreamGenClocks, streamClocks)
+	clients := cappedLimit(g.opts.MaxClients, driftSceneClientCount)
+	r := random.New(g.seed, random.StreamGenClocks, rngClocks)
 	for _, n := range s.Nodes() {
 		// Fast nodes expire sessions early. Followers' clocks do not matter, but any node may
 		// become leader.
@@ -68,9 +68,9 @@ func (g *generator) buildDriftScene(rate fault.ClockRate) {
 	if rate > fault.MaxDrift {
 		writesPerHold = excessDriftWritesPerHold
 	}
-	r = random.New(g.seed, random.StreamGenWorkload, streamWorkload)
+	r = random.New(g.seed, random.StreamGenWorkload, rngWorkload)
 	for i := range clients {
-		for j := range driftSceneWorkers {
+		for j := range driftSceneWorkersPerClient {
 			// Workers with the same number compete for one lock.
 			w := Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1)}
 			for range 4 {
@@ -79,7 +79,7 @@ func (g *generator) buildDriftScene(rate fault.ClockRate) {
 				a.HoldLimit = logUniformTime(r, 200*time.Millisecond, time.Second)
 				a.HoldFor = 2 * a.HoldLimit
 				a.WriteInterval = a.HoldLimit / writesPerHold
-				a.EndAction = EndAbandonGrant
+				a.EndAction = EndActionAbandonGrant
 				w.Steps = append(w.Steps, Step{Action: a})
 			}
 			g.plan.Workers = append(g.plan.Workers, w)

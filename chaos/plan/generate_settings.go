@@ -56,7 +56,7 @@ func (g *generator) randomizeSettings(r *rand.Rand) {
 		}
 	}
 	randomizeSessions(r, s)
-	s.ensureProgress()
+	s.adjustForLiveness()
 }
 
 // chooseTinyLimits makes most limits and buffers tiny, in half of the simulated runs.
@@ -95,8 +95,8 @@ func (g *generator) chooseMutexDelays(r *rand.Rand) {
 	s.MutexDelay = min(logUniformTime(r, 200*time.Microsecond, 10*time.Millisecond), s.LeaderLeaseTimeout()/50)
 }
 
-// ensureProgress adjusts the settings so that a healthy cluster can work.
-func (s *Settings) ensureProgress() {
+// adjustForLiveness adjusts the settings so that a healthy cluster can work.
+func (s *Settings) adjustForLiveness() {
 	// A leader must be able to keep its leadership over a slow link.
 	s.Latency = min(s.Latency, s.HeartbeatTimeout/16)
 	s.Jitter = min(s.Jitter, s.HeartbeatTimeout/16)
@@ -136,9 +136,9 @@ func randomizeNetwork(r *rand.Rand, s *Settings) {
 	s.Latency = pickWeighted(r, []weightedChoice[time.Duration]{
 		{1, 0}, {3, logUniformTime(r, 100*time.Microsecond, 5*time.Millisecond)}, {2, logUniformTime(r, 5*time.Millisecond, 60*time.Millisecond)},
 	})
-	setWithOneInNChance(r, 2, &s.Jitter, logUniformTime(r, 100*time.Microsecond, 30*time.Millisecond))
-	setWithOneInNChance(r, 5, &s.Bandwidth, logUniformInt(r, 256<<10, 16<<20))
-	setWithOneInNChance(r, 5, &s.LossPPM, logUniformInt(r, 10, 5000))
+	maybeSet(r, 2, &s.Jitter, logUniformTime(r, 100*time.Microsecond, 30*time.Millisecond))
+	maybeSet(r, 5, &s.Bandwidth, logUniformInt(r, 256<<10, 16<<20))
+	maybeSet(r, 5, &s.LossPPM, logUniformInt(r, 10, 5000))
 	s.MTU = random.Pick(r, 1252, 1452, 1452, 9000)
 }
 
@@ -157,7 +157,7 @@ func randomizeSnapshots(r *rand.Rand, s *Settings) {
 		s.TrailingLogs = trailing
 		s.SnapshotInterval = interval
 	}
-	setWithOneInNChance(r, 3, &s.RestoreTimeout, logUniformTime(r, 2*time.Second, time.Minute))
+	maybeSet(r, 3, &s.RestoreTimeout, logUniformTime(r, 2*time.Second, time.Minute))
 }
 
 func randomizeBatching(r *rand.Rand, s *Settings) {
@@ -196,20 +196,20 @@ func randomizeClient(r *rand.Rand, s *Settings) {
 
 // randomizeStateLimits generates state limits that are low enough to hit during a run.
 func randomizeStateLimits(r *rand.Rand, s *Settings) {
-	setWithOneInNChance(r, 2, &s.MaxSessions, logUniformInt(r, 8, 200))
-	setWithOneInNChance(r, 2, &s.MaxLocks, logUniformInt(r, 4, 200))
-	setWithOneInNChance(r, 2, &s.RequestsPerLock, logUniformInt(r, 2, 64))
-	setWithOneInNChance(r, 2, &s.HoldingsPerSession, logUniformInt(r, 2, 64))
-	setWithOneInNChance(r, 2, &s.WaitsPerSession, logUniformInt(r, 1, 64))
-	setWithOneInNChance(r, 2, &s.MaxValueBytes, logUniformInt(r, 16, 1024))
+	maybeSet(r, 2, &s.MaxSessions, logUniformInt(r, 8, 200))
+	maybeSet(r, 2, &s.MaxLocks, logUniformInt(r, 4, 200))
+	maybeSet(r, 2, &s.RequestsPerLock, logUniformInt(r, 2, 64))
+	maybeSet(r, 2, &s.HoldingsPerSession, logUniformInt(r, 2, 64))
+	maybeSet(r, 2, &s.WaitsPerSession, logUniformInt(r, 1, 64))
+	maybeSet(r, 2, &s.MaxValueBytes, logUniformInt(r, 16, 1024))
 }
 
 // randomizeWorkLimits generates per-entry work limits. Low limits defer deadlines and session cleanup while
 // other commands proceed.
 func randomizeWorkLimits(r *rand.Rand, s *Settings) {
-	setWithOneInNChance(r, 2, &s.DeadlinesPerEntry, logUniformInt(r, 1, 16))
-	setWithOneInNChance(r, 2, &s.ReleasesPerEntry, logUniformInt(r, 1, 16))
-	setWithOneInNChance(r, 2, &s.WorkPerEntry, logUniformInt(r, 8, 128))
+	maybeSet(r, 2, &s.DeadlinesPerEntry, logUniformInt(r, 1, 16))
+	maybeSet(r, 2, &s.ReleasesPerEntry, logUniformInt(r, 1, 16))
+	maybeSet(r, 2, &s.WorkPerEntry, logUniformInt(r, 8, 128))
 	s.DeferDeadlockSearch = random.OneIn(r, 3)
 }
 
@@ -220,7 +220,7 @@ func randomizeIODelays(r *rand.Rand, s *Settings) {
 
 func randomizeDisk(r *rand.Rand, s *Settings) {
 	s.SyncLatency = logUniformTime(r, 20*time.Microsecond, 20*time.Millisecond)
-	setWithOneInNChance(r, 2, &s.WriteDeadline, logUniformTime(r, time.Second, 10*time.Second))
+	maybeSet(r, 2, &s.WriteDeadline, logUniformTime(r, time.Second, 10*time.Second))
 }
 
 // randomizeSessions generates TTLs short enough to expire during a one-minute run.

@@ -4,48 +4,48 @@ package plan
 // purpose, and changing one changes the plan that every seed generates.
 const (
 	// Streams of random.StreamGenCluster.
-	streamCluster             = 0
-	streamSmallSegmentsChoice = 1
-	streamLogSegments         = 2
-	streamLogCompaction       = 3
+	rngCluster             = 0
+	rngSmallSegmentsChoice = 1
+	rngLogSegments         = 2
+	rngLogCompaction       = 3
 
 	// Streams of random.StreamGenSettings.
-	streamSettings    = 0
-	streamTinyLimits  = 1
-	streamMutexDelays = 81
+	rngSettings    = 0
+	rngTinyLimits  = 1
+	rngMutexDelays = 81
 
 	// Streams of random.StreamGenClocks.
-	streamClocks = 0
+	rngClocks = 0
 
 	// Streams of random.StreamGenWorkload.
-	streamWorkload             = 0
-	streamNamespaceRules       = 1
-	streamLeases               = 2
-	streamRedisKeys            = 3
-	streamCaches               = 4
-	streamHTTPSessions         = 10
-	streamRedisPrograms        = 11
-	streamLockHandles          = 12
-	streamFinalAPICheck        = 13
-	streamGatewayBursts        = 14
-	streamReadOnlyClient       = 15
-	streamEdgeCaseWorkers      = 20
-	streamContentionProfile    = 30
-	streamRateLimitsAndJobs    = 40
-	streamRecipes              = 50
-	streamMisbehavingWorkers   = 70
-	streamConcurrentCacheReads = 71
-	streamLookalikeWorkers     = 81
-	streamLookalikePaths       = 82
+	rngWorkload             = 0
+	rngNamespaceRules       = 1
+	rngLeases               = 2
+	rngRedisKeys            = 3
+	rngCaches               = 4
+	rngHTTPSessions         = 10
+	rngRedisPrograms        = 11
+	rngSharedHandleWorkers  = 12
+	rngFinalAPICheck        = 13
+	rngGatewayBursts        = 14
+	rngReadOnlyClient       = 15
+	rngEdgeCaseWorkers      = 20
+	rngContentionProfile    = 30
+	rngRateLimitsAndJobs    = 40
+	rngRecipes              = 50
+	rngMisbehavingWorkers   = 70
+	rngConcurrentCacheReads = 71
+	rngLookalikeWorkers     = 81
+	rngLookalikePaths       = 82
 
 	// Streams of random.StreamGenFaults.
-	streamFaults         = 0
-	streamMildFaults     = 1
-	streamDeposePhase    = 2
-	streamAdminChanges   = 70
-	streamTargetedFaults = 81
+	rngFaults            = 0
+	rngMildFaults        = 1
+	rngDeposeLeaderPhase = 2
+	rngAdminChanges      = 70
+	rngTargetedFaults    = 81
 
 	// Streams of random.StreamGenDirected.
-	streamDirectedPlan = 0
-	streamCanary       = 1
+	rngDirectedPlan = 0
+	rngCanaryClient = 1
 )

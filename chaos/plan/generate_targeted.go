@@ -36,23 +36,23 @@ var targetedFaultGroups = []struct {
 // addTargetedFaults adds faults that hit a process as it starts a specific activity. Most activities are
 // too short to be hit by randomly timed faults.
 func (g *generator) addTargetedFaults(r *rand.Rand) {
-	if !g.opts.allowExtraFaults() || len(g.plan.Faults) == 0 || random.OneIn(r, 2) {
+	if !g.opts.allowsExtraFaults() || len(g.plan.Faults) == 0 || random.OneIn(r, 2) {
 		return
 	}
 	s := g.plan.Settings
 	for range random.Between(r, 2, 6) {
 		group := random.Pick(r, targetedFaultGroups...)
-		at := minFaultStart + random.Between(r, 0, s.Duration*3/4)
+		at := minFaultStartTime + random.Between(r, 0, s.Duration*3/4)
 		f := g.newRandomFault(r, fault.KindOf(fault.NewEffect(random.Pick(r, group.kinds...))), at)
 		f.Trigger = random.Pick(r, group.triggers...)
-		f.targetEventSource()
-		setWithOneInNChance(r, 2, &f.TriggerDelay, random.Between(r, 0, s.commitLatency()).Truncate(time.Microsecond))
+		f.setVictimToEventSource()
+		maybeSet(r, 2, &f.TriggerDelay, random.Between(r, 0, s.commitLatency()).Truncate(time.Microsecond))
 		faults := []Fault{f}
 		// A three-voter cluster can only lose one disk, so save that for the disk faults.
 		if cause, needed := f.Trigger.CausingKind(); needed && !cause.RequiredCaps.Has(fault.CanSwapDisks) {
 			faults = append(faults, g.newRandomFault(r, cause, at))
 		}
-		if f.StartAt >= s.Duration || !allFaultsApply(faults, g.plan.FirstCluster()) {
+		if f.StartAt >= s.Duration || !allFaultsApply(faults, g.plan.FirstClusterSpec()) {
 			continue
 		}
 		for _, f := range faults {
@@ -62,8 +62,8 @@ func (g *generator) addTargetedFaults(r *rand.Rand) {
 	}
 }
 
-// targetEventSource directs a fault at the process that triggers it.
-func (f Fault) targetEventSource() {
+// setVictimToEventSource directs a fault at the process that triggers it.
+func (f Fault) setVictimToEventSource() {
 	for _, field := range f.Effect.Fields() {
 		if field.Name == "who" || field.Name == "client" {
 			field.Reset()

@@ -66,7 +66,7 @@ func TestRandomSettingsAreValid(t *testing.T) {
 		cfg := nodes.DefaultConfig()
 		cfg.Node, cfg.Cluster, cfg.Epoch, cfg.ListenAddress, cfg.Address = "n1", "c", 1, "n1:1", "n1:1"
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaderLeaseTimeout()
-		cfg.CommitTimeout, cfg.WriteDeadline, cfg.StopTimeout = s.CommitTimeout, s.WriteDeadline, s.StopTimeout
+		cfg.CommitTimeout, cfg.DiskWriteTimeout, cfg.StopTimeout = s.CommitTimeout, s.WriteDeadline, s.StopTimeout
 		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs)
 		cfg.EngineLimits = engine.Limits{
 			Sessions: uint32(s.MaxSessions), Locks: uint32(s.MaxLocks), RequestsPerLock: uint32(s.RequestsPerLock),
@@ -103,7 +103,7 @@ func TestDefaultsMatchProduction(t *testing.T) {
 	s, n, c := DefaultSettings(), nodes.DefaultConfig(), client.DefaultConfig("x")
 	assert.Equal(t, []any{
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
-		n.WriteDeadline, n.Proposer.MaxQueuedPerPrincipal, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,
+		n.DiskWriteTimeout, n.Proposer.MaxQueuedPerPrincipal, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,
 		n.QuorumCheck.Linger, n.QuorumCheck.RetryInterval, n.QuorumCheck.Timeout,
 		n.WatchConfig.MaxHistoryEvents, n.WatchConfig.MaxHistoryBytes, n.WatchConfig.MaxStreamWatches,
 		int(n.FairShareLimits[fairshare.ResourceConnections]), n.StopTimeout,
@@ -140,7 +140,7 @@ func TestSeedsCoverAllFeatures(t *testing.T) {
 			seen[f.KindName()] = true
 		}
 		for _, k := range fault.Kinds() {
-			if p.CouldIncludeKind(k) {
+			if p.CouldIncludeFaultKind(k) {
 				possible[k.Name]++
 			}
 			if seen[k.Name] {
@@ -229,7 +229,7 @@ func TestGenerateDirected(t *testing.T) {
 		if added := p.Workers[len(plain.Workers):]; len(added) > 0 {
 			workers[Plan{Workers: added}.String()]++
 		}
-		require.True(t, allFaultsApply(p.Faults[len(plain.Faults):], p.FirstCluster()),
+		require.True(t, allFaultsApply(p.Faults[len(plain.Faults):], p.FirstClusterSpec()),
 			"the cluster of seed %d is too small for its directed plan", seed)
 		require.GreaterOrEqual(t, p.Settings.Duration, plain.Settings.Duration+extraDelay, "there is time for each fault")
 		require.Equal(t, time.Minute, Generate(seed, GenerateOptions{Duration: time.Minute}).Settings.Duration)
@@ -315,7 +315,7 @@ func TestLockLimitCoversStoredValues(t *testing.T) {
 				if a, ok := s.Action.(*WriteValue); ok && !a.Clear {
 					retained[a.Path] = true
 				}
-				for _, a := range s.Acquires() {
+				for _, a := range s.PerLockAcquires() {
 					maxDepth = max(maxDepth, strings.Count(a.Path, "/"))
 					if a.ValueKind == ValuePersistent {
 						retained[a.Path] = true

@@ -30,7 +30,7 @@ var usagePatterns = []usagePattern{
 	{"trier", 2, (*stepGenerator).tryAcquireStep},
 	{"canceller", 2, (*stepGenerator).canceledAcquireStep},
 	{"holder", 2, (*stepGenerator).longHoldStep},
-	{"timed", 3, (*stepGenerator).timedHoldStep},
+	{"timed", 3, (*stepGenerator).holdLimitStep},
 	{"collector", 2, (*stepGenerator).accumulateGrantsStep},
 	{"reenterer", 2, (*stepGenerator).reentrantStep},
 	{"quitter", 2, (*stepGenerator).endOrAbandonSessionStep},
@@ -39,9 +39,9 @@ var usagePatterns = []usagePattern{
 	{"watcher", 2, (*stepGenerator).watchStep},
 	{"reopener", 1, (*stepGenerator).reopenSessionStep},
 	{"sleeper", 1, (*stepGenerator).idleStep},
-	{"bursts", 2, (*stepGenerator).burstStep},
+	{"bursts", 2, (*stepGenerator).acquireBurstStep},
 	{"converter", 2, (*stepGenerator).convertStep},
-	{"writer", 2, (*stepGenerator).valueStep},
+	{"writer", 2, (*stepGenerator).readOrWriteValueStep},
 	{"revoker", 2, (*stepGenerator).revokeStep},
 	{"several", 3, (*stepGenerator).multiLockStep},
 }
@@ -132,7 +132,7 @@ func (g *stepGenerator) newWorker(r *rand.Rand, fullName string, enabled []weigh
 	for range random.Between(r, 3, maxStepsPerWorker) {
 		action := pickWeighted(r, patterns).newStep(g, r)
 		w.Steps = append(w.Steps, Step{ThinkTime: g.randomThinkTime(r, interval), Action: action})
-		if a := w.Steps[len(w.Steps)-1].Acquires(); len(a) > 0 && a[0].EndAction == EndKeepGrant && random.OneIn(r, 2) {
+		if a := w.Steps[len(w.Steps)-1].PerLockAcquires(); len(a) > 0 && a[0].EndAction == EndActionKeepGrant && random.OneIn(r, 2) {
 			w.Steps = append(w.Steps, Step{ThinkTime: g.randomThinkTime(r, interval), Action: g.releaseStep(r)})
 		}
 	}
@@ -149,13 +149,13 @@ func (g *stepGenerator) randomThinkTime(r *rand.Rand, interval time.Duration) ti
 
 func (g *stepGenerator) openSessionStep(r *rand.Rand) Action {
 	a := withDefaults(new(OpenSession))
-	setWithOneInNChance(r, 3, &a.TTL, logUniformTime(r, 3*time.Second, 12*time.Second))
-	setWithOneInNChance(r, 3, &a.Grace, randomGrace(r))
+	maybeSet(r, 3, &a.TTL, logUniformTime(r, 3*time.Second, 12*time.Second))
+	maybeSet(r, 3, &a.Grace, randomGrace(r))
 	return a
 }
 
-// baseAcquire generates a basic acquire step for the usage patterns to customize.
-func (g *stepGenerator) baseAcquire(r *rand.Rand) *Acquire {
+// newBaseAcquireStep generates a basic acquire step for the usage patterns to customize.
+func (g *stepGenerator) newBaseAcquireStep(r *rand.Rand) *Acquire {
 	a := withDefaults(new(Acquire))
 	a.Path = g.randomPath(r)
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{
@@ -164,20 +164,20 @@ func (g *stepGenerator) baseAcquire(r *rand.Rand) *Acquire {
 	a.HoldFor = pickWeighted(r, []weightedChoice[time.Duration]{
 		{3, 0}, {6, logUniformTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logUniformTime(r, 200*time.Millisecond, 2*time.Second)},
 	})
-	setWithOneInNChance(r, 3, &a.WriteInterval, max(a.HoldFor/time.Duration(random.Between(r, 2, 6)), time.Millisecond))
-	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 8*time.Second))
-	setWithOneInNChance(r, 12, &a.Mode, ModeShared)
-	setWithOneInNChance(r, 16, &a.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
-	setWithOneInNChance(r, 10, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, 3*time.Second))
-	setWithOneInNChance(r, g.explicitOwnerOneIn, &a.Owner, random.Between(r, 1, g.ownerCount))
-	setWithOneInNChance(r, 8, &a.Validate, true)
+	maybeSet(r, 3, &a.WriteInterval, max(a.HoldFor/time.Duration(random.Between(r, 2, 6)), time.Millisecond))
+	maybeSet(r, 4, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 8*time.Second))
+	maybeSet(r, 12, &a.Mode, ModeShared)
+	maybeSet(r, 16, &a.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
+	maybeSet(r, 10, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, 3*time.Second))
+	maybeSet(r, g.explicitOwnerOneIn, &a.Owner, random.Between(r, 1, g.ownerCount))
+	maybeSet(r, 8, &a.Validate, true)
 	return a
 }
 
-func (g *stepGenerator) acquireStep(r *rand.Rand) Action { return g.baseAcquire(r) }
+func (g *stepGenerator) acquireStep(r *rand.Rand) Action { return g.newBaseAcquireStep(r) }
 
 func (g *stepGenerator) sharedAcquireStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	if !random.OneIn(r, 5) {
 		a.Mode = ModeShared
 	}
@@ -185,20 +185,20 @@ func (g *stepGenerator) sharedAcquireStep(r *rand.Rand) Action {
 }
 
 func (g *stepGenerator) tryAcquireStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	a.MaxWait = 0
 	return a
 }
 
 func (g *stepGenerator) canceledAcquireStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	a.Timeout = logUniformTime(r, time.Millisecond, 300*time.Millisecond)
 	return a
 }
 
 // longHoldStep holds a grant for up to twice the session TTL.
 func (g *stepGenerator) longHoldStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	if random.OneIn(r, 2) {
 		a.HoldFor = logUniformTime(r, g.settings.TTL/2, g.settings.TTL*2)
 		a.WriteInterval = logUniformTime(r, 20*time.Millisecond, 500*time.Millisecond)
@@ -206,18 +206,18 @@ func (g *stepGenerator) longHoldStep(r *rand.Rand) Action {
 	return a
 }
 
-func (g *stepGenerator) timedHoldStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+func (g *stepGenerator) holdLimitStep(r *rand.Rand) Action {
+	a := g.newBaseAcquireStep(r)
 	a.HoldLimit = logUniformTime(r, 10*time.Millisecond, 4*time.Second)
 	a.HoldFor = a.HoldLimit * time.Duration(random.Between(r, 2, 8)) / 4
 	// The extension is sent between 25% and 100% of the hold limit. Some arrive too late, and some request
 	// less than the remaining time.
-	setWithOneInNChance(r, 2, &a.ExtendTo, a.HoldLimit*time.Duration(random.Between(r, 1, 8))/4)
-	setWithOneInNChance(r, 3, &a.EndAction, EndAbandonGrant)
-	setWithOneInNChance(r, 3, &a.Mode, ModeShared)
-	setWithOneInNChance(r, 3, &a.LockDelay, logUniformTime(r, 50*time.Millisecond, 3*time.Second))
+	maybeSet(r, 2, &a.ExtendTo, a.HoldLimit*time.Duration(random.Between(r, 1, 8))/4)
+	maybeSet(r, 3, &a.EndAction, EndActionAbandonGrant)
+	maybeSet(r, 3, &a.Mode, ModeShared)
+	maybeSet(r, 3, &a.LockDelay, logUniformTime(r, 50*time.Millisecond, 3*time.Second))
 	if random.OneIn(r, 4) {
-		a.Persistent, a.EndAction = true, random.Pick(r, EndCloseSession, EndAbandonSession, EndAbandonGrant, EndKeepGrant)
+		a.Persistent, a.EndAction = true, random.Pick(r, EndActionCloseSession, EndActionAbandonSession, EndActionAbandonGrant, EndActionKeepGrant)
 	}
 	return a
 }
@@ -227,19 +227,19 @@ func (g *stepGenerator) accumulateGrantsStep(r *rand.Rand) Action {
 	case 0, 1:
 		return g.releaseStep(r)
 	case 2:
-		return withDefaults(new(Validate))
+		return withDefaults(new(ValidateGrant))
 	case 3:
 		return g.multiLockStep(r)
 	}
-	a := g.baseAcquire(r)
-	setWithOneInNChance(r, 2, &a.EndAction, EndKeepGrant)
+	a := g.newBaseAcquireStep(r)
+	maybeSet(r, 2, &a.EndAction, EndActionKeepGrant)
 	return a
 }
 
 // multiLockStep generates a multi-lock acquire. Other workers acquire most of the same locks individually,
 // and some of the locks are nested.
 func (g *stepGenerator) multiLockStep(r *rand.Rand) Action {
-	base := g.baseAcquire(r)
+	base := g.newBaseAcquireStep(r)
 	a := withDefaults(new(AcquireAll))
 	a.MaxWait = base.MaxWait
 	a.HoldFor = base.HoldFor
@@ -250,8 +250,8 @@ func (g *stepGenerator) multiLockStep(r *rand.Rand) Action {
 	a.Locks = []LockRequest{{Path: base.Path, Mode: base.Mode}}
 	for range pickWeighted(r, []weightedChoice[int]{{5, 1}, {3, 2}, {1, 4}}) {
 		next := LockRequest{Path: g.randomPath(r), Mode: ModeExclusive}
-		setWithOneInNChance(r, 3, &next.Mode, ModeShared)
-		setWithOneInNChance(r, 12, &next.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
+		maybeSet(r, 3, &next.Mode, ModeShared)
+		maybeSet(r, 12, &next.Mode, random.Pick(r, ModeIntentShared, ModeIntentExclusive, ModeSharedIntentExclusive))
 		a.Locks = append(a.Locks, next)
 	}
 	a.dedupeLocks()
@@ -260,24 +260,24 @@ func (g *stepGenerator) multiLockStep(r *rand.Rand) Action {
 			LockRequest{Path: random.Pick(r, g.coldPaths...), Mode: ModeExclusive})
 		a.dedupeLocks()
 	}
-	setWithOneInNChance(r, 6, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 4*time.Second))
-	setWithOneInNChance(r, 6, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
+	maybeSet(r, 6, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 4*time.Second))
+	maybeSet(r, 6, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
 	a.EndAction = pickWeighted(r,
-		[]weightedChoice[EndAction]{{8, EndRelease}, {3, EndKeepGrant}, {1, EndAbandonGrant}, {1, EndCloseSession}, {1, EndAbandonSession}})
+		[]weightedChoice[EndAction]{{8, EndActionRelease}, {3, EndActionKeepGrant}, {1, EndActionAbandonGrant}, {1, EndActionCloseSession}, {1, EndActionAbandonSession}})
 	return a
 }
 
 func (g *stepGenerator) releaseStep(r *rand.Rand) Action {
 	a := withDefaults(new(Release))
 	a.All = random.OneIn(r, 3)
-	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, time.Millisecond, time.Second))
+	maybeSet(r, 4, &a.Timeout, logUniformTime(r, time.Millisecond, time.Second))
 	return a
 }
 
 func (g *stepGenerator) reentrantStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	a.ReentryCount = random.Between(r, 1, 3)
-	setWithOneInNChance(r, 2, &a.Owner, random.Between(r, 1, 2))
+	maybeSet(r, 2, &a.Owner, random.Between(r, 1, 2))
 	return a
 }
 
@@ -291,25 +291,25 @@ func (g *stepGenerator) endOrAbandonSessionStep(r *rand.Rand) Action {
 	case 2:
 		return g.openSessionStep(r)
 	}
-	a := g.baseAcquire(r)
-	a.EndAction = random.Pick(r, EndAbandonGrant, EndCloseSession, EndAbandonSession, EndRelease, EndRelease)
+	a := g.newBaseAcquireStep(r)
+	a.EndAction = random.Pick(r, EndActionAbandonGrant, EndActionCloseSession, EndActionAbandonSession, EndActionRelease, EndActionRelease)
 	if g.capabilities.Has(fault.CanCrashClients) && random.OneIn(r, 6) {
-		a.EndAction = EndCrash
+		a.EndAction = EndActionCrash
 	}
 	return a
 }
 
 // singleAcquireStep acquires a lock once and releases it, half of the time through Do.
 func (g *stepGenerator) singleAcquireStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	a.API = random.Pick(r, APIDoFunc, APILockHandle)
-	a.ReentryCount, a.EndAction = 0, EndRelease
+	a.ReentryCount, a.EndAction = 0, EndActionRelease
 	return a
 }
 
 // convertStep generates a mode conversion, usually an upgrade from shared to exclusive or the reverse.
 func (g *stepGenerator) convertStep(r *rand.Rand) Action {
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	if !random.OneIn(r, 4) {
 		a.Path = g.hotPaths[0] // use a contended lock
 	}
@@ -327,9 +327,9 @@ func (g *stepGenerator) convertStep(r *rand.Rand) Action {
 	return a
 }
 
-// valueStep generates value reads and writes, mostly on a single lock. The worker may be the current
+// readOrWriteValueStep generates value reads and writes, mostly on a single lock. The worker may be the current
 // holder, a former holder, or neither.
-func (g *stepGenerator) valueStep(r *rand.Rand) Action {
+func (g *stepGenerator) readOrWriteValueStep(r *rand.Rand) Action {
 	path := g.hotPaths[0]
 	if random.OneIn(r, 5) {
 		path = g.randomPath(r)
@@ -338,7 +338,7 @@ func (g *stepGenerator) valueStep(r *rand.Rand) Action {
 	case 0, 1:
 		a := withDefaults(new(ReadValue))
 		a.Path = path
-		setWithOneInNChance(r, 4, &a.MaxStaleness, logUniformTime(r, 10*time.Millisecond, 5*time.Second))
+		maybeSet(r, 4, &a.MaxStaleness, logUniformTime(r, 10*time.Millisecond, 5*time.Second))
 		return a
 	case 2, 3, 4:
 		a := withDefaults(new(WriteValue))
@@ -346,13 +346,13 @@ func (g *stepGenerator) valueStep(r *rand.Rand) Action {
 		a.UseLastToken = random.OneIn(r, 2)
 		a.CheckVersion = random.OneIn(r, 2)
 		a.Clear = random.OneIn(r, 6)
-		setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
+		maybeSet(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
 		return a
 	}
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	a.Path, a.ValueKind = path, random.Pick(r, ValuePersistent, ValueEphemeral)
-	setWithOneInNChance(r, 3, &a.EndAction, random.Pick(r, EndKeepGrant, EndAbandonGrant, EndCloseSession))
-	setWithOneInNChance(r, 3, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
+	maybeSet(r, 3, &a.EndAction, random.Pick(r, EndActionKeepGrant, EndActionAbandonGrant, EndActionCloseSession))
+	maybeSet(r, 3, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
 	return a
 }
 
@@ -365,11 +365,11 @@ func (g *stepGenerator) listStep(r *rand.Rand) Action {
 		return a
 	}
 	a := withDefaults(new(List))
-	a.Kind = random.Pick(r, ListLocks, ListLocks, ListSessions, ListWaiters)
-	setWithOneInNChance(r, 3, &a.Prefix, g.randomPath(r))
+	a.Kind = random.Pick(r, ListKindLocks, ListKindLocks, ListKindSessions, ListKindWaiters)
+	maybeSet(r, 3, &a.Prefix, g.randomPath(r))
 	a.MaxStaleness = pickWeighted(r,
 		[]weightedChoice[time.Duration]{{4, 0}, {1, Forever}, {3, logUniformTime(r, 10*time.Millisecond, 5*time.Second)}})
-	setWithOneInNChance(r, 4, &a.PageSize, random.Between(r, 1, 4))
+	maybeSet(r, 4, &a.PageSize, random.Between(r, 1, 4))
 	return a
 }
 
@@ -385,29 +385,29 @@ func (g *stepGenerator) watchStep(r *rand.Rand) Action {
 	a := withDefaults(new(Watch))
 	a.WatchID = r.IntN(min(g.watchCount+1, 3))
 	g.watchCount = max(g.watchCount, a.WatchID+1)
-	setWithOneInNChance(r, 2, &a.Prefix, g.randomPath(r))
+	maybeSet(r, 2, &a.Prefix, g.randomPath(r))
 	a.ExactPath = a.Prefix != "/" && random.OneIn(r, 3)
 	a.WithInitialState = random.OneIn(r, 3)
 	a.Resume = random.OneIn(r, 2)
-	setWithOneInNChance(r, 4, &a.DelayPerEvent, logUniformTime(r, time.Millisecond, 50*time.Millisecond))
+	maybeSet(r, 4, &a.DelayPerEvent, logUniformTime(r, time.Millisecond, 50*time.Millisecond))
 	return a
 }
 
-// burstStep generates a burst of concurrent acquires. Most bursts are small, but some exceed the
+// acquireBurstStep generates a burst of concurrent acquires. Most bursts are small, but some exceed the
 // in-flight request limit.
-func (g *stepGenerator) burstStep(r *rand.Rand) Action {
+func (g *stepGenerator) acquireBurstStep(r *rand.Rand) Action {
 	if !random.OneIn(r, 3) {
-		return g.baseAcquire(r)
+		return g.newBaseAcquireStep(r)
 	}
 	a := withDefaults(new(AcquireBurst))
 	a.Path = g.randomPath(r)
 	a.RequestCount = pickWeighted(r, []weightedChoice[int]{{4, logUniformInt(r, 2, 12)}, {1, logUniformInt(r, 12, 150)}})
 	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{2, Forever}, {3, logUniformTime(r, 20*time.Millisecond, 3*time.Second)}})
-	setWithOneInNChance(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
-	setWithOneInNChance(r, 4, &a.Mode, ModeShared)
+	maybeSet(r, 4, &a.Timeout, logUniformTime(r, 5*time.Millisecond, 2*time.Second))
+	maybeSet(r, 4, &a.Mode, ModeShared)
 	a.DistinctLocks = random.OneIn(r, 3)
 	a.CloseSession = random.OneIn(r, 4)
-	setWithOneInNChance(r, 3, &a.OwnerCount, random.Between(r, 1, g.ownerCount))
+	maybeSet(r, 3, &a.OwnerCount, random.Between(r, 1, g.ownerCount))
 	if a.DistinctLocks && a.OwnerCount > 0 {
 		a.HoldFor = logUniformTime(r, time.Millisecond, time.Second) // lets other workers reuse owners that hold many locks
 	}
@@ -422,11 +422,11 @@ func (g *stepGenerator) revokeStep(r *rand.Rand) Action {
 		a.Immediate = random.OneIn(r, 6)
 		return a
 	}
-	a := g.baseAcquire(r)
+	a := g.newBaseAcquireStep(r)
 	a.HoldFor = max(a.HoldFor, logUniformTime(r, 20*time.Millisecond, time.Second))
 	a.WriteInterval = max(a.HoldFor/8, time.Millisecond)
-	setWithOneInNChance(r, 2, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
-	setWithOneInNChance(r, 3, &a.ReentryCount, 1)
+	maybeSet(r, 2, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
+	maybeSet(r, 3, &a.ReentryCount, 1)
 	return a
 }
 
@@ -434,13 +434,13 @@ func (g *stepGenerator) idleStep(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
 		return withDefaults(new(Idle))
 	}
-	return g.baseAcquire(r)
+	return g.newBaseAcquireStep(r)
 }
 
 // reopenSessionStep replaces the worker's session about as often as it acquires a lock.
 func (g *stepGenerator) reopenSessionStep(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
-		return g.baseAcquire(r)
+		return g.newBaseAcquireStep(r)
 	}
 	return random.Pick[Action](r, withDefaults(new(OpenSession)), new(EndSession))
 }

@@ -23,7 +23,7 @@ func (s *HijackSession) fields() []planfield.Field {
 		planfield.WordSpec{
 			Ptr: &s.VictimWorker, Default: "c1/w1", Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"},
 		}.ToField("from"),
-		planfield.WordSpec{Ptr: &s.Node, Default: "n1", Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node"),
+		planfield.WordSpec{Ptr: &s.Node, Default: "n1", Validate: checkNodeName, SampleWords: []string{"n1", "n3"}}.ToField("node"),
 		planfield.Bool("binds", &s.RebindOnly),
 	}
 }
@@ -40,6 +40,6 @@ type SendBadRequests struct {
 func (r *SendBadRequests) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &r.Path, "/a"), planfield.Int("requests", &r.RequestCount, 1, 1000, 1),
-		planfield.Duration("pause", &r.Pause, 0, maxDuration, 0),
+		planfield.Duration("pause", &r.Pause, 0, maxDurationFieldValue, 0),
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// RedisKeys acquires Redis keys, writes to their resources while they are valid, and deletes them.
-type RedisKeys struct {
+// AcquireRedisKeys acquires Redis keys, writes to their resources while they are valid, and deletes them.
+type AcquireRedisKeys struct {
 	// The step uses KeyCount consecutive keys, starting at FirstKey. See RedisKeyPath.
 	FirstKey, KeyCount int
 	TTL                time.Duration
@@ -37,19 +37,19 @@ type RedisKeys struct {
 // RedisKeyPath returns the lock path for a key. The last segment is the key name.
 func RedisKeyPath(number int) string { return numberedName("/redis/0/k", number) }
 
-func (k *RedisKeys) fields() []planfield.Field {
+func (k *AcquireRedisKeys) fields() []planfield.Field {
 	return []planfield.Field{
 		planfield.Int("first", &k.FirstKey, 0, 1000, 0),
 		planfield.Int("count", &k.KeyCount, 1, maxLocksPerRequest, 1),
-		planfield.Duration("ttl", &k.TTL, time.Millisecond, maxDuration, time.Second),
-		planfield.Duration("wait", &k.MaxWait, 0, maxDuration, 0),
-		planfield.Duration("timeout", &k.Timeout, time.Millisecond, maxDuration, 3*time.Second),
+		planfield.Duration("ttl", &k.TTL, time.Millisecond, maxDurationFieldValue, time.Second),
+		planfield.Duration("wait", &k.MaxWait, 0, maxDurationFieldValue, 0),
+		planfield.Duration("timeout", &k.Timeout, time.Millisecond, maxDurationFieldValue, 3*time.Second),
 		planfield.Int("times", &k.AcquireCycles, 1, 1000, 1),
 		planfield.Bool("script", &k.UseScript), planfield.Bool("roams", &k.RotateNodes), planfield.Bool("again", &k.Reacquire),
-		planfield.Duration("keep", &k.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("act", &k.WriteInterval, 0, maxDuration, 0),
+		planfield.Duration("keep", &k.HoldFor, 0, maxDurationFieldValue, 0),
+		planfield.Duration("act", &k.WriteInterval, 0, maxDurationFieldValue, 0),
 		durationOrForeverField("extend", &k.ExtendTo, 0),
-		planfield.Duration("late", &k.LateWriteDelay, 0, maxDuration, 0),
+		planfield.Duration("late", &k.LateWriteDelay, 0, maxDurationFieldValue, 0),
 		planfield.Bool("abandons", &k.LetExpire),
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// Lease acquires a lease, writes to the resources of its locks while it is valid, and releases it.
-type Lease struct {
+// AcquireLease acquires a lease, writes to the resources of its locks while it is valid, and releases it.
+type AcquireLease struct {
 	Locks []LockRequest
 	// A lease with a zero TTL never expires. Generated plans always set a TTL, because a crash would otherwise leak the locks.
 	TTL time.Duration
@@ -18,19 +18,19 @@ type Lease struct {
 	// SetValue sets a value on the first lock. CheckVersion makes the request conditional on the last version
 	// that the worker saw.
 	SetValue, CheckVersion bool
-	// If CrashDelay is nonzero, the process crashes once the request has been pending for that long.
-	CrashDelay time.Duration
+	// If CrashWhilePendingAfter is nonzero, the process crashes once the request has been pending for that long.
+	CrashWhilePendingAfter time.Duration
 	// LetExpire lets the lease expire instead of releasing it.
 	LetExpire bool
 	// HandOffTo optionally names a worker to hand the lease to. See AdoptLease.
 	HandOffTo string
 	// UseHTTP sends the requests to the HTTP API, if the target has one.
 	UseHTTP bool
-	// IdempotencyKeys sends an Idempotency-Key header instead of a secret. It is ignored if HandOffTo is set.
-	IdempotencyKeys bool
-	// NoSecret lets the node generate the secret for an HTTP request that has no idempotency key. The
+	// UseIdempotencyKey sends an Idempotency-Key header instead of a secret. It is ignored if HandOffTo is set.
+	UseIdempotencyKey bool
+	// OmitSecret lets the node generate the secret for an HTTP request that has no idempotency key. The
 	// request cannot be retried.
-	NoSecret bool
+	OmitSecret bool
 	// If ResendRequests is set, each completed HTTP request is sent again. If the step uses the Go client
 	// instead, it extends and releases the lease concurrently.
 	ResendRequests bool
@@ -50,29 +50,29 @@ type AdoptLease struct {
 // holders. It ignores the responses.
 type ReuseLeaseSecret struct{ SendAcquire, SendExtend, SendRelease, UseHTTP bool }
 
-func (l *Lease) fields() []planfield.Field {
+func (l *AcquireLease) fields() []planfield.Field {
 	return []planfield.Field{
 		{Name: "locks", Value: lockListValue{&l.Locks}},
-		planfield.Duration("ttl", &l.TTL, 0, maxDuration, time.Second),
+		planfield.Duration("ttl", &l.TTL, 0, maxDurationFieldValue, time.Second),
 		planfield.Int("priority", &l.Priority, 0, maxPriority, 0),
 		durationOrForeverField("wait", &l.MaxWait, Forever),
-		planfield.Duration("delay", &l.LockDelay, 0, maxDuration, 0),
-		planfield.Duration("timeout", &l.Timeout, 0, maxDuration, 0),
-		planfield.Duration("keep", &l.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("act", &l.WriteInterval, 0, maxDuration, 0),
-		planfield.Duration("extend", &l.ExtendTo, 0, maxDuration, 0),
+		planfield.Duration("delay", &l.LockDelay, 0, maxDurationFieldValue, 0),
+		planfield.Duration("timeout", &l.Timeout, 0, maxDurationFieldValue, 0),
+		planfield.Duration("keep", &l.HoldFor, 0, maxDurationFieldValue, 0),
+		planfield.Duration("act", &l.WriteInterval, 0, maxDurationFieldValue, 0),
+		planfield.Duration("extend", &l.ExtendTo, 0, maxDurationFieldValue, 0),
 		planfield.Bool("value", &l.SetValue), planfield.Bool("checked", &l.CheckVersion),
-		planfield.Duration("dies", &l.CrashDelay, 0, maxDuration, 0),
+		planfield.Duration("dies", &l.CrashWhilePendingAfter, 0, maxDurationFieldValue, 0),
 		planfield.Bool("abandons", &l.LetExpire),
 		planfield.WordSpec{Ptr: &l.HandOffTo, Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("to"),
-		planfield.Bool("http", &l.UseHTTP), planfield.Bool("idempotency-keys", &l.IdempotencyKeys), planfield.Bool("repeats", &l.ResendRequests),
-		planfield.Bool("no-secret", &l.NoSecret),
+		planfield.Bool("http", &l.UseHTTP), planfield.Bool("idempotency-keys", &l.UseIdempotencyKey), planfield.Bool("repeats", &l.ResendRequests),
+		planfield.Bool("no-secret", &l.OmitSecret),
 	}
 }
 
 func (a *AdoptLease) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Duration("ttl", &a.TTL, 0, maxDuration, 0), planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("ttl", &a.TTL, 0, maxDurationFieldValue, 0), planfield.Duration("keep", &a.HoldFor, 0, maxDurationFieldValue, 0),
 		planfield.Bool("http", &a.UseHTTP),
 	}
 }

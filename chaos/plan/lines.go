@@ -22,8 +22,8 @@ type planLine struct {
 }
 
 type linePos struct {
-	section          planSection
-	index, stepIndex int
+	section                   planSection
+	indexInSection, stepIndex int
 }
 
 type planSection uint8
@@ -42,19 +42,19 @@ func (p *Plan) lines() []planLine {
 	var lines []planLine
 	for i, f := range p.Settings.fields() {
 		if !f.IsDefault() {
-			lines = append(lines, planLine{linePos: linePos{section: sectionSettings, index: i}, prefix: "set", leadingFields: []planfield.Field{f}})
+			lines = append(lines, planLine{linePos: linePos{section: sectionSettings, indexInSection: i}, prefix: "set", leadingFields: []planfield.Field{f}})
 		}
 	}
 	for i := range p.ClockSkews {
 		c := &p.ClockSkews[i]
 		lines = append(lines, planLine{
-			linePos: linePos{section: sectionClocks, index: i}, prefix: "clock " + c.Process, leadingFields: c.fields(),
+			linePos: linePos{section: sectionClocks, indexInSection: i}, prefix: "clock " + c.Process, leadingFields: c.fields(),
 		})
 	}
 	for i := range p.Namespaces {
 		ns := &p.Namespaces[i]
 		lines = append(lines, planLine{
-			linePos: linePos{section: sectionNamespaces, index: i}, prefix: "namespace " + ns.Path, leadingFields: ns.fields(),
+			linePos: linePos{section: sectionNamespaces, indexInSection: i}, prefix: "namespace " + ns.Path, leadingFields: ns.fields(),
 		})
 	}
 	for i := range p.Workers {
@@ -63,7 +63,7 @@ func (p *Plan) lines() []planLine {
 	for i := range p.Faults {
 		f := &p.Faults[i]
 		lines = append(lines, planLine{
-			linePos: linePos{section: sectionFaults, index: i}, prefix: "fault " + strconv.Itoa(f.ID),
+			linePos: linePos{section: sectionFaults, indexInSection: i}, prefix: "fault " + strconv.Itoa(f.ID),
 			leadingFields: f.fields(), keyword: f.Effect.KindName(), trailingFields: f.Effect.Fields(),
 		})
 	}
@@ -72,14 +72,14 @@ func (p *Plan) lines() []planLine {
 
 func (w *Worker) lines(i int) []planLine {
 	var lines []planLine
-	workerLine := planLine{linePos: linePos{section: sectionWorkers, index: i}, prefix: "worker " + w.FullName(), leadingFields: w.fields()}
+	workerLine := planLine{linePos: linePos{section: sectionWorkers, indexInSection: i}, prefix: "worker " + w.FullName(), leadingFields: w.fields()}
 	if len(w.Steps) == 0 || w.hasCustomSettings() {
 		lines = append(lines, workerLine)
 	}
 	for j := range w.Steps {
 		s := &w.Steps[j]
 		lines = append(lines, planLine{
-			linePos: linePos{section: sectionSteps, index: i, stepIndex: j}, prefix: "step " + w.FullName(),
+			linePos: linePos{section: sectionSteps, indexInSection: i, stepIndex: j}, prefix: "step " + w.FullName(),
 			leadingFields: s.fields(), keyword: actionKeyword(s.Action), trailingFields: s.Action.fields(),
 		})
 	}
@@ -144,24 +144,24 @@ func (p Plan) WithoutLines(drop func(i int) bool) Plan {
 	}
 	reduced := Plan{Seed: p.Seed, Settings: p.Settings}
 	for i, f := range reduced.Settings.fields() {
-		if dropped[linePos{section: sectionSettings, index: i}] {
+		if dropped[linePos{section: sectionSettings, indexInSection: i}] {
 			f.Reset()
 		}
 	}
-	reduced.ClockSkews = filterDropped(p.ClockSkews, sectionClocks, dropped)
-	reduced.Namespaces = filterDropped(p.Namespaces, sectionNamespaces, dropped)
+	reduced.ClockSkews = withoutDroppedItems(p.ClockSkews, sectionClocks, dropped)
+	reduced.Namespaces = withoutDroppedItems(p.Namespaces, sectionNamespaces, dropped)
 	for i, w := range p.Workers {
 		if remaining, ok := w.withoutLines(i, dropped); ok {
 			reduced.Workers = append(reduced.Workers, remaining)
 		}
 	}
-	reduced.Faults = filterDropped(p.Faults, sectionFaults, dropped)
+	reduced.Faults = withoutDroppedItems(p.Faults, sectionFaults, dropped)
 	return reduced.Clone()
 }
 
-func filterDropped[T any](items []T, section planSection, dropped map[linePos]bool) (remaining []T) {
+func withoutDroppedItems[T any](items []T, section planSection, dropped map[linePos]bool) (remaining []T) {
 	for i, item := range items {
-		if !dropped[linePos{section: section, index: i}] {
+		if !dropped[linePos{section: section, indexInSection: i}] {
 			remaining = append(remaining, item)
 		}
 	}
@@ -173,12 +173,12 @@ func (w Worker) withoutLines(i int, dropped map[linePos]bool) (Worker, bool) {
 	steps := w.Steps
 	w.Steps = nil
 	for j, s := range steps {
-		if !dropped[linePos{section: sectionSteps, index: i, stepIndex: j}] {
+		if !dropped[linePos{section: sectionSteps, indexInSection: i, stepIndex: j}] {
 			w.Steps = append(w.Steps, s)
 		}
 	}
 	hasWorkerLine := len(steps) == 0 || w.hasCustomSettings()
-	if dropped[linePos{section: sectionWorkers, index: i}] {
+	if dropped[linePos{section: sectionWorkers, indexInSection: i}] {
 		hasWorkerLine = false
 		resetFields(w.fields())
 	}
@@ -211,7 +211,7 @@ func cloneAction(a Action) Action {
 	switch a := clone.Interface().(type) {
 	case *AcquireAll:
 		a.Locks = slices.Clone(a.Locks)
-	case *Lease:
+	case *AcquireLease:
 		a.Locks = slices.Clone(a.Locks)
 	}
 	return clone.Interface().(Action)

@@ -114,11 +114,11 @@ func (s Settings) ClusterNodes(index int) []Node {
 	return nodes
 }
 
-// FirstCluster describes the plan's first cluster.
-func (p Plan) FirstCluster() fault.ClusterSpec { return p.ClusterAt(0) }
+// FirstClusterSpec describes the plan's first cluster.
+func (p Plan) FirstClusterSpec() fault.ClusterSpec { return p.ClusterSpecAt(0) }
 
-// ClusterAt describes the cluster at the given index.
-func (p Plan) ClusterAt(index int) fault.ClusterSpec {
+// ClusterSpecAt describes the cluster at the given index.
+func (p Plan) ClusterSpecAt(index int) fault.ClusterSpec {
 	c := fault.ClusterSpec{Clients: p.Clients(), PrincipalCount: p.Settings.PrincipalCount, ClockRates: map[string]fault.ClockRate{}}
 	c.Federated = p.Settings.Federated()
 	for _, n := range p.Settings.ClusterNodes(index) {
@@ -157,9 +157,9 @@ func (p Plan) IntruderMachines() []string {
 	return nil
 }
 
-// CouldIncludeKind reports whether the generator could have included a fault kind in this plan. Only some plans
+// CouldIncludeFaultKind reports whether the generator could have included a fault kind in this plan. Only some plans
 // use event-triggered faults.
-func (p Plan) CouldIncludeKind(k fault.Kind) bool {
+func (p Plan) CouldIncludeFaultKind(k fault.Kind) bool {
 	if p.Settings.Federated() { // federations use few other kinds
 		return k.RequiredCaps.Has(fault.CanFederate)
 	}
@@ -169,7 +169,7 @@ func (p Plan) CouldIncludeKind(k fault.Kind) bool {
 	hasTriggered := slices.ContainsFunc(p.Faults, func(f Fault) bool {
 		return f.Trigger != 0 && f.Trigger != fault.EventGatewayBurst && f.Trigger.IsShortOperation() == k.Trigger.IsShortOperation()
 	})
-	return k.AppliesTo(p.FirstCluster()) && (k.Trigger == 0 || hasTriggered)
+	return k.AppliesTo(p.FirstClusterSpec()) && (k.Trigger == 0 || hasTriggered)
 }
 
 // ActionsOfType returns all actions of type A, in plan order.
@@ -186,7 +186,7 @@ func ActionsOfType[A Action](p Plan) (all []A) {
 
 // UsesDefaultSessions reports whether any step uses the client's default session.
 func (p Plan) UsesDefaultSessions() bool {
-	if p.usesRecipes() || len(ActionsOfType[*RunOnce](p)) > 0 {
+	if p.usesRecipes() || len(ActionsOfType[*RunJobOnce](p)) > 0 {
 		return true
 	}
 	return slices.ContainsFunc(ActionsOfType[*Acquire](p), func(a *Acquire) bool { return a.API == APIClientAcquire }) ||

@@ -12,16 +12,16 @@ type Campaign struct {
 	HoldFor time.Duration
 }
 
-// Barrier enters the double barrier at Path, works for HoldFor, and leaves.
-type Barrier struct {
+// EnterBarrier enters the double barrier at Path, works for HoldFor, and leaves.
+type EnterBarrier struct {
 	Path         string
 	Participants int
 	HoldFor      time.Duration
 }
 
-// Gate keeps the gate at Path closed for the duration CloseFor. If CloseFor is zero, the step waits for the
+// UseGate keeps the gate at Path closed for the duration CloseFor. If CloseFor is zero, the step waits for the
 // gate to open instead.
-type Gate struct {
+type UseGate struct {
 	Path     string
 	CloseFor time.Duration
 }
@@ -35,27 +35,27 @@ type JoinGroup struct {
 }
 
 func (c *Campaign) fields() []planfield.Field {
-	return []planfield.Field{pathField("path", &c.Path, "/election"), planfield.Duration("keep", &c.HoldFor, 0, maxDuration, 0)}
+	return []planfield.Field{pathField("path", &c.Path, "/election"), planfield.Duration("keep", &c.HoldFor, 0, maxDurationFieldValue, 0)}
 }
 
-func (b *Barrier) fields() []planfield.Field {
+func (b *EnterBarrier) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &b.Path, "/barrier"), planfield.Int("size", &b.Participants, 1, maxBurstSize, 2),
-		planfield.Duration("keep", &b.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("keep", &b.HoldFor, 0, maxDurationFieldValue, 0),
 	}
 }
 
-func (g *Gate) fields() []planfield.Field {
-	return []planfield.Field{pathField("path", &g.Path, "/gate"), planfield.Duration("close", &g.CloseFor, 0, maxDuration, 0)}
+func (g *UseGate) fields() []planfield.Field {
+	return []planfield.Field{pathField("path", &g.Path, "/gate"), planfield.Duration("close", &g.CloseFor, 0, maxDurationFieldValue, 0)}
 }
 
 func (g *JoinGroup) fields() []planfield.Field {
 	return []planfield.Field{
-		pathField("path", &g.Path, "/group/a"), planfield.Duration("keep", &g.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("drain", &g.DrainFor, 0, maxDuration, 0), planfield.Bool("strict", &g.StrictMembership),
+		pathField("path", &g.Path, "/group/a"), planfield.Duration("keep", &g.HoldFor, 0, maxDurationFieldValue, 0),
+		planfield.Duration("drain", &g.DrainFor, 0, maxDurationFieldValue, 0), planfield.Bool("strict", &g.StrictMembership),
 	}
 }
 
 func (p Plan) usesRecipes() bool {
-	return len(ActionsOfType[*Campaign](p))+len(ActionsOfType[*Barrier](p))+len(ActionsOfType[*Gate](p))+len(ActionsOfType[*JoinGroup](p)) > 0
+	return len(ActionsOfType[*Campaign](p))+len(ActionsOfType[*EnterBarrier](p))+len(ActionsOfType[*UseGate](p))+len(ActionsOfType[*JoinGroup](p)) > 0
 }

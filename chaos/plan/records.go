@@ -24,8 +24,8 @@ type TakeRatePermits struct {
 	ResetLimiter bool
 }
 
-// RunOnce runs the job at Path unless a run with the same ID has already started.
-type RunOnce struct {
+// RunJobOnce runs the job at Path unless a run with the same ID has already started.
+type RunJobOnce struct {
 	Path string
 	// RunIDInterval is how often the workers move to a new run ID. RunIDLag selects the ID that was
 	// current that many intervals ago.
@@ -48,22 +48,22 @@ func (p *TakeRatePermits) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &p.Path, "/a"), planfield.Int("key", &p.Key, 0, 1000, 0),
 		planfield.Int("rate", &p.Rate, 1, maxPermits, 1),
-		planfield.Duration("period", &p.Period, time.Millisecond, maxDuration, time.Second),
+		planfield.Duration("period", &p.Period, time.Millisecond, maxDurationFieldValue, time.Second),
 		planfield.Int("burst", &p.Burst, 1, maxPermits, 1),
 		planfield.Int("cost", &p.Cost, 1, maxPermits, 1),
 		planfield.Int("total", &p.GlobalRate, 0, maxPermits, 0),
-		durationOrForeverField("wait", &p.MaxWait, 0), planfield.Duration("timeout", &p.Timeout, 0, maxDuration, 0),
+		durationOrForeverField("wait", &p.MaxWait, 0), planfield.Duration("timeout", &p.Timeout, 0, maxDurationFieldValue, 0),
 		planfield.Bool("reset", &p.ResetLimiter),
 	}
 }
 
-func (o *RunOnce) fields() []planfield.Field {
+func (o *RunJobOnce) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &o.Path, "/job"),
-		planfield.Duration("every", &o.RunIDInterval, time.Millisecond, maxDuration, time.Second),
+		planfield.Duration("every", &o.RunIDInterval, time.Millisecond, maxDurationFieldValue, time.Second),
 		planfield.Int("back", &o.RunIDLag, 0, 1000, 0), planfield.Bool("scheduled", &o.HasCronSchedule),
-		planfield.Duration("keep", &o.JobDuration, 0, maxDuration, 0), planfield.Bool("fails", &o.JobFails),
+		planfield.Duration("keep", &o.JobDuration, 0, maxDurationFieldValue, 0), planfield.Bool("fails", &o.JobFails),
 		planfield.Bool("retry", &o.RetryFailedRun), planfield.Bool("rerun", &o.ForceRerun),
-		planfield.Duration("retention", &o.Retention, 0, maxDuration, 0), planfield.Bool("delete", &o.DeleteRunRecord),
+		planfield.Duration("retention", &o.Retention, 0, maxDurationFieldValue, 0), planfield.Bool("delete", &o.DeleteRunRecord),
 	}
 }

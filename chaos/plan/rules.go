@@ -19,9 +19,9 @@ type NamespaceRules struct {
 	WaitPolicy WaitPolicy
 }
 
-// SetRules changes the wait policy for a lock, or for a whole namespace if Path has one segment. It
+// SetNamespaceRules changes the wait policy for a lock, or for a whole namespace if Path has one segment. It
 // also affects queued requests. Hierarchy can only be changed while the namespace has no held locks.
-type SetRules struct {
+type SetNamespaceRules struct {
 	Path       string
 	Hierarchy  Toggle
 	WaitPolicy WaitPolicy
@@ -61,17 +61,17 @@ var (
 	deadlockPolicyNames = []string{"as-it-is", "timeout", "detect", "wait-die", "wound-wait", "ordered"}
 )
 
-// Plans only rely on deadlockDetect, deadlockWaitDie and deadlockWoundWait to resolve deadlocks.
+// Plans only rely on deadlockPolicyDetect, deadlockPolicyWaitDie and deadlockPolicyWoundWait to resolve deadlocks.
 const (
-	deadlockTimeout   DeadlockPolicy = 1
-	deadlockDetect    DeadlockPolicy = 2
-	deadlockWaitDie   DeadlockPolicy = 3
-	deadlockWoundWait DeadlockPolicy = 4
-	deadlockOrdered   DeadlockPolicy = 5
+	deadlockPolicyTimeout   DeadlockPolicy = 1
+	deadlockPolicyDetect    DeadlockPolicy = 2
+	deadlockPolicyWaitDie   DeadlockPolicy = 3
+	deadlockPolicyWoundWait DeadlockPolicy = 4
+	deadlockPolicyOrdered   DeadlockPolicy = 5
 )
 
 func (d DeadlockPolicy) resolvesDeadlocks() bool {
-	return d >= deadlockDetect && d <= deadlockWoundWait
+	return d >= deadlockPolicyDetect && d <= deadlockPolicyWoundWait
 }
 
 // maxPriority is the highest priority of a request.
@@ -90,7 +90,7 @@ func (p *WaitPolicy) fields() []planfield.Field {
 	}
 }
 
-func (r *SetRules) fields() []planfield.Field {
+func (r *SetNamespaceRules) fields() []planfield.Field {
 	hierarchy := planfield.Enum("hierarchy", &r.Hierarchy, toggleNames, ToggleUnchanged)
 	return append([]planfield.Field{pathField("path", &r.Path, "/a"), hierarchy}, r.WaitPolicy.fields()...)
 }
@@ -123,12 +123,12 @@ func (p Plan) ResolvesDeadlocks(path string) bool {
 	for _, ns := range p.Namespaces {
 		switch ns.Path {
 		case NamespaceOf(path):
-			ownPolicy = max(ns.WaitPolicy.DeadlockPolicy, deadlockTimeout)
+			ownPolicy = max(ns.WaitPolicy.DeadlockPolicy, deadlockPolicyTimeout)
 		case "/":
 			rootPolicy = ns.WaitPolicy.DeadlockPolicy
 		}
 	}
-	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() && !slices.ContainsFunc(ActionsOfType[*SetRules](p), func(a *SetRules) bool {
+	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() && !slices.ContainsFunc(ActionsOfType[*SetNamespaceRules](p), func(a *SetNamespaceRules) bool {
 		return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.DeadlockPolicy != 0 &&
 			!a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks()
 	})
@@ -141,7 +141,7 @@ func (p Plan) hierarchySettings(path string) (all []Toggle) {
 			all = append(all, ns.Hierarchy)
 		}
 	}
-	for _, a := range ActionsOfType[*SetRules](p) {
+	for _, a := range ActionsOfType[*SetNamespaceRules](p) {
 		if (NamespaceRules{Path: a.Path}).appliesTo(path) {
 			all = append(all, a.Hierarchy)
 		}
@@ -159,7 +159,7 @@ func (p Plan) LockedDescendants(path string) []string {
 	var all []string
 	for _, w := range p.Workers {
 		for _, s := range w.Steps {
-			for _, a := range s.Acquires() {
+			for _, a := range s.PerLockAcquires() {
 				if strings.HasPrefix(a.Path, path+"/") {
 					all = append(all, a.Path)
 				}

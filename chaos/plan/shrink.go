@@ -58,20 +58,20 @@ type shrinker struct {
 
 func (s *shrinker) hasBudget() bool { return s.runCount < s.budget.MaxRuns && s.ctx.Err() == nil }
 
-// adoptFirstFailing tries candidates in order and keeps the first that fails. It returns -1 if none
+// keepFirstFailingPlan tries candidates in order and keeps the first that fails. It returns -1 if none
 // does.
-func (s *shrinker) adoptFirstFailing(candidates []Plan) int {
+func (s *shrinker) keepFirstFailingPlan(candidates []Plan) int {
 	for start := 0; start < len(candidates) && s.hasBudget(); start += s.budget.Parallelism {
 		batch := candidates[start:min(start+s.budget.Parallelism, len(candidates))]
-		if i := s.tryBatch(batch[:min(len(batch), s.budget.MaxRuns-s.runCount)]); i >= 0 {
+		if i := s.runCandidateBatch(batch[:min(len(batch), s.budget.MaxRuns-s.runCount)]); i >= 0 {
 			return start + i
 		}
 	}
 	return -1
 }
 
-// tryBatch runs a batch of candidates in parallel.
-func (s *shrinker) tryBatch(batch []Plan) int {
+// runCandidateBatch runs a batch of candidates in parallel.
+func (s *shrinker) runCandidateBatch(batch []Plan) int {
 	failed := make([]bool, len(batch))
 	var wg sync.WaitGroup
 	for i, p := range batch {
@@ -105,11 +105,11 @@ func (s *shrinker) tryBatch(batch []Plan) int {
 func (s *shrinker) dropLineGroups() {
 	for s.hasBudget() {
 		var candidates []Plan
-		for _, g := range s.droppableGroups() {
+		for _, g := range s.droppableLineGroups() {
 			candidates = append(candidates,
 				s.smallestPlan.withoutMatchingLines(func(line planLine) bool { return slices.Contains(lineGroups(line), g) }))
 		}
-		if s.adoptFirstFailing(candidates) < 0 {
+		if s.keepFirstFailingPlan(candidates) < 0 {
 			return
 		}
 	}
@@ -128,8 +128,8 @@ func lineGroups(line planLine) []string {
 	return nil
 }
 
-// droppableGroups returns the groups that have more than one line but not all of them.
-func (s *shrinker) droppableGroups() []string {
+// droppableLineGroups returns the groups that have more than one line but not all of them.
+func (s *shrinker) droppableLineGroups() []string {
 	sizes := map[string]int{}
 	var names []string
 	lines := s.smallestPlan.lines()
@@ -165,7 +165,7 @@ func (s *shrinker) dropLineChunks() {
 			from, to := c*lineCount/chunks, (c+1)*lineCount/chunks
 			candidates = append(candidates, s.smallestPlan.WithoutLines(func(i int) bool { return i >= from && i < to }))
 		}
-		switch i := s.adoptFirstFailing(candidates); {
+		switch i := s.keepFirstFailingPlan(candidates); {
 		case i >= 0:
 			chunks = max(chunks-1, 2)
 		case chunks == lineCount:
@@ -195,7 +195,7 @@ func (s *shrinker) resetFieldsByName() {
 				}
 			}
 		}
-		s.adoptFirstFailing(s.filterCandidates([]Plan{p}))
+		s.keepFirstFailingPlan(s.filterCandidates([]Plan{p}))
 	}
 }
 
@@ -236,5 +236,5 @@ func (s *shrinker) simplifyField(i, j int) bool {
 			candidates = append(candidates, p)
 		}
 	}
-	return s.adoptFirstFailing(s.filterCandidates(candidates)) >= 0
+	return s.keepFirstFailingPlan(s.filterCandidates(candidates)) >= 0
 }

@@ -88,7 +88,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 	assert.Zero(t, step.ThinkTime)
 	a := step.Action.(*Acquire)
 	assert.Equal(t, &Acquire{
-		Path: "/a", Mode: ModeExclusive, MaxWait: Forever, API: APILockHandle, EndAction: EndRelease,
+		Path: "/a", Mode: ModeExclusive, MaxWait: Forever, API: APILockHandle, EndAction: EndActionRelease,
 		HoldLimit: a.HoldLimit, ReentryCount: 1,
 	}, a)
 	assert.Less(t, a.HoldLimit, time.Second)

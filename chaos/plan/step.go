@@ -135,20 +135,20 @@ type ReadValue struct {
 	SyncCache, ViaCacheList bool
 	// GuardTTL, if nonzero, makes the read use a guarded cache and sets the TTL of the cache's lease.
 	GuardTTL time.Duration
-	// ExtraReaders is the number of additional goroutines that make the same read, sharing the cache or guard.
-	ExtraReaders int
+	// ExtraReaderCount is the number of additional goroutines that make the same read, sharing the cache or guard.
+	ExtraReaderCount int
 }
 
-// Release releases the newest grant that was kept by EndKeepGrant, or all of them.
+// Release releases the newest grant that was kept by EndActionKeepGrant, or all of them.
 type Release struct {
 	All bool
 	// Timeout is the context timeout, or 0 for none.
 	Timeout time.Duration
 }
 
-// Validate asks the server whether a grant is still held. It checks the newest grant retained by
-// EndKeepGrant or, if there is none, the worker's last grant.
-type Validate struct{}
+// ValidateGrant asks the server whether a grant is still held. It checks the newest grant retained by
+// EndActionKeepGrant or, if there is none, the worker's last grant.
+type ValidateGrant struct{}
 
 // List fetches all pages of a list of locks, sessions or waiters.
 type List struct {
@@ -196,7 +196,7 @@ var actionTypes = []struct {
 	{"acquire", new(Acquire)},
 	{"burst", new(AcquireBurst)},
 	{"release", new(Release)},
-	{"validate", new(Validate)},
+	{"validate", new(ValidateGrant)},
 	{"list", new(List)},
 	{"watch", new(Watch)},
 	{"unwatch", new(Unwatch)},
@@ -208,30 +208,30 @@ var actionTypes = []struct {
 	{"write", new(WriteValue)},
 	{"read", new(ReadValue)},
 	{"revoke", new(Revoke)},
-	{"rules", new(SetRules)},
+	{"rules", new(SetNamespaceRules)},
 	{"acquire-all", new(AcquireAll)},
 	{"campaign", new(Campaign)},
-	{"barrier", new(Barrier)},
-	{"gate", new(Gate)},
+	{"barrier", new(EnterBarrier)},
+	{"gate", new(UseGate)},
 	{"join", new(JoinGroup)},
 	{"steal", new(HijackSession)},
-	{"lease", new(Lease)},
+	{"lease", new(AcquireLease)},
 	{"inherit", new(AdoptLease)},
 	{"reuse", new(ReuseLeaseSecret)},
-	{"keys", new(RedisKeys)},
-	{"program", new(RedisProgram)},
-	{"http-session", new(HTTPSession)},
+	{"keys", new(AcquireRedisKeys)},
+	{"program", new(RunRedisProgram)},
+	{"http-session", new(RunHTTPSession)},
 	{"rush", new(GatewayBurst)},
 	{"take", new(TakeRatePermits)},
-	{"once", new(RunOnce)},
+	{"once", new(RunJobOnce)},
 	{"misbehave", new(SendBadRequests)},
 }
 
-// maxDuration is the upper limit for durations in steps and faults.
-const maxDuration = time.Hour
+// maxDurationFieldValue is the upper limit for durations in steps and faults.
+const maxDurationFieldValue = time.Hour
 
 func (s *Step) fields() []planfield.Field {
-	return []planfield.Field{planfield.Duration("think", &s.ThinkTime, 0, maxDuration, 0)}
+	return []planfield.Field{planfield.Duration("think", &s.ThinkTime, 0, maxDurationFieldValue, 0)}
 }
 
 func (s *OpenSession) fields() []planfield.Field {
@@ -246,23 +246,23 @@ func (a *Acquire) fields() []planfield.Field {
 		planfield.Int("of", &a.TotalPermits, 0, maxPermits, 0),
 		planfield.Int("priority", &a.Priority, 0, maxPriority, 0),
 		durationOrForeverField("wait", &a.MaxWait, Forever),
-		planfield.Duration("hold", &a.HoldLimit, 0, maxDuration, 0),
-		planfield.Duration("delay", &a.LockDelay, 0, maxDuration, 0),
+		planfield.Duration("hold", &a.HoldLimit, 0, maxDurationFieldValue, 0),
+		planfield.Duration("delay", &a.LockDelay, 0, maxDurationFieldValue, 0),
 		planfield.Bool("persistent", &a.Persistent),
-		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDurationFieldValue, 0),
 		planfield.Enum("through", &a.API, clientAPINames, APILockHandle),
 		planfield.Int("owner", &a.Owner, 0, 1<<16, 0),
 		planfield.Int("again", &a.ReentryCount, 0, 16, 0),
-		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
-		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
-		planfield.Duration("extend", &a.ExtendTo, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDurationFieldValue, 0),
+		planfield.Duration("act", &a.WriteInterval, 0, maxDurationFieldValue, 0),
+		planfield.Duration("extend", &a.ExtendTo, 0, maxDurationFieldValue, 0),
 		planfield.Bool("validate", &a.Validate),
 		planfield.Enum("become", &a.ConvertTo, optionalModeNames, ModeNone),
 		durationOrForeverField("become-wait", &a.MaxConvertWait, 0),
 		planfield.Enum("writes", &a.ValueKind, valueKindNames, ValueNone),
-		planfield.Duration("yield", &a.RevokeReleaseDelay, 0, maxDuration, 0),
+		planfield.Duration("yield", &a.RevokeReleaseDelay, 0, maxDurationFieldValue, 0),
 		planfield.Bool("late", &a.UseAfterRelease),
-		planfield.Enum("end", &a.EndAction, endActionNames, EndRelease),
+		planfield.Enum("end", &a.EndAction, endActionNames, EndActionRelease),
 	}
 }
 
@@ -272,9 +272,9 @@ func (a *AcquireBurst) fields() []planfield.Field {
 		planfield.Enum("mode", &a.Mode, modeNames, ModeExclusive),
 		planfield.Int("size", &a.RequestCount, 1, maxBurstSize, 2),
 		planfield.Int("owners", &a.OwnerCount, 0, maxBurstSize, 0),
-		planfield.Duration("keep", &a.HoldFor, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.HoldFor, 0, maxDurationFieldValue, 0),
 		durationOrForeverField("wait", &a.MaxWait, Forever),
-		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDurationFieldValue, 0),
 		planfield.Bool("apart", &a.DistinctLocks), planfield.Bool("ends", &a.CloseSession), planfield.Bool("ranked", &a.RisingPriorities),
 		planfield.Bool("one-handle", &a.ShareHandle),
 	}
@@ -285,28 +285,28 @@ func (v *WriteValue) fields() []planfield.Field {
 		pathField("path", &v.Path, "/a"), planfield.Bool("late", &v.UseLastToken),
 		planfield.Bool("checked", &v.CheckVersion), planfield.Bool("clear", &v.Clear),
 		planfield.Bool("routed", &v.ViaClient),
-		planfield.Duration("timeout", &v.Timeout, 0, maxDuration, 0),
+		planfield.Duration("timeout", &v.Timeout, 0, maxDurationFieldValue, 0),
 	}
 }
 
 func (v *ReadValue) fields() []planfield.Field {
 	return []planfield.Field{
 		pathField("path", &v.Path, "/a"), durationOrForeverField("stale", &v.MaxStaleness, 0),
-		planfield.Duration("cache", &v.CacheStaleness, 0, maxDuration, 0), planfield.Bool("sync", &v.SyncCache),
+		planfield.Duration("cache", &v.CacheStaleness, 0, maxDurationFieldValue, 0), planfield.Bool("sync", &v.SyncCache),
 		planfield.Bool("listed", &v.ViaCacheList),
-		planfield.Duration("guard", &v.GuardTTL, 0, maxDuration, 0), planfield.Int("others", &v.ExtraReaders, 0, 8, 0),
+		planfield.Duration("guard", &v.GuardTTL, 0, maxDurationFieldValue, 0), planfield.Int("others", &v.ExtraReaderCount, 0, 8, 0),
 	}
 }
 
 func (r *Release) fields() []planfield.Field {
-	return []planfield.Field{planfield.Bool("all", &r.All), planfield.Duration("timeout", &r.Timeout, 0, maxDuration, 0)}
+	return []planfield.Field{planfield.Bool("all", &r.All), planfield.Duration("timeout", &r.Timeout, 0, maxDurationFieldValue, 0)}
 }
 
-func (*Validate) fields() []planfield.Field { return nil }
+func (*ValidateGrant) fields() []planfield.Field { return nil }
 
 func (l *List) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Enum("what", &l.Kind, listKindNames, ListLocks),
+		planfield.Enum("what", &l.Kind, listKindNames, ListKindLocks),
 		pathField("prefix", &l.Prefix, "/"),
 		durationOrForeverField("stale", &l.MaxStaleness, 0),
 		planfield.Int("page", &l.PageSize, 0, 10_000, 0),
@@ -318,7 +318,7 @@ func (w *Watch) fields() []planfield.Field {
 		planfield.Int("slot", &w.WatchID, 0, maxWatchesPerWorker-1, 0),
 		pathField("prefix", &w.Prefix, "/"),
 		planfield.Bool("exact", &w.ExactPath), planfield.Bool("listing", &w.WithInitialState), planfield.Bool("resume", &w.Resume),
-		planfield.Duration("slow", &w.DelayPerEvent, 0, maxDuration, 0),
+		planfield.Duration("slow", &w.DelayPerEvent, 0, maxDurationFieldValue, 0),
 	}
 }
 
@@ -331,7 +331,7 @@ func (*EndSession) fields() []planfield.Field     { return nil }
 func (*Idle) fields() []planfield.Field           { return nil }
 
 func (s *GetStatus) fields() []planfield.Field {
-	return []planfield.Field{planfield.WordSpec{Ptr: &s.Node, Validate: checkNode, SampleWords: []string{"n1", "n3"}}.ToField("node")}
+	return []planfield.Field{planfield.WordSpec{Ptr: &s.Node, Validate: checkNodeName, SampleWords: []string{"n1", "n3"}}.ToField("node")}
 }
 
 // maxPermits is the maximum semaphore size.
@@ -344,7 +344,7 @@ const maxWatchesPerWorker = 8
 
 func durationOrForeverField(name string, ptr *time.Duration, def time.Duration) planfield.Field {
 	return planfield.NumberSpec[time.Duration]{
-		Ptr: ptr, Min: Forever, Max: maxDuration, Default: def,
+		Ptr: ptr, Min: Forever, Max: maxDurationFieldValue, Default: def,
 		Format: func(d time.Duration) string {
 			if d == Forever {
 				return "forever"
@@ -372,7 +372,7 @@ func checkWorkerFullName(s string) error {
 	return nil
 }
 
-func checkNode(s string) error {
+func checkNodeName(s string) error {
 	if !fault.IsNumberedName(s, 'n') {
 		return fmt.Errorf("%q is not a node such as n1", s)
 	}

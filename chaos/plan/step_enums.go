@@ -56,30 +56,30 @@ const (
 type EndAction uint8
 
 const (
-	// EndRelease releases every acquisition.
-	EndRelease EndAction = 1
-	// EndKeepGrant keeps the grant for a later Release step and continues with the next step.
-	EndKeepGrant EndAction = 2
-	// EndAbandonGrant drops the grant's handle; the grant lasts as long as its session.
-	EndAbandonGrant EndAction = 3
-	// EndCloseSession closes the session, which also releases the grant.
-	EndCloseSession EndAction = 4
-	// EndAbandonSession stops the session's heartbeats, so that it expires.
-	EndAbandonSession EndAction = 5
-	// EndCrash crashes the whole client process.
-	EndCrash EndAction = 6
+	// EndActionRelease releases every acquisition.
+	EndActionRelease EndAction = 1
+	// EndActionKeepGrant keeps the grant for a later Release step and continues with the next step.
+	EndActionKeepGrant EndAction = 2
+	// EndActionAbandonGrant drops the grant's handle; the grant lasts as long as its session.
+	EndActionAbandonGrant EndAction = 3
+	// EndActionCloseSession closes the session, which also releases the grant.
+	EndActionCloseSession EndAction = 4
+	// EndActionAbandonSession stops the session's heartbeats, so that it expires.
+	EndActionAbandonSession EndAction = 5
+	// EndActionCrash crashes the whole client process.
+	EndActionCrash EndAction = 6
 )
 
 // ListKind selects what a List step lists.
 type ListKind uint8
 
 const (
-	// ListLocks lists the locks under a prefix.
-	ListLocks ListKind = 1
-	// ListSessions lists all sessions.
-	ListSessions ListKind = 2
-	// ListWaiters lists the queued requests under a prefix.
-	ListWaiters ListKind = 3
+	// ListKindLocks lists the locks under a prefix.
+	ListKindLocks ListKind = 1
+	// ListKindSessions lists all sessions.
+	ListKindSessions ListKind = 2
+	// ListKindWaiters lists the queued requests under a prefix.
+	ListKindWaiters ListKind = 3
 )
 
 var (
@@ -91,10 +91,10 @@ var (
 	valueKindNames    = []string{ValueNone: "nothing", ValuePersistent: "to-stay", ValueEphemeral: "to-go"}
 	clientAPINames    = []string{APILockHandle: "handle", APIDoFunc: "do", APIClientAcquire: "client"}
 	endActionNames    = []string{
-		EndRelease: "release", EndKeepGrant: "keep", EndAbandonGrant: "abandon", EndCloseSession: "end-session",
-		EndAbandonSession: "abandon-session", EndCrash: "crash",
+		EndActionRelease: "release", EndActionKeepGrant: "keep", EndActionAbandonGrant: "abandon", EndActionCloseSession: "end-session",
+		EndActionAbandonSession: "abandon-session", EndActionCrash: "crash",
 	}
-	listKindNames = []string{ListLocks: "locks", ListSessions: "sessions", ListWaiters: "waiters"}
+	listKindNames = []string{ListKindLocks: "locks", ListKindSessions: "sessions", ListKindWaiters: "waiters"}
 )
 
 // String returns the mode name used by the client.

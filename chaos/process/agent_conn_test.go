@@ -61,7 +61,7 @@ func TestAgentEventsAreRecorded(t *testing.T) {
 	require.Len(t, conn.reportedEvents(), 1)
 	assert.Equal(t, time.Duration(77), conn.reportedEvents()[0].timestamp)
 	sendAgentRequest(t, conn, agent.Request{Done: true})
-	assert.True(t, conn.done)
+	assert.True(t, conn.workloadDone)
 }
 
 func TestInvalidEventFailsRun(t *testing.T) {

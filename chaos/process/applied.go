@@ -14,8 +14,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// appliedLog merges the applied entries recorded by all nodes.
-type appliedLog struct {
+// appliedEntryLog merges the applied entries recorded by all nodes.
+type appliedEntryLog struct {
 	events []timedEvent
 	// comparisonCount counts cross-process comparisons, and mismatches describes those that failed.
 	comparisonCount uint64
@@ -34,8 +34,8 @@ type appliedEntry struct {
 	bodyHash  uint64
 }
 
-func newAppliedLog() *appliedLog {
-	return &appliedLog{
+func newAppliedEntryLog() *appliedEntryLog {
+	return &appliedEntryLog{
 		hashSeed: maphash.MakeSeed(), entriesByIndex: map[uint64]appliedEntry{}, digestsByIndex: map[uint64]string{},
 		seenRoleChanges: map[history.Role]bool{},
 	}
@@ -43,8 +43,8 @@ func newAppliedLog() *appliedLog {
 
 // readAppliedLog reads the log entries that each node applied. An entry's timestamp is the earliest time
 // at which any node applied it.
-func (cl *Cluster) readAppliedLog() (*appliedLog, error) {
-	log := newAppliedLog()
+func (cl *Cluster) readAppliedLog() (*appliedEntryLog, error) {
+	log := newAppliedEntryLog()
 	cl.mu.Lock()
 	files := slices.Clone(cl.appliedLogFiles)
 	cl.mu.Unlock()
@@ -65,9 +65,9 @@ func (cl *Cluster) readAppliedLog() (*appliedLog, error) {
 			if err := log.addLine(file.node, line); err != nil {
 				return nil, fmt.Errorf("process: %s: %w", file.path, err)
 			}
-			if !sawEntry && bytes.Contains(line, entryKindMarker) {
+			if !sawEntry && bytes.Contains(line, entryKindJSONPattern) {
 				sawEntry = true
-				log.recordFirstEntry(file.node, line)
+				log.recordJoinFromFirstEntry(file.node, line)
 			}
 		}
 	}
@@ -80,8 +80,8 @@ func (cl *Cluster) readAppliedLog() (*appliedLog, error) {
 	return log, nil
 }
 
-// recordFirstEntry records that a process has joined, based on its first applied entry.
-func (a *appliedLog) recordFirstEntry(node string, line []byte) {
+// recordJoinFromFirstEntry records that a process has joined, based on its first applied entry.
+func (a *appliedEntryLog) recordJoinFromFirstEntry(node string, line []byte) {
 	if l, err := history.ParseLine(line); err == nil {
 		e := l.Event.(history.Entry)
 		a.events = append(a.events, timedEvent{
@@ -90,11 +90,11 @@ func (a *appliedLog) recordFirstEntry(node string, line []byte) {
 	}
 }
 
-var entryKindMarker = []byte(`"kind":"entry",`)
+var entryKindJSONPattern = []byte(`"kind":"entry",`)
 
 // addLine processes one line. Each entry is parsed only once, even if several nodes applied it.
-func (a *appliedLog) addLine(node string, line []byte) error {
-	head, body, isEntry := bytes.Cut(line, entryKindMarker)
+func (a *appliedEntryLog) addLine(node string, line []byte) error {
+	head, body, isEntry := bytes.Cut(line, entryKindJSONPattern)
 	if isEntry {
 		var index uint64
 		var at int64
@@ -122,7 +122,7 @@ func (a *appliedLog) addLine(node string, line []byte) error {
 	return nil
 }
 
-func (a *appliedLog) addEntry(index uint64, e appliedEntry) {
+func (a *appliedEntryLog) addEntry(index uint64, e appliedEntry) {
 	first, ok := a.entriesByIndex[index]
 	if ok {
 		a.comparisonCount++
@@ -136,7 +136,7 @@ func (a *appliedLog) addEntry(index uint64, e appliedEntry) {
 	}
 }
 
-func (a *appliedLog) addDigest(at time.Duration, e history.Applied) {
+func (a *appliedEntryLog) addDigest(at time.Duration, e history.Applied) {
 	first, ok := a.digestsByIndex[e.Index]
 	if !ok {
 		a.digestsByIndex[e.Index] = e.Digest
@@ -152,7 +152,7 @@ func (a *appliedLog) addDigest(at time.Duration, e history.Applied) {
 const maxReportedMismatches = 10
 
 // emitEntryEvents parses the entries in order of their index.
-func (a *appliedLog) emitEntryEvents() error {
+func (a *appliedEntryLog) emitEntryEvents() error {
 	for _, i := range slices.Sorted(maps.Keys(a.entriesByIndex)) {
 		e := a.entriesByIndex[i]
 		l, err := history.ParseLine(e.rawLine)

@@ -22,7 +22,7 @@ type clientMachine struct {
 
 	// Guarded by cluster.mu. pendingCommands arrived while the process was paused.
 	pendingCommands []fault.ClientCommand
-	done            bool
+	workloadDone    bool
 }
 
 // agentConn is the parent's connection to one client incarnation.
@@ -32,9 +32,9 @@ type agentConn struct {
 	writeStdin func([]byte)
 
 	mu sync.Mutex
-	// writesByID is keyed by request ID. done is set when the agent reports that it has finished.
-	writesByID map[uint64]*resourceWrite
-	done       bool
+	// writesByID is keyed by request ID. workloadDone is set when the agent reports that it has finished.
+	writesByID   map[uint64]*resourceWrite
+	workloadDone bool
 }
 
 // resourceWrite records a write to a guarded resource and whether the resource accepted it.
@@ -58,7 +58,7 @@ func (cl *Cluster) StartClient(name string) error {
 func (c *clientMachine) start() error {
 	cluster := c.cluster
 	c.incarnation++
-	c.done, c.pendingCommands = false, nil
+	c.workloadDone, c.pendingCommands = false, nil
 	conn := &agentConn{client: c, events: &eventLog{now: cluster.Now}, writesByID: map[uint64]*resourceWrite{}}
 	cluster.agentConns = append(cluster.agentConns, conn)
 	startLine := encodeLine(agent.Config{
@@ -93,13 +93,13 @@ const signalExitBase = 128
 func (a *agentConn) handleExit(code int, stopping bool) {
 	c := a.client
 	a.mu.Lock()
-	c.done = a.done
+	c.workloadDone = a.workloadDone
 	a.mu.Unlock()
 	switch {
 	case code == 0:
-		c.cluster.recordLifecycle(c.name, history.ProcessStopped, "")
+		c.cluster.recordProcessTransition(c.name, history.ProcessStopped, "")
 	case code > signalExitBase: // a step crashed the process on purpose
-		c.cluster.recordLifecycle(c.name, history.ProcessCrashed, "")
+		c.cluster.recordProcessTransition(c.name, history.ProcessCrashed, "")
 	default:
 		c.recordHalt(code, stopping)
 	}
@@ -179,7 +179,7 @@ func (a *agentConn) handleRequest(req agent.Request) {
 	case req.FindSession != "":
 		response.Credential, response.SessionFound = store.Find(req.FindSession)
 	case req.ResourceWrite != nil:
-		a.applyWrite(req.ID, *req.ResourceWrite)
+		a.applyResourceWrite(req.ID, *req.ResourceWrite)
 	case req.GrantStillValid:
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -190,14 +190,14 @@ func (a *agentConn) handleRequest(req agent.Request) {
 	case req.Done:
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.done = true
+		a.workloadDone = true
 		return
 	}
 	a.writeStdin(encodeLine(agent.ParentMessage{Response: &response}))
 }
 
-// applyWrite submits a write to the guarded resource and records when it was accepted or rejected.
-func (a *agentConn) applyWrite(id uint64, e history.ResourceWrite) {
+// applyResourceWrite submits a write to the guarded resource and records when it was accepted or rejected.
+func (a *agentConn) applyResourceWrite(id uint64, e history.ResourceWrite) {
 	cluster := a.client.cluster
 	write := cluster.resources.NewWriteFunc(func(e history.Event) {
 		a.mu.Lock()
@@ -213,7 +213,7 @@ func (a *agentConn) applyWrite(id uint64, e history.ResourceWrite) {
 func (a *agentConn) reportedEvents() []timedEvent {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	events := a.events.snapshotEvents()
+	events := a.events.eventsSoFar()
 	for _, write := range a.writesByID {
 		e := write.event.(history.ResourceWrite)
 		e.GrantValid = write.grantStillValid

@@ -31,7 +31,7 @@ const clusterName = "chaos"
 // Cluster is a fault.Target made of real processes. Its exported methods are safe for concurrent use,
 // except for Close.
 type Cluster struct {
-	unsupportedFaults
+	unsupportedFaultStubs
 	cfg      Config
 	plan     plan.Plan
 	planText string
@@ -43,9 +43,9 @@ type Cluster struct {
 	fileLayout   localcluster.DirLayout
 	parentEvents *eventLog
 	// credentials and resources are shared by all client processes.
-	credentials workload.MemoryCredentialStore
-	resources   *workload.GuardedResources
-	supervisors sync.WaitGroup
+	credentials  workload.MemoryCredentialStore
+	resources    *workload.GuardedResources
+	supervisorWG sync.WaitGroup
 
 	// mu guards the fields below and the machines.
 	mu    sync.Mutex
@@ -90,7 +90,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster.relay = relay.New(p.Settings.EffectiveLinkQuality(fault.LinkQuality{}), random.New(p.Seed, random.StreamNetwork, streamRelay))
+	cluster.relay = relay.New(p.Settings.EffectiveLinkQuality(fault.LinkQuality{}), random.New(p.Seed, random.StreamNetwork, rngRelay))
 	if err := cluster.createMachines(); err != nil {
 		cluster.Close()
 		return nil, err
@@ -118,7 +118,7 @@ func (cl *Cluster) createMachines() error {
 			continue
 		}
 		created.initialMembers = members
-		created.lastState = fault.NodeState{Name: name, IsMember: true, IsVoter: true}
+		created.lastNodeState = fault.NodeState{Name: name, IsMember: true, IsVoter: true}
 		cl.nodes = append(cl.nodes, created)
 	}
 	for i, name := range cl.plan.Clients() {
@@ -243,8 +243,8 @@ func (cl *Cluster) withLink(from, to string, do func(from, to string)) error {
 	return errors.Join(fromErr, toErr)
 }
 
-// recordLifecycle records a process lifecycle event.
-func (cl *Cluster) recordLifecycle(name string, transition history.ProcessTransition, reason string) {
+// recordProcessTransition records a process lifecycle event.
+func (cl *Cluster) recordProcessTransition(name string, transition history.ProcessTransition, reason string) {
 	e := history.Process{Name: name, Transition: transition, Reason: reason}
 	if fault.IsClient(name) {
 		e.Principal = localcluster.ClientPrincipal
@@ -262,6 +262,6 @@ func (cl *Cluster) Close() {
 		c.killWithoutRecording()
 	}
 	cl.mu.Unlock()
-	cl.supervisors.Wait()
+	cl.supervisorWG.Wait()
 	cl.relay.Close()
 }

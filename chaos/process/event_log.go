@@ -46,8 +46,7 @@ func (l *eventLog) recordAt(at time.Duration, e history.Event) {
 	l.events = append(l.events, timedEvent{at, e})
 }
 
-// snapshotEvents returns the events so far.
-func (l *eventLog) snapshotEvents() []timedEvent {
+func (l *eventLog) eventsSoFar() []timedEvent {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.events

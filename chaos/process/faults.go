@@ -64,7 +64,7 @@ func (cl *Cluster) Stop(name string) error {
 
 // Pause implements fault.ProcessControl. It cannot suspend a machine.
 func (cl *Cluster) Pause(name string, mode fault.PauseMode) error {
-	if mode == fault.PauseMachine {
+	if mode == fault.PauseModeMachine {
 		return fault.ErrUnsupported
 	}
 	return cl.withMachine(name, (*machine).pause)

@@ -16,10 +16,10 @@ const (
 	// maxClients and maxOpsPerSecond keep the clients from starving the nodes on a small machine.
 	maxClients      = 4
 	maxOpsPerSecond = 60
-	// A plan uses one fault kind for each durationPerFaultKind of its duration, and at least
+	// A plan uses one fault kind for each planDurationPerFaultKind of its duration, and at least
 	// minFaultKinds.
-	durationPerFaultKind = 4 * time.Second
-	minFaultKinds        = 8
+	planDurationPerFaultKind = 4 * time.Second
+	minFaultKinds            = 8
 )
 
 // requiredFaultKinds lists the fault kinds included in every generated plan.
@@ -36,7 +36,7 @@ func GeneratePlan(seed uint64, duration time.Duration) plan.Plan {
 		}
 	}
 	rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	extraCount := max(minFaultKinds, int(duration/durationPerFaultKind)) - len(kinds)
+	extraCount := max(minFaultKinds, int(duration/planDurationPerFaultKind)) - len(kinds)
 	kinds = append(kinds, others[:min(extraCount, len(others))]...)
 	opts := plan.GenerateOptions{
 		Duration: duration, Capabilities: Capabilities, Transport: plan.TransportAuto, FaultKinds: kinds,

@@ -14,15 +14,15 @@ import (
 
 // Suffixes for a swapped-out data directory and for the copy created by CopyDisk.
 const (
-	originalDirSuffix = ".own"
-	copyDirSuffix     = ".copy"
+	originalDiskDirSuffix = ".own"
+	diskCopyDirSuffix     = ".copy"
 )
 
 func (n *nodeMachine) dataDir() string { return n.cluster.fileLayout.NodeDataDir(n.name) }
 
 // CopyDisk implements fault.IdentityControl.
 func (cl *Cluster) CopyDisk(name string) error {
-	return cl.withNode(name, func(n *nodeMachine) error { return n.copyDataTo(n.dataDir() + copyDirSuffix) })
+	return cl.withNode(name, func(n *nodeMachine) error { return n.copyDataTo(n.dataDir() + diskCopyDirSuffix) })
 }
 
 // copyDataTo takes a point-in-time copy of the node's data. The caller must hold cluster.mu.
@@ -43,8 +43,8 @@ func copyDir(from, to string) error {
 // SwapDisk replaces a node's data directory.
 func (cl *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
 	return cl.withNode(name, func(n *nodeMachine) error {
-		if _, err := os.Stat(n.dataDir() + originalDirSuffix); err != nil {
-			if err := os.Rename(n.dataDir(), n.dataDir()+originalDirSuffix); err != nil {
+		if _, err := os.Stat(n.dataDir() + originalDiskDirSuffix); err != nil {
+			if err := os.Rename(n.dataDir(), n.dataDir()+originalDiskDirSuffix); err != nil {
 				return fmt.Errorf("process: %w", err)
 			}
 		}
@@ -53,10 +53,10 @@ func (cl *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
 		switch contents {
 		case fault.DiskOriginal:
 			recorded = history.DiskOriginal
-			err = errors.Join(err, os.Rename(n.dataDir()+originalDirSuffix, n.dataDir()))
+			err = errors.Join(err, os.Rename(n.dataDir()+originalDiskDirSuffix, n.dataDir()))
 		case fault.DiskOldCopy:
 			recorded = history.DiskStaleCopy
-			err = errors.Join(err, copyDir(n.dataDir()+copyDirSuffix, n.dataDir()))
+			err = errors.Join(err, copyDir(n.dataDir()+diskCopyDirSuffix, n.dataDir()))
 		case fault.DiskEmpty:
 		}
 		cl.parentEvents.Record(history.DiskSwap{Name: name, Contents: recorded})
@@ -90,4 +90,4 @@ func (cl *Cluster) StartIntruder(intruder fault.Intruder) error {
 }
 
 // RemoveIntruder kills an intruder's process.
-func (cl *Cluster) RemoveIntruder(name string) error { return cl.Crash(name, fault.UnsyncedKept) }
+func (cl *Cluster) RemoveIntruder(name string) error { return cl.Crash(name, fault.UnsyncedWritesKept) }

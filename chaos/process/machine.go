@@ -46,7 +46,7 @@ func (m *machine) pause() {
 	}
 	m.paused = true
 	m.childProcess.Signal(syscall.SIGSTOP)
-	m.cluster.recordLifecycle(m.name, history.ProcessPaused, "")
+	m.cluster.recordProcessTransition(m.name, history.ProcessPaused, "")
 }
 
 // waitForSigstop waits until the operating system has stopped the process.
@@ -62,7 +62,7 @@ func (m *machine) resume() {
 		return
 	}
 	m.paused = false
-	m.cluster.recordLifecycle(m.name, history.ProcessResumed, "")
+	m.cluster.recordProcessTransition(m.name, history.ProcessResumed, "")
 	m.childProcess.Signal(syscall.SIGCONT)
 }
 
@@ -81,7 +81,7 @@ func (m *machine) kill(reason string) {
 		return
 	}
 	m.detachProcess().Kill()
-	m.cluster.recordLifecycle(m.name, history.ProcessCrashed, reason)
+	m.cluster.recordProcessTransition(m.name, history.ProcessCrashed, reason)
 }
 
 // killWithoutRecording kills the process during teardown without recording an event. The caller
@@ -105,14 +105,14 @@ func (m *machine) startProcess(cmd localcluster.Command, onExit func(code int, s
 	if err != nil {
 		return fmt.Errorf("process: %w", err)
 	}
-	cluster.recordLifecycle(m.name, history.ProcessStarted, "")
+	cluster.recordProcessTransition(m.name, history.ProcessStarted, "")
 	cmd.Stderr = log
 	child, err := localcluster.StartProcess(cmd)
 	if err != nil {
 		return fmt.Errorf("process: start %s: %w", m.name, err)
 	}
 	m.childProcess = child
-	cluster.supervisors.Go(func() {
+	cluster.supervisorWG.Go(func() {
 		<-child.ExitedCh()
 		cluster.mu.Lock()
 		defer cluster.mu.Unlock()
@@ -126,7 +126,7 @@ func (m *machine) startProcess(cmd localcluster.Command, onExit func(code int, s
 // recordHalt records a process's exit code. The caller must hold cluster.mu.
 func (m *machine) recordHalt(code int, expected bool) {
 	reason := m.exitReasonFromLog(code)
-	m.cluster.recordLifecycle(m.name, history.ProcessHalted, reason)
+	m.cluster.recordProcessTransition(m.name, history.ProcessHalted, reason)
 	if !expected {
 		m.cluster.unexpectedExits = append(m.cluster.unexpectedExits, fmt.Sprintf("%s exited with code %d: %s", m.name, code, reason))
 	}

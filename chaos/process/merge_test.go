@@ -94,9 +94,9 @@ func TestAppliedLogMergesAndComparesEntries(t *testing.T) {
 		sameEarlier = `{"seq":3,"at":50,"kind":"entry","index":3,"term":2,"time_ns":1}`
 		conflicting = `{"seq":3,"at":90,"kind":"entry","index":3,"term":2,"time_ns":2}`
 	)
-	read := func(t *testing.T, lines ...string) *appliedLog {
+	read := func(t *testing.T, lines ...string) *appliedEntryLog {
 		t.Helper()
-		log := newAppliedLog()
+		log := newAppliedEntryLog()
 		for _, l := range lines {
 			require.NoError(t, log.addLine("n1", []byte(l)))
 		}
@@ -121,7 +121,7 @@ func TestAppliedLogMergesAndComparesEntries(t *testing.T) {
 	})
 	t.Run("what makes no sense is rejected", func(t *testing.T) {
 		for _, l := range []string{"", "{", `{"seq":1,"at":1,"kind":"call","op":1}`, `{"at":1,"kind":"entry","index":3}`} {
-			require.Error(t, newAppliedLog().addLine("n1", []byte(l)), l)
+			require.Error(t, newAppliedEntryLog().addLine("n1", []byte(l)), l)
 		}
 	})
 }

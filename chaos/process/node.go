@@ -24,8 +24,8 @@ type nodeMachine struct {
 	initialMembers []string
 
 	// These fields cache the node's last known status. They are guarded by cluster.mu.
-	lastState  fault.NodeState
-	lastStatus cachedStatus
+	lastNodeState      fault.NodeState
+	lastStatusResponse cachedStatus
 	// clusterIDRecorded is true once the current process has reported its cluster ID.
 	clusterIDRecorded bool
 }
@@ -38,10 +38,10 @@ const appliedLogEnvVar = "LOCKSTEP_APPLIED"
 func (n *nodeMachine) start() error {
 	cluster := n.cluster
 	n.incarnation++
-	n.lastStatus = cachedStatus{}
+	n.lastStatusResponse = cachedStatus{}
 	n.clusterIDRecorded = false
-	n.lastState.HasJoined = false
-	n.lastState.AppliedIndex = 0
+	n.lastNodeState.HasJoined = false
+	n.lastNodeState.AppliedIndex = 0
 	// Each process has its own file, because a killed process may leave half a line.
 	appliedPath := cluster.pathInRunDir("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	cluster.appliedLogFiles = append(cluster.appliedLogFiles, appliedLogFile{n.name, appliedPath})
@@ -85,7 +85,7 @@ const logSegmentSize, minFreeDiskSpace = "64KiB", "1MiB"
 // handleExit handles a process exit that was not caused by kill. The caller must hold cluster.mu.
 func (n *nodeMachine) handleExit(code int, stopping bool) {
 	if code == 0 && stopping {
-		n.cluster.recordLifecycle(n.name, history.ProcessStopped, "")
+		n.cluster.recordProcessTransition(n.name, history.ProcessStopped, "")
 		return
 	}
 	// These exit codes indicate a deliberate halt. See lockstepd --help.

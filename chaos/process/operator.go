@@ -22,8 +22,8 @@ import (
 // operatorName is the name of the admin client, which is not subject to faults.
 const operatorName = "operator"
 
-// streamOperator is the operator's stream of random.StreamClients.
-const streamOperator = 0
+// rngOperator is the operator's stream of random.StreamClients.
+const rngOperator = 0
 
 // initCluster waits for the nodes to start, and creates the cluster.
 func (cl *Cluster) initCluster(ctx context.Context) error {
@@ -66,11 +66,11 @@ func (cl *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
 // deleteOriginalDisk deletes the node's original disk, making the current one permanent. The caller
 // must hold cluster.mu.
 func (n *nodeMachine) deleteOriginalDisk() error {
-	if _, err := os.Stat(n.dataDir() + originalDirSuffix); err != nil {
+	if _, err := os.Stat(n.dataDir() + originalDiskDirSuffix); err != nil {
 		return nil //nolint:nilerr // already lost
 	}
 	n.cluster.parentEvents.Record(history.DiskSwap{Name: n.name, Contents: history.DiskOriginal})
-	return os.RemoveAll(n.dataDir() + originalDirSuffix)
+	return os.RemoveAll(n.dataDir() + originalDiskDirSuffix)
 }
 
 // newOperatorClient connects the operator to the cluster. The caller must close the client.
@@ -83,7 +83,7 @@ func (cl *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error
 	cfg := client.DefaultConfig(slices.Sorted(maps.Values(cl.addressesByNode()))...)
 	cfg.Cluster, cfg.Agent = clusterName, operatorName
 	c, err := client.New(ctx, cfg, client.Deps{
-		Network: network, Clocks: system.Clocks(), Rand: random.New(cl.plan.Seed, random.StreamClients, streamOperator), Logger: logger,
+		Network: network, Clocks: system.Clocks(), Rand: random.New(cl.plan.Seed, random.StreamClients, rngOperator), Logger: logger,
 		OnClosed: func() { network.Close() },
 	})
 	if err != nil {

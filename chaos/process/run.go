@@ -67,7 +67,7 @@ func (cl *Cluster) startAndRunNemesis(ctx context.Context) (nemesis.Outcome, err
 	}
 	progressCtx, stopProgress := context.WithCancel(ctx)
 	defer stopProgress()
-	cl.supervisors.Go(func() { cl.reportProgress(progressCtx) })
+	cl.supervisorWG.Go(func() { cl.reportProgress(progressCtx) })
 	return nemesis.New(cl.plan, cl, cl.parentEvents).Run(ctx, cl.waitUntilSettled)
 }
 
@@ -116,7 +116,7 @@ func (cl *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcom
 	cl.mu.Unlock()
 	fmt.Fprintf(cl.cfg.ProgressWriter, "%6.1fs  healed: %v\n", cl.Now().Seconds(), outcome.HealedSet)
 	for pollsLeft := cl.plan.Settings.LivenessTimeout / settlePollInterval; ; pollsLeft-- {
-		cl.updateUnfinishedWork(outcome)
+		cl.recordUnfinishedWork(outcome)
 		if outcome.IsSettled() || pollsLeft <= 0 {
 			return nil
 		}
@@ -126,8 +126,8 @@ func (cl *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcom
 	}
 }
 
-// updateUnfinishedWork records any unfinished work in outcome.
-func (cl *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
+// recordUnfinishedWork records any unfinished work in outcome.
+func (cl *Cluster) recordUnfinishedWork(outcome *nemesis.Outcome) {
 	unfinished, anyRunning := outcome.HealedSet.UnfinishedClients(cl.Clients())
 	outcome.UnfinishedClients, outcome.RemainingState = unfinished, history.RemainingCounts{}
 	nodes := cl.Nodes()
@@ -145,7 +145,7 @@ func (cl *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
 		return
 	}
 	if !anyRunning {
-		status := leader.lastStatus.status
+		status := leader.lastStatusResponse.status
 		// Values are expected to outlive their clients.
 		outcome.RemainingState = history.RemainingCounts{
 			Sessions: status.GetSessions(), Locks: countLockRecords(status) - status.GetValues(), Waiters: status.GetWaiters(),
@@ -170,7 +170,7 @@ func (cl *Cluster) reportProgress(ctx context.Context) {
 		cl.mu.Lock()
 		events := 0
 		for _, conn := range cl.agentConns {
-			events += len(conn.events.snapshotEvents())
+			events += len(conn.events.eventsSoFar())
 		}
 		cl.mu.Unlock()
 		running := 0
@@ -216,7 +216,7 @@ func (cl *Cluster) assembleHistory(result *RunResult) error {
 		return err
 	}
 	result.EntryComparisonCount, result.EntryMismatches = applied.comparisonCount, applied.mismatches
-	sources := [][]timedEvent{cl.parentEvents.snapshotEvents(), applied.events}
+	sources := [][]timedEvent{cl.parentEvents.eventsSoFar(), applied.events}
 	for _, conn := range cl.agentConns {
 		sources = append(sources, conn.reportedEvents())
 	}

@@ -9,39 +9,45 @@ import (
 	"lockstep/chaos/fault"
 )
 
-// unsupportedFaults stubs out the fault.Target methods that require the simulator. See Capabilities.
-type unsupportedFaults struct{}
+// unsupportedFaultStubs stubs out the fault.Target methods that require the simulator. See Capabilities.
+type unsupportedFaultStubs struct{}
 
-func (unsupportedFaults) AddNonvoter(context.Context, string) error { return fault.ErrUnsupported }
-func (unsupportedFaults) AddToRivalCluster(context.Context, string, string) error {
+func (unsupportedFaultStubs) AddNonvoter(context.Context, string) error { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) AddToRivalCluster(context.Context, string, string) error {
 	return fault.ErrUnsupported
 }
-func (unsupportedFaults) SetACL(context.Context, fault.AccessList) error { return fault.ErrUnsupported }
-func (unsupportedFaults) JumpWallClock(string, time.Duration) error      { return fault.ErrUnsupported }
-func (unsupportedFaults) SetPreemption(string, fault.Preemption) error   { return fault.ErrUnsupported }
-func (unsupportedFaults) AddVoter(context.Context, string) error         { return fault.ErrUnsupported }
-func (unsupportedFaults) Demote(context.Context, string) error           { return fault.ErrUnsupported }
-func (unsupportedFaults) TransferViaAdminAPI(context.Context, string) error {
+func (unsupportedFaultStubs) SetACL(context.Context, fault.AccessList) error {
 	return fault.ErrUnsupported
 }
-
-func (unsupportedFaults) ReplaceMember(context.Context, string, string) error {
+func (unsupportedFaultStubs) JumpWallClock(string, time.Duration) error { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) SetPreemption(string, fault.Preemption) error {
 	return fault.ErrUnsupported
 }
-func (unsupportedFaults) SetAddress(context.Context, string) error       { return fault.ErrUnsupported }
-func (unsupportedFaults) Promote(context.Context, string) error          { return fault.ErrUnsupported }
-func (unsupportedFaults) RemoveMember(context.Context, string) error     { return fault.ErrUnsupported }
-func (unsupportedFaults) Restore(fault.RestoreSpec) error                { return fault.ErrUnsupported }
-func (unsupportedFaults) CorruptDisk(string) error                       { return fault.ErrUnsupported }
-func (unsupportedFaults) SetDiskQuality(string, fault.DiskQuality) error { return fault.ErrUnsupported }
-func (unsupportedFaults) SetClockRate(string, fault.ClockRate) error     { return fault.ErrUnsupported }
-func (unsupportedFaults) Backup(context.Context) error                   { return fault.ErrUnsupported }
-func (unsupportedFaults) Snapshot(context.Context, string) error         { return fault.ErrUnsupported }
-func (unsupportedFaults) TransferLeadership(context.Context, string) error {
+func (unsupportedFaultStubs) AddVoter(context.Context, string) error { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) Demote(context.Context, string) error   { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) TransferViaAdminAPI(context.Context, string) error {
 	return fault.ErrUnsupported
 }
 
-func (unsupportedFaults) RunRangeMove(context.Context, fault.RangeMove) error {
+func (unsupportedFaultStubs) ReplaceMember(context.Context, string, string) error {
 	return fault.ErrUnsupported
 }
-func (unsupportedFaults) IsSafeToRestore(fault.RestoreSpec) bool { return false }
+func (unsupportedFaultStubs) SetAddress(context.Context, string) error   { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) Promote(context.Context, string) error      { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) RemoveMember(context.Context, string) error { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) Restore(fault.RestoreSpec) error            { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) CorruptDisk(string) error                   { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) SetDiskQuality(string, fault.DiskQuality) error {
+	return fault.ErrUnsupported
+}
+func (unsupportedFaultStubs) SetClockRate(string, fault.ClockRate) error { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) Backup(context.Context) error               { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) Snapshot(context.Context, string) error     { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) TransferLeadership(context.Context, string) error {
+	return fault.ErrUnsupported
+}
+
+func (unsupportedFaultStubs) RunRangeMove(context.Context, fault.RangeMove) error {
+	return fault.ErrUnsupported
+}
+func (unsupportedFaultStubs) IsSafeToRestore(fault.RestoreSpec) bool { return false }

@@ -50,9 +50,9 @@ func (cl *Cluster) refreshStatus(ctx context.Context, n *nodeMachine) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	if err == nil && n.childProcess == child {
-		n.lastStatus = cachedStatus{status, cl.Now()}
-		n.lastState.AppliedIndex = status.GetPosition().GetIndex()
-		n.lastState.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
+		n.lastStatusResponse = cachedStatus{status, cl.Now()}
+		n.lastNodeState.AppliedIndex = status.GetPosition().GetIndex()
+		n.lastNodeState.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
 		if id := status.GetClusterId(); !n.clusterIDRecorded && id != "" && status.GetLeader() != nil {
 			n.clusterIDRecorded = true
 			cl.parentEvents.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
@@ -95,11 +95,11 @@ func (cl *Cluster) Leader() string {
 func (cl *Cluster) findLeaderLocked() *nodeMachine {
 	var leader *nodeMachine
 	for _, n := range cl.nodes {
-		s := n.lastStatus.status
-		if n.childProcess == nil || n.paused || !s.GetServing() || cl.Now()-n.lastStatus.receivedAt > maxStatusAge {
+		s := n.lastStatusResponse.status
+		if n.childProcess == nil || n.paused || !s.GetServing() || cl.Now()-n.lastStatusResponse.receivedAt > maxStatusAge {
 			continue
 		}
-		if leader == nil || s.GetTerm() > leader.lastStatus.status.GetTerm() {
+		if leader == nil || s.GetTerm() > leader.lastStatusResponse.status.GetTerm() {
 			leader = n
 		}
 	}
@@ -112,8 +112,8 @@ func (cl *Cluster) Nodes() []fault.NodeState {
 	defer cl.mu.Unlock()
 	states := make([]fault.NodeState, 0, len(cl.nodes))
 	for _, n := range cl.nodes {
-		n.lastState.Running, n.lastState.Paused = n.childProcess != nil, n.paused
-		states = append(states, n.lastState)
+		n.lastNodeState.Running, n.lastNodeState.Paused = n.childProcess != nil, n.paused
+		states = append(states, n.lastNodeState)
 	}
 	return states
 }
@@ -124,7 +124,7 @@ func (cl *Cluster) Clients() []fault.ClientState {
 	defer cl.mu.Unlock()
 	states := make([]fault.ClientState, 0, len(cl.clients))
 	for _, c := range cl.clients {
-		states = append(states, fault.ClientState{Name: c.name, Running: c.childProcess != nil, Paused: c.paused, Done: c.done})
+		states = append(states, fault.ClientState{Name: c.name, Running: c.childProcess != nil, Paused: c.paused, Done: c.workloadDone})
 	}
 	return states
 }

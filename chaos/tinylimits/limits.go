@@ -37,7 +37,7 @@ func (o *Overrides) ValueOr(name string, def int) int {
 // All lists the limits that can be overridden. It must not be modified.
 var All = [...]Limit{
 	{Package: "client", Name: "requestBufferBytes", Min: 16, Max: 512},
-	{Package: "client", Name: "smallBufferBytes", Min: 256, Max: 1024},
+	{Package: "client", Name: "controlBufferBytes", Min: 256, Max: 1024},
 	{Package: "client", Name: "maxInFlightWrites", Min: 1, Max: 8, GoType: "uint64"},
 	{Package: "client", Name: "maxHeartbeatsPerBatch", Min: 1, Max: 3},
 	{Package: "client", Name: "MaxWatchBuffer", Min: 1, Max: 8},
@@ -62,7 +62,7 @@ var All = [...]Limit{
 	{Package: "nodes/group/watch", Name: "eventsPerRead", Min: 1, Max: 8},
 	{Package: "nodes/group/watch", Name: "maxDeliveriesPerWrite", Min: 1, Max: 8},
 	{Package: "nodes/group/watch", Name: "listingFrameBytes", Min: 1, Max: 256},
-	{Package: "nodes/group/watch", Name: "maxHoldersPerRecord", Min: 1, Max: 2},
+	{Package: "nodes/group/watch", Name: "maxHoldersPerListedLock", Min: 1, Max: 2},
 	{Package: "nodes/group/watch", Name: "flushThresholdBytes", Min: 1, Max: 256},
 	{Package: "nodes/group/watch", Name: "maxQueuedRequests", Min: 1, Max: 2},
 	{Package: "nodes/group/watch", Name: "maxConcurrentListings", Min: 1, Max: 2},
@@ -77,7 +77,7 @@ var All = [...]Limit{
 	{Package: "nodes/serve", Name: "maxUnsentBytes", Min: 1024, Max: 8192, OnlyInFiles: "ops.go order.go inbox.go"},
 	{Package: "nodes/serve", Name: "relaySendBufferBytes", Min: 256, Max: 2048},
 	{Package: "nodes/serve", Name: "slowReaderBacklogBytes", Min: 1, Max: 64},
-	{Package: "nodes/serve", Name: "maxOverLimitStreak", Min: 2, Max: 8},
+	{Package: "nodes/serve", Name: "maxLimitViolationStreak", Min: 2, Max: 8},
 	{Package: "nodes/serve", Name: "writeChunkBytes", Min: 16, Max: 256},
 	{Package: "nodes/serve", Name: "maxPendingReads", Min: 1, Max: 4},
 	{Package: "nodes/serve", Name: "largeSessionThreshold", Min: 1, Max: 2},

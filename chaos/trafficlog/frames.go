@@ -10,9 +10,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// convertRequest converts a request to its history form, omitting the session secret. Reads that are not
+// requestToHistory converts a request to its history form, omitting the session secret. Reads that are not
 // checked by any oracle are recorded as CommandGetStatus.
-func convertRequest(f *lockstepv1.ClientFrame) history.Command {
+func requestToHistory(f *lockstepv1.ClientFrame) history.Command {
 	c := commandOf(f)
 	c.Kind = cmp.Or(c.Kind, history.CommandGetStatus)
 	switch b := f.GetBody().(type) {
@@ -63,58 +63,58 @@ func keyHash(key string) string {
 	return shortHash(key)
 }
 
-// convertResponse converts a response to its history form. The view is only set for reads.
-func convertResponse(f *lockstepv1.NodeFrame) (history.Result, history.View) {
+// responseToHistory converts a response to its history form. The view is only set for reads.
+func responseToHistory(f *lockstepv1.NodeFrame) (history.Result, history.View) {
 	if r := resultOf(f); r.Kind != 0 {
 		return r, history.View{}
 	}
-	return history.Result{Kind: history.ResultView}, convertReadResult(f)
+	return history.Result{Kind: history.ResultView}, readResultToHistory(f)
 }
 
-// convertReadResult converts the result of a read to its history form.
-func convertReadResult(f *lockstepv1.NodeFrame) history.View {
+// readResultToHistory converts the result of a read to its history form.
+func readResultToHistory(f *lockstepv1.NodeFrame) history.View {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.NodeFrame_SessionState:
-		return viewFromSessionState(b.SessionState)
+		return sessionStateToHistoryView(b.SessionState)
 	case *lockstepv1.NodeFrame_Validated:
 		r := b.Validated
-		v := history.View{Position: positionOf(r.GetPosition()), Linearizable: true, Held: r.GetHeld()}
+		v := history.View{Position: positionFromProto(r.GetPosition()), Linearizable: true, Held: r.GetHeld()}
 		if r.GetGrant() != nil {
 			v.Grants, v.Remaining = []history.Grant{grantOf(r.GetGrant())}, []time.Duration{time.Duration(r.GetHoldRemainingNs())}
 		}
 		return v
 	case *lockstepv1.NodeFrame_LockList:
-		v := viewFromReadInfo(b.LockList.GetReadInfo(), b.LockList.GetMore())
+		v := readInfoToHistoryView(b.LockList.GetReadInfo(), b.LockList.GetMore())
 		v.Locks = convertEach(b.LockList.GetLocks(), lockWithHolderPaths)
 		return v
 	case *lockstepv1.NodeFrame_LockInfo:
-		v := viewFromReadInfo(b.LockInfo.GetReadInfo(), false /* more */)
+		v := readInfoToHistoryView(b.LockInfo.GetReadInfo(), false /* more */)
 		if l := b.LockInfo.GetLock(); l != nil {
 			v.Locks = []history.Lock{lockWithHolderPaths(l)}
 		}
 		return v
 	case *lockstepv1.NodeFrame_SessionList:
-		v := viewFromReadInfo(b.SessionList.GetReadInfo(), b.SessionList.GetMore())
+		v := readInfoToHistoryView(b.SessionList.GetReadInfo(), b.SessionList.GetMore())
 		v.Sessions = convertEach(b.SessionList.GetSessions(), sessionInfoOf)
 		return v
 	case *lockstepv1.NodeFrame_WaiterList:
-		v := viewFromReadInfo(b.WaiterList.GetReadInfo(), b.WaiterList.GetMore())
+		v := readInfoToHistoryView(b.WaiterList.GetReadInfo(), b.WaiterList.GetMore())
 		v.Waiters = convertEach(b.WaiterList.GetWaiters(), waiterOf)
 		return v
 	case *lockstepv1.NodeFrame_RunInfo:
-		v := viewFromReadInfo(b.RunInfo.GetReadInfo(), false /* more */)
+		v := readInfoToHistoryView(b.RunInfo.GetReadInfo(), false /* more */)
 		v.RunID = b.RunInfo.GetId()
 		if r := b.RunInfo.GetRun(); r != nil {
 			v.Runs = []history.Run{runOf(r)}
 		}
 		return v
 	case *lockstepv1.NodeFrame_RunList:
-		v := viewFromReadInfo(b.RunList.GetReadInfo(), b.RunList.GetMore())
+		v := readInfoToHistoryView(b.RunList.GetReadInfo(), b.RunList.GetMore())
 		v.Runs = convertEach(b.RunList.GetRuns(), runOf)
 		return v
 	case *lockstepv1.NodeFrame_Status:
 		s := b.Status
-		return history.View{Node: s.GetNode(), Position: positionOf(s.GetPosition()), Staleness: -1}
+		return history.View{Node: s.GetNode(), Position: positionFromProto(s.GetPosition()), Staleness: -1}
 	default:
 		return history.View{Staleness: -1}
 	}
@@ -129,9 +129,9 @@ func lockWithHolderPaths(m *lockstepv1.Lock) history.Lock {
 	return l
 }
 
-func viewFromSessionState(r *lockstepv1.SessionState) history.View {
+func sessionStateToHistoryView(r *lockstepv1.SessionState) history.View {
 	v := history.View{
-		Position: positionOf(r.GetPosition()), Linearizable: true,
+		Position: positionFromProto(r.GetPosition()), Linearizable: true,
 		Waiters: convertEach(r.GetWaiters(), waiterOf), WaitOutcomes: convertEach(r.GetWaitOutcomes(), waitOutcomeOf),
 	}
 	if r.GetSession() != nil {
@@ -144,14 +144,14 @@ func viewFromSessionState(r *lockstepv1.SessionState) history.View {
 	return v
 }
 
-func viewFromReadInfo(info *lockstepv1.ReadInfo, more bool) history.View {
+func readInfoToHistoryView(info *lockstepv1.ReadInfo, more bool) history.View {
 	return history.View{
-		Node: info.GetNode(), Position: positionOf(info.GetPosition()), Linearizable: info.GetLinearizable(),
+		Node: info.GetNode(), Position: positionFromProto(info.GetPosition()), Linearizable: info.GetLinearizable(),
 		Staleness: time.Duration(info.GetStalenessNs()), More: more,
 	}
 }
 
-func positionOf(p *lockstepv1.Position) history.Position {
+func positionFromProto(p *lockstepv1.Position) history.Position {
 	return history.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 

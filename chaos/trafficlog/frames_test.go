@@ -34,7 +34,7 @@ func TestRequestsConvertToCommands(t *testing.T) {
 	} {
 		var f lockstepv1.ClientFrame
 		require.NoError(t, prototext.Unmarshal([]byte(text), &f))
-		require.Equal(t, want, convertRequest(&f), text)
+		require.Equal(t, want, requestToHistory(&f), text)
 	}
 }
 
@@ -56,7 +56,7 @@ func TestResponsesConvertToResultsOrViews(t *testing.T) {
 		var f lockstepv1.NodeFrame
 		require.NoError(t, prototext.Unmarshal([]byte(text), &f))
 		var got history.Response
-		got.Result, got.View = convertResponse(&f)
+		got.Result, got.View = responseToHistory(&f)
 		require.Equal(t, want, got, text)
 	}
 }

@@ -45,13 +45,13 @@ func (o *Observer) Now() time.Duration { return o.now() }
 // OnRequest records a request that the client sends.
 func (o *Observer) OnRequest(s clientapi.RequestAttempt) {
 	o.recorder.Record(history.Request{
-		Client: o.processName, Call: o.callNumberBase + s.CallID, Attempt: s.Attempt, Node: s.Node, Command: convertRequest(s.Frame),
+		Client: o.processName, Call: o.callNumberBase + s.CallID, Attempt: s.Attempt, Node: s.Node, Command: requestToHistory(s.Frame),
 	})
 }
 
 // OnResponse records the response to a request.
 func (o *Observer) OnResponse(s clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
-	result, view := convertResponse(f)
+	result, view := responseToHistory(f)
 	o.recorder.Record(history.Response{
 		Client: o.processName, Call: o.callNumberBase + s.CallID, Attempt: s.Attempt, Node: s.Node, Result: result, View: view,
 	})

@@ -12,8 +12,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// outOfOrderWaitLimit replaces an unlimited wait that could deadlock because it violates the lock order.
-const outOfOrderWaitLimit = 2 * time.Second
+// lockOrderViolationMaxWait replaces an unlimited wait that could deadlock because it violates the lock order.
+const lockOrderViolationMaxWait = 2 * time.Second
 
 // withTimeout derives a context that times out after d on the process's clock. If d is zero, there is no timeout.
 func (p *clientProcess) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
@@ -55,14 +55,14 @@ func (w *worker) newAcquireRequest(session *client.Session, step *plan.Acquire) 
 		req.lockOptions = append(req.lockOptions, client.WithOwner(client.OwnerID(step.Owner)))
 	}
 	if req.waitLimit == plan.Forever && !w.canWaitForever(step.Path, session, client.OwnerID(step.Owner)) {
-		req.waitLimit = outOfOrderWaitLimit
+		req.waitLimit = lockOrderViolationMaxWait
 	}
 	return req
 }
 
-// willExpire reports whether the grant is guaranteed to expire. That is not the case with an explicit owner
+// grantWillExpire reports whether the grant is guaranteed to expire. That is not the case with an explicit owner
 // ID, because a reentrant acquire keeps the existing grant's hold limit, which may be unlimited.
-func (r acquireRequest) willExpire() bool { return r.HoldLimit > 0 && r.Owner == 0 }
+func (r acquireRequest) grantWillExpire() bool { return r.HoldLimit > 0 && r.Owner == 0 }
 
 // semaphoreSize returns the semaphore size, or 0 for a regular lock.
 func (r acquireRequest) semaphoreSize() uint32 { return uint32(max(r.TotalPermits, r.Permits)) }
@@ -92,12 +92,12 @@ func (w *worker) canWaitForever(path string, session *client.Session, owner clie
 			return hasMultiLock || orderKey(g.Path()) >= orderKey(path)
 		}
 	}
-	return !slices.ContainsFunc(w.keptGrants, risksDeadlock) && !slices.ContainsFunc(w.abandonedGrants, risksDeadlock)
+	return !slices.ContainsFunc(w.grantsToReleaseLater, risksDeadlock) && !slices.ContainsFunc(w.abandonedGrants, risksDeadlock)
 }
 
-// callRecord returns the history record for an acquire.
-func (r acquireRequest) callRecord(worker string, owner uint64) history.Call {
-	c := withSession(r.session, history.Call{
+// toHistoryCall returns the history record for an acquire.
+func (r acquireRequest) toHistoryCall(worker string, owner uint64) history.Call {
+	c := callWithSession(r.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
 		Path: r.Path, Mode: history.Mode(r.mode), Wait: r.waitLimit, Hold: r.HoldLimit, LockDelay: r.LockDelay, Priority: uint32(r.Priority),
 		Timeout: r.Timeout, YieldDelay: r.RevokeReleaseDelay,
@@ -137,13 +137,13 @@ func (w *worker) runAcquire(ctx context.Context, step *plan.Acquire) bool {
 	if step.API == plan.APIClientAcquire {
 		return w.acquireViaClient(ctx, w.newAcquireRequest(nil, step))
 	}
-	session := w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
+	session := w.workerSession.sessionForPath(ctx, w.name, step.Path)
 	if session == nil {
 		return false
 	}
 	req := w.newAcquireRequest(session, step)
 	if step.API == plan.APIDoFunc {
-		return w.acquireViaDo(ctx, req)
+		return w.acquireViaLockDo(ctx, req)
 	}
 	return w.acquireViaHandle(ctx, req)
 }
@@ -185,7 +185,7 @@ func (w *worker) acquireAndTrack(ctx context.Context, req acquireRequest, handle
 	}
 	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	call := req.callRecord(w.name, uint64(handle.Owner()))
+	call := req.toHistoryCall(w.name, uint64(handle.Owner()))
 	if handle == w.sharedHandle {
 		call.Owner = placeholderOwnerBase + w.deps.NextOpID()
 	}
@@ -199,15 +199,15 @@ func (w *worker) acquireAndTrack(ctx context.Context, req acquireRequest, handle
 }
 
 func (w *worker) recordAndTrackGrant(op uint64, req acquireRequest, g *client.Grant) *trackedGrant {
-	w.recordGrantReturn(op, g, req.mode)
-	tracked := w.validityTracker.track(g, w.name, req.willExpire())
+	w.recordGrantResult(op, g, req.mode)
+	tracked := w.validityTracker.track(g, w.name, req.grantWillExpire())
 	tracked.useAfterRelease = req.UseAfterRelease
 	return tracked
 }
 
-// recordGrantReturn records a successful result, or an unknown outcome if the same owner has since
+// recordGrantResult records a successful result, or an unknown outcome if the same owner has since
 // converted the grant.
-func (w *worker) recordGrantReturn(op uint64, g *client.Grant, mode client.Mode) {
+func (w *worker) recordGrantResult(op uint64, g *client.Grant, mode client.Mode) {
 	state := g.State()
 	r := history.Return{
 		Outcome: history.OutcomeOK, Session: uint64(g.Session().ID()), Token: uint64(state.Token), Floor: uint64(state.Floor),
@@ -248,8 +248,8 @@ func (w *worker) nextWriteDelay(req acquireRequest, tracked *trackedGrant, remai
 	if req.WriteInterval == 0 {
 		return remaining
 	}
-	if _, _, validFor := w.validityTracker.sampleValidity(tracked.grant); validFor > 2*coarseExpiryMargin {
-		remaining = min(remaining, validFor-2*coarseExpiryMargin)
+	if _, _, validFor := w.validityTracker.sampleValidity(tracked.grant); validFor > 2*coarsePreExpiryOffset {
+		remaining = min(remaining, validFor-2*coarsePreExpiryOffset)
 	}
 	return min(remaining, req.WriteInterval)
 }
@@ -282,10 +282,10 @@ func (w *worker) extendGrant(ctx context.Context, req acquireRequest, tracked *t
 
 func (w *worker) convertGrant(ctx context.Context, req acquireRequest, tracked *trackedGrant, mode client.Mode) {
 	wait := req.MaxConvertWait
-	if wait == plan.Forever && (len(w.keptGrants)+len(w.abandonedGrants) > 0 || w.cfg.Plan.MayBeHierarchical(req.Path)) {
+	if wait == plan.Forever && (len(w.grantsToReleaseLater)+len(w.abandonedGrants) > 0 || w.cfg.Plan.MayBeHierarchical(req.Path)) {
 		// An unlimited wait could deadlock with a waiter for this worker's other locks, or with a
 		// conversion on an ancestor or descendant.
-		wait = outOfOrderWaitLimit
+		wait = lockOrderViolationMaxWait
 	}
 	var options []client.LockOption
 	if wait != plan.Forever {
@@ -294,7 +294,7 @@ func (w *worker) convertGrant(ctx context.Context, req acquireRequest, tracked *
 	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
 	g := tracked.grant
-	c := w.grantCallRecord(g, history.OpConvert)
+	c := w.newGrantHistoryCall(g, history.OpConvert)
 	c.Mode = history.Mode(mode)
 	c.Wait = wait
 	c.Timeout = req.Timeout
@@ -304,7 +304,7 @@ func (w *worker) convertGrant(ctx context.Context, req acquireRequest, tracked *
 		w.recordError(op, history.OpConvert, err)
 		return
 	}
-	w.recordGrantReturn(op, g, mode)
+	w.recordGrantResult(op, g, mode)
 }
 
 // sleepWhileHeld waits for d. It returns early if the grant becomes invalid or the safety phase ends.
@@ -316,27 +316,27 @@ func (w *worker) sleepWhileHeld(ctx, grantCtx context.Context, d time.Duration) 
 // because each abandoned session would block the next waiter for a full TTL.
 func (w *worker) applyEndAction(ctx context.Context, req acquireRequest, acquired []*trackedGrant) {
 	end := req.EndAction
-	if end == plan.EndAbandonSession && w.isHealed() {
-		end = plan.EndCloseSession
+	if end == plan.EndActionAbandonSession && w.isHealed() {
+		end = plan.EndActionCloseSession
 	}
 	switch end {
-	case plan.EndRelease:
+	case plan.EndActionRelease:
 		w.releaseGrants(ctx, &acquired, 0)
-	case plan.EndKeepGrant:
-		for len(w.keptGrants) >= maxKeptGrants {
-			w.releaseGrant(ctx, w.keptGrants[0], 0)
-			w.keptGrants = w.keptGrants[1:]
+	case plan.EndActionKeepGrant:
+		for len(w.grantsToReleaseLater) >= maxGrantsToReleaseLater {
+			w.releaseGrant(ctx, w.grantsToReleaseLater[0], 0)
+			w.grantsToReleaseLater = w.grantsToReleaseLater[1:]
 		}
-		w.keptGrants = append(w.keptGrants, acquired...)
-	case plan.EndAbandonGrant:
+		w.grantsToReleaseLater = append(w.grantsToReleaseLater, acquired...)
+	case plan.EndActionAbandonGrant:
 		w.abandonedGrants = append(w.abandonedGrants, acquired...)
-	case plan.EndCloseSession:
-		w.sessionSlot.discardSession(ctx, w.name, req.session, history.OpEndSession)
+	case plan.EndActionCloseSession:
+		w.workerSession.discardSession(ctx, w.name, req.session, history.OpEndSession)
 		w.untrackGrants(acquired)
-	case plan.EndAbandonSession:
-		w.sessionSlot.discardSession(ctx, w.name, req.session, history.OpAbandonSession)
+	case plan.EndActionAbandonSession:
+		w.workerSession.discardSession(ctx, w.name, req.session, history.OpAbandonSession)
 		w.untrackGrants(acquired)
-	case plan.EndCrash:
+	case plan.EndActionCrash:
 		w.deps.CrashProcess()
 	}
 }
@@ -348,12 +348,11 @@ func (w *worker) untrackGrants(acquired []*trackedGrant) {
 	}
 }
 
-// acquireViaDo acquires with client.Lock.Do.
-func (w *worker) acquireViaDo(ctx context.Context, req acquireRequest) bool {
+func (w *worker) acquireViaLockDo(ctx context.Context, req acquireRequest) bool {
 	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
 	handle := req.session.Lock(req.Path, req.lockOptions...)
-	call := req.callRecord(w.name, uint64(handle.Owner()))
+	call := req.toHistoryCall(w.name, uint64(handle.Owner()))
 	op := w.recordCall(call)
 	var tracked *trackedGrant
 	err := handle.Do(ctx, func(ctx context.Context, g *client.Grant) error {

@@ -18,7 +18,7 @@ type heldLockSet struct {
 
 // runAcquireAll runs a step that acquires several locks at once.
 func (w *worker) runAcquireAll(ctx context.Context, step *plan.AcquireAll) bool {
-	session := w.sessionSlot.sessionForPath(ctx, w.name, step.Locks[0].Path)
+	session := w.workerSession.sessionForPath(ctx, w.name, step.Locks[0].Path)
 	if session == nil {
 		return false
 	}
@@ -39,7 +39,7 @@ func (w *worker) runAcquireAll(ctx context.Context, step *plan.AcquireAll) bool 
 	}
 	w.lastGrant = set.trackedGrants[0]
 	w.holdLockSetAndWrite(ctx, req, set)
-	if req.EndAction == plan.EndRelease {
+	if req.EndAction == plan.EndActionRelease {
 		w.releaseLockSet(ctx, set)
 		return true
 	}
@@ -55,7 +55,7 @@ func (w *worker) acquireLockSet(ctx context.Context, req acquireRequest, request
 	var additional []history.LockRequest
 	for i, perLock := range requests {
 		requested[i] = client.LockRequest{Path: perLock.Path, Mode: perLock.mode}
-		c := perLock.callRecord("", 0)
+		c := perLock.toHistoryCall("", 0)
 		if perLock.mode == client.ModePermit {
 			requested[i] = client.LockRequest{Path: perLock.Path, Permits: c.Permits, TotalPermits: c.TotalPermits}
 		}
@@ -64,7 +64,7 @@ func (w *worker) acquireLockSet(ctx context.Context, req acquireRequest, request
 		}
 	}
 	locks := req.session.Locks(requested, req.lockOptions...)
-	call := req.callRecord(w.name, uint64(locks.Owner()))
+	call := req.toHistoryCall(w.name, uint64(locks.Owner()))
 	call.AdditionalLocks = history.ListOf(additional...)
 	op := w.recordCall(call)
 	grants, err := locks.Acquire(ctx, w.nestedAcquireOptions(req, locks.Owner())...)
@@ -73,16 +73,16 @@ func (w *worker) acquireLockSet(ctx context.Context, req acquireRequest, request
 		return nil
 	}
 	set := &heldLockSet{grants: grants}
-	w.recordLockSetReturn(op, grants, requests)
+	w.recordLockSetResult(op, grants, requests)
 	for _, g := range grants.All() {
-		set.trackedGrants = append(set.trackedGrants, w.validityTracker.track(g, w.name, req.willExpire()))
+		set.trackedGrants = append(set.trackedGrants, w.validityTracker.track(g, w.name, req.grantWillExpire()))
 	}
 	return set
 }
 
-// recordLockSetReturn records the result of a successful multi-lock request. If any grant has since
+// recordLockSetResult records the result of a successful multi-lock request. If any grant has since
 // been converted, it records an unknown outcome instead.
-func (w *worker) recordLockSetReturn(op uint64, grants *client.Grants, requests []acquireRequest) {
+func (w *worker) recordLockSetResult(op uint64, grants *client.Grants, requests []acquireRequest) {
 	r := history.Return{Outcome: history.OutcomeOK, Session: uint64(grants.Session().ID())}
 	var additional []history.TokenAndFloor
 	for i, g := range grants.All() {

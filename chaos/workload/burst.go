@@ -13,25 +13,25 @@ import (
 
 // runAcquireBurst runs concurrent acquires and reports whether any succeeded.
 func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) bool {
-	session := w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
+	session := w.workerSession.sessionForPath(ctx, w.name, step.Path)
 	if session == nil {
 		return false
 	}
 	template := plan.Acquire{
 		Path: step.Path, Mode: step.Mode, MaxWait: step.MaxWait, Timeout: step.Timeout, HoldFor: step.HoldFor,
-		API: plan.APILockHandle, EndAction: plan.EndRelease,
+		API: plan.APILockHandle, EndAction: plan.EndActionRelease,
 	}
 	if step.DistinctLocks || step.CloseSession {
-		template.EndAction = plan.EndKeepGrant
+		template.EndAction = plan.EndActionKeepGrant
 	}
 	if step.MaxWait == plan.Forever && (step.DistinctLocks || step.CloseSession || !w.canWaitForever(step.Path, session, 0)) {
-		template.MaxWait = outOfOrderWaitLimit // owners may hold their locks until all requests complete
+		template.MaxWait = lockOrderViolationMaxWait // owners may hold their locks until all requests complete
 	}
 	var sharedHandle *client.Lock
 	rounds := 1
 	if step.ShareHandle {
 		sharedHandle = session.Lock(step.Path, client.WithMode(client.Mode(step.Mode)))
-		template.EndAction, rounds = plan.EndRelease, 2
+		template.EndAction, rounds = plan.EndActionRelease, 2
 	}
 	workers := make([]*worker, step.RequestCount)
 	doneChs := make([]chan struct{}, step.RequestCount)
@@ -51,7 +51,7 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 			ownStep.Path += "-" + itoa(i+1) // a sibling, because a holder of Path would block all locks below it
 		}
 		workers[i] = &worker{
-			clientProcess: w.clientProcess, spec: w.spec, name: w.name + "." + itoa(i+1), sessionSlot: w.sessionSlot, sharedHandle: sharedHandle,
+			clientProcess: w.clientProcess, spec: w.spec, name: w.name + "." + itoa(i+1), workerSession: w.workerSession, sharedHandle: sharedHandle,
 		}
 		workers[i].onAcquired = sync.OnceFunc(func() { close(doneChs[i]) })
 		defer workers[i].onAcquired()
@@ -69,11 +69,11 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 		}
 	})
 	if step.CloseSession {
-		w.sessionSlot.discardSession(ctx, w.name, session, history.OpEndSession)
+		w.workerSession.discardSession(ctx, w.name, session, history.OpEndSession)
 	}
 	runConcurrently(workers, func(i int) {
 		member := workers[i]
-		member.keptGrants = slices.DeleteFunc(member.keptGrants, func(tracked *trackedGrant) bool {
+		member.grantsToReleaseLater = slices.DeleteFunc(member.grantsToReleaseLater, func(tracked *trackedGrant) bool {
 			// The grant may belong to a newer session if another worker replaced the shared session before
 			// the requests were sent.
 			sessionEnded := step.CloseSession && tracked.grant.Session() == session
@@ -82,7 +82,7 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 			}
 			return sessionEnded
 		})
-		member.releaseGrants(ctx, &member.keptGrants, 0)
+		member.releaseGrants(ctx, &member.grantsToReleaseLater, 0)
 	})
 	return acquiredCount.Load() > 0
 }

@@ -20,7 +20,7 @@ func (p *clientProcess) runFinalAPICheck(ctx context.Context) {
 	deps.HealedCh, deps.Commands, deps.OnClientIdle = nil, nil, nil // the check must not be interrupted
 	deps.Rand = rand.New(rand.NewPCG(p.cfg.Plan.Seed, 0))
 	first := p.randIntN(len(p.nodeNames))
-	checkDisconnects := len(plan.ActionsOfType[*plan.Lease](p.cfg.Plan))+len(plan.ActionsOfType[*plan.GatewayBurst](p.cfg.Plan)) > 0
+	checkDisconnects := len(plan.ActionsOfType[*plan.AcquireLease](p.cfg.Plan))+len(plan.ActionsOfType[*plan.GatewayBurst](p.cfg.Plan)) > 0
 	for _, node := range slices.Concat(p.nodeNames[first:], p.nodeNames[:first]) {
 		if ctx.Err() != nil || !p.deps.IsNodeServing(node) {
 			continue
@@ -48,19 +48,19 @@ func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bo
 	short := p.randomShortTimeout()
 	contenders := acquireStepPerAPI(func() string { return plan.RedisKeyPath(0) }, short, short)
 	for range 3 {
-		contenders = append(contenders, &plan.RedisKeys{KeyCount: 1, TTL: time.Second, MaxWait: 4 * short, Timeout: 2 * short, AcquireCycles: 2})
+		contenders = append(contenders, &plan.AcquireRedisKeys{KeyCount: 1, TTL: time.Second, MaxWait: 4 * short, Timeout: 2 * short, AcquireCycles: 2})
 	}
 	runConcurrently(contenders, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.runStep(ctx, contenders[i]) }) })
 	steps := acquireStepPerAPI(func() string { return locks[p.randIntN(len(locks))] }, time.Minute, 0)
 	for _, number := range keys {
-		steps = append(steps, &plan.RedisKeys{
+		steps = append(steps, &plan.AcquireRedisKeys{
 			FirstKey: number, KeyCount: 1, TTL: time.Second, Timeout: leaseTimeout, AcquireCycles: 1, UseScript: true,
 		})
 	}
 	runConcurrently(steps, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.retryUntilSuccess(ctx, steps[i]) }) })
 	if checkDisconnects {
 		p.withTempWorker(ctx, func(w *worker) { w.checkWithdrawOnDisconnect(ctx) })
-		p.withTempWorker(ctx, func(w *worker) { w.checkNoClaimAfterDisconnect(ctx) })
+		p.withTempWorker(ctx, func(w *worker) { w.checkLockFreeAfterDisconnect(ctx) })
 	}
 }
 
@@ -68,11 +68,11 @@ func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bo
 func acquireStepPerAPI(pickPath func() string, wait, keepFor time.Duration) []plan.Action {
 	return []plan.Action{
 		&plan.Acquire{
-			Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
+			Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, API: plan.APILockHandle, EndAction: plan.EndActionRelease,
 		},
-		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor},
-		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor, UseHTTP: true},
-		&plan.HTTPSession{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: true},
+		&plan.AcquireLease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor},
+		&plan.AcquireLease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, HoldFor: keepFor, UseHTTP: true},
+		&plan.RunHTTPSession{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: true},
 	}
 }
 
@@ -86,41 +86,41 @@ func exclusiveLock(path string) []plan.LockRequest {
 func (w *worker) checkWithdrawOnDisconnect(ctx context.Context) {
 	locks := exclusiveLock("/hang-up")
 	for detectDelay := time.Second; ; detectDelay = 3 * time.Second {
-		held := w.newLeaseState(&plan.Lease{Locks: locks, TTL: 2 * leaseTimeout, MaxWait: plan.Forever})
+		held := w.newWorkerLease(&plan.AcquireLease{Locks: locks, TTL: 2 * leaseTimeout, MaxWait: plan.Forever})
 		if !w.acquireLease(ctx, &held, 2*leaseTimeout) {
 			return
 		}
-		w.runLease(ctx, &plan.Lease{Locks: locks, TTL: leaseTimeout, MaxWait: plan.Forever, Timeout: detectDelay, UseHTTP: true, NoSecret: true})
+		w.runAcquireLease(ctx, &plan.AcquireLease{Locks: locks, TTL: leaseTimeout, MaxWait: plan.Forever, Timeout: detectDelay, UseHTTP: true, OmitSecret: true})
 		w.sleep(ctx, detectDelay)
 		w.releaseLease(ctx, held)
-		if w.runLease(ctx, &plan.Lease{Locks: locks, TTL: leaseTimeout, MaxWait: time.Second}) {
+		if w.runAcquireLease(ctx, &plan.AcquireLease{Locks: locks, TTL: leaseTimeout, MaxWait: time.Second}) {
 			return
 		}
 	}
 }
 
-// checkNoClaimAfterDisconnect acquires a lock after an HTTP waiter has disconnected. If the gateway still claimed
+// checkLockFreeAfterDisconnect acquires a lock after an HTTP waiter has disconnected. If the gateway still claimed
 // the lock for that waiter, it would be blocked for an hour.
-func (w *worker) checkNoClaimAfterDisconnect(ctx context.Context) {
+func (w *worker) checkLockFreeAfterDisconnect(ctx context.Context) {
 	const path, detectDelay = "/hang-up", 4 * time.Second
-	held := w.newLeaseState(&plan.Lease{Locks: exclusiveLock(path), TTL: 4 * detectDelay})
+	held := w.newWorkerLease(&plan.AcquireLease{Locks: exclusiveLock(path), TTL: 4 * detectDelay})
 	if !w.acquireLease(ctx, &held, detectDelay) {
 		return
 	}
-	w.runLease(ctx, &plan.Lease{Locks: exclusiveLock(path), TTL: time.Hour, MaxWait: plan.Forever, Timeout: maxBackoff, UseHTTP: true})
+	w.runAcquireLease(ctx, &plan.AcquireLease{Locks: exclusiveLock(path), TTL: time.Hour, MaxWait: plan.Forever, Timeout: maxBackoff, UseHTTP: true})
 	w.sleep(ctx, detectDelay)
 	w.releaseLease(ctx, held)
-	w.retryUntilSuccess(ctx, &plan.Lease{Locks: exclusiveLock(path), TTL: leaseTimeout, MaxWait: plan.Forever, UseHTTP: true})
+	w.retryUntilSuccess(ctx, &plan.AcquireLease{Locks: exclusiveLock(path), TTL: leaseTimeout, MaxWait: plan.Forever, UseHTTP: true})
 }
 
 // withTempWorker calls do with a temporary worker that is not part of the plan.
 func (p *clientProcess) withTempWorker(ctx context.Context, do func(*worker)) {
 	name := p.nextTempWorkerName()
-	w := &worker{clientProcess: p, name: name, sessionSlot: newSessionSlot(p, name)}
-	w.sessionSlot.isUnpublished = true
+	w := &worker{clientProcess: p, name: name, workerSession: newWorkerSession(p, name)}
+	w.workerSession.isUnpublished = true
 	do(w)
 	w.redisClient.close()
-	w.sessionSlot.endSession(ctx, name)
+	w.workerSession.endSession(ctx, name)
 }
 
 // retryUntilSuccess retries a step until it succeeds or ctx is done.

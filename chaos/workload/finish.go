@@ -14,18 +14,18 @@ const maxReacquiredLocks = 4
 // releaseAndVerify releases all grants and verifies that the locks can be acquired again. It waits for every
 // response, so ctx expiring indicates a liveness failure.
 func (w *worker) releaseAndVerify(ctx context.Context) {
-	w.releaseGrants(ctx, &w.keptGrants, 0)
+	w.releaseGrants(ctx, &w.grantsToReleaseLater, 0)
 	w.releaseGrants(ctx, &w.abandonedGrants, 0)
-	w.sessionSlot.userCount.Done()
-	if w.sessionSlot.ownerName == w.name {
+	w.workerSession.refCount.Done()
+	if w.workerSession.ownerName == w.name {
 		select {
-		case <-w.sessionSlot.userCount.zeroCh:
+		case <-w.workerSession.refCount.zeroCh:
 		case <-ctx.Done():
 		}
-		if s := w.sessionSlot.liveSession(); s != nil && w.deps.OnSessionIdle != nil && w.isHealed() {
+		if s := w.workerSession.liveSession(); s != nil && w.deps.OnSessionIdle != nil && w.isHealed() {
 			w.deps.OnSessionIdle(s)
 		}
-		w.sessionSlot.endSession(ctx, w.name)
+		w.workerSession.endSession(ctx, w.name)
 	}
 	if ctx.Err() == nil {
 		w.reacquireLocks(ctx)
@@ -49,18 +49,18 @@ func (w *worker) retryReadSteps(ctx context.Context) {
 // reacquireLocks acquires and releases the worker's locks in a new session, retrying until it succeeds. Every
 // watcher must observe these grants.
 func (w *worker) reacquireLocks(ctx context.Context) {
-	slot := newSessionSlot(w.clientProcess, w.name)
-	w.sessionSlot = slot
+	ws := newWorkerSession(w.clientProcess, w.name)
+	w.workerSession = ws
 	sizeByPath := w.semaphoreSizes()
 	for _, path := range w.pathsToReacquire() {
 		step := &plan.Acquire{
 			Path: path, Mode: plan.ModeExclusive, Permits: sizeByPath[path], TotalPermits: sizeByPath[path],
-			MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease,
+			MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndActionRelease,
 		}
 		w.retryUntilSuccess(ctx, step)
 	}
 	w.verifyWatchesDeliver(ctx)
-	slot.endSession(ctx, w.name)
+	ws.endSession(ctx, w.name)
 }
 
 // semaphoreSizes returns the size of each semaphore that the worker uses, so that reacquireLocks
@@ -68,7 +68,7 @@ func (w *worker) reacquireLocks(ctx context.Context) {
 func (w *worker) semaphoreSizes() map[string]int {
 	sizeByPath := map[string]int{}
 	for _, s := range w.spec.Steps {
-		for _, acquire := range s.Acquires() {
+		for _, acquire := range s.PerLockAcquires() {
 			if acquire.Permits > 0 {
 				sizeByPath[acquire.Path] = max(sizeByPath[acquire.Path], acquire.TotalPermits, acquire.Permits)
 			}
@@ -81,7 +81,7 @@ func (w *worker) semaphoreSizes() map[string]int {
 func (w *worker) pathsToReacquire() []string {
 	used := map[string]bool{}
 	for _, s := range w.spec.Steps {
-		for _, action := range s.Acquires() {
+		for _, action := range s.PerLockAcquires() {
 			used[action.Path] = true
 		}
 		if action, ok := s.Action.(*plan.AcquireBurst); ok {

@@ -54,13 +54,13 @@ func (w *worker) runGatewayBurst(ctx context.Context, step *plan.GatewayBurst) b
 // their first request commits.
 func (w *worker) randomRedisBurstStep(callerCount int) plan.Action {
 	if w.randIntN(4) == 0 {
-		return &plan.RedisKeys{
+		return &plan.AcquireRedisKeys{
 			FirstKey: firstBurstKeyIndex, KeyCount: 1 + w.randIntN(2), TTL: time.Second, MaxWait: 200 * time.Millisecond, AcquireCycles: 1,
 			Timeout: w.randomizeTimeout(gatewayBurstTimeout),
 		}
 	}
 	kinds := []plan.BatchKind{plan.BatchPipeline, plan.BatchPipeline, plan.BatchScript, plan.BatchTransaction}
-	return &plan.RedisProgram{
+	return &plan.RunRedisProgram{
 		BatchKind: kinds[w.randIntN(len(kinds))], FirstKey: firstBurstKeyIndex + 2 + w.randIntN(4*callerCount),
 		KeyCount: 2, MaxCommands: 4, Timeout: gatewayBurstTimeout,
 	}
@@ -70,12 +70,12 @@ func (w *worker) randomHTTPBurstStep() plan.Action {
 	path := "/rush-" + itoa(w.randIntN(2))
 	wait, keepFor := time.Duration(w.randIntN(3)/2)*time.Second, time.Duration(w.randIntN(200))*time.Millisecond
 	if w.randIntN(4) == 0 {
-		return &plan.HTTPSession{
+		return &plan.RunHTTPSession{
 			Path: path, Mode: plan.ModeExclusive, MaxWait: wait, HoldFor: keepFor, AcquireCycles: 1, FollowEvents: w.randIntN(2) == 0,
 		}
 	}
-	return &plan.Lease{
+	return &plan.AcquireLease{
 		Locks: exclusiveLock(path), TTL: time.Second, MaxWait: wait, HoldFor: keepFor, ExtendTo: time.Duration(w.randIntN(3)) * time.Second,
-		Timeout: w.randomizeTimeout(gatewayBurstTimeout), UseHTTP: true, IdempotencyKeys: w.randIntN(4) == 0, NoSecret: w.randIntN(2) == 0,
+		Timeout: w.randomizeTimeout(gatewayBurstTimeout), UseHTTP: true, UseIdempotencyKey: w.randIntN(4) == 0, OmitSecret: w.randIntN(2) == 0,
 	}
 }

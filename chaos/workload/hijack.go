@@ -48,13 +48,13 @@ func (w *worker) runHijackSession(ctx context.Context, step *plan.HijackSession)
 		return err == nil
 	}
 	// The attack needs a valid session. It has no waiters, so diverting its events is harmless.
-	slot := newSessionSlot(w.clientProcess, w.name)
-	slot.isUnpublished = true
-	session := slot.ensureSession(ctx, w.name)
+	ws := newWorkerSession(w.clientProcess, w.name)
+	ws.isUnpublished = true
+	session := ws.ensureSession(ctx, w.name)
 	if session == nil {
 		return false
 	}
-	defer slot.endSession(ctx, w.name)
+	defer ws.endSession(ctx, w.name)
 	op := w.recordCall(history.Call{Worker: w.name, Operation: history.OpStealSession, Session: victim.Session})
 	breach, err := w.attemptHijack(ctx, step.Node, victim, clientapi.Of(session).Credential())
 	switch {

@@ -21,7 +21,7 @@ import (
 // httpLease implements LeaseHandle over HTTP. It computes its expiry from the validForMs response field.
 type httpLease struct {
 	*httpClient
-	state        leaseState
+	lease        workerLease
 	grants       []client.GrantInfo
 	validitySpan validity.Span
 	// adopterName is set if this handle adopted the lease. adopterID is its hash, as stored in the Raft
@@ -51,7 +51,7 @@ func (p *clientProcess) deriveLeaseSecret(key string) (secret, secretHash string
 
 // acquire sends the Acquire request. On cancellation, it disconnects without withdrawing the request.
 func (l *httpLease) acquire(ctx context.Context) error {
-	call := l.state.AcquireCall
+	call := l.lease.AcquireCall
 	request := &lockstepv1.LeaseServiceAcquireRequest{
 		Path: call.Path, Permits: call.Permits, TotalPermits: call.TotalPermits, Label: call.Worker, Value: call.Data,
 		TtlMs: optionalTTLMs(call.Hold), UntilReleased: call.Hold == 0,
@@ -71,14 +71,14 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	if call.CheckVersion {
 		request.IfVersion = &call.IfVersion
 	}
-	if l.state.idempotencyKey == "" {
-		request.Secret = l.state.Secret
+	if l.lease.idempotencyKey == "" {
+		request.Secret = l.lease.Secret
 	}
-	if l.state.Secret == "" { // the oracles find the request in the log by its label
+	if l.lease.Secret == "" { // the oracles find the request in the log by its label
 		request.Label = fmt.Sprint(call.Worker, " ", call.Op)
 	}
 	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceAcquireResponse](ctx, l,
-		"Acquire", l.state.idempotencyKey, request, history.Command{
+		"Acquire", l.lease.idempotencyKey, request, history.Command{
 			Kind: history.CommandAcquireLease, Path: call.Path, Mode: call.Mode, Permits: call.Permits, TotalPermits: call.TotalPermits,
 			AdditionalLocks: call.AdditionalLocks, Label: request.GetLabel(),
 			Data: call.Data, Wait: call.Wait, Hold: call.Hold, LockDelay: call.LockDelay, Priority: call.Priority,
@@ -87,8 +87,8 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.state.Secret = response.GetSecret()
-	l.state.AcquireCall.SecretHash = cmp.Or(call.SecretHash, trafficlog.SecretHash([]byte(l.state.Secret)))
+	l.lease.Secret = response.GetSecret()
+	l.lease.AcquireCall.SecretHash = cmp.Or(call.SecretHash, trafficlog.SecretHash([]byte(l.lease.Secret)))
 	l.applyResponse(response, sentAt, response.ValidForMs)
 	l.reportedWait = time.Duration(response.GetWaitedMs()) * time.Millisecond
 	return nil
@@ -99,7 +99,7 @@ func (l *httpLease) adopt(ctx context.Context, ttl time.Duration) error {
 	sum := sha256.Sum256([]byte(l.adopterName))
 	l.adopterID = binary.BigEndian.Uint64(sum[:])
 	command := history.Command{Kind: history.CommandExtendLease, Hold: ttl, Adopter: l.adopterID}
-	request := &lockstepv1.LeaseServiceAdoptRequest{Secret: l.state.Secret, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName}
+	request := &lockstepv1.LeaseServiceAdoptRequest{Secret: l.lease.Secret, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName}
 	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceAdoptResponse](ctx, l, "Adopt", "" /* key */, request, command)
 	if err == nil {
 		l.applyResponse(response, sentAt, response.ValidForMs)
@@ -109,12 +109,12 @@ func (l *httpLease) adopt(ctx context.Context, ttl time.Duration) error {
 
 func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
 	command, key := history.Command{Kind: history.CommandExtendLease, Hold: ttl, Token: l.firstToken(), Adopter: l.adopterID}, ""
-	if l.state.idempotencyKey != "" {
+	if l.lease.idempotencyKey != "" {
 		key = fmt.Sprint("the key of extension ", l.deps.NextOpID())
 		_, _, command.Nonce = l.deriveLeaseSecret(key)
 	}
 	request := &lockstepv1.LeaseServiceExtendRequest{
-		Secret: l.state.Secret, Token: command.Token, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName,
+		Secret: l.lease.Secret, Token: command.Token, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName,
 	}
 	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceExtendResponse](ctx, l, "Extend", key, request, command)
 	if err == nil {
@@ -127,9 +127,9 @@ func (l *httpLease) Release(ctx context.Context) error {
 	l.validitySpan = validity.Span{}
 	command := history.Command{Kind: history.CommandReleaseLease, Adopter: l.adopterID}
 	if len(l.grants) == 1 && l.randIntN(2) == 0 {
-		command.Path, command.Token = l.state.AcquireCall.Path, l.firstToken()
+		command.Path, command.Token = l.lease.AcquireCall.Path, l.firstToken()
 	}
-	request := &lockstepv1.LeaseServiceReleaseRequest{Secret: l.state.Secret, Path: command.Path, Token: command.Token, Adopter: l.adopterName}
+	request := &lockstepv1.LeaseServiceReleaseRequest{Secret: l.lease.Secret, Path: command.Path, Token: command.Token, Adopter: l.adopterName}
 	_, _, err := sendLeaseRequest[lockstepv1.LeaseServiceReleaseResponse](ctx, l, "Release", "" /* key */, request, command)
 	return err
 }
@@ -143,7 +143,7 @@ func sendLeaseRequest[Out, In any](
 	if key != "" {
 		header.Set("Idempotency-Key", key)
 	}
-	command.SecretHash = l.state.AcquireCall.SecretHash
+	command.SecretHash = l.lease.AcquireCall.SecretHash
 	event := history.Request{Client: l.cfg.ClientName, Call: httpCallNumberBase + l.deps.NextOpID(), Command: command}
 	attempt := func(node string) error {
 		sentAt = l.readClocks()
@@ -162,10 +162,10 @@ func sendLeaseRequest[Out, In any](
 		}
 		return err
 	}
-	if l.state.Secret == "" {
+	if l.lease.Secret == "" {
 		err = l.sendOnce(attempt)
 	} else {
-		err = l.sendWithRetries(ctx, l.state.resendRequests, attempt)
+		err = l.sendWithRetries(ctx, l.lease.resendRequests, attempt)
 	}
 	return result, sentAt, toClientError(err)
 }
@@ -200,4 +200,4 @@ func (l *httpLease) firstToken() uint64 {
 }
 
 func (l *httpLease) Grants() []client.GrantInfo { return l.grants }
-func (l *httpLease) HeldUntil() time.Time       { return l.spanExpiry(&l.validitySpan) }
+func (l *httpLease) HeldUntil() time.Time       { return l.validitySpanExpiry(&l.validitySpan) }

@@ -30,8 +30,8 @@ func sendSessionRequest[In any](ctx context.Context, s *httpSession, method stri
 ) {
 	ctx, cancel := s.withTimeout(ctx, leaseTimeout)
 	defer cancel()
-	attempt := s.newAttempt(any(request).(proto.Message))
-	err = s.api.sendWithRetries(ctx, s.step.ResendRequests, func(node string) error {
+	attempt := s.newRequestAttempt(any(request).(proto.Message))
+	err = s.apiClient.sendWithRetries(ctx, s.step.ResendRequests, func(node string) error {
 		attempt.Attempt++
 		attempt.Node = node
 		response, err = sendSessionAttempt(ctx, s, attempt, method, request)
@@ -55,7 +55,7 @@ func sendSessionAttempt[In any](
 ) (*lockstepv1.NodeFrame, error) {
 	s.newTrafficObserver().OnRequest(attempt)
 	// Every response type can be decoded as a NodeFrame.
-	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.api, methodURL(attempt.Node, method), s.credentialHeader, request)
+	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, methodURL(attempt.Node, method), s.credentialHeader, request)
 	if err != nil {
 		s.recordErrorResponse(attempt, err)
 		return frameFromError(err), err
@@ -74,10 +74,10 @@ func (s *httpSession) planMayRestoreCluster() bool {
 }
 
 func (s *httpSession) newTrafficObserver() *trafficlog.Observer {
-	return trafficlog.New(s.cfg.ClientName, 1, s.api.recorder, s.deps.Now)
+	return trafficlog.New(s.cfg.ClientName, 1, s.apiClient.recorder, s.deps.Now)
 }
 
-func (s *httpSession) newAttempt(request proto.Message) clientapi.RequestAttempt {
+func (s *httpSession) newRequestAttempt(request proto.Message) clientapi.RequestAttempt {
 	return clientapi.RequestAttempt{CallID: httpCallNumberBase + s.deps.NextOpID(), Frame: setFrameBody(new(lockstepv1.ClientFrame), request)}
 }
 
@@ -91,7 +91,7 @@ func (s *httpSession) recordErrorResponse(attempt clientapi.RequestAttempt, err 
 	// a restore invalidates secrets
 	if reason := permanentErrorReason(err); strings.HasPrefix(reason, "session_") || reason == "wrong_credential" {
 		node := attempt.Node
-		attempt = s.newAttempt(&lockstepv1.BindSession{Session: s.id})
+		attempt = s.newRequestAttempt(&lockstepv1.BindSession{Session: s.id})
 		attempt.Attempt, attempt.Node = 1, node
 		s.newTrafficObserver().OnRequest(attempt)
 	}
@@ -133,25 +133,25 @@ func forgedCredential(session uint64) string {
 // postHeartbeat sends one heartbeat request. It sometimes prepends a forged heartbeat for another session.
 func (s *httpSession) postHeartbeat(ctx context.Context, node string) (*lockstepv1.HeartbeatResult, error) {
 	sessions := s.credentialHeader[sessionHeaderName]
-	addForged := s.previousID != 0 && s.previousID != s.id && s.randIntN(3) == 0
+	addForged := s.previousSessionID != 0 && s.previousSessionID != s.id && s.randIntN(3) == 0
 	if addForged {
-		sessions = append([]string{forgedCredential(s.previousID)}, sessions...)
+		sessions = append([]string{forgedCredential(s.previousSessionID)}, sessions...)
 	}
 	url := methodURL(node, "SessionService/SendHeartbeats")
-	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.api, url, http.Header{sessionHeaderName: sessions}, new(lockstepv1.SendHeartbeats))
+	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, url, http.Header{sessionHeaderName: sessions}, new(lockstepv1.SendHeartbeats))
 	if err != nil {
 		return nil, err
 	}
 	results := response.Msg.GetHeartbeatReply().GetResults()
 	if addForged {
-		s.recordHijackAttempt(s.previousID, "SendHeartbeats", results[0].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE)
+		s.recordHijackAttempt(s.previousSessionID, "SendHeartbeats", results[0].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE)
 	}
 	return results[len(sessions)-1], nil
 }
 
 // recordHijackAttempt records an attempt to use another caller's session, and whether the node accepted it.
 func (s *httpSession) recordHijackAttempt(session uint64, method string, accepted bool) {
-	c, r := s.sessionCallRecord(history.OpStealSession), history.Return{Outcome: history.OutcomeRejected, Detail: method}
+	c, r := s.newSessionHistoryCall(history.OpStealSession), history.Return{Outcome: history.OutcomeRejected, Detail: method}
 	c.Worker, c.Session = s.name+".thief", session
 	if accepted {
 		r.Outcome = history.OutcomeOK
@@ -166,16 +166,16 @@ func (s *httpSession) sendForgedRequest(ctx context.Context) {
 	if s.randIntN(3) > 0 {
 		header.Set(sessionHeaderName, forgedCredential(s.id))
 	}
-	op := s.recordCall(s.sessionCallRecord(history.OpStealSession))
-	url := methodURL(s.api.pickNode(), "SessionService/GetSession")
-	_, err := postRPC[lockstepv1.NodeFrame](ctx, s.api, url, header, &lockstepv1.GetSession{Session: s.id})
+	op := s.recordCall(s.newSessionHistoryCall(history.OpStealSession))
+	url := methodURL(s.apiClient.pickNode(), "SessionService/GetSession")
+	_, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, url, header, &lockstepv1.GetSession{Session: s.id})
 	s.recordOutcome(op, history.OpStealSession, err)
 }
 
 // followEvents keeps a Follow stream open until ctx is done. Each stream is recorded as one
 // operation in the history.
 func (s *httpSession) followEvents(ctx context.Context) {
-	c := s.sessionCallRecord(history.OpFollowSession)
+	c := s.newSessionHistoryCall(history.OpFollowSession)
 	c.Worker += ".follower"
 	for {
 		op := s.recordCall(c)
@@ -190,13 +190,13 @@ func (s *httpSession) followEvents(ctx context.Context) {
 
 func (s *httpSession) readFollowStream(ctx context.Context) history.Return {
 	r := history.Return{Outcome: history.OutcomeRejected}
-	attempt := s.newAttempt(&lockstepv1.GetSession{Session: s.id})
-	attempt.Attempt, attempt.Node = 1, s.api.pickNode()
+	attempt := s.newRequestAttempt(&lockstepv1.GetSession{Session: s.id})
+	attempt.Attempt, attempt.Node = 1, s.apiClient.pickNode()
 	s.newTrafficObserver().OnRequest(attempt)
 	request := connect.NewRequest(&lockstepv1.FollowRequest{KeepaliveMs: 250 * uint32(s.randIntN(2))})
 	request.Header().Set(sessionHeaderName, s.credentialHeader.Get(sessionHeaderName))
 	url := methodURL(attempt.Node, "SessionService/Follow")
-	method := connect.NewClient[lockstepv1.FollowRequest, lockstepv1.FollowResponse](s.api.stdlibClient, url, s.api.encoding)
+	method := connect.NewClient[lockstepv1.FollowRequest, lockstepv1.FollowResponse](s.apiClient.stdlibClient, url, s.apiClient.encoding)
 	stream, err := method.CallServerStream(ctx, request)
 	if err != nil {
 		return r

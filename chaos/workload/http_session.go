@@ -16,28 +16,28 @@ import (
 // httpSession is an HTTP session. It holds at most one lock, for which it implements LeaseHandle.
 type httpSession struct {
 	*worker
-	step *plan.HTTPSession
-	// api is the client of the session's cluster.
-	api    *httpClient
-	id     uint64
-	secret []byte
-	// previousID is the process's previous session, or 0.
-	previousID       uint64
-	ttl, grace       time.Duration
-	credentialHeader http.Header
-	lastSequence     uint64
+	step *plan.RunHTTPSession
+	// apiClient is the client of the session's cluster.
+	apiClient *httpClient
+	id        uint64
+	secret    []byte
+	// previousSessionID is the process's previous session, or 0.
+	previousSessionID uint64
+	ttl, grace        time.Duration
+	credentialHeader  http.Header
+	lastSequence      uint64
 	// eventCh is signaled when the Follow stream delivers an event.
 	eventCh chan struct{}
 
-	// grant is the latest grant, and confirmedPosition is the last log position at which it was known
+	// grant is the latest grant, and lastHeldPosition is the last log position at which it was known
 	// to be held.
-	grant             *lockstepv1.Grant
-	confirmedPosition history.Position
-	validitySpan      validity.Span
+	grant            *lockstepv1.Grant
+	lastHeldPosition history.Position
+	validitySpan     validity.Span
 }
 
 // runHTTPSession reports whether it acquired the lock.
-func (w *worker) runHTTPSession(ctx context.Context, step *plan.HTTPSession) (acquired bool) {
+func (w *worker) runHTTPSession(ctx context.Context, step *plan.RunHTTPSession) (acquired bool) {
 	s := w.openHTTPSession(ctx, step)
 	if s == nil {
 		return false
@@ -68,17 +68,17 @@ func (w *worker) runHTTPSession(ctx context.Context, step *plan.HTTPSession) (ac
 }
 
 func (s *httpSession) endSession(ctx context.Context) bool {
-	op := s.recordCall(s.sessionCallRecord(history.OpEndSession))
+	op := s.recordCall(s.newSessionHistoryCall(history.OpEndSession))
 	_, err := sendSessionRequest(ctx, s, "SessionService/EndSession", &lockstepv1.EndSession{Header: s.nextRequestHeader()})
 	return s.recordOutcome(op, history.OpEndSession, err)
 }
 
-func (s *httpSession) sessionCallRecord(operation history.Operation) history.Call {
-	return history.Call{Worker: s.name, Operation: operation, Cluster: s.api.clusterName, Session: s.id, HTTP: true}
+func (s *httpSession) newSessionHistoryCall(operation history.Operation) history.Call {
+	return history.Call{Worker: s.name, Operation: operation, Cluster: s.apiClient.clusterName, Session: s.id, HTTP: true}
 }
 
-func (s *httpSession) lockCallRecord(operation history.Operation) history.Call {
-	c := s.sessionCallRecord(operation)
+func (s *httpSession) newLockHistoryCall(operation history.Operation) history.Call {
+	c := s.newSessionHistoryCall(operation)
 	c.Owner = leaseOwnerID
 	c.Path, c.Mode = s.step.Path, history.Mode(s.step.Mode)
 	return c
@@ -90,16 +90,16 @@ func (s *httpSession) nextRequestHeader() *lockstepv1.RequestHeader {
 }
 
 // openHTTPSession opens a session over HTTP. It returns nil on failure or if HTTP is unavailable.
-func (w *worker) openHTTPSession(ctx context.Context, step *plan.HTTPSession) *httpSession {
+func (w *worker) openHTTPSession(ctx context.Context, step *plan.RunHTTPSession) *httpSession {
 	if w.httpClients == nil {
 		return nil
 	}
 	s := &httpSession{
-		worker: w, step: step, api: w.httpClientFor(""), secret: []byte("the secret of " + w.uniqueString()), eventCh: make(chan struct{}, 1),
+		worker: w, step: step, apiClient: w.httpClientFor(""), secret: []byte("the secret of " + w.uniqueString()), eventCh: make(chan struct{}, 1),
 	}
 	s.ttl = s.cfg.Plan.Settings.TTL
 	s.grace = validity.MinGrace(s.ttl)
-	c := s.sessionCallRecord(history.OpOpenSession)
+	c := s.newSessionHistoryCall(history.OpOpenSession)
 	c.TTL, c.Grace = s.ttl, s.grace
 	op := s.recordCall(c)
 	sentAt := s.deps.Now()
@@ -111,27 +111,27 @@ func (w *worker) openHTTPSession(ctx context.Context, step *plan.HTTPSession) *h
 		return nil
 	}
 	s.id = response.GetSessionOpened().GetSession()
-	s.previousID = s.api.lastSessionID.Swap(s.id)
-	s.recordAck(history.HeartbeatOpenSession, sentAt)
+	s.previousSessionID = s.apiClient.lastSessionID.Swap(s.id)
+	s.recordHeartbeatAck(history.HeartbeatOpenSession, sentAt)
 	s.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: s.id})
 	return s
 }
 
-func (s *httpSession) recordAck(kind history.HeartbeatKind, sentAt time.Duration) {
-	s.api.recorder.Record(history.HeartbeatAck{
+func (s *httpSession) recordHeartbeatAck(kind history.HeartbeatKind, sentAt time.Duration) {
+	s.apiClient.recorder.Record(history.HeartbeatAck{
 		Client: s.cfg.ClientName, Session: s.id, Source: kind, SentAt: sentAt, TTL: s.ttl, Grace: s.grace,
 	})
 }
 
 // acquireLock acquires the lock. After a failure the caller must end the session, which withdraws the request.
 func (s *httpSession) acquireLock(ctx context.Context) bool {
-	c := s.lockCallRecord(history.OpAcquire)
+	c := s.newLockHistoryCall(history.OpAcquire)
 	c.Wait = s.step.MaxWait
 	op := s.recordCall(c)
 	response, err := sendSessionRequest(ctx, s, "LockService/Acquire", &lockstepv1.Acquire{
 		Header: s.nextRequestHeader(), Owner: c.Owner, Path: c.Path, Mode: lockstepv1.Mode(c.Mode), WaitNs: int64(c.Wait),
 	})
-	s.grant, s.confirmedPosition = response.GetGranted().GetGrant(), positionFromProto(response.GetGranted().GetPosition())
+	s.grant, s.lastHeldPosition = response.GetGranted().GetGrant(), positionFromProto(response.GetGranted().GetPosition())
 	if response.GetQueued() != nil {
 		err = s.waitForGrant(ctx)
 	}
@@ -139,7 +139,7 @@ func (s *httpSession) acquireLock(ctx context.Context) bool {
 		s.recordError(op, c.Operation, err)
 		return false
 	}
-	s.recordReturn(op, leaseState{handle: s}.returnRecord())
+	s.recordReturn(op, workerLease{handle: s}.toHistoryReturn())
 	return true
 }
 
@@ -147,7 +147,7 @@ func (s *httpSession) acquireLock(ctx context.Context) bool {
 func (s *httpSession) waitForGrant(ctx context.Context) error {
 	for attempts := 4; ; attempts++ {
 		s.sleepOrWake(ctx, s.backoffDelay(attempts), s.eventCh, nil)
-		state, err := s.fetchState(ctx)
+		state, err := s.fetchSessionState(ctx)
 		switch {
 		case err != nil:
 			return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
@@ -161,7 +161,7 @@ func (s *httpSession) waitForGrant(ctx context.Context) error {
 	}
 }
 
-func (s *httpSession) fetchState(ctx context.Context) (*lockstepv1.SessionState, error) {
+func (s *httpSession) fetchSessionState(ctx context.Context) (*lockstepv1.SessionState, error) {
 	response, err := sendSessionRequest(ctx, s, "SessionService/GetSession", &lockstepv1.GetSession{Session: s.id})
 	return response.GetSessionState(), err
 }
@@ -171,7 +171,7 @@ func (s *httpSession) fetchState(ctx context.Context) (*lockstepv1.SessionState,
 func (s *httpSession) sendHeartbeat(ctx context.Context) (changed history.Position, alive bool) {
 	ctx, cancel := s.withTimeout(ctx, s.ttl)
 	defer cancel()
-	_ = s.api.sendWithRetries(ctx, false /* resend */, func(node string) error {
+	_ = s.apiClient.sendWithRetries(ctx, false /* resend */, func(node string) error {
 		sentAt := s.deps.Now()
 		result, err := s.postHeartbeat(ctx, node)
 		if err != nil {
@@ -179,7 +179,7 @@ func (s *httpSession) sendHeartbeat(ctx context.Context) (changed history.Positi
 		}
 		changed, alive = positionFromProto(result.GetLastGrantChange()), result.GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE
 		if alive {
-			s.recordAck(history.HeartbeatRegular, sentAt)
+			s.recordHeartbeatAck(history.HeartbeatRegular, sentAt)
 		}
 		return nil
 	})
@@ -189,7 +189,7 @@ func (s *httpSession) sendHeartbeat(ctx context.Context) (changed history.Positi
 // writeWhileHeld writes to the guarded resource while holding the grant. If the step abandons the session, it
 // keeps writing until the grant expires.
 func (s *httpSession) writeWhileHeld(ctx context.Context) {
-	lease := leaseState{AcquireCall: s.lockCallRecord(history.OpAcquire), handle: s}
+	lease := workerLease{AcquireCall: s.newLockHistoryCall(history.OpAcquire), handle: s}
 	for remaining := s.step.HoldFor; remaining >= 0 && s.Extend(ctx, 0) == nil; remaining -= s.ttl / 3 {
 		s.holdLeaseAndWrite(ctx, lease, min(remaining, s.ttl/3), 0)
 	}
@@ -206,12 +206,12 @@ func (s *httpSession) Extend(ctx context.Context, _ time.Duration) error {
 	if !alive {
 		return client.ErrLost
 	}
-	if changed.Compare(s.confirmedPosition) > 0 {
-		state, err := s.fetchState(ctx)
+	if changed.Compare(s.lastHeldPosition) > 0 {
+		state, err := s.fetchSessionState(ctx)
 		if err != nil || len(state.GetGrants()) == 0 || state.GetGrants()[0].GetGrant().GetRevocationNumber() != 0 {
 			return client.ErrLost
 		}
-		s.confirmedPosition = positionFromProto(state.GetPosition())
+		s.lastHeldPosition = positionFromProto(state.GetPosition())
 	}
 	s.validitySpan = validity.NewSpan(sentAt, s.ttl-s.grace)
 	return nil
@@ -220,7 +220,7 @@ func (s *httpSession) Extend(ctx context.Context, _ time.Duration) error {
 // Release implements LeaseHandle.
 func (s *httpSession) Release(ctx context.Context) error {
 	s.validitySpan = validity.Span{}
-	c := s.lockCallRecord(history.OpRelease)
+	c := s.newLockHistoryCall(history.OpRelease)
 	c.Token = s.grant.GetToken()
 	op := s.recordCall(c)
 	_, err := sendSessionRequest(ctx, s, "LockService/Release",
@@ -236,4 +236,4 @@ func (s *httpSession) Grants() []client.GrantInfo {
 }
 
 // HeldUntil implements LeaseHandle.
-func (s *httpSession) HeldUntil() time.Time { return s.spanExpiry(&s.validitySpan) }
+func (s *httpSession) HeldUntil() time.Time { return s.validitySpanExpiry(&s.validitySpan) }

@@ -17,8 +17,8 @@ import (
 // leaseTimeout is the default timeout for lease requests.
 const leaseTimeout = 5 * time.Second
 
-// leaseState tracks a worker's lease. The exported fields are serialized when the lease is handed over.
-type leaseState struct {
+// workerLease tracks a worker's lease. The exported fields are serialized when the lease is handed over.
+type workerLease struct {
 	// Secret is initially empty if the node generates it.
 	Secret string
 	// AcquireCall is the call that acquired the lease.
@@ -29,15 +29,15 @@ type leaseState struct {
 	resendRequests bool
 }
 
-func (w *worker) runLease(ctx context.Context, step *plan.Lease) bool {
-	lease := w.newLeaseState(step)
+func (w *worker) runAcquireLease(ctx context.Context, step *plan.AcquireLease) bool {
+	lease := w.newWorkerLease(step)
 	if lease.Secret != "" {
 		w.lastLease = lease
 	}
 	waitCtx, cancelCrash := context.WithCancel(ctx)
-	if step.CrashDelay > 0 {
+	if step.CrashWhilePendingAfter > 0 {
 		go func() {
-			if w.sleepUnlessHealed(waitCtx, step.CrashDelay) {
+			if w.sleepUnlessHealed(waitCtx, step.CrashWhilePendingAfter) {
 				w.deps.CrashProcess()
 			}
 		}()
@@ -54,7 +54,7 @@ func (w *worker) runLease(ctx context.Context, step *plan.Lease) bool {
 	w.holdLeaseAndWrite(ctx, lease, step.HoldFor/2, step.WriteInterval)
 	switch {
 	case step.HandOffTo != "":
-		w.lastLease = leaseState{}        // do not release the lease while the new holder is using it
+		w.lastLease = workerLease{}       // do not release the lease while the new holder is using it
 		handoff, _ := json.Marshal(lease) // history calls always marshal
 		w.deps.Credentials.Publish(leaseHandoffKey(step.HandOffTo), clientapi.SessionCredential{Secret: handoff})
 	case step.LetExpire:
@@ -86,12 +86,12 @@ func roundUpToMs(d time.Duration) time.Duration {
 
 // uniqueString returns a string that is unique within the run.
 func (w *worker) uniqueString() string {
-	w.uniqueCounter++
-	return w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.uniqueCounter)
+	w.uniqueStringCounter++
+	return w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.uniqueStringCounter)
 }
 
-// newLeaseState builds a step's lease request with a new secret.
-func (w *worker) newLeaseState(step *plan.Lease) leaseState {
+// newWorkerLease builds a step's lease request with a new secret.
+func (w *worker) newWorkerLease(step *plan.AcquireLease) workerLease {
 	name := w.uniqueString()
 	locks := make([]history.LockRequest, len(step.Locks))
 	for i, l := range step.Locks {
@@ -117,18 +117,18 @@ func (w *worker) newLeaseState(step *plan.Lease) leaseState {
 	if step.CheckVersion {
 		c.IfVersion = uint64(w.versionsByPath[c.Path])
 	}
-	lease := leaseState{Secret: secret, AcquireCall: c, resendRequests: step.ResendRequests}
-	if step.IdempotencyKeys && step.UseHTTP && step.HandOffTo == "" && w.httpClients != nil {
+	lease := workerLease{Secret: secret, AcquireCall: c, resendRequests: step.ResendRequests}
+	if step.UseIdempotencyKey && step.UseHTTP && step.HandOffTo == "" && w.httpClients != nil {
 		lease.idempotencyKey = "the idempotency key of " + name
 		lease.Secret, lease.AcquireCall.SecretHash, _ = w.deriveLeaseSecret(lease.idempotencyKey)
-	} else if step.NoSecret && step.UseHTTP && w.httpClients != nil {
+	} else if step.OmitSecret && step.UseHTTP && w.httpClients != nil {
 		lease.Secret, lease.AcquireCall.SecretHash = "", ""
 	}
-	return w.withNewHandle(lease, step.UseHTTP)
+	return w.attachLeaseHandle(lease, step.UseHTTP)
 }
 
-// withNewHandle gives this worker a new handle on a lease.
-func (w *worker) withNewHandle(lease leaseState, useHTTP bool) leaseState {
+// attachLeaseHandle gives this worker a new handle on a lease.
+func (w *worker) attachLeaseHandle(lease workerLease, useHTTP bool) workerLease {
 	lease.AcquireCall.Worker, lease.AcquireCall.HTTP = w.name, (useHTTP || lease.idempotencyKey != "") && w.httpClients != nil
 	if lease.AcquireCall.HTTP {
 		lease.AcquireCall.Cluster = w.httpClientFor(lease.AcquireCall.Cluster).clusterName
@@ -140,12 +140,12 @@ func (w *worker) withNewHandle(lease leaseState, useHTTP bool) leaseState {
 }
 
 func (w *worker) runAdoptLease(ctx context.Context, step *plan.AdoptLease) bool {
-	var lease leaseState
+	var lease workerLease
 	if handoff, _ := w.deps.Credentials.Find(leaseHandoffKey(w.name)); json.Unmarshal(handoff.Secret, &lease) != nil {
 		return false
 	}
 	w.deps.Credentials.Publish(leaseHandoffKey(w.name), clientapi.SessionCredential{}) // prevent reuse while a release may be in flight
-	lease = w.withNewHandle(lease, step.UseHTTP)
+	lease = w.attachLeaseHandle(lease, step.UseHTTP)
 	if duplicate := lease; lease.AcquireCall.Hold == 0 { // a lease without a TTL cannot be adopted
 		w.extendLease(ctx, lease, 0)
 	} else if w.adoptLease(ctx, &lease, roundUpToMs(step.TTL)) {
@@ -163,12 +163,12 @@ func (w *worker) runReuseLeaseSecret(ctx context.Context, step *plan.ReuseLeaseS
 		return false
 	}
 	w.writeUnderLease(ctx, w.lastLease)
-	w.lastLease = w.withNewHandle(w.lastLease, step.UseHTTP) // the old handle would not notice a release
+	w.lastLease = w.attachLeaseHandle(w.lastLease, step.UseHTTP) // the old handle would not notice a release
 	if lease := w.lastLease; step.SendAcquire {
 		w.acquireLease(ctx, &lease, leaseTimeout)
 	}
 	if step.SendExtend {
-		w.extendLease(ctx, w.withNewHandle(w.lastLease, step.UseHTTP), 0)
+		w.extendLease(ctx, w.attachLeaseHandle(w.lastLease, step.UseHTTP), 0)
 	}
 	if step.SendRelease {
 		w.releaseLease(ctx, w.lastLease)
@@ -176,7 +176,7 @@ func (w *worker) runReuseLeaseSecret(ctx context.Context, step *plan.ReuseLeaseS
 	return true
 }
 
-func (w *worker) acquireLease(ctx context.Context, lease *leaseState, timeout time.Duration) bool {
+func (w *worker) acquireLease(ctx context.Context, lease *workerLease, timeout time.Duration) bool {
 	c := lease.AcquireCall
 	c.Timeout = timeout
 	op := w.recordCall(c)
@@ -190,17 +190,17 @@ func (w *worker) acquireLease(ctx context.Context, lease *leaseState, timeout ti
 	}
 	lease.handle = handle
 	if httpHandle, ok := handle.(*httpLease); ok && lease.Secret == "" {
-		lease.Secret, lease.AcquireCall.SecretHash = httpHandle.state.Secret, httpHandle.state.AcquireCall.SecretHash
+		lease.Secret, lease.AcquireCall.SecretHash = httpHandle.lease.Secret, httpHandle.lease.AcquireCall.SecretHash
 	}
-	w.recordReturn(op, lease.returnRecord())
+	w.recordReturn(op, lease.toHistoryReturn())
 	return true
 }
 
 // adoptLease adopts the lease and stores the new handle in lease. The history records an adoption as an extension.
-func (w *worker) adoptLease(ctx context.Context, lease *leaseState, ttl time.Duration) bool {
+func (w *worker) adoptLease(ctx context.Context, lease *workerLease, ttl time.Duration) bool {
 	ctx, cancel := w.withRandomTimeout(ctx, leaseTimeout)
 	defer cancel()
-	c := lease.callRecord(history.OpExtendLease)
+	c := lease.toHistoryCall(history.OpExtendLease)
 	c.Hold = ttl
 	op := w.recordCall(c)
 	handle, err := w.requestLeaseAdoption(ctx, *lease, ttl)
@@ -209,41 +209,41 @@ func (w *worker) adoptLease(ctx context.Context, lease *leaseState, ttl time.Dur
 		return false
 	}
 	lease.handle = handle
-	w.recordReturn(op, lease.returnRecord())
+	w.recordReturn(op, lease.toHistoryReturn())
 	return true
 }
 
-func (w *worker) extendLease(ctx context.Context, lease leaseState, ttl time.Duration) {
+func (w *worker) extendLease(ctx context.Context, lease workerLease, ttl time.Duration) {
 	ctx, cancel := w.withRandomTimeout(ctx, leaseTimeout)
 	defer cancel()
-	c := lease.callRecord(history.OpExtendLease)
+	c := lease.toHistoryCall(history.OpExtendLease)
 	c.Hold = ttl
 	op := w.recordCall(c)
 	if err := lease.handle.Extend(ctx, ttl); err != nil {
 		w.recordError(op, c.Operation, err)
 		return
 	}
-	w.recordReturn(op, lease.returnRecord())
+	w.recordReturn(op, lease.toHistoryReturn())
 }
 
-func (w *worker) releaseLease(ctx context.Context, lease leaseState) {
+func (w *worker) releaseLease(ctx context.Context, lease workerLease) {
 	ctx, cancel := w.withRandomTimeout(ctx, leaseTimeout)
 	defer cancel()
-	op := w.recordCall(lease.callRecord(history.OpReleaseLease))
+	op := w.recordCall(lease.toHistoryCall(history.OpReleaseLease))
 	w.recordOutcome(op, history.OpReleaseLease, lease.handle.Release(ctx))
 }
 
-// callRecord returns the history record for an operation on the lease.
-func (s leaseState) callRecord(operation history.Operation) history.Call {
+// toHistoryCall returns the history record for an operation on the lease.
+func (s workerLease) toHistoryCall(operation history.Operation) history.Call {
 	c := s.AcquireCall
 	return history.Call{
 		Worker: c.Worker, Operation: operation, SecretHash: c.SecretHash, HTTP: c.HTTP, Cluster: c.Cluster,
-		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: s.returnRecord().Token,
+		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: s.toHistoryReturn().Token,
 	}
 }
 
-// returnRecord builds a result from the handle's grants.
-func (s leaseState) returnRecord() history.Return {
+// toHistoryReturn builds a result from the handle's grants.
+func (s workerLease) toHistoryReturn() history.Return {
 	r := history.Return{Outcome: history.OutcomeOK}
 	var additional []history.TokenAndFloor
 	for i, g := range s.handle.Grants() {

@@ -19,27 +19,27 @@ type LeaseHandle interface {
 }
 
 // newLeaseHandle creates a lease handle without contacting the cluster.
-func (p *clientProcess) newLeaseHandle(lease leaseState) LeaseHandle {
+func (p *clientProcess) newLeaseHandle(lease workerLease) LeaseHandle {
 	if lease.AcquireCall.HTTP {
-		return &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), state: lease}
+		return &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), lease: lease}
 	}
 	return p.client.Lease(lease.Secret)
 }
 
 // requestLeaseAdoption adopts a lease. It returns Go client errors, even over HTTP.
-func (p *clientProcess) requestLeaseAdoption(ctx context.Context, lease leaseState, ttl time.Duration) (LeaseHandle, error) {
+func (p *clientProcess) requestLeaseAdoption(ctx context.Context, lease workerLease, ttl time.Duration) (LeaseHandle, error) {
 	if lease.AcquireCall.HTTP {
-		l := &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), state: lease}
+		l := &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), lease: lease}
 		return l, l.adopt(ctx, ttl)
 	}
 	return p.client.AdoptLease(ctx, lease.Secret, ttl)
 }
 
 // requestLease acquires a lease. It returns Go client errors, even over HTTP.
-func (p *clientProcess) requestLease(ctx context.Context, lease leaseState) (LeaseHandle, error) {
+func (p *clientProcess) requestLease(ctx context.Context, lease workerLease) (LeaseHandle, error) {
 	c := lease.AcquireCall
 	if c.HTTP {
-		l := &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), state: lease}
+		l := &httpLease{httpClient: p.httpClientFor(lease.AcquireCall.Cluster), lease: lease}
 		return l, l.acquire(ctx)
 	}
 	r := client.LeaseRequest{Path: c.Path, TTL: cmp.Or(c.Hold, client.NoTTL), Value: []byte(c.Data), Secret: lease.Secret}

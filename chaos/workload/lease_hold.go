@@ -14,18 +14,18 @@ import (
 const leaseOwnerID = 1
 
 // State implements grantStateReporter. Only HeldUntil is set.
-func (s leaseState) State() client.GrantState {
+func (s workerLease) State() client.GrantState {
 	return client.GrantState{HeldUntil: s.handle.HeldUntil()}
 }
 
 // holdLeaseAndWrite writes periodically until keepFor has elapsed or the lease expires. It also writes
 // just before expiry.
-func (w *worker) holdLeaseAndWrite(ctx context.Context, lease leaseState, keepFor, interval time.Duration) {
+func (w *worker) holdLeaseAndWrite(ctx context.Context, lease workerLease, keepFor, interval time.Duration) {
 	deadline := w.monoClock.Now().Add(keepFor)
 	for validFor := w.checkLeaseValidity(lease); validFor > 0; validFor = w.checkLeaseValidity(lease) {
 		w.writeUnderLease(ctx, lease)
-		if validFor > 2*coarseExpiryMargin {
-			validFor -= coarseExpiryMargin
+		if validFor > 2*coarsePreExpiryOffset {
+			validFor -= coarsePreExpiryOffset
 		}
 		if remaining := deadline.Sub(w.monoClock.Now()); remaining <= 0 ||
 			!w.sleepUnlessHealed(ctx, min(remaining, validFor, cmp.Or(interval, remaining))) {
@@ -35,7 +35,7 @@ func (w *worker) holdLeaseAndWrite(ctx context.Context, lease leaseState, keepFo
 }
 
 // buildLeaseWrites returns one write for each of the handle's grants.
-func (w *worker) buildLeaseWrites(lease leaseState) (writes []history.ResourceWrite) {
+func (w *worker) buildLeaseWrites(lease workerLease) (writes []history.ResourceWrite) {
 	calls := lease.AcquireCall.SplitByLock()
 	for i, g := range lease.handle.Grants() {
 		writes = append(writes, history.ResourceWrite{
@@ -47,7 +47,7 @@ func (w *worker) buildLeaseWrites(lease leaseState) (writes []history.ResourceWr
 }
 
 // checkLeaseValidity records and returns the lease's remaining validity.
-func (w *worker) checkLeaseValidity(lease leaseState) time.Duration {
+func (w *worker) checkLeaseValidity(lease workerLease) time.Duration {
 	writes, checkedAt := w.buildLeaseWrites(lease), w.validityTracker.backdateTimestamp()
 	_, state, remaining := w.validityTracker.sampleValidity(lease)
 	for _, write := range writes {
@@ -67,7 +67,7 @@ func (w *worker) checkLeaseValidity(lease leaseState) time.Duration {
 }
 
 // writeUnderLease writes to the resources protected by a lease, even if the lease is no longer valid.
-func (w *worker) writeUnderLease(ctx context.Context, lease leaseState) {
+func (w *worker) writeUnderLease(ctx context.Context, lease workerLease) {
 	isValid := func() bool {
 		_, _, remaining := w.validityTracker.sampleValidity(lease)
 		return remaining > 0
@@ -82,8 +82,8 @@ func (p *clientProcess) readClocks() validity.ClockReading {
 	return validity.ClockReading{Mono: p.monoClock.Now(), Boot: p.deps.Clocks.Boot(), Wall: p.deps.Clocks.Wall()}
 }
 
-// spanExpiry returns the span's expiry time, or the zero time if it has expired.
-func (p *clientProcess) spanExpiry(span *validity.Span) time.Time {
+// validitySpanExpiry returns the span's expiry time, or the zero time if it has expired.
+func (p *clientProcess) validitySpanExpiry(span *validity.Span) time.Time {
 	now := p.readClocks()
 	if remaining := span.Remaining(now); remaining > 0 {
 		return now.Mono.Add(remaining)

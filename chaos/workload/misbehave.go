@@ -32,12 +32,12 @@ type replayableRequest func(context.Context) bool
 
 // runSendBadRequests sends the last quarter of the requests after ending the session.
 func (w *worker) runSendBadRequests(ctx context.Context, step *plan.SendBadRequests) bool {
-	s := w.openHTTPSession(ctx, new(plan.HTTPSession))
+	s := w.openHTTPSession(ctx, new(plan.RunHTTPSession))
 	if s == nil {
 		return false
 	}
 	sender := &misbehavingClient{
-		httpSession: s, lockPath: step.Path, targetNode: s.api.pickNode(), seenGrants: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}},
+		httpSession: s, lockPath: step.Path, targetNode: s.apiClient.pickNode(), seenGrants: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}},
 	}
 	connCtx, disconnect := w.withTimeout(ctx, time.Duration(step.RequestCount)*step.Pause+hijackTimeout)
 	defer disconnect()
@@ -102,35 +102,35 @@ func (c *misbehavingClient) randomRequest() replayableRequest {
 	wait := hold * int64(c.randIntN(3)/2)
 	switch c.randIntN(15) {
 	case 0, 1:
-		return prepareRequest(c, hdr.Session, &lockstepv1.Release{Header: hdr, Owner: owner, Path: path, Token: token})
+		return newReplayableRequest(c, hdr.Session, &lockstepv1.Release{Header: hdr, Owner: owner, Path: path, Token: token})
 	case 2:
-		return prepareRequest(c, hdr.Session, &lockstepv1.Extend{Header: hdr, Owner: owner, Path: path, Token: token, HoldNs: hold})
+		return newReplayableRequest(c, hdr.Session, &lockstepv1.Extend{Header: hdr, Owner: owner, Path: path, Token: token, HoldNs: hold})
 	case 3:
-		return prepareRequest(c, hdr.Session, &lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
+		return newReplayableRequest(c, hdr.Session, &lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
 	case 4:
-		return prepareRequest(c, hdr.Session,
+		return newReplayableRequest(c, hdr.Session,
 			&lockstepv1.SetValue{Header: hdr, Path: path, Token: token, Data: []byte(c.uniqueString()), Ephemeral: true})
 	case 5:
-		return prepareRequest(c, hdr.Session, &lockstepv1.Validate{Session: hdr.Session, Owner: owner, Path: path, Token: token})
+		return newReplayableRequest(c, hdr.Session, &lockstepv1.Validate{Session: hdr.Session, Owner: owner, Path: path, Token: token})
 	case 6:
 		target := uint64(1 + c.randIntN(int(c.lastSequence)))
 		if target >= hdr.Sequence {
 			target++ // a request cannot cancel itself
 		}
-		return prepareRequest(c, hdr.Session, &lockstepv1.Cancel{Header: hdr, TargetSequence: target})
+		return newReplayableRequest(c, hdr.Session, &lockstepv1.Cancel{Header: hdr, TargetSequence: target})
 	case 7, 8:
 		c.leaseCount++
 		if c.randIntN(2) == 0 {
 			path = c.lockPath + "-lease" // usually free, so later requests name a live lease with the wrong path
 		}
-		return prepareRequest(c, 0, &lockstepv1.AcquireLease{Secret: c.pickLeaseSecret(), Label: c.name, Path: path, Mode: mode, HoldNs: hold})
+		return newReplayableRequest(c, 0, &lockstepv1.AcquireLease{Secret: c.pickLeaseSecret(), Label: c.name, Path: path, Mode: mode, HoldNs: hold})
 	case 9:
-		return prepareRequest(c, 0, &lockstepv1.ExtendLease{Secret: c.pickLeaseSecret(), Path: path, Token: token, HoldNs: hold})
+		return newReplayableRequest(c, 0, &lockstepv1.ExtendLease{Secret: c.pickLeaseSecret(), Path: path, Token: token, HoldNs: hold})
 	case 10:
-		return prepareRequest(c, 0, &lockstepv1.ReleaseLease{Secret: c.pickLeaseSecret(), Path: path, Token: token})
+		return newReplayableRequest(c, 0, &lockstepv1.ReleaseLease{Secret: c.pickLeaseSecret(), Path: path, Token: token})
 	}
 	hold *= int64(c.randIntN(2))
-	return prepareRequest(c, hdr.Session, &lockstepv1.Acquire{Header: hdr, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
+	return newReplayableRequest(c, hdr.Session, &lockstepv1.Acquire{Header: hdr, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
 }
 
 // pickLeaseSecret returns the secret of the newest lease, or sometimes the previous one.
@@ -138,14 +138,14 @@ func (c *misbehavingClient) pickLeaseSecret() []byte {
 	return []byte(string(c.secret) + "." + itoa(c.leaseCount-c.randIntN(4)/3))
 }
 
-// prepareRequest builds a request that is sent over HTTP or the native protocol. For lease requests, which
+// newReplayableRequest builds a request that is sent over HTTP or the native protocol. For lease requests, which
 // always use the native protocol, session is 0. Requests for other sessions are not recorded, so they
 // must never reach the log.
-func prepareRequest[In any](r *misbehavingClient, session uint64, request *In) replayableRequest {
+func newReplayableRequest[In any](r *misbehavingClient, session uint64, request *In) replayableRequest {
 	message := any(request).(proto.Message)
 	method := "LockService/" + string(proto.MessageName(message).Name())
 	return func(ctx context.Context) bool {
-		attempt, useNative := r.newAttempt(message), session == 0 || r.randIntN(2) == 0
+		attempt, useNative := r.newRequestAttempt(message), session == 0 || r.randIntN(2) == 0
 		attempt.Node, attempt.Frame.Id = r.targetNode, 1 // every request reuses this ID
 		switch isForeign := session != 0 && session != r.id; {
 		case isForeign && useNative:
@@ -155,7 +155,7 @@ func prepareRequest[In any](r *misbehavingClient, session uint64, request *In) r
 			return err == nil
 		case isForeign:
 			header := []http.Header{r.credentialHeader, {sessionHeaderName: {forgedCredential(session)}}}[r.randIntN(2)]
-			_, err := postRPC[lockstepv1.NodeFrame](ctx, r.api, methodURL(r.targetNode, method), header, request)
+			_, err := postRPC[lockstepv1.NodeFrame](ctx, r.apiClient, methodURL(r.targetNode, method), header, request)
 			r.recordHijackAttempt(session, method, err == nil)
 			return true
 		case useNative:

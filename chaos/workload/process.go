@@ -149,7 +149,7 @@ func (p *clientProcess) runWithClient(ctx context.Context, work func()) {
 	background.Go(func() { p.validityTracker.runScheduledChecks(lifetime) })
 	background.Go(func() { p.handleNemesisCommands(ctx, lifetime.Done()) })
 	if p.pinnedNode == "" {
-		p.setInitialRules(ctx)
+		p.setInitialNamespaceRules(ctx)
 	}
 	// On shutdown, close the client without waiting for the workers.
 	closed := make(chan struct{})
@@ -169,7 +169,7 @@ func (p *clientProcess) runWithClient(ctx context.Context, work func()) {
 		<-closed
 	}
 	background.Wait()
-	p.eventConsumers.Wait()
+	p.eventConsumerWG.Wait()
 }
 
 // clientProcess is one incarnation of a client process.
@@ -187,8 +187,8 @@ type clientProcess struct {
 	nodeNames       []string
 	pinnedNode      string
 	validityTracker *validityTracker
-	// eventConsumers tracks the goroutines that consume session and watch events.
-	eventConsumers sync.WaitGroup
+	// eventConsumerWG tracks the goroutines that consume session and watch events.
+	eventConsumerWG sync.WaitGroup
 
 	mu sync.Mutex
 	// endedSessions holds the sessions that this process has ended itself.
@@ -218,25 +218,25 @@ func (p *clientProcess) openClient(ctx context.Context) error {
 	}
 }
 
-// createWorkers creates the workers and assigns their session slots.
+// createWorkers creates the workers and assigns their sessions.
 func (p *clientProcess) createWorkers(specs []plan.Worker) []*worker {
-	slots := map[string]*sessionSlot{}
+	sessionsByOwner := map[string]*workerSession{}
 	for _, s := range specs {
 		if s.SessionOwner == "" {
-			slots[s.Name] = newSessionSlot(p, s.FullName())
+			sessionsByOwner[s.Name] = newWorkerSession(p, s.FullName())
 		}
 	}
 	var workers []*worker
 	for _, s := range specs {
-		w := &worker{clientProcess: p, spec: s, name: s.FullName(), sessionSlot: slots[s.Name], versionsByPath: map[string]client.Version{}}
+		w := &worker{clientProcess: p, spec: s, name: s.FullName(), workerSession: sessionsByOwner[s.Name], versionsByPath: map[string]client.Version{}}
 		if s.SessionOwner != "" {
-			// Fall back to a separate slot if the referenced worker does not exist or is itself sharing a slot.
-			w.sessionSlot = slots[s.SessionOwner]
-			if w.sessionSlot == nil {
-				w.sessionSlot = newSessionSlot(p, w.name)
+			// Fall back to a separate session if the referenced worker does not exist or is itself sharing one.
+			w.workerSession = sessionsByOwner[s.SessionOwner]
+			if w.workerSession == nil {
+				w.workerSession = newWorkerSession(p, w.name)
 			}
 		}
-		w.sessionSlot.userCount.Add(1)
+		w.workerSession.refCount.Add(1)
 		workers = append(workers, w)
 	}
 	return workers
@@ -268,8 +268,8 @@ func (p *clientProcess) recordCall(c history.Call) uint64 {
 	return c.Op
 }
 
-// withSession adds the session to a call record. s is nil if the client picks the session.
-func withSession(s *client.Session, c history.Call) history.Call {
+// callWithSession adds the session to a call record. s is nil if the client picks the session.
+func callWithSession(s *client.Session, c history.Call) history.Call {
 	if s == nil {
 		return c
 	}

@@ -22,23 +22,23 @@ func (w *worker) runList(ctx context.Context, step *plan.List) bool {
 	}
 	call := history.Call{Worker: w.name, Path: step.Prefix, MaxStaleness: step.MaxStaleness, Limit: uint32(step.PageSize)}
 	switch step.Kind {
-	case plan.ListLocks:
+	case plan.ListKindLocks:
 		call.Operation = history.OpListLocks
-		return recordPages(w, call, step.PageSize, w.client.ListLocks(ctx, step.Prefix, options...),
+		return recordListPages(w, call, step.PageSize, w.client.ListLocks(ctx, step.Prefix, options...),
 			func(v *history.View, l client.LockInfo) string {
 				v.Locks = append(v.Locks, toHistoryLock(l))
 				return l.Path
 			})
-	case plan.ListSessions:
+	case plan.ListKindSessions:
 		call.Operation, call.Path = history.OpListSessions, ""
-		return recordPages(w, call, step.PageSize, w.client.Home().ListSessions(ctx, options...),
+		return recordListPages(w, call, step.PageSize, w.client.Home().ListSessions(ctx, options...),
 			func(v *history.View, s client.SessionInfo) string {
 				v.Sessions = append(v.Sessions, toHistorySession(s))
 				return itoa(int(s.Session))
 			})
-	case plan.ListWaiters:
+	case plan.ListKindWaiters:
 		call.Operation = history.OpListWaiters
-		return recordPages(w, call, step.PageSize, w.client.ListWaiters(ctx, step.Prefix, options...),
+		return recordListPages(w, call, step.PageSize, w.client.ListWaiters(ctx, step.Prefix, options...),
 			func(v *history.View, info client.WaiterInfo) string {
 				v.Waiters = append(v.Waiters, toHistoryWaiter(info))
 				return info.Path + " " + itoa(int(info.Waiter))
@@ -47,8 +47,8 @@ func (w *worker) runList(ctx context.Context, step *plan.List) bool {
 	return false
 }
 
-// recordPages records each page of a listing. add appends a row to the view and returns its cursor.
-func recordPages[T any](w *worker, call history.Call, size int, rows *client.List[T], add func(*history.View, T) string) bool {
+// recordListPages records each page of a listing. add appends a row to the view and returns its cursor.
+func recordListPages[T any](w *worker, call history.Call, size int, rows *client.List[T], add func(*history.View, T) string) bool {
 	if size == 0 {
 		size = client.DefaultPageSize
 	}
@@ -63,16 +63,16 @@ func recordPages[T any](w *worker, call history.Call, size int, rows *client.Lis
 		call.AfterPath = add(&page, row)
 		n++
 		if n == size && rows.ReadInfo().More {
-			w.recordPageReturn(op, rows.ReadInfo(), page)
+			w.recordListPageResult(op, rows.ReadInfo(), page)
 			page, n = history.View{}, 0
 			op = w.recordCall(call)
 		}
 	}
-	w.recordPageReturn(op, rows.ReadInfo(), page)
+	w.recordListPageResult(op, rows.ReadInfo(), page)
 	return true
 }
 
-func (w *worker) recordPageReturn(op uint64, info client.ReadInfo, rows history.View) {
+func (w *worker) recordListPageResult(op uint64, info client.ReadInfo, rows history.View) {
 	v := toHistoryView(info)
 	v.Locks = rows.Locks
 	v.Sessions = rows.Sessions

@@ -68,7 +68,7 @@ func (w *worker) runCampaign(ctx context.Context, step *plan.Campaign) bool {
 	return term.Resign(ctx) == nil
 }
 
-func (w *worker) runBarrier(ctx context.Context, step *plan.Barrier) bool {
+func (w *worker) runEnterBarrier(ctx context.Context, step *plan.EnterBarrier) bool {
 	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
 	defer cancel()
 	var inside *barrier.Participant
@@ -89,7 +89,7 @@ func (w *worker) runBarrier(ctx context.Context, step *plan.Barrier) bool {
 	})
 }
 
-func (w *worker) runGate(ctx context.Context, step *plan.Gate) bool {
+func (w *worker) runUseGate(ctx context.Context, step *plan.UseGate) bool {
 	gate := barrier.NewGate(step.Path)
 	if step.CloseFor > 0 {
 		err := gate.Close(ctx, w.client)

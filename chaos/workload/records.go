@@ -56,7 +56,7 @@ func (w *worker) runTakeRatePermits(ctx context.Context, step *plan.TakeRatePerm
 	return w.recordOutcome(op, history.OpTakePermits, err)
 }
 
-func (w *worker) runJobOnce(ctx context.Context, step *plan.RunOnce) bool {
+func (w *worker) runJobOnce(ctx context.Context, step *plan.RunJobOnce) bool {
 	ctx, cancel := w.withRandomTimeout(ctx, step.JobDuration+recipeTimeout)
 	defer cancel()
 	runNumber := max(int(w.deps.Now()/step.RunIDInterval)-step.RunIDLag, 0)
@@ -79,7 +79,7 @@ func (w *worker) runJobOnce(ctx context.Context, step *plan.RunOnce) bool {
 	if step.ForceRerun {
 		options = append(options, once.WithRerun())
 	}
-	job, op := w.newRecordingJob(ctx, step, call), w.recordCall(call)
+	job, op := w.newSelfRecordingJob(ctx, step, call), w.recordCall(call)
 	var err error
 	switch {
 	case !step.HasCronSchedule:
@@ -95,9 +95,9 @@ func (w *worker) runJobOnce(ctx context.Context, step *plan.RunOnce) bool {
 	return w.recordOutcome(op, call.Operation, err)
 }
 
-// newRecordingJob returns a job that records its execution. It deliberately returns nil when interrupted, which is
+// newSelfRecordingJob returns a job that records its execution. It deliberately returns nil when interrupted, which is
 // a common application bug.
-func (w *worker) newRecordingJob(callerCtx context.Context, step *plan.RunOnce, run history.Call) once.Job {
+func (w *worker) newSelfRecordingJob(callerCtx context.Context, step *plan.RunJobOnce, run history.Call) once.Job {
 	return func(ctx context.Context, g *client.Grant) (err error) {
 		op := w.recordCall(history.Call{
 			Worker: w.name + ".1", Operation: history.OpExecuteJob, Path: run.Path, Data: run.Data, Token: uint64(g.Token()),

@@ -62,7 +62,7 @@ func (r *redisClient) sendPipeline(ctx context.Context, op uint64, options redis
 		r.connsByNode[node] = &redisConn{Conn: socket, reader: bufio.NewReader(socket)}
 	}
 	c := r.connsByNode[node]
-	setUp := append(c.switchOptions(options), []string{"CLIENT", "SETNAME", strconv.FormatUint(op, 10)})
+	setUp := append(c.optionChangeCommands(options), []string{"CLIENT", "SETNAME", strconv.FormatUint(op, 10)})
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	replies, err := c.roundTrip(setUp, commands)
 	r.monoClock.Now() // blocks while the simulated process is paused
@@ -110,8 +110,8 @@ func (r *redisClient) close() {
 	}
 }
 
-// switchOptions returns the commands that change the connection's options.
-func (c *redisConn) switchOptions(options redisOptions) (commands [][]string) {
+// optionChangeCommands returns the commands that change the connection's options.
+func (c *redisConn) optionChangeCommands(options redisOptions) (commands [][]string) {
 	if options.db != c.db {
 		commands = append(commands, []string{"SELECT", itoa(options.db)})
 	}

@@ -15,14 +15,14 @@ import (
 // redisKeyLock is an attempt to acquire Redis keys. It implements LeaseHandle for the acquired keys.
 type redisKeyLock struct {
 	*worker
-	step *plan.RedisKeys
+	step *plan.AcquireRedisKeys
 	// callTemplate is the template for this attempt's history records. It contains the keys and a unique value.
 	callTemplate history.Call
 	grants       []client.GrantInfo
 	validitySpan validity.Span
 }
 
-func (w *worker) runRedisKeys(ctx context.Context, step *plan.RedisKeys) bool {
+func (w *worker) runAcquireRedisKeys(ctx context.Context, step *plan.AcquireRedisKeys) bool {
 	if !w.ensureRedisClient() {
 		return false
 	}
@@ -34,7 +34,7 @@ func (w *worker) runRedisKeys(ctx context.Context, step *plan.RedisKeys) bool {
 }
 
 // pollForKeys retries until it has acquired and used the keys, or the wait times out.
-func (w *worker) pollForKeys(ctx context.Context, step *plan.RedisKeys) bool {
+func (w *worker) pollForKeys(ctx context.Context, step *plan.AcquireRedisKeys) bool {
 	deadline := w.monoClock.Now().Add(step.MaxWait)
 	for attempts := 0; ; attempts++ {
 		if lock := w.newRedisKeyLock(step); lock.tryAcquire(ctx) {
@@ -47,7 +47,7 @@ func (w *worker) pollForKeys(ctx context.Context, step *plan.RedisKeys) bool {
 	}
 }
 
-func (w *worker) newRedisKeyLock(step *plan.RedisKeys) *redisKeyLock {
+func (w *worker) newRedisKeyLock(step *plan.AcquireRedisKeys) *redisKeyLock {
 	locks := make([]history.LockRequest, step.KeyCount)
 	for i := range locks {
 		locks[i] = history.LockRequest{Path: plan.RedisKeyPath(step.FirstKey + i), Mode: history.Exclusive}
@@ -80,7 +80,7 @@ func (k *redisKeyLock) tryAcquire(ctx context.Context) bool {
 }
 
 func (k *redisKeyLock) holdAndRelease(ctx context.Context) {
-	step, lease := k.step, leaseState{AcquireCall: k.callTemplate, handle: k}
+	step, lease := k.step, workerLease{AcquireCall: k.callTemplate, handle: k}
 	if step.Reacquire && k.runKeyOperation(ctx, history.OpAcquireKeys, step.TTL).Outcome != history.OutcomeRejected {
 		k.grants = nil // the keys may have been reacquired with new tokens
 	}
@@ -102,7 +102,7 @@ func (k *redisKeyLock) holdAndRelease(ctx context.Context) {
 func (k *redisKeyLock) Grants() []client.GrantInfo { return k.grants }
 
 // HeldUntil implements LeaseHandle.
-func (k *redisKeyLock) HeldUntil() time.Time { return k.spanExpiry(&k.validitySpan) }
+func (k *redisKeyLock) HeldUntil() time.Time { return k.validitySpanExpiry(&k.validitySpan) }
 
 // Extend implements LeaseHandle. A zero TTL never expires. Failures are only recorded in the history. If
 // there is no reply, the shorter of the old and new TTLs applies.

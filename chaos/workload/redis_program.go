@@ -11,7 +11,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-func (w *worker) runRedisProgram(ctx context.Context, step *plan.RedisProgram) bool {
+func (w *worker) runRedisProgram(ctx context.Context, step *plan.RunRedisProgram) bool {
 	if !w.ensureRedisClient() {
 		return false
 	}

@@ -10,10 +10,10 @@ import (
 
 // Command templates. GT and LT use extreme TTLs, because the oracle does not know a key's exact remaining time.
 var (
-	readTemplates = []string{
+	redisReadTemplates = []string{
 		"GET key", "GET key", "MGET key other", "EXISTS key", "EXISTS key other", "STRLEN key", "TYPE key", "PTTL key", "PTTL key",
 	}
-	writeTemplates = []string{
+	redisWriteTemplates = []string{
 		"SET key value NX PX ms", "SET key value NX PX ms", "SET key value NX PX ms", "SET key value EX s NX", "SET key value NX GET PX ms",
 		"SET key value PX ms", "SET key value GET PX ms", "SET key value XX PX ms", "SET key value XX KEEPTTL",
 		"SET key value IFEQ value PX ms", "SET key value IFEQ value KEEPTTL", "SET key value IFNE value PX ms",
@@ -22,25 +22,25 @@ var (
 		"PEXPIRE key 1 GT", "PEXPIRE key 9000 LT",
 		"DEL key", "DEL key other", "UNLINK key", "GETDEL key", "DELEX key IFEQ value", "DELEX key IFNE value", "DELIFEQ key value",
 	}
-	// noTTLTemplates create keys without a TTL. They are only used in scripts and transactions, which
+	// redisNoTTLWriteTemplates create keys without a TTL. They are only used in scripts and transactions, which
 	// then add a TTL so that the keys expire.
-	noTTLTemplates = []string{
+	redisNoTTLWriteTemplates = []string{
 		"SET key value", "SETNX key value", "GETSET key value", "PERSIST key", "MSET key value other value", "MSETNX key value other value",
 	}
-	noTTLProbeTemplates = []string{"PTTL key", "PTTL key", "PEXPIRE key ms XX", "PEXPIRE key ms NX", "PEXPIRE key 1 GT", "PEXPIRE key 9000 LT"}
-	// lastCommandTemplates are used at the end of a program, because a new key must not be modified
+	redisTTLProbeTemplates = []string{"PTTL key", "PTTL key", "PEXPIRE key ms XX", "PEXPIRE key ms NX", "PEXPIRE key 1 GT", "PEXPIRE key 9000 LT"}
+	// redisFinalCommandTemplates are used at the end of a program, because a new key must not be modified
 	// after its token has been read.
-	lastCommandTemplates = []string{"LOCKSTEP.TOKEN key", "LOCKSTEP.TOKEN key value", "TTL key"}
+	redisFinalCommandTemplates = []string{"LOCKSTEP.TOKEN key", "LOCKSTEP.TOKEN key value", "TTL key"}
 )
 
-// acquireKeyTemplate is often used as a program's first command, because most commands have no
+// redisAcquireTemplate is often used as a program's first command, because most commands have no
 // effect on a missing key.
-const acquireKeyTemplate = "SET key value NX PX 2500"
+const redisAcquireTemplate = "SET key value NX PX 2500"
 
 // redisProgramBuilder generates the commands of a program step.
 type redisProgramBuilder struct {
 	*worker
-	step *plan.RedisProgram
+	step *plan.RunRedisProgram
 }
 
 func (b redisProgramBuilder) pickOne(choices ...string) string {
@@ -95,10 +95,10 @@ func (b redisProgramBuilder) buildBatches() [][]history.RedisStatement {
 			statements = append(statements, b.randomPipelineCommand()...)
 		}
 		if b.step.PauseBeforeBatch == 0 { // put the write in the same batch as the other commands
-			return [][]history.RedisStatement{append(b.fillTemplates(acquireKeyTemplate), statements...)}
+			return [][]history.RedisStatement{append(b.fillTemplates(redisAcquireTemplate), statements...)}
 		}
 	}
-	return [][]history.RedisStatement{b.maybeFillTemplate(2, acquireKeyTemplate), statements}
+	return [][]history.RedisStatement{b.maybeFillTemplate(2, redisAcquireTemplate), statements}
 }
 
 func (b redisProgramBuilder) randomPipelineCommand() []history.RedisStatement {
@@ -106,7 +106,7 @@ func (b redisProgramBuilder) randomPipelineCommand() []history.RedisStatement {
 	case 0:
 		return b.buildScript(2)
 	case 1, 2:
-		return b.fillTemplates(b.pickOne(lastCommandTemplates...))
+		return b.fillTemplates(b.pickOne(redisFinalCommandTemplates...))
 	case 3:
 		return b.fillTemplates(b.pickOne("PING", "HLEN key"))
 	}
@@ -115,15 +115,15 @@ func (b redisProgramBuilder) randomPipelineCommand() []history.RedisStatement {
 
 func (b redisProgramBuilder) randomReadOrWrite() []history.RedisStatement {
 	if b.randIntN(3) == 0 {
-		return b.fillTemplates(b.pickOne(readTemplates...))
+		return b.fillTemplates(b.pickOne(redisReadTemplates...))
 	}
-	return b.fillTemplates(b.pickOne(writeTemplates...))
+	return b.fillTemplates(b.pickOne(redisWriteTemplates...))
 }
 
 // randomAtomicCommands returns a command for a script or transaction, plus any required follow-up commands.
 func (b redisProgramBuilder) randomAtomicCommands() []history.RedisStatement {
 	if b.randIntN(6) == 0 {
-		return b.fillTemplates(b.pickOne(noTTLTemplates...), b.pickOne(noTTLProbeTemplates...), "PEXPIRE key ms", "PEXPIRE other ms")
+		return b.fillTemplates(b.pickOne(redisNoTTLWriteTemplates...), b.pickOne(redisTTLProbeTemplates...), "PEXPIRE key ms", "PEXPIRE other ms")
 	}
 	return b.randomReadOrWrite()
 }
@@ -144,14 +144,14 @@ func (b redisProgramBuilder) buildScript(length int) []history.RedisStatement {
 		next[0].Protected = b.randIntN(3) == 0
 		statements = slices.Concat(statements, next, b.maybeFillTemplate(16, "SELECT 0", "SELECT 1", "HLEN key"))
 	}
-	return []history.RedisStatement{{Command: "EVAL", Script: append(statements, b.maybeFillTemplate(3, lastCommandTemplates...)...)}}
+	return []history.RedisStatement{{Command: "EVAL", Script: append(statements, b.maybeFillTemplate(3, redisFinalCommandTemplates...)...)}}
 }
 
 func (b redisProgramBuilder) buildTransaction(length int) [][]history.RedisStatement {
 	var watch, queued []history.RedisStatement
 	if b.randIntN(4) > 0 {
-		afterWatch := b.pickOne("GET key", "GET key", "GET key", "PEXPIRE key ms", "SET key value XX KEEPTTL", b.pickOne(writeTemplates...))
-		watch = b.fillTemplates(b.pickOne(acquireKeyTemplate, "GET key"), b.pickOne("WATCH key", "WATCH other key"), afterWatch)
+		afterWatch := b.pickOne("GET key", "GET key", "GET key", "PEXPIRE key ms", "SET key value XX KEEPTTL", b.pickOne(redisWriteTemplates...))
+		watch = b.fillTemplates(b.pickOne(redisAcquireTemplate, "GET key"), b.pickOne("WATCH key", "WATCH other key"), afterWatch)
 	}
 	for range length {
 		queued = append(queued, b.randomAtomicCommands()...)
@@ -162,6 +162,6 @@ func (b redisProgramBuilder) buildTransaction(length int) [][]history.RedisState
 	}
 	return [][]history.RedisStatement{watch, slices.Concat(
 		b.maybeFillTemplate(4, "WATCH key", "WATCH key", "UNWATCH"), b.fillTemplates("MULTI"), queued,
-		b.maybeFillTemplate(12, "HLEN key"), b.maybeFillTemplate(3, lastCommandTemplates...), b.fillTemplates(end),
+		b.maybeFillTemplate(12, "HLEN key"), b.maybeFillTemplate(3, redisFinalCommandTemplates...), b.fillTemplates(end),
 	)}
 }

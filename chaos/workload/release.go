@@ -11,9 +11,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// grantCallRecord returns the history record for an operation on a grant.
-func (w *worker) grantCallRecord(g *client.Grant, operation history.Operation) history.Call {
-	return withSession(g.Session(), history.Call{
+// newGrantHistoryCall returns the history record for an operation on a grant.
+func (w *worker) newGrantHistoryCall(g *client.Grant, operation history.Operation) history.Call {
+	return callWithSession(g.Session(), history.Call{
 		Worker: w.name, Operation: operation, Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(g.Mode()), Token: uint64(g.Token()),
 	})
 }
@@ -22,7 +22,7 @@ func (w *worker) grantCallRecord(g *client.Grant, operation history.Operation) h
 func (w *worker) prepareRelease(tracked *trackedGrant) history.Call {
 	tracked.stopContextWatch()
 	w.validityTracker.scheduleCheckSoon(tracked)
-	return w.grantCallRecord(tracked.grant, history.OpRelease)
+	return w.newGrantHistoryCall(tracked.grant, history.OpRelease)
 }
 
 // releaseGrant releases an acquisition, and waits at most timeout for the response.
@@ -69,7 +69,7 @@ func (w *worker) useReleasedGrant(ctx context.Context) {
 			return client.ErrLost
 		}},
 	}
-	c, method := w.grantCallRecord(g, history.OpUseReleasedGrant), methods[w.randIntN(len(methods))]
+	c, method := w.newGrantHistoryCall(g, history.OpUseReleasedGrant), methods[w.randIntN(len(methods))]
 	c.Data = method.name
 	op := w.recordCall(c)
 	w.recordOutcome(op, c.Operation, method.call(ctx))
@@ -84,25 +84,25 @@ func (w *worker) releaseGrants(ctx context.Context, grants *[]*trackedGrant, tim
 }
 
 func (w *worker) runRelease(ctx context.Context, step *plan.Release) bool {
-	if len(w.keptGrants) == 0 {
+	if len(w.grantsToReleaseLater) == 0 {
 		return false
 	}
 	if step.All {
-		w.releaseGrants(ctx, &w.keptGrants, step.Timeout)
+		w.releaseGrants(ctx, &w.grantsToReleaseLater, step.Timeout)
 		return true
 	}
-	newest := len(w.keptGrants) - 1
-	tracked := w.keptGrants[newest]
-	w.keptGrants = w.keptGrants[:newest]
+	newest := len(w.grantsToReleaseLater) - 1
+	tracked := w.grantsToReleaseLater[newest]
+	w.grantsToReleaseLater = w.grantsToReleaseLater[:newest]
 	w.releaseGrant(ctx, tracked, step.Timeout)
 	return true
 }
 
-// runValidate validates the newest grant in w.keptGrants or, if there is none, the worker's last grant.
-func (w *worker) runValidate(ctx context.Context) bool {
+// runValidateGrant validates the newest grant in w.keptGrants or, if there is none, the worker's last grant.
+func (w *worker) runValidateGrant(ctx context.Context) bool {
 	tracked := w.lastGrant
-	if len(w.keptGrants) > 0 {
-		tracked = w.keptGrants[len(w.keptGrants)-1]
+	if len(w.grantsToReleaseLater) > 0 {
+		tracked = w.grantsToReleaseLater[len(w.grantsToReleaseLater)-1]
 	}
 	if tracked == nil {
 		return false
@@ -114,7 +114,7 @@ func (w *worker) runValidate(ctx context.Context) bool {
 // validateOnServer asks the server whether a grant still exists.
 func (w *worker) validateOnServer(ctx context.Context, tracked *trackedGrant) {
 	g := tracked.grant
-	op := w.recordCall(w.grantCallRecord(g, history.OpValidate))
+	op := w.recordCall(w.newGrantHistoryCall(g, history.OpValidate))
 	switch err := g.Validate(ctx); {
 	case err == nil:
 		w.recordReturn(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Held: true}})

@@ -15,7 +15,7 @@ const revokeTimeout = 5 * time.Second
 // runRevoke revokes a lock from its listed holders. The outcome is checked through the log and the
 // holders' validity records.
 func (w *worker) runRevoke(ctx context.Context, step *plan.Revoke) bool {
-	session := w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
+	session := w.workerSession.sessionForPath(ctx, w.name, step.Path)
 	if session == nil {
 		return false
 	}

@@ -21,17 +21,17 @@ func clusterSessionIDOf(s *client.Session) clusterSessionID {
 // sessionForPath is like ensureSession, but in a federation it returns a session in the cluster that
 // owns path and closes any session in another cluster. It sometimes skips the lookup to exercise
 // misrouted requests.
-func (s *sessionSlot) sessionForPath(ctx context.Context, worker, path string) *client.Session {
+func (s *workerSession) sessionForPath(ctx context.Context, worker, path string) *client.Session {
 	if s.process.cfg.Plan.Settings.Federated() && s.process.randIntN(4) > 0 {
 		owner, err := s.process.client.ClusterFor(ctx, path)
-		if err != nil || !s.lock(ctx) {
+		if err != nil || !s.lockLifecycle(ctx) {
 			return nil
 		}
-		s.nextCluster = owner
+		s.nextSessionCluster = owner
 		if live := s.liveSession(); live != nil && clientapi.Of(live).Credential().Cluster != owner.Name() {
 			s.endSessionLocked(ctx, worker)
 		}
-		s.unlock()
+		s.unlockLifecycle()
 	}
 	session := s.ensureSession(ctx, worker)
 	if ctx.Err() != nil {
@@ -44,7 +44,7 @@ func (s *sessionSlot) sessionForPath(ctx context.Context, worker, path string) *
 func (w *worker) acquireViaClient(ctx context.Context, req acquireRequest) bool {
 	timeoutCtx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	call := req.callRecord(w.name, placeholderOwnerBase+w.deps.NextOpID())
+	call := req.toHistoryCall(w.name, placeholderOwnerBase+w.deps.NextOpID())
 	op := w.recordCall(call)
 	g, err := w.client.Acquire(timeoutCtx, req.Path, slices.Concat(req.lockOptions, req.acquireOptions())...)
 	if err != nil {

@@ -11,22 +11,22 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// setRulesTimeout keeps a rule change from blocking forever without a quorum.
-const setRulesTimeout = 5 * time.Second
+// namespaceRulesTimeout keeps a rule change from blocking forever without a quorum.
+const namespaceRulesTimeout = 5 * time.Second
 
-// setInitialRules configures the plan's namespaces. Every process calls it before starting its
+// setInitialNamespaceRules configures the plan's namespaces. Every process calls it before starting its
 // workers, so that the hierarchy setting is in place before any lock is acquired. By the time a later
 // process starts, the rules may have changed and locks may be held.
-func (p *clientProcess) setInitialRules(ctx context.Context) {
+func (p *clientProcess) setInitialNamespaceRules(ctx context.Context) {
 	if len(p.cfg.Plan.Namespaces) == 0 || p.cfg.ClientName == plan.CanaryClient {
 		return
 	}
 	name := p.nextTempWorkerName()
-	slot := newSessionSlot(p, name)
-	slot.isUnpublished = true
+	ws := newWorkerSession(p, name)
+	ws.isUnpublished = true
 	for _, ns := range p.cfg.Plan.Namespaces {
 		for attempts := 0; ; attempts++ {
-			if set, inUse := p.setRules(ctx, slot, name, ns); set || inUse {
+			if set, inUse := p.setNamespaceRules(ctx, ws, name, ns); set || inUse {
 				break
 			}
 			if !p.sleep(ctx, p.backoffDelay(attempts)) {
@@ -34,27 +34,27 @@ func (p *clientProcess) setInitialRules(ctx context.Context) {
 			}
 		}
 	}
-	slot.endSession(ctx, name)
+	ws.endSession(ctx, name)
 }
 
-func (w *worker) runSetRules(ctx context.Context, step *plan.SetRules) bool {
-	set, _ := w.setRules(ctx, w.sessionSlot, w.name,
+func (w *worker) runSetNamespaceRules(ctx context.Context, step *plan.SetNamespaceRules) bool {
+	set, _ := w.setNamespaceRules(ctx, w.workerSession, w.name,
 		plan.NamespaceRules{Path: step.Path, Hierarchy: step.Hierarchy, WaitPolicy: step.WaitPolicy})
 	return set
 }
 
-func (p *clientProcess) setRules(ctx context.Context, slot *sessionSlot, worker string, ns plan.NamespaceRules) (set, inUse bool) {
+func (p *clientProcess) setNamespaceRules(ctx context.Context, ws *workerSession, worker string, ns plan.NamespaceRules) (set, inUse bool) {
 	rules := toAdminRules(ns)
 	if len(rules) == 0 {
 		return true, false // the server rejects an empty change
 	}
-	session := slot.ensureSession(ctx, worker)
+	session := ws.ensureSession(ctx, worker)
 	if session == nil {
 		return false, false
 	}
-	ctx, cancel := p.withTimeout(ctx, setRulesTimeout)
+	ctx, cancel := p.withTimeout(ctx, namespaceRulesTimeout)
 	defer cancel()
-	op := p.recordCall(withSession(session, history.Call{
+	op := p.recordCall(callWithSession(session, history.Call{
 		Worker: worker, Operation: history.OpSetRules, Path: ns.Path,
 		Hierarchy: history.Switch(ns.Hierarchy), Policy: history.Policy(ns.WaitPolicy.QueuePolicy),
 		DeadlockScheme: history.Scheme(ns.WaitPolicy.DeadlockPolicy),

@@ -14,16 +14,16 @@ import (
 
 const (
 	// A grant is checked at these two offsets before its validity expires, on the local clock.
-	coarseExpiryMargin = time.Millisecond
-	fineExpiryMargin   = 10 * time.Microsecond
+	coarsePreExpiryOffset = time.Millisecond
+	finePreExpiryOffset   = 10 * time.Microsecond
 	// An invalid grant is polled every fastPollInterval for fastPollDuration, and every
 	// slowPollInterval after that.
 	fastPollInterval = 20 * time.Millisecond
 	fastPollDuration = 2 * time.Second
 	slowPollInterval = 500 * time.Millisecond
-	// A check that takes longer than maxSampleDuration is retried, because the process was paused or busy.
-	maxSampleDuration = time.Millisecond
-	maxSampleAttempts = 50
+	// A check that takes longer than maxValidityCheckDuration is retried, because the process was paused or busy.
+	maxValidityCheckDuration = time.Millisecond
+	maxValidityCheckAttempts = 50
 )
 
 // trackedGrant tracks a current or past acquisition.
@@ -40,12 +40,12 @@ type trackedGrant struct {
 	// The fields below are guarded by validityTracker.mu.
 
 	// invalidatedAt is when the grant was first found to be invalid.
-	nextCheckAt, invalidatedAt time.Time
+	nextValidityCheckAt, invalidatedAt time.Time
 	// firstGrantCtx is the grant's first context, or nil. validUntil is its expected cancellation time, and
-	// overdueCheckCount counts the later checks that found it still active.
+	// checksPastExpiry counts the later checks that found it still active.
 	firstGrantCtx             context.Context
 	validUntil                time.Time
-	overdueCheckCount         int
+	checksPastExpiry          int
 	lossRecorded, isUntracked bool
 	// lastToken and lastMode come from the last response; conversions change them.
 	lastToken client.Token
@@ -71,13 +71,13 @@ func newValidityTracker(p *clientProcess) *validityTracker {
 func (t *validityTracker) track(g *client.Grant, worker string, timed bool) *trackedGrant {
 	tracked := &trackedGrant{grant: g, workerName: worker, willExpire: timed, stopContextWatch: func() bool { return false }}
 	if t.checkValidity(tracked) {
-		t.watchContext(tracked)
+		t.watchGrantContext(tracked)
 	}
 	return tracked
 }
 
-// watchContext records the cancellation of the grant's context.
-func (t *validityTracker) watchContext(tracked *trackedGrant) {
+// watchGrantContext records the cancellation of the grant's context.
+func (t *validityTracker) watchGrantContext(tracked *trackedGrant) {
 	grantCtx := tracked.grant.Context()
 	if grantCtx.Err() != nil {
 		return // canceled since the last check; the next check records it
@@ -87,7 +87,7 @@ func (t *validityTracker) watchContext(tracked *trackedGrant) {
 	t.mu.Unlock()
 	tracked.stopContextWatch = context.AfterFunc(grantCtx, func() {
 		_, state, _ := t.sampleValidity(tracked.grant)
-		check := t.newCheckRecord(tracked, state)
+		check := t.newValidityCheckEvent(tracked, state)
 		check.Ended = true
 		t.process.recorder.Record(check)
 	})
@@ -98,24 +98,24 @@ func (t *validityTracker) scheduleCheckSoon(tracked *trackedGrant) {
 	now := t.process.monoClock.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	tracked.nextCheckAt = now.Add(fineExpiryMargin)
+	tracked.nextValidityCheckAt = now.Add(finePreExpiryOffset)
 	t.scheduleCheckLocked(tracked)
 }
 
-// recordOverdueContext records a grant as valid if its context is still active three checks after expiry, because
+// recordContextAlivePastExpiry records a grant as valid if its context is still active three checks after expiry, because
 // applications may rely on the context alone. It skips real processes, whose timers can be arbitrarily late.
-func (t *validityTracker) recordOverdueContext(tracked *trackedGrant) {
+func (t *validityTracker) recordContextAlivePastExpiry(tracked *trackedGrant) {
 	const maxOverdue = 3
 	now := t.process.monoClock.Now()
 	t.mu.Lock()
 	grantCtx := tracked.firstGrantCtx
 	if grantCtx != nil && grantCtx.Err() == nil && !now.Before(tracked.validUntil) {
-		tracked.overdueCheckCount++
+		tracked.checksPastExpiry++
 	}
-	outlived := tracked.overdueCheckCount == maxOverdue && grantCtx.Err() == nil && t.process.backdatingRecorder == nil
+	outlived := tracked.checksPastExpiry == maxOverdue && grantCtx.Err() == nil && t.process.backdatingRecorder == nil
 	t.mu.Unlock()
 	if outlived && tracked.grant.Context() == grantCtx { // after a release, the context belongs to the owner's other acquisitions
-		check := t.newCheckRecord(tracked, tracked.grant.State())
+		check := t.newValidityCheckEvent(tracked, tracked.grant.State())
 		check.Held = true
 		t.process.recorder.Record(check)
 	}
@@ -148,15 +148,15 @@ func (t *validityTracker) checkValidity(tracked *trackedGrant) bool {
 	defer t.mu.Unlock()
 	t.recordCheckLocked(tracked, checkedAt, reading.Boot, state, remaining)
 	if remaining > 0 {
-		tracked.validUntil, tracked.overdueCheckCount = now.Add(remaining), 0
+		tracked.validUntil, tracked.checksPastExpiry = now.Add(remaining), 0
 	}
 	switch {
-	case remaining > coarseExpiryMargin:
-		tracked.nextCheckAt, tracked.invalidatedAt = now.Add(remaining-coarseExpiryMargin), time.Time{}
-	case remaining > fineExpiryMargin:
-		tracked.nextCheckAt, tracked.invalidatedAt = now.Add(remaining-fineExpiryMargin), time.Time{}
+	case remaining > coarsePreExpiryOffset:
+		tracked.nextValidityCheckAt, tracked.invalidatedAt = now.Add(remaining-coarsePreExpiryOffset), time.Time{}
+	case remaining > finePreExpiryOffset:
+		tracked.nextValidityCheckAt, tracked.invalidatedAt = now.Add(remaining-finePreExpiryOffset), time.Time{}
 	case remaining > 0:
-		tracked.nextCheckAt, tracked.invalidatedAt = now.Add(remaining), time.Time{}
+		tracked.nextValidityCheckAt, tracked.invalidatedAt = now.Add(remaining), time.Time{}
 	default:
 		t.markInvalidLocked(tracked, now)
 	}
@@ -169,9 +169,9 @@ func (t *validityTracker) markInvalidLocked(tracked *trackedGrant, now time.Time
 	if tracked.invalidatedAt.IsZero() {
 		tracked.invalidatedAt = now
 	}
-	tracked.nextCheckAt = now.Add(fastPollInterval)
+	tracked.nextValidityCheckAt = now.Add(fastPollInterval)
 	if now.Sub(tracked.invalidatedAt) > fastPollDuration {
-		tracked.nextCheckAt = now.Add(slowPollInterval)
+		tracked.nextValidityCheckAt = now.Add(slowPollInterval)
 	}
 }
 
@@ -182,7 +182,7 @@ func (t *validityTracker) scheduleCheckLocked(tracked *trackedGrant) {
 	if !slices.Contains(t.trackedGrants, tracked) {
 		t.trackedGrants = append(t.trackedGrants, tracked)
 	}
-	if slices.MinFunc(t.trackedGrants, compareNextCheck) == tracked {
+	if slices.MinFunc(t.trackedGrants, compareByNextCheckTime) == tracked {
 		select {
 		case t.wakeCh <- struct{}{}:
 		default:
@@ -200,12 +200,12 @@ func (t *validityTracker) sampleValidity(g grantStateReporter) (now validity.Clo
 	state client.GrantState, remaining time.Duration,
 ) {
 	clocks := t.process.deps.Clocks
-	for range maxSampleAttempts {
+	for range maxValidityCheckAttempts {
 		now.Boot = clocks.Boot()
 		before := clocks.Mono.Now()
 		state = g.State()
 		now.Mono = clocks.Mono.Now()
-		wasPaused := now.Mono.Sub(before) > maxSampleDuration || clocks.Boot()-now.Boot > maxSampleDuration
+		wasPaused := now.Mono.Sub(before) > maxValidityCheckDuration || clocks.Boot()-now.Boot > maxValidityCheckDuration
 		if state.HeldUntil.IsZero() {
 			return now, state, 0
 		}
@@ -244,7 +244,7 @@ func (t *validityTracker) recordCheckLocked(
 		return // already recorded, or the sample is unreliable
 	}
 	tracked.lossRecorded = remaining <= 0
-	check := t.newCheckRecord(tracked, state)
+	check := t.newValidityCheckEvent(tracked, state)
 	check.Held, check.ValidFor = remaining > 0, remaining
 	check.BootTime = boot
 	if t.process.backdatingRecorder != nil && remaining > 0 && state.Token == tracked.lastToken && state.Mode == tracked.lastMode {
@@ -254,8 +254,8 @@ func (t *validityTracker) recordCheckLocked(
 	t.process.recorder.Record(check)
 }
 
-// newCheckRecord builds the history record for a check, with the result left blank.
-func (t *validityTracker) newCheckRecord(tracked *trackedGrant, state client.GrantState) history.ValidityCheck {
+// newValidityCheckEvent builds the history record for a check, with the result left blank.
+func (t *validityTracker) newValidityCheckEvent(tracked *trackedGrant, state client.GrantState) history.ValidityCheck {
 	g := tracked.grant
 	return history.ValidityCheck{
 		Client: t.process.cfg.ClientName, Worker: tracked.workerName, Session: uint64(g.Session().ID()),
@@ -280,7 +280,7 @@ func (t *validityTracker) listGrants() []*trackedGrant {
 func (t *validityTracker) runScheduledChecks(ctx context.Context) {
 	for {
 		wait := slowPollInterval
-		if next, due := t.earliestCheck(); next != nil {
+		if next, due := t.nextGrantToCheck(); next != nil {
 			wait = due.Sub(t.process.monoClock.Now())
 			if wait <= 0 {
 				t.runDueCheck(next)
@@ -299,28 +299,30 @@ func (t *validityTracker) runScheduledChecks(ctx context.Context) {
 	}
 }
 
-// earliestCheck returns the acquisition with the earliest check, or nil.
-func (t *validityTracker) earliestCheck() (*trackedGrant, time.Time) {
+// nextGrantToCheck returns the acquisition with the earliest check, or nil.
+func (t *validityTracker) nextGrantToCheck() (*trackedGrant, time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.trackedGrants) == 0 {
 		return nil, time.Time{}
 	}
-	tracked := slices.MinFunc(t.trackedGrants, compareNextCheck)
-	return tracked, tracked.nextCheckAt
+	tracked := slices.MinFunc(t.trackedGrants, compareByNextCheckTime)
+	return tracked, tracked.nextValidityCheckAt
 }
 
-func compareNextCheck(a, b *trackedGrant) int { return a.nextCheckAt.Compare(b.nextCheckAt) }
+func compareByNextCheckTime(a, b *trackedGrant) int {
+	return a.nextValidityCheckAt.Compare(b.nextValidityCheckAt)
+}
 
 // runDueCheck runs a scheduled check, and stops tracking the grant if it is permanently lost.
 func (t *validityTracker) runDueCheck(tracked *trackedGrant) {
 	if t.checkValidity(tracked) {
 		return
 	}
-	t.recordOverdueContext(tracked)
+	t.recordContextAlivePastExpiry(tracked)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	lostLongAgo := tracked.nextCheckAt.Sub(tracked.invalidatedAt) > fastPollDuration
+	lostLongAgo := tracked.nextValidityCheckAt.Sub(tracked.invalidatedAt) > fastPollDuration
 	if tracked.grant.Session().Context().Err() != nil || tracked.willExpire && lostLongAgo {
 		t.untrackLocked(tracked)
 	}

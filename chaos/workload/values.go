@@ -16,7 +16,7 @@ import (
 func (w *worker) runWriteValue(ctx context.Context, step *plan.WriteValue) bool {
 	var session *client.Session
 	if !step.ViaClient {
-		session = w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
+		session = w.workerSession.sessionForPath(ctx, w.name, step.Path)
 		if session == nil {
 			return false
 		}
@@ -46,8 +46,8 @@ func (w *worker) writeValueAsHolder(ctx context.Context, req acquireRequest, tra
 func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Call, clearValue bool) bool {
 	c.Worker, c.Operation = w.name, history.OpSetValue
 	if !clearValue {
-		w.uniqueCounter++
-		c.Data = w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.uniqueCounter)
+		w.uniqueStringCounter++
+		c.Data = w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.uniqueStringCounter)
 	}
 	var options []client.ValueOption
 	if c.Token != 0 {
@@ -63,7 +63,7 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	if s != nil {
 		set = s.SetValue
 	}
-	op := w.recordCall(withSession(s, c))
+	op := w.recordCall(callWithSession(s, c))
 	version, err := set(ctx, c.Path, []byte(c.Data), options...)
 	if err != nil {
 		w.recordError(op, c.Operation, err)
@@ -80,7 +80,7 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 
 // runProbeWrite reports whether the cluster has processed the write.
 func (w *worker) runProbeWrite(ctx context.Context, step *plan.ProbeWrite) bool {
-	s := w.sessionSlot.ensureSession(ctx, w.name)
+	s := w.workerSession.ensureSession(ctx, w.name)
 	if s == nil {
 		return false
 	}
@@ -88,7 +88,7 @@ func (w *worker) runProbeWrite(ctx context.Context, step *plan.ProbeWrite) bool 
 		Worker: w.name, Operation: history.OpSetValue, Path: "/canary", Data: strings.Repeat("x", step.ValueSize),
 		CheckVersion: true, IfVersion: math.MaxInt64,
 	}
-	op := w.recordCall(withSession(s, c))
+	op := w.recordCall(callWithSession(s, c))
 	_, err := s.SetValue(ctx, c.Path, []byte(c.Data), client.IfVersion(client.Version(c.IfVersion)))
 	w.recordOutcome(op, c.Operation, err)
 	return errors.Is(err, client.ReasonValueChanged) || errors.Is(err, client.ReasonLimit)
@@ -97,7 +97,7 @@ func (w *worker) runProbeWrite(ctx context.Context, step *plan.ProbeWrite) bool 
 func (w *worker) runReadValue(ctx context.Context, step *plan.ReadValue) bool {
 	var extraReaders sync.WaitGroup
 	defer extraReaders.Wait()
-	for i := range step.ExtraReaders {
+	for i := range step.ExtraReaderCount {
 		extraReaders.Go(func() {
 			w.sleep(ctx, w.randomShortTimeout()/4) // often arrives during another goroutine's load
 			w.readValueAsWorker(ctx, w.name+"."+itoa(i+1), step)

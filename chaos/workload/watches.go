@@ -52,7 +52,7 @@ func (w *worker) startWatch(ctx context.Context, step *plan.Watch) {
 	}
 	w.watchesByID[step.WatchID] = watch
 	w.recorder.Record(begin)
-	w.eventConsumers.Go(func() {
+	w.eventConsumerWG.Go(func() {
 		defer close(watch.doneCh)
 		w.consumeWatchEvents(ctx, step, watch, begin.Watcher, options)
 	})
@@ -129,8 +129,8 @@ func (w *worker) stopWatch(id int) bool {
 }
 
 const (
-	// watchTriggerPath is the lock that verifyWatchesDeliver acquires to trigger watches on "/".
-	watchTriggerPath = "/watched"
+	// watchTriggerLockPath is the lock that verifyWatchesDeliver acquires to trigger watches on "/".
+	watchTriggerLockPath = "/watched"
 	// watchEventTimeout is how long verifyWatchesDeliver waits for an event before acquiring again.
 	// The first grant may fall into a gap in the watch history.
 	watchEventTimeout = 5 * time.Second
@@ -145,11 +145,11 @@ func (w *worker) verifyWatchesDeliver(ctx context.Context) {
 		}
 		path := watch.pathPrefix
 		if path == "/" {
-			path = watchTriggerPath
+			path = watchTriggerLockPath
 		} else if w.cfg.Plan.Settings.Federated() && !watch.isExactPath {
-			path += watchTriggerPath // the root of a sharded namespace cannot be locked
+			path += watchTriggerLockPath // the root of a sharded namespace cannot be locked
 		}
-		step := &plan.Acquire{Path: path, Mode: plan.ModeShared, MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease}
+		step := &plan.Acquire{Path: path, Mode: plan.ModeShared, MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndActionRelease}
 		for attempts := 0; !w.runAcquire(ctx, step) || !w.waitForTokenEvent(ctx, watch, w.lastGrant.grant.Token()); attempts++ {
 			if !w.sleep(ctx, w.backoffDelay(attempts)) {
 				return

@@ -11,14 +11,14 @@ import (
 // worker executes a plan.Worker's steps sequentially.
 type worker struct {
 	*clientProcess
-	spec        plan.Worker
-	name        string
-	sessionSlot *sessionSlot
+	spec          plan.Worker
+	name          string
+	workerSession *workerSession
 
-	// keptGrants are released by later steps, and abandonedGrants are never released. lastGrant is the
+	// grantsToReleaseLater are released by later steps, and abandonedGrants are never released. lastGrant is the
 	// most recent acquisition, which may no longer be held.
-	keptGrants, abandonedGrants []*trackedGrant
-	lastGrant                   *trackedGrant
+	grantsToReleaseLater, abandonedGrants []*trackedGrant
+	lastGrant                             *trackedGrant
 	// releasedGrant is the last grant successfully released by a step with UseAfterRelease, or nil.
 	releasedGrant *client.Grant
 	// sharedHandle is the lock handle shared by all workers in a burst, or nil.
@@ -26,13 +26,13 @@ type worker struct {
 	// onAcquired, if set, notifies the burst that the worker has acquired the lock.
 	onAcquired func()
 	// lastLease is the last lease requested, unless its secret was handed to another worker.
-	lastLease leaseState
+	lastLease workerLease
 	// redisClient is nil until a step needs it.
 	redisClient *redisClient
 	// versionsByPath maps paths to the versions of the values that the worker last read or wrote.
 	versionsByPath map[string]client.Version
-	// uniqueCounter is a counter used to generate unique values and secrets.
-	uniqueCounter       int
+	// uniqueStringCounter is a counter used to generate unique values and secrets.
+	uniqueStringCounter int
 	watchesByID         [maxWatchesPerWorker]*activeWatch
 	startedWatchCount   int
 	caches              workerCaches
@@ -42,9 +42,9 @@ type worker struct {
 
 const (
 	maxWatchesPerWorker = 8
-	// maxKeptGrants is the maximum number of acquisitions that a worker keeps across steps. The
+	// maxGrantsToReleaseLater is the maximum number of acquisitions that a worker keeps across steps. The
 	// oldest is released first.
-	maxKeptGrants = 3
+	maxGrantsToReleaseLater = 3
 )
 
 func (w *worker) run(ctx context.Context) {
@@ -97,12 +97,12 @@ func (w *worker) runIteration(ctx context.Context) bool {
 
 // releaseRemainingGrants runs between iterations so that grants do not accumulate.
 func (w *worker) releaseRemainingGrants(ctx context.Context) {
-	w.releaseGrants(ctx, &w.keptGrants, 0)
+	w.releaseGrants(ctx, &w.grantsToReleaseLater, 0)
 	w.abandonedGrants = slices.DeleteFunc(w.abandonedGrants, func(tracked *trackedGrant) bool {
 		return tracked.grant.Session().Context().Err() != nil || tracked.willExpire && !tracked.grant.Held()
 	})
 	if slices.ContainsFunc(w.abandonedGrants, func(tracked *trackedGrant) bool { return !tracked.willExpire }) {
-		w.sessionSlot.endSession(ctx, w.name)
+		w.workerSession.endSession(ctx, w.name)
 	}
 }
 
@@ -119,8 +119,8 @@ func (w *worker) runStep(ctx context.Context, action plan.Action) bool {
 		return w.runAcquireBurst(ctx, step)
 	case *plan.Release:
 		return w.runRelease(ctx, step)
-	case *plan.Validate:
-		return w.runValidate(ctx)
+	case *plan.ValidateGrant:
+		return w.runValidateGrant(ctx)
 	case *plan.List:
 		return w.runList(ctx, step)
 	case *plan.Watch:
@@ -129,13 +129,13 @@ func (w *worker) runStep(ctx context.Context, action plan.Action) bool {
 	case *plan.Unwatch:
 		return w.stopWatch(step.WatchID)
 	case *plan.AbandonSession:
-		return w.sessionSlot.abandonSession(ctx, w.name)
+		return w.workerSession.abandonSession(ctx, w.name)
 	case *plan.EndSession:
-		return w.sessionSlot.endSession(ctx, w.name)
+		return w.workerSession.endSession(ctx, w.name)
 	case *plan.Revoke:
 		return w.runRevoke(ctx, step)
-	case *plan.SetRules:
-		return w.runSetRules(ctx, step)
+	case *plan.SetNamespaceRules:
+		return w.runSetNamespaceRules(ctx, step)
 	case *plan.GetStatus:
 		return w.runGetStatus(ctx, step)
 	case *plan.WriteValue:
@@ -144,33 +144,33 @@ func (w *worker) runStep(ctx context.Context, action plan.Action) bool {
 		return w.runReadValue(ctx, step)
 	case *plan.Campaign:
 		return w.runCampaign(ctx, step)
-	case *plan.Barrier:
-		return w.runBarrier(ctx, step)
-	case *plan.Gate:
-		return w.runGate(ctx, step)
+	case *plan.EnterBarrier:
+		return w.runEnterBarrier(ctx, step)
+	case *plan.UseGate:
+		return w.runUseGate(ctx, step)
 	case *plan.JoinGroup:
 		return w.runJoinGroup(ctx, step)
 	case *plan.HijackSession:
 		return w.runHijackSession(ctx, step)
 	case *plan.SendBadRequests:
 		return w.runSendBadRequests(ctx, step)
-	case *plan.Lease:
-		return w.runLease(ctx, step)
+	case *plan.AcquireLease:
+		return w.runAcquireLease(ctx, step)
 	case *plan.AdoptLease:
 		return w.runAdoptLease(ctx, step)
 	case *plan.ReuseLeaseSecret:
 		return w.runReuseLeaseSecret(ctx, step)
-	case *plan.RedisKeys:
-		return w.runRedisKeys(ctx, step)
-	case *plan.RedisProgram:
+	case *plan.AcquireRedisKeys:
+		return w.runAcquireRedisKeys(ctx, step)
+	case *plan.RunRedisProgram:
 		return w.runRedisProgram(ctx, step)
 	case *plan.GatewayBurst:
 		return w.runGatewayBurst(ctx, step)
-	case *plan.HTTPSession:
+	case *plan.RunHTTPSession:
 		return w.runHTTPSession(ctx, step)
 	case *plan.TakeRatePermits:
 		return w.runTakeRatePermits(ctx, step)
-	case *plan.RunOnce:
+	case *plan.RunJobOnce:
 		return w.runJobOnce(ctx, step)
 	case *plan.ProbeWrite:
 		return w.runProbeWrite(ctx, step)
@@ -181,9 +181,9 @@ func (w *worker) runStep(ctx context.Context, action plan.Action) bool {
 }
 
 func (w *worker) runOpenSession(ctx context.Context, step *plan.OpenSession) bool {
-	if !w.sessionSlot.lock(ctx) {
+	if !w.workerSession.lockLifecycle(ctx) {
 		return false
 	}
-	defer w.sessionSlot.unlock()
-	return w.sessionSlot.openSessionLocked(ctx, w.name, step.TTL, step.Grace) != nil
+	defer w.workerSession.unlockLifecycle()
+	return w.workerSession.openSessionLocked(ctx, w.name, step.TTL, step.Grace) != nil
 }

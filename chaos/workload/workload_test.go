@@ -171,7 +171,7 @@ func TestProcessRestartsAfterCrashStep(t *testing.T) {
 		env.startClient("c1")
 		env.sleep(2 * time.Second)
 		require.Error(t, <-env.processesByName["c1"].exitErrCh, "it ended before it was through")
-		env.plan.Workers[0].Steps[0].Action.(*plan.Acquire).EndAction = plan.EndRelease
+		env.plan.Workers[0].Steps[0].Action.(*plan.Acquire).EndAction = plan.EndActionRelease
 		env.startClient("c1")
 		env.sleep(5 * time.Second)
 		env.healAndWait()

@@ -37,19 +37,19 @@ type clientAPI interface {
 	// Send sends an idempotent request without a session. Set changes if the request modifies state, so
 	// that errors report whether it may have taken effect.
 	Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error)
-	// SendToOwner is like Send, but routes the request by path. NewNonce returns a random ID for such a request.
-	SendToOwner(ctx context.Context, op, path string, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error)
+	// SendRouted is like Send, but routes the request by path. NewNonce returns a random ID for such a request.
+	SendRouted(ctx context.Context, op, path string, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error)
 	NewNonce() string
 	// Write sends a request in the session, which ensures that it takes effect at most once. If withdraw is true,
 	// the request is canceled when the caller stops waiting, so that it cannot overwrite a later write.
 	Write(
 		ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 	) (*lockstepv1.NodeFrame, error)
-	// WriteAtOwner is like Write, but routes the request by path unless an explicit session is used.
-	WriteAtOwner(
+	// WriteRouted is like Write, but routes the request by path unless an explicit session is used.
+	WriteRouted(
 		ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 	) (*lockstepv1.NodeFrame, error)
-	// ClearValue clears a lock's value. It chooses a session in the same way as WriteAtOwner.
+	// ClearValue clears a lock's value. It chooses a session in the same way as WriteRouted.
 	ClearValue(ctx context.Context, path string) error
 	// OwningCluster returns the cluster that owns a prefix. For "/" and a spread namespace, that is
 	// the home cluster.

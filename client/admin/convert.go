@@ -36,17 +36,17 @@ func positionFromProto(p *lockstepv1.Position) client.Position {
 	return client.Position(logpos.NewPosition(p.GetIndex(), p.GetOrdinal()))
 }
 
-func finishHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) {
+func postProcessHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) {
 	g.FromStart = m.GetAfterPosition() == nil
 }
 
-func finishBackups(b *ScheduledBackups, m *lockstepv1.ScheduledBackups) {
+func postProcessBackups(b *ScheduledBackups, m *lockstepv1.ScheduledBackups) {
 	if last := timeFromUnixNanos(m.GetLastUnixNs()); !last.IsZero() {
 		b.LastTime = &last
 	}
 }
 
-func finishAccess(a *Access, m *lockstepv1.ACL) { a.ACL = aclOf(m) }
+func postProcessAccess(a *Access, m *lockstepv1.ACL) { a.ACL = aclOf(m) }
 
 // timeFromUnixNanos converts Unix nanoseconds to a time.Time. In the protocol, 0 means the zero time.
 func timeFromUnixNanos(ns int64) time.Time {
@@ -70,9 +70,9 @@ func toUnixSeconds(t time.Time) int64 {
 	return t.Unix()
 }
 
-// finishStatus copies DiskFreeBytes as a pointer, because the getter returns 0 both when the disk is full
+// postProcessStatus copies DiskFreeBytes as a pointer, because the getter returns 0 both when the disk is full
 // and when the value is unknown.
-func finishStatus(out *Status, in *lockstepv1.Status) {
+func postProcessStatus(out *Status, in *lockstepv1.Status) {
 	out.Problems = health.FromProto(in.GetProblems())
 	if in != nil {
 		out.DiskFreeBytes = in.DiskFreeBytes

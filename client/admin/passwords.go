@@ -187,7 +187,7 @@ func (l PasswordLimits) toProto(id string) *lockstepv1.Password {
 	return m
 }
 
-func finishPasswordOf(p *Password, m *lockstepv1.Password) {
+func postProcessPasswordOf(p *Password, m *lockstepv1.Password) {
 	p.Expires = timeFromUnixSeconds(m.GetExpires())
 	for _, text := range m.GetNetworks() {
 		network, _ := netip.ParsePrefix(text) // already validated by the server

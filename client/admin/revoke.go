@@ -66,7 +66,7 @@ func (cl *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, o
 		m.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{Revoke: m}}
 	}
-	f, err := cl.backend.WriteAtOwner(ctx, op, m.GetPath(), false /* withdraw */, build)
+	f, err := cl.backend.WriteRouted(ctx, op, m.GetPath(), false /* withdraw */, build)
 	response, err := expectResponse(op, f.GetRevoked(), err)
 	return Revocation{Ended: err == nil && response.GetRevocationNumber() == 0, RevocationNumber: response.GetRevocationNumber()}, err
 }

@@ -34,8 +34,8 @@ type Drain struct {
 // CopiedValue is an opaque value, rate limiter or run record being copied between clusters. A
 // CopiedValue with only Key set deletes the record.
 type CopiedValue struct {
-	Key    RecordKey
-	record *lockstepv1.CopiedValue
+	Key   RecordKey
+	proto *lockstepv1.CopiedValue
 }
 
 // RecordKey identifies a CopiedValue. For a lock value, only Path is set.
@@ -46,12 +46,12 @@ type RecordKey struct {
 }
 
 func copiedValueFromProto(m *lockstepv1.CopiedValue) CopiedValue {
-	return CopiedValue{Key: RecordKey{Kind: int32(m.GetKind()), Path: m.GetPath(), ID: m.GetId()}, record: m}
+	return CopiedValue{Key: RecordKey{Kind: int32(m.GetKind()), Path: m.GetPath(), ID: m.GetId()}, proto: m}
 }
 
 func copiedValueToProto(v *CopiedValue) *lockstepv1.CopiedValue {
-	if v.record != nil {
-		return v.record
+	if v.proto != nil {
+		return v.proto
 	}
 	return &lockstepv1.CopiedValue{Kind: lockstepv1.RecordKind(v.Key.Kind), Path: v.Key.Path, Id: v.Key.ID}
 }
@@ -108,18 +108,18 @@ func (cl *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*route
 
 // RangeState scans a range and returns a summary. It does not populate Page.
 func (cl *Client) RangeState(ctx context.Context, r routes.Range) (RangeState, error) {
-	return cl.getRange(ctx, &lockstepv1.GetRange{Range: wireRange(&r)})
+	return cl.fetchRangeState(ctx, &lockstepv1.GetRange{Range: wireRange(&r)})
 }
 
 // RangeValues returns a page of records starting after the given key. Only Served, DrainNumber, Page and
 // More are populated.
 func (cl *Client) RangeValues(ctx context.Context, r routes.Range, after RecordKey) (RangeState, error) {
-	return cl.getRange(ctx, &lockstepv1.GetRange{
+	return cl.fetchRangeState(ctx, &lockstepv1.GetRange{
 		Range: wireRange(&r), ListRecords: true, AfterPath: after.Path, AfterKind: lockstepv1.RecordKind(after.Kind), AfterId: after.ID,
 	})
 }
 
-func (cl *Client) getRange(ctx context.Context, request *lockstepv1.GetRange) (RangeState, error) {
+func (cl *Client) fetchRangeState(ctx context.Context, request *lockstepv1.GetRange) (RangeState, error) {
 	const op = "get range"
 	f, err := cl.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: request}})
 	m, err := expectResponse(op, f.GetRangeState(), err)
@@ -132,7 +132,7 @@ func (cl *Client) getRange(ctx context.Context, request *lockstepv1.GetRange) (R
 
 // InitRoutes creates a federation with this standalone cluster as its only member and the owner of all paths.
 func (cl *Client) InitRoutes(ctx context.Context, federation string) error {
-	return cl.changeRoutes(ctx, "init routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "init routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.InitRoutes{Header: h, Federation: federation}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: m}}
 	})
@@ -151,7 +151,7 @@ type ClusterUpdate struct {
 // SetClusters merges cluster entries into the routing table. If an entry shows that this cluster has
 // been replaced, the cluster deactivates itself.
 func (cl *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
-	return cl.changeRoutes(ctx, "set clusters", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "set clusters", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.SetClusters{
 			Header: h, Federation: u.Federation, AboveToken: u.AboveToken,
 			Clusters:         wireTable(&routes.Table{Clusters: u.Clusters}).GetClusters(),
@@ -173,7 +173,7 @@ type ActivationAssertions struct {
 // ActivateCluster activates the cluster named in table. The table must be merged from every cluster's
 // table, or two clusters could end up serving the same path.
 func (cl *Client) ActivateCluster(ctx context.Context, table *routes.Table, asserted ActivationAssertions) error {
-	return cl.changeRoutes(ctx, "activate", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "activate", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.ActivateCluster{
 			Header: h, Table: wireTable(table), OldClusterStopped: asserted.OldClusterStopped, NewFederation: asserted.NewFederation,
 		}
@@ -183,7 +183,7 @@ func (cl *Client) ActivateCluster(ctx context.Context, table *routes.Table, asse
 
 // SetRoutes merges routes into the table of an active cluster.
 func (cl *Client) SetRoutes(ctx context.Context, table *routes.Table) error {
-	return cl.changeRoutes(ctx, "set routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "set routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.SetRoutes{Header: h, Table: wireTable(table)}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: m}}
 	})
@@ -191,7 +191,7 @@ func (cl *Client) SetRoutes(ctx context.Context, table *routes.Table) error {
 
 // SpreadNamespace divides a namespace into slots.
 func (cl *Client) SpreadNamespace(ctx context.Context, namespace string) error {
-	return cl.changeRoutes(ctx, "spread", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "spread", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
 			Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: h, Path: namespace}},
 		}
@@ -217,7 +217,7 @@ func (cl *Client) Drain(ctx context.Context, d Drain, ttl time.Duration) (uint64
 // fencingNumber acts as a fencing token: the request is rejected if the cluster has already seen a
 // higher one for any of the paths.
 func (cl *Client) CopyValues(ctx context.Context, r routes.Range, fencingNumber uint64, values []CopiedValue) error {
-	return cl.changeRoutes(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.CopyValues{Header: h, Range: wireRange(&r), FencingNumber: fencingNumber}
 		for i := range values {
 			m.Values = append(m.Values, copiedValueToProto(&values[i]))
@@ -229,7 +229,7 @@ func (cl *Client) CopyValues(ctx context.Context, r routes.Range, fencingNumber 
 // TransferRange hands a drained range over to its target. It fails unless the range is idle and its
 // values match digest.
 func (cl *Client) TransferRange(ctx context.Context, d Drain, digest uint64) error {
-	return cl.changeRoutes(ctx, "transfer range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "transfer range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.TransferRange{Header: h, DrainNumber: d.DrainNumber, Digest: digest}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: m}}
 	})
@@ -238,7 +238,7 @@ func (cl *Client) TransferRange(ctx context.Context, d Drain, digest uint64) err
 // AcceptRange completes a handoff, so that the target starts serving the range. state is the target's current
 // RangeState. Its digest must match the route's, unless allowLoss is set because no intact copy remains.
 func (cl *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeState, allowLoss bool) error {
-	return cl.changeRoutes(ctx, "accept range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return cl.sendRouteChange(ctx, "accept range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.AcceptRange{
 			Header: h, Range: wireRange(&r.Range), RouteVersion: r.Version, Digest: state.Digest,
 			CopyRequests: state.CopyRequests, AllowLoss: allowLoss,
@@ -247,7 +247,7 @@ func (cl *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeSt
 	})
 }
 
-func (cl *Client) changeRoutes(ctx context.Context, op string, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame) error {
+func (cl *Client) sendRouteChange(ctx context.Context, op string, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame) error {
 	f, err := cl.backend.Write(ctx, op, "", true /* withdraw */, build)
 	_, err = expectResponse(op, f.GetDone(), err)
 	return err

@@ -60,7 +60,7 @@ func historyGap(in *lockstepv1.HistoryGap) (out HistoryGap) {
 	out.Principal = in.GetPrincipal()
 	out.LostRecords = in.GetLostRecords()
 	out.Since = timeFromUnixNanos(in.GetSinceNs())
-	finishHistoryGap(&out, in)
+	postProcessHistoryGap(&out, in)
 	return out
 }
 
@@ -165,7 +165,7 @@ func status(in *lockstepv1.Status) (out Status) {
 			out.Capacity[i] = fromCapacity(list[i])
 		}
 	}
-	finishStatus(&out, in)
+	postProcessStatus(&out, in)
 	return out
 }
 
@@ -209,7 +209,7 @@ func backups(in *lockstepv1.ScheduledBackups) (out *ScheduledBackups) {
 	out.LastBytes = in.GetLastBytes()
 	out.Problem = in.GetProblem()
 	out.Failures = in.GetFailures()
-	finishBackups(out, in)
+	postProcessBackups(out, in)
 	return out
 }
 
@@ -234,7 +234,7 @@ func access(in *lockstepv1.ACL) (out *Access) {
 			out.Passwords[i] = passwordOf(list[i])
 		}
 	}
-	finishAccess(out, in)
+	postProcessAccess(out, in)
 	return out
 }
 
@@ -376,7 +376,7 @@ func passwordOf(in *lockstepv1.Password) (out Password) {
 	out.Principal = in.GetPrincipal()
 	out.Note = in.GetNote()
 	out.Issued = timeFromUnixSeconds(in.GetIssued())
-	finishPasswordOf(&out, in)
+	postProcessPasswordOf(&out, in)
 	return out
 }
 

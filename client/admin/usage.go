@@ -141,7 +141,7 @@ func (cl *Client) resetLimiter(ctx context.Context, orphan OrphanedResource) err
 		return err
 	}
 	m := &lockstepv1.ResetLimiter{Path: orphan.Path, KeyHash: orphan.KeyHash, PeriodMs: orphan.PeriodMs, RequestId: cl.backend.NewNonce()}
-	_, err := cl.backend.SendToOwner(ctx, op, orphan.Path,
+	_, err := cl.backend.SendRouted(ctx, op, orphan.Path,
 		&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}})
 	return err
 }

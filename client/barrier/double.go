@@ -14,9 +14,9 @@ import (
 // maxRedirects limits how many times Enter follows the barrier to another cluster.
 const maxRedirects = 10
 
-// confirmInterval is how often Leave's watch is confirmed. Leave only needs the first confirmation,
+// watchProgressInterval is how often Leave's watch is confirmed. Leave only needs the first confirmation,
 // which is requested immediately.
-const confirmInterval = 10 * time.Second
+const watchProgressInterval = 10 * time.Second
 
 // Double is a double barrier. Enter blocks until n participants have arrived, and Leave blocks until
 // all of them have finished. Each participant holds a shared lock. If a participant dies before the
@@ -33,8 +33,8 @@ func NewDouble(path string, n int) Double { return Double{path, n} }
 type Participant struct {
 	grant  *client.Grant
 	client *client.Client
-	// roundParticipants holds the participants that had entered when the barrier opened.
-	roundParticipants participantSet
+	// participantsAtOpen holds the participants that had entered when the barrier opened.
+	participantsAtOpen participantSet
 }
 
 // participantSet is a set of participants, identified by their fencing tokens.
@@ -63,7 +63,7 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		if err != nil {
 			return nil, err
 		}
-		participant := &Participant{client: c, roundParticipants: participantSet{}}
+		participant := &Participant{client: c, participantsAtOpen: participantSet{}}
 		err = d.enterOnCluster(ctx, participant, owner, s)
 		if err == nil {
 			return participant, nil
@@ -89,7 +89,7 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 		if err != nil {
 			return errors.Join(err, participant.releaseGrant(ctx))
 		}
-		participant.roundParticipants.applyEvent(e)
+		participant.participantsAtOpen.applyEvent(e)
 		if participant.grant == nil {
 			participant.grant, err = acquire(ctx, d.path, client.WithMode(client.ModeShared))
 			if err != nil {
@@ -98,7 +98,7 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 			clientapi.Of(c).EndOnJeopardy(participant.grant)
 			context.AfterFunc(participant.grant.Context(), stop)
 		}
-		if participant.roundParticipants[participant.grant.Token()] && len(participant.roundParticipants) >= d.participantCount &&
+		if participant.participantsAtOpen[participant.grant.Token()] && len(participant.participantsAtOpen) >= d.participantCount &&
 			participant.grant.Held() {
 			return nil
 		}
@@ -134,12 +134,12 @@ func (p *Participant) Leave(ctx context.Context) error {
 		return err
 	}
 	// Leave does not wait for participants of the next round. It keeps the set intact for retries.
-	remaining, current := maps.Clone(p.roundParticipants), participantSet{}
+	remaining, current := maps.Clone(p.participantsAtOpen), participantSet{}
 	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
 	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
 	confirmed := false
 	for e, err := range p.client.Watch(ctx, p.grant.Path(), client.WatchExact(), client.WatchListing(),
-		client.WatchConfirmInterval(confirmInterval)) {
+		client.WatchConfirmInterval(watchProgressInterval)) {
 		var compacted *client.CompactedError
 		switch {
 		case errors.As(err, &compacted):

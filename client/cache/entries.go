@@ -9,8 +9,8 @@ import (
 	"lockstep/client"
 )
 
-// recordOverheadBytes is the estimated size of an entry, lock, holder or lock delay, excluding its path and data.
-const recordOverheadBytes = 192
+// itemOverheadBytes is the estimated size of an entry, lock, holder or lock delay, excluding its path and data.
+const itemOverheadBytes = 192
 
 // entryKey identifies a single lock or a subtree.
 type entryKey struct {
@@ -35,9 +35,9 @@ type cacheEntry struct {
 
 func (e *cacheEntry) addLock(l client.LockInfo) {
 	e.locks = append(e.locks, l)
-	e.sizeBytes += (1+len(l.Holders)+len(l.LockDelays))*recordOverheadBytes + len(l.Path)
+	e.sizeBytes += (1+len(l.Holders)+len(l.LockDelays))*itemOverheadBytes + len(l.Path)
 	if l.Value != nil {
-		e.sizeBytes += recordOverheadBytes + len(l.Value.Data)
+		e.sizeBytes += itemOverheadBytes + len(l.Value.Data)
 	}
 }
 

@@ -10,15 +10,15 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// bypassTimeout is how long a reader waits for a confirmation or lease before bypassing the cache. It is
+// cacheBypassTimeout is how long a reader waits for a confirmation or lease before bypassing the cache. It is
 // also the retry delay after a failure.
-const bypassTimeout = time.Second
+const cacheBypassTimeout = time.Second
 
 // watchFreshness tracks how recently the watch was confirmed to be up to date. It is guarded by Cache.mu.
 type watchFreshness struct {
-	// requestConfirm asks the server to confirm that the watch is up to date, and returns the request's
+	// requestProgress asks the server to confirm that the watch is up to date, and returns the request's
 	// sequence number. It is nil if no watch is running.
-	requestConfirm func() uint64
+	requestProgress func() uint64
 	// requestedSeq is the sequence number of the last confirmation requested. requestedAt is when the
 	// cache started waiting for a confirmation.
 	requestedSeq uint64
@@ -58,7 +58,7 @@ func (c *Cache) Sync(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for p := &c.freshness; c.ctx.Err() == nil; {
-		c.requestConfirmLocked()
+		c.requestWatchProgressLocked()
 		for sequence, ended := p.requestedSeq, p.endedWatchCount; p.endedWatchCount == ended; {
 			if p.confirmedSeq >= sequence {
 				return nil
@@ -79,37 +79,37 @@ func (c *Cache) Sync(ctx context.Context) error {
 func (c *Cache) awaitFreshLocked(ctx context.Context) bool {
 	p, api := &c.freshness, clientapi.Of(c.client)
 	now := api.ReadClocks()
-	if c.ctx.Err() != nil || p.requestConfirm == nil && p.watchErr != nil && now.Mono.Sub(p.failedAt) < bypassTimeout {
+	if c.ctx.Err() != nil || p.requestProgress == nil && p.watchErr != nil && now.Mono.Sub(p.failedAt) < cacheBypassTimeout {
 		return false
 	}
 	remaining := p.validSpan.Remaining(now)
 	if remaining < c.maxStaleness/2 && p.requestedSeq <= p.confirmedSeq {
-		c.requestConfirmLocked()
+		c.requestWatchProgressLocked()
 	}
-	if wait := bypassTimeout - now.Mono.Sub(p.requestedAt); remaining == 0 && wait > 0 {
+	if wait := cacheBypassTimeout - now.Mono.Sub(p.requestedAt); remaining == 0 && wait > 0 {
 		c.waitLocked(ctx, p.changedCh, api.Clock().After(wait))
 		remaining = p.validSpan.Remaining(api.ReadClocks())
 	}
 	return remaining > 0
 }
 
-// requestConfirmLocked requests a confirmation, starting the watch if necessary.
-func (c *Cache) requestConfirmLocked() {
+// requestWatchProgressLocked requests a confirmation, starting the watch if necessary.
+func (c *Cache) requestWatchProgressLocked() {
 	p := &c.freshness
-	if p.requestConfirm == nil {
+	if p.requestProgress == nil {
 		c.startWatchLocked()
 	}
 	if p.requestedSeq <= p.confirmedSeq {
 		p.requestedAt = clientapi.Of(c.client).Clock().Now()
 	}
-	p.requestedSeq = p.requestConfirm()
+	p.requestedSeq = p.requestProgress()
 }
 
 // startWatchLocked starts the watch. A single goroutine handles events and confirmations in order, so a
 // confirmation never takes effect before the events that precede it.
 func (c *Cache) startWatchLocked() {
 	watch := clientapi.Of(c.client).Watch(c.client, c.prefix)
-	c.freshness.requestConfirm = watch.RequestConfirm
+	c.freshness.requestProgress = watch.RequestProgress
 	c.goroutines.Go(func() {
 		defer watch.Stop()
 		for running := true; running; {
@@ -122,7 +122,7 @@ func (c *Cache) startWatchLocked() {
 				c.handleWatchEndLocked(err)
 				running = false
 			case confirmed != nil:
-				c.handleConfirmLocked(confirmed.Sequence, confirmed.SentAt, confirmed.ACLVersion)
+				c.handleWatchProgressLocked(confirmed.Sequence, confirmed.SentAt, confirmed.ACLVersion)
 			case event.Path != "":
 				c.invalidateOverlapsLocked(entryKey{path: event.Path}, clusterPositions{event.Position})
 			}
@@ -131,9 +131,9 @@ func (c *Cache) startWatchLocked() {
 	})
 }
 
-// handleConfirmLocked extends the entries' validity. It measures from when the request was sent, because
+// handleWatchProgressLocked extends the entries' validity. It measures from when the request was sent, because
 // the response could have been delayed.
-func (c *Cache) handleConfirmLocked(sequence uint64, sent validity.ClockReading, aclVersion uint64) {
+func (c *Cache) handleWatchProgressLocked(sequence uint64, sent validity.ClockReading, aclVersion uint64) {
 	p := &c.freshness
 	if aclVersion != p.aclVersion { // an ACL change can show or hide locks without events
 		c.invalidateAllLocked()

@@ -30,22 +30,22 @@ type Guarded[T any] struct {
 	cancel     context.CancelCauseFunc
 	goroutines sync.WaitGroup
 
-	uncachedLoads loadCoalescer[T]
+	uncachedCoalescer loadCoalescer[T]
 
 	mu sync.Mutex
-	// leaseState is nil unless the guard holds or is acquiring a lease.
-	leaseState *leaseState[T]
+	// leaseAttempt is nil unless the guard holds or is acquiring a lease.
+	leaseAttempt *leaseAttempt[T]
 }
 
-// leaseState holds one lease attempt and the data loaded under that lease.
-type leaseState[T any] struct {
+// leaseAttempt holds one lease attempt and the data loaded under that lease.
+type leaseAttempt[T any] struct {
 	requestedAt time.Time
-	// acquireDone is closed when lease or acquireErr is set.
-	acquireDone chan struct{}
-	lease       *client.Lease
-	acquireErr  error
-	loads       loadCoalescer[T]
-	data        atomic.Pointer[T]
+	// acquireDoneCh is closed when lease or acquireErr is set.
+	acquireDoneCh chan struct{}
+	lease         *client.Lease
+	acquireErr    error
+	loadCoalescer loadCoalescer[T]
+	data          atomic.Pointer[T]
 }
 
 // Guard returns a cache for the result of load. It does not contact the cluster until the first Get.
@@ -101,11 +101,11 @@ func (g *Guarded[T]) Get(ctx context.Context) (data T, err error) {
 	if cached := t.data.Load(); cached != nil {
 		return *cached, nil
 	}
-	return t.loads.loadShared(ctx, g.path, func() (T, error) { return g.loadAndCache(ctx, t) })
+	return t.loadCoalescer.loadShared(ctx, g.path, func() (T, error) { return g.loadAndCache(ctx, t) })
 }
 
 // loadAndCache loads the data for a lease if it has not been loaded yet.
-func (g *Guarded[T]) loadAndCache(ctx context.Context, t *leaseState[T]) (data T, err error) {
+func (g *Guarded[T]) loadAndCache(ctx context.Context, t *leaseAttempt[T]) (data T, err error) {
 	if cached := t.data.Load(); cached != nil {
 		return *cached, nil
 	}
@@ -123,7 +123,7 @@ func (g *Guarded[T]) loadAndCache(ctx context.Context, t *leaseState[T]) (data T
 }
 
 func (g *Guarded[T]) loadUncached(ctx context.Context) (T, error) {
-	return g.uncachedLoads.loadShared(ctx, g.path, func() (T, error) { return g.loadFunc(ctx, nil) })
+	return g.uncachedCoalescer.loadShared(ctx, g.path, func() (T, error) { return g.loadFunc(ctx, nil) })
 }
 
 // Close discards the data and releases the lease, waiting up to about a second. It always returns nil.
@@ -136,18 +136,18 @@ func (g *Guarded[T]) Close() error {
 }
 
 // awaitHeldLease returns the state of a valid lease, or nil if the lease is unavailable.
-func (g *Guarded[T]) awaitHeldLease(ctx context.Context) (*leaseState[T], error) {
+func (g *Guarded[T]) awaitHeldLease(ctx context.Context) (*leaseAttempt[T], error) {
 	t, err := g.getOrRequestLease()
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case <-t.acquireDone:
+	case <-t.acquireDoneCh:
 	default:
 		clock := clientapi.Of(g.client).Clock()
 		select {
-		case <-t.acquireDone:
-		case <-clock.After(bypassTimeout - clock.Since(t.requestedAt)):
+		case <-t.acquireDoneCh:
+		case <-clock.After(cacheBypassTimeout - clock.Since(t.requestedAt)):
 			return nil, nil
 		case <-ctx.Done():
 			return nil, newNoResponseError(ctx, opRead, g.path)
@@ -163,25 +163,25 @@ func (g *Guarded[T]) awaitHeldLease(ctx context.Context) (*leaseState[T], error)
 	return nil, nil
 }
 
-func (g *Guarded[T]) getOrRequestLease() (*leaseState[T], error) {
+func (g *Guarded[T]) getOrRequestLease() (*leaseAttempt[T], error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.ctx.Err() != nil {
 		return nil, context.Cause(g.ctx)
 	}
-	if g.leaseState == nil {
-		t := &leaseState[T]{requestedAt: clientapi.Of(g.client).Clock().Now(), acquireDone: make(chan struct{})}
-		g.leaseState = t
+	if g.leaseAttempt == nil {
+		t := &leaseAttempt[T]{requestedAt: clientapi.Of(g.client).Clock().Now(), acquireDoneCh: make(chan struct{})}
+		g.leaseAttempt = t
 		g.goroutines.Go(func() { g.acquireAndHoldLease(t) })
 	}
-	return g.leaseState, nil
+	return g.leaseAttempt, nil
 }
 
 // acquireAndHoldLease holds the lease until it expires or a writer needs the lock.
-func (g *Guarded[T]) acquireAndHoldLease(t *leaseState[T]) {
+func (g *Guarded[T]) acquireAndHoldLease(t *leaseAttempt[T]) {
 	request := client.LeaseRequest{Path: g.path, TTL: g.leaseTTL}
 	t.lease, t.acquireErr = g.client.AcquireLease(g.ctx, request, client.WithMode(client.ModeShared), client.WithWait(0))
-	close(t.acquireDone)
+	close(t.acquireDoneCh)
 	switch {
 	case t.acquireErr != nil:
 		sleep(g.ctx, g.client, leaseRetryDelay)
@@ -190,5 +190,5 @@ func (g *Guarded[T]) acquireAndHoldLease(t *leaseState[T]) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.leaseState = nil
+	g.leaseAttempt = nil
 }

@@ -26,17 +26,17 @@ func (c *Cache) getOrStartLoadLocked(wanted entryKey) *pendingLoad {
 	}
 	c.loadCount++
 	l := &pendingLoad{sequence: c.loadCount, done: make(chan struct{}), mayMissEvents: c.freshness.confirmedSeq == 0}
-	l.cacheEntry = cacheEntry{key: wanted, sizeBytes: 2*recordOverheadBytes + len(wanted.path)}
+	l.cacheEntry = cacheEntry{key: wanted, sizeBytes: 2*itemOverheadBytes + len(wanted.path)}
 	c.pendingLoads[wanted] = l
 	maxBytes := c.entries.maxBytes
 	c.goroutines.Go(func() {
-		l.err = c.fetchLoad(l, maxBytes)
+		l.err = c.runLoad(l, maxBytes)
 		c.finishLoad(l)
 	})
 	return l
 }
 
-func (c *Cache) fetchLoad(l *pendingLoad, maxBytes int) error {
+func (c *Cache) runLoad(l *pendingLoad, maxBytes int) error {
 	var err error
 	if l.key.isSubtree {
 		err = c.fetchList(l, maxBytes)

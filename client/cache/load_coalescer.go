@@ -69,7 +69,7 @@ func (l *loadCoalescer[T]) startNextLocked() {
 	for e := l.pendingCalls.Front(); e != nil; e = e.Next() {
 		c := e.Value.(*loadCall[T])
 		c.canShareResult = true
-		if l.runningCall == nil || !expiresBefore(c.ctx, l.runningCall.ctx) {
+		if l.runningCall == nil || !hasEarlierDeadline(c.ctx, l.runningCall.ctx) {
 			l.runningCall = c
 		}
 	}
@@ -88,7 +88,7 @@ func (l *loadCoalescer[T]) deliverResult(data T, err error) {
 	}
 }
 
-func expiresBefore(a, b context.Context) bool {
+func hasEarlierDeadline(a, b context.Context) bool {
 	first, aExpires := a.Deadline()
 	second, bExpires := b.Deadline()
 	return aExpires && (!bExpires || first.Before(second))

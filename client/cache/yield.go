@@ -58,7 +58,7 @@ func mustYieldLease(e client.Event, own client.GrantInfo) bool {
 // releaseLease releases a lease. The handle becomes invalid before the request is sent, so readers stop
 // using the data before a writer can acquire the lock.
 func releaseLease(c *client.Client, lease *client.Lease) {
-	ctx, cancel := clockwork.WithTimeout(context.Background(), clientapi.Of(c).Clock(), bypassTimeout)
+	ctx, cancel := clockwork.WithTimeout(context.Background(), clientapi.Of(c).Clock(), cacheBypassTimeout)
 	defer cancel()
 	_ = lease.Release(ctx) // on failure, the lease expires
 }

@@ -11,8 +11,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// stepDuration is both the holder's network latency and the duration of one SimulateWork call.
-const stepDuration = 10 * time.Millisecond
+// faultStepDuration is both the holder's network latency and the duration of one SimulateWork call.
+const faultStepDuration = 10 * time.Millisecond
 
 // Fault is a failure that [InjectAtEachStep] injects.
 type Fault string
@@ -67,8 +67,8 @@ func (f *FaultTrial) start(t *testing.T) {
 	f.holderStoppedCh, f.othersDoneCh = make(chan struct{}), make(chan struct{})
 	f.Sleep(time.Second) // let both clients find the leader
 	for _, node := range f.Names() {
-		f.Net().SetLatency(f.holderHost, node, stepDuration)
-		f.Net().SetLatency(node, f.holderHost, stepDuration)
+		f.Net().SetLatency(f.holderHost, node, faultStepDuration)
+		f.Net().SetLatency(node, f.holderHost, faultStepDuration)
 	}
 }
 
@@ -85,7 +85,7 @@ func (f *FaultTrial) Run(holder, others func(context.Context)) {
 		defer close(holderDone)
 		holder(ctx)
 	}()
-	f.Sleep(time.Duration(f.faultStep)*stepDuration + stepDuration/2)
+	f.Sleep(time.Duration(f.faultStep)*faultStepDuration + faultStepDuration/2)
 	f.hasMoreSteps = !isClosed(holderDone)
 	f.injectFault()
 	defer func() {
@@ -122,7 +122,7 @@ func (f *FaultTrial) injectFault() {
 // SimulateWork simulates one step of application work. It blocks while the holder is frozen, and returns false
 // if the holder was killed.
 func (f *FaultTrial) SimulateWork() (alive bool) {
-	f.Sleep(stepDuration)
+	f.Sleep(faultStepDuration)
 	if !isClosed(f.holderStoppedCh) {
 		return true
 	}

@@ -83,14 +83,14 @@ func (s SQL) Do(ctx context.Context, db *sql.DB, resource string, token, floor c
 func (s SQL) Store(db *sql.DB) Store { return sqlStore{s, db} }
 
 type sqlStore struct {
-	fences SQL
-	db     *sql.DB
+	fenceTable SQL
+	db         *sql.DB
 }
 
 // Raise implements Store.
 func (s sqlStore) Raise(ctx context.Context, resource string, floor client.Token) (highest client.Token, err error) {
-	err = s.fences.runTxWithRetry(ctx, s.db, func(tx *sql.Tx) error {
-		highest, err = s.fences.raiseFloor(ctx, tx, resource, floor)
+	err = s.fenceTable.runTxWithRetry(ctx, s.db, func(tx *sql.Tx) error {
+		highest, err = s.fenceTable.raiseFloor(ctx, tx, resource, floor)
 		return err
 	})
 	return highest, err

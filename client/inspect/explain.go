@@ -70,7 +70,7 @@ func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, 
 	if limit < 1 || limit > MaxExplainedWaiters {
 		return nil, newInvalidError(op, "invalid limit %d: must be between 1 and %d", limit, MaxExplainedWaiters)
 	}
-	f, from, err := clientapi.Of(c.target).ReadAtOwner(ctx, op, m.GetPath(), opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
+	f, from, err := clientapi.Of(c.target).ReadRouted(ctx, op, m.GetPath(), opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m.Consistency, m.Limit = p.Consistency, uint32(limit)
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
 	})

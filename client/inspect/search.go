@@ -59,13 +59,13 @@ type FoundLocks struct {
 // every lock under the prefix and charges that work to the caller's principal. It returns the same
 // errors as [client.Client.ListLocks].
 func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...client.ReadOption) (*FoundLocks, error) {
-	if err := c.checkSearch(opSearch, s.Skip, s.Limit, s.Path, s.Client, s.Host, s.AfterPath); err != nil {
+	if err := c.checkSearchArgs(opSearch, s.Skip, s.Limit, s.Path, s.Client, s.Host, s.AfterPath); err != nil {
 		return nil, err
 	}
 	fetch := func(ctx context.Context, from *client.Cluster, isOnly bool) (lockSearchResponse, error) {
 		search := searchClusterForMerge
 		if isOnly {
-			search = searchCluster
+			search = searchClusterLocks
 		}
 		l, err := search(ctx, from, s, opts)
 		return lockSearchResponse{l, isOnly}, err
@@ -79,8 +79,8 @@ func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...client.R
 
 const opSearch = "search locks"
 
-// searchCluster searches one cluster.
-func searchCluster(ctx context.Context, c *client.Cluster, s LockSearch, opts []client.ReadOption) (*lockstepv1.LockList, error) {
+// searchClusterLocks searches one cluster.
+func searchClusterLocks(ctx context.Context, c *client.Cluster, s LockSearch, opts []client.ReadOption) (*lockstepv1.LockList, error) {
 	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Limit: uint32(s.Limit), AfterPath: s.AfterPath}
 	m.Search = &lockstepv1.LockSearch{
 		Path: s.Path, Client: s.Client, Host: s.Host, Session: uint64(s.Session),
@@ -130,7 +130,7 @@ type FoundSessions struct {
 // [client.ReadWithoutLeases] to exclude leases.
 func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...client.ReadOption) (*FoundSessions, error) {
 	const op = "search sessions"
-	if err := c.checkSearch(op, s.Skip, s.Limit, s.Client, s.Host); err != nil {
+	if err := c.checkSearchArgs(op, s.Skip, s.Limit, s.Client, s.Host); err != nil {
 		return nil, err
 	}
 	m := &lockstepv1.ListSessions{Limit: uint32(s.Limit), AfterSession: uint64(s.AfterSession)}
@@ -153,8 +153,8 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 	return found, nil
 }
 
-// checkSearch returns an error if a search cannot be sent.
-func (c *Client) checkSearch(op string, skip, limit int, texts ...string) (err error) {
+// checkSearchArgs returns an error if a search cannot be sent.
+func (c *Client) checkSearchArgs(op string, skip, limit int, texts ...string) (err error) {
 	if min(skip, limit) < 0 || max(skip, limit) > math.MaxInt32 {
 		return newInvalidError(op, "limit and skip must not be negative or too large")
 	}

@@ -37,13 +37,13 @@ func searchClusterForMerge(ctx context.Context, c *client.Cluster, s LockSearch,
 	}
 	first := s
 	first.Skip, first.Limit = 0, s.Skip+min(cmp.Or(s.Limit, defaultSearchLimit), maxSearchLimit)
-	all, err := searchCluster(ctx, c, first, opts)
+	all, err := searchClusterLocks(ctx, c, first, opts)
 	if err != nil {
 		return nil, err
 	}
 	for all.GetMore() && len(all.GetLocks()) <= s.Skip {
 		first.Skip = len(all.GetLocks())
-		next, err := searchCluster(ctx, c, first, opts)
+		next, err := searchClusterLocks(ctx, c, first, opts)
 		if err != nil {
 			return nil, err
 		}

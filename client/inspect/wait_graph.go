@@ -68,7 +68,7 @@ type BlockedRequest struct {
 // defaults to 50. The maximum is 500. It returns the same errors as [client.Client.ListLocks].
 func (c *Client) WaitGraph(ctx context.Context, prefix string, limit int, opts ...client.ReadOption) (*WaitGraph, error) {
 	const op = "get wait graph"
-	if err := c.checkSearch(op, 0 /* skip */, limit); err != nil {
+	if err := c.checkSearchArgs(op, 0 /* skip */, limit); err != nil {
 		return nil, err
 	}
 	build := func(p clientapi.ReadParams) *lockstepv1.ClientFrame {

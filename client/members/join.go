@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	gateLockName = ".gate"
+	freezeGateLockName = ".gate"
 	// defaultNameWaitTimeout is how long to wait for a member name to become free. It allows for a
 	// session with the default TTL to expire, plus a leader change.
 	defaultNameWaitTimeout = 20 * time.Second
@@ -81,8 +81,8 @@ type Membership struct {
 	rejoinSem               chan struct{}
 	withdrawTask, leaveTask onceTask
 
-	// validCtx is the result of Context.
-	validCtx context.Context
+	// validityCtx is the result of Context.
+	validityCtx context.Context
 	// lifetimeCtx is canceled when the member releases or permanently loses its name.
 	lifetimeCtx   context.Context
 	endMembership context.CancelCauseFunc
@@ -102,7 +102,7 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(defaultNameWaitTimeout)},
 		onStatus: func(error) {}, rejoinSem: make(chan struct{}, 1),
 	}
-	m.recordData(data)
+	m.storeLatestData(data)
 	m.lifetimeCtx, m.endMembership = context.WithCancelCause(context.Background())
 	m.rejoinCtx, m.stopRejoining = context.WithCancel(m.lifetimeCtx)
 	m.gateWaitCtx, m.cancelGateWait = context.WithCancel(m.lifetimeCtx)
@@ -196,9 +196,9 @@ func (m *Membership) publishAndStart(ctx context.Context) error {
 		return err
 	}
 	if m.isStrict {
-		m.validCtx = m.latestGrant.Load().Context()
+		m.validityCtx = m.latestGrant.Load().Context()
 	} else {
-		m.validCtx = m.lifetimeCtx
+		m.validityCtx = m.lifetimeCtx
 		go m.rejoinLoop()
 		if m.watchesData {
 			go m.watchData()
@@ -211,7 +211,7 @@ func (m *Membership) publishAndStart(ctx context.Context) error {
 // [client.Client.Close], when the name is revoked ([client.ErrLost]), or when another process takes
 // over the name ([ErrNameInUse]). For a [Strict] member, it is the grant's context. When it is
 // canceled, stop working and call Leave.
-func (m *Membership) Context() context.Context { return m.validCtx }
+func (m *Membership) Context() context.Context { return m.validityCtx }
 
 // Grant returns the member's current grant, which changes each time it rejoins. Use Leave to release it.
 // To change the member's data, call [client.Grant.SetValue] with [client.UntilReleased], and retry with
@@ -226,7 +226,7 @@ func (m *Membership) acquireName(ctx context.Context, opts ...client.LockOption)
 	}
 	if !m.isStrict {
 		clientapi.Of(m.client).SurviveJeopardy(grant)
-		clientapi.Of(m.client).OnValueWrite(grant, m.recordData)
+		clientapi.Of(m.client).OnValueWrite(grant, m.storeLatestData)
 	}
 	m.latestGrant.Store(grant)
 	return nil
@@ -268,7 +268,7 @@ func (m *Membership) publishData(ctx context.Context, deadline time.Time) error 
 	}
 }
 
-func (m *Membership) gatePath() string { return lockpath.Parent(m.path) + "/" + gateLockName }
+func (m *Membership) gatePath() string { return lockpath.Parent(m.path) + "/" + freezeGateLockName }
 
 // retryUnderGate retries runUnderGate until the group is no longer frozen. It returns errGroupLockPending if it
 // detects a deadlock. The server cannot detect this deadlock, because the gate and the member's lock

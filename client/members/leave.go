@@ -64,7 +64,7 @@ func (m *Membership) leave() error {
 		err := m.retryUnderGate(m.gateWaitCtx, release, time.Time{} /* no deadline */)
 		blocked := client.Retryable(err)
 		if errors.Is(err, client.ReasonMoving) {
-			err = m.runUnderGateNested(grant, release)
+			err = m.runUnderGateInNestedSession(grant, release)
 			blocked = client.Retryable(err) || errors.Is(err, client.ErrHeld)
 		}
 		if errors.Is(err, client.ReasonLimit) {
@@ -81,10 +81,10 @@ func (m *Membership) leave() error {
 	return nil
 }
 
-// runUnderGateNested calls change while holding the gate. It is used during a range move, when the server
+// runUnderGateInNestedSession calls change while holding the gate. It is used during a range move, when the server
 // only grants nested requests. It opens a nested session, because reusing the owner of the member's
 // lock could violate the lock order.
-func (m *Membership) runUnderGateNested(nameGrant *client.Grant, change func() error) error {
+func (m *Membership) runUnderGateInNestedSession(nameGrant *client.Grant, change func() error) error {
 	outer := nameGrant.Session()
 	s, err := outer.Cluster().NewSession(m.gateWaitCtx,
 		client.WithEnclosingOwners(client.EnclosingOwner{Session: outer.ID(), Owner: nameGrant.Owner()}))

@@ -148,7 +148,7 @@ func (m *Membership) republishData(ctx context.Context) {
 	}
 }
 
-func (m *Membership) recordData(data []byte) { m.latestData.Store(new(slices.Clone(data))) }
+func (m *Membership) storeLatestData(data []byte) { m.latestData.Store(new(slices.Clone(data))) }
 
 // watchData records each value that is written with the member's token.
 func (m *Membership) watchData() {
@@ -159,7 +159,7 @@ func (m *Membership) watchData() {
 			value = e.Locks[0].Value
 		}
 		if value != nil && value.GrantToken == m.latestGrant.Load().Token() {
-			m.recordData(value.Data)
+			m.storeLatestData(value.Data)
 		}
 	}
 }

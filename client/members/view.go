@@ -107,7 +107,7 @@ func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, 
 func Freeze(
 	ctx context.Context, c *client.Client, group string, fn func(context.Context, *client.Grant, []Member) error, opts ...client.LockOption,
 ) error {
-	return c.Do(ctx, group+"/"+gateLockName, func(ctx context.Context, g *client.Grant) error {
+	return c.Do(ctx, group+"/"+freezeGateLockName, func(ctx context.Context, g *client.Grant) error {
 		all, err := List(ctx, c, group)
 		if err != nil {
 			return err

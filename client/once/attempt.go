@@ -31,7 +31,7 @@ type Attempt struct {
 //   - client.ErrLost, client.ErrUnavailable: the lock was lost or ctx is done. If the start was recorded, the
 //     run stays unfinished.
 func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, opts ...Option) (*Attempt, error) {
-	api, o := clientapi.Of(c), newRunOptions(opts)
+	api, o := clientapi.Of(c), newJobOptions(opts)
 	if err := api.CheckString("", "the run ID", id); err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (a *Attempt) Finish(ctx context.Context, succeeded bool) error {
 	}
 	if err := a.sendWithRetry(ctx, "finish a run of",
 		&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: m}}); err != nil {
-		return fmt.Errorf("recording run %q as %s: %w", a.runID, statesByProto[m.GetOutcome()], err)
+		return fmt.Errorf("recording run %q as %s: %w", a.runID, runStatesByProto[m.GetOutcome()], err)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (a *Attempt) Finish(ctx context.Context, succeeded bool) error {
 // sendWithRetry retries a request during outages for as long as the grant is valid.
 func (a *Attempt) sendWithRetry(ctx context.Context, op string, frame *lockstepv1.ClientFrame) error {
 	for tries := 0; ; tries++ {
-		_, err := clientapi.Of(a.client).SendToOwner(ctx, op, a.grant.Path(), frame)
+		_, err := clientapi.Of(a.client).SendRouted(ctx, op, a.grant.Path(), frame)
 		if !client.Retryable(err) || errors.Is(err, client.ReasonLimit) || !a.grant.Held() || !a.client.Backoff(ctx, tries) {
 			return err
 		}

@@ -14,9 +14,9 @@ import (
 type Job = func(context.Context, *client.Grant) error
 
 // Option configures Do, DoScheduled or Begin.
-type Option func(*runOptions)
+type Option func(*jobOptions)
 
-type runOptions struct {
+type jobOptions struct {
 	retry, rerun bool
 	retention    time.Duration
 	lockOptions  []client.LockOption
@@ -24,22 +24,22 @@ type runOptions struct {
 
 // WithRetry runs the job again if the last attempt failed or never finished. The job must be safe
 // to repeat.
-func WithRetry() Option { return func(o *runOptions) { o.retry = true } }
+func WithRetry() Option { return func(o *jobOptions) { o.retry = true } }
 
 // WithRerun runs the job again even if it has succeeded. Every call with this option runs the job.
-func WithRerun() Option { return func(o *runOptions) { o.rerun = true } }
+func WithRerun() Option { return func(o *jobOptions) { o.rerun = true } }
 
 // WithRetention deletes the record this long after the run ends. A named ID can then run again, and
 // a scheduled time is rejected with [ErrTooOld]. The default, 0, sets no time limit.
-func WithRetention(d time.Duration) Option { return func(o *runOptions) { o.retention = d } }
+func WithRetention(d time.Duration) Option { return func(o *jobOptions) { o.retention = d } }
 
 // WithLock passes options to the job's lock, such as client.WithWait. The lock must stay exclusive.
 func WithLock(opts ...client.LockOption) Option {
-	return func(o *runOptions) { o.lockOptions = append(o.lockOptions, opts...) }
+	return func(o *jobOptions) { o.lockOptions = append(o.lockOptions, opts...) }
 }
 
-func newRunOptions(opts []Option) runOptions {
-	var o runOptions
+func newJobOptions(opts []Option) jobOptions {
+	var o jobOptions
 	for _, set := range opts {
 		set(&o)
 	}
@@ -74,7 +74,7 @@ func runUnderLock(ctx context.Context, c *client.Client, path string, status Sta
 	if job == nil {
 		return false, &client.Error{Op: opStartRun, Path: path, Err: client.ErrInvalid, Detail: "the job is nil"}
 	}
-	o := newRunOptions(opts)
+	o := newJobOptions(opts)
 	if status.Succeeded() && !o.rerun {
 		return false, nil
 	}

@@ -49,7 +49,7 @@ func Prune(ctx context.Context, c *client.Client, path string, o PruneOptions) (
 			break
 		}
 		switch id := run.GetId(); {
-		case statesByProto[run.GetState()] == Running:
+		case runStatesByProto[run.GetState()] == Running:
 			result.KeptRunning++
 		case parseTime(id).UTC().Format(time.RFC3339Nano) == id:
 			scheduled = append(scheduled, run)
@@ -70,19 +70,19 @@ func Prune(ctx context.Context, c *client.Client, path string, o PruneOptions) (
 		}
 	}
 	result.DeletedRuns = len(scheduled) + len(named)
-	floor, err := fetchPruneWatermark(ctx, c, path)
+	floor, err := fetchRunIDFloor(ctx, c, path)
 	if err == nil && floor != "" && o.DeleteFloor {
 		// Name the floor, so that a delayed retry cannot delete a later one.
 		if err := sendDeleteRun(ctx, c, &lockstepv1.DeleteRun{Path: path, Id: floor, ClearFloor: true}); err != nil {
 			return PruneResult{}, err
 		}
-		floor, err = fetchPruneWatermark(ctx, c, path)
+		floor, err = fetchRunIDFloor(ctx, c, path)
 	}
 	result.Floor = floor
 	return result, err
 }
 
-func fetchPruneWatermark(ctx context.Context, c *client.Client, path string) (string, error) {
+func fetchRunIDFloor(ctx context.Context, c *client.Client, path string) (string, error) {
 	status, err := Get(ctx, c, path, "any") // the floor does not depend on the ID
 	return status.Floor, err
 }

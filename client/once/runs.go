@@ -22,7 +22,7 @@ const (
 	Unfinished State = "unfinished"
 )
 
-var statesByProto = map[lockstepv1.RunState]State{
+var runStatesByProto = map[lockstepv1.RunState]State{
 	lockstepv1.RunState_RUN_STATE_RUNNING:    Running,
 	lockstepv1.RunState_RUN_STATE_SUCCEEDED:  Succeeded,
 	lockstepv1.RunState_RUN_STATE_FAILED:     Failed,
@@ -49,7 +49,7 @@ type Run struct {
 
 func runFromProto(m *lockstepv1.Run) Run {
 	return Run{
-		Path: m.GetPath(), ID: m.GetId(), State: statesByProto[m.GetState()], Attempts: int(m.GetAttempts()),
+		Path: m.GetPath(), ID: m.GetId(), State: runStatesByProto[m.GetState()], Attempts: int(m.GetAttempts()),
 		Token: client.Token(m.GetToken()), Principal: m.GetPrincipal(), Host: m.GetHost(), StartTime: parseTime(m.GetStartTime()),
 		Duration:  time.Duration(m.GetDurationMs()) * time.Millisecond,
 		Retention: time.Duration(m.GetRetentionMs()) * time.Millisecond,
@@ -130,7 +130,7 @@ func sendGetRun(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (St
 	); err != nil {
 		return Status{}, err
 	}
-	response, _, err := api.ReadAtOwner(ctx, op, m.GetPath(), nil /* opts */, func(clientapi.ReadParams) *lockstepv1.ClientFrame {
+	response, _, err := api.ReadRouted(ctx, op, m.GetPath(), nil /* opts */, func(clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRun{GetRun: m}}
 	})
 	if err != nil {
@@ -172,6 +172,6 @@ func Delete(ctx context.Context, c *client.Client, path, id string) (deleted boo
 
 func sendDeleteRun(ctx context.Context, c *client.Client, m *lockstepv1.DeleteRun) error {
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: m}}
-	_, err := clientapi.Of(c).SendToOwner(ctx, "delete a run of", m.GetPath(), frame)
+	_, err := clientapi.Of(c).SendRouted(ctx, "delete a run of", m.GetPath(), frame)
 	return err
 }

@@ -18,8 +18,8 @@ const (
 	maxLateStartDelay = 10 * time.Second
 	// maxLockWait is the longest lock wait that the server accepts.
 	maxLockWait = 30 * 24 * time.Hour
-	// timeoutSlack is the extra time for the server to report a timeout.
-	timeoutSlack = 3 * time.Second
+	// serverTimeoutMargin is the extra time for the server to report a timeout.
+	serverTimeoutMargin = 3 * time.Second
 )
 
 // DoScheduled is like [Do], but uses the most recent scheduled time as the run ID. It does not schedule
@@ -38,7 +38,7 @@ func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule,
 	if s.StartTime.IsZero() {
 		s.StartTime = start
 	}
-	wait, hasWait := api.WaitLimit(newRunOptions(opts).lockOptions)
+	wait, hasWait := api.WaitLimit(newJobOptions(opts).lockOptions)
 	if !hasWait {
 		wait = defaultResolveTimeout
 	}
@@ -95,7 +95,7 @@ func retryUntil(ctx context.Context, c *client.Client, deadline time.Time, attem
 	defer cancel(nil)
 	stopTimer := func() bool { return true }
 	if left := deadline.Sub(api.Now()); left > 0 {
-		stopTimer = api.Clock().AfterFunc(min(left, maxLockWait)+timeoutSlack, func() { cancel(context.DeadlineExceeded) }).Stop
+		stopTimer = api.Clock().AfterFunc(min(left, maxLockWait)+serverTimeoutMargin, func() { cancel(context.DeadlineExceeded) }).Stop
 		defer stopTimer()
 	}
 	isWaiting := true

@@ -26,8 +26,8 @@ const (
 	maxUnhashedKeyLen = 1024
 	hashedKeyPrefix   = "lockstep-sha256:"
 
-	// maxResponseMargin is the maximum time reserved for the last poll before the context's deadline.
-	maxResponseMargin = 250 * time.Millisecond
+	// maxFinalPollMargin is the maximum time reserved for the last poll before the context's deadline.
+	maxFinalPollMargin = 250 * time.Millisecond
 )
 
 // Limiter is a handle for one token bucket. It is immutable and safe for concurrent use.
@@ -137,7 +137,7 @@ func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result
 		// Reserve time for the response. Under overload, waiters are served close to their deadlines, and
 		// would otherwise be charged just after timing out.
 		left := clockwork.NewRealClock().Until(deadline) // contexts use the system clock
-		wait = min(wait, left-min(left/10, maxResponseMargin))
+		wait = min(wait, left-min(left/10, maxFinalPollMargin))
 	}
 	wait = max(wait, 0)
 	if wait == Forever {
@@ -163,7 +163,7 @@ func (l *Limiter) Peek(ctx context.Context) (Result, error) {
 	api := clientapi.Of(l.client)
 	m := &lockstepv1.TakePermits{Limits: limits, RequestId: api.NewNonce(), Peek: true}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: m}}
-	response, err := api.SendToOwner(ctx, "read rate limit", l.path, frame)
+	response, err := api.SendRouted(ctx, "read rate limit", l.path, frame)
 	return resultFromProto(response.GetRateDecision()), err
 }
 
@@ -176,7 +176,7 @@ func (l *Limiter) Reset(ctx context.Context) error {
 	m := &lockstepv1.ResetLimiter{Path: l.path, BinaryKey: []byte(l.key), RequestId: api.NewNonce()}
 	m.PeriodMs = uint64(max(l.period+time.Millisecond-1, 0) / time.Millisecond) // rounded up, as the server does
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}}
-	_, err := api.SendToOwner(ctx, "reset rate limit", l.path, frame)
+	_, err := api.SendRouted(ctx, "reset rate limit", l.path, frame)
 	return err
 }
 

@@ -56,7 +56,7 @@ type benchmarkResult struct {
 type benchmarkReport struct {
 	CPUs         int               `json:"cpus"`
 	GoVersion    string            `json:"go"`
-	Runs         int               `json:"runs"`
+	RunCount     int               `json:"runs"`
 	Measurements []benchmarkResult `json:"measurements"`
 }
 
@@ -92,7 +92,7 @@ Results are medians, and RATIO is the result divided by its target. Use an idle 
 }
 
 func runBenchmarks(cmd *cobra.Command, simulate swarm.SimulateFunc, runs int) (benchmarkReport, error) {
-	b := benchmarkReport{CPUs: runtime.NumCPU(), GoVersion: runtime.Version(), Runs: runs}
+	b := benchmarkReport{CPUs: runtime.NumCPU(), GoVersion: runtime.Version(), RunCount: runs}
 	for _, t := range benchmarkTargets {
 		planConfig := swarm.PlanConfig{Limits: plan.GenerateOptions{Scene: t.scene, Transport: t.transport, Duration: t.virtualDuration}}
 		var all []benchmarkResult
@@ -136,7 +136,7 @@ func newBenchmarkResult(result *checker.Result, scene plan.Scene) benchmarkResul
 }
 
 func (b benchmarkReport) writeTable(out io.Writer) error {
-	fmt.Fprintf(out, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.GoVersion, b.Runs)
+	fmt.Fprintf(out, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.GoVersion, b.RunCount)
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "BENCHMARK\tRESULT\tUNIT\tTARGET\tRATIO\tORACLES\tMODEL\t")
 	for _, m := range b.Measurements {

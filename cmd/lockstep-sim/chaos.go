@@ -30,11 +30,11 @@ import (
 
 // chaosCommands returns the commands that run plans on real processes.
 func (a *app) chaosCommands() []*cobra.Command {
-	return []*cobra.Command{a.chaosCommand(), a.agentCommand()}
+	return []*cobra.Command{a.chaosCommand(), a.chaosAgentCommand()}
 }
 
-// agentCommand returns the command that runs one client process of `lockstep-sim chaos`.
-func (a *app) agentCommand() *cobra.Command {
+// chaosAgentCommand returns the command that runs one client process of `lockstep-sim chaos`.
+func (a *app) chaosAgentCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "agent", Short: "Run a client process for lockstep-sim chaos", Hidden: true, Args: rejectArguments,
 		Long: `Runs a client process on behalf of lockstep-sim chaos. It reads instructions from standard

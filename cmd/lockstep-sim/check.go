@@ -19,8 +19,8 @@ import (
 
 const stdinArgument = "-"
 
-// checkOutput is the JSON or YAML output of `lockstep-sim check`.
-type checkOutput struct {
+// checkCmdOutput is the JSON or YAML output of `lockstep-sim check`.
+type checkCmdOutput struct {
 	File string `json:"file"`
 	checker.Report
 	Timeline string `json:"timeline,omitempty"`
@@ -96,7 +96,7 @@ func (a *app) checkHistoryFile(file, page string, steps int, format *render.Form
 			return err
 		}
 	}
-	result := checkOutput{File: file, Report: j.Report(), Timeline: page}
+	result := checkCmdOutput{File: file, Report: j.Report(), Timeline: page}
 	if err := a.printResult(format, result, func(w io.Writer) error { return result.WriteText(w, name) }); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func TestDemoPlanIsValid(t *testing.T) {
 }
 
 func TestMissingGuestHint(t *testing.T) {
-	t.Setenv(guestPathEnvVar, filepath.Join(t.TempDir(), "nothing.wasm"))
+	t.Setenv(wasmPathEnvVar, filepath.Join(t.TempDir(), "nothing.wasm"))
 	var out, errs bytes.Buffer
 	assert.Equal(t, exitFileNotFound, runCommandLine([]string{"swarm"}, &out, &errs))
 	assert.Contains(t, errs.String(), "nothing.wasm; run `make guest`, or set its path with --guest or LOCKSTEP_GUEST")
@@ -82,7 +82,7 @@ func TestExitCodes(t *testing.T) {
 		{"bad plan", fmt.Errorf("f: %w", plan.ErrInvalid), 64},
 		{"no file", &fs.PathError{Err: fs.ErrNotExist}, 66},
 		{"interrupted", context.Canceled, 130},
-		{"a mutant lives", fmt.Errorf("%w: readers-pass-writer", errCheckFailed), 1},
+		{"a mutant lives", fmt.Errorf("%w: readers-pass-writer", errUnexpectedResult), 1},
 		{"anything else", errors.New("?"), 1},
 	} {
 		t.Run(c.name, func(t *testing.T) { assert.Equal(t, c.want, reportError(&bytes.Buffer{}, c.err)) })

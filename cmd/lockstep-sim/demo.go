@@ -43,9 +43,9 @@ The demo needs the guest that includes mutants. "make sim-demo" builds it and ru
 		Mutants:         []string{"valid-until-told"},
 		DisabledOracles: []string{history.OracleProtocolRules},
 	}
-	addFailureFlags(cmd, &cfg)
+	addShrinkAndSaveFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		a.needsMutants = true
+		a.useMutantBinaries = true
 		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error { return a.runDemo(cmd.Context(), cfg, simulate) })
 	}
 	return cmd
@@ -72,7 +72,7 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 	}
 	fmt.Fprint(a.stdout, swarm.FormatRun(swarm.NewRunSummary(p.Seed, result), "" /* replay */))
 	if result.Verdict != checker.SafetyViolation || result.Counts.OverlappingGrants == 0 {
-		return fmt.Errorf("%w: the run did not have two holders", errCheckFailed)
+		return fmt.Errorf("%w: the run did not have two holders", errUnexpectedResult)
 	}
 	const name = "demo"
 	failure, err := swarm.InvestigateFailure(ctx, a.newSwarmDeps(keepOnlyOverlapFailures(simulate), a.stdout), cfg, swarm.FailingCase{

@@ -41,9 +41,9 @@ func verdictToError(v checker.Verdict) error {
 	return verdictError(v)
 }
 
-// errCheckFailed is returned when a mutant was not caught, or a plan did not have
+// errUnexpectedResult is returned when a mutant was not caught, or a plan did not have
 // its expected result.
-var errCheckFailed = errors.New("check failed")
+var errUnexpectedResult = errors.New("check failed")
 
 // reportError prints the error, unless it was already printed, and returns the exit code.
 func reportError(w io.Writer, err error) int {
@@ -63,7 +63,7 @@ func reportError(w io.Writer, err error) int {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return exitInterrupted
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errGuestNotFound):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errNoWasmGuest):
 		return exitFileNotFound
 	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrInvalidConfig),
 		errors.Is(err, regression.ErrUnknownMark), errors.As(err, &damage):

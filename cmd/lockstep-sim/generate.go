@@ -50,7 +50,7 @@ If interrupted, the command saves the smallest failing plan found so far.`,
 	}
 	src := addPlanSourceFlags(cmd)
 	cfg := swarm.DefaultConfig(1)
-	addFailureFlags(cmd, &cfg)
+	addShrinkAndSaveFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		o, err := src.selectPlan()
 		if err != nil {

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	guestPathEnvVar = "LOCKSTEP_GUEST"
-	cacheDirEnvVar  = "LOCKSTEP_SIM_CACHE"
-	guestFileName   = "guest.wasm"
+	wasmPathEnvVar    = "LOCKSTEP_GUEST"
+	cacheDirEnvVar    = "LOCKSTEP_SIM_CACHE"
+	wasmGuestFileName = "guest.wasm"
 )
 
-var errGuestNotFound = errors.New("WebAssembly guest not found")
+var errNoWasmGuest = errors.New("WebAssembly guest not found")
 
 // findBinary returns path, which defaults to file in the executable's directory. It returns an error
 // if the file does not exist.
@@ -34,7 +34,7 @@ func (a *app) findBinary(path, file string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if a.needsMutants {
+		if a.useMutantBinaries {
 			file = filepath.Join("mutants", file)
 		}
 		path = filepath.Join(filepath.Dir(self), file)
@@ -45,13 +45,13 @@ func (a *app) findBinary(path, file string) (string, error) {
 
 // loadWasmHost loads the WebAssembly guest, compiling it if it is not cached.
 func (a *app) loadWasmHost(ctx context.Context) (*wasm.Host, error) {
-	path, err := a.findBinary(cmp.Or(a.guestPath, os.Getenv(guestPathEnvVar)), guestFileName)
+	path, err := a.findBinary(cmp.Or(a.wasmPath, os.Getenv(wasmPathEnvVar)), wasmGuestFileName)
 	if errors.Is(err, fs.ErrNotExist) {
 		target := "guest"
-		if a.needsMutants {
+		if a.useMutantBinaries {
 			target = "mutant-guest"
 		}
-		return nil, fmt.Errorf("%w: %s; run `make %s`, or set its path with --guest or %s", errGuestNotFound, path, target, guestPathEnvVar)
+		return nil, fmt.Errorf("%w: %s; run `make %s`, or set its path with --guest or %s", errNoWasmGuest, path, target, wasmPathEnvVar)
 	}
 	code, readErr := os.ReadFile(path)
 	if err := cmp.Or(err, readErr); err != nil {
@@ -89,11 +89,11 @@ func (a *app) withPlanRunner(ctx context.Context, do func(simulate swarm.Simulat
 	if a.nativeBinaryPath != "" {
 		return do(newPlanRunner(host.NativeRunner{BinaryPath: a.nativeBinaryPath}))
 	}
-	return a.withGuestRunner(ctx, do)
+	return a.withWasmRunner(ctx, do)
 }
 
-// withGuestRunner calls do with a function that runs plans deterministically in the guest.
-func (a *app) withGuestRunner(ctx context.Context, do func(simulate swarm.SimulateFunc) error) error {
+// withWasmRunner calls do with a function that runs plans deterministically in the guest.
+func (a *app) withWasmRunner(ctx context.Context, do func(simulate swarm.SimulateFunc) error) error {
 	h, err := a.loadWasmHost(ctx)
 	if err != nil {
 		return err

@@ -12,10 +12,10 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// maxHuntSeeds caps the number of seeds. In practice, the time limit is reached first.
-const maxHuntSeeds = 1 << 20
+// maxBugHuntSeeds caps the number of seeds. In practice, the time limit is reached first.
+const maxBugHuntSeeds = 1 << 20
 
-func (a *app) huntCommand() *cobra.Command {
+func (a *app) bugHuntCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hunt",
 		Short: "Run new seeds for a given time and shrink the failures",
@@ -42,7 +42,7 @@ Press Ctrl-C to stop early and print the summary.`,
 	cmd.Flags().IntVar(&cfg.MaxFailuresToShrink, "max-shrunk", 1,
 		"how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
 	cfg.ShrinkTimeout = 3 * time.Minute
-	addFailureFlags(cmd, &cfg)
+	addShrinkAndSaveFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cfg.TimeLimit < time.Second {
 			return usageErrorf("%s: --time %v: must be at least 1s", cmd.CommandPath(), cfg.TimeLimit)
@@ -59,10 +59,10 @@ Press Ctrl-C to stop early and print the summary.`,
 		cfg.BriefOutput = true
 		cfg.BalanceCoverage = true
 		seedString = cmp.Or(seedString, rand.Text())
-		cfg.Seeds = swarm.DeriveSeeds(seedString, maxHuntSeeds)
+		cfg.Seeds = swarm.DeriveSeeds(seedString, maxBugHuntSeeds)
 		fmt.Fprintf(a.progressWriter(format), "hunting for %v with seeds derived from %q\n", cfg.TimeLimit, seedString)
-		return a.withGuestRunner(cmd.Context(), func(exact swarm.SimulateFunc) error {
-			deps, err := a.newHuntDeps(cmd.Context(), exact, a.progressWriter(format))
+		return a.withWasmRunner(cmd.Context(), func(exact swarm.SimulateFunc) error {
+			deps, err := a.newBugHuntDeps(cmd.Context(), exact, a.progressWriter(format))
 			if err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 			return err
 		}
 		cfg.Seeds, cfg.Workers = swarm.DeriveSeeds(*seedsOf, *seeds), a.workerCount
-		a.needsMutants = true
+		a.useMutantBinaries = true
 		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
 			r, err := mutants.RunUntilCaught(cmd.Context(), cfg, simulate, func(r mutants.Result) { fmt.Fprintln(a.progressWriter(format), r) })
 			return cmp.Or(a.printResult(format, r, r.WriteSummary), err, checkMutantReport(r))
@@ -62,10 +62,10 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 
 func checkMutantReport(r mutants.Report) error {
 	if len(r.BaselineFailures) > 0 {
-		return fmt.Errorf("%w: %d runs failed without any mutant", errCheckFailed, len(r.BaselineFailures))
+		return fmt.Errorf("%w: %d runs failed without any mutant", errUnexpectedResult, len(r.BaselineFailures))
 	}
 	if survivors := r.Survivors(); len(survivors) > 0 {
-		return fmt.Errorf("%w: not caught: %s", errCheckFailed, strings.Join(survivors, ", "))
+		return fmt.Errorf("%w: not caught: %s", errUnexpectedResult, strings.Join(survivors, ", "))
 	}
 	return nil
 }

@@ -25,10 +25,10 @@ const (
 	smokeTestTimeout = time.Minute
 )
 
-// newHuntDeps sets up a hunt that runs seeds natively and reproduces failures with exact, the
+// newBugHuntDeps sets up a hunt that runs seeds natively and reproduces failures with exact, the
 // deterministic runner. If the native binary is unusable, it prints a notice and uses exact for all
 // runs. It returns an error only if ctx is done.
-func (a *app) newHuntDeps(ctx context.Context, exact swarm.SimulateFunc, out io.Writer) (swarm.Deps, error) {
+func (a *app) newBugHuntDeps(ctx context.Context, exact swarm.SimulateFunc, out io.Writer) (swarm.Deps, error) {
 	deps := a.newSwarmDeps(exact, out)
 	if fast, err := a.newNativeRunner(ctx); err == nil {
 		deps.Simulate, deps.SimulateDeterministic = fast, exact

@@ -57,7 +57,7 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 			t.Setenv(fakeNativeEnvVar, c.works)
 			var out bytes.Buffer
 			a := &app{nativeBinaryPath: c.program}
-			deps, err := a.newHuntDeps(t.Context(), simtest.NewSimulateFunc(t), &out)
+			deps, err := a.newBugHuntDeps(t.Context(), simtest.NewSimulateFunc(t), &out)
 			require.NoError(t, err)
 			if c.works != "" {
 				assert.NotNil(t, deps.SimulateDeterministic)

@@ -119,7 +119,7 @@ func (a *app) checkPlans(ctx context.Context, plans []regression.Plan, check pla
 	})
 	if err == nil && len(failed) > 0 {
 		slices.Sort(failed)
-		return fmt.Errorf("%w: %d of %d plans: %s", errCheckFailed, len(failed), len(plans), strings.Join(failed, ", "))
+		return fmt.Errorf("%w: %d of %d plans: %s", errUnexpectedResult, len(failed), len(plans), strings.Join(failed, ", "))
 	}
 	return err
 }

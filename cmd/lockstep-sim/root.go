@@ -19,11 +19,11 @@ import (
 type app struct {
 	stdout, stderr io.Writer
 
-	guestPath, cacheDir, nativeBinaryPath string
-	workerCount                           int
-	// needsMutants makes findBinary look in the mutants subdirectory, which holds the builds that
+	wasmPath, cacheDir, nativeBinaryPath string
+	workerCount                          int
+	// useMutantBinaries makes findBinary look in the mutants subdirectory, which holds the builds that
 	// include mutants.
-	needsMutants bool
+	useMutantBinaries bool
 	// showDetails adds fault, oracle and coverage statistics to the swarm summary.
 	showDetails bool
 }
@@ -79,15 +79,15 @@ Exit codes:
   lockstep-sim run --plan sim-failures/seed-7/shrunk.plan --history run.jsonl
   lockstep-sim check run.jsonl --page run.html`,
 	}
-	cmdline.ConfigureRoot(root, a.stdout, a.stderr)
-	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { a.needsMutants = cmd.Flags().Changed("with-mutant") }
+	cmdline.ConfigureRootCommand(root, a.stdout, a.stderr)
+	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { a.useMutantBinaries = cmd.Flags().Changed("with-mutant") }
 	flags := root.PersistentFlags()
-	flags.StringVar(&a.guestPath, "guest", "", "path to the WebAssembly guest (default $LOCKSTEP_GUEST, or guest.wasm next to this binary)")
+	flags.StringVar(&a.wasmPath, "guest", "", "path to the WebAssembly guest (default $LOCKSTEP_GUEST, or guest.wasm next to this binary)")
 	flags.StringVar(&a.cacheDir, "cache", "", "directory for compiled guests (default $LOCKSTEP_SIM_CACHE, or the user's cache directory)")
 	flags.StringVar(&a.nativeBinaryPath, "native", "",
 		"path to a native simulator (built by make native), which is faster than the guest but not deterministic")
 	flags.IntVar(&a.workerCount, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
-	root.AddCommand(a.demoCommand(), a.swarmCommand(), a.huntCommand(), a.runSubcommand(),
+	root.AddCommand(a.demoCommand(), a.swarmCommand(), a.bugHuntCommand(), a.runSubcommand(),
 		a.generateCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
 		a.mutantsCommand(), a.benchCommand(), a.faultKindsCommand(), a.coverageMarksCommand())
 	root.AddCommand(a.chaosCommands()...)

@@ -124,7 +124,7 @@ client logs.`,
 	flags.BoolVar(&log, "log", false, "print the logs of nodes and clients to standard error")
 	flags.BoolVar(&once, "once", false, "skip the second run that checks determinism")
 	flags.BoolVar(&noShrink, "no-shrink", false, "do not shrink or save a failed run")
-	addFailureFlags(cmd, &cfg)
+	addShrinkAndSaveFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		o, err := src.selectPlan()
 		if err != nil {
@@ -166,26 +166,26 @@ client logs.`,
 				}
 				failure = &f
 			}
-			return a.printRunResult(format, runOutput{RunSummary: run, Failure: failure, Timeline: cfg.TimelineFile}, result)
+			return a.printRunResult(format, runCmdOutput{RunSummary: run, Failure: failure, Timeline: cfg.TimelineFile}, result)
 		})
 	}
 	return cmd
 }
 
-// runOutput is the JSON or YAML output for one run.
-type runOutput struct {
+// runCmdOutput is the JSON or YAML output for one run.
+type runCmdOutput struct {
 	swarm.RunSummary
-	Failure       *swarm.Failure       `json:"failure,omitempty"`
-	Faults        []nemesis.FaultTally `json:"faults,omitempty"`
-	CoverageMarks map[string]uint64    `json:"marks,omitempty"`
-	CheckCounts   map[string]uint64    `json:"checks,omitempty"`
-	Timeline      string               `json:"timeline,omitempty"`
+	Failure           *swarm.Failure       `json:"failure,omitempty"`
+	Faults            []nemesis.FaultTally `json:"faults,omitempty"`
+	CoverageMarks     map[string]uint64    `json:"marks,omitempty"`
+	OracleCheckCounts map[string]uint64    `json:"checks,omitempty"`
+	Timeline          string               `json:"timeline,omitempty"`
 }
 
-func (a *app) printRunResult(format *render.Format, r runOutput, result *checker.Result) error {
-	r.Faults, r.CheckCounts, r.CoverageMarks = result.RunnerResult.NemesisOutcome.Faults, map[string]uint64{}, map[string]uint64{}
+func (a *app) printRunResult(format *render.Format, r runCmdOutput, result *checker.Result) error {
+	r.Faults, r.OracleCheckCounts, r.CoverageMarks = result.RunnerResult.NemesisOutcome.Faults, map[string]uint64{}, map[string]uint64{}
 	for name, o := range result.Assessments {
-		r.CheckCounts[name] = o.Checks
+		r.OracleCheckCounts[name] = o.Checks
 	}
 	for _, m := range result.RunnerResult.MarkCounts {
 		if m.Hits > 0 {
@@ -200,7 +200,7 @@ func (a *app) printRunResult(format *render.Format, r runOutput, result *checker
 }
 
 // writeSummary prints the run's statistics.
-func (r runOutput) writeSummary(w io.Writer) error {
+func (r runCmdOutput) writeSummary(w io.Writer) error {
 	c := r.Counts
 	fmt.Fprintf(w, "    %d grants, %d expiries, %d waits, %d leaderships, %d marks reached\n",
 		c.Grants, c.ExpiredSessions, c.QueuedRequests, c.LeaderTerms, len(r.CoverageMarks))

@@ -67,7 +67,7 @@ The command also fails if the runs had too little activity, unless you set --no-
 		"fail unless every possible fault fired, every coverage mark was reached and every oracle checked something")
 	flags.BoolVar(&seeds.noShrink, "no-shrink", false, "do not shrink failures")
 	flags.BoolVar(&a.showDetails, "details", false, detailsFlagHelp)
-	addFailureFlags(cmd, &cfg)
+	addShrinkAndSaveFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		err := errors.Join(checkMutuallyExclusive(cmd, "seed", "from", "seeds-of"), checkMutuallyExclusive(cmd, "seed", "extra-seeds"),
 			checkMutuallyExclusive(cmd, "seed", "seeds"), checkMutuallyExclusive(cmd, "coverage", "no-gates"))
@@ -122,8 +122,8 @@ func readClaimedCoverageMarks(cmd *cobra.Command, dirs []string) (marks []string
 	return marks, err
 }
 
-// addFailureFlags adds the flags that control how failures are shrunk and stored.
-func addFailureFlags(cmd *cobra.Command, cfg *swarm.Config) {
+// addShrinkAndSaveFlags adds the flags that control how failures are shrunk and stored.
+func addShrinkAndSaveFlags(cmd *cobra.Command, cfg *swarm.Config) {
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.FailureDir, "out", cfg.FailureDir, "directory to save failed runs in")
 	flags.DurationVar(&cfg.RunTimeout, "run-timeout", cfg.RunTimeout, "wall-clock timeout for each run")

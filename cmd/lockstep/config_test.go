@@ -126,7 +126,7 @@ func TestInvalidConfig(t *testing.T) {
 			out, _ := runLockstep(t, c.code, "config -o json")
 			var shown render.ClientConfig
 			require.NoError(t, json.Unmarshal([]byte(out), &shown))
-			assert.NotEmpty(t, shown.Problem)
+			assert.NotEmpty(t, shown.ErrorMessage)
 		})
 	}
 }

@@ -119,14 +119,14 @@ Exit Codes:
   lockstep watch / -o json`,
 		PersistentPreRun: func(cmd *cobra.Command, args []string) { cli.WarnAboutRedisKeys(out, cmd, args) },
 	}
-	cmdline.ConfigureRoot(root, out.Stdout, out.Stderr)
+	cmdline.ConfigureRootCommand(root, out.Stdout, out.Stderr)
 	conn := cli.NewConnector(root, out.Stderr)
 	addCommandGroup(root, "Locking Commands:", lockcmd.Commands(conn, out)...)
 	addCommandGroup(root, "Inspection Commands:", inspectcmd.Commands(conn, out)...)
 	addCommandGroup(root, "Administration Commands:", admincmd.Commands(conn, out)...)
 	root.AddCommand(configcmd.Command(conn, out), cmdline.ManPagesCommand("lockstep", version.String()))
 	version.AddToCommand(root, `Print the client version. To see node versions, run "lockstep status".`, cli.ExactArgs())
-	cmdline.ExtendDurationFlags(root)
+	cmdline.AllowDayAndWeekUnits(root)
 	return root
 }
 

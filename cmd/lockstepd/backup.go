@@ -104,7 +104,7 @@ func readStoppedNodeData(directory string) (cluster string, write func(io.Writer
 	for _, s := range stored.LogEnd.Servers {
 		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, IsVoter: s.IsVoter})
 	}
-	h.FillFromView(view)
+	h.FillFromEngineView(view)
 	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
 }
 

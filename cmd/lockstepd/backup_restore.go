@@ -42,9 +42,9 @@ var errOldClusterRunning = errors.New("nodes of the old cluster are still runnin
 // restore and recover cannot verify that. In a federation, the flag is passed to
 // "lockstep routes activate" instead.
 const (
-	oldClusterStoppedFlag  = "old-cluster-stopped"
-	oldClusterStoppedUsage = "confirm that the old nodes are permanently stopped and their lock holders have exited"
-	stopOldClusterAdvice   = "unreachable nodes of the old cluster may still be running, and both clusters would grant the same locks; " +
+	oldClusterStoppedFlag     = "old-cluster-stopped"
+	oldClusterStoppedFlagHelp = "confirm that the old nodes are permanently stopped and their lock holders have exited"
+	stopOldClusterAdvice      = "unreachable nodes of the old cluster may still be running, and both clusters would grant the same locks; " +
 		"stop the old nodes permanently, stop their lock holders or wait for the longest TTL, and then add --" + oldClusterStoppedFlag
 )
 
@@ -72,8 +72,8 @@ type restoreResult struct {
 
 // Valid values for --members.
 const (
-	membersFromBackup = "backup"
-	membersFromConfig = "config"
+	membersSourceBackup = "backup"
+	membersSourceConfig = "config"
 )
 
 // chooseMembers returns the restored cluster's members. The configuration lists the initial members, which
@@ -89,9 +89,9 @@ func (f *restoreFlags) chooseMembers(s *nodeconfig.Config, h backup.Header) (map
 		}
 	}
 	switch f.membersSource {
-	case membersFromBackup:
+	case membersSourceBackup:
 		return saved, nil
-	case membersFromConfig:
+	case membersSourceConfig:
 		return configured, nil
 	case "":
 		if maps.Equal(configured, saved) {
@@ -99,9 +99,9 @@ func (f *restoreFlags) chooseMembers(s *nodeconfig.Config, h backup.Header) (map
 		}
 		return nil, usageErrorf("backup restore: which members should the restored cluster have?\n"+
 			"  --members %s  %s\n  --members %s  %s, as in %s",
-			membersFromBackup, formatMembers(saved), membersFromConfig, formatMembers(configured), f.configFile)
+			membersSourceBackup, formatMembers(saved), membersSourceConfig, formatMembers(configured), f.configFile)
 	default:
-		return nil, usageErrorf("backup restore: --members %s: must be %s or %s", f.membersSource, membersFromBackup, membersFromConfig)
+		return nil, usageErrorf("backup restore: --members %s: must be %s or %s", f.membersSource, membersSourceBackup, membersSourceConfig)
 	}
 }
 
@@ -142,8 +142,8 @@ docs/operate/backup-and-restore.md for the full procedure.`,
 	}
 	flags.StringVar(&f.membersSource, "members", "", "member `list` to use if the backup and configuration differ: backup or config")
 	_ = cmd.RegisterFlagCompletionFunc("members",
-		cobra.FixedCompletions([]string{membersFromBackup, membersFromConfig}, cobra.ShellCompDirectiveNoFileComp))
-	flags.BoolVar(&f.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
+		cobra.FixedCompletions([]string{membersSourceBackup, membersSourceConfig}, cobra.ShellCompDirectiveNoFileComp))
+	flags.BoolVar(&f.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedFlagHelp)
 	flags.StringVar(&f.testRestoreDir, "rehearse", "", "restore to a separate test cluster in this new `directory`")
 	flags.Uint64Var(&f.knownIssuedToken, "above-token", 0, "start issuing fencing tokens above this `token`")
 	f.leaseRetention = nodeconfig.AddKeepLeasesFlag(flags)
@@ -174,7 +174,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 		return fmt.Errorf("%w: %w: a node is running on %s: %s; to restore the backup, stop all nodes first",
 			errUnusableDataDir, disk.ErrNotEmpty, s.DataDir, replaceMemberHint)
 	}
-	if err := offline.CheckUnused(s.DataDir, discardLogger); err != nil { // fail before reading a large backup
+	if err := offline.CheckDirUnused(s.DataDir, discardLogger); err != nil { // fail before reading a large backup
 		return withOfflineDataDirHint(err)
 	}
 	_, statErr := os.Stat(s.DataDir)
@@ -183,7 +183,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 		return err
 	}
 	h, table := saved.BackupHeader, state.Engine.Routes()
-	if err := checkBackupOrigin(s, saved.File, h.Cluster, table); err != nil {
+	if err := checkBackupSourceCluster(s, saved.File, h.Cluster, table); err != nil {
 		return err
 	}
 	members, err := f.chooseMembers(s, h)
@@ -200,7 +200,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 	if listed := members[s.NodeID]; listed != "" && listed != s.AdvertiseAddress() {
 		return usageErrorf("backup restore: the member list has %s at %s, but it advertises %s: "+
 			"set the members option to the current addresses of all nodes, and use --members %s",
-			s.NodeID, listed, s.AdvertiseAddress(), membersFromConfig)
+			s.NodeID, listed, s.AdvertiseAddress(), membersSourceConfig)
 	}
 	result := restoreResult{Node: s.NodeID, Directory: s.DataDir, BackupHeader: h, OwnedRanges: ownedRangeNames(table)}
 	state.LatestKnownEpoch = auditlog.ReadLastEpoch(s.AuditDirectory())
@@ -229,8 +229,8 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 
 const testRestoreHint = "to test the backup, use --rehearse DIR instead of --config"
 
-// checkBackupOrigin rejects a backup from a different cluster or federation.
-func checkBackupOrigin(s *nodeconfig.Config, file, cluster string, table *routes.Table) error {
+// checkBackupSourceCluster rejects a backup from a different cluster or federation.
+func checkBackupSourceCluster(s *nodeconfig.Config, file, cluster string, table *routes.Table) error {
 	const mismatch = "backup restore: %s is from %s %q, but %s is for %[2]s %[5]q: choose the matching backup or configuration; %s"
 	switch {
 	case cluster != s.ClusterName:

@@ -144,7 +144,7 @@ You can then set up a client machine by copying the output directory to /etc/loc
 				return withCertExitCode(err)
 			}
 			next := fmt.Sprintf("On the client's machine, run: lockstep config add %s --endpoints HOST:PORT --ca %s --cert %s --key %s",
-				prose.SafeShellArg(cluster, "NAME"), pki.CAFile, pki.ClientFile, pki.ClientKeyFile)
+				prose.SafeShellArg(cluster, "NAME"), pki.CAFile, pki.ClientCertFile, pki.ClientKeyFile)
 			if len(endpoints) > 0 {
 				if err := writeClientConfig(dir, cluster, endpoints); err != nil {
 					return withCertExitCode(err)
@@ -170,7 +170,7 @@ func writeClientConfig(dir, cluster string, endpoints []string) error {
 	}
 	err = edit.PutCluster(&clientconfig.Cluster{
 		Name: cluster, Endpoints: endpoints,
-		CA: filepath.Join(dir, pki.CAFile), Cert: filepath.Join(dir, pki.ClientFile), Key: filepath.Join(dir, pki.ClientKeyFile),
+		CA: filepath.Join(dir, pki.CAFile), Cert: filepath.Join(dir, pki.ClientCertFile), Key: filepath.Join(dir, pki.ClientKeyFile),
 	}, false /* replace */)
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ import (
 func runConfigCheck(stdout io.Writer, nodeCfg *nodeconfig.Config) error {
 	if os.Geteuid() == 0 {
 		if command := buildServiceCheckCommand(nodeCfg); command != nil {
-			if ran, err := runCheckAsService(command, stdout); ran {
+			if ran, err := runConfigCheckAsService(command, stdout); ran {
 				return err
 			}
 		}
@@ -60,13 +60,13 @@ func runConfigCheck(stdout io.Writer, nodeCfg *nodeconfig.Config) error {
 // that use passwords or a load balancer.
 func configWarnings(s *nodeconfig.Settings, creds *certs.Credentials) []string {
 	var found []string
-	for _, warning := range []string{s.ListenWarning(), s.Redis.SecurityWarning()} {
+	for _, warning := range []string{s.LoopbackListenWarning(), s.Redis.SecurityWarning()} {
 		if warning != "" {
 			found = append(found, warning)
 		}
 	}
 	if s.Redis.ListenAddress != "" && !s.Redis.AllowPlaintext {
-		if host, _, _ := net.SplitHostPort(s.RedisAddress()); !creds.MatchesHost(host) {
+		if host, _, _ := net.SplitHostPort(s.RedisAdvertiseAddress()); !creds.MatchesHost(host) {
 			found = append(found, "Sentinel clients will dial "+host+", which is not in the node certificate: add it, or set redis.advertise")
 		}
 	}

@@ -23,7 +23,7 @@ import (
 // isClearedBySystemd reports whether the check is running as the service and path is in a directory
 // that systemd clears.
 func isClearedBySystemd(path string) bool {
-	return os.Getenv(checkAsServiceEnvVar) != "" && isUnderAnyDir(path, "/tmp", "/var/tmp", "/run", "/dev/shm")
+	return os.Getenv(serviceCheckEnvVar) != "" && isUnderAnyDir(path, "/tmp", "/var/tmp", "/run", "/dev/shm")
 }
 
 // isUnderAnyDir reports whether path is inside one of the directories, either directly or through symlinks.
@@ -44,7 +44,7 @@ func suggestPathFix(path string, err error) string {
 		return "choose another location: this location is read-only (the service cannot write to /etc or /usr)"
 	case errors.Is(err, fs.ErrNotExist) && isClearedBySystemd(path):
 		return "choose another location: the service has its own /tmp and /var/tmp, and /run does not survive a reboot"
-	case inaccessible && os.Getenv(checkAsServiceEnvVar) != "" && isUnderAnyDir(parent, "/home", "/root"):
+	case inaccessible && os.Getenv(serviceCheckEnvVar) != "" && isUnderAnyDir(parent, "/home", "/root"):
 		return "choose another location: the service cannot access /home or /root"
 	case inaccessible:
 		return fmt.Sprintf("give the user %s access to %s (chmod o+x %s), or choose another location",

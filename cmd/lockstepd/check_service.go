@@ -21,14 +21,14 @@ import (
 // systemdUnitName is the systemd unit installed by the OS packages.
 const systemdUnitName = "lockstepd.service"
 
-// checkAsServiceEnvVar is set when the check runs with the service's systemd settings.
-const checkAsServiceEnvVar = "LOCKSTEPD_CHECK_AS_SERVICE"
+// serviceCheckEnvVar is set when the check runs with the service's systemd settings.
+const serviceCheckEnvVar = "LOCKSTEPD_CHECK_AS_SERVICE"
 
 // minSystemdExitCode is the lowest exit code that systemd uses for failures to set up a process.
 const minSystemdExitCode = 200
 
-// lifecycleSettingPattern matches unit settings that control the service's lifecycle rather than its permissions.
-var lifecycleSettingPattern = regexp.MustCompile(
+// systemdLifecyclePattern matches unit settings that control the service's lifecycle rather than its permissions.
+var systemdLifecyclePattern = regexp.MustCompile(
 	`^(Exec|Type|Restart|Watchdog|Timeout|Notify|Standard|Success|RemainAfterExit|PIDFile|Sockets|FileDescriptor|RuntimeDirectoryPreserve)`)
 
 // buildServiceCheckCommand returns a command that checks the configuration with the service's user and sandbox
@@ -55,7 +55,7 @@ func buildServiceCheckCommand(nodeCfg *nodeconfig.Config) []string {
 func buildSystemdRunCommand(unit, file string) []string {
 	command := []string{
 		"systemd-run", "--quiet", "--wait", "--pipe", "--collect",
-		"--property=RuntimeDirectoryPreserve=yes", "--setenv=" + checkAsServiceEnvVar + "=1",
+		"--property=RuntimeDirectoryPreserve=yes", "--setenv=" + serviceCheckEnvVar + "=1",
 	}
 	var start []string
 	section, user := "", ""
@@ -68,7 +68,7 @@ func buildSystemdRunCommand(unit, file string) []string {
 		case section != "[Service]", !setting, strings.HasPrefix(line, "#"), strings.HasPrefix(line, ";"):
 		case key == "ExecStart":
 			start = strings.Fields(value)
-		case !lifecycleSettingPattern.MatchString(key):
+		case !systemdLifecyclePattern.MatchString(key):
 			command = append(command, "--property="+line)
 			if key == "User" {
 				user = value
@@ -81,9 +81,9 @@ func buildSystemdRunCommand(unit, file string) []string {
 	return slices.Concat(command, []string{"--"}, start, []string{"--check"})
 }
 
-// runCheckAsService runs a command built by buildServiceCheckCommand and returns the check's error. ran
+// runConfigCheckAsService runs a command built by buildServiceCheckCommand and returns the check's error. ran
 // is false if systemd could not run the command.
-func runCheckAsService(command []string, stdout io.Writer) (ran bool, err error) {
+func runConfigCheckAsService(command []string, stdout io.Writer) (ran bool, err error) {
 	var stderr bytes.Buffer
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdout, cmd.Stderr = stdout, &stderr

@@ -116,7 +116,7 @@ func runDevCluster(parent context.Context, cfg dev.Config, level string, stdout 
 	checker := devHealthChecker{needsLeaderTransfer: cfg.RedisAddress.IsValid()}
 	defer checker.close()
 	return dev.Run(ctx, forceCh, cfg, dev.Deps{
-		Binary:      program,
+		BinaryPath:  program,
 		CheckHealth: checker.checkHealth,
 		Out:         stdout,
 		ServeArgs:   []string{"--log-level", level},
@@ -153,7 +153,7 @@ func (d *devHealthChecker) checkHealth(ctx context.Context, l localcluster.DirLa
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
-				h.RespondingNodes++
+				h.RespondingNodeCount++
 				if s.Serving && s.Quorum {
 					h.Leader = m.Node
 				}
@@ -161,10 +161,10 @@ func (d *devHealthChecker) checkHealth(ctx context.Context, l localcluster.DirLa
 		})
 	}
 	wg.Wait()
-	if first := p.Members[0].Node; d.needsLeaderTransfer && h.Leader != "" && h.Leader != first && h.RespondingNodes == len(p.Members) {
+	if first := p.Members[0].Node; d.needsLeaderTransfer && h.Leader != "" && h.Leader != first && h.RespondingNodeCount == len(p.Members) {
 		d.needsLeaderTransfer = false
 		_, _ = admin.New(d.client).TransferLeadership(ctx, first) // best effort
-		return dev.Health{RespondingNodes: h.RespondingNodes}
+		return dev.Health{RespondingNodeCount: h.RespondingNodeCount}
 	}
 	if h.Leader != "" {
 		d.closeLocked() // this is usually the last check, and an open client would keep waking the nodes

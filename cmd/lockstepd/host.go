@@ -37,10 +37,10 @@ type hostMonitor struct {
 
 // hostCheck is the state of one periodic check.
 type hostCheck struct {
-	// startedAt is zero between checks. If a check takes longer than nodes.DiskStallThreshold, stallProblems is
+	// startedAt is zero between checks. If a check takes longer than nodes.DiskStallThreshold, problemsIfStalled is
 	// reported instead of lastProblems.
-	startedAt                   time.Time
-	lastProblems, stallProblems health.Problems
+	startedAt                       time.Time
+	lastProblems, problemsIfStalled health.Problems
 }
 
 // start monitors the node's directories until ctx is canceled. It calls halt if the node has lost data.
@@ -77,7 +77,7 @@ func (m *hostMonitor) watchDirectory(ctx context.Context, code health.Code, cont
 // stallCode.
 func (m *hostMonitor) startPeriodicCheck(ctx context.Context, stallCode health.Code, subject string, check func() health.Problems) {
 	c := new(hostCheck)
-	c.stallProblems.Add(stallCode, m.nodeID, "the "+subject+" on "+m.nodeID+" is stalled", "check the volume and the kernel log")
+	c.problemsIfStalled.Add(stallCode, m.nodeID, "the "+subject+" on "+m.nodeID+" is stalled", "check the volume and the kernel log")
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.checks = append(m.checks, c)
@@ -110,7 +110,7 @@ func (m *hostMonitor) currentProblems() health.Problems {
 	all := slices.Clone(m.permanentProblems)
 	for _, c := range m.checks {
 		if !c.startedAt.IsZero() && time.Since(c.startedAt) > nodes.DiskStallThreshold {
-			all = append(all, c.stallProblems...)
+			all = append(all, c.problemsIfStalled...)
 		} else {
 			all = append(all, c.lastProblems...)
 		}

@@ -31,17 +31,17 @@ type logRateLimiter struct {
 	now func() time.Time
 
 	mu               sync.Mutex
-	bucketsByMessage map[string]*messageBucket
+	bucketsByMessage map[string]*logTokenBucket
 }
 
-// messageBucket is the rate limiter for one message.
-type messageBucket struct {
+// logTokenBucket is the rate limiter for one message.
+type logTokenBucket struct {
 	ratelimit.TokenBucket
 	suppressedCount int
 }
 
 func newRateLimitedLogHandler(h slog.Handler, now func() time.Time) slog.Handler {
-	return &rateLimitedLogHandler{h, &logRateLimiter{now: now, bucketsByMessage: map[string]*messageBucket{}}}
+	return &rateLimitedLogHandler{h, &logRateLimiter{now: now, bucketsByMessage: map[string]*logTokenBucket{}}}
 }
 
 // allow reports whether message may be logged, and how many repeats were suppressed since it was last logged.
@@ -54,7 +54,7 @@ func (l *logRateLimiter) allow(message string) (omitted int, ok bool) {
 		b = l.bucketsByMessage[message]
 	}
 	if b == nil {
-		b = new(messageBucket)
+		b = new(logTokenBucket)
 		l.bucketsByMessage[message] = b
 	}
 	if !b.Allow(ratelimit.Limit{PerSecond: 1 / logRefillInterval.Seconds(), Burst: logBurstLimit}, 1, l.now()) {

@@ -61,14 +61,14 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 		Example: `  lockstepd dev
   lockstepd serve --config /etc/lockstep/node.yaml`,
 	}
-	cmdline.ConfigureRoot(root, stdout, stderr)
+	cmdline.ConfigureRootCommand(root, stdout, stderr)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usageErrorf("%s: %w", cmd.Name(), cmdline.AddFlagSuggestion(cmd, err))
 	})
 	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, nodeconfig.DefaultFilePath), devCommand(stdout), certsCommand(stdout),
 		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), cmdline.ManPagesCommand("lockstepd", version.String()))
 	version.AddToCommand(root, "", noArgs)
-	cmdline.ExtendDurationFlags(root)
+	cmdline.AllowDayAndWeekUnits(root)
 	return root
 }
 

@@ -14,13 +14,13 @@ import (
 // setUpMonitoring attaches the metrics to a node and returns its bug reporter. Call it before starting the node.
 func setUpMonitoring(s *nodeconfig.Config, d adminDeps, log *report.LogBuffer) *report.Reporter {
 	d.metrics.SetDataSources(metrics.Deps{
-		Node: s.NodeID, Cluster: s.ClusterName, Version: version.String(),
+		NodeID: s.NodeID, ClusterName: s.ClusterName, Version: version.String(),
 		Stats: d.node.Stats, Problems: d.node.HealthProblems, ReplicationLag: d.node.Lag,
-		BlockedRequests: d.node.BlockingAges, Capacity: d.node.Capacity,
-		DiskFree: d.dataDir.FreeBytes, Certificates: d.certificates, RejectedCertificates: d.authenticator.RejectedCertCount,
+		BlockedRequests: d.node.BlockingAges, CapacityUsage: d.node.Capacity,
+		DiskFreeBytes: d.dataDir.FreeBytes, Certificates: d.certificates, RejectedCertCount: d.authenticator.RejectedCertCount,
 	})
 	return report.New(report.Deps{
-		Node: d.node, MetricSamples: d.metrics.Samples, Log: log,
+		Node: d.node, MetricSamples: d.metrics.Samples, LogBuffer: log,
 		Version: version.String(), Configuration: s.FormatEffectiveConfig(), Environment: os.Environ(),
 	})
 }

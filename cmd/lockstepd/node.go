@@ -72,7 +72,7 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 		return err
 	}
 	defer ports.Close()
-	if warning := s.ListenWarning(); warning != "" {
+	if warning := s.LoopbackListenWarning(); warning != "" {
 		logger.Warn(warning)
 	}
 	directory, err := openDataDir(s, logger)
@@ -149,10 +149,10 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 	}
 	api := httpapi.New(httpapi.Config{AllowedOrigins: s.HTTP.AllowedOrigins}, node, clocks.Mono, logger)
 	defer api.Close()
-	authenticator.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
+	authenticator.SetGatewayHandler(func(v *authn.GatewayConn) { api.Serve(v) })
 	if ports.adminListener != nil {
-		adminConfig.Access.CheckRevocation = node.CheckRevoked
-		adminConfig.TrackCertificate = authenticator.TrackTLS
+		adminConfig.Access.CheckRevocation = node.CheckCertificateRevoked
+		adminConfig.MonitorClientCert = authenticator.TrackTLSConn
 		server := adminserver.New(adminConfig, newAdminHandler(s, deps), logger)
 		go func() {
 			server.Serve(ports.adminListener)
@@ -168,7 +168,7 @@ func runNode(ctx context.Context, nodeCfg *nodeconfig.Config, stderr io.Writer) 
 	}
 	if ports.redisListener != nil {
 		port := redisListener{
-			Redis: s.Redis, advertiseAddress: s.RedisAddress(), listener: ports.redisListener,
+			Redis: s.Redis, advertiseAddress: s.RedisAdvertiseAddress(), listener: ports.redisListener,
 			authenticator: authenticator, tcpConfig: transports.TCP, onConnectionLimit: transportDeps.OnSocketLimit,
 		}
 		return port.serveWithNode(ctx, node, host, logger)

@@ -68,7 +68,7 @@ All "lockstepd serve" flags are accepted. See docs/troubleshoot/disaster-recover
 		return recoverCluster(cmd.Context(), &nodeCfg.Settings, file, o, stdout)
 	}
 	cmd.Flags().StringVar(&file, "config", "", "node configuration file (YAML)")
-	cmd.Flags().BoolVar(&o.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedUsage)
+	cmd.Flags().BoolVar(&o.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedFlagHelp)
 	cmd.Flags().BoolVar(&o.acceptDataLoss, "accept-loss", false,
 		"recover from this node's data, accepting possible data loss; use on one node only")
 	nodeCfg.Flags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(visibleRecoverFlags, f.Name) })
@@ -101,12 +101,12 @@ func recoverCluster(ctx context.Context, s *nodeconfig.Settings, file string, o 
 		return err
 	}
 	liveNodes, err := livenodes.Find(ctx, "lockstepd recover", s.ClusterName,
-		func() (*certs.Credentials, error) { return loadNodeCredentials(s) }, voters.current, voters.configured, voters.former)
+		func() (*certs.Credentials, error) { return loadNodeCredentials(s) }, voters.expected, voters.configured, voters.fromRaftLog)
 	if err != nil {
 		return err
 	}
 	self := livenodes.RunningNode{
-		LastLogTerm: stored.LogEnd.Term, LastLogIndex: stored.LogEnd.Index, Epoch: stored.Engine.Epoch(), HasChangedAddress: voters.former != nil,
+		LastLogTerm: stored.LogEnd.Term, LastLogIndex: stored.LogEnd.Index, Epoch: stored.Engine.Epoch(), HasChangedAddress: voters.fromRaftLog != nil,
 	}
 	counts := stored.Engine.Counts()
 	fmt.Fprintf(out, `Node %s of cluster %s, data directory %s:
@@ -140,7 +140,7 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	}
 	begun, old, err := offline.StartEpochInPlace(s.DataDir, recovery.Config{
 		Cluster: s.ClusterName, Node: s.NodeID, Members: map[string]string{s.NodeID: address}, Federation: s.FederationName,
-		FormerMembers: voters.current, FormerAddresses: voters.former, Now: time.Now(), MinLeaseRetention: *o.leaseRetention, Rand: system.Rand(),
+		FormerMembers: voters.expected, FormerAddresses: voters.fromRaftLog, Now: time.Now(), MinLeaseRetention: *o.leaseRetention, Rand: system.Rand(),
 	}, discardLogger)
 	if errors.Is(err, recovery.ErrClockBehind) {
 		return exitErrorf(exitcode.InvalidConfig, "recover: %w", err)
@@ -171,10 +171,10 @@ What to do next:
 
 // voterAddresses maps the other voters to the addresses at which they may be running.
 type voterAddresses struct {
-	// current is where they are expected to be, and configured is what the members option says.
-	current, configured map[string]string
-	// former holds the addresses in the log, including this node's. It is nil unless this node has moved.
-	former map[string]string
+	// expected is where they should be running, and configured is what the members option says.
+	expected, configured map[string]string
+	// fromRaftLog holds the addresses in the log, including this node's. It is nil unless this node has moved.
+	fromRaftLog map[string]string
 }
 
 // locateVoters returns the addresses of the other voters. If this node has moved, they may have too, so
@@ -194,7 +194,7 @@ func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddre
 		}
 	}
 	if movedFrom == "" {
-		return voterAddresses{current: stored, configured: configured}, nil
+		return voterAddresses{expected: stored, configured: configured}, nil
 	}
 	if len(stored) > 0 && (len(configured) < len(stored) || s.Members[s.NodeID] != address) {
 		return voterAddresses{}, exitErrorf(exitcode.InvalidConfig,
@@ -203,7 +203,7 @@ func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddre
 			s.NodeID, movedFrom, address, formatMembers(stored))
 	}
 	stored[s.NodeID] = movedFrom
-	return voterAddresses{current: configured, configured: configured, former: stored}, nil
+	return voterAddresses{expected: configured, configured: configured, fromRaftLog: stored}, nil
 }
 
 // checkRecoveryNeeded returns an error if recovery is unnecessary or another node may have newer data.

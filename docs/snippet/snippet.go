@@ -25,9 +25,9 @@ var implicitImports = map[string]string{
 	"members": "lockstep/client/members", "strconv": "strconv",
 }
 
-// WrapperParameters is the parameter list of the functions that GoSourceFile generates. Snippets can use these
+// WrapperFuncParameters is the parameter list of the functions that GoSourceFile generates. Snippets can use these
 // variables without declaring them.
-const WrapperParameters = "ctx context.Context, c *client.Client, session *client.Session, lock *client.Lock, grant *client.Grant, " +
+const WrapperFuncParameters = "ctx context.Context, c *client.Client, session *client.Session, lock *client.Lock, grant *client.Grant, " +
 	"requested []client.LockRequest"
 
 // Snippet is a Go code block, containing either a complete program or a list of statements.
@@ -66,5 +66,5 @@ func (s Snippet) GoSourceFile(pkg, function string) string {
 func %s(%s) error {
 //line %s:%d
 %s
-return nil }`, pkg, imports, function, WrapperParameters, s.PagePath, s.Line, s.Code)
+return nil }`, pkg, imports, function, WrapperFuncParameters, s.PagePath, s.Line, s.Code)
 }

@@ -58,7 +58,7 @@ func recordData(t *testing.T) recordedData {
 	require.NoError(t, err)
 	lease, err := cl.AcquireLease(t.Context(), client.LeaseRequest{Path: "/leased", TTL: client.NoTTL, Secret: leaseSecret})
 	require.NoError(t, err)
-	dir := c.Layout().NodeDataDir("n1")
+	dir := c.FileLayout().NodeDataDir("n1")
 	harness.Eventually(t, "a snapshot", func() bool {
 		_, err := cl.SetValue(t.Context(), "/early", []byte("in the snapshot"))
 		require.NoError(t, err)
@@ -84,7 +84,7 @@ func (d recordedData) testStartFromDataDir(t *testing.T) {
 	options := singleNodeOptions("--advertise", recordedAddress)
 	options.BeforeStart = func(c *harness.Cluster) {
 		for name, content := range d.Files {
-			file := filepath.Join(c.Layout().NodeDataDir("n1"), name)
+			file := filepath.Join(c.FileLayout().NodeDataDir("n1"), name)
 			require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
 			require.NoError(t, os.WriteFile(file, content, 0o600))
 		}

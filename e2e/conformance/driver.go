@@ -18,8 +18,7 @@ import (
 )
 
 const (
-	// hangTimeout is how long to wait for an expected event.
-	hangTimeout = time.Minute
+	eventWaitTimeout = time.Minute
 	// maxTranscriptLines is the maximum number of transcript lines that a failed test prints.
 	maxTranscriptLines = 80
 )
@@ -30,7 +29,7 @@ type Driver struct {
 	process  *localcluster.Process
 
 	mu         sync.Mutex
-	callsByID  map[string]*Call
+	callsByID  map[string]*DriverCall
 	transcript []transcriptLine
 }
 
@@ -43,7 +42,7 @@ type transcriptLine struct {
 // StartDriver runs a driver for the duration of the test. env contains the cluster connection settings.
 func (l *Language) StartDriver(t *testing.T, env ...string) *Driver {
 	t.Helper()
-	d := &Driver{Language: l.Name, callsByID: map[string]*Call{}}
+	d := &Driver{Language: l.Name, callsByID: map[string]*DriverCall{}}
 	var err error
 	d.process, err = localcluster.StartProcess(localcluster.Command{
 		Path: "/bin/sh", Args: []string{"-c", "exec " + l.runCommand}, Dir: l.buildDriver(t), OnLine: d.handleOutputLine,
@@ -136,10 +135,10 @@ func (c Client) WithTest(t *testing.T) Client {
 }
 
 // StartCall sends a request without waiting for it.
-func (c Client) StartCall(format string, args ...any) *Call {
+func (c Client) StartCall(format string, args ...any) *DriverCall {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	call := &Call{client: c, id: "#" + strconv.Itoa(len(c.callsByID)+1), eventCh: make(chan struct{}, 1)}
+	call := &DriverCall{client: c, id: "#" + strconv.Itoa(len(c.callsByID)+1), eventCh: make(chan struct{}, 1)}
 	words := strings.Fields(fmt.Sprintf(format, args...))
 	call.request = fmt.Sprintf("%s %s client=%s", call.id, strings.Join(words, " "), c.id)
 	c.callsByID[call.id] = call
@@ -148,21 +147,21 @@ func (c Client) StartCall(format string, args ...any) *Call {
 	return call
 }
 
-// Do makes a call that must succeed, and returns its result.
-func (c Client) Do(format string, args ...any) string {
+// MustCall makes a call that must succeed, and returns its result.
+func (c Client) MustCall(format string, args ...any) string {
 	c.t.Helper()
 	return c.StartCall(format, args...).Expect("ok")
 }
 
 // MustAcquire makes a call that must acquire its lock.
-func (c Client) MustAcquire(format string, args ...any) *Call {
+func (c Client) MustAcquire(format string, args ...any) *DriverCall {
 	c.t.Helper()
 	return c.StartCall(format, args...).WaitHeld()
 }
 
-// Call represents a request to the driver and the events it produces. Only one goroutine at a time may
+// DriverCall represents a request to the driver and the events it produces. Only one goroutine at a time may
 // wait for those events.
-type Call struct {
+type DriverCall struct {
 	// Token and Floor are set by WaitHeld.
 	Token, Floor uint64
 
@@ -175,9 +174,9 @@ type Call struct {
 }
 
 // String returns the ID by which other requests refer to the call.
-func (c *Call) String() string { return c.id }
+func (c *DriverCall) String() string { return c.id }
 
-func (c *Call) popEvent(queue *[]string, deadline <-chan time.Time) string {
+func (c *DriverCall) popEvent(queue *[]string, deadline <-chan time.Time) string {
 	c.client.t.Helper()
 	for {
 		c.client.mu.Lock()
@@ -192,25 +191,25 @@ func (c *Call) popEvent(queue *[]string, deadline <-chan time.Time) string {
 		case <-c.client.process.ExitedCh():
 			c.client.t.Fatalf("the driver exited during %q", c.request)
 		case <-deadline:
-			c.client.t.Fatalf("hang: still waiting for %q after %v", c.request, hangTimeout)
+			c.client.t.Fatalf("hang: still waiting for %q after %v", c.request, eventWaitTimeout)
 		}
 	}
 }
 
 // NextEvent waits for the next event, ignoring lock loss notifications.
-func (c *Call) NextEvent() string {
+func (c *DriverCall) NextEvent() string {
 	c.client.t.Helper()
-	return c.popEvent(&c.unreadEvents, time.After(hangTimeout))
+	return c.popEvent(&c.unreadEvents, time.After(eventWaitTimeout))
 }
 
 // WaitLost waits for a lock loss notification and returns its message.
-func (c *Call) WaitLost() string {
+func (c *DriverCall) WaitLost() string {
 	c.client.t.Helper()
-	return c.popEvent(&c.unreadLockLosses, time.After(hangTimeout))
+	return c.popEvent(&c.unreadLockLosses, time.After(eventWaitTimeout))
 }
 
 // Expect requires that the next event's first words match a regular expression. It returns the rest.
-func (c *Call) Expect(pattern string) string {
+func (c *DriverCall) Expect(pattern string) string {
 	c.client.t.Helper()
 	event := c.NextEvent()
 	match := regexp.MustCompile(`^(` + pattern + `)\b`).FindString(event)
@@ -221,16 +220,16 @@ func (c *Call) Expect(pattern string) string {
 }
 
 // SkipToEvent discards events up to and including the given one.
-func (c *Call) SkipToEvent(want string) {
+func (c *DriverCall) SkipToEvent(want string) {
 	c.client.t.Helper()
-	deadline := time.After(hangTimeout)
+	deadline := time.After(eventWaitTimeout)
 	for event := ""; event != want; event = c.popEvent(&c.unreadEvents, deadline) {
 		require.False(c.client.t, strings.HasPrefix(event, "error "), "%q: got %q, want %q", c.request, event, want)
 	}
 }
 
 // RequirePending requires that the call has no unread event.
-func (c *Call) RequirePending() {
+func (c *DriverCall) RequirePending() {
 	c.client.t.Helper()
 	c.client.mu.Lock()
 	defer c.client.mu.Unlock()
@@ -238,26 +237,28 @@ func (c *Call) RequirePending() {
 }
 
 // WaitHeld waits until the call has acquired its lock, and sets Token and Floor.
-func (c *Call) WaitHeld() *Call {
+func (c *DriverCall) WaitHeld() *DriverCall {
 	c.client.t.Helper()
 	_, err := fmt.Sscan(c.Expect("held"), &c.Token, &c.Floor)
 	require.NoError(c.client.t, err)
 	return c
 }
 
-// Send starts an operation on this call, such as "cancel".
-func (c *Call) Send(request string) *Call { return c.client.StartCall("%s call=%s", request, c) }
+// StartFollowUpCall starts an operation on this call, such as "cancel".
+func (c *DriverCall) StartFollowUpCall(request string) *DriverCall {
+	return c.client.StartCall("%s call=%s", request, c)
+}
 
 // Release exits the critical section and asserts that the call succeeds.
-func (c *Call) Release() {
+func (c *DriverCall) Release() {
 	c.client.t.Helper()
-	c.Send("release")
+	c.StartFollowUpCall("release")
 	c.Expect("ok")
 }
 
 // ReleaseExpectingLoss exits the critical section and asserts that the call reports a lost lock.
-func (c *Call) ReleaseExpectingLoss() {
+func (c *DriverCall) ReleaseExpectingLoss() {
 	c.client.t.Helper()
-	c.Send("release")
+	c.StartFollowUpCall("release")
 	c.Expect("error LockLost")
 }

@@ -80,7 +80,7 @@ func (s *scenario) freezeCluster(c *harness.Cluster) (thaw func()) {
 func (c Client) doAndRelease(format string, args ...any) string {
 	c.t.Helper()
 	call := c.StartCall(format, args...)
-	call.Send("release")
+	call.StartFollowUpCall("release")
 	event := call.NextEvent()
 	if strings.HasPrefix(event, "held ") {
 		event = call.NextEvent()
@@ -111,7 +111,7 @@ func TestCallsAreRedirectedOnce(t *testing.T) {
 			require.LessOrEqual(s, c.redirectCount(), before+1)
 		}
 		require.Positive(s, c.redirectCount())
-		secret, worker := c.Do("lease /calls/a ttl=60"), s.openClient("")
+		secret, worker := c.MustCall("lease /calls/a ttl=60"), s.openClient("")
 		worker.doAndRelease("adopt secret=%s", secret)
 		s.awaitReleased("/calls/a")
 		worker.StartCall("adopt secret=%s", secret).Expect("error LockLost")
@@ -125,9 +125,9 @@ func TestRunListCoversAllClusters(t *testing.T) {
 		c.doAndRelease("once /x/job run=a")
 		c.doAndRelease("once /y/job run=b")
 		s.moveRange("/x", "b")
-		require.Equal(s, "/x/job,a,succeeded,1 /y/job,b,succeeded,1", c.Do("runs /"))
+		require.Equal(s, "/x/job,a,succeeded,1 /y/job,b,succeeded,1", c.MustCall("runs /"))
 		s.moveRange("/x", "c")
-		require.Equal(s, "/x/job,a,succeeded,1", c.Do("runs /x/job"))
+		require.Equal(s, "/x/job,a,succeeded,1", c.MustCall("runs /x/job"))
 	})
 }
 
@@ -143,7 +143,7 @@ func TestHashSlotsMatchServer(t *testing.T) {
 			for i := range key {
 				key[i] = parts[rng.IntN(len(parts))]
 			}
-			c.Do("get /slots/%s", strings.Join(key, ""))
+			c.MustCall("get /slots/%s", strings.Join(key, ""))
 		}
 		for i := range 10 {
 			c.doAndRelease("lock /slots/%d /slots/items{%[1]d} wait=0", i)
@@ -208,18 +208,18 @@ func TestHoldersFinishAndWaitersFollowAMove(t *testing.T) {
 		c.StartCall("lock /moving/d wait=1").Expect("error NotAcquired moving")
 		c.doAndRelease("lock /moving/c within=%s", outer)
 		c.doAndRelease("lock /moving/a/item within=%s", outer)
-		c.Do("set /moving/value value=v")
+		c.MustCall("set /moving/value value=v")
 		outer.Release()
 		finish()
 		waiter.WaitHeld().Release()
 		unrelated.WaitHeld().Release()
 		lease.Expect("ok")
-		require.Equal(s, "v", c.Do("get /moving/value"))
+		require.Equal(s, "v", c.MustCall("get /moving/value"))
 	})
 }
 
 // awaitValues reads events from a watch until n paths have been set to value.
-func awaitValues(watch *Call, value string, n int) {
+func awaitValues(watch *DriverCall, value string, n int) {
 	for seen := map[string]bool{}; len(seen) < n; {
 		event := watch.NextEvent()
 		if event == "reset" {
@@ -239,7 +239,7 @@ func TestWatchCoversAllClusters(t *testing.T) {
 			s.mustRunCLI("routes " + change)
 			value := fmt.Sprint("round", round)
 			for i := range paths {
-				c.Do("set /watched/%d value=%s", i, value)
+				c.MustCall("set /watched/%d value=%s", i, value)
 			}
 			awaitValues(namespace, value, paths)
 			awaitValues(one, value, 1)
@@ -248,7 +248,7 @@ func TestWatchCoversAllClusters(t *testing.T) {
 		// This client's stale routing table assigns every slot to cluster c. That cluster accepts the
 		// requests, but only returns results for the slots it still owns.
 		stale := s.openClient("")
-		stale.Do("get /watched/7")
+		stale.MustCall("get /watched/7")
 		s.mustRunCLI("routes balance /watched")
 		listing := stale.StartCall("watch /watched")
 		listing.Expect("reset")
@@ -282,13 +282,13 @@ func TestRetryAfterAMoveIsChargedOnce(t *testing.T) {
 		network := s.newFaultyNetwork()
 		c, other := s.openClient("timeout=60", network.clientEnv...), s.openClient("")
 		s.moveRange("/b", "b")
-		c.Do("get /b") // loads the routing table
+		c.MustCall("get /b") // loads the routing table
 		c.takeHourlyPermit(charge)
 		network.delayResponses()
 		retried := c.StartCall("wait %s %s", charge, hourlyRateLimitArgs)
 		harness.Eventually(s.T, "the charge", func() bool { return strings.Contains(other.takeHourlyPermit(peek), "remaining=1") })
 		s.moveRange("/x", "b")
-		c.Do("get /x") // finds the new owner
+		c.MustCall("get /x") // finds the new owner
 		network.heal()
 		retried.Expect("ok")
 		require.Contains(s, other.takeHourlyPermit(peek), "remaining=1")
@@ -333,7 +333,7 @@ func TestStaleRoutingTableHealsWithoutLocks(t *testing.T) {
 		}
 		s.moveRange("/old", "c")
 		s.freezeCluster(f["b"])
-		inDoubt := map[string]*Call{}
+		inDoubt := map[string]*DriverCall{}
 		for request, c := range clients {
 			inDoubt[request] = c.StartCall("%s", request)
 		}
@@ -366,10 +366,10 @@ func TestFrozenClusterDoesNotDelayOtherClusters(t *testing.T) {
 				}
 				for _, c := range []Client{busy, idle} {
 					c.doAndRelease("lock /%s/x wait=0", healthy)
-					c.Do("set /%s/x value=%d", healthy, round)
-					require.Equal(s, fmt.Sprint(round), c.Do("get /%s/x", healthy))
-					c.doAndRelease("adopt secret=%s", c.Do("lease /%s/x ttl=60", healthy))
-					c.Do("allow /%s/rate %s", healthy, highRateLimitArgs)
+					c.MustCall("set /%s/x value=%d", healthy, round)
+					require.Equal(s, fmt.Sprint(round), c.MustCall("get /%s/x", healthy))
+					c.doAndRelease("adopt secret=%s", c.MustCall("lease /%s/x ttl=60", healthy))
+					c.MustCall("allow /%s/rate %s", healthy, highRateLimitArgs)
 				}
 				time.Sleep(500 * time.Millisecond)
 			}

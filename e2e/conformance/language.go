@@ -23,7 +23,7 @@ type Language struct {
 	buildCommand, runCommand string
 
 	buildOnce sync.Once
-	builtDir  string
+	buildDir  string
 	buildErr  error
 }
 
@@ -55,9 +55,9 @@ var Languages = []*Language{
 func (l *Language) buildDriver(t *testing.T) string {
 	t.Helper()
 	testenv.FindBinaryOrSkip(t, l.requiredBinary)
-	l.buildOnce.Do(func() { l.builtDir, l.buildErr = runBuildScript(l.buildCommand) })
+	l.buildOnce.Do(func() { l.buildDir, l.buildErr = runBuildScript(l.buildCommand) })
 	require.NoError(t, l.buildErr, "building the %s driver", l.Name)
-	return l.builtDir
+	return l.buildDir
 }
 
 func runBuildScript(script string) (dir string, err error) {
@@ -75,6 +75,6 @@ func runBuildScript(script string) (dir string, err error) {
 // RemoveDrivers removes the build directories. Call it after all tests.
 func RemoveDrivers() {
 	for _, l := range Languages {
-		_ = os.RemoveAll(l.builtDir) // a leftover directory does no harm
+		_ = os.RemoveAll(l.buildDir) // a leftover directory does no harm
 	}
 }

@@ -92,8 +92,8 @@ func TestClientBypassesFailedLinkToLeader(t *testing.T) {
 
 				link.injectFault(fault)
 				value := strings.Repeat("x", 3000)
-				c.Do("set /value value=%s", value)
-				require.Equal(s, value, c.Do("get /value"))
+				c.MustCall("set /value value=%s", value)
+				require.Equal(s, value, c.MustCall("get /value"))
 				holder.Release()
 				waiter.WaitHeld().Release()
 			})

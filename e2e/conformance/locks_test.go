@@ -24,7 +24,7 @@ func TestExclusiveLock(t *testing.T) {
 		second := c.StartCall("acquire /a")
 		s.awaitWaiters("/a", 1)
 		first.Release()
-		first.Send("check").Expect("error LockLost")
+		first.StartFollowUpCall("check").Expect("error LockLost")
 		second.WaitHeld().Release()
 		require.LessOrEqual(s, first.Token, second.Floor)
 		require.Less(s, second.Floor, second.Token)
@@ -78,13 +78,13 @@ func TestCanceledRequestLeaksNoLock(t *testing.T) {
 		c, holder := s.openClient("", net.clientEnv...), s.openClient("").MustAcquire("lock /a")
 		queued, granted := c.StartCall("lock /a"), c.StartCall("acquire /a")
 		s.awaitWaiters("/a", 2)
-		queued.Send("cancel")
+		queued.StartFollowUpCall("cancel")
 		queued.Expect("error Canceled")
 		s.awaitWaiters("/a", 1)
 
 		net.partition() // this cancellation races with the grant
 		holder.Release()
-		granted.Send("cancel")
+		granted.StartFollowUpCall("cancel")
 		granted.Expect("error Canceled")
 		net.heal()
 		s.awaitReleased("/")
@@ -94,14 +94,14 @@ func TestCanceledRequestLeaksNoLock(t *testing.T) {
 func TestGarbageCollectedGrantStaysHeld(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		c.Do("drop /a")
+		c.MustCall("drop /a")
 		site := regexp.MustCompile(`/a\b.*driver[/\w]*\.\w+:\d+|driver[/\w]*\.\w+:\d+.*/a\b`)
 		harness.Eventually(s.T, "a warning with the acquisition site", func() bool {
-			c.Do("gc")
+			c.MustCall("gc")
 			return site.MatchString(c.LogOutput())
 		})
-		c.Do("forget")
-		c.Do("gc")
+		c.MustCall("forget")
+		c.MustCall("gc")
 		s.requireStaysHeld("/a")
 	})
 }
@@ -111,11 +111,11 @@ func TestHeartbeatsRunInBackground(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("ttl=8")
 		held, forgotten := c.MustAcquire("lock /a"), c.OpenClient(s.T, "ttl=8")
-		forgotten.Do("drop /b")
-		forgotten.Do("forget")
-		c.Do("gc")
-		c.Do("gc")
-		c.Do("stall time=10")
+		forgotten.MustCall("drop /b")
+		forgotten.MustCall("forget")
+		c.MustCall("gc")
+		c.MustCall("gc")
+		c.MustCall("stall time=10")
 		held.Release()
 		require.Len(s, s.listHolders("/b"), 1)
 	})
@@ -137,7 +137,7 @@ func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c, other := s.openClient(""), s.openClient("")
 		hot, cold := other.MustAcquire("lock /hot"), other.MustAcquire("lock /cold")
-		start := func(path string, n int) (calls []*Call) {
+		start := func(path string, n int) (calls []*DriverCall) {
 			for range n {
 				calls = append(calls, c.StartCall("lock %s", path))
 			}
@@ -169,11 +169,11 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 		net := s.newFaultyNetwork()
 		net.partition()
 		c, holder := s.openColdClient("", net.clientEnv...), s.openClient("").MustAcquire("lock /a")
-		var calls []*Call
+		var calls []*DriverCall
 		enqueue := func() {
 			for range 15 {
 				calls = append(calls, c.StartCall("lock /a"))
-				c.Do("sync")
+				c.MustCall("sync")
 			}
 		}
 		enqueue() // while the session is opening
@@ -187,7 +187,7 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 		enqueue()
 		s.awaitWaiters("/a", len(calls))
 		for _, call := range calls {
-			call.Send("release")
+			call.StartFollowUpCall("release")
 		}
 		holder.Release()
 		var tokens []uint64
@@ -204,16 +204,16 @@ func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
 		net := s.newFaultyNetwork()
 		c := s.openClient("", net.clientEnv...)
 		c.MustAcquire("lock /session")
-		var groups [][]*Call
+		var groups [][]*DriverCall
 		enqueue := func(request string, n int) {
-			var group []*Call
+			var group []*DriverCall
 			for range n {
 				group = append(group, c.StartCall("%s", request))
-				c.Do("sync")
+				c.MustCall("sync")
 			}
 			groups = append(groups, group)
 		}
-		var warmUp []*Call
+		var warmUp []*DriverCall
 		for i := range 4 * readers { // opens the connections, which needs responses
 			warmUp = append(warmUp, c.StartCall("lock /warm/%d", i))
 		}
@@ -247,7 +247,7 @@ func TestOneSessionAndFewConnections(t *testing.T) {
 		c := s.openClient("")
 		c.MustAcquire("lock /locks/first hold=900")
 		files := func() int {
-			n, err := strconv.Atoi(c.Do("files"))
+			n, err := strconv.Atoi(c.MustCall("files"))
 			require.NoError(s, err)
 			return n
 		}
@@ -259,7 +259,7 @@ func TestOneSessionAndFewConnections(t *testing.T) {
 		for range leases {
 			c.StartCall("lease /locks/first ttl=60 wait=600")
 		}
-		var calls []*Call
+		var calls []*DriverCall
 		for i := range watches {
 			calls = append(calls, c.StartCall("watch /watched/%d", i))
 		}

@@ -36,9 +36,9 @@ func TestCloseKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a TTL")
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("ttl=10")
-		blocks := []*Call{c.MustAcquire("lock /open/a"), c.MustAcquire("lock /open/b /open/c"), c.MustAcquire("once /open/job run=1")}
+		blocks := []*DriverCall{c.MustAcquire("lock /open/a"), c.MustAcquire("lock /open/b /open/c"), c.MustAcquire("once /open/job run=1")}
 		if s.language.Name != "go" { // in Go, the application extends an adopted lease
-			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
+			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.MustCall("lease /open/lease ttl=600")))
 		}
 		bare, finished, before := c.MustAcquire("acquire /other/bare"), c.MustAcquire("lock /other/finished"), s.listHolders("/open")
 		closing := c.StartCall("close")
@@ -61,7 +61,7 @@ func TestCloseKeepsLocksOfRunningCriticalSections(t *testing.T) {
 func TestCloseInsideCriticalSectionDoesNotWait(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		block := s.openClient("").MustAcquire("lock /a closing")
-		block.Send("check").Expect("error LockLost")
+		block.StartFollowUpCall("check").Expect("error LockLost")
 		s.requireStaysHeld("/a")
 		block.ReleaseExpectingLoss()
 		s.awaitReleased("/")
@@ -73,9 +73,9 @@ func TestOutageKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts two TTLs")
 	runScenario(t, func(s *scenario) {
 		c, node := s.openClient("ttl=10"), s.cluster.Nodes[0]
-		blocks := []*Call{c.MustAcquire("lock /open/a")}
+		blocks := []*DriverCall{c.MustAcquire("lock /open/a")}
 		if s.language.Name != "go" {
-			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
+			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.MustCall("lease /open/lease ttl=600")))
 		}
 		bare := c.MustAcquire("acquire /bare")
 		node.Kill(s.T)
@@ -99,7 +99,7 @@ func TestRevocationWaitsForCriticalSection(t *testing.T) {
 		holder := s.openClient("").MustAcquire("lock /a")
 		s.revokeGrant("/a", holder)
 		require.Contains(s, holder.WaitLost(), "maintenance")
-		holder.Send("check").Expect("error LockLost")
+		holder.StartFollowUpCall("check").Expect("error LockLost")
 		s.requireStaysHeld("/a")
 		holder.ReleaseExpectingLoss()
 		s.awaitReleased("/")
@@ -112,7 +112,7 @@ func TestRevokedLockIsReleasedAfterStopMargin(t *testing.T) {
 		net := s.newFaultyNetwork()
 		c := s.openClient("ttl=15", net.clientEnv...)
 		healthy, lost, closed := c.MustAcquire("lock /healthy"), c.MustAcquire("lock /lost"), c.MustAcquire("lock /closed")
-		revoke := func(path string, holder *Call) {
+		revoke := func(path string, holder *DriverCall) {
 			s.requireStaysHeld(path)
 			began := time.Now()
 			s.revokeGrant(path, holder)
@@ -125,7 +125,7 @@ func TestRevokedLockIsReleasedAfterStopMargin(t *testing.T) {
 		lost.WaitLost()
 		net.heal()
 		revoke("/lost", lost)
-		c.Do("close")
+		c.MustCall("close")
 		revoke("/closed", closed)
 	})
 }
@@ -158,7 +158,7 @@ func TestBlockedEventLoopDoesNotDelayRevocation(t *testing.T) {
 func TestLossIsReportedAfterCancellation(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		holder := s.openClient("").MustAcquire("lock /a")
-		holder.Send("cancel").Expect("ok")
+		holder.StartFollowUpCall("cancel").Expect("ok")
 		s.mustRunCLI("release /a --force --now")
 		holder.ReleaseExpectingLoss()
 	})
@@ -169,12 +169,12 @@ func TestHoldExpiryIsSignaledOneStopMarginEarly(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
 		extended := c.MustAcquire("lock /extended hold=8")
-		extended.Send("extend hold=600").Expect("ok")
+		extended.StartFollowUpCall("extend hold=600").Expect("ok")
 		holder := c.MustAcquire("lock /a hold=24")
 		holder.WaitLost()
 		s.requireStaysHeld("/a")
-		holder.Send("extend hold=600").NextEvent()
-		holder.Send("check").Expect("error LockLost")
+		holder.StartFollowUpCall("extend hold=600").NextEvent()
+		holder.StartFollowUpCall("check").Expect("error LockLost")
 		s.awaitReleased("/a")
 		holder.ReleaseExpectingLoss()
 		extended.Release()
@@ -193,7 +193,7 @@ func TestLostLockStaysLostAfterSessionRecovers(t *testing.T) {
 		net.heal()
 		s.requireStaysHeld("/a")
 		c.MustAcquire("lock /b")
-		holder.Send("check").Expect("error LockLost")
+		holder.StartFollowUpCall("check").Expect("error LockLost")
 		s.awaitReleased("/a")
 		holder.ReleaseExpectingLoss()
 	})
@@ -205,7 +205,7 @@ func TestPartitionedHolderStopsBeforeItsSuccessorStarts(t *testing.T) {
 		net := s.newFaultyNetwork()
 		holder := s.openClient("ttl=10 timeout=5", net.clientEnv...).MustAcquire("lock /a")
 		successor := s.openClient("").StartCall("lock /a")
-		holder.Send("cancel").Expect("ok") // must not hide the loss
+		holder.StartFollowUpCall("cancel").Expect("ok") // must not hide the loss
 		net.partition()
 		holder.WaitLost()
 		successor.RequirePending()
@@ -219,7 +219,7 @@ func TestPausedWaitersBlockOthersForOnlyOneTTL(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		rival, c := s.openClient(""), s.openClient("ttl=8")
 		first, holder := rival.MustAcquire("lock /hot"), c.MustAcquire("acquire /a")
-		var waiters []*Call
+		var waiters []*DriverCall
 		for range 10 {
 			waiters = append(waiters, c.StartCall("lock /hot"))
 		}
@@ -229,14 +229,14 @@ func TestPausedWaitersBlockOthersForOnlyOneTTL(t *testing.T) {
 		paused := s.listHolders("/hot")[0].Token
 		second := rival.MustAcquire("lock /hot")
 		require.EqualValues(s, paused+1, second.Token, "only one paused waiter gets the lock")
-		check := holder.Send("check")
+		check := holder.StartFollowUpCall("check")
 		c.Signal(syscall.SIGCONT)
 		check.Expect("error LockLost")
 		s.awaitWaiters("/hot", len(waiters))
 		holder.ReleaseExpectingLoss()
 		for _, w := range waiters {
 			w.RequirePending()
-			w.Send("release")
+			w.StartFollowUpCall("release")
 		}
 		second.Release()
 		for _, w := range waiters {

@@ -53,10 +53,10 @@ func TestNestedLockWaitsForCanceledSiblingCleanup(t *testing.T) {
 		net.partition()
 		rival.Release()
 		withdrawn := s.listHolders("/a")[0].Token
-		canceled.Send("cancel")
+		canceled.StartFollowUpCall("cancel")
 		canceled.Expect("error Canceled")
 		next := c.StartCall("lock /a within=%s", outer)
-		c.Do("sync")
+		c.MustCall("sync")
 		net.heal()
 		require.Greater(s, next.WaitHeld().Token, uint64(withdrawn))
 		s.requireStaysHeld("/a")

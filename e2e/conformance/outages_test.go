@@ -59,9 +59,9 @@ func TestQuorumLoss(t *testing.T) {
 		})
 		c.OpenClient(s.T, "timeout=1.2").StartCall("lock /a").Expect("error Unavailable")
 
-		released.Send("release")
+		released.StartFollowUpCall("release")
 		unlimited, long := c.StartCall("lock /released"), c.StartCall("lock /long wait=3600")
-		c.Do("sync")
+		c.MustCall("sync")
 		followers[0].Start(s.T)
 		unlimited.WaitHeld()
 		long.WaitHeld()

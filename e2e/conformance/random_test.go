@@ -75,7 +75,7 @@ func runBatch(s *scenario, rng *rand.Rand, fault string) {
 	}
 	b.healthyClient = s.openClient(fmt.Sprint("ttl=", batchSessionTTL.Seconds()))
 	b.faultyClient = s.openClient(fmt.Sprint("ttl=", b.faultyTTL.Seconds()), net.clientEnv...)
-	b.healthyClient.Do("drop /dropped")
+	b.healthyClient.MustCall("drop /dropped")
 
 	var programs sync.WaitGroup
 	defer programs.Wait()
@@ -92,8 +92,8 @@ func runBatch(s *scenario, rng *rand.Rand, fault string) {
 	}
 	for range 4 {
 		time.Sleep(g.randomDuration(batchStartWindow / 2))
-		b.healthyClient.Do("gc")
-		b.faultyClient.Do("gc")
+		b.healthyClient.MustCall("gc")
+		b.faultyClient.MustCall("gc")
 		if fault == "resets" {
 			net.resetConnections()
 		}
@@ -101,7 +101,7 @@ func runBatch(s *scenario, rng *rand.Rand, fault string) {
 	switch fault {
 	case "close":
 		b.faultTime.recordNow()
-		b.faultyClient.Do("close")
+		b.faultyClient.MustCall("close")
 	case "outage":
 		net.partition()
 		time.Sleep(time.Second + g.randomDuration(5*time.Second))
@@ -126,7 +126,7 @@ type programRun struct {
 
 type criticalSection struct {
 	lockStep
-	call  *Call
+	call  *DriverCall
 	token client.Token
 	// outer is the enclosing critical section with the same lock owner, if any.
 	outer            *criticalSection
@@ -173,7 +173,7 @@ func (p *programRun) runStep(step lockStep, parent *criticalSection, faulty bool
 		s.outer, s.revokedAt = parent, parent.revokedAt
 	}
 	if s.cancelAfter > 0 {
-		defer time.AfterFunc(s.cancelAfter, func() { s.call.Send("cancel") }).Stop()
+		defer time.AfterFunc(s.cancelAfter, func() { s.call.StartFollowUpCall("cancel") }).Stop()
 	}
 	event := s.call.NextEvent()
 	if _, err := fmt.Sscanf(event, "held %d", &s.token); err != nil {
@@ -232,7 +232,7 @@ func (p *programRun) isPastStopMargin(s *criticalSection) bool {
 		ttl = p.faultyTTL
 	}
 	margin := ttl * 39 / 100 // 2/5, less the allowance for clock drift
-	return p.wasInterrupted(s, margin) && strings.HasPrefix(s.call.Send("check").NextEvent(), "error LockLost")
+	return p.wasInterrupted(s, margin) && strings.HasPrefix(s.call.StartFollowUpCall("check").NextEvent(), "error LockLost")
 }
 
 // allowedErrorPattern returns a pattern matching the errors that this call is allowed to return.
@@ -269,7 +269,7 @@ func (p *programRun) leaveSection(s *criticalSection) {
 	p.mu.Lock()
 	delete(p.openSections, s)
 	p.mu.Unlock()
-	s.call.Send("release")
+	s.call.StartFollowUpCall("release")
 	event := s.call.NextEvent()
 	if !p.wasInterrupted(s, 0) || !strings.HasPrefix(event, "error LockLost") {
 		assert.Equal(p, "ok", event, s.call.request)

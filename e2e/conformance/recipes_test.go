@@ -21,29 +21,29 @@ import (
 func TestValuesAreFenced(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		version := c.Do("set /a/b value=one if_version=0")
+		version := c.MustCall("set /a/b value=one if_version=0")
 		c.StartCall("set /a/b value=two if_version=0").Expect("error ValueChanged")
-		c.Do("set /a/b value=two if_version=%s", version)
-		require.Equal(s, "two", c.Do("get /a/b"))
-		require.Empty(s, c.Do("get /a"))
+		c.MustCall("set /a/b value=two if_version=%s", version)
+		require.Equal(s, "two", c.MustCall("get /a/b"))
+		require.Empty(s, c.MustCall("get /a"))
 		holder := c.MustAcquire("lock /a")
 		c.StartCall("set /a value=other").Expect("error NotAcquired")
-		holder.Send("write value=mine").Expect("ok")
+		holder.StartFollowUpCall("write value=mine").Expect("ok")
 		holder.Release()
-		holder.Send("write value=late").Expect("error LockLost")
-		require.Equal(s, "mine", c.Do("get /a"))
+		holder.StartFollowUpCall("write value=late").Expect("error LockLost")
+		require.Equal(s, "mine", c.MustCall("get /a"))
 	})
 }
 
 func TestForbiddenValueIsAnError(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		dir := s.TempDir()
-		harness.MustRunLockstepd(s.T, "certs", "client", "web", "--ca-dir", s.cluster.Layout().CADir(), "--dir", dir)
+		harness.MustRunLockstepd(s.T, "certs", "client", "web", "--ca-dir", s.cluster.FileLayout().CADir(), "--dir", dir)
 		s.setValue("/deploy", "closed")
 		s.mustRunCLI("acl allow " + localcluster.ClientPrincipal + " / admin")
 		s.mustRunCLI("acl allow web /deploy/web admin")
 		c := s.openColdClient("", "LOCKSTEP_CA="+dir+"/ca.pem", "LOCKSTEP_CERT="+dir+"/client.pem", "LOCKSTEP_KEY="+dir+"/client-key.pem")
-		require.Empty(s, c.Do("get /deploy/web"))
+		require.Empty(s, c.MustCall("get /deploy/web"))
 		c.StartCall("get /deploy").Expect("error Denied")
 		c.StartCall("observe /deploy").Expect("error Denied")
 	})
@@ -69,24 +69,24 @@ func TestJobRunsOnce(t *testing.T) {
 		c := s.openClient("")
 		job, duplicate := c.MustAcquire("once /job run=a"), c.StartCall("once /job run=a")
 		s.awaitWaiters("/job", 1)
-		job.Send("write value=progress").Expect("ok")
+		job.StartFollowUpCall("write value=progress").Expect("ok")
 		job.Release()
 		duplicate.Expect("ok 0")
-		require.Equal(s, "progress", c.Do("get /job"))
+		require.Equal(s, "progress", c.MustCall("get /job"))
 
 		failing := c.MustAcquire("once /job run=b fail")
-		require.Equal(s, "0", c.Do("once /job run=a"), "a skip needs no lock")
+		require.Equal(s, "0", c.MustCall("once /job run=a"), "a skip needs no lock")
 		c.StartCall("delete /job run=b").Expect("error Rejected run_active")
-		failing.Send("release")
+		failing.StartFollowUpCall("release")
 		failing.Expect("error Rejected")
 		c.StartCall("once /job run=b").Expect("error RunRejected failed")
 		c.MustAcquire("once /job run=b retry").Release()
-		require.Equal(s, "0", c.Do("once /job run=b retry"))
+		require.Equal(s, "0", c.MustCall("once /job run=b retry"))
 		c.MustAcquire("once /job run=b rerun").Release()
-		require.Equal(s, "/job,a,succeeded,1 /job,b,succeeded,3", c.Do("runs /"))
+		require.Equal(s, "/job,a,succeeded,1 /job,b,succeeded,3", c.MustCall("runs /"))
 
-		require.Equal(s, "1", c.Do("delete /job run=a"))
-		require.Equal(s, "0", c.Do("delete /job run=a"))
+		require.Equal(s, "1", c.MustCall("delete /job run=a"))
+		require.Equal(s, "0", c.MustCall("delete /job run=a"))
 		c.MustAcquire("once /job run=a").Release()
 	})
 }
@@ -98,7 +98,7 @@ func TestInterruptedJobDoesNotSucceed(t *testing.T) {
 		c := s.openClient("")
 		job := c.MustAcquire("once /job run=a")
 		s.mustRunCLI("release /job --force --now")
-		harness.Eventually(s.T, "the loss", func() bool { return strings.HasPrefix(job.Send("check").NextEvent(), "error LockLost") })
+		harness.Eventually(s.T, "the loss", func() bool { return strings.HasPrefix(job.StartFollowUpCall("check").NextEvent(), "error LockLost") })
 		job.ReleaseExpectingLoss()
 		c.StartCall("once /job run=a").Expect("error RunRejected unfinished")
 		c.MustAcquire("once /job run=a retry").Release()
@@ -111,12 +111,12 @@ func TestScheduledJob(t *testing.T) {
 		scheduled := time.Now().UTC().Truncate(time.Hour).Add(-150 * time.Minute) // on the hour in Kolkata
 		id, late := scheduled.Format(time.RFC3339), scheduled.Add(50*time.Minute).Format("2006-01-02T15:04:05-07:00")
 		job := c.MustAcquire("once /job cron=@hourly time_zone=Asia/Kolkata start=%s fail", late)
-		job.Send("release")
+		job.StartFollowUpCall("release")
 		require.Contains(s, job.Expect("error Rejected"), "run "+id+" fails")
 		c.StartCall("once /job run=%s", id).Expect("error RunRejected failed")
 
 		c.MustAcquire("once /job run=%s retry retention=0.001", id).Release()
-		harness.Eventually(s.T, "the end of the retention", func() bool { return c.Do("runs /job") == "" })
+		harness.Eventually(s.T, "the end of the retention", func() bool { return c.MustCall("runs /job") == "" })
 		c.StartCall("once /job run=%s", id).Expect("error RunRejected run_too_old")
 		c.MustAcquire("once /job cron=@hourly time_zone=UTC").Release()
 		for _, invalid := range []string{
@@ -149,7 +149,7 @@ func TestScheduledJobWaitsUntilTheNextScheduledTime(t *testing.T) {
 		n.resetConnections()
 		nightly.WaitHeld().Release()
 		stale.Expect("error NotAcquired")
-		require.Empty(s, c.Do("runs /stale"))
+		require.Empty(s, c.MustCall("runs /stale"))
 	})
 }
 
@@ -174,7 +174,7 @@ func TestLateScheduledJobSkipIsLogged(t *testing.T) {
 		scheduled := time.Now().UTC().Truncate(time.Hour).Add(-time.Hour)
 		c.MustAcquire("once /job run=%s", scheduled.Format(time.RFC3339)).Release()
 		for _, delay := range []time.Duration{time.Minute, 30 * time.Minute} {
-			require.Equal(s, "0", c.Do("once /job cron=@hourly time_zone=UTC start=%s", scheduled.Add(delay).Format("2006-01-02T15:04:05-07:00")))
+			require.Equal(s, "0", c.MustCall("once /job cron=@hourly time_zone=UTC start=%s", scheduled.Add(delay).Format("2006-01-02T15:04:05-07:00")))
 		}
 		harness.Eventually(s.T, "a warning", func() bool { return strings.Contains(c.LogOutput(), "started 30m0s after") })
 		require.NotContains(s, c.LogOutput(), "started 1m0s after")
@@ -192,7 +192,7 @@ func (c Client) takeHourlyPermit(request string) string {
 
 func (c Client) runHourlyLimiterOp(operation, request string) string {
 	c.t.Helper()
-	words := strings.Fields(c.Do("%s %s %s", operation, hourlyRateLimitArgs, request))
+	words := strings.Fields(c.MustCall("%s %s %s", operation, hourlyRateLimitArgs, request))
 	seconds, err := strconv.ParseFloat(words[2], 64)
 	require.NoError(c.t, err)
 	return fmt.Sprintf("allowed=%s remaining=%s retry=%vh", words[0], words[1], math.Round(seconds/3600))
@@ -211,15 +211,15 @@ func TestRateLimit(t *testing.T) {
 		} {
 			require.Equal(s, step.want, c.takeHourlyPermit(step.request), step.request)
 		}
-		c.Do("reset /a key=../ü %s", hourlyRateLimitArgs)
-		require.Equal(s, "1", c.Do("allow /a key=../ü %s", hourlyRateLimitArgs))
-		require.Equal(s, "0", c.Do("allow /a %s", hourlyRateLimitArgs))
+		c.MustCall("reset /a key=../ü %s", hourlyRateLimitArgs)
+		require.Equal(s, "1", c.MustCall("allow /a key=../ü %s", hourlyRateLimitArgs))
+		require.Equal(s, "0", c.MustCall("allow /a %s", hourlyRateLimitArgs))
 		c.StartCall("wait /a wait=600 %s", hourlyRateLimitArgs).Expect("error NotAcquired rate_limited")
 		for _, invalid := range []string{"cost=0", "cost=2", "rate=0", "period=0", "burst=0", "/c"} {
 			c.StartCall("take /c cost=1 %s %s", hourlyRateLimitArgs, invalid).Expect("error Rejected")
 		}
 		for range 3 {
-			c.Do("wait /c rate=1 period=0.1")
+			c.MustCall("wait /c rate=1 period=0.1")
 		}
 		require.Empty(s, s.listHolders("/"))
 	})
@@ -231,7 +231,7 @@ func TestRateLimitPeekUsesNoPermit(t *testing.T) {
 		require.Equal(s, "allowed=1 remaining=2 retry=0h", c.runHourlyLimiterOp("peek", "/a burst=2 key=ü"))
 		require.NotContains(s, s.mustRunCLI("acl leftovers -o json"), "rate limiter")
 		for _, want := range []string{"allowed=1 remaining=1 retry=0h", "allowed=0 remaining=0 retry=1h"} {
-			require.Equal(s, "1", c.Do("allow /a burst=2 key=ü %s", hourlyRateLimitArgs))
+			require.Equal(s, "1", c.MustCall("allow /a burst=2 key=ü %s", hourlyRateLimitArgs))
 			require.Equal(s, want, c.runHourlyLimiterOp("peek", "/a burst=2 key=ü"))
 		}
 		require.Regexp(s, `/a +0 of 2 +\S+`, s.mustRunCLI("limiter /a --rate 1 --period 1h --burst 2 --key ü"))
@@ -243,11 +243,11 @@ func TestRateLimitPeriodsAreIndependent(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		const fast = "rate=1000 period=0.0015"
 		c := s.openClient("")
-		c.Do("wait /a %s", hourlyRateLimitArgs)
+		c.MustCall("wait /a %s", hourlyRateLimitArgs)
 		waiter := c.StartCall("wait /a %s", hourlyRateLimitArgs)
 		c.awaitLimiterWaiters("/a", 1)
-		c.Do("wait /a %s", fast)
-		c.Do("reset /a %s", fast)
+		c.MustCall("wait /a %s", fast)
+		c.MustCall("reset /a %s", fast)
 		require.Equal(s, "allowed=0 remaining=0 retry=2h", c.takeHourlyPermit("/a"))
 		waiter.RequirePending()
 	})
@@ -257,18 +257,18 @@ func TestRateLimitWaitersAreServedInOrder(t *testing.T) {
 	testenv.SkipIfShort(t, "waits for a poll")
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("timeout=4") // shorter than the pause between polls
-		c.Do("wait /a %s", hourlyRateLimitArgs)
-		waiters := make([]*Call, 20)
+		c.MustCall("wait /a %s", hourlyRateLimitArgs)
+		waiters := make([]*DriverCall, 20)
 		for i := range waiters {
 			waiters[i] = c.StartCall("wait /a %s", hourlyRateLimitArgs)
-			c.Do("sync")
+			c.MustCall("sync")
 		}
 		c.awaitLimiterWaiters("/a", len(waiters))
-		waiters[0].Send("cancel")
+		waiters[0].StartFollowUpCall("cancel")
 		waiters[0].Expect("error Canceled")
-		c.Do("reset /a %s", hourlyRateLimitArgs)
+		c.MustCall("reset /a %s", hourlyRateLimitArgs)
 		waiters[1].Expect("ok")
-		c.Do("close")
+		c.MustCall("close")
 		for _, w := range waiters[2:] {
 			w.Expect("error Closed")
 		}
@@ -279,7 +279,7 @@ func TestLongRateLimitKeys(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
 		for _, key := range []string{strings.Repeat("ü", 512), strings.Repeat("ü", 513), strings.Repeat("\x01", 12_000), "lockstep-sha256:a"} {
-			require.Equal(s, "1", c.Do("allow /a key=%s %s", key, hourlyRateLimitArgs))
+			require.Equal(s, "1", c.MustCall("allow /a key=%s %s", key, hourlyRateLimitArgs))
 			allowed, err := ratelimit.New(s.observerClient, "/a", 1, time.Hour).ForKey(key).Allow(s.Context(), 1)
 			require.NoError(s, err)
 			require.False(s, allowed, "all clients use the same bucket")
@@ -290,11 +290,11 @@ func TestLongRateLimitKeys(t *testing.T) {
 func TestCanceledRateLimitWaitIsWithdrawn(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		c.Do("wait /a %s", hourlyRateLimitArgs)
+		c.MustCall("wait /a %s", hourlyRateLimitArgs)
 		for range 3 { // a slow attempt cannot tell a withdrawal from an expiry, which takes 8 s
 			began, waiter := time.Now(), c.StartCall("wait /a %s", hourlyRateLimitArgs)
 			c.awaitLimiterWaiters("/a", 1)
-			waiter.Send("cancel")
+			waiter.StartFollowUpCall("cancel")
 			waiter.Expect("error Canceled")
 			c.awaitLimiterWaiters("/a", 0)
 			if time.Since(began) < 7*time.Second {
@@ -309,7 +309,7 @@ func TestExcessRateLimitWaitersQueueInClient(t *testing.T) {
 	testenv.SkipIfShort(t, "starts many calls")
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		c.Do("wait /a %s", hourlyRateLimitArgs)
+		c.MustCall("wait /a %s", hourlyRateLimitArgs)
 		first := c.StartCall("wait /a %s", hourlyRateLimitArgs)
 		c.awaitLimiterWaiters("/a", 1)
 		for range 999 {
@@ -317,16 +317,16 @@ func TestExcessRateLimitWaitersQueueInClient(t *testing.T) {
 		}
 		c.awaitLimiterWaiters("/a", 1000)
 		canceled, excess := c.StartCall("wait /a %s", hourlyRateLimitArgs), c.StartCall("wait /a %s", hourlyRateLimitArgs)
-		c.Do("wait /a key=other %s", hourlyRateLimitArgs)
-		canceled.Send("cancel")
+		c.MustCall("wait /a key=other %s", hourlyRateLimitArgs)
+		canceled.StartFollowUpCall("cancel")
 		canceled.Expect("error Canceled")
 		require.Contains(s, c.takeHourlyPermit("/a"), "retry=1001h")
-		c.Do("reset /a %s", hourlyRateLimitArgs)
+		c.MustCall("reset /a %s", hourlyRateLimitArgs)
 		first.Expect("ok")
 		c.awaitLimiterWaiters("/a", 1000)
 		last := c.StartCall("wait /a %s", hourlyRateLimitArgs)
-		c.Do("sync")
-		c.Do("close")
+		c.MustCall("sync")
+		c.MustCall("close")
 		excess.Expect("error Closed")
 		last.Expect("error Closed")
 	})

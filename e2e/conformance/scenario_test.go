@@ -75,7 +75,7 @@ func (s *scenario) useCluster(c *harness.Cluster) { s.cluster, s.observerClient 
 func (s *scenario) openClient(options string, env ...string) Client {
 	s.Helper()
 	c := s.openColdClient(options, env...)
-	c.Do("get /connected")
+	c.MustCall("get /connected")
 	return c
 }
 
@@ -127,7 +127,7 @@ func (s *scenario) requireStaysHeld(path string) {
 	require.NotEmpty(s, s.listHolders(path), "%s was released prematurely", path)
 }
 
-func (s *scenario) revokeGrant(path string, holder *Call) {
+func (s *scenario) revokeGrant(path string, holder *DriverCall) {
 	s.Helper()
 	_, err := admin.New(s.observerClient).Revoke(s.Context(), path, client.Token(holder.Token), admin.RevokeReason("maintenance"))
 	require.NoError(s, err)

@@ -21,10 +21,10 @@ func TestCanceledWatchDropsBufferedEvents(t *testing.T) {
 		}
 		fast.SkipToEvent("value /a 9")
 		slow.Expect("value /a 0")
-		slow.Send("release")
+		slow.StartFollowUpCall("release")
 		slow.Expect("value /a 1")
-		slow.Send("cancel").Expect("ok")
-		slow.Send("release")
+		slow.StartFollowUpCall("cancel").Expect("ok")
+		slow.StartFollowUpCall("release")
 		slow.Expect("error Canceled")
 	})
 }
@@ -43,7 +43,7 @@ func TestWatchMissesNothingDuringWatchChurn(t *testing.T) {
 				net.resetConnections()
 			}
 			other.SkipToEvent("current")
-			other.Send("cancel")
+			other.StartFollowUpCall("cancel")
 		}
 		for i := range writes {
 			watch.Expect(fmt.Sprint("value /a ", i))
@@ -59,7 +59,7 @@ func TestEqualWatchesShareASubscription(t *testing.T) {
 		const watches, writes = 30, 4600
 		s.mustRunCLI("acl quota * --watches 12")
 		c := s.openClient("")
-		var slow *Call
+		var slow *DriverCall
 		for range watches {
 			slow = c.StartCall("watch /a step")
 			slow.SkipToEvent("current")
@@ -68,7 +68,7 @@ func TestEqualWatchesShareASubscription(t *testing.T) {
 			s.setValue("/a", i)
 		}
 		for range writes {
-			slow.Send("release")
+			slow.StartFollowUpCall("release")
 		}
 		for i := range writes {
 			require.Equal(s, fmt.Sprint("value /a ", i), slow.NextEvent())

@@ -98,7 +98,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	plan, err := c.writeFiles(t)
 	require.NoError(t, err)
 	if o.EnableRedis {
-		require.NoError(t, c.Layout().AssignRedisAddresses(plan, netip.MustParseAddrPort("127.0.0.1:0")))
+		require.NoError(t, c.FileLayout().AssignRedisAddresses(plan, netip.MustParseAddrPort("127.0.0.1:0")))
 	}
 	if o.UseRelay {
 		c.Relay = relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))
@@ -107,7 +107,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	}
 	for i, m := range plan.Members {
 		n := &Node{
-			Name: m.Node, Address: m.Address, AdminAddress: m.AdminAddress, RedisAddress: m.RedisAddress, args: c.Layout().ServeArgs(m.Node),
+			Name: m.Node, Address: m.Address, AdminAddress: m.AdminAddress, RedisAddress: m.RedisAddress, args: c.FileLayout().ServeArgs(m.Node),
 		}
 		if o.UseRelay {
 			n.ListenAddress = FreeAddress(t)
@@ -150,13 +150,13 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 func (c *Cluster) writeFiles(t testing.TB) (*localcluster.Topology, error) {
 	t.Helper()
 	if !c.options.SeparateIPs || c.options.UseRelay {
-		return c.Layout().Prepare(c.options.NodeCount, NextPortRange())
+		return c.FileLayout().Prepare(c.options.NodeCount, NextPortRange())
 	}
 	_, plan := WriteClusterFiles(t, t.TempDir(), c.options.NodeCount)
 	for i, m := range plan.Members {
 		plan.Members[i].Address = fmt.Sprintf("127.0.0.%d:%d", 2+i, netip.MustParseAddrPort(m.Address).Port())
 	}
-	return plan, c.Layout().WriteFiles(plan)
+	return plan, c.FileLayout().WriteFiles(plan)
 }
 
 // WriteClusterFiles writes the cluster files to dir without starting any nodes.
@@ -168,30 +168,30 @@ func WriteClusterFiles(t testing.TB, dir string, nodes int) (localcluster.DirLay
 	return layout, plan
 }
 
-// Layout returns the cluster's file layout.
-func (c *Cluster) Layout() localcluster.DirLayout {
+// FileLayout returns the cluster's file layout.
+func (c *Cluster) FileLayout() localcluster.DirLayout {
 	layout := localcluster.DirLayout{RootDir: c.DataDir, ClusterName: c.options.ClusterName, StartTokensAtOne: true}
 	if c.options.CASourceCluster != nil {
-		layout.SharedCADir = c.options.CASourceCluster.Layout().CADir()
+		layout.SharedCADir = c.options.CASourceCluster.FileLayout().CADir()
 	}
 	return layout
 }
 
 // Credentials returns the client credentials for the cluster.
 func (c *Cluster) Credentials() (*certs.Credentials, error) {
-	return c.Layout().LoadClientCredentials()
+	return c.FileLayout().LoadClientCredentials()
 }
 
 // NewSpareNode creates a node with no initial member list, without starting it.
 func (c *Cluster) NewSpareNode(t testing.TB) *Node {
 	t.Helper()
 	n := &Node{Name: fmt.Sprintf("%s%d", cmp.Or(c.options.ClusterName, "n"), len(c.Nodes)+1), Address: FreeAddress(t)}
-	n.args = c.Layout().ServeArgs(n.Name, c.options.ServeArgs...)
+	n.args = c.FileLayout().ServeArgs(n.Name, c.options.ServeArgs...)
 	p := StartProcess(t, Command{Path: BinaryPath(t, "lockstepd"), Args: []string{
-		"certs", "node", n.Name, "--ca-dir", c.Layout().CADir(), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
+		"certs", "node", n.Name, "--ca-dir", c.FileLayout().CADir(), "--dir", c.FileLayout().NodeDir(n.Name), "--host", "127.0.0.1",
 	}})
 	require.Zero(t, p.Wait(t), p.Output())
-	require.NoError(t, os.WriteFile(c.Layout().NodeConfigPath(n.Name), fmt.Appendf(nil,
+	require.NoError(t, os.WriteFile(c.FileLayout().NodeConfigPath(n.Name), fmt.Appendf(nil,
 		"node: %s\ncluster: %s\nlisten: %s\ndata: data\noperators: [\"*\"]\ntls:\n  ca: ca.pem\n"+
 			"  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: \"\"\n",
 		n.Name, c.statusClient.Home().Name(), n.Address), 0o600))
@@ -203,18 +203,18 @@ func (c *Cluster) NewSpareNode(t testing.TB) *Node {
 func (c *Cluster) WipeNodeData(t testing.TB, n *Node) {
 	t.Helper()
 	require.True(t, n.Process.Exited())
-	require.NoError(t, os.RemoveAll(c.Layout().NodeDataDir(n.Name)))
+	require.NoError(t, os.RemoveAll(c.FileLayout().NodeDataDir(n.Name)))
 }
 
-// portRangeCount counts calls to NextPortRange.
-var portRangeCount atomic.Int64
+// allocatedPortRanges counts calls to NextPortRange.
+var allocatedPortRanges atomic.Int64
 
 // NextPortRange returns a fresh range to search for free ports. Ranges are not shared, because a port may look
 // free while its server is down. They lie below the ephemeral range to avoid collisions with clients,
 // and each process starts at a different offset.
 func NextPortRange() localcluster.BasePorts {
 	const first, size, ranges, spread = 10_000, 20, 1_000, 383
-	begin := first + size*((spread*os.Getpid()+int(portRangeCount.Add(1)))%ranges)
+	begin := first + size*((spread*os.Getpid()+int(allocatedPortRanges.Add(1)))%ranges)
 	return localcluster.BasePorts{ListenPort: begin, AdminPort: begin + size/2}
 }
 

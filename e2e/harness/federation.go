@@ -45,7 +45,7 @@ func (c *Cluster) MustRunCLI(t testing.TB, args ...string) string {
 // RestoreBackup restores a backup into a stopped node's data directory, and returns the command's output.
 func (c *Cluster) RestoreBackup(t testing.TB, node, file string, flags ...string) string {
 	t.Helper()
-	args := []string{"backup", "restore", file, "--config", c.Layout().NodeConfigPath(node), "--old-cluster-stopped"}
+	args := []string{"backup", "restore", file, "--config", c.FileLayout().NodeConfigPath(node), "--old-cluster-stopped"}
 	return MustRunLockstepd(t, append(args, flags...)...)
 }
 

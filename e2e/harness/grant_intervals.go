@@ -15,11 +15,11 @@ import (
 // GrantInterval is an interval during which a client considered an exclusive grant valid. All intervals are
 // measured on the same clock.
 type GrantInterval struct {
-	Path       string
-	Client     string
-	Token      client.Token
-	Floor      client.Token
-	Begin, End time.Time
+	Path               string
+	Client             string
+	Token              client.Token
+	Floor              client.Token
+	StartTime, EndTime time.Time
 }
 
 // GrantIntervals records intervals. It is safe for concurrent use.
@@ -31,7 +31,7 @@ type GrantIntervals struct {
 // HoldAndRecord monitors a grant for up to d and records how long it remained valid. Call it immediately after
 // acquiring the lock, and release the lock as soon as it returns.
 func (gi *GrantIntervals) HoldAndRecord(holder string, g *client.Grant, d time.Duration) (held bool) {
-	record := GrantInterval{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
+	record := GrantInterval{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), StartTime: time.Now()}
 	until := g.HeldUntil()
 	release, poll := time.After(d), time.Tick(5*time.Millisecond)
 	for holding := true; holding; {
@@ -48,9 +48,9 @@ func (gi *GrantIntervals) HoldAndRecord(holder string, g *client.Grant, d time.D
 			break
 		}
 	}
-	record.End = time.Now()
-	if !held && until.Before(record.End) {
-		record.End = until
+	record.EndTime = time.Now()
+	if !held && until.Before(record.EndTime) {
+		record.EndTime = until
 	}
 	gi.Add(record)
 	return held
@@ -82,14 +82,14 @@ func (gi *GrantIntervals) CheckMutualExclusion() error {
 		seen[x.Token] = x
 	}
 	slices.SortFunc(all, func(x, y GrantInterval) int {
-		return cmp.Or(cmp.Compare(x.Path, y.Path), x.Begin.Compare(y.Begin))
+		return cmp.Or(cmp.Compare(x.Path, y.Path), x.StartTime.Compare(y.StartTime))
 	})
 	for i := 1; i < len(all); i++ {
 		x, y := all[i-1], all[i]
 		switch {
 		case x.Path != y.Path:
-		case y.Begin.Before(x.End):
-			return fmt.Errorf("two holders for %v: %v and %v", x.End.Sub(y.Begin), x, y)
+		case y.StartTime.Before(x.EndTime):
+			return fmt.Errorf("two holders for %v: %v and %v", x.EndTime.Sub(y.StartTime), x, y)
 		case y.Token <= x.Token:
 			return fmt.Errorf("the token did not rise: %v then %v", x, y)
 		case y.Floor < x.Token:
@@ -102,5 +102,5 @@ func (gi *GrantIntervals) CheckMutualExclusion() error {
 // String describes the interval for a test's failure message.
 func (i GrantInterval) String() string {
 	return fmt.Sprintf("%s by %s with token %v floor %v from %s to %s", i.Path, i.Client, i.Token, i.Floor,
-		i.Begin.Format("15:04:05.000000"), i.End.Format("15:04:05.000000"))
+		i.StartTime.Format("15:04:05.000000"), i.EndTime.Format("15:04:05.000000"))
 }

@@ -14,9 +14,9 @@ import (
 func TestCheckMutualExclusionFindsViolations(t *testing.T) {
 	at := func(ms int) time.Time { return time.Unix(0, int64(ms)*int64(time.Millisecond)) }
 	good := []GrantInterval{
-		{Path: "/a", Token: 1, Begin: at(0), End: at(10)},
-		{Path: "/b", Token: 2, Begin: at(5), End: at(20)},
-		{Path: "/a", Token: 3, Floor: 1, Begin: at(10), End: at(15)},
+		{Path: "/a", Token: 1, StartTime: at(0), EndTime: at(10)},
+		{Path: "/b", Token: 2, StartTime: at(5), EndTime: at(20)},
+		{Path: "/a", Token: 3, Floor: 1, StartTime: at(10), EndTime: at(15)},
 	}
 	require.NoError(t, (&GrantIntervals{intervals: good}).CheckMutualExclusion())
 	for _, c := range []struct {
@@ -24,10 +24,10 @@ func TestCheckMutualExclusionFindsViolations(t *testing.T) {
 		add  GrantInterval
 		want string
 	}{
-		{"two holders", GrantInterval{Path: "/a", Token: 4, Floor: 3, Begin: at(14), End: at(16)}, "two holders for 1ms"},
-		{"token twice", GrantInterval{Path: "/c", Token: 3, Begin: at(50), End: at(60)}, "given twice"},
-		{"token falls", GrantInterval{Path: "/b", Token: 1 << 63, Begin: at(-9), End: at(-5)}, "did not rise"},
-		{"floor too low", GrantInterval{Path: "/a", Token: 5, Floor: 2, Begin: at(30), End: at(31)}, "the floor is below"},
+		{"two holders", GrantInterval{Path: "/a", Token: 4, Floor: 3, StartTime: at(14), EndTime: at(16)}, "two holders for 1ms"},
+		{"token twice", GrantInterval{Path: "/c", Token: 3, StartTime: at(50), EndTime: at(60)}, "given twice"},
+		{"token falls", GrantInterval{Path: "/b", Token: 1 << 63, StartTime: at(-9), EndTime: at(-5)}, "did not rise"},
+		{"floor too low", GrantInterval{Path: "/a", Token: 5, Floor: 2, StartTime: at(30), EndTime: at(31)}, "the floor is below"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			err := (&GrantIntervals{intervals: append(append([]GrantInterval(nil), good...), c.add)}).CheckMutualExclusion()

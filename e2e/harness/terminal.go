@@ -18,8 +18,8 @@ import (
 
 // Terminal is a shell on its own pseudo-terminal. `lockstep` is on its PATH.
 type Terminal struct {
-	file *os.File
-	cmd  *exec.Cmd
+	ptyFile *os.File
+	cmd     *exec.Cmd
 
 	mu     sync.Mutex
 	screen strings.Builder
@@ -37,7 +37,7 @@ func (c *Cluster) StartTerminal(t testing.TB, program string, args ...string) *T
 		"PATH="+filepath.Dir(BinaryPath(t, "lockstep"))+":"+os.Getenv("PATH"), "TERM=xterm", "PS1="+ShellPrompt)
 	file, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 24, Cols: 200})
 	require.NoError(t, err)
-	term := &Terminal{file: file, cmd: cmd}
+	term := &Terminal{ptyFile: file, cmd: cmd}
 	go func() {
 		_, _ = io.Copy(term, file) // returns once either side closes the terminal
 		term.closed.Store(true)
@@ -58,10 +58,10 @@ func (t *Terminal) Write(p []byte) (int, error) {
 	return t.screen.Write(p)
 }
 
-// Type sends keystrokes to the terminal.
-func (t *Terminal) Type(tb testing.TB, keys string) {
+// SendKeys sends keystrokes to the terminal.
+func (t *Terminal) SendKeys(tb testing.TB, keys string) {
 	tb.Helper()
-	_, err := t.file.WriteString(keys)
+	_, err := t.ptyFile.WriteString(keys)
 	require.NoError(tb, err)
 }
 
@@ -86,7 +86,7 @@ func (t *Terminal) WaitClosed(tb testing.TB) {
 
 // Close closes the terminal, as when its window is closed.
 func (t *Terminal) Close() {
-	_ = t.file.Close()
+	_ = t.ptyFile.Close()
 	_ = t.cmd.Process.Kill()
 	_ = t.cmd.Wait()
 }

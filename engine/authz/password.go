@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// MaxNetworks is the maximum number of allowed networks per password.
-	MaxNetworks = 16
-	// MaxNoteBytes is the maximum length of Password.Note.
-	MaxNoteBytes = 256
+	// MaxPasswordNetworks is the maximum number of allowed networks per password.
+	MaxPasswordNetworks = 16
+	// MaxPasswordNoteBytes is the maximum length of Password.Note.
+	MaxPasswordNoteBytes = 256
 
 	passwordIDDigits = 12
 	// unmatchableNetwork is a network that matches no clients. It is needed because an empty list
@@ -143,7 +143,7 @@ func intersectNetworks(a, b []string) []string {
 	}
 	slices.Sort(both)
 	both = slices.Compact(both)
-	return both[:min(len(both), MaxNetworks)]
+	return both[:min(len(both), MaxPasswordNetworks)]
 }
 
 func isNetworkCovered(network string, list []string) bool {
@@ -166,7 +166,7 @@ func (ac *ACL) checkPasswords(checkName func(string) error) error {
 	}
 	for i := range ac.Passwords {
 		p := &ac.Passwords[i]
-		if err := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.validate(), p.checkLimits()); err != nil {
+		if err := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.validate(), p.checkTimesAndNetworks()); err != nil {
 			return err
 		}
 		if i > 0 && ac.Passwords[i-1].ID >= p.ID {
@@ -185,8 +185,8 @@ func checkPasswordID(id string) error {
 
 func (p *Password) validate() error {
 	switch {
-	case len(p.Note) > MaxNoteBytes || !isPrintable(p.Note):
-		return fmt.Errorf("invalid password note: must be a single line of at most %d bytes", MaxNoteBytes)
+	case len(p.Note) > MaxPasswordNoteBytes || !isPrintable(p.Note):
+		return fmt.Errorf("invalid password note: must be a single line of at most %d bytes", MaxPasswordNoteBytes)
 	case !p.hasHash() && p.Principal == "" && p.Note == "":
 		return nil
 	case !p.hasHash() || p.Revoke:
@@ -203,12 +203,12 @@ func isPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-func (p *Password) checkLimits() error {
+func (p *Password) checkTimesAndNetworks() error {
 	if min(p.Issued, p.Expires) < 0 || max(p.Issued, p.Expires) > maxUnixSeconds {
 		return errors.New("password issue and expiry times must be between the years 1970 and 9999")
 	}
-	if len(p.Networks) > MaxNetworks {
-		return fmt.Errorf("too many networks for one password (%d, maximum %d): use wider CIDR ranges", len(p.Networks), MaxNetworks)
+	if len(p.Networks) > MaxPasswordNetworks {
+		return fmt.Errorf("too many networks for one password (%d, maximum %d): use wider CIDR ranges", len(p.Networks), MaxPasswordNetworks)
 	}
 	for _, text := range p.Networks {
 		if network, err := netip.ParsePrefix(text); err != nil || network.Masked().String() != text || network.Addr().Is4In6() {

@@ -38,8 +38,8 @@ func TestInvalidPasswordEntriesAreRejected(t *testing.T) {
 		"without host bits":     func(p *authz.Password) { p.Networks[0] = "10.0.0.1/8" },
 	} {
 		list := authz.ACL{Passwords: []authz.Password{{
-			ID: "0123456789ab", Hash: [32]byte{1}, Principal: "ci", Note: strings.Repeat("x", authz.MaxNoteBytes),
-			Networks: slices.Repeat([]string{"10.0.0.0/8"}, authz.MaxNetworks),
+			ID: "0123456789ab", Hash: [32]byte{1}, Principal: "ci", Note: strings.Repeat("x", authz.MaxPasswordNoteBytes),
+			Networks: slices.Repeat([]string{"10.0.0.0/8"}, authz.MaxPasswordNetworks),
 		}}}
 		assert.NoError(t, list.Validate(acceptAnyName))
 		spoil(&list.Passwords[0])

@@ -47,9 +47,9 @@ var compatibleModes = [MaxMode + 1]Set{
 	Permit:                SetOf(IntentShared, IntentExclusive, Permit),
 }
 
-// joinTable maps two modes to the weakest mode that is at least as strong as both. Shared and IntentExclusive are
+// combinedModeTable maps two modes to the weakest mode that is at least as strong as both. Shared and IntentExclusive are
 // the only pair that yields a third mode. Permit can be joined only with the intent modes.
-var joinTable = [MaxMode + 1][MaxMode + 1]Mode{
+var combinedModeTable = [MaxMode + 1][MaxMode + 1]Mode{
 	IntentShared:          {0, IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Exclusive, Permit},
 	IntentExclusive:       {0, IntentExclusive, IntentExclusive, SharedIntentExclusive, SharedIntentExclusive, Exclusive, Permit},
 	Shared:                {0, Shared, SharedIntentExclusive, Shared, SharedIntentExclusive, Exclusive, 0},
@@ -88,10 +88,10 @@ func (m Mode) String() string {
 func Compatible(a, b Mode) bool { return compatibleModes[a].Has(b) }
 
 // Join returns the weakest mode that is at least as strong as both a and b, or 0 if there is none.
-func Join(a, b Mode) Mode { return joinTable[a][b] }
+func Join(a, b Mode) Mode { return combinedModeTable[a][b] }
 
 // Covers reports whether a is at least as strong as b.
-func Covers(a, b Mode) bool { return joinTable[a][b] == a }
+func Covers(a, b Mode) bool { return combinedModeTable[a][b] == a }
 
 // Intent returns the intent mode that a grant in mode m places on its ancestors.
 func Intent(m Mode) Mode {

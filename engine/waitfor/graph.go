@@ -41,8 +41,8 @@ type node struct {
 	isGrantable bool
 	// visited is set once the search for a victim has reached this node.
 	visited bool
-	// semaphore is an index into Graph.semaphores if this node groups a semaphore's holders.
-	semaphore int32
+	// semaphoreIndex is an index into Graph.semaphores if this node groups a semaphore's holders.
+	semaphoreIndex int32
 	// parentEdge is the edge through which the cycle search reached this node, or 0.
 	parentEdge int32
 	// cyclePosition is the node's 1-based position in the cycle, or 0 if it is not in the cycle.
@@ -84,13 +84,13 @@ func (g *Graph) AddEdge(e Edge) {
 
 // AddSemaphore declares that the edges from a group lead to the holders of a semaphore.
 func (g *Graph) AddSemaphore(group int32, totalPermits uint32) {
-	g.nodes[group].semaphore = int32(len(g.semaphores))
+	g.nodes[group].semaphoreIndex = int32(len(g.semaphores))
 	g.semaphores = append(g.semaphores, semaphore{totalPermits: int64(totalPermits)})
 }
 
 // AddPermitRequest blocks a request until the group's semaphore has enough free permits.
 func (g *Graph) AddPermitRequest(request, group int32, permits int64) {
-	s := &g.semaphores[g.nodes[group].semaphore]
+	s := &g.semaphores[g.nodes[group].semaphoreIndex]
 	s.requests = append(s.requests, permitRequest{node: request, permits: permits})
 	g.nodes[request].blockerCount++
 }
@@ -113,12 +113,12 @@ func (g *Graph) MarkGrantable() (hasDeadlock bool) {
 		}
 	}
 	for i := range g.nodes {
-		if g.nodes[i].blockerCount == 0 && g.nodes[i].semaphore == 0 {
+		if g.nodes[i].blockerCount == 0 && g.nodes[i].semaphoreIndex == 0 {
 			unblocked = append(unblocked, int32(i))
 		}
 	}
 	for _, e := range g.edges {
-		g.semaphores[g.nodes[e.From].semaphore].heldPermits += int64(e.Permits)
+		g.semaphores[g.nodes[e.From].semaphoreIndex].heldPermits += int64(e.Permits)
 	}
 	for i := range g.semaphores {
 		s := &g.semaphores[i]
@@ -135,7 +135,7 @@ func (g *Graph) MarkGrantable() (hasDeadlock bool) {
 				removeBlocker(e.From)
 			}
 			if e.Permits > 0 {
-				s := &g.semaphores[g.nodes[e.From].semaphore]
+				s := &g.semaphores[g.nodes[e.From].semaphoreIndex]
 				s.heldPermits -= int64(e.Permits)
 				grantPermits(s)
 			}

@@ -17,8 +17,8 @@ const anonymousBytesPerCostUnit = 2 << 10
 // because a reconnecting proxy would use up handshake capacity that its other users need.
 func respondToAnonymous(w http.ResponseWriter, r *http.Request, cost authn.ResponseCost, write func(withinBudget bool)) {
 	cc := connFromRequest(r)
-	respondUncharged(w, r, func() {
-		reusable := cc.isReusableAfterAnonymous(r)
+	respondWithoutQuota(w, r, func() {
+		reusable := cc.canReuseAfterAnonymousCall(r)
 		if !reusable {
 			cost = max(cost, authn.CostReconnect)
 		}
@@ -29,16 +29,16 @@ func respondToAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Respo
 		if withinBudget && reusable {
 			cc.unchargedInputCost.Add(-min(max(cc.unchargedInputCost.Load(), 0), int64(cost)*anonymousBytesPerCostUnit))
 		} else {
-			cc.closeOrChargeRejection(w, r)
+			cc.penalizeRejectedRequest(w, r)
 		}
 		write(withinBudget)
 	})
 }
 
-// isReusableAfterAnonymous reports whether the connection can serve another user after an anonymous
+// canReuseAfterAnonymousCall reports whether the connection can serve another user after an anonymous
 // request. It returns false if the connection is close to a limit for unauthenticated clients or
 // its certificate was rejected.
-func (cc *clientConn) isReusableAfterAnonymous(r *http.Request) bool {
+func (cc *clientConn) canReuseAfterAnonymousCall(r *http.Request) bool {
 	if r.ProtoMajor == 1 && (r.Close || r.ContentLength < 0 || r.ContentLength > anonymousBytesPerCostUnit) {
 		return false // net/http would have to read the body
 	}

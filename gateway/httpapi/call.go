@@ -15,9 +15,9 @@ import (
 	"lockstep/transport"
 )
 
-// retryTimeout limits how long the gateway retries a request. It is short enough for the client to
+// requestRetryTimeout limits how long the gateway retries a request. It is short enough for the client to
 // try another node before its waiting lease is removed from the queue.
-const retryTimeout = engine.ClaimTimeout - 3*time.Second
+const requestRetryTimeout = engine.ClaimTimeout - 3*time.Second
 
 // apiCall holds the state of an authenticated HTTP request and doubles as the request context. It must
 // only be used by the handler goroutine.
@@ -34,12 +34,12 @@ type apiCall struct {
 	accountingCaller *sessionCaller
 	// reservedBytes is the memory currently charged for the request. finish releases it.
 	reservedBytes int
-	// sessions lists the sessions used by the request. They are bound before every attempt, because a
+	// sessionCreds lists the sessions used by the request. They are bound before every attempt, because a
 	// leader change may have replaced the serve.Caller.
-	sessions []sessionCredential
-	// quotaCharged is set once the request has been charged to the principal's quota. Any request that
+	sessionCreds []sessionCredential
+	// isQuotaCharged is set once the request has been charged to the principal's quota. Any request that
 	// reserves memory is charged.
-	quotaCharged bool
+	isQuotaCharged bool
 	// isLongRunning is set for streams and for requests that waited for a lock, which are excluded
 	// from latency metrics.
 	isLongRunning bool
@@ -62,10 +62,10 @@ func callFromContext(ctx context.Context) *apiCall { return ctx.Value(callContex
 // CODE_UNKNOWN_OUTCOME.
 func (c *apiCall) send(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	f.TraceContext = encodeTraceContext(c.header)
-	retry := serve.RetryPolicy{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryTimeout)}
+	retry := serve.RetryPolicy{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(requestRetryTimeout)}
 	response, err := retry.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) { return c.sendOnce(ctx, f) })
 	// Force a reconnect so that a load balancer can pick another node.
-	if problemCode(err) == lockstepv1.Code_CODE_NO_LEADER || health.State(response.GetCluster().GetHealth()) == health.StateUnknown {
+	if problemCodeOf(err) == lockstepv1.Code_CODE_NO_LEADER || health.State(response.GetCluster().GetHealth()) == health.StateUnknown {
 		c.conn.closeAfterResponse(&c.writer, c.writer.isHTTP2)
 	}
 	doubtErr, inDoubt := errors.AsType[*serve.InDoubtError](err)
@@ -77,7 +77,7 @@ func (c *apiCall) send(ctx context.Context, f *lockstepv1.ClientFrame) (*lockste
 	case f.GetAwaitLease() != nil && connect.CodeOf(doubtErr.LastErr) == connect.CodeUnauthenticated:
 		return nil, doubtErr.LastErr // the credentials were revoked; the engine withdraws the waiting lease once retries stop
 	default:
-		return nil, newProblem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+		return nil, newProblemError(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 			"the request may have taken effect: retry the same request on any node ("+doubtErr.LastErr.Error()+")")
 	}
 }
@@ -92,49 +92,49 @@ func (c *apiCall) sendOnce(ctx context.Context, f *lockstepv1.ClientFrame) (*loc
 			return nil, err
 		}
 	}
-	c.quotaCharged = c.quotaCharged || ctx.Err() == nil
-	response, err := c.bindSessionsAndHandle(ctx, from, f)
-	if problemCode(err) == lockstepv1.Code_CODE_NOT_BOUND { // the session may be gone; rebind to find out why
+	c.isQuotaCharged = c.isQuotaCharged || ctx.Err() == nil
+	response, err := c.sendWithSessions(ctx, from, f)
+	if problemCodeOf(err) == lockstepv1.Code_CODE_NOT_BOUND { // the session may be gone; rebind to find out why
 		from.clearBoundSessions()
-		return c.bindSessionsAndHandle(ctx, from, f)
+		return c.sendWithSessions(ctx, from, f)
 	}
 	return response, err
 }
 
-func (c *apiCall) bindSessionsAndHandle(ctx context.Context, from *sessionCaller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame,
+func (c *apiCall) sendWithSessions(ctx context.Context, from *sessionCaller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame,
 	error,
 ) {
-	for _, s := range c.sessions {
+	for _, s := range c.sessionCreds {
 		if err := from.bindSession(ctx, s); err != nil && !s.skipRejectedHeartbeat(f, err) {
 			return nil, err
 		}
 	}
 	response, err := handleFrame(ctx, from.Caller, f)
-	c.restoreSessionIDs(response)
+	c.restoreHeartbeatSessionIDs(response)
 	return response, err
 }
 
-// handleFrame calls serve.Handle and converts rejections to errors.
+// handleFrame calls serve.HandleRequest and converts rejections to errors.
 func handleFrame(ctx context.Context, from *serve.Caller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
-	response, err := serve.Handle(ctx, from, f)
+	response, err := serve.HandleRequest(ctx, from, f)
 	if rejection := response.GetRejection(); rejection != nil {
 		return nil, &serve.RejectionError{Rejection: rejection}
 	}
 	return response, err
 }
 
-// chargeQuota counts the request toward the quota, unless Handle has already done so. It fails if the quota is used up.
+// chargeQuota counts the request toward the quota, unless HandleRequest has already done so. It fails if the quota is used up.
 func (c *apiCall) chargeQuota() error {
-	if c.quotaCharged {
+	if c.isQuotaCharged {
 		return nil
 	}
-	c.quotaCharged = true
+	c.isQuotaCharged = true
 	return c.accountingCaller.ChargeRequest()
 }
 
-// runThrottled waits until the principal is within its CPU share, runs task, and charges cost to the
+// runWithCPUThrottle waits until the principal is within its CPU share, runs task, and charges cost to the
 // principal. It returns an error if the request is canceled while waiting.
-func (c *apiCall) runThrottled(cost time.Duration, task func()) error {
+func (c *apiCall) runWithCPUThrottle(cost time.Duration, task func()) error {
 	for c.Err() == nil {
 		from, err := c.conn.callerForPeer(c.peer) // a leader change closes the previous caller
 		if err != nil {

@@ -22,11 +22,11 @@ func (c *apiCall) changeMember(ctx context.Context, m *lockstepv1.ChangeMember) 
 		}
 		// After a lost response, send reports an unknown outcome instead of a conflict.
 		response, err := c.send(ctx, newClientFrame(m))
-		if !hasVersion && problemCode(err) == lockstepv1.Code_CODE_UNKNOWN_OUTCOME { // the usual advice is to retry
-			return nil, newProblem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+		if !hasVersion && problemCodeOf(err) == lockstepv1.Code_CODE_UNKNOWN_OUTCOME { // the usual advice is to retry
+			return nil, newProblemError(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 				"the change may have taken effect: check ListMembers before you try again, because the request has no version")
 		}
-		if hasVersion || problemCode(err) != lockstepv1.Code_CODE_MEMBERSHIP_CHANGED || conflicts == lockstepv1.MaxChangeMemberAttempts {
+		if hasVersion || problemCodeOf(err) != lockstepv1.Code_CODE_MEMBERSHIP_CHANGED || conflicts == lockstepv1.MaxChangeMemberAttempts {
 			return &lockstepv1.ChangeMemberResponse{MemberList: response.GetMemberList()}, err
 		}
 	}

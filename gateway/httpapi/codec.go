@@ -59,36 +59,36 @@ func appendJSON(dst []byte, m proto.Message) ([]byte, error) {
 }
 
 const (
-	// minBytesPerValue limits the decoded size of a body. A method accepts at most maxBodyBytes/minBytesPerValue
+	// minBodyBytesPerField limits the decoded size of a body. A method accepts at most maxBodyBytes/minBodyBytesPerField
 	// fields and list elements.
-	minBytesPerValue = 12
-	// maxUnchargedRequestValues is the number of fields and list elements that a request can
-	// contain at no extra cost. Larger requests are charged cpuCostPerValue of CPU time per value.
-	maxUnchargedRequestValues = 128
-	cpuCostPerValue           = 2 * time.Microsecond
+	minBodyBytesPerField = 12
+	// maxUnchargedFieldValues is the number of fields and list elements that a request can
+	// contain at no extra cost. Larger requests are charged cpuCostPerFieldValue of CPU time per value.
+	maxUnchargedFieldValues = 128
+	cpuCostPerFieldValue    = 2 * time.Microsecond
 	// cpuCostPerSchemaWrite is the fixed CPU cost per write of an OpenAPI or reflection response.
 	cpuCostPerSchemaWrite = 200 * time.Microsecond
 )
 
 // decodeRequest decodes a request, enforcing the value limit derived from maxBodyBytes.
 func (c *apiCall) decodeRequest(in *rawRequest, m proto.Message, maxBytes int64) error {
-	values := in.countValues(m)
-	if maxValues := int(maxBytes / minBytesPerValue); values > maxValues {
+	values := in.countFieldValues(m)
+	if maxValues := int(maxBytes / minBodyBytesPerField); values > maxValues {
 		return connectErrorf(connect.CodeResourceExhausted, "too_large",
 			"request body has too many fields and list elements (maximum %d)", maxValues)
 	}
-	if values <= maxUnchargedRequestValues {
+	if values <= maxUnchargedFieldValues {
 		return in.decode(m)
 	}
 	var malformed error
-	if err := c.runThrottled(time.Duration(values)*cpuCostPerValue, func() { malformed = in.decode(m) }); err != nil {
+	if err := c.runWithCPUThrottle(time.Duration(values)*cpuCostPerFieldValue, func() { malformed = in.decode(m) }); err != nil {
 		return err
 	}
 	return malformed
 }
 
-// countValues returns an upper bound on the number of fields and list elements in the request.
-func (r *rawRequest) countValues(m proto.Message) (n int) {
+// countFieldValues returns an upper bound on the number of fields and list elements in the request.
+func (r *rawRequest) countFieldValues(m proto.Message) (n int) {
 	if !r.isJSON {
 		return transport.CountProtoValues(r.data, m.ProtoReflect().Descriptor())
 	}

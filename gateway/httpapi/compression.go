@@ -45,7 +45,7 @@ func (rejectingDecompressor) Close() error             { return nil }
 // undercharge, so the cost of encoding a compressed response is charged here.
 func (c *apiCall) wrapResponse(m proto.Message) *responseMessage {
 	if _, backup := m.(*lockstepv1.BackupFrame); !backup && mayCompressResponse(c.header) {
-		c.accountingCaller.ChargeEncoding(jsonToProtoSizeRatio * proto.Size(m))
+		c.accountingCaller.ChargeEncodingCPUTime(jsonToProtoSizeRatio * proto.Size(m))
 	}
 	return &responseMessage{m}
 }

@@ -32,8 +32,8 @@ type clientConn struct {
 	openedAt         time.Time
 	// hasPriorRejection is set once a request on this connection has been rejected; see closeAfterResponse.
 	hasPriorRejection atomic.Bool
-	// unchargedRequests counts the requests in progress that are not charged to any principal.
-	unchargedRequests atomic.Int32
+	// unchargedRequestCount counts the requests in progress that are not charged to any principal.
+	unchargedRequestCount atomic.Int32
 
 	// unchargedInputCost is the cost of the input that has been read but not yet charged to a
 	// principal or refunded. frameCounter must only be accessed by Read.
@@ -60,11 +60,11 @@ func connFromRequest(r *http.Request) *clientConn {
 // check, or for the client to read a rejection.
 const maxUnchargedRequests = 32
 
-// respondUncharged sends a response that is not charged to any principal.
-func respondUncharged(w http.ResponseWriter, r *http.Request, write func()) {
+// respondWithoutQuota sends a response that is not charged to any principal.
+func respondWithoutQuota(w http.ResponseWriter, r *http.Request, write func()) {
 	cc := connFromRequest(r)
-	defer cc.unchargedRequests.Add(-1)
-	if cc.unchargedRequests.Add(1) > maxUnchargedRequests {
+	defer cc.unchargedRequestCount.Add(-1)
+	if cc.unchargedRequestCount.Add(1) > maxUnchargedRequests {
 		cc.unchargedInputCost.Add(inputCreditPerRequest)
 		panic(http.ErrAbortHandler)
 	}
@@ -76,10 +76,10 @@ func respondUncharged(w http.ResponseWriter, r *http.Request, write func()) {
 	write()
 }
 
-// closeOrChargeRejection closes the connection after the response, so that the handshake rate limit also
+// penalizeRejectedRequest closes the connection after the response, so that the handshake rate limit also
 // throttles rejected requests. An HTTP/2 connection with authenticated users is kept open and charged
 // instead, because proxies fail requests that race with a GOAWAY.
-func (cc *clientConn) closeOrChargeRejection(w http.ResponseWriter, r *http.Request) {
+func (cc *clientConn) penalizeRejectedRequest(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor > 1 && cc.hasActiveCaller() {
 		cc.unchargedInputCost.Add(inputCreditPerRequest)
 	} else {
@@ -150,16 +150,16 @@ func (cc *clientConn) authenticate(r *http.Request) (transport.Peer, error) {
 			return transport.Peer{}, unauthenticatedError("malformed Authorization header: send a password with the Basic or Bearer scheme")
 		}
 	}
-	defer cc.unchargedRequests.Add(-1)
+	defer cc.unchargedRequestCount.Add(-1)
 	ctx := r.Context()
 	// don't wait; cached passwords still work, so proxy users cannot lock each other out
-	if cc.unchargedRequests.Add(1) > maxUnchargedRequests {
+	if cc.unchargedRequestCount.Add(1) > maxUnchargedRequests {
 		canceled, cancel := context.WithCancel(ctx)
 		cancel()
 		ctx = canceled
 	}
 	peer, err := cc.node.Authenticate(ctx, user, password, cc.remoteAddr)
-	if problemCode(err) == lockstepv1.Code_CODE_NOT_PERMITTED {
+	if problemCodeOf(err) == lockstepv1.Code_CODE_NOT_PERMITTED {
 		cc.recordLoginFailure(err)
 		return peer, unauthenticatedError(err.Error())
 	}
@@ -195,13 +195,13 @@ func (cc *clientConn) callerForPeer(peer transport.Peer) (*sessionCaller, error)
 
 // admitCaller returns a new serve.Caller, which must be closed.
 func (cc *clientConn) admitCaller(peer transport.Peer) (*serve.Caller, error) {
-	admitted, err := cc.node.Admit(peer)
-	switch code := problemCode(err); {
+	admitted, err := cc.node.AdmitGatewayClient(peer)
+	switch code := problemCodeOf(err); {
 	case code == lockstepv1.Code_CODE_NOT_PERMITTED:
 		cc.recordLoginFailure(err)
 		return nil, unauthenticatedError(err.Error())
 	case err != nil && code == 0:
-		return nil, newProblem(lockstepv1.Code_CODE_STOPPING, "this node is not serving requests: try another node")
+		return nil, newProblemError(lockstepv1.Code_CODE_STOPPING, "this node is not serving requests: try another node")
 	}
 	return admitted, err
 }

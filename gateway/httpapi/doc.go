@@ -1,7 +1,7 @@
 // Package httpapi serves the Lockstep API over JSON, gRPC and gRPC-Web. See docs/clients/http.md for usage.
 //
 // The gateway authenticates clients and translates their requests into native protocol messages
-// (frames) for serve.Handle. It contains no locking logic and is stateless apart from caches, so
+// (frames) for serve.HandleRequest. It contains no locking logic and is stateless apart from caches, so
 // clients can send each request to any node.
 //
 // A request passes through server.go (origin and size checks), conn.go (authentication), methods.go

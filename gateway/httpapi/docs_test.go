@@ -88,14 +88,14 @@ func TestReferenceDocs(t *testing.T) {
 		sent := httptest.NewRecorder()
 		maps.Copy(sent.Header(), response.Header())
 		(&meteredWriter{ResponseWriter: sent}).WriteHeader(response.Code)
-		reason, code := response.Header().Get(reasonHeader), connect.CodeOf(toConnectError(err))
+		reason, code := response.Header().Get(errorReasonHeader), connect.CodeOf(toConnectError(err))
 		byReason[reason] = []string{docgen.CodeSpans(reason), strconv.Itoa(sent.Code), docgen.CodeSpans(code.String()), reasonDocs[reason]}
 	}
 	for number := range lockstepv1.Reason_name {
 		add(&serve.RejectionError{Rejection: &lockstepv1.Rejection{Reason: lockstepv1.Reason(number)}})
 	}
 	for number := range lockstepv1.Code_name {
-		add(newProblem(lockstepv1.Code(number), ""))
+		add(newProblemError(lockstepv1.Code(number), ""))
 	}
 	delete(byReason, "unspecified")
 

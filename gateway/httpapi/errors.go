@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// reasonHeader is the response header that names the reason for an error.
-	reasonHeader = "Lockstep-Reason"
-	// addressesHeader lists the nodes of the cluster to which a path has moved.
-	addressesHeader = "Lockstep-Addresses"
+	// errorReasonHeader is the response header that names the reason for an error.
+	errorReasonHeader = "Lockstep-Reason"
+	// movedAddressesHeader lists the nodes of the cluster to which a path has moved.
+	movedAddressesHeader = "Lockstep-Addresses"
 )
 
 // rejectionReason returns the rejection reason, or 0 if err is not a rejection.
@@ -32,15 +32,15 @@ func rejectionReason(err error) lockstepv1.Reason {
 	return 0
 }
 
-// problemCode returns the problem code, or 0 if err is not a problem.
-func problemCode(err error) lockstepv1.Code { return serve.ProblemOf(err).GetCode() }
+// problemCodeOf returns the problem code, or 0 if err is not a problem.
+func problemCodeOf(err error) lockstepv1.Code { return serve.ProblemOf(err).GetCode() }
 
-func newProblem(code lockstepv1.Code, detail string) error {
+func newProblemError(code lockstepv1.Code, detail string) error {
 	return &serve.ProblemError{Problem: &lockstepv1.Problem{Code: code, Detail: detail}}
 }
 
 func invalidf(format string, args ...any) error {
-	return newProblem(lockstepv1.Code_CODE_INVALID, fmt.Sprintf(format, args...))
+	return newProblemError(lockstepv1.Code_CODE_INVALID, fmt.Sprintf(format, args...))
 }
 
 func unauthenticatedError(message string) error {
@@ -51,7 +51,7 @@ func unauthenticatedError(message string) error {
 
 func connectErrorf(code connect.Code, reason, format string, args ...any) *connect.Error {
 	err := connect.NewError(code, errors.New(strings.ToValidUTF8(fmt.Sprintf(format, args...), "?")))
-	err.Meta().Set(reasonHeader, reason)
+	err.Meta().Set(errorReasonHeader, reason)
 	return err
 }
 
@@ -119,7 +119,7 @@ func newErrorWithDetail(reason string, cause errorDetail) error {
 		err.Meta().Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
 	}
 	if rejection, ok := cause.(*lockstepv1.Rejection); ok && len(rejection.GetAddresses()) > 0 {
-		err.Meta().Set(addressesHeader, strings.Join(rejection.GetAddresses(), ","))
+		err.Meta().Set(movedAddressesHeader, strings.Join(rejection.GetAddresses(), ","))
 	}
 	return err
 }

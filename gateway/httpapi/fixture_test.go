@@ -166,7 +166,7 @@ func (c testClient) send(verb, path string, body io.Reader) testResponse {
 	defer response.Body.Close()
 	text, _ := io.ReadAll(response.Body)
 	return testResponse{
-		strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(reasonHeader))), string(text), response.Header,
+		strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(errorReasonHeader))), string(text), response.Header,
 	}
 }
 

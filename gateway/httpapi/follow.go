@@ -15,8 +15,8 @@ const minKeepaliveInterval = 250 * time.Millisecond
 
 // streamSessionEvents sends a snapshot of the session, then streams its responses and events until
 // the session is removed.
-func (c *apiCall) streamSessionEvents(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send streamSender) error {
-	s := c.sessions[0]
+func (c *apiCall) streamSessionEvents(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send streamSendFunc) error {
+	s := c.sessionCreds[0]
 	if keepalive != 0 && keepalive < minKeepaliveInterval {
 		return invalidf("invalid keepaliveMs %d: must be 0 or at least %d", keepalive.Milliseconds(), minKeepaliveInterval.Milliseconds())
 	}
@@ -27,7 +27,7 @@ func (c *apiCall) streamSessionEvents(ctx context.Context, dedicated *serve.Call
 	if err != nil {
 		return err
 	}
-	c.quotaCharged = true
+	c.isQuotaCharged = true
 	state := response.GetSessionState()
 	err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionState{SessionState: state}})
 	for sessionGone := false; err == nil && !sessionGone; {

@@ -186,7 +186,7 @@ func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 		fmt.Fprint(conn, "POST /lockstep.v1.LeaseService/Acquire HTTP/1.1\r\nHost: n\r\nContent-Length: 13\r\n\r\n"+`{"path":"/x"}`)
 		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		require.NoError(t, err)
-		require.Equal(t, "no_leader", response.Header.Get(reasonHeader))
+		require.Equal(t, "no_leader", response.Header.Get(errorReasonHeader))
 		require.True(t, response.Close)
 	})
 }
@@ -195,7 +195,7 @@ func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 func TestResetStreamsDoNotAccumulateGoroutines(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.setUpACL(`{"principal":"a","requests":1}`)
-		hog, err := b.Node("n1").Admit(transport.Peer{Principal: "a"})
+		hog, err := b.Node("n1").AdmitGatewayClient(transport.Peer{Principal: "a"})
 		require.NoError(t, err)
 		defer hog.Close()
 		reserved := 0

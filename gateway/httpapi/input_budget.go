@@ -60,7 +60,7 @@ func (cc *clientConn) chargeInputCost() error {
 	payer := cc.lastCaller
 	cc.mu.Unlock()
 	select {
-	case <-cc.clock.After(payer.ChargeOverhead(int(cc.unchargedInputCost.Swap(0)))):
+	case <-cc.clock.After(payer.ChargeOverheadBytes(int(cc.unchargedInputCost.Swap(0)))):
 		return nil
 	case <-cc.closedCh:
 		return net.ErrClosed

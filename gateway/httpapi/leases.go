@@ -155,7 +155,7 @@ func (c *apiCall) awaitLeaseGrant(
 	var first *lockstepv1.Leased
 	for {
 		response, err := c.send(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
-		if first != nil && problemCode(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.sleep(ctx, quotaBackoff) {
+		if first != nil && problemCodeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.sleep(ctx, quotaBackoff) {
 			continue // keep the lease queued even though other requests have used up the quota
 		}
 		if err != nil {
@@ -176,7 +176,7 @@ func (c *apiCall) awaitLeaseGrant(
 // releaseAbandonedLease makes one attempt to release the lease after a failed request. The client cannot do this
 // because it never received the generated secret.
 func (c *apiCall) releaseAbandonedLease(ctx context.Context, secret []byte, failed error) {
-	if code := problemCode(failed); rejectionReason(failed) != 0 || code != 0 && code != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
+	if code := problemCodeOf(failed); rejectionReason(failed) != 0 || code != 0 && code != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
 		return // the request definitely failed, so there is nothing to release
 	}
 	c.sendBestEffort(ctx, newClientFrame(&lockstepv1.ReleaseLease{Secret: secret}))

@@ -66,8 +66,8 @@ func withReadLimit(maxBytes int) connect.HandlerOption {
 }
 
 func newMethodRoute(m protoreflect.MethodDescriptor) route {
-	rt := route{maxBodyBytes: maxBodyBytes, isServerStream: m.IsStreamingServer(), isFollowMethod: m.Name() == "Follow"}
-	requests, responses := messageType(m.Input()), messageType(m.Output())
+	rt := route{maxBodyBytes: maxBodyBytes, isServerStream: m.IsStreamingServer(), isSessionFollow: m.Name() == "Follow"}
+	requests, responses := findMessageType(m.Input()), findMessageType(m.Output())
 	rt.clientFrameField = newClientFrame(requests.New().Interface()).BodyName()
 	switch m.Name() {
 	case "SetACL", "SetClusters", "SetRoutes", "ActivateCluster", "CopyValues":
@@ -103,7 +103,7 @@ func newMethodRoute(m protoreflect.MethodDescriptor) route {
 	return rt
 }
 
-func messageType(m protoreflect.MessageDescriptor) protoreflect.MessageType {
+func findMessageType(m protoreflect.MessageDescriptor) protoreflect.MessageType {
 	found, _ := protoregistry.GlobalTypes.FindMessageByName(m.FullName()) // package lockstepv1 has registered it
 	return found
 }
@@ -123,11 +123,11 @@ func (c *apiCall) serveUnary(ctx context.Context, request proto.Message, respons
 	case *lockstepv1.RateLimitServiceTakeRequest:
 		return c.takeRateLimitPermits(ctx, m)
 	case *lockstepv1.ResetLimiter:
-		return c.resetLimiter(ctx, m)
+		return c.resetRateLimiter(ctx, m)
 	case *lockstepv1.StartRun:
-		return c.startRun(ctx, m)
+		return c.startJobRun(ctx, m)
 	case *lockstepv1.DeleteRun:
-		return c.deleteRun(ctx, m)
+		return c.deleteJobRun(ctx, m)
 	case *lockstepv1.ChangeMember:
 		return c.changeMember(ctx, m)
 	case *lockstepv1.PingRequest:

@@ -23,7 +23,7 @@ func (s *Server) recordRequestMetrics(w http.ResponseWriter, r *http.Request, c 
 	if c == nil || c.isLongRunning {
 		took = serve.LatencyNotMeasured
 	}
-	outcome := outcomeForReason(cmp.Or(w.Header().Get(reasonHeader), w.Header().Get(http.TrailerPrefix+reasonHeader)))
+	outcome := outcomeForReason(cmp.Or(w.Header().Get(errorReasonHeader), w.Header().Get(http.TrailerPrefix+errorReasonHeader)))
 	if outcome == serve.OutcomeFailed && r.Context().Err() != nil {
 		outcome = serve.OutcomeCancelled
 	}
@@ -40,7 +40,7 @@ func outcomeForReason(reason string) serve.Outcome {
 	case code == connect.CodePermissionDenied, reason == "unauthenticated":
 		return serve.OutcomeDenied
 	case code == connect.CodeResourceExhausted, reason == "busy":
-		return serve.OutcomeLimited
+		return serve.OutcomeLimitExceeded
 	case code == connect.CodeUnavailable && reason != "moving":
 		return serve.OutcomeFailed
 	default:

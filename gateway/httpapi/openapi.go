@@ -24,12 +24,12 @@ func serveOpenAPI(w http.ResponseWriter, r *http.Request) {
 	document := openAPIDocument
 	if acceptsGzip(r) {
 		w.Header().Set("Content-Encoding", "gzip")
-		document = openAPIGzipped
+		document = gzippedOpenAPIDocument
 	}
 	_, _ = w.Write(document()) // fails only if the client is gone
 }
 
-var openAPIGzipped = sync.OnceValue(func() []byte { return gzipBytes(openAPIDocument()) })
+var gzippedOpenAPIDocument = sync.OnceValue(func() []byte { return gzipBytes(openAPIDocument()) })
 
 // openAPIDocument describes the API in OpenAPI 3.0, using the JSON mapping of https://protobuf.dev/programming-guides/json/.
 var openAPIDocument = sync.OnceValue(func() []byte {
@@ -89,7 +89,7 @@ func (a openAPIBuilder) describeMethod(m protoreflect.MethodDescriptor) jsonObje
 				"description": "Successful response.", "content": jsonObject{media: jsonObject{"schema": a.addMessageSchema(m.Output())}},
 			},
 			"default": jsonObject{
-				"description": "Error response.", "headers": jsonObject{reasonHeader: jsonObject{"schema": text}},
+				"description": "Error response.", "headers": jsonObject{errorReasonHeader: jsonObject{"schema": text}},
 				"content": jsonObject{"application/json": jsonObject{"schema": schemaRef("Error")}},
 			},
 		},

@@ -95,7 +95,7 @@ func (c *apiCall) awaitPermits(
 		switch decision := response.GetRateDecision(); {
 		case decision.GetQueued():
 			pause = time.Duration(decision.GetRetryAfterNs())
-		case wait != 0 && problemCode(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
+		case wait != 0 && problemCodeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
 			pause = quotaBackoff // stay queued even though other requests have used up the quota
 		case err == nil || ctx.Err() == nil:
 			return decision, err
@@ -105,8 +105,8 @@ func (c *apiCall) awaitPermits(
 	return nil, context.Cause(ctx)
 }
 
-// resetLimiter implements RateLimitService.Reset.
-func (c *apiCall) resetLimiter(ctx context.Context, m *lockstepv1.ResetLimiter) (*lockstepv1.RateLimitServiceResetResponse, error) {
+// resetRateLimiter implements RateLimitService.Reset.
+func (c *apiCall) resetRateLimiter(ctx context.Context, m *lockstepv1.ResetLimiter) (*lockstepv1.RateLimitServiceResetResponse, error) {
 	id, err := c.requestID(m.GetRequestId())
 	if err != nil {
 		return nil, err

@@ -7,9 +7,9 @@ import (
 	"connectrpc.com/connect"
 )
 
-// cpuCostPerReflection is the CPU time charged for each reflection request. It covers the largest file and its
+// cpuCostPerReflectionCall is the CPU time charged for each reflection request. It covers the largest file and its
 // imports, which grpcreflect encodes again for every request.
-const cpuCostPerReflection = 4 * time.Millisecond
+const cpuCostPerReflectionCall = 4 * time.Millisecond
 
 // reflectionThrottle charges for each reflection request before its response is built. Charging afterward would
 // let a client avoid the cost by resetting its streams.
@@ -38,5 +38,5 @@ func (s throttledStream) Receive(request any) error {
 	if err := s.StreamingHandlerConn.Receive(request); err != nil {
 		return err
 	}
-	return toConnectError(s.call.runThrottled(cpuCostPerReflection, func() {}))
+	return toConnectError(s.call.runWithCPUThrottle(cpuCostPerReflectionCall, func() {}))
 }

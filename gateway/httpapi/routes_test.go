@@ -50,7 +50,7 @@ func TestRangeMoveReturnsMovingThenMoved(t *testing.T) {
 			a.mustPost("421 moved", "Lease/Acquire", "%s", request), a.mustPost("421 moved", "Lock/ListLocks", `{"prefix":"/open"}`),
 			a.mustSendTerraform("421 moved", "LOCK", "two"), a.mustSendTerraform("421 moved", "UNLOCK", "one"),
 		} {
-			require.Equal(t, addresses, r.header.Get(addressesHeader))
+			require.Equal(t, addresses, r.header.Get(movedAddressesHeader))
 			require.Contains(t, r.jsonField("message"), "cluster b")
 		}
 		require.Equal(t, "b", a.mustPost("200", "Cluster/GetRoutes", "{}").jsonField("routes", "table", "routes", 1, "cluster"))
@@ -61,7 +61,7 @@ func TestRangeMoveReturnsMovingThenMoved(t *testing.T) {
 			var rejected *connect.Error
 			require.ErrorAs(t, err, &rejected)
 			require.Equal(t, connect.CodeFailedPrecondition, rejected.Code())
-			require.Equal(t, addresses, rejected.Meta().Get(addressesHeader))
+			require.Equal(t, addresses, rejected.Meta().Get(movedAddressesHeader))
 		}
 	})
 }

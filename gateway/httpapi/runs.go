@@ -7,8 +7,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// startRun implements RunService.StartRun.
-func (c *apiCall) startRun(ctx context.Context, m *lockstepv1.StartRun) (*lockstepv1.StartRunResponse, error) {
+// startJobRun implements RunService.StartRun.
+func (c *apiCall) startJobRun(ctx context.Context, m *lockstepv1.StartRun) (*lockstepv1.StartRunResponse, error) {
 	nonce, err := c.requestID(m.GetNonce())
 	if err != nil {
 		return nil, err
@@ -20,8 +20,8 @@ func (c *apiCall) startRun(ctx context.Context, m *lockstepv1.StartRun) (*lockst
 	return &lockstepv1.StartRunResponse{Run: started.GetRun(), Nonce: nonce, Position: started.GetPosition()}, err
 }
 
-// deleteRun implements RunService.DeleteRun.
-func (c *apiCall) deleteRun(ctx context.Context, m *lockstepv1.DeleteRun) (*lockstepv1.DeleteRunResponse, error) {
+// deleteJobRun implements RunService.DeleteRun.
+func (c *apiCall) deleteJobRun(ctx context.Context, m *lockstepv1.DeleteRun) (*lockstepv1.DeleteRunResponse, error) {
 	if m.GetToken() == 0 && !m.GetClearFloor() && !m.GetPrune() {
 		response, err := c.send(ctx, newClientFrame(&lockstepv1.GetRun{Path: m.GetPath(), Id: m.GetId()}))
 		run := response.GetRunInfo().GetRun()

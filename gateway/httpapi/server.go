@@ -45,15 +45,15 @@ const (
 	// requestOverheadBytes estimates the memory that a request needs besides its body: a stack,
 	// headers and buffers.
 	requestOverheadBytes = 16 << 10
-	// maxStreams limits concurrent HTTP/2 streams. It is higher than the per-principal limit on waiting
+	// maxConcurrentStreams limits concurrent HTTP/2 streams. It is higher than the per-principal limit on waiting
 	// leases, so that a gRPC client can still send a release while its other requests are waiting.
-	maxStreams = 4096
+	maxConcurrentStreams = 4096
 )
 
 // Node is the backend for a Server. It is implemented by *nodes.Node.
 type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
-	Admit(peer transport.Peer) (*serve.Caller, error)
+	AdmitGatewayClient(peer transport.Peer) (*serve.Caller, error)
 	Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.SendFunc) error
 	// RequestMeter returns the metrics recorder, or nil if there is none.
 	RequestMeter() serve.RequestMeter
@@ -98,11 +98,11 @@ type route struct {
 	isServerStream, isClientStream bool
 	// clientFrameField is the name of the method's request in ClientFrame, if it has one.
 	clientFrameField protoreflect.Name
-	// servesSchema is set for OpenAPI and reflection routes, which bypass the quota accounting in serve.Handle.
+	// servesSchema is set for OpenAPI and reflection routes, which bypass the quota accounting in serve.HandleRequest.
 	servesSchema bool
-	// isFollowMethod is set for the Follow method, which is charged to the quota when it sends its
+	// isSessionFollow is set for the Follow method, which is charged to the quota when it sends its
 	// GetSession request.
-	isFollowMethod bool
+	isSessionFollow bool
 }
 
 // New starts a Server. The caller must call Close. clock must be the clock that connections use for their deadlines.
@@ -114,7 +114,7 @@ func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Ser
 		ReadHeaderTimeout: readHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10,
+			MaxConcurrentStreams: maxConcurrentStreams, MaxReadFrameSize: 16 << 10,
 			MaxReceiveBufferPerConnection: 2 * maxBodyBytes, MaxReceiveBufferPerStream: maxBodyBytes,
 		},
 		// Unauthenticated peers can trigger these messages, so they must not fill the log.
@@ -189,7 +189,7 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if rt.servesSchema {
-		c.writer.throttleWrite = func() error { return c.runThrottled(cpuCostPerSchemaWrite, func() {}) }
+		c.writer.throttleWrite = func() error { return c.runWithCPUThrottle(cpuCostPerSchemaWrite, func() {}) }
 	}
 	c.isLongRunning = rt.isServerStream
 	r = r.WithContext(c)
@@ -207,7 +207,7 @@ func (c *apiCall) admitAndReadBody(w http.ResponseWriter, r *http.Request, rt ro
 		size, r.Body = rt.maxBodyBytes, http.MaxBytesReader(w, r.Body, rt.maxBodyBytes)
 	}
 	err = c.setReservedBytes(requestOverheadBytes)
-	if err == nil && (rt.isServerStream && !rt.isFollowMethod || rt.servesSchema) {
+	if err == nil && (rt.isServerStream && !rt.isSessionFollow || rt.servesSchema) {
 		err = c.chargeQuota()
 	}
 	if err == nil {
@@ -310,8 +310,8 @@ func (s *Server) findRoute(r *http.Request) (route, error) {
 }
 
 func rejectAndClose(w http.ResponseWriter, r *http.Request, err error) {
-	respondUncharged(w, r, func() {
-		connFromRequest(r).closeOrChargeRejection(w, r)
+	respondWithoutQuota(w, r, func() {
+		connFromRequest(r).penalizeRejectedRequest(w, r)
 		writeError(w, r, err)
 	})
 }

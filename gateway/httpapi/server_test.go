@@ -119,7 +119,7 @@ func TestAllMethodsAreDescribedAndServed(t *testing.T) {
 		for _, m := range allServiceMethods() {
 			require.Contains(t, d.body, `"`+methodURLPath(m)+`"`)
 			if !m.IsStreamingServer() && m.Parent().Name() != "LeaseService" && m.Name() != "Take" && m.Name() != "Ping" {
-				require.NotNil(t, newClientFrame(messageType(m.Input()).New().Interface()).GetBody(), m.Name())
+				require.NotNil(t, newClientFrame(findMessageType(m.Input()).New().Interface()).GetBody(), m.Name())
 			}
 			require.Regexp(t, "^(200|400 )", b.newClient("a", "n1").send(http.MethodPost, methodURLPath(m), nil).outcome, m.Name())
 		}

@@ -96,11 +96,11 @@ func (c *apiCall) parseSessionHeaders(request proto.Message) error {
 		case id == 0:
 			return errNoSession
 		case !found:
-			return newProblem(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
+			return newProblemError(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
 				"missing %s header for session %d, or the session is listed twice: send the header returned by OpenSession", sessionHeader, id))
 		}
 		delete(presented, id)
-		c.sessions = append(c.sessions, s)
+		c.sessionCreds = append(c.sessionCreds, s)
 	}
 	return nil
 }
@@ -133,10 +133,10 @@ func (s sessionCredential) skipRejectedHeartbeat(f *lockstepv1.ClientFrame, err 
 	return true
 }
 
-// restoreSessionIDs undoes skipRejectedHeartbeat in a response. Results are in the order of c.sessions.
-func (c *apiCall) restoreSessionIDs(response *lockstepv1.NodeFrame) {
+// restoreHeartbeatSessionIDs undoes skipRejectedHeartbeat in a response. Results are in the order of c.sessions.
+func (c *apiCall) restoreHeartbeatSessionIDs(response *lockstepv1.NodeFrame) {
 	for i, result := range response.GetHeartbeatReply().GetResults() {
-		result.Session = c.sessions[i].id
+		result.Session = c.sessionCreds[i].id
 	}
 }
 

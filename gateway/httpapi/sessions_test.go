@@ -171,7 +171,7 @@ func TestGRPCSupportsErrorsReflectionAndBackups(t *testing.T) {
 		_, err = acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
 		var rejected *connect.Error
 		require.ErrorAs(t, err, &rejected)
-		require.Equal(t, "held", rejected.Meta().Get(reasonHeader))
+		require.Equal(t, "held", rejected.Meta().Get(errorReasonHeader))
 		detail, err := rejected.Details()[0].Value()
 		require.NoError(t, err)
 		require.Equal(t, lease.Msg.GetToken(), detail.(*lockstepv1.Rejection).GetHolder().GetToken())

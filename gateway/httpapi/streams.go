@@ -13,12 +13,12 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// streamSender sends the next message of a stream.
-type streamSender func(proto.Message) error
+// streamSendFunc sends the next message of a stream.
+type streamSendFunc func(proto.Message) error
 
 // serveStream serves a streaming method. Each stream gets a dedicated caller so that watches survive leader
 // changes, which close the connection's shared caller.
-func (c *apiCall) serveStream(ctx context.Context, request proto.Message, send streamSender) (err error) {
+func (c *apiCall) serveStream(ctx context.Context, request proto.Message, send streamSendFunc) (err error) {
 	dedicated, err := c.conn.admitCaller(c.peer)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (c *apiCall) serveStream(ctx context.Context, request proto.Message, send s
 }
 
 // Write implements io.Writer by sending p as a sequence of backup frames.
-func (send streamSender) Write(p []byte) (n int, err error) {
+func (send streamSendFunc) Write(p []byte) (n int, err error) {
 	for part := range slices.Chunk(p, maxBodyBytes) {
 		if err := send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Data{Data: part}}); err != nil {
 			return n, err

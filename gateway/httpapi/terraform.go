@@ -60,7 +60,7 @@ func serveTerraform(w http.ResponseWriter, r *http.Request) {
 	}
 	if locked, ok := errors.AsType[*stateLockedError](err); ok {
 		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set(reasonHeader, "held")
+		w.Header().Set(errorReasonHeader, "held")
 		w.WriteHeader(http.StatusLocked)
 		_ = json.NewEncoder(w).Encode(locked.terraformLockInfo) // fails only if the client is gone
 	} else if err != nil {
@@ -68,7 +68,7 @@ func serveTerraform(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var segmentEscaper = strings.NewReplacer("%", "%25", "/", "%2F", "#", "%23")
+var pathSegmentEscaper = strings.NewReplacer("%", "%25", "/", "%2F", "#", "%23")
 
 // terraformLockPath returns the lock path for a state URL. The lock is a child of the URL path, so ACLs on
 // that path apply. The last segment cannot be produced by any URL, so state locks never nest.
@@ -76,11 +76,11 @@ func terraformLockPath(address *url.URL) string {
 	segments := strings.Split(strings.TrimSuffix(address.EscapedPath(), "/"), "/")
 	for i, escaped := range segments {
 		plain, _ := url.PathUnescape(escaped) // EscapedPath returns a valid encoding
-		segments[i] = segmentEscaper.Replace(plain)
+		segments[i] = pathSegmentEscaper.Replace(plain)
 	}
 	path := strings.Join(segments, "/") + "/#state"
 	if address.RawQuery != "" {
-		path += "?" + segmentEscaper.Replace(address.RawQuery)
+		path += "?" + pathSegmentEscaper.Replace(address.RawQuery)
 	}
 	return path
 }
@@ -133,11 +133,11 @@ func (c *apiCall) unlockTerraformState(path, id string) error {
 	if rejectionReason(err) != lockstepv1.Reason_REASON_LEASE_UNKNOWN {
 		return err
 	}
-	return c.forceRevoke(path, holder.token)
+	return c.forceRevokeGrant(path, holder.token)
 }
 
-// forceRevoke revokes a grant immediately. It opens a temporary session, because only sessions can revoke.
-func (c *apiCall) forceRevoke(path string, token uint64) error {
+// forceRevokeGrant revokes a grant immediately. It opens a temporary session, because only sessions can revoke.
+func (c *apiCall) forceRevokeGrant(path string, token uint64) error {
 	secret := rand.Text()
 	response, err := c.send(c, newClientFrame(&lockstepv1.OpenSession{
 		Secret: []byte(secret), TtlNs: int64(engine.DefaultTTL), GraceNs: int64(time.Second),
@@ -146,8 +146,8 @@ func (c *apiCall) forceRevoke(path string, token uint64) error {
 	if err != nil {
 		return err
 	}
-	c.sessions = []sessionCredential{{response.GetSessionOpened().GetSession(), secret}}
-	header := &lockstepv1.RequestHeader{Session: c.sessions[0].id, Sequence: 1}
+	c.sessionCreds = []sessionCredential{{response.GetSessionOpened().GetSession(), secret}}
+	header := &lockstepv1.RequestHeader{Session: c.sessionCreds[0].id, Sequence: 1}
 	_, err = c.send(c, newClientFrame(&lockstepv1.Revoke{Header: header, Path: path, Token: token, Immediate: true, Reason: "force-unlock"}))
 	header.Sequence++
 	_, _ = c.send(c, newClientFrame(&lockstepv1.EndSession{Header: header})) // if this fails, the session expires on its own

@@ -28,8 +28,8 @@ const (
 	maxCPUCredit, maxCPUDebt = 2 * time.Millisecond, 250 * time.Microsecond
 )
 
-// pendingCharges tracks a connection's uncharged CPU time and unreleased memory.
-type pendingCharges struct {
+// resourceCharges tracks a connection's uncharged CPU time and unreleased memory.
+type resourceCharges struct {
 	// cpuDebt is the estimated CPU time that has not been charged yet. A negative value is a credit, capped
 	// at maxCPUCredit.
 	cpuDebt time.Duration
@@ -42,32 +42,32 @@ type pendingCharges struct {
 }
 
 // addCPUCredit adds the CPU credit for a completed request to the leader.
-func (c *pendingCharges) addCPUCredit(keys int) {
+func (c *resourceCharges) addCPUCredit(keys int) {
 	c.cpuDebt = max(c.cpuDebt-cpuCreditPerKey*time.Duration(max(1, keys)), -maxCPUCredit)
 }
 
 // takeCPUDebt returns and clears the CPU time that the connection owes, if that is at least
 // threshold. Otherwise it returns 0.
-func (c *pendingCharges) takeCPUDebt(threshold time.Duration) (work time.Duration) {
+func (c *resourceCharges) takeCPUDebt(threshold time.Duration) (work time.Duration) {
 	if c.cpuDebt >= threshold {
 		work, c.cpuDebt = c.cpuDebt, 0
 	}
 	return work
 }
 
-// settleCharges runs between transactions. It releases the command's memory, and charges the CPU
+// settleResourceCharges runs between transactions. It releases the command's memory, and charges the CPU
 // time to the principal. It blocks while the principal is over its share.
-func (c *conn) settleCharges() {
+func (c *conn) settleResourceCharges() {
 	if c.reservedCommandBytes > 0 {
 		c.reserveMemory(-c.reservedCommandBytes)
 	}
-	c.pendingCharges = pendingCharges{cpuDebt: c.cpuDebt + c.writer.takeCPUCost()}
+	c.resourceCharges = resourceCharges{cpuDebt: c.cpuDebt + c.writer.takeCPUCost()}
 	switch {
 	case c.cpuDebt < maxCPUDebt:
 	case c.login != nil:
 		c.chargeCPUDebt()
 	case c.cpuDebt > maxCPUCredit && !c.closing:
-		c.dropUnauthenticated()
+		c.closeUnauthenticatedConn()
 	}
 }
 
@@ -77,7 +77,7 @@ func (c *conn) chargeCPUDebt() {
 	c.login.accountingCaller.RunThrottled(c.server.commandsCtx, func() time.Duration { return c.takeCPUDebt(maxCPUDebt) })
 }
 
-// reserveCommandMemory increases the current command's memory reservation to bytes. settleCharges releases it.
+// reserveCommandMemory increases the current command's memory reservation to bytes. settleResourceCharges releases it.
 func (c *conn) reserveCommandMemory(bytes int) (err error) {
 	if bytes > max(c.reservedCommandBytes, bufferSize) {
 		err = c.login.reserveMemory(bytes - c.reservedCommandBytes)
@@ -88,9 +88,9 @@ func (c *conn) reserveCommandMemory(bytes int) (err error) {
 	return err
 }
 
-// runLightTask runs a task that takes up to a few hundred microseconds. Tasks from connections without
+// runLightCPUTask runs a task that takes up to a few hundred microseconds. Tasks from connections without
 // credit are serialized, because running thousands concurrently would delay Raft heartbeats.
-func (c *conn) runLightTask(light func()) {
+func (c *conn) runLightCPUTask(light func()) {
 	if c.cpuDebt > 0 {
 		c.server.lightTaskSemaphore.Acquire(c.principal())
 		defer c.server.lightTaskSemaphore.Release()
@@ -98,9 +98,9 @@ func (c *conn) runLightTask(light func()) {
 	light()
 }
 
-// runHeavyTask runs a task that may use milliseconds of CPU time and megabytes of memory. Each principal
+// runHeavyCPUTask runs a task that may use milliseconds of CPU time and megabytes of memory. Each principal
 // can run one such task at a time. It returns errScriptCPUExceeded if the task cannot start before the deadline.
-func (c *conn) runHeavyTask(heavy func()) error {
+func (c *conn) runHeavyCPUTask(heavy func()) error {
 	clock := c.server.clocks.Mono
 	if c.heavyTaskDeadline.IsZero() {
 		c.heavyTaskDeadline = clock.Now().Add(commandTimeout)

@@ -28,7 +28,7 @@ func (fi *fixture) sendConcurrently(principal string, commands []string) (all []
 
 // exhaustCPUShare uses up a principal's CPU share for the next two seconds.
 func (fi *fixture) exhaustCPUShare(principal string) {
-	caller, err := fi.Node("n1").Admit(transport.Peer{Principal: principal})
+	caller, err := fi.Node("n1").AdmitGatewayClient(transport.Peer{Principal: principal})
 	require.NoError(fi.t, err)
 	defer caller.Close()
 	for range 3 {

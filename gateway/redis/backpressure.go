@@ -20,7 +20,7 @@ const (
 
 // pipelineWindow is a semaphore that limits in-flight transactions.
 type pipelineWindow struct {
-	slots chan struct{}
+	txnSemaphore chan struct{}
 	// refCount counts the principal's shared callers. callerPool.mu guards it.
 	refCount int
 }
@@ -28,7 +28,7 @@ type pipelineWindow struct {
 // executeTxnThrottled is like executeTxn but first waits for a slot in the principal's pipeline window.
 func (c *conn) executeTxnThrottled(calls []commandCall) (n int, err error) {
 	c.writer.flush() // do not delay the replies: a lock's TTL is already running
-	slots, clock := c.login.sender.sharedCaller.pipelineWindow.slots, c.server.clocks.Mono
+	slots, clock := c.login.sender.sharedCaller.pipelineWindow.txnSemaphore, c.server.clocks.Mono
 	slots <- struct{}{} // slots are freed within seconds of a failure or shutdown
 	defer func() { <-slots }()
 	failedBefore := c.pipelineErr != nil

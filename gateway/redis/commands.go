@@ -30,50 +30,50 @@ type commandSpec struct {
 // keyPositions identifies the key arguments, in the format used by COMMAND. lastKey is -1 for the final argument.
 type keyPositions struct{ firstKey, lastKey, keyStep int64 }
 
-var singleKeyArg, allKeyArgs, keyValueArgs = keyPositions{1, 1, 1}, keyPositions{1, -1, 1}, keyPositions{1, -1, 2}
+var keyPosFirstArg, keyPosAllArgs, keyPosPairs = keyPositions{1, 1, 1}, keyPositions{1, -1, 1}, keyPositions{1, -1, 2}
 
 // commandTable maps lower-case names to commands.
 var commandTable map[string]*commandSpec
 
 func init() { // scripts call commands, so a plain initializer would be an initialization cycle
 	commandTable = map[string]*commandSpec{
-		"get":            {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdGet},
-		"mget":           {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdMGet},
-		"getrange":       {arity: 4, keyArgs: singleKeyArg, txnHandler: cmdGetRange},
-		"strlen":         {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdStrLen},
-		"exists":         {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdExists},
-		"type":           {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdType},
-		"lockstep.token": {arity: -2, keyArgs: singleKeyArg, txnHandler: cmdLockstepToken},
+		"get":            {arity: 2, keyArgs: keyPosFirstArg, txnHandler: cmdGet},
+		"mget":           {arity: -2, keyArgs: keyPosAllArgs, txnHandler: cmdMGet},
+		"getrange":       {arity: 4, keyArgs: keyPosFirstArg, txnHandler: cmdGetRange},
+		"strlen":         {arity: 2, keyArgs: keyPosFirstArg, txnHandler: cmdStrLen},
+		"exists":         {arity: -2, keyArgs: keyPosAllArgs, txnHandler: cmdExists},
+		"type":           {arity: 2, keyArgs: keyPosFirstArg, txnHandler: cmdType},
+		"lockstep.token": {arity: -2, keyArgs: keyPosFirstArg, txnHandler: cmdLockstepToken},
 
-		"set":     {arity: -3, keyArgs: singleKeyArg, txnHandler: cmdSet, isWrite: true},
-		"setex":   {arity: 4, keyArgs: singleKeyArg, txnHandler: setExHandler("ex"), isWrite: true},
-		"psetex":  {arity: 4, keyArgs: singleKeyArg, txnHandler: setExHandler("px"), isWrite: true},
-		"getset":  {arity: 3, keyArgs: singleKeyArg, txnHandler: cmdGetSet, isWrite: true},
-		"mset":    {arity: -3, keyArgs: keyValueArgs, txnHandler: cmdMSet, isWrite: true},
-		"setnx":   {arity: 3, keyArgs: singleKeyArg, txnHandler: cmdSetNX, isWrite: true},
-		"msetnx":  {arity: -3, keyArgs: keyValueArgs, txnHandler: cmdSetNX, isWrite: true},
-		"del":     {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdDel, isWrite: true},
-		"unlink":  {arity: -2, keyArgs: allKeyArgs, txnHandler: cmdDel, isWrite: true},
-		"getdel":  {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdGetDel, isWrite: true},
-		"delex":   {arity: -2, keyArgs: singleKeyArg, txnHandler: cmdDelEx, isWrite: true},
-		"delifeq": {arity: 3, keyArgs: singleKeyArg, txnHandler: cmdDelIfEq, isWrite: true},
+		"set":     {arity: -3, keyArgs: keyPosFirstArg, txnHandler: cmdSet, isWrite: true},
+		"setex":   {arity: 4, keyArgs: keyPosFirstArg, txnHandler: setExHandler("ex"), isWrite: true},
+		"psetex":  {arity: 4, keyArgs: keyPosFirstArg, txnHandler: setExHandler("px"), isWrite: true},
+		"getset":  {arity: 3, keyArgs: keyPosFirstArg, txnHandler: cmdGetSet, isWrite: true},
+		"mset":    {arity: -3, keyArgs: keyPosPairs, txnHandler: cmdMSet, isWrite: true},
+		"setnx":   {arity: 3, keyArgs: keyPosFirstArg, txnHandler: cmdSetNX, isWrite: true},
+		"msetnx":  {arity: -3, keyArgs: keyPosPairs, txnHandler: cmdSetNX, isWrite: true},
+		"del":     {arity: -2, keyArgs: keyPosAllArgs, txnHandler: cmdDel, isWrite: true},
+		"unlink":  {arity: -2, keyArgs: keyPosAllArgs, txnHandler: cmdDel, isWrite: true},
+		"getdel":  {arity: 2, keyArgs: keyPosFirstArg, txnHandler: cmdGetDel, isWrite: true},
+		"delex":   {arity: -2, keyArgs: keyPosFirstArg, txnHandler: cmdDelEx, isWrite: true},
+		"delifeq": {arity: 3, keyArgs: keyPosFirstArg, txnHandler: cmdDelIfEq, isWrite: true},
 
-		"incr":   {arity: 2, keyArgs: singleKeyArg, txnHandler: incrHandler(+1), isWrite: true},
-		"incrby": {arity: 3, keyArgs: singleKeyArg, txnHandler: incrHandler(+1), isWrite: true},
-		"decr":   {arity: 2, keyArgs: singleKeyArg, txnHandler: incrHandler(-1), isWrite: true},
-		"decrby": {arity: 3, keyArgs: singleKeyArg, txnHandler: incrHandler(-1), isWrite: true},
+		"incr":   {arity: 2, keyArgs: keyPosFirstArg, txnHandler: incrHandler(+1), isWrite: true},
+		"incrby": {arity: 3, keyArgs: keyPosFirstArg, txnHandler: incrHandler(+1), isWrite: true},
+		"decr":   {arity: 2, keyArgs: keyPosFirstArg, txnHandler: incrHandler(-1), isWrite: true},
+		"decrby": {arity: 3, keyArgs: keyPosFirstArg, txnHandler: incrHandler(-1), isWrite: true},
 
 		"scan":   {arity: -2, connHandler: asConnHandler((*conn).cmdScan)},
 		"keys":   {arity: 2, connHandler: asConnHandler((*conn).cmdKeys)},
 		"dbsize": {arity: 1, connHandler: asConnHandler((*conn).cmdDBSize)},
 
-		"ttl":       {arity: 2, keyArgs: singleKeyArg, txnHandler: ttlHandler(time.Second)},
-		"pttl":      {arity: 2, keyArgs: singleKeyArg, txnHandler: ttlHandler(time.Millisecond)},
-		"expire":    {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("ex"), isWrite: true},
-		"pexpire":   {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("px"), isWrite: true},
-		"expireat":  {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("exat"), isWrite: true},
-		"pexpireat": {arity: -3, keyArgs: singleKeyArg, txnHandler: expireHandler("pxat"), isWrite: true},
-		"persist":   {arity: 2, keyArgs: singleKeyArg, txnHandler: cmdPersist, isWrite: true},
+		"ttl":       {arity: 2, keyArgs: keyPosFirstArg, txnHandler: ttlHandler(time.Second)},
+		"pttl":      {arity: 2, keyArgs: keyPosFirstArg, txnHandler: ttlHandler(time.Millisecond)},
+		"expire":    {arity: -3, keyArgs: keyPosFirstArg, txnHandler: expireHandler("ex"), isWrite: true},
+		"pexpire":   {arity: -3, keyArgs: keyPosFirstArg, txnHandler: expireHandler("px"), isWrite: true},
+		"expireat":  {arity: -3, keyArgs: keyPosFirstArg, txnHandler: expireHandler("exat"), isWrite: true},
+		"pexpireat": {arity: -3, keyArgs: keyPosFirstArg, txnHandler: expireHandler("pxat"), isWrite: true},
+		"persist":   {arity: 2, keyArgs: keyPosFirstArg, txnHandler: cmdPersist, isWrite: true},
 		"time":      {arity: 1, txnHandler: cmdTime},
 
 		"eval":    {arity: -3, txnHandler: evalHandler((*conn).compileScript)},
@@ -83,15 +83,15 @@ func init() { // scripts call commands, so a plain initializer would be an initi
 		"multi":   {arity: 1, connHandler: asConnHandler((*conn).cmdMulti), bypassesMulti: true},
 		"exec":    {arity: 1, connHandler: (*conn).cmdExec, bypassesMulti: true},
 		"discard": {arity: 1, connHandler: asConnHandler((*conn).cmdDiscard), bypassesMulti: true},
-		"watch":   {arity: -2, keyArgs: allKeyArgs, connHandler: asConnHandler((*conn).cmdWatch), bypassesMulti: true},
+		"watch":   {arity: -2, keyArgs: keyPosAllArgs, connHandler: asConnHandler((*conn).cmdWatch), bypassesMulti: true},
 		"unwatch": {arity: 1, connHandler: asConnHandler((*conn).cmdUnwatch)},
 
 		"sentinel":     {arity: -2, connHandler: (*conn).cmdSentinel},
 		"role":         {arity: 1, connHandler: asConnHandler((*conn).cmdRole)},
-		"subscribe":    {arity: -2, connHandler: subscribeHandler(subscriptionByName), allowedWhenSubscribed: true},
-		"psubscribe":   {arity: -2, connHandler: subscribeHandler(subscriptionByPattern), allowedWhenSubscribed: true},
-		"unsubscribe":  {arity: -1, connHandler: unsubscribeHandler(subscriptionByName), allowedWhenSubscribed: true},
-		"punsubscribe": {arity: -1, connHandler: unsubscribeHandler(subscriptionByPattern), allowedWhenSubscribed: true},
+		"subscribe":    {arity: -2, connHandler: subscribeHandler(subscriptionKindChannel), allowedWhenSubscribed: true},
+		"psubscribe":   {arity: -2, connHandler: subscribeHandler(subscriptionKindPattern), allowedWhenSubscribed: true},
+		"unsubscribe":  {arity: -1, connHandler: unsubscribeHandler(subscriptionKindChannel), allowedWhenSubscribed: true},
+		"punsubscribe": {arity: -1, connHandler: unsubscribeHandler(subscriptionKindPattern), allowedWhenSubscribed: true},
 
 		"hello": {arity: -1, connHandler: (*conn).cmdHello, allowedBeforeAuth: true},
 		"auth":  {arity: -2, connHandler: asConnHandler((*conn).cmdAuth), allowedBeforeAuth: true},

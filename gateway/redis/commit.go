@@ -49,7 +49,7 @@ func (c *conn) executePipeline(calls []commandCall) {
 			c.sendReplies(slices.Repeat([]reply{errorReply(err)}, n))
 		}
 		c.txn.reset()
-		c.settleCharges()
+		c.settleResourceCharges()
 		calls = calls[n:]
 	}
 }
@@ -136,7 +136,7 @@ func (c *conn) submitTxn(isOnlyCommand bool, deadline time.Time) (*lockstepv1.No
 // would need one round trip per key.
 func (t *txn) prefetchScriptKeys() bool {
 	used := len(t.keys)
-	if len(t.replies) == 1 && len(t.confirmedKeys) >= minKeysBeforePrefetch && t.hasUnconfirmedKeys() {
+	if len(t.replies) == 1 && len(t.leaderConfirmedKeys) >= minKeysBeforePrefetch && t.hasUnconfirmedKeys() {
 		for _, name := range t.declaredScriptKeys {
 			t.keyByName(name)
 		}
@@ -175,7 +175,7 @@ func (t *txn) sortKeys() {
 // recordKeyStates saves the key states from the leader's response for use when the commands are re-executed. If
 // the transaction was committed, it saves the states from before the commit.
 func (t *txn) recordKeyStates(response *lockstepv1.Keys) {
-	t.confirmedKeys = t.confirmedKeys[:0]
+	t.leaderConfirmedKeys = t.leaderConfirmedKeys[:0]
 	for i, m := range response.GetKeys() {
 		k := txnKey{path: t.keys[i].path, initialState: keyStateFromProto(m), isStateConfirmed: true}
 		t.conn.server.keyCache.put(t.conn.principal(), k.path, k.initialState, t.keys[i].initialState.token)
@@ -184,7 +184,7 @@ func (t *txn) recordKeyStates(response *lockstepv1.Keys) {
 		} else {
 			t.snapshotTime = response.GetTimeNs()
 		}
-		t.confirmedKeys = append(t.confirmedKeys, k)
+		t.leaderConfirmedKeys = append(t.leaderConfirmedKeys, k)
 	}
 }
 
@@ -214,10 +214,10 @@ func (t *txn) fillInTokens(calls []commandCall, response *lockstepv1.Keys) error
 // reset prepares for the next transaction. It drops large buffers, so that idle connections stay small.
 func (t *txn) reset() {
 	*t = txn{
-		conn:          t.conn,
-		confirmedKeys: clearForReuse(t.confirmedKeys),
-		txnRunState:   txnRunState{keys: clearForReuse(t.keys), replies: clearForReuse(t.replies), savepoints: clearForReuse(t.savepoints)},
-		commandState:  commandState{keysBeforeCommand: clearForReuse(t.keysBeforeCommand)},
+		conn:                t.conn,
+		leaderConfirmedKeys: clearForReuse(t.leaderConfirmedKeys),
+		txnRunState:         txnRunState{keys: clearForReuse(t.keys), replies: clearForReuse(t.replies), savepoints: clearForReuse(t.savepoints)},
+		commandState:        commandState{keysBeforeCommand: clearForReuse(t.keysBeforeCommand)},
 	}
 }
 

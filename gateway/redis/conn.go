@@ -20,8 +20,8 @@ const (
 	bufferOverheadFactor = 3
 	// maxBatchCommands is the maximum number of commands per transaction.
 	maxBatchCommands = 256
-	// maxPipelineGap is the maximum delay for additional input to be treated as part of the same pipeline.
-	maxPipelineGap = 100 * time.Millisecond
+	// maxPipelineInputDelay is the maximum delay for additional input to be treated as part of the same pipeline.
+	maxPipelineInputDelay = 100 * time.Millisecond
 	// drainTimeout is how long a closing connection discards input. Closing with unread input causes a TCP reset, which can
 	// lose the last reply.
 	drainTimeout = 250 * time.Millisecond
@@ -78,7 +78,7 @@ type conn struct {
 	lastReadFilledBuffer bool
 	// pipelineErrAt is the time of the first read after pipelineErr was set, or zero.
 	pipelineErrAt time.Time
-	pendingCharges
+	resourceCharges
 }
 
 func newConn(s *Server, socket Conn, id int64) *conn {
@@ -94,10 +94,10 @@ func newConn(s *Server, socket Conn, id int64) *conn {
 func (c *conn) serve() {
 	c.autoLogIn()
 	for c.isActive() && c.readInput() {
-		rest := c.executeAll(c.readBuf)
+		rest := c.executeBufferedCommands(c.readBuf)
 		c.keepPartialCommand(rest)
 		c.writer.flush()
-		c.settleCharges()
+		c.settleResourceCharges()
 		c.closing = c.closing || c.sawOutage || c.keysHaveMoved()
 	}
 }
@@ -139,8 +139,8 @@ func (c *conn) drainInput() {
 		return
 	}
 	_, err := io.CopyN(io.Discard, &c.reader, unchargedDrainBytes)
-	for err == nil && c.login != nil && c.login.accountingCaller.ChargeOverhead(0) == 0 {
-		c.login.accountingCaller.ChargeOverhead(unchargedDrainBytes)
+	for err == nil && c.login != nil && c.login.accountingCaller.ChargeOverheadBytes(0) == 0 {
+		c.login.accountingCaller.ChargeOverheadBytes(unchargedDrainBytes)
 		_, err = io.CopyN(io.Discard, &c.reader, unchargedDrainBytes)
 	}
 	if err == nil {
@@ -155,7 +155,7 @@ func (c *conn) readInput() bool {
 	}
 	n, _ := c.reader.Read(c.readBuf[len(c.readBuf):cap(c.readBuf)]) // the next read returns the error again
 	newPipeline := !c.lastReadFilledBuffer && len(c.readBuf) == 0
-	if c.pipelineErr != nil && (newPipeline || c.server.clocks.Mono.Since(c.pipelineErrAt) > maxPipelineGap) {
+	if c.pipelineErr != nil && (newPipeline || c.server.clocks.Mono.Since(c.pipelineErrAt) > maxPipelineInputDelay) {
 		c.pipelineErr, c.pipelineErrAt = nil, time.Time{}
 	}
 	c.readBuf = c.readBuf[:len(c.readBuf)+n]
@@ -197,8 +197,8 @@ func (c *conn) allowBufferGrowth(size int) bool {
 	return !c.closing
 }
 
-// executeAll executes all complete commands and returns the remaining input.
-func (c *conn) executeAll(in []byte) (rest []byte) {
+// executeBufferedCommands executes all complete commands and returns the remaining input.
+func (c *conn) executeBufferedCommands(in []byte) (rest []byte) {
 	for more := true; more && c.isActive(); {
 		calls := c.callBuf[:0]
 		var parseErr error
@@ -211,12 +211,12 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 		}
 		for todo := calls; len(todo) > 0 && c.isActive(); {
 			began := c.server.clocks.Mono.Now()
-			n := c.executeNext(todo)
+			n := c.executeNextCalls(todo)
 			c.recordMetrics(todo[:n], c.server.clocks.Mono.Since(began))
 			todo = todo[n:]
-			c.settleCharges()
+			c.settleResourceCharges()
 		}
-		c.settleCharges() // parsing is charged even if the input contained only empty lines
+		c.settleResourceCharges() // parsing is charged even if the input contained only empty lines
 		c.callBuf = clearForReuse(calls)
 		if parseErr != nil && c.isActive() {
 			c.closeWithError(parseErr)
@@ -225,15 +225,15 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 	return in
 }
 
-// executeNext runs a prefix of calls and returns the number executed, which is at least one.
-func (c *conn) executeNext(calls []commandCall) int {
+// executeNextCalls runs a prefix of calls and returns the number executed, which is at least one.
+func (c *conn) executeNextCalls(calls []commandCall) int {
 	first := calls[0]
 	switch {
 	case c.inOutage():
 		c.writer.writeReply(errorReply(errNodeUnavailable))
-	case c.login == nil && !c.allowUnauthenticated(first):
+	case c.login == nil && !c.admitCommandBeforeAuth(first):
 	case len(c.subscriptions) > 0 && !c.writer.isRESP3 && !first.allowedWhenSubscribed:
-		c.writer.writeReply(replyToSubscriber(first))
+		c.writer.writeReply(subscriberModeReply(first))
 	case c.multiState.inMulti && !first.bypassesMulti:
 		c.writer.writeReply(c.queueInMulti(first))
 	case first.connHandler != nil:

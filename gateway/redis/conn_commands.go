@@ -15,8 +15,8 @@ import (
 // with 8.4 and later.
 const emulatedRedisVersion = "8.4.0"
 
-// maxClientNameBytes is the maximum client name length. Names are truncated to maxLabelNameBytes in labels.
-const maxClientNameBytes, maxLabelNameBytes = 1024, 128
+// maxClientNameBytes is the maximum client name length. Names are truncated to maxNameBytesInLabel in labels.
+const maxClientNameBytes, maxNameBytesInLabel = 1024, 128
 
 // cmdHello implements HELLO [protocol [AUTH user password] [SETNAME name]].
 func (c *conn) cmdHello(args []string) {
@@ -48,7 +48,7 @@ func (c *conn) applyHelloOptions(args []string) (err error) {
 			args = args[3:]
 			sawAuth = true
 		case equalFold(args[0], "setname") && len(args) >= 2:
-			err = c.checkAndSetName(args[1])
+			err = c.trySetClientName(args[1])
 			args = args[2:]
 		default:
 			err = errSyntax
@@ -66,7 +66,7 @@ func (c *conn) applyHelloOptions(args []string) (err error) {
 func (c *conn) cmdClient(args []string) (reply, error) {
 	switch {
 	case equalFold(args[1], "setname") && len(args) == 3:
-		return okReply, c.checkAndSetName(args[2])
+		return okReply, c.trySetClientName(args[2])
 	case equalFold(args[1], "getname") && c.clientName == "":
 		return nullReply, nil
 	case equalFold(args[1], "getname"):
@@ -80,7 +80,7 @@ func (c *conn) cmdClient(args []string) (reply, error) {
 		return bulkReply(fmt.Sprintf(format, c.id, c.socket.RemoteAddr(), c.clientName, c.selectedDB, c.principal(), c.libName, c.libVersion)),
 			nil
 	}
-	return nullReply, errUnknownName(errClassUnknownSubcommand, "subcommand", args[1])
+	return nullReply, errUnknownCommandName(errClassUnknownSubcommand, "subcommand", args[1])
 }
 
 func (c *conn) setLibraryInfo(attribute, value string) error {
@@ -105,7 +105,7 @@ func checkClientName(name string) error {
 	return nil
 }
 
-func (c *conn) checkAndSetName(name string) error {
+func (c *conn) trySetClientName(name string) error {
 	if err := checkClientName(name); err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (c *conn) checkAndSetName(name string) error {
 
 func (c *conn) setClientName(name string) {
 	c.clientHost = hostWithoutPort(c.socket.RemoteAddr().String())
-	c.clientName, c.holderLabel = name, strings.TrimSpace(fmt.Sprintf("redis %s %.*s", c.clientHost, maxLabelNameBytes, name))
+	c.clientName, c.holderLabel = name, strings.TrimSpace(fmt.Sprintf("redis %s %.*s", c.clientHost, maxNameBytesInLabel, name))
 }
 
 func (c *conn) cmdSelect(args []string) (reply, error) {
@@ -152,7 +152,7 @@ func (c *conn) cmdCommand(args []string) (reply, error) {
 	case len(args) == 2 && equalFold(args[1], "count"):
 		return intReply(int64(len(commandTable))), nil
 	case len(args) > 1 && !equalFold(args[1], "info"):
-		return nullReply, errUnknownName(errClassUnknownSubcommand, "subcommand", args[1])
+		return nullReply, errUnknownCommandName(errClassUnknownSubcommand, "subcommand", args[1])
 	}
 	names := args[min(2, len(args)):]
 	if len(names) == 0 {

@@ -27,15 +27,15 @@ var (
 	errNotInteger = errors.New("ERR value is not an integer or out of range")
 	errNoAuth     = classifiedErrorf(errClassUnauthenticated,
 		"NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
-	errNoPerm         = classifiedErrorf(errClassForbidden, "NOPERM")
-	errNoScript       = classifiedErrorf(errClassBenign, "NOSCRIPT No matching script. Please use EVAL")
-	errValueTooLong   = errUnsupported("ERR value exceeds %d bytes", engine.MaxValueBytes)
-	errTooManyKeys    = errUnsupported("ERR a command, script or transaction may use at most %d keys", engine.MaxKeysPerRequest)
-	errTooManyKeysSet = errUnsupported("ERR a command, script or transaction may set at most %d keys", engine.MaxLocksPerRequest)
-	errOverflow       = errors.New("ERR increment or decrement would overflow")
-	errTooManySteps   = errUnsupported("ERR this transaction takes too many steps")
-	errKeyContention  = classifiedErrorf(errClassLimitExceeded, "TRYAGAIN the command was not executed because of contention on its keys")
-	errTokenUnknown   = errors.New("ERR the keys were changed, but the token is unknown: either a new key has already been removed, " +
+	errNoPerm             = classifiedErrorf(errClassForbidden, "NOPERM")
+	errNoScript           = classifiedErrorf(errClassBenign, "NOSCRIPT No matching script. Please use EVAL")
+	errValueTooLong       = errUnsupported("ERR value exceeds %d bytes", engine.MaxValueBytes)
+	errTooManyKeys        = errUnsupported("ERR a command, script or transaction may use at most %d keys", engine.MaxKeysPerRequest)
+	errTooManyKeysWritten = errUnsupported("ERR a command, script or transaction may set at most %d keys", engine.MaxLocksPerRequest)
+	errOverflow           = errors.New("ERR increment or decrement would overflow")
+	errTooManyTxnSteps    = errUnsupported("ERR this transaction takes too many steps")
+	errKeyContention      = classifiedErrorf(errClassLimitExceeded, "TRYAGAIN the command was not executed because of contention on its keys")
+	errTokenUnknown       = errors.New("ERR the keys were changed, but the token is unknown: either a new key has already been removed, " +
 		"or the script's changes depend on the token. Acquire the lock again")
 	// errUnknownOutcome and errNoLeader are the prefixes for requests that ran out of time. More
 	// clients retry after LOADING than after TRYAGAIN, so LOADING is used only when a retry is
@@ -87,7 +87,7 @@ func errWrongArgCount(name string) error {
 	return fmt.Errorf("ERR wrong number of arguments for '%s' command", strings.ToLower(name))
 }
 
-func errUnknownName(class lua.ErrorClass, kind, name string) error {
+func errUnknownCommandName(class lua.ErrorClass, kind, name string) error {
 	return classifiedErrorf(class, "ERR unknown %s '%.64s': %s", kind, strings.ToValidUTF8(name, "?"), hintOnlyLockingSupported)
 }
 
@@ -106,7 +106,7 @@ const (
 // errUnknownCommand returns an unknown command error. It suggests an alternative if a known lock
 // library uses the command.
 func errUnknownCommand(name string) error {
-	err := errUnknownName(errClassUnknownCommand, "command", name)
+	err := errUnknownCommandName(errClassUnknownCommand, "command", name)
 	switch {
 	case matchOption(name, "lpush", "rpush", "blpop", "brpop") != "":
 		return fmt.Errorf("%w. %s", err, hintListsUnsupported)

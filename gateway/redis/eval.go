@@ -13,7 +13,7 @@ func evalHandler(find func(*conn, string) (*lua.Script, error)) func(*txn, []str
 	return func(t *txn, args []string) (reply, error) {
 		keys, err := parseInt(args[2])
 		switch {
-		case t.scriptState != scriptNotRunning:
+		case t.scriptState != scriptStateNotRunning:
 			return nullReply, errNotAllowedInScript
 		case err != nil:
 			return nullReply, err
@@ -26,9 +26,9 @@ func evalHandler(find func(*conn, string) (*lua.Script, error)) func(*txn, []str
 		r := nullReply
 		if err == nil {
 			t.declaredScriptKeys = args[3 : 3+keys]
-			r, err = t.runScriptWithEscalation(s, t.declaredScriptKeys, args[3+keys:])
+			r, err = t.runScriptLightThenHeavy(s, t.declaredScriptKeys, args[3+keys:])
 		} else {
-			t.batchPolicy = max(t.batchPolicy, batchMustBeLast) // otherwise a later command could load the script and change this result on a retry
+			t.batchPolicy = max(t.batchPolicy, batchPolicyMustBeLast) // or a later command could load the script and change this result on a retry
 		}
 		if errors.Is(err, errScriptCPUExceeded) {
 			t.failWithLimitError(err)
@@ -37,11 +37,11 @@ func evalHandler(find func(*conn, string) (*lua.Script, error)) func(*txn, []str
 	}
 }
 
-// runScriptWithEscalation runs a script with lua.LightLimits, which are enough for lock scripts. A script that
+// runScriptLightThenHeavy runs a script with lua.LightLimits, which are enough for lock scripts. A script that
 // exceeds them is restarted as a heavy task.
-func (t *txn) runScriptWithEscalation(s *lua.Script, keys, args []string) (r reply, err error) {
+func (t *txn) runScriptLightThenHeavy(s *lua.Script, keys, args []string) (r reply, err error) {
 	if t.conn.cpuDebt < maxCPUDebt {
-		t.conn.runLightTask(func() { r, err = t.runScript(s, lua.LightLimits, keys, args) })
+		t.conn.runLightCPUTask(func() { r, err = t.runScript(s, lua.LightLimits, keys, args) })
 		if !errors.Is(err, lua.ErrLightLimitExceeded) {
 			return r, err
 		}
@@ -50,7 +50,7 @@ func (t *txn) runScriptWithEscalation(s *lua.Script, keys, args []string) (r rep
 }
 
 func (t *txn) runHeavyScript(s *lua.Script, keys, args []string) (r reply, err error) {
-	if busy := t.conn.runHeavyTask(func() { r, err = t.runScript(s, lua.HeavyLimits, keys, args) }); busy != nil {
+	if busy := t.conn.runHeavyCPUTask(func() { r, err = t.runScript(s, lua.HeavyLimits, keys, args) }); busy != nil {
 		return nullReply, busy
 	}
 	return r, err
@@ -60,10 +60,10 @@ func (t *txn) runHeavyScript(s *lua.Script, keys, args []string) (r reply, err e
 func (t *txn) runScript(s *lua.Script, class lua.LimitProfile, keys, args []string) (reply, error) {
 	db, usedPlaceholder := t.selectedDB, t.usedPlaceholderToken
 	mark := t.pushSavepoint()
-	t.scriptState, t.isReadOnlyScript = scriptRunning, s.IsReadOnly()
+	t.scriptState, t.isReadOnlyScript = scriptStateRunning, s.IsReadOnly()
 	r, used, err := s.Run(t, class, keys, args)
-	sealed := t.scriptState == scriptWritesForbidden
-	t.scriptState = scriptNotRunning
+	sealed := t.scriptState == scriptStateWritesForbidden
+	t.scriptState = scriptStateNotRunning
 	t.selectedDB = db
 	t.chargeSteps(used.Steps)
 	t.conn.cpuDebt += cpuCostPerByte * time.Duration(max(used.Bytes-2*bufferSize, 0)) // page faults and garbage collection
@@ -75,7 +75,7 @@ func (t *txn) runScript(s *lua.Script, class lua.LimitProfile, keys, args []stri
 		}
 		if sealed {
 			err = errWriteAfterTokenRead // the script's own error may contain the placeholder
-			t.batchPolicy = batchSeparately
+			t.batchPolicy = batchPolicyOwnTxn
 		}
 	}
 	t.scriptBytes += used.Bytes // a short reply or value can keep a long string alive
@@ -107,8 +107,8 @@ func (t *txn) executeScriptCommand(c commandCall) reply {
 		return errorReply(errTooManyKeys)
 	case c.isWrite && t.isReadOnlyScript:
 		return errorReply(errors.New("ERR Write commands are not allowed from read-only scripts"))
-	case c.isWrite && t.scriptState == scriptWritesForbidden:
-		t.batchPolicy = batchSeparately // it may succeed once the commands before it are committed
+	case c.isWrite && t.scriptState == scriptStateWritesForbidden:
+		t.batchPolicy = batchPolicyOwnTxn // it may succeed once the commands before it are committed
 		return errorReply(errWriteAfterTokenRead)
 	}
 	return t.runNestedCommand(c)

@@ -77,7 +77,7 @@ func (fi *fixture) close() {
 	fi.Net().HealAll()
 	for _, s := range fi.servers {
 		s.Close()
-		assert.Empty(fi.t, s.callerPool.byPeer)
+		assert.Empty(fi.t, s.callerPool.callersByPeer)
 		assert.Empty(fi.t, s.callerPool.windowsByPrincipal)
 	}
 	clock.Sleep(5 * time.Second)
@@ -149,13 +149,13 @@ func (fi *fixture) dial(principal, node string) *testClient {
 // sendAsRoot sends a native protocol frame as "root".
 func (fi *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
 	fi.t.Helper()
-	caller, err := fi.Node(fi.AwaitLeader()).Admit(transport.Peer{Principal: "root"})
+	caller, err := fi.Node(fi.AwaitLeader()).AdmitGatewayClient(transport.Peer{Principal: "root"})
 	require.NoError(fi.t, err)
 	defer caller.Close()
 	send := func(text string) *lockstepv1.NodeFrame {
 		f := new(lockstepv1.ClientFrame)
 		require.NoError(fi.t, prototext.Unmarshal([]byte(text), f))
-		response, err := serve.Handle(fi.t.Context(), caller, f)
+		response, err := serve.HandleRequest(fi.t.Context(), caller, f)
 		require.NoError(fi.t, err)
 		require.Nil(fi.t, response.GetRejection())
 		return response

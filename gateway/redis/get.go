@@ -75,8 +75,8 @@ func cmdLockstepToken(t *txn, args []string) (reply, error) {
 		return intReply(int64(k.initialState.token)), nil
 	}
 	k.wasTokenRead = true
-	if t.scriptState == scriptRunning {
-		t.scriptState = scriptWritesForbidden
+	if t.scriptState == scriptStateRunning {
+		t.scriptState = scriptStateWritesForbidden
 	}
 	if assigned := t.tokensByPath[k.path]; assigned != 0 {
 		return intReply(int64(assigned)), nil

@@ -49,7 +49,7 @@ type txnKey struct {
 	// lock acquisition does.
 	isCreateIfAbsent bool
 	// createCount is the number of times that the transaction has created the key. It is used by
-	// undoesEarlierCreate.
+	// undoesEarlierKeyCreation.
 	createCount int
 	// wasTokenRead is set if the current command has read the token of the new key. It must not
 	// delete the key afterwards.

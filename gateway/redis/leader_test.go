@@ -143,7 +143,7 @@ func TestPipelineReleasesWindowSlotDuringOutage(t *testing.T) {
 		require.Equal(t, "+OK", c.do("SET k v"))
 		all := &b.servers[node].callerPool
 		all.mu.Lock()
-		slots := all.windowsByPrincipal["a"].slots
+		slots := all.windowsByPrincipal["a"].txnSemaphore
 		all.mu.Unlock()
 		b.Isolate(node)
 		b.Await("the node to miss its leader", func() bool { return b.Node(node).CheckReadiness() != nil })

@@ -24,9 +24,9 @@ type loginState struct {
 	accountingCaller *serve.Caller
 	// reservedBytes is the number of bytes charged to accountingCaller. logOut releases them.
 	reservedBytes int
-	// cancelCloseCallback cancels the callback that interrupts the connection when accountingCaller is closed.
-	cancelCloseCallback func()
-	sender              requestSender
+	// unregisterOnClose cancels the callback that interrupts the connection when accountingCaller is closed.
+	unregisterOnClose func()
+	sender            requestSender
 }
 
 func (l *loginState) reserveMemory(bytes int) error {
@@ -58,20 +58,20 @@ func (c *conn) autoLogIn() {
 	}
 }
 
-// allowUnauthenticated reports whether a command may run before authentication. If not, it writes an
+// admitCommandBeforeAuth reports whether a command may run before authentication. If not, it writes an
 // error reply.
-func (c *conn) allowUnauthenticated(first commandCall) bool {
+func (c *conn) admitCommandBeforeAuth(first commandCall) bool {
 	c.unauthCommandCount++
 	if c.unauthCommandCount > maxUnauthCommands {
-		c.dropUnauthenticated()
+		c.closeUnauthenticatedConn()
 	} else if !first.allowedBeforeAuth {
 		c.writer.writeReply(errorReply(c.authErr))
 	}
 	return first.allowedBeforeAuth && !c.closing
 }
 
-// dropUnauthenticated closes a connection that has sent too much without authenticating.
-func (c *conn) dropUnauthenticated() {
+// closeUnauthenticatedConn closes a connection that has sent too much without authenticating.
+func (c *conn) closeUnauthenticatedConn() {
 	c.socket.ReportRejection(errors.New("client sent too much data to the Redis port without logging in"))
 	c.socket.Throttle(c.server.commandsCtx, authn.CostReconnect)
 	c.closeWithError(c.authErr)
@@ -109,7 +109,7 @@ func (c *conn) authenticate(user, password string) error {
 	return nil
 }
 
-// handleLoginError translates an error from Authenticate or Admit. prefix is the error code for wrong
+// handleLoginError translates an error from Authenticate or AdmitGatewayClient. prefix is the error code for wrong
 // credentials.
 func (c *conn) handleLoginError(prefix string, err error) error {
 	p := serve.ProblemOf(err)
@@ -138,7 +138,7 @@ func (c *conn) handleLoginError(prefix string, err error) error {
 // logIn switches the connection to a new principal and transfers its memory reservation. On error, the
 // previous login remains in effect.
 func (c *conn) logIn(peer transport.Peer) error {
-	account, err := c.server.node.Admit(peer)
+	account, err := c.server.node.AdmitGatewayClient(peer)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (c *conn) logIn(peer transport.Peer) error {
 	}
 	ctx, cancel := account.Context(context.Background())
 	stop := context.AfterFunc(ctx, c.interruptRead)
-	next.cancelCloseCallback = func() { stop(); cancel() }
+	next.unregisterOnClose = func() { stop(); cancel() }
 	next.sender.sharedCaller = c.server.callerPool.acquire(peer)
 	c.logOut()
 	c.login = next
@@ -162,7 +162,7 @@ func (c *conn) logIn(peer transport.Peer) error {
 
 func (c *conn) logOut() {
 	if l := c.login; l != nil {
-		l.cancelCloseCallback()
+		l.unregisterOnClose()
 		l.sender.close()
 		c.server.callerPool.release(l.sender.sharedCaller)
 		_ = l.accountingCaller.ReserveMemory(-l.reservedBytes) // releasing never fails

@@ -37,7 +37,7 @@ type errorLabels struct {
 	outcome serve.Outcome
 }
 
-var labelsByClass = [...]errorLabels{
+var errorLabelsByClass = [...]errorLabels{
 	errClassInvalid:           {"invalid", serve.OutcomeInvalid},
 	errClassBenign:            {"", serve.OutcomeRejected},
 	errClassUnknownCommand:    {"unknown_command", serve.OutcomeInvalid},
@@ -45,14 +45,14 @@ var labelsByClass = [...]errorLabels{
 	errClassUnauthenticated:   {"unauthenticated", serve.OutcomeDenied},
 	errClassForbidden:         {"forbidden", serve.OutcomeDenied},
 	errClassUnavailable:       {"unavailable", serve.OutcomeFailed},
-	errClassLimitExceeded:     {"limited", serve.OutcomeLimited},
+	errClassLimitExceeded:     {"limited", serve.OutcomeLimitExceeded},
 	errClassConflict:          {"conflict", serve.OutcomeRejected},
 	errClassUnsupported:       {"unsupported", serve.OutcomeInvalid},
 }
 
 // ErrorReasons returns the reasons that a Server passes to serve.RequestMeter.RecordRedisError.
 func ErrorReasons() (reasons []string) {
-	for _, labels := range labelsByClass {
+	for _, labels := range errorLabelsByClass {
 		if labels.reason != "" {
 			reasons = append(reasons, labels.reason)
 		}
@@ -64,7 +64,7 @@ func ErrorReasons() (reasons []string) {
 // EXEC returns nested errors.
 func errorLabelsForReply(r reply) *errorLabels {
 	if r.Kind == lua.KindError {
-		return &labelsByClass[r.ErrorClass]
+		return &errorLabelsByClass[r.ErrorClass]
 	}
 	for i := range r.Items {
 		if r.Items[i].Kind == lua.KindError {

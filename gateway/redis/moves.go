@@ -28,7 +28,7 @@ func (r *keyMoveRetrier) sleepBeforeRetry(c *conn) bool {
 	c.writer.flush()
 	c.reader.startRead()
 	clock.Sleep(keyMoveRetryInterval)
-	return c.reader.status() == readPending && c.isActive()
+	return c.reader.status() == readStatusPending && c.isActive()
 }
 
 // keysHaveMoved reports whether the keys have moved to another cluster. If so, the connection is closed.

@@ -70,7 +70,7 @@ func (c *conn) cmdExec([]string) {
 	defer c.endMulti()
 	if c.multiState.aborted {
 		c.writer.writeReply(errorReply(classifiedErrorf(errClassBenign, "EXECABORT Transaction discarded because of previous errors")))
-	} else if r := c.runInOwnTxn(c.multiState.runQueued); r.Kind == lua.KindNull {
+	} else if r := c.runInOwnTxn(c.multiState.runQueuedCalls); r.Kind == lua.KindNull {
 		c.writer.writeNull("*-1\r\n")
 	} else {
 		c.sendReplies([]reply{r})
@@ -85,8 +85,8 @@ func (c *conn) runInOwnTxn(handler func(*txn, []string) (reply, error)) reply {
 	return c.txn.replies[0]
 }
 
-// runQueued executes the queued commands atomically. It returns null if a watched key has changed.
-func (m *multiState) runQueued(t *txn, _ []string) (reply, error) {
+// runQueuedCalls executes the queued commands atomically. It returns null if a watched key has changed.
+func (m *multiState) runQueuedCalls(t *txn, _ []string) (reply, error) {
 	for _, watched := range m.watchedKeys {
 		k := t.keyByPath(watched.path)
 		k.wasValueRead = true
@@ -97,7 +97,7 @@ func (m *multiState) runQueued(t *txn, _ []string) (reply, error) {
 	replies := make([]reply, len(m.queuedCalls))
 	for i, c := range m.queuedCalls {
 		if t.scriptSteps > maxExecScriptSteps {
-			return nullReply, errTooManySteps
+			return nullReply, errTooManyTxnSteps
 		}
 		replies[i] = t.runNestedCommand(c)
 		if t.limitErr != nil {

@@ -49,10 +49,10 @@ func (c *conn) submitQueueableAcquire(f *lockstepv1.ClientFrame, deadline time.T
 	c.reader.startRead()
 	response, err := c.sendRequest(f, true /* changes */, deadline)
 	switch c.reader.status() {
-	case readPending: // the client is waiting for the reply
-	case readHasData:
+	case readStatusPending: // the client is waiting for the reply
+	case readStatusHasData:
 		c.lockPolling.isConnShared = true
-	case readFailed:
+	case readStatusFailed:
 		disconnected := !c.readInterrupted.Load() // a client interrupted by the server can still receive the reply
 		keys := response.GetKeys()
 		acquired := keys.GetChanged() && keys.GetKeys()[0].GetCreated()

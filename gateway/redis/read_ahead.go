@@ -10,27 +10,27 @@ type backgroundReader struct {
 	buf []byte
 	// resultCh delivers the result of the background read. It is nil if no result is outstanding.
 	resultCh chan []byte
-	// unread is the part of buf that Read has not returned yet.
+	// unreadData is the part of buf that Read has not returned yet.
 	//
-	// Invariant: unread is empty while resultCh is not nil.
-	unread []byte
+	// Invariant: unreadData is empty while resultCh is not nil.
+	unreadData []byte
 }
 
 // backgroundReadStatus is the state of a background read.
 type backgroundReadStatus uint8
 
 const (
-	// readPending means that nothing has arrived.
-	readPending backgroundReadStatus = iota
-	// readHasData means that the client has sent more bytes.
-	readHasData
-	// readFailed means that the connection was closed, or that the read was interrupted.
-	readFailed
+	// readStatusPending means that nothing has arrived.
+	readStatusPending backgroundReadStatus = iota
+	// readStatusHasData means that the client has sent more bytes.
+	readStatusHasData
+	// readStatusFailed means that the connection was closed, or that the read was interrupted.
+	readStatusFailed
 )
 
 // startRead begins a background read, unless the previous one is still pending or unread.
 func (r *backgroundReader) startRead() {
-	if r.resultCh != nil || len(r.unread) > 0 {
+	if r.resultCh != nil || len(r.unreadData) > 0 {
 		return
 	}
 	if r.buf == nil {
@@ -48,30 +48,30 @@ func (r *backgroundReader) startRead() {
 // next Read.
 func (r *backgroundReader) status() backgroundReadStatus {
 	select {
-	case r.unread = <-r.resultCh:
+	case r.unreadData = <-r.resultCh:
 		r.resultCh = nil
 	default:
 	}
 	switch {
 	case r.resultCh != nil:
-		return readPending
-	case len(r.unread) > 0:
-		return readHasData
+		return readStatusPending
+	case len(r.unreadData) > 0:
+		return readStatusHasData
 	default:
-		return readFailed
+		return readStatusFailed
 	}
 }
 
 // Read implements io.Reader.
 func (r *backgroundReader) Read(p []byte) (int, error) {
 	if r.resultCh != nil {
-		r.unread = <-r.resultCh
+		r.unreadData = <-r.resultCh
 		r.resultCh = nil
 	}
-	if len(r.unread) == 0 {
+	if len(r.unreadData) == 0 {
 		return r.src.Read(p)
 	}
-	n := copy(p, r.unread)
-	r.unread = r.unread[n:]
+	n := copy(p, r.unreadData)
+	r.unreadData = r.unreadData[n:]
 	return n, nil
 }

@@ -25,8 +25,8 @@ const (
 	// minScanCount is the minimum effective COUNT. Every SCAN call reads all candidates anyway, so it
 	// returns as many keys as a single DEL accepts.
 	minScanCount = engine.MaxKeysPerRequest
-	// matchOverheadBytes is the number of bytes charged for each matching key, excluding its path.
-	matchOverheadBytes = 128
+	// scanMatchOverheadBytes is the number of bytes charged for each matching key, excluding its path.
+	scanMatchOverheadBytes = 128
 )
 
 var (
@@ -140,7 +140,7 @@ func (c *conn) matchingKeys(pattern globPattern) (names []string, err error) {
 		c.cpuDebt += cpuCostPerByte * time.Duration(steps)
 		if found && matches && reserveErr == nil {
 			names = append(names, name)
-			bytes += matchOverheadBytes + len(path)
+			bytes += scanMatchOverheadBytes + len(path)
 			reserveErr = c.reserveCommandMemory(bytes)
 		}
 	})

@@ -27,7 +27,7 @@ func (c *conn) loadScript(text string, reshare bool) (s *lua.Script, err error) 
 		s, err = c.compileAndCache([]byte(text))
 	}
 	if err == nil && (reshare || !found) {
-		_, _ = c.shareScript(&lockstepv1.ShareScript{Text: []byte(text)}) // on failure, other nodes return NOSCRIPT, which clients handle
+		_, _ = c.sendShareScript(&lockstepv1.ShareScript{Text: []byte(text)}) // on failure, other nodes return NOSCRIPT, which clients handle
 	}
 	return s, err
 }
@@ -38,8 +38,8 @@ func (c *conn) compileAndCache(text []byte) (s *lua.Script, err error) {
 		s, err = lua.Compile(string(text))
 	}
 	if len(text) <= maxLightScriptBytes && c.cpuDebt < maxCPUDebt {
-		c.runLightTask(func() { runOnNewGoroutine(compile) })
-	} else if busy := c.runHeavyTask(compile); busy != nil {
+		c.runLightCPUTask(func() { runOnNewGoroutine(compile) })
+	} else if busy := c.runHeavyCPUTask(compile); busy != nil {
 		return nil, busy
 	}
 	if err != nil {
@@ -58,7 +58,7 @@ func (c *conn) findScript(name string) (*lua.Script, error) {
 	if len(name) != len(serve.ScriptSHA1(nil)) || strings.Trim(name, "0123456789abcdef") != "" {
 		return nil, errNoScript
 	}
-	text, err := c.shareScript(&lockstepv1.ShareScript{Sha1: name})
+	text, err := c.sendShareScript(&lockstepv1.ShareScript{Sha1: name})
 	switch {
 	case err != nil:
 		return nil, err
@@ -68,7 +68,7 @@ func (c *conn) findScript(name string) (*lua.Script, error) {
 	return c.compileAndCache(text)
 }
 
-func (c *conn) shareScript(m *lockstepv1.ShareScript) (text []byte, err error) {
+func (c *conn) sendShareScript(m *lockstepv1.ShareScript) (text []byte, err error) {
 	f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShareScript{ShareScript: m}}
 	response, err := c.sendRequest(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
 	return response.GetScript().GetText(), err
@@ -89,12 +89,12 @@ func (c *conn) cmdScript(args []string) (reply, error) {
 		return arrayReply(known...), nil
 	case equalFold(args[1], "flush"):
 		c.server.scripts.RemovePrincipal(c.principal())
-		_, err := c.shareScript(&lockstepv1.ShareScript{Flush: true})
+		_, err := c.sendShareScript(&lockstepv1.ShareScript{Flush: true})
 		return okReply, err
 	case equalFold(args[1], "kill"):
 		return nullReply, errors.New("NOTBUSY scripts finish on their own within milliseconds")
 	case equalFold(args[1], "load"), equalFold(args[1], "exists"):
 		return nullReply, errWrongArgCount("script|" + args[1])
 	}
-	return nullReply, errUnknownName(errClassUnknownSubcommand, "subcommand", args[1])
+	return nullReply, errUnknownCommandName(errClassUnknownSubcommand, "subcommand", args[1])
 }

@@ -27,7 +27,7 @@ func (c *conn) respondAsSentinel(args []string) error {
 	subcommand := matchOption(args[1], "get-master-addr-by-name", "master", "masters", "sentinels", "replicas", "slaves")
 	switch {
 	case subcommand == "" || cfg.AdvertisedAddress == "":
-		return errUnknownName(errClassUnknownSubcommand, "subcommand", args[1])
+		return errUnknownCommandName(errClassUnknownSubcommand, "subcommand", args[1])
 	case subcommand == "masters" && len(args) != 2, subcommand != "masters" && len(args) != 3:
 		return errWrongArgCount("sentinel|" + subcommand)
 	case subcommand == "sentinels":
@@ -37,7 +37,7 @@ func (c *conn) respondAsSentinel(args []string) error {
 		c.writer.writeMapArray()
 		return nil
 	}
-	if err := c.checkServing(); err != nil {
+	if err := c.checkCanServeKeys(); err != nil {
 		return err
 	}
 	switch subcommand {
@@ -52,9 +52,9 @@ func (c *conn) respondAsSentinel(args []string) error {
 	return nil
 }
 
-// checkServing performs a linearizable read to verify that this node can reach a leader with a quorum
+// checkCanServeKeys performs a linearizable read to verify that this node can reach a leader with a quorum
 // and that its cluster owns the keys. Like other commands, it waits if an election is in progress.
-func (c *conn) checkServing() error {
+func (c *conn) checkCanServeKeys() error {
 	_, err := c.listLocks(&lockstepv1.ListLocks{Prefix: redisNamespace, Limit: 1})
 	if _, limited := errors.AsType[*limitError](err); !limited && !errors.Is(err, errNoPerm) {
 		return err

@@ -25,7 +25,7 @@ const DefaultDatabaseCount = 16
 // Node is the backend for a Server. It is implemented by *nodes.Node.
 type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
-	Admit(peer transport.Peer) (*serve.Caller, error)
+	AdmitGatewayClient(peer transport.Peer) (*serve.Caller, error)
 	CheckReadiness() error
 	// RequestMeter returns the metrics recorder. If it returns nil, command errors are neither counted nor logged.
 	RequestMeter() serve.RequestMeter
@@ -66,9 +66,9 @@ type Server struct {
 	node     Node
 	clocks   clocks.Clocks
 	logger   *slog.Logger
-	scripts  *fairshare.Cache[*lua.Script]
+	scripts  *fairshare.PerPrincipalCache[*lua.Script]
 	keyCache keyStateCache
-	// lightTaskSemaphore serializes short tasks from connections that have no CPU credit left. See runLightTask.
+	// lightTaskSemaphore serializes short tasks from connections that have no CPU credit left. See runLightCPUTask.
 	lightTaskSemaphore *fairshare.FairSemaphore
 	callerPool         callerPool
 	errorLogLimiter    errorLogLimiter
@@ -91,7 +91,7 @@ type Server struct {
 func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Server {
 	cfg.DatabaseCount = cmp.Or(cfg.DatabaseCount, DefaultDatabaseCount)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScriptCache[*lua.Script]()}
-	s.keyCache.hashSeed, s.callerPool.byPeer = maphash.MakeSeed(), map[transport.Peer]*sharedCaller{}
+	s.keyCache.hashSeed, s.callerPool.callersByPeer = maphash.MakeSeed(), map[transport.Peer]*sharedCaller{}
 	s.lightTaskSemaphore = fairshare.NewFairSemaphore(1)
 	s.socketsCtx, s.closeSockets = context.WithCancel(context.Background())
 	s.commandsCtx, s.stopCommands = context.WithCancel(s.socketsCtx)

@@ -97,7 +97,7 @@ func (s setOptions) apply(t *txn, command, name, value string) (r reply, err err
 	}
 	used := len(t.keys)
 	k := t.keyByName(name)
-	tested := t.scriptState != scriptNotRunning && len(t.keys) == used // the script has looked at the key before
+	tested := t.scriptState != scriptStateNotRunning && len(t.keys) == used // the script has looked at the key before
 	k.isCreateIfAbsent = k.isCreateIfAbsent || s.condition.optionName == "nx" || tested && !k.exists()
 	satisfied := s.condition.isSatisfied(k)
 	if s.returnOldValue && k.exists() {

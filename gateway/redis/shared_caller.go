@@ -42,7 +42,7 @@ type sharedCaller struct {
 // callerPool tracks each peer's newest sharedCaller and each principal's pipeline window.
 type callerPool struct {
 	mu                 sync.Mutex
-	byPeer             map[transport.Peer]*sharedCaller
+	callersByPeer      map[transport.Peer]*sharedCaller
 	windowsByPrincipal map[string]*pipelineWindow
 }
 
@@ -51,14 +51,14 @@ func (p *callerPool) acquire(peer transport.Peer) *sharedCaller {
 	peer.Address = hostWithoutPort(peer.Address)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l := p.byPeer[peer]
+	l := p.callersByPeer[peer]
 	if l == nil || l.refCount == maxConnsPerCaller {
 		if p.windowsByPrincipal[peer.Principal] == nil {
-			p.windowsByPrincipal[peer.Principal] = &pipelineWindow{slots: make(chan struct{}, pipelineWindowSize)}
+			p.windowsByPrincipal[peer.Principal] = &pipelineWindow{txnSemaphore: make(chan struct{}, pipelineWindowSize)}
 		}
 		l = &sharedCaller{peer: peer, pipelineWindow: p.windowsByPrincipal[peer.Principal]}
 		l.pipelineWindow.refCount++
-		p.byPeer[peer] = l
+		p.callersByPeer[peer] = l
 	}
 	l.refCount++
 	return l
@@ -71,8 +71,8 @@ func (p *callerPool) release(l *sharedCaller) {
 	if l.refCount > 0 {
 		return
 	}
-	if p.byPeer[l.peer] == l {
-		delete(p.byPeer, l.peer)
+	if p.callersByPeer[l.peer] == l {
+		delete(p.callersByPeer, l.peer)
 	}
 	l.pipelineWindow.refCount--
 	if l.pipelineWindow.refCount == 0 {
@@ -88,7 +88,7 @@ func (c *sharedCaller) activeCaller(node Node) (*serve.Caller, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.caller == nil || c.caller.IsClosed() {
-		next, err := node.Admit(c.peer)
+		next, err := node.AdmitGatewayClient(c.peer)
 		if err != nil {
 			return nil, err
 		}
@@ -119,7 +119,7 @@ func (r *requestSender) close() {
 	}
 }
 
-// send calls serve.Handle. It returns context.Canceled if the request times out.
+// send calls serve.HandleRequest. It returns context.Canceled if the request times out.
 func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	left := max(s.clocks.Mono.Until(deadline), minAttemptTimeout)
 	if r.caller != nil && !r.caller.IsClosed() {
@@ -133,7 +133,7 @@ func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time
 		r.ctx, r.cancel = caller.Context(context.Background())
 		r.caller, r.timeoutTimer = caller, s.clocks.Mono.AfterFunc(left, r.cancel)
 	}
-	response, err := serve.Handle(r.ctx, r.caller, f)
+	response, err := serve.HandleRequest(r.ctx, r.caller, f)
 	if !r.timeoutTimer.Stop() {
 		r.close()
 	}

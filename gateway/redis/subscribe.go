@@ -25,7 +25,7 @@ var (
 // subscriptionKind distinguishes SUBSCRIBE from PSUBSCRIBE. Its value is the prefix of the command name.
 type subscriptionKind string
 
-const subscriptionByName, subscriptionByPattern subscriptionKind = "", "p"
+const subscriptionKindChannel, subscriptionKindPattern subscriptionKind = "", "p"
 
 type subscription struct {
 	kind    subscriptionKind
@@ -72,8 +72,8 @@ func (c *conn) writeSubscriptionAck(kind subscriptionKind, verb string, channel 
 	c.writer.writePush(bulkReply(string(kind)+verb), channel, intReply(int64(len(c.subscriptions))))
 }
 
-// replyToSubscriber handles a regular command sent in RESP2 subscriber mode.
-func replyToSubscriber(c commandCall) reply {
+// subscriberModeReply handles a regular command sent in RESP2 subscriber mode.
+func subscriberModeReply(c commandCall) reply {
 	if c.parseErr != nil || !equalFold(c.args[0], "ping") || len(c.args) > 2 {
 		return errorReply(errNotAllowedWhenSubscribed)
 	}

@@ -26,14 +26,14 @@ const (
 type scriptState uint8
 
 const (
-	// scriptNotRunning means that the current command comes from the client.
-	scriptNotRunning scriptState = iota
-	// scriptRunning means that the current command comes from a script.
-	scriptRunning
-	// scriptWritesForbidden means that the running script has read the token of a key that is not
+	// scriptStateNotRunning means that the current command comes from the client.
+	scriptStateNotRunning scriptState = iota
+	// scriptStateRunning means that the current command comes from a script.
+	scriptStateRunning
+	// scriptStateWritesForbidden means that the running script has read the token of a key that is not
 	// committed yet. It must neither write nor fail from now on, because the placeholder could end
 	// up in a value or in an error message.
-	scriptWritesForbidden
+	scriptStateWritesForbidden
 )
 
 // batchPolicy controls whether the current command can share a transaction with other pipelined commands.
@@ -41,13 +41,13 @@ const (
 type batchPolicy uint8
 
 const (
-	// batchAnyPosition means that the command can appear anywhere in a transaction.
-	batchAnyPosition batchPolicy = iota
-	// batchMustBeLast means that the command must be the last in its transaction.
-	batchMustBeLast
-	// batchSeparately means that the command needs a separate transaction, because it uses many keys or may
+	// batchPolicyAnyPosition means that the command can appear anywhere in a transaction.
+	batchPolicyAnyPosition batchPolicy = iota
+	// batchPolicyMustBeLast means that the command must be the last in its transaction.
+	batchPolicyMustBeLast
+	// batchPolicyOwnTxn means that the command needs a separate transaction, because it uses many keys or may
 	// have failed due to earlier commands.
-	batchSeparately
+	batchPolicyOwnTxn
 )
 
 // txn is an optimistic transaction. It runs commands against assumed key states and collects their
@@ -56,10 +56,10 @@ const (
 type txn struct {
 	conn  *conn
 	phase txnPhase
-	// confirmedKeys holds the key states from the leader's latest response. They form a consistent
+	// leaderConfirmedKeys holds the key states from the leader's latest response. They form a consistent
 	// snapshot, whose log time is snapshotTime.
-	confirmedKeys []txnKey
-	snapshotTime  int64
+	leaderConfirmedKeys []txnKey
+	snapshotTime        int64
 	// cachedWallTime caches the wall-clock time so that re-executed commands see the same value. It is zero until
 	// first used.
 	cachedWallTime time.Time
@@ -122,7 +122,7 @@ func (t *txn) runCalls(calls []commandCall) {
 		usedPlaceholder := t.usedPlaceholderToken
 		r, err := c.txnHandler(t, c.args)
 		t.enforceKeyLimits()
-		if i > 0 && (t.batchPolicy == batchSeparately || t.undoesEarlierCreate()) {
+		if i > 0 && (t.batchPolicy == batchPolicyOwnTxn || t.undoesEarlierKeyCreation()) {
 			t.keys = append(t.keys[:0], t.keysBeforeCommand...)
 			t.usedPlaceholderToken = usedPlaceholder
 			return
@@ -150,7 +150,7 @@ func (t *txn) enforceKeyLimits() {
 	if len(t.keys) <= maxBatchKeys {
 		return
 	}
-	t.batchPolicy = batchSeparately
+	t.batchPolicy = batchPolicyOwnTxn
 	created := 0
 	for i := range t.keys {
 		if t.keys[i].netChange == actionPut {
@@ -158,7 +158,7 @@ func (t *txn) enforceKeyLimits() {
 		}
 	}
 	if created > engine.MaxLocksPerRequest {
-		t.failWithLimitError(errTooManyKeysSet)
+		t.failWithLimitError(errTooManyKeysWritten)
 	}
 }
 
@@ -168,19 +168,19 @@ func (t *txn) isFull() bool {
 		return false
 	}
 	// stay within the request's CPU credit
-	return t.batchPolicy != batchAnyPosition || t.scriptSteps > maxScriptStepsPerKey*max(1, len(t.keys))
+	return t.batchPolicy != batchPolicyAnyPosition || t.scriptSteps > maxScriptStepsPerKey*max(1, len(t.keys))
 }
 
 // failWithLimitError makes the current command fail because it has reached a limit.
 func (t *txn) failWithLimitError(limit error) {
 	t.limitErr = limit
-	t.batchPolicy = batchSeparately
+	t.batchPolicy = batchPolicyOwnTxn
 }
 
-// undoesEarlierCreate reports whether the current command has deleted or replaced a key that an
+// undoesEarlierKeyCreation reports whether the current command has deleted or replaced a key that an
 // earlier command created. Only the net change is committed, so the earlier command would report a
 // lock that was never granted.
-func (t *txn) undoesEarlierCreate() bool {
+func (t *txn) undoesEarlierKeyCreation() bool {
 	for i := range t.keysBeforeCommand {
 		if t.keysBeforeCommand[i].netChange == actionPut &&
 			(t.keys[i].netChange != actionPut || t.keys[i].createCount != t.keysBeforeCommand[i].createCount) {
@@ -248,7 +248,7 @@ func (t *txn) keyByPath(path string) *txnKey {
 		return new(txnKey)
 	}
 	next := txnKey{path: path}
-	if known := findKeyByPath(t.confirmedKeys, path); known != nil {
+	if known := findKeyByPath(t.leaderConfirmedKeys, path); known != nil {
 		next = *known
 	} else if t.phase != phaseAssumeAbsent {
 		next.initialState = t.conn.server.keyCache.get(t.conn.principal(), path)

@@ -25,7 +25,7 @@ const (
 	targetClusterHeader = "Lockstep-Cluster"
 	knownClustersHeader = "Lockstep-Clusters"
 
-	getRoutesPath = "/lockstep.v1.ClusterService/GetRoutes"
+	routeTableURLPath = "/lockstep.v1.ClusterService/GetRoutes"
 	// maxRouteTableBytes is the maximum size of a JSON-encoded routing table.
 	maxRouteTableBytes = 8 << 20
 )
@@ -40,14 +40,14 @@ type federationProxy struct {
 	// homeClusterName is the home cluster's name. It is empty until a routing table has been received.
 	homeClusterName string
 	knownClusters   routes.Clusters
-	// otherProxiesByName holds a proxy for every other cluster that has not been removed.
-	otherProxiesByName map[string]http.Handler
+	// proxiesByCluster holds a proxy for every other cluster that has not been removed.
+	proxiesByCluster map[string]http.Handler
 }
 
 // NewProxy returns a handler that forwards requests to the given cluster, or to the federation member
 // selected by the Lockstep-Cluster header.
 func NewProxy(target ClusterConfig) http.Handler {
-	f := &federationProxy{ClusterConfig: target, otherProxiesByName: map[string]http.Handler{}}
+	f := &federationProxy{ClusterConfig: target, proxiesByCluster: map[string]http.Handler{}}
 	f.homeClusterProxy = f.newClusterProxy(target)
 	return f
 }
@@ -69,7 +69,7 @@ func (f *federationProxy) proxyForCluster(name string) http.Handler {
 	if name == "" || name == f.homeClusterName {
 		return f.homeClusterProxy
 	}
-	return f.otherProxiesByName[name]
+	return f.proxiesByCluster[name]
 }
 
 func (f *federationProxy) clusterAddresses(name string) []string {
@@ -88,7 +88,7 @@ func (f *federationProxy) setClustersHeader(h http.Header) {
 		return
 	}
 	names := []string{url.PathEscape(f.homeClusterName)}
-	for _, name := range slices.Sorted(maps.Keys(f.otherProxiesByName)) {
+	for _, name := range slices.Sorted(maps.Keys(f.proxiesByCluster)) {
 		names = append(names, url.PathEscape(name))
 	}
 	h.Set(knownClustersHeader, strings.Join(names, ","))
@@ -97,7 +97,7 @@ func (f *federationProxy) setClustersHeader(h http.Header) {
 // learnClustersFromResponse updates the cluster list from GetRoutes responses.
 func (f *federationProxy) learnClustersFromResponse(r *http.Response) error {
 	defer f.setClustersHeader(r.Header)
-	if r.Request.URL.Path != getRoutesPath || r.Header.Get("Content-Type") != "application/json" {
+	if r.Request.URL.Path != routeTableURLPath || r.Header.Get("Content-Type") != "application/json" {
 		return nil
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxRouteTableBytes))
@@ -124,9 +124,9 @@ func (f *federationProxy) mergeRouteTable(table *lockstepv1.RouteTable) {
 	for _, c := range f.knownClusters {
 		switch {
 		case c.State() == routes.StateRemoved:
-			delete(f.otherProxiesByName, c.Name)
-		case c.Name != f.homeClusterName && f.otherProxiesByName[c.Name] == nil:
-			f.otherProxiesByName[c.Name] = f.newClusterProxy(ClusterConfig{Addresses: func() []string {
+			delete(f.proxiesByCluster, c.Name)
+		case c.Name != f.homeClusterName && f.proxiesByCluster[c.Name] == nil:
+			f.proxiesByCluster[c.Name] = f.newClusterProxy(ClusterConfig{Addresses: func() []string {
 				return f.clusterAddresses(c.Name)
 			}, Credentials: f.Credentials})
 		}

@@ -47,7 +47,7 @@ func (f *federationProxy) newClusterProxy(target ClusterConfig) http.Handler {
 			if origins := r.In.Header["Origin"]; origins != nil { // always forward Origin, even if Connection marks it as hop-by-hop
 				r.Out.Header["Origin"] = origins
 			}
-			if r.In.URL.Path == getRoutesPath { // disable compression so that learnClustersFromResponse can parse the response
+			if r.In.URL.Path == routeTableURLPath { // disable compression so that learnClustersFromResponse can parse the response
 				r.Out.Header.Del("Accept-Encoding")
 			}
 		},

@@ -1,25 +1,29 @@
 // Package clientapi exposes the Go client's internal API to its subpackages, the CLI and fault
 // injection, without making it public.
 //
-// Client, Cluster and Session embed a [Handle]. Its only method is unexported, so the API is reachable
+// Client, Cluster and Session embed an [InternalAPIHandle]. Its only method is unexported, so the API is reachable
 // only through [Of]. The API's type is a type parameter because this package cannot import client.
 package clientapi
 
 import lockstepv1 "lockstep/api/lockstep/v1"
 
-// Handle holds the internal API of the struct that embeds it.
-type Handle[API any] struct{ api API }
+// InternalAPIHandle holds the internal API of the struct that embeds it.
+type InternalAPIHandle[API any] struct{ api API }
 
-// NewHandle returns a handle that holds api.
-func NewHandle[API any](api API) Handle[API] { return Handle[API]{api} }
+// NewInternalAPIHandle returns a handle that holds api.
+func NewInternalAPIHandle[API any](api API) InternalAPIHandle[API] {
+	return InternalAPIHandle[API]{api}
+}
 
-func (h *Handle[API]) handle() *Handle[API] { return h } //nolint:unused // Of calls it through the generic Provider
+func (h *InternalAPIHandle[API]) handle() *InternalAPIHandle[API] { return h } //nolint:unused // Of calls it through InternalAPIProvider
 
-// Provider is a type that embeds a [Handle].
-type Provider[API any] interface{ handle() *Handle[API] }
+// InternalAPIProvider is a type that embeds an [InternalAPIHandle].
+type InternalAPIProvider[API any] interface {
+	handle() *InternalAPIHandle[API]
+}
 
 // Of returns the internal API of a Client, a Cluster or a Session.
-func Of[API any](p Provider[API]) API { return p.handle().api }
+func Of[API any](p InternalAPIProvider[API]) API { return p.handle().api }
 
 // SessionCredential identifies a session and contains the secret that binds it to a connection.
 type SessionCredential struct {

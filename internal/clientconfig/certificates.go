@@ -39,7 +39,7 @@ func (c *ResolvedConfig) extractInlinePEM() error {
 			*file.data = []byte(strings.ReplaceAll(given, `\n`, "\n")) // many platforms escape newlines in variables
 			file.path.Value = InlinePEMPlaceholder
 		} else if _, err := os.Stat(given); err != nil && looksLikeBase64Key(given) {
-			return withOrigin(file.path.Source, fmt.Errorf("the %s is neither a file nor PEM text, which begins with -----BEGIN", file.description))
+			return withSource(file.path.Source, fmt.Errorf("the %s is neither a file nor PEM text, which begins with -----BEGIN", file.description))
 		}
 	}
 	return nil

@@ -22,16 +22,16 @@ var ErrClusterExists = errors.New("already exists")
 type FileEditor struct {
 	// path is what the caller passed, and resolvedPath is that path with symlinks resolved.
 	path, resolvedPath string
-	mode               os.FileMode
-	// document holds the leading and trailing comments, and root holds the options.
-	document, root *yaml.Node
-	parsedClusters *ClusterSet
+	fileMode           os.FileMode
+	// documentNode holds the leading and trailing comments, and optionsNode holds the options.
+	documentNode, optionsNode *yaml.Node
+	parsedClusters            *ClusterSet
 }
 
 // OpenForEdit opens a file for editing. If the file exists, it must be valid.
 func OpenForEdit(name string) (*FileEditor, error) {
-	e := &FileEditor{path: name, resolvedPath: name, mode: 0o644, root: newMappingNode(), parsedClusters: &ClusterSet{}}
-	e.document = &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{e.root}}
+	e := &FileEditor{path: name, resolvedPath: name, fileMode: 0o644, optionsNode: newMappingNode(), parsedClusters: &ClusterSet{}}
+	e.documentNode = &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{e.optionsNode}}
 	data, err := configfile.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return e, nil
@@ -48,20 +48,20 @@ func OpenForEdit(name string) (*FileEditor, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.mode = info.Mode().Perm()
+	e.fileMode = info.Mode().Perm()
 	if comments, only := parseCommentOnlyFile(string(data)); only {
-		e.document.HeadComment = comments
+		e.documentNode.HeadComment = comments
 		return e, nil
 	}
 	e.parsedClusters, err = Parse(name, data)
 	if err != nil {
 		return nil, err
 	}
-	e.document = new(yaml.Node)
-	if err := yaml.Unmarshal(data, e.document); err != nil {
+	e.documentNode = new(yaml.Node)
+	if err := yaml.Unmarshal(data, e.documentNode); err != nil {
 		return nil, err
 	}
-	e.root = e.document.Content[0]
+	e.optionsNode = e.documentNode.Content[0]
 	return e, nil
 }
 
@@ -92,7 +92,7 @@ func (e *FileEditor) PutCluster(c *Cluster, replace bool) error {
 	for _, address := range c.Endpoints {
 		endpoints.Content = append(endpoints.Content, newStringNode(address))
 	}
-	cluster := ensureChildMapping(ensureChildMapping(e.root, optionClusters), c.Name)
+	cluster := ensureChildMapping(ensureChildMapping(e.optionsNode, optionClusters), c.Name)
 	setMappingValue(cluster, optionEndpoints, endpoints)
 	for _, option := range []struct{ name, path string }{{optionCA, c.CA}, {optionCert, c.Cert}, {optionKey, c.Key}} {
 		path, err := e.relativePath(option.path)
@@ -115,11 +115,11 @@ func (e *FileEditor) PutCluster(c *Cluster, replace bool) error {
 
 // SetDefault sets the default cluster, which may be defined in another file.
 func (e *FileEditor) SetDefault(name string) {
-	if mappingValue(e.root, optionDefault) == nil { // insert the new key at the top of the file
-		e.root.Content = append([]*yaml.Node{newStringNode(optionDefault), newStringNode(name)}, e.root.Content...)
+	if mappingValue(e.optionsNode, optionDefault) == nil { // insert the new key at the top of the file
+		e.optionsNode.Content = append([]*yaml.Node{newStringNode(optionDefault), newStringNode(name)}, e.optionsNode.Content...)
 		return
 	}
-	setMappingValue(e.root, optionDefault, newStringNode(name))
+	setMappingValue(e.optionsNode, optionDefault, newStringNode(name))
 }
 
 // Save writes the file atomically, creating its directory if needed.
@@ -127,7 +127,7 @@ func (e *FileEditor) Save() error {
 	var b bytes.Buffer
 	encoder := yaml.NewEncoder(&b)
 	encoder.SetIndent(2)
-	if err := errors.Join(encoder.Encode(e.document), encoder.Close()); err != nil {
+	if err := errors.Join(encoder.Encode(e.documentNode), encoder.Close()); err != nil {
 		return err
 	}
 	if _, err := Parse(e.path, b.Bytes()); err != nil {
@@ -136,7 +136,7 @@ func (e *FileEditor) Save() error {
 	if err := os.MkdirAll(filepath.Dir(e.resolvedPath), 0o755); err != nil {
 		return err
 	}
-	return configfile.WriteAtomic(e.resolvedPath, b.Bytes(), e.mode)
+	return configfile.WriteAtomic(e.resolvedPath, b.Bytes(), e.fileMode)
 }
 
 // relativePath returns path relative to the configuration file's directory, or as an absolute path if it

@@ -40,7 +40,7 @@ func loadClusters(r Options, system string) (*ClusterSet, error) {
 	return ReadFiles(system, UserFile())
 }
 
-type resolver struct {
+type configResolver struct {
 	options  Options
 	resolved ResolvedConfig
 	// systemFile is the path of the configuration file for all users.
@@ -49,7 +49,7 @@ type resolver struct {
 
 // ResolveExplicit is like Resolve, but ignores configuration files and the default data directory.
 func ResolveExplicit(r Options) (*ResolvedConfig, error) {
-	f := newResolver(r, "")
+	f := newConfigResolver(r, "")
 	if err := f.applySources(f.applyOptions, f.applyEnv); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func ResolveExplicit(r Options) (*ResolvedConfig, error) {
 }
 
 func resolve(r Options, system string) (*ResolvedConfig, error) {
-	f := newResolver(r, system)
+	f := newConfigResolver(r, system)
 	sources := []func() error{f.applyOptions, f.applyNamedCluster, f.applyEnv, f.applyConfigFiles, f.applyDevDataDir}
 	if r.ConfigFile != "" { // an explicit file takes precedence over variables
 		sources = slices.Insert(sources, 2, f.applyConfigFiles)
@@ -74,8 +74,8 @@ func resolve(r Options, system string) (*ResolvedConfig, error) {
 	return f.validateResult()
 }
 
-func newResolver(r Options, system string) *resolver {
-	f := &resolver{options: r, systemFile: system}
+func newConfigResolver(r Options, system string) *configResolver {
+	f := &configResolver{options: r, systemFile: system}
 	f.options.Endpoints = trimAndDropEmpty(r.Endpoints)
 	if r.Cluster != "" {
 		f.resolved.Cluster = SourcedValue{r.Cluster, ExplicitOptionSource}
@@ -92,7 +92,7 @@ func newResolver(r Options, system string) *resolver {
 }
 
 // applySources tries each source in order until both endpoints and certificates are found.
-func (re *resolver) applySources(sources ...func() error) error {
+func (re *configResolver) applySources(sources ...func() error) error {
 	for _, source := range sources {
 		if err := source(); err != nil || len(re.resolved.Endpoints) > 0 && re.hasCertificates() {
 			return err
@@ -102,20 +102,20 @@ func (re *resolver) applySources(sources ...func() error) error {
 }
 
 // validateResult validates and returns the resolved settings.
-func (re *resolver) validateResult() (*ResolvedConfig, error) {
+func (re *configResolver) validateResult() (*ResolvedConfig, error) {
 	for _, address := range re.resolved.Endpoints {
 		if err := CheckAddress(address); err != nil {
-			return nil, withOrigin(re.resolved.EndpointsSource, err)
+			return nil, withSource(re.resolved.EndpointsSource, err)
 		}
 	}
 	if err := transport.Name(re.resolved.Transport.Value).Validate(); err != nil {
-		return nil, withOrigin(re.resolved.Transport.Source, err)
+		return nil, withSource(re.resolved.Transport.Source, err)
 	}
 	if err := checkServerName(re.resolved.ServerName.Value); err != nil {
-		return nil, withOrigin(re.resolved.ServerName.Source, err)
+		return nil, withSource(re.resolved.ServerName.Source, err)
 	}
 	if err := checkBoolean(re.resolved.OnlyEndpoints.Value); err != nil {
-		return nil, withOrigin(re.resolved.OnlyEndpoints.Source, err)
+		return nil, withSource(re.resolved.OnlyEndpoints.Source, err)
 	}
 	if err := re.resolved.extractInlinePEM(); err != nil {
 		return nil, err
@@ -123,20 +123,20 @@ func (re *resolver) validateResult() (*ResolvedConfig, error) {
 	return &re.resolved, nil
 }
 
-// withOrigin prefixes err with the source of the invalid value, unless it was passed as an option.
-func withOrigin(from string, err error) error {
+// withSource prefixes err with the source of the invalid value, unless it was passed as an option.
+func withSource(from string, err error) error {
 	if from == ExplicitOptionSource {
 		return err
 	}
 	return fmt.Errorf("%s: %w", from, err)
 }
 
-func (re *resolver) hasCertificates() bool {
+func (re *configResolver) hasCertificates() bool {
 	return re.options.HasCertificates || re.resolved.CA.Value != ""
 }
 
 // applyOptions applies the caller's explicit options.
-func (re *resolver) applyOptions() error {
+func (re *configResolver) applyOptions() error {
 	re.fillEndpoints(re.options.Endpoints, ExplicitOptionSource)
 	if re.options.CA+re.options.Cert+re.options.Key != "" {
 		if err := re.applyCertificateFiles(re.options.CA, re.options.Cert, re.options.Key); err != nil {
@@ -151,7 +151,7 @@ func (re *resolver) applyOptions() error {
 
 // applyNamedCluster applies the configuration for the requested cluster. If no file defines it, the name is only
 // used to verify the cluster on connection.
-func (re *resolver) applyNamedCluster() error {
+func (re *configResolver) applyNamedCluster() error {
 	if re.options.Cluster == "" {
 		return nil
 	}
@@ -165,7 +165,7 @@ func (re *resolver) applyNamedCluster() error {
 	return nil
 }
 
-func (re *resolver) applyEnv() error {
+func (re *configResolver) applyEnv() error {
 	re.applyEnvClusterName()
 	re.fillEndpoints(trimAndDropEmpty(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
 	if os.Getenv(EnvCA)+os.Getenv(EnvCert)+os.Getenv(EnvKey) != "" {
@@ -179,14 +179,14 @@ func (re *resolver) applyEnv() error {
 	return nil
 }
 
-func (re *resolver) applyEnvClusterName() {
+func (re *configResolver) applyEnvClusterName() {
 	if name := os.Getenv(EnvCluster); re.resolved.Cluster.Value == "" && name != "" {
 		re.resolved.Cluster = SourcedValue{name, EnvCluster}
 	}
 }
 
 // applyConfigFiles applies the selected or default cluster from the configuration files, if any exist.
-func (re *resolver) applyConfigFiles() error {
+func (re *configResolver) applyConfigFiles() error {
 	re.applyEnvClusterName()
 	all, err := loadClusters(re.options, re.systemFile)
 	if err != nil || len(all.SourceFiles) == 0 {
@@ -201,7 +201,7 @@ func (re *resolver) applyConfigFiles() error {
 }
 
 // applyDevDataDir falls back to the `lockstepd dev` data directory in the working directory.
-func (re *resolver) applyDevDataDir() error {
+func (re *configResolver) applyDevDataDir() error {
 	ca := filepath.Join(DefaultDataDir, "client", caFileName)
 	if _, err := os.Stat(ca); len(re.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("no certificates: specify them with flags, with %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
@@ -224,16 +224,16 @@ func suggestedConfigFiles() string {
 	return SystemFile
 }
 
-// recordCommonSource records place as the source of both endpoints and certificates, if neither has
+// setEndpointAndCertSource records place as the source of both endpoints and certificates, if neither has
 // been found yet.
-func (re *resolver) recordCommonSource(place string) {
+func (re *configResolver) setEndpointAndCertSource(place string) {
 	if len(re.resolved.Endpoints) == 0 && re.resolved.CA.Value == "" && !re.options.HasCertificates {
-		re.resolved.commonSource = place
+		re.resolved.endpointAndCertSource = place
 	}
 }
 
 // fillEndpoints sets the endpoints unless an earlier source provided them.
-func (re *resolver) fillEndpoints(endpoints []string, from string) {
+func (re *configResolver) fillEndpoints(endpoints []string, from string) {
 	if len(re.resolved.Endpoints) == 0 && len(endpoints) > 0 {
 		re.resolved.Endpoints, re.resolved.EndpointsSource = endpoints, from
 	}
@@ -247,14 +247,14 @@ func (v *SourcedValue) setIfEmpty(value, from string) {
 }
 
 // fillCertificates sets the CA, certificate and key as a unit, unless an earlier source provided them.
-func (re *resolver) fillCertificates(ca, cert, key SourcedValue) {
+func (re *configResolver) fillCertificates(ca, cert, key SourcedValue) {
 	if !re.hasCertificates() {
 		re.resolved.CA, re.resolved.Cert, re.resolved.Key = ca, cert, key
 	}
 }
 
 // applyCertificateFiles uses the given files, falling back to environment variables for empty arguments.
-func (re *resolver) applyCertificateFiles(ca, cert, key string) error {
+func (re *configResolver) applyCertificateFiles(ca, cert, key string) error {
 	values := []SourcedValue{{ca, ExplicitOptionSource}, {cert, ExplicitOptionSource}, {key, ExplicitOptionSource}}
 	for i, variable := range []string{EnvCA, EnvCert, EnvKey} {
 		if values[i].Value == "" {
@@ -273,8 +273,8 @@ func (re *resolver) applyCertificateFiles(ca, cert, key string) error {
 }
 
 // applyCluster applies a configured cluster. The client then verifies the cluster name on connection.
-func (re *resolver) applyCluster(c *Cluster) {
-	re.recordCommonSource(c.DefinedAt.String())
+func (re *configResolver) applyCluster(c *Cluster) {
+	re.setEndpointAndCertSource(c.DefinedAt.String())
 	re.resolved.Transport.setIfEmpty(c.Transport, c.OptionLocation("transport").String())
 	re.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionLocation("server-name").String())
 	re.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionLocation("only-endpoints").String())
@@ -287,9 +287,9 @@ func (re *resolver) applyCluster(c *Cluster) {
 }
 
 // applyDataDir reads the endpoints and certificate paths from a `lockstepd dev` data directory.
-func (re *resolver) applyDataDir(dir string) error {
+func (re *configResolver) applyDataDir(dir string) error {
 	dir = filepath.Join(dir, "client")
-	re.recordCommonSource(dir)
+	re.setEndpointAndCertSource(dir)
 	if len(re.resolved.Endpoints) == 0 {
 		file := filepath.Join(dir, endpointsFileName)
 		data, err := configfile.Read(file)

@@ -66,8 +66,8 @@ type ResolvedConfig struct {
 	// ServerName is a DNS name, and OnlyEndpoints is true or false. Both may be empty.
 	ServerName, OnlyEndpoints SourcedValue
 	inlinePEM                 PEMCredentials
-	// commonSource is the common source of the endpoints and certificates, if they share one.
-	commonSource string
+	// endpointAndCertSource is empty unless the endpoints and certificates have the same source.
+	endpointAndCertSource string
 }
 
 // DescribeSources describes where the endpoints and certificates came from, omitting explicit options.
@@ -83,8 +83,8 @@ func (c *ResolvedConfig) DescribeSources() string {
 	if c.Cert.Value != "" && c.Cert.Source != ExplicitOptionSource {
 		parts = append(parts, "certificate"+ofCluster+" from "+c.Cert.Source)
 	}
-	if c.commonSource != "" {
-		return "endpoints and certificate" + ofCluster + " from " + c.commonSource
+	if c.endpointAndCertSource != "" {
+		return "endpoints and certificate" + ofCluster + " from " + c.endpointAndCertSource
 	}
 	return strings.Join(parts, ", ")
 }

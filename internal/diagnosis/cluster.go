@@ -75,7 +75,7 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 		all = all.WithoutCodes(health.ClusterInactive, health.ClusterRemoved)
 	}
 	if c.GetLeader() == "" {
-		return adjustForLostQuorum(all, s)
+		return adjustAdviceForLostQuorum(all, s)
 	}
 	var leader *lockstepv1.Status
 	for _, other := range c.GetNodes() {
@@ -105,9 +105,9 @@ func hasNotJoined(all health.Problems) bool {
 	return all.HasCode(health.NodeNotJoined) || all.HasCode(health.DiskRejected)
 }
 
-// adjustForLostQuorum adjusts a node's problems during an outage. A rejected node cannot tell whether the
+// adjustAdviceForLostQuorum adjusts a node's problems during an outage. A rejected node cannot tell whether the
 // cluster has a quorum, so it suggests a member replacement, which is impossible without one.
-func adjustForLostQuorum(all health.Problems, s *lockstepv1.Status) health.Problems {
+func adjustAdviceForLostQuorum(all health.Problems, s *lockstepv1.Status) health.Problems {
 	for i, p := range all {
 		if p.Code == health.DiskRejected {
 			all[i].Message = p.Node + " is using a disk that has been replaced or is an old copy"

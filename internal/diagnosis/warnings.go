@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// Latency is too high if a round trip exceeds the heartbeat timeout divided by maxRoundTripDivisor.
-	maxRoundTripDivisor = 2
-	// roundTripsPerTimeout is the number of round trips that a heartbeat timeout should span.
-	roundTripsPerTimeout = 4
+	// Latency is too high if a round trip exceeds the heartbeat timeout divided by highLatencyTimeoutDivisor.
+	highLatencyTimeoutDivisor = 2
+	// roundTripsPerHeartbeatTimeout is the number of round trips that a heartbeat timeout should span.
+	roundTripsPerHeartbeatTimeout = 4
 )
 
 // missingBackupWarnings warns if no node has backups configured.
@@ -56,7 +56,7 @@ func highLatencyWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 		own := time.Duration(n.GetStatus().GetHeartbeatTimeoutNs())
 		for _, d := range n.GetStatus().GetPeerLatencies() {
 			trip := time.Duration(d.GetRoundTripNs())
-			if trip <= own/maxRoundTripDivisor {
+			if trip <= own/highLatencyTimeoutDivisor {
 				continue
 			}
 			timeout = max(timeout, own)
@@ -69,7 +69,7 @@ func highLatencyWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	if pair == "" {
 		return nil
 	}
-	need := (roundTripsPerTimeout*longest + time.Second - 1).Truncate(time.Second)
+	need := (roundTripsPerHeartbeatTimeout*longest + time.Second - 1).Truncate(time.Second)
 	all.Add(health.HighLatency, "",
 		fmt.Sprintf("%s are too far apart for their timeouts: a round trip takes %s, and raft.heartbeat-timeout is %s",
 			pair, prose.FormatDuration(longest), prose.FormatDuration(timeout)),

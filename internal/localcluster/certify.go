@@ -37,7 +37,7 @@ func (l DirLayout) ensureCertificates(p *Topology) error {
 	}
 	leaf := certs.Validity{IssuedAt: now, Lifetime: pki.DefaultLeafValidity}
 	for _, m := range p.Members {
-		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeFile); !isFileMissing(file) {
+		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeCertFile); !isFileMissing(file) {
 			if err := renewIfExpiring(ca, file, leaf); err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ func (l DirLayout) ensureCertificates(p *Topology) error {
 			return fmt.Errorf("failed to issue a certificate for %s: %w", m.Node, err)
 		}
 	}
-	if file := filepath.Join(l.ClientDir(), pki.ClientFile); !isFileMissing(file) {
+	if file := filepath.Join(l.ClientDir(), pki.ClientCertFile); !isFileMissing(file) {
 		return renewIfExpiring(ca, file, leaf)
 	}
 	if err := pki.IssueClient(ca, l.ClientDir(), ClientPrincipal, leaf); err != nil {
@@ -63,7 +63,7 @@ func (l DirLayout) ensureCertificates(p *Topology) error {
 // LoadClientCredentials loads the cluster's client credentials.
 func (l DirLayout) LoadClientCredentials() (*certs.Credentials, error) {
 	var files [3][]byte
-	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {
+	for i, name := range []string{pki.CAFile, pki.ClientCertFile, pki.ClientKeyFile} {
 		var err error
 		files[i], err = os.ReadFile(filepath.Join(l.ClientDir(), name))
 		if err != nil {

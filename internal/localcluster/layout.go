@@ -58,7 +58,7 @@ type DirLayout struct {
 }
 
 func (l DirLayout) topologyFile() string { return filepath.Join(l.RootDir, "dev.json") }
-func (l DirLayout) lockFile() string     { return filepath.Join(l.RootDir, "dev.lock") }
+func (l DirLayout) lockFilePath() string { return filepath.Join(l.RootDir, "dev.lock") }
 
 // CADir returns the CA directory.
 func (l DirLayout) CADir() string { return cmp.Or(l.SharedCADir, filepath.Join(l.RootDir, "pki")) }

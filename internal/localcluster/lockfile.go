@@ -18,7 +18,7 @@ func (l DirLayout) LockDataDir() (*os.File, error) {
 	if err := os.MkdirAll(l.RootDir, 0o700); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDataDirUnusable, err)
 	}
-	f, err := os.OpenFile(l.lockFile(), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(l.lockFilePath(), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDataDirUnusable, err)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// envRecordVersion is the environment variable that selects the version to record fixtures for. `make
+// envRecordFixtureVersion is the environment variable that selects the version to record fixtures for. `make
 // fixtures` sets it.
-const envRecordVersion = "LOCKSTEP_RECORD"
+const envRecordFixtureVersion = "LOCKSTEP_RECORD"
 
 // ForEachReleaseFixture runs check as a subtest for each testdata/releases/VERSION/NAME.json.gz
 // file, and fails if there are none. Under `make fixtures`, it first calls record to create the
@@ -21,7 +21,7 @@ const envRecordVersion = "LOCKSTEP_RECORD"
 func ForEachReleaseFixture[T any](t *testing.T, name string, record func(*testing.T) T, check func(*testing.T, T)) {
 	t.Helper()
 	path := func(version string) string { return filepath.Join("testdata", "releases", version, name+".json.gz") }
-	if version := os.Getenv(envRecordVersion); version != "" {
+	if version := os.Getenv(envRecordFixtureVersion); version != "" {
 		t.Run("record", func(t *testing.T) { writeFixture(t, path(version), record(t)) })
 	}
 	files, err := filepath.Glob(path("*"))

@@ -18,8 +18,8 @@ type Sink interface {
 
 // SequencingRecorder assigns sequence numbers and timestamps to events and passes them to its sinks.
 type SequencingRecorder struct {
-	now   func() time.Duration
-	sinks []Sink
+	now       func() time.Duration
+	lineSinks []Sink
 
 	mu       sync.Mutex
 	lastSeq  uint64
@@ -32,7 +32,7 @@ var _ Recorder = (*SequencingRecorder)(nil)
 // NewSequencingRecorder returns a recorder that writes to sinks. now returns the true time since the
 // start of the run. Timestamps never decrease, even if now does.
 func NewSequencingRecorder(now func() time.Duration, sinks ...Sink) *SequencingRecorder {
-	return &SequencingRecorder{now: now, sinks: sinks}
+	return &SequencingRecorder{now: now, lineSinks: sinks}
 }
 
 // Record implements Recorder. Recording stops at the first sink error, which is available from Err.
@@ -46,7 +46,7 @@ func (r *SequencingRecorder) Record(e Event) {
 	r.lastTime = max(r.lastTime, r.now())
 	l := Line{Seq: r.lastSeq, At: r.lastTime}
 	l.Cluster, l.Event = UnwrapClusterEvent(e)
-	for _, s := range r.sinks {
+	for _, s := range r.lineSinks {
 		if err := s.WriteLine(l); err != nil {
 			r.err = err
 			return

@@ -13,7 +13,7 @@ func (s *Service) acquire(sess *session, c *history.Command) history.Result {
 		return s.reject(history.ReasonAlreadyWaiting)
 	}
 	w := &waiter{
-		session: sess, ownerID: c.Owner, sequence: c.Sequence, holdLimit: c.Hold, lockDelay: c.LockDelay,
+		session: sess, ownerID: c.Owner, requestSequence: c.Sequence, holdLimit: c.Hold, lockDelay: c.LockDelay,
 		persistent: c.Persistent, priority: c.Priority, logIndex: s.logIndex, queuedAt: s.now, deadline: s.deadlineAfter(c.Wait),
 		requestedLocks: append([]history.LockRequest{
 			{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
@@ -40,7 +40,7 @@ func (s *Service) acquire(sess *session, c *history.Command) history.Result {
 		if l := s.locks[req.Path]; l != nil && l.requestCount() > 0 && l.totalPermits() != req.TotalPermits {
 			return s.reject(history.ReasonPermitsMismatch)
 		}
-		if s.rulesFor(req.Path).deadlockScheme == history.Ordered && sess.holdsLockSortedAfter(c.Owner, req.Path) {
+		if s.lockRulesFor(req.Path).deadlockScheme == history.Ordered && sess.holdsLockSortedAfter(c.Owner, req.Path) {
 			return s.reject(history.ReasonLockOrder)
 		}
 	}
@@ -108,7 +108,7 @@ func (s *Service) checkLockLimits(w *waiter, mustWait bool) history.Result {
 		}
 	}
 	if newLocks > 0 {
-		ownWeight := s.principalUsage(sess.principal).lockWeight + lockWeightOf(w.requestedLocks)
+		ownWeight := s.principalUsage(sess.principal).weightedLockCount + weightedLockCountOf(w.requestedLocks)
 		if limit := s.exceededLimitName(sess.principal, limitNameLocks, uint64(s.limits.Locks), len(s.locks)+newLocks, ownWeight); limit != "" {
 			return s.rejectExhausted(limit)
 		}
@@ -135,7 +135,7 @@ func (s *Service) checkLockLimits(w *waiter, mustWait bool) history.Result {
 	case mustWait && sess.lease != nil && 4*s.countUnclaimedLeases(sess.principal) >= int(s.limits.WaitsPerSession):
 		return s.rejectExhausted(limitNameWaitingLeases)
 	}
-	if limit := s.memoryLimitExceededBy(w, mustWait); limit != "" {
+	if limit := s.memoryLimitExceededByWaiter(w, mustWait); limit != "" {
 		return s.rejectExhausted(limit)
 	}
 	return s.checkPrincipalQuota(w, mustWait)
@@ -154,7 +154,7 @@ func (s *Service) reenterGrant(g *grant) history.Result {
 		return s.rejectExhausted(limitNameReentries)
 	}
 	g.reentryCount++
-	g.session.lastGrantChange = s.emitChange(history.Change{
+	g.session.grantChangePosition = s.emitChange(history.Change{
 		Kind: history.ChangeReentered, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode,
 		Token: g.token, HoldCount: g.reentryCount,
 	})
@@ -182,7 +182,7 @@ func (s *Service) rejectLockHeld(w *waiter) history.Result {
 
 // enqueueWaiter queues a request, unless the deadlock scheme rejects it.
 func (s *Service) enqueueWaiter(w *waiter) history.Result {
-	scheme, sess := s.rulesFor(w.requestedLocks[0].Path).deadlockScheme, w.session
+	scheme, sess := s.lockRulesFor(w.requestedLocks[0].Path).deadlockScheme, w.session
 	if scheme == history.WaitDie && s.isBlockedByOlderOwner(w) {
 		s.saveAbortedOwnerAge(sess, w.ownerID, w.ownerAge)
 		r := s.reject(history.ReasonWaitDie)

@@ -40,7 +40,7 @@ func isInvalidCommand(c *history.Command) bool {
 	if c.Session == 0 || c.Sequence < 1 || c.Sequence > maxSequence || c.AckedThrough >= c.Sequence {
 		return true
 	}
-	return commandSpecs[c.Kind].isInvalid != nil && commandSpecs[c.Kind].isInvalid(c)
+	return sessionCommandSpecs[c.Kind].isInvalid != nil && sessionCommandSpecs[c.Kind].isInvalid(c)
 }
 
 func isInvalidAcquire(c *history.Command) bool {
@@ -141,7 +141,7 @@ func isInvalidDrain(c *history.Command) bool {
 func isInvalidCopyValues(c *history.Command) bool {
 	values := c.Values.Items()
 	for i, v := range values {
-		if !isValidPath(v.Path) || i > 0 && copiedRecordKey(v).compare(copiedRecordKey(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
+		if !isValidPath(v.Path) || i > 0 && recordKeyFromCopiedValue(v).compare(recordKeyFromCopiedValue(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
 			len(v.Data) > maxValueBytes || (v.Data == "") != (v.Version == 0) {
 			return true
 		}

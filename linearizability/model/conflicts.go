@@ -28,7 +28,7 @@ func (s *Service) pathModesFor(requested ...history.LockRequest) []pathMode {
 		}
 	}
 	for _, req := range requested {
-		if s.rulesFor(req.Path).isHierarchical {
+		if s.lockRulesFor(req.Path).isHierarchical {
 			for i := range req.Path {
 				if i > 0 && req.Path[i] == '/' {
 					add(req.Path[:i], history.IntentMode(req.Mode))
@@ -62,12 +62,12 @@ func (s *Service) removeHeldModes(pathModes []pathMode, g *grant, delay *lockDel
 	for _, p := range pathModes {
 		l := s.locks[p.path]
 		l.heldModes = slices.DeleteFunc(l.heldModes, func(held heldMode) bool { return held.grant == g && held.lockDelay == delay })
-		s.markDirty(l)
+		s.markLockDirty(l)
 	}
 }
 
-// markDirty marks a lock's waiters for reevaluation.
-func (s *Service) markDirty(l *lock) {
+// markLockDirty marks a lock's waiters for reevaluation.
+func (s *Service) markLockDirty(l *lock) {
 	if !slices.Contains(s.dirtyLocks, l) {
 		s.dirtyLocks = append(s.dirtyLocks, l)
 	}
@@ -84,7 +84,7 @@ func (s *Service) removeFromQueues(w *waiter) {
 	for _, p := range w.pathModes {
 		l := s.locks[p.path]
 		l.queue = removeElement(l.queue, w)
-		s.markDirty(l)
+		s.markLockDirty(l)
 	}
 }
 
@@ -136,7 +136,7 @@ func (l *lock) ownerHoldsMode(w *waiter, m history.Mode) bool {
 // ancestor of path. Making w wait behind it would deadlock.
 func (s *Service) isBlockedByOwnAncestorLock(w, ahead *waiter, path string) bool {
 	for ancestor, l := range s.locks {
-		if !strings.HasPrefix(path, ancestor+"/") || !s.rulesFor(path).isHierarchical {
+		if !strings.HasPrefix(path, ancestor+"/") || !s.lockRulesFor(path).isHierarchical {
 			continue
 		}
 		if g := l.grantOfOwner(w.session, w.ownerID); g != nil && !history.Compatible(history.IntentMode(ahead.modeForPath(path)), g.mode) {
@@ -231,7 +231,7 @@ func (s *Service) blockersOf(w *waiter) (blockers []blocker) {
 		}
 	}
 	for _, req := range w.requestedLocks {
-		if !s.rulesFor(req.Path).isHierarchical || s.locks[req.Path] == nil {
+		if !s.lockRulesFor(req.Path).isHierarchical || s.locks[req.Path] == nil {
 			continue
 		}
 		for _, path := range s.lockPathsUnder(req.Path) {

@@ -30,7 +30,7 @@ func (s *Service) convertGrant(sess *session, c *history.Command) history.Result
 		return s.reject(history.ReasonRunActive)
 	}
 	w := &waiter{
-		session: sess, ownerID: c.Owner, sequence: c.Sequence, ownerAge: g.ownerAge, convertingGrant: g,
+		session: sess, ownerID: c.Owner, requestSequence: c.Sequence, ownerAge: g.ownerAge, convertingGrant: g,
 		logIndex: s.logIndex, queuedAt: s.now, deadline: s.deadlineAfter(c.Wait),
 		requestedLocks: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
 	}
@@ -68,7 +68,7 @@ func (s *Service) convertGrant(sess *session, c *history.Command) history.Result
 // namespaces without deadlock detection.
 func (s *Service) conflictingConversion(w *waiter) *grant {
 	l := w.convertingGrant.lock
-	if detectsDeadlocks(s.rulesFor(l.path).deadlockScheme) {
+	if detectsDeadlocks(s.lockRulesFor(l.path).deadlockScheme) {
 		return nil
 	}
 	for _, queued := range l.queue {
@@ -89,7 +89,7 @@ func (s *Service) applyConversion(g *grant, mode history.Mode, w *waiter) {
 	s.lastToken++
 	change := history.Change{
 		Kind: history.ChangeConverted, Path: l.path, Session: sess.id, Owner: g.ownerID, Mode: mode, Token: s.lastToken,
-		PreviousToken: g.token, Floor: s.computeFloor(pathModes), HoldCount: g.reentryCount, ExpiresAt: g.expiresAt,
+		PreviousToken: g.token, Floor: s.computeFencingFloor(pathModes), HoldCount: g.reentryCount, ExpiresAt: g.expiresAt,
 	}
 	g.originalToken = cmp.Or(g.originalToken, g.token)
 	g.mode = mode
@@ -99,10 +99,10 @@ func (s *Service) applyConversion(g *grant, mode history.Mode, w *waiter) {
 	if w != nil {
 		g.waiterID = w.id
 		change.Waiter = w.id
-		change.Sequence = w.sequence
+		change.Sequence = w.requestSequence
 	}
 	g.grantPosition, g.grantedAt = s.emitChange(change), s.now
-	sess.lastGrantChange = g.grantPosition
+	sess.grantChangePosition = g.grantPosition
 	s.registerGrant(g)
 	// Holders and grants are ordered by token.
 	l.holders = append(removeElement(l.holders, g), g)
@@ -111,7 +111,7 @@ func (s *Service) applyConversion(g *grant, mode history.Mode, w *waiter) {
 	s.deferNestedDeadlockCheck(g)
 	if w != nil {
 		sess.waitOutcomes = append(sess.waitOutcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Token: g.token, Position: g.grantPosition,
+			Waiter: w.id, Sequence: w.requestSequence, Token: g.token, Position: g.grantPosition,
 		})
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// copyValues writes or deletes copied values in a range owned by another cluster.
-func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
-	if !s.routingTable.isConfirmed() || s.isStaleCopy(c) {
+// copyRangeValues writes or deletes copied values in a range owned by another cluster.
+func (s *Service) copyRangeValues(_ *session, c *history.Command) history.Result {
+	if !s.routingTable.isConfirmed() || s.isStaleRangeCopy(c) {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	lockCount, valueBytes := len(s.locks), s.sumUsage(func(string) bool { return true }).ValueBytes
@@ -35,11 +35,11 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	if s.routingTable.awaitsHandoff(c.Range, c.FencingNumber) {
 		s.routingTable.handoffCopyCount++
 	}
-	s.copyVersions[c.Range] = c.FencingNumber
+	s.lastCopyDrainIDs[c.Range] = c.FencingNumber
 	s.pruneFinishedRangeCopies()
 	for _, v := range c.Values.Items() {
 		if v.Kind != 0 {
-			s.storeCopiedRecord(v)
+			s.storeCopiedLimiterOrRun(v)
 			continue
 		}
 		l := s.getOrCreateLock(v.Path)
@@ -51,9 +51,9 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	return s.doneResult()
 }
 
-// isStaleCopy reports whether a CopyValues command is stale, either because its range has since moved or
+// isStaleRangeCopy reports whether a CopyValues command is stale, either because its range has since moved or
 // because a newer copy includes one of its paths.
-func (s *Service) isStaleCopy(c *history.Command) bool {
+func (s *Service) isStaleRangeCopy(c *history.Command) bool {
 	routes := s.routingTable.routes
 	if s.routingTable.awaitsHandoff(c.Range, c.FencingNumber) {
 		return slices.ContainsFunc(c.Values.Items(), func(v history.CopiedValue) bool { return !routes.rangeContains(c.Range, v.Path) })
@@ -62,20 +62,20 @@ func (s *Service) isStaleCopy(c *history.Command) bool {
 		if !routes.rangeContains(c.Range, v.Path) {
 			return true
 		}
-		for r, version := range s.copyVersions {
+		for r, version := range s.lastCopyDrainIDs {
 			if version > c.FencingNumber && routes.rangeContains(r, v.Path) {
 				return true
 			}
 		}
 	}
-	return s.copyVersions[c.Range] > c.FencingNumber ||
+	return s.lastCopyDrainIDs[c.Range] > c.FencingNumber ||
 		slices.ContainsFunc(routes.ownersInRange(c.Range),
 			func(o SlotOwner) bool { return s.routingTable.storesRouteData(o) || o.Version > c.FencingNumber })
 }
 
 // pruneFinishedRangeCopies stops tracking a range's copy once all routes in the range are at least as new as the copy.
 func (s *Service) pruneFinishedRangeCopies() {
-	maps.DeleteFunc(s.copyVersions, func(r history.Range, version uint64) bool {
+	maps.DeleteFunc(s.lastCopyDrainIDs, func(r history.Range, version uint64) bool {
 		return !slices.ContainsFunc(s.routingTable.routes.ownersInRange(r), func(o SlotOwner) bool { return o.Version < version })
 	})
 }

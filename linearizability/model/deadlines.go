@@ -15,12 +15,12 @@ func (s *Service) trackDeadline(at time.Duration) {
 
 // pendingDeadline is a pending deadline. Exactly one of the pointer fields is set.
 type pendingDeadline struct {
-	dueAt          time.Duration
-	createdAt      history.Position
-	grant          *grant
-	waiter         *waiter
-	lockDelay      *lockDelay
-	unclaimedLease *session
+	dueAt           time.Duration
+	createdPosition history.Position
+	grant           *grant
+	waiter          *waiter
+	lockDelay       *lockDelay
+	unclaimedLease  *session
 }
 
 // fireDueDeadlines processes expired deadlines in order, up to the per-entry limits. Equal deadlines are
@@ -49,19 +49,19 @@ func (s *Service) fireDueDeadlines() {
 // nextDeadline returns the earliest deadline, or the zero value if there is none.
 func (s *Service) nextDeadline() (next pendingDeadline) {
 	consider := func(d pendingDeadline) {
-		if d.dueAt != 0 && (next.dueAt == 0 || d.dueAt < next.dueAt || d.dueAt == next.dueAt && d.createdAt.Compare(next.createdAt) < 0) {
+		if d.dueAt != 0 && (next.dueAt == 0 || d.dueAt < next.dueAt || d.dueAt == next.dueAt && d.createdPosition.Compare(next.createdPosition) < 0) {
 			next = d
 		}
 	}
 	for _, l := range s.locks {
 		for _, g := range l.holders {
-			consider(pendingDeadline{dueAt: g.expiresAt, createdAt: g.grantPosition, grant: g})
+			consider(pendingDeadline{dueAt: g.expiresAt, createdPosition: g.grantPosition, grant: g})
 		}
 		for _, w := range l.queue {
-			consider(pendingDeadline{dueAt: w.deadline, createdAt: w.queuedPosition, waiter: w})
+			consider(pendingDeadline{dueAt: w.deadline, createdPosition: w.queuedPosition, waiter: w})
 		}
 		for _, delay := range l.lockDelays {
-			consider(pendingDeadline{dueAt: delay.expiresAt, createdAt: delay.startPosition, lockDelay: delay})
+			consider(pendingDeadline{dueAt: delay.expiresAt, createdPosition: delay.startPosition, lockDelay: delay})
 		}
 	}
 	for _, sess := range s.leases { // lease deadlines fire last in a tie

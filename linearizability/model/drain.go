@@ -155,13 +155,13 @@ func (s *Service) holdsDrainingLock(sess *session, owner uint64) bool {
 		})
 }
 
-func (s *Service) needsDrainingRange(w *waiter) bool {
+func (s *Service) requestsDrainingPath(w *waiter) bool {
 	return slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool { return s.isDraining(r.Path) })
 }
 
 // isAffectedByDrain reports whether w requests a draining lock or conflicts with a waiter that does.
 func (s *Service) isAffectedByDrain(w *waiter) bool {
-	return s.needsDrainingRange(w) || slices.ContainsFunc(filter(s.allWaiters(), s.needsDrainingRange), func(other *waiter) bool {
+	return s.requestsDrainingPath(w) || slices.ContainsFunc(filter(s.allWaiters(), s.requestsDrainingPath), func(other *waiter) bool {
 		return slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
 			return other.modeForPath(p.path) != 0 && isBlockedByMode(p.mode, other.modeForPath(p.path))
 		})
@@ -170,11 +170,11 @@ func (s *Service) isAffectedByDrain(w *waiter) bool {
 
 // mustWaitForDrain reports whether granting a request would give the draining range a new holder.
 func (s *Service) mustWaitForDrain(w *waiter) bool {
-	return s.needsDrainingRange(w) && !s.holdsDrainingLock(w.session, w.ownerID)
+	return s.requestsDrainingPath(w) && !s.holdsDrainingLock(w.session, w.ownerID)
 }
 
-// hasLockMoved reports whether w is waiting for a lock that this cluster no longer serves.
-func (s *Service) hasLockMoved(w *waiter) bool {
+// waitsForMovedLock reports whether w is waiting for a lock that this cluster no longer serves.
+func (s *Service) waitsForMovedLock(w *waiter) bool {
 	return s.routingTable != nil && w.convertingGrant == nil && slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool {
 		return !s.routingTable.ownsRoute(s.routingTable.routes.PathOwner(r.Path))
 	})
@@ -197,7 +197,7 @@ func (s *Service) transferRange(sess *session, c *history.Command) history.Resul
 	next := s.routingTable.clone()
 	next.routes.setOwner(s.activeDrain.pathRange,
 		SlotOwner{Cluster: s.activeDrain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
-	return s.installTable(sess, s.activeDrain.pathRange.Prefix, next, 0 /* counter */)
+	return s.installRoutingTable(sess, s.activeDrain.pathRange.Prefix, next, 0 /* counter */)
 }
 
 // acceptRange starts serving a range that has been transferred to this cluster. The leader has already
@@ -210,5 +210,5 @@ func (s *Service) acceptRange(sess *session, c *history.Command) history.Result 
 	}
 	next := t.clone()
 	next.routes.setOwner(c.Range, SlotOwner{Cluster: t.localCluster, Version: s.lastToken + 1, AcceptedVersion: s.lastToken + 1})
-	return s.installTable(sess, c.Range.Prefix, next, 0 /* counter */)
+	return s.installRoutingTable(sess, c.Range.Prefix, next, 0 /* counter */)
 }

@@ -19,7 +19,7 @@ import (
 func (s *Service) StartEpoch(e history.Epoch) {
 	s.lastToken = e.FirstToken - 1
 	s.wasRestored = true
-	s.unconfirmRoutes(e)
+	s.suspendRoutesAfterRestore(e)
 	for id, sess := range s.sessions {
 		if len(sess.grants) == 0 {
 			delete(s.sessions, id)
@@ -43,9 +43,9 @@ func (s *Service) StartEpoch(e history.Epoch) {
 	s.dirtyLocks = nil
 	s.requeueScan = waiterScan{}
 	s.requeueNeedsDeadlockCheck = false
-	clear(s.deadlockChecks)
+	clear(s.deadlockChecksByOwner)
 	for _, l := range s.locks {
-		l.baseFloor, l.queue = s.lastToken, nil
+		l.minFencingFloor, l.queue = s.lastToken, nil
 		s.deleteLockIfUnused(l)
 	}
 }

@@ -28,7 +28,7 @@ func (s *Service) extendGrant(sess *session, c *history.Command) history.Result 
 func (s *Service) setGrantExpiry(g *grant, expiresAt time.Duration) {
 	g.expiresAt = expiresAt
 	s.trackDeadline(expiresAt)
-	g.session.lastGrantChange = s.emitChange(history.Change{
+	g.session.grantChangePosition = s.emitChange(history.Change{
 		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID,
 		Mode: g.mode, Token: g.token, ExpiresAt: expiresAt,
 	})

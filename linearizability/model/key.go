@@ -14,7 +14,7 @@ import (
 // isRedisKey reports whether the session is a Redis key. Keys are modeled as leases without a secret,
 // whose original request is a ChangeKeys with the path and value.
 func (sess *session) isRedisKey() bool {
-	return sess.lease != nil && sess.lease.request.Kind == history.CommandChangeKeys
+	return sess.lease != nil && sess.lease.originalRequest.Kind == history.CommandChangeKeys
 }
 
 func isInvalidChangeKeys(c *history.Command) bool {
@@ -41,7 +41,7 @@ func isInvalidChangeKeys(c *history.Command) bool {
 // KeyState returns the state of the key at a path.
 func (s *Service) KeyState(path string) history.KeyState {
 	if g := s.redisKeyGrant(path); g != nil {
-		return history.KeyState{Token: g.token, ExpiresAt: g.expiresAt, Data: g.session.lease.request.Data}
+		return history.KeyState{Token: g.token, ExpiresAt: g.expiresAt, Data: g.session.lease.originalRequest.Data}
 	}
 	isHeld := !s.isGrantableWithFilter(s.newExclusiveRequest("", path), func(_ *grant, ahead *waiter) bool { return ahead == nil })
 	return history.KeyState{Blocked: isHeld || s.hasConflictingWaiter(path)}
@@ -71,12 +71,12 @@ func (s *Service) hasConflictingWaiter(path string) bool {
 	})
 }
 
-// keysResult builds a response containing the current key states.
-func (s *Service) keysResult(c *history.Command, changed bool) history.Result {
+// keyStatesResult builds a response containing the current key states.
+func (s *Service) keyStatesResult(c *history.Command, changed bool) history.Result {
 	var states []history.KeyState
 	for _, k := range c.Keys.Items() {
 		state, g := s.KeyState(k.Path), s.redisKeyGrant(k.Path)
-		state.Created = g != nil && g.session.lease.request.SecretHash == c.SecretHash
+		state.Created = g != nil && g.session.lease.originalRequest.SecretHash == c.SecretHash
 		states = append(states, state)
 	}
 	return history.Result{
@@ -92,7 +92,7 @@ func (s *Service) DryRunChangeKeys(c *history.Command) history.Result {
 	}
 	changes := filter(c.Keys.Items(), func(k history.KeyChange) bool { return k.Action != 0 })
 	if len(changes) == 0 || slices.ContainsFunc(c.Keys.Items(), s.isKeyStateMismatch) {
-		return s.keysResult(c, false /* changed */)
+		return s.keyStatesResult(c, false /* changed */)
 	}
 	for _, k := range changes {
 		if r := s.checkKeyAction(c.Principal, k); r.Reason != 0 {
@@ -151,7 +151,7 @@ func (s *Service) checkKeyLimits(principal string, puts []history.KeyChange) his
 			newPaths = append(newPaths, k.Path)
 		}
 	}
-	switch limit := s.exceededMemoryLimit(principal, addedBytes); {
+	switch limit := s.memoryLimitExceededByBytes(principal, addedBytes); {
 	case len(puts) > 0 && limit != "":
 		return s.rejectExhausted(limit)
 	case len(newPaths) > 0:

@@ -8,18 +8,18 @@ import (
 
 // changeKeys applies a ChangeKeys command atomically and stores a receipt so that retries can be deduplicated.
 func (s *Service) changeKeys(c *history.Command) history.Result {
-	if r := s.findReceipt(c.SecretHash); r != nil {
+	if r := s.findSecretReceipt(c.SecretHash); r != nil {
 		if r.reason == history.ReasonSecretReused {
-			return cmp.Or(s.checkKeysReadable(c), s.keysResult(c, true /* changed */))
+			return cmp.Or(s.checkKeysReadable(c), s.keyStatesResult(c, true /* changed */))
 		}
-		return cmp.Or(s.checkKeysReadable(c), s.checkRouting(nil, c), s.keysResult(c, false /* changed */))
+		return cmp.Or(s.checkKeysReadable(c), s.checkRouting(nil, c), s.keyStatesResult(c, false /* changed */))
 	}
-	memoryLimit := s.exceededMemoryLimit(c.Principal, receiptMemoryBytes)
+	memoryLimit := s.memoryLimitExceededByBytes(c.Principal, receiptMemoryBytes)
 	if r := s.DryRunChangeKeys(c); r.Kind != 0 {
 		if memoryLimit != "" {
 			return s.rejectExhausted(memoryLimit)
 		}
-		s.storeReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonCancelled))
+		s.storeSecretReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonCancelled))
 		return r
 	}
 	needsReceipt := memoryLimit == "" // if memory is full, TTL-only changes proceed without a receipt
@@ -33,9 +33,9 @@ func (s *Service) changeKeys(c *history.Command) history.Result {
 		}
 	}
 	if needsReceipt {
-		s.storeReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonSecretReused))
+		s.storeSecretReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonSecretReused))
 	}
-	return s.keysResult(c, true /* changed */)
+	return s.keyStatesResult(c, true /* changed */)
 }
 
 // replaceKey deletes the current key and, for a put, creates its replacement.

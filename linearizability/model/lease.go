@@ -12,8 +12,8 @@ import (
 // lease is the extra state of a session that represents a lease. A lease has one owner and one
 // request, and is controlled through its secret.
 type lease struct {
-	// request is the original request, minus the fields that may change on retry.
-	request history.Command
+	// originalRequest is the original request, minus the fields that may change on retry.
+	originalRequest history.Command
 	// claimDeadline is the time by which the client must retry its request to keep the lease. It is 0 once the
 	// client has been sent its grants.
 	claimDeadline time.Duration
@@ -60,7 +60,7 @@ func isInvalidLeaseCommand(c *history.Command) bool {
 
 // acquireLease creates a lease, or returns its current status if the request is a retry.
 func (s *Service) acquireLease(c *history.Command) history.Result {
-	if r := s.findReceipt(c.SecretHash); r != nil {
+	if r := s.findSecretReceipt(c.SecretHash); r != nil {
 		return s.rejectionFromReceipt(r)
 	}
 	request := *c
@@ -72,12 +72,12 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 		if rejection := s.checkLeaseRouting(c); rejection.Reason != 0 {
 			return rejection // no receipt is stored
 		}
-		if limit := s.exceededMemoryLimit(c.Principal, leaseMemoryBytes); limit != "" {
+		if limit := s.memoryLimitExceededByBytes(c.Principal, leaseMemoryBytes); limit != "" {
 			return s.rejectExhausted(limit)
 		}
 		sess = s.createLease(c, request)
 		r = s.acquireLeaseLocks(sess, c)
-	case sess.lease.request != request:
+	case sess.lease.originalRequest != request:
 		return s.reject(history.ReasonSecretReused)
 	case sess.lease.claimDeadline == 0:
 		return cmp.Or(s.checkLeaseAdopter(sess, c), s.checkLeaseValid(sess), s.leaseResult(sess))
@@ -97,7 +97,7 @@ func (s *Service) createLease(c *history.Command, request history.Command) *sess
 	s.lastSessionID++
 	sess := &session{
 		id: s.lastSessionID, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
-		label: c.Label, ttl: c.Hold, openPosition: s.currentPosition(), lease: &lease{request: request},
+		label: c.Label, ttl: c.Hold, openPosition: s.currentPosition(), lease: &lease{originalRequest: request},
 	}
 	s.sessions[sess.id], s.leases = sess, append(s.leases, sess)
 	return sess
@@ -147,7 +147,7 @@ func (s *Service) leaseResult(sess *session) history.Result {
 	}
 	var others []history.Grant
 	for _, g := range sess.grants {
-		if g.lock.path == sess.lease.request.Path {
+		if g.lock.path == sess.lease.originalRequest.Path {
 			r.Grant, r.HoldRemaining = g.info(), s.remainingHoldTime(g.expiresAt)
 		} else {
 			others = append(others, g.info())

@@ -27,11 +27,11 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 		s.adoptLease(sess, c)
 	}
 	if c.Nonce != 0 {
-		if s.findReceipt(extensionReceiptHash(c)) != nil {
+		if s.findSecretReceipt(extensionReceiptHash(c)) != nil {
 			return s.leaseResult(sess)
 		}
-		if s.exceededMemoryLimit(c.Principal, receiptMemoryBytes) == "" {
-			s.storeReceipt(extensionReceiptHash(c), c.Principal, s.reject(history.ReasonSecretReused))
+		if s.memoryLimitExceededByBytes(c.Principal, receiptMemoryBytes) == "" {
+			s.storeSecretReceipt(extensionReceiptHash(c), c.Principal, s.reject(history.ReasonSecretReused))
 		}
 	}
 	sess.lease.longestHoldLimit = max(sess.lease.longestHoldLimit, c.Hold)
@@ -58,11 +58,11 @@ func (s *Service) adoptLease(sess *session, c *history.Command) {
 func (s *Service) releaseLease(c *history.Command) history.Result {
 	sess, released := s.findLease(c.SecretHash), s.rejectLeaseEnded(history.EndReleased)
 	switch {
-	case sess == nil && s.findReceipt(c.SecretHash) == nil:
-		if limit := s.exceededMemoryLimit(c.Principal, receiptMemoryBytes); limit != "" {
+	case sess == nil && s.findSecretReceipt(c.SecretHash) == nil:
+		if limit := s.memoryLimitExceededByBytes(c.Principal, receiptMemoryBytes); limit != "" {
 			return s.rejectExhausted(limit)
 		}
-		s.storeReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonCancelled))
+		s.storeSecretReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonCancelled))
 		return s.reject(history.ReasonLeaseUnknown)
 	case sess == nil && s.rejectMissingLease(c.SecretHash) == released:
 		return s.doneResult()
@@ -92,7 +92,7 @@ func (s *Service) checkLeaseAdopter(sess *session, c *history.Command) history.R
 
 // rejectMissingLease returns the rejection for a secret with no active lease.
 func (s *Service) rejectMissingLease(secretHash string) history.Result {
-	if r := s.findReceipt(secretHash); r != nil && r.reason == history.ReasonLeaseEnded {
+	if r := s.findSecretReceipt(secretHash); r != nil && r.reason == history.ReasonLeaseEnded {
 		return s.rejectionFromReceipt(r)
 	}
 	return s.reject(history.ReasonLeaseUnknown)
@@ -161,6 +161,6 @@ func (s *Service) removeLease(sess *session, rejection history.Result) {
 	delete(s.sessions, sess.id)
 	s.leases = removeElement(s.leases, sess)
 	if !sess.isRedisKey() && sess.lease.lossReason != history.EndMoved {
-		s.storeReceipt(sess.secretHash, sess.principal, rejection)
+		s.storeSecretReceipt(sess.secretHash, sess.principal, rejection)
 	}
 }

@@ -35,10 +35,10 @@ const (
 	minPriorityStep       = time.Millisecond
 	maxPriorityStep       = time.Hour
 	maxPathsWithRules     = 1024
-	// maxACLEntries limits the number of rules and quotas in an ACL. maxSerialDigits limits the length
+	// maxACLEntries limits the number of rules and quotas in an ACL. maxCertSerialDigits limits the length
 	// of a certificate serial number.
-	maxACLEntries   = 1024
-	maxSerialDigits = 40
+	maxACLEntries       = 1024
+	maxCertSerialDigits = 40
 	// maxReportedCycleEdges is the maximum number of cycle edges reported per deadlock.
 	// maxDeadlockHistory is the size of the deadlock history.
 	maxReportedCycleEdges = 16
@@ -67,12 +67,12 @@ const (
 	maxRateLimitPermits     = 1e15
 	maxRateLimitsPerRequest = 8
 	maxRateWaiters          = 1024
-	maxPollInterval         = 5 * time.Second
-	pollGracePeriod         = 3 * time.Second
-	maxPollBackoff          = 250 * time.Millisecond
+	maxRatePollInterval     = 5 * time.Second
+	ratePollGracePeriod     = 3 * time.Second
+	maxRatePollBackoff      = 250 * time.Millisecond
 	maxRunIDBytes           = 256
-	maxRunEvictions         = 4
-	maxPrunedRuns           = 100
+	maxJobRunEvictions      = 4
+	maxPrunedJobRuns        = 100
 
 	// maxDrainDuration is the maximum drain duration. rangeMovingRetryAfter is the retry delay
 	// suggested during a drain.

@@ -12,9 +12,9 @@ import (
 // lock is the state of one path. It exists only while the lock or a descendant is in use.
 type lock struct {
 	path string
-	// baseFloor is the minimum fencing floor for new grants. It is the last token issued before this record
+	// minFencingFloor is the minimum fencing floor for new grants. It is the last token issued before this record
 	// was created, unless it was inherited from the parent.
-	baseFloor uint64
+	minFencingFloor uint64
 	// lastTokenByMode is the latest token granted in each mode, including intention modes from descendants.
 	lastTokenByMode [history.Permit + 1]uint64
 	// heldModes lists the grants and lock delays on this lock and its descendants.
@@ -65,12 +65,12 @@ type waiter struct {
 	session *session
 	ownerID uint64
 	// requestedLocks is in path order. pathModes also includes the intention locks on their ancestors.
-	requestedLocks []history.LockRequest
-	pathModes      []pathMode
-	queueKey       queueKey
-	ownerAge       uint64
-	priority       uint32
-	sequence       uint64
+	requestedLocks  []history.LockRequest
+	pathModes       []pathMode
+	queueKey        queueKey
+	ownerAge        uint64
+	priority        uint32
+	requestSequence uint64
 	// logIndex is the index of the entry that queued the request.
 	logIndex       uint64
 	queuedPosition history.Position
@@ -103,9 +103,9 @@ type lockDelay struct {
 func (s *Service) getOrCreateLock(path string) *lock {
 	l := s.locks[path]
 	if l == nil {
-		l = &lock{path: path, baseFloor: s.lastToken}
-		if parent := s.locks[path[:strings.LastIndexByte(path, '/')]]; parent != nil && s.rulesFor(path).isHierarchical {
-			l.baseFloor = parent.baseFloor
+		l = &lock{path: path, minFencingFloor: s.lastToken}
+		if parent := s.locks[path[:strings.LastIndexByte(path, '/')]]; parent != nil && s.lockRulesFor(path).isHierarchical {
+			l.minFencingFloor = parent.minFencingFloor
 			for m := history.IntentShared; m <= history.Permit; m++ {
 				l.lastTokenByMode[m] = parent.lastTokenByMode[history.IntentMode(m)]
 			}
@@ -155,16 +155,16 @@ func (s *Service) grantByToken(path string, token uint64) *grant {
 	return nil
 }
 
-// computeFloor returns the highest token of any earlier grant that conflicts with the given paths and modes.
+// computeFencingFloor returns the highest token of any earlier grant that conflicts with the given paths and modes.
 // It creates lock records as needed.
-func (s *Service) computeFloor(pathModes []pathMode) uint64 {
+func (s *Service) computeFencingFloor(pathModes []pathMode) uint64 {
 	floor := uint64(0)
 	if s.routingTable != nil { // other clusters may have granted the lock
 		floor = s.routingTable.routes.PathOwner(pathModes[len(pathModes)-1].path).Version
 	}
 	for _, p := range pathModes {
 		l := s.getOrCreateLock(p.path)
-		floor = max(floor, l.baseFloor)
+		floor = max(floor, l.minFencingFloor)
 		for otherMode, token := range l.lastTokenByMode {
 			if !history.Compatible(p.mode, history.Mode(otherMode)) {
 				floor = max(floor, token)
@@ -181,7 +181,7 @@ func (s *Service) issueGrants(w *waiter) []*grant {
 	for _, req := range w.requestedLocks {
 		grants = append(grants, &grant{
 			session: w.session, ownerID: w.ownerID, mode: req.Mode, permits: req.Permits, totalPermits: req.TotalPermits, ownerAge: w.ownerAge,
-			fencingFloor: s.computeFloor(s.pathModesFor(req)), expiresAt: s.deadlineAfter(w.holdLimit), lockDelay: w.lockDelay,
+			fencingFloor: s.computeFencingFloor(s.pathModesFor(req)), expiresAt: s.deadlineAfter(w.holdLimit), lockDelay: w.lockDelay,
 			persistent: w.persistent,
 		})
 	}
@@ -192,7 +192,7 @@ func (s *Service) issueGrants(w *waiter) []*grant {
 	w.session.clearAbortedOwnerAge(w.ownerID)
 	if w.id != 0 {
 		w.session.waitOutcomes = append(w.session.waitOutcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Token: grants[0].token, Position: w.session.lastGrantChange,
+			Waiter: w.id, Sequence: w.requestSequence, Token: grants[0].token, Position: w.session.grantChangePosition,
 		})
 	}
 	return grants
@@ -224,10 +224,10 @@ func (s *Service) addHolder(g *grant, w *waiter) {
 		Token: g.token, Floor: g.fencingFloor, HoldCount: 1, ExpiresAt: g.expiresAt,
 	}
 	if w.id != 0 {
-		change.Waiter, change.Sequence = w.id, w.sequence
+		change.Waiter, change.Sequence = w.id, w.requestSequence
 	}
 	g.grantPosition, g.grantedAt = s.emitChange(change), s.now
-	g.session.lastGrantChange = g.grantPosition
+	g.session.grantChangePosition = g.grantPosition
 	l.holders = append(l.holders, g)
 	g.session.grants = append(g.session.grants, g)
 	s.trackDeadline(g.expiresAt)
@@ -243,7 +243,7 @@ func (s *Service) endGrant(g *grant, reason history.EndReason) {
 	}
 	l.holders = removeElement(l.holders, g)
 	sess.grants = removeElement(sess.grants, g)
-	sess.lastGrantChange = s.emitChange(history.Change{
+	sess.grantChangePosition = s.emitChange(history.Change{
 		Kind: history.ChangeGrantEnded, Path: l.path, Session: sess.id, Owner: g.ownerID, Mode: g.mode, Permits: g.permits,
 		Token: g.token, Reason: reason,
 	})
@@ -266,7 +266,7 @@ func (s *Service) endGrant(g *grant, reason history.EndReason) {
 	// The grant may have allowed the owner's pending request to bypass other waiters. They now block it,
 	// so check for a deadlock.
 	if w := sess.waiterOfOwner(g.ownerID); w != nil && s.isEligibleForGrant(w) &&
-		detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) &&
+		detectsDeadlocks(s.lockRulesFor(w.requestedLocks[0].Path).deadlockScheme) &&
 		slices.ContainsFunc(s.pathModesFor(g.lockRequest()), func(p pathMode) bool { return w.modeForPath(p.path) != 0 }) {
 		s.checkOrDeferDeadlock(w)
 	}
@@ -286,7 +286,7 @@ func (s *Service) emitWaitChanges(w *waiter, change history.Change) history.Posi
 		positions = append(positions, s.emitChange(history.Change{
 			Kind: change.Kind, ExpiresAt: change.ExpiresAt, Reason: change.Reason, OwnerAge: change.OwnerAge,
 			Path: r.Path, Mode: r.Mode, Permits: r.Permits,
-			Session: w.session.id, Owner: w.ownerID, Token: w.convertingToken(), Waiter: w.id, Sequence: w.sequence,
+			Session: w.session.id, Owner: w.ownerID, Token: w.convertingToken(), Waiter: w.id, Sequence: w.requestSequence,
 		}))
 	}
 	return positions[0]
@@ -300,7 +300,7 @@ func (s *Service) endWait(w *waiter, reason history.EndReason) {
 	w.session.recordLeaseLoss(reason)
 	if !w.session.hasEnded() { // otherwise there is no client to notify
 		w.session.waitOutcomes = append(w.session.waitOutcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: position, OwnerAge: ownerAgeIfAborted(reason, w.ownerAge),
+			Waiter: w.id, Sequence: w.requestSequence, Reason: reason, Position: position, OwnerAge: ownerAgeIfAborted(reason, w.ownerAge),
 		})
 		if ownerAgeIfAborted(reason, w.ownerAge) != 0 {
 			s.saveAbortedOwnerAge(w.session, w.ownerID, w.ownerAge)
@@ -319,7 +319,7 @@ func ownerAgeIfAborted(reason history.EndReason, age uint64) uint64 {
 func (s *Service) dequeueWaiter(w *waiter) {
 	s.removeFromQueues(w)
 	w.session.waiters = removeElement(w.session.waiters, w)
-	maps.DeleteFunc(s.deadlockChecks, func(outer history.EnclosingOwner, _ *deferredDeadlockCheck) bool {
+	maps.DeleteFunc(s.deadlockChecksByOwner, func(outer history.EnclosingOwner, _ *deferredDeadlockCheck) bool {
 		return len(s.ownAndNestedWaiters(outer)) == 0
 	})
 }
@@ -346,7 +346,7 @@ func (s *Service) grantUnblockedWaiters() {
 		switch {
 		case !s.isAllowedToWait(next):
 			s.endWait(next, history.EndForbidden)
-		case s.hasLockMoved(next):
+		case s.waitsForMovedLock(next):
 			s.endWait(next, history.EndMoved)
 		case s.mustWaitForDrain(next):
 			next.blockedByDrain = true

@@ -33,8 +33,8 @@ func (s *Service) deferNestedDeadlockCheck(g *grant) {
 // deferDeadlockCheck schedules deadlock detection for an owner's waiters, starting at id.
 func (s *Service) deferDeadlockCheck(sess *session, owner, id uint64) {
 	outer := history.EnclosingOwner{Session: sess.id, Owner: owner}
-	check := cmp.Or(s.deadlockChecks[outer], &deferredDeadlockCheck{EnclosingOwner: outer, principal: sess.principal, nextWaiterID: id})
-	s.deadlockChecks[outer] = check
+	check := cmp.Or(s.deadlockChecksByOwner[outer], &deferredDeadlockCheck{EnclosingOwner: outer, principal: sess.principal, nextWaiterID: id})
+	s.deadlockChecksByOwner[outer] = check
 	if id < check.nextWaiterID {
 		check.rescanFromID = min(cmp.Or(check.rescanFromID, id), id)
 	}
@@ -60,7 +60,7 @@ func (s *Service) ownAndNestedWaiters(outer history.EnclosingOwner) []*waiter {
 // runDeadlockChecks runs deferred deadlock detection, rotating the starting principal for fairness.
 func (s *Service) runDeadlockChecks() {
 	var principals []string
-	for _, check := range s.deadlockChecks {
+	for _, check := range s.deadlockChecksByOwner {
 		principals = append(principals, check.principal)
 	}
 	principals = slices.Compact(slices.Sorted(slices.Values(principals)))
@@ -74,7 +74,7 @@ func (s *Service) runDeadlockChecks() {
 
 // nextDeadlockCheck returns the principal's pending check with the lowest waiter ID, or nil.
 func (s *Service) nextDeadlockCheck(principal string) *deferredDeadlockCheck {
-	checks := slices.DeleteFunc(slices.Collect(maps.Values(s.deadlockChecks)),
+	checks := slices.DeleteFunc(slices.Collect(maps.Values(s.deadlockChecksByOwner)),
 		func(check *deferredDeadlockCheck) bool { return check.principal != principal })
 	if len(checks) == 0 {
 		return nil
@@ -91,12 +91,12 @@ func (s *Service) advanceDeadlockCheck(check *deferredDeadlockCheck) {
 	case len(unchecked) > 0:
 		w := unchecked[0]
 		check.nextWaiterID = w.id + 1
-		if s.isEligibleForGrant(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) {
+		if s.isEligibleForGrant(w) && detectsDeadlocks(s.lockRulesFor(w.requestedLocks[0].Path).deadlockScheme) {
 			s.breakDeadlock(w)
 		}
 	case check.rescanFromID != 0:
 		check.nextWaiterID, check.rescanFromID = check.rescanFromID, 0
 	default:
-		delete(s.deadlockChecks, check.EnclosingOwner)
+		delete(s.deadlockChecksByOwner, check.EnclosingOwner)
 	}
 }

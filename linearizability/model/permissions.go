@@ -122,8 +122,8 @@ func (s *Service) authorize(sess *session, c *history.Command) history.Result {
 	if c.Kind == history.CommandAcquire && priorityLimit > 0 && int(c.Priority) >= priorityLimit {
 		return s.rejectOverLimit(history.ReasonForbidden, "priority", priorityLimit)
 	}
-	permission, path := commandSpecs[c.Kind].permission, c.Path
-	switch c.Kind { //nolint:exhaustive // commandSpecs covers the rest
+	permission, path := sessionCommandSpecs[c.Kind].permission, c.Path
+	switch c.Kind { //nolint:exhaustive // sessionCommandSpecs covers the rest
 	case history.CommandAcquire:
 		for _, r := range c.AdditionalLocks.Items() {
 			if !s.acl.Allows(sess.principal, permission, r.Path) {

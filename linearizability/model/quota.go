@@ -120,7 +120,7 @@ func isValidRevocation(r history.RevokedCertificate) bool {
 	case len(r.Principal) > maxPrincipalBytes:
 		return false
 	case r.Serial != "":
-		return r.IssuedBefore == 0 && r.Password == "" && len(r.Serial) <= maxSerialDigits && serialNumberRegexp.MatchString(r.Serial)
+		return r.IssuedBefore == 0 && r.Password == "" && len(r.Serial) <= maxCertSerialDigits && serialNumberRegexp.MatchString(r.Serial)
 	case r.Password != "":
 		return r.IssuedBefore == 0 && passwordIDRegexp.MatchString(r.Password)
 	}

@@ -72,9 +72,9 @@ func (r *limiterOrRunRecord) isKeyedLimiter() bool {
 	return r.kind == history.RecordLimiter && !strings.HasSuffix(r.id, "/")
 }
 
-// limitAfterReserve returns the part of a limit that a request may fill. The last quarter is reserved for
+// unreservedLimit returns the part of a limit that a request may fill. The last quarter is reserved for
 // limiters without a key.
-func limitAfterReserve(limit uint64, hasKey bool) uint64 {
+func unreservedLimit(limit uint64, hasKey bool) uint64 {
 	if hasKey && limit > 1 {
 		return limit * 3 / 4
 	}
@@ -106,7 +106,7 @@ func (b *tokenBucket) refillAndPrune(now time.Duration) {
 		b.usedPermits = new(big.Rat)
 	}
 	b.refilledAt = now
-	b.waiters = filter(b.waiters, func(w *rateWaiter) bool { return now < w.nextPollAt+pollGracePeriod })
+	b.waiters = filter(b.waiters, func(w *rateWaiter) bool { return now < w.nextPollAt+ratePollGracePeriod })
 }
 
 // setRate changes the rate. The permits in use are preserved, rounded up to a multiple of 1/period.
@@ -155,13 +155,13 @@ func (s *Service) takePermits(c *history.Command) history.Result {
 	for _, l := range c.Limits.Items() {
 		accesses = append(accesses, pathAccess{path: l.Path, isWrite: !c.Withdraw && !c.Peek})
 	}
-	if r := s.checkRecordAccess(c, history.PermissionAcquire, accesses...); r.Reason != 0 {
+	if r := s.checkLimiterOrRunAccess(c, history.PermissionAcquire, accesses...); r.Reason != 0 {
 		return r
 	}
 	var reqs []limiterRequest
 	arrival := unqueuedArrivalOrder
 	for _, l := range c.Limits.Items() {
-		r := cmp.Or(s.findRecord(history.RecordLimiter, l.Path, limiterIDOf(l)), &limiterOrRunRecord{
+		r := cmp.Or(s.findLimiterOrRun(history.RecordLimiter, l.Path, limiterIDOf(l)), &limiterOrRunRecord{
 			kind: history.RecordLimiter, path: l.Path, id: limiterIDOf(l), principal: c.Principal,
 			tokenBucket: tokenBucket{usedPermits: new(big.Rat), refillRate: permitsPerNanosecond(l)},
 		})
@@ -191,11 +191,11 @@ func (s *Service) consumePermits(c *history.Command, reqs []limiterRequest) hist
 		}
 	}
 	hasKey := slices.ContainsFunc(reqs, limiterRequest.isKeyedLimiter)
-	if r := cmp.Or(s.checkRateReceiptLimit(c.Principal, hasKey), s.checkRecordBudget(added...)); r.Reason != 0 {
+	if r := cmp.Or(s.checkRateReceiptLimit(c.Principal, hasKey), s.checkLimiterOrRunBudget(added...)); r.Reason != 0 {
 		return r
 	}
 	for _, r := range added {
-		s.addRecord(r)
+		s.addLimiterOrRun(r)
 	}
 	for _, req := range reqs {
 		req.setRate(req.RateLimit)
@@ -223,15 +223,15 @@ func (s *Service) denyOrQueueRateRequest(c *history.Command, reqs []limiterReque
 		return history.Result{RetryAfter: delay}
 	case len(req.waiters) >= s.limits.MaxRateWaiters, arrival == unqueuedArrivalOrder &&
 		s.hasTooManyRateWaiters(c.Principal, req.isKeyedLimiter()):
-		return history.Result{Queued: true, RetryAfter: min(max(delay, time.Second), timeout, maxPollInterval)}
+		return history.Result{Queued: true, RetryAfter: min(max(delay, time.Second), timeout, maxRatePollInterval)}
 	case req.reservedPermits(arrival) > int64(req.Burst-req.Cost): // back off if the first waiter is late to poll
-		backoff = min((s.now-req.waiters[0].nextPollAt)/4, maxPollBackoff, timeout)
+		backoff = min((s.now-req.waiters[0].nextPollAt)/4, maxRatePollBackoff, timeout)
 	}
 	if arrival == unqueuedArrivalOrder {
 		s.lastRateArrivalOrder++
 		arrival = s.lastRateArrivalOrder
 	}
-	pollDelay := min(delay, timeout, maxPollInterval)
+	pollDelay := min(delay, timeout, maxRatePollInterval)
 	req.waiters = append(req.waiters, &rateWaiter{c.RequestHash, c.Principal, int64(req.Cost), arrival, s.now + pollDelay})
 	slices.SortFunc(req.waiters, func(a, b *rateWaiter) int { return cmp.Compare(a.arrivalOrder, b.arrivalOrder) })
 	return history.Result{Queued: true, RetryAfter: max(pollDelay, backoff)}
@@ -252,11 +252,11 @@ func (s *Service) resetLimiter(c *history.Command) history.Result {
 	if s.findRateReceipt(c) != nil {
 		return s.doneResult()
 	}
-	if r := cmp.Or(s.checkRecordAccess(c, history.PermissionAcquire, pathAccess{path: c.Path, isWrite: true}),
+	if r := cmp.Or(s.checkLimiterOrRunAccess(c, history.PermissionAcquire, pathAccess{path: c.Path, isWrite: true}),
 		s.checkRateReceiptLimit(c.Principal, c.Key != "")); r.Reason != 0 {
 		return r
 	}
-	if r := s.findRecord(history.RecordLimiter, c.Path, limiterID(c.Key, c.PeriodMs)); r != nil {
+	if r := s.findLimiterOrRun(history.RecordLimiter, c.Path, limiterID(c.Key, c.PeriodMs)); r != nil {
 		r.usedPermits = new(big.Rat)
 		s.deleteLimiterIfIdle(r)
 	}
@@ -270,7 +270,7 @@ func (s *Service) findRateReceipt(c *history.Command) *rateReceipt {
 
 func (s *Service) checkRateReceiptLimit(principal string, hasKey bool) history.Result {
 	own := filter(s.rateReceipts, func(r *rateReceipt) bool { return r.principal == principal })
-	maxReceipts := limitAfterReserve(max(64, 2*uint64(s.limits.Locks)), hasKey)
+	maxReceipts := unreservedLimit(max(64, 2*uint64(s.limits.Locks)), hasKey)
 	if limit := s.exceededLimitName(principal, limitNameRateReceipts, maxReceipts, len(s.rateReceipts)+1, len(own)+1); limit != "" {
 		return s.rejectExhausted(limit)
 	}
@@ -283,7 +283,7 @@ func (s *Service) hasTooManyRateWaiters(principal string, hasKey bool) bool {
 		total += len(r.waiters)
 		own += len(filter(r.waiters, func(w *rateWaiter) bool { return w.principal == principal }))
 	}
-	return s.exceededLimitName(principal, "rate limit waiters", limitAfterReserve(max(8, uint64(s.limits.Locks)/20), hasKey), total, own) != ""
+	return s.exceededLimitName(principal, "rate limit waiters", unreservedLimit(max(8, uint64(s.limits.Locks)/20), hasKey), total, own) != ""
 }
 
 // scheduleLimiterCleanup schedules the limiter's next cleanup. This happens when the first queued request times
@@ -292,7 +292,7 @@ func (s *Service) scheduleLimiterCleanup(r *limiterOrRunRecord) {
 	delay := refillTime(r.usedPermits, r.refillRate)
 	if len(r.waiters) > 0 {
 		delay = slices.MinFunc(r.waiters, func(a, b *rateWaiter) int { return cmp.Compare(a.nextPollAt, b.nextPollAt) }).nextPollAt +
-			pollGracePeriod - s.now
+			ratePollGracePeriod - s.now
 	}
 	r.expiryCheckAt = min(cmp.Or(r.expiryCheckAt, math.MaxInt64), s.roundedUpDeadline(delay))
 }

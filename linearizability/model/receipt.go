@@ -11,8 +11,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// secretReceipt stores the rejection to return if a recently used secret is presented again.
-type secretReceipt struct {
+// usedSecretReceipt stores the rejection to return if a recently used secret is presented again.
+type usedSecretReceipt struct {
 	createdAt  time.Duration
 	secretHash string
 	// principal is the principal that is charged for the receipt.
@@ -24,7 +24,7 @@ type secretReceipt struct {
 	endReason                   history.EndReason
 }
 
-func (s *Service) rejectionFromReceipt(r *secretReceipt) history.Result {
+func (s *Service) rejectionFromReceipt(r *usedSecretReceipt) history.Result {
 	rejection := s.reject(r.reason)
 	rejection.Limit, rejection.Quota = r.limitName, r.quota
 	rejection.Permission, rejection.Path = r.permission, r.path
@@ -32,23 +32,23 @@ func (s *Service) rejectionFromReceipt(r *secretReceipt) history.Result {
 	return rejection
 }
 
-func (s *Service) findReceipt(hash string) *secretReceipt {
-	return findFirst(s.secretReceipts, func(r *secretReceipt) bool { return r.secretHash == hash })
+func (s *Service) findSecretReceipt(hash string) *usedSecretReceipt {
+	return findFirst(s.secretReceipts, func(r *usedSecretReceipt) bool { return r.secretHash == hash })
 }
 
-func (s *Service) storeReceipt(hash, principal string, rejection history.Result) {
-	r := &secretReceipt{
+func (s *Service) storeSecretReceipt(hash, principal string, rejection history.Result) {
+	r := &usedSecretReceipt{
 		createdAt: s.now, secretHash: hash, principal: principal, reason: rejection.Reason, endReason: rejection.EndReason,
 		limitName: rejection.Limit, quota: rejection.Quota, permission: rejection.Permission, path: rejection.Path,
 	}
-	i, _ := slices.BinarySearchFunc(s.secretReceipts, r, func(a, b *secretReceipt) int {
+	i, _ := slices.BinarySearchFunc(s.secretReceipts, r, func(a, b *usedSecretReceipt) int {
 		return cmp.Or(cmp.Compare(a.createdAt, b.createdAt), cmp.Compare(a.secretHash, b.secretHash))
 	})
 	s.secretReceipts = slices.Insert(s.secretReceipts, i, r)
 }
 
-// expireReceipts drops expired receipts, up to the per-entry limit.
-func (s *Service) expireReceipts() {
+// expireSecretReceipts drops expired receipts, up to the per-entry limit.
+func (s *Service) expireSecretReceipts() {
 	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.secretReceipts) > 0 && s.secretReceipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.secretReceipts = s.secretReceipts[1:]
 	}

@@ -19,26 +19,26 @@ type limiterOrRunRecord struct {
 	expiryCheckAt time.Duration
 
 	tokenBucket
-	runAttempt
-	runFloor string
+	jobRunAttempt
+	maxEvictedRunID string
 }
 
 func (r *limiterOrRunRecord) compare(other *limiterOrRunRecord) int {
 	return cmp.Or(cmp.Compare(r.kind, other.kind), cmp.Compare(r.path, other.path), cmp.Compare(r.id, other.id))
 }
 
-func (s *Service) findRecord(kind history.RecordKind, path, id string) *limiterOrRunRecord {
+func (s *Service) findLimiterOrRun(kind history.RecordKind, path, id string) *limiterOrRunRecord {
 	return findFirst(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.kind == kind && r.path == path && r.id == id })
 }
 
-func (s *Service) addRecord(r *limiterOrRunRecord) *limiterOrRunRecord {
+func (s *Service) addLimiterOrRun(r *limiterOrRunRecord) *limiterOrRunRecord {
 	s.limiterAndRunRecords = append(s.limiterAndRunRecords, r)
 	slices.SortFunc(s.limiterAndRunRecords, (*limiterOrRunRecord).compare)
 	return r
 }
 
-// checkRecordAccess checks permissions and routing for a rate limit or run command.
-func (s *Service) checkRecordAccess(c *history.Command, permission history.Permissions, accesses ...pathAccess) history.Result {
+// checkLimiterOrRunAccess checks permissions and routing for a rate limit or run command.
+func (s *Service) checkLimiterOrRunAccess(c *history.Command, permission history.Permissions, accesses ...pathAccess) history.Result {
 	for _, a := range accesses {
 		if !s.acl.Allows(c.Principal, permission, a.path) {
 			return s.rejectForbidden(permission, a.path)
@@ -50,37 +50,37 @@ func (s *Service) checkRecordAccess(c *history.Command, permission history.Permi
 	return s.checkPathsServed(accesses...)
 }
 
-// recordBudget holds the limits and current usage for one category of records. Rate limiters have their own
+// limiterOrRunBudget holds the limits and current usage for one category of records. Rate limiters have their own
 // budget, while runs and floors share one.
-type recordBudget struct {
+type limiterOrRunBudget struct {
 	limitName   string
 	maxRecords  int
 	selectQuota func(history.Quota) uint32
 	records     []*limiterOrRunRecord
 }
 
-func (s *Service) recordBudgetFor(kind history.RecordKind) recordBudget {
+func (s *Service) limiterOrRunBudgetFor(kind history.RecordKind) limiterOrRunBudget {
 	records := filter(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool {
 		return (r.kind == history.RecordLimiter) == (kind == history.RecordLimiter)
 	})
 	if kind == history.RecordLimiter {
-		return recordBudget{"rate limiters", max(4, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Limiters }, records}
+		return limiterOrRunBudget{"rate limiters", max(4, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Limiters }, records}
 	}
-	return recordBudget{"run records", max(8, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Runs }, records}
+	return limiterOrRunBudget{"run records", max(8, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Runs }, records}
 }
 
-// checkRecordBudget returns a rejection if the new records would exceed a limit or quota. They must all have
+// checkLimiterOrRunBudget returns a rejection if the new records would exceed a limit or quota. They must all have
 // the same kind and principal.
-func (s *Service) checkRecordBudget(added ...*limiterOrRunRecord) history.Result {
+func (s *Service) checkLimiterOrRunBudget(added ...*limiterOrRunRecord) history.Result {
 	if len(added) == 0 {
 		return history.Result{}
 	}
-	b, principal := s.recordBudgetFor(added[0].kind), added[0].principal
+	b, principal := s.limiterOrRunBudgetFor(added[0].kind), added[0].principal
 	hasKey := slices.ContainsFunc(added, (*limiterOrRunRecord).isKeyedLimiter)
 	if hasKey {
 		b.limitName += " with keys"
 	}
-	usable := func(limit int) int { return int(limitAfterReserve(uint64(limit), hasKey)) }
+	usable := func(limit int) int { return int(unreservedLimit(uint64(limit), hasKey)) }
 	ownCount := len(added) + len(filter(b.records, func(r *limiterOrRunRecord) bool { return r.principal == principal }))
 	if limit := s.exceededLimitName(principal, b.limitName, uint64(usable(b.maxRecords)), len(b.records)+len(added), ownCount); limit != "" {
 		return s.rejectExhausted(limit)
@@ -106,8 +106,8 @@ func (s *Service) roundedUpDeadline(d time.Duration) time.Duration {
 	return (s.now + min(max(d, 1), maxOffset) + time.Second - 1).Truncate(time.Second)
 }
 
-// expireRecords deletes expired receipts and records, up to the per-entry limits.
-func (s *Service) expireRecords() {
+// expireLimitersAndRuns deletes expired receipts and records, up to the per-entry limits.
+func (s *Service) expireLimitersAndRuns() {
 	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.rateReceipts) > 0 && s.rateReceipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.rateReceipts = s.rateReceipts[1:]
 	}
@@ -120,16 +120,16 @@ func (s *Service) expireRecords() {
 		case s.routingTable != nil && s.checkPathsServed(pathAccess{path: r.path, isWrite: true}).Reason != 0:
 			r.expiryCheckAt = s.roundedUpDeadline(time.Minute) // postpone expiry while the path is being moved
 		default:
-			s.evictRun(r)
+			s.evictJobRun(r)
 		}
 	}
 }
 
-func copiedRecordKey(v history.CopiedValue) *limiterOrRunRecord {
+func recordKeyFromCopiedValue(v history.CopiedValue) *limiterOrRunRecord {
 	return &limiterOrRunRecord{kind: v.Kind, path: v.Path, id: v.ID}
 }
 
-func copiedValueHasRecord(v history.CopiedValue) bool {
+func hasLimiterOrRunState(v history.CopiedValue) bool {
 	return v.Bucket.Rate != 0 || v.Run.State != 0 || v.Floor != ""
 }
 
@@ -137,8 +137,8 @@ func copiedValueHasRecord(v history.CopiedValue) bool {
 func (s *Service) limitExceededByCopiedValues(values []history.CopiedValue) string {
 	added := map[string]int{}
 	for _, v := range values {
-		if copiedValueHasRecord(v) && s.findRecord(v.Kind, v.Path, v.ID) == nil {
-			b := s.recordBudgetFor(v.Kind)
+		if hasLimiterOrRunState(v) && s.findLimiterOrRun(v.Kind, v.Path, v.ID) == nil {
+			b := s.limiterOrRunBudgetFor(v.Kind)
 			added[b.limitName]++
 			if len(b.records)+added[b.limitName] > b.maxRecords {
 				return b.limitName
@@ -148,16 +148,16 @@ func (s *Service) limitExceededByCopiedValues(values []history.CopiedValue) stri
 	return ""
 }
 
-func (s *Service) storeCopiedRecord(v history.CopiedValue) {
-	if old := s.findRecord(v.Kind, v.Path, v.ID); old != nil {
+func (s *Service) storeCopiedLimiterOrRun(v history.CopiedValue) {
+	if old := s.findLimiterOrRun(v.Kind, v.Path, v.ID); old != nil {
 		s.limiterAndRunRecords = removeElement(s.limiterAndRunRecords, old)
 	}
-	if !copiedValueHasRecord(v) {
+	if !hasLimiterOrRunState(v) {
 		return
 	}
-	r := s.addRecord(copiedRecordKey(v))
-	r.principal, r.runFloor = v.Principal, v.Floor
-	r.runAttempt = runAttempt{run: v.Run, nonceHash: v.NonceHash}
+	r := s.addLimiterOrRun(recordKeyFromCopiedValue(v))
+	r.principal, r.maxEvictedRunID = v.Principal, v.Floor
+	r.jobRunAttempt = jobRunAttempt{run: v.Run, nonceHash: v.NonceHash}
 	if v.ExpiresIn != 0 {
 		r.expiryCheckAt = s.roundedUpDeadline(v.ExpiresIn)
 	}

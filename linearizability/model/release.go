@@ -14,7 +14,7 @@ func (s *Service) releaseGrant(sess *session, c *history.Command) history.Result
 	}
 	if g.reentryCount > 1 {
 		g.reentryCount--
-		sess.lastGrantChange = s.emitChange(history.Change{
+		sess.grantChangePosition = s.emitChange(history.Change{
 			Kind: history.ChangeReentryReleased, Path: c.Path, Session: sess.id, Owner: c.Owner, Mode: g.mode,
 			Token: g.token, HoldCount: g.reentryCount,
 		})
@@ -47,7 +47,7 @@ func (s *Service) cancelAcquire(sess *session, c *history.Command) history.Resul
 	if c.TargetSequence > sess.ackedSequence+sequenceWindow {
 		return s.reject(history.ReasonSequenceTooHigh)
 	}
-	if w := findFirst(sess.waiters, func(w *waiter) bool { return w.sequence == c.TargetSequence }); w != nil {
+	if w := findFirst(sess.waiters, func(w *waiter) bool { return w.requestSequence == c.TargetSequence }); w != nil {
 		s.endWait(w, history.EndCancelled)
 		s.grantUnblockedWaiters()
 		return s.cancelResult(history.CancelWithdrawn)

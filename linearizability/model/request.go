@@ -2,8 +2,8 @@ package model
 
 import "lockstep/linearizability/history"
 
-// commandSpecs maps session commands to their handlers.
-var commandSpecs = map[history.CommandKind]struct {
+// sessionCommandSpecs maps session commands to their handlers.
+var sessionCommandSpecs = map[history.CommandKind]struct {
 	execute func(*Service, *session, *history.Command) history.Result
 	// isInvalid reports whether the command body is malformed. It is nil if no validation is needed.
 	isInvalid func(*history.Command) bool
@@ -29,7 +29,7 @@ var commandSpecs = map[history.CommandKind]struct {
 		execute: (*Service).spreadNamespace, isInvalid: isInvalidSpreadNamespace, permission: history.PermissionAdmin,
 	},
 	history.CommandDrain:         {execute: (*Service).updateDrain, isInvalid: isInvalidDrain, permission: history.PermissionAdmin},
-	history.CommandCopyValues:    {execute: (*Service).copyValues, isInvalid: isInvalidCopyValues, permission: history.PermissionAdmin},
+	history.CommandCopyValues:    {execute: (*Service).copyRangeValues, isInvalid: isInvalidCopyValues, permission: history.PermissionAdmin},
 	history.CommandAcceptRange:   {execute: (*Service).acceptRange, isInvalid: hasInvalidRange, permission: history.PermissionAdmin},
 	history.CommandTransferRange: {execute: (*Service).transferRange, isInvalid: lacksRevocationNumber, permission: history.PermissionAdmin},
 }
@@ -41,7 +41,7 @@ func (s *Service) executeSessionCommand(c *history.Command) history.Result {
 	if sess == nil {
 		return rejection
 	}
-	sess.discardAcknowledged(c.AckedThrough, c.EventsSeenThrough)
+	sess.discardAckedResponses(c.AckedThrough, c.EventsSeenThrough)
 	switch {
 	case c.Sequence <= sess.ackedSequence:
 		return s.reject(history.ReasonSequenceAcknowledged)
@@ -49,7 +49,7 @@ func (s *Service) executeSessionCommand(c *history.Command) history.Result {
 		return s.reject(history.ReasonSequenceTooHigh)
 	}
 	if cached, found := sess.cachedResponses[c.Sequence]; found {
-		if cached.request.Kind != 0 && cached.request != commandBody(c) {
+		if cached.request.Kind != 0 && cached.request != withoutSessionHeader(c) {
 			return s.reject(history.ReasonSequenceReused)
 		}
 		return cached.result
@@ -58,18 +58,18 @@ func (s *Service) executeSessionCommand(c *history.Command) history.Result {
 	if denied := s.authorize(sess, c); denied.Reason != 0 {
 		result = denied
 	} else if result.Reason == 0 {
-		result = commandSpecs[c.Kind].execute(s, sess, c)
+		result = sessionCommandSpecs[c.Kind].execute(s, sess, c)
 	}
 	if result.Kind == history.ResultRejected && result.Reason == history.ReasonInvalid {
 		return result
 	}
-	sess.cachedResponses[c.Sequence] = cachedResponse{request: commandBody(c), result: result}
+	sess.cachedResponses[c.Sequence] = cachedResponse{request: withoutSessionHeader(c), result: result}
 	sess.lastSequence = max(sess.lastSequence, c.Sequence)
 	return result
 }
 
-// commandBody strips the session header from a command so that a retry can be compared with the original.
-func commandBody(c *history.Command) history.Command {
+// withoutSessionHeader strips the session header from a command so that a retry can be compared with the original.
+func withoutSessionHeader(c *history.Command) history.Command {
 	b := *c
 	b.Session = 0
 	b.Sequence = 0

@@ -30,7 +30,7 @@ func (s *Service) revokeGrant(_ *session, c *history.Command) history.Result {
 func (s *Service) startRevocation(g *grant, reason history.EndReason) {
 	s.lastRevocationID++
 	g.revocationID, g.revocationReason = s.lastRevocationID, reason
-	g.session.lastGrantChange = s.emitChange(history.Change{
+	g.session.grantChangePosition = s.emitChange(history.Change{
 		Kind: history.ChangeRevoking, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode,
 		Token: g.token, RevocationNumber: g.revocationID, Reason: reason, OwnerAge: ownerAgeIfAborted(reason, g.ownerAge),
 	})
@@ -55,7 +55,7 @@ func (s *Service) acknowledgeRevocation(sess *session, c *history.Command) histo
 // orphanGrant keeps a persistent grant without an owner after its session has ended.
 func (s *Service) orphanGrant(g *grant, reason history.EndReason) {
 	sess := g.session
-	sess.lastGrantChange = s.emitChange(history.Change{
+	sess.grantChangePosition = s.emitChange(history.Change{
 		Kind: history.ChangeOrphaned, Path: g.lock.path, Session: sess.id, Owner: g.ownerID, Mode: g.mode, Token: g.token,
 		Reason: reason,
 	})

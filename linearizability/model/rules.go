@@ -30,12 +30,12 @@ func namespaceOf(path string) string {
 	return "/" + strings.Split(path, "/")[1]
 }
 
-func (s *Service) rulesFor(path string) lockRules { return s.rulesExcludingPath(path, "") }
+func (s *Service) lockRulesFor(path string) lockRules { return s.lockRulesExcludingPath(path, "") }
 
-// rulesExcludingPath returns the rules for path, ignoring any that are set on except.
-func (s *Service) rulesExcludingPath(path, except string) lockRules {
+// lockRulesExcludingPath returns the rules for path, ignoring any that are set on except.
+func (s *Service) lockRulesExcludingPath(path, except string) lockRules {
 	for _, p := range []string{path, namespaceOf(path), rootPath} {
-		if r, ok := s.rulesByPath[p]; ok && p != except {
+		if r, ok := s.lockRulesByPath[p]; ok && p != except {
 			return r
 		}
 	}
@@ -45,9 +45,9 @@ func (s *Service) rulesExcludingPath(path, except string) lockRules {
 // setRules updates or removes the default rules, or the rules for a namespace or lock.
 func (s *Service) setRules(sess *session, c *history.Command) history.Result {
 	namespace, unset := namespaceOf(c.Path), c.Hierarchy == history.SwitchUnset
-	r := s.rulesFor(c.Path)
+	r := s.lockRulesFor(c.Path)
 	isLockLevel := c.Path != namespace
-	_, exists := s.rulesByPath[c.Path]
+	_, exists := s.lockRulesByPath[c.Path]
 	if unset && !exists {
 		return s.doneResult()
 	}
@@ -56,7 +56,7 @@ func (s *Service) setRules(sess *session, c *history.Command) history.Result {
 	}
 	hierarchy := c.Hierarchy == history.SwitchOn || c.Hierarchy == 0 && r.isHierarchical
 	if unset {
-		hierarchy = s.rulesExcludingPath(c.Path, c.Path).isHierarchical
+		hierarchy = s.lockRulesExcludingPath(c.Path, c.Path).isHierarchical
 	}
 	if r.isHierarchical != hierarchy {
 		for _, path := range s.lockPathsUnder(namespace) {
@@ -65,7 +65,7 @@ func (s *Service) setRules(sess *session, c *history.Command) history.Result {
 			}
 		}
 		for _, path := range s.lockPathsUnder(namespace) { // reset the token history of value-only locks
-			s.locks[path].baseFloor, s.locks[path].lastTokenByMode = s.lastToken, [history.Permit + 1]uint64{}
+			s.locks[path].minFencingFloor, s.locks[path].lastTokenByMode = s.lastToken, [history.Permit + 1]uint64{}
 		}
 		r.isHierarchical = hierarchy
 	}
@@ -77,22 +77,22 @@ func (s *Service) setRules(sess *session, c *history.Command) history.Result {
 		return s.rejectExhausted(limit)
 	}
 	s.emitChange(history.Change{Kind: history.ChangeRulesSet, Path: c.Path})
-	if _, exists := s.rulesByPath[namespace]; isLockLevel && !exists {
-		s.storeRules(namespace, s.rulesFor(namespace), sess.principal)
+	if _, exists := s.lockRulesByPath[namespace]; isLockLevel && !exists {
+		s.storeLockRules(namespace, s.lockRulesFor(namespace), sess.principal)
 	}
-	s.storeRules(c.Path, r, sess.principal)
+	s.storeLockRules(c.Path, r, sess.principal)
 	if unset {
-		delete(s.rulesByPath, c.Path)
+		delete(s.lockRulesByPath, c.Path)
 	}
 	if !isLockLevel && namespace != rootPath {
-		for path, child := range s.rulesByPath {
+		for path, child := range s.lockRulesByPath {
 			switch {
 			case path == namespace || !IsAtOrBelow(path, namespace):
 			case r.isHierarchical || unset:
-				delete(s.rulesByPath, path)
+				delete(s.lockRulesByPath, path)
 			default:
 				child.deadlockScheme = r.deadlockScheme
-				s.rulesByPath[path] = child
+				s.lockRulesByPath[path] = child
 			}
 		}
 	}
@@ -102,15 +102,15 @@ func (s *Service) setRules(sess *session, c *history.Command) history.Result {
 	return s.doneResult()
 }
 
-func (s *Service) storeRules(path string, r lockRules, principal string) {
+func (s *Service) storeLockRules(path string, r lockRules, principal string) {
 	r.definedAtPath, r.chargedPrincipal = path, principal
-	s.rulesByPath[path] = r
+	s.lockRulesByPath[path] = r
 }
 
 // limitExceededByRules returns the limit that new rules would exceed, or "". It reserves two entries
 // because lock rules may also create namespace rules.
 func (s *Service) limitExceededByRules(principal string) string {
-	return s.exceededLimitName(principal, limitNameRules, maxPathsWithRules, len(s.rulesByPath)+2, s.principalUsage(principal).Rules+2)
+	return s.exceededLimitName(principal, limitNameRules, maxPathsWithRules, len(s.lockRulesByPath)+2, s.principalUsage(principal).Rules+2)
 }
 
 // continueRequeue continues reordering waiters under the current rules, within the given budget.
@@ -120,7 +120,7 @@ func (s *Service) continueRequeue(budget int) {
 	}
 	done := s.continueWaiterScan(&s.requeueScan, max(s.workBudget-budget, 0), func(w *waiter) {
 		switch key, blocked := s.queueKeyFor(w, w.id), w.blockedByDrain && s.mustWaitForDrain(w); {
-		case s.hasLockMoved(w):
+		case s.waitsForMovedLock(w):
 			s.chargeWork(dequeueWorkCost * s.workCost(w))
 			s.endWait(w, history.EndMoved)
 		case key != w.queueKey || blocked != w.blockedByDrain:
@@ -143,7 +143,7 @@ func (s *Service) breakDeadlocksAfterRequeue() {
 	s.requeueNeedsDeadlockCheck = false
 	for _, w := range s.allWaiters() {
 		if s.isStillWaiting(w) && (len(w.session.enclosingOwners) > 0 || slices.ContainsFunc(w.session.grants, w.hasSameOwnerAs)) &&
-			detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) {
+			detectsDeadlocks(s.lockRulesFor(w.requestedLocks[0].Path).deadlockScheme) {
 			s.breakDeadlock(w)
 		}
 	}
@@ -171,12 +171,12 @@ func (k queueKey) compare(other queueKey) int {
 
 // queueKeyFor returns the queue key for w, given its actual or prospective waiter ID.
 func (s *Service) queueKeyFor(w *waiter, id uint64) queueKey {
-	r := s.rulesFor(w.requestedLocks[0].Path)
+	r := s.lockRulesFor(w.requestedLocks[0].Path)
 	if w.convertingGrant != nil {
 		return queueKey{queueClassConversion, int64(w.logIndex), id}
 	}
 	for _, req := range w.requestedLocks {
-		if s.rulesFor(req.Path).definedAtPath != r.definedAtPath {
+		if s.lockRulesFor(req.Path).definedAtPath != r.definedAtPath {
 			r.queuePolicy = history.FIFO // fall back to FIFO if the locks have different rules
 		}
 	}

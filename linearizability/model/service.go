@@ -17,8 +17,8 @@ type Service struct {
 	logIndex uint64
 	term     uint64
 	now      time.Duration
-	// changeCount and cleanupStepCount count this entry's changes and session cleanup steps.
-	changeCount      uint32
+	// entryChangeCount and cleanupStepCount count this entry's changes and session cleanup steps.
+	entryChangeCount uint32
 	cleanupStepCount uint32
 	// workBudget is the current log entry's remaining budget for queue processing.
 	workBudget int
@@ -38,19 +38,19 @@ type Service struct {
 	sessions         map[uint64]*session
 	lastOwnerAge     uint64
 	// hasNestedSessions is set once any nested session has been opened.
-	hasNestedSessions bool
-	locks             map[string]*lock
-	rulesByPath       map[string]lockRules
-	acl               ACL
-	deadlockHistory   []history.Deadlock
-	deadlockChecks    map[history.EnclosingOwner]*deferredDeadlockCheck
+	hasNestedSessions     bool
+	locks                 map[string]*lock
+	lockRulesByPath       map[string]lockRules
+	acl                   ACL
+	deadlockHistory       []history.Deadlock
+	deadlockChecksByOwner map[history.EnclosingOwner]*deferredDeadlockCheck
 	// dirtyLocks lists the locks whose queues need to be reevaluated.
 	dirtyLocks []*lock
 	// orphanSession holds persistent grants that have outlived their sessions.
 	orphanSession *session
 	// leases holds the sessions that represent leases, sorted by ID. secretReceipts is sorted by time and hash.
 	leases         []*session
-	secretReceipts []*secretReceipt
+	secretReceipts []*usedSecretReceipt
 	// endedSessions lists closed or expired sessions awaiting cleanup, sorted by ID.
 	endedSessions []*session
 	// earliestDeadline is a lower bound on the earliest deadline, or 0 if there are no deadlines.
@@ -63,19 +63,19 @@ type Service struct {
 
 	entryChanges []history.Change
 
-	// routingTable is nil for a standalone cluster. copyVersions maps each incoming range to the ID of
+	// routingTable is nil for a standalone cluster. lastCopyDrainIDs maps each incoming range to the ID of
 	// the latest drain that copied data into it.
-	routingTable *routingTable
-	activeDrain  rangeDrain
-	copyVersions map[history.Range]uint64
+	routingTable     *routingTable
+	activeDrain      rangeDrain
+	lastCopyDrainIDs map[history.Range]uint64
 }
 
 // New returns an empty Service. Zero limits select the defaults.
 func New(limits history.Limits) *Service {
 	return &Service{
 		limits: withDefaultLimits(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
-		rulesByPath: make(map[string]lockRules), deadlockChecks: make(map[history.EnclosingOwner]*deferredDeadlockCheck),
-		orphanSession: &session{state: history.SessionExpired}, copyVersions: make(map[history.Range]uint64),
+		lockRulesByPath: make(map[string]lockRules), deadlockChecksByOwner: make(map[history.EnclosingOwner]*deferredDeadlockCheck),
+		orphanSession: &session{state: history.SessionExpired}, lastCopyDrainIDs: make(map[history.Range]uint64),
 	}
 }
 
@@ -89,7 +89,7 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	s.logIndex = e.Index
 	s.term = e.Term
 	s.now = max(s.now, e.Time)
-	s.changeCount = 0
+	s.entryChangeCount = 0
 	s.cleanupStepCount = 0
 	s.entryChanges = nil
 	s.workBudget = int(s.limits.WorkPerEntry)
@@ -108,15 +108,15 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 		s.breakDeadlocksAfterRequeue()
 	}
 	s.removeEmptyLeases()
-	s.expireReceipts()
-	s.markUnfinishedRuns()
-	s.expireRecords()
+	s.expireSecretReceipts()
+	s.markUnfinishedJobRuns()
+	s.expireLimitersAndRuns()
 	results := make([]history.Result, len(e.Commands))
 	s.runApplyPhase(func() {
 		for i := range e.Commands {
 			results[i] = s.executeCommand(&e.Commands[i])
 			s.removeEmptyLeases()
-			s.markUnfinishedRuns()
+			s.markUnfinishedJobRuns()
 		}
 	})
 	return results, s.entryChanges
@@ -127,12 +127,12 @@ func (s *Service) Now() time.Duration { return s.now }
 
 // currentPosition returns the position of the last change.
 func (s *Service) currentPosition() history.Position {
-	return history.Position{Index: s.logIndex, Ordinal: s.changeCount}
+	return history.Position{Index: s.logIndex, Ordinal: s.entryChangeCount}
 }
 
 // emitChange records a change and returns its position.
 func (s *Service) emitChange(c history.Change) history.Position {
-	s.changeCount++
+	s.entryChangeCount++
 	c.Position, c.Time = s.currentPosition(), s.now
 	s.entryChanges = append(s.entryChanges, c)
 	return c.Position
@@ -150,7 +150,7 @@ func (s *Service) executeCommand(c *history.Command) history.Result {
 		}
 		return s.executeLeaderCommand(c)
 	case history.CommandRequireRoutes:
-		return s.installTable(s.orphanSession, rootPath, s.cloneOrInitRoutingTable(c), 0 /* counter */)
+		return s.installRoutingTable(s.orphanSession, rootPath, s.cloneOrInitRoutingTable(c), 0 /* counter */)
 	case history.CommandOpenSession:
 		return s.openSession(c)
 	case history.CommandAcquireLease:
@@ -166,11 +166,11 @@ func (s *Service) executeCommand(c *history.Command) history.Result {
 	case history.CommandResetLimiter:
 		return s.resetLimiter(c)
 	case history.CommandStartRun:
-		return s.startRun(c)
+		return s.startJobRun(c)
 	case history.CommandFinishRun:
-		return s.finishRun(c)
+		return s.finishJobRun(c)
 	case history.CommandDeleteRun:
-		return s.deleteRun(c)
+		return s.deleteJobRun(c)
 	default:
 		return s.executeSessionCommand(c)
 	}

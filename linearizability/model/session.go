@@ -20,8 +20,8 @@ type session struct {
 	ttl, gracePeriod time.Duration
 	unresponsiveTime time.Duration
 	openPosition     history.Position
-	// lastGrantChange is the position of the last change to the session's grants.
-	lastGrantChange history.Position
+	// grantChangePosition is the position of the last change to the session's grants.
+	grantChangePosition history.Position
 
 	// enclosingOwners lists the owners that this session is nested under. They all have the same principal.
 	enclosingOwners []history.EnclosingOwner
@@ -64,7 +64,7 @@ func (sess *session) holdsLockSortedAfter(owner uint64, path string) bool {
 	})
 }
 
-func (sess *session) discardAcknowledged(ackedThrough uint64, seenThrough history.Position) {
+func (sess *session) discardAckedResponses(ackedThrough uint64, seenThrough history.Position) {
 	if ackedThrough > sess.ackedSequence {
 		sess.ackedSequence = ackedThrough
 		maps.DeleteFunc(sess.cachedResponses, func(sequence uint64, _ cachedResponse) bool { return sequence <= ackedThrough })

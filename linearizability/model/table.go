@@ -110,8 +110,8 @@ func (s *Service) cloneOrInitRoutingTable(c *history.Command) *routingTable {
 	return &routingTable{federationName: c.Federation, localCluster: c.Cluster, clusters: self, routes: Routes{}}
 }
 
-// tableWithClusters returns a table that contains the given clusters and no routes.
-func tableWithClusters(clusters history.List[history.FederatedCluster]) *routingTable {
+// newRoutingTable returns a table that contains the given clusters and no routes.
+func newRoutingTable(clusters history.List[history.FederatedCluster]) *routingTable {
 	t := &routingTable{clusters: map[string]history.FederatedCluster{}}
 	t.mergeClusters(clusters.Items()...)
 	return t
@@ -119,7 +119,7 @@ func tableWithClusters(clusters history.List[history.FederatedCluster]) *routing
 
 // canMerge reports whether the routes of another table may be merged into t.
 func (t *routingTable) canMerge(other history.RouteTable) bool {
-	return t != nil && t.federationName == other.Federation && t.hasSameClusters(tableWithClusters(other.Clusters))
+	return t != nil && t.federationName == other.Federation && t.hasSameClusters(newRoutingTable(other.Clusters))
 }
 
 // initRoutes makes a standalone cluster the owner of all paths.
@@ -133,7 +133,7 @@ func (s *Service) initRoutes(sess *session, c *history.Command) history.Result {
 func (s *Service) routeAllToSelf(sess *session, next *routingTable) history.Result {
 	next.routesConfirmed = true
 	next.routes.setOwner(history.Range{Prefix: rootPath}, SlotOwner{Cluster: next.localCluster})
-	return s.installTable(sess, rootPath, next, 0 /* counter */)
+	return s.installRoutingTable(sess, rootPath, next, 0 /* counter */)
 }
 
 // setClusters updates the cluster list. It deactivates this cluster if it has been replaced, and
@@ -149,7 +149,7 @@ func (s *Service) setClusters(sess *session, c *history.Command) history.Result 
 		storesData = storesData || slices.ContainsFunc(ns.slotOwners[:], next.storesRouteData)
 	}
 	switch {
-	case c.ExpectedClusters != "" && !maps.Equal(tableWithClusters(c.ExpectedClusters).clusters, s.routingTable.clusters):
+	case c.ExpectedClusters != "" && !maps.Equal(newRoutingTable(c.ExpectedClusters).clusters, s.routingTable.clusters):
 		return s.reject(history.ReasonRouteConflict)
 	case self.Epoch != s.routingTable.clusters[next.localCluster].Epoch:
 		next = s.routingTable.clone()
@@ -157,7 +157,7 @@ func (s *Service) setClusters(sess *session, c *history.Command) history.Result 
 	case storesData && clusterStateOf(self) == clusterRemoved:
 		return s.reject(history.ReasonRouteConflict)
 	}
-	return s.installTable(sess, rootPath, next, c.AboveToken)
+	return s.installRoutingTable(sess, rootPath, next, c.AboveToken)
 }
 
 // activateCluster confirms the routing table. If the cluster has a predecessor or existing data, the
@@ -215,7 +215,7 @@ func (s *Service) mergeRoutes(sess *session, incoming Routes, counter uint64) hi
 			}
 		}
 	}
-	return s.installTable(sess, rootPath, next, counter)
+	return s.installRoutingTable(sess, rootPath, next, counter)
 }
 
 // spreadNamespace divides a namespace into slots, unless its root path is in use.
@@ -229,18 +229,18 @@ func (s *Service) spreadNamespace(sess *session, c *history.Command) history.Res
 	if r := s.checkPathsServed(pathAccess{path: c.Path, isAcquire: true}); r.Reason != 0 {
 		return r
 	}
-	hasRuns := findFirst(s.recordBudgetFor(history.RecordRun).records, func(r *limiterOrRunRecord) bool { return r.path == c.Path }) != nil
+	hasRuns := findFirst(s.limiterOrRunBudgetFor(history.RecordRun).records, func(r *limiterOrRunRecord) bool { return r.path == c.Path }) != nil
 	if _, inUse := s.Lock(c.Path); inUse || hasRuns {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	next := s.routingTable.clone()
 	next.routes.setOwner(history.Range{Prefix: c.Path, SlotCount: SlotsPerNamespace}, next.routes.PathOwner(c.Path))
-	return s.installTable(sess, c.Path, next, 0 /* counter */)
+	return s.installRoutingTable(sess, c.Path, next, 0 /* counter */)
 }
 
-// installTable installs a new routing table if it has changed. It also ensures that future fencing tokens
+// installRoutingTable installs a new routing table if it has changed. It also ensures that future fencing tokens
 // are greater than counter and every route version.
-func (s *Service) installTable(sess *session, path string, next *routingTable, counter uint64) history.Result {
+func (s *Service) installRoutingTable(sess *session, path string, next *routingTable, counter uint64) history.Result {
 	maps.DeleteFunc(next.routes, func(namespace string, ns *namespaceRoutes) bool {
 		return namespace != rootPath && *ns == *next.routes[rootPath]
 	})
@@ -259,14 +259,14 @@ func (s *Service) installTable(sess *session, path string, next *routingTable, c
 	return s.doneResult()
 }
 
-// unconfirmRoutes stops a restored cluster from serving paths until it is reactivated.
-func (s *Service) unconfirmRoutes(e history.Epoch) {
+// suspendRoutesAfterRestore stops a restored cluster from serving paths until it is reactivated.
+func (s *Service) suspendRoutesAfterRestore(e history.Epoch) {
 	if s.routingTable == nil {
 		return
 	}
 	s.routingTable.routesConfirmed = false
 	s.routingTable.mergeClusters(history.FederatedCluster{Name: s.routingTable.localCluster, Epoch: e.FirstToken})
 	s.activeDrain = rangeDrain{}
-	clear(s.copyVersions)
+	clear(s.lastCopyDrainIDs)
 	s.routingTable.handoffCopyCount = 0
 }

@@ -7,17 +7,17 @@ type Usage struct {
 	// Locks includes grants, pending requests, persistent grants and lock delays.
 	Sessions, Leases, Waiters, Locks, Rules, Limiters, Runs int
 	MemoryBytes, ValueBytes                                 int
-	// lockWeight is the weighted lock count used for the per-principal limit.
-	lockWeight int
+	// weightedLockCount is the weighted lock count used for the per-principal limit.
+	weightedLockCount int
 }
 
 // Usage returns a principal's current resource usage.
 func (s *Service) Usage(principal string) Usage {
 	u := s.principalUsage(principal)
-	u.lockWeight = 0
+	u.weightedLockCount = 0
 	own := func(r *limiterOrRunRecord) bool { return r.principal == principal }
-	u.Limiters = len(filter(s.recordBudgetFor(history.RecordLimiter).records, own))
-	u.Runs = len(filter(s.recordBudgetFor(history.RecordRun).records, own))
+	u.Limiters = len(filter(s.limiterOrRunBudgetFor(history.RecordLimiter).records, own))
+	u.Runs = len(filter(s.limiterOrRunBudgetFor(history.RecordRun).records, own))
 	return u
 }
 
@@ -38,13 +38,13 @@ func (s *Service) sumUsage(include func(principal string) bool) (u Usage) {
 			u.MemoryBytes += leaseMemoryBytes
 		}
 		if sess.isRedisKey() {
-			u.MemoryBytes += len(sess.lease.request.Data)
+			u.MemoryBytes += len(sess.lease.originalRequest.Data)
 		}
 		u.Waiters += len(sess.waiters)
 		u.MemoryBytes += 128 * len(sess.waitOutcomes)
 		for _, w := range sess.waiters {
 			u.Locks += len(w.requestedLocks)
-			u.lockWeight += lockWeightOf(w.requestedLocks)
+			u.weightedLockCount += weightedLockCountOf(w.requestedLocks)
 			u.MemoryBytes += w.memoryBytes()
 		}
 		for _, cached := range sess.cachedResponses {
@@ -59,7 +59,7 @@ func (s *Service) sumUsage(include func(principal string) bool) (u Usage) {
 	addLock := func(path, payer string) {
 		if include(payer) {
 			u.Locks++
-			u.lockWeight += lockWeightOf([]history.LockRequest{{Path: path}})
+			u.weightedLockCount += weightedLockCountOf([]history.LockRequest{{Path: path}})
 			u.MemoryBytes += 256
 		}
 	}
@@ -71,11 +71,11 @@ func (s *Service) sumUsage(include func(principal string) bool) (u Usage) {
 			addLock(path, delay.chargedPrincipal)
 		}
 		if l.value.Data != "" && include(l.valueWriter) {
-			u.lockWeight += lockWeightOf([]history.LockRequest{{Path: path}})
+			u.weightedLockCount += weightedLockCountOf([]history.LockRequest{{Path: path}})
 			u.ValueBytes += len(l.value.Data)
 		}
 	}
-	for _, r := range s.rulesByPath {
+	for _, r := range s.lockRulesByPath {
 		if include(r.chargedPrincipal) {
 			u.Rules++
 		}
@@ -90,9 +90,9 @@ func (g *grant) chargedPrincipal() string {
 	return g.session.principal
 }
 
-// lockWeightOf returns how much the requested locks count toward the per-principal limit. Each lock counts
+// weightedLockCountOf returns how much the requested locks count toward the per-principal limit. Each lock counts
 // as one unit per four path segments, rounded up.
-func lockWeightOf(requested []history.LockRequest) (weight int) {
+func weightedLockCountOf(requested []history.LockRequest) (weight int) {
 	for _, r := range requested {
 		weight += (len(pathSegments(r.Path)) + 3) / 4
 	}
@@ -136,8 +136,8 @@ func (s *Service) exceededLimitName(principal, name string, limit uint64, total,
 	return ""
 }
 
-// memoryLimitExceededBy returns the limit that a request would exceed, or "".
-func (s *Service) memoryLimitExceededBy(w *waiter, mustWait bool) string {
+// memoryLimitExceededByWaiter returns the limit that a request would exceed, or "".
+func (s *Service) memoryLimitExceededByWaiter(w *waiter, mustWait bool) string {
 	addedBytes := w.memoryBytes()
 	if !mustWait {
 		addedBytes = 256 * len(w.requestedLocks)
@@ -145,12 +145,12 @@ func (s *Service) memoryLimitExceededBy(w *waiter, mustWait bool) string {
 			addedBytes += 256 + len(r.Path)
 		}
 	}
-	return s.exceededMemoryLimit(w.session.principal, addedBytes)
+	return s.memoryLimitExceededByBytes(w.session.principal, addedBytes)
 }
 
-// exceededMemoryLimit returns the name of the limit that would be exceeded if the principal used the given
+// memoryLimitExceededByBytes returns the name of the limit that would be exceeded if the principal used the given
 // number of additional bytes, or "" if they fit.
-func (s *Service) exceededMemoryLimit(principal string, addedBytes int) string {
+func (s *Service) memoryLimitExceededByBytes(principal string, addedBytes int) string {
 	total, own := s.sumUsage(func(string) bool { return true }), s.principalUsage(principal)
 	return s.exceededLimitName(principal, limitNameMemory, 8<<10+512*uint64(s.limits.Locks),
 		total.MemoryBytes+addedBytes, own.MemoryBytes+addedBytes)

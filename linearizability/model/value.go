@@ -61,7 +61,7 @@ func (s *Service) writeValue(sess *session, c *history.Command) history.Result {
 func (s *Service) checkValueCapacity(principal string, l *lock, c *history.Command) history.Result {
 	totalBytes := s.sumUsage(func(string) bool { return true }).ValueBytes + len(c.Data) - len(l.value.Data)
 	used := s.principalUsage(principal)
-	ownBytes, ownWeight := used.ValueBytes+len(c.Data), used.lockWeight+lockWeightOf([]history.LockRequest{{Path: c.Path}})
+	ownBytes, ownWeight := used.ValueBytes+len(c.Data), used.weightedLockCount+weightedLockCountOf([]history.LockRequest{{Path: c.Path}})
 	if l.valueWriter == principal {
 		ownBytes -= len(l.value.Data)
 	}

@@ -31,7 +31,7 @@ func (s *Service) waiterInfo(w *waiter, requested []history.LockRequest) history
 	first := requested[0]
 	ahead := len(s.locks[first.Path].waitersAhead(w))
 	return history.Waiter{
-		Waiter: w.id, Path: first.Path, Session: w.session.id, Owner: w.ownerID, Mode: first.Mode, Sequence: w.sequence,
+		Waiter: w.id, Path: first.Path, Session: w.session.id, Owner: w.ownerID, Mode: first.Mode, Sequence: w.requestSequence,
 		Permits: first.Permits, TotalPermits: first.TotalPermits, AdditionalLocks: history.ListOf(requested[1:]...), Priority: w.priority,
 		QueuedPosition: w.queuedPosition, QueuedAt: w.queuedAt, Deadline: w.deadline, WaitersAhead: uint32(ahead),
 		ConvertingToken: w.convertingToken(),
@@ -41,7 +41,7 @@ func (s *Service) waiterInfo(w *waiter, requested []history.LockRequest) history
 func (l *lock) info() history.Lock {
 	info := history.Lock{
 		Path: l.path, Waiters: uint32(len(l.directWaiters())), Permits: l.totalPermits(),
-		LastToken: max(l.baseFloor, slices.Max(l.lastTokenByMode[:])),
+		LastToken: max(l.minFencingFloor, slices.Max(l.lastTokenByMode[:])),
 		Value:     l.value, Holders: grantInfos(l.holders),
 	}
 	for _, delay := range l.lockDelays {
@@ -55,7 +55,7 @@ func (sess *session) info() history.SessionInfo {
 	return history.SessionInfo{
 		Session: sess.id, State: sess.state, Ended: sess.endReason == history.EndSessionEnded, Principal: sess.principal,
 		Label: sess.label, TTL: sess.ttl, Grace: sess.gracePeriod, Unresponsive: sess.unresponsiveTime, Grants: uint32(len(sess.grants)),
-		Waiters: uint32(len(sess.waiters)), OpenedPosition: sess.openPosition, LastGrantChange: sess.lastGrantChange, IsLease: sess.lease != nil,
+		Waiters: uint32(len(sess.waiters)), OpenedPosition: sess.openPosition, LastGrantChange: sess.grantChangePosition, IsLease: sess.lease != nil,
 	}
 }
 

@@ -19,10 +19,10 @@ var Deadlines = Oracle{history.OracleDeadlines, "No session, hold, wait or lock 
 // checkDeadlines tracks deadlines through the log.
 func checkDeadlines(log *history.Log) Assessment {
 	early := earlyExpiryChecker{
-		maxClockRate: 1 + maxClockDrift(log.Header()), acksBySession: map[uint64]sessionAck{},
+		maxClockRate: 1 + maxClockDrift(log.Header()), acksBySession: map[uint64]sessionHeartbeatAck{},
 		holdDeadlines: map[uint64]recordedTime{}, waitDeadlines: map[uint64]recordedTime{},
 		lockDelayDeadlines: map[uint64]recordedTime{}, firstSendTimes: map[sessionRequestKey]time.Duration{},
-		queueSlotDeadlines: map[uint64]recordedTime{},
+		queuedLeaseDeadlines: map[uint64]recordedTime{},
 	}
 	due, unresponsive := newDueDeadlineChecker(log, &early.Assessment), newLateExpiryChecker(log, &early.Assessment)
 	due.maxFiredPerEntry = int(cmp.Or(log.Header().Limits.DeadlinesPerEntry, model.DefaultLimits().DeadlinesPerEntry))
@@ -33,7 +33,7 @@ func checkDeadlines(log *history.Log) Assessment {
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.HeartbeatAck:
-			early.recordAck(l, e)
+			early.recordHeartbeatAck(l, e)
 		case history.Request:
 			key := sessionRequestKey{e.Command.Session, e.Command.Sequence}
 			if _, known := early.firstSendTimes[key]; !known && key.sequence != 0 {
@@ -56,27 +56,27 @@ func checkDeadlines(log *history.Log) Assessment {
 
 type earlyExpiryChecker struct {
 	Assessment
-	maxClockRate       float64
-	acksBySession      map[uint64]sessionAck
-	holdDeadlines      map[uint64]recordedTime // grants by token
-	waitDeadlines      map[uint64]recordedTime // by waiter
-	lockDelayDeadlines map[uint64]recordedTime // by the ended grant's token
-	queueSlotDeadlines map[uint64]recordedTime // queue position expiry for leases, by waiter
-	firstSendTimes     map[sessionRequestKey]time.Duration
-	// logTimeOrigin is the best lower bound so far on the true time at which log time was 0. logTimeOriginSeq
+	maxClockRate         float64
+	acksBySession        map[uint64]sessionHeartbeatAck
+	holdDeadlines        map[uint64]recordedTime // grants by token
+	waitDeadlines        map[uint64]recordedTime // by waiter
+	lockDelayDeadlines   map[uint64]recordedTime // by the ended grant's token
+	queuedLeaseDeadlines map[uint64]recordedTime // queue position expiry for leases, by waiter
+	firstSendTimes       map[sessionRequestKey]time.Duration
+	// logClockStart is the best lower bound so far on the true time at which log time was 0. logClockStartSeq
 	// is the entry that established it.
-	logTimeOrigin    time.Duration
-	logTimeOriginSeq uint64
-	hasLogTimeOrigin bool
+	logClockStart    time.Duration
+	logClockStartSeq uint64
+	hasLogClockStart bool
 	logTime          time.Duration
 }
 
-// queueSlotTimeout is how long a lease request stays queued without a retry.
-const queueSlotTimeout = 10 * time.Second
+// queuedLeaseTimeout is how long a lease request stays queued without a retry.
+const queuedLeaseTimeout = 10 * time.Second
 
 type sessionRequestKey struct{ session, sequence uint64 }
 
-type sessionAck struct {
+type sessionHeartbeatAck struct {
 	seq       uint64
 	sentAt    time.Duration
 	ttl       time.Duration
@@ -95,11 +95,11 @@ func (ec *earlyExpiryChecker) minTrueDuration(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / ec.maxClockRate)
 }
 
-// recordAck records a heartbeat acknowledgment. The client may receive it after the session has already expired.
-func (ec *earlyExpiryChecker) recordAck(l history.Line, e history.HeartbeatAck) {
+// recordHeartbeatAck records a heartbeat acknowledgment. The client may receive it after the session has already expired.
+func (ec *earlyExpiryChecker) recordHeartbeatAck(l history.Line, e history.HeartbeatAck) {
 	ack := ec.acksBySession[e.Session]
 	if ack.expirySeq != 0 {
-		ec.checkSessionExpiry(e.Session, sessionAck{l.Seq, e.SentAt, e.TTL, ack.expirySeq, ack.expiredAt})
+		ec.checkSessionExpiry(e.Session, sessionHeartbeatAck{l.Seq, e.SentAt, e.TTL, ack.expirySeq, ack.expiredAt})
 	}
 	if e.SentAt+e.TTL >= ack.sentAt+ack.ttl {
 		ack.seq = l.Seq
@@ -111,7 +111,7 @@ func (ec *earlyExpiryChecker) recordAck(l history.Line, e history.HeartbeatAck) 
 
 // checkSessionExpiry checks that a session expires no earlier than one TTL after its last acknowledged
 // heartbeat was sent.
-func (ec *earlyExpiryChecker) checkSessionExpiry(session uint64, ack sessionAck) {
+func (ec *earlyExpiryChecker) checkSessionExpiry(session uint64, ack sessionHeartbeatAck) {
 	if ack.seq == 0 {
 		return
 	}
@@ -127,7 +127,7 @@ func (ec *earlyExpiryChecker) checkEntry(l history.Line, e history.Entry) {
 	ec.checkLogTimeRate(l, e)
 	for _, r := range e.Results {
 		if r.Kind == history.ResultLeased && r.Waiter != 0 {
-			ec.queueSlotDeadlines[r.Waiter] = recordedTime{l.Seq, r.Time + queueSlotTimeout}
+			ec.queuedLeaseDeadlines[r.Waiter] = recordedTime{l.Seq, r.Time + queuedLeaseTimeout}
 		}
 	}
 	for _, c := range e.Changes {
@@ -144,10 +144,10 @@ func (ec *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) 
 	ec.countCheck()
 	ec.logTime = max(ec.logTime, e.Time)
 	latestOrigin := l.At - ec.minTrueDuration(e.Time)
-	if ec.hasLogTimeOrigin && latestOrigin < ec.logTimeOrigin-time.Microsecond {
-		ec.reportViolation([]uint64{ec.logTimeOriginSeq, l.Seq},
+	if ec.hasLogClockStart && latestOrigin < ec.logClockStart-time.Microsecond {
+		ec.reportViolation([]uint64{ec.logClockStartSeq, l.Seq},
 			"log time %v at event %d is ahead of true time by %v: since event %d it has run faster than any clock",
-			e.Time, l.Seq, ec.logTimeOrigin-latestOrigin, ec.logTimeOriginSeq)
+			e.Time, l.Seq, ec.logClockStart-latestOrigin, ec.logClockStartSeq)
 	}
 	for _, c := range e.Commands {
 		sentAt, known := ec.firstSendTimes[sessionRequestKey{c.Session, c.Sequence}]
@@ -155,10 +155,10 @@ func (ec *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) 
 			continue
 		}
 		// Even for a retry, the first attempt is a valid lower bound on the arrival time.
-		if earliestOrigin := sentAt - ec.minTrueDuration(e.Time); !ec.hasLogTimeOrigin || earliestOrigin > ec.logTimeOrigin {
-			ec.logTimeOrigin = earliestOrigin
-			ec.logTimeOriginSeq = l.Seq
-			ec.hasLogTimeOrigin = true
+		if earliestOrigin := sentAt - ec.minTrueDuration(e.Time); !ec.hasLogClockStart || earliestOrigin > ec.logClockStart {
+			ec.logClockStart = earliestOrigin
+			ec.logClockStartSeq = l.Seq
+			ec.hasLogClockStart = true
 		}
 	}
 }
@@ -185,7 +185,7 @@ func (ec *earlyExpiryChecker) checkChange(l history.Line, e history.Entry, c his
 			ec.checkDeadlineReached(l, e, "a wait for "+c.Path, ec.waitDeadlines[c.Waiter])
 		}
 		if c.Reason == history.EndAbandoned {
-			ec.checkDeadlineReached(l, e, "a lease's queue position on "+c.Path, ec.queueSlotDeadlines[c.Waiter])
+			ec.checkDeadlineReached(l, e, "a lease's queue position on "+c.Path, ec.queuedLeaseDeadlines[c.Waiter])
 		}
 	case history.ChangeDelayEnded:
 		ec.checkDeadlineReached(l, e, "a lock delay on "+c.Path, ec.lockDelayDeadlines[c.Token])

@@ -47,7 +47,7 @@ func (d *dueDeadlineChecker) checkEntry(l history.Line, e history.Entry) {
 	}
 	for i, c := range e.Commands {
 		if (c.Kind == history.CommandAcquire || c.Kind == history.CommandAcquireLease) && i < len(e.Results) {
-			d.recordRequestedDelay(e.Index, c, e.Results[i])
+			d.recordRequestedLockDelay(e.Index, c, e.Results[i])
 		}
 	}
 	firedCount := 0
@@ -64,16 +64,16 @@ func (d *dueDeadlineChecker) checkEntry(l history.Line, e history.Entry) {
 // minDeadlines.
 func (d *dueDeadlineChecker) applyRestore(seq uint64, minDeadlines map[uint64]time.Duration) {
 	for _, token := range slices.Sorted(maps.Keys(minDeadlines)) {
-		if key, deadline := (deadlineKey{deadlineHold, token}), minDeadlines[token]; d.activeDeadlines[key] != 0 &&
+		if key, deadline := (deadlineKey{deadlineKindHold, token}), minDeadlines[token]; d.activeDeadlines[key] != 0 &&
 			d.activeDeadlines[key] < deadline {
 			d.addDeadline(key, deadline, seq)
 		}
 	}
-	maps.DeleteFunc(d.activeDeadlines, func(key deadlineKey, _ time.Duration) bool { return key.kind == deadlineWait })
+	maps.DeleteFunc(d.activeDeadlines, func(key deadlineKey, _ time.Duration) bool { return key.kind == deadlineKindWait })
 }
 
-// recordRequestedDelay records the lock delay of a request that was just granted or queued.
-func (d *dueDeadlineChecker) recordRequestedDelay(index uint64, c history.Command, r history.Result) {
+// recordRequestedLockDelay records the lock delay of a request that was just granted or queued.
+func (d *dueDeadlineChecker) recordRequestedLockDelay(index uint64, c history.Command, r history.Result) {
 	switch {
 	case isLeaseGranted(r), r.Kind == history.ResultGranted && r.Grant.GrantedPosition.Index == index && r.Grant.HoldCount == 1:
 		for _, g := range r.Grants() {
@@ -88,40 +88,40 @@ func (d *dueDeadlineChecker) recordRequestedDelay(index uint64, c history.Comman
 func (d *dueDeadlineChecker) applyChange(l history.Line, c history.Change) (fired bool) {
 	if d.keyLeases[c.Token] != 0 && (c.Kind == history.ChangeGranted || c.Kind == history.ChangeExtended) {
 		// A key's new TTL replaces the old one, even if it is shorter or unlimited.
-		delete(d.activeDeadlines, deadlineKey{deadlineHold, c.Token})
+		delete(d.activeDeadlines, deadlineKey{deadlineKindHold, c.Token})
 	}
 	switch c.Kind { //nolint:exhaustive // in the other changes, ExpiresAt is when a hold limit expires
 	case history.ChangeQueued:
-		d.addDeadline(deadlineKey{deadlineWait, c.Waiter}, c.ExpiresAt, l.Seq)
+		d.addDeadline(deadlineKey{deadlineKindWait, c.Waiter}, c.ExpiresAt, l.Seq)
 	case history.ChangeWaitEnded:
-		delete(d.activeDeadlines, deadlineKey{deadlineWait, c.Waiter})
+		delete(d.activeDeadlines, deadlineKey{deadlineKindWait, c.Waiter})
 		return c.Reason == history.EndWaitTimedOut || c.Reason == history.EndAbandoned
 	case history.ChangeGranted:
 		if c.Waiter != 0 {
-			delete(d.activeDeadlines, deadlineKey{deadlineWait, c.Waiter})
+			delete(d.activeDeadlines, deadlineKey{deadlineKindWait, c.Waiter})
 			d.lockDelayByToken[c.Token] = d.lockDelayByWaiter[c.Waiter]
 		}
-		d.addDeadline(deadlineKey{deadlineHold, c.Token}, c.ExpiresAt, l.Seq)
+		d.addDeadline(deadlineKey{deadlineKindHold, c.Token}, c.ExpiresAt, l.Seq)
 		d.checkLockDelay(l, c)
 	case history.ChangeConverted:
 		if c.Waiter != 0 {
-			delete(d.activeDeadlines, deadlineKey{deadlineWait, c.Waiter})
+			delete(d.activeDeadlines, deadlineKey{deadlineKindWait, c.Waiter})
 		}
 		d.lockDelayByToken[c.Token] = d.lockDelayByToken[c.PreviousToken]
-		delete(d.activeDeadlines, deadlineKey{deadlineHold, c.PreviousToken})
-		d.addDeadline(deadlineKey{deadlineHold, c.Token}, c.ExpiresAt, l.Seq)
+		delete(d.activeDeadlines, deadlineKey{deadlineKindHold, c.PreviousToken})
+		d.addDeadline(deadlineKey{deadlineKindHold, c.Token}, c.ExpiresAt, l.Seq)
 		d.checkLockDelay(l, c)
 	case history.ChangeGrantEnded:
-		delete(d.activeDeadlines, deadlineKey{deadlineHold, c.Token})
+		delete(d.activeDeadlines, deadlineKey{deadlineKindHold, c.Token})
 		d.startLockDelay(l, c)
 		return c.Reason == history.EndHoldExpired || c.Reason == history.EndAbandoned
 	case history.ChangeDelayStarted:
-		d.addDeadline(deadlineKey{deadlineLockDelay, c.Token}, c.ExpiresAt, l.Seq)
+		d.addDeadline(deadlineKey{deadlineKindLockDelay, c.Token}, c.ExpiresAt, l.Seq)
 	case history.ChangeDelayEnded:
-		delete(d.activeDeadlines, deadlineKey{deadlineLockDelay, c.Token})
+		delete(d.activeDeadlines, deadlineKey{deadlineKindLockDelay, c.Token})
 		return true
 	default:
-		d.addDeadline(deadlineKey{deadlineHold, c.Token}, c.ExpiresAt, l.Seq)
+		d.addDeadline(deadlineKey{deadlineKindHold, c.Token}, c.ExpiresAt, l.Seq)
 	}
 	return false
 }
@@ -159,7 +159,7 @@ func (d *dueDeadlineChecker) checkDeadlinesFired(l history.Line, e history.Entry
 	d.countCheck()
 	if next := d.deadlineQueue[0]; next.at <= d.logTime && firedCount < d.maxFiredPerEntry {
 		d.reportViolation([]uint64{next.seq, l.Seq}, "%v %d was due at log time %v; entry %d at %v fired %d deadlines but skipped this one",
-			next.kind, next.tokenOrWaiter, next.at, e.Index, d.logTime, firedCount)
+			next.kind, next.tokenOrWaiterID, next.at, e.Index, d.logTime, firedCount)
 		d.deadlineQueue = d.deadlineQueue[1:] // report it once
 	}
 }
@@ -176,14 +176,14 @@ func (d *dueDeadlineChecker) addDeadline(key deadlineKey, at time.Duration, seq 
 type deadlineKind string
 
 const (
-	deadlineWait      deadlineKind = "the timeout for waiter"
-	deadlineHold      deadlineKind = "the hold for token"
-	deadlineLockDelay deadlineKind = "the lock delay for token"
+	deadlineKindWait      deadlineKind = "the timeout for waiter"
+	deadlineKindHold      deadlineKind = "the hold for token"
+	deadlineKindLockDelay deadlineKind = "the lock delay for token"
 )
 
 type deadlineKey struct {
-	kind          deadlineKind
-	tokenOrWaiter uint64
+	kind            deadlineKind
+	tokenOrWaiterID uint64
 }
 
 type pendingDeadline struct {

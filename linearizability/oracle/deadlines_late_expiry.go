@@ -22,9 +22,9 @@ type lateExpiryChecker struct {
 	nodes               []string
 	// sessionClients lists the processes that have used each session, and whether they are still running.
 	sessionClients map[uint64]map[string]bool
-	// sessions contains the live sessions according to the log. Client events may refer to sessions that
+	// timersBySession contains the live sessions according to the log. Client events may refer to sessions that
 	// have already expired.
-	sessions map[uint64]*unresponsiveTimer
+	timersBySession map[uint64]*unresponsiveTimer
 	// grantCounts is keyed by session.
 	grantCounts map[uint64]int
 	// These fields describe the most recent entry from the current leader.
@@ -37,17 +37,17 @@ type lateExpiryChecker struct {
 type unresponsiveTimer struct {
 	startSeq uint64
 	ttl      time.Duration
-	// previousLeadersTime is how long the session was unresponsive under previous leaders, according to the log.
-	// currentLeaderTime is how long it has been unresponsive under the current leader.
-	previousLeadersTime, currentLeaderTime time.Duration
-	violationReported                      bool
+	// timeUnderPastLeaders is how long the session was unresponsive under previous leaders, according to the log.
+	// timeUnderCurrentLeader is how long it has been unresponsive under the current leader.
+	timeUnderPastLeaders, timeUnderCurrentLeader time.Duration
+	violationReported                            bool
 }
 
 func newLateExpiryChecker(log *history.Log, result *Assessment) *lateExpiryChecker {
 	return &lateExpiryChecker{
 		Assessment: result, minClockRate: 1 - maxClockDrift(log.Header()),
 		hasImpairmentEvents: log.Header().Target != history.TargetProcess, nodes: log.Header().Nodes,
-		sessionClients: map[uint64]map[string]bool{}, sessions: map[uint64]*unresponsiveTimer{}, grantCounts: map[uint64]int{},
+		sessionClients: map[uint64]map[string]bool{}, timersBySession: map[uint64]*unresponsiveTimer{}, grantCounts: map[uint64]int{},
 	}
 }
 
@@ -75,9 +75,9 @@ func (ec *lateExpiryChecker) handleEvent(l history.Line) {
 // applyRestore removes sessions that have no grants. The remaining sessions restart their TTL and can no
 // longer be renewed.
 func (ec *lateExpiryChecker) applyRestore(seq uint64, ttls map[uint64]time.Duration) {
-	for id, timer := range ec.sessions {
+	for id, timer := range ec.timersBySession {
 		if ec.grantCounts[id] == 0 {
-			delete(ec.sessions, id)
+			delete(ec.timersBySession, id)
 			continue
 		}
 		timer.ttl = max(timer.ttl, ttls[id])
@@ -91,7 +91,7 @@ func (ec *lateExpiryChecker) recordActivity(client string, session uint64, ttl t
 		ec.sessionClients[session] = map[string]bool{}
 	}
 	ec.sessionClients[session][client] = true
-	if timer := ec.sessions[session]; timer != nil {
+	if timer := ec.timersBySession[session]; timer != nil {
 		timer.ttl = max(timer.ttl, ttl)
 	}
 }
@@ -110,7 +110,7 @@ func (ec *lateExpiryChecker) handleProcessEvent(l history.Line, e history.Proces
 
 // startTimers starts the expiry timers for the sessions of a process that has exited.
 func (ec *lateExpiryChecker) startTimers(process string, seq uint64) {
-	for id, timer := range ec.sessions {
+	for id, timer := range ec.timersBySession {
 		if ec.sessionClients[id][process] {
 			ec.sessionClients[id][process] = false
 			timer.restart(seq)
@@ -122,7 +122,7 @@ func (ec *lateExpiryChecker) startTimers(process string, seq uint64) {
 // given machine or link.
 func (ec *lateExpiryChecker) resetAffectedTimers(seq uint64, machine, peer string) {
 	affectsCluster := impairmentKey{machine: machine, peer: peer}.affectsAny(ec.nodes)
-	for id, timer := range ec.sessions {
+	for id, timer := range ec.timersBySession {
 		if _, isSessionClient := ec.sessionClients[id][machine]; isSessionClient || affectsCluster {
 			timer.restart(seq)
 		}
@@ -131,13 +131,13 @@ func (ec *lateExpiryChecker) resetAffectedTimers(seq uint64, machine, peer strin
 
 // resetAllTimers resets the expiry timers of all sessions, because a delayed heartbeat may have arrived.
 func (ec *lateExpiryChecker) resetAllTimers(seq uint64) {
-	for _, timer := range ec.sessions {
+	for _, timer := range ec.timersBySession {
 		timer.restart(seq)
 	}
 }
 
 func (t *unresponsiveTimer) restart(seq uint64) {
-	t.startSeq, t.previousLeadersTime, t.currentLeaderTime = seq, 0, 0
+	t.startSeq, t.timeUnderPastLeaders, t.timeUnderCurrentLeader = seq, 0, 0
 }
 
 // loggingInterval returns the granularity at which unresponsive time is logged.
@@ -155,10 +155,10 @@ func (ec *lateExpiryChecker) isAbandoned(id uint64) bool {
 func (ec *lateExpiryChecker) checkEntry(l history.Line, e history.Entry) {
 	if e.Term != ec.term {
 		ec.term = e.Term
-		for _, timer := range ec.sessions {
-			logged := max(timer.currentLeaderTime-time.Second, 0) / timer.loggingInterval() * timer.loggingInterval()
-			timer.previousLeadersTime += logged
-			timer.currentLeaderTime = 0
+		for _, timer := range ec.timersBySession {
+			logged := max(timer.timeUnderCurrentLeader-time.Second, 0) / timer.loggingInterval() * timer.loggingInterval()
+			timer.timeUnderPastLeaders += logged
+			timer.timeUnderCurrentLeader = 0
 		}
 	} else {
 		ec.advanceTimers(l.At - ec.lastEntryAt)
@@ -167,29 +167,29 @@ func (ec *lateExpiryChecker) checkEntry(l history.Line, e history.Entry) {
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // the other changes do not affect session expiry
 		case history.ChangeSessionOpened:
-			ec.sessions[c.Session] = new(unresponsiveTimer)
+			ec.timersBySession[c.Session] = new(unresponsiveTimer)
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
-			delete(ec.sessions, c.Session)
+			delete(ec.timersBySession, c.Session)
 		case history.ChangeGranted:
 			ec.grantCounts[c.Session]++
 		case history.ChangeGrantEnded:
 			ec.grantCounts[c.Session]--
 		case history.ChangeSessionAlive:
-			if timer := ec.sessions[c.Session]; timer != nil {
+			if timer := ec.timersBySession[c.Session]; timer != nil {
 				timer.restart(l.Seq)
 			}
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(ec.sessions)) {
-		ec.checkNotOverdue(l, id, ec.sessions[id])
+	for _, id := range slices.Sorted(maps.Keys(ec.timersBySession)) {
+		ec.checkNotOverdue(l, id, ec.timersBySession[id])
 	}
 }
 
 // advanceTimers adds d to the time for which the current leader has seen each session as unresponsive. Long
 // intervals are capped because the leader itself may have been paused.
 func (ec *lateExpiryChecker) advanceTimers(d time.Duration) {
-	for _, timer := range ec.sessions {
-		timer.currentLeaderTime += min(d, timer.loggingInterval())
+	for _, timer := range ec.timersBySession {
+		timer.timeUnderCurrentLeader += min(d, timer.loggingInterval())
 	}
 }
 
@@ -198,7 +198,7 @@ func (ec *lateExpiryChecker) checkNotOverdue(l history.Line, id uint64, timer *u
 		return
 	}
 	ec.countCheck()
-	unresponsive := time.Duration(float64(timer.previousLeadersTime+timer.currentLeaderTime) * ec.minClockRate)
+	unresponsive := time.Duration(float64(timer.timeUnderPastLeaders+timer.timeUnderCurrentLeader) * ec.minClockRate)
 	if unresponsive > timer.ttl+timer.loggingInterval()+lateExpiryMargin {
 		timer.violationReported = true
 		ec.reportViolation([]uint64{timer.startSeq, l.Seq},

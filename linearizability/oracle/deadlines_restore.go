@@ -62,7 +62,7 @@ func (t *maxValidityTracker) minDeadlinesAfterRestore(e history.Epoch) map[uint6
 func (ec *earlyExpiryChecker) applyRestore(l history.Line, ttls, minDeadlines map[uint64]time.Duration) {
 	for session, ttl := range ttls {
 		if ec.acksBySession[session].expirySeq == 0 {
-			ec.acksBySession[session] = sessionAck{seq: l.Seq, sentAt: l.At, ttl: ttl}
+			ec.acksBySession[session] = sessionHeartbeatAck{seq: l.Seq, sentAt: l.At, ttl: ttl}
 		}
 	}
 	for token, minDeadline := range minDeadlines {

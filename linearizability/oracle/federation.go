@@ -158,12 +158,12 @@ type pathToken struct {
 	token uint64
 }
 
-// lostGrants maps a grant to the event at which its cluster lost its data. From that event on, only
+// dataLossSeqByGrant maps a grant to the event at which its cluster lost its data. From that event on, only
 // fencing tokens protect the resource.
-type lostGrants map[pathToken]uint64
+type dataLossSeqByGrant map[pathToken]uint64
 
-func findLostGrants(log *history.Log) lostGrants {
-	lost, grantsByCluster := lostGrants{}, map[string][]pathToken{}
+func findLostGrants(log *history.Log) dataLossSeqByGrant {
+	lost, grantsByCluster := dataLossSeqByGrant{}, map[string][]pathToken{}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
@@ -182,7 +182,7 @@ func findLostGrants(log *history.Log) lostGrants {
 	return lost
 }
 
-func (lost lostGrants) wasLostBefore(seq uint64, path string, token uint64) bool {
+func (lost dataLossSeqByGrant) wasLostBefore(seq uint64, path string, token uint64) bool {
 	lossSeq, ok := lost[pathToken{path, token}]
 	return ok && lossSeq < seq
 }

@@ -20,8 +20,8 @@ var Fencing = Oracle{history.OracleFencing, "Tokens increase with every grant an
 // checkFencing checks the tokens in log entries, call results and resource writes.
 func checkFencing(log *history.Log) Assessment {
 	f := fencingChecker{
-		pastGrants: map[string]map[history.Mode]recordedChange{}, floorsByResource: map[string]observedToken{},
-		highestWrites: map[string]map[history.Mode]acceptedWrite{}, callsByOp: map[uint64]history.Line{}, hierarchy: newHierarchySettings(),
+		lastGrantsByPath: map[string]map[history.Mode]recordedChange{}, floorsByResource: map[string]observedToken{},
+		highestTokenWrites: map[string]map[history.Mode]acceptedWrite{}, callsByOp: map[uint64]history.Line{}, hierarchy: newHierarchySettings(),
 	}
 	f.hasLog, f.keyLeases = hasAppliedEntries(log), collectKeyLeaseIDs(log)
 	tokensByCluster := map[string]*clusterTokens{}
@@ -64,24 +64,24 @@ type fencingChecker struct {
 	// locks, lastRequestFirstToken is the token of its first grant.
 	lastRequestGrants     []recordedChange
 	lastRequestFirstToken uint64
-	// pastGrants holds the last grant of each mode on each path.
-	pastGrants       map[string]map[history.Mode]recordedChange
+	// lastGrantsByPath holds the last grant of each mode on each path.
+	lastGrantsByPath map[string]map[history.Mode]recordedChange
 	floorsByResource map[string]observedToken
-	// highestWrites contains the accepted write with the highest token for each path and mode.
-	highestWrites map[string]map[history.Mode]acceptedWrite
-	callsByOp     map[uint64]history.Line
+	// highestTokenWrites contains the accepted write with the highest token for each path and mode.
+	highestTokenWrites map[string]map[history.Mode]acceptedWrite
+	callsByOp          map[uint64]history.Line
 	// maxReturnedTokens records each increase in the highest token returned to any caller.
 	maxReturnedTokens []observedToken
 }
 
 // clusterTokens tracks the tokens issued by one cluster.
 type clusterTokens struct {
-	highestGrant  recordedChange
-	grantsByToken map[uint64]recordedChange
+	highestTokenGrant recordedChange
+	grantsByToken     map[uint64]recordedChange
 	// requestFirstTokens maps each token to the first token granted to the same request.
 	requestFirstTokens map[uint64]uint64
-	// epochFloor is the highest token that an earlier epoch may have issued.
-	epochFloor observedToken
+	// maxPriorEpochToken is the highest token that an earlier epoch may have issued.
+	maxPriorEpochToken observedToken
 }
 
 // recordedChange is a state change and the sequence number of the event that contains it.
@@ -122,24 +122,24 @@ func firstTokensOfRequests(e history.Entry) map[uint64]uint64 {
 // is the first token granted to the same request, or 0 for a single-lock request.
 func (f *fencingChecker) checkGrant(seq uint64, c history.Change, firstToken uint64) {
 	f.countCheck()
-	if c.Token <= f.highestGrant.change.Token {
-		f.reportViolation([]uint64{f.highestGrant.seq, seq}, "%s is granted with token %d after %s was granted with token %d",
-			c.Path, c.Token, f.highestGrant.change.Path, f.highestGrant.change.Token)
+	if c.Token <= f.highestTokenGrant.change.Token {
+		f.reportViolation([]uint64{f.highestTokenGrant.seq, seq}, "%s is granted with token %d after %s was granted with token %d",
+			c.Path, c.Token, f.highestTokenGrant.change.Path, f.highestTokenGrant.change.Token)
 	} else {
-		f.highestGrant = recordedChange{seq, c}
+		f.highestTokenGrant = recordedChange{seq, c}
 	}
 	if c.Floor >= c.Token {
 		f.reportViolation([]uint64{seq}, "%s is granted with token %d, which is not above its floor %d", c.Path, c.Token, c.Floor)
 	}
-	if c.Floor < f.epochFloor.token {
-		f.reportViolation([]uint64{f.epochFloor.seq, seq},
-			"%s is granted with floor %d, which does not exclude the tokens of earlier epochs up to %d", c.Path, c.Floor, f.epochFloor.token)
+	if c.Floor < f.maxPriorEpochToken.token {
+		f.reportViolation([]uint64{f.maxPriorEpochToken.seq, seq},
+			"%s is granted with floor %d, which does not exclude the tokens of earlier epochs up to %d", c.Path, c.Floor, f.maxPriorEpochToken.token)
 	}
 	f.grantsByToken[c.Token] = recordedChange{seq, c}
 	if firstToken == 0 || firstToken != f.lastRequestFirstToken {
-		f.flushLastRequest()
+		f.commitLastRequestGrants()
 	}
-	f.checkFloor(seq, c)
+	f.checkFencingFloor(seq, c)
 	f.requestFirstTokens[c.Token] = cmp.Or(firstToken, c.Token)
 	f.lastRequestGrants, f.lastRequestFirstToken = append(f.lastRequestGrants, recordedChange{seq, c}), firstToken
 }
@@ -147,38 +147,38 @@ func (f *fencingChecker) checkGrant(seq uint64, c history.Change, firstToken uin
 // checkEpoch checks that a new epoch's first token exceeds all earlier tokens.
 func (f *fencingChecker) checkEpoch(seq uint64, e history.Epoch) {
 	f.countCheck()
-	if highest := f.highestGrant; e.FirstToken <= highest.change.Token {
+	if highest := f.highestTokenGrant; e.FirstToken <= highest.change.Token {
 		f.reportViolation([]uint64{highest.seq, seq}, "epoch %d begins with token %d after %s had been granted with token %d",
 			e.Number, e.FirstToken, highest.change.Path, highest.change.Token)
 	}
-	f.epochFloor = observedToken{seq, e.FirstToken - 1}
+	f.maxPriorEpochToken = observedToken{seq, e.FirstToken - 1}
 }
 
-// flushLastRequest moves lastRequestGrants to pastGrants. This happens only when the next request is
+// commitLastRequestGrants moves lastRequestGrants to lastGrantsByPath. This happens only when the next request is
 // granted, because grants from the same request do not conflict with each other.
-func (f *fencingChecker) flushLastRequest() {
+func (f *fencingChecker) commitLastRequestGrants() {
 	for _, g := range f.lastRequestGrants {
-		if f.pastGrants[g.change.Path] == nil {
-			f.pastGrants[g.change.Path] = map[history.Mode]recordedChange{}
+		if f.lastGrantsByPath[g.change.Path] == nil {
+			f.lastGrantsByPath[g.change.Path] = map[history.Mode]recordedChange{}
 		}
-		f.pastGrants[g.change.Path][g.change.Mode] = g
+		f.lastGrantsByPath[g.change.Path][g.change.Mode] = g
 	}
 	f.lastRequestGrants = f.lastRequestGrants[:0]
 }
 
-// checkFloor checks that a grant's floor is at least the token of every earlier conflicting
+// checkFencingFloor checks that a grant's floor is at least the token of every earlier conflicting
 // grant. With hierarchical locking, this includes grants on ancestors and descendants.
-func (f *fencingChecker) checkFloor(seq uint64, c history.Change) {
+func (f *fencingChecker) checkFencingFloor(seq uint64, c history.Change) {
 	paths := []string{c.Path}
 	// hierarchical locking was on before and after the entry
 	if f.hierarchy.isEnabledAt(c.Path, seq-1) && f.hierarchy.isEnabledAt(c.Path, seq) {
-		paths = slices.Sorted(maps.Keys(f.pastGrants))
+		paths = slices.Sorted(maps.Keys(f.lastGrantsByPath))
 	}
 	granted := pathMode{c.Path, c.Mode}
 	for _, path := range paths {
 		for mode := history.IntentShared; mode <= history.Permit; mode++ {
-			earlier, ok := f.pastGrants[path][mode]
-			if ok && path == c.Path && earlier.change.Token >= c.Token && f.highestGrant.change == c { // another cluster has granted it
+			earlier, ok := f.lastGrantsByPath[path][mode]
+			if ok && path == c.Path && earlier.change.Token >= c.Token && f.highestTokenGrant.change == c { // another cluster has granted it
 				f.reportViolation([]uint64{earlier.seq, seq}, "%s is granted with token %d after token %d", path, c.Token, earlier.change.Token)
 			}
 			if !ok || !granted.conflictsWith(pathMode{path, mode}) {
@@ -283,11 +283,11 @@ func (f *fencingChecker) checkWrite(seq uint64, write history.ResourceWrite) {
 // an owner.
 func (f *fencingChecker) checkNoStaleWrite(seq uint64, write history.ResourceWrite) {
 	resource := write.ResourcePath()
-	if f.highestWrites[resource] == nil {
-		f.highestWrites[resource] = map[history.Mode]acceptedWrite{}
+	if f.highestTokenWrites[resource] == nil {
+		f.highestTokenWrites[resource] = map[history.Mode]acceptedWrite{}
 	}
 	for mode := history.IntentShared; mode <= history.Permit; mode++ {
-		later, ok := f.highestWrites[resource][mode]
+		later, ok := f.highestTokenWrites[resource][mode]
 		if !ok || history.Compatible(mode, write.Mode) {
 			continue
 		}
@@ -298,7 +298,7 @@ func (f *fencingChecker) checkNoStaleWrite(seq uint64, write history.ResourceWri
 				resource, write.Token, write.Client, mode, later.token)
 		}
 	}
-	if highest, ok := f.highestWrites[resource][write.Mode]; !ok || highest.token < write.Token {
-		f.highestWrites[resource][write.Mode] = acceptedWrite{seq, write.Token}
+	if highest, ok := f.highestTokenWrites[resource][write.Mode]; !ok || highest.token < write.Token {
+		f.highestTokenWrites[resource][write.Mode] = acceptedWrite{seq, write.Token}
 	}
 }

@@ -37,7 +37,7 @@ func (l Linearizability) Oracle() Oracle {
 // Check searches for a valid linearization of each object's operations.
 func (l Linearizability) Check(log *history.Log) Assessment {
 	var result Assessment
-	for _, o := range collectObjects(log) {
+	for _, o := range collectLocksAndRegisters(log) {
 		result.Checks += uint64(len(o.ops))
 		switch l.searchLinearization(o) {
 		case porcupine.Ok:
@@ -56,7 +56,7 @@ func (l Linearizability) Check(log *history.Log) Assessment {
 // Visualizations yields the name and HTML visualization of each non-linearizable object.
 func (l Linearizability) Visualizations(log *history.Log) iter.Seq2[string, string] {
 	return func(yield func(name, page string) bool) {
-		for _, o := range collectObjects(log) {
+		for _, o := range collectLocksAndRegisters(log) {
 			if l.searchLinearization(o) != porcupine.Illegal {
 				continue
 			}
@@ -73,7 +73,7 @@ func (l Linearizability) stepLimit() int { return cmp.Or(l.MaxSteps, DefaultMaxS
 
 // searchLinearization looks for a linearization of o. It is limited by steps rather than time so
 // that the result is deterministic.
-func (l Linearizability) searchLinearization(o checkedObject) porcupine.CheckResult {
+func (l Linearizability) searchLinearization(o porcupineObject) porcupine.CheckResult {
 	stepsLeft, limitedModel := l.stepLimit(), o.model
 	limitedModel.Step = func(state, input, output any) (bool, any) {
 		ok, next := o.model.Step(state, input, output)
@@ -91,8 +91,8 @@ func (l Linearizability) searchLinearization(o checkedObject) porcupine.CheckRes
 	return porcupine.Illegal
 }
 
-// checkedObject is a lock or register and its operations. Event numbers serve as timestamps.
-type checkedObject struct {
+// porcupineObject is a lock or register and its operations. Event numbers serve as timestamps.
+type porcupineObject struct {
 	name  string
 	model porcupine.Model
 	ops   []porcupine.Operation
@@ -115,7 +115,7 @@ func newPorcupineModel[State comparable, Op any](step func(State, Op) (State, bo
 }
 
 // addOperation adds an operation that took effect at some moment between two events.
-func (o *checkedObject) addOperation(actor string, callSeq, returnSeq uint64, op fmt.Stringer) {
+func (o *porcupineObject) addOperation(actor string, callSeq, returnSeq uint64, op fmt.Stringer) {
 	if !slices.Contains(o.actors, actor) {
 		o.actors = append(o.actors, actor)
 	}
@@ -125,13 +125,13 @@ func (o *checkedObject) addOperation(actor string, callSeq, returnSeq uint64, op
 }
 
 // partialLinearizations reruns a failed search to collect the partial linearizations.
-func (o *checkedObject) partialLinearizations() porcupine.LinearizationInfo {
+func (o *porcupineObject) partialLinearizations() porcupine.LinearizationInfo {
 	_, info := porcupine.CheckOperationsVerbose(o.model, o.ops, 0 /* no bound in time */)
 	return info
 }
 
 // firstUnlinearizableOp returns the first operation that cannot be linearized and the state at that point.
-func (o *checkedObject) firstUnlinearizableOp() (op porcupine.Operation, state any) {
+func (o *porcupineObject) firstUnlinearizableOp() (op porcupine.Operation, state any) {
 	var longest []int
 	info := o.partialLinearizations()
 	for _, order := range info.PartialLinearizations()[0] {
@@ -169,16 +169,16 @@ func collectOperations(log *history.Log) (ops []*clientOperation) {
 	return ops
 }
 
-// collectObjects returns the locks and registers of a history, ordered by path.
-func collectObjects(log *history.Log) []checkedObject {
+// collectLocksAndRegisters returns the locks and registers of a history, ordered by path.
+func collectLocksAndRegisters(log *history.Log) []porcupineObject {
 	ops, opsByPath := collectOperations(log), map[string][]clientOperation{}
-	for _, op := range convertCachedReads(log, convertLeaseOps(convertKeyOps(ops))) {
+	for _, op := range cachedReadsToLinearizable(log, leaseOpsToLockOps(keyOpsToLockOps(ops))) {
 		for i, c := range op.call.SplitByLock() { // treat each lock in a multi-lock request separately
 			opsByPath[c.Path] = append(opsByPath[c.Path],
 				clientOperation{call: c, callSeq: op.callSeq, returnSeq: op.returnSeq, result: op.result.ForLock(i)})
 		}
 	}
-	var objects []checkedObject
+	var objects []porcupineObject
 	mayHideValues := hasSetACLRequest(log)
 	lost, losses := findLostGrants(log), collectDataLosses(log)
 	for _, path := range slices.Sorted(maps.Keys(opsByPath)) {

@@ -7,13 +7,13 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// convertCachedReads converts each cached read to a linearizable read whose start is moved back by the
+// cachedReadsToLinearizable converts each cached read to a linearizable read whose start is moved back by the
 // cache's staleness bound. Cached reads are dropped if clock drift exceeds the allowed bound.
 //
 // Hundreds of these reads can overlap, which would make the search exponential. To avoid that, a read
 // starts no earlier than the write it observed or the previous read from the same cache, since caches
 // are monotonic. Consecutive identical results are reduced to the first and last.
-func convertCachedReads(log *history.Log, ops []*clientOperation) (converted []*clientOperation) {
+func cachedReadsToLinearizable(log *history.Log, ops []*clientOperation) (converted []*clientOperation) {
 	type cacheKey struct {
 		worker, path string
 		maxStaleness time.Duration

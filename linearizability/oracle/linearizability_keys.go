@@ -2,9 +2,9 @@ package oracle
 
 import "lockstep/linearizability/history"
 
-// convertKeyOps converts Redis key operations to lock operations, omitting grants whose token the caller
+// keyOpsToLockOps converts Redis key operations to lock operations, omitting grants whose token the caller
 // never received. The input must be in call order.
-func convertKeyOps(ops []*clientOperation) []*clientOperation {
+func keyOpsToLockOps(ops []*clientOperation) []*clientOperation {
 	acquiresByValue := map[string]*clientOperation{}
 	markAcquired := func(op *clientOperation, token uint64) {
 		if op != nil && op.succeeded() && token != 0 {

@@ -2,8 +2,8 @@ package oracle
 
 import "lockstep/linearizability/history"
 
-// convertLeaseOps converts lease operations to lock and register operations. The input must be in call order.
-func convertLeaseOps(ops []*clientOperation) (converted []*clientOperation) {
+// leaseOpsToLockOps converts lease operations to lock and register operations. The input must be in call order.
+func leaseOpsToLockOps(ops []*clientOperation) (converted []*clientOperation) {
 	released := map[string]bool{}
 	for _, op := range ops {
 		converted = append(converted, op)

@@ -31,26 +31,26 @@ type mutexOp struct {
 type mutexOpKind string
 
 const (
-	mutexAcquire  mutexOpKind = "acquires"
-	mutexValidate mutexOpKind = "validates"
-	mutexRelease  mutexOpKind = "releases"
-	// mutexImplicitRelease is an expiry, a revocation or a release with an unknown outcome.
-	mutexImplicitRelease mutexOpKind = "ends"
+	mutexOpAcquire  mutexOpKind = "acquires"
+	mutexOpValidate mutexOpKind = "validates"
+	mutexOpRelease  mutexOpKind = "releases"
+	// mutexOpImplicitRelease is an expiry, a revocation or a release with an unknown outcome.
+	mutexOpImplicitRelease mutexOpKind = "ends"
 )
 
 func (m mutexState) step(op mutexOp) (mutexState, bool) {
 	isHeld := m.holdCount > 0 && m.token == op.token
 	switch op.kind {
-	case mutexAcquire:
+	case mutexOpAcquire:
 		if isHeld {
 			return mutexState{m.token, m.holdCount + 1}, true
 		}
 		return mutexState{op.token, 1}, m.holdCount == 0 && m.token == op.previousToken
-	case mutexValidate:
+	case mutexOpValidate:
 		return m, isHeld
-	case mutexRelease:
+	case mutexOpRelease:
 		return mutexState{m.token, m.holdCount - 1}, isHeld
-	case mutexImplicitRelease:
+	case mutexOpImplicitRelease:
 		return mutexState{m.token, 0}, isHeld
 	}
 	return m, false
@@ -73,20 +73,20 @@ const maxGrantsPerSearch = 500
 //
 // Omitting an entire grant is safe. The lock just appears free for longer, and no modeled operation
 // requires it to be held by another owner.
-func buildLockObjects(path string, ops []clientOperation) (locks []checkedObject) {
+func buildLockObjects(path string, ops []clientOperation) (locks []porcupineObject) {
 	grants := exclusiveOpsByToken(ops)
 	tokens := slices.Sorted(maps.Keys(grants))
 	for first := 0; first < len(tokens); first += maxGrantsPerSearch - 1 { // consecutive searches overlap by one grant
-		lock := checkedObject{name: path, model: newPorcupineModel(mutexState.step)}
+		lock := porcupineObject{name: path, model: newPorcupineModel(mutexState.step)}
 		batch, previousToken := tokens[first:min(first+maxGrantsPerSearch, len(tokens))], uint64(0)
 		for i, token := range batch {
 			holdCount, lastCallSeq := 0, uint64(0)
 			for _, op := range grants[token] {
-				kind := mutexValidate
+				kind := mutexOpValidate
 				if op.call.Operation == history.OpRelease {
-					kind, holdCount = mutexRelease, holdCount-1
+					kind, holdCount = mutexOpRelease, holdCount-1
 				} else if op.isAcquire() {
-					kind, holdCount = mutexAcquire, holdCount+1
+					kind, holdCount = mutexOpAcquire, holdCount+1
 				}
 				lock.addOperation(op.call.Worker, op.callSeq, op.returnSeq, mutexOp{op.call.Worker, kind, token, previousToken})
 				lastCallSeq = op.callSeq
@@ -95,7 +95,7 @@ func buildLockObjects(path string, ops []clientOperation) (locks []checkedObject
 				// The grant ended at some moment after its last use and before the next grant.
 				const actor = "the service"
 				lock.addOperation(actor, lastCallSeq, max(lastCallSeq, grants[batch[i+1]][0].returnSeq),
-					mutexOp{actor: actor, kind: mutexImplicitRelease, token: token})
+					mutexOp{actor: actor, kind: mutexOpImplicitRelease, token: token})
 			}
 			previousToken = token
 		}

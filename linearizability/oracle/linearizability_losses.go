@@ -54,11 +54,11 @@ func collectDataLosses(log *history.Log) (losses []clusterDataLoss) {
 }
 
 // addDataLossOps allows a register's value to be rolled back at each data loss that affects path.
-func addDataLossOps(register checkedObject, path string, losses []clusterDataLoss) checkedObject {
+func addDataLossOps(register porcupineObject, path string, losses []clusterDataLoss) porcupineObject {
 	const actor = "the service"
 	for _, loss := range losses {
 		if len(register.ops) > 0 && loss.affectsPath(path) {
-			register.addOperation(actor, loss.seq, loss.seq, registerOp{actor: actor, kind: registerDataLoss})
+			register.addOperation(actor, loss.seq, loss.seq, registerOp{actor: actor, kind: registerOpDataLoss})
 		}
 	}
 	return register
@@ -66,7 +66,7 @@ func addDataLossOps(register checkedObject, path string, losses []clusterDataLos
 
 // dropLostGrantOps drops operations on grants that predate a data loss, because a restore can revive a
 // released grant.
-func dropLostGrantOps(ops []clientOperation, lost lostGrants) []clientOperation {
+func dropLostGrantOps(ops []clientOperation, lost dataLossSeqByGrant) []clientOperation {
 	return slices.DeleteFunc(slices.Clone(ops),
 		func(op clientOperation) bool { return lost.wasLostBefore(op.returnSeq, op.call.Path, op.call.Token) })
 }

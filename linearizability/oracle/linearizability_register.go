@@ -11,9 +11,9 @@ import (
 type registerState struct {
 	value      registerValue
 	maxVersion uint64
-	// indeterminateWrites counts indeterminate writes that have not been observed. Each may take effect later or
+	// indeterminateCount counts indeterminate writes that have not been observed. Each may take effect later or
 	// never. The model applies them lazily to avoid searching every subset.
-	indeterminateWrites int
+	indeterminateCount int
 	// mayBeRolledBack is set if a restore may have rolled back the value. New versions must still increase.
 	mayBeRolledBack bool
 }
@@ -38,21 +38,21 @@ type registerOp struct {
 type registerOpKind string
 
 const (
-	registerRead               registerOpKind = "reads"
-	registerWrite              registerOpKind = "writes"
-	registerIndeterminateWrite registerOpKind = "may write"
-	registerRejectedWrite      registerOpKind = "fails to write"
-	registerDataLoss           registerOpKind = "loses its data and reverts to an earlier value or"
+	registerOpRead               registerOpKind = "reads"
+	registerOpWrite              registerOpKind = "writes"
+	registerOpIndeterminateWrite registerOpKind = "may write"
+	registerOpRejectedWrite      registerOpKind = "fails to write"
+	registerOpDataLoss           registerOpKind = "loses its data and reverts to an earlier value or"
 )
 
 func (r registerState) step(op registerOp) (next registerState, ok bool) {
 	switch op.kind {
-	case registerRead:
+	case registerOpRead:
 		if op.value.version == r.value.version {
 			return r, op.value == r.value
 		}
 		return r.applyUnackedChange(op.value)
-	case registerWrite:
+	case registerOpWrite:
 		if op.isConditional && op.expectedVersion != r.value.version {
 			r, ok = r.applyUnackedChange(registerValue{version: op.expectedVersion})
 			if !ok {
@@ -60,21 +60,21 @@ func (r registerState) step(op registerOp) (next registerState, ok bool) {
 			}
 		}
 		return r.withValue(op.value)
-	case registerIndeterminateWrite:
-		r.indeterminateWrites++
+	case registerOpIndeterminateWrite:
+		r.indeterminateCount++
 		return r, true
-	case registerDataLoss:
+	case registerOpDataLoss:
 		r.mayBeRolledBack = true
 		return r, true
-	case registerRejectedWrite:
-		return r, op.expectedVersion != r.value.version || r.value.ephemeral || r.indeterminateWrites > 0 || r.mayBeRolledBack
+	case registerOpRejectedWrite:
+		return r, op.expectedVersion != r.value.version || r.value.ephemeral || r.indeterminateCount > 0 || r.mayBeRolledBack
 	}
 	return r, false
 }
 
 // withValue stores or clears the value. Versions must increase.
 func (r registerState) withValue(v registerValue) (registerState, bool) {
-	return registerState{value: v, maxVersion: max(r.maxVersion, v.version), indeterminateWrites: r.indeterminateWrites}, v.version == 0 ||
+	return registerState{value: v, maxVersion: max(r.maxVersion, v.version), indeterminateCount: r.indeterminateCount}, v.version == 0 ||
 		v.version > r.maxVersion
 }
 
@@ -87,8 +87,8 @@ func (r registerState) applyUnackedChange(v registerValue) (registerState, bool)
 		r, _ = r.withValue(v)
 		return r, true
 	case v.version == 0 && r.value.ephemeral:
-	case r.indeterminateWrites > 0:
-		r.indeterminateWrites--
+	case r.indeterminateCount > 0:
+		r.indeterminateCount--
 	default:
 		return r, false
 	}
@@ -114,8 +114,8 @@ func (op registerOp) String() string {
 
 // buildRegisterObject builds a register from a path's writes and linearizable reads. If mayHideValues
 // is set, empty reads are ignored because an ACL may have filtered the value.
-func buildRegisterObject(path string, ops []clientOperation, mayHideValues bool) checkedObject {
-	o := checkedObject{name: "the value of " + path, model: newPorcupineModel(registerState.step)}
+func buildRegisterObject(path string, ops []clientOperation, mayHideValues bool) porcupineObject {
+	o := porcupineObject{name: "the value of " + path, model: newPorcupineModel(registerState.step)}
 	for _, op := range ops {
 		c, got := op.call, op.result.Value
 		input := registerOp{actor: c.Worker, value: registerValue{data: c.Data}, isConditional: c.CheckVersion, expectedVersion: c.IfVersion}
@@ -124,17 +124,17 @@ func buildRegisterObject(path string, ops []clientOperation, mayHideValues bool)
 		}
 		switch {
 		case c.Operation == history.OpReadValue && op.succeeded() && c.MaxStaleness == 0 && (got.Data != "" || !mayHideValues):
-			input.kind = registerRead
+			input.kind = registerOpRead
 		case c.Operation != history.OpSetValue:
 			continue
 		case op.succeeded():
-			input.kind = registerWrite
+			input.kind = registerOpWrite
 		case op.result.Error == "ErrValueChanged":
-			input.kind = registerRejectedWrite
+			input.kind = registerOpRejectedWrite
 		case op.result.Outcome == history.OutcomeRejected:
 			continue // it had no effect
 		default:
-			input.kind, op.returnSeq = registerIndeterminateWrite, op.callSeq
+			input.kind, op.returnSeq = registerOpIndeterminateWrite, op.callSeq
 		}
 		o.addOperation(c.Worker, op.callSeq, op.returnSeq, input)
 	}

@@ -15,18 +15,18 @@ var Liveness = Oracle{
 		"Once a majority and some clients are healed, the clients finish, the nodes catch up, and abandoned state is removed.", checkLiveness,
 }
 
-// minStallLimit is the lower bound on how long recovery may stall before it is reported. Workers
+// minStallTimeout is the lower bound on how long recovery may stall before it is reported. Workers
 // may have to wait for a reconnect and then for an abandoned lock to expire. SettleTimeout allows
 // for four such waits.
-const minStallLimit = 20 * time.Second
+const minStallTimeout = 20 * time.Second
 
 // checkLiveness reports work that the healed nodes and clients have not finished by the end of the run.
 func checkLiveness(log *history.Log) Assessment {
 	l := livenessChecker{
-		pendingCalls: map[uint64]pendingCall{}, lastGrants: map[string]history.Line{}, lastAcks: map[uint64]history.HeartbeatAck{},
+		pendingCalls: map[uint64]pendingCall{}, lastGrants: map[string]history.Line{}, lastHeartbeatAcks: map[uint64]history.HeartbeatAck{},
 	}
 	if h := log.Header(); h.Target == history.TargetSim {
-		l.maxStall = max(h.SettleTimeout/4, minStallLimit)
+		l.maxStallTime = max(h.SettleTimeout/4, minStallTimeout)
 	}
 	for _, line := range log.Lines {
 		l.checkStall(line)
@@ -37,7 +37,7 @@ func checkLiveness(log *history.Log) Assessment {
 			l.recordGrant(line, e)
 			delete(l.pendingCalls, e.Op)
 		case history.HeartbeatAck:
-			l.lastAcks[e.Session] = e
+			l.lastHeartbeatAcks[e.Session] = e
 		case history.Entry:
 			l.checkExpiries(line, e)
 		case history.Process:
@@ -62,11 +62,11 @@ type livenessChecker struct {
 	// lastGrants holds the latest grant of each client.
 	maxGrantGap time.Duration
 	lastGrants  map[string]history.Line
-	// lastAcks holds the latest acknowledgment for each session whose client has not crashed.
-	lastAcks map[uint64]history.HeartbeatAck
+	// lastHeartbeatAcks holds the latest acknowledgment for each session whose client has not crashed.
+	lastHeartbeatAcks map[uint64]history.HeartbeatAck
 	// lastProgress is the last event at which the recovery made progress or no healed client was waiting.
 	lastProgress history.Line
-	maxStall     time.Duration
+	maxStallTime time.Duration
 }
 
 // checkStall reports a violation if healed clients wait too long without a successful operation or a
@@ -77,11 +77,11 @@ func (l *livenessChecker) checkStall(line history.Line) {
 		return found
 	}
 	switch stall := line.At - l.lastProgress.At; {
-	case l.maxStall == 0 || isProgress(line.Event) || !slices.ContainsFunc(l.healedPhase.Clients, isWaiting):
+	case l.maxStallTime == 0 || isProgress(line.Event) || !slices.ContainsFunc(l.healedPhase.Clients, isWaiting):
 		l.lastProgress = line
-	case stall > l.maxStall:
+	case stall > l.maxStallTime:
 		l.reportViolation([]uint64{l.lastProgress.Seq, line.Seq}, "the recovery made no progress for %v", stall.Round(time.Millisecond))
-		l.maxStall = 0
+		l.maxStallTime = 0
 	}
 }
 
@@ -106,7 +106,7 @@ func (l *livenessChecker) dropCrashedProcess(e history.Process) {
 		return
 	}
 	delete(l.lastGrants, e.Name)
-	maps.DeleteFunc(l.lastAcks, func(_ uint64, ack history.HeartbeatAck) bool { return ack.Client == e.Name })
+	maps.DeleteFunc(l.lastHeartbeatAcks, func(_ uint64, ack history.HeartbeatAck) bool { return ack.Client == e.Name })
 	maps.DeleteFunc(l.pendingCalls, func(_ uint64, pending pendingCall) bool { return pending.call.Client == e.Name })
 }
 
@@ -123,7 +123,7 @@ func (l *livenessChecker) recordGrant(line history.Line, e history.Return) {
 // checkExpiries checks that a session survives if its TTL covers the longest permitted outage.
 func (l *livenessChecker) checkExpiries(line history.Line, e history.Entry) {
 	for _, c := range e.Changes {
-		if ack := l.lastAcks[c.Session]; c.Kind == history.ChangeSessionExpired && l.maxGrantGap > 0 && ack.TTL >= l.maxGrantGap {
+		if ack := l.lastHeartbeatAcks[c.Session]; c.Kind == history.ChangeSessionExpired && l.maxGrantGap > 0 && ack.TTL >= l.maxGrantGap {
 			l.reportViolation([]uint64{line.Seq}, "session %d of %s expired, although its client was running", c.Session, ack.Client)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// sampleInterval is how often the healthy majorities are counted.
-	sampleInterval = 50 * time.Millisecond
+	// canarySampleInterval is how often the healthy majorities are counted.
+	canarySampleInterval = 50 * time.Millisecond
 	// maxUnappliedEntries is how far a node can lag and still be considered caught up.
 	maxUnappliedEntries = 16
 	// slowDiskCooldown is how long a follower remains ineligible to replace a slow leader after a
@@ -37,21 +37,21 @@ type canaryChecker struct {
 	voters         []string
 	reconfiguredAt time.Duration
 
-	// healthyMajorities is the count in the latest sample, which was taken at sampledAt.
-	healthyMajorities int
-	sampledAt         time.Duration
+	// healthyMajorityCount is the count in the latest sample, which was taken at sampledAt.
+	healthyMajorityCount int
+	sampledAt            time.Duration
 	// lastFaultAt and previousFaultAt are the times of the last two events that justify a pause.
 	lastFaultAt, previousFaultAt time.Duration
 
-	// isWaiting is set when a request is sent, and cleared once the cluster has processed that request or
+	// isAwaitingCluster is set when a request is sent, and cleared once the cluster has processed that request or
 	// a later one.
-	isWaiting bool
-	currentOp uint64
+	isAwaitingCluster bool
+	currentOp         uint64
 	// isClosing is set when the canary starts closing its session.
 	isClosing bool
-	// stallStart is the event at which the canary started waiting. slowDiskStart is the event since
+	// stallStartLine is the event at which the canary started waiting. slowDiskStartLine is the event since
 	// which the leader has had a slow disk.
-	stallStart, slowDiskStart history.Line
+	stallStartLine, slowDiskStartLine history.Line
 
 	activeFaultCount                 int
 	totalFaultTime, checkedFaultTime time.Duration
@@ -69,7 +69,7 @@ func checkCanary(log *history.Log, result *Assessment) *canaryChecker {
 		Assessment: result, Canary: log.Header().Canary, appliedIndexes: map[string]uint64{}, catchingUpNodes: map[string]bool{},
 	}
 	for _, l := range log.Lines {
-		if l.At >= c.sampledAt+sampleInterval {
+		if l.At >= c.sampledAt+canarySampleInterval {
 			c.sampleProgress(l)
 		}
 		c.trackFaults(l)
@@ -128,7 +128,7 @@ func (c *canaryChecker) trackCluster(l history.Line) {
 		}
 		c.commitIndex = e.Index
 		if len(e.Commands) >= c.CommandsPerEntry { // the canary may be queued behind these commands
-			c.stallStart.At = min(l.At, c.stallStart.At+c.WriteTime/2)
+			c.stallStartLine.At = min(l.At, c.stallStartLine.At+c.WriteTime/2)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func (c *canaryChecker) trackClient(l history.Line) {
 		}
 	case history.Return:
 		if e.Op == c.currentOp && reachedStateMachine(e) {
-			c.isWaiting = false
+			c.isAwaitingCluster = false
 			c.checkLeaderDisk(l)
 		}
 	case history.ClockJump:
@@ -158,12 +158,12 @@ func (c *canaryChecker) trackClient(l history.Line) {
 }
 
 func (c *canaryChecker) recordCall(l history.Line, e history.Call) {
-	if !c.isWaiting {
-		c.stallStart = l
+	if !c.isAwaitingCluster {
+		c.stallStartLine = l
 	}
 	c.currentOp = e.Op
 	c.isClosing = e.Operation == history.OpEndSession || e.Operation == history.OpCloseClient
-	c.isWaiting = !c.isClosing
+	c.isAwaitingCluster = !c.isClosing
 }
 
 func reachedStateMachine(r history.Return) bool {
@@ -172,47 +172,47 @@ func reachedStateMachine(r history.Return) bool {
 
 // resetOutageTimers is called after an event that is allowed to interrupt service.
 func (c *canaryChecker) resetOutageTimers(l history.Line) {
-	if l.At > c.lastFaultAt+sampleInterval { // one fault causes many events
+	if l.At > c.lastFaultAt+canarySampleInterval { // one fault causes many events
 		c.previousFaultAt, c.lastFaultAt = c.lastFaultAt, l.At
 	}
-	c.stallStart, c.slowDiskStart = l, l
+	c.stallStartLine, c.slowDiskStartLine = l, l
 }
 
 func (c *canaryChecker) sampleProgress(l history.Line) {
-	previousCount, elapsed := c.healthyMajorities, l.At-c.sampledAt
-	c.healthyMajorities, c.sampledAt = c.countHealthyMajorities(l.At-c.RecoveryTime), l.At
+	previousCount, elapsed := c.healthyMajorityCount, l.At-c.sampledAt
+	c.healthyMajorityCount, c.sampledAt = c.countHealthyMajorities(l.At-c.RecoveryTime), l.At
 	if c.activeFaultCount > 0 {
 		c.totalFaultTime += elapsed
 	}
 	// Allow one failover per failed node, even if that node fails repeatedly.
-	if previousCount == 0 || c.healthyMajorities < previousCount {
+	if previousCount == 0 || c.healthyMajorityCount < previousCount {
 		c.resetOutageTimers(l)
 		return
 	}
 	if c.activeFaultCount > 0 {
 		c.checkedFaultTime += elapsed
 	}
-	if c.isWaiting && l.At-c.stallStart.At > c.MaxOutage {
-		c.reportViolation([]uint64{c.stallStart.Seq, l.Seq}, "%s made no progress for %v, although a majority was healthy",
+	if c.isAwaitingCluster && l.At-c.stallStartLine.At > c.MaxOutage {
+		c.reportViolation([]uint64{c.stallStartLine.Seq, l.Seq}, "%s made no progress for %v, although a majority was healthy",
 			c.Client, c.MaxOutage.Round(time.Millisecond))
-		c.stallStart = l
+		c.stallStartLine = l
 	}
 }
 
 // checkLeaderDisk checks that a leader with a slow disk does not keep slowing down every write.
 func (c *canaryChecker) checkLeaderDisk(l history.Line) {
-	if c.healthyMajorities == 0 {
+	if c.healthyMajorityCount == 0 {
 		return
 	}
 	c.countCheck()
 	switch {
 	case c.impairedUntil[impairmentKey{machine: c.leader, kind: history.ImpairmentSlowDisk}] != ongoingImpairmentEnd ||
 		c.countHealthyMajorities(l.At-slowDiskCooldown) == 0:
-		c.slowDiskStart = l
-	case l.At-c.slowDiskStart.At > c.MaxOutage:
-		c.reportViolation([]uint64{c.slowDiskStart.Seq, l.Seq}, "%s remained leader with a slow disk for %v, although a majority was healthy",
-			c.leader, (l.At - c.slowDiskStart.At).Round(time.Millisecond))
-		c.slowDiskStart = l
+		c.slowDiskStartLine = l
+	case l.At-c.slowDiskStartLine.At > c.MaxOutage:
+		c.reportViolation([]uint64{c.slowDiskStartLine.Seq, l.Seq}, "%s remained leader with a slow disk for %v, although a majority was healthy",
+			c.leader, (l.At - c.slowDiskStartLine.At).Round(time.Millisecond))
+		c.slowDiskStartLine = l
 	}
 }
 

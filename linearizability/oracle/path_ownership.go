@@ -70,7 +70,7 @@ func checkPathOwnership(log *history.Log) Assessment {
 			delete(o.activeLockChanges, l.Cluster)
 		case history.Phase:
 			if e.Name == history.PhaseSettled {
-				o.checkOwnerCounts(l.Seq, 1 /* minOwners */)
+				o.checkOwnersPerHashSlot(l.Seq, 1 /* minOwners */)
 				o.checkWaiters(l.Seq)
 			}
 		}
@@ -94,7 +94,7 @@ func (o *ownershipChecker) checkEntry(l history.Line, e history.Entry) {
 	if !e.Table.Active {
 		return
 	}
-	o.checkOwnerCounts(l.Seq, 0 /* minOwners */)
+	o.checkOwnersPerHashSlot(l.Seq, 0 /* minOwners */)
 	for _, active := range o.activeLockChanges[l.Cluster] {
 		o.countCheck()
 		if path := active.change.Path; active.change.Kind != history.ChangeQueued &&
@@ -134,8 +134,8 @@ func (o *ownershipChecker) updateActiveLockChanges(l history.Line, c history.Cha
 	}
 }
 
-// checkOwnerCounts checks that every slot has at most one owner, and at least minOwners.
-func (o *ownershipChecker) checkOwnerCounts(seq uint64, minOwners int) {
+// checkOwnersPerHashSlot checks that every slot has at most one owner, and at least minOwners.
+func (o *ownershipChecker) checkOwnersPerHashSlot(seq uint64, minOwners int) {
 	namespaces := model.Routes{rootPath: nil}
 	for _, routes := range o.clusterRoutes {
 		maps.Copy(namespaces, routes)

@@ -71,9 +71,9 @@ type refModelChecker struct {
 	acls        *aclHistory
 	// checkedResponseCount counts the responses that could be compared with the log.
 	checkedResponseCount int
-	// lastPageSeqs maps each worker to the event at which it last requested a page of a
+	// lastListPageSeqs maps each worker to the event at which it last requested a page of a
 	// linearizable ListLocks result.
-	lastPageSeqs map[string]uint64
+	lastListPageSeqs map[string]uint64
 
 	// requestsByClientID indexes the sent requests by the ID that their client gave them, and
 	// requestsByLogKey indexes them by their identity in the log.
@@ -104,8 +104,8 @@ type refModelChecker struct {
 	pendingAcquires          map[ownerLockKey][]*clientOperation
 	pendingConvertAndRuleOps map[ownerLockKey][]*clientOperation
 	keyOps                   keyOpTracker
-	redisPrograms            programTracker
-	generatedSecrets         secretTracker
+	redisPrograms            redisProgramTracker
+	gatewaySecrets           gatewaySecretTracker
 	// mayHitConnLimit is set once a connection exhaustion fault has started.
 	mayHitConnLimit   bool
 	allowedClockDrift float64
@@ -146,8 +146,8 @@ type sentRequest struct {
 	notExecutedCount int
 	// hasFinalResponse is set once the client has received a logged result or an ACL rejection.
 	hasFinalResponse bool
-	// op is the operation that sent the request, if known.
-	op *clientOperation
+	// clientOp is the operation that sent the request, if known.
+	clientOp *clientOperation
 }
 
 type requestAttempt struct {
@@ -183,10 +183,10 @@ func newRefModelChecker(log *history.Log) *refModelChecker {
 		sessionsByID: map[uint64]*sessionLifetime{}, operationsByID: map[uint64]*clientOperation{},
 		pendingAcquires:          map[ownerLockKey][]*clientOperation{},
 		pendingConvertAndRuleOps: map[ownerLockKey][]*clientOperation{}, grantsByToken: map[uint64]*grantHistory{},
-		lastPageSeqs:      map[string]uint64{},
+		lastListPageSeqs:  map[string]uint64{},
 		keyOps:            keyOpTracker{byID: map[uint64]*keyOperation{}, valuesByToken: map[uint64]string{}},
-		redisPrograms:     programTracker{byID: map[uint64]*redisProgram{}, pendingByWorker: map[string]*redisProgram{}},
-		generatedSecrets:  secretTracker{unloggedByLabel: map[string]*sentRequest{}, releaseOnlySecrets: map[string]bool{}},
+		redisPrograms:     redisProgramTracker{byID: map[uint64]*redisProgram{}, pendingByWorker: map[string]*redisProgram{}},
+		gatewaySecrets:    gatewaySecretTracker{unloggedByLabel: map[string]*sentRequest{}, releaseOnlySecrets: map[string]bool{}},
 		allowedClockDrift: log.Header().MaxDriftPercent / 100,
 	}
 	w.collectReads(log)
@@ -276,8 +276,8 @@ func (mc *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]hist
 }
 
 // recordGrant records a grant with a new token.
-func (mc *refModelChecker) recordGrant(l history.Line, c history.Change, counts *grantCounts) {
-	g := &grantHistory{grantChange: c, grantedSeq: l.Seq, grantCounts: counts}
+func (mc *refModelChecker) recordGrant(l history.Line, c history.Change, counts *acquireReleaseCounts) {
+	g := &grantHistory{grantChange: c, grantedSeq: l.Seq, acquireReleaseCounts: counts}
 	mc.grantsByToken[c.Token] = g
 	if c.Sequence != 0 {
 		key := requestLogKey{session: c.Session, sequence: c.Sequence}
@@ -308,11 +308,11 @@ func (mc *refModelChecker) recordChanges(l history.Line, changes []history.Chang
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			session.endedSeq = l.Seq
 		case history.ChangeGranted:
-			mc.recordGrant(l, c, &grantCounts{loggedAcquires: 1})
+			mc.recordGrant(l, c, &acquireReleaseCounts{loggedAcquires: 1})
 		case history.ChangeConverted:
-			counts := new(grantCounts)
+			counts := new(acquireReleaseCounts)
 			if previous := mc.grantsByToken[c.PreviousToken]; previous != nil {
-				previous.tokenEndedSeq, counts = l.Seq, previous.grantCounts
+				previous.tokenEndedSeq, counts = l.Seq, previous.acquireReleaseCounts
 			}
 			mc.recordGrant(l, c, counts)
 		case history.ChangeReentered, history.ChangeReentryReleased, history.ChangeGrantEnded:

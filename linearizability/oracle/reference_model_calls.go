@@ -11,10 +11,10 @@ import (
 type clientOperation struct {
 	call    history.Call
 	callSeq uint64
-	// requests lists the requests sent by an acquire. isAmbiguous is set if they cannot be attributed
+	// requests lists the requests sent by an acquire. hasAmbiguousRequests is set if they cannot be attributed
 	// reliably, because the owner is unknown or had another acquire pending on the same lock.
-	requests    []*sentRequest
-	isAmbiguous bool
+	requests             []*sentRequest
+	hasAmbiguousRequests bool
 	// returnSeq is the Return event number, or 0 if the call is pending.
 	returnSeq uint64
 	result    history.Return
@@ -51,12 +51,12 @@ type grantHistory struct {
 	grantChange               history.Change
 	grantedSeq, tokenEndedSeq uint64
 	endReason                 history.EndReason
-	*grantCounts
+	*acquireReleaseCounts
 }
 
-// grantCounts counts a grant's acquires and releases across conversions, both in the log and as
+// acquireReleaseCounts counts a grant's acquires and releases across conversions, both in the log and as
 // reported to callers.
-type grantCounts struct {
+type acquireReleaseCounts struct {
 	loggedAcquires, loggedReleases     int
 	returnedAcquires, returnedReleases int
 	// startedReleases is the number of release calls that have started. Once a release starts, the client
@@ -86,7 +86,7 @@ func (g *grantHistory) applyChange(l history.Line, c history.Change) {
 
 // recordCall records the beginning of an operation.
 func (mc *refModelChecker) recordCall(l history.Line, e history.Call) {
-	op := &clientOperation{call: e, callSeq: l.Seq, isAmbiguous: e.Owner >= minPlaceholderOwner}
+	op := &clientOperation{call: e, callSeq: l.Seq, hasAmbiguousRequests: e.Owner >= minPlaceholderOwner}
 	mc.operationsByID[e.Op] = op
 	mc.recordKeyCall(op)
 	if e.Operation == history.OpRedisProgram {
@@ -101,7 +101,7 @@ func (mc *refModelChecker) recordCall(l history.Line, e history.Call) {
 	}
 	key := ownerKeyOfCall(&e)
 	for _, other := range pending[key] {
-		other.isAmbiguous, op.isAmbiguous = true, true
+		other.hasAmbiguousRequests, op.hasAmbiguousRequests = true, true
 	}
 	pending[key] = append(pending[key], op)
 }
@@ -130,7 +130,7 @@ func (mc *refModelChecker) linkToOperation(req *sentRequest, e history.Request) 
 	if ops := pending[ownerKeyOfRequest(e.Client, cmd)]; len(ops) > 0 {
 		op := ops[len(ops)-1]
 		op.requests = append(op.requests, req)
-		req.op = op
+		req.clientOp = op
 	}
 }
 
@@ -184,7 +184,7 @@ func (mc *refModelChecker) checkAcquireReturn(l history.Line, op *clientOperatio
 		mc.checkGrantsMatchLog(l, op)
 		return
 	}
-	if op.result.Outcome != history.OutcomeRejected || op.isAmbiguous {
+	if op.result.Outcome != history.OutcomeRejected || op.hasAmbiguousRequests {
 		return
 	}
 	switch op.result.Error {
@@ -335,8 +335,8 @@ func isGrantedOrQueued(r history.Result) bool {
 
 // checkNoEffectAfterFailure checks that a request does not take effect after being reported as failed.
 func (mc *refModelChecker) checkNoEffectAfterFailure(l history.Line, req *sentRequest, result history.Result) {
-	op := req.op
-	if op == nil || op.returnSeq == 0 || op.isAmbiguous || op.result.Outcome != history.OutcomeRejected || !isGrantedOrQueued(result) {
+	op := req.clientOp
+	if op == nil || op.returnSeq == 0 || op.hasAmbiguousRequests || op.result.Outcome != history.OutcomeRejected || !isGrantedOrQueued(result) {
 		return
 	}
 	mc.countCheck()
@@ -354,9 +354,9 @@ func (mc *refModelChecker) checkNoGrantAfterFailure(l history.Line, c history.Ch
 		if !commandRequestsPath(&req.command, c.Path) || req.command.Owner != c.Owner {
 			continue // it was never sent, and its sequence number was reused
 		}
-		op := req.op
+		op := req.clientOp
 		if req.command.Kind != history.CommandAcquire && req.command.Kind != history.CommandConvert ||
-			op == nil || op.returnSeq == 0 || op.isAmbiguous || op.result.Outcome != history.OutcomeRejected {
+			op == nil || op.returnSeq == 0 || op.hasAmbiguousRequests || op.result.Outcome != history.OutcomeRejected {
 			return
 		}
 		mc.countCheck()

@@ -32,13 +32,13 @@ type keyOperation struct {
 	callsPerKey []history.Call
 	// observedStates lists every state that the keys had during the operation.
 	observedStates []history.KeyState
-	// appliedBy is the command that applied the operation, or nil.
-	appliedBy *loggedExecution
-	// undoneSeq is the event at which the gateway deleted the new key because its client disconnected, or 0.
-	undoneSeq uint64
+	// applyingExecution is the command that applied the operation, or nil.
+	applyingExecution *loggedExecution
+	// gatewayUndoSeq is the event at which the gateway deleted the new key because its client disconnected, or 0.
+	gatewayUndoSeq uint64
 }
 
-func (op *keyOperation) recordStates(states ...history.KeyState) {
+func (op *keyOperation) addObservedStates(states ...history.KeyState) {
 	for _, s := range states {
 		if !slices.Contains(op.observedStates, s) {
 			op.observedStates = append(op.observedStates, s)
@@ -63,7 +63,7 @@ func (mc *refModelChecker) recordKeyStates() {
 	mc.recordKeySnapshots()
 	for _, op := range mc.keyOps.pending {
 		for _, call := range op.callsPerKey {
-			op.recordStates(mc.model.KeyState(call.Path))
+			op.addObservedStates(mc.model.KeyState(call.Path))
 		}
 	}
 }
@@ -91,23 +91,23 @@ func (mc *refModelChecker) checkKeyExecution(execution *loggedExecution) {
 		mc.reportViolation([]uint64{execution.seq}, "entry %d contains %s, which no client has sent", execution.index, execution.command)
 		return
 	}
-	op.recordStates(states...) // include intermediate states within the entry
+	op.addObservedStates(states...) // include intermediate states within the entry
 	switch {
 	case !execution.result.Changed:
-	case op.appliedBy == nil:
-		op.appliedBy = execution
+	case op.applyingExecution == nil:
+		op.applyingExecution = execution
 		if !mc.matchesKeyOperation(op, &execution.command) {
 			mc.reportViolation([]uint64{op.callSeq, execution.seq},
 				"%s, but entry %d applies a different change: %s", op.call, execution.index, execution.command)
 		}
 		mc.checkKeyReply(op)
-	case op.appliedBy.command.SecretHash == execution.command.SecretHash: // a retry, which the model deduplicates
-	case op.appliedBy.isUndoneBy(&execution.command):
-		op.undoneSeq = execution.seq
+	case op.applyingExecution.command.SecretHash == execution.command.SecretHash: // a retry, which the model deduplicates
+	case op.applyingExecution.isUndoneBy(&execution.command):
+		op.gatewayUndoSeq = execution.seq
 		mc.checkKeyReply(op)
 	default:
-		mc.reportViolation([]uint64{op.callSeq, op.appliedBy.seq, execution.seq}, "%s, which takes effect in entry %d and again in entry %d",
-			op.call, op.appliedBy.index, execution.index)
+		mc.reportViolation([]uint64{op.callSeq, op.applyingExecution.seq, execution.seq}, "%s, which takes effect in entry %d and again in entry %d",
+			op.call, op.applyingExecution.index, execution.index)
 	}
 }
 
@@ -134,12 +134,12 @@ func (mc *refModelChecker) matchesKeyOperation(op *keyOperation, c *history.Comm
 // checkKeyReply checks that an operation's reply is consistent with its effects in the log. It is
 // called for both events because they can be recorded in either order.
 func (mc *refModelChecker) checkKeyReply(op *keyOperation) {
-	if op.succeeded() && op.undoneSeq != 0 {
-		mc.reportViolation([]uint64{op.callSeq, op.undoneSeq}, "%s and gets OK, but the gateway then deletes the key", op.call)
+	if op.succeeded() && op.gatewayUndoSeq != 0 {
+		mc.reportViolation([]uint64{op.callSeq, op.gatewayUndoSeq}, "%s and gets OK, but the gateway then deletes the key", op.call)
 	}
-	if op.result.Outcome == history.OutcomeRejected && op.appliedBy != nil {
-		mc.reportViolation([]uint64{op.callSeq, op.appliedBy.seq}, "%s got %q for its %s, which entry %d executes",
-			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.OperationAndPath(), op.appliedBy.index)
+	if op.result.Outcome == history.OutcomeRejected && op.applyingExecution != nil {
+		mc.reportViolation([]uint64{op.callSeq, op.applyingExecution.seq}, "%s got %q for its %s, which entry %d executes",
+			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.OperationAndPath(), op.applyingExecution.index)
 	}
 }
 
@@ -181,10 +181,10 @@ func (op *keyOperation) findContradiction() error {
 	case op.call.Operation == history.OpReadKeyToken:
 		return unlessAnyState("the key never had that token and value during the call",
 			func(s history.KeyState) bool { return s.Token == got.Token && s.Data == value })
-	case op.appliedBy == nil:
+	case op.applyingExecution == nil:
 		return errors.New("the log does not have that change")
 	}
-	for i, s := range op.appliedBy.result.Keys.Items() {
+	for i, s := range op.applyingExecution.result.Keys.Items() {
 		if got.Token != 0 && got.ForLock(i).Token != s.Token {
 			return errors.New("the log has granted token " + strconv.FormatUint(s.Token, 10))
 		}

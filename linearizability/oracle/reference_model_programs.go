@@ -35,12 +35,12 @@ type redisProgram struct {
 
 type keySnapshot struct {
 	redismodel.LinearizationPoint
-	// commit is the program's command that modified these states, or nil.
-	commit  *loggedExecution
-	changes []history.KeyChange
+	// committingExecution is the program's command that modified these states, or nil.
+	committingExecution *loggedExecution
+	changes             []history.KeyChange
 }
 
-type programTracker struct {
+type redisProgramTracker struct {
 	byID            map[uint64]*redisProgram
 	pendingByWorker map[string]*redisProgram
 }
@@ -82,14 +82,14 @@ func (mc *refModelChecker) recordKeySnapshots() {
 // that was recorded for a log command ends at that command's time, so it does not cover later reads of
 // a TTL.
 func (s *keySnapshot) subsumes(next *keySnapshot) bool {
-	return s.commit == nil && s.MaxLogTime >= next.MaxLogTime && maps.Equal(s.KeyStates, next.KeyStates)
+	return s.committingExecution == nil && s.MaxLogTime >= next.MaxLogTime && maps.Equal(s.KeyStates, next.KeyStates)
 }
 
 // recordProgramExecution records a log command that the gateway issued for a Redis program. Only the keys in the
 // command's preconditions are recorded, so a reply that depends on other keys cannot be matched to it.
 func (mc *refModelChecker) recordProgramExecution(p *redisProgram, execution *loggedExecution) {
 	isRetry := slices.ContainsFunc(p.keySnapshots, func(snapshot *keySnapshot) bool {
-		return snapshot.commit != nil && snapshot.commit.command.SecretHash == execution.command.SecretHash
+		return snapshot.committingExecution != nil && snapshot.committingExecution.command.SecretHash == execution.command.SecretHash
 	})
 	if isRetry || !execution.result.Changed && p.returnSeq != 0 {
 		return
@@ -100,7 +100,7 @@ func (mc *refModelChecker) recordProgramExecution(p *redisProgram, execution *lo
 		change := changes[i]
 		snapshot.KeyStates[change.Path], snapshot.NewKeyTokens[change.Path] = state, state.Token
 		if execution.result.Changed {
-			snapshot.commit, snapshot.changes = execution, changes
+			snapshot.committingExecution, snapshot.changes = execution, changes
 			snapshot.KeyStates[change.Path] = history.KeyState{
 				Token: change.ExpectedToken, ExpiresAt: change.ExpectedExpiry, Blocked: change.ExpectedBlocked,
 				Data: mc.keyOps.valuesByToken[change.ExpectedToken],
@@ -131,20 +131,20 @@ func (mc *refModelChecker) checkProgramsSerializable() {
 		}
 		mc.checkedResponseCount += len(search.replies)
 		mc.countCheck()
-		if search.matchRemaining(0, 0, redismodel.Conn{DBPath: p.call.Path}) {
+		if search.matchRemainingCommands(0, 0, redismodel.Conn{DBPath: p.call.Path}) {
 			continue
 		}
 		seqs := []uint64{p.callSeq, cmp.Or(p.returnSeq, p.callSeq)}
 		var commits []history.List[history.KeyChange]
 		for _, snapshot := range p.keySnapshots {
-			if snapshot.commit != nil {
-				seqs, commits = append(seqs, snapshot.commit.seq), append(commits, snapshot.commit.command.Keys)
+			if snapshot.committingExecution != nil {
+				seqs, commits = append(seqs, snapshot.committingExecution.seq), append(commits, snapshot.committingExecution.command.Keys)
 			}
 		}
 		slices.Sort(seqs)
 		mc.reportViolation(slices.Compact(seqs),
 			"the log does not explain the program of %s beyond %d commands: %s has the replies %s and the commits %v",
-			p.call.Worker, search.maxMatchedCount, p.call.Program, p.result.Replies, commits)
+			p.call.Worker, search.maxMatchedCommands, p.call.Program, p.result.Replies, commits)
 	}
 }
 
@@ -152,27 +152,27 @@ func (mc *refModelChecker) checkProgramsSerializable() {
 type programLinearizer struct {
 	*redisProgram
 	// replies contains the replies to the first commands. The remaining commands have unknown outcomes.
-	replies         []history.RedisReply
-	visitedStates   map[string]bool
-	maxMatchedCount int
+	replies            []history.RedisReply
+	visitedStates      map[string]bool
+	maxMatchedCommands int
 }
 
-// matchRemaining reports whether each of statements[stmtIndex:] can be given a linearization point in
+// matchRemainingCommands reports whether each of statements[stmtIndex:] can be given a linearization point in
 // keySnapshots[snapIndex:] such that every commit corresponds to a command.
-func (l *programLinearizer) matchRemaining(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+func (l *programLinearizer) matchRemainingCommands(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	state := fmt.Sprint(stmtIndex, snapIndex, conn)
 	if l.visitedStates[state] {
 		return false
 	}
 	l.visitedStates[state] = true
-	l.maxMatchedCount = max(l.maxMatchedCount, stmtIndex)
+	l.maxMatchedCommands = max(l.maxMatchedCommands, stmtIndex)
 	switch {
 	case stmtIndex < len(l.statements) && l.matchWithoutCommit(stmtIndex, snapIndex, conn):
 		return true
 	case snapIndex == len(l.keySnapshots):
 		return stmtIndex == len(l.statements)
-	case l.keySnapshots[snapIndex].commit == nil, stmtIndex > len(l.replies) && l.undoesEarlierCommit(snapIndex):
-		if l.matchRemaining(stmtIndex, snapIndex+1, conn) {
+	case l.keySnapshots[snapIndex].committingExecution == nil, stmtIndex > len(l.replies) && l.undoesEarlierCommit(snapIndex):
+		if l.matchRemainingCommands(stmtIndex, snapIndex+1, conn) {
 			return true
 		}
 	}
@@ -185,7 +185,7 @@ func (l *programLinearizer) matchWithoutCommit(stmtIndex, snapIndex int, conn re
 		conn.ApplyWithoutReply(l.statements[stmtIndex])
 	case nonKeyErrorPattern.MatchString(l.replies[stmtIndex].ErrorMessage()):
 		conn.ApplyRejected(l.statements[stmtIndex])
-	case snapIndex == len(l.keySnapshots) || l.keySnapshots[snapIndex].commit != nil:
+	case snapIndex == len(l.keySnapshots) || l.keySnapshots[snapIndex].committingExecution != nil:
 		return false
 	default:
 		keys := redismodel.NewChangeSet(&l.keySnapshots[snapIndex].LinearizationPoint)
@@ -193,19 +193,19 @@ func (l *programLinearizer) matchWithoutCommit(stmtIndex, snapIndex int, conn re
 			return false
 		}
 	}
-	return l.matchRemaining(stmtIndex+1, snapIndex, conn)
+	return l.matchRemainingCommands(stmtIndex+1, snapIndex, conn)
 }
 
 // matchCommit matches a commit to one or more commands. Pipelined commands can share a commit.
 func (l *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	snapshot := l.keySnapshots[snapIndex]
 	keys := redismodel.NewChangeSet(&snapshot.LinearizationPoint)
-	for i := stmtIndex; i < len(l.statements) && snapshot.commit != nil; i++ {
+	for i := stmtIndex; i < len(l.statements) && snapshot.committingExecution != nil; i++ {
 		reply := conn.Execute(keys, l.statements[i])
-		if i < len(l.replies) && (!reply.Matches(l.replies[i]) || snapshot.commit.seq > l.returnSeq) {
+		if i < len(l.replies) && (!reply.Matches(l.replies[i]) || snapshot.committingExecution.seq > l.returnSeq) {
 			return false
 		}
-		if keys.NetEffectEquals(snapshot.changes) && l.matchRemaining(i+1, snapIndex+1, conn) {
+		if keys.NetEffectEquals(snapshot.changes) && l.matchRemainingCommands(i+1, snapIndex+1, conn) {
 			return true
 		}
 	}
@@ -216,6 +216,6 @@ func (l *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismode
 // client disconnects.
 func (l *programLinearizer) undoesEarlierCommit(snapIndex int) bool {
 	return slices.ContainsFunc(l.keySnapshots[:snapIndex], func(earlier *keySnapshot) bool {
-		return earlier.commit != nil && earlier.commit.isUndoneBy(&l.keySnapshots[snapIndex].commit.command)
+		return earlier.committingExecution != nil && earlier.committingExecution.isUndoneBy(&l.keySnapshots[snapIndex].committingExecution.command)
 	})
 }

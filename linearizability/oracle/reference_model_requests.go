@@ -31,7 +31,7 @@ func (mc *refModelChecker) recordRequest(line history.Line, sent history.Request
 		req = &sentRequest{command: sent.Command, firstSentSeq: line.Seq, principal: mc.acls.principals[sent.Client]}
 		mc.requestsByClientID[id] = req
 		if sent.Command.Kind == history.CommandAcquireLease && sent.Command.SecretHash == "" {
-			mc.generatedSecrets.unloggedByLabel[sent.Command.Label] = req // the gateway generates the secret, so there is no key yet
+			mc.gatewaySecrets.unloggedByLabel[sent.Command.Label] = req // the gateway generates the secret, so there is no key yet
 		} else if sent.Command.Kind < history.FirstReadCommandKind { // only writes are logged
 			key := logKeyOf(&sent.Command)
 			mc.requestsByLogKey[key] = append(mc.requestsByLogKey[key], req)
@@ -109,7 +109,7 @@ func (mc *refModelChecker) recordExecution(line history.Line, logIndex uint64, c
 			return
 		}
 	}
-	if !mc.generatedSecrets.matchGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
+	if !mc.gatewaySecrets.matchGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
 		mc.reportViolation([]uint64{line.Seq}, "entry %d contains %s, which no client has sent", logIndex, cmd)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // checkHasLoggedResult checks that one of op's requests has a logged result matching the predicate.
 func (mc *refModelChecker) checkHasLoggedResult(l history.Line, op *clientOperation, matches func(history.Result) bool) {
-	if !mc.hasRecordedRequests || op.isAmbiguous {
+	if !mc.hasRecordedRequests || op.hasAmbiguousRequests {
 		return
 	}
 	mc.countCheck()
@@ -97,9 +97,9 @@ func (mc *refModelChecker) checkListLocksReturn(l history.Line, op *clientOperat
 	mc.countCheck()
 	startSeq := op.callSeq
 	if c.AfterPath != "" {
-		startSeq = cmp.Or(mc.lastPageSeqs[c.Worker], startSeq)
+		startSeq = cmp.Or(mc.lastListPageSeqs[c.Worker], startSeq)
 	}
-	mc.lastPageSeqs[c.Worker] = op.callSeq
+	mc.lastListPageSeqs[c.Worker] = op.callSeq
 	listedTokens := map[uint64]bool{}
 	for _, row := range view.Locks {
 		for _, holder := range row.Holders {

@@ -14,7 +14,7 @@ func (mc *refModelChecker) checkReadMatchesModel(r *recordedRead) {
 	switch cmd := &r.command; cmd.Kind { //nolint:exhaustive // the other reads show nothing
 	case history.CommandListLocks:
 		rows, more := mc.expectedLocks(r)
-		compareRows(mc, r, r.view.Locks, rows, more, equalLocks)
+		comparePageRows(mc, r, r.view.Locks, rows, more, equalLocks)
 	case history.CommandGetLock:
 		if !filtered.CanRead(cmd.Path) {
 			mc.reportViolation([]uint64{r.responseLine.Seq},
@@ -22,20 +22,20 @@ func (mc *refModelChecker) checkReadMatchesModel(r *recordedRead) {
 		}
 		rows, _ := filtered.Locks(cmd.Path, "", 1)
 		rows = slices.DeleteFunc(rows, func(lock history.Lock) bool { return lock.Path != cmd.Path })
-		compareRows(mc, r, r.view.Locks, rows, false /* more */, equalLocks)
+		comparePageRows(mc, r, r.view.Locks, rows, false /* more */, equalLocks)
 	case history.CommandListSessions:
 		rows, more := filtered.Sessions(cmd.AfterNumber, effectivePageSize(cmd.Limit))
-		compareRows(mc, r, r.view.Sessions, rows, more, equal)
+		comparePageRows(mc, r, r.view.Sessions, rows, more, equal)
 	case history.CommandListWaiters:
 		rows, more := filtered.Waiters(cmd.Path, cmd.AfterPath, cmd.AfterNumber, effectivePageSize(cmd.Limit))
-		compareRows(mc, r, r.view.Waiters, rows, more, equal)
+		comparePageRows(mc, r, r.view.Waiters, rows, more, equal)
 	case history.CommandListRuns:
 		rows, more := filtered.Runs(cmd.Path, cmd.AfterPath, cmd.AfterID, effectivePageSize(cmd.Limit))
-		compareRows(mc, r, r.view.Runs, rows, more, equal)
+		comparePageRows(mc, r, r.view.Runs, rows, more, equal)
 	case history.CommandGetRun:
 		rows, _ := filtered.Runs(cmd.Path, "", "", 0 /* limit */)
 		rows = slices.DeleteFunc(rows, func(run history.Run) bool { return run.Path != cmd.Path || run.ID != r.view.RunID })
-		compareRows(mc, r, r.view.Runs, rows, false /* more */, equal)
+		comparePageRows(mc, r, r.view.Runs, rows, false /* more */, equal)
 	case history.CommandValidate:
 		g, isHeld := mc.model.ValidateGrant(cmd.Session, cmd.Owner, cmd.Path, cmd.Token)
 		mc.checkValidateRead(r, g, isHeld)
@@ -71,8 +71,8 @@ func equalLocks(a, b history.Lock) bool {
 		slices.Equal(a.Holders, b.Holders) && slices.Equal(a.LockDelays, b.LockDelays)
 }
 
-// compareRows compares a page with the expected rows. A short page is allowed if More is set.
-func compareRows[T any](w *refModelChecker, r *recordedRead, got, want []T, more bool, isEqual func(a, b T) bool) {
+// comparePageRows compares a page with the expected rows. A short page is allowed if More is set.
+func comparePageRows[T any](w *refModelChecker, r *recordedRead, got, want []T, more bool, isEqual func(a, b T) bool) {
 	w.countCheck()
 	if r.view.More && len(got) > 0 && len(got) < len(want) {
 		want, more = want[:len(got)], true
@@ -120,9 +120,9 @@ func (mc *refModelChecker) checkSessionRead(r *recordedRead) {
 	case !found:
 		return
 	}
-	compareRows(mc, r, r.view.Sessions, []history.SessionInfo{info}, false, equal)
-	compareRows(mc, r, r.view.Waiters, waits, false, equal)
-	compareRows(mc, r, r.view.WaitOutcomes, endedWaits, false, equal)
+	comparePageRows(mc, r, r.view.Sessions, []history.SessionInfo{info}, false, equal)
+	comparePageRows(mc, r, r.view.Waiters, waits, false, equal)
+	comparePageRows(mc, r, r.view.WaitOutcomes, endedWaits, false, equal)
 	if len(r.view.Grants) != len(grants) {
 		mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: session %d is shown with %d grants at %v, where the log has %d",
 			r.client, r.command.Session, len(r.view.Grants), r.view.Position, len(grants))

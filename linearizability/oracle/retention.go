@@ -22,7 +22,7 @@ func checkRetention(log *history.Log) Assessment {
 		validHoldFraction: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
 		wallClocks: map[string]*wallClock{}, serverSessions: map[uint64]*serverSession{}, clientSessions: map[clientSessionKey]*retainedSession{},
 		grants: map[uint64]*retainedGrant{}, originalTokens: map[uint64]uint64{}, leasesByWorker: map[string]*retainedLease{},
-		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstAttempt{}, clientCloseTimes: map[string][]time.Duration{},
+		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstRequestAttempt{}, clientCloseTimes: map[string][]time.Duration{},
 	}
 	for _, l := range log.Lines {
 		k.handleEvent(l)
@@ -60,12 +60,12 @@ type retentionChecker struct {
 	grants         map[uint64]*retainedGrant
 	originalTokens map[uint64]uint64
 	callsByOp      map[uint64]history.Line
-	firstAttempts  map[clientRequestID]firstAttempt
+	firstAttempts  map[clientRequestID]firstRequestAttempt
 	stability      stabilityTracker
 	leasesByWorker map[string]*retainedLease
 	// earlyTimeouts lists calls that returned early. clientCloseTimes records client shutdown times, which
 	// can explain such calls.
-	earlyTimeouts    []earlyTimeout
+	earlyTimeouts    []earlyCallTimeout
 	clientCloseTimes map[string][]time.Duration
 }
 
@@ -74,8 +74,8 @@ type serverSession struct {
 	ended bool
 	// minValidity is how long a heartbeat keeps the session valid, according to the service.
 	minValidity time.Duration
-	// stopMargin is how long work may continue after a grant becomes invalid. It equals the grace period.
-	stopMargin      time.Duration
+	// workStopMargin is how long work may continue after a grant becomes invalid. It equals the grace period.
+	workStopMargin  time.Duration
 	grantsChangedAt time.Duration
 	// bindRequestedAt is when a client last asked to bind the session to another connection; 0 means never.
 	bindRequestedAt time.Duration
@@ -87,13 +87,13 @@ type clientSessionKey struct {
 	session uint64
 }
 
-// firstAttempt records a request's first attempt. queriesHoldTime is set if the request queries the
+// firstRequestAttempt records a request's first attempt. isHoldTimeQuery is set if the request queries the
 // time left until a hold limit expires.
-type firstAttempt struct {
+type firstRequestAttempt struct {
 	seq             uint64
 	sentAt          time.Duration
 	kind            history.CommandKind
-	queriesHoldTime bool
+	isHoldTimeQuery bool
 }
 
 func (rc *retentionChecker) handleEvent(l history.Line) {
@@ -113,7 +113,7 @@ func (rc *retentionChecker) handleEvent(l history.Line) {
 	case history.Request:
 		id := clientRequestID{e.Client, e.Call}
 		if _, isRetry := rc.firstAttempts[id]; !isRetry {
-			rc.firstAttempts[id] = firstAttempt{l.Seq, l.At, e.Command.Kind, e.Command.ForHoldTime}
+			rc.firstAttempts[id] = firstRequestAttempt{l.Seq, l.At, e.Command.Kind, e.Command.ForHoldTime}
 		}
 		switch e.Command.Kind { //nolint:exhaustive // other commands do not affect retention
 		case history.CommandBindSession:
@@ -152,7 +152,7 @@ func (rc *retentionChecker) recordCall(l history.Line, c history.Call) {
 		rc.clientCloseTimes[c.Client] = append(rc.clientCloseTimes[c.Client], l.At)
 	case history.OpRelease:
 		g := rc.ensureGrant(c.Token)
-		g.isReleasing[c.Worker], g.isReleasing[baseWorkerName(c.Worker)] = true, true
+		g.releasingWorkers[c.Worker], g.releasingWorkers[baseWorkerName(c.Worker)] = true, true
 	}
 }
 
@@ -213,7 +213,7 @@ func (rc *retentionChecker) dropSession(session uint64) {
 	maps.DeleteFunc(rc.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.session == session })
 	for _, g := range rc.grants {
 		if g.session == session {
-			clear(g.receivedAt)
+			clear(g.workerReceivedAt)
 			clear(g.yieldDelays)
 		}
 	}

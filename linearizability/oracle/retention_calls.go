@@ -56,13 +56,13 @@ func (rc *retentionChecker) recordSuccess(l history.Line, c history.Call, e hist
 	case history.OpAcquire, history.OpTryAcquire:
 		for i := range 1 + len(e.AdditionalGrants.Items()) {
 			g := rc.ensureGrant(e.ForLock(i).Token)
-			g.receivedAt[c.Worker], g.yieldDelays[c.Worker] = l.At, c.YieldDelay
+			g.workerReceivedAt[c.Worker], g.yieldDelays[c.Worker] = l.At, c.YieldDelay
 		}
 	}
 }
 
-// earlyTimeout describes a call that timed out before its deadline.
-type earlyTimeout struct {
+// earlyCallTimeout describes a call that timed out before its deadline.
+type earlyCallTimeout struct {
 	client               string
 	callLine, returnLine history.Line
 	message              string
@@ -90,7 +90,7 @@ func (rc *retentionChecker) checkTimeout(callLine, l history.Line, c history.Cal
 		if timeout == noTimeout {
 			message = fmt.Sprintf("%s timed out after %v with no timeout set: %s", c.Worker, waited, e.Detail)
 		}
-		rc.earlyTimeouts = append(rc.earlyTimeouts, earlyTimeout{c.Client, callLine, l, message})
+		rc.earlyTimeouts = append(rc.earlyTimeouts, earlyCallTimeout{c.Client, callLine, l, message})
 	}
 }
 

@@ -33,9 +33,9 @@ type retainedGrant struct {
 	mayHaveExpired bool
 	// These maps are keyed by worker. They record when each worker received the grant, whether it has
 	// started releasing the grant, and how long it waits before releasing after a revocation.
-	receivedAt  map[string]time.Duration
-	isReleasing map[string]bool
-	yieldDelays map[string]time.Duration
+	workerReceivedAt map[string]time.Duration
+	releasingWorkers map[string]bool
+	yieldDelays      map[string]time.Duration
 }
 
 // holdLimitValidity pairs a grant's client-side validity period with the log time at which its hold limit expires.
@@ -54,8 +54,8 @@ func (rc *retentionChecker) ensureGrant(token uint64) *retainedGrant {
 	g := rc.grants[token]
 	if g == nil {
 		g = &retainedGrant{
-			holdLimits: map[string][]holdLimitValidity{}, receivedAt: map[string]time.Duration{},
-			isReleasing: map[string]bool{}, yieldDelays: map[string]time.Duration{},
+			holdLimits: map[string][]holdLimitValidity{}, workerReceivedAt: map[string]time.Duration{},
+			releasingWorkers: map[string]bool{}, yieldDelays: map[string]time.Duration{},
 		}
 		rc.grants[token] = g
 	}
@@ -82,28 +82,28 @@ func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response)
 		}
 		retained := rc.ensureGrant(g.Token)
 		if request.kind == history.CommandExtend {
-			rc.dropSupersededHolds(retained, e.Client, period, g.ExpiresAt)
+			rc.dropSupersededHoldLimits(retained, e.Client, period, g.ExpiresAt)
 		}
 		retained.holdLimits[e.Client] = append(retained.holdLimits[e.Client], holdLimitValidity{period, g.ExpiresAt})
 	}
 	if r := e.Result; r.Kind == history.ResultOpened {
 		s := rc.ensureServerSession(r.Session)
-		s.minValidity, s.stopMargin = r.TTL-r.Grace, r.Grace
+		s.minValidity, s.workStopMargin = r.TTL-r.Grace, r.Grace
 	}
 	if e.Result.Kind == history.ResultGranted {
 		for _, g := range e.Result.Grants() {
 			record(g, e.Result.HoldRemaining)
 		}
 	}
-	if request.kind == history.CommandGetSession || request.queriesHoldTime {
+	if request.kind == history.CommandGetSession || request.isHoldTimeQuery {
 		for i, g := range e.View.Grants {
 			record(g, e.View.Remaining[i])
 		}
 	}
 }
 
-// dropSupersededHolds discards expiry times superseded by an extension.
-func (rc *retentionChecker) dropSupersededHolds(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
+// dropSupersededHoldLimits discards expiry times superseded by an extension.
+func (rc *retentionChecker) dropSupersededHoldLimits(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
 	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdLimitValidity) bool {
 		if old.logDeadline < deadline {
 			g.extendedAt, g.mayHaveExpired = period.receivedAt, g.mayHaveExpired || rc.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= rc.maxRecordingLag
@@ -120,16 +120,16 @@ func (rc *retentionChecker) checkReportedValidity(l history.Line, e history.Vali
 	if e.Held {
 		g.lastValidAt = l.At
 	}
-	if s == nil || !s.isReturnedToApp || g.endedAt != 0 || g.isReleasing[worker] {
+	if s == nil || !s.isReturnedToApp || g.endedAt != 0 || g.releasingWorkers[worker] {
 		return
 	}
-	if _, known := g.receivedAt[worker]; !known {
+	if _, known := g.workerReceivedAt[worker]; !known {
 		if !e.Held {
 			return // no call has returned the grant to this worker
 		}
-		g.receivedAt[worker] = l.At
+		g.workerReceivedAt[worker] = l.At
 	}
-	period, remaining := rc.guaranteedValidity(e.Client, s.grantPeriods, l.At)
+	period, remaining := rc.guaranteedValidity(e.Client, s.grantValidity, l.At)
 	if g.hasHoldLimit {
 		if len(g.holdLimits[e.Client]) == 0 || g.extendedAt != 0 && l.At <= g.extendedAt+rc.maxRecordingLag {
 			return // the client may not have processed the response yet
@@ -162,7 +162,7 @@ func (rc *retentionChecker) checkReportedValidity(l history.Line, e history.Vali
 func (rc *retentionChecker) mayTreatGrantAsLost(
 	l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string,
 ) bool {
-	if e.Ended && (g.mayHaveExpired || s.lastPossiblyInvalidAt >= g.receivedAt[worker]-rc.maxRecordingLag) {
+	if e.Ended && (g.mayHaveExpired || s.lastPossiblyInvalidAt >= g.workerReceivedAt[worker]-rc.maxRecordingLag) {
 		return true
 	}
 	if g.revokedAt == 0 {

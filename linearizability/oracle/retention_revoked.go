@@ -13,26 +13,26 @@ func (rc *retentionChecker) recordRevocationAck(l history.Line, e history.Reques
 	for _, g := range rc.grants {
 		if g.session == e.Command.Session && g.revocationID == e.Command.RevocationNumber && g.revocationAckedAt == 0 {
 			g.revocationAckedAt = l.At
-			rc.checkStopMargin(l, e.Client, g)
+			rc.checkWorkStopMargin(l, e.Client, g)
 		}
 	}
 }
 
-// checkStopMargin checks a revocation that the client acknowledges before the application has released
+// checkWorkStopMargin checks a revocation that the client acknowledges before the application has released
 // the grant. The application may still be working, so a full stop margin must have elapsed.
-func (rc *retentionChecker) checkStopMargin(l history.Line, client string, g *retainedGrant) {
+func (rc *retentionChecker) checkWorkStopMargin(l history.Line, client string, g *retainedGrant) {
 	s := rc.clientSessions[clientSessionKey{client, g.session}]
-	if s == nil || !s.isReturnedToApp || len(g.receivedAt) == 0 || len(g.isReleasing) > 0 {
+	if s == nil || !s.isReturnedToApp || len(g.workerReceivedAt) == 0 || len(g.releasingWorkers) > 0 {
 		return
 	}
 	marginStart := g.lastValidAt
-	_, remaining := rc.guaranteedValidity(client, s.grantPeriods, l.At)
-	hasLapsed := remaining <= rc.maxRecordingLag || s.lastPossiblyInvalidAt > slices.Min(slices.Collect(maps.Values(g.receivedAt)))
+	_, remaining := rc.guaranteedValidity(client, s.grantValidity, l.At)
+	hasLapsed := remaining <= rc.maxRecordingLag || s.lastPossiblyInvalidAt > slices.Min(slices.Collect(maps.Values(g.workerReceivedAt)))
 	if !g.hasHoldLimit && !hasLapsed { // otherwise an earlier loss may have started the margin
 		marginStart = max(marginStart, g.revokedAt)
 	}
 	rc.countCheck()
-	margin := rc.ensureServerSession(g.session).stopMargin
+	margin := rc.ensureServerSession(g.session).workStopMargin
 	if waited := l.At - marginStart; time.Duration(float64(waited)*rc.maxClockRate) < margin-rc.maxRecordingLag {
 		rc.reportViolation([]uint64{l.Seq}, "%s: %s acknowledged a revocation after %v, but its work may run for the stop margin of %v",
 			g.path, client, waited, margin)

@@ -62,8 +62,8 @@ func (rc *retentionChecker) minValidityLeft(client string, period validityPeriod
 // retainedSession is a session that a client must consider valid.
 type retainedSession struct {
 	isReturnedToApp bool
-	// sessionPeriods and grantPeriods contain the validity periods from the most recent acknowledgments.
-	sessionPeriods, grantPeriods []validityPeriod
+	// sessionValidity and grantValidity contain the validity periods from the most recent acknowledgments.
+	sessionValidity, grantValidity []validityPeriod
 	// grantsUpToDateAt is the send time of the latest heartbeat whose acknowledgment showed that the client's
 	// grants were up to date.
 	grantsUpToDateAt      time.Duration
@@ -100,11 +100,11 @@ func (rc *retentionChecker) recordHeartbeatAck(l history.Line, e history.Heartbe
 		s = &retainedSession{lastPossiblyInvalidAt: l.At}
 		rc.clientSessions[key] = s
 	}
-	if _, remaining := rc.guaranteedValidity(e.Client, s.grantPeriods, l.At); remaining <= rc.maxRecordingLag {
+	if _, remaining := rc.guaranteedValidity(e.Client, s.grantValidity, l.At); remaining <= rc.maxRecordingLag {
 		s.lastPossiblyInvalidAt = l.At
 	}
 	period := validityPeriod{seq: l.Seq, receivedAt: l.At, sentAt: e.SentAt, duration: max(e.TTL-e.Grace, server.minValidity)}
-	s.sessionPeriods = appendValidityPeriod(s.sessionPeriods, period)
+	s.sessionValidity = appendValidityPeriod(s.sessionValidity, period)
 	// A client can be behind after reconnecting even if nothing changed. It also reconnects when it
 	// discovers a new leader.
 	hasReconnected := server.bindRequestedAt != 0 && server.bindRequestedAt+maxFailoverTime >= l.At
@@ -113,7 +113,7 @@ func (rc *retentionChecker) recordHeartbeatAck(l history.Line, e history.Heartbe
 	if !period.clientMayIgnore {
 		s.grantsUpToDateAt = e.SentAt
 	}
-	s.grantPeriods = appendValidityPeriod(s.grantPeriods, period)
+	s.grantValidity = appendValidityPeriod(s.grantValidity, period)
 }
 
 // appendValidityPeriod appends period to periods. If it uses a shorter TTL, the earlier periods are
@@ -151,7 +151,7 @@ func (rc *retentionChecker) checkReportedSession(l history.Line, e history.Sessi
 			return // this state may be outdated
 		}
 		rc.countCheck()
-		if period, remaining := rc.guaranteedValidity(e.Client, s.sessionPeriods, l.At); remaining > rc.maxRecordingLag {
+		if period, remaining := rc.guaranteedValidity(e.Client, s.sessionValidity, l.At); remaining > rc.maxRecordingLag {
 			rc.reportViolation([]uint64{period.seq, l.Seq},
 				"%s reports session %d in jeopardy at %v with %v of validity left (acknowledged heartbeat sent at %v, valid for %v)",
 				e.Client, e.Session, l.At, remaining, period.sentAt, period.duration)

@@ -12,18 +12,18 @@ import (
 var RunOnce = Oracle{history.OracleRunOnce, "A run ID never runs twice unless requested, runs of the same job never overlap, " +
 	"and only a job that has succeeded is reported as successful.", checkRunOnce}
 
-// runCall is a call that starts or deletes a run. job is nil unless the call executed the job.
-type runCall struct {
+// runOnceCall is a call that starts or deletes a run. job is nil unless the call executed the job.
+type runOnceCall struct {
 	*clientOperation
-	job *clientOperation
+	jobExecution *clientOperation
 }
 
 func checkRunOnce(log *history.Log) Assessment {
 	var result Assessment
-	calls, losses := collectRunCalls(log), collectDataLosses(log)
+	calls, losses := collectRunOnceCalls(log), collectDataLosses(log)
 	// Sort by token, because a paused process may record its job long after starting it.
-	jobCalls := slices.DeleteFunc(slices.Clone(calls), func(c *runCall) bool { return c.job == nil })
-	slices.SortStableFunc(jobCalls, func(a, b *runCall) int { return cmp.Compare(a.job.call.Token, b.job.call.Token) })
+	jobCalls := slices.DeleteFunc(slices.Clone(calls), func(c *runOnceCall) bool { return c.jobExecution == nil })
+	slices.SortStableFunc(jobCalls, func(a, b *runOnceCall) int { return cmp.Compare(a.jobExecution.call.Token, b.jobExecution.call.Token) })
 	for i, c := range jobCalls {
 		result.countCheck()
 		earlier := c.callsForSameRun(jobCalls[:i])
@@ -31,8 +31,8 @@ func checkRunOnce(log *history.Log) Assessment {
 			continue
 		}
 		last := earlier[len(earlier)-1]
-		if !c.mayRunAgain(last, c.callsForSameRun(calls), log) && countDataLossesBetween(losses, c.call.Path, last.callSeq, c.job.callSeq) == 0 {
-			result.reportViolation([]uint64{min(last.job.callSeq, c.job.callSeq), max(last.job.callSeq, c.job.callSeq)},
+		if !c.mayRunAgain(last, c.callsForSameRun(calls), log) && countDataLossesBetween(losses, c.call.Path, last.callSeq, c.jobExecution.callSeq) == 0 {
+			result.reportViolation([]uint64{min(last.jobExecution.callSeq, c.jobExecution.callSeq), max(last.jobExecution.callSeq, c.jobExecution.callSeq)},
 				"run %s of %s runs twice: in %s and in %s", c.call.Data, c.call.Path, last.call.Worker, c.call.Worker)
 		}
 	}
@@ -41,36 +41,36 @@ func checkRunOnce(log *history.Log) Assessment {
 			continue
 		}
 		result.countCheck()
-		explainsSuccess := func(other *runCall) bool {
-			return (c.job == nil || other == c) && other.job.succeeded() && other.job.returnSeq < c.returnSeq
+		explainsSuccess := func(other *runOnceCall) bool {
+			return (c.jobExecution == nil || other == c) && other.jobExecution.succeeded() && other.jobExecution.returnSeq < c.returnSeq
 		}
 		if !slices.ContainsFunc(c.callsForSameRun(jobCalls), explainsSuccess) {
 			result.reportViolation([]uint64{c.callSeq, c.returnSeq}, "%s got success for run %s of %s, but the job did not succeed",
 				c.call.Worker, c.call.Data, c.call.Path)
 		}
 	}
-	checkRunOverlaps(log, jobCalls, &result)
+	checkJobRunOverlaps(log, jobCalls, &result)
 	return result
 }
 
-func collectRunCalls(log *history.Log) (calls []*runCall) {
-	callsByWorker := map[string]*runCall{}
+func collectRunOnceCalls(log *history.Log) (calls []*runOnceCall) {
+	callsByWorker := map[string]*runOnceCall{}
 	for _, op := range collectOperations(log) {
 		switch c := callsByWorker[baseWorkerName(op.call.Worker)]; {
 		case op.call.Operation == history.OpRunOnce, op.call.Operation == history.OpDeleteRun:
-			callsByWorker[op.call.Worker] = &runCall{clientOperation: op}
+			callsByWorker[op.call.Worker] = &runOnceCall{clientOperation: op}
 			calls = append(calls, callsByWorker[op.call.Worker])
 		case op.call.Operation != history.OpExecuteJob || c == nil:
-		case c.job == nil:
-			c.job = op
+		case c.jobExecution == nil:
+			c.jobExecution = op
 		default: // the same call ran the job twice
-			calls = append(calls, &runCall{c.clientOperation, op})
+			calls = append(calls, &runOnceCall{c.clientOperation, op})
 		}
 	}
 	return calls
 }
 
-func (c *runCall) callsForSameRun(calls []*runCall) (same []*runCall) {
+func (c *runOnceCall) callsForSameRun(calls []*runOnceCall) (same []*runOnceCall) {
 	for _, other := range calls {
 		if other.call.Path == c.call.Path && other.call.Data == c.call.Data {
 			same = append(same, other)
@@ -81,18 +81,18 @@ func (c *runCall) callsForSameRun(calls []*runCall) (same []*runCall) {
 
 // mayRunAgain reports whether c was allowed to run a job that the call last had already run. calls lists
 // every call with the same run ID.
-func (c *runCall) mayRunAgain(last *runCall, calls []*runCall, log *history.Log) bool {
+func (c *runOnceCall) mayRunAgain(last *runOnceCall, calls []*runOnceCall, log *history.Log) bool {
 	if c.call.Rerun || c.call.Retry && !last.succeeded() {
 		return c.clientOperation != last.clientOperation
 	}
-	elapsed := log.Lines[c.job.callSeq-1].At - log.Lines[last.callSeq-1].At
-	expired := func(other *runCall) bool {
+	elapsed := log.Lines[c.jobExecution.callSeq-1].At - log.Lines[last.callSeq-1].At
+	expired := func(other *runOnceCall) bool {
 		return other.call.TTL != 0 && float64(elapsed)*(1+maxClockDrift(log.Header())) >= float64(other.call.TTL) &&
 			model.ParseScheduledTime(c.call.Data).IsZero()
 	}
-	return expired(last) || slices.ContainsFunc(calls, func(other *runCall) bool {
+	return expired(last) || slices.ContainsFunc(calls, func(other *runOnceCall) bool {
 		switch {
-		case other.job != nil, other.callSeq > c.job.callSeq, other.returnSeq != 0 && other.returnSeq < last.callSeq:
+		case other.jobExecution != nil, other.callSeq > c.jobExecution.callSeq, other.returnSeq != 0 && other.returnSeq < last.callSeq:
 			return false
 		case other.call.Operation == history.OpDeleteRun:
 			return other.result.Outcome != history.OutcomeRejected
@@ -102,18 +102,18 @@ func (c *runCall) mayRunAgain(last *runCall, calls []*runCall, log *history.Log)
 	})
 }
 
-// checkRunOverlaps finds jobs that still consider their grant valid after the next job has begun.
+// checkJobRunOverlaps finds jobs that still consider their grant valid after the next job has begun.
 // jobCalls is sorted by token.
-func checkRunOverlaps(log *history.Log, jobCalls []*runCall, result *Assessment) {
-	lastValidSeqs, lastByPath := map[pathToken]uint64{}, map[string]*runCall{}
+func checkJobRunOverlaps(log *history.Log, jobCalls []*runOnceCall, result *Assessment) {
+	lastValidSeqs, lastByPath := map[pathToken]uint64{}, map[string]*runOnceCall{}
 	for _, interval := range ValidityIntervals(log) {
 		lastValidSeqs[pathToken{interval.Path, interval.Token}] = interval.LastSeq
 	}
 	for _, c := range jobCalls {
 		if last := lastByPath[c.call.Path]; last != nil {
 			result.countCheck()
-			if lastValidSeq := lastValidSeqs[pathToken{c.call.Path, last.job.call.Token}]; lastValidSeq > c.job.callSeq {
-				result.reportViolation([]uint64{c.job.callSeq, lastValidSeq}, "runs %s and %s of %s overlap", last.call.Data, c.call.Data, c.call.Path)
+			if lastValidSeq := lastValidSeqs[pathToken{c.call.Path, last.jobExecution.call.Token}]; lastValidSeq > c.jobExecution.callSeq {
+				result.reportViolation([]uint64{c.jobExecution.callSeq, lastValidSeq}, "runs %s and %s of %s overlap", last.call.Data, c.call.Data, c.call.Path)
 			}
 		}
 		lastByPath[c.call.Path] = c

@@ -43,9 +43,9 @@ type stableLeaderChecker struct {
 	// knownFollowers tracks members that have been in contact with this leader. Other members may still have a
 	// higher term.
 	knownFollowers map[string]bool
-	// baselineIndex is the index of the first entry since the last leader change, membership change or failed
+	// stableSinceIndex is the index of the first entry since the last leader change, membership change or failed
 	// transfer, or 0 if there has been none.
-	baselineIndex uint64
+	stableSinceIndex uint64
 	// applyResumedAt is when entries started being applied again after the last event that could
 	// cause an election, or 0.
 	applyResumedAt time.Duration
@@ -69,7 +69,7 @@ func (s *stableLeaderChecker) handleEvent(l history.Line) {
 			return
 		}
 	case history.Applied:
-		s.knownFollowers[e.Node] = s.knownFollowers[e.Node] || s.baselineIndex != 0 && e.Index >= s.baselineIndex
+		s.knownFollowers[e.Node] = s.knownFollowers[e.Node] || s.stableSinceIndex != 0 && e.Index >= s.stableSinceIndex
 	case history.LeaderTransfer:
 		s.checkTransfer(l, e)
 	}
@@ -84,7 +84,7 @@ func (s *stableLeaderChecker) handleEvent(l history.Line) {
 	}
 	if reconfigured {
 		clear(s.knownFollowers)
-		s.baselineIndex = 0
+		s.stableSinceIndex = 0
 	}
 	if !s.leaderShouldRemain(l.At) {
 		s.applyResumedAt, s.lastStableEntrySeq = 0, 0
@@ -121,7 +121,7 @@ func (s *stableLeaderChecker) handleEntry(l history.Line, e history.Entry) {
 			s.checkElection(l, c)
 		}
 	}
-	s.baselineIndex = cmp.Or(s.baselineIndex, e.Index)
+	s.stableSinceIndex = cmp.Or(s.stableSinceIndex, e.Index)
 	// After a long election, the first entries applied may come from a deposed leader.
 	s.applyResumedAt = cmp.Or(s.applyResumedAt, l.At)
 	// An entry that commits after a later election does not show that its leader lasted until now.
@@ -143,7 +143,7 @@ func (s *stableLeaderChecker) checkElection(l history.Line, c history.Change) {
 	}
 	s.leader = c.Name
 	s.applyResumedAt, s.lastStableEntrySeq, s.transferSeq = 0, 0, 0
-	s.baselineIndex = 0
+	s.stableSinceIndex = 0
 	clear(s.knownFollowers)
 }
 
@@ -154,7 +154,7 @@ func (s *stableLeaderChecker) checkTransfer(l history.Line, e history.LeaderTran
 		}
 		if e.OldLeader == s.leader && e.NewLeader != "" && e.Error != "" {
 			// The target skips pre-vote, so it may have a higher term now. Earlier contact does not rule that out.
-			s.knownFollowers[e.NewLeader], s.baselineIndex = false, 0
+			s.knownFollowers[e.NewLeader], s.stableSinceIndex = false, 0
 		}
 		return
 	}

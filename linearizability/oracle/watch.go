@@ -66,8 +66,8 @@ type watchChecker struct {
 
 type watchState struct {
 	client string
-	// ended is set once the watch has ended or its process has exited.
-	ended       bool
+	// hasEnded is set once the watch has ended or its process has exited.
+	hasEnded    bool
 	prefix      string
 	isExactPath bool
 	// deliveredThrough is the log position up to which all changes have been delivered. It is valid
@@ -99,7 +99,7 @@ func (w *watchChecker) checkWatchEvent(seq uint64, e history.Watch) {
 	case history.WatchChange:
 		w.checkDeliveredChange(seq, e, watch)
 	case history.WatchEnd:
-		watch.ended = true
+		watch.hasEnded = true
 	}
 }
 

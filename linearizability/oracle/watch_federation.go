@@ -10,9 +10,9 @@ import (
 type federatedWatch struct {
 	watchState
 	// snapshotSeq is the sequence number of the watch's latest snapshot, or 0 if it has received none.
-	// nextIndexByPath is the index of each path's next expected change.
-	snapshotSeq     uint64
-	nextIndexByPath map[string]int
+	// nextChangeIndexByPath is the index of each path's next expected change.
+	snapshotSeq           uint64
+	nextChangeIndexByPath map[string]int
 }
 
 // checkFederatedWatches checks that a watch delivers each path's changes in order. A change may be skipped
@@ -36,12 +36,12 @@ func checkFederatedWatches(log *history.Log) (result Assessment) {
 			switch watch := getOrCreate(watchers, e.Watcher); e.Step {
 			case history.WatchBegin:
 				watch.watchState = watchState{prefix: e.Prefix, isExactPath: e.Exact}
-				watch.nextIndexByPath = map[string]int{}
+				watch.nextChangeIndexByPath = map[string]int{}
 			case history.WatchSnapshot, history.WatchHistoryCompacted:
 				watch.snapshotSeq = l.Seq
-				clear(watch.nextIndexByPath)
+				clear(watch.nextChangeIndexByPath)
 			case history.WatchChange:
-				if watch.nextIndexByPath != nil && !ignored[e.Change] {
+				if watch.nextChangeIndexByPath != nil && !ignored[e.Change] {
 					watch.checkDeliveredChange(&result, l.Seq, e, changesByPath[e.Change.Path], acls)
 				}
 			case history.WatchEnd:
@@ -73,7 +73,7 @@ func (w *federatedWatch) checkDeliveredChange(
 ) {
 	result.countCheck()
 	i := slices.IndexFunc(changes, func(logged recordedChange) bool { return logged.change == e.Change })
-	switch next, known := w.nextIndexByPath[e.Change.Path]; {
+	switch next, known := w.nextChangeIndexByPath[e.Change.Path]; {
 	case i < 0 || !w.matchesChange(e.Change):
 		result.reportViolation([]uint64{seq},
 			"watch %s of %s yields a change that was never committed under that prefix: %v", e.Watcher, w.prefix, e.Change)
@@ -91,5 +91,5 @@ func (w *federatedWatch) checkDeliveredChange(
 			}
 		}
 	}
-	w.nextIndexByPath[e.Change.Path] = i + 1
+	w.nextChangeIndexByPath[e.Change.Path] = i + 1
 }

@@ -14,7 +14,7 @@ func (w *watchChecker) endProcessWatches(e history.Process) {
 		return
 	}
 	for _, watch := range w.watchers {
-		watch.ended = watch.ended || watch.client == e.Name
+		watch.hasEnded = watch.hasEnded || watch.client == e.Name
 	}
 }
 
@@ -27,7 +27,7 @@ func (w *watchChecker) handlePhase(log *history.Log, l history.Line, e history.P
 		// Allow a delivery delay of up to a quarter of the settle time.
 		maxDelay := log.Header().SettleTimeout / 4
 		for _, name := range slices.Sorted(maps.Keys(w.watchers)) {
-			if watch := w.watchers[name]; !watch.ended && maxDelay > 0 && slices.Contains(w.healedClients, watch.client) {
+			if watch := w.watchers[name]; !watch.hasEnded && maxDelay > 0 && slices.Contains(w.healedClients, watch.client) {
 				w.checkNotStalled(log, l, name, w.healedAt+maxDelay, l.At-maxDelay)
 			}
 		}

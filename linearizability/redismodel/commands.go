@@ -11,9 +11,9 @@ import (
 
 // commandCall is a command with its arguments.
 type commandCall struct {
-	changes *ChangeSet
-	dbPath  string
-	args    []string
+	changeSet *ChangeSet
+	dbPath    string
+	args      []string
 }
 
 var commandHandlers = map[string]func(commandCall) ReplyPattern{
@@ -56,12 +56,12 @@ func (cs *ChangeSet) runCommand(db string, s history.RedisStatement) ReplyPatter
 }
 
 func (c commandCall) argPath(i int) string     { return c.dbPath + "/" + c.args[i] }
-func (c commandCall) argKey(i int) *trackedKey { return c.changes.loadKey(c.argPath(i)) }
+func (c commandCall) argKey(i int) *trackedKey { return c.changeSet.loadKey(c.argPath(i)) }
 
 func (c commandCall) mget() ReplyPattern {
 	var values []ReplyPattern
 	for i := range c.args {
-		c.argKey(i).valueRead = true
+		c.argKey(i).wasValueRead = true
 		values = append(values, c.argKey(i).valueReply())
 	}
 	return arrayReply(values)
@@ -101,8 +101,8 @@ func (c commandCall) fencingToken() ReplyPattern {
 		return nullReply
 	}
 	token := k.initialState.Token
-	if k.created {
-		token = c.changes.point.NewKeyTokens[c.argPath(0)]
+	if k.wasCreated {
+		token = c.changeSet.linearizationPoint.NewKeyTokens[c.argPath(0)]
 	}
 	return textReply(":" + strconv.FormatUint(token, 10))
 }

@@ -115,7 +115,7 @@ func (c *Conn) execTransaction(changes *ChangeSet) ReplyPattern {
 	}
 	for _, w := range c.watchedKeys {
 		k := changes.loadKey(w.path)
-		k.valueRead = true
+		k.wasValueRead = true
 		if k.initialState != w.state && !w.isStateUnknown {
 			return nullReply
 		}

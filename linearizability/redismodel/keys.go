@@ -19,8 +19,8 @@ type LinearizationPoint struct {
 
 // ChangeSet collects the key changes of consecutive commands at one LinearizationPoint.
 type ChangeSet struct {
-	point      *LinearizationPoint
-	keysByPath map[string]*trackedKey
+	linearizationPoint *LinearizationPoint
+	keysByPath         map[string]*trackedKey
 	// isInfeasible is set if the commands cannot have run at this point, because one of them used a key
 	// with an unknown state or needed earlier changes to be committed first.
 	isInfeasible bool
@@ -28,7 +28,7 @@ type ChangeSet struct {
 
 // NewChangeSet returns an empty change set based on point.
 func NewChangeSet(point *LinearizationPoint) *ChangeSet {
-	return &ChangeSet{point: point, keysByPath: map[string]*trackedKey{}}
+	return &ChangeSet{linearizationPoint: point, keysByPath: map[string]*trackedKey{}}
 }
 
 // ttlRange is a range of possible TTLs. The zero value means no expiry.
@@ -39,31 +39,31 @@ type trackedKey struct {
 	exists       bool
 	value        string
 	ttl          ttlRange
-	// created is set if the key needs a new token, and ttlChanged if it needs a new expiry time.
-	created, ttlChanged bool
+	// wasCreated is set if the key needs a new token, and ttlChanged if it needs a new expiry time.
+	wasCreated, ttlChanged bool
 	// createdByEarlierCommand is set if an earlier command created the key, and removedAfterCreate if a later
 	// command then removed it.
 	createdByEarlierCommand, removedAfterCreate bool
-	// valueRead is set if the current command read the value. removedWithoutRead is set if the old key was
+	// wasValueRead is set if the current command read the value. removedWithoutRead is set if the old key was
 	// removed without being read.
-	valueRead, removedWithoutRead bool
+	wasValueRead, removedWithoutRead bool
 }
 
-// otherProtocolPlaceholder is the placeholder value for a key whose lock is held or requested
+// nonRedisHolderValue is the placeholder value for a key whose lock is held or requested
 // through another protocol.
-const otherProtocolPlaceholder = "lockstep: held through another protocol"
+const nonRedisHolderValue = "lockstep: held through another protocol"
 
 func (cs *ChangeSet) loadKey(path string) *trackedKey {
 	if cs.keysByPath[path] == nil {
-		initial, known := cs.point.KeyStates[path]
+		initial, known := cs.linearizationPoint.KeyStates[path]
 		cs.isInfeasible = cs.isInfeasible || !known
 		k := &trackedKey{initialState: initial, exists: initial.Token != 0 || initial.Blocked, value: initial.Data}
 		if initial.Blocked {
-			k.value = otherProtocolPlaceholder
+			k.value = nonRedisHolderValue
 		}
 		if initial.ExpiresAt != 0 {
 			k.ttl = ttlRange{
-				max(initial.ExpiresAt-cs.point.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-cs.point.MinLogTime, time.Millisecond),
+				max(initial.ExpiresAt-cs.linearizationPoint.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-cs.linearizationPoint.MinLogTime, time.Millisecond),
 			}
 		}
 		cs.keysByPath[path] = k
@@ -80,7 +80,7 @@ func (cs *ChangeSet) runAtomically(command func() ReplyPattern) ReplyPattern {
 	}
 	reply := command()
 	for _, k := range cs.keysByPath {
-		if k.initialState.Blocked && (k.created || k.ttlChanged || !k.exists) {
+		if k.initialState.Blocked && (k.wasCreated || k.ttlChanged || !k.exists) {
 			reply = errorReply
 		}
 	}
@@ -94,7 +94,7 @@ func (cs *ChangeSet) runAtomically(command func() ReplyPattern) ReplyPattern {
 func (cs *ChangeSet) endCommand() {
 	for _, k := range cs.keysByPath {
 		cs.isInfeasible = cs.isInfeasible || k.removedAfterCreate
-		k.valueRead, k.createdByEarlierCommand = false, k.created
+		k.wasValueRead, k.createdByEarlierCommand = false, k.wasCreated
 	}
 }
 
@@ -110,7 +110,7 @@ func (cs *ChangeSet) NetEffectEquals(changes []history.KeyChange) bool {
 
 func (k *trackedKey) netAction() history.KeyAction {
 	switch {
-	case k.created:
+	case k.wasCreated:
 		return history.KeyPut
 	case k.ttlChanged:
 		return history.KeySetExpiry
@@ -122,7 +122,7 @@ func (k *trackedKey) netAction() history.KeyAction {
 
 func (k *trackedKey) matchesChange(c history.KeyChange) bool {
 	ttlMatches := k.ttl.min <= c.Hold && c.Hold <= k.ttl.max
-	return c.Action == k.netAction() && c.Forced == k.removedWithoutRead && (c.Action == 0 || ttlMatches) && (!k.created || c.Data == k.value)
+	return c.Action == k.netAction() && c.Forced == k.removedWithoutRead && (c.Action == 0 || ttlMatches) && (!k.wasCreated || c.Data == k.value)
 }
 
 func (k *trackedKey) valueReply() ReplyPattern {
@@ -141,7 +141,7 @@ func (k *trackedKey) satisfiesCondition(options []string) bool {
 		case "XX":
 			return k.exists
 		case "IFEQ":
-			k.valueRead = true
+			k.wasValueRead = true
 			return k.exists && k.value == options[i+1]
 		case "IFNE":
 			return !k.exists || k.value != options[i+1]
@@ -154,18 +154,18 @@ func (k *trackedKey) satisfiesCondition(options []string) bool {
 func (k *trackedKey) set(value string, t ttlRange) {
 	if !k.exists || k.value != value {
 		k.remove()
-		k.exists, k.created = true, true
+		k.exists, k.wasCreated = true, true
 	}
 	k.value = value
 	k.ttl, k.ttlChanged = t, true
 }
 
 func (k *trackedKey) remove() {
-	if k.exists && !k.created {
-		k.removedWithoutRead = !k.valueRead
+	if k.exists && !k.wasCreated {
+		k.removedWithoutRead = !k.wasValueRead
 	}
 	*k = trackedKey{
-		initialState: k.initialState, valueRead: k.valueRead, removedWithoutRead: k.removedWithoutRead,
+		initialState: k.initialState, wasValueRead: k.wasValueRead, removedWithoutRead: k.removedWithoutRead,
 		removedAfterCreate: k.removedAfterCreate || k.createdByEarlierCommand,
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 // longRetentionActions are worth keeping for a long time.
 var longRetentionActions = []Action{
-	ActionRevoking, ActionRevoked, ActionLockBroken, ActionPolicySet, ActionPermissionsSet,
+	ActionRevokeRequested, ActionRevoked, ActionLockBroken, ActionPolicySet, ActionPermissionsSet,
 	ActionRoutesSet, ActionMembersChanged, ActionBackupSent, ActionRejected,
-	ActionConnectionRejected, ActionRunRepeated, ActionRunDeleted,
+	ActionConnectionRejected, ActionJobRunRepeated, ActionJobRunDeleted,
 }
 
 // ActionRoutine is the account category for all actions that are not rare.

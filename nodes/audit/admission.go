@@ -14,18 +14,18 @@ import (
 const (
 	// MaxPendingEvents is the maximum number of events waiting to be written. Once the buffer is half full,
 	// each account is limited to a fair share so that it cannot crowd out the others.
-	MaxPendingEvents   = 1 << 16
-	fairShareThreshold = MaxPendingEvents / 2
+	MaxPendingEvents        = 1 << 16
+	fairShareQueueThreshold = MaxPendingEvents / 2
 )
 
 // Each account can log a burst of rejectionRecordBurst rejections, and then one more rejection
-// every rejectionInterval.
+// every rejectionRecordInterval.
 const (
-	rejectionRecordBurst = 20
-	rejectionInterval    = time.Second
+	rejectionRecordBurst    = 20
+	rejectionRecordInterval = time.Second
 )
 
-var rejectionRateLimit = ratelimit.Limit{PerSecond: 1 / rejectionInterval.Seconds(), Burst: rejectionRecordBurst}
+var rejectionRateLimit = ratelimit.Limit{PerSecond: 1 / rejectionRecordInterval.Seconds(), Burst: rejectionRecordBurst}
 
 // minGapRecordInterval is the minimum interval between gap records for an account.
 const minGapRecordInterval = time.Second
@@ -44,10 +44,10 @@ type admissionControl struct {
 
 // tryAdmit reports whether the account can add an event to a buffer that already holds count events.
 func (c *admissionControl) tryAdmit(a QuotaAccount, count int) bool {
-	if count < fairShareThreshold {
+	if count < fairShareQueueThreshold {
 		return true
 	}
-	if !fairshare.CanAllocate(c.eventsByAccount[a], 1, int64(count-fairShareThreshold), (MaxPendingEvents-fairShareThreshold)/2) {
+	if !fairshare.CanAllocate(c.eventsByAccount[a], 1, int64(count-fairShareQueueThreshold), (MaxPendingEvents-fairShareQueueThreshold)/2) {
 		return false
 	}
 	c.eventsByAccount[a]++
@@ -56,7 +56,7 @@ func (c *admissionControl) tryAdmit(a QuotaAccount, count int) bool {
 
 // allowRejectionRecord applies the rate limit for rejection records, which any client can trigger at will.
 func (c *admissionControl) allowRejectionRecord(a QuotaAccount, now time.Time) bool {
-	if c.lastRejectionAt.Sub(now) > rejectionRecordBurst*rejectionInterval { // the clock has jumped back, so the buckets would not refill
+	if c.lastRejectionAt.Sub(now) > rejectionRecordBurst*rejectionRecordInterval { // the clock has jumped back, so the buckets would not refill
 		clear(c.rejectionBuckets)
 		c.lastRejectionAt = now
 	} else if now.After(c.lastRejectionAt) {

@@ -26,25 +26,25 @@ type Collector struct {
 	wakeCh    chan struct{}
 
 	mu sync.Mutex
-	// writtenBeforeRestart and appliedBeforeRestart are the last record written and the last entry
+	// preRestartWrittenPosition and preRestartAppliedPosition are the last record written and the last entry
 	// applied before the restart.
-	writtenBeforeRestart, appliedBeforeRestart Position
+	preRestartWrittenPosition, preRestartAppliedPosition Position
 	// epoch is the epoch of the replica's state.
 	epoch uint64
 	// pendingChunks are all full except the last. spareChunks holds empty chunks for reuse.
 	pendingChunks [][]bufferedEvent
 	pendingCount  int
 	spareChunks   [][]bufferedEvent
-	// lastLoggedEvent is the position of the last event logged before the restart. It prevents duplicates when the
+	// lastLoggedEventPosition is the position of the last event logged before the restart. It prevents duplicates when the
 	// replica replays entries.
-	lastLoggedEvent engine.Position
+	lastLoggedEventPosition engine.Position
 	// appliedIndex is the index of the last log entry that the collector has processed.
 	appliedIndex      uint64
 	lastLocalPosition Position
 	// currentACL is compared with the next ACL to describe what changed.
-	currentACL   authz.ACL
-	wallClockMap replica.WallClockMap
-	admission    admissionControl
+	currentACL       authz.ACL
+	wallClockMap     replica.WallClockMap
+	admissionControl admissionControl
 }
 
 var _ replica.ApplySink = (*Collector)(nil)
@@ -74,10 +74,10 @@ type bufferedEvent struct {
 // data epoch.
 func NewCollector(node string, epoch uint64, lastWritten, lastApplied Position, wallClock func() time.Time) *Collector {
 	c := &Collector{
-		nodeID: node, wallClock: wallClock, wakeCh: make(chan struct{}, 1), writtenBeforeRestart: lastWritten,
-		appliedBeforeRestart: lastApplied, lastLocalPosition: lastWritten,
+		nodeID: node, wallClock: wallClock, wakeCh: make(chan struct{}, 1), preRestartWrittenPosition: lastWritten,
+		preRestartAppliedPosition: lastApplied, lastLocalPosition: lastWritten,
 	}
-	c.admission = admissionControl{
+	c.admissionControl = admissionControl{
 		eventsByAccount: map[QuotaAccount]int64{}, rejectionBuckets: map[QuotaAccount]*ratelimit.TokenBucket{},
 		pendingGaps: map[QuotaAccount]*Record{},
 	}
@@ -89,22 +89,22 @@ func NewCollector(node string, epoch uint64, lastWritten, lastApplied Position, 
 func (c *Collector) ResetPosition(epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.writtenBeforeRestart, c.appliedBeforeRestart, c.lastLocalPosition = Position{}, Position{}, Position{}
+	c.preRestartWrittenPosition, c.preRestartAppliedPosition, c.lastLocalPosition = Position{}, Position{}, Position{}
 	c.switchEpoch(epoch)
 }
 
 // switchEpoch resumes after any records already logged for the epoch.
 func (c *Collector) switchEpoch(epoch uint64) {
 	c.epoch = epoch
-	c.lastLoggedEvent = engine.Position{}
+	c.lastLoggedEventPosition = engine.Position{}
 	c.appliedIndex = 0
-	if c.appliedBeforeRestart.Epoch == epoch {
-		c.appliedIndex = c.appliedBeforeRestart.Index
+	if c.preRestartAppliedPosition.Epoch == epoch {
+		c.appliedIndex = c.preRestartAppliedPosition.Index
 	}
-	if last := c.writtenBeforeRestart; last.Epoch == epoch {
-		c.lastLoggedEvent = engine.Position{Index: last.Index, Ordinal: last.Ordinal}
+	if last := c.preRestartWrittenPosition; last.Epoch == epoch {
+		c.lastLoggedEventPosition = engine.Position{Index: last.Index, Ordinal: last.Ordinal}
 		if last.Node != "" {
-			c.lastLoggedEvent.Ordinal = ^uint32(0) // a node-local record follows all events in its log entry
+			c.lastLoggedEventPosition.Ordinal = ^uint32(0) // a node-local record follows all events in its log entry
 		}
 		c.appliedIndex = max(c.appliedIndex, last.Index)
 	}
@@ -124,9 +124,9 @@ func actionForEvent(k engine.EventKind, client *engine.Client) Action {
 	case engine.EventGrantEnded:
 		return ActionReleased
 	case engine.EventRevoking:
-		return ActionRevoking
+		return ActionRevokeRequested
 	case engine.EventOrphaned:
-		return ActionLeftLocked
+		return ActionGrantOrphaned
 	case engine.EventValueSet:
 		return ActionValueSet
 	case engine.EventValueCleared:
@@ -153,7 +153,7 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.appliedIndex = max(c.appliedIndex, a.Entry.Index)
-	if a.Entry.Index < c.lastLoggedEvent.Index {
+	if a.Entry.Index < c.lastLoggedEventPosition.Index {
 		return
 	}
 	c.wallClockMap.Record(e.Time(), a.ProposedAt)
@@ -163,12 +163,12 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
-		if actionForEvent(ev.Kind, ev.Client) == "" || ev.Position.Compare(c.lastLoggedEvent) <= 0 {
+		if actionForEvent(ev.Kind, ev.Client) == "" || ev.Position.Compare(c.lastLoggedEventPosition) <= 0 {
 			continue
 		}
 		revoker := findRevoker(ev, a.Entry.Commands)
 		var account QuotaAccount
-		if c.pendingCount >= fairShareThreshold { // skip this on the hot path, where per-account limits do not apply
+		if c.pendingCount >= fairShareQueueThreshold { // skip this on the hot path, where per-account limits do not apply
 			account = accountForEvent(ev, revoker)
 		}
 		if !c.admitRecord(account, a.Entry.Index) {
@@ -187,7 +187,7 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 		buffered.previousToken = ev.PreviousToken
 		buffered.client = ev.Client
 		buffered.revoker = revoker
-		buffered.requestOrigin = a.Origins[ev.Command]
+		buffered.requestOrigin = a.CommandOrigins[ev.Command]
 		switch ev.Kind { //nolint:exhaustive // the others have nothing else to record
 		case engine.EventGranted, engine.EventConverted:
 			buffered.acquireSource = ev.Source
@@ -198,7 +198,7 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 			buffered.heldDuration = c.wallClockMap.WallTimeBetween(ev.StartedAt, ev.Time)
 		case engine.EventRulesSet:
 			rules, _ := e.RulesOf(ev.Path)
-			buffered.prebuiltRecord = &Record{Reason: formatRules(rules)}
+			buffered.prebuiltRecord = &Record{Reason: formatPolicyRules(rules)}
 		case engine.EventACLSet:
 			list, _ := e.ACL()
 			buffered.prebuiltRecord = &Record{Reason: truncateText(formatACLChanges(&c.currentACL, &list))}
@@ -207,21 +207,21 @@ func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 			buffered.prebuiltRecord = &Record{Reason: truncateText(formatRouteChanges(ev.Routes))}
 		}
 	}
-	c.collectRunChanges(a, time.Unix(0, timeNanos))
+	c.collectJobRunChanges(a, time.Unix(0, timeNanos))
 }
 
-// collectRunChanges adds an audit record for each run that was restarted or deleted, since either can cause
+// collectJobRunChanges adds an audit record for each run that was restarted or deleted, since either can cause
 // a job to run twice with the same run ID.
-func (c *Collector) collectRunChanges(a *replica.AppliedEntry, at time.Time) {
+func (c *Collector) collectJobRunChanges(a *replica.AppliedEntry, at time.Time) {
 	for i, change := range a.Outcome.RunChanges {
 		position := engine.Position{Index: a.Entry.Index, Ordinal: uint32(len(a.Outcome.Events) + i + 1)}
-		r := recordForRunChange(&change, a.Entry.Commands)
-		if r == nil || position.Compare(c.lastLoggedEvent) <= 0 || !c.admitRecord(r.QuotaAccount(), a.Entry.Index) {
+		r := recordForJobRunChange(&change, a.Entry.Commands)
+		if r == nil || position.Compare(c.lastLoggedEventPosition) <= 0 || !c.admitRecord(r.QuotaAccount(), a.Entry.Index) {
 			continue
 		}
 		r.Time = toRecordTime(at)
 		r.Position = Position{Epoch: c.epoch, Index: position.Index, Ordinal: position.Ordinal}
-		r.setOrigin(a.Origins[change.Command])
+		r.setRequestOrigin(a.CommandOrigins[change.Command])
 		c.allocEvent().prebuiltRecord = r
 	}
 }
@@ -287,9 +287,9 @@ func (c *Collector) OnRestore(e *engine.Engine) {
 
 // lastPriorEpochPosition returns the last known position from a previous epoch, or zero.
 func (c *Collector) lastPriorEpochPosition() Position {
-	last := c.appliedBeforeRestart
-	if c.writtenBeforeRestart.Compare(last) > 0 {
-		last = c.writtenBeforeRestart
+	last := c.preRestartAppliedPosition
+	if c.preRestartWrittenPosition.Compare(last) > 0 {
+		last = c.preRestartWrittenPosition
 	}
 	if last.Epoch >= c.epoch {
 		return Position{}
@@ -305,13 +305,13 @@ func (c *Collector) AddRecord(r Record) {
 	account := r.QuotaAccount()
 	if r.Action == ActionRejected || r.Action == ActionConnectionRejected {
 		now := c.wallClock()
-		if !c.admission.allowRejectionRecord(account, now) {
-			c.admission.countDropped(account, positionBeforeEntry(c.epoch, c.appliedIndex), now)
+		if !c.admissionControl.allowRejectionRecord(account, now) {
+			c.admissionControl.countDropped(account, positionBeforeEntry(c.epoch, c.appliedIndex), now)
 			return
 		}
-		if gap := c.admission.pendingGaps[account]; gap != nil {
+		if gap := c.admissionControl.pendingGaps[account]; gap != nil {
 			r.LostRecords = gap.LostRecords
-			delete(c.admission.pendingGaps, account)
+			delete(c.admissionControl.pendingGaps, account)
 		}
 	}
 	r.Path = truncateText(r.Path)
@@ -364,8 +364,8 @@ func positionBeforeEntry(epoch, index uint64) Position {
 // admitRecord reports whether a record fits in the buffer. If so it wakes the writer, and otherwise it
 // counts the record as dropped.
 func (c *Collector) admitRecord(a QuotaAccount, index uint64) bool {
-	if !c.admission.tryAdmit(a, c.pendingCount) {
-		c.admission.countDropped(a, positionBeforeEntry(c.epoch, index), c.wallClock())
+	if !c.admissionControl.tryAdmit(a, c.pendingCount) {
+		c.admissionControl.countDropped(a, positionBeforeEntry(c.epoch, index), c.wallClock())
 		return false
 	}
 	if c.pendingCount == 0 {
@@ -381,7 +381,7 @@ func (c *Collector) admitRecord(a QuotaAccount, index uint64) bool {
 func (c *Collector) DroppedCount() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.admission.droppedCount
+	return c.admissionControl.droppedCount
 }
 
 // WakeCh returns a channel that is signaled when events are ready for TakeBatch.
@@ -408,7 +408,7 @@ func (c *Collector) TakeBatch(done EventBatch, last bool) EventBatch {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, gap := range c.admission.takePendingGaps(c.wallClock(), last) {
+	for _, gap := range c.admissionControl.takePendingGaps(c.wallClock(), last) {
 		c.appendLocalRecord(gap)
 	}
 	for _, chunk := range done.chunks {

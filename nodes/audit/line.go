@@ -31,10 +31,10 @@ func (e *Encoder) AppendLine(dst []byte, r *Record) []byte {
 		e.cachedPrincipal = r.Principal
 		e.cachedHost = r.Host
 		e.cachedClient = r.Client
-		e.encodedClient = e.encodedClient[:0].optionalString(`,"principal":`, r.Principal).optionalString(`,"host":`,
-			r.Host).optionalString(`,"client":`, r.Client)
+		e.encodedClient = e.encodedClient[:0].appendOptionalString(`,"principal":`, r.Principal).appendOptionalString(`,"host":`,
+			r.Host).appendOptionalString(`,"client":`, r.Client)
 	}
-	l := lineBuffer(append(dst, e.encodedTime...)).appendString(`","action":`, string(r.Action)).optionalString(`,"path":`, r.Path)
+	l := lineBuffer(append(dst, e.encodedTime...)).appendString(`","action":`, string(r.Action)).appendOptionalString(`,"path":`, r.Path)
 	l = append(l, e.encodedClient...)
 	if r.Session != 0 {
 		l = l.appendUint(`,"session":`, r.Session)
@@ -42,16 +42,16 @@ func (e *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	if r.IsLease {
 		l = append(l, `,"lease":true`...)
 	}
-	l = l.optionalString(`,"mode":`, r.Mode).optionalToken(`,"token":"`, r.Token).optionalToken(`,"previous_token":"`, r.PreviousToken)
-	l = l.optionalString(`,"link":`, r.JobLink)
+	l = l.appendOptionalString(`,"mode":`, r.Mode).appendOptionalToken(`,"token":"`, r.Token).appendOptionalToken(`,"previous_token":"`, r.PreviousToken)
+	l = l.appendOptionalString(`,"link":`, r.JobLink)
 	if r.HeldMS != 0 {
 		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)
 	}
-	l = l.optionalString(`,"actor":`, r.Actor).optionalString(`,"actor_client":`, r.ActorClient).optionalString(`,"reason":`,
-		r.Reason).optionalString(`,"relay_node":`, r.RelayNode)
-	l = l.optionalString(`,"address":`, r.Address).optionalString(`,"credential":`, r.Credential)
+	l = l.appendOptionalString(`,"actor":`, r.Actor).appendOptionalString(`,"actor_client":`, r.ActorClient).appendOptionalString(`,"reason":`,
+		r.Reason).appendOptionalString(`,"relay_node":`, r.RelayNode)
+	l = l.appendOptionalString(`,"address":`, r.Address).appendOptionalString(`,"credential":`, r.Credential)
 	l = l.appendUint(`,"epoch":`, r.Epoch).appendUint(`,"index":`, r.Index).appendUint(`,"ordinal":`,
-		uint64(r.Ordinal)).optionalString(`,"node":`, r.Node)
+		uint64(r.Ordinal)).appendOptionalString(`,"node":`, r.Node)
 	return append(l, "}\n"...)
 }
 
@@ -62,7 +62,7 @@ func (l lineBuffer) appendUint(key string, n uint64) lineBuffer {
 	return strconv.AppendUint(append(l, key...), n, 10)
 }
 
-func (l lineBuffer) optionalToken(key string, token uint64) lineBuffer {
+func (l lineBuffer) appendOptionalToken(key string, token uint64) lineBuffer {
 	if token == 0 {
 		return l
 	}
@@ -80,7 +80,7 @@ func (l lineBuffer) appendString(key, text string) lineBuffer {
 	return append(append(append(l, '"'), text...), '"')
 }
 
-func (l lineBuffer) optionalString(key, text string) lineBuffer {
+func (l lineBuffer) appendOptionalString(key, text string) lineBuffer {
 	if text == "" {
 		return l
 	}

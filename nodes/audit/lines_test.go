@@ -92,7 +92,7 @@ func (tr *testReplica) takeAuditLines() string {
 // exerciseLeases exercises every way that a lease can end, with requests relayed by several nodes.
 func (tr *testReplica) exerciseLeases(ops engine.SessionID) {
 	relayVia := func(node string, c engine.Command) engine.Result {
-		return tr.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: node}), c)[0]
+		return tr.applyRelayed(replica.AppendCommandOrigin(nil, 1, replica.CommandOrigin{RelayNode: node}), c)[0]
 	}
 	acquire := func(node string, secret byte, hold time.Duration) engine.Token {
 		return relayVia(node, &engine.AcquireLease{
@@ -119,7 +119,7 @@ func (tr *testReplica) exerciseLeases(ops engine.SessionID) {
 func (tr *testReplica) exerciseKeys() {
 	var token engine.Token
 	for i, principal := range []string{"web", "web", "alice"} {
-		token = tr.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}), &engine.ChangeKeys{
+		token = tr.applyRelayed(replica.AppendCommandOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}), &engine.ChangeKeys{
 			SecretHash: [32]byte{byte(i), 2}, Principal: principal, Label: "redis 10.0.0.9",
 			Keys: []engine.KeyChange{{Path: "/redis/0/job", ExpectedToken: token, Action: engine.KeyPut, Data: "a secret", Forced: true}},
 		})[0].(*engine.Keys).Keys[0].Token
@@ -138,7 +138,7 @@ func (tr *testReplica) exerciseRuns() {
 			&engine.Release{Request: tr.nextRequest(session), Owner: owner, Path: "/job", Token: token},
 		)
 	}
-	tr.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
+	tr.applyRelayed(replica.AppendCommandOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.DeleteRun{Principal: "alice", Path: "/job", ID: "v1", Token: token})
 }
 
@@ -386,15 +386,15 @@ func TestRecordsIncludeRelayNode(t *testing.T) {
 			SecretHash: [32]byte{byte(s.lastSequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal,
 		}
 	}
-	note := replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"})
-	opened := s.applyRelayed(replica.AppendOrigin(note, 3, replica.CommandOrigin{RelayNode: "n3"}), open("a"), open("b"), open("c"))
+	note := replica.AppendCommandOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"})
+	opened := s.applyRelayed(replica.AppendCommandOrigin(note, 3, replica.CommandOrigin{RelayNode: "n3"}), open("a"), open("b"), open("c"))
 	a, b := opened[0].(*engine.Opened).Session, opened[1].(*engine.Opened).Session
 	asked, broken := s.acquire(a, "/asked", engine.Exclusive), s.acquire(a, "/broken", engine.Exclusive)
 	s.apply(&engine.Acquire{Request: s.nextRequest(b), Owner: 99, Path: "/broken", Mode: engine.Exclusive, Wait: engine.WaitForever})
-	number := s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
+	number := s.applyRelayed(replica.AppendCommandOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.Revoke{Request: s.nextRequest(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).RevocationNumber
 	s.apply(&engine.AckRevocation{Request: s.nextRequest(a), RevocationNumber: number})
-	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
+	s.applyRelayed(replica.AppendCommandOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.Revoke{Request: s.nextRequest(b), Path: "/broken", Token: broken, Immediate: true})
 
 	var relays []string

@@ -17,9 +17,9 @@ func MergeResults(responses []SearchResult, limit int) SearchResult {
 			all.NextPosition = a.NextPosition
 		}
 		if i == 0 {
-			all.Gaps = mergeSpans(slices.Clone(a.Gaps))
+			all.Gaps = mergeGapSpans(slices.Clone(a.Gaps))
 		} else {
-			all.Gaps = intersectSpans(all.Gaps, mergeSpans(slices.Clone(a.Gaps)))
+			all.Gaps = intersectGapSpans(all.Gaps, mergeGapSpans(slices.Clone(a.Gaps)))
 		}
 	}
 	slices.SortStableFunc(all.Hits, func(a, b SearchHit) int {
@@ -46,8 +46,8 @@ func MergeResults(responses []SearchResult, limit int) SearchResult {
 	return all
 }
 
-// mergeSpans merges overlapping spans and spans for the same account, and sorts the result by start position.
-func mergeSpans(spans []GapSpan) []GapSpan {
+// mergeGapSpans merges overlapping spans and spans for the same account, and sorts the result by start position.
+func mergeGapSpans(spans []GapSpan) []GapSpan {
 	slices.SortFunc(spans, func(a, b GapSpan) int {
 		return cmp.Or(cmp.Compare(a.AccountAction, b.AccountAction), cmp.Compare(a.Principal, b.Principal),
 			a.AfterPosition.Compare(b.AfterPosition))
@@ -69,7 +69,7 @@ func mergeSpans(spans []GapSpan) []GapSpan {
 	return merged
 }
 
-func intersectSpans(a, b []GapSpan) []GapSpan {
+func intersectGapSpans(a, b []GapSpan) []GapSpan {
 	var both []GapSpan
 	for _, x := range a {
 		for _, y := range b {
@@ -78,7 +78,7 @@ func intersectSpans(a, b []GapSpan) []GapSpan {
 			}
 		}
 	}
-	return mergeSpans(both)
+	return mergeGapSpans(both)
 }
 
 func (s GapSpan) intersect(t GapSpan) (GapSpan, bool) {

@@ -29,9 +29,9 @@ const (
 	// lease was abandoned. It sets Path, Mode, Token, HeldMS and Reason. If a revocation was
 	// pending, it also sets Actor.
 	ActionExpired Action = "expired"
-	// ActionRevoking records that the holder was asked to release a lock. It sets Path, Mode,
+	// ActionRevokeRequested records that the holder was asked to release a lock. It sets Path, Mode,
 	// Token, Actor and Reason.
-	ActionRevoking Action = "revoking"
+	ActionRevokeRequested Action = "revoking"
 	// ActionRevoked records that a revocation completed, because the holder either released the lock or no
 	// longer existed. It sets Path, Mode, Token, HeldMS, Actor and Reason.
 	ActionRevoked Action = "revoked"
@@ -42,8 +42,8 @@ const (
 	// without checking its value. It sets the same fields as ActionLockBroken, but is a separate action because
 	// some libraries release every lock this way.
 	ActionKeyDropped Action = "key-dropped"
-	// ActionLeftLocked records that a persistent grant outlived its session. It sets Path, Mode, Token and Reason.
-	ActionLeftLocked Action = "left-locked"
+	// ActionGrantOrphaned records that a persistent grant outlived its session. It sets Path, Mode, Token and Reason.
+	ActionGrantOrphaned Action = "left-locked"
 	// ActionValueSet and ActionValueCleared record changes to a lock's value. They set Path, Token and Reason. The
 	// value itself is never logged.
 	ActionValueSet     Action = "value-set"
@@ -62,12 +62,12 @@ const (
 	// ActionLeaseQueued records that a lease request had to wait. It sets Path and Mode. The request's RelayNode
 	// is recorded here, because the eventual grant is triggered by another client's request.
 	ActionLeaseQueued Action = "lease-queued"
-	// ActionRunRepeated records that a run was retried or rerun. It sets Path and Token, and Reason holds the
+	// ActionJobRunRepeated records that a run was retried or rerun. It sets Path and Token, and Reason holds the
 	// run ID and attempt number.
-	ActionRunRepeated Action = "run-repeated"
-	// ActionRunDeleted records that Principal deleted a run record. It sets Path and Token, and Reason holds
+	ActionJobRunRepeated Action = "run-repeated"
+	// ActionJobRunDeleted records that Principal deleted a run record. It sets Path and Token, and Reason holds
 	// the run ID and state.
-	ActionRunDeleted Action = "run-deleted"
+	ActionJobRunDeleted Action = "run-deleted"
 	// ActionMembersChanged records the membership change described in Reason. It is only logged on the leader.
 	ActionMembersChanged Action = "members-changed"
 	// ActionBackupSent records that a client downloaded all or part of a backup. Host is the client's address.
@@ -79,21 +79,21 @@ const (
 	// ActionConnectionRejected records that a connection from the address in Host was rejected. It sets
 	// Reason, and is only logged on the node that rejected the connection.
 	ActionConnectionRejected Action = "connection-rejected"
-	// ActionGap indicates that records are missing between After and this position, and Reason
-	// explains why. If GapCategory is set, only one account is affected. Lost and GapStartTime then
-	// hold the number of missing records and the time of the first one.
+	// ActionGap indicates that records are missing between GapAfterPosition and this position, and
+	// Reason explains why. If GapAction is set, only one account is affected. LostRecords and
+	// GapStartTime then hold the number of missing records and the time of the first one.
 	ActionGap Action = "gap"
 )
 
 // AllActions lists all actions except ActionGap.
 func AllActions() []Action {
 	return []Action{
-		ActionGranted, ActionConverted, ActionReleased, ActionExpired, ActionRevoking, ActionRevoked,
-		ActionLockBroken, ActionKeyDropped, ActionLeftLocked, ActionValueSet, ActionValueCleared, ActionPolicySet,
+		ActionGranted, ActionConverted, ActionReleased, ActionExpired, ActionRevokeRequested, ActionRevoked,
+		ActionLockBroken, ActionKeyDropped, ActionGrantOrphaned, ActionValueSet, ActionValueCleared, ActionPolicySet,
 		ActionPermissionsSet,
 		ActionSessionOpened, ActionSessionEnded, ActionSessionExpired, ActionLeaseQueued, ActionMembersChanged,
 		ActionBackupSent, ActionRejected, ActionConnectionRejected,
-		ActionRoutesSet, ActionRunRepeated, ActionRunDeleted,
+		ActionRoutesSet, ActionJobRunRepeated, ActionJobRunDeleted,
 	}
 }
 

@@ -16,7 +16,7 @@ type ChunkSeq = iter.Seq2[[]byte, error]
 // SearchResult.NextPosition. It always scans at least one chunk, so pagination is guaranteed to
 // make progress. Malformed lines, such as torn writes, are skipped.
 func Search(ctx context.Context, q Query, chunks ChunkSeq) (SearchResult, error) {
-	s := searchState{query: q, filter: q.newLineFilter()}
+	s := logSearch{query: q, filter: q.newLineFilter()}
 	done := false
 	for text, err := range chunks {
 		if err != nil {
@@ -46,7 +46,7 @@ func Search(ctx context.Context, q Query, chunks ChunkSeq) (SearchResult, error)
 	return s.result, nil
 }
 
-type searchState struct {
+type logSearch struct {
 	query        Query
 	filter       lineFilter
 	result       SearchResult
@@ -55,14 +55,14 @@ type searchState struct {
 }
 
 // scanChunk scans one chunk of the log backward and reports whether the response is full.
-func (s *searchState) scanChunk(text []byte) (full bool) {
+func (s *logSearch) scanChunk(text []byte) (full bool) {
 	first := FirstRecord(text)
 	if first.Action == "" {
 		return false
 	}
 	s.oldestRecord = first
 	if s.query.BeforePosition != (Position{}) {
-		text = text[:entryEndOffset(text, s.query.BeforePosition)]
+		text = text[:raftEntryEndOffset(text, s.query.BeforePosition)]
 	}
 	if !s.filter.mayMatchChunk(text) {
 		return false
@@ -83,7 +83,7 @@ func (s *searchState) scanChunk(text []byte) (full bool) {
 }
 
 // addIfMatch adds a record to the response if the query selects it. It returns true if the response is full.
-func (s *searchState) addIfMatch(r *Record, line []byte) (full bool) {
+func (s *logSearch) addIfMatch(r *Record, line []byte) (full bool) {
 	alreadyReturned := s.query.BeforePosition != Position{} && r.Compare(s.query.BeforePosition) >= 0
 	if r.Action == ActionGap && r.GapAfterPosition != nil && !alreadyReturned && s.query.IsAffectedByGap(r.GapAction, "" /* principal */) {
 		s.addGap(GapSpan{
@@ -104,7 +104,7 @@ func (s *searchState) addIfMatch(r *Record, line []byte) (full bool) {
 }
 
 // addGap records a gap, merging it with any other gap for the same account.
-func (s *searchState) addGap(m GapSpan) {
+func (s *logSearch) addGap(m GapSpan) {
 	same := slices.IndexFunc(s.result.Gaps, func(o GapSpan) bool {
 		return m.AccountAction != "" && m.AccountAction == o.AccountAction && m.Principal == o.Principal
 	})
@@ -140,8 +140,8 @@ func LastRecord(text []byte) Record {
 	return Record{}
 }
 
-// entryEndOffset returns the offset just past the last line for p's log entry. Lines are sorted by entry.
-func entryEndOffset(text []byte, p Position) int {
+// raftEntryEndOffset returns the offset just past the last line for p's log entry. Lines are sorted by entry.
+func raftEntryEndOffset(text []byte, p Position) int {
 	n := sort.Search(len(text), func(i int) bool {
 		begin := bytes.LastIndexByte(text[:i], '\n') + 1
 		next := FirstRecord(text[begin:])

@@ -19,8 +19,8 @@ type EventTranslator struct {
 
 // pendingRevocation records the operator and origin of a revocation request.
 type pendingRevocation struct {
-	revoker *engine.Revoker
-	origin  *replica.CommandOrigin
+	revoker       *engine.Revoker
+	requestOrigin *replica.CommandOrigin
 }
 
 // ForEachRecord calls yield with each record of a batch. The record is valid only during the call.
@@ -45,7 +45,7 @@ func (t *EventTranslator) buildRecord(ev *bufferedEvent) Record {
 		Token: uint64(ev.token), PreviousToken: uint64(ev.previousToken),
 		Position: Position{Index: ev.logIndex, Ordinal: ev.ordinalInEntry},
 	}
-	r.setOrigin(ev.requestOrigin)
+	r.setRequestOrigin(ev.requestOrigin)
 	if ev.acquireSource != nil {
 		r.JobLink = ev.acquireSource.Link
 	}
@@ -95,7 +95,7 @@ func (t *EventTranslator) fillGrantEndRecord(r *Record, ev *bufferedEvent) {
 	delete(t.pendingRevocations, ev.token)
 	if byAnother := by != nil && (r.Action == ActionReleased || by.IsLease); pending && !byAnother {
 		by = cmp.Or(by, revocation.revoker)
-		r.setOrigin(cmp.Or(ev.requestOrigin, revocation.origin))
+		r.setRequestOrigin(cmp.Or(ev.requestOrigin, revocation.requestOrigin))
 		if r.Action == ActionReleased {
 			r.Action = ActionRevoked // the holder complied with the revocation
 		}
@@ -131,8 +131,8 @@ func (r *Record) setRevoker(by *engine.Revoker) {
 	}
 }
 
-// formatRules formats rules in the terms used by `lockstep policy`.
-func formatRules(r engine.Rules) string {
+// formatPolicyRules formats rules in the terms used by `lockstep policy`.
+func formatPolicyRules(r engine.Rules) string {
 	hierarchy := "off"
 	if r.Hierarchy {
 		hierarchy = "on"
@@ -140,15 +140,15 @@ func formatRules(r engine.Rules) string {
 	return fmt.Sprintf("queue %v, deadlocks %v, hierarchy %s", r.Policy, r.DeadlockScheme, hierarchy)
 }
 
-// setOrigin copies the request's origin into the record. It does nothing if o is nil.
-func (r *Record) setOrigin(o *replica.CommandOrigin) {
+// setRequestOrigin copies the request's origin into the record. It does nothing if o is nil.
+func (r *Record) setRequestOrigin(o *replica.CommandOrigin) {
 	if o != nil {
 		r.RelayNode, r.Address, r.Credential = o.RelayNode, o.ClientAddress, o.Credential
 	}
 }
 
-// recordForRunChange returns an audit record if a run was deleted or restarted, and nil otherwise.
-func recordForRunChange(change *engine.RunChange, commands []engine.Command) *Record {
+// recordForJobRunChange returns an audit record if a run was deleted or restarted, and nil otherwise.
+func recordForJobRunChange(change *engine.RunChange, commands []engine.Command) *Record {
 	switch {
 	case change.Deleted:
 		c := commands[change.Command-1].(*engine.DeleteRun)
@@ -158,10 +158,10 @@ func recordForRunChange(change *engine.RunChange, commands []engine.Command) *Re
 		} else if c.Prune {
 			reason = "scheduled runs up to " + change.ID
 		}
-		return &Record{Action: ActionRunDeleted, Path: change.Path, Token: uint64(change.Token), Principal: c.Principal, Reason: reason}
+		return &Record{Action: ActionJobRunDeleted, Path: change.Path, Token: uint64(change.Token), Principal: c.Principal, Reason: reason}
 	case change.State == engine.RunRunning && change.Attempts > 1:
 		return &Record{
-			Action: ActionRunRepeated, Path: change.Path, Token: uint64(change.Token), Principal: change.Principal, Host: change.Host,
+			Action: ActionJobRunRepeated, Path: change.Path, Token: uint64(change.Token), Principal: change.Principal, Host: change.Host,
 			Reason: fmt.Sprintf("run %s, attempt %d", change.ID, change.Attempts),
 		}
 	default:

@@ -77,8 +77,8 @@ type Member struct {
 	IsVoter bool   `json:"voter"`
 }
 
-// FillFromView fills in the epoch, log time, last token and object counts from v.
-func (h *Header) FillFromView(v *engine.View) {
+// FillFromEngineView fills in the epoch, log time, last token and object counts from v.
+func (h *Header) FillFromEngineView(v *engine.View) {
 	c := v.Counts()
 	h.Epoch = v.Epoch()
 	h.LogTime = int64(v.Time())

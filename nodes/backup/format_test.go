@@ -27,7 +27,7 @@ func newSmallBackup(tb testing.TB) ([]byte, Header) {
 		Cluster: "orders", ClusterID: "id", Index: 5, Term: 2, SavedAt: time.Unix(1_700_000_000, 0).UTC(),
 		Node: "n1", Version: "lockstepd 1", Members: []Member{{"n1", "a:1", true}},
 	}
-	h.FillFromView(e.View())
+	h.FillFromEngineView(e.View())
 	var b bytes.Buffer
 	require.NoError(tb, Write(&b, h, e.View()))
 	return b.Bytes(), h

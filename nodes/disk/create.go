@@ -49,10 +49,10 @@ func Create(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) e
 	if err := CheckEmpty(cfg.Directory); err != nil {
 		return err
 	}
-	if err := stageContents(cfg, logger, fill); err != nil {
+	if err := writeStagingDir(cfg, logger, fill); err != nil {
 		return err
 	}
-	return commitStagedContents(cfg.Directory)
+	return commitStagingDir(cfg.Directory)
 }
 
 // Replace replaces the contents of a stopped node's data directory. It moves the old contents to a
@@ -63,7 +63,7 @@ func Replace(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) 
 		return "", err
 	}
 	defer held.Close()
-	if err := stageContents(cfg, logger, fill); err != nil {
+	if err := writeStagingDir(cfg, logger, fill); err != nil {
 		return "", err
 	}
 	old = filepath.Join(cfg.Directory, fmt.Sprintf("%s%d", replacedDirPrefix, cfg.Identity.Epoch))
@@ -75,7 +75,7 @@ func Replace(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) 
 			return "", fmt.Errorf("disk: %w", err)
 		}
 	}
-	return old, errors.Join(SyncDir(old), commitStagedContents(cfg.Directory))
+	return old, errors.Join(SyncDir(old), commitStagingDir(cfg.Directory))
 }
 
 // RollBackReplace rolls back an interrupted Replace. This is safe because a node cannot use the new contents
@@ -110,8 +110,8 @@ func hasStagingDir(directory string) bool {
 	return err == nil
 }
 
-// stageContents writes the new contents to the staging directory.
-func stageContents(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) error {
+// writeStagingDir writes the new contents to the staging directory.
+func writeStagingDir(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) error {
 	target := cfg.Directory
 	cfg.Directory = filepath.Join(target, stagingDir)
 	if err := os.RemoveAll(cfg.Directory); err != nil {
@@ -127,8 +127,8 @@ func stageContents(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) e
 	return copyOwnership(target, cfg.Directory)
 }
 
-// commitStagedContents moves the staged contents into place.
-func commitStagedContents(directory string) error {
+// commitStagingDir moves the staged contents into place.
+func commitStagingDir(directory string) error {
 	from := filepath.Join(directory, stagingDir)
 	for _, name := range dataDirEntries() {
 		if name == identityFile {

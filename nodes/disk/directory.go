@@ -26,7 +26,7 @@ type Directory struct {
 	// raft-wal leaves it open and locked.
 	metaStore   metadb.BoltMetaDB
 	stores      *stores.Stores
-	fileTracker *fileTracker
+	fileTracker *requiredFileTracker
 }
 
 // Open opens or creates the directory, locks it against other processes, and checks that it belongs
@@ -73,7 +73,7 @@ func (d *Directory) lockAndOpenStores(cfg Config, logger *slog.Logger, vfs types
 	if err := checkLogFiles(&d.metaStore, logPath); err != nil {
 		return err
 	}
-	d.fileTracker = &fileTracker{Files: osFiles{vfs}, metaStore: &d.metaStore, segmentsByName: map[string]*trackedFile{}}
+	d.fileTracker = &requiredFileTracker{Files: osFiles{vfs}, metaStore: &d.metaStore, segmentsByName: map[string]*trackedFile{}}
 	d.stores, err = stores.Open(stores.Config{
 		LogDir:      logPath,
 		SnapshotDir: filepath.Join(cfg.Directory, snapshotDir),

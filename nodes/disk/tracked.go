@@ -19,9 +19,9 @@ import (
 	"lockstep/nodes/disk/stores"
 )
 
-// fileTracker tracks the files needed for a restart. Writes to an open file still succeed after it
+// requiredFileTracker tracks the files needed for a restart. Writes to an open file still succeed after it
 // has been deleted, moved or mounted over, so each sync also checks that the paths are intact.
-type fileTracker struct {
+type requiredFileTracker struct {
 	stores.Files
 	metaStore types.MetaStore
 
@@ -83,7 +83,7 @@ func (f *trackedFile) verifyLastWrite() error {
 	return nil
 }
 
-func (t *fileTracker) trackPermanentFiles(directory string) error {
+func (t *requiredFileTracker) trackPermanentFiles(directory string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range []string{identityFile, lockFile, snapshotDir, filepath.Join(logDir, metadb.FileName)} {
@@ -97,7 +97,7 @@ func (t *fileTracker) trackPermanentFiles(directory string) error {
 }
 
 // track remembers a file if it is a segment or the newest snapshot.
-func (t *fileTracker) track(dir, name string) (*trackedFile, error) {
+func (t *requiredFileTracker) track(dir, name string) (*trackedFile, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f, err := newTrackedFile(filepath.Join(dir, name))
@@ -113,7 +113,7 @@ func (t *fileTracker) track(dir, name string) (*trackedFile, error) {
 }
 
 // verifyNonSegmentFiles checks all tracked files except the segments, since there can be any number of those.
-func (t *fileTracker) verifyNonSegmentFiles() (err error) {
+func (t *requiredFileTracker) verifyNonSegmentFiles() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.permanentFiles {
@@ -125,7 +125,7 @@ func (t *fileTracker) verifyNonSegmentFiles() (err error) {
 	return err
 }
 
-func (t *fileTracker) verifyAll() error {
+func (t *requiredFileTracker) verifyAll() error {
 	err := t.verifyNonSegmentFiles()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -136,7 +136,7 @@ func (t *fileTracker) verifyAll() error {
 }
 
 // untrack stops tracking a file. It must be called before deliberately removing or replacing one.
-func (t *fileTracker) untrack(name string) {
+func (t *requiredFileTracker) untrack(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.segmentsByName, name)
@@ -146,7 +146,7 @@ func (t *fileTracker) untrack(name string) {
 }
 
 // Create implements stores.Files.
-func (t *fileTracker) Create(dir, name string, size uint64) (types.WritableFile, error) {
+func (t *requiredFileTracker) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	file, err := t.Files.Create(dir, name, size)
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (t *fileTracker) Create(dir, name string, size uint64) (types.WritableFile,
 }
 
 // OpenWriter implements stores.Files.
-func (t *fileTracker) OpenWriter(dir, name string) (types.WritableFile, error) {
+func (t *requiredFileTracker) OpenWriter(dir, name string) (types.WritableFile, error) {
 	file, err := t.Files.OpenWriter(dir, name)
 	if err != nil {
 		return nil, err
@@ -163,16 +163,16 @@ func (t *fileTracker) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return t.newTrackedWriter(dir, name, file)
 }
 
-func (t *fileTracker) newTrackedWriter(dir, name string, file types.WritableFile) (types.WritableFile, error) {
+func (t *requiredFileTracker) newTrackedWriter(dir, name string, file types.WritableFile) (types.WritableFile, error) {
 	tracked, err := t.track(dir, name)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &trackedWriter{WritableFile: file, trackedFile: tracked, tracker: t, needsTailRecord: filepath.Base(dir) == logDir}, nil
+	return &trackedWriter{WritableFile: file, trackedFile: tracked, tracker: t, mustSaveTailSegment: filepath.Base(dir) == logDir}, nil
 }
 
 // OpenReader implements stores.Files.
-func (t *fileTracker) OpenReader(dir, name string) (types.ReadableFile, error) {
+func (t *requiredFileTracker) OpenReader(dir, name string) (types.ReadableFile, error) {
 	if _, err := t.track(dir, name); err != nil {
 		return nil, err
 	}
@@ -180,7 +180,7 @@ func (t *fileTracker) OpenReader(dir, name string) (types.ReadableFile, error) {
 }
 
 // Rename implements stores.Files.
-func (t *fileTracker) Rename(dir, from, to string) error {
+func (t *requiredFileTracker) Rename(dir, from, to string) error {
 	t.untrack(to)
 	if err := t.Files.Rename(dir, from, to); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (t *fileTracker) Rename(dir, from, to string) error {
 }
 
 // Delete implements stores.Files.
-func (t *fileTracker) Delete(dir, name string) error {
+func (t *requiredFileTracker) Delete(dir, name string) error {
 	t.untrack(name)
 	return t.Files.Delete(dir, name)
 }
@@ -199,9 +199,9 @@ func (t *fileTracker) Delete(dir, name string) error {
 type trackedWriter struct {
 	types.WritableFile
 	trackedFile *trackedFile
-	tracker     *fileTracker
-	// needsTailRecord is set for a segment until its tailSegmentRecord is stored.
-	needsTailRecord bool
+	tracker     *requiredFileTracker
+	// mustSaveTailSegment is set for a segment until its tailSegmentRecord is stored.
+	mustSaveTailSegment bool
 }
 
 // WriteAt implements io.WriterAt.
@@ -219,9 +219,9 @@ func (w *trackedWriter) WriteAt(p []byte, offset int64) (int, error) {
 func (w *trackedWriter) Sync() error {
 	err := w.WritableFile.Sync()
 	err = cmp.Or(w.trackedFile.verifyPath(), w.tracker.verifyNonSegmentFiles(), err)
-	if err == nil && w.needsTailRecord && w.trackedFile.lastWrite.Load() != nil {
+	if err == nil && w.mustSaveTailSegment && w.trackedFile.lastWrite.Load() != nil {
 		err = saveTailSegment(w.tracker.metaStore, w.trackedFile)
-		w.needsTailRecord = err != nil
+		w.mustSaveTailSegment = err != nil
 	}
 	return err
 }
@@ -229,7 +229,7 @@ func (w *trackedWriter) Sync() error {
 // trackedMetaStore wraps the metadata store to verify the tracked files whenever the term or vote is updated.
 type trackedMetaStore struct {
 	types.MetaStore
-	tracker *fileTracker
+	tracker *requiredFileTracker
 }
 
 // SetStable implements types.MetaStore.

@@ -2,18 +2,18 @@ package fairshare
 
 import "sync"
 
-// Cache stores items that clients can resend, such as scripts. When it is full, it evicts the oldest
+// PerPrincipalCache stores items that clients can resend, such as scripts. When it is full, it evicts the oldest
 // item of the principal using the most space. It is safe for concurrent use.
-type Cache[V any] struct {
+type PerPrincipalCache[V any] struct {
 	maxPrincipalBytes, maxTotalBytes int
 
-	mu          sync.RWMutex
-	totalBytes  int
-	byPrincipal map[string]*principalCache[V]
+	mu                    sync.RWMutex
+	totalBytes            int
+	partitionsByPrincipal map[string]*cachePartition[V]
 }
 
-// principalCache holds one principal's items. insertionOrder is sorted oldest first.
-type principalCache[V any] struct {
+// cachePartition holds one principal's items. insertionOrder is sorted oldest first.
+type cachePartition[V any] struct {
 	usedBytes      int
 	items          map[string]V
 	insertionOrder []cacheEntry
@@ -26,29 +26,29 @@ type cacheEntry struct {
 
 const itemOverheadBytes = 256
 
-// NewCache returns an empty Cache with the given per-principal and total byte limits.
-func NewCache[V any](maxPrincipalBytes, maxTotalBytes int) *Cache[V] {
-	return &Cache[V]{maxPrincipalBytes: maxPrincipalBytes, maxTotalBytes: maxTotalBytes, byPrincipal: map[string]*principalCache[V]{}}
+// NewPerPrincipalCache returns an empty PerPrincipalCache with the given per-principal and total byte limits.
+func NewPerPrincipalCache[V any](maxPrincipalBytes, maxTotalBytes int) *PerPrincipalCache[V] {
+	return &PerPrincipalCache[V]{maxPrincipalBytes: maxPrincipalBytes, maxTotalBytes: maxTotalBytes, partitionsByPrincipal: map[string]*cachePartition[V]{}}
 }
 
 // Get looks up a principal's item by name.
-func (c *Cache[V]) Get(principal, name string) (item V, found bool) {
+func (c *PerPrincipalCache[V]) Get(principal, name string) (item V, found bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if own := c.byPrincipal[principal]; own != nil {
+	if own := c.partitionsByPrincipal[principal]; own != nil {
 		item, found = own.items[name]
 	}
 	return item, found
 }
 
 // Put adds an item unless it is already cached for the principal.
-func (c *Cache[V]) Put(principal, name string, item V, bytes int) {
+func (c *PerPrincipalCache[V]) Put(principal, name string, item V, bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.byPrincipal[principal]
+	own := c.partitionsByPrincipal[principal]
 	if own == nil {
-		own = &principalCache[V]{items: map[string]V{}}
-		c.byPrincipal[principal] = own
+		own = &cachePartition[V]{items: map[string]V{}}
+		c.partitionsByPrincipal[principal] = own
 	} else if _, found := own.items[name]; found {
 		return
 	}
@@ -64,17 +64,17 @@ func (c *Cache[V]) Put(principal, name string, item V, bytes int) {
 }
 
 // RemovePrincipal removes all of a principal's items.
-func (c *Cache[V]) RemovePrincipal(principal string) {
+func (c *PerPrincipalCache[V]) RemovePrincipal(principal string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.byPrincipal[principal] != nil {
+	for c.partitionsByPrincipal[principal] != nil {
 		c.evictOldest(principal)
 	}
 }
 
-func (c *Cache[V]) largestPrincipal() (principal string) {
+func (c *PerPrincipalCache[V]) largestPrincipal() (principal string) {
 	maxBytes := 0
-	for name, own := range c.byPrincipal {
+	for name, own := range c.partitionsByPrincipal {
 		if own.usedBytes > maxBytes || own.usedBytes == maxBytes && name < principal {
 			principal, maxBytes = name, own.usedBytes
 		}
@@ -82,13 +82,13 @@ func (c *Cache[V]) largestPrincipal() (principal string) {
 	return principal
 }
 
-func (c *Cache[V]) evictOldest(principal string) {
-	own := c.byPrincipal[principal]
+func (c *PerPrincipalCache[V]) evictOldest(principal string) {
+	own := c.partitionsByPrincipal[principal]
 	oldest := own.insertionOrder[0]
 	delete(own.items, oldest.name)
 	own.usedBytes, c.totalBytes = own.usedBytes-oldest.sizeBytes, c.totalBytes-oldest.sizeBytes
 	own.insertionOrder = own.insertionOrder[1:]
 	if len(own.insertionOrder) == 0 {
-		delete(c.byPrincipal, principal)
+		delete(c.partitionsByPrincipal, principal)
 	}
 }

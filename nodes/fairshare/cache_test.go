@@ -23,7 +23,7 @@ func TestCache(t *testing.T) {
 		"a large item displaces several": {"a1 a2 a3 aL", "a3 aL"},
 		"a huge item spares other users": {"b1 aH a1", "a1 b1"},
 	} {
-		cache := fairshare.NewCache[string](3*item, 5*item)
+		cache := fairshare.NewPerPrincipalCache[string](3*item, 5*item)
 		for step := range strings.FieldsSeq(c.steps) {
 			if step[1] == '-' {
 				cache.RemovePrincipal(step[:1])

@@ -47,8 +47,8 @@ const (
 	ResourceRequestBytes
 	// ResourceResponseBytes counts the bytes of responses and events that clients have not read yet.
 	ResourceResponseBytes
-	// ResourceReads counts reads in progress.
-	ResourceReads
+	// ResourceInFlightReads counts reads in progress.
+	ResourceInFlightReads
 	// ResourceSessionBindings counts session bindings across all connections and streams.
 	ResourceSessionBindings
 	// ResourceSearches counts audit log searches in progress.
@@ -57,8 +57,8 @@ const (
 	numResources
 )
 
-// resourceInfo holds each resource's capacity entry, along with the name and advice used in errors.
-var resourceInfo = [numResources]struct {
+// resourceDescriptors holds each resource's capacity entry, along with the name and advice used in errors.
+var resourceDescriptors = [numResources]struct {
 	capacityLimit            *capacity.Limit
 	displayName, errorAdvice string
 }{
@@ -69,16 +69,16 @@ var resourceInfo = [numResources]struct {
 	ResourceRelayStreams:    {capacity.RelayedStreams, "streams relayed to the leader", "close unused streams or connect to the leader"},
 	ResourceRequestBytes:    {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
 	ResourceResponseBytes:   {capacity.ResponseBytes, "bytes of unread responses", "read pending responses first"},
-	ResourceReads:           {capacity.ConcurrentReads, "reads in progress", "wait for some to finish"},
+	ResourceInFlightReads:   {capacity.ConcurrentReads, "reads in progress", "wait for some to finish"},
 	ResourceSessionBindings: {capacity.SessionBindings, "sessions bound on connections", "close connections that you do not need"},
 	ResourceSearches:        {capacity.AuditSearches, "audit log searches in progress", "wait for one to finish"},
 }
 
 // String returns the name of the resource.
-func (r Resource) String() string { return resourceInfo[r].displayName }
+func (r Resource) String() string { return resourceDescriptors[r].displayName }
 
 // MetricLabel returns the name of the resource in metrics.
-func (r Resource) MetricLabel() string { return resourceInfo[r].capacityLimit.Name }
+func (r Resource) MetricLabel() string { return resourceDescriptors[r].capacityLimit.Name }
 
 // AllResources returns all resources.
 func AllResources() []Resource {
@@ -100,7 +100,7 @@ func DefaultLimits() Limits {
 		ResourceRelayStreams:    6 << 10,
 		ResourceRequestBytes:    128 << 20,
 		ResourceResponseBytes:   128 << 20,
-		ResourceReads:           16 << 10,
+		ResourceInFlightReads:   16 << 10,
 		ResourceSessionBindings: 512 << 10,
 		ResourceSearches:        2,
 	}
@@ -117,7 +117,7 @@ type LimitError struct {
 // Error implements error.
 func (e *LimitError) Error() string {
 	return fmt.Sprintf("reached the fair share limit for %s on this node: %d in use (max %d); %s (principal %q)",
-		e.Resource, e.InUse, e.Max, resourceInfo[e.Resource].errorAdvice, e.Principal)
+		e.Resource, e.InUse, e.Max, resourceDescriptors[e.Resource].errorAdvice, e.Principal)
 }
 
 // UsageTable tracks a node's resource usage by principal. It is safe for concurrent use.
@@ -160,7 +160,7 @@ func (t *UsageTable) RefAccount(principal string) *Account {
 	defer t.mu.Unlock()
 	a := t.accounts[principal]
 	if a == nil {
-		a = &Account{HeavyWorkSem: make(chan struct{}, 1), table: t, principal: principal, principalLimiters: t.limitersForLocked(principal)}
+		a = &Account{HeavyWorkSem: make(chan struct{}, 1), table: t, principal: principal, principalLimiters: t.getOrCreateLimitersLocked(principal)}
 		t.accounts[principal] = a
 	}
 	a.refCount++
@@ -238,6 +238,6 @@ func (t *UsageTable) MeasureCapacity(r capacity.UsageReport) {
 		for principal, a := range t.accounts {
 			top = top.Max(capacity.PrincipalConsumer(principal, a.usage[k].Load()))
 		}
-		ReportUsage(r, resourceInfo[k].capacityLimit, top, t.totalUsage[k].Load(), t.limits[k])
+		ReportUsage(r, resourceDescriptors[k].capacityLimit, top, t.totalUsage[k].Load(), t.limits[k])
 	}
 }

@@ -15,13 +15,13 @@ import (
 )
 
 func newReadLimits(limit int64) (l fairshare.Limits) {
-	l[fairshare.ResourceReads] = limit
+	l[fairshare.ResourceInFlightReads] = limit
 	return l
 }
 
 // allocateUntilFull allocates units until it is rejected and returns the count.
 func allocateUntilFull(a *fairshare.Account) (n int) {
-	for a.Allocate(fairshare.ResourceReads, 1) == nil {
+	for a.Allocate(fairshare.ResourceInFlightReads, 1) == nil {
 		n++
 	}
 	return n
@@ -46,10 +46,10 @@ func TestNewPrincipalsGetCapacity(t *testing.T) {
 	assert.Equal(t, 300, allocateUntilFull(table.RefAccount("b")))
 	assert.Equal(t, 150, allocateUntilFull(table.RefAccount("c")))
 	var full *fairshare.LimitError
-	require.ErrorAs(t, table.RefAccount("a").Allocate(fairshare.ResourceReads, 1), &full)
+	require.ErrorAs(t, table.RefAccount("a").Allocate(fairshare.ResourceInFlightReads, 1), &full)
 	assert.Equal(t, `reached the fair share limit for reads in progress on this node: 600 in use (max 600); `+
 		`wait for some to finish (principal "a")`, full.Error())
-	assert.Equal(t, fairshare.Usage{Used: 1050, RejectedCount: 4}, table.Usage(fairshare.ResourceReads))
+	assert.Equal(t, fairshare.Usage{Used: 1050, RejectedCount: 4}, table.Usage(fairshare.ResourceInFlightReads))
 }
 
 func TestProp_TotalUsageWithinCapacity(t *testing.T) {
@@ -63,8 +63,8 @@ func TestProp_TotalUsageWithinCapacity(t *testing.T) {
 			a := table.RefAccount(who)
 			if n < 0 {
 				n = max(n, -own[who])
-				a.AdjustUsage(fairshare.ResourceReads, n)
-			} else if a.Allocate(fairshare.ResourceReads, n) != nil {
+				a.AdjustUsage(fairshare.ResourceInFlightReads, n)
+			} else if a.Allocate(fairshare.ResourceInFlightReads, n) != nil {
 				n = 0
 			}
 			own[who] += n
@@ -72,7 +72,7 @@ func TestProp_TotalUsageWithinCapacity(t *testing.T) {
 				a.Unref()
 			}
 			total := own["a"] + own["b"] + own["c"] + own["d"]
-			require.Equal(t, total, table.Usage(fairshare.ResourceReads).Used)
+			require.Equal(t, total, table.Usage(fairshare.ResourceInFlightReads).Used)
 			require.LessOrEqual(t, total, 2*limit)
 			require.LessOrEqual(t, own[who], limit)
 		}

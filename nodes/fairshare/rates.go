@@ -27,13 +27,13 @@ const (
 )
 
 var (
-	// requestBytesLimit is the rate limit for incoming data, in bytes.
-	requestBytesLimit = ratelimit.Limit{PerSecond: requestBytesPerSecond, Burst: requestBytesPerSecond}
-	// overheadBytesLimit is the rate limit for protocol overhead, in bytes. Traffic at this rate uses a few
+	// requestBytesRateLimit is the rate limit for incoming data, in bytes.
+	requestBytesRateLimit = ratelimit.Limit{PerSecond: requestBytesPerSecond, Burst: requestBytesPerSecond}
+	// overheadBytesRateLimit is the rate limit for protocol overhead, in bytes. Traffic at this rate uses a few
 	// percent of a CPU core.
-	overheadBytesLimit = ratelimit.Limit{PerSecond: 2 << 20, Burst: 8 << 20}
-	// cpuTimeLimit is the rate limit for CPU time, in seconds.
-	cpuTimeLimit = ratelimit.Limit{PerSecond: 1.0 / cpuShareDivisor, Burst: cpuTimeBurst.Seconds()}
+	overheadBytesRateLimit = ratelimit.Limit{PerSecond: 2 << 20, Burst: 8 << 20}
+	// cpuTimeRateLimit is the rate limit for CPU time, in seconds.
+	cpuTimeRateLimit = ratelimit.Limit{PerSecond: 1.0 / cpuShareDivisor, Burst: cpuTimeBurst.Seconds()}
 )
 
 // limiterPruneThreshold is the table size at which rate limit state is discarded for principals that are
@@ -54,8 +54,8 @@ func (l *principalLimiters) isOverdrawn() bool {
 	return l.requestBytes.IsOverdrawn() || l.overheadBytes.IsOverdrawn() || l.measuredCPUTime.IsOverdrawn()
 }
 
-// limitersForLocked returns a principal's token buckets, creating them if necessary. t.mu must be held.
-func (t *UsageTable) limitersForLocked(principal string) *principalLimiters {
+// getOrCreateLimitersLocked returns a principal's token buckets, creating them if necessary. t.mu must be held.
+func (t *UsageTable) getOrCreateLimitersLocked(principal string) *principalLimiters {
 	s := t.rateLimiters[principal]
 	if s == nil {
 		if len(t.rateLimiters) >= limiterPruneThreshold {
@@ -74,19 +74,19 @@ func (a *Account) ChargeRequestBytes(n int, now time.Time) (wait time.Duration) 
 	if a.table.isOperator(a.principal) {
 		return 0
 	}
-	return a.requestBytes.Take(requestBytesLimit, float64(n), now)
+	return a.requestBytes.Take(requestBytesRateLimit, float64(n), now)
 }
 
 // ChargeOverheadBytes charges n bytes of input that are not part of a request, and returns how long to wait.
 func (a *Account) ChargeOverheadBytes(n int, now time.Time) (wait time.Duration) {
-	return a.overheadBytes.Take(overheadBytesLimit, float64(n), now)
+	return a.overheadBytes.Take(overheadBytesRateLimit, float64(n), now)
 }
 
 // ReserveCPUTime charges the estimated cost of a large response and returns how long to wait before
 // building it. Call SettleCPUTime afterward to correct the estimate.
 func (a *Account) ReserveCPUTime(now time.Time) (wait, reserved time.Duration) {
 	reserved = time.Duration(a.cpuTimeEstimate.Load())
-	return a.reservedCPUTime.Take(cpuTimeLimit, reserved.Seconds(), now), reserved
+	return a.reservedCPUTime.Take(cpuTimeRateLimit, reserved.Seconds(), now), reserved
 }
 
 // SettleCPUTime replaces the ReserveCPUTime estimate with the actual time, which is 0 if no response was built.
@@ -97,12 +97,12 @@ func (a *Account) SettleCPUTime(took, reserved time.Duration, now time.Time) {
 	took = min(took, MaxChargedCPUTime)
 	estimate := a.cpuTimeEstimate.Load()
 	a.cpuTimeEstimate.Store(max(int64(min(took, maxCPUTimeEstimate)), estimate-estimate/8))
-	a.reservedCPUTime.Take(cpuTimeLimit, (took - reserved).Seconds(), now)
-	a.measuredCPUTime.Take(cpuTimeLimit, took.Seconds(), now)
+	a.reservedCPUTime.Take(cpuTimeRateLimit, (took - reserved).Seconds(), now)
+	a.measuredCPUTime.Take(cpuTimeRateLimit, took.Seconds(), now)
 }
 
 // CPUDebtDelay returns the extra delay owed because earlier responses cost more than estimated. Without it, a
 // principal could lower the estimate with cheap requests and then queue thousands of expensive ones.
 func (a *Account) CPUDebtDelay(now time.Time) (wait time.Duration) {
-	return a.measuredCPUTime.Take(cpuTimeLimit, 0, now)
+	return a.measuredCPUTime.Take(cpuTimeRateLimit, 0, now)
 }

@@ -32,7 +32,7 @@ const (
 // A single voter has no peer that could reject a copy, or the disk that was left behind in a move. It
 // gets an *AddressMismatchError for any mismatch.
 func (ma *Manager) beginAddressChange() error {
-	stored, members := ma.storedAddress(), ma.localLogInfo().GetMembers()
+	stored, members := ma.storedAddress(), ma.localLogHandshake().GetMembers()
 	if stored != ma.cfg.Address && countVoters(members) == 1 && findMember(members, ma.cfg.Node).GetVoter() {
 		return &AddressMismatchError{Node: ma.cfg.Node, AdvertisedAddress: ma.cfg.Address, StoredAddress: stored}
 	}
@@ -94,7 +94,7 @@ func (ma *Manager) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake)
 
 // hasNewerLogWithAddress reports whether the advertised address was stored while this node was down.
 func (ma *Manager) hasNewerLogWithAddress(handshakes map[string]*lockstepv1.PeerHandshake) bool {
-	own := ma.localLogInfo()
+	own := ma.localLogHandshake()
 	for _, hs := range handshakes {
 		isNewer := hs.GetClusterId() == ma.diskIdentity.ClusterID && compareLogs(hs, own) > 0
 		if isNewer && findMember(hs.GetMembers(), ma.cfg.Node).GetAddress() == ma.cfg.Address {
@@ -107,7 +107,7 @@ func (ma *Manager) hasNewerLogWithAddress(handshakes map[string]*lockstepv1.Peer
 // includesHalfOfVoters reports whether handshakes covers at least half of the voters, not counting this node
 // or any that has moved.
 func (ma *Manager) includesHalfOfVoters(handshakes map[string]*lockstepv1.PeerHandshake) bool {
-	members, unmovedVoters := ma.localLogInfo().GetMembers(), 0
+	members, unmovedVoters := ma.localLogHandshake().GetMembers(), 0
 	for node, hs := range handshakes {
 		if node != ma.cfg.Node && hs.GetClusterId() == ma.diskIdentity.ClusterID &&
 			findMember(members, node).GetVoter() && hs.GetOldAddress() == "" {
@@ -125,7 +125,7 @@ func (ma *Manager) unconfirmedAddressProblem() *lockstepv1.Problem {
 		"if the cluster has a quorum, you can also run `lockstep members set-address %[1]s %[3]s`; "+
 		"if it has none and its old addresses are gone for good, "+
 		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
-		ma.cfg.Node, cmp.Or(ma.storedAddress(), ma.diskIdentity.OldAddress), ma.cfg.Address, (countVoters(ma.localLogInfo().GetMembers())+1)/2)
+		ma.cfg.Node, cmp.Or(ma.storedAddress(), ma.diskIdentity.OldAddress), ma.cfg.Address, (countVoters(ma.localLogHandshake().GetMembers())+1)/2)
 }
 
 // finishAddressChange clears the move once the cluster has committed another address. ma.mu must be held.
@@ -137,7 +137,7 @@ func (ma *Manager) finishAddressChange() {
 }
 
 func (ma *Manager) storedAddress() string {
-	return findMember(ma.localLogInfo().GetMembers(), ma.cfg.Node).GetAddress()
+	return findMember(ma.localLogHandshake().GetMembers(), ma.cfg.Node).GetAddress()
 }
 
 // PendingOldAddress returns the node's old address if the cluster has not stored the new one yet, or "".
@@ -147,9 +147,9 @@ func (ma *Manager) PendingOldAddress() string {
 	return ma.diskIdentity.OldAddress
 }
 
-// RequestedAddresses returns the pending address changes by member. The result may be stale, because a
+// PendingAddressChanges returns the pending address changes by member. The result may be stale, because a
 // node can withdraw its request after connecting.
-func (ma *Manager) RequestedAddresses() map[string]string {
+func (ma *Manager) PendingAddressChanges() map[string]string {
 	ma.mu.Lock()
 	defer ma.mu.Unlock()
 	requested := make(map[string]string)
@@ -164,15 +164,15 @@ func (ma *Manager) RequestedAddresses() map[string]string {
 	return requested
 }
 
-// AddressRequestCh returns a channel that is signaled when a node connects and requests an address change.
-func (ma *Manager) AddressRequestCh() <-chan struct{} { return ma.addressRequestCh }
+// AddressChangeCh returns a channel that is signaled when a node connects and requests an address change.
+func (ma *Manager) AddressChangeCh() <-chan struct{} { return ma.addressChangeCh }
 
-func (ma *Manager) signalAddressRequest(hs *lockstepv1.PeerHandshake) {
+func (ma *Manager) signalAddressChange(hs *lockstepv1.PeerHandshake) {
 	if hs.GetOldAddress() == "" {
 		return
 	}
 	select {
-	case ma.addressRequestCh <- struct{}{}:
+	case ma.addressChangeCh <- struct{}{}:
 	default:
 	}
 }
@@ -184,7 +184,7 @@ func (ma *Manager) ProcessID(node string) uint64 {
 	if node == ma.cfg.Node {
 		return ma.processID
 	}
-	return ma.peerDisks[node].ProcessID
+	return ma.peerDiskStates[node].ProcessID
 }
 
 // DisableCopiedDisk permanently disables this data directory. It is called when the node that it was copied

@@ -16,12 +16,12 @@ func (ma *Manager) AdmitPeer(node string, hs *lockstepv1.PeerHandshake) *lockste
 	}
 	faultyNode, problem := ma.checkPeer(node, hs)
 	if problem == nil {
-		faultyNode, problem = node, ma.recordPeer(node, hs)
+		faultyNode, problem = node, ma.recordPeerDiskState(node, hs)
 	}
 	ma.acceptedPeers[node] = problem == nil
 	if problem == nil {
 		ma.lastHandshakes[node], ma.reportedRemovalReason = hs, nil
-		ma.signalAddressRequest(hs)
+		ma.signalAddressChange(hs)
 		if ma.hasJoined {
 			ma.haltIfRolledBack(node, hs.GetReceiverDiskState())
 		}
@@ -46,7 +46,7 @@ func (ma *Manager) checkPeer(node string, hs *lockstepv1.PeerHandshake) (faultyN
 	case !ma.belongsToCluster():
 		return ma.cfg.Node, ma.tryJoinCluster(node, hs)
 	case theirs == "", theirs == mine && hs.GetLastIndex() == 0:
-		return node, ma.checkEmptyPeer(node, hs)
+		return node, ma.checkPeerWithoutData(node, hs)
 	case theirs == mine:
 		return ma.checkPeerWithData(node, hs)
 	default:
@@ -61,10 +61,10 @@ func (ma *Manager) checkPeer(node string, hs *lockstepv1.PeerHandshake) (faultyN
 // checkPeerWithData checks a peer that already has data from this cluster. The peer must be a member. If the
 // two nodes disagree about a disk ID, the newer configuration wins.
 func (ma *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) (faultyNode string, _ *lockstepv1.Problem) {
-	newer, members := compareLogs(hs, ma.localLogInfo()), ma.knownMembers()
+	newer, members := compareLogs(hs, ma.localLogHandshake()), ma.knownMembers()
 	switch {
 	case findMember(members, node) == nil && newer > 0 && findMember(hs.GetMembers(), node) != nil:
-		return node, ma.unconfirmedPeerProblem(node)
+		return node, ma.unconfirmedMemberProblem(node)
 	case findMember(members, node) == nil:
 		testprobe.Reached(testprobe.IdentityRejectedRemovedMember)
 		return node, removedMemberProblem(node, ma.cfg.Cluster)
@@ -85,22 +85,22 @@ func (ma *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) 
 	return "", nil
 }
 
-// checkEmptyPeer checks a peer with an empty disk, which can join only if the configuration lists it.
-func (ma *Manager) checkEmptyPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+// checkPeerWithoutData checks a peer with an empty disk, which can join only if the configuration lists it.
+func (ma *Manager) checkPeerWithoutData(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	members := ma.knownMembers()
 	if len(members) == 0 {
 		return transientProblem("%s has only just joined and has not received the member list yet", ma.cfg.Node)
 	}
-	if rejected := ma.checkEmptyDisk(node, hs.GetDiskId(), members); rejected != nil ||
+	if rejected := ma.checkEmptyDiskMayJoin(node, hs.GetDiskId(), members); rejected != nil ||
 		ma.peerReportedConfig == nil && ma.deps.Raft.IsMembershipCommitted() {
 		return rejected
 	}
 	return transientProblem("%s is waiting for the latest membership change to commit", ma.cfg.Node)
 }
 
-// checkEmptyDisk returns a problem unless a node with an empty disk is allowed to join these members.
+// checkEmptyDiskMayJoin returns a problem unless a node with an empty disk is allowed to join these members.
 // A voter with no recorded disk ID is rejected, because it may have voted using another disk.
-func (ma *Manager) checkEmptyDisk(node, disk string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
+func (ma *Manager) checkEmptyDiskMayJoin(node, disk string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
 	for _, m := range members {
 		switch {
 		case m.GetNode() != node:
@@ -126,7 +126,7 @@ func (ma *Manager) tryJoinCluster(node string, hs *lockstepv1.PeerHandshake) *lo
 		}
 		return ma.bootstrapRaft() // the other members have finished bootstrapping
 	}
-	if rejected := ma.checkCanJoinVia(node, hs); rejected != nil {
+	if rejected := ma.checkCanJoinViaPeer(node, hs); rejected != nil {
 		return rejected
 	}
 	if ma.peerReportedConfig == nil || ma.peerReportedConfig.clusterID != hs.GetClusterId() ||

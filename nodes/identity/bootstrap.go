@@ -43,7 +43,7 @@ func (ma *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *loc
 	}
 	reason = ma.persistInitialMembers(charter)
 	ma.setJoinWaitReason(reason)
-	if reason.GetCode() == codeTransient { // the other members have yet to agree
+	if reason.GetCode() == transientProblemCode { // the other members have yet to agree
 		return nil
 	}
 	return reason
@@ -64,7 +64,7 @@ func (ma *Manager) continueBootstrap() *lockstepv1.Problem {
 		if ma.isInitStarted() {
 			return ma.abandonBootstrap(node)
 		}
-		return cmp.Or(ma.checkCanJoinVia(node, ma.lastHandshakes[node]),
+		return cmp.Or(ma.checkCanJoinViaPeer(node, ma.lastHandshakes[node]),
 			transientProblem("%s will join cluster %q once it reconnects to %s", ma.cfg.Node, ma.cfg.Cluster, node))
 	}
 	if !ma.isInitStarted() {

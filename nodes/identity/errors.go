@@ -11,8 +11,8 @@ import (
 // ErrDiskDisabled is returned by Open, or passed to Halt, when the disk is found to be a stale copy.
 var ErrDiskDisabled = errors.New("identity: this data directory can no longer be used")
 
-// ErrRolledBack is the ErrDiskDisabled for a disk that is missing data that the node has acknowledged.
-var ErrRolledBack = fmt.Errorf("%w", ErrDiskDisabled)
+// ErrDiskRolledBack is the ErrDiskDisabled for a disk that is missing data that the node has acknowledged.
+var ErrDiskRolledBack = fmt.Errorf("%w", ErrDiskDisabled)
 
 // ErrDiskRejected is wrapped by NotReadyReason and RemovalReason if this node's disk is empty,
 // replaced or an old copy.
@@ -50,7 +50,7 @@ func errorFromProblem(p *lockstepv1.Problem) error {
 // diskDisabledError returns the ErrDiskDisabled for a disk that has been disabled.
 func (i diskIdentity) diskDisabledError() error {
 	if i.RolledBack {
-		return detailedError{ErrRolledBack, i.DisabledReason}
+		return detailedError{ErrDiskRolledBack, i.DisabledReason}
 	}
 	return detailedError{ErrDiskDisabled, i.DisabledReason}
 }

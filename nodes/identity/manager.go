@@ -83,15 +83,15 @@ type Manager struct {
 	processID uint64
 	// formerAddress does not change after Open. See FormerAddress.
 	formerAddress string
-	// saveMu serializes writes of peerDisks to disk. It must be acquired while holding mu.
+	// saveMu serializes writes of peerDiskStates to disk. It must be acquired while holding mu.
 	saveMu sync.Mutex
-	// addressRequestCh is signaled when a peer requests an address change.
-	addressRequestCh chan struct{}
+	// addressChangeCh is signaled when a peer requests an address change.
+	addressChangeCh chan struct{}
 
-	mu             sync.Mutex
-	diskIdentity   diskIdentity
-	peerDisks      map[string]peerDiskState
-	peerDisksDirty bool
+	mu                  sync.Mutex
+	diskIdentity        diskIdentity
+	peerDiskStates      map[string]peerDiskState
+	peerDiskStatesDirty bool
 	// lastHandshakes holds the latest handshake from each node, and acceptedPeers records whether it
 	// was accepted.
 	lastHandshakes   map[string]*lockstepv1.PeerHandshake
@@ -119,9 +119,9 @@ type Manager struct {
 func Open(cfg Config, deps Deps) (*Manager, error) {
 	k := &Manager{
 		cfg: cfg, deps: deps, processID: deps.Rand.Uint64() | 1, // avoid 0, which means "no process"
-		peerDisks: make(map[string]peerDiskState), lastHandshakes: make(map[string]*lockstepv1.PeerHandshake),
+		peerDiskStates: make(map[string]peerDiskState), lastHandshakes: make(map[string]*lockstepv1.PeerHandshake),
 		acceptedPeers:    make(map[string]bool),
-		peerRestartTimes: make(map[string]time.Time), startedAt: deps.Clock.Now(), addressRequestCh: make(chan struct{}, 1),
+		peerRestartTimes: make(map[string]time.Time), startedAt: deps.Clock.Now(), addressChangeCh: make(chan struct{}, 1),
 	}
 	id := randomID(deps.Rand)
 	found, err := loadJSON(deps.Raft, diskIdentityKey, &k.diskIdentity)
@@ -134,7 +134,7 @@ func Open(cfg Config, deps Deps) (*Manager, error) {
 		}
 		k.diskIdentity.DiskID = id
 	}
-	if _, err := loadJSON(deps.Raft, peerDisksKey, &k.peerDisks); err != nil {
+	if _, err := loadJSON(deps.Raft, peerDiskStatesKey, &k.peerDiskStates); err != nil {
 		return nil, err
 	}
 	if k.diskIdentity.DisabledReason != "" {
@@ -194,7 +194,7 @@ func (ma *Manager) DiskID(node string) string {
 	if node == ma.cfg.Node {
 		return ma.diskIdentity.DiskID
 	}
-	return ma.peerDisks[node].DiskID
+	return ma.peerDiskStates[node].DiskID
 }
 
 // NewHandshake returns this node's handshake to another node.
@@ -210,7 +210,7 @@ func (ma *Manager) NewHandshake(node string) *lockstepv1.PeerHandshake {
 		StartCount: ma.diskIdentity.StartCount, ProcessId: ma.processID,
 		Term:    ma.deps.Raft.Term(),
 		Members: ma.membersLocked(), LastTerm: ma.deps.Raft.LastTerm(), LastIndex: ma.deps.Raft.LastIndex(),
-		ReceiverDiskState: ma.peerDisks[node].toProto(), RecoveryStage: ma.recoveryStage(),
+		ReceiverDiskState: ma.peerDiskStates[node].toProto(), RecoveryStage: ma.recoveryStage(),
 		Epoch: ma.restoredEpoch(), QuorumUncertain: !ma.hasLeaderAndStableConfig(),
 	}
 	if ma.diskIdentity.OldAddress != "" {
@@ -240,8 +240,8 @@ func (ma *Manager) RecordRejectionByPeer(reason *lockstepv1.Problem) {
 	ma.setJoinWaitReason(reason)
 }
 
-// localLogInfo returns the part of this node's handshake that describes its log and its members.
-func (ma *Manager) localLogInfo() *lockstepv1.PeerHandshake {
+// localLogHandshake returns the part of this node's handshake that describes its log and its members.
+func (ma *Manager) localLogHandshake() *lockstepv1.PeerHandshake {
 	return &lockstepv1.PeerHandshake{
 		Members: toHandshakeMembers(ma.deps.Raft.Members()), LastTerm: ma.deps.Raft.LastTerm(), LastIndex: ma.deps.Raft.LastIndex(),
 	}
@@ -325,7 +325,7 @@ func (ma *Manager) HasJoined() bool {
 // newestLogHandshake compares this node's handshake with the accepted handshakes from its peers, and returns
 // the one with the most up-to-date log.
 func (ma *Manager) newestLogHandshake(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.PeerHandshake {
-	newest := ma.localLogInfo()
+	newest := ma.localLogHandshake()
 	for _, hs := range accepted {
 		if compareLogs(hs, newest) > 0 {
 			newest = hs
@@ -373,7 +373,7 @@ func (ma *Manager) setJoinWaitReason(reason *lockstepv1.Problem) {
 	if !ma.shouldLog(reason.GetDetail()) {
 		return
 	}
-	if reason.GetCode() == codeTransient {
+	if reason.GetCode() == transientProblemCode {
 		ma.deps.Logger.Info("waiting to join the cluster", "reason", reason.GetDetail())
 		return
 	}
@@ -383,7 +383,7 @@ func (ma *Manager) setJoinWaitReason(reason *lockstepv1.Problem) {
 func (ma *Manager) logPeerRejection(node string, reason *lockstepv1.Problem) {
 	switch {
 	case !ma.shouldLog(reason.GetDetail()):
-	case reason.GetCode() == codeTransient:
+	case reason.GetCode() == transientProblemCode:
 		ma.deps.Logger.Info("peer cannot join yet", "peer", node, "reason", reason.GetDetail())
 	default:
 		ma.deps.Logger.Warn("rejected peer", "peer", node, "reason", reason.GetDetail())

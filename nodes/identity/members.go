@@ -28,7 +28,7 @@ type peerReportedConfig struct {
 // knownMembers returns the known members. While a membership change is uncommitted, it also includes the
 // previous members, whose votes may still be needed. ma.mu must be held.
 func (ma *Manager) knownMembers() []*lockstepv1.HandshakeMember {
-	own := ma.localLogInfo()
+	own := ma.localLogHandshake()
 	if ma.peerReportedConfig != nil && compareLogs(own, ma.peerReportedConfig.oldestWitnessHandshake) < 0 {
 		return ma.peerReportedConfig.members
 	}
@@ -83,7 +83,7 @@ func (ma *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake
 	joins := ma.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
 	switch {
 	case !joins && (!ma.belongsToCluster() || hs.GetClusterId() != ma.diskIdentity.ClusterID),
-		compareLogs(hs, ma.localLogInfo()) <= 0, findMember(members, node) == nil,
+		compareLogs(hs, ma.localLogHandshake()) <= 0, findMember(members, node) == nil,
 		!isDiskAllowedByMembers(members, ma.cfg.Node, ma.diskIdentity.DiskID),
 		sameMembers(members, known) && (ma.peerReportedConfig == nil || ma.peerReportedConfig.clusterID == hs.GetClusterId()),
 		// A node that has joined will receive the change through Raft.
@@ -91,7 +91,7 @@ func (ma *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake
 		return nil
 	}
 	addresses := make(map[string]string)
-	for _, m := range slices.Concat(ma.localLogInfo().GetMembers(), members) {
+	for _, m := range slices.Concat(ma.localLogHandshake().GetMembers(), members) {
 		if m.GetVoter() && m.GetNode() != node && m.GetNode() != ma.cfg.Node && len(addresses) < maxMembershipWitnesses {
 			addresses[m.GetNode()] = m.GetAddress()
 		}
@@ -111,7 +111,7 @@ const maxMembershipWitnesses = 32
 func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
 	ma.mu.Lock()
 	defer ma.mu.Unlock()
-	own, next := ma.localLogInfo(), peerReportedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestWitnessHandshake: hs}
+	own, next := ma.localLogHandshake(), peerReportedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestWitnessHandshake: hs}
 	countConfirmations := func(members []*lockstepv1.HandshakeMember) (others, voters int, enough bool) {
 		itself := 0
 		for i, m := range members {

@@ -47,10 +47,10 @@ func (ma *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
 	ma.staleDiskHaltAt = ma.deps.Clock.Now().Add(staleDiskHaltDelay)
 }
 
-// recordPeer records the state of a peer's disk, and rejects the peer if the disk has been rolled back.
+// recordPeerDiskState records the state of a peer's disk, and rejects the peer if the disk has been rolled back.
 // If the peer has restarted, its new start count is persisted before it is accepted.
-func (ma *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	m := ma.peerDisks[node]
+func (ma *Manager) recordPeerDiskState(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	m := ma.peerDiskStates[node]
 	if m.DiskID != hs.GetDiskId() {
 		m = peerDiskState{DiskID: hs.GetDiskId()}
 	}
@@ -63,14 +63,14 @@ func (ma *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockst
 	if !started && (hs.GetStartCount() < m.StartCount || hs.GetProcessId() != m.ProcessID) || started && hs.GetTerm() < m.Term {
 		return diskProblem("%s", staleDiskMessage(node))
 	}
-	ma.peerDisksDirty = ma.peerDisksDirty || hs.GetTerm() > m.Term
+	ma.peerDiskStatesDirty = ma.peerDiskStatesDirty || hs.GetTerm() > m.Term
 	m.StartCount = hs.GetStartCount()
 	m.ProcessID = hs.GetProcessId()
 	m.Term = max(hs.GetTerm(), m.Term)
-	ma.peerDisks[node] = m
+	ma.peerDiskStates[node] = m
 	if started {
 		ma.peerRestartTimes[node] = ma.deps.Clock.Now()
-		ma.savePeerDisksLocked()
+		ma.savePeerDiskStatesLocked()
 	}
 	return nil
 }
@@ -96,43 +96,43 @@ func (ma *Manager) provesDiskRollback(node string, m peerDiskState, hs *lockstep
 func (ma *Manager) RecordPeerAck(node string, term, index uint64) {
 	ma.mu.Lock()
 	defer ma.mu.Unlock()
-	m, known := ma.peerDisks[node]
+	m, known := ma.peerDiskStates[node]
 	if !known || term <= m.Term && index <= m.AckedIndex {
 		return
 	}
 	m.Term, m.AckedIndex = max(m.Term, term), max(m.AckedIndex, index)
-	ma.peerDisks[node], ma.peerDisksDirty = m, true
+	ma.peerDiskStates[node], ma.peerDiskStatesDirty = m, true
 }
 
 // AckedIndex returns the index of the last committed log entry that the node's disk is known to have.
 func (ma *Manager) AckedIndex(node, disk string) uint64 {
 	ma.mu.Lock()
 	defer ma.mu.Unlock()
-	if m := ma.peerDisks[node]; m.DiskID == disk {
+	if m := ma.peerDiskStates[node]; m.DiskID == disk {
 		return m.AckedIndex
 	}
 	return 0
 }
 
-// SavePeerDisks persists this node's records of its peers. It releases ma.mu before writing, so that a slow disk
+// SavePeerDiskStates persists this node's records of its peers. It releases ma.mu before writing, so that a slow disk
 // does not block requests or status reports.
-func (ma *Manager) SavePeerDisks() {
+func (ma *Manager) SavePeerDiskStates() {
 	ma.mu.Lock()
-	if !ma.peerDisksDirty {
+	if !ma.peerDiskStatesDirty {
 		ma.mu.Unlock()
 		return
 	}
-	peerDisks := maps.Clone(ma.peerDisks)
-	ma.peerDisksDirty = false
+	peerDisks := maps.Clone(ma.peerDiskStates)
+	ma.peerDiskStatesDirty = false
 	ma.saveMu.Lock()
 	defer ma.saveMu.Unlock()
 	ma.mu.Unlock()
-	saveJSON(ma.deps.Raft, peerDisksKey, peerDisks)
+	saveJSON(ma.deps.Raft, peerDiskStatesKey, peerDisks)
 }
 
-func (ma *Manager) savePeerDisksLocked() {
+func (ma *Manager) savePeerDiskStatesLocked() {
 	ma.saveMu.Lock()
 	defer ma.saveMu.Unlock()
-	saveJSON(ma.deps.Raft, peerDisksKey, ma.peerDisks)
-	ma.peerDisksDirty = false
+	saveJSON(ma.deps.Raft, peerDiskStatesKey, ma.peerDiskStates)
+	ma.peerDiskStatesDirty = false
 }

@@ -9,10 +9,10 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-const codeTransient = lockstepv1.Code_CODE_NO_LEADER
+const transientProblemCode = lockstepv1.Code_CODE_NO_LEADER
 
 func transientProblem(format string, args ...any) *lockstepv1.Problem {
-	return &lockstepv1.Problem{Code: codeTransient, Detail: fmt.Sprintf(format, args...)}
+	return &lockstepv1.Problem{Code: transientProblemCode, Detail: fmt.Sprintf(format, args...)}
 }
 
 func notJoinedProblem(format string, args ...any) *lockstepv1.Problem {
@@ -75,8 +75,8 @@ func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
 		node, cluster, node)
 }
 
-// unconfirmedPeerProblem reports that a peer's claim to be a member has not been confirmed yet.
-func (ma *Manager) unconfirmedPeerProblem(node string) *lockstepv1.Problem {
+// unconfirmedMemberProblem reports that a peer's claim to be a member has not been confirmed yet.
+func (ma *Manager) unconfirmedMemberProblem(node string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityMemberNotYetConfirmed)
 	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership",
 		ma.cfg.Node, node)

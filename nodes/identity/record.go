@@ -15,8 +15,8 @@ import (
 
 // Keys under which a node stores its identity next to Raft's state.
 const (
-	diskIdentityKey = "identity"
-	peerDisksKey    = "memories"
+	diskIdentityKey   = "identity"
+	peerDiskStatesKey = "memories"
 )
 
 type diskIdentity struct {

@@ -85,7 +85,7 @@ func (ma *Manager) MayPromoteMembers(committed uint64) bool {
 	defer ma.mu.Unlock()
 	have := 1
 	for _, m := range ma.deps.Raft.Members() {
-		if known := ma.peerDisks[m.Node]; m.Node != ma.cfg.Node && m.DiskID != "" && known.DiskID == m.DiskID && known.AckedIndex >= committed {
+		if known := ma.peerDiskStates[m.Node]; m.Node != ma.cfg.Node && m.DiskID != "" && known.DiskID == m.DiskID && known.AckedIndex >= committed {
 			have++
 		}
 	}
@@ -111,17 +111,17 @@ func (ma *Manager) hasLeaderAndStableConfig() bool {
 	return leader != "" && ma.deps.Raft.IsMembershipCommitted()
 }
 
-// checkCanJoinVia returns nil if this node can join the peer's cluster. The peer must have data, because
+// checkCanJoinViaPeer returns nil if this node can join the peer's cluster. The peer must have data, because
 // otherwise its member list only reflects its configuration file. The peer must also have a leader. If it has
 // none, its disk may predate a restore, and joining it would lock this node out of the restored cluster.
-func (ma *Manager) checkCanJoinVia(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+func (ma *Manager) checkCanJoinViaPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	for _, m := range hs.GetMembers() {
 		if hs.GetLastIndex() == 0 && m.GetNode() == ma.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
 			return transientProblem("%s has only just joined cluster %q, so %s is waiting for a node that has data",
 				node, ma.cfg.Cluster, ma.cfg.Node)
 		}
 	}
-	if rejected := ma.checkEmptyDisk(ma.cfg.Node, ma.diskIdentity.DiskID, hs.GetMembers()); rejected != nil || !hs.GetQuorumUncertain() {
+	if rejected := ma.checkEmptyDiskMayJoin(ma.cfg.Node, ma.diskIdentity.DiskID, hs.GetMembers()); rejected != nil || !hs.GetQuorumUncertain() {
 		return rejected
 	}
 	return transientProblem("%s cannot join cluster %q yet: %s has no leader or is waiting for a membership change to commit",

@@ -18,7 +18,7 @@ func TestNodeWaitsForPeerWithData(t *testing.T) {
 	hs.ClusterId = "restored" // pretend that it has already joined the restored node
 	rejected := n3.AdmitPeer("n2", hs)
 	require.NotNil(t, rejected)
-	assert.Equal(t, codeTransient, rejected.GetCode(), rejected.GetDetail())
+	assert.Equal(t, transientProblemCode, rejected.GetCode(), rejected.GetDetail())
 	assert.ErrorContains(t, n3.NotReadyReason(), "waiting for a node that has data")
 }
 

@@ -42,8 +42,8 @@ func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.StreamPurp
 	return stream, transport.NewFrameReader(stream, transport.MaxFrameSize)
 }
 
-// Caller is a raw protocol client for an ops stream. It does not retry or track sessions and grants.
-type Caller struct {
+// RawClient is a raw protocol client for an ops stream. It does not retry or track sessions and grants.
+type RawClient struct {
 	t      testing.TB
 	Stream transport.Stream
 	// writeLock serializes Send. A mutex would keep synctest time from advancing while a write is blocked
@@ -58,16 +58,16 @@ type Caller struct {
 	done          chan struct{}
 }
 
-// NewCaller opens an ops stream.
-func NewCaller(tb testing.TB, conn transport.Conn) *Caller {
+// NewRawClient opens an ops stream.
+func NewRawClient(tb testing.TB, conn transport.Conn) *RawClient {
 	tb.Helper()
-	return newCaller(tb, conn, transport.PurposeOps)
+	return newRawClient(tb, conn, transport.PurposeOps)
 }
 
-func newCaller(tb testing.TB, conn transport.Conn, purpose transport.StreamPurpose) *Caller {
+func newRawClient(tb testing.TB, conn transport.Conn, purpose transport.StreamPurpose) *RawClient {
 	tb.Helper()
 	stream, frames := OpenStream(tb, conn, purpose)
-	c := &Caller{t: tb, Stream: stream, pendingByID: make(map[uint64]chan *lockstepv1.NodeFrame), done: make(chan struct{})}
+	c := &RawClient{t: tb, Stream: stream, pendingByID: make(map[uint64]chan *lockstepv1.NodeFrame), done: make(chan struct{})}
 	c.writeLock = make(chan struct{}, 1)
 	welcome := new(lockstepv1.Welcome)
 	require.NoError(tb, transport.ReadMessage(frames, welcome))
@@ -77,9 +77,9 @@ func newCaller(tb testing.TB, conn transport.Conn, purpose transport.StreamPurpo
 }
 
 // Done returns a channel that is closed when the stream has ended.
-func (c *Caller) Done() <-chan struct{} { return c.done }
+func (c *RawClient) Done() <-chan struct{} { return c.done }
 
-func (c *Caller) readLoop(frames *transport.FrameReader) {
+func (c *RawClient) readLoop(frames *transport.FrameReader) {
 	defer c.failPendingCalls()
 	for {
 		f := new(lockstepv1.NodeFrame)
@@ -99,7 +99,7 @@ func (c *Caller) readLoop(frames *transport.FrameReader) {
 	}
 }
 
-func (c *Caller) failPendingCalls() {
+func (c *RawClient) failPendingCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
@@ -112,7 +112,7 @@ func (c *Caller) failPendingCalls() {
 
 // Send sends a request and returns the channel on which the response will arrive. If the stream
 // ends first, the channel is closed without a response.
-func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFrame, error) {
+func (c *RawClient) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFrame, error) {
 	c.writeLock <- struct{}{}
 	defer func() { <-c.writeLock }()
 	c.mu.Lock()
@@ -141,7 +141,7 @@ func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFram
 
 // Call sends a request and waits for the response. It returns ErrStreamClosed if the stream ends
 // first.
-func (c *Caller) Call(body *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+func (c *RawClient) Call(body *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	response, err := c.Send(body)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (c *Caller) Call(body *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, erro
 }
 
 // MustCall is like Call, but fails the test if the stream ends.
-func (c *Caller) MustCall(body *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+func (c *RawClient) MustCall(body *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	c.t.Helper()
 	f, err := c.Call(body)
 	require.NoError(c.t, err)
@@ -162,7 +162,7 @@ func (c *Caller) MustCall(body *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 }
 
 // TakePushedEvents returns and removes the events that the node has pushed so far.
-func (c *Caller) TakePushedEvents() []*lockstepv1.SessionEvents {
+func (c *RawClient) TakePushedEvents() []*lockstepv1.SessionEvents {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	pushed := c.pushedEvents

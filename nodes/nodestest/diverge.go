@@ -20,7 +20,7 @@ func CorruptReplica(tb testing.TB, stores raftwire.Stores, text string) {
 	tb.Helper()
 	r, err := replica.New(engine.DefaultConfig(DefaultEpoch), newLogger(), func(reason error) { tb.Fatal(reason) })
 	require.NoError(tb, err)
-	machine := &corruptingMachine{Replica: r, textToCorrupt: []byte(text)}
+	machine := &corruptingStateMachine{Replica: r, textToCorrupt: []byte(text)}
 	end, err := raftwire.ReplayStores(stores, machine)
 	require.NoError(tb, err)
 	require.True(tb, machine.hasCorrupted, "the log does not contain %q", text)
@@ -33,7 +33,7 @@ func CorruptReplica(tb testing.TB, stores raftwire.Stores, text string) {
 	require.NoError(tb, sink.Close())
 }
 
-type corruptingMachine struct {
+type corruptingStateMachine struct {
 	*replica.Replica
 	textToCorrupt   []byte
 	hasCorrupted    bool
@@ -41,13 +41,13 @@ type corruptingMachine struct {
 }
 
 // Apply implements raftwire.StateMachine.
-func (m *corruptingMachine) Apply(index, term uint64, data []byte) any {
+func (m *corruptingStateMachine) Apply(index, term uint64, data []byte) any {
 	m.hasCorrupted = m.hasCorrupted || bytes.Contains(data, m.textToCorrupt)
 	return m.Replica.Apply(index, term, bytes.ReplaceAll(data, m.textToCorrupt, bytes.ToUpper(m.textToCorrupt)))
 }
 
 // ApplyConfiguration implements raftwire.StateMachine.
-func (m *corruptingMachine) ApplyConfiguration(index uint64) {
+func (m *corruptingStateMachine) ApplyConfiguration(index uint64) {
 	m.lastConfigIndex = index
 	m.Replica.ApplyConfiguration(index)
 }

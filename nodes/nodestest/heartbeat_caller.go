@@ -7,13 +7,13 @@ import (
 	"lockstep/transport"
 )
 
-// HeartbeatCaller is a Caller on a heartbeat stream.
-type HeartbeatCaller struct{ *Caller }
+// HeartbeatClient is a RawClient on a heartbeat stream.
+type HeartbeatClient struct{ *RawClient }
 
-// NewHeartbeatCaller opens a heartbeat stream.
-func NewHeartbeatCaller(tb testing.TB, conn transport.Conn) *HeartbeatCaller {
+// NewHeartbeatClient opens a heartbeat stream.
+func NewHeartbeatClient(tb testing.TB, conn transport.Conn) *HeartbeatClient {
 	tb.Helper()
-	return &HeartbeatCaller{newCaller(tb, conn, transport.PurposeHeartbeat)}
+	return &HeartbeatClient{newRawClient(tb, conn, transport.PurposeHeartbeat)}
 }
 
 // HeartbeatFrame returns a request with one heartbeat for each session.
@@ -26,6 +26,6 @@ func HeartbeatFrame(id uint64, sessions ...uint64) *lockstepv1.ClientFrame {
 }
 
 // SendHeartbeats sends one heartbeat for each session and waits for the reply.
-func (c *HeartbeatCaller) SendHeartbeats(sessions ...uint64) (*lockstepv1.NodeFrame, error) {
+func (c *HeartbeatClient) SendHeartbeats(sessions ...uint64) (*lockstepv1.NodeFrame, error) {
 	return c.Call(HeartbeatFrame(0, sessions...))
 }

@@ -51,8 +51,8 @@ func (r *RequestGenerator) NextHeader() *lockstepv1.RequestHeader {
 
 const maxSeenIDs = 64
 
-// RecordID records a token or ID from a response, so that later requests can refer to it.
-func (r *RequestGenerator) RecordID(n uint64) {
+// RecordSeenID records a token or ID from a response, so that later requests can refer to it.
+func (r *RequestGenerator) RecordSeenID(n uint64) {
 	r.seenIDs = append(r.seenIDs, n)
 	r.seenIDs = r.seenIDs[max(0, len(r.seenIDs)-maxSeenIDs):]
 }

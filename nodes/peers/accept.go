@@ -160,7 +160,7 @@ func (m *Manager) acceptHello(in *InboundStream) (StreamHandler, *lockstepv1.Pro
 		return nil, nil, err
 	}
 	kind, purpose := in.Hello.GetKind(), in.Stream.Purpose()
-	frames.SetLimit(maxFrameBytes(kind, purpose))
+	frames.SetMaxFrameSize(maxFrameBytes(kind, purpose))
 	in.FrameReader = frames
 	return m.findHandler(kind, purpose), nil, nil
 }
@@ -168,7 +168,7 @@ func (m *Manager) acceptHello(in *InboundStream) (StreamHandler, *lockstepv1.Pro
 func (m *Manager) findHandler(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose) StreamHandler {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.handlers[handlerKey{kind, purpose}]
+	return m.streamHandlers[handlerKey{kind, purpose}]
 }
 
 func (m *Manager) setDeadlines(stream transport.Stream, deadline time.Time) error {

@@ -25,9 +25,9 @@ const unchargedShortLivedStreams, streamOverheadBytes = 20, 4 << 10
 type streamAcceptor struct {
 	*Manager
 	conn transport.Conn
-	// account is the client's account, or nil for a node.
-	account                *fairshare.Account
-	streamSlots            chan struct{}
+	// usageAccount is the client's account, or nil for a node.
+	usageAccount           *fairshare.Account
+	streamSem              chan struct{}
 	shortLivedStreamBucket ratelimit.TokenBucket
 	onConnClosed           func()
 }
@@ -38,13 +38,13 @@ func (m *Manager) acceptStreams(conn transport.Conn, account *fairshare.Account,
 	if account == nil {
 		limit = max(limit, minPeerStreamLimit)
 	}
-	(&streamAcceptor{Manager: m, conn: conn, account: account, streamSlots: make(chan struct{}, limit), onConnClosed: onClosed}).scheduleRun()
+	(&streamAcceptor{Manager: m, conn: conn, usageAccount: account, streamSem: make(chan struct{}, limit), onConnClosed: onClosed}).scheduleAcceptLoop()
 }
 
-func (a *streamAcceptor) scheduleRun() { a.readerPool.Go(a.run) }
+func (a *streamAcceptor) scheduleAcceptLoop() { a.readerPool.Go(a.runAcceptLoop) }
 
-func (a *streamAcceptor) run() {
-	for parker, canPark := a.conn.(transport.Parker); !canPark || !parker.Park(a.scheduleRun); {
+func (a *streamAcceptor) runAcceptLoop() {
+	for parker, canPark := a.conn.(transport.Parker); !canPark || !parker.Park(a.scheduleAcceptLoop); {
 		if !a.acceptNextStream() {
 			a.onConnClosed()
 			return
@@ -56,7 +56,7 @@ func (a *streamAcceptor) run() {
 func (a *streamAcceptor) acceptNextStream() bool {
 	ctx, clock := a.conn.Context(), a.deps.Clocks.Mono
 	select {
-	case a.streamSlots <- struct{}{}:
+	case a.streamSem <- struct{}{}:
 	case <-ctx.Done():
 		return false
 	}
@@ -64,19 +64,19 @@ func (a *streamAcceptor) acceptNextStream() bool {
 	if err != nil {
 		return false
 	}
-	if len(a.streamSlots) > maxNonMemberStreams {
+	if len(a.streamSem) > maxNonMemberStreams {
 		a.closeIfNonMember(a.conn)
 	}
-	in := &InboundStream{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), UsageAccount: a.account, WriterPool: &a.writerPool}
-	if a.account != nil {
+	in := &InboundStream{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), UsageAccount: a.usageAccount, WriterPool: &a.writerPool}
+	if a.usageAccount != nil {
 		a.sleep(ctx, a.chargeNewStream(clock.Now()))
 		if ctx.Err() != nil {
 			stream.Reset()
 			return false
 		}
-		if err := a.account.Allocate(fairshare.ResourceStreams, 1); err != nil {
+		if err := a.usageAccount.Allocate(fairshare.ResourceStreams, 1); err != nil {
 			a.rejectOverStreamLimit(in, err) // synchronous, so that rejections cannot pile up
-			<-a.streamSlots
+			<-a.streamSem
 			return true
 		}
 	}
@@ -95,7 +95,7 @@ func (a *streamAcceptor) chargeNewStream(now time.Time) time.Duration {
 	if left >= shortLivedStreamRateLimit.Burst-unchargedShortLivedStreams {
 		return 0
 	}
-	return max(shortLivedStreamRateLimit.RefillTime(-left), a.account.ChargeOverheadBytes(streamOverheadBytes, now))
+	return max(shortLivedStreamRateLimit.RefillTime(-left), a.usageAccount.ChargeOverheadBytes(streamOverheadBytes, now))
 }
 
 // releaseStream frees a stream's resources.
@@ -109,13 +109,13 @@ func (a *streamAcceptor) releaseStream(in *InboundStream, startedAt time.Time) {
 	if in.UsageAccount != nil {
 		a.drainAndClose(in.Stream)
 	}
-	if a.account != nil {
-		a.account.AdjustUsage(fairshare.ResourceStreams, -1)
+	if a.usageAccount != nil {
+		a.usageAccount.AdjustUsage(fairshare.ResourceStreams, -1)
 	} else if in.UsageAccount != nil {
 		in.UsageAccount.Unref() // balances the RefAccount call in Manager.runHandler
 	}
 	a.counters.streams.Add(-1)
-	<-a.streamSlots
+	<-a.streamSem
 }
 
 // drainAndClose waits until a client stream is fully closed, regardless of what the handler did. Otherwise
@@ -123,7 +123,7 @@ func (a *streamAcceptor) releaseStream(in *InboundStream, startedAt time.Time) {
 // could discard the last response before the client reads it.
 func (a *streamAcceptor) drainAndClose(stream transport.Stream) {
 	_ = stream.SetReadDeadline(time.Time{}) // only fails if the stream is already closed
-	switch _, err := io.CopyN(io.Discard, stream, maxDrainBytes); {
+	switch _, err := io.CopyN(io.Discard, stream, maxRejectedDrainBytes); {
 	case errors.Is(err, io.EOF) && stream.CloseWrite() == nil:
 		return
 	case err == nil:

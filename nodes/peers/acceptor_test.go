@@ -12,7 +12,7 @@ import (
 )
 
 func TestStreamCountedUntilFullyClosed(t *testing.T) {
-	for _, more := range []int{0, maxDrainBytes + 1024} {
+	for _, more := range []int{0, maxRejectedDrainBytes + 1024} {
 		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 			a := w.startNode("a")
 			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})

@@ -44,7 +44,7 @@ func (l *peerLink) monitorAndRenewConn(ctx context.Context, conn transport.Conn)
 	l.mu.Lock()
 	dialedHere := l.dialedByLowerID == (l.manager.cfg.Node < l.peerID)
 	l.mu.Unlock()
-	for transport.AwaitRenewal(ctx, conn, l.manager.deps.Clocks) {
+	for transport.AwaitConnRenewal(ctx, conn, l.manager.deps.Clocks) {
 		if !dialedHere {
 			continue
 		}

@@ -169,7 +169,7 @@ func (l *peerLink) checkDuplicateProcess(ctx context.Context, from transport.Pee
 		found = nil // the original may still come back, for example once its disk is mounted
 	}
 	switch {
-	case ctx.Err() != nil, found == nil && (connected || !l.unverifiedWaitElapsed(hs.GetProcessId())):
+	case ctx.Err() != nil, found == nil && (connected || !l.unverifiedProcessTimedOut(hs.GetProcessId())):
 		return newProblem(lockstepv1.Code_CODE_NO_LEADER,
 			"no process with this disk is responding at %s, the address of %s; %s is waiting a few seconds to rule out a duplicate",
 			address, l.peerID, l.manager.cfg.Node)
@@ -192,9 +192,9 @@ func (l *peerLink) recordAcceptedProcess(hs *lockstepv1.PeerHandshake) {
 	l.acceptedProcessID, l.unverifiedProcessID = hs.GetProcessId(), 0
 }
 
-// unverifiedWaitElapsed reports whether the given process has been the only one claiming to be this
+// unverifiedProcessTimedOut reports whether the given process has been the only one claiming to be this
 // peer for at least twice dialTimeout.
-func (l *peerLink) unverifiedWaitElapsed(process uint64) bool {
+func (l *peerLink) unverifiedProcessTimedOut(process uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.manager.deps.Clocks.Mono.Now()

@@ -209,7 +209,7 @@ func (m *Manager) sendWelcomeAndClose(in *InboundStream, reason *lockstepv1.Prob
 		return
 	}
 	// Resetting the stream now could discard the response. The peer closes it after reading the response.
-	io.Copy(io.Discard, io.LimitReader(in.Stream, maxDrainBytes))
+	io.Copy(io.Discard, io.LimitReader(in.Stream, maxRejectedDrainBytes))
 }
 
 func newProblem(code lockstepv1.Code, format string, args ...any) *lockstepv1.Problem {

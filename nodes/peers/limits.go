@@ -19,9 +19,9 @@ const (
 	// minPeerStreamLimit is the minimum stream limit for peer connections, which carry relayed client streams
 	// as well as internal traffic.
 	minPeerStreamLimit = 16 << 10
-	// maxDrainBytes is the maximum number of bytes to drain from a rejected stream while the peer reads
+	// maxRejectedDrainBytes is the maximum number of bytes to drain from a rejected stream while the peer reads
 	// the rejection.
-	maxDrainBytes = 64 << 10
+	maxRejectedDrainBytes = 64 << 10
 	// helloTimeout is how long to wait for the Hello on a new stream.
 	helloTimeout = 5 * time.Second
 	// maxNonMemberStreams and nonMemberConnTimeout are the maximum number of streams and the maximum lifetime of a

@@ -54,7 +54,7 @@ func (l *peerLink) setAddress(address string) {
 	}
 	ctx, cancel := context.WithCancel(l.manager.lifetimeCtx)
 	l.cancelDialLoop = cancel
-	l.manager.goroutines.Go(func() { l.runDialLoop(ctx) })
+	l.manager.goroutineWG.Go(func() { l.runDialLoop(ctx) })
 }
 
 // adoptConn makes conn the link's connection, unless the existing one takes precedence.

@@ -22,13 +22,13 @@ type Manager struct {
 	cfg              Config
 	deps             Deps
 	identity         IdentityManager
-	rejectionTracker rejectionTracker
+	rejectionTracker streamRejectionTracker
 	counters         statsCounters
 	usageTable       *fairshare.UsageTable
 	// lifetimeCtx is canceled by Close.
 	lifetimeCtx    context.Context
 	cancelLifetime context.CancelFunc
-	goroutines     sync.WaitGroup
+	goroutineWG    sync.WaitGroup
 	// readerPool runs the goroutines that accept and serve streams. writerPool runs the ones that send
 	// responses.
 	readerPool, writerPool transport.WorkerPool
@@ -39,7 +39,7 @@ type Manager struct {
 	// peersBeingVerified is the set of peers whose member lists are currently being confirmed with other voters.
 	peersBeingVerified map[string]bool
 	closed             bool
-	handlers           map[handlerKey]StreamHandler
+	streamHandlers     map[handlerKey]StreamHandler
 	linksByNode        map[string]*peerLink
 	conns              map[ClientConn]struct{}
 	seenCredentials    seenCredentials
@@ -71,12 +71,12 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 		deps:                deps,
 		peerEpochsByCluster: make(map[string]uint64),
 		peersBeingVerified:  make(map[string]bool),
-		handlers:            make(map[handlerKey]StreamHandler),
+		streamHandlers:      make(map[handlerKey]StreamHandler),
 		linksByNode:         make(map[string]*peerLink),
 		conns:               make(map[ClientConn]struct{}),
 		rand:                deps.Rand,
 		writerPool:          transport.WorkerPool{YieldBeforeWork: true},
-		rejectionTracker: rejectionTracker{
+		rejectionTracker: streamRejectionTracker{
 			clock: deps.Clocks.Mono, logger: deps.Logger, countsByCode: make(map[lockstepv1.Code]uint64),
 		},
 	}
@@ -93,10 +93,10 @@ func (m *Manager) RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := handlerKey{kind, purpose}
-	if m.handlers[key] != nil {
+	if m.streamHandlers[key] != nil {
 		panic(fmt.Sprintf("peers: duplicate handler for %s, purpose %d", kind, purpose))
 	}
-	m.handlers[key] = h
+	m.streamHandlers[key] = h
 }
 
 // Serve accepts connections from l until ctx is canceled or the Manager or l is closed, and then
@@ -154,9 +154,9 @@ func (m *Manager) serveConn(conn transport.Conn, account *fairshare.Account) {
 	m.conns[conn] = struct{}{}
 	m.seenCredentials.add(conn.Peer())
 	m.counters.connections.Add(1)
-	m.goroutines.Add(1)
+	m.goroutineWG.Add(1)
 	m.acceptStreams(conn, account, func() {
-		defer m.goroutines.Done()
+		defer m.goroutineWG.Done()
 		release()
 		m.mu.Lock()
 		delete(m.conns, conn)
@@ -320,7 +320,7 @@ func (m *Manager) Close() {
 	}
 	m.readerPool.Close()
 	m.writerPool.Close()
-	m.goroutines.Wait()
+	m.goroutineWG.Wait()
 }
 
 // jitter returns a random duration between d/2 and d.

@@ -74,7 +74,7 @@ func TestLostConnectionCancelsStreamsAndRedials(t *testing.T) {
 		w.setAllMembers()
 		cancelled := make(chan error, 1)
 		b.mu.Lock()
-		b.handlers[handlerKey{lockstepv1.Hello_KIND_PEER, transport.PurposeBulk}] = func(ctx context.Context, _ *InboundStream) {
+		b.streamHandlers[handlerKey{lockstepv1.Hello_KIND_PEER, transport.PurposeBulk}] = func(ctx context.Context, _ *InboundStream) {
 			<-ctx.Done()
 			cancelled <- context.Cause(ctx)
 		}

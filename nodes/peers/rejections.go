@@ -13,9 +13,9 @@ import (
 	"lockstep/transport"
 )
 
-// rejectionTracker counts rejected streams. It logs them at most once per rejectionLogInterval, since a rejected
+// streamRejectionTracker counts rejected streams. It logs them at most once per rejectionLogInterval, since a rejected
 // host may retry at any rate.
-type rejectionTracker struct {
+type streamRejectionTracker struct {
 	clock  clockwork.Clock
 	logger *slog.Logger
 
@@ -28,7 +28,7 @@ type rejectionTracker struct {
 	lastReportTimes map[string]time.Time
 }
 
-func (r *rejectionTracker) recordRejection(peer transport.Peer, hello *lockstepv1.Hello, problem *lockstepv1.Problem) {
+func (r *streamRejectionTracker) recordRejection(peer transport.Peer, hello *lockstepv1.Hello, problem *lockstepv1.Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.countsByCode[problem.GetCode()]++
@@ -44,7 +44,7 @@ func (r *rejectionTracker) recordRejection(peer transport.Peer, hello *lockstepv
 	r.unloggedCount, r.lastLoggedAt = 0, now
 }
 
-func (r *rejectionTracker) copyCounts() map[lockstepv1.Code]uint64 {
+func (r *streamRejectionTracker) copyCounts() map[lockstepv1.Code]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.countsByCode)
@@ -69,7 +69,7 @@ func peerHost(peer transport.Peer) string {
 	return peer.Address[:max(0, strings.LastIndexByte(peer.Address, ':'))]
 }
 
-func (r *rejectionTracker) shouldReport(key string) bool {
+func (r *streamRejectionTracker) shouldReport(key string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock.Now()

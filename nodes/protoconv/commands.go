@@ -26,15 +26,15 @@ import (
 //lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AckedThrough
 //lockstep:copy fromAccessRule(*lockstepv1.AccessRule) authz.Rule Permissions=narrowPermissions(Permissions)
 
-func finishFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) {
+func postProcessFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) {
 	c.CheckVersion = m.IfVersion != nil
 }
 
-func finishFromAcquireLease(c *engine.AcquireLease, m *lockstepv1.AcquireLease) {
+func postProcessFromAcquireLease(c *engine.AcquireLease, m *lockstepv1.AcquireLease) {
 	c.CheckVersion = m.IfVersion != nil
 }
 
-func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
+func postProcessFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
 	if m.Hierarchy != nil {
 		c.Hierarchy = engine.SwitchOff
 		if m.GetHierarchy() {
@@ -46,16 +46,16 @@ func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
 	}
 }
 
-// finishFromSetACL sorts the list as the engine requires and adds any password change.
-func finishFromSetACL(c *engine.SetACL, m *lockstepv1.SetACL) {
+// postProcessFromSetACL sorts the list as the engine requires and adds any password change.
+func postProcessFromSetACL(c *engine.SetACL, m *lockstepv1.SetACL) {
 	c.ACL.Sort()
 	if m.GetPassword() != nil {
 		c.ACL.Passwords = []authz.Password{fromPassword(m.GetPassword())}
 	}
 }
 
-// finishFromPassword drops a hash of the wrong length, which causes the engine to reject the password.
-func finishFromPassword(p *authz.Password, m *lockstepv1.Password) {
+// postProcessFromPassword drops a hash of the wrong length, which causes the engine to reject the password.
+func postProcessFromPassword(p *authz.Password, m *lockstepv1.Password) {
 	if len(m.GetHash()) == len(p.Hash) {
 		copy(p.Hash[:], m.GetHash())
 	}

@@ -22,7 +22,7 @@ import (
 //lockstep:copy toRunFinished(*engine.RunFinished) *lockstepv1.FinishRunResponse
 //lockstep:copy Run(*engine.Run) *lockstepv1.Run
 
-func finishFromResetLimiter(c *engine.ResetLimiter, m *lockstepv1.ResetLimiter) {
+func postProcessFromResetLimiter(c *engine.ResetLimiter, m *lockstepv1.ResetLimiter) {
 	c.Key = cmp.Or(m.GetKeyHash(), hashLimiterKey(m.GetKey()+string(m.GetBinaryKey())))
 }
 

@@ -26,19 +26,19 @@ func Response(result engine.Result) *lockstepv1.NodeFrame {
 //lockstep:copy toLeased(*engine.Leased) *lockstepv1.Leased Grant=-
 //lockstep:copy toRejection(*engine.Rejected) *lockstepv1.Rejection Addresses=- Federated=- Permission=-
 
-func finishToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
+func postProcessToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
 	if r.Outcome == engine.WasGranted {
 		m.Grant = Grant(&r.Grant)
 	}
 }
 
-func finishToLeased(m *lockstepv1.Leased, r *engine.Leased) {
+func postProcessToLeased(m *lockstepv1.Leased, r *engine.Leased) {
 	if r.Waiter == 0 {
 		m.Grant = Grant(&r.Grant)
 	}
 }
 
-func finishToRejection(m *lockstepv1.Rejection, r *engine.Rejected) {
+func postProcessToRejection(m *lockstepv1.Rejection, r *engine.Rejected) {
 	m.Permission = r.Permission.String()
 	if len(r.Links) > 0 {
 		m.Detail += ": " + formatDeadlockCycle(r.Links)

@@ -72,7 +72,7 @@ func fromAcquireLease(in *lockstepv1.AcquireLease) (out *engine.AcquireLease) {
 	out.Data = string(in.GetData())
 	out.IfVersion = engine.Version(in.GetIfVersion())
 	out.Source = sourceFromLink(in.GetLink())
-	finishFromAcquireLease(out, in)
+	postProcessFromAcquireLease(out, in)
 	return out
 }
 
@@ -172,7 +172,7 @@ func fromSetValue(in *lockstepv1.SetValue) (out *engine.SetValue) {
 	out.Data = string(in.GetData())
 	out.IfVersion = engine.Version(in.GetIfVersion())
 	out.Ephemeral = in.GetEphemeral()
-	finishFromSetValue(out, in)
+	postProcessFromSetValue(out, in)
 	return out
 }
 
@@ -188,7 +188,7 @@ func fromSetRules(in *lockstepv1.SetRules) (out *engine.SetRules) {
 	out.DeadlockScheme = engine.DeadlockScheme(SaturateUint8(in.GetDeadlockScheme()))
 	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
-	finishFromSetRules(out, in)
+	postProcessFromSetRules(out, in)
 	return out
 }
 
@@ -202,7 +202,7 @@ func fromSetACL(in *lockstepv1.SetACL) (out *engine.SetACL) {
 	out.ACL = fromACL(in.GetAcl())
 	out.Version = in.GetVersion()
 	out.AllowLockout = in.GetAllowLockout()
-	finishFromSetACL(out, in)
+	postProcessFromSetACL(out, in)
 	return out
 }
 
@@ -262,7 +262,7 @@ func fromPassword(in *lockstepv1.Password) (out authz.Password) {
 	out.Expires = in.GetExpires()
 	out.Networks = in.GetNetworks()
 	out.Revoke = in.GetRevoke()
-	finishFromPassword(&out, in)
+	postProcessFromPassword(&out, in)
 	return out
 }
 
@@ -320,7 +320,7 @@ func fromResetLimiter(in *lockstepv1.ResetLimiter) (out *engine.ResetLimiter) {
 	out = new(engine.ResetLimiter)
 	out.Path = in.GetPath()
 	out.PeriodMs = in.GetPeriodMs()
-	finishFromResetLimiter(out, in)
+	postProcessFromResetLimiter(out, in)
 	return out
 }
 
@@ -437,7 +437,7 @@ func toCancelled(in *engine.Cancelled) (out *lockstepv1.Cancelled) {
 	}
 	out.HoldRemainingNs = int64(in.HoldRemaining)
 	out.Position = Position(in.Position)
-	finishToCancelled(out, in)
+	postProcessToCancelled(out, in)
 	return out
 }
 
@@ -459,7 +459,7 @@ func toLeased(in *engine.Leased) (out *lockstepv1.Leased) {
 	out.Waiter = uint64(in.Waiter)
 	out.WaitersAhead = in.WaitersAhead
 	out.Position = Position(in.Position)
-	finishToLeased(out, in)
+	postProcessToLeased(out, in)
 	return out
 }
 
@@ -482,7 +482,7 @@ func toRejection(in *engine.Rejected) (out *lockstepv1.Rejection) {
 	out.Cluster = in.Cluster
 	out.Inactive = in.Inactive
 	out.Run = Run(in.Run)
-	finishToRejection(out, in)
+	postProcessToRejection(out, in)
 	return out
 }
 
@@ -722,7 +722,7 @@ func Grant(in *engine.Grant) (out *lockstepv1.Grant) {
 	out.Permits = in.Permits
 	out.RevocationNumber = in.RevocationNumber
 	out.Persistent = in.Persistent
-	finishGrant(out, in)
+	postProcessGrant(out, in)
 	return out
 }
 
@@ -812,7 +812,7 @@ func Deadlock(in *engine.Deadlock) (out *lockstepv1.Deadlock) {
 		}
 	}
 	out.CycleLength = in.CycleLength
-	finishDeadlock(out, in)
+	postProcessDeadlock(out, in)
 	return out
 }
 
@@ -916,7 +916,7 @@ func Event(in *engine.Event) (out *lockstepv1.Event) {
 	out.RevocationNumber = in.RevocationNumber
 	out.OwnerAge = in.OwnerAge
 	out.Revoker = toRevoker(in.Revoker)
-	finishEvent(out, in)
+	postProcessEvent(out, in)
 	return out
 }
 
@@ -1142,7 +1142,7 @@ func Usage(in engine.Usage) (out *lockstepv1.Usage) {
 	out.Leases = in.Leases
 	out.Limiters = in.Limiters
 	out.Runs = in.Runs
-	finishUsage(out, in)
+	postProcessUsage(out, in)
 	return out
 }
 

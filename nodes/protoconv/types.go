@@ -26,7 +26,7 @@ import (
 //lockstep:copy toAccessRule(*authz.Rule) *lockstepv1.AccessRule
 //lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- BusiestAddress=-
 
-func finishGrant(m *lockstepv1.Grant, g *engine.Grant) {
+func postProcessGrant(m *lockstepv1.Grant, g *engine.Grant) {
 	if g.Source == nil {
 		return
 	}
@@ -36,7 +36,7 @@ func finishGrant(m *lockstepv1.Grant, g *engine.Grant) {
 	}
 }
 
-func finishEvent(m *lockstepv1.Event, e *engine.Event) {
+func postProcessEvent(m *lockstepv1.Event, e *engine.Event) {
 	m.IsLease = e.Client != nil && e.Client.IsLease
 	if e.Kind == engine.EventLeadershipBegan {
 		m.Node = e.Name
@@ -45,13 +45,13 @@ func finishEvent(m *lockstepv1.Event, e *engine.Event) {
 	}
 }
 
-func finishDeadlock(m *lockstepv1.Deadlock, d *engine.Deadlock) {
+func postProcessDeadlock(m *lockstepv1.Deadlock, d *engine.Deadlock) {
 	for i, label := range d.Labels {
 		m.Links[i].Label = label
 	}
 }
 
-func finishUsage(m *lockstepv1.Usage, u engine.Usage) {
+func postProcessUsage(m *lockstepv1.Usage, u engine.Usage) {
 	m.Locks = u.Grants + u.RequestedLocks + u.OrphanedLocks
 }
 
@@ -68,7 +68,7 @@ func FromPosition(p *lockstepv1.Position) engine.Position {
 // Lock converts a lock's state to its protobuf form. now is the current log time.
 func Lock(l *engine.LockInfo, now engine.LogTime, isLease func(engine.SessionID) bool) *lockstepv1.Lock {
 	lock := toLock(l)
-	lock.State, lock.NowNs = lockState(l), uint64(now)
+	lock.State, lock.NowNs = toLockState(l), uint64(now)
 	for _, held := range lock.GetHolders() {
 		held.Path = "" // avoid repeating the path for up to 100,000 holders
 		held.IsLease = isLease(engine.SessionID(held.GetSession()))
@@ -76,7 +76,7 @@ func Lock(l *engine.LockInfo, now engine.LogTime, isLease func(engine.SessionID)
 	return lock
 }
 
-func lockState(l *engine.LockInfo) lockstepv1.LockState {
+func toLockState(l *engine.LockInfo) lockstepv1.LockState {
 	switch {
 	case len(l.Holders) > 0:
 		return lockstepv1.LockState_LOCK_STATE_HELD
@@ -118,8 +118,8 @@ func OrphanedLimiter(id engine.LimiterID, principal string) *lockstepv1.Orphaned
 	}
 }
 
-// OrphanCursor converts a pagination cursor.
-func OrphanCursor(l *lockstepv1.OrphanedResource) engine.OrphanedResource {
+// FromOrphanCursor converts a pagination cursor.
+func FromOrphanCursor(l *lockstepv1.OrphanedResource) engine.OrphanedResource {
 	return engine.OrphanedResource{Path: l.GetPath(), Kind: engine.OrphanKind(SaturateUint8(l.GetKind())), Token: engine.Token(l.GetToken())}
 }
 

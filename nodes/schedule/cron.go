@@ -20,7 +20,7 @@ var (
 	portableCronItemRegexp = regexp.MustCompile(`^(?:\d+|(?:\*|(\d+)-(\d+))(?:/(\d+))?)$`)
 	nameToNumberReplacer   = strings.NewReplacer(strings.Fields(`SUN 0 MON 1 TUE 2 WED 3 THU 4 FRI 5 SAT 6
 		JAN 1 FEB 2 MAR 3 APR 4 MAY 5 JUN 6 JUL 7 AUG 8 SEP 9 OCT 10 NOV 11 DEC 12`)...)
-	maxStepByField = [...]int{60, 24, 31, 12, 7}
+	maxCronStepByField = [...]int{60, 24, 31, 12, 7}
 )
 
 // A fieldBitset has one bit for each value that a field matches.
@@ -75,7 +75,7 @@ func checkPortableSyntax(expression string) error {
 		return nil
 	case strings.Contains(expression, "TZ="):
 		return errors.New("pass the time zone separately")
-	case len(fields) != len(maxStepByField):
+	case len(fields) != len(maxCronStepByField):
 		return fmt.Errorf("expected 5 fields (minute, hour, day of month, month, weekday) such as '0 2 * * *', got %d", len(fields))
 	case fields[2] != "*" && fields[4] != "*":
 		return errors.New("schedulers disagree on how to combine a day of month with a weekday: set one of them to *")
@@ -87,8 +87,8 @@ func checkPortableSyntax(expression string) error {
 				return fmt.Errorf("%q is not supported: use forms such as *, 5, MON, 1-5, */15 or 5-59/15", item)
 			case parseDigits(match[1]) > parseDigits(match[2]):
 				return fmt.Errorf("schedulers disagree on ranges that wrap around, such as %q: use a comma-separated list", item)
-			case parseDigits(match[3]) > maxStepByField[i]:
-				return fmt.Errorf("the step in %q must be from 1 to %d", item, maxStepByField[i])
+			case parseDigits(match[3]) > maxCronStepByField[i]:
+				return fmt.Errorf("the step in %q must be from 1 to %d", item, maxCronStepByField[i])
 			}
 		}
 	}

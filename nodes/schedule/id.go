@@ -24,18 +24,18 @@ var timestampRegexp = regexp.MustCompile(`(?i)^(?P<year>\d{4})-?(?P<month>\d\d)-
 	`(?: [A-Z]{3,5}| [+-]\d{2,4})?(?: m=[+-][\d.]+)?` + // Go adds the zone and the monotonic clock
 	`(?:\[[\w/+:!=-]+\])*$`) // RFC 9557 suffixes, such as [Europe/Berlin]
 
-// NormalizeRunID converts a user-supplied ID to a Run. All representations of the same instant map to the
-// same run, consistent with ResolveRun. Any other ID, including a plain date, is treated as a name and
+// NormalizeRunID converts a user-supplied ID to a JobRun. All representations of the same instant map to the
+// same run, consistent with ResolveJobRun. Any other ID, including a plain date, is treated as a name and
 // returned unchanged. The engine checks its length.
 //
 // now is the node's wall clock. Every error describes invalid input, and is meant for the user.
-func NormalizeRunID(id string, now time.Time) (Run, error) {
+func NormalizeRunID(id string, now time.Time) (JobRun, error) {
 	if id != strings.TrimSpace(id) { // "v1\n" from a file would run separately from "v1"
-		return Run{}, fmt.Errorf("run ID %.100q begins or ends with whitespace: remove it", id)
+		return JobRun{}, fmt.Errorf("run ID %.100q begins or ends with whitespace: remove it", id)
 	}
 	local, offset, ok := splitTimestamp(id)
 	if !ok {
-		return Run{ID: id}, nil
+		return JobRun{ID: id}, nil
 	}
 	at, err := time.Parse(time.RFC3339, local+offset)
 	var problem string
@@ -49,9 +49,9 @@ func NormalizeRunID(id string, now time.Time) (Run, error) {
 	case at.Sub(now) > maxRunIDAheadOfClock:
 		problem = fmt.Sprintf("is more than a day ahead of the server's clock (%s): check both clocks", now.UTC().Format(time.RFC3339))
 	default:
-		return newScheduledRun(at), nil
+		return newScheduledJobRun(at), nil
 	}
-	return Run{}, fmt.Errorf("run ID %q %s, or add a prefix to make it a name", id, problem)
+	return JobRun{}, fmt.Errorf("run ID %q %s, or add a prefix to make it a name", id, problem)
 }
 
 // splitTimestamp returns a timestamp's local time and its offset, if any, in RFC 3339 syntax.

@@ -28,7 +28,7 @@ func TestEquivalentTimestampsShareRunID(t *testing.T) {
 	for _, id := range newYearTimestampFormats {
 		run, err := NormalizeRunID(id, newYear)
 		require.NoError(t, err)
-		assert.Equal(t, Run{ID: "2027-01-01T00:00:00Z", ScheduledAt: newYear}, run, id)
+		assert.Equal(t, JobRun{ID: "2027-01-01T00:00:00Z", ScheduledAt: newYear}, run, id)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestNonTimestampIDsAreUnchanged(t *testing.T) {
 	} {
 		run, err := NormalizeRunID(id, newYear)
 		require.NoError(t, err)
-		assert.Equal(t, Run{ID: id}, run)
+		assert.Equal(t, JobRun{ID: id}, run)
 	}
 }
 

@@ -16,42 +16,42 @@ const (
 	maxEarlyStart = time.Minute
 )
 
-// Run identifies one run of a job.
-type Run struct {
+// JobRun identifies one run of a job.
+type JobRun struct {
 	// ID is either a user-supplied name or the scheduled time in RFC 3339 format.
 	ID string
 	// ScheduledAt is the scheduled time in UTC. It is zero for a named run.
 	ScheduledAt time.Time
-	// NextScheduledAt is the following scheduled time. Only ResolveRun sets it.
+	// NextScheduledAt is the following scheduled time. Only ResolveJobRun sets it.
 	NextScheduledAt time.Time
 }
 
-func newScheduledRun(t time.Time) Run {
-	return Run{ID: t.UTC().Format(time.RFC3339Nano), ScheduledAt: t.UTC()}
+func newScheduledJobRun(t time.Time) JobRun {
+	return JobRun{ID: t.UTC().Format(time.RFC3339Nano), ScheduledAt: t.UTC()}
 }
 
-// ResolveRun returns the run for the most recent scheduled time at or before start. To allow for jobs that start
+// ResolveJobRun returns the run for the most recent scheduled time at or before start. To allow for jobs that start
 // early, it returns the next run instead if that run is due within a tenth of the interval, up to one minute.
 //
 // now is the node's wall clock time. It is only used to validate start, and does not affect which run
 // is returned. All errors are validation errors that can be shown to the user.
-func ResolveRun(expression, zone string, start, now time.Time) (Run, error) {
+func ResolveJobRun(expression, zone string, start, now time.Time) (JobRun, error) {
 	c, err := parseCron(expression)
 	if err != nil {
-		return Run{}, fmt.Errorf("invalid schedule %.100q: %w", expression, err)
+		return JobRun{}, fmt.Errorf("invalid schedule %.100q: %w", expression, err)
 	}
 	location, err := loadZone(zone)
 	if err != nil {
-		return Run{}, err
+		return JobRun{}, err
 	}
 	if err := checkStartTime(start, now); err != nil {
-		return Run{}, err
+		return JobRun{}, err
 	}
 	latest, next := c.previousAndNextTimes(start, location)
 	if next.Sub(start) <= min(next.Sub(latest)/10, maxEarlyStart) {
 		latest, next = c.previousAndNextTimes(next, location)
 	}
-	run := newScheduledRun(latest)
+	run := newScheduledJobRun(latest)
 	run.NextScheduledAt = next
 	return run, nil
 }

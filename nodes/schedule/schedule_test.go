@@ -43,7 +43,7 @@ func TestResolve(t *testing.T) {
 			start, err := time.Parse(time.DateTime, c.start)
 			require.NoError(t, err)
 			for _, now := range []time.Time{start.Add(-maxStartAheadOfClock), start, start.Add(maxStartBehindClock)} {
-				run, err := ResolveRun(c.expression, c.zone, start, now)
+				run, err := ResolveJobRun(c.expression, c.zone, start, now)
 				require.NoError(t, err)
 				assert.Equal(t, strings.Replace(c.want, " ", "T", 1)+":00Z", run.ID)
 				assert.Equal(t, c.next+":00", run.NextScheduledAt.Format(time.DateTime))
@@ -80,7 +80,7 @@ func TestResolveAgreesWithANaiveScheduler(t *testing.T) {
 					due = matches(localTime(at))
 				}
 				if due || strings.Contains(expression, "*/") && matches(localTime(at)) {
-					run, err := ResolveRun(expression, name, at, at)
+					run, err := ResolveJobRun(expression, name, at, at)
 					require.NoError(t, err)
 					require.Equal(t, []time.Time{at, at}, []time.Time{next, run.ScheduledAt}, "%s in %s", expression, name)
 					next = run.NextScheduledAt
@@ -118,17 +118,17 @@ func TestInvalidSchedules(t *testing.T) {
 		"@manual":               "five fields",
 		"@reboot":               "five fields",
 	} {
-		_, err := ResolveRun(expression, "Europe/Berlin", newYear, newYear)
+		_, err := ResolveJobRun(expression, "Europe/Berlin", newYear, newYear)
 		assert.ErrorContains(t, err, want, expression)
 	}
 }
 
 func TestInvalidZones(t *testing.T) {
 	for _, zone := range []string{"Mars", "Local", "localtime", "right/UTC", "Europe", "version", ".", "../UTC", "/etc/localtime", "+01:00"} {
-		_, err := ResolveRun("@daily", zone, newYear, newYear)
+		_, err := ResolveJobRun("@daily", zone, newYear, newYear)
 		assert.ErrorContains(t, err, "unknown time zone", zone)
 	}
-	_, err := ResolveRun("@daily", "", newYear, newYear)
+	_, err := ResolveJobRun("@daily", "", newYear, newYear)
 	assert.ErrorContains(t, err, "requires the scheduler's time zone")
 }
 
@@ -138,7 +138,7 @@ func TestInvalidStartTimes(t *testing.T) {
 		"5 minutes ahead": newYear.Add(maxStartAheadOfClock + 1),
 		"24 hours behind": newYear.Add(-maxStartBehindClock - 1),
 	} {
-		_, err := ResolveRun("@daily", "UTC", start, newYear)
+		_, err := ResolveJobRun("@daily", "UTC", start, newYear)
 		assert.ErrorContains(t, err, want)
 	}
 }
@@ -149,13 +149,13 @@ func FuzzResolve(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, expression, zone string, seconds uint32) {
 		start := newYear.Add(time.Duration(seconds) * time.Second)
-		run, err := ResolveRun(expression, zone, start, start)
+		run, err := ResolveJobRun(expression, zone, start, start)
 		if err != nil {
 			return
 		}
 		require.LessOrEqual(t, run.ScheduledAt.Sub(start), maxEarlyStart)
 		require.True(t, run.NextScheduledAt.After(start))
-		punctual, err := ResolveRun(expression, zone, run.ScheduledAt, run.ScheduledAt)
+		punctual, err := ResolveJobRun(expression, zone, run.ScheduledAt, run.ScheduledAt)
 		require.NoError(t, err)
 		require.Equal(t, run, punctual)
 		byID, err := NormalizeRunID(run.ID, start)
@@ -168,7 +168,7 @@ func BenchmarkResolve(b *testing.B) {
 	for name, expression := range map[string]string{"dense": "* * * * *", "sparse": "* * 29 2 *", "never": "* * 30 2 *"} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				_, _ = ResolveRun(expression, "Europe/Berlin", newYear, newYear)
+				_, _ = ResolveJobRun(expression, "Europe/Berlin", newYear, newYear)
 			}
 		})
 	}

@@ -19,7 +19,7 @@ import (
 //go:embed zones.zip
 var zonesZip string
 
-var openZoneArchive = sync.OnceValues(func() (*zip.Reader, error) {
+var zoneArchiveOnce = sync.OnceValues(func() (*zip.Reader, error) {
 	return zip.NewReader(strings.NewReader(zonesZip), int64(len(zonesZip)))
 })
 
@@ -36,7 +36,7 @@ func loadZone(name string) (*time.Location, error) {
 	if zone, ok := zoneCache.Load(name); ok {
 		return zone.(*time.Location), nil
 	}
-	archive, err := openZoneArchive()
+	archive, err := zoneArchiveOnce()
 	if err != nil {
 		return nil, fmt.Errorf("reading the time zone database: %w", err)
 	}

@@ -139,21 +139,21 @@ func (c *Caller) checkRevoked() error {
 func (c *Caller) disconnectIfRevoked() (disconnected bool) {
 	err := c.checkRevoked()
 	if err != nil {
-		c.sink.disconnect(err)
+		c.frameSink.disconnect(err)
 	}
 	return err != nil
 }
 
 // checkAccess performs the authorization checks that do not depend on the path. It returns nil if they pass.
 func (re *request) checkAccess() *engine.Rejected {
-	switch re.spec.access {
+	switch re.spec.accessPolicy {
 	case accessAnyClient, accessBySecret, accessBoundSession, accessEachBoundSession, accessReadPrefix, accessReadLock, accessReadHistory:
 		// Session requests are authorized by the engine, which caches responses for retries. Reads are
 		// authorized by checkReadAccess.
 		return nil
 	case accessAnyPermission, accessSecretAndPermission:
 		// This keeps a client without permissions from filling the log with attempts.
-		if re.conn.permissions(re.server).HasAnyPermission() || re.spec.access == accessSecretAndPermission && re.refersToOwnLease() {
+		if re.conn.permissions(re.server).HasAnyPermission() || re.spec.accessPolicy == accessSecretAndPermission && re.refersToOwnLease() {
 			return nil
 		}
 		return forbiddenRejection("%q has no permissions; ask an operator for access", re.Principal())
@@ -197,9 +197,9 @@ func (re *request) refersToOwnLease() (isOwn bool) {
 // checkReadAccess returns a rejection if the principal may not read the requested path. The rejection
 // does not reveal whether the path exists.
 func (re *request) checkReadAccess() *engine.Rejected {
-	switch access := re.spec.access; {
-	case access == accessReadPrefix && re.readPath != "" && !re.view.CanReadAnyBelow(re.readPath),
-		access == accessReadLock && !re.view.CanRead(re.readPath):
+	switch access := re.spec.accessPolicy; {
+	case access == accessReadPrefix && re.readPath != "" && !re.readView.CanReadAnyBelow(re.readPath),
+		access == accessReadLock && !re.readView.CanRead(re.readPath):
 		return re.forbiddenReadRejection("%q needs the read permission on %s; ask an operator for access")
 	case access == accessReadHistory && !re.conn.permissions(re.server).Allows(authz.Read, re.readPath): // the other nodes rely on this check
 		return re.forbiddenReadRejection(

@@ -18,7 +18,7 @@ func TestRevokedCallerIsDisconnected(t *testing.T) {
 	s.acl.Store(&cachedACL{revocationIndex: authz.NewRevocationIndex([]authz.Revocation{{Serial: "ab"}})})
 	c := s.newCaller(&clientConn{peer: peer, isRelayed: true}, writerSink{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})
 	assert.True(t, c.disconnectIfRevoked())
-	assert.ErrorContains(t, c.sink.Err(), "is revoked")
+	assert.ErrorContains(t, c.frameSink.Err(), "is revoked")
 }
 
 type lastRecordAuditLog struct {

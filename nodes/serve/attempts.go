@@ -14,7 +14,7 @@ func (re *request) tryLockStats(path string) *lockstepv1.Attempts {
 	if re.leadership == nil {
 		return nil
 	}
-	c := re.server.tryLockTracker.PathCounts(path, re.view.logTime)
+	c := re.server.tryLockTracker.PathCounts(path, re.readView.logTime)
 	if c.Rejected == 0 && c.RejectionStreakStart == 0 {
 		return nil
 	}

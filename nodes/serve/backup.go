@@ -33,15 +33,15 @@ func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.writeBack
 // waits for it to return. Writes to w must fail after that, or if the client stops reading. If the
 // caller is already closed, the error wraps ErrCallerClosed.
 func (c *Caller) Backup(w io.Writer, abort func()) (h backup.Header, err error) {
-	err = c.runDownload(abort, func() (err error) {
+	err = c.downloadWithTimeout(abort, func() (err error) {
 		h, err = c.server.writeBackup(w, &c.gatewayInbox.peer)
 		return err
 	})
 	return h, err
 }
 
-// runDownload runs send, and calls abort if that takes too long or the caller is closed.
-func (c *Caller) runDownload(abort func(), send func() error) error {
+// downloadWithTimeout runs send, and calls abort if that takes too long or the caller is closed.
+func (c *Caller) downloadWithTimeout(abort func(), send func() error) error {
 	ctx, cancel := c.Context(context.Background())
 	defer cancel()
 	if ctx.Err() != nil {
@@ -97,14 +97,14 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 		}
 	}
 	select { // lock after the access check, so that unauthorized clients cannot block backups
-	case s.backupLock <- struct{}{}:
+	case s.backupMutex <- struct{}{}:
 	default:
 		return backup.Header{}, &ProblemError{&lockstepv1.Problem{
 			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(time.Second),
 			Detail: "another backup is in progress on this node; try again later or use another node",
 		}}
 	}
-	defer func() { <-s.backupLock }()
+	defer func() { <-s.backupMutex }()
 	if client != nil {
 		s.writeAuditRecord(audit.Record{
 			Action: audit.ActionBackupSent, Principal: client.Principal, Host: client.Address,
@@ -113,13 +113,13 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 	}
 	view := s.replica.View()
 	h := backup.Header{
-		Cluster: s.identity.Cluster, ClusterID: s.cluster.ClusterID(), Index: view.Index(), Term: view.Term(),
+		Cluster: s.identity.Cluster, ClusterID: s.clusterInfo.ClusterID(), Index: view.Index(), Term: view.Term(),
 		SavedAt: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.identity.Node, Version: s.identity.Version,
 	}
-	for _, m := range s.cluster.Members() {
+	for _, m := range s.clusterInfo.Members() {
 		h.Members = append(h.Members, backup.Member{Node: m.GetNode(), Address: m.GetAddress(), IsVoter: m.GetVoter()})
 	}
-	h.FillFromView(view)
+	h.FillFromEngineView(view)
 	return h, backup.Write(w, h, backup.ThrottleStateImage(view, s.clocks.Mono))
 }
 
@@ -133,7 +133,7 @@ func (s *Server) serveBackup(_ context.Context, in *peers.InboundStream) {
 		return
 	}
 	writer := &backupFrameWriter{out: deadlineWriter{in.Stream, s.clocks.Mono}}
-	err := s.sendBackupOrReport(request, writer, &in.Peer)
+	err := s.sendBackupOrBugReport(request, writer, &in.Peer)
 	switch rejected := new(ProblemError); {
 	case errors.As(err, &rejected):
 		writer.sendFrame(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: rejected.Problem}})
@@ -148,7 +148,7 @@ func (s *Server) serveBackup(_ context.Context, in *peers.InboundStream) {
 	}
 }
 
-func (s *Server) sendBackupOrReport(request *lockstepv1.BackupRequest, writer *backupFrameWriter, client *transport.Peer) error {
+func (s *Server) sendBackupOrBugReport(request *lockstepv1.BackupRequest, writer *backupFrameWriter, client *transport.Peer) error {
 	if request.GetBugReport() {
 		return s.sendBugReport(writer, client)
 	}

@@ -49,7 +49,7 @@ func (re *request) tryBindSession() (rejected *engine.Rejected) {
 	re.server.replica.WithLock(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
 		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, re.Principal())
-		rejected = re.checkMayBind(info, found, b)
+		rejected = re.checkMayBindSession(info, found, b)
 		if rejected != nil {
 			return
 		}
@@ -67,7 +67,7 @@ func (re *request) tryBindSession() (rejected *engine.Rejected) {
 	return rejected
 }
 
-func (re *request) checkMayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
+func (re *request) checkMayBindSession(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
 	hash := hashSecret(b.GetSecret())
 	switch {
 	case !found:

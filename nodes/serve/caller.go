@@ -15,14 +15,14 @@ import (
 
 // Caller represents a client's ordered stream of requests to this node. It receives the responses,
 // along with events for the sessions it has bound. The native protocol uses one Caller per stream, and
-// gateways create them with Server.Admit.
+// gateways create them with Server.AdmitGatewayClient.
 type Caller struct {
-	server *Server
-	conn   *clientConn
-	sink   frameSink
+	server    *Server
+	conn      *clientConn
+	frameSink frameSink
 	// streamPurpose is the stream type, either ops or heartbeats. The relay uses the same type.
 	streamPurpose transport.StreamPurpose
-	// gatewayInbox is the sink for callers created by Admit. It is nil for streams.
+	// gatewayInbox is the sink for callers created by AdmitGatewayClient. It is nil for streams.
 	gatewayInbox *gatewayInbox
 	// meteredSink is the stream's sink if request metrics are enabled, and nil otherwise.
 	meteredSink *meteredSink
@@ -36,17 +36,17 @@ type Caller struct {
 	// pendingThrottleDelay is how long pauseIfOverLimit sleeps. It is set when the client exceeds a
 	// limit.
 	pendingThrottleDelay time.Duration
-	// overLimitStreak counts consecutive over-limit requests from a relayed client.
-	overLimitStreak int
-	// readSlots is a semaphore for pending reads and heartbeat batches. largeReplyMu is held while a
+	// limitViolationStreak counts consecutive over-limit requests from a relayed client.
+	limitViolationStreak int
+	// pendingReadSem is a semaphore for pending reads and heartbeat batches. largeReplyMu is held while a
 	// large reply is prepared.
-	readSlots    chan struct{}
-	largeReplyMu sync.Mutex
+	pendingReadSem chan struct{}
+	largeReplyMu   sync.Mutex
 	// subscribedSessions holds the sessions whose events are sent to this caller. It and closed are
-	// guarded by sessionPusher.mu.
+	// guarded by sessionEventPusher.mu.
 	subscribedSessions map[engine.SessionID]struct{}
 	closed             bool
-	sequencer          responseSequencer
+	responseSequencer  responseSequencer
 }
 
 // frameSink receives a caller's responses and events, in order. No method blocks. All methods except
@@ -65,9 +65,9 @@ type frameSink interface {
 // Caller.releaseResources releases both.
 func (s *Server) newCaller(c *clientConn, out frameSink) *Caller {
 	return &Caller{
-		server: s, conn: c, sink: out, streamPurpose: transport.PurposeOps, readSlots: make(chan struct{}, maxPendingReads),
+		server: s, conn: c, frameSink: out, streamPurpose: transport.PurposeOps, pendingReadSem: make(chan struct{}, maxPendingReads),
 		subscribedSessions: map[engine.SessionID]struct{}{},
-		sequencer:          responseSequencer{inFlightCommands: map[requestKey]*request{}, sessionStateLock: make(chan struct{}, 1)},
+		responseSequencer:  responseSequencer{inFlightCommands: map[requestKey]*request{}, sessionStateMutex: make(chan struct{}, 1)},
 	}
 }
 
@@ -91,17 +91,17 @@ func (c *Caller) isOperator() bool { return c.server.accessControl.IsOperator(c.
 // pauseIfOverLimit pauses a client that has exceeded a limit, so that it cannot keep the node busy by ignoring
 // rejections. The pause scales with the number of the principal's paused streams, so opening more
 // streams does not help. Relayed streams are never paused, because their unread data would block the
-// connection between the nodes. They are closed after maxOverLimitStreak rejections instead.
+// connection between the nodes. They are closed after maxLimitViolationStreak rejections instead.
 func (c *Caller) pauseIfOverLimit(ctx context.Context) {
 	pause := c.pendingThrottleDelay
 	c.pendingThrottleDelay = 0
 	switch {
 	case pause == 0:
-		c.overLimitStreak = 0
+		c.limitViolationStreak = 0
 		return
 	case c.conn.isRelayed:
-		c.overLimitStreak++
-		if c.overLimitStreak == maxOverLimitStreak {
+		c.limitViolationStreak++
+		if c.limitViolationStreak == maxLimitViolationStreak {
 			c.disconnectOnSendError(errTooManyLimitViolations)
 		}
 		return
@@ -121,22 +121,22 @@ func (c *Caller) sendProblem(id uint64, p *lockstepv1.Problem) {
 // sendFrame queues a response or an event. It never blocks, because it is called from goroutines
 // that serve all clients.
 func (c *Caller) sendFrame(f *lockstepv1.NodeFrame) {
-	if c.conn.isSlowReader(c.sink) {
+	if c.conn.isSlowReader(c.frameSink) {
 		c.disconnectOnSendError(errSlowReader)
 		return
 	}
-	c.disconnectOnSendError(c.sink.TryEnqueueMessage(f))
+	c.disconnectOnSendError(c.frameSink.TryEnqueueMessage(f))
 }
 
 // disconnectOnSendError disconnects the caller if a frame could not be queued, so that the client never silently
 // misses one.
 func (c *Caller) disconnectOnSendError(err error) {
-	if err == nil || c.sink.Err() != nil {
+	if err == nil || c.frameSink.Err() != nil {
 		return // nothing failed, or the caller has already ended
 	}
 	if errors.Is(err, transport.ErrQueueFull) {
 		err = errSendBufferFull
 	}
 	c.server.logger.Warn("disconnected client", "principal", c.Principal(), "reason", err)
-	c.sink.disconnect(err)
+	c.frameSink.disconnect(err)
 }

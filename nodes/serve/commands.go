@@ -47,16 +47,16 @@ func (re *request) toEngineCommand() (c engine.Command, err error) {
 	case *engine.StartRun:
 		c.Principal = re.Principal()
 		c.StartTime = re.server.clocks.Wall().UTC().Format(startTimeFormat)
-		run, runErr := re.resolveRun(re.frame.GetStartRun())
+		run, runErr := re.resolveJobRun(re.frame.GetStartRun())
 		c.ID = run.ID
 		err = cmp.Or(runErr, checkRandomIDLength("nonce", re.frame.GetStartRun().GetNonce()))
 	case *engine.FinishRun:
 		c.Principal = re.Principal()
-		c.ID, err = normalizeStoredRunID(c.ID)
+		c.ID, err = normalizeStoredJobRunID(c.ID)
 		err = cmp.Or(err, checkRandomIDLength("nonce", re.frame.GetFinishRun().GetNonce()))
 	case *engine.DeleteRun:
 		c.Principal = re.Principal()
-		c.ID, err = normalizeStoredRunID(c.ID)
+		c.ID, err = normalizeStoredJobRunID(c.ID)
 	}
 	return c, err
 }
@@ -75,7 +75,7 @@ func (re *request) proposeCommand() error { return re.proposeWithCompletion(re) 
 func (re *request) proposeWithCompletion(done propose.Completion) error {
 	caller := propose.Caller{
 		Principal: re.Principal(), RateQuota: re.conn.currentAccess(re.server).quota.Requests,
-		BatchInfo: re.traceSpan.BatchInfo(), Credentials: re,
+		BatchInfo: re.traceSpan.BatchInfo(), RevocationChecker: re,
 	}
 	caller.CommandOrigin = replica.CommandOrigin{
 		RelayNode: re.conn.key.relayNode, ClientAddress: re.conn.peer.Address, Credential: re.conn.peer.CertSerial,

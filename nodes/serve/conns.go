@@ -168,14 +168,14 @@ func (r *connRegistry) remove(c *clientConn) {
 	c.usageAccount.AdjustUsage(fairshare.ResourceSessionBindings, -int64(len(c.boundSessions)))
 	c.boundSessions = nil
 	if !c.removed {
-		r.retainRequestRate(c)
+		r.recordClosedConnRate(c)
 	}
 	c.removed = true
 }
 
-// retainRequestRate adds a closed connection's request rate to the total for its principal. It also removes the
+// recordClosedConnRate adds a closed connection's request rate to the total for its principal. It also removes the
 // totals for idle principals.
-func (r *connRegistry) retainRequestRate(c *clientConn) {
+func (r *connRegistry) recordClosedConnRate(c *clientConn) {
 	at := c.requestRate.updatedAt
 	if c.requestRate.perSecond == 0 {
 		return

@@ -26,7 +26,7 @@ func (s *Server) awaitElection(ctx context.Context) *leadership.Leadership {
 		switch {
 		case node == s.identity.Node:
 			testprobe.Reached(testprobe.ServeRequestWhileBecomingLeader)
-		case node != "", s.cluster.NotReadyReason() != nil:
+		case node != "", s.clusterInfo.NotReadyReason() != nil:
 			return nil // the caller relays the request or reports why the node is not ready
 		}
 		if !s.awaitLeaderChange(ctx, changed) {
@@ -73,7 +73,7 @@ func (c *Caller) disconnectOnStepDown(current *leadership.Leadership) {
 	if c.stopLeadershipWatch == nil {
 		c.stopLeadershipWatch = current.OnLeadershipLost(func() {
 			testprobe.Reached(testprobe.ServeStreamClosedOnLeadershipLoss)
-			c.server.clocks.Mono.AfterFunc(stepDownDrainTimeout, func() { c.sink.disconnect(errLeadershipLost) })
+			c.server.clocks.Mono.AfterFunc(stepDownDrainTimeout, func() { c.frameSink.disconnect(errLeadershipLost) })
 		})
 	}
 }
@@ -89,7 +89,7 @@ func (s *Server) OnLeaderChange() {
 	close(s.leaderChangedCh)
 	s.leaderChangedCh = make(chan struct{})
 	var old []*leaderRelay
-	for r := range s.relays {
+	for r := range s.leaderRelays {
 		if leader != "" && r.targetNode != leader {
 			old = append(old, r)
 		}
@@ -103,7 +103,7 @@ func (s *Server) OnLeaderChange() {
 // registerRelay registers a relay to be closed when the leader changes.
 func (s *Server) registerRelay(r *leaderRelay) {
 	s.mu.Lock()
-	s.relays[r] = struct{}{}
+	s.leaderRelays[r] = struct{}{}
 	s.mu.Unlock()
 	if s.isRelayStale(r) { // OnLeaderChange may already have run
 		r.close()
@@ -113,5 +113,5 @@ func (s *Server) registerRelay(r *leaderRelay) {
 func (s *Server) unregisterRelay(r *leaderRelay) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.relays, r)
+	delete(s.leaderRelays, r)
 }

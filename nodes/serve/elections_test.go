@@ -39,7 +39,7 @@ func TestRequestsWaitInEveryElection(t *testing.T) {
 		steady := clocks.AllMonotonic()
 		raft := &fakeLeaderRaft{}
 		s := &Server{
-			identity: NodeIdentity{Node: "n1"}, raft: raft, cluster: joinedClusterStub{}, clocks: steady, leaderChangedCh: make(chan struct{}),
+			identity: NodeIdentity{Node: "n1"}, raft: raft, clusterInfo: joinedClusterStub{}, clocks: steady, leaderChangedCh: make(chan struct{}),
 			leaderTracker: leadership.New("n1", leadership.Config{}, leadership.Deps{Clocks: steady, Logger: slog.New(slog.DiscardHandler)}),
 		}
 		waits := func() time.Duration {

@@ -7,7 +7,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// ProblemError is returned by Handle, Admit and Backup if a request was not executed or its outcome is
+// ProblemError is returned by HandleRequest, AdmitGatewayClient and Backup if a request was not executed or its outcome is
 // unknown. The problem code distinguishes the two cases and indicates whether to retry.
 type ProblemError struct{ Problem *lockstepv1.Problem }
 
@@ -41,10 +41,10 @@ func (e *InDoubtError) Error() string {
 }
 
 var (
-	// ErrCallerClosed is returned by Handle and NextEvent after the Caller is closed.
+	// ErrCallerClosed is returned by HandleRequest and NextEvent after the Caller is closed.
 	ErrCallerClosed = errors.New("serve: connection closed")
 
-	// errQueueTimeout is returned by Handle if a request timed out before it could be submitted.
+	// errQueueTimeout is returned by HandleRequest if a request timed out before it could be submitted.
 	errQueueTimeout = &ProblemError{&lockstepv1.Problem{
 		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "the request timed out in the queue and was not executed; send fewer requests",
 	}}

@@ -15,7 +15,7 @@ const (
 )
 
 func explainLock(q *request) {
-	v, limit := q.view, int(q.frame.GetExplain().GetLimit())
+	v, limit := q.readView, int(q.frame.GetExplain().GetLimit())
 	if limit == 0 {
 		limit = defaultExplainedWaiters
 	}
@@ -72,15 +72,15 @@ func explainLock(q *request) {
 func (re *request) collectLockDetails(
 	x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks,
 ) describe.LockDetails {
-	facts := describe.LockDetails{Explanation: x, Neighbors: neighbors, Principal: re.Principal(), IsOperator: re.isOperator()}
+	facts := describe.LockDetails{Explanation: x, RelatedLocks: neighbors, Principal: re.Principal(), IsOperator: re.isOperator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)
-		held.IsLease = re.view.IsLease(g.Session)
+		held.IsLease = re.readView.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}
 	permitted := re.mayAttemptPrivilegedOp()
 	facts.LookupGrantDetails = func(path string, token engine.Token) engine.GrantDetails {
-		details := re.view.GrantDetails(path, token)
+		details := re.readView.GrantDetails(path, token)
 		details.MayRevoke = details.MayRevoke && permitted
 		return details
 	}

@@ -86,10 +86,10 @@ func (s *Server) HasReplayedLog(ctx context.Context) bool {
 	}
 }
 
-// ensureMaxStaleness checks that this node's state is no older than limit, contacting the leader if
+// enforceStalenessLimit checks that this node's state is no older than limit, contacting the leader if
 // necessary. It returns an upper bound on the state's age, or -1 if it is unknown. A negative limit
 // allows any age.
-func (s *Server) ensureMaxStaleness(ctx context.Context, limit time.Duration) (time.Duration, *lockstepv1.Problem) {
+func (s *Server) enforceStalenessLimit(ctx context.Context, limit time.Duration) (time.Duration, *lockstepv1.Problem) {
 	if limit < 0 && !s.HasReplayedLog(ctx) {
 		return 0, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, s.identity.Node+
 			" cannot serve reads because it has not reached a leader since it started; start a majority of the nodes")
@@ -136,11 +136,11 @@ func tooStaleProblem(detail string) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_TOO_STALE, Detail: detail + "; allow more staleness or try another node"}
 }
 
-// readIndexSpacing is the delay before a ReadIndex round for each round that is still running.
-const readIndexSpacing = 2 * time.Millisecond
+// readIndexRoundDelay is the delay before a ReadIndex round for each round that is still running.
+const readIndexRoundDelay = 2 * time.Millisecond
 
 // readIndexBatcher batches ReadIndex requests. Callers that arrive during a round share the next one, which
-// starts when a round ends, or overlaps with the others if they take longer than readIndexSpacing.
+// starts when a round ends, or overlaps with the others if they take longer than readIndexRoundDelay.
 type readIndexBatcher struct {
 	mu            sync.Mutex
 	runningRounds int
@@ -174,7 +174,7 @@ func (s *Server) startReadIndexRound() *readIndexRound {
 		return round
 	}
 	s.readIndexBatcher.nextRound = round
-	s.readIndexBatcher.startTimer = s.clocks.Mono.AfterFunc(time.Duration(s.readIndexBatcher.runningRounds)*readIndexSpacing, func() {
+	s.readIndexBatcher.startTimer = s.clocks.Mono.AfterFunc(time.Duration(s.readIndexBatcher.runningRounds)*readIndexRoundDelay, func() {
 		s.readIndexBatcher.mu.Lock()
 		defer s.readIndexBatcher.mu.Unlock()
 		if s.readIndexBatcher.nextRound == round {
@@ -213,7 +213,7 @@ func (s *Server) fetchAndAwaitReadIndex() error {
 		s.replica.AfterApplied(index, func() {
 			s.freshnessTracker.recordSync(sentAt, index)
 			if s.elapsedSince(sentAt) <= readIndexTimeout {
-				s.lag.recordCaughtUp()
+				s.lagTracker.recordCaughtUp()
 			}
 			result <- nil
 		})
@@ -229,7 +229,7 @@ func (s *Server) fetchAndAwaitReadIndex() error {
 // requestReadIndex asks the leader for its read index. The leader may be this node.
 func (s *Server) requestReadIndex(done func(index uint64, problem *lockstepv1.Problem)) {
 	if current := s.leaderTracker.Current(); current != nil {
-		current.ConfirmWithQuorum(true, func(index uint64, err error) {
+		current.ConfirmLeadership(true, func(index uint64, err error) {
 			if err != nil {
 				done(0, s.problemFromError(err))
 				return
@@ -276,6 +276,6 @@ func (s *Server) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Pro
 			done(nil, problem)
 			return
 		}
-		done(&lockstepv1.ReadIndexReply{Index: index, LagThresholdIndex: s.applyTimes.lagThresholdIndex(s.clocks.Mono.Now())}, nil)
+		done(&lockstepv1.ReadIndexReply{Index: index, LagThresholdIndex: s.applyTimeHistory.lagThresholdIndex(s.clocks.Mono.Now())}, nil)
 	})
 }

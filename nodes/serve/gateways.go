@@ -11,7 +11,7 @@ import (
 	"lockstep/transport"
 )
 
-// The methods in this file let a gateway charge a Caller for the memory and CPU time used outside Handle.
+// The methods in this file let a gateway charge a Caller for the memory and CPU time used outside HandleRequest.
 
 // encodeCostPerByte estimates the CPU time to encode one byte of JSON.
 const encodeCostPerByte = 20 * time.Nanosecond
@@ -19,10 +19,10 @@ const encodeCostPerByte = 20 * time.Nanosecond
 // PreAuthorize lets a gateway reject a request before reading its body. name is the ClientFrame field name,
 // or "" if there is none, and bytes is the body length, or -1 if unknown. It returns a *RejectionError
 // if the principal is not allowed to send the request. If permissions cannot be checked, it returns a
-// *ProblemError or the context's cause. Handle repeats the check.
+// *ProblemError or the context's cause. HandleRequest repeats the check.
 func (c *Caller) PreAuthorize(ctx context.Context, name protoreflect.Name, bytes int64) error {
 	q := &request{Caller: c, ctx: ctx, spec: requestSpecs[name]}
-	if q.spec == nil || q.spec.access != accessOperatorOnly && q.spec.access != accessAnyPermission {
+	if q.spec == nil || q.spec.accessPolicy != accessOperatorOnly && q.spec.accessPolicy != accessAnyPermission {
 		if bytes <= transport.LargeFrameThreshold {
 			return nil
 		}
@@ -44,17 +44,17 @@ func (c *Caller) PreAuthorize(ctx context.Context, name protoreflect.Name, bytes
 
 // largeRequestSpec is the access rule for large requests of any type. The principal must have at least one
 // permission.
-var largeRequestSpec = &requestSpec{access: accessAnyPermission}
+var largeRequestSpec = &requestSpec{accessPolicy: accessAnyPermission}
 
-// ChargeRequest counts a request that never reaches Handle, such as a malformed one, toward the principal's
-// quota. If the quota is exhausted, it backs off like Handle and returns a *ProblemError. It may be a
+// ChargeRequest counts a request that never reaches HandleRequest, such as a malformed one, toward the principal's
+// quota. If the quota is exhausted, it backs off like HandleRequest and returns a *ProblemError. It may be a
 // no-op once the caller is closed.
 func (c *Caller) ChargeRequest() error {
 	ctx := c.gatewayInbox.ctx
-	if !c.gatewayInbox.lockSubmit(ctx) {
+	if !c.gatewayInbox.acquireSubmitMutex(ctx) {
 		return nil
 	}
-	defer func() { <-c.gatewayInbox.submitLock }()
+	defer func() { <-c.gatewayInbox.submitMutex }()
 	c.countRequest(c.server.clocks.Mono.Now())
 	q := &request{Caller: c, ctx: ctx, spec: unknownRequestSpec}
 	problem := q.chargeQuota()
@@ -94,14 +94,14 @@ func (c *Caller) chargeRequestBytes(bytes int) time.Duration {
 	return c.conn.usageAccount.ChargeRequestBytes(bytes, c.server.clocks.Mono.Now())
 }
 
-// ChargeOverhead charges the principal for input that is not part of a request, and returns how long
+// ChargeOverheadBytes charges the principal for input that is not part of a request, and returns how long
 // the gateway must wait before reading more. It works even after the caller is closed.
-func (c *Caller) ChargeOverhead(bytes int) time.Duration {
+func (c *Caller) ChargeOverheadBytes(bytes int) time.Duration {
 	return c.conn.usageAccount.ChargeOverheadBytes(bytes, c.server.clocks.Mono.Now())
 }
 
-// ChargeEncoding charges the principal for the CPU time needed to encode a large response.
-func (c *Caller) ChargeEncoding(bytes int) {
+// ChargeEncodingCPUTime charges the principal for the CPU time needed to encode a large response.
+func (c *Caller) ChargeEncodingCPUTime(bytes int) {
 	if bytes > transport.LargeFrameThreshold {
 		c.conn.usageAccount.SettleCPUTime(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
 	}
@@ -110,7 +110,7 @@ func (c *Caller) ChargeEncoding(bytes int) {
 // WithResponseMemory charges the principal for a response buffer while send runs. If the principal has too much
 // unread data, it returns a *ProblemError without calling send.
 func (c *Caller) WithResponseMemory(bytes int, send func()) error {
-	c.ChargeEncoding(bytes)
+	c.ChargeEncodingCPUTime(bytes)
 	if account := c.conn.usageAccount; bytes > transport.LargeFrameThreshold {
 		if err := account.Allocate(fairshare.ResourceResponseBytes, int64(bytes)); err != nil {
 			return &ProblemError{resourceExhaustedProblem(err)}
@@ -148,7 +148,7 @@ func (c *Caller) RunThrottled(ctx context.Context, work func() time.Duration) bo
 // called before the first request.
 func (c *Caller) IgnoreEvents() { c.gatewayInbox.ignoresEvents = true }
 
-// SetQueueTimeout makes Handle fail with CODE_RESOURCE_EXHAUSTED if a request has been queued for longer
+// SetQueueTimeout makes HandleRequest fail with CODE_RESOURCE_EXHAUSTED if a request has been queued for longer
 // than d. This keeps a gateway from submitting a request so close to its deadline that the outcome
 // would be unknown. It must be called before the first request.
 func (c *Caller) SetQueueTimeout(d time.Duration) { c.gatewayInbox.queueTimeout = d }

@@ -12,15 +12,15 @@ import (
 	"lockstep/transport"
 )
 
-// Admit returns a Caller for a client that a gateway has authenticated as peer. The Caller counts
-// toward the principal's connection limit and must be closed. Admit returns a *ProblemError if that
+// AdmitGatewayClient returns a Caller for a client that a gateway has authenticated as peer. The Caller counts
+// toward the principal's connection limit and must be closed. AdmitGatewayClient returns a *ProblemError if that
 // limit is reached, the credentials are revoked, or the node is stopping.
 //
 // Like a stream, a Caller is closed when the leader changes, its credentials are revoked, it has 8 MiB
 // of unread events, or the node stops. Its sessions are unaffected. The client must then create a new
 // Caller, rebind its sessions and retry any pending requests.
-func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
-	in := newInbox(peer)
+func (s *Server) AdmitGatewayClient(peer transport.Peer) (*Caller, error) {
+	in := newGatewayInbox(peer)
 	account, release, rejected := s.peers.AdmitClient(in)
 	if rejected != nil {
 		return nil, &ProblemError{rejected}
@@ -29,7 +29,7 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	c.gatewayInbox = in
 	in.onQueueResize = newResponseBytesTracker(account)
 	context.AfterFunc(in.ctx, func() {
-		in.submitLock <- struct{}{} // never released: nothing may be submitted after releaseResources
+		in.submitMutex <- struct{}{} // never released: nothing may be submitted after releaseResources
 		c.releaseResources()
 		in.discardEvents()
 		release()
@@ -40,18 +40,19 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	return c, nil
 }
 
-// Handle executes a request for a Caller from Admit, and waits for the response. The request takes the same path as one from a stream:
-// the node checks its fields and the caller's permissions and quotas, relays it to the leader under the caller's principal, and
-// records rejections in the audit log. Handle is safe for concurrent use. It ignores the request's ID, and does not retain the
-// request. The response must not be modified.
+// HandleRequest executes a request for a Caller from AdmitGatewayClient, and waits for the response.
+// The request takes the same path as one from a stream: the node checks its fields and the caller's
+// permissions and quotas, relays it to the leader under the caller's principal, and records rejections
+// in the audit log. HandleRequest is safe for concurrent use. It ignores the request's ID, and does not
+// retain the request. The response must not be modified.
 //
 // Rejections and Queued are returned as responses, not errors. After Queued, the result of the wait
 // arrives as an event from Caller.NextEvent.
 //
-// Handle fails with a *ProblemError, the context's cause, or an error wrapping ErrCallerClosed. In the last
+// HandleRequest fails with a *ProblemError, the context's cause, or an error wrapping ErrCallerClosed. In the last
 // two cases, and with CODE_UNKNOWN_OUTCOME, the request may have taken effect. It is safe to retry
 // with the same header on a caller that has bound the session; see RetryPolicy.
-func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+func HandleRequest(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	in := caller.gatewayInbox
 	if ctx.Done() == nil { // ctx is never canceled, so no derived context is needed
 		ctx = in.ctx
@@ -83,7 +84,7 @@ type callerContextKey struct{}
 
 // Context derives a context that is also canceled when the caller is closed, with a cause that wraps
 // ErrCallerClosed. The caller must be from
-// Admit. Passing the context to Handle saves deriving one for each request.
+// AdmitGatewayClient. Passing the context to HandleRequest saves deriving one for each request.
 func (c *Caller) Context(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, callerContextKey{}, c))
 	if err := c.gatewayInbox.Err(); err != nil { // AfterFunc is asynchronous, so a request could start before it runs
@@ -101,31 +102,31 @@ func (c *Caller) Context(ctx context.Context) (context.Context, context.CancelFu
 func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	payload, err := transport.AppendMessage(nil, f)
 	if err != nil {
-		return &ProblemError{invalidProblem("invalid request: %v", err)}
+		return &ProblemError{invalidRequestProblem("invalid request: %v", err)}
 	}
 	payload = payload[transport.FrameHeaderSize:]
 	if len(payload) > peers.MaxClientFrameBytes {
-		return &ProblemError{invalidProblem("request is too large: %d bytes (max %d)", len(payload), peers.MaxClientFrameBytes)}
+		return &ProblemError{invalidRequestProblem("request is too large: %d bytes (max %d)", len(payload), peers.MaxClientFrameBytes)}
 	}
 	account := c.conn.usageAccount
 	if err := account.Allocate(fairshare.ResourceRequestBytes, int64(len(payload))); err != nil {
 		return &ProblemError{resourceExhaustedProblem(err)}
 	}
 	defer account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(len(payload)))
-	if err := c.throttleAndLockSubmit(ctx, len(payload)); err != nil {
+	if err := c.throttleAndBeginSubmit(ctx, len(payload)); err != nil {
 		return err
 	}
-	defer func() { <-c.gatewayInbox.submitLock }()
+	defer func() { <-c.gatewayInbox.submitMutex }()
 	if requestSpecOf(f).execMode != execViaLog {
-		f = proto.CloneOf(f) // submit retains it, possibly after Handle has returned
+		f = proto.CloneOf(f) // submit retains it, possibly after HandleRequest has returned
 	}
 	c.submit(ctx, f, payload)
 	return nil
 }
 
-// throttleAndLockSubmit applies the rate limit for a request of this size and acquires submitLock. The lock is not
+// throttleAndBeginSubmit applies the rate limit for a request of this size and acquires submitMutex. The lock is not
 // held on error.
-func (c *Caller) throttleAndLockSubmit(ctx context.Context, bytes int) error {
+func (c *Caller) throttleAndBeginSubmit(ctx context.Context, bytes int) error {
 	in, clock := c.gatewayInbox, c.server.clocks.Mono
 	arrived := clock.Now()
 	wait := c.chargeRequestBytes(bytes)
@@ -133,12 +134,12 @@ func (c *Caller) throttleAndLockSubmit(ctx context.Context, bytes int) error {
 		c.conn.usageAccount.ChargeRequestBytes(-bytes, arrived) // refund, so that retries do not accumulate debt
 		return errQueueTimeout
 	}
-	if c.server.sleep(ctx, wait) && in.lockSubmit(ctx) {
+	if c.server.sleep(ctx, wait) && in.acquireSubmitMutex(ctx) {
 		late := in.queueTimeout > 0 && clock.Since(arrived) > in.queueTimeout
 		if !late && ctx.Err() == nil && in.Err() == nil {
 			return nil
 		}
-		<-in.submitLock
+		<-in.submitMutex
 	}
 	switch {
 	case in.Err() != nil:
@@ -151,7 +152,7 @@ func (c *Caller) throttleAndLockSubmit(ctx context.Context, bytes int) error {
 
 // NextEvent waits for the next frame for any session most recently opened or bound by this caller. A frame holds
 // either events or the response to a request sent by another caller. Frames arrive in log order, and all events
-// that precede a response are available by the time Handle returns it. It must not be called concurrently.
+// that precede a response are available by the time HandleRequest returns it. It must not be called concurrently.
 //
 // NextEvent fails with the context's cause or an error wrapping ErrCallerClosed. Events may have been lost in that
 // case, so a new Caller must reload the state with GetSession. The same applies after a frame marked

@@ -176,7 +176,7 @@ func (s *Server) recentAuditLoss() uint64 {
 // HealthProblems returns the health problems detected by the server. It does not block.
 func (s *Server) HealthProblems() (all health.Problems) {
 	node := s.identity.Node
-	if entries, isLagging := s.lag.currentLag(); isLagging {
+	if entries, isLagging := s.lagTracker.currentLag(); isLagging {
 		all = diagnosis.LagProblems(node, entries)
 	}
 	if lost := s.recentAuditLoss(); lost > 0 {

@@ -36,7 +36,7 @@ func checkHeartbeats(f *lockstepv1.ClientFrame) error {
 
 // isPing reports whether the request only checks that this node is alive.
 func (re *request) isPing() bool {
-	return re.spec.cost == costHeartbeat && len(re.frame.GetSendHeartbeats().GetHeartbeats()) == 0
+	return re.spec.costClass == costHeartbeat && len(re.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
 // handleHeartbeats processes a batch of heartbeats and replies once all of them have a result.
@@ -123,5 +123,5 @@ func (b *heartbeatBatch) completeHeartbeat(err error) {
 	} else {
 		b.reply(heartbeatReplyFrame(&lockstepv1.HeartbeatReply{Results: b.results, Direct: !b.conn.isRelayed}))
 	}
-	<-b.readSlots
+	<-b.pendingReadSem
 }

@@ -197,14 +197,14 @@ func (s *Server) searchLocalAuditLog(ctx context.Context, q audit.Query) (audit.
 func (s *Server) SearchHistory(ctx context.Context, m *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
 	q, err := audit.QueryFromProto(m)
 	if err != nil {
-		done(nil, invalidProblem("%v", err))
+		done(nil, invalidRequestProblem("%v", err))
 		return
 	}
 	go func() {
 		defer func() {
 			if panicValue := recover(); panicValue != nil {
 				s.ReportPanic("", panicValue)
-				done(nil, invalidProblem("internal error; see the server log"))
+				done(nil, invalidRequestProblem("internal error; see the server log"))
 			}
 		}()
 		began := s.clocks.Mono.Now()

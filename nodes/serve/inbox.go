@@ -14,15 +14,15 @@ import (
 	"lockstep/transport"
 )
 
-// gatewayInbox is the sink for gateway callers. It delivers each response to the waiting Handle call and
+// gatewayInbox is the sink for gateway callers. It delivers each response to the waiting HandleRequest call and
 // queues events for NextEvent.
 type gatewayInbox struct {
 	peer transport.Peer
 	// ctx is canceled when the caller is closed.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	// submitLock is held while a goroutine submits a request. It is a channel, not a mutex, so that waiting for it can be canceled.
-	submitLock     chan struct{}
+	// submitMutex is held while a goroutine submits a request. It is a channel, not a mutex, so that waiting for it can be canceled.
+	submitMutex    chan struct{}
 	eventArrivedCh chan struct{}
 	// onQueueResize is called with the change in bytes whenever the event queue grows or shrinks.
 	onQueueResize func(change int)
@@ -34,13 +34,13 @@ type gatewayInbox struct {
 	// mu guards the fields below.
 	mu               sync.Mutex
 	lastRequestID    uint64
-	pendingByID      map[uint64]*pendingCall
+	pendingByID      map[uint64]*pendingGatewayCall
 	events           []*lockstepv1.NodeFrame
 	queuedEventBytes int
 }
 
-// pendingCall is an in-flight Handle call. respondedCh is signaled once response is set.
-type pendingCall struct {
+// pendingGatewayCall is an in-flight HandleRequest call. respondedCh is signaled once response is set.
+type pendingGatewayCall struct {
 	request     *lockstepv1.ClientFrame
 	response    *lockstepv1.NodeFrame
 	respondedCh chan struct{}
@@ -51,17 +51,17 @@ var (
 	_ peers.ClientConn = (*gatewayInbox)(nil)
 )
 
-func newInbox(peer transport.Peer) *gatewayInbox {
+func newGatewayInbox(peer transport.Peer) *gatewayInbox {
 	in := &gatewayInbox{
-		peer: peer, submitLock: make(chan struct{}, 1), eventArrivedCh: make(chan struct{}, 1), pendingByID: map[uint64]*pendingCall{},
+		peer: peer, submitMutex: make(chan struct{}, 1), eventArrivedCh: make(chan struct{}, 1), pendingByID: map[uint64]*pendingGatewayCall{},
 	}
 	in.ctx, in.cancel = context.WithCancelCause(context.Background())
 	return in
 }
 
 // registerCall assigns an ID to a request. The caller must call finishCall.
-func (in *gatewayInbox) registerCall(request *lockstepv1.ClientFrame) *pendingCall {
-	call := &pendingCall{respondedCh: make(chan struct{}, 1)}
+func (in *gatewayInbox) registerCall(request *lockstepv1.ClientFrame) *pendingGatewayCall {
+	call := &pendingGatewayCall{respondedCh: make(chan struct{}, 1)}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.lastRequestID++
@@ -71,22 +71,22 @@ func (in *gatewayInbox) registerCall(request *lockstepv1.ClientFrame) *pendingCa
 }
 
 // finishCall unregisters a request and returns its response, or nil. Late responses are dropped.
-func (in *gatewayInbox) finishCall(call *pendingCall) *lockstepv1.NodeFrame {
+func (in *gatewayInbox) finishCall(call *pendingGatewayCall) *lockstepv1.NodeFrame {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	delete(in.pendingByID, call.request.GetId())
 	return call.response
 }
 
-// lockSubmit acquires submitLock. It returns false if ctx is canceled first.
-func (in *gatewayInbox) lockSubmit(ctx context.Context) bool {
+// acquireSubmitMutex acquires submitMutex. It returns false if ctx is canceled first.
+func (in *gatewayInbox) acquireSubmitMutex(ctx context.Context) bool {
 	select {
-	case in.submitLock <- struct{}{}: // fast path: a single-case select is cheaper
+	case in.submitMutex <- struct{}{}: // fast path: a single-case select is cheaper
 		return true
 	default:
 	}
 	select {
-	case in.submitLock <- struct{}{}:
+	case in.submitMutex <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false

@@ -14,7 +14,7 @@ import (
 )
 
 func TestStalledCallerIsDisconnected(t *testing.T) {
-	shares, in := fairshare.New(fairshare.DefaultLimits(), neverOperator), newInbox(transport.Peer{Principal: "p"})
+	shares, in := fairshare.New(fairshare.DefaultLimits(), neverOperator), newGatewayInbox(transport.Peer{Principal: "p"})
 	account := shares.RefAccount("p")
 	in.onQueueResize = newResponseBytesTracker(account)
 	c := (&Server{logger: slog.New(slog.DiscardHandler)}).newCaller(&clientConn{usageAccount: account}, in)
@@ -31,7 +31,7 @@ func TestStalledCallerIsDisconnected(t *testing.T) {
 }
 
 func TestIgnoredEventsUseNoMemory(t *testing.T) {
-	shares, in := fairshare.New(fairshare.DefaultLimits(), neverOperator), newInbox(transport.Peer{Principal: "p"})
+	shares, in := fairshare.New(fairshare.DefaultLimits(), neverOperator), newGatewayInbox(transport.Peer{Principal: "p"})
 	in.onQueueResize = newResponseBytesTracker(shares.RefAccount("p"))
 	(&Caller{gatewayInbox: in}).IgnoreEvents()
 	require.NoError(t, in.TryEnqueueMessage(&lockstepv1.NodeFrame{Session: 1}))

@@ -34,8 +34,8 @@ type keyChangeRequest struct {
 	keysCommand *engine.ChangeKeys
 	// doneCh is closed when the change completes. It is created lazily and guarded by keyWaitQueueTable.mu.
 	doneCh chan struct{}
-	// mayQueue is set if the client is polling and the attempt would succeed if the key were free.
-	mayQueue bool
+	// canWaitInQueue is set if the client is polling and the attempt would succeed if the key were free.
+	canWaitInQueue bool
 	// dequeuedCh receives a value when the attempt is removed from its queue. The value is true if another
 	// goroutine is proposing the attempt.
 	dequeuedCh chan bool
@@ -52,7 +52,7 @@ func changeKeys(q *request) {
 	}
 	q.runAsync(func() {
 		defer q.recoverPanic()
-		if c.mayQueue && c.waitInQueue() {
+		if c.canWaitInQueue && c.waitInQueue() {
 			return
 		}
 		c.retryAfterQuorumCheck()
@@ -66,7 +66,7 @@ func (c *keyChangeRequest) waitInQueue() (proposed bool) {
 		return false
 	}
 	// the next commit confirms the leadership at no extra cost
-	c.leadership.ConfirmWithQuorum(false /* urgent */, func(readIndex uint64, err error) {
+	c.leadership.ConfirmLeadership(false /* urgent */, func(readIndex uint64, err error) {
 		if err == nil {
 			c.server.replica.AfterApplied(readIndex, func() { c.isQuorumChecked.Store(true) })
 		}
@@ -113,7 +113,7 @@ func (c *keyChangeRequest) dryRunOrPropose() (response engine.Result, busy <-cha
 		if needsLog {
 			successors, busy = c.server.keyWaitQueues.beginChange(c)
 		}
-		c.mayQueue = c.isLockPolling && (response != nil || busy != nil) && e.IsAllowedKeyCreation(c.keysCommand)
+		c.canWaitInQueue = c.isLockPolling && (response != nil || busy != nil) && e.IsAllowedKeyCreation(c.keysCommand)
 	})
 	if response == nil && busy == nil {
 		proposeKeyChanges(c)
@@ -171,6 +171,6 @@ func (c *keyChangeRequest) respondWithResult(result engine.Result) {
 
 func (re *request) chargeLargeResponse(bytes int) {
 	if bytes >= bytesPerQuotaToken {
-		re.server.chargeExtraWork(re.Principal(), bytes/bytesPerQuotaToken)
+		re.server.chargeQuotaForExtraWork(re.Principal(), bytes/bytesPerQuotaToken)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// applyTimeResolution is the precision of applyTimes. It bounds the number of samples.
+	// applyTimeResolution is the precision of applyTimeHistory. It bounds the number of samples.
 	applyTimeResolution = 100 * time.Millisecond
 	// lagPollInterval is the pause between a lagging node's checks with the leader.
 	lagPollInterval = 500 * time.Millisecond
@@ -38,7 +38,7 @@ func (s *Server) Lag() ReplicationLag {
 // follower caps it at the last entry received.
 func (s *Server) lastKnownLag() ReplicationLag {
 	syncedAt, _ := s.freshnessTracker.lastSync()
-	committed := max(s.lag.highestLeaderCommit(), s.raft.CommitIndex())
+	committed := max(s.lagTracker.highestLeaderCommit(), s.raft.CommitIndex())
 	lag := ReplicationLag{
 		EntriesBehind: committed - min(committed, s.replica.AppliedIndex()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs),
 	}
@@ -62,12 +62,12 @@ type applyTimeHistory struct {
 	mu sync.Mutex
 	// recentSamples covers the last diagnosis.MaxApplyLag, oldest first. lastPrunedIndex is the index of
 	// the last sample before those.
-	recentSamples   []applySample
+	recentSamples   []applyTimeSample
 	lastPrunedIndex uint64
 }
 
-// applySample records that an index was applied no later than observedAt.
-type applySample struct {
+// applyTimeSample records that an index was applied no later than observedAt.
+type applyTimeSample struct {
 	index      uint64
 	observedAt time.Time
 }
@@ -80,7 +80,7 @@ func (a *applyTimeHistory) recordIndex(index uint64, now time.Time) {
 		return
 	}
 	a.pruneSamples(now)
-	a.recentSamples = append(a.recentSamples, applySample{index, now.Add(applyTimeResolution)})
+	a.recentSamples = append(a.recentSamples, applyTimeSample{index, now.Add(applyTimeResolution)})
 }
 
 // lagThresholdIndex returns the last index that was applied at least diagnosis.MaxApplyLag ago, or 0.
@@ -97,8 +97,8 @@ func (a *applyTimeHistory) pruneSamples(now time.Time) {
 	}
 }
 
-// lagState holds what the leader's read indexes have shown about this node.
-type lagState struct {
+// replicationLagTracker holds what the leader's read indexes have shown about this node.
+type replicationLagTracker struct {
 	mu sync.Mutex
 	// leaderCommitIndex is the highest read index that a leader has reported, whether this node has
 	// reached it or not.
@@ -114,7 +114,7 @@ type lagState struct {
 
 // recordReadIndex compares the applied index with the leader's. A node stops lagging once it has stayed
 // within the limit for diagnosis.MaxApplyLag, so that it does not flap near the limit.
-func (l *lagState) recordReadIndex(leader *lockstepv1.ReadIndexReply, applied uint64, now time.Time) {
+func (l *replicationLagTracker) recordReadIndex(leader *lockstepv1.ReadIndexReply, applied uint64, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leaderCommitIndex = max(l.leaderCommitIndex, leader.GetIndex(), leader.GetLagThresholdIndex())
@@ -126,20 +126,20 @@ func (l *lagState) recordReadIndex(leader *lockstepv1.ReadIndexReply, applied ui
 }
 
 // recordCaughtUp records that the node reached a read index promptly, so it is nowhere near the limit.
-func (l *lagState) recordCaughtUp() {
+func (l *replicationLagTracker) recordCaughtUp() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isLagging = false
 }
 
-func (l *lagState) highestLeaderCommit() uint64 {
+func (l *replicationLagTracker) highestLeaderCommit() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leaderCommitIndex
 }
 
 // currentLag reports whether the node is lagging, and by how many entries.
-func (l *lagState) currentLag() (entries uint64, isLagging bool) {
+func (l *replicationLagTracker) currentLag() (entries uint64, isLagging bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.entriesBehind, l.isLagging
@@ -147,11 +147,11 @@ func (l *lagState) currentLag() (entries uint64, isLagging bool) {
 
 // updateLag processes a read index from the leader.
 func (s *Server) updateLag(leader *lockstepv1.ReadIndexReply) {
-	s.lag.recordReadIndex(leader, s.replica.AppliedIndex(), s.clocks.Mono.Now())
-	s.lag.mu.Lock()
-	defer s.lag.mu.Unlock()
-	if s.lag.isLagging && !s.lag.isPolling {
-		s.lag.isPolling = true
+	s.lagTracker.recordReadIndex(leader, s.replica.AppliedIndex(), s.clocks.Mono.Now())
+	s.lagTracker.mu.Lock()
+	defer s.lagTracker.mu.Unlock()
+	if s.lagTracker.isLagging && !s.lagTracker.isPolling {
+		s.lagTracker.isPolling = true
 		go s.pollLag()
 	}
 }
@@ -167,10 +167,10 @@ func (s *Server) pollLag() {
 		default:
 		}
 		_ = s.syncWithLeader()
-		s.lag.mu.Lock()
-		isLagging = s.lag.isLagging
-		s.lag.isPolling = isLagging
-		s.lag.mu.Unlock()
+		s.lagTracker.mu.Lock()
+		isLagging = s.lagTracker.isLagging
+		s.lagTracker.isPolling = isLagging
+		s.lagTracker.mu.Unlock()
 	}
 }
 
@@ -184,7 +184,7 @@ func (s *Server) HasCaughtUp() bool {
 // lagging. It waits for up to 250 ms, or two seconds if the node has not caught up since it started.
 func (s *Server) RefreshLag() {
 	syncedAt, _ := s.freshnessTracker.lastSync()
-	_, isLagging := s.lag.currentLag()
+	_, isLagging := s.lagTracker.currentLag()
 	switch {
 	case syncedAt.monoTime.IsZero():
 		_ = s.syncWithLeader()

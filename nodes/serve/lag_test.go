@@ -50,7 +50,7 @@ func TestLagThresholdIndexTrailsByMaxLag(t *testing.T) {
 }
 
 func TestLaggingDoesNotFlapNearTheLimit(t *testing.T) {
-	var state lagState
+	var state replicationLagTracker
 	start := time.Unix(1, 0)
 	isLagging := func(applied uint64, after time.Duration) bool {
 		state.recordReadIndex(&lockstepv1.ReadIndexReply{Index: 9, LagThresholdIndex: 7}, applied, start.Add(after))

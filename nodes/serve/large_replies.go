@@ -25,8 +25,8 @@ const (
 	rateLimitPause    = 10 * time.Millisecond
 	memoryLimitPause  = time.Second
 	maxOverLimitPause = 10 * time.Second
-	// maxOverLimitStreak is the number of consecutive limit rejections after which a relayed stream is closed.
-	maxOverLimitStreak = 1000
+	// maxLimitViolationStreak is the number of consecutive limit rejections after which a relayed stream is closed.
+	maxLimitViolationStreak = 1000
 	// writeTimeout is how long a client may take to read the next writeChunkBytes.
 	writeTimeout    = 15 * time.Second
 	writeChunkBytes = 256 << 10
@@ -84,7 +84,7 @@ func (re *request) respondToLargeRead(prepaid time.Duration) {
 		return
 	}
 	re.timeSlice = &cpuTimeSlice{
-		largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: re.Principal(),
+		largeReplySem: s.largeReplySem, clock: s.clocks.Mono, principal: re.Principal(),
 		startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid,
 	}
 	if !re.isOperator() {
@@ -92,7 +92,7 @@ func (re *request) respondToLargeRead(prepaid time.Duration) {
 	}
 	defer re.timeSlice.chargeAndRelease()
 	switch {
-	case re.sink.Err() != nil: // the client is gone
+	case re.frameSink.Err() != nil: // the client is gone
 	default:
 		if err := re.conn.usageAccount.Allocate(fairshare.ResourceResponseBytes, maxUnsentBytes); err != nil {
 			re.fail(resourceExhaustedProblem(err))
@@ -107,11 +107,11 @@ func (re *request) respondToLargeRead(prepaid time.Duration) {
 // false if the request is canceled.
 func (re *request) acquireLargeReplySlot() bool {
 	for re.awaitCPUDebtPaid() {
-		re.server.largeReplySlots.Acquire(re.Principal())
+		re.server.largeReplySem.Acquire(re.Principal())
 		if re.ctx.Err() == nil && re.cpuTimeDebt() <= 0 {
 			return true
 		}
-		re.server.largeReplySlots.Release()
+		re.server.largeReplySem.Release()
 	}
 	return false
 }

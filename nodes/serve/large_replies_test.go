@@ -80,7 +80,7 @@ func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
 	in, out := io.Pipe()
 	s, account := &Server{replica: r, clocks: clocks.AllMonotonic()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
-	defer c.sink.disconnect(io.ErrClosedPipe)
+	defer c.frameSink.disconnect(io.ErrClosedPipe)
 	defer in.Close()
 	frames := transport.NewFrameReader(in, transport.MaxFrameSize)
 	for id, f := range []*lockstepv1.ClientFrame{
@@ -104,7 +104,7 @@ func TestUnreadResponseMemoryIsLimited(t *testing.T) {
 	r, path, _ := newReplicaWithMaxHolders(t)
 	s := &Server{
 		replica: r, clocks: clocks.AllMonotonic(), accessControl: everyoneIsOperator{},
-		largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()),
+		largeReplySem: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()),
 	}
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
 	sendRead := func(principal string) *lockstepv1.Problem {

@@ -99,7 +99,7 @@ func (l *leaseWaiters) add(id engine.SessionID, q *request) error {
 	if len(l.byLease[id]) == maxWaitersPerLease {
 		return fmt.Errorf("%d requests are already waiting for this lease; send one at a time", maxWaitersPerLease)
 	}
-	if err := q.conn.usageAccount.Allocate(fairshare.ResourceReads, 1); err != nil {
+	if err := q.conn.usageAccount.Allocate(fairshare.ResourceInFlightReads, 1); err != nil {
 		return err
 	}
 	if l.byLease == nil {
@@ -130,7 +130,7 @@ func (l *leaseWaiters) wakeWaiters(id engine.SessionID, only *request) {
 			return false
 		}
 		w.timeoutTimer.Stop()
-		w.conn.usageAccount.AdjustUsage(fairshare.ResourceReads, -1)
+		w.conn.usageAccount.AdjustUsage(fairshare.ResourceInFlightReads, -1)
 		w.reply(protoconv.Response(&engine.Done{}))
 		return true
 	})

@@ -77,9 +77,9 @@ func (p *pageBudget) tryReserve(records, bytes int) bool {
 }
 
 func getLock(q *request) {
-	out := &lockstepv1.LockInfo{ReadInfo: q.view.readInfo}
-	if l, found := q.view.Lock(q.readPath); found {
-		out.Lock = protoconv.Lock(&l, q.view.logTime, q.view.IsLease)
+	out := &lockstepv1.LockInfo{ReadInfo: q.readView.readInfo}
+	if l, found := q.readView.Lock(q.readPath); found {
+		out.Lock = protoconv.Lock(&l, q.readView.logTime, q.readView.IsLease)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockInfo{LockInfo: out}})
 }
@@ -89,9 +89,9 @@ func listLocks(q *request) {
 		searchLocks(q)
 		return
 	}
-	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{ReadInfo: q.view.readInfo}
+	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{ReadInfo: q.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	for l := range q.view.Locks(q.readPath, m.GetAfterPath()) {
+	for l := range q.readView.Locks(q.readPath, m.GetAfterPath()) {
 		records := 1 + len(l.Holders) + len(l.LockDelays)
 		bytes := len(l.Path)
 		for i := range l.Holders {
@@ -104,7 +104,7 @@ func listLocks(q *request) {
 			out.More = true
 			break
 		}
-		out.Locks = append(out.Locks, protoconv.Lock(&l, q.view.logTime, q.view.IsLease))
+		out.Locks = append(out.Locks, protoconv.Lock(&l, q.readView.logTime, q.readView.IsLease))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
@@ -117,7 +117,7 @@ func (re *request) newSessionConverter() func(*engine.SessionInfo) *lockstepv1.S
 		out := protoconv.Session(info)
 		out.NearExpiry = s.IsNearExpiry(info)
 		if info.IsLease { // leases have no heartbeats or connection
-			out.RemainingNs = remainingTTLNs(re.view.LeaseExpiry(info.ID), re.view.logTime)
+			out.RemainingNs = remainingTTLNs(re.readView.LeaseExpiry(info.ID), re.readView.logTime)
 			return out
 		}
 		out.HeartbeatAgeNs = int64(s.LeaderInfo.SinceLastHeartbeat(info.ID))
@@ -154,9 +154,9 @@ func listSessions(q *request) {
 		searchSessions(q)
 		return
 	}
-	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{ReadInfo: q.view.readInfo}
+	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{ReadInfo: q.readView.readInfo}
 	page, describe := newPageBudget(m.GetLimit()), q.newSessionConverter()
-	for s := range q.view.sessions(m.GetSessionIds(), m.GetAfterSession()) {
+	for s := range q.readView.sessions(m.GetSessionIds(), m.GetAfterSession()) {
 		if s.IsLease && m.GetWithoutLeases() {
 			continue
 		}
@@ -171,9 +171,9 @@ func listSessions(q *request) {
 }
 
 func listWaiters(q *request) {
-	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{ReadInfo: q.view.readInfo}
+	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{ReadInfo: q.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	for w := range q.view.Waiters(q.readPath, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
+	for w := range q.readView.Waiters(q.readPath, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
 		bytes := len(w.Path)
 		for i := range w.AdditionalLocks {
 			bytes += len(w.AdditionalLocks[i].Path)
@@ -189,9 +189,9 @@ func listWaiters(q *request) {
 
 // listOrphans lists the records that have outlived their sessions.
 func listOrphans(q *request) {
-	m, out := q.frame.GetListOrphans(), &lockstepv1.OrphanList{ReadInfo: q.view.readInfo}
+	m, out := q.frame.GetListOrphans(), &lockstepv1.OrphanList{ReadInfo: q.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	for l := range q.orphansAfter(m.GetPrincipal(), m.GetAfterOrphan()) {
+	for l := range q.orphanedResourcesAfter(m.GetPrincipal(), m.GetAfterOrphan()) {
 		if !page.tryReserve(1, len(l.GetPath())+len(l.GetPrincipal())+len(l.GetKeyHash())) {
 			out.More = true
 			break
@@ -201,21 +201,21 @@ func listOrphans(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_OrphanList{OrphanList: out}})
 }
 
-// orphansAfter yields the orphaned records and then the rate limiters that follow a cursor. An empty
+// orphanedResourcesAfter yields the orphaned records and then the rate limiters that follow a cursor. An empty
 // principal matches all.
-func (re *request) orphansAfter(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
+func (re *request) orphanedResourcesAfter(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
 	matches := func(creator string) bool { return principal == "" || creator == principal }
 	return func(yield func(*lockstepv1.OrphanedResource) bool) {
 		lastLimiter := engine.LimiterID{Path: after.GetPath(), Key: after.GetKeyHash(), PeriodMs: after.GetPeriodMs()}
 		if after.GetKind() != lockstepv1.OrphanedResource_KIND_LIMITER {
 			lastLimiter = engine.LimiterID{}
-			for l, creator := range re.view.Orphans(re.readPath, protoconv.OrphanCursor(after)) {
+			for l, creator := range re.readView.Orphans(re.readPath, protoconv.FromOrphanCursor(after)) {
 				if matches(creator) && !yield(protoconv.OrphanedResource(l, creator)) {
 					return
 				}
 			}
 		}
-		for id, creator := range re.view.Limiters(re.readPath, lastLimiter) {
+		for id, creator := range re.readView.Limiters(re.readPath, lastLimiter) {
 			if matches(creator) && !yield(protoconv.OrphanedLimiter(id, creator)) {
 				return
 			}
@@ -225,12 +225,12 @@ func (re *request) orphansAfter(principal string, after *lockstepv1.OrphanedReso
 
 // listRules lists the rules that apply to a path, or all rules if no path is given. The result is always small.
 func listRules(q *request) {
-	out := &lockstepv1.RuleList{ReadInfo: q.view.readInfo}
+	out := &lockstepv1.RuleList{ReadInfo: q.readView.readInfo}
 	if q.readPath != "" {
-		r, rulesPath := q.view.RulesOf(q.readPath)
+		r, rulesPath := q.readView.RulesOf(q.readPath)
 		out.Rules = append(out.Rules, protoconv.Rules(rulesPath, r))
 	} else {
-		for path, r := range q.view.AllRules() {
+		for path, r := range q.readView.AllRules() {
 			out.Rules = append(out.Rules, protoconv.Rules(path, r))
 		}
 	}
@@ -238,8 +238,8 @@ func listRules(q *request) {
 }
 
 func listDeadlocks(q *request) {
-	out := &lockstepv1.DeadlockList{ReadInfo: q.view.readInfo}
-	deadlocks := q.view.Deadlocks()
+	out := &lockstepv1.DeadlockList{ReadInfo: q.readView.readInfo}
+	deadlocks := q.readView.Deadlocks()
 	for i := range deadlocks {
 		out.Deadlocks = append(out.Deadlocks, protoconv.Deadlock(&deadlocks[i]))
 	}
@@ -247,10 +247,10 @@ func listDeadlocks(q *request) {
 }
 
 func getACL(q *request) {
-	list, version := q.view.ACL()
+	list, version := q.readView.ACL()
 	out := protoconv.ACL(q.newVisibilityFilter().filterACL(list), version)
 	out.Principal, out.Operator = q.Principal(), q.isOperator()
-	out.ReadInfo = q.view.readInfo
+	out.ReadInfo = q.readView.readInfo
 	if q.frame.GetGetAcl().GetWithHashes() {
 		for _, p := range out.GetPasswords() {
 			hash := list.FindPassword(p.GetId()).Hash

@@ -11,7 +11,7 @@ import (
 )
 
 func TestFailedMembershipChangeReportsOutcome(t *testing.T) {
-	s := &Server{raft: &fakeLeaderRaft{}, cluster: joinedClusterStub{}}
+	s := &Server{raft: &fakeLeaderRaft{}, clusterInfo: joinedClusterStub{}}
 	stopped := errors.Join(raftwire.ErrUnknownOutcome, raftwire.ErrStopped)
 	for err, code := range map[error]lockstepv1.Code{
 		raftwire.ErrNotLeader:        lockstepv1.Code_CODE_NO_LEADER,

@@ -48,8 +48,8 @@ const (
 	OutcomeInvalid
 	// OutcomeDenied means that authentication or authorization failed.
 	OutcomeDenied
-	// OutcomeLimited means that a quota or limit was exceeded.
-	OutcomeLimited
+	// OutcomeLimitExceeded means that a quota or limit was exceeded.
+	OutcomeLimitExceeded
 	// OutcomeFailed means that the cluster could not process the request, usually because there was no leader.
 	OutcomeFailed
 	// OutcomeCancelled means that the client disconnected before the response.

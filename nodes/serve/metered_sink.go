@@ -15,8 +15,8 @@ const (
 	// maxMeteredRequests is the maximum number of in-flight requests measured per stream. Any
 	// others are not counted.
 	maxMeteredRequests = 4096
-	// maxIdleMeterMapSize is the largest map size that an idle stream keeps allocated.
-	maxIdleMeterMapSize = 64
+	// maxIdleArrivalMapSize is the largest map size that an idle stream keeps allocated.
+	maxIdleArrivalMapSize = 64
 )
 
 // NodeFrame field numbers.
@@ -28,7 +28,7 @@ type meteredSink struct {
 	server *Server
 
 	mu sync.Mutex
-	// isMapOversized is set if arrivalTimesByID has had more than maxIdleMeterMapSize entries, and should
+	// isMapOversized is set if arrivalTimesByID has had more than maxIdleArrivalMapSize entries, and should
 	// be freed once it is empty.
 	arrivalTimesByID map[uint64]time.Time
 	isMapOversized   bool
@@ -47,7 +47,7 @@ func (m *meteredSink) recordArrival(f *lockstepv1.ClientFrame, now time.Time) {
 	if len(m.arrivalTimesByID) < maxMeteredRequests {
 		m.arrivalTimesByID[f.GetId()] = now
 	}
-	m.isMapOversized = m.isMapOversized || len(m.arrivalTimesByID) > maxIdleMeterMapSize
+	m.isMapOversized = m.isMapOversized || len(m.arrivalTimesByID) > maxIdleArrivalMapSize
 }
 
 func (m *meteredSink) recordResponse(id uint64, outcome Outcome) {
@@ -132,7 +132,7 @@ var outcomesByProblemCode = map[lockstepv1.Code]Outcome{
 	lockstepv1.Code_CODE_INVALID:             OutcomeInvalid,
 	lockstepv1.Code_CODE_NOT_PERMITTED:       OutcomeDenied,
 	lockstepv1.Code_CODE_NOT_BOUND:           OutcomeDenied,
-	lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:  OutcomeLimited,
+	lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:  OutcomeLimitExceeded,
 	lockstepv1.Code_CODE_MEMBERSHIP_CHANGED:  OutcomeRejected,
 	lockstepv1.Code_CODE_MEMBERSHIP_REJECTED: OutcomeRejected,
 }
@@ -141,6 +141,6 @@ var outcomesByRejectionReason = map[lockstepv1.Reason]Outcome{
 	lockstepv1.Reason_REASON_INVALID:            OutcomeInvalid,
 	lockstepv1.Reason_REASON_FORBIDDEN:          OutcomeDenied,
 	lockstepv1.Reason_REASON_WRONG_CREDENTIAL:   OutcomeDenied,
-	lockstepv1.Reason_REASON_QUOTA:              OutcomeLimited,
-	lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED: OutcomeLimited,
+	lockstepv1.Reason_REASON_QUOTA:              OutcomeLimitExceeded,
+	lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED: OutcomeLimitExceeded,
 }

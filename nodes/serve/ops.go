@@ -65,10 +65,10 @@ func (s *Server) serveStream(ctx context.Context, in *peers.InboundStream) {
 	writer := in.WriterPool.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, newResponseBytesTracker(in.UsageAccount))
 	out := &streamSink{FrameWriter: writer, stream: in.Stream, clock: s.clocks.Mono, ctx: ctx}
 	c := s.newCaller(conn, out)
-	c.streamPurpose, c.readSlots = in.Stream.Purpose(), make(chan struct{}, reads)
+	c.streamPurpose, c.pendingReadSem = in.Stream.Purpose(), make(chan struct{}, reads)
 	if s.requestMeter != nil && !c.conn.isRelayed && c.streamPurpose == transport.PurposeOps {
 		c.meteredSink = &meteredSink{frameSink: out, server: s}
-		c.sink = c.meteredSink
+		c.frameSink = c.meteredSink
 	}
 	in.ServeNextFrame = func() bool {
 		var err error
@@ -121,7 +121,7 @@ func (s *Server) refConnForStream(ctx context.Context, in *peers.InboundStream) 
 func (c *Caller) readAndSubmit(ctx context.Context, frames *transport.FrameReader) error {
 	payload, err := frames.Read()
 	if errors.Is(err, transport.ErrFrameTooLarge) {
-		c.sendProblem(0, invalidProblem("a frame is too large: %v", err))
+		c.sendProblem(0, invalidRequestProblem("a frame is too large: %v", err))
 	}
 	if full, ok := errors.AsType[*fairshare.LimitError](err); ok {
 		c.sendProblem(0, resourceExhaustedProblem(full))
@@ -136,7 +136,7 @@ func (c *Caller) readAndSubmit(ctx context.Context, frames *transport.FrameReade
 	}
 	request := new(lockstepv1.ClientFrame)
 	if err := transport.DecodeRequest(payload, request); err != nil {
-		c.sendProblem(0, invalidProblem("invalid request: %v", err))
+		c.sendProblem(0, invalidRequestProblem("invalid request: %v", err))
 		return err
 	}
 	c.submit(ctx, request, payload)

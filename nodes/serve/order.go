@@ -20,9 +20,9 @@ type responseSequencer struct {
 	// holds the frames that must follow it.
 	isBuffering    bool
 	bufferedFrames []*lockstepv1.NodeFrame
-	// sessionStateLock limits a caller to building one session state at a time, because that memory is not
+	// sessionStateMutex limits a caller to building one session state at a time, because that memory is not
 	// charged to the principal.
-	sessionStateLock chan struct{}
+	sessionStateMutex chan struct{}
 }
 
 // requestKey identifies a session request across retries.
@@ -35,41 +35,41 @@ func requestKeyOf(h *engine.Request) requestKey { return requestKey{h.Session, h
 
 // sendInOrder sends a frame, or buffers it if a session state has to be sent first.
 func (c *Caller) sendInOrder(f *lockstepv1.NodeFrame) {
-	c.sequencer.mu.Lock()
-	defer c.sequencer.mu.Unlock()
-	if c.sequencer.isBuffering {
-		c.sequencer.bufferedFrames = append(c.sequencer.bufferedFrames, f)
+	c.responseSequencer.mu.Lock()
+	defer c.responseSequencer.mu.Unlock()
+	if c.responseSequencer.isBuffering {
+		c.responseSequencer.bufferedFrames = append(c.responseSequencer.bufferedFrames, f)
 		return
 	}
 	c.sendFrame(f)
 }
 
 // startBuffering buffers later frames while a session's state is prepared and sent. The goroutine
-// must hold sessionStateLock, and must call flushBuffered without blocking on anything else.
+// must hold sessionStateMutex, and must call flushBuffered without blocking on anything else.
 func (c *Caller) startBuffering() {
-	c.sequencer.mu.Lock()
-	defer c.sequencer.mu.Unlock()
-	c.sequencer.isBuffering = true
+	c.responseSequencer.mu.Lock()
+	defer c.responseSequencer.mu.Unlock()
+	c.responseSequencer.isBuffering = true
 }
 
-// flushSpaceTimeout is how long to wait for buffer space after a large session state has filled the sink.
-const flushSpaceTimeout = 100 * time.Millisecond
+// sendBufferSpaceTimeout is how long to wait for buffer space after a large session state has filled the sink.
+const sendBufferSpaceTimeout = 100 * time.Millisecond
 
 // flushBuffered sends the buffered frames. It waits for space first, because otherwise the client
 // would be dropped as a slow reader on every reconnect.
 func (c *Caller) flushBuffered(ctx context.Context) {
-	c.awaitSendBufferSpace(ctx, flushSpaceTimeout)
-	c.sequencer.mu.Lock()
-	defer c.sequencer.mu.Unlock()
-	for _, f := range c.sequencer.bufferedFrames {
+	c.awaitSendBufferSpace(ctx, sendBufferSpaceTimeout)
+	c.responseSequencer.mu.Lock()
+	defer c.responseSequencer.mu.Unlock()
+	for _, f := range c.responseSequencer.bufferedFrames {
 		c.sendFrame(f)
 	}
-	c.sequencer.isBuffering, c.sequencer.bufferedFrames = false, nil
+	c.responseSequencer.isBuffering, c.responseSequencer.bufferedFrames = false, nil
 }
 
 // awaitSendBufferSpace returns when the sink would accept a frame, or after timeout.
 func (c *Caller) awaitSendBufferSpace(ctx context.Context, timeout time.Duration) {
-	for waited := time.Duration(0); waited < timeout && c.sink.PendingBytes() >= maxUnsentBytes; {
+	for waited := time.Duration(0); waited < timeout && c.frameSink.PendingBytes() >= maxUnsentBytes; {
 		pause := time.Millisecond + waited/8
 		if !c.server.sleep(ctx, pause) {
 			return
@@ -85,10 +85,10 @@ func (re *request) registerInFlight() {
 	if header == nil {
 		return
 	}
-	re.sequencer.mu.Lock()
-	defer re.sequencer.mu.Unlock()
-	if key := requestKeyOf(header); re.sequencer.inFlightCommands[key] == nil {
-		re.sequencer.inFlightCommands[key], re.repliesInLogOrder = re, true
+	re.responseSequencer.mu.Lock()
+	defer re.responseSequencer.mu.Unlock()
+	if key := requestKeyOf(header); re.responseSequencer.inFlightCommands[key] == nil {
+		re.responseSequencer.inFlightCommands[key], re.repliesInLogOrder = re, true
 	}
 }
 
@@ -104,13 +104,13 @@ func (re *request) claimReply() bool {
 // removeInFlight removes and returns the in-flight request for key, or nil if there is none. If a specific
 // request is passed, it ignores any other request with the same key.
 func (c *Caller) removeInFlight(key requestKey, only *request) *request {
-	c.sequencer.mu.Lock()
-	defer c.sequencer.mu.Unlock()
-	q := c.sequencer.inFlightCommands[key]
+	c.responseSequencer.mu.Lock()
+	defer c.responseSequencer.mu.Unlock()
+	q := c.responseSequencer.inFlightCommands[key]
 	if q == nil || only != nil && q != only {
 		return nil
 	}
-	delete(c.sequencer.inFlightCommands, key)
+	delete(c.responseSequencer.inFlightCommands, key)
 	return q
 }
 

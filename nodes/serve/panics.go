@@ -25,7 +25,7 @@ func (re *request) recoverPanicAsError(err *error) {
 // reportPanic logs a panic and returns the problem to send to the client.
 func (re *request) reportPanic(panicValue any) *lockstepv1.Problem {
 	re.server.ReportPanic(re.Principal(), panicValue)
-	return invalidProblem("internal error on %s (see the server log); please report this bug and do not retry the request",
+	return invalidRequestProblem("internal error on %s (see the server log); please report this bug and do not retry the request",
 		re.server.identity.Node)
 }
 

@@ -19,14 +19,14 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	in, out := io.Pipe()
 	server := &Server{
 		identity: NodeIdentity{Node: "n1"}, logger: slog.New(slog.DiscardHandler),
-		largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
+		largeReplySem: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
 	}
 	server.clocks.Mono = clockwork.NewFakeClock()
 	var reported []string
 	server.onPanic = func(what string) { reported = append(reported, what) }
 	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	c := server.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
-	defer c.sink.disconnect(io.ErrClosedPipe)
+	defer c.frameSink.disconnect(io.ErrClosedPipe)
 	frames := transport.NewFrameReader(in, transport.MaxFrameSize)
 	rejected := func(id uint64) {
 		t.Helper()

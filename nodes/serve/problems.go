@@ -49,11 +49,11 @@ func (s *Server) problemWithLeader(code lockstepv1.Code, detail string) *lockste
 	return &lockstepv1.Problem{Code: code, Detail: detail, Leader: s.currentLeader()}
 }
 
-func invalidProblem(format string, args ...any) *lockstepv1.Problem {
+func invalidRequestProblem(format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_INVALID, Detail: fmt.Sprintf(format, args...)}
 }
 
-func notBoundProblem(id uint64) *lockstepv1.Problem {
+func sessionNotBoundProblem(id uint64) *lockstepv1.Problem {
 	return &lockstepv1.Problem{
 		Code:   lockstepv1.Code_CODE_NOT_BOUND,
 		Detail: fmt.Sprintf("session %d is not bound on this connection: bind it with its secret first", id),

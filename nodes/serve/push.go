@@ -11,13 +11,13 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// sessionPusher delivers each session's events and responses, in log order, to the caller that most recently
+// sessionEventPusher delivers each session's events and responses, in log order, to the caller that most recently
 // bound it. Clients rely on this order; see docs/internals/protocol.md.
-type sessionPusher struct {
+type sessionEventPusher struct {
 	mu          sync.Mutex
 	subscribers map[engine.SessionID]*sessionSubscriber
-	// pendingFlush lists the subscribers that have had events in the current entry.
-	pendingFlush []*sessionSubscriber
+	// subscribersToFlush lists the subscribers that have had events in the current entry.
+	subscribersToFlush []*sessionSubscriber
 }
 
 // sessionSubscriber is the destination for a session's events.
@@ -28,7 +28,7 @@ type sessionSubscriber struct {
 }
 
 // subscribe makes c the subscriber for a session. The replica must be locked.
-func (p *sessionPusher) subscribe(id engine.SessionID, c *Caller) {
+func (p *sessionEventPusher) subscribe(id engine.SessionID, c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c.closed {
@@ -46,7 +46,7 @@ func (p *sessionPusher) subscribe(id engine.SessionID, c *Caller) {
 }
 
 // subscriberConn returns the connection that most recently bound a session, or nil.
-func (p *sessionPusher) subscriberConn(id engine.SessionID) *clientConn {
+func (p *sessionEventPusher) subscriberConn(id engine.SessionID) *clientConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r := p.subscribers[id]; r != nil {
@@ -55,7 +55,7 @@ func (p *sessionPusher) subscriberConn(id engine.SessionID) *clientConn {
 	return nil
 }
 
-func (p *sessionPusher) unsubscribeCaller(c *Caller) {
+func (p *sessionEventPusher) unsubscribeCaller(c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c.closed = true
@@ -64,9 +64,9 @@ func (p *sessionPusher) unsubscribeCaller(c *Caller) {
 	}
 }
 
-// interruptAll notifies every subscriber that it has missed events, and unregisters it. It is called
+// interruptAllSubscribers notifies every subscriber that it has missed events, and unregisters it. It is called
 // when the node restores a snapshot.
-func (p *sessionPusher) interruptAll() {
+func (p *sessionEventPusher) interruptAllSubscribers() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, r := range p.subscribers {
@@ -75,7 +75,7 @@ func (p *sessionPusher) interruptAll() {
 	}
 }
 
-func (p *sessionPusher) unsubscribeSession(id engine.SessionID) {
+func (p *sessionEventPusher) unsubscribeSession(id engine.SessionID) {
 	if r := p.subscribers[id]; r != nil {
 		delete(p.subscribers, id)
 		delete(r.subscribedSessions, id)
@@ -85,7 +85,7 @@ func (p *sessionPusher) unsubscribeSession(id engine.SessionID) {
 
 // pushAppliedEntry sends an entry's events and responses to the bound sessions. Each response is sent after its
 // own command's events and before the next command's.
-func (p *sessionPusher) pushAppliedEntry(a *replica.AppliedEntry) {
+func (p *sessionEventPusher) pushAppliedEntry(a *replica.AppliedEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.subscribers) == 0 {
@@ -111,16 +111,16 @@ func (p *sessionPusher) pushAppliedEntry(a *replica.AppliedEntry) {
 	for i := range events {
 		p.bufferEvent(&events[i])
 	}
-	for _, r := range p.pendingFlush {
+	for _, r := range p.subscribersToFlush {
 		r.flush()
 	}
-	clear(p.pendingFlush)
-	p.pendingFlush = p.pendingFlush[:0]
+	clear(p.subscribersToFlush)
+	p.subscribersToFlush = p.subscribersToFlush[:0]
 }
 
 // bufferEvent adds an event to the next frame of its session.
-func (p *sessionPusher) bufferEvent(ev *engine.Event) {
-	if !needsPush(ev) {
+func (p *sessionEventPusher) bufferEvent(ev *engine.Event) {
+	if !eventNeedsPush(ev) {
 		return
 	}
 	r := p.subscribers[ev.Session]
@@ -129,7 +129,7 @@ func (p *sessionPusher) bufferEvent(ev *engine.Event) {
 	}
 	if r.unsentEvents == nil {
 		r.unsentEvents = &lockstepv1.SessionEvents{Session: uint64(ev.Session)}
-		p.pendingFlush = append(p.pendingFlush, r)
+		p.subscribersToFlush = append(p.subscribersToFlush, r)
 	}
 	r.unsentEvents.Events = append(r.unsentEvents.Events, protoconv.Event(ev))
 	if ev.Kind == engine.EventSessionDeleted {
@@ -150,9 +150,9 @@ func (s *sessionSubscriber) sendEventsInterrupted(id engine.SessionID) {
 	s.flush()
 }
 
-// needsPush reports whether an event must be sent separately. Responses already describe the effects
+// eventNeedsPush reports whether an event must be sent separately. Responses already describe the effects
 // of a session's own requests, and repeating them would double the traffic for every acquire.
-func needsPush(ev *engine.Event) bool {
+func eventNeedsPush(ev *engine.Event) bool {
 	switch ev.Kind { //nolint:exhaustive // TestEveryEventTypeIsHandled lists the others
 	case engine.EventGranted, engine.EventConverted:
 		return ev.Waiter != 0

@@ -20,11 +20,11 @@ func TestEveryEventTypeIsHandled(t *testing.T) {
 	)
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.NotEqual(t, slices.Contains(unsent, kind), needsPush(&engine.Event{Kind: kind, Waiter: 1}), "decide whether sessions get %s", name)
+		assert.NotEqual(t, slices.Contains(unsent, kind), eventNeedsPush(&engine.Event{Kind: kind, Waiter: 1}), "decide whether sessions get %s", name)
 	}
 }
 
 func TestMultiLockWaitResultIsSentOnce(t *testing.T) {
-	assert.True(t, needsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut}))
-	assert.False(t, needsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut, IsAdditionalLock: true}))
+	assert.True(t, eventNeedsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut}))
+	assert.False(t, eventNeedsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut, IsAdditionalLock: true}))
 }

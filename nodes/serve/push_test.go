@@ -54,7 +54,7 @@ type pushFixture struct {
 
 func newPushFixture() pushFixture {
 	return pushFixture{&Server{
-		sessionPusher: sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}},
+		sessionPusher: sessionEventPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}},
 	}, fairshare.New(fairshare.DefaultLimits(), neverOperator)}
 }
 
@@ -102,7 +102,7 @@ func TestResponsesAndEventsInLogOrder(t *testing.T) {
 	first.OnResult(&engine.Done{})
 	second.OnFailure(errLeadershipLost)
 	assert.Equal(t, []string{"events 1 2", "answer to 1 with ID 11", "events 3", "answer to 2 with ID 12", "events 5"}, out.frames)
-	assert.Empty(t, c.sequencer.inFlightCommands)
+	assert.Empty(t, c.responseSequencer.inFlightCommands)
 }
 
 func TestResponseGoesToLatestSubscriber(t *testing.T) {
@@ -114,7 +114,7 @@ func TestResponseGoesToLatestSubscriber(t *testing.T) {
 	late.OnResult(&engine.Done{})
 	assert.Equal(t, []string{"answer to 1 with ID 0"}, out.frames)
 	assert.Equal(t, "answer to 0 with ID 11", oldOut.frames[len(oldOut.frames)-1], "it is no part of a sequence there")
-	assert.Empty(t, old.sequencer.inFlightCommands)
+	assert.Empty(t, old.responseSequencer.inFlightCommands)
 }
 
 func TestStreamIsNotifiedOfMissedEvents(t *testing.T) {
@@ -125,7 +125,7 @@ func TestStreamIsNotifiedOfMissedEvents(t *testing.T) {
 	_, second := p.newSubscribedCaller()
 	assert.EqualValues(t, 1, p.usage.Usage(fairshare.ResourceSessionBindings).Used)
 	p.applyEntry(nil, newGrantBrokenEvent(0))
-	p.sessionPusher.interruptAll()
+	p.sessionPusher.interruptAllSubscribers()
 	p.applyEntry(nil, newGrantBrokenEvent(0))
 	assert.Equal(t, []string{"interrupted"}, first.frames)
 	assert.Equal(t, []string{"events 1", "interrupted"}, second.frames)
@@ -152,17 +152,17 @@ func TestEventsAfterOversizedSessionStateDoNotDisconnect(t *testing.T) {
 		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
 		in, out := io.Pipe()
 		c := p.newCaller(&clientConn{usageAccount: p.usage.RefAccount("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
-		defer c.sink.disconnect(io.ErrClosedPipe)
+		defer c.frameSink.disconnect(io.ErrClosedPipe)
 		defer in.Close()
 		p.sessionPusher.subscribe(1, c)
 		p.applyEntry(nil, newGrantBrokenEvent(0))
 		synctest.Wait() // the writer is busy with this event
 		c.startBuffering()
 		p.applyEntry(nil, newGrantBrokenEvent(0))
-		require.NoError(t, c.sink.TryEnqueue(make([]byte, maxUnsentBytes)))
-		p.clocks.Mono.AfterFunc(flushSpaceTimeout/2, func() { _, _ = io.Copy(io.Discard, in) })
+		require.NoError(t, c.frameSink.TryEnqueue(make([]byte, maxUnsentBytes)))
+		p.clocks.Mono.AfterFunc(sendBufferSpaceTimeout/2, func() { _, _ = io.Copy(io.Discard, in) })
 		c.flushBuffered(t.Context())
-		require.NoError(t, c.sink.Err())
+		require.NoError(t, c.frameSink.Err())
 	})
 }
 
@@ -173,11 +173,11 @@ func TestSessionStatesWaitForSendBufferSpace(t *testing.T) {
 		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
 		in, out := io.Pipe()
 		c := p.newCaller(&clientConn{usageAccount: p.usage.RefAccount("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
-		defer c.sink.disconnect(io.ErrClosedPipe)
+		defer c.frameSink.disconnect(io.ErrClosedPipe)
 		defer in.Close()
 		p.clocks.Mono.AfterFunc(time.Second, func() { _, _ = io.Copy(io.Discard, in) })
 		var errs []error
-		state := &requestSpec{handler: func(*request) { errs = append(errs, c.sink.TryEnqueue(make([]byte, maxUnsentBytes))) }}
+		state := &requestSpec{handler: func(*request) { errs = append(errs, c.frameSink.TryEnqueue(make([]byte, maxUnsentBytes))) }}
 		for range 3 {
 			q := &request{Caller: c, ctx: t.Context(), spec: state}
 			q.respondWithSessionState(costSessionState, 0)

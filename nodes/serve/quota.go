@@ -112,10 +112,10 @@ func (l *quotaLimiter) pruneIdleBuckets(now time.Time) {
 	}
 }
 
-// chargeExtraWork charges a principal's quota for completed work, such as deadlock detection. It stops
+// chargeQuotaForExtraWork charges a principal's quota for completed work, such as deadlock detection. It stops
 // charging once the quota is overdrawn by about one second's worth, so that replaying old log entries
 // cannot lock a principal out.
-func (s *Server) chargeExtraWork(principal string, weight int) {
+func (s *Server) chargeQuotaForExtraWork(principal string, weight int) {
 	if list := s.ACL(); list != nil {
 		if quota := effectiveQuota(list, principal).Requests; quota > 0 {
 			s.quotaLimiter.takeTokens(principal, quota, min(weight, int(quota)), -float64(quota), s.clocks.Mono.Now())
@@ -127,7 +127,7 @@ func (s *Server) chargeExtraWork(principal string, weight int) {
 // Heartbeats are delayed instead of rejected.
 func (re *request) chargeQuota() *lockstepv1.Problem {
 	quota := re.conn.currentAccess(re.server).quota.Requests
-	if quota == 0 || re.spec.cost == costHeartbeat && re.conn.isRelayed {
+	if quota == 0 || re.spec.costClass == costHeartbeat && re.conn.isRelayed {
 		return nil
 	}
 	minTokens, weight := 1.0, 1
@@ -136,7 +136,7 @@ func (re *request) chargeQuota() *lockstepv1.Problem {
 	if re.command != nil {
 		weight = engine.CommandWeight(re.command)
 	}
-	switch re.spec.cost {
+	switch re.spec.costClass {
 	case costSessionBinding:
 		bucket, quota = bindingBucketPrefix+principal, max(quota, minBindingsPerSecond)
 	case costHeartbeat:
@@ -154,7 +154,7 @@ func (re *request) chargeQuota() *lockstepv1.Problem {
 	}
 	weight = max(weight, 1+re.frameBytes/bytesPerQuotaToken) // includes fields that the command discards
 	wait := re.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, re.server.clocks.Mono.Now())
-	for re.spec.cost == costHeartbeat && wait > 0 && re.server.sleep(re.ctx, wait) {
+	for re.spec.costClass == costHeartbeat && wait > 0 && re.server.sleep(re.ctx, wait) {
 		wait = re.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, re.server.clocks.Mono.Now())
 	}
 	return overQuotaProblem(principal, quota, wait)

@@ -31,7 +31,7 @@ func TestQuotaDebtCanExceedBucketSize(t *testing.T) {
 
 func TestGatewayRejectionsUseQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, in := &Server{clocks: clocks.AllMonotonic(), accessControl: nobodyIsOperator{}}, newInbox(transport.Peer{Principal: "p"})
+		s, in := &Server{clocks: clocks.AllMonotonic(), accessControl: nobodyIsOperator{}}, newGatewayInbox(transport.Peer{Principal: "p"})
 		s.acl.Store(&cachedACL{ACL: authz.ACL{Quotas: []authz.Quota{{Principal: "p", Requests: 10}}}})
 		c := s.newCaller(&clientConn{
 			key: connKey{principal: "p"}, usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p"),

@@ -70,9 +70,9 @@ func runRandomEngineRequests(t *testing.T, seed uint64) {
 		}
 		switch a := apply(command).(type) {
 		case *engine.Granted:
-			all[i].RecordID(uint64(a.Grant.Token))
+			all[i].RecordSeenID(uint64(a.Grant.Token))
 		case *engine.Keys:
-			all[i].RecordID(uint64(a.Keys[0].Token))
+			all[i].RecordSeenID(uint64(a.Keys[0].Token))
 		case *engine.Rejected:
 			if all[i].IsSessionLost(lockstepv1.Reason(a.Reason)) {
 				open(i)

@@ -19,22 +19,22 @@ func (re *request) runAsync(work func()) {
 		return
 	}
 	account := re.conn.usageAccount
-	err := account.CheckCapacity(fairshare.ResourceReads)
+	err := account.CheckCapacity(fairshare.ResourceInFlightReads)
 	if err == nil {
 		err = account.Allocate(fairshare.ResourceRequestBytes, int64(re.frameBytes))
 	}
 	if err != nil {
-		<-re.readSlots
+		<-re.pendingReadSem
 		re.fail(resourceExhaustedProblem(err))
 		re.pendingThrottleDelay = rateLimitPause
 		return
 	}
-	account.AdjustUsage(fairshare.ResourceReads, 1)
+	account.AdjustUsage(fairshare.ResourceInFlightReads, 1)
 	go func() {
 		defer func() {
 			account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(re.frameBytes))
-			account.AdjustUsage(fairshare.ResourceReads, -1)
-			<-re.readSlots
+			account.AdjustUsage(fairshare.ResourceInFlightReads, -1)
+			<-re.pendingReadSem
 		}()
 		work()
 	}()
@@ -44,7 +44,7 @@ func (re *request) runAsync(work func()) {
 // relayed stream, because its unread data would block the connection between the nodes.
 func (re *request) acquireReadSlot() bool {
 	select {
-	case re.readSlots <- struct{}{}:
+	case re.pendingReadSem <- struct{}{}:
 		return true
 	default:
 	}
@@ -52,7 +52,7 @@ func (re *request) acquireReadSlot() bool {
 		return false
 	}
 	select {
-	case re.readSlots <- struct{}{}:
+	case re.pendingReadSem <- struct{}{}:
 		return true
 	case <-re.ctx.Done():
 		return false
@@ -63,7 +63,7 @@ func (re *request) acquireReadSlot() bool {
 // the engine to apply all entries committed before it.
 func (re *request) awaitReadIndex() error {
 	done := make(chan error, 1)
-	re.leadership.ConfirmWithQuorum(true, func(readIndex uint64, err error) {
+	re.leadership.ConfirmLeadership(true, func(readIndex uint64, err error) {
 		if err != nil {
 			done <- err
 			return
@@ -81,7 +81,7 @@ func (re *request) awaitReadIndex() error {
 // serveRead serves a read request. It first waits until the principal is within its CPU limit and the local
 // state meets the requested consistency level.
 func (re *request) serveRead() {
-	class := re.effectiveCost()
+	class := re.effectiveCostClass()
 	var prepaid time.Duration
 	if class == costLargeRead || class == costAuditSearch {
 		var ok bool
@@ -96,7 +96,7 @@ func (re *request) serveRead() {
 		re.fail(problem)
 	case isSearch(re.frame):
 		re.respondToSearch(prepaid)
-	case re.spec.cost == costSessionState:
+	case re.spec.costClass == costSessionState:
 		re.respondWithSessionState(class, prepaid)
 	case class == costLargeRead:
 		re.respondToLargeRead(prepaid)
@@ -112,10 +112,10 @@ func (re *request) serveRead() {
 
 // respondWithSessionState sends a session's state once the send buffer has space. A reconnecting client
 // requests the state of all its sessions, which may not fit in the buffer together. The wait happens
-// before acquiring Server.largeReplySlots, so that it does not block other clients.
+// before acquiring Server.largeReplySem, so that it does not block other clients.
 func (re *request) respondWithSessionState(class costClass, prepaid time.Duration) {
-	re.sequencer.sessionStateLock <- struct{}{}
-	defer func() { <-re.sequencer.sessionStateLock }()
+	re.responseSequencer.sessionStateMutex <- struct{}{}
+	defer func() { <-re.responseSequencer.sessionStateMutex }()
 	if re.gatewayInbox == nil {
 		re.awaitSendBufferSpace(re.ctx, writeTimeout)
 	}
@@ -126,15 +126,15 @@ func (re *request) respondWithSessionState(class costClass, prepaid time.Duratio
 	}
 }
 
-func (re *request) effectiveCost() costClass {
-	if re.spec.cost == costSessionState && countSessionRecords(re.server.replica.View(), re.sessionID) > largeSessionThreshold {
+func (re *request) effectiveCostClass() costClass {
+	if re.spec.costClass == costSessionState && countGrantsAndWaiters(re.server.replica.View(), re.sessionID) > largeSessionThreshold {
 		return costLargeRead
 	}
-	return re.spec.cost
+	return re.spec.costClass
 }
 
-// countSessionRecords counts a session's grants and waiters, plus the additional grants in its cached responses.
-func countSessionRecords(view *engine.View, session engine.SessionID) int {
+// countGrantsAndWaiters counts a session's grants and waiters, plus the additional grants in its cached responses.
+func countGrantsAndWaiters(view *engine.View, session engine.SessionID) int {
 	info, _ := view.Session(session)
 	count := int(info.Grants + info.Waiters)
 	for _, result := range view.SessionResponses(session) {
@@ -153,7 +153,7 @@ func (re *request) awaitConsistency() (problem *lockstepv1.Problem) {
 	s := re.server
 	switch {
 	case re.maxStalenessNs != nil:
-		re.actualStaleness, problem = s.ensureMaxStaleness(re.ctx, time.Duration(*re.maxStalenessNs))
+		re.actualStaleness, problem = s.enforceStalenessLimit(re.ctx, time.Duration(*re.maxStalenessNs))
 		return problem
 	case re.spec.execMode == execAfterQuorumProbe:
 		s.probeQuorum()
@@ -189,7 +189,7 @@ func (re *request) respondToRead() {
 		re.server.searchCoalescer.stopAcceptingJoins(re.coalescedSearch)
 	}
 	if re.spec.execMode == execAllowStale {
-		re.view = re.newReadView()
+		re.readView = re.newReadView()
 	}
 	if re.disconnectIfRevoked() { // the node may have applied a revocation while the read was waiting
 		return
@@ -198,7 +198,7 @@ func (re *request) respondToRead() {
 		re.reject(rejected)
 		return
 	}
-	if rejected := re.checkReadRoutes(); rejected != nil {
+	if rejected := re.checkReadPathServed(); rejected != nil {
 		re.reject(rejected)
 		return
 	}

@@ -38,13 +38,13 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 	node, _ := s.raft.Leader()
 	switch node {
 	case "":
-		if err := s.cluster.NotReadyReason(); err != nil {
+		if err := s.clusterInfo.NotReadyReason(); err != nil {
 			return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, "no leader: "+err.Error())
 		}
 		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER,
 			"no leader: "+s.identity.Node+" has not heard from a leader; if this persists, check that a majority of the nodes are running")
 	case s.identity.Node:
-		err := cmp.Or(s.cluster.NotReadyReason(), errors.New(s.identity.Node+" was elected and is becoming leader; try again"))
+		err := cmp.Or(s.clusterInfo.NotReadyReason(), errors.New(s.identity.Node+" was elected and is becoming leader; try again"))
 		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	}
 	if err := c.usageAccount.Allocate(fairshare.ResourceRelayStreams, 1); err != nil {
@@ -118,8 +118,8 @@ func (c *Caller) relayResponses(r *leaderRelay) {
 	defer func() {
 		// Bindings do not carry over to a new leader, so force the client to reconnect and rebind its sessions.
 		testprobe.Reached(testprobe.ServeLeaderRelayEnded)
-		if c.sink.Err() == nil {
-			c.sink.disconnect(errRelayClosed)
+		if c.frameSink.Err() == nil {
+			c.frameSink.disconnect(errRelayClosed)
 		}
 	}()
 	for {
@@ -130,11 +130,11 @@ func (c *Caller) relayResponses(r *leaderRelay) {
 		if err != nil {
 			return
 		}
-		if c.conn.isSlowReader(c.sink) {
+		if c.conn.isSlowReader(c.frameSink) {
 			c.disconnectOnSendError(errSlowReader)
 			return
 		}
-		if err := c.sink.TryEnqueue(payload); err != nil {
+		if err := c.frameSink.TryEnqueue(payload); err != nil {
 			c.disconnectOnSendError(err)
 			return
 		}

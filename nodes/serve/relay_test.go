@@ -27,7 +27,7 @@ func (unreachablePeers) OpenStream(
 }
 
 func TestFailedRelayIsNotCharged(t *testing.T) {
-	s := &Server{raft: &fakeLeaderRaft{leader: "n2"}, cluster: joinedClusterStub{}, peers: unreachablePeers{}}
+	s := &Server{raft: &fakeLeaderRaft{leader: "n2"}, clusterInfo: joinedClusterStub{}, peers: unreachablePeers{}}
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
 	_, problem := s.openRelay(t.Context(), &clientConn{usageAccount: shares.RefAccount("p")}, transport.PurposeOps)
 	assert.Contains(t, problem.GetDetail(), "cannot reach the leader n2")
@@ -52,7 +52,7 @@ func TestRelayClosesOnlyOnLeaderChange(t *testing.T) {
 			r := &leaderRelay{
 				targetNode: "n2", outbound: &peers.OutboundStream{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relaySendBufferBytes),
 			}
-			s := &Server{raft: &fakeLeaderRaft{leader: leader}, relays: map[*leaderRelay]struct{}{r: {}}, leaderChangedCh: make(chan struct{})}
+			s := &Server{raft: &fakeLeaderRaft{leader: leader}, leaderRelays: map[*leaderRelay]struct{}{r: {}}, leaderChangedCh: make(chan struct{})}
 			notice(&Caller{
 				server: s, leaderRelay: r, conn: &clientConn{usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")},
 			})
@@ -70,9 +70,9 @@ func TestRelayedHeartbeatOverLimitIsRejected(t *testing.T) {
 		s := &Server{raft: &fakeLeaderRaft{}, clocks: clocks.AllMonotonic()}
 		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 		c := s.newCaller(&clientConn{usageAccount: account, isRelayed: true}, writerSink{transport.NewFrameWriter(&sent, maxUnsentBytes)})
-		defer c.sink.disconnect(io.ErrClosedPipe)
-		for range cap(c.readSlots) {
-			c.readSlots <- struct{}{}
+		defer c.frameSink.disconnect(io.ErrClosedPipe)
+		for range cap(c.pendingReadSem) {
+			c.pendingReadSem <- struct{}{}
 		}
 		handleHeartbeats(newTestRequest(t, c, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SendHeartbeats{
 			SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: []*lockstepv1.Heartbeat{{Session: 1}}},

@@ -15,7 +15,7 @@ import (
 
 // WriteBugReport writes the node's bug report to w. It is like Caller.Backup, but needs no quorum.
 func (c *Caller) WriteBugReport(w io.Writer, abort func()) error {
-	return c.runDownload(abort, func() error { return c.server.sendBugReport(w, &c.gatewayInbox.peer) })
+	return c.downloadWithTimeout(abort, func() error { return c.server.sendBugReport(w, &c.gatewayInbox.peer) })
 }
 
 // sendBugReport writes a bug report if the client is an operator. If there is no quorum, it checks

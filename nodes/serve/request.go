@@ -43,8 +43,8 @@ type request struct {
 	actualStaleness time.Duration
 	// leadership is set if this node is handling the request as leader.
 	leadership *leadership.Leadership
-	// view is the state snapshot to read from. It is only set for execAllowStale requests.
-	view *readView
+	// readView is the state snapshot to read from. It is only set for execAllowStale requests.
+	readView *readView
 	// auditSearchTime is the total time that all nodes spent searching their audit logs for this request.
 	auditSearchTime time.Duration
 	// timeSlice tracks the time spent building a large reply. It is nil for other requests.
@@ -71,7 +71,7 @@ type request struct {
 func (c *Caller) submit(ctx context.Context, frame *lockstepv1.ClientFrame, payload []byte) {
 	re := &request{Caller: c, ctx: ctx, id: frame.GetId(), spec: requestSpecOf(frame), frame: frame, frameBytes: len(payload)}
 	now := c.server.clocks.Mono.Now()
-	if re.spec.cost != costHeartbeat {
+	if re.spec.costClass != costHeartbeat {
 		c.countRequest(now)
 		c.meteredSink.recordArrival(frame, now)
 	}
@@ -130,7 +130,7 @@ func (re *request) respondWithError(err error) {
 		// Only checkRevoked returns other errors, so the credentials are revoked. Disconnect instead of
 		// rejecting the request, because an earlier attempt may have succeeded and the client can retry
 		// with a new certificate.
-		re.sink.disconnect(err)
+		re.frameSink.disconnect(err)
 	}
 }
 
@@ -152,7 +152,7 @@ func (re *request) parseAndChargeQuota() (err error) {
 		return &ProblemError{problem}
 	}
 	if parseErr != nil {
-		return &ProblemError{invalidProblem("%v", parseErr)}
+		return &ProblemError{invalidRequestProblem("%v", parseErr)}
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (re *request) parse() (err error) {
 	switch {
 	case re.id == 0:
 		return errors.New("invalid request id 0: reserved for server pushes")
-	case re.streamPurpose == transport.PurposeHeartbeat && re.spec.cost != costHeartbeat:
+	case re.streamPurpose == transport.PurposeHeartbeat && re.spec.costClass != costHeartbeat:
 		return errors.New("a heartbeat stream accepts only heartbeats; send other requests on an ops stream")
 	}
 	if len(re.frame.GetTraceContext()) > engine.TraceContextBytes {
@@ -173,7 +173,7 @@ func (re *request) parse() (err error) {
 		if header := engine.RequestOf(re.command); header != nil { // only session commands have one
 			re.sessionID = header.Session
 		}
-	} else if re.spec.access == accessBoundSession {
+	} else if re.spec.accessPolicy == accessBoundSession {
 		sessionID := requestBodyOf(re.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
 		re.sessionID, err = engine.SessionID(sessionID), checkSessionID(sessionID)
 	}
@@ -195,7 +195,7 @@ func (re *request) parseReadPath() error {
 	if re.spec.pathField == "prefix" {
 		re.readPath = cmp.Or(re.readPath, "/")
 	}
-	if re.spec.access == accessReadPrefix || re.spec.access == accessReadHistory {
+	if re.spec.accessPolicy == accessReadPrefix || re.spec.accessPolicy == accessReadHistory {
 		return checkPathPrefix(re.readPath)
 	}
 	return lockpath.Validate(re.readPath)
@@ -243,13 +243,13 @@ func (re *request) startTraceSpan() {
 // performs stateless validation of the command.
 func (re *request) authorize(arrivedAt time.Time) (err error) {
 	defer re.recoverPanicAsError(&err)
-	if rejected := cmp.Or(re.checkAccess(), re.checkClusterRemoved()); rejected != nil {
+	if rejected := cmp.Or(re.checkAccess(), re.checkNotRemovedCluster()); rejected != nil {
 		return rejectedError{rejected}
 	}
-	if re.spec.access == accessBoundSession || re.command != nil && engine.RequestOf(re.command) != nil {
+	if re.spec.accessPolicy == accessBoundSession || re.command != nil && engine.RequestOf(re.command) != nil {
 		if !re.conn.isSessionBound(re.leadership, re.sessionID) {
 			testprobe.Reached(testprobe.ServeSessionNotBound)
-			return &ProblemError{notBoundProblem(uint64(re.sessionID))}
+			return &ProblemError{sessionNotBoundProblem(uint64(re.sessionID))}
 		}
 		re.conn.countRequest(re.sessionID, arrivedAt)
 	}

@@ -8,15 +8,15 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// requestSpec describes how to handle one request type. All fields except pathField and check are
+// requestSpec describes how to handle one request type. All fields except pathField and validate are
 // required.
 type requestSpec struct {
-	access accessPolicy
+	accessPolicy accessPolicy
 	// pathField names the field that holds a read's path, which the node validates and authorizes. Commands
 	// leave it empty, because the engine checks their paths when it applies them.
 	pathField protoreflect.Name
 	execMode  execMode
-	cost      costClass
+	costClass costClass
 	// validate performs stateless validation of the remaining fields. It is nil if the request needs no
 	// validation beyond engine.ValidateCommand.
 	validate func(*lockstepv1.ClientFrame) error
@@ -72,7 +72,7 @@ const (
 	// execLinearizable requests are served by the leader after a quorum check.
 	execLinearizable
 	// execAllowStale reads are linearizable by default, but any node can serve them if the client allows
-	// staleness. They read from request.view.
+	// staleness. They read from request.readView.
 	execAllowStale
 	// execAfterQuorumProbe requests are served by any node after it probes for a quorum.
 	execAfterQuorumProbe
@@ -107,7 +107,7 @@ const (
 	// costHeartbeat charges each heartbeat to a separate, larger quota on the client's node, and blocks
 	// instead of failing when it is exhausted. These requests are excluded from statistics.
 	costHeartbeat
-	// costLargeRead requests wait for a slot in Server.largeReplySlots, and are charged for the
+	// costLargeRead requests wait for a slot in Server.largeReplySem, and are charged for the
 	// time spent building the response.
 	costLargeRead
 	// costSessionState requests are treated as large if the session has many grants and waiters.
@@ -122,7 +122,7 @@ const (
 var requestBodyOneof = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body")
 
 // unknownRequestSpec rejects every request of an unrecognized type.
-var unknownRequestSpec = &requestSpec{cost: costNormal, validate: func(*lockstepv1.ClientFrame) error {
+var unknownRequestSpec = &requestSpec{costClass: costNormal, validate: func(*lockstepv1.ClientFrame) error {
 	return errors.New("unknown request type; the client may be newer than the server")
 }}
 

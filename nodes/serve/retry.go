@@ -32,7 +32,7 @@ type RetryPolicy struct {
 
 // Do calls attempt until it succeeds, fails permanently or times out, or ctx is canceled. attempt must
 // send the same request each time, replace the Caller if it was closed, and return the results of
-// Handle. inDoubt is true if an earlier attempt may have taken effect.
+// HandleRequest. inDoubt is true if an earlier attempt may have taken effect.
 //
 // After a lost response, only a successful retry can establish the outcome, so Do reports any failure
 // as an *InDoubtError. This includes rejections, because the first attempt may have succeeded just
@@ -70,7 +70,7 @@ func (r RetryPolicy) IsRetryable(err error) bool {
 	return isOutcomeUnknown(err) || code == lockstepv1.Code_CODE_NO_LEADER || slices.Contains(r.ExtraRetryCodes, code)
 }
 
-// isOutcomeUnknown reports whether a request may have taken effect although Handle returned err.
+// isOutcomeUnknown reports whether a request may have taken effect although HandleRequest returned err.
 func isOutcomeUnknown(err error) bool {
 	if p := ProblemOf(err); p != nil {
 		return p.GetCode() == lockstepv1.Code_CODE_UNKNOWN_OUTCOME

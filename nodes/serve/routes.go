@@ -38,9 +38,9 @@ func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame
 	return frame
 }
 
-// checkClusterRemoved restricts a cluster that has left its federation to the requests needed for redirects.
+// checkNotRemovedCluster restricts a cluster that has left its federation to the requests needed for redirects.
 // The cluster no longer receives revocations, so it cannot trust any credential.
-func (re *request) checkClusterRemoved() *engine.Rejected {
+func (re *request) checkNotRemovedCluster() *engine.Rejected {
 	if !re.server.Routes().IsClusterRemoved() {
 		return nil
 	}
@@ -57,24 +57,24 @@ func (re *request) checkClusterRemoved() *engine.Rejected {
 	return &engine.Rejected{Reason: engine.ReasonRouteConflict, Detail: engine.ClusterRemovedDetail}
 }
 
-// checkReadRoutes rejects reads of paths that this cluster does not serve. Rules and history can be
+// checkReadPathServed rejects reads of paths that this cluster does not serve. Rules and history can be
 // read on any cluster.
-func (re *request) checkReadRoutes() *engine.Rejected {
-	if re.view == nil || re.readPath == "" || re.frame.GetListRules() != nil {
+func (re *request) checkReadPathServed() *engine.Rejected {
+	if re.readView == nil || re.readPath == "" || re.frame.GetListRules() != nil {
 		return nil
 	}
-	return re.view.CheckReadRoute(re.readPath)
+	return re.readView.CheckReadRoute(re.readPath)
 }
 
 func getRoutes(q *request) {
-	out := &lockstepv1.Routes{Table: protoconv.RouteTable(q.view.Routes())}
-	if d := q.view.ActiveDrain(); d.DrainNumber != 0 {
+	out := &lockstepv1.Routes{Table: protoconv.RouteTable(q.readView.Routes())}
+	if d := q.readView.ActiveDrain(); d.DrainNumber != 0 {
 		out.ActiveDrain = protoconv.Draining(&d)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
 }
 
-func checkGetRange(f *lockstepv1.ClientFrame) error {
+func checkGetRouteRange(f *lockstepv1.ClientFrame) error {
 	m := f.GetGetRange()
 	return cmp.Or(
 		protoconv.FromRange(m.GetRange()).Validate(), checkPageCursor(m.GetAfterPath()),
@@ -82,7 +82,7 @@ func checkGetRange(f *lockstepv1.ClientFrame) error {
 	)
 }
 
-func getRange(q *request) {
+func getRouteRange(q *request) {
 	m, view := q.frame.GetGetRange(), q.server.replica.View()
 	r, table := protoconv.FromRange(m.GetRange()), view.Routes()
 	if table == nil {
@@ -93,7 +93,7 @@ func getRange(q *request) {
 	}
 	var out *lockstepv1.RangeState
 	if m.GetListRecords() {
-		out = listRangeValues(view, r, protoconv.RangeCursor(m))
+		out = listRouteRangeValues(view, r, protoconv.RangeCursor(m))
 	} else {
 		summary := view.SummarizeRange(r)
 		out = protoconv.RangeSummary(&summary)
@@ -106,7 +106,7 @@ func getRange(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
 }
 
-func listRangeValues(view *engine.View, r routes.Range, after engine.RecordKey) *lockstepv1.RangeState {
+func listRouteRangeValues(view *engine.View, r routes.Range, after engine.RecordKey) *lockstepv1.RangeState {
 	out, page := new(lockstepv1.RangeState), newPageBudget(engine.MaxCopiedValues)
 	for v := range view.ValuesIn(r, after) {
 		copied := protoconv.CopiedValue(&v)
@@ -135,11 +135,11 @@ func checkTokensWillIncrease(c *engine.ActivateCluster) error {
 		c.Table.MaxToken())
 }
 
-// transferRange proposes a TransferRange if the range is idle and its values match the target's.
-func transferRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckTransferRange) }
+// transferRouteRange proposes a TransferRange if the range is idle and its values match the target's.
+func transferRouteRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckTransferRange) }
 
-// acceptRange proposes an AcceptRange if its digest matches the local copy.
-func acceptRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckAcceptRange) }
+// acceptRouteRange proposes an AcceptRange if its digest matches the local copy.
+func acceptRouteRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckAcceptRange) }
 
 // proposeUnlessRejected proposes a command if it passes the given check. It is used for checks that are too
 // slow to run while applying the log entry.

@@ -20,20 +20,20 @@ const (
 	// time zone name or start time.
 	maxScheduleBytes = 512
 	maxTimeTextBytes = 64
-	// maxExpectedStartDelay is how long after its scheduled time a correctly configured job may start. Time zones
+	// maxExpectedJobStartDelay is how long after its scheduled time a correctly configured job may start. Time zones
 	// differ by at least 15 minutes.
-	maxExpectedStartDelay = 5 * time.Minute
+	maxExpectedJobStartDelay = 5 * time.Minute
 )
 
-// runSelector is a request that identifies a run by ID or by schedule.
-type runSelector interface {
+// jobRunSelector is a request that identifies a run by ID or by schedule.
+type jobRunSelector interface {
 	GetId() string
 	GetSchedule() string
 	GetTimeZone() string
 	GetStartTime() string
 }
 
-func checkRunSelector(m runSelector) error {
+func checkJobRunSelector(m jobRunSelector) error {
 	switch {
 	case (m.GetId() == "") == (m.GetSchedule() == ""):
 		return errors.New("specify either a run ID or a schedule")
@@ -46,10 +46,10 @@ func checkRunSelector(m runSelector) error {
 	)
 }
 
-// resolveRun returns the run that a request identifies. Only its ID enters the log, so the engine
+// resolveJobRun returns the run that a request identifies. Only its ID enters the log, so the engine
 // depends on neither the wall clock nor the time zone database.
-func (re *request) resolveRun(m runSelector) (run schedule.Run, err error) {
-	if err := checkRunSelector(m); err != nil {
+func (re *request) resolveJobRun(m jobRunSelector) (run schedule.JobRun, err error) {
+	if err := checkJobRunSelector(m); err != nil {
 		return run, err
 	}
 	now := re.server.clocks.Wall()
@@ -60,26 +60,26 @@ func (re *request) resolveRun(m runSelector) (run schedule.Run, err error) {
 	if err != nil {
 		return run, fmt.Errorf("invalid start time %q: a schedule requires the job's start time in RFC 3339 format", m.GetStartTime())
 	}
-	return schedule.ResolveRun(m.GetSchedule(), m.GetTimeZone(), start, now)
+	return schedule.ResolveJobRun(m.GetSchedule(), m.GetTimeZone(), start, now)
 }
 
-// normalizeStoredRunID normalizes the ID of an existing run. It skips the clock check, so that a bad
+// normalizeStoredJobRunID normalizes the ID of an existing run. It skips the clock check, so that a bad
 // clock cannot prevent an outcome from being recorded.
-func normalizeStoredRunID(id string) (string, error) {
+func normalizeStoredJobRunID(id string) (string, error) {
 	run, err := schedule.NormalizeRunID(id, time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC))
 	return run.ID, err
 }
 
-func checkGetRun(f *lockstepv1.ClientFrame) error { return checkRunSelector(f.GetGetRun()) }
+func checkGetJobRun(f *lockstepv1.ClientFrame) error { return checkJobRunSelector(f.GetGetRun()) }
 
-func getRun(q *request) {
-	run, err := q.resolveRun(q.frame.GetGetRun())
+func getJobRun(q *request) {
+	run, err := q.resolveJobRun(q.frame.GetGetRun())
 	if err != nil {
-		q.fail(invalidProblem("%v", err))
+		q.fail(invalidRequestProblem("%v", err))
 		return
 	}
 	out := &lockstepv1.GetRunResponse{
-		Id: run.ID, Run: protoconv.Run(q.view.Run(q.readPath, run.ID)), Floor: q.view.RunFloor(q.readPath), ReadInfo: q.view.readInfo,
+		Id: run.ID, Run: protoconv.Run(q.readView.Run(q.readPath, run.ID)), Floor: q.readView.RunFloor(q.readPath), ReadInfo: q.readView.readInfo,
 	}
 	if !run.NextScheduledAt.IsZero() {
 		out.NextTime = run.NextScheduledAt.UTC().Format(time.RFC3339)
@@ -90,10 +90,10 @@ func getRun(q *request) {
 
 // formatLateStartWarning returns a message if a job started so late that it may not be a duplicate
 // of run, or else "".
-func formatLateStartWarning(m runSelector, run schedule.Run) string {
-	start, _ := time.Parse(time.RFC3339, m.GetStartTime()) // validated by resolveRun
+func formatLateStartWarning(m jobRunSelector, run schedule.JobRun) string {
+	start, _ := time.Parse(time.RFC3339, m.GetStartTime()) // validated by resolveJobRun
 	delay := start.Sub(run.ScheduledAt)
-	if delay <= maxExpectedStartDelay {
+	if delay <= maxExpectedJobStartDelay {
 		return ""
 	}
 	return fmt.Sprintf("skipping run %s, which has already succeeded, although this job started %v after that time: "+
@@ -101,16 +101,16 @@ func formatLateStartWarning(m runSelector, run schedule.Run) string {
 		run.ID, delay.Round(time.Second), m.GetSchedule(), m.GetTimeZone())
 }
 
-func checkListRuns(f *lockstepv1.ClientFrame) error {
+func checkListJobRuns(f *lockstepv1.ClientFrame) error {
 	m := f.GetListRuns()
 	return cmp.Or(checkPageCursor(m.GetAfterPath()), checkTextField("run ID", m.GetAfterId(), engine.MaxRunIDBytes))
 }
 
-func listRuns(q *request) {
-	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: q.view.readInfo}
+func listJobRuns(q *request) {
+	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: q.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
 	prefix := cmp.Or(strings.TrimSuffix(q.readPath, "/"), "/")
-	for run := range q.view.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {
+	for run := range q.readView.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {
 		if m.GetExact() && run.Path != prefix {
 			break
 		}

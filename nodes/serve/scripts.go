@@ -16,8 +16,8 @@ import (
 const MaxScriptBytes = 32 << 10
 
 // NewScriptCache returns a cache of scripts by ScriptSHA1. An item's size is the length of its source.
-func NewScriptCache[V any]() *fairshare.Cache[V] {
-	return fairshare.NewCache[V](8*MaxScriptBytes, 64*MaxScriptBytes)
+func NewScriptCache[V any]() *fairshare.PerPrincipalCache[V] {
+	return fairshare.NewPerPrincipalCache[V](8*MaxScriptBytes, 64*MaxScriptBytes)
 }
 
 // ScriptSHA1 returns the SHA-1 digest that Redis clients use to refer to a script. Scripts are cached
@@ -35,7 +35,7 @@ func checkShareScript(f *lockstepv1.ClientFrame) error {
 	return checkTextField("script name", m.GetSha1(), 2*sha1.Size)
 }
 
-func shareScript(q *request) {
+func storeSharedScript(q *request) {
 	m, scripts := q.frame.GetShareScript(), q.server.scriptCache
 	if m.GetFlush() {
 		scripts.RemovePrincipal(q.Principal())

@@ -30,8 +30,8 @@ type searchKey struct {
 }
 
 type coalescedSearch struct {
-	key         searchKey
-	memberCount int
+	key          searchKey
+	requestCount int
 	// done is closed when the first request finishes. response is nil if it did not run the search.
 	done     chan struct{}
 	response *lockstepv1.NodeFrame
@@ -45,12 +45,12 @@ func (c *searchCoalescer) join(key searchKey) (g *coalescedSearch, first bool) {
 		c.joinableSearches = map[searchKey]*coalescedSearch{}
 	}
 	g = c.joinableSearches[key]
-	if g == nil || g.memberCount == maxCoalescedRequests {
+	if g == nil || g.requestCount == maxCoalescedRequests {
 		g = &coalescedSearch{key: key, done: make(chan struct{})}
 		c.joinableSearches[key] = g
 	}
-	g.memberCount++
-	return g, g.memberCount == 1
+	g.requestCount++
+	return g, g.requestCount == 1
 }
 
 func (c *searchCoalescer) stopAcceptingJoins(g *coalescedSearch) {

@@ -17,7 +17,7 @@ import (
 func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &Server{
-			logger: slog.New(slog.DiscardHandler), largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
+			logger: slog.New(slog.DiscardHandler), largeReplySem: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
 		}
 		server.clocks.Mono = clockwork.NewFakeClock()
 		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
@@ -31,7 +31,7 @@ func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 			in, out := io.Pipe()
 			from := &clientConn{key: connKey{principal: s.principal}, usageAccount: account}
 			c := server.newCaller(from, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
-			defer c.sink.disconnect(io.ErrClosedPipe)
+			defer c.frameSink.disconnect(io.ErrClosedPipe)
 			responses = append(responses, transport.NewFrameReader(in, transport.MaxFrameSize))
 			f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: s.prefix}}}
 			go (&request{Caller: c, ctx: t.Context(), id: uint64(i + 1), spec: searches, frame: f}).respondToSearch(0)

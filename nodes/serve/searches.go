@@ -27,15 +27,15 @@ const (
 	maxSearchPageBytes = 1 << 20
 )
 
-// searchFields holds the fields common to lock and session searches.
-type searchFields interface {
+// commonSearchFields holds the fields common to lock and session searches.
+type commonSearchFields interface {
 	GetClient() string
 	GetHost() string
 	GetSkip() uint32
 }
 
 // checkSearch validates a search, which may be nil.
-func checkSearch(m searchFields, order protoreflect.Enum, hasCursor bool) error {
+func checkSearch(m commonSearchFields, order protoreflect.Enum, hasCursor bool) error {
 	switch {
 	case order.Descriptor().Values().ByNumber(order.Number()) == nil:
 		return errors.New("unknown sort order; the client may be newer than the server")
@@ -85,23 +85,23 @@ func (re *request) newSearcher() *search.Searcher {
 		info.visibilityFilter, info.now = re.newVisibilityFilter(), re.server.clocks.Mono.Now()
 	}
 	return &search.Searcher{
-		View: re.view.FilteredView, ReadTime: re.view.logTime, LeaderInfo: info, OnRecordScanned: re.timeSlice.stepAndMaybeYield,
+		View: re.readView.FilteredView, ReadTime: re.readView.logTime, LeaderInfo: info, OnRecordScanned: re.timeSlice.recordWorkAndMaybeYield,
 	}
 }
 
 func searchLocks(q *request) {
 	m, s := q.frame.GetListLocks(), q.newSearcher()
 	if q.leadership != nil {
-		s.AttemptsByPath = q.server.tryLockTracker.AllCounts(q.view.logTime)
+		s.AttemptsByPath = q.server.tryLockTracker.AllCounts(q.readView.logTime)
 	}
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes
 	found := s.SearchLocks(q.readPath, m.GetAfterPath(), m.GetSearch(), page.itemsLeft)
-	out := &lockstepv1.LockList{ReadInfo: q.view.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
+	out := &lockstepv1.LockList{ReadInfo: q.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
 	var mentioned []engine.SessionID
 	for _, ref := range found.Items {
 		info, more := ref.Info(maxHoldersPerSearchResult)
-		lock := protoconv.Lock(&info, q.view.logTime, q.view.IsLease)
+		lock := protoconv.Lock(&info, q.readView.logTime, q.readView.IsLease)
 		lock.OmittedHolders = uint32(more)
 		q.addContentionStats(lock)
 		if !page.tryReserve(2*len(info.Holders), proto.Size(lock)) { // reserve about two records for each holder's session and label
@@ -121,7 +121,7 @@ func searchLocks(q *request) {
 // addContentionStats adds the oldest waiter and the recent try-lock counts to a lock. The caller must have
 // checked that the principal can read the lock.
 func (re *request) addContentionStats(lock *lockstepv1.Lock) {
-	if ref, found := re.view.LockRef(lock.GetPath()); found {
+	if ref, found := re.readView.LockRef(lock.GetPath()); found {
 		session, since := ref.OldestWaiter()
 		lock.WaitingSession, lock.WaitingSinceNs = uint64(session), uint64(since)
 	}
@@ -131,7 +131,7 @@ func (re *request) addContentionStats(lock *lockstepv1.Lock) {
 // sessionInfosByIDs returns the visible sessions among ids, sorted and deduplicated. It modifies ids.
 func (re *request) sessionInfosByIDs(ids []engine.SessionID) (all []*lockstepv1.SessionInfo) {
 	slices.Sort(ids)
-	sessions, describe := re.view.SessionsByID(slices.Compact(ids)), re.newSessionConverter()
+	sessions, describe := re.readView.SessionsByID(slices.Compact(ids)), re.newSessionConverter()
 	for i := range sessions {
 		all = append(all, describe(&sessions[i]))
 	}
@@ -142,9 +142,9 @@ func searchSessions(q *request) {
 	m := q.frame.GetListSessions()
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes
-	found := q.newSearcher().SearchSessions(q.view.sessions(m.GetSessionIds(), 0), m, page.itemsLeft)
-	out := &lockstepv1.SessionList{ReadInfo: q.view.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
-	sessions, describe := q.view.SessionsByID(found.Items), q.newSessionConverter()
+	found := q.newSearcher().SearchSessions(q.readView.sessions(m.GetSessionIds(), 0), m, page.itemsLeft)
+	out := &lockstepv1.SessionList{ReadInfo: q.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
+	sessions, describe := q.readView.SessionsByID(found.Items), q.newSessionConverter()
 	for i := range sessions {
 		if !page.tryReserve(1, len(sessions[i].Principal)+len(sessions[i].Label)+len(sessions[i].Host)+len(sessions[i].ClientKind)) {
 			out.More = true

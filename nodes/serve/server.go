@@ -132,7 +132,7 @@ type Server struct {
 	peers             PeerManager
 	membership        MembershipManager
 	raft              Raft
-	cluster           ClusterInfo
+	clusterInfo       ClusterInfo
 	peerRPC           PeerRPCClient
 	stopCh            <-chan struct{}
 	accessControl     AccessController
@@ -144,11 +144,11 @@ type Server struct {
 	logger           *slog.Logger
 	auditLog         audit.Log
 	clientConns      connRegistry
-	sessionPusher    sessionPusher
+	sessionPusher    sessionEventPusher
 	leaseWaiters     leaseWaiters
 	keyWaitQueues    keyWaitQueueTable
-	tryLockTracker   attempts.Tracker
-	scriptCache      *fairshare.Cache[[]byte]
+	tryLockTracker   attempts.TryLockTracker
+	scriptCache      *fairshare.PerPrincipalCache[[]byte]
 	freshnessTracker freshnessTracker
 	startBootTimeNs  int64
 	// certificates may be nil.
@@ -170,17 +170,17 @@ type Server struct {
 	onPanic            func(what string)
 	// failedGrantValidations counts Validate requests for grants that were no longer held.
 	failedGrantValidations atomic.Uint64
-	// largeReplySlots limits how many large replies are prepared at once, and is fair among principals.
-	largeReplySlots  *fairshare.FairSemaphore
+	// largeReplySem limits how many large replies are prepared at once, and is fair among principals.
+	largeReplySem    *fairshare.FairSemaphore
 	readIndexBatcher readIndexBatcher
-	lag              lagState
-	applyTimes       applyTimeHistory
+	lagTracker       replicationLagTracker
+	applyTimeHistory applyTimeHistory
 	statusCache      clusterStatusCache
 	capacityCache    capacityCache
 	// searchCoalescer deduplicates identical searches.
 	searchCoalescer searchCoalescer
-	// backupLock is held while the node writes a backup.
-	backupLock chan struct{}
+	// backupMutex is held while the node writes a backup.
+	backupMutex chan struct{}
 	// writeBugReport and requestMeter may be nil.
 	writeBugReport     func(io.Writer) error
 	isSendingBugReport atomic.Bool
@@ -189,8 +189,8 @@ type Server struct {
 	backupStatus atomic.Pointer[lockstepv1.ScheduledBackups]
 
 	mu sync.Mutex
-	// relays holds the open relays to leaders.
-	relays map[*leaderRelay]struct{}
+	// leaderRelays holds the open relays to leaders.
+	leaderRelays map[*leaderRelay]struct{}
 	// leaderChangedCh is closed and replaced whenever the leader may have changed. leaderlessSince is
 	// when a request first found no leader, or zero if there is one.
 	leaderChangedCh chan struct{}
@@ -210,12 +210,12 @@ func New(deps Deps) *Server {
 		startBootTimeNs: int64(deps.Clocks.Boot()), certificates: deps.Certificates, includeStatusCounts: deps.IncludeStatusCounts,
 		freeDiskBytes: deps.FreeDiskBytes, heartbeatTimeout: deps.HeartbeatTimeout,
 		splitBrainMonitor: deps.SplitBrainMonitor, tracer: deps.Tracer,
-		relays: map[*leaderRelay]struct{}{}, leaderChangedCh: make(chan struct{}),
-		largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()), backupLock: make(chan struct{}, 1), onPanic: deps.OnPanic,
+		leaderRelays: map[*leaderRelay]struct{}{}, leaderChangedCh: make(chan struct{}),
+		largeReplySem: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()), backupMutex: make(chan struct{}, 1), onPanic: deps.OnPanic,
 		writeBugReport: deps.WriteBugReport, requestMeter: deps.RequestMeter, healthProblems: deps.HealthProblems,
 	}
 	s.clientConns = connRegistry{openConns: map[connKey]*clientConn{}, lastConnID: deps.InitialConnID}
-	s.sessionPusher = sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}
+	s.sessionPusher = sessionEventPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}
 	s.keyWaitQueues, s.scriptCache = keyWaitQueueTable{clock: s.clocks.Mono, byPath: map[string]*keyWaitQueue{}}, NewScriptCache[[]byte]()
 	s.replica.Subscribe(s)
 	p := deps.Peers
@@ -230,13 +230,13 @@ func New(deps Deps) *Server {
 // Start sets the dependencies that only become available once Raft is running. It must be called
 // before the first stream is accepted.
 func (s *Server) Start(raft Raft, cluster ClusterInfo, peerRPC PeerRPCClient) {
-	s.raft, s.cluster, s.peerRPC = raft, cluster, peerRPC
+	s.raft, s.clusterInfo, s.peerRPC = raft, cluster, peerRPC
 }
 
 // OnApply implements replica.ApplySink. It sends events and responses to the bound sessions.
 func (s *Server) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
-	s.applyTimes.recordIndex(e.Index(), s.clocks.Mono.Now())
-	e.ReportSearchCosts(s.chargeExtraWork)
+	s.applyTimeHistory.recordIndex(e.Index(), s.clocks.Mono.Now())
+	e.ReportSearchCosts(s.chargeQuotaForExtraWork)
 	s.updateACLCache(e)
 	s.routes.Store(e.Routes())
 	s.countTryLocks(e, a)
@@ -248,7 +248,7 @@ func (s *Server) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 func (s *Server) OnRestore(e *engine.Engine) {
 	s.updateACLCache(e)
 	s.routes.Store(e.Routes())
-	s.sessionPusher.interruptAll()
+	s.sessionPusher.interruptAllSubscribers()
 }
 
 // currentLeader returns the current leader, or nil if none is known.
@@ -262,7 +262,7 @@ func (s *Server) currentLeader() *lockstepv1.Member {
 
 func (s *Server) clusterMembers() []*lockstepv1.Member {
 	var out []*lockstepv1.Member
-	for _, m := range s.cluster.Members() {
+	for _, m := range s.clusterInfo.Members() {
 		out = append(out, &lockstepv1.Member{Node: m.GetNode(), Address: m.GetAddress(), Voter: m.GetVoter()})
 	}
 	return out
@@ -276,7 +276,7 @@ func (s *Server) NewWelcome() *lockstepv1.Welcome {
 		return &lockstepv1.Welcome{}
 	}
 	leader := s.currentLeader()
-	if leader.GetNode() == s.identity.Node && s.cluster.NotReadyReason() != nil {
+	if leader.GetNode() == s.identity.Node && s.clusterInfo.NotReadyReason() != nil {
 		leader = nil
 	}
 	return &lockstepv1.Welcome{

@@ -48,14 +48,14 @@ func (s *Server) Status() *lockstepv1.Status {
 	digest := s.replica.LastDigest()
 	st := &lockstepv1.Status{
 		Node: s.identity.Node, Version: s.identity.Version, Cluster: s.identity.Cluster, Federation: s.identity.Federation,
-		ClusterId: s.cluster.ClusterID(),
+		ClusterId: s.clusterInfo.ClusterID(),
 		Role:      raft.State.String(), Term: raft.Term, Leader: s.currentLeader(), Members: s.clusterMembers(),
 		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowestRecentWrite),
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,
 		UptimeNs: int64(s.clocks.Boot()) - s.startBootTimeNs, Backups: s.backupStatus.Load(),
-		LagThresholdIndex: s.applyTimes.lagThresholdIndex(s.clocks.Mono.Now()),
+		LagThresholdIndex: s.applyTimeHistory.lagThresholdIndex(s.clocks.Mono.Now()),
 	}
-	if err := s.cluster.NotReadyReason(); err != nil {
+	if err := s.clusterInfo.NotReadyReason(); err != nil {
 		st.JoinWaitReason = err.Error()
 	}
 	if s.certificates != nil {

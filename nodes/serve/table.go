@@ -17,111 +17,111 @@ import (
 // columns.
 var requestSpecs = map[protoreflect.Name]*requestSpec{
 	// Sessions.
-	"open_session": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkOpenSession},
+	"open_session": {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand, validate: checkOpenSession},
 	"bind_session": {
-		access: accessBySecret, execMode: execOnLeader, cost: costSessionBinding, handler: bindSession, validate: checkBindSession,
+		accessPolicy: accessBySecret, execMode: execOnLeader, costClass: costSessionBinding, handler: bindSession, validate: checkBindSession,
 	},
-	"end_session": {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
+	"end_session": {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
 	"send_heartbeats": {
-		access: accessEachBoundSession, execMode: execOnLeaderNoWait, cost: costHeartbeat, handler: handleHeartbeats, validate: checkHeartbeats,
+		accessPolicy: accessEachBoundSession, execMode: execOnLeaderNoWait, costClass: costHeartbeat, handler: handleHeartbeats, validate: checkHeartbeats,
 	},
-	"get_session": {access: accessBoundSession, execMode: execLinearizable, cost: costSessionState, handler: getSessionState},
+	"get_session": {accessPolicy: accessBoundSession, execMode: execLinearizable, costClass: costSessionState, handler: getSessionState},
 
 	// Locks.
-	"acquire":        {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"convert":        {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"extend":         {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"release":        {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
-	"cancel":         {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
-	"set_value":      {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"ack_revocation": {access: accessBoundSession, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
-	"validate":       {access: accessBoundSession, pathField: "path", execMode: execLinearizable, cost: costNormal, handler: validateGrant},
-	"revoke":         {access: accessPrivileged, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"set_rules":      {access: accessPrivileged, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"acquire":        {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"convert":        {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"extend":         {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"release":        {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
+	"cancel":         {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
+	"set_value":      {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"ack_revocation": {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
+	"validate":       {accessPolicy: accessBoundSession, pathField: "path", execMode: execLinearizable, costClass: costNormal, handler: validateGrant},
+	"revoke":         {accessPolicy: accessPrivileged, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"set_rules":      {accessPolicy: accessPrivileged, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 
 	// Leases. Like releases, extensions may overdraw the quota so that a busy principal does not lose its locks.
 	"acquire_lease": {
-		access: accessSecretAndPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkLeaseSecret,
+		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand, validate: checkLeaseSecret,
 	},
 	"extend_lease": {
-		access: accessSecretAndPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
+		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
 	},
 	"release_lease": {
-		access: accessSecretAndPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
+		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
 	},
-	"await_lease": {access: accessBySecret, execMode: execOnLeader, cost: costSessionBinding, handler: awaitLease, validate: checkLeaseSecret},
+	"await_lease": {accessPolicy: accessBySecret, execMode: execOnLeader, costClass: costSessionBinding, handler: awaitLease, validate: checkLeaseSecret},
 
 	// Rate limits and runs. Like releases, finish_run requests may overdraw the quota.
-	"take_permits": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"take_permits": {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 	"reset_limiter": {
-		access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, validate: checkResetLimiter,
+		accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand, validate: checkResetLimiter,
 	},
-	"start_run":  {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"finish_run": {access: accessAnyPermission, execMode: execViaLog, cost: costOverdraftAllowed, handler: handleCommand},
-	"delete_run": {access: accessPrivilegedNoSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"start_run":  {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"finish_run": {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
+	"delete_run": {accessPolicy: accessPrivilegedNoSession, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 	"get_run": {
-		access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getRun, validate: checkGetRun,
+		accessPolicy: accessReadLock, pathField: "path", execMode: execAllowStale, costClass: costLargeRead, handler: getJobRun, validate: checkGetJobRun,
 	},
 	"list_runs": {
-		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listRuns, validate: checkListRuns,
+		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead, handler: listJobRuns, validate: checkListJobRuns,
 	},
 
 	// Requests from the Redis gateway.
-	"change_keys":  {access: accessAnyPermission, execMode: execViaLog, cost: costKeyChange, handler: changeKeys, validate: checkChangeKeys},
-	"share_script": {access: accessAnyPermission, execMode: execOnLeader, cost: costNormal, handler: shareScript, validate: checkShareScript},
+	"change_keys":  {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costKeyChange, handler: changeKeys, validate: checkChangeKeys},
+	"share_script": {accessPolicy: accessAnyPermission, execMode: execOnLeader, costClass: costNormal, handler: storeSharedScript, validate: checkShareScript},
 
 	// Read-only queries.
-	"get_lock": {access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getLock},
+	"get_lock": {accessPolicy: accessReadLock, pathField: "path", execMode: execAllowStale, costClass: costLargeRead, handler: getLock},
 	"list_locks": {
-		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
+		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead,
 		handler: listLocks, validate: checkListLocks,
 	},
 	"list_waiters": {
-		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
+		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead,
 		handler: listWaiters, validate: checkListWaiters,
 	},
-	"get_wait_graph": {access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: getWaitGraph},
+	"get_wait_graph": {accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead, handler: getWaitGraph},
 	"list_orphans": {
-		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
+		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead,
 		handler: listOrphans, validate: checkListOrphans,
 	},
-	"list_rules": {access: accessReadPrefix, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: listRules},
-	"explain":    {access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: explainLock},
+	"list_rules": {accessPolicy: accessReadPrefix, pathField: "path", execMode: execAllowStale, costClass: costLargeRead, handler: listRules},
+	"explain":    {accessPolicy: accessReadLock, pathField: "path", execMode: execAllowStale, costClass: costLargeRead, handler: explainLock},
 	"list_sessions": {
-		access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: listSessions, validate: checkListSessions,
+		accessPolicy: accessAnyClient, execMode: execAllowStale, costClass: costLargeRead, handler: listSessions, validate: checkListSessions,
 	},
-	"list_deadlocks": {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: listDeadlocks},
+	"list_deadlocks": {accessPolicy: accessAnyClient, execMode: execAllowStale, costClass: costLargeRead, handler: listDeadlocks},
 	"list_history": {
-		access: accessReadHistory, pathField: "prefix", execMode: execAfterACLLoad, cost: costAuditSearch, handler: listHistory,
+		accessPolicy: accessReadHistory, pathField: "prefix", execMode: execAfterACLLoad, costClass: costAuditSearch, handler: listHistory,
 		validate: checkListHistory,
 	},
 
 	// Cluster status and administration.
-	"get_status":   {access: accessAnyClient, execMode: execAfterQuorumProbe, cost: costLargeRead, handler: getStatus},
-	"get_cluster":  {access: accessAnyClient, execMode: execAfterStatusRefresh, cost: costLargeRead, handler: getClusterStatus},
-	"init_cluster": {access: accessOperatorOnly, execMode: execOnAnyNode, cost: costNormal, handler: initCluster},
-	"list_members": {access: accessAnyClient, execMode: execLinearizable, cost: costNormal, handler: listMembers},
+	"get_status":   {accessPolicy: accessAnyClient, execMode: execAfterQuorumProbe, costClass: costLargeRead, handler: getStatus},
+	"get_cluster":  {accessPolicy: accessAnyClient, execMode: execAfterStatusRefresh, costClass: costLargeRead, handler: getClusterStatus},
+	"init_cluster": {accessPolicy: accessOperatorOnly, execMode: execOnAnyNode, costClass: costNormal, handler: initCluster},
+	"list_members": {accessPolicy: accessAnyClient, execMode: execLinearizable, costClass: costNormal, handler: listMembers},
 	"change_member": {
-		access: accessOperatorOnly, execMode: execOnLeader, cost: costNormal, handler: changeMember, validate: checkChangeMember,
+		accessPolicy: accessOperatorOnly, execMode: execOnLeader, costClass: costNormal, handler: changeMember, validate: checkChangeMember,
 	},
-	"get_acl": {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getACL, validate: checkGetACL},
-	"set_acl": {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: setACL},
+	"get_acl": {accessPolicy: accessAnyClient, execMode: execAllowStale, costClass: costLargeRead, handler: getACL, validate: checkGetACL},
+	"set_acl": {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: setACL},
 
 	// Federation management.
-	"get_routes": {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getRoutes},
+	"get_routes": {accessPolicy: accessAnyClient, execMode: execAllowStale, costClass: costLargeRead, handler: getRoutes},
 	"get_range": {
-		access: accessOperatorOnly, execMode: execLinearizable, cost: costLargeRead, handler: getRange, validate: checkGetRange,
+		accessPolicy: accessOperatorOnly, execMode: execLinearizable, costClass: costLargeRead, handler: getRouteRange, validate: checkGetRouteRange,
 	},
-	"init_routes":      {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"set_clusters":     {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"set_routes":       {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"spread_namespace": {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"drain":            {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"copy_values":      {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
-	"transfer_range":   {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: transferRange},
-	"accept_range":     {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: acceptRange},
+	"init_routes":      {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"set_clusters":     {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"set_routes":       {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"spread_namespace": {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"drain":            {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"copy_values":      {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"transfer_range":   {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: transferRouteRange},
+	"accept_range":     {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: acceptRouteRange},
 
-	"activate_cluster": {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"activate_cluster": {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 }
 
 func checkOpenSession(f *lockstepv1.ClientFrame) error {

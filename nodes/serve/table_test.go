@@ -19,21 +19,21 @@ func TestRequestTableIsComplete(t *testing.T) {
 	forEachRequestType(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
 		r, fields := requestSpecOf(frame), request.Descriptor().Fields()
 		require.NotSame(t, unknownRequestSpec, r, "add an entry to table.go")
-		assert.NotZero(t, r.access, "say who may send it")
+		assert.NotZero(t, r.accessPolicy, "say who may send it")
 		assert.NotZero(t, r.execMode, "the consistency level must be set")
-		assert.NotZero(t, r.cost, "say what it costs")
+		assert.NotZero(t, r.costClass, "say what it costs")
 		assert.NotNil(t, r.handler, "the response handler must be set")
 		assert.Equal(t, r.execMode == execViaLog, protoconv.Command(frame) != nil, "the log decides commands, and only those")
 		assert.Equal(t, r.execMode == execAllowStale, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
 		if r.execMode == execViaLog || r.execMode == execOnLeader || r.execMode == execOnLeaderNoWait {
-			assert.NotContains(t, []accessPolicy{accessReadPrefix, accessReadLock, accessReadHistory}, r.access,
+			assert.NotContains(t, []accessPolicy{accessReadPrefix, accessReadLock, accessReadHistory}, r.accessPolicy,
 				"only reads are checked for these permissions")
-			assert.NotContains(t, []costClass{costLargeRead, costSessionState, costAuditSearch}, r.cost, "only reads are charged these costs")
+			assert.NotContains(t, []costClass{costLargeRead, costSessionState, costAuditSearch}, r.costClass, "only reads are charged these costs")
 		}
 		names := r.execMode != execViaLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
 		assert.Equal(t, names, fields.ByName(r.pathField) != nil, "a read says which of its fields is the path")
-		assert.Equal(t, names && r.access != accessBoundSession, r.access == accessReadPrefix ||
-			r.access == accessReadLock || r.access == accessReadHistory,
+		assert.Equal(t, names && r.accessPolicy != accessBoundSession, r.accessPolicy == accessReadPrefix ||
+			r.accessPolicy == accessReadLock || r.accessPolicy == accessReadHistory,
 			"a read needs the permission to read its path")
 	})
 	assert.Len(t, requestSpecs, requestBodyOneof.Fields().Len(), "a row has no request")
@@ -97,7 +97,7 @@ func TestRequestSessionID(t *testing.T) {
 	forEachRequestType(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
 		named := setSessionID(request, 7)
 		q, _ := parseFrame(frame, "")
-		if who := q.spec.access; who == accessBoundSession ||
+		if who := q.spec.accessPolicy; who == accessBoundSession ||
 			q.command != nil && who != accessAnyPermission && who != accessSecretAndPermission && who != accessPrivilegedNoSession {
 			require.True(t, named)
 			assert.EqualValues(t, 7, q.sessionID)

@@ -30,13 +30,13 @@ func (nobodyIsOperator) IsOperator(string) bool { return false }
 // newRequestFactory returns a function that creates requests for one principal, each on a separate stream.
 func newRequestFactory(t *testing.T) (stream func(ctx context.Context) *request) {
 	t.Helper()
-	s := &Server{accessControl: nobodyIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(1), clocks: clocks.AllMonotonic()}
+	s := &Server{accessControl: nobodyIsOperator{}, largeReplySem: fairshare.NewFairSemaphore(1), clocks: clocks.AllMonotonic()}
 	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	return func(ctx context.Context) *request {
 		o := &request{
 			ctx: ctx, Caller: s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(io.Discard, maxUnsentBytes)}),
 		}
-		t.Cleanup(func() { o.sink.disconnect(io.ErrClosedPipe) })
+		t.Cleanup(func() { o.frameSink.disconnect(io.ErrClosedPipe) })
 		return o
 	}
 }
@@ -49,7 +49,7 @@ func TestLargeResponsesAreThrottled(t *testing.T) {
 		for range 20 {
 			all.Go(func() {
 				o := stream(t.Context())
-				defer o.sink.disconnect(io.ErrClosedPipe)
+				defer o.frameSink.disconnect(io.ErrClosedPipe)
 				prepaid, _ := o.reserveCPUTime()
 				o.spec = &requestSpec{handler: func(*request) { <-monoClock.After(50 * time.Millisecond) }}
 				o.respondToLargeRead(prepaid)
@@ -66,7 +66,7 @@ func TestCancelingDoesNotBypassCPUThrottle(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			q := newRequestFactory(t)(ctx)
-			q.spec = &requestSpec{cost: class, execMode: execAfterStatusRefresh, handler: func(*request) {
+			q.spec = &requestSpec{costClass: class, execMode: execAfterStatusRefresh, handler: func(*request) {
 				t.Errorf("cost %d: the read ran", class)
 			}}
 			fresh := make(chan struct{})
@@ -88,7 +88,7 @@ func TestAbandonedResponsesAreNotCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stream := newRequestFactory(t)
 		o := stream(t.Context())
-		defer o.sink.disconnect(io.ErrClosedPipe)
+		defer o.frameSink.disconnect(io.ErrClosedPipe)
 		for range 5 {
 			o.conn.usageAccount.SettleCPUTime(50*time.Millisecond, 0, monoClock.Now())
 		}
@@ -96,7 +96,7 @@ func TestAbandonedResponsesAreNotCharged(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			gone := stream(ctx)
 			gone.reserveCPUTime()
-			gone.sink.disconnect(io.ErrClosedPipe)
+			gone.frameSink.disconnect(io.ErrClosedPipe)
 			cancel()
 		}
 		began := monoClock.Now()
@@ -112,8 +112,8 @@ func TestFailedLargeReadIsThrottledThenRefunded(t *testing.T) {
 		stream := newRequestFactory(t)
 		read := func() (waited time.Duration) {
 			q, began := stream(t.Context()), monoClock.Now()
-			q.server.raft, q.server.cluster, q.server.leaderTracker = &fakeLeaderRaft{}, joinedClusterStub{}, new(leadership.Tracker)
-			q.spec = &requestSpec{cost: costLargeRead, execMode: execAfterACLLoad} // this node has not loaded the ACL
+			q.server.raft, q.server.clusterInfo, q.server.leaderTracker = &fakeLeaderRaft{}, joinedClusterStub{}, new(leadership.Tracker)
+			q.spec = &requestSpec{costClass: costLargeRead, execMode: execAfterACLLoad} // this node has not loaded the ACL
 			q.serveRead()
 			return monoClock.Since(began)
 		}

@@ -17,7 +17,7 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 		clock, slots := clockwork.NewFakeClock(), fairshare.NewFairSemaphore(1)
 		account := fairshare.New(fairshare.DefaultLimits(), func(string) bool { return false }).RefAccount("busy")
 		slots.Acquire("busy")
-		work := cpuTimeSlice{largeReplySlots: slots, clock: clock, principal: "busy", account: account, startedAt: clock.Now()}
+		work := cpuTimeSlice{largeReplySem: slots, clock: clock, principal: "busy", account: account, startedAt: clock.Now()}
 		served := map[string]*atomic.Bool{"busy": {}, "other": {}}
 		for _, principal := range []string{"busy", "other"} {
 			go func() {
@@ -29,8 +29,8 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 		}
 		for range time.Second / maxTimeSlice {
 			clock.Advance(maxTimeSlice)
-			for range stepsPerClockRead {
-				work.stepAndMaybeYield()
+			for range workUnitsPerClockRead {
+				work.recordWorkAndMaybeYield()
 			}
 			require.True(t, served["other"].Load())
 			require.False(t, served["busy"].Load(), "one principal's unfinished responses would pile up")

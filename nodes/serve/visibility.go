@@ -69,14 +69,14 @@ func (v visibilityFilter) filterHistory(history *lockstepv1.History, query *audi
 	history.Records = nil
 	for i := range hits {
 		record := &hits[i].Record
-		v.filterRecord(record)
+		v.filterAuditRecord(record)
 		history.Records = append(history.Records, bytes.TrimSpace(audit.AppendLine(nil, record)))
 	}
 }
 
-// filterRecord clears the operator-only fields. Connection details are removed even from the caller's
+// filterAuditRecord clears the operator-only fields. Connection details are removed even from the caller's
 // own records, because another principal's request may have triggered them.
-func (v visibilityFilter) filterRecord(r *audit.Record) {
+func (v visibilityFilter) filterAuditRecord(r *audit.Record) {
 	if r.Host == r.Address && !v.canSeeConnectionsOf(r.Principal) {
 		r.Host = ""
 	}

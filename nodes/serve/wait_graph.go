@@ -14,15 +14,15 @@ const defaultWaitTrees, maxWaitTrees = 50, 500
 func getWaitGraph(q *request) {
 	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultWaitTrees), maxWaitTrees)
 	query := engine.WaitGraphQuery{
-		Prefix: q.readPath, MaxTrees: int(limit), Now: q.view.logTime, IgnoredPaths: q.server.alertIgnoredPaths,
-		Throttle: q.timeSlice.stepAndMaybeYield,
+		Prefix: q.readPath, MaxTrees: int(limit), Now: q.readView.logTime, IgnoredPaths: q.server.alertIgnoredPaths,
+		Throttle: q.timeSlice.recordWorkAndMaybeYield,
 	}
 	if q.leadership != nil {
-		query.Pollers = q.server.tryLockTracker.ActivePollers(q.view.logTime)
+		query.Pollers = q.server.tryLockTracker.ActivePollers(q.readView.logTime)
 	}
-	graph := q.view.WaitGraph(query)
+	graph := q.readView.WaitGraph(query)
 	out := protoconv.WaitGraph(&graph)
-	out.ReadInfo = q.view.readInfo
+	out.ReadInfo = q.readView.readInfo
 	out.Sessions = q.sessionInfosByIDs(q.annotateWaitTrees(out.GetRoots(), graph.Roots, nil))
 	q.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})
 }
@@ -36,7 +36,7 @@ func (re *request) annotateWaitTrees(
 		l := &trees[i]
 		out[i].Attempts = re.tryLockStats(cmp.Or(l.PolledPath, l.Path))
 		for k := range l.Holders {
-			out[i].Holders[k].IsLease = re.view.IsLease(l.Holders[k].Session)
+			out[i].Holders[k].IsLease = re.readView.IsLease(l.Holders[k].Session)
 			mentioned = append(mentioned, l.Holders[k].Session)
 		}
 		for k := range l.Requests {

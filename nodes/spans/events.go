@@ -38,14 +38,14 @@ func (t *Tracer) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 		switch {
 		case ev.Kind == engine.EventQueued && len(t.blockerSpanLinks) < maxTrackedWaiters:
 			for _, holder := range e.BlockersWithSources(ev.Waiter) {
-				t.addBlockerLink(e, ev, holder)
+				t.addBlockerSpanLink(e, ev, holder)
 			}
 		case ev.Kind == engine.EventWaitEnded:
 			t.emitWaitSpan(ev, ev.Reason.String())
 		case ev.Kind == engine.EventGranted && ev.Waiter != 0 && ev.Waiter != granted:
 			granted = ev.Waiter
 			if released != nil && requestOverlapsPath(a.Outcome.Events[i:], released.Path) {
-				t.addBlockerLink(e, ev, engine.Grant{Path: released.Path, Token: released.Token, Source: released.Source})
+				t.addBlockerSpanLink(e, ev, engine.Grant{Path: released.Path, Token: released.Token, Source: released.Source})
 			}
 			t.emitWaitSpan(ev, "granted")
 		case ev.Kind == engine.EventGrantEnded:
@@ -74,8 +74,8 @@ func requestOverlapsPath(events []engine.Event, path string) bool {
 	return false
 }
 
-// addBlockerLink links a wait span to a holder's span, if the waiter has permission to read that lock.
-func (t *Tracer) addBlockerLink(e *engine.Engine, wait *engine.Event, holder engine.Grant) {
+// addBlockerSpanLink links a wait span to a holder's span, if the waiter has permission to read that lock.
+func (t *Tracer) addBlockerSpanLink(e *engine.Engine, wait *engine.Event, holder engine.Grant) {
 	span, links := decodeSpanContext(holder.Source), t.blockerSpanLinks[wait.Waiter]
 	known := slices.ContainsFunc(links, func(l trace.Link) bool { return l.SpanContext.Equal(span) })
 	if known || !span.IsValid() || !e.PermissionsOf(wait.Client.Principal).Allows(authz.Read, holder.Path) {

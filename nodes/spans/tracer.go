@@ -21,8 +21,8 @@ const (
 	MaxSpansPerSecond = 1000
 	// clientTraceSpanReserve is the part of the budget set aside for traces started by clients.
 	clientTraceSpanReserve = MaxSpansPerSecond / 2
-	// budgetSweepInterval is how often the budgets of idle principals are dropped.
-	budgetSweepInterval = time.Minute
+	// spanBudgetSweepInterval is how often the budgets of idle principals are dropped.
+	spanBudgetSweepInterval = time.Minute
 )
 
 var spanRateLimit = ratelimit.Limit{PerSecond: MaxSpansPerSecond, Burst: MaxSpansPerSecond}
@@ -61,7 +61,7 @@ func New(provider trace.TracerProvider, c clocks.Clocks, isLeader func() bool) *
 func (t *Tracer) spanBudget(principal string, now time.Time) *ratelimit.TokenBucket {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now.Sub(t.lastSweepAt) >= budgetSweepInterval {
+	if now.Sub(t.lastSweepAt) >= spanBudgetSweepInterval {
 		maps.DeleteFunc(t.budgetsByPrincipal, func(_ string, b *ratelimit.TokenBucket) bool { return b.IsFull(spanRateLimit, now) })
 		t.lastSweepAt = now
 	}

@@ -28,11 +28,11 @@ const (
 func AllKinds() []Kind { return []Kind{KindDivergedReplica, KindCopiedDisk, KindRivalCluster} }
 
 const (
-	// RoundInterval is the time between calls to Monitor.AdvanceRound.
-	RoundInterval = 5 * time.Second
-	// roundsToConfirm is the number of rounds over which a process must be seen before it is reported. A single
+	// DetectionRoundInterval is the time between calls to Monitor.AdvanceRound.
+	DetectionRoundInterval = 5 * time.Second
+	// roundsToConfirmFinding is the number of rounds over which a process must be seen before it is reported. A single
 	// handshake could be a delayed message from before a restart. Rejected processes retry about once a second.
-	roundsToConfirm = 2
+	roundsToConfirmFinding = 2
 	// evidenceExpiryRounds is the number of rounds after which evidence expires unless it is seen again.
 	evidenceExpiryRounds = 3
 	// maxEvidencePerNode limits the number of entries of each kind for one node, because a node could keep sending
@@ -61,7 +61,7 @@ type candidateFinding struct {
 }
 
 func (f *candidateFinding) isConfirmed() bool {
-	return f.processID == 0 || f.lastSeenRound-f.firstSeenRound >= roundsToConfirm
+	return f.processID == 0 || f.lastSeenRound-f.firstSeenRound >= roundsToConfirmFinding
 }
 
 // Monitor tracks evidence of split brain on one node. It is safe for concurrent use. Callers must only
@@ -70,10 +70,10 @@ type Monitor struct {
 	node   string
 	logger *slog.Logger
 
-	mu           sync.Mutex
-	currentRound int
-	localDigests *lockstepv1.Digests
-	evidence     []candidateFinding
+	mu                sync.Mutex
+	currentRound      int
+	localDigests      *lockstepv1.Digests
+	candidateFindings []candidateFinding
 }
 
 // New returns a Monitor for the given node.
@@ -85,7 +85,7 @@ func (m *Monitor) AdvanceRound(own *lockstepv1.Digests, disks map[string]string)
 	defer m.mu.Unlock()
 	m.currentRound++
 	m.localDigests = own
-	m.evidence = slices.DeleteFunc(m.evidence, func(e candidateFinding) bool {
+	m.candidateFindings = slices.DeleteFunc(m.candidateFindings, func(e candidateFinding) bool {
 		if e.staleDiskID != "" {
 			return disks[e.Node] != e.staleDiskID
 		}
@@ -110,7 +110,7 @@ func (m *Monitor) RecordPeerDigests(node string, theirs *lockstepv1.Digests) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.evidence = slices.DeleteFunc(m.evidence, func(e candidateFinding) bool {
+	m.candidateFindings = slices.DeleteFunc(m.candidateFindings, func(e candidateFinding) bool {
 		return e.Node == node && (e.staleDiskID != "" || equal && e.Kind == KindDivergedReplica)
 	})
 }
@@ -167,13 +167,13 @@ func (m *Monitor) addEvidence(e candidateFinding) bool {
 	defer m.mu.Unlock()
 	e.firstSeenRound, e.lastSeenRound = m.currentRound, m.currentRound
 	similar := 0
-	for i, known := range m.evidence {
+	for i, known := range m.candidateFindings {
 		if known.Kind != e.Kind || known.Node != e.Node {
 			continue
 		}
 		if known.processID == e.processID {
 			e.firstSeenRound = known.firstSeenRound
-			m.evidence[i] = e
+			m.candidateFindings[i] = e
 			return e.isConfirmed() && !known.isConfirmed()
 		}
 		similar++
@@ -181,7 +181,7 @@ func (m *Monitor) addEvidence(e candidateFinding) bool {
 	if similar == maxEvidencePerNode {
 		return false
 	}
-	m.evidence = append(m.evidence, e)
+	m.candidateFindings = append(m.candidateFindings, e)
 	return e.isConfirmed()
 }
 
@@ -190,7 +190,7 @@ func (m *Monitor) Findings() []Finding {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var all []Finding
-	for _, e := range m.evidence {
+	for _, e := range m.candidateFindings {
 		if e.isConfirmed() {
 			all = append(all, e.Finding)
 		}

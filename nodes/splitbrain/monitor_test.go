@@ -61,7 +61,7 @@ func TestEvidenceLimitIsPerNode(t *testing.T) {
 		}
 		m.RecordDuplicateProcess("n3", 1, "host")
 	}
-	require.Len(t, m.evidence, maxEvidencePerNode+1)
+	require.Len(t, m.candidateFindings, maxEvidencePerNode+1)
 	require.Len(t, m.Findings(), 1)
 	require.Equal(t, 1, strings.Count(log.String(), "\n"), "a finding is logged once")
 }

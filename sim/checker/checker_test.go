@@ -160,7 +160,7 @@ func loadSampleHistory(t testing.TB) *history.Log {
 }
 
 func TestProcessRunWithoutHTTPLeaseIsVacuous(t *testing.T) {
-	log, p := loadSampleHistory(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Action: &plan.Lease{UseHTTP: true}}}}}}
+	log, p := loadSampleHistory(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Action: &plan.AcquireLease{UseHTTP: true}}}}}}
 	require.Equal(t, checker.OK, checker.Check(log, p, runner.RunResult{}, checker.Options{}).Verdict, "the simulator has no HTTP")
 	mutateEvent(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
 	res := checker.Check(log, p, runner.RunResult{}, checker.Options{})
@@ -169,7 +169,7 @@ func TestProcessRunWithoutHTTPLeaseIsVacuous(t *testing.T) {
 }
 
 func TestProcessRunWithoutRedisKeyIsVacuous(t *testing.T) {
-	log, p := loadSampleHistory(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Action: new(plan.RedisKeys)}}}}}
+	log, p := loadSampleHistory(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Action: new(plan.AcquireRedisKeys)}}}}}
 	mutateEvent(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
 	res := checker.Check(log, p, runner.RunResult{}, checker.Options{})
 	require.Equal(t, checker.Vacuous, res.Verdict)

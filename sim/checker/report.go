@@ -130,7 +130,7 @@ func (r Report) WriteText(w io.Writer, name string) error {
 func (r RunInfo) writeText(b *strings.Builder, name string) {
 	fmt.Fprintf(b, "%s: %s in %s", name, formatCount(r.Events, "event"), formatSeconds(r.Duration))
 	if r.Target != "" {
-		fmt.Fprintf(b, ", recorded on %s", targetDescriptions[r.Target])
+		fmt.Fprintf(b, ", recorded on %s", testTargetDescriptions[r.Target])
 	}
 	if !r.Complete {
 		b.WriteString(", incomplete")
@@ -144,7 +144,7 @@ func (r RunInfo) writeText(b *strings.Builder, name string) {
 	}
 }
 
-var targetDescriptions = map[string]string{
+var testTargetDescriptions = map[string]string{
 	history.TargetSim:     "the simulator",
 	history.TargetProcess: "real processes",
 }

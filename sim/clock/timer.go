@@ -14,8 +14,8 @@ type timer struct {
 	host     *Host
 	sandbox  *sandbox.Sandbox
 	period   time.Duration // repeat interval, or 0 to fire once
-	callback func()        // if nil, the timer sends on ch instead
-	ch       chan time.Time
+	callback func()        // if nil, the timer sends on tickCh instead
+	tickCh   chan time.Time
 
 	// deadline is on the monotonic clock.
 	deadline  time.Time
@@ -33,7 +33,7 @@ var _ clockwork.Timer = (*timer)(nil)
 // nonzero. The timer calls f in a new goroutine, or sends on its channel if f is nil.
 func (h *Host) startTimer(g *sandbox.Sandbox, d, period time.Duration, f func()) clockwork.Timer {
 	g.WaitIfPaused()
-	t := &timer{host: h, sandbox: g, period: period, callback: f, ch: make(chan time.Time, 1)}
+	t := &timer{host: h, sandbox: g, period: period, callback: f, tickCh: make(chan time.Time, 1)}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t.scheduleLocked(d)
@@ -41,7 +41,7 @@ func (h *Host) startTimer(g *sandbox.Sandbox, d, period time.Duration, f func())
 }
 
 // Chan implements clockwork.Timer.
-func (t *timer) Chan() <-chan time.Time { return t.ch }
+func (t *timer) Chan() <-chan time.Time { return t.tickCh }
 
 // Reset implements clockwork.Timer.
 func (t *timer) Reset(d time.Duration) bool {
@@ -83,7 +83,7 @@ func (t *timer) stopLocked() bool {
 	}
 	if t.callback == nil {
 		select {
-		case <-t.ch:
+		case <-t.tickCh:
 			wasPending = true
 		default:
 		}
@@ -103,13 +103,13 @@ func (t *timer) armTrueTimer() {
 
 func (t *timer) onTrueTimerFired() {
 	if t.sandbox.IsClosed() {
-		t.lockAndStop()
+		t.stopWithHostLock()
 		return
 	}
 	t.sandbox.RunWhenUnpaused(t.fire)
 }
 
-func (t *timer) lockAndStop() {
+func (t *timer) stopWithHostLock() {
 	h := t.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,7 +140,7 @@ func (t *timer) fire() {
 		return
 	}
 	select {
-	case t.ch <- h.monoNowLocked():
+	case t.tickCh <- h.monoNowLocked():
 	default:
 	}
 }

@@ -16,7 +16,7 @@ func TestStoresSatisfyContract(t *testing.T) {
 				t.Helper()
 				b := newFixture(t, Config{SegmentSize: 8 << 10})
 				b.SetCrashKind(kind)
-				var h *Handle
+				var h *ProcessHandle
 				return storetest.Fixture{
 					Open: func(*testing.T) raftwire.Stores {
 						h = b.open()

@@ -35,13 +35,13 @@ func (d *Disk) currentStorage() *fileStorage {
 // copyTo copies the visible data to another device. The caller must hold both devices' mutexes.
 func (s *fileStorage) copyTo(dev *device) *fileStorage {
 	c := newFileStorage(dev)
-	for loc, file := range s.dirTable.visible {
+	for loc, file := range s.dirTable.visibleEntries {
 		copied := &inode{
 			visibleData: bytes.Clone(file.visibleData), durableData: bytes.Clone(file.visibleData), allocatedBytes: file.allocatedBytes,
 		}
-		c.dirTable.visible[loc], c.dirTable.durable[loc] = copied, copied
+		c.dirTable.visibleEntries[loc], c.dirTable.durableEntries[loc] = copied, copied
 	}
-	c.metaFile.visible, c.metaFile.durable = s.metaFile.visible.clone(), s.metaFile.visible.clone()
+	c.metaFile.visibleContents, c.metaFile.durableContents = s.metaFile.visibleContents.clone(), s.metaFile.visibleContents.clone()
 	dev.usedBytes = c.occupiedBytes()
 	return c
 }

@@ -163,7 +163,7 @@ func TestOpenSyncsWALAfterCrash(t *testing.T) {
 				c.fault(b)
 				runAsync(func() error { return log.StoreLogs(newLogEntries(6, 9)) })
 				realClock.Sleep(500 * time.Millisecond)
-				if b.device.failSyncs {
+				if b.device.shouldFailSyncs {
 					realClock.Sleep(time.Second)
 				}
 				b.ClearFaults()
@@ -196,7 +196,7 @@ func openWrappedWAL(t *testing.T, b *diskFixture) raft.LogStore {
 func openUnwrappedWAL(t *testing.T, b *diskFixture) raft.LogStore {
 	t.Helper()
 	m := b.storage
-	h := &Handle{disk: b.Disk, exitedCh: make(chan struct{})}
+	h := &ProcessHandle{disk: b.Disk, exitedCh: make(chan struct{})}
 	b.openHandle = h
 	w, err := wal.Open(logDir,
 		wal.WithSegmentSize(b.device.cfg.SegmentSize),
@@ -204,7 +204,7 @@ func openUnwrappedWAL(t *testing.T, b *diskFixture) raft.LogStore {
 		wal.WithMetaStore(&metaStore{fileStorage: m, handle: h}))
 	require.NoError(t, err)
 	h.stores.closeFunc = w.Close
-	return &logWrapper{h, w}
+	return &logStoreWrapper{h, w}
 }
 
 // Without our wrapper, raft-wal loses the tail of the log if entries are deleted right after a segment fills up.

@@ -19,7 +19,7 @@ type device struct {
 	rng *rand.Rand
 	// extraSyncLatency is added to the duration of each sync.
 	extraSyncLatency time.Duration
-	failSyncs        bool
+	shouldFailSyncs  bool
 	// A maxBytes of 0 means unlimited.
 	usedBytes, maxBytes int64
 	// stallEndedCh is closed when the stall ends. It is nil if the disk is not stalled.
@@ -42,7 +42,7 @@ type Stats struct {
 }
 
 // waitWhileStalled blocks until the disk is no longer stalled.
-func (d *device) waitWhileStalled(h *Handle) error {
+func (d *device) waitWhileStalled(h *ProcessHandle) error {
 	for counted := false; ; counted = true {
 		if h.hasExited() {
 			return errProcessExited
@@ -65,7 +65,7 @@ func (d *device) waitWhileStalled(h *Handle) error {
 }
 
 // sleep blocks for the given duration, or longer if the disk is stalled.
-func (d *device) sleep(h *Handle, duration time.Duration) error {
+func (d *device) sleep(h *ProcessHandle, duration time.Duration) error {
 	if duration > 0 {
 		timer := d.clock.NewTimer(duration)
 		select {
@@ -80,7 +80,7 @@ func (d *device) sleep(h *Handle, duration time.Duration) error {
 
 // sync simulates the sync latency and then calls either onSuccess or onFailure with mu held. onSuccess
 // persists everything written before the sync started.
-func (d *device) sync(h *Handle, onSuccess, onFailure func()) error {
+func (d *device) sync(h *ProcessHandle, onSuccess, onFailure func()) error {
 	if err := d.waitWhileStalled(h); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (d *device) sync(h *Handle, onSuccess, onFailure func()) error {
 	if slow {
 		d.stats.SlowSyncs++
 	}
-	if d.failSyncs {
+	if d.shouldFailSyncs {
 		d.stats.FailedSyncs++
 		onFailure()
 		return ErrSync

@@ -11,8 +11,8 @@ import (
 
 // dirTable tracks the visible and durable directory entries. Changes remain pending until the directory is synced.
 type dirTable struct {
-	visible, durable map[fileLocation]*inode
-	pendingChanges   []*dirChange
+	visibleEntries, durableEntries map[fileLocation]*inode
+	pendingChanges                 []*dirChange
 }
 
 // fileLocation is a file name and its directory.
@@ -27,11 +27,11 @@ type dirChange struct {
 }
 
 func newDirTable() *dirTable {
-	return &dirTable{visible: make(map[fileLocation]*inode), durable: make(map[fileLocation]*inode)}
+	return &dirTable{visibleEntries: make(map[fileLocation]*inode), durableEntries: make(map[fileLocation]*inode)}
 }
 
 func (t *dirTable) find(dir, name string) (*inode, error) {
-	if f := t.visible[fileLocation{dir, name}]; f != nil {
+	if f := t.visibleEntries[fileLocation{dir, name}]; f != nil {
 		return f, nil
 	}
 	return nil, fmt.Errorf("disk: %s/%s: %w", dir, name, fs.ErrNotExist)
@@ -40,7 +40,7 @@ func (t *dirTable) find(dir, name string) (*inode, error) {
 // list returns the names in a directory, sorted.
 func (t *dirTable) list(dir string) []string {
 	var all []string
-	for p := range t.visible {
+	for p := range t.visibleEntries {
 		if p.dir == dir {
 			all = append(all, p.name)
 		}
@@ -50,7 +50,7 @@ func (t *dirTable) list(dir string) []string {
 }
 
 func (t *dirTable) applyChange(r *dirChange) {
-	r.apply(t.visible)
+	r.apply(t.visibleEntries)
 	t.pendingChanges = append(t.pendingChanges, r)
 }
 
@@ -74,7 +74,7 @@ func (t *dirTable) persistChanges(changes []*dirChange, rng *rand.Rand, failed b
 		if i := slices.Index(t.pendingChanges, r); i >= 0 {
 			t.pendingChanges = slices.Delete(t.pendingChanges, i, i+1)
 			if !failed || rng.IntN(2) == 1 {
-				r.apply(t.durable)
+				r.apply(t.durableEntries)
 			}
 		}
 	}
@@ -82,12 +82,12 @@ func (t *dirTable) persistChanges(changes []*dirChange, rng *rand.Rand, failed b
 
 // discardUnsynced discards all pending directory changes.
 func (t *dirTable) discardUnsynced() {
-	t.visible, t.pendingChanges = maps.Clone(t.durable), nil
+	t.visibleEntries, t.pendingChanges = maps.Clone(t.durableEntries), nil
 }
 
 // allFiles returns all visible and durable files, each once, in a deterministic order.
 func (t *dirTable) allFiles() []*inode {
-	return appendDistinctFiles(appendDistinctFiles(nil, t.visible), t.durable)
+	return appendDistinctFiles(appendDistinctFiles(nil, t.visibleEntries), t.durableEntries)
 }
 
 func appendDistinctFiles(all []*inode, entries map[fileLocation]*inode) []*inode {

@@ -18,7 +18,7 @@ type Disk struct {
 	mu      sync.Mutex
 	storage *fileStorage
 	// openHandle belongs to the process that has the disk open, or is nil.
-	openHandle *Handle
+	openHandle *ProcessHandle
 }
 
 // openedStores holds a process's open stores and the function that closes them.
@@ -47,8 +47,8 @@ func New(cfg Config, clock clockwork.Clock, rng *rand.Rand) (*Disk, error) {
 // Open opens the disk for a process. Call it from one of that process's goroutines, because it blocks
 // while the disk is stalled and never returns if the process crashes. It returns ErrInUse if the disk
 // is already open, and fails if the data is corrupt.
-func (d *Disk) Open(hooks ProcessHooks) (*Handle, error) {
-	h := &Handle{disk: d, waitWhilePaused: hooks.WaitWhilePaused, exitedCh: make(chan struct{})}
+func (d *Disk) Open(hooks ProcessHooks) (*ProcessHandle, error) {
+	h := &ProcessHandle{disk: d, waitWhilePaused: hooks.WaitWhilePaused, exitedCh: make(chan struct{})}
 	d.mu.Lock()
 	if d.openHandle != nil {
 		d.mu.Unlock()
@@ -84,7 +84,7 @@ func (d *Disk) Crash() {
 	d.currentStorage().applyCrash(d.device.currentCrashKind())
 }
 
-func (d *Disk) detachHandle(h *Handle) {
+func (d *Disk) detachHandle(h *ProcessHandle) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.openHandle == h {

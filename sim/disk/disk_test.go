@@ -27,7 +27,7 @@ func newFixture(t *testing.T, cfg Config) *diskFixture {
 	return &diskFixture{d, t}
 }
 
-func (f *diskFixture) open() *Handle {
+func (f *diskFixture) open() *ProcessHandle {
 	f.t.Helper()
 	h, err := f.Open(ProcessHooks{})
 	require.NoError(f.t, err)
@@ -50,7 +50,7 @@ func newLogEntries(first, last uint64) []*raft.Log {
 	return all
 }
 
-func lastIndex(t *testing.T, h *Handle) uint64 {
+func lastIndex(t *testing.T, h *ProcessHandle) uint64 {
 	t.Helper()
 	last, err := h.Stores().Log.LastIndex()
 	require.NoError(t, err)

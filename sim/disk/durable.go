@@ -17,7 +17,7 @@ func (d *Disk) DurableView() DurableView { return DurableView{d.currentStorage()
 func (d DurableView) StableValue(key string) []byte {
 	d.storage.mu.Lock()
 	defer d.storage.mu.Unlock()
-	return d.storage.metaFile.durable.stableValues[key]
+	return d.storage.metaFile.durableContents.stableValues[key]
 }
 
 // UnsyncedLogSegment returns the name of a nonempty log segment with unsynced data or an unsynced directory
@@ -33,7 +33,7 @@ func (d DurableView) findUnsyncedFile(dir, prefix string) (last string) {
 	m := d.storage
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for loc, file := range m.dirTable.visible {
+	for loc, file := range m.dirTable.visibleEntries {
 		if loc.dir != dir || !strings.HasPrefix(loc.name, prefix) {
 			continue
 		}
@@ -48,7 +48,7 @@ func (d DurableView) findUnsyncedFile(dir, prefix string) (last string) {
 // hasUnsyncedData reports whether a power failure would change the file. It compares the bytes only
 // if they can differ.
 func (i *inode) hasUnsyncedData() bool {
-	if len(i.dirtyBatches) == 0 && !i.hadFailedSync {
+	if len(i.unsyncedBatches) == 0 && !i.hadFailedSync {
 		return false
 	}
 	differs := !bytes.Equal(bytes.TrimRight(i.visibleData, "\x00"), bytes.TrimRight(i.durableData, "\x00"))

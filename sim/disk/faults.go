@@ -55,7 +55,7 @@ func (d *Disk) SlowDownSyncs(latency time.Duration) {
 func (d *Disk) FailSyncs() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	d.device.failSyncs = true
+	d.device.shouldFailSyncs = true
 }
 
 // FillToCapacity fills the disk. Space that is freed later can be reused.
@@ -98,7 +98,7 @@ func (d *Disk) ClearFaults() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
 	d.device.extraSyncLatency = 0
-	d.device.failSyncs = false
+	d.device.shouldFailSyncs = false
 	d.device.maxBytes = 0
 	d.device.crashKind = CrashLosesWrites
 	if d.device.stallEndedCh != nil {

@@ -203,7 +203,7 @@ func TestLogCorruptionDoesNotCrash(t *testing.T) {
 	require.NoError(t, h.Close())
 	m := b.storage
 	for _, name := range m.dirTable.list(logDir) {
-		file := m.dirTable.visible[fileLocation{logDir, name}]
+		file := m.dirTable.visibleEntries[fileLocation{logDir, name}]
 		for offset := range file.writtenLength() {
 			file.visibleData[offset] ^= 0x84
 			if h, err := b.Open(ProcessHooks{}); err == nil {

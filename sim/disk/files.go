@@ -18,7 +18,7 @@ var (
 // fileSystem is a process's view of the simulated file system.
 type fileSystem struct {
 	*fileStorage
-	handle *Handle
+	handle *ProcessHandle
 }
 
 // ListDir returns the names in a directory, sorted.
@@ -185,7 +185,7 @@ func (f *openFile) WriteAt(p []byte, offset int64) (n int, err error) {
 
 // Sync makes the written data durable.
 func (f *openFile) Sync() error {
-	var pending []*dirtyBatch
+	var pending []*unsyncedWriteBatch
 	if err := f.fs.runOperation(func() error {
 		pending = f.beginSync()
 		return nil

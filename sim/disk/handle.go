@@ -7,9 +7,9 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// Handle is a process's handle to a disk, valid from Open until Close or Crash. After that, any call to
+// ProcessHandle is a process's handle to a disk, valid from Open until Close or Crash. After that, any call to
 // its stores terminates the calling goroutine.
-type Handle struct {
+type ProcessHandle struct {
 	disk            *Disk
 	waitWhilePaused func()
 	// exitedCh is closed when the process exits or crashes.
@@ -21,14 +21,14 @@ type Handle struct {
 }
 
 // Stores returns the stores for raftwire.Open.
-func (h *Handle) Stores() raftwire.Stores {
-	log := &logWrapper{h, h.stores.Log.(logStore)}
-	return raftwire.Stores{Log: log, Stable: &stableWrapper{h, h.stores.Stable}, Snapshots: &snapshotWrapper{h, h.stores.Snapshots}}
+func (h *ProcessHandle) Stores() raftwire.Stores {
+	log := &logStoreWrapper{h, h.stores.Log.(logStore)}
+	return raftwire.Stores{Log: log, Stable: &stableStoreWrapper{h, h.stores.Stable}, Snapshots: &snapshotStoreWrapper{h, h.stores.Snapshots}}
 }
 
 // Close simulates a clean exit, which leaves all writes visible. No calls may be in progress. Close
 // always returns, even after a crash.
-func (h *Handle) Close() error {
+func (h *ProcessHandle) Close() error {
 	h.mu.Lock()
 	closeStores := h.stores.closeFunc
 	h.stores.closeFunc = nil
@@ -42,7 +42,7 @@ func (h *Handle) Close() error {
 }
 
 // setStores saves the opened stores unless the process has already exited.
-func (h *Handle) setStores(opened openedStores) {
+func (h *ProcessHandle) setStores(opened openedStores) {
 	h.mu.Lock()
 	h.stores = opened
 	h.mu.Unlock()
@@ -52,7 +52,7 @@ func (h *Handle) setStores(opened openedStores) {
 }
 
 // markExited invalidates the handle and wakes any blocked calls.
-func (h *Handle) markExited() {
+func (h *ProcessHandle) markExited() {
 	h.exitOnce.Do(func() {
 		close(h.exitedCh)
 		h.disk.detachHandle(h)
@@ -61,7 +61,7 @@ func (h *Handle) markExited() {
 }
 
 // closeStores releases the stores after the process exits. Any resulting writes are rejected.
-func (h *Handle) closeStores() {
+func (h *ProcessHandle) closeStores() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.stores.closeFunc != nil {
@@ -71,7 +71,7 @@ func (h *Handle) closeStores() {
 	}
 }
 
-func (h *Handle) hasExited() bool {
+func (h *ProcessHandle) hasExited() bool {
 	select {
 	case <-h.exitedCh:
 		return true
@@ -82,7 +82,7 @@ func (h *Handle) hasExited() bool {
 
 // waitOrExitGoroutine blocks while the process is paused, and terminates the calling goroutine if the process has
 // exited. It runs before and after each store call.
-func (h *Handle) waitOrExitGoroutine() {
+func (h *ProcessHandle) waitOrExitGoroutine() {
 	if h.hasExited() {
 		runtime.Goexit()
 	}

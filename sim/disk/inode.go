@@ -9,18 +9,18 @@ import (
 // sectorSize is the number of bytes that a disk writes atomically.
 const sectorSize = 512
 
-// inode holds a file's visible and durable contents. dirtyBatches tracks the dirty ranges. New writes
+// inode holds a file's visible and durable contents. unsyncedBatches tracks the dirty ranges. New writes
 // are added to the last batch while earlier ones are being synced.
 type inode struct {
 	visibleData, durableData []byte
-	dirtyBatches             []*dirtyBatch
+	unsyncedBatches          []*unsyncedWriteBatch
 	allocatedBytes           int64
 	// hadFailedSync is set if a failed sync may have marked ranges clean without persisting them.
 	hadFailedSync bool
 }
 
-// dirtyBatch is the set of byte ranges covered by one sync.
-type dirtyBatch struct {
+// unsyncedWriteBatch is the set of byte ranges covered by one sync.
+type unsyncedWriteBatch struct {
 	ranges []byteRange
 	// syncing is set once the sync has begun. Later writes belong to the next batch.
 	syncing bool
@@ -34,10 +34,10 @@ func (i *inode) write(p []byte, offset int64) {
 		i.visibleData = append(i.visibleData, make([]byte, end-int64(len(i.visibleData)))...)
 	}
 	copy(i.visibleData[offset:], p)
-	if n := len(i.dirtyBatches); n == 0 || i.dirtyBatches[n-1].syncing {
-		i.dirtyBatches = append(i.dirtyBatches, new(dirtyBatch))
+	if n := len(i.unsyncedBatches); n == 0 || i.unsyncedBatches[n-1].syncing {
+		i.unsyncedBatches = append(i.unsyncedBatches, new(unsyncedWriteBatch))
 	}
-	batch := i.dirtyBatches[len(i.dirtyBatches)-1]
+	batch := i.unsyncedBatches[len(i.unsyncedBatches)-1]
 	next := byteRange{offset, offset + int64(len(p))}
 	if n := len(batch.ranges); n > 0 && batch.ranges[n-1].end == next.start {
 		batch.ranges[n-1].end = next.end
@@ -47,16 +47,16 @@ func (i *inode) write(p []byte, offset int64) {
 }
 
 // beginSync starts a sync and returns the batches it will persist.
-func (i *inode) beginSync() []*dirtyBatch {
-	for _, batch := range i.dirtyBatches {
+func (i *inode) beginSync() []*unsyncedWriteBatch {
+	for _, batch := range i.unsyncedBatches {
 		batch.syncing = true
 	}
-	return append([]*dirtyBatch(nil), i.dirtyBatches...)
+	return append([]*unsyncedWriteBatch(nil), i.unsyncedBatches...)
 }
 
 // endSync persists the batches, or a random subset if the sync failed. It marks all ranges clean either
 // way.
-func (i *inode) endSync(batches []*dirtyBatch, rng *rand.Rand, failed bool) {
+func (i *inode) endSync(batches []*unsyncedWriteBatch, rng *rand.Rand, failed bool) {
 	for _, batch := range batches {
 		if failed {
 			i.persistRandomSectors(batch, rng)
@@ -64,14 +64,14 @@ func (i *inode) endSync(batches []*dirtyBatch, rng *rand.Rand, failed bool) {
 		} else {
 			i.persistBatch(batch)
 		}
-		i.dirtyBatches = slices.DeleteFunc(i.dirtyBatches, func(b *dirtyBatch) bool { return b == batch })
+		i.unsyncedBatches = slices.DeleteFunc(i.unsyncedBatches, func(b *unsyncedWriteBatch) bool { return b == batch })
 	}
 	if !failed {
 		i.persistRange(byteRange{int64(len(i.visibleData)), int64(len(i.visibleData))}) // makes the length durable
 	}
 }
 
-func (i *inode) persistBatch(batch *dirtyBatch) {
+func (i *inode) persistBatch(batch *unsyncedWriteBatch) {
 	for _, r := range batch.ranges {
 		i.persistRange(r)
 	}
@@ -86,7 +86,7 @@ func (i *inode) persistRange(r byteRange) {
 
 // persistRandomSectors persists a random subset of the dirty sectors. It returns the total count
 // and the number persisted.
-func (i *inode) persistRandomSectors(batch *dirtyBatch, rng *rand.Rand) (total, kept int) {
+func (i *inode) persistRandomSectors(batch *unsyncedWriteBatch, rng *rand.Rand) (total, kept int) {
 	for _, r := range batch.ranges {
 		for from := r.start; from < r.end; {
 			to := min(r.end, (from/sectorSize+1)*sectorSize)
@@ -102,7 +102,7 @@ func (i *inode) persistRandomSectors(batch *dirtyBatch, rng *rand.Rand) (total, 
 }
 
 func (i *inode) discardUnsynced() {
-	i.visibleData, i.dirtyBatches = bytes.Clone(i.durableData), nil
+	i.visibleData, i.unsyncedBatches = bytes.Clone(i.durableData), nil
 	i.allocatedBytes = max(i.allocatedBytes, int64(len(i.visibleData)))
 }
 

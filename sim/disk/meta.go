@@ -13,11 +13,11 @@ import (
 // metaFile simulates the bbolt file that holds raft-wal's segment list and stable store. Transactions
 // are crash-atomic because they sync the data before writing and syncing the pointer to it.
 type metaFile struct {
-	visible, durable   metaContents
-	hasUnsyncedChanges bool
-	// txLockCh is held by the current transaction. It is a channel instead of a mutex because it is
+	visibleContents, durableContents metaContents
+	hasUnsyncedChanges               bool
+	// txSemaphore is held by the current transaction. It is a channel instead of a mutex because it is
 	// held during syncs.
-	txLockCh chan struct{}
+	txSemaphore chan struct{}
 }
 
 type metaContents struct {
@@ -26,7 +26,7 @@ type metaContents struct {
 }
 
 func newMetaFile() *metaFile {
-	return &metaFile{txLockCh: make(chan struct{}, 1)}
+	return &metaFile{txSemaphore: make(chan struct{}, 1)}
 }
 
 func (c metaContents) clone() metaContents {
@@ -40,35 +40,35 @@ const metaFileSize = 32 << 10
 
 func (m *metaFile) size() int64 { return metaFileSize }
 
-func (m *metaFile) hasValues() bool { return len(m.visible.stableValues) > 0 }
+func (m *metaFile) hasValues() bool { return len(m.visibleContents.stableValues) > 0 }
 
 func (m *metaFile) applyCrash(kind CrashKind, d *device) {
-	m.txLockCh = make(chan struct{}, 1) // the previous holder has exited
+	m.txSemaphore = make(chan struct{}, 1) // the previous holder has exited
 	if !m.hasUnsyncedChanges || kind == CrashKeepsWrites {
 		return
 	}
 	if kind == CrashTearsWrites && d.rng.IntN(2) == 1 {
 		d.stats.PreservedWrites++
-		m.durable = m.visible.clone()
+		m.durableContents = m.visibleContents.clone()
 	} else {
 		d.stats.LostWrites++
 	}
-	m.visible, m.hasUnsyncedChanges = m.durable.clone(), false
+	m.visibleContents, m.hasUnsyncedChanges = m.durableContents.clone(), false
 }
 
 func (m *metaFile) corruptByte(rng *rand.Rand) string {
-	keys := slices.Sorted(maps.Keys(m.visible.stableValues))
+	keys := slices.Sorted(maps.Keys(m.visibleContents.stableValues))
 	key := keys[rng.IntN(len(keys))]
-	old := m.visible.stableValues[key]
+	old := m.visibleContents.stableValues[key]
 	if len(old) == 0 {
 		return ""
 	}
 	offset := rng.IntN(len(old))
 	corrupted := bytes.Clone(old)
 	corrupted[offset] ^= 1 << rng.IntN(8)
-	m.visible.stableValues[key] = corrupted
-	if bytes.Equal(m.durable.stableValues[key], old) {
-		m.durable.stableValues[key] = corrupted
+	m.visibleContents.stableValues[key] = corrupted
+	if bytes.Equal(m.durableContents.stableValues[key], old) {
+		m.durableContents.stableValues[key] = corrupted
 	}
 	return fmt.Sprintf("byte %d of the value %q", offset, key)
 }
@@ -78,7 +78,7 @@ var _ types.MetaStore = (*metaStore)(nil)
 // metaStore is the meta file as seen by one process.
 type metaStore struct {
 	*fileStorage
-	handle *Handle
+	handle *ProcessHandle
 }
 
 // Load reads the segment list. Like nodes/disk, it first syncs any writes left by a killed process.
@@ -88,7 +88,7 @@ func (m *metaStore) Load(string) (state types.PersistentState, err error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.metaFile.visible.clone().walState, nil
+	return m.metaFile.visibleContents.clone().walState, nil
 }
 
 // CommitState durably replaces the segment list.
@@ -117,7 +117,7 @@ func (m *metaStore) GetStable(key []byte) ([]byte, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if value, ok := m.metaFile.visible.stableValues[string(key)]; ok {
+	if value, ok := m.metaFile.visibleContents.stableValues[string(key)]; ok {
 		return append([]byte{}, value...), nil
 	}
 	return nil, nil
@@ -130,7 +130,7 @@ func (m *metaStore) Close() error { return nil }
 // pointer that makes the data visible.
 func (m *metaStore) runTransaction(change func(i *metaContents)) error {
 	m.mu.Lock()
-	txLock := m.metaFile.txLockCh
+	txLock := m.metaFile.txSemaphore
 	m.mu.Unlock()
 	select {
 	case txLock <- struct{}{}:
@@ -146,10 +146,12 @@ func (m *metaStore) runTransaction(change func(i *metaContents)) error {
 		m.mu.Unlock()
 		return errProcessExited
 	}
-	change(&m.metaFile.visible)
+	change(&m.metaFile.visibleContents)
 	m.metaFile.hasUnsyncedChanges = true
 	m.mu.Unlock()
-	persist := func() { m.metaFile.durable, m.metaFile.hasUnsyncedChanges = m.metaFile.visible.clone(), false }
+	persist := func() {
+		m.metaFile.durableContents, m.metaFile.hasUnsyncedChanges = m.metaFile.visibleContents.clone(), false
+	}
 	return m.sync(m.handle, persist, func() {
 		if m.rng.IntN(2) == 1 {
 			persist()

@@ -27,7 +27,7 @@ func newFileStorage(dev *device) *fileStorage {
 }
 
 // openStores opens the stores the same way as nodes/disk.
-func (s *fileStorage) openStores(h *Handle) (openedStores, error) {
+func (s *fileStorage) openStores(h *ProcessHandle) (openedStores, error) {
 	opened, err := stores.Open(stores.Config{
 		LogDir: logDir, SnapshotDir: snapshotDir,
 		Files:       &fileSystem{s, h},
@@ -54,14 +54,14 @@ func (s *fileStorage) applyCrash(kind CrashKind) {
 	switch kind {
 	case CrashKeepsWrites:
 		for _, file := range s.dirTable.allFiles() {
-			s.stats.PreservedWrites += uint64(len(file.dirtyBatches))
+			s.stats.PreservedWrites += uint64(len(file.unsyncedBatches))
 		}
 		return
 	case CrashTearsWrites:
 		s.tearUnsyncedWrites()
 	case CrashLosesWrites:
 		for _, file := range s.dirTable.allFiles() {
-			s.stats.LostWrites += uint64(len(file.dirtyBatches))
+			s.stats.LostWrites += uint64(len(file.unsyncedBatches))
 		}
 		s.stats.LostWrites += uint64(len(s.dirTable.pendingChanges))
 	}
@@ -75,7 +75,7 @@ func (s *fileStorage) applyCrash(kind CrashKind) {
 // tearUnsyncedWrites randomly decides which sectors and directory changes survive.
 func (s *fileStorage) tearUnsyncedWrites() {
 	for _, file := range s.dirTable.allFiles() {
-		for _, batch := range file.dirtyBatches {
+		for _, batch := range file.unsyncedBatches {
 			switch total, kept := file.persistRandomSectors(batch, s.rng); kept {
 			case 0:
 				s.stats.LostWrites++
@@ -100,7 +100,7 @@ func (s *fileStorage) tearUnsyncedWrites() {
 
 func (s *fileStorage) occupiedBytes() int64 {
 	n := s.metaFile.size()
-	for _, file := range appendDistinctFiles(nil, s.dirTable.visible) {
+	for _, file := range appendDistinctFiles(nil, s.dirTable.visibleEntries) {
 		n += file.allocatedBytes
 	}
 	return n
@@ -121,7 +121,7 @@ func (s *fileStorage) corruptByte(dataKind CorruptTarget) string {
 			continue
 		}
 		for _, name := range s.dirTable.list(dir) {
-			file := s.dirTable.visible[fileLocation{dir, name}]
+			file := s.dirTable.visibleEntries[fileLocation{dir, name}]
 			if n := file.writtenLength(); n > 0 {
 				candidates = append(candidates, candidate{dir + "/" + name, n, file})
 			}

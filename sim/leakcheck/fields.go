@@ -29,13 +29,13 @@ func (c Counts) RecordMax(name string, n int) {
 // only by function values or stacks. Pass those as struct pointers in orphans. An orphan is measured
 // if its first field points to an object reachable from roots.
 func MeasureFields(skip func(name string) bool, roots, orphans []any) Counts {
-	w := fieldWalker{shouldSkip: skip, counts: Counts{}, visited: map[objectKey]bool{}, fieldsByStruct: map[namedType][]structField{}}
+	w := fieldWalker{shouldSkip: skip, counts: Counts{}, visited: map[visitedObjectKey]bool{}, fieldsByStruct: map[namedType][]structField{}}
 	for _, root := range roots {
 		w.walk("", reflect.ValueOf(root))
 	}
 	for _, orphan := range orphans {
 		v := reflect.ValueOf(orphan)
-		if owner := v.Elem().Field(0); w.visited[objectKey{owner.UnsafePointer(), owner.Type()}] {
+		if owner := v.Elem().Field(0); w.visited[visitedObjectKey{owner.UnsafePointer(), owner.Type()}] {
 			w.walk("", v)
 		}
 	}
@@ -45,7 +45,7 @@ func MeasureFields(skip func(name string) bool, roots, orphans []any) Counts {
 type fieldWalker struct {
 	shouldSkip func(name string) bool
 	counts     Counts
-	visited    map[objectKey]bool
+	visited    map[visitedObjectKey]bool
 	// fieldsByStruct caches the fields to measure for each struct.
 	fieldsByStruct map[namedType][]structField
 }
@@ -60,9 +60,9 @@ type structField struct {
 	name  string
 }
 
-// objectKey identifies a visited value. It includes the type because a struct and its first field
+// visitedObjectKey identifies a visited value. It includes the type because a struct and its first field
 // share an address.
-type objectKey struct {
+type visitedObjectKey struct {
 	address     unsafe.Pointer
 	reflectType reflect.Type
 }
@@ -78,7 +78,7 @@ func (w *fieldWalker) walk(name string, v reflect.Value) {
 	case reflect.Interface:
 		w.walk(name, v.Elem())
 	case reflect.Pointer:
-		if o := (objectKey{v.UnsafePointer(), v.Type()}); !w.visited[o] {
+		if o := (visitedObjectKey{v.UnsafePointer(), v.Type()}); !w.visited[o] {
 			w.visited[o] = true
 			w.walk(name, v.Elem())
 		}

@@ -43,7 +43,7 @@ func CountGoroutines(skip func(name string) bool) map[string]Counts {
 	return countsByProcess
 }
 
-const idleWorkerName = "go:transport.WorkerPool.runWorker"
+const idleWorkerGoroutineName = "go:transport.WorkerPool.runWorker"
 
 func outermostFunction(stack string, skip func(name string) bool) (fallback string) {
 	for _, word := range slices.Backward(strings.Fields(stack)) {
@@ -53,7 +53,7 @@ func outermostFunction(stack string, skip func(name string) bool) (fallback stri
 			continue
 		}
 		switch name := "go:" + funcNameDecorationPattern.ReplaceAllString(function, ""); {
-		case name == idleWorkerName:
+		case name == idleWorkerGoroutineName:
 			fallback = name
 		case !skip(name):
 			return name

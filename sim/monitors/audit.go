@@ -12,7 +12,7 @@ var auditActionsByChange = map[history.ChangeKind][]audit.Action{
 	history.ChangeSessionOpened:  {audit.ActionSessionOpened},
 	history.ChangeSessionExpired: {audit.ActionSessionExpired}, history.ChangeSessionEnded: {audit.ActionSessionEnded},
 	history.ChangeGranted: {audit.ActionGranted}, history.ChangeConverted: {audit.ActionConverted},
-	history.ChangeRevoking: {audit.ActionRevoking}, history.ChangeOrphaned: {audit.ActionLeftLocked},
+	history.ChangeRevoking: {audit.ActionRevokeRequested}, history.ChangeOrphaned: {audit.ActionGrantOrphaned},
 	history.ChangeValueSet: {audit.ActionValueSet}, history.ChangeValueCleared: {audit.ActionValueCleared},
 	history.ChangeRulesSet: {audit.ActionPolicySet}, history.ChangeACLSet: {audit.ActionPermissionsSet},
 	history.ChangeRoutesSet:  {audit.ActionRoutesSet},
@@ -28,21 +28,21 @@ var auditActionsByEndReason = map[history.EndReason]audit.Action{
 // auditTracker implements the audit-log oracle. Each node's audit log must record every change accurately,
 // once and in order, or report a gap.
 type auditTracker struct {
-	// expected holds the changes that must be recorded, in order.
-	expected []expectedAuditRecord
+	// expectedRecords holds the changes that must be recorded, in order.
+	expectedRecords []expectedAuditRecord
 	// principalsBySession also covers leases.
 	principalsBySession map[uint64]string
-	// nextExpectedByNode holds indexes into expected.
+	// nextExpectedByNode holds indexes into expectedRecords.
 	nextExpectedByNode map[string]int
 }
 
 type expectedAuditRecord struct {
 	history.Change
 	epoch uint64
-	// keyDeleter is the principal that deleted or overwrote the key, if any.
-	keyDeleter *string
-	// runAction is the expected audit action if the change affects a run-once record. These changes have no Kind.
-	runAction audit.Action
+	// deletingPrincipal is the principal that deleted or overwrote the key, if any.
+	deletingPrincipal *string
+	// jobRunAction is the expected audit action if the change affects a run-once record. These changes have no Kind.
+	jobRunAction audit.Action
 }
 
 // RecordLogEntry records a log entry. It must be called before any node audits the entry.
@@ -67,19 +67,19 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 		_, known := ch.auditTracker.principalsBySession[c.Session]
 		isLease := leases[c.Session] || leaseRejected && !known
 		if auditActionsByChange[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
-			ch.auditTracker.expected = append(ch.auditTracker.expected, expectedAuditRecord{Change: c, epoch: epoch, keyDeleter: deleters[c.Token]})
+			ch.auditTracker.expectedRecords = append(ch.auditTracker.expectedRecords, expectedAuditRecord{Change: c, epoch: epoch, deletingPrincipal: deleters[c.Token]})
 		}
 	}
 	for n, c := range e.Runs {
 		pos := history.Position{Index: e.Index, Ordinal: uint32(len(e.Changes) + n + 1)}
 		d := expectedAuditRecord{
-			Change: history.Change{Position: pos, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, runAction: audit.ActionRunRepeated,
+			Change: history.Change{Position: pos, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, jobRunAction: audit.ActionJobRunRepeated,
 		}
 		if c.Deleted {
-			d.runAction = audit.ActionRunDeleted
+			d.jobRunAction = audit.ActionJobRunDeleted
 		}
 		if c.Deleted || c.Run.State == history.RunRunning && c.Run.Attempts > 1 {
-			ch.auditTracker.expected = append(ch.auditTracker.expected, d)
+			ch.auditTracker.expectedRecords = append(ch.auditTracker.expectedRecords, d)
 		}
 	}
 }
@@ -118,9 +118,9 @@ func (ch *Checker) CheckAuditProgress(node string, index uint64) {
 	ch.checkAuditComplete(node, ch.auditTracker.firstIndexAfter(index, math.MaxUint32))
 }
 
-// firstIndexAfter returns the index in expected of the first change after a position.
+// firstIndexAfter returns the index in expectedRecords of the first change after a position.
 func (a *auditTracker) firstIndexAfter(index uint64, n uint32) int {
-	pos, found := slices.BinarySearchFunc(a.expected, history.Position{Index: index, Ordinal: n},
+	pos, found := slices.BinarySearchFunc(a.expectedRecords, history.Position{Index: index, Ordinal: n},
 		func(d expectedAuditRecord, p history.Position) int {
 			return d.Position.Compare(p)
 		})
@@ -135,7 +135,7 @@ func (ch *Checker) checkAuditComplete(node string, count int) {
 	if next := ch.auditTracker.nextExpectedByNode[node]; next < count {
 		ch.reportViolation(history.OracleAuditLog, "AuditLogIsComplete",
 			"audit log on %s is missing %d changes without reporting a gap, starting with: %v",
-			node, count-next, ch.auditTracker.expected[next].Change)
+			node, count-next, ch.auditTracker.expectedRecords[next].Change)
 		ch.auditTracker.nextExpectedByNode[node] = count
 	}
 }
@@ -143,21 +143,21 @@ func (ch *Checker) checkAuditComplete(node string, count int) {
 func (ch *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
 	ch.countCheck(history.OracleAuditLog)
 	pos := ch.auditTracker.firstIndexAfter(r.Index, r.Ordinal) - 1
-	if pos < 0 || ch.auditTracker.expected[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
+	if pos < 0 || ch.auditTracker.expectedRecords[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
 		ch.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
 			"%s recorded %s at %d.%d, but the log has no matching change", node, r.Action, r.Index, r.Ordinal)
 		return
 	}
-	d := ch.auditTracker.expected[pos]
+	d := ch.auditTracker.expectedRecords[pos]
 	if pos < ch.auditTracker.nextExpectedByNode[node] {
 		ch.reportViolation(history.OracleAuditLog, "AuditRecordsAreOrdered", "%s recorded a change twice or out of order: %v", node, d.Change)
 		return
 	}
 	ch.checkAuditComplete(node, pos)
 	ch.auditTracker.nextExpectedByNode[node] = pos + 1
-	actionMatches := slices.Contains(auditActionsByChange[d.Kind], r.Action) || d.runAction != "" && r.Action == d.runAction
+	actionMatches := slices.Contains(auditActionsByChange[d.Kind], r.Action) || d.jobRunAction != "" && r.Action == d.jobRunAction
 	if want, isInvoluntary := auditActionsByEndReason[d.Reason]; isInvoluntary && d.Kind == history.ChangeGrantEnded {
-		if d.keyDeleter != nil && *d.keyDeleter == r.Principal {
+		if d.deletingPrincipal != nil && *d.deletingPrincipal == r.Principal {
 			want = audit.ActionKeyDropped
 		}
 		actionMatches = r.Action == want

@@ -17,18 +17,18 @@ const (
 	// haltTimeoutMargin is the extra time that a node is given to halt, to allow for slow clocks
 	// and scheduling delays.
 	haltTimeoutMargin = 1500 * time.Millisecond
-	// configReactionTimeout is the time allowed for a node to react to a configuration change, including any dial
+	// configChangeTimeout is the time allowed for a node to react to a configuration change, including any dial
 	// in progress.
-	configReactionTimeout = 4 * time.Second
+	configChangeTimeout = 4 * time.Second
 	// Exponential backoff from 20 ms allows about ten dials in dialRejectionWindow. The backoff resets when
 	// a node forms or joins a cluster.
 	maxDialRejections, dialRejectionWindow = 40, 4 * time.Second
 )
 
-// deadlineTracker tracks how long a process's pending work has been outstanding.
-type deadlineTracker struct {
+// pendingWorkAges tracks how long a process's pending work has been outstanding.
+type pendingWorkAges struct {
 	pendingWriteAges []*time.Duration
-	// settledConfigIndex is a configuration that the node applied at least configReactionTimeout ago,
+	// settledConfigIndex is a configuration that the node applied at least configChangeTimeout ago,
 	// and must therefore have acted on. pendingConfigIndex is a newer one, which it has had
 	// pendingConfigAge to act on.
 	settledConfigIndex, pendingConfigIndex uint64
@@ -55,7 +55,7 @@ func (ch *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Dur
 		return
 	}
 	n.pendingConfigAge += d
-	if n.pendingConfigAge >= configReactionTimeout {
+	if n.pendingConfigAge >= configChangeTimeout {
 		n.settledConfigIndex = n.pendingConfigIndex
 		ch.checkRemovedPeersClosed(n)
 	}
@@ -79,7 +79,7 @@ func (ch *Checker) checkRemovedPeersClosed(n *raftNode) {
 		case <-m.streamEnd.ConnClosedCh:
 		default:
 			peer := m.streamEnd.PeerIdentity.Node
-			ch.require(ruleConnectionsMatchMembership, !m.admissionChecked || n.cluster.lastConfigByNode[peer] >= n.settledConfigIndex,
+			ch.require(ruleConnectionsMatchMembership, !m.admissionChecked || n.cluster.lastConfigIndexByNode[peer] >= n.settledConfigIndex,
 				"%s is still connected to %s, which is not a member as of entry %d", n.name, peer, n.settledConfigIndex)
 		}
 	}
@@ -87,8 +87,8 @@ func (ch *Checker) checkRemovedPeersClosed(n *raftNode) {
 
 // checkDialAddress checks that a node dialed a member's current address.
 func (ch *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
-	if peer := end.PeerIdentity.Node; end.DialAddress != "" && n.cluster.lastConfigByNode[peer] >= n.settledConfigIndex {
-		ch.require(ruleConnectionsMatchMembership, n.cluster.lastConfigByAddress[end.DialAddress] >= n.settledConfigIndex,
+	if peer := end.PeerIdentity.Node; end.DialAddress != "" && n.cluster.lastConfigIndexByNode[peer] >= n.settledConfigIndex {
+		ch.require(ruleConnectionsMatchMembership, n.cluster.lastConfigIndexByAddress[end.DialAddress] >= n.settledConfigIndex,
 			"%s dialed %s at %s, which is not its address as of entry %d", n.name, peer, end.DialAddress, n.settledConfigIndex)
 	}
 }
@@ -96,9 +96,9 @@ func (ch *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
 // checkDialBackoff checks that a node backs off after a rejected handshake.
 func (ch *Checker) checkDialBackoff(n *raftNode, peer string) {
 	now := ch.now()
-	recent := slices.DeleteFunc(n.rejectionTimes[peer], func(at time.Duration) bool { return now-at > dialRejectionWindow })
+	recent := slices.DeleteFunc(n.dialRejectionTimes[peer], func(at time.Duration) bool { return now-at > dialRejectionWindow })
 	ch.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v",
 		n.name, peer, len(recent),
 		dialRejectionWindow)
-	n.rejectionTimes[peer] = append(recent, now)
+	n.dialRejectionTimes[peer] = append(recent, now)
 }

@@ -38,7 +38,7 @@ func (ch *Checker) RecordDiskSwap(node string) {
 func (ch *Checker) RecordDiskCorruption(node string) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	ch.raft.hasCorruptDisk[node] = true
+	ch.raft.corruptDiskNodes[node] = true
 }
 
 func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots []*raft.SnapshotMeta, entries []*raft.Log) *raftNode {
@@ -46,14 +46,14 @@ func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots 
 	defer ch.mu.Unlock()
 	n := &raftNode{name: name, cluster: ch.raft.getOrCreateCluster(""), log: map[uint64]entryID{}, snapshotInstallCounts: map[entryID]int{}}
 	n.electionState.init()
-	n.admissionState.init(ch.now(), len(snapshots)+len(entries) > 0)
+	n.peerAdmissionState.init(ch.now(), len(snapshots)+len(entries) > 0)
 	for _, key := range []string{storeKeyIdentity, storeKeyPeerDisks, storeKeyTerm, storeKeyVote} {
 		ch.observeStableWrite(n, key, disk.StableValue(key))
 	}
 	n.termAtStartup = n.term
 	n.peerDisksAtStartup = maps.Clone(n.peerDisks)
 	n.wasStaleAtStartup = n.isMarkedStale
-	ch.checkSynced(n, disk.UnsyncedLogSegment())
+	ch.checkDataIsSynced(n, disk.UnsyncedLogSegment())
 	if len(snapshots) > 0 {
 		newest := snapshots[0]
 		n.cluster.seedFromSnapshot(newest)
@@ -61,14 +61,14 @@ func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots 
 	}
 	for _, e := range entries {
 		id := entryID{e.Index, e.Term}
-		if ch.raft.hasCorruptDisk[name] { // nodes only detect a corrupt entry when they read it
+		if ch.raft.corruptDiskNodes[name] { // nodes only detect a corrupt entry when they read it
 			n.log[e.Index] = id
 			n.lastStoredEntry = id
 			continue
 		}
 		ch.recordStoredEntry(n, e)
 	}
-	if predecessor := ch.raft.nodes[name]; predecessor != nil && !ch.raft.hasCorruptDisk[name] {
+	if predecessor := ch.raft.nodes[name]; predecessor != nil && !ch.raft.corruptDiskNodes[name] {
 		ch.checkRestartPreservedData(n, predecessor)
 	}
 	ch.raft.nodes[name] = n
@@ -76,7 +76,7 @@ func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots 
 }
 
 func (ch *Checker) checkRestartPreservedData(n, prev *raftNode) {
-	ch.require(ruleRestartPreservesData, n.snapshot.index >= prev.snapshot.index, "%s has lost its snapshot at %v", n.name, prev.snapshot)
+	ch.require(ruleRestartPreservesData, n.snapshotLastEntry.index >= prev.snapshotLastEntry.index, "%s has lost its snapshot at %v", n.name, prev.snapshotLastEntry)
 	for _, index := range slices.Sorted(maps.Keys(prev.log)) {
 		if !ch.require(ruleRestartPreservesData, n.log[index] == prev.log[index], "%s has lost %v", n.name, prev.log[index]) {
 			break
@@ -98,7 +98,7 @@ func (c *raftCluster) seedFromSnapshot(snapshot *raft.SnapshotMeta) {
 	c.restoredConfig = e.config
 }
 
-func (ch *Checker) checkSynced(n *raftNode, unsynced string) {
+func (ch *Checker) checkDataIsSynced(n *raftNode, unsynced string) {
 	ch.require(ruleStoredDataIsSynced, unsynced == "", "%s relies on %s, which is not durable", n.name, unsynced)
 }
 
@@ -141,7 +141,7 @@ func (ch *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
 	for _, e := range entries {
 		ch.checkNoForeignConfig(n.name, e)
 		_, hasPrevious := n.log[e.Index-1]
-		ch.require(ruleLogIsContiguous, hasPrevious || e.Index <= n.snapshot.index+1, "%s stored entry %d after a gap", n.name, e.Index)
+		ch.require(ruleLogIsContiguous, hasPrevious || e.Index <= n.snapshotLastEntry.index+1, "%s stored entry %d after a gap", n.name, e.Index)
 		if e.Index > 1 && n.cluster.leaderTerms[e.Term] == nil && n.cluster.allEntries[entryID{e.Index, e.Term}] == nil {
 			ch.checkLeaderClaim(n, e.Term) // this node created the entry
 		}
@@ -169,7 +169,7 @@ func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 	for index := min(to, n.lastStoredEntry.index); index >= max(from, 1); index-- {
 		e := n.cluster.allEntries[n.log[index]]
 		delete(n.log, index)
-		if e == nil || index <= n.snapshot.index {
+		if e == nil || index <= n.snapshotLastEntry.index {
 			continue
 		}
 		if to < n.lastStoredEntry.index || e.term == n.term || e.commitTerm != 0 && e.commitTerm <= n.term {
@@ -177,25 +177,25 @@ func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 		}
 	}
 	ch.require(ruleCommittedEntriesSurvive, needed == entryID{}, "%s deleted %v in term %d, with a snapshot at %d",
-		n.name, needed, n.term, n.snapshot.index)
+		n.name, needed, n.term, n.snapshotLastEntry.index)
 	if n.startCount == 0 && len(n.log) == 0 {
 		n.lastStoredEntry = entryID{} // Raft has not read the log yet
 	}
 }
 
 func (ch *Checker) observeSnapshotStored(n *raftNode, id entryID, unsynced string) {
-	ch.checkSynced(n, unsynced)
-	ch.require(ruleStateNeverRegresses, id.index > n.snapshot.index, "%s stored a snapshot at %v after one at %v", n.name, id, n.snapshot)
-	n.snapshot = id
+	ch.checkDataIsSynced(n, unsynced)
+	ch.require(ruleStateNeverRegresses, id.index > n.snapshotLastEntry.index, "%s stored a snapshot at %v after one at %v", n.name, id, n.snapshotLastEntry)
+	n.snapshotLastEntry = id
 	n.cluster.lastIndexByDisk[n.ownDisk.Disk] = max(n.cluster.lastIndexByDisk[n.ownDisk.Disk], id.index)
 }
 
 // checkLogAtStart checks that a node's log is contiguous with its snapshot by the time it first
 // contacts its peers (raftwire rule U4).
 func (ch *Checker) checkLogAtStart(n *raftNode) {
-	overlapping, overlaps := n.log[n.snapshot.index]
-	_, hasNext := n.log[n.snapshot.index+1]
-	isContiguous := len(n.log) == 0 || overlaps && overlapping == n.snapshot || !overlaps && hasNext
-	ch.require(ruleLogIsContiguous, isContiguous || ch.raft.hasCorruptDisk[n.name],
-		"%s starts with a log up to %v, which does not continue its snapshot at %v", n.name, n.lastStoredEntry, n.snapshot)
+	overlapping, overlaps := n.log[n.snapshotLastEntry.index]
+	_, hasNext := n.log[n.snapshotLastEntry.index+1]
+	isContiguous := len(n.log) == 0 || overlaps && overlapping == n.snapshotLastEntry || !overlaps && hasNext
+	ch.require(ruleLogIsContiguous, isContiguous || ch.raft.corruptDiskNodes[n.name],
+		"%s starts with a log up to %v, which does not continue its snapshot at %v", n.name, n.lastStoredEntry, n.snapshotLastEntry)
 }

@@ -130,5 +130,5 @@ func (ch *Checker) RecordBecomeLeader(applier, leader string, term uint64) {
 		"%s is serving in term %d without having won the election", leader, term) {
 		t.isServing = true
 	}
-	ch.checkRestoredMajority(n.cluster, leader)
+	ch.checkRestoreHasMajority(n.cluster, leader)
 }

@@ -35,7 +35,7 @@ var (
 // stale disk copy.
 var corruptionSymptoms = []error{
 	raftwire.ErrCorrupt, stores.ErrCorrupt, snapshotfile.ErrCorrupt, engine.ErrCorrupt, waltypes.ErrCorrupt,
-	ErrOpenDisk, ErrCreateNode, raftwire.ErrReadEntry, raftwire.ErrRestoreSnapshot, identity.ErrRolledBack,
+	ErrOpenDisk, ErrCreateNode, raftwire.ErrReadEntry, raftwire.ErrRestoreSnapshot, identity.ErrDiskRolledBack,
 }
 
 // FaultHistory describes the faults that have affected a process.
@@ -56,16 +56,16 @@ func (ch *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
 	n := ch.raft.nodes[node]
 	var isExpected bool
 	switch {
-	case ch.raft.hasCorruptDisk[node] && slices.ContainsFunc(corruptionSymptoms, is):
+	case ch.raft.corruptDiskNodes[node] && slices.ContainsFunc(corruptionSymptoms, is):
 		isExpected = true
-	case is(raftwire.ErrTransferStuck):
+	case is(raftwire.ErrLeaderTransferStuck):
 		isExpected = n.hasBeenLeader && ch.now()-n.startedAt >= stuckTransferTimeout
 	case is(raftwire.ErrSnapshotLoop):
 		isExpected = slices.ContainsFunc(slices.Collect(maps.Values(n.snapshotInstallCounts)),
 			func(times int) bool { return times >= maxSnapshotInstalls })
 	case is(raftwire.ErrDiskStalled):
 		isExpected = faults.WasDelayed
-	case is(identity.ErrRolledBack):
+	case is(identity.ErrDiskRolledBack):
 		isExpected = faults.HasStaleDisk
 		ch.require(ruleStaleDisksAreNeverReused, n.isMarkedStale, "%s halted on a stale disk copy without marking it as stale", node)
 	case is(disk.ErrNoSpace), is(disk.ErrSync), is(waltypes.ErrSealed):

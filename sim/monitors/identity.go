@@ -43,8 +43,8 @@ func (r diskRecord) isAtLeastAsRecentAs(earlier diskRecord) bool {
 	return r.Disk == earlier.Disk && r.StartCount >= earlier.StartCount && r.Term >= earlier.Term && r.Index >= earlier.Index
 }
 
-// admissionState tracks the identity information that a process has exchanged with its peers.
-type admissionState struct {
+// peerAdmissionState tracks the identity information that a process has exchanged with its peers.
+type peerAdmissionState struct {
 	// ownDisk and peerDisks are the persisted disk records. maxStartCountByDisk holds the highest start
 	// count ever stored for each disk.
 	ownDisk             diskRecord
@@ -73,12 +73,12 @@ type admissionState struct {
 	peerConfigs      []*raftConfig
 	// membersReportedByPeers holds the nodes that a third node has listed as members.
 	membersReportedByPeers map[string]bool
-	// rejectionTimes holds the times of each peer's rejections since the last successful handshake.
-	rejectionTimes map[string][]time.Duration
+	// dialRejectionTimes holds the times of each peer's rejections since the last successful handshake.
+	dialRejectionTimes map[string][]time.Duration
 
-	// lastResponseByPeer holds readings of raftState.peerResponseCounter.
-	lastResponseByPeer map[string]uint64
-	maxVersionByPeer   map[string]uint32
+	// lastResponseSeqByPeer holds readings of raftState.peerResponseSeq.
+	lastResponseSeqByPeer map[string]uint64
+	maxVersionByPeer      map[string]uint32
 }
 
 // peerHandshake holds a peer's handshake and the local state when it arrived.
@@ -91,11 +91,11 @@ type peerHandshake struct {
 	admissionChecked   bool
 }
 
-func (a *admissionState) init(now time.Duration, hasData bool) {
-	*a = admissionState{
+func (a *peerAdmissionState) init(now time.Duration, hasData bool) {
+	*a = peerAdmissionState{
 		hadDataAtStartup: hasData, startedAt: now, maxStartCountByDisk: map[string]uint64{}, handshakesByConn: map[uint64]*peerHandshake{},
-		peerTerms: map[string]uint64{}, lastResponseByPeer: map[string]uint64{}, maxVersionByPeer: map[string]uint32{},
-		rejectionTimes: map[string][]time.Duration{}, peerLastEntries: map[string]entryID{}, membersReportedByPeers: map[string]bool{},
+		peerTerms: map[string]uint64{}, lastResponseSeqByPeer: map[string]uint64{}, maxVersionByPeer: map[string]uint32{},
+		dialRejectionTimes: map[string][]time.Duration{}, peerLastEntries: map[string]entryID{}, membersReportedByPeers: map[string]bool{},
 	}
 }
 
@@ -214,7 +214,7 @@ func (ch *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 	disk, start, cluster := m.message.GetDiskId(), m.message.GetStartCount(), m.message.GetClusterId()
 	ch.require(ruleAdmissionRequiresHandshake, cluster == "" || cluster == n.ownDisk.Cluster,
 		"%s accepted %s, which belongs to another cluster", n.name, peer)
-	lastConfig := max(n.cluster.lastConfigByDisk[memberDisk{peer, disk}], n.cluster.lastConfigByDisk[memberDisk{peer, ""}])
+	lastConfig := max(n.cluster.lastConfigIndexByDisk[memberDisk{peer, disk}], n.cluster.lastConfigIndexByDisk[memberDisk{peer, ""}])
 	ch.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
 		"%s accepted %s with disk %s, which is not in any configuration since entry %d", n.name, peer, disk, m.appliedConfigIndex)
 	if n.hadDataAtStartup {
@@ -236,7 +236,7 @@ func (ch *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 
 // everHadMember reports whether node appears in any configuration in n's log or snapshot.
 func (n *raftNode) everHadMember(node string) bool {
-	snapshot := n.cluster.allEntries[n.snapshot]
+	snapshot := n.cluster.allEntries[n.snapshotLastEntry]
 	return n.latestConfig().everHadMember(node) || snapshot != nil && snapshot.config.everHadMember(node)
 }
 
@@ -260,7 +260,7 @@ func (ch *Checker) checkRejoinWait(n *raftNode) {
 	n.peerConfigs = append(n.peerConfigs, n.latestConfig())
 	waited := ch.now() - n.startedAt
 	enough := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
-		contacted, total := l.countVoters(n.reportedLowerTermFunc(math.MaxUint64))
+		contacted, total := l.countVoters(n.lowerTermPredicate(math.MaxUint64))
 		return 2*contacted > total && (contacted == total || waited >= allVotersWaitTimeout)
 	})
 	ch.require(ruleRejoinWaitsForVoters, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.peerTerms)
@@ -270,7 +270,7 @@ func (ch *Checker) checkRejoinWait(n *raftNode) {
 // reported when it rejoined.
 func (ch *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
 	if n.hadDataAtStartup {
-		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.reportedLowerTermFunc(term)) })
+		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.lowerTermPredicate(term)) })
 		ch.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup",
 			n.name, term, n.peerTerms)
 	}
@@ -290,9 +290,9 @@ func (ch *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last 
 		n.name, candidate, last, n.peerLastEntries)
 }
 
-// reportedLowerTermFunc returns a predicate that is true for this node and for any peer that reported a
+// lowerTermPredicate returns a predicate that is true for this node and for any peer that reported a
 // lower term before this node joined.
-func (n *raftNode) reportedLowerTermFunc(term uint64) func(node string) bool {
+func (n *raftNode) lowerTermPredicate(term uint64) func(node string) bool {
 	return func(node string) bool {
 		peerTerm, ok := n.peerTerms[node]
 		return node == n.name || ok && peerTerm < term

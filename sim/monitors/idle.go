@@ -16,31 +16,31 @@ import (
 var ruleNoResourceLeaks = newRule("NoResourceLeaks")
 
 //go:embed idle.txt
-var idleLimitsText string
+var idleResourceLimitsText string
 
 // LeakCheck detects leaks in an idle cluster. Because heartbeats and retries continue, a value is only
 // reported if it exceeds its limit in every sample. It is not safe for concurrent use.
 type LeakCheck struct {
 	checker *Checker
-	// limitsByName holds the limits from idle.txt. unitValues holds the value of each unit used there.
-	limitsByName map[string]string
-	unitValues   map[string]int
-	skipPatterns []string
-	skipCache    map[string]bool
+	// limitsByName holds the limits from idle.txt. limitUnitValues holds the value of each unit used there.
+	limitsByName    map[string]string
+	limitUnitValues map[string]int
+	skipPatterns    []string
+	skipCache       map[string]bool
 	// excessBySeries holds the values that exceeded their limit in every sample of a series.
-	excessBySeries map[sampleSeries]leakcheck.Counts
+	excessBySeries map[leakSampleSeries]leakcheck.Counts
 }
 
-// A sampleSeries consists of the samples of one kind from one process.
-type sampleSeries struct{ process, kind string }
+// A leakSampleSeries consists of the samples of one kind from one process.
+type leakSampleSeries struct{ process, kind string }
 
 // NewLeakCheck starts a leak check for the given numbers of nodes, unhealed nodes and client connections.
 func (ch *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
 	d := &LeakCheck{
-		checker: ch, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[sampleSeries]leakcheck.Counts{},
+		checker: ch, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[leakSampleSeries]leakcheck.Counts{},
 	}
-	d.unitValues = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
-	for line := range strings.Lines(idleLimitsText) {
+	d.limitUnitValues = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
+	for line := range strings.Lines(idleResourceLimitsText) {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
 		switch {
@@ -58,7 +58,7 @@ func (ch *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
 
 // AllowDefaultSessions allows each open client to keep one implicit session per cluster, as Client.Acquire does.
 func (c *LeakCheck) AllowDefaultSessions(clusters int) {
-	c.unitValues["i"], c.unitValues["f"] = c.unitValues["c"], clusters*c.unitValues["o"]
+	c.limitUnitValues["i"], c.limitUnitValues["f"] = c.limitUnitValues["c"], clusters*c.limitUnitValues["o"]
 }
 
 func (c *LeakCheck) isWithinLimit(name string, n int) bool {
@@ -67,7 +67,7 @@ func (c *LeakCheck) isWithinLimit(name string, n int) bool {
 	case "any":
 		return true
 	case "open":
-		return n > 0 && c.unitValues["o"] > 0
+		return n > 0 && c.limitUnitValues["o"] > 0
 	}
 	for term := range strings.SplitSeq(text, "+") {
 		digits := strings.TrimRight(term, "nucoksdief")
@@ -75,7 +75,7 @@ func (c *LeakCheck) isWithinLimit(name string, n int) bool {
 		if err != nil {
 			panic(fmt.Sprintf("monitors: idle.txt has the invalid limit %q", text))
 		}
-		limit += factor * c.unitValues[term[len(digits):]]
+		limit += factor * c.limitUnitValues[term[len(digits):]]
 	}
 	return 0 <= n && n <= limit
 }
@@ -96,18 +96,18 @@ func (c *LeakCheck) ShouldSkip(name string) bool {
 // TakeSample reports whether every value of the given kind has been within its limit at least once. It
 // only calls measure if another sample is needed.
 func (c *LeakCheck) TakeSample(t *TransportMonitor, kind string, measure func() leakcheck.Counts) bool {
-	earlier, sampled := c.excessBySeries[sampleSeries{t.Host, kind}]
+	earlier, sampled := c.excessBySeries[leakSampleSeries{t.Host, kind}]
 	if sampled && len(earlier) == 0 {
 		return true
 	}
 	open, counts := t.OpenCounts(), measure()
-	c.unitValues["k"], c.unitValues["e"], c.unitValues["s"] = open["open.connections"], open["open.expiring"], open["open.streams"]
-	c.unitValues["d"] = 0
+	c.limitUnitValues["k"], c.limitUnitValues["e"], c.limitUnitValues["s"] = open["open.connections"], open["open.expiring"], open["open.streams"]
+	c.limitUnitValues["d"] = 0
 	if t.IsNode {
-		c.unitValues["d"] = 1
+		c.limitUnitValues["d"] = 1
 	}
 	maps.DeleteFunc(counts, func(name string, n int) bool { return sampled && earlier[name] == 0 || c.isWithinLimit(name, n) })
-	c.excessBySeries[sampleSeries{t.Host, kind}] = counts
+	c.excessBySeries[leakSampleSeries{t.Host, kind}] = counts
 	return len(counts) == 0
 }
 

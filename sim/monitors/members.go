@@ -23,9 +23,9 @@ var (
 func (c *raftCluster) recordConfiguration(e *raftEntry, members raft.Configuration) {
 	e.config = &raftConfig{logIndex: e.index, servers: parseMembers(members), previous: e.config}
 	for _, m := range e.config.servers {
-		c.lastConfigByDisk[m.memberDisk] = max(c.lastConfigByDisk[m.memberDisk], e.index)
-		c.lastConfigByNode[m.node] = max(c.lastConfigByNode[m.node], e.index)
-		c.lastConfigByAddress[m.address] = max(c.lastConfigByAddress[m.address], e.index)
+		c.lastConfigIndexByDisk[m.memberDisk] = max(c.lastConfigIndexByDisk[m.memberDisk], e.index)
+		c.lastConfigIndexByNode[m.node] = max(c.lastConfigIndexByNode[m.node], e.index)
+		c.lastConfigIndexByAddress[m.address] = max(c.lastConfigIndexByAddress[m.address], e.index)
 	}
 }
 
@@ -34,22 +34,22 @@ func (c *raftCluster) recordConfiguration(e *raftEntry, members raft.Configurati
 func (ch *Checker) RecordRemovalRequest(node string) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if _, ok := ch.raft.removalRequestedAt[node]; !ok {
-		ch.raft.removalRequestedAt[node] = ch.raft.peerResponseCounter
+	if _, ok := ch.raft.removalRequestSeqs[node]; !ok {
+		ch.raft.removalRequestSeqs[node] = ch.raft.peerResponseSeq
 	}
 }
 
 // checkConfigChange checks a configuration that a leader has appended.
 func (ch *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
-	next.storedAt = ch.raft.peerResponseCounter
+	next.storedAtResponseSeq = ch.raft.peerResponseSeq
 	for _, m := range next.servers {
 		prev := next.previous.findMember(m.node)
 		if m.role() != prev.role() {
-			ch.require(ruleRoleChangesAreRequested, ch.raft.requestedChanges[MemberChange{Node: m.node, Role: m.role()}],
+			ch.require(ruleRoleChangesAreRequested, ch.raft.requestedMemberChanges[MemberChange{Node: m.node, Role: m.role()}],
 				"entry %d makes %s %s without an operator request", next.logIndex, m.node, m.role())
 		}
 		if prev.replacedNode != "" {
-			ch.checkReplacement(t.leader, prev, next)
+			ch.checkMemberReplacement(t.leader, prev, next)
 		}
 		if m.isVoter && m.node != t.leader.name {
 			losesVote := prev.isVoter && m.awaitsPromotion && m.disk == ""
@@ -66,7 +66,7 @@ func (ch *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
 		}
 	}
 	for _, prev := range next.previous.servers {
-		if next.findMember(prev.node).node == "" && !ch.raft.requestedChanges[MemberChange{Node: prev.node, Role: RoleNone}] {
+		if next.findMember(prev.node).node == "" && !ch.raft.requestedMemberChanges[MemberChange{Node: prev.node, Role: RoleNone}] {
 			isSuccessor := func(m raftMember) bool {
 				return m.replacedNode == prev.node && t.leader.cluster.lastIndexByDisk[m.disk] > 0
 			}
@@ -79,8 +79,8 @@ func (ch *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
 	}
 }
 
-// checkReplacement checks that a configuration change is valid while successor is replacing another node.
-func (ch *Checker) checkReplacement(leader *raftNode, successor raftMember, next *raftConfig) {
+// checkMemberReplacement checks that a configuration change is valid while successor is replacing another node.
+func (ch *Checker) checkMemberReplacement(leader *raftNode, successor raftMember, next *raftConfig) {
 	updated, old := next.findMember(successor.node), next.findMember(successor.replacedNode)
 	if old.node == "" {
 		return
@@ -96,7 +96,7 @@ func (ch *Checker) checkReplacement(leader *raftNode, successor raftMember, next
 	for first.previous != nil && first.previous.findMember(updated.node).replacedNode == old.node {
 		first = first.previous
 	}
-	ch.require(ruleReplacementKeepsFaultTolerance, leader.lastResponseByPeer[old.node] > first.storedAt,
+	ch.require(ruleReplacementKeepsFaultTolerance, leader.lastResponseSeqByPeer[old.node] > first.storedAtResponseSeq,
 		"entry %d promotes %s alongside %s, which has not responded since entry %d", next.logIndex, updated.node, old.node, first.logIndex)
 }
 
@@ -106,7 +106,7 @@ func (ch *Checker) checkVoterRemoval(leader *raftNode, removed raftMember, next 
 		return // the member has lost its disk
 	}
 	hasResponded := func(node string) bool {
-		return node == leader.name || leader.lastResponseByPeer[node] > ch.raft.removalRequestedAt[removed.node]
+		return node == leader.name || leader.lastResponseSeqByPeer[node] > ch.raft.removalRequestSeqs[removed.node]
 	}
 	ch.require(ruleQuorumRemainsAvailable, next.majoritySatisfies(hasResponded),
 		"%s removed %s in entry %d, but no majority of the remaining voters has responded since the request",
@@ -146,9 +146,9 @@ func (c *raftConfig) hasMemberSince(earlier *raftConfig, node string) bool {
 	return c == nil || c == earlier || c.findMember(node).node == node && c.previous.hasMemberSince(earlier, node)
 }
 
-// checkRestoredMajority checks that a majority joined a restored cluster before it started serving.
+// checkRestoreHasMajority checks that a majority joined a restored cluster before it started serving.
 // This prevents two clusters restored from one backup from both serving.
-func (ch *Checker) checkRestoredMajority(c *raftCluster, leader string) {
+func (ch *Checker) checkRestoreHasMajority(c *raftCluster, leader string) {
 	if c.restoredConfig != nil {
 		ch.require(ruleRestoreRequiresMajority, 2*len(c.lastIndexByDisk) > len(c.restoredConfig.servers),
 			"%s serves a restored cluster that %d of %d members have joined", leader, len(c.lastIndexByDisk), len(c.restoredConfig.servers))

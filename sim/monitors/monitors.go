@@ -26,7 +26,7 @@ type Report struct {
 // Checker monitors the nodes' internal state during a run. It is safe for concurrent use.
 type Checker struct {
 	disabledOracles map[string]bool
-	eventCount      func() uint64
+	eventCountFunc  func() uint64
 	// now returns true time.
 	now func() time.Duration
 	// clusterNodes is empty if the nodes are not known.
@@ -40,9 +40,9 @@ type Checker struct {
 	raft               raftState
 	auditTracker       auditTracker
 	findingCountByRule map[string]int
-	// pipesByTag tracks each direction of a stream, indexed by a tag that the writer sends first. An entry is
+	// streamPipesByTag tracks each direction of a stream, indexed by a tag that the writer sends first. An entry is
 	// cleared once the reader receives the tag.
-	pipesByTag []*streamPipe
+	streamPipesByTag []*streamPipe
 
 	servingMonitor *serving.Monitor
 	children       []*Checker
@@ -51,7 +51,7 @@ type Checker struct {
 // New returns a Checker with the named oracles disabled.
 func New(disabledOracles ...string) *Checker {
 	i := &Checker{
-		disabledOracles: map[string]bool{}, eventCount: func() uint64 { return 0 }, report: Report{CheckCountByOracle: map[string]uint64{}},
+		disabledOracles: map[string]bool{}, eventCountFunc: func() uint64 { return 0 }, report: Report{CheckCountByOracle: map[string]uint64{}},
 	}
 	i.report.CheckCountByRule = map[string]uint64{}
 	i.findingCountByRule = map[string]int{}
@@ -73,7 +73,7 @@ func (ch *Checker) NewChild() *Checker {
 	defer ch.mu.Unlock()
 	child := New()
 	child.disabledOracles = ch.disabledOracles
-	child.eventCount = ch.eventCount
+	child.eventCountFunc = ch.eventCountFunc
 	child.now = ch.now
 	child.clusterNodes = ch.clusterNodes
 	child.servingMonitor.InheritFaults(ch.servingMonitor)
@@ -83,7 +83,7 @@ func (ch *Checker) NewChild() *Checker {
 
 // SetEventCounter sets the event counter used to locate findings in the history. It must be called before any
 // other method.
-func (ch *Checker) SetEventCounter(eventCount func() uint64) { ch.eventCount = eventCount }
+func (ch *Checker) SetEventCounter(eventCount func() uint64) { ch.eventCountFunc = eventCount }
 
 // SetClock sets the function that returns true time. It must be called before anything is observed.
 func (ch *Checker) SetClock(now func() time.Duration) { ch.now = now }
@@ -130,5 +130,5 @@ func (ch *Checker) reportViolation(oracle, rule, format string, args ...any) {
 	}
 	ch.findingCountByRule[rule]++
 	message := rule + ": " + fmt.Sprintf(format, args...)
-	ch.report.Findings = append(ch.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: ch.eventCount()})
+	ch.report.Findings = append(ch.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: ch.eventCountFunc()})
 }

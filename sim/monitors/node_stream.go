@@ -81,7 +81,7 @@ func (s *peerStreamMonitor) observeWelcome(payload []byte) {
 	switch peer := s.streamEnd.PeerIdentity.Node; {
 	case s.hello.GetHandshake().GetDiskId() == "":
 	case welcome.GetProblem() == nil:
-		delete(s.node.rejectionTimes, peer)
+		delete(s.node.dialRejectionTimes, peer)
 	case s.streamEnd.IsOpener:
 		s.checker.checkDialBackoff(s.node, peer)
 	}
@@ -125,8 +125,8 @@ func (s *peerStreamMonitor) observePeerResponse(payload []byte) {
 		return
 	}
 	n, peer := s.node, s.streamEnd.PeerIdentity.Node
-	s.checker.raft.peerResponseCounter++
-	n.lastResponseByPeer[peer] = s.checker.raft.peerResponseCounter
+	s.checker.raft.peerResponseSeq++
+	n.lastResponseSeqByPeer[peer] = s.checker.raft.peerResponseSeq
 	if capabilities := reply.GetCapabilities(); capabilities != nil {
 		n.maxVersionByPeer[peer] = max(n.maxVersionByPeer[peer], capabilities.GetMaxClusterVersion())
 	}

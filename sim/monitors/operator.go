@@ -55,8 +55,8 @@ func (ch *Checker) RecordSnapshotRequest(node string) (onSuccess func()) {
 	return func() {
 		ch.mu.Lock()
 		defer ch.mu.Unlock()
-		ch.require(ruleRequestedSnapshotIsCurrent, n.snapshot.index >= applied,
-			"%s received a snapshot request at %d, but its latest snapshot is at %v", node, applied, n.snapshot)
+		ch.require(ruleRequestedSnapshotIsCurrent, n.snapshotLastEntry.index >= applied,
+			"%s received a snapshot request at %d, but its latest snapshot is at %v", node, applied, n.snapshotLastEntry)
 	}
 }
 
@@ -98,7 +98,7 @@ func (m raftMember) role() MemberRole {
 func (ch *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess func(leader string)) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	ch.raft.requestedChanges[change] = true
+	ch.raft.requestedMemberChanges[change] = true
 	commitAtRequest := map[*raftCluster]uint64{}
 	for _, c := range ch.raft.clustersByID {
 		commitAtRequest[c] = c.commitIndex

@@ -23,8 +23,8 @@ var (
 func (ch *Checker) recordStoredEntry(n *raftNode, e *raft.Log) (entry *raftEntry, isNew bool) {
 	c, id := n.cluster, entryID{e.Index, e.Term}
 	prevID, inLog := n.log[e.Index-1]
-	if !inLog && n.snapshot.index == e.Index-1 {
-		prevID = n.snapshot
+	if !inLog && n.snapshotLastEntry.index == e.Index-1 {
+		prevID = n.snapshotLastEntry
 	}
 	previous := c.allEntries[prevID]
 	n.log[e.Index] = id

@@ -14,29 +14,29 @@ type raftState struct {
 	nodes map[string]*raftNode
 	// A restored cluster shares no entries with its predecessor.
 	clustersByID map[string]*raftCluster
-	// hasCorruptDisk is keyed by node.
-	hasCorruptDisk map[string]bool
-	// peerResponseCounter is a logical clock that counts non-Raft responses between nodes. removalRequestedAt
+	// corruptDiskNodes is keyed by node.
+	corruptDiskNodes map[string]bool
+	// peerResponseSeq is a logical clock that counts non-Raft responses between nodes. removalRequestSeqs
 	// holds its value at the time each node's removal was first requested.
-	peerResponseCounter uint64
-	removalRequestedAt  map[string]uint64
-	requestedChanges    map[MemberChange]bool
+	peerResponseSeq        uint64
+	removalRequestSeqs     map[string]uint64
+	requestedMemberChanges map[MemberChange]bool
 }
 
 func (r *raftState) init() {
 	r.nodes = map[string]*raftNode{}
 	r.clustersByID = map[string]*raftCluster{}
-	r.requestedChanges = map[MemberChange]bool{}
-	r.hasCorruptDisk = map[string]bool{}
-	r.removalRequestedAt = map[string]uint64{}
+	r.requestedMemberChanges = map[MemberChange]bool{}
+	r.corruptDiskNodes = map[string]bool{}
+	r.removalRequestSeqs = map[string]uint64{}
 }
 
 func (r *raftState) getOrCreateCluster(id string) *raftCluster {
 	if r.clustersByID[id] == nil {
 		r.clustersByID[id] = &raftCluster{
 			allEntries: map[entryID]*raftEntry{}, committedEntries: map[uint64]*raftEntry{}, leaderTerms: map[uint64]*leaderTerm{},
-			lastIndexByDisk: map[string]uint64{}, lastConfigByDisk: map[memberDisk]uint64{},
-			lastConfigByNode: map[string]uint64{}, lastConfigByAddress: map[string]uint64{},
+			lastIndexByDisk: map[string]uint64{}, lastConfigIndexByDisk: map[memberDisk]uint64{},
+			lastConfigIndexByNode: map[string]uint64{}, lastConfigIndexByAddress: map[string]uint64{},
 		}
 	}
 	return r.clustersByID[id]
@@ -64,8 +64,8 @@ type raftCluster struct {
 	// that it has stored.
 	lastIndexByDisk map[string]uint64
 	// These hold the last configuration index that includes each disk, node and address.
-	lastConfigByDisk                      map[memberDisk]uint64
-	lastConfigByNode, lastConfigByAddress map[string]uint64
+	lastConfigIndexByDisk                           map[memberDisk]uint64
+	lastConfigIndexByNode, lastConfigIndexByAddress map[string]uint64
 	// restoredConfig is the initial configuration if the cluster was restored from a snapshot, and nil otherwise.
 	restoredConfig *raftConfig
 }
@@ -107,8 +107,8 @@ type raftConfig struct {
 	servers  []raftMember
 	// previous is nil for the first configuration of a cluster.
 	previous *raftConfig
-	// storedAt is the value of raftState.peerResponseCounter when the leader stored this configuration, or 0.
-	storedAt uint64
+	// storedAtResponseSeq is the value of raftState.peerResponseSeq when the leader stored this configuration, or 0.
+	storedAtResponseSeq uint64
 }
 
 type memberDisk struct{ node, disk string }
@@ -170,11 +170,11 @@ type raftNode struct {
 	name    string
 	cluster *raftCluster
 
-	term          uint64
-	vote          voteKey
-	log           map[uint64]entryID
-	snapshot      entryID
-	termAtStartup uint64
+	term              uint64
+	vote              voteKey
+	log               map[uint64]entryID
+	snapshotLastEntry entryID
+	termAtStartup     uint64
 	// lastStoredEntry is the most recently appended entry. Like Raft's cached value, it is not updated when
 	// entries are deleted (raftwire rule U4).
 	lastStoredEntry                 entryID
@@ -184,13 +184,13 @@ type raftNode struct {
 	hasBeenLeader                   bool
 
 	electionState
-	admissionState
-	deadlineTracker
+	peerAdmissionState
+	pendingWorkAges
 }
 
 // hasEntry reports whether the disk has an entry, in the log or in a snapshot.
 func (n *raftNode) hasEntry(id entryID) bool {
-	if id.index > n.snapshot.index {
+	if id.index > n.snapshotLastEntry.index {
 		return n.log[id.index] == id
 	}
 	e := n.cluster.committedEntries[id.index]
@@ -199,21 +199,21 @@ func (n *raftNode) hasEntry(id entryID) bool {
 
 // lastEntry returns Raft's view of the last log entry.
 func (n *raftNode) lastEntry() entryID {
-	if n.lastStoredEntry.index >= n.snapshot.index {
+	if n.lastStoredEntry.index >= n.snapshotLastEntry.index {
 		return n.lastStoredEntry
 	}
-	return n.snapshot
+	return n.snapshotLastEntry
 }
 
 // latestConfig returns the latest configuration on the disk, which may be empty.
 func (n *raftNode) latestConfig() *raftConfig {
 	// lastEntry still names a deleted entry until the entries that replace it have been stored.
-	for e := n.cluster.allEntries[n.lastEntry()]; e != nil && e.index >= n.snapshot.index; e = e.previous {
+	for e := n.cluster.allEntries[n.lastEntry()]; e != nil && e.index >= n.snapshotLastEntry.index; e = e.previous {
 		if n.hasEntry(e.entryID) {
 			return e.config
 		}
 	}
-	if e := n.cluster.allEntries[n.snapshot]; e != nil {
+	if e := n.cluster.allEntries[n.snapshotLastEntry]; e != nil {
 		return e.config
 	}
 	return new(raftConfig)

@@ -8,7 +8,7 @@ import (
 	"lockstep/nodes/splitbrain"
 )
 
-const entriesPerFullCheck = 128
+const entriesPerFullStateCheck = 128
 
 // replicaStateTracker records the digest of the state at each index, from the first node that reached it.
 type replicaStateTracker struct {
@@ -34,7 +34,7 @@ func (ch *Checker) CheckAppliedState(node string, e *engine.Engine) {
 	defer ch.mu.Unlock()
 	ch.checkReplicasMatch(node, e)
 	ch.replicaStates.appliedCount++
-	if ch.replicaStates.appliedCount%entriesPerFullCheck == 0 {
+	if ch.replicaStates.appliedCount%entriesPerFullStateCheck == 0 {
 		ch.checkEngineInvariants(node, e)
 		ch.checkSnapshotRoundTrip(node, e)
 	}

@@ -74,7 +74,7 @@ func (l monitoredLogStore) StoreLogs(entries []*raft.Log) error {
 	}
 	l.withLock(func() {
 		l.node.writesInFlight--
-		l.checker.checkSynced(l.node, l.disk.UnsyncedLogSegment())
+		l.checker.checkDataIsSynced(l.node, l.disk.UnsyncedLogSegment())
 		l.checker.observeEntriesStored(l.node, entries)
 	})
 	return nil

@@ -29,7 +29,7 @@ func (m *tcpConnMonitor) require(r protocolRule, ok bool, format string, numbers
 }
 
 // checkSentFrame checks that an outgoing frame obeys flow control. The frame has already been counted in f.
-func (m *tcpConnMonitor) checkSentFrame(h frameHeader, f *flowState) {
+func (m *tcpConnMonitor) checkSentFrame(h frameHeader, f *streamFlowState) {
 	if h.kind == frameOpen || h.kind == frameData {
 		m.require(ruleSenderRespectsCredit, f.outbound.remainingCredit() >= 0 && !f.outbound.hasEOF && !f.outbound.isReset,
 			"stream %d is used after its end or beyond its credit: %d of %d", int(f.streamID), f.outbound.creditUsed, f.outbound.creditGranted)
@@ -41,8 +41,8 @@ func (m *tcpConnMonitor) checkSentFrame(h frameHeader, f *flowState) {
 	m.require(ruleDataNeverBlocksHeartbeats, m.sendQueueHasCapacity(s),
 		"stream %d sent data with %d bytes still queued for the socket", int(f.streamID), int(m.sendQueueBytes.Int()))
 	if !f.inbound.hasEOF && !f.inbound.isReset { // any credit owed is sent before this frame
-		m.require(ruleCreditIsReturned, 2*(f.inbound.creditGranted-s.reads.byteCount) >= m.localWindow,
-			"the window of stream %d has shrunk from %d to %d bytes", int(f.streamID), m.localWindow, f.inbound.creditGranted-s.reads.byteCount)
+		m.require(ruleCreditIsReturned, 2*(f.inbound.creditGranted-s.readCalls.byteCount) >= m.localWindow,
+			"the window of stream %d has shrunk from %d to %d bytes", int(f.streamID), m.localWindow, f.inbound.creditGranted-s.readCalls.byteCount)
 	}
 }
 
@@ -60,18 +60,18 @@ func (m *tcpConnMonitor) checkStream(s *monitoredStream) {
 	f, id := s.flow, int(s.flow.streamID)
 	eofDelivered := f.outbound.hasEOF || f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame
 	resetDelivered := f.outbound.isReset || f.inbound.isReset || !f.sawOpenFrame || f.inbound.hasEOF && f.outbound.hasEOF
-	m.require(ruleFramesAreSentImmediately, f.outbound.creditUsed >= s.writes.byteCount &&
+	m.require(ruleFramesAreSentImmediately, f.outbound.creditUsed >= s.writeCalls.byteCount &&
 		(!s.outPipe.writeClosed || eofDelivered) && (!s.resetLocally || resetDelivered),
-		"stream %d has unsent data, EOF or reset (sent %d of %d bytes)", id, f.outbound.creditUsed, s.writes.byteCount)
+		"stream %d has unsent data, EOF or reset (sent %d of %d bytes)", id, f.outbound.creditUsed, s.writeCalls.byteCount)
 	if s.isFinished() {
 		delete(m.streamFlows, f.streamID)
 		return
 	}
-	drained := f.inbound.creditUsed == s.reads.byteCount && !f.inbound.hasEOF && !f.inbound.isReset
-	if s.reads.blockedCount > 0 {
+	drained := f.inbound.creditUsed == s.readCalls.byteCount && !f.inbound.hasEOF && !f.inbound.isReset
+	if s.readCalls.blockedCount > 0 {
 		m.require(ruleNoMissedWakeups, drained, "Read on stream %d is blocked although data, EOF or a reset has arrived", id)
 	}
-	if s.writes.blockedCount > 0 {
+	if s.writeCalls.blockedCount > 0 {
 		mustWait := f.outbound.remainingCredit() == 0 && f.outbound.isBlocked || !m.sendQueueHasCapacity(s)
 		m.require(ruleNoMissedWakeups, mustWait && !f.inbound.isReset,
 			"Write on stream %d is blocked with %d bytes of credit, without requesting more, or after a reset", id, f.outbound.remainingCredit())
@@ -84,9 +84,9 @@ func (m *tcpConnMonitor) checkStream(s *monitoredStream) {
 	if m.conn.Peer().Node == "" {
 		limit = m.monitor.TCPConfig.StreamWindow
 	}
-	m.require(ruleReceiveWindowIsBounded, f.inbound.creditGranted-s.reads.byteCount <= limit &&
-		(s.reads.byteCount > 0 || f.inbound.creditGranted == m.localWindow),
-		"stream %d received credit for %d bytes, but only %d were read", id, f.inbound.creditGranted, s.reads.byteCount)
+	m.require(ruleReceiveWindowIsBounded, f.inbound.creditGranted-s.readCalls.byteCount <= limit &&
+		(s.readCalls.byteCount > 0 || f.inbound.creditGranted == m.localWindow),
+		"stream %d received credit for %d bytes, but only %d were read", id, f.inbound.creditGranted, s.readCalls.byteCount)
 }
 
 // checkConn checks an open connection. All other goroutines must be blocked.
@@ -106,7 +106,7 @@ func (m *tcpConnMonitor) checkConn(c *monitoredConn, now time.Time) {
 
 func (m *tcpConnMonitor) checkStreamCredit(c *monitoredConn) {
 	credit, offered := m.connFlow.outbound.remainingCredit(), m.connFlow.inbound.remainingCredit()
-	unaccepted := m.connFlow.inbound.creditUsed - c.acceptedCount
+	unaccepted := m.connFlow.inbound.creditUsed - c.acceptedStreamCount
 	for _, s := range c.streams {
 		if !s.flow.sawOpenFrame {
 			credit--

@@ -52,13 +52,13 @@ func (s tappedSecurity) wrapConn(socket net.Conn, inner tcp.HandshakeResult) tcp
 	}
 	w := &tcpConnMonitor{
 		inner: inner.ReadWriter, monitor: s.monitor, isEncrypted: inner.ReadWriter != socket, lastReceivedAt: s.monitor.Clock.Now(),
-		streamFlows: map[uint32]*flowState{}, sendQueueBytes: unexportedField(socket, "unwrittenBytes"),
+		streamFlows: map[uint32]*streamFlowState{}, sendQueueBytes: unexportedField(socket, "unwrittenBytes"),
 	}
 	tapped := inner
 	tapped.ReadWriter = w
 	tapped.OnEstablished = func(c transport.Conn) {
 		w.conn = c
-		w.streamCredit = unexportedField(c, "streamCredit").FieldByName("remaining")
+		w.streamCredit = unexportedField(c, "openStreamCredit").FieldByName("remaining")
 		w.peerStreamCount = unexportedField(c, "peerStreamCount")
 		s.monitor.withLock(func() { s.monitor.pendingTCPConns[c] = w })
 		if inner.OnEstablished != nil {
@@ -87,8 +87,8 @@ type tcpConnMonitor struct {
 	inParser, outParser frameParser
 	// connFlow is stream 0, whose flow control credit is measured in streams instead of bytes.
 	// streamFlows holds the other open streams.
-	connFlow    flowState
-	streamFlows map[uint32]*flowState
+	connFlow    streamFlowState
+	streamFlows map[uint32]*streamFlowState
 	// localWindow and peerWindow are the window sizes announced in the handshake.
 	localWindow, peerWindow int
 	// pingSent is set if a ping has been sent since data last arrived.
@@ -100,8 +100,8 @@ type tcpConnMonitor struct {
 	socketClosed bool
 }
 
-// A flowState is a stream's state, as reconstructed from frames.
-type flowState struct {
+// A streamFlowState is a stream's state, as reconstructed from frames.
+type streamFlowState struct {
 	streamID uint32
 	// stream is nil until the process has accepted it.
 	stream            *monitoredStream
@@ -118,16 +118,16 @@ type flowDirection struct {
 
 func (d flowDirection) remainingCredit() int { return d.creditGranted - d.creditUsed }
 
-func (m *tcpConnMonitor) getOrCreateFlow(id uint32) *flowState {
+func (m *tcpConnMonitor) getOrCreateFlow(id uint32) *streamFlowState {
 	if m.streamFlows[id] == nil {
-		m.streamFlows[id] = &flowState{
+		m.streamFlows[id] = &streamFlowState{
 			streamID: id, inbound: flowDirection{creditGranted: m.localWindow}, outbound: flowDirection{creditGranted: m.peerWindow},
 		}
 	}
 	return m.streamFlows[id]
 }
 
-func (m *tcpConnMonitor) attachFlow(s *monitoredStream) *flowState {
+func (m *tcpConnMonitor) attachFlow(s *monitoredStream) *streamFlowState {
 	f := m.getOrCreateFlow(uint32(unexportedField(s.Stream, "id").Uint()))
 	f.stream = s
 	return f
@@ -180,7 +180,7 @@ func (m *tcpConnMonitor) observeReceivedFrame(h frameHeader) {
 }
 
 // flowForFrame returns the flow for a frame, creating it if needed. It returns nil if the stream is closed.
-func (m *tcpConnMonitor) flowForFrame(h frameHeader) *flowState {
+func (m *tcpConnMonitor) flowForFrame(h frameHeader) *streamFlowState {
 	if h.kind == frameOpen {
 		m.getOrCreateFlow(h.streamID).sawOpenFrame = true
 	}

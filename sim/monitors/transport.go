@@ -108,8 +108,8 @@ func (t *TransportMonitor) trackBlockedCall(count *int) (done func()) {
 	return func() { t.withLock(func() { *count-- }) }
 }
 
-// park calls sandbox.Park and counts the caller as blocked until its ready callback runs.
-func (t *TransportMonitor) park(inner any, count *int, ready func()) bool {
+// parkAndCountBlocked calls sandbox.Park and counts the caller as blocked until its ready callback runs.
+func (t *TransportMonitor) parkAndCountBlocked(inner any, count *int, ready func()) bool {
 	done := t.trackBlockedCall(count)
 	parked := sandbox.Park(inner, func() {
 		done()
@@ -160,8 +160,8 @@ type monitoredConn struct {
 	// AcceptStream calls.
 	pendingOpens   []*context.Context
 	pendingAccepts int
-	// openedCount and acceptedCount count the streams returned by OpenStream and AcceptStream.
-	openedCount, acceptedCount int
+	// openedStreamCount and acceptedStreamCount count the streams returned by OpenStream and AcceptStream.
+	openedStreamCount, acceptedStreamCount int
 }
 
 func (t *TransportMonitor) wrapConn(inner transport.Conn, err error) (transport.Conn, error) {
@@ -186,7 +186,7 @@ func (c *monitoredConn) OpenStream(ctx context.Context, purpose transport.Stream
 	if err != nil {
 		return nil, err
 	}
-	return c.wrapStream(inner, &c.openedCount), nil
+	return c.wrapStream(inner, &c.openedStreamCount), nil
 }
 
 func (c *monitoredConn) AcceptStream(ctx context.Context) (transport.Stream, error) {
@@ -195,11 +195,11 @@ func (c *monitoredConn) AcceptStream(ctx context.Context) (transport.Stream, err
 	if err != nil {
 		return nil, err
 	}
-	return c.wrapStream(inner, &c.acceptedCount), nil
+	return c.wrapStream(inner, &c.acceptedStreamCount), nil
 }
 
 func (c *monitoredConn) Park(ready func()) bool {
-	return c.monitor.park(c.Conn, &c.pendingAccepts, ready)
+	return c.monitor.parkAndCountBlocked(c.Conn, &c.pendingAccepts, ready)
 }
 
 func (c *monitoredConn) isClosed() bool { return c.Context().Err() != nil }
@@ -252,7 +252,7 @@ func (c *monitoredConn) checkConnLossIsExplained(now time.Time) {
 		t.checker.require(ruleHealthyConnectionsStayOpen, idleTime >= t.TCPConfig.IdleTimeout-time.Millisecond,
 			"%s dropped its connection to %s although the socket was healthy and idle for only %v: %v", t.Host, c.Peer().Address, idleTime, cause)
 	}
-	if c.openedCount+c.acceptedCount == 0 {
+	if c.openedStreamCount+c.acceptedStreamCount == 0 {
 		return // an abandoned dial does not notify the peer
 	}
 	// Allow for several idle timeouts, because the two ends may time out one after the other.

@@ -27,7 +27,7 @@ const streamTagSize = 4
 
 // A streamPipe holds the data written in one direction of a stream.
 type streamPipe struct {
-	unread      bytes.Buffer
+	unreadData  bytes.Buffer
 	writeClosed bool
 }
 
@@ -38,13 +38,13 @@ type monitoredStream struct {
 	conn    *monitoredConn
 	monitor *TransportMonitor
 	// flow is the stream's TCP flow control state. It is nil if the frames cannot be observed.
-	flow *flowState
+	flow *streamFlowState
 
 	// inPipe and outPipe hold the unread data in each direction. inPipe is nil until the peer's tag has
 	// been read.
 	inPipe, outPipe        *streamPipe
 	receivedTag, unsentTag []byte
-	reads, writes          ioCallState
+	readCalls, writeCalls  ioCallState
 	// resetLocally and resetByPeer record the resets seen at this end.
 	sawEOF, resetLocally, resetByPeer bool
 }
@@ -62,8 +62,8 @@ func (c *monitoredConn) wrapStream(inner transport.Stream, count *int) *monitore
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	s := &monitoredStream{Stream: inner, conn: c, monitor: c.monitor, outPipe: new(streamPipe)}
-	s.unsentTag = binary.BigEndian.AppendUint32(nil, uint32(len(i.pipesByTag)))
-	i.pipesByTag = append(i.pipesByTag, s.outPipe)
+	s.unsentTag = binary.BigEndian.AppendUint32(nil, uint32(len(i.streamPipesByTag)))
+	i.streamPipesByTag = append(i.streamPipesByTag, s.outPipe)
 	if c.tcpMonitor != nil {
 		s.flow = c.tcpMonitor.attachFlow(s)
 	}
@@ -76,11 +76,11 @@ func (s *monitoredStream) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return s.Stream.Write(p)
 	}
-	return s.writeTracked(p, s.Stream.Write)
+	return s.trackWrite(p, s.Stream.Write)
 }
 
 func (s *monitoredStream) TryWrite(p []byte) bool {
-	_, err := s.writeTracked(p, func(tagged []byte) (int, error) {
+	_, err := s.trackWrite(p, func(tagged []byte) (int, error) {
 		if sandbox.TryWrite(s.Stream, tagged) {
 			return len(tagged), nil
 		}
@@ -89,10 +89,10 @@ func (s *monitoredStream) TryWrite(p []byte) bool {
 	return err == nil
 }
 
-func (s *monitoredStream) writeTracked(p []byte, write func([]byte) (int, error)) (int, error) {
+func (s *monitoredStream) trackWrite(p []byte, write func([]byte) (int, error)) (int, error) {
 	s.monitor.withLock(func() {
-		s.outPipe.unread.Write(p)
-		s.writes.blockedCount++
+		s.outPipe.unreadData.Write(p)
+		s.writeCalls.blockedCount++
 	})
 	tagged := p
 	if len(s.unsentTag) > 0 {
@@ -102,10 +102,10 @@ func (s *monitoredStream) writeTracked(p []byte, write func([]byte) (int, error)
 	tagBytes := min(n, len(s.unsentTag))
 	s.unsentTag = s.unsentTag[tagBytes:]
 	s.monitor.withLock(func() {
-		s.writes.blockedCount--
-		s.writes.byteCount += n
+		s.writeCalls.blockedCount--
+		s.writeCalls.byteCount += n
 		if errors.Is(err, os.ErrDeadlineExceeded) { // the writer may retry
-			s.outPipe.unread.Truncate(max(0, s.outPipe.unread.Len()-len(p)+n-tagBytes))
+			s.outPipe.unreadData.Truncate(max(0, s.outPipe.unreadData.Len()-len(p)+n-tagBytes))
 		}
 	})
 	return n - tagBytes, err
@@ -113,7 +113,7 @@ func (s *monitoredStream) writeTracked(p []byte, write func([]byte) (int, error)
 
 func (s *monitoredStream) CloseWrite() error {
 	if len(s.unsentTag) > 0 {
-		if _, err := s.writeTracked(nil, s.Stream.Write); err != nil {
+		if _, err := s.trackWrite(nil, s.Stream.Write); err != nil {
 			return err
 		}
 	}
@@ -123,25 +123,25 @@ func (s *monitoredStream) CloseWrite() error {
 
 func (s *monitoredStream) Read(p []byte) (int, error) {
 	for len(s.receivedTag) < streamTagSize {
-		if _, err := s.readTracked(make([]byte, streamTagSize-len(s.receivedTag)), s.receiveTag); err != nil {
+		if _, err := s.trackRead(make([]byte, streamTagSize-len(s.receivedTag)), s.receiveTag); err != nil {
 			return 0, err
 		}
 	}
-	return s.readTracked(p, s.checkReceivedData)
+	return s.trackRead(p, s.checkReceivedData)
 }
 
-func (s *monitoredStream) readTracked(p []byte, receive func([]byte)) (int, error) {
-	s.monitor.withLock(func() { s.reads.blockedCount++ })
+func (s *monitoredStream) trackRead(p []byte, receive func([]byte)) (int, error) {
+	s.monitor.withLock(func() { s.readCalls.blockedCount++ })
 	n, err := s.Stream.Read(p)
 	s.monitor.withLock(func() {
-		s.reads.blockedCount--
-		s.reads.byteCount += n
+		s.readCalls.blockedCount--
+		s.readCalls.byteCount += n
 		receive(p[:n])
 		switch {
 		case errors.Is(err, io.EOF):
 			s.sawEOF = true
-			s.require(ruleEOFFollowsAllData, s.inPipe != nil && s.inPipe.writeClosed && s.inPipe.unread.Len() == 0,
-				"Read returned io.EOF after %d bytes, but the writer did not close the stream at that offset", s.reads.byteCount)
+			s.require(ruleEOFFollowsAllData, s.inPipe != nil && s.inPipe.writeClosed && s.inPipe.unreadData.Len() == 0,
+				"Read returned io.EOF after %d bytes, but the writer did not close the stream at that offset", s.readCalls.byteCount)
 		case errors.Is(err, transport.ErrStreamReset) && !s.resetLocally:
 			s.resetByPeer = true
 			s.require(ruleEOFFollowsAllData, s.flow == nil || !s.flow.inbound.hasEOF, "Read returned a reset although EOF arrived first")
@@ -155,15 +155,15 @@ func (s *monitoredStream) receiveTag(p []byte) {
 	if len(s.receivedTag) < streamTagSize {
 		return
 	}
-	if tag, pipes := int(binary.BigEndian.Uint32(s.receivedTag)), s.monitor.checker.pipesByTag; tag < len(pipes) {
+	if tag, pipes := int(binary.BigEndian.Uint32(s.receivedTag)), s.monitor.checker.streamPipesByTag; tag < len(pipes) {
 		s.inPipe = pipes[tag]
 		pipes[tag] = nil
 	}
 }
 
 func (s *monitoredStream) checkReceivedData(p []byte) {
-	s.require(ruleReadIsPrefixOfWritten, s.inPipe != nil && bytes.Equal(p, s.inPipe.unread.Next(len(p))),
-		"the %d bytes before stream offset %d differ from the data written", len(p), s.reads.byteCount)
+	s.require(ruleReadIsPrefixOfWritten, s.inPipe != nil && bytes.Equal(p, s.inPipe.unreadData.Next(len(p))),
+		"the %d bytes before stream offset %d differ from the data written", len(p), s.readCalls.byteCount)
 }
 
 func (s *monitoredStream) Reset() {
@@ -172,17 +172,17 @@ func (s *monitoredStream) Reset() {
 }
 
 func (s *monitoredStream) SetReadDeadline(t time.Time) error {
-	s.monitor.withLock(func() { s.reads.deadline = t })
+	s.monitor.withLock(func() { s.readCalls.deadline = t })
 	return s.Stream.SetReadDeadline(t)
 }
 
 func (s *monitoredStream) SetWriteDeadline(t time.Time) error {
-	s.monitor.withLock(func() { s.writes.deadline = t })
+	s.monitor.withLock(func() { s.writeCalls.deadline = t })
 	return s.Stream.SetWriteDeadline(t)
 }
 
 func (s *monitoredStream) Park(ready func()) bool {
-	return s.monitor.park(s.Stream, &s.reads.blockedCount, ready)
+	return s.monitor.parkAndCountBlocked(s.Stream, &s.readCalls.blockedCount, ready)
 }
 
 func (s *monitoredStream) isFinished() bool {
@@ -198,7 +198,7 @@ func (s *monitoredStream) checkStalls(now time.Time) {
 	if s.flow == nil {
 		slack = 2 * time.Second // quic-go runs on true time, and the rate of the clock may have changed since the deadline was set
 	}
-	for _, c := range [...]ioCallState{s.reads, s.writes} {
+	for _, c := range [...]ioCallState{s.readCalls, s.writeCalls} {
 		if c.blockedCount > 0 {
 			pastDeadline := !c.deadline.IsZero() && now.After(c.deadline.Add(slack))
 			s.require(ruleNoMissedWakeups, !pastDeadline && !s.isFinished() && !s.conn.isClosed(),

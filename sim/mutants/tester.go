@@ -26,8 +26,8 @@ const (
 	// If at most maxIsolatedMutants mutants remain after seedsBeforeIsolatedRuns seeds, each one is run
 	// separately, in case they mask each other.
 	seedsBeforeIsolatedRuns, maxIsolatedMutants = 10, 4
-	// plansPerSeed is the number of stored plans to run between two random seeds. Stored plans are much shorter than generated ones.
-	plansPerSeed = 4
+	// storedPlansPerSeed is the number of stored plans to run between two random seeds. Stored plans are much shorter than generated ones.
+	storedPlansPerSeed = 4
 )
 
 // Config configures RunUntilCaught.
@@ -105,8 +105,8 @@ func (t *mutationTester) trials() iter.Seq[mutantTrial] {
 		var planConfig swarm.PlanConfig
 		balancer, plans := swarm.NewSeedBalancer(planConfig), t.cfg.Plans
 		for i, seed := range t.cfg.Seeds {
-			for k := range min(plansPerSeed, len(plans)) {
-				stored := plans[(i*plansPerSeed+k)%len(plans)]
+			for k := range min(storedPlansPerSeed, len(plans)) {
+				stored := plans[(i*storedPlansPerSeed+k)%len(plans)]
 				stored.Plan.Seed = seed
 				if !yield(mutantTrial{plan: stored.Plan, replayFlags: fmt.Sprintf("--plan %s --schedule %d", stored.Name, seed), seedNumber: i + 1}) {
 					return
@@ -137,7 +137,7 @@ func (t *mutationTester) tryMutants(ctx context.Context, a mutantTrial, group []
 		return err
 	}
 	if len(group) == 1 {
-		return t.confirmCatch(a, group[0], res)
+		return t.confirmMutantCaught(a, group[0], res)
 	}
 	if res.Verdict == checker.Crash { // a crashed run is not checked, so one mutant would hide the others
 		half := len(group) / 2
@@ -154,9 +154,9 @@ func (t *mutationTester) tryMutants(ctx context.Context, a mutantTrial, group []
 	return nil
 }
 
-// confirmCatch marks m as caught if its check failed in res and the same plan passes without mutants.
+// confirmMutantCaught marks m as caught if its check failed in res and the same plan passes without mutants.
 // res must be the result of a run with only m enabled.
-func (t *mutationTester) confirmCatch(a mutantTrial, m catalog.Mutant, res *checker.Result) error {
+func (t *mutationTester) confirmMutantCaught(a mutantTrial, m catalog.Mutant, res *checker.Result) error {
 	finding := firstViolation(res, m.CaughtBy)
 	if finding == "" {
 		return nil

@@ -29,7 +29,7 @@ func (o Overlay) Instrument(root, out string) error {
 		if b.IsConfigField {
 			continue
 		}
-		if err := instrumentLimit(o, root, b, write); err != nil {
+		if err := instrumentTinyLimit(o, root, b, write); err != nil {
 			return fmt.Errorf("the bound %s: %w", b, err)
 		}
 	}
@@ -42,7 +42,7 @@ func (o Overlay) Instrument(root, out string) error {
 	return instrumentObjectTracking(o, root, write)
 }
 
-func instrumentLimit(o Overlay, root string, b tinylimits.Limit, write func(file string, text []byte) error) error {
+func instrumentTinyLimit(o Overlay, root string, b tinylimits.Limit, write func(file string, text []byte) error) error {
 	files, _ := filepath.Glob(filepath.Join(root, b.Package, "*.go")) // the pattern is valid
 	used := false
 	for _, file := range files {

@@ -35,7 +35,7 @@ func instrumentMutexDelays(o Overlay, root string, write func(file string, text 
 		if err != nil {
 			return err
 		}
-		woven := withDelayPoints(name, string(source))
+		woven := insertMutexDelayHooks(name, string(source))
 		if woven == string(source) {
 			return nil
 		}
@@ -43,10 +43,10 @@ func instrumentMutexDelays(o Overlay, root string, write func(file string, text 
 	})
 }
 
-// withDelayPoints calls tunable.MutexDelayHook before each Lock, and after each Unlock that is not deferred.
+// insertMutexDelayHooks calls tunable.MutexDelayHook before each Lock, and after each Unlock that is not deferred.
 // It preserves line numbers. A point's ID depends only on its function, so that a stored plan keeps
 // its delays when other code changes.
-func withDelayPoints(file, source string) string {
+func insertMutexDelayHooks(file, source string) string {
 	var woven strings.Builder
 	var id uint32
 	for line := range strings.Lines(source) {

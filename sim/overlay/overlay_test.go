@@ -30,10 +30,10 @@ func TestTinyLimitsMatchTheCode(t *testing.T) {
 
 func TestDelayPointsSurroundCriticalSections(t *testing.T) {
 	const f = "func f() {\n\ts.mu.RLock() // why\n\ts.mu.RUnlock()\n\tdefer mu.Unlock()\n}\n"
-	woven := withDelayPoints("a.go", f)
+	woven := insertMutexDelayHooks("a.go", f)
 	require.Regexp(t,
 		`MutexDelayHook\(\d+\); s.mu.RLock\(\) // why\n\ts.mu.RUnlock\(\); tunable_.MutexDelayHook\(\d+\)\n\tdefer mu.Unlock\(\)\n`, woven)
-	require.Contains(t, withDelayPoints("a.go", "func g() {\n\tmu.Lock()\n}\n"+f), woven, "IDs do not depend on other functions")
+	require.Contains(t, insertMutexDelayHooks("a.go", "func g() {\n\tmu.Lock()\n}\n"+f), woven, "IDs do not depend on other functions")
 }
 
 func TestWatchLimiterUsesSimulatedCPUTime(t *testing.T) {

@@ -46,7 +46,7 @@ func TestU5_OursHaltsWhenItsDiskStalls(t *testing.T) {
 		n1.disk.Stall()
 		proposal := n1.raft.Propose([]byte("waits"))
 		require.Contains(t, <-n1.haltReasonCh, "the disk is stalled")
-		require.Equal(t, raftwire.DefaultConfig().WriteDeadline, realClock.Since(start))
+		require.Equal(t, raftwire.DefaultConfig().DiskWriteTimeout, realClock.Since(start))
 		n1.crash()
 		_, _, err := proposal.Wait()
 		require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)

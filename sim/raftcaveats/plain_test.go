@@ -82,7 +82,7 @@ type plainNode struct {
 	cluster *plainCluster
 	disk    *disk.Disk
 
-	diskHandle *disk.Handle
+	diskHandle *disk.ProcessHandle
 	raft       *raft.Raft
 	transport  *raft.NetworkTransport
 	fsm        *recordingFSM

@@ -67,7 +67,7 @@ type raftwireNode struct {
 	host    *simnet.Host
 	disk    *disk.Disk
 
-	diskHandle   *disk.Handle
+	diskHandle   *disk.ProcessHandle
 	raft         *raftwire.Raft
 	peers        *peers.Manager
 	fsm          *raftwireFSM

@@ -70,7 +70,7 @@ func TestU3_OursHaltsOnStuckTransferAndRecovers(t *testing.T) {
 	c.tuneConfig = func(cfg *raftwire.Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = shortTimeout, shortTimeout, shortTimeout
 		cfg.CallTimeout = 3 * shortTimeout
-		cfg.MaxTransferTime = 2*cfg.ElectionTimeout + cfg.CallTimeout
+		cfg.MaxLeaderTransferTime = 2*cfg.ElectionTimeout + cfg.CallTimeout
 	}
 	defer c.stop()
 	release, later := make(chan struct{}), make(chan struct{})

@@ -10,19 +10,19 @@ import (
 // GatedNetwork wraps a process's network. It calls Sandbox.WaitIfPaused before and after each operation, so a
 // process that is paused during a Read only receives the data after it resumes.
 type GatedNetwork struct {
-	sandbox *hookedSandbox
+	sandbox *sandboxWithIOHooks
 	inner   transport.Network
 }
 
-// hookedSandbox is a Sandbox with a hook that runs before each write and after each read.
-type hookedSandbox struct {
+// sandboxWithIOHooks is a Sandbox with a hook that runs before each write and after each read.
+type sandboxWithIOHooks struct {
 	*Sandbox
 	injectDelay func()
 	// convertDeadline translates a stream deadline to the underlying network's clock.
 	convertDeadline func(time.Time) time.Time
 }
 
-func (h *hookedSandbox) injectDelayAndWaitIfPaused() {
+func (h *sandboxWithIOHooks) injectDelayAndWaitIfPaused() {
 	h.WaitIfPaused()
 	h.injectDelay()
 	h.WaitIfPaused()
@@ -38,12 +38,12 @@ var (
 // WrapNetwork wraps net so that its calls block while the process is paused. The delay hook is called
 // before each write and after each read, and may sleep.
 func (s *Sandbox) WrapNetwork(net transport.Network, delay func()) *GatedNetwork {
-	return &GatedNetwork{sandbox: &hookedSandbox{s, delay, func(t time.Time) time.Time { return t }}, inner: net}
+	return &GatedNetwork{sandbox: &sandboxWithIOHooks{s, delay, func(t time.Time) time.Time { return t }}, inner: net}
 }
 
 // ConvertDeadlines wraps net to convert stream deadlines. The wrapper never pauses calls.
 func ConvertDeadlines(net transport.Network, convert func(time.Time) time.Time) *GatedNetwork {
-	return &GatedNetwork{sandbox: &hookedSandbox{New(), func() {}, convert}, inner: net}
+	return &GatedNetwork{sandbox: &sandboxWithIOHooks{New(), func() {}, convert}, inner: net}
 }
 
 // Listen implements transport.Network.
@@ -63,7 +63,7 @@ func (n *GatedNetwork) Dial(ctx context.Context, address string) (transport.Conn
 	return n.sandbox.wrapConn(c, err)
 }
 
-func (h *hookedSandbox) wrapConn(c transport.Conn, err error) (transport.Conn, error) {
+func (h *sandboxWithIOHooks) wrapConn(c transport.Conn, err error) (transport.Conn, error) {
 	h.WaitIfPaused()
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (h *hookedSandbox) wrapConn(c transport.Conn, err error) (transport.Conn, e
 }
 
 type gatedListener struct {
-	sandbox *hookedSandbox
+	sandbox *sandboxWithIOHooks
 	transport.Listener
 }
 
@@ -90,7 +90,7 @@ func (l *gatedListener) Close() error {
 }
 
 type gatedConn struct {
-	sandbox *hookedSandbox
+	sandbox *sandboxWithIOHooks
 	transport.Conn
 }
 
@@ -114,7 +114,7 @@ func (c *gatedConn) Close(reason string) error {
 	return c.Conn.Close(reason)
 }
 
-func (h *hookedSandbox) wrapStream(s transport.Stream, err error) (transport.Stream, error) {
+func (h *sandboxWithIOHooks) wrapStream(s transport.Stream, err error) (transport.Stream, error) {
 	h.WaitIfPaused()
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (h *hookedSandbox) wrapStream(s transport.Stream, err error) (transport.Str
 }
 
 type gatedStream struct {
-	sandbox *hookedSandbox
+	sandbox *sandboxWithIOHooks
 	transport.Stream
 }
 

@@ -13,8 +13,8 @@ import (
 // Coverage is only enforced above these run counts, so that small swarms are not flaky. For a fault kind that
 // fires in 5% of eligible runs, the chance of never firing in 200 runs is about 1 in 30,000.
 const (
-	minRunsForCountChecks   = 10
-	minRunsForKindCoverage  = 200
+	minRunsForEventCounts   = 10
+	minRunsForFaultCoverage = 200
 	minRunsForInjectionRate = 300
 	minRunsForMarkCoverage  = 300
 	// minInjectionRate is the minimum fraction of eligible runs in which each fault kind must be injected.
@@ -37,7 +37,7 @@ func (r *Report) missingCoverage(cfg Config) []string {
 	if unused := r.uncheckedRules(); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedSceneRunCount >= minRunsForMarkCoverage) {
 		addGap("these rules never applied in %d runs: %s", len(r.Runs), strings.Join(unused, ", "))
 	}
-	if unused := r.oraclesWithoutChecks(cfg); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && len(r.Runs) >= minRunsForCountChecks) {
+	if unused := r.oraclesWithoutChecks(cfg); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && len(r.Runs) >= minRunsForEventCounts) {
 		addGap("%s performed no checks in %d runs", strings.Join(unused, ", "), len(r.Runs))
 	}
 	return gaps
@@ -45,7 +45,7 @@ func (r *Report) missingCoverage(cfg Config) []string {
 
 // checkEventCounts reports event counts that are too low when summed over all runs.
 func (r *Report) checkEventCounts(cfg Config, addGap func(format string, args ...any)) {
-	if len(r.Runs) >= minRunsForCountChecks && cfg.usesAllScenes() {
+	if len(r.Runs) >= minRunsForEventCounts && cfg.usesAllScenes() {
 		for _, c := range []struct {
 			what      string
 			count     int
@@ -78,7 +78,7 @@ func (r *Report) checkFaultCoverage(cfg Config, addGap func(format string, args 
 	}
 	for _, k := range r.FaultKinds {
 		switch {
-		case k.InjectedRuns == 0 && (cfg.RequireFullCoverage && k.EligibleRuns > 0 || k.EligibleRuns >= minRunsForKindCoverage):
+		case k.InjectedRuns == 0 && (cfg.RequireFullCoverage && k.EligibleRuns > 0 || k.EligibleRuns >= minRunsForFaultCoverage):
 			addGap("the fault %s never fired, though it was possible in %d runs", k.Kind, k.EligibleRuns)
 		case k.EligibleRuns >= minRunsForInjectionRate && k.InjectionRate() < minInjectionRate:
 			addGap("the fault %s fired in %d of the %d runs in which it was possible, which is less than %.0f %%",

@@ -64,7 +64,7 @@ func (c FeatureFaultCounts) rarityScore(features, kinds []string) int {
 type SeedBalancer struct {
 	planConfig           PlanConfig
 	plannedFeatureFaults FeatureFaultCounts
-	callCount            int
+	chosenSeedCount      int
 }
 
 // NewSeedBalancer returns a SeedBalancer for the plans that cfg generates.
@@ -75,9 +75,9 @@ func NewSeedBalancer(cfg PlanConfig) *SeedBalancer {
 // ChooseSeed returns seed or a nearby seed that uses the same transport and covers rarer pairs. Every third call
 // returns seed unchanged, because some bugs only appear in runs with few features or no faults.
 func (b *SeedBalancer) ChooseSeed(seed uint64) uint64 {
-	b.callCount++
+	b.chosenSeedCount++
 	choices := uint64(candidateSeedCount)
-	if b.callCount%3 == 0 {
+	if b.chosenSeedCount%3 == 0 {
 		choices = 1
 	}
 	var chosen plan.Plan

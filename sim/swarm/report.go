@@ -163,7 +163,7 @@ func (r *Report) addFaultKindStats(res *checker.Result, cfg Config) {
 	var fired []string
 	for _, t := range res.RunnerResult.NemesisOutcome.Faults {
 		if res.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") &&
-			!res.Plan.CouldIncludeKind(fault.KindOf(fault.NewEffect(t.Kind))) {
+			!res.Plan.CouldIncludeFaultKind(fault.KindOf(fault.NewEffect(t.Kind))) {
 			continue // avoid inflating this kind's injection rate
 		}
 		k := getOrInitStats(r.faultStatsByKind, t.Kind, FaultKindStats{Kind: t.Kind})
@@ -206,7 +206,7 @@ func (c PlanConfig) couldGenerateFault(k fault.Kind, p plan.Plan) bool {
 	l := c.Limits
 	chosen := len(l.FaultKinds) == 0 || k.MatchesAnyName(l.FaultKinds)
 	isSupported := p.Settings.Transport.Capabilities().Has(k.RequiredCaps)
-	return (c.usesAllScenes() || p.Settings.Federated()) && !l.NoFaults && chosen && isSupported && p.CouldIncludeKind(k)
+	return (c.usesAllScenes() || p.Settings.Federated()) && !l.NoFaults && chosen && isSupported && p.CouldIncludeFaultKind(k)
 }
 
 func (c PlanConfig) usesAllScenes() bool {

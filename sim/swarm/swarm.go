@@ -31,8 +31,8 @@ type swarmRunner struct {
 	report         *Report
 	nextSeedIndex  int
 	balancer       *SeedBalancer
-	// timelineRun is the passing run with the most faults so far. It is kept only for Config.TimelineFile.
-	timelineRun *checker.Result
+	// runForTimeline is the passing run with the most faults so far. It is kept only for Config.TimelineFile.
+	runForTimeline *checker.Result
 }
 
 // RunAll runs every seed and then investigates the failures. If ctx is canceled, it immediately
@@ -69,10 +69,10 @@ func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	if ctx.Err() == nil {
 		s.investigateFailures(ctx)
 	}
-	if s.timelineRun == nil {
+	if s.runForTimeline == nil {
 		return s.report, nil
 	}
-	if err := WriteTimeline(cfg.TimelineFile, deps, s.timelineRun); err != nil {
+	if err := WriteTimeline(cfg.TimelineFile, deps, s.runForTimeline); err != nil {
 		return s.report, err
 	}
 	s.report.TimelineFile = cfg.TimelineFile
@@ -141,8 +141,8 @@ func (s *swarmRunner) runSeed(ctx context.Context, i int, seed uint64) error {
 	s.report.addRun(i, run, res, s.cfg)
 	s.printProgress(run)
 	canRenderTimeline := s.cfg.TimelineFile != "" && s.deps.RenderTimeline != nil && run.Verdict == checker.OK
-	if canRenderTimeline && (s.timelineRun == nil || res.Counts.Faults > s.timelineRun.Counts.Faults) {
-		s.timelineRun, s.report.TimelineSeed = res, seed
+	if canRenderTimeline && (s.runForTimeline == nil || res.Counts.Faults > s.runForTimeline.Counts.Faults) {
+		s.runForTimeline, s.report.TimelineSeed = res, seed
 	}
 	if run.isUnrepeatableFailure() {
 		return s.saveFailure(run, p, history.Bytes(), res)

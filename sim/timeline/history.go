@@ -100,8 +100,8 @@ func (h *indexedHistory) describeEvent(cluster string, event fmt.Stringer) strin
 // ownerIDRegexp matches owner IDs, which are redundant because each owner is a worker.
 var ownerIDRegexp = regexp.MustCompile(`, owner \d+`)
 
-// splitIntoChanges splits a log entry into its individual changes.
-func splitIntoChanges(e history.Event) []fmt.Stringer {
+// splitEntryIntoChanges splits a log entry into its individual changes.
+func splitEntryIntoChanges(e history.Event) []fmt.Stringer {
 	entry, ok := e.(history.Entry)
 	if !ok || len(entry.Changes) == 0 {
 		return []fmt.Stringer{e}

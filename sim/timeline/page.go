@@ -128,12 +128,12 @@ func (p *pageData) buildTimeline(r *indexedHistory, f checker.Finding) {
 			mentioned = append(mentioned, entityNamesIn(m.Description)...)
 		}
 	}
-	for _, g := range t.groups {
+	for _, g := range t.laneGroups {
 		_, name, hasName := strings.Cut(g.Title, " ")
 		g.Expanded = !hasName || slices.Contains(mentioned, name)
 	}
-	slices.SortStableFunc(t.groups, func(a, b *laneGroup) int { return cmp.Compare(a.sortRank(), b.sortRank()) })
-	p.LaneGroups = t.groups
+	slices.SortStableFunc(t.laneGroups, func(a, b *laneGroup) int { return cmp.Compare(a.sortRank(), b.sortRank()) })
+	p.LaneGroups = t.laneGroups
 }
 
 // replayCommand returns the command that reruns the plan. Runs with real processes may not reproduce.

@@ -132,7 +132,7 @@ func TestTimelineIntervals(t *testing.T) {
 	has("Client c1", "sessions", "alive", 742, 10000)
 	has("Client c1", "heartbeats", "accepted", 1480, 1480)
 	has("Client c2", "c2/w1", "ok", 900, 5501)
-	for _, g := range tl.groups {
+	for _, g := range tl.laneGroups {
 		for _, l := range g.Lanes {
 			for i, b := range l.Bars {
 				for _, earlier := range l.Bars[:i] {

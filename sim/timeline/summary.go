@@ -105,9 +105,9 @@ func (h *indexedHistory) summaryCandidates(f checker.Finding) (all []summaryCand
 	for _, l := range h.Lines[:last] {
 		phase, ok := l.Event.(history.Phase)
 		inSafety = inSafety || ok && phase.Name == history.PhaseSafety
-		for _, part := range splitIntoChanges(l.Event) {
+		for _, part := range splitEntryIntoChanges(l.Event) {
 			c := summaryCandidate{
-				displayEvent: h.newDisplayEvent(l.Seq, h.describeEvent(l.Cluster, part), f), historyOrder: len(all), score: baseScore(part, f),
+				displayEvent: h.newDisplayEvent(l.Seq, h.describeEvent(l.Cluster, part), f), historyOrder: len(all), score: eventTypeScore(part, f),
 			}
 			_, isProcess := part.(history.Process)
 			_, isChange := part.(history.Change) // most changes in a log entry are irrelevant
@@ -166,9 +166,9 @@ func (h *indexedHistory) lastRelevantSeq(f checker.Finding) uint64 {
 	return end
 }
 
-// baseScore scores an event by type. Faults, leader changes, heartbeats and lost sessions rank above
+// eventTypeScore scores an event by type. Faults, leader changes, heartbeats and lost sessions rank above
 // messages. Events with negative scores are only shown if the finding refers to them.
-func baseScore(event fmt.Stringer, f checker.Finding) float64 {
+func eventTypeScore(event fmt.Stringer, f checker.Finding) float64 {
 	switch e := event.(type) {
 	case history.Fault, history.Process, history.DataLoss:
 		return 3

@@ -58,7 +58,7 @@ func (g *laneGroup) sortRank() int {
 type timelineBuilder struct {
 	*indexedHistory
 
-	groups      []*laneGroup
+	laneGroups  []*laneGroup
 	findingSeqs []uint64
 	// currentLine is the event being drawn. openBars holds the unfinished bars.
 	currentLine     history.Line
@@ -91,27 +91,27 @@ func buildTimeline(r *indexedHistory, findingSeqs []uint64) *timelineBuilder {
 		t.currentLine = r.Lines[b.LastSeq-1]
 		t.endBar("validity", t.currentLine)
 	}
-	for _, g := range t.groups {
+	for _, g := range t.laneGroups {
 		g.Lanes = slices.DeleteFunc(g.Lanes, func(l *timelineLane) bool { return len(l.Bars) == 0 })
 		for _, l := range g.Lanes {
 			l.assignRows()
 		}
 	}
-	t.groups = slices.DeleteFunc(t.groups, func(g *laneGroup) bool { return len(g.Lanes) == 0 })
+	t.laneGroups = slices.DeleteFunc(t.laneGroups, func(g *laneGroup) bool { return len(g.Lanes) == 0 })
 	return t
 }
 
 func (t *timelineBuilder) getOrCreateLane(title, label string) *timelineLane {
-	i := slices.IndexFunc(t.groups, func(g *laneGroup) bool { return g.Title == title })
+	i := slices.IndexFunc(t.laneGroups, func(g *laneGroup) bool { return g.Title == title })
 	if i < 0 {
-		i = len(t.groups)
-		t.groups = append(t.groups, &laneGroup{Title: title})
+		i = len(t.laneGroups)
+		t.laneGroups = append(t.laneGroups, &laneGroup{Title: title})
 		prefix, _, _ := strings.Cut(title, " ")
 		for _, l := range standardLanes[prefix+" "] {
 			t.getOrCreateLane(title, l)
 		}
 	}
-	g := t.groups[i]
+	g := t.laneGroups[i]
 	if i := slices.IndexFunc(g.Lanes, func(l *timelineLane) bool { return l.Label == label }); i >= 0 {
 		return g.Lanes[i]
 	}

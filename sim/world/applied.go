@@ -52,10 +52,10 @@ func (o *applyObserver) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	o.node.cacheStateSummary(e)
 	checker.WithServingMonitor(func(m *serving.Monitor) { m.ObserveApplied(o.node.name, e, a, o.node.voters) })
 	o.node.hasJoined = true // applying an entry implies contact with a leader
-	if index <= w.lastRecordedIndex {
+	if index <= w.lastRecordedLogIndex {
 		return // recorded by another node, or by this one before a restart
 	}
-	w.lastRecordedIndex = index
+	w.lastRecordedLogIndex = index
 	entry := w.toHistoryEntry(e, a)
 	w.saveBackupIfDue(o.node, e, entry)
 	w.deps.Recorder.Record(entry)
@@ -107,8 +107,8 @@ func (o *applyObserver) OnRestore(e *engine.Engine) {
 func (o *applyObserver) wrapStores(stores raftwire.Stores) raftwire.Stores {
 	if !o.node.isIntruder {
 		stores = o.node.world.deps.Monitors.WrapStores(o.node.name, stores, o.node.disk.DurableView())
-		stores.Log = &nemesisLogStore{stores.Log, o.node, o.sandbox}
-		stores.Stable = nemesisStableStore{stores.Stable, o.node}
+		stores.Log = &reportingLogStore{stores.Log, o.node, o.sandbox}
+		stores.Stable = reportingStableStore{stores.Stable, o.node}
 	}
 	stores.Stable = &voteRecordingStore{stores.Stable, o}
 	return stores
@@ -167,7 +167,7 @@ func (n *nodeMachine) cacheStateSummary(e *engine.Engine) {
 	counts := e.Counts()
 	n.appliedIndex = e.Index()
 	// Values are not leaks.
-	n.stateCounts = history.RemainingCounts{Sessions: counts.Sessions, Locks: counts.LockRecords - counts.Values, Waiters: counts.Waiters}
+	n.objectCounts = history.RemainingCounts{Sessions: counts.Sessions, Locks: counts.LockRecords - counts.Values, Waiters: counts.Waiters}
 }
 
 func batchChecksum(e engine.Entry) uint64 {

@@ -14,7 +14,7 @@ import (
 const auditFlushInterval = 100 * time.Millisecond
 
 // auditProgress is a node's persisted audit position. The records themselves go to the oracle.
-type auditProgress struct{ lastRecord, completePosition audit.Position }
+type auditProgress struct{ lastRecordPosition, completePosition audit.Position }
 
 // auditLog is an in-memory audit log that uses the production collector and translator.
 type auditLog struct {
@@ -34,7 +34,7 @@ func (n *nodeMachine) openAuditLog(sb *sandbox.Sandbox) *auditLog {
 	defer n.world.mu.Unlock()
 	f := n.auditProgress
 	return &auditLog{
-		Collector: audit.NewCollector(n.id, max(f.completePosition.Epoch, firstEpoch), f.lastRecord, f.completePosition, n.wallTime),
+		Collector: audit.NewCollector(n.id, max(f.completePosition.Epoch, firstEpoch), f.lastRecordPosition, f.completePosition, n.wallTime),
 		node:      n, sandbox: sb,
 	}
 }
@@ -53,7 +53,7 @@ func (l *auditLog) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 		return // a crashed process has no effects
 	}
 	l.translator.ForEachRecord(l.batch, func(r *audit.Record) {
-		n.auditProgress.lastRecord = r.Position
+		n.auditProgress.lastRecordPosition = r.Position
 		w.deps.Monitors.CheckAuditRecord(n.name, r)
 	})
 	n.auditProgress.completePosition = l.batch.LastAppliedPosition

@@ -27,22 +27,22 @@ type clientMachine struct {
 	principal string
 
 	// Guarded by world.mu.
-	cancel    context.CancelCauseFunc
-	commandCh chan fault.ClientCommand
-	// pendingCommands holds the fault injection commands that arrived while the process was paused.
-	pendingCommands []fault.ClientCommand
-	workloadDone    bool
+	cancel         context.CancelCauseFunc
+	faultCommandCh chan fault.ClientCommand
+	// pendingFaultCommands holds the fault injection commands that arrived while the process was paused.
+	pendingFaultCommands []fault.ClientCommand
+	workloadDone         bool
 }
 
-// maxQueuedCommands is the maximum number of fault injection commands queued for a client process.
-const maxQueuedCommands = 64
+// maxQueuedFaultCommands is the maximum number of fault injection commands queued for a client process.
+const maxQueuedFaultCommands = 64
 
 // errStopped is the cancellation cause of a client process that was stopped.
 var errStopped = errors.New("world: process stopped on request")
 
 func (w *World) newClient(name, principal string, number uint64) (*clientMachine, error) {
 	c := &clientMachine{machine: w.newMachine(name), index: number, principal: principal}
-	return c, w.attachToNetwork(name, simnet.Identity{Principal: principal, IssuedAt: fakeIssueTime()}, c.clocks)
+	return c, w.attachToNetwork(name, simnet.Identity{Principal: principal, IssuedAt: fakeCertIssueTime()}, c.clocks)
 }
 
 // StartClient implements fault.ClientControl.
@@ -59,13 +59,13 @@ func (w *World) StartClient(name string) error {
 	c.sandbox = sb
 	c.cancel = cancel
 	c.workloadDone = false
-	c.commandCh, c.pendingCommands = make(chan fault.ClientCommand, maxQueuedCommands), nil
+	c.faultCommandCh, c.pendingFaultCommands = make(chan fault.ClientCommand, maxQueuedFaultCommands), nil
 	w.deps.Recorder.Record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: c.principal})
 	for _, cluster := range w.clusters {
 		cluster.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.RegisterClient(name, c.clocks.Clocks(sandbox.New())) })
 	}
 	cfg := workload.Config{Plan: w.plan, ClientName: name, Incarnation: int(c.incarnation)}
-	go c.runProcess(ctx, sb, w.net.hostsByName[name].openProcessNetwork(), cfg, c.commandCh)
+	go c.runProcess(ctx, sb, w.net.hostsByName[name].openProcessNetwork(), cfg, c.faultCommandCh)
 	return nil
 }
 
@@ -95,16 +95,16 @@ func (c *clientMachine) runProcess(
 		},
 		Clocks:        c.clocks.Clocks(sb),
 		Rand:          random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*uint64(cfg.Incarnation)),
-		Recorder:      nemesisClientRecorder{w.recorder, c},
+		Recorder:      clientActivityReporter{w.recorder, c},
 		NextOpID:      func() uint64 { return w.lastOpID.Add(1) },
 		Credentials:   &w.workloadCredentials,
 		WriteResource: w.guardedResources.NewWriteFunc(w.recorder.Record),
 		Commands:      commandCh,
-		HealedCh:      w.healedCh,
+		HealedCh:      w.faultsHealedCh,
 		OnClientIdle:  func(open *client.Client) { c.keepClientOpen(ctx, sb, open) },
 		OnSessionIdle: func(s *client.Session) { c.checkSessionLeaks(ctx, sb, s) },
 		CrashProcess: func() {
-			if w.Crash(c.name, fault.UnsyncedKept) == nil {
+			if w.Crash(c.name, fault.UnsyncedWritesKept) == nil {
 				runtime.Goexit()
 			}
 		},
@@ -140,7 +140,7 @@ func (c *clientMachine) openClient(
 		Clocks:   c.clocks.Clocks(sb),
 		Rand:     random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*incarnation+1),
 		Logger:   slog.New(sb.WrapLogHandler(w.deps.Logger.Handler())).With("client", c.name),
-		Observer: trafficlog.New(c.name, incarnation, nemesisClientRecorder{w.deps.Recorder, c}, w.Now),
+		Observer: trafficlog.New(c.name, incarnation, clientActivityReporter{w.deps.Recorder, c}, w.Now),
 	})
 }
 
@@ -148,7 +148,7 @@ func (c *clientMachine) openClient(
 func (c *clientMachine) terminateProcess() {
 	c.kill()
 	cancel := c.cancel
-	c.cancel, c.commandCh, c.pendingCommands = nil, nil, nil
+	c.cancel, c.faultCommandCh, c.pendingFaultCommands = nil, nil, nil
 	go cancel(errStopped)
 }
 
@@ -167,20 +167,20 @@ func (w *World) SendCommand(name string, o fault.ClientCommand) error {
 	if err != nil || c.sandbox == nil {
 		return err
 	}
-	c.pendingCommands = append(c.pendingCommands, o)
+	c.pendingFaultCommands = append(c.pendingFaultCommands, o)
 	if !c.sandbox.IsPaused() {
-		c.deliverCommands()
+		c.deliverFaultCommands()
 	}
 	return nil
 }
 
-// deliverCommands sends the pending commands to the process. The caller holds world.mu.
-func (c *clientMachine) deliverCommands() {
-	for _, o := range c.pendingCommands {
+// deliverFaultCommands sends the pending commands to the process. The caller holds world.mu.
+func (c *clientMachine) deliverFaultCommands() {
+	for _, o := range c.pendingFaultCommands {
 		select {
-		case c.commandCh <- o:
+		case c.faultCommandCh <- o:
 		default:
 		}
 	}
-	c.pendingCommands = nil
+	c.pendingFaultCommands = nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // The streams of random.StreamIODelays.
-const streamIODelays, streamMutexDelays = 0, 1
+const rngIODelays, rngMutexDelays = 0, 1
 
 // ioDelayInjector inserts small random delays before network and disk operations, to vary how operations
 // interleave between runs.
@@ -23,10 +23,10 @@ type ioDelayInjector struct {
 }
 
 // maybeSleep sleeps for a short random time, with the configured probability.
-func (d *ioDelayInjector) maybeSleep() { d.maybeSleepWith(d.probabilityPPM, d.maxDelay) }
+func (d *ioDelayInjector) maybeSleep() { d.sleepWithProbability(d.probabilityPPM, d.maxDelay) }
 
-// maybeSleepWith sleeps for a random duration below limit, with probability ppm/1,000,000.
-func (d *ioDelayInjector) maybeSleepWith(ppm int, limit time.Duration) {
+// sleepWithProbability sleeps for a random duration below limit, with probability ppm/1,000,000.
+func (d *ioDelayInjector) sleepWithProbability(ppm int, limit time.Duration) {
 	if ppm == 0 || limit == 0 {
 		return
 	}
@@ -76,7 +76,7 @@ func (w *World) delayAtMutex(point uint32) {
 // budget for watches. That exercises throttling, but like any other overload it must end at healing.
 func (w *World) chargedCPUTime(elapsed time.Duration) time.Duration {
 	select {
-	case <-w.healedCh:
+	case <-w.faultsHealedCh:
 		return 0
 	default:
 		return elapsed

@@ -97,7 +97,7 @@ func (w *World) StartIntruder(s fault.Intruder) error {
 	n.id = s.Name
 	n.initialMembers = s.Members
 	w.setIntruderClones(n, s.ClonesByNode)
-	n.needsInit = s.ClonedNode == "" && len(s.Members) > 0
+	n.isInitRequested = s.ClonedNode == "" && len(s.Members) > 0
 	n.hasStolenKey = s.ForgesMessages
 	diskKind, contents := history.DiskEmpty, disk.Contents{}
 	if s.ClonedNode != "" {
@@ -130,7 +130,7 @@ func (w *World) StartIntruder(s fault.Intruder) error {
 // setIntruderClones records the clones that an intruder belongs with and partitions it from all nodes,
 // or reconnects it if clones is nil. The caller holds world.mu.
 func (w *World) setIntruderClones(intruder *nodeMachine, clones map[string]string) {
-	intruder.clonesByNode = clones
+	intruder.intruderClonesByNode = clones
 	setLink := simnet.LinkFaults.CutLink
 	if clones == nil {
 		setLink = simnet.LinkFaults.RestoreLink
@@ -155,7 +155,7 @@ func (w *World) formsSeparateCluster(s fault.Intruder) bool {
 }
 
 // RemoveIntruder kills an intruder process.
-func (w *World) RemoveIntruder(name string) error { return w.Crash(name, fault.UnsyncedKept) }
+func (w *World) RemoveIntruder(name string) error { return w.Crash(name, fault.UnsyncedWritesKept) }
 
 // AddToRivalCluster asks the leader of an intruder cluster to add one of this cluster's nodes.
 func (w *World) AddToRivalCluster(ctx context.Context, intruder, name string) error {

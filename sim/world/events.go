@@ -12,24 +12,24 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// nemesisLogStore reports log writes to the nemesis. It detects elections and membership changes when the
+// reportingLogStore reports log writes to the nemesis. It detects elections and membership changes when the
 // leader stores the entry, before it is replicated.
-type nemesisLogStore struct {
+type reportingLogStore struct {
 	raft.LogStore
 	node    *nodeMachine
 	sandbox *sandbox.Sandbox
 }
 
-var _ raft.MonotonicLogStore = (*nemesisLogStore)(nil)
+var _ raft.MonotonicLogStore = (*reportingLogStore)(nil)
 
 // IsMonotonic implements raft.MonotonicLogStore.
-func (l *nemesisLogStore) IsMonotonic() bool {
+func (l *reportingLogStore) IsMonotonic() bool {
 	m, ok := l.LogStore.(raft.MonotonicLogStore)
 	return ok && m.IsMonotonic()
 }
 
 // StoreLogs implements raft.LogStore.
-func (l *nemesisLogStore) StoreLogs(entries []*raft.Log) error {
+func (l *reportingLogStore) StoreLogs(entries []*raft.Log) error {
 	if !l.sandbox.IsClosed() {
 		l.node.world.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.ObserveLogWrite(l.node.name, entries) })
 	}
@@ -48,21 +48,21 @@ func (l *nemesisLogStore) StoreLogs(entries []*raft.Log) error {
 }
 
 // DeleteRange implements raft.LogStore.
-func (l *nemesisLogStore) DeleteRange(first, last uint64) error {
+func (l *reportingLogStore) DeleteRange(first, last uint64) error {
 	if end, err := l.LastIndex(); err == nil && last >= end {
 		l.node.world.nemesis.ReportEvent(fault.EventDiscardingLog, l.node.name)
 	}
 	return l.LogStore.DeleteRange(first, last)
 }
 
-// nemesisStableStore reports term changes and votes to the nemesis.
-type nemesisStableStore struct {
+// reportingStableStore reports term changes and votes to the nemesis.
+type reportingStableStore struct {
 	raft.StableStore
 	node *nodeMachine
 }
 
 // Set implements raft.StableStore.
-func (s nemesisStableStore) Set(key, value []byte) error {
+func (s reportingStableStore) Set(key, value []byte) error {
 	n := s.node
 	if process := n.currentProcess(); string(key) == "CurrentTerm" && process != nil && len(process.Members()) == 0 {
 		n.world.nemesis.ReportEvent(fault.EventJoining, n.name)
@@ -87,7 +87,7 @@ func (n *nodeMachine) raftStatus() (status raftwire.Status) {
 
 // observeStoredEntry returns the nemesis event triggered by storing e, or 0. If the node is the leader, it also
 // records the membership in the history.
-func (l *nemesisLogStore) observeStoredEntry(e *raft.Log) fault.Event {
+func (l *reportingLogStore) observeStoredEntry(e *raft.Log) fault.Event {
 	if e.Type != raft.LogNoop && e.Type != raft.LogConfiguration {
 		return 0
 	}
@@ -164,8 +164,8 @@ func (w *World) markReplacedNodes(e *raft.Log, before []raftwire.Server) {
 	}
 }
 
-// nemesisClientRecorder reports client activity to the nemesis.
-type nemesisClientRecorder struct {
+// clientActivityReporter reports client activity to the nemesis.
+type clientActivityReporter struct {
 	history.Recorder
 	client *clientMachine
 }
@@ -177,7 +177,7 @@ var faultEventsByOperation = map[history.Operation]fault.Event{
 }
 
 // Record implements history.Recorder.
-func (r nemesisClientRecorder) Record(e history.Event) {
+func (r clientActivityReporter) Record(e history.Event) {
 	r.Recorder.Record(e)
 	report := func(happened bool, event fault.Event) {
 		if happened {

@@ -87,14 +87,14 @@ func (c *clientMachine) dialGateway(ctx context.Context, sb *sandbox.Sandbox, no
 // shouldVerifyAllAPIs reports whether this process should verify every API on every node after faults are healed.
 // Only the first healed client does so.
 func (c *clientMachine) shouldVerifyAllAPIs() bool {
-	<-c.world.healedCh
+	<-c.world.faultsHealedCh
 	return slices.Index(c.world.healedMachines.Clients, c.name) == 0
 }
 
 // isServingAfterHeal waits for faults to be healed, and then reports whether node is a healed member that can
 // reach the leader.
 func (w *World) isServingAfterHeal(node string) bool {
-	<-w.healedCh
+	<-w.faultsHealedCh
 	member := slices.ContainsFunc(w.Nodes(), func(n fault.NodeState) bool { return n.Name == node && n.IsMember })
 	return slices.Contains(w.healedMachines.Nodes, node) && member && !w.isLinkImpaired(node, w.Leader())
 }
@@ -129,7 +129,7 @@ func (g *gatewayConn) CertificatePeer() (transport.Peer, error) {
 	if err != nil {
 		return transport.Peer{}, err
 	}
-	return transport.Peer{Principal: c.principal, IssuedAt: fakeIssueTime(), Address: host, Transport: transport.TCP}, nil
+	return transport.Peer{Principal: c.principal, IssuedAt: fakeCertIssueTime(), Address: host, Transport: transport.TCP}, nil
 }
 
 func (*gatewayConn) MarkAuthenticated()    {}

@@ -20,8 +20,8 @@ import (
 // because a real leak keeps the check running until LivenessTimeout elapses.
 const leakSampleInterval = 103 * time.Millisecond
 
-// kernelKeepAlive is the TCP keepalive timeout for gateway sockets, which have no application-level pings.
-const kernelKeepAlive = 6 * time.Second
+// tcpKeepAliveTimeout is the TCP keepalive timeout for gateway sockets, which have no application-level pings.
+const tcpKeepAliveTimeout = 6 * time.Second
 
 // goroutineLabel returns the goroutine label for a process.
 func (m *machine) goroutineLabel(incarnation uint64) string {
@@ -40,7 +40,7 @@ func (m *machine) addLeakCheckRoot(sb *sandbox.Sandbox, root any) {
 // waitForLeakCheck keeps a finished process alive for the leak check. It does nothing before the healing phase.
 func (c *clientMachine) waitForLeakCheck(ctx context.Context, sb *sandbox.Sandbox, until <-chan struct{}) {
 	select {
-	case <-c.world.healedCh:
+	case <-c.world.faultsHealedCh:
 	default:
 		return
 	}
@@ -116,7 +116,7 @@ func (w *World) checkLeaks(ctx context.Context, core nemesis.HealedSet) error {
 	for i, c := range w.Clients() {
 		switch {
 		case !slices.Contains(core.Clients, c.Name):
-			_ = w.Crash(c.Name, fault.UnsyncedKept) // only fails for unknown names
+			_ = w.Crash(c.Name, fault.UnsyncedWritesKept) // only fails for unknown names
 		case c.Running:
 			machines = append(machines, &w.clients[i].machine)
 			connections += w.plan.Settings.ClientConnections
@@ -193,7 +193,7 @@ func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connectio
 				return goroutines[m.goroutineLabel(m.incarnation)]
 			}) && idle
 		}
-		if waited > kernelKeepAlive {
+		if waited > tcpKeepAliveTimeout {
 			w.net.tcp.TimeOutHalfOpenConns()
 		}
 	}

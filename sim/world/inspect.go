@@ -67,7 +67,7 @@ func (n *nodeMachine) faultHistory(within time.Duration) monitors.FaultHistory {
 		recentlyDelayed}
 }
 
-func (h *networkHost) monitorEnv() monitors.ProcessEnv {
+func (h *networkHost) transportMonitorEnv() monitors.ProcessEnv {
 	s, clock := h.world.plan.Settings, h.clocks.UnpausableClock()
 	return monitors.ProcessEnv{
 		Host: h.tcp.Name(), IsNode: !fault.IsClient(h.tcp.Name()), Clock: clock, TCPConfig: tcpConfig(s),
@@ -106,7 +106,7 @@ func (h *networkHost) timeSinceFault(peer transport.Peer) time.Duration {
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()
 	for _, link := range []directedLink{{local, remote}, {remote, local}} {
-		degradation := *w.net.degradations[link]
+		degradation := *w.net.qualityByLink[link]
 		degradation.ResetPPM, degradation.MaxBulkDelay = 0, 0 // these only affect streams
 		if w.cutLinks[link] || degradation != (fault.LinkQuality{}) {
 			return 0

@@ -26,7 +26,7 @@ const (
 // stateBackup is an earlier state of a cluster.
 type stateBackup struct {
 	history.DataLoss
-	view        *engine.View
+	engineView  *engine.View
 	epoch, term uint64
 	// takenAt is in true time, and takenAtWallTime is on the node's wall clock.
 	takenAt         time.Duration
@@ -44,7 +44,7 @@ func (w *World) toHistoryEntry(e *engine.Engine, a *replica.AppliedEntry) histor
 	}
 	replaces := slices.ContainsFunc(entry.Commands, func(c history.Command) bool { return c.OldClusterStopped })
 	if changed && (first || replaces) { // the cluster is new or activated
-		w.lastEpochAt = w.Now()
+		w.lastTokenEpochAt = w.Now()
 	}
 	w.routeTable = historyconv.Convert[history.RouteTable](e.Routes())
 	entry.Table = w.routeTable
@@ -67,7 +67,7 @@ func (w *World) IsSafeToRestore(r fault.RestoreSpec) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	knowsRoutes := func(cluster *World) bool { return cluster.routeTable.Routes != "" && (cluster != w) == r.StartEmpty }
-	return w.Now() >= w.lastEpochAt+minEpochInterval && (r.BackupAge > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
+	return w.Now() >= w.lastTokenEpochAt+minEpochInterval && (r.BackupAge > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
 }
 
 // loadBackupState returns the newest backup that is at least r.BackupAge old, or the oldest backup if there is
@@ -81,7 +81,7 @@ func (w *World) loadBackupState(r *fault.RestoreSpec) (recovery.SavedState, erro
 	}
 	w.recordLogLoss(chosen.DataLoss)
 	var file bytes.Buffer
-	if err := chosen.view.WriteSnapshot(&file); err != nil {
+	if err := chosen.engineView.WriteSnapshot(&file); err != nil {
 		return recovery.SavedState{}, err
 	}
 	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: engineLimits(w.plan.Settings)})
@@ -92,6 +92,6 @@ func (w *World) loadBackupState(r *fault.RestoreSpec) (recovery.SavedState, erro
 func (w *World) recordLogLoss(loss history.DataLoss) {
 	w.deps.Recorder.Record(loss)
 	w.deps.Monitors = w.deps.Monitors.NewChild()
-	w.lastRecordedIndex = loss.BackupIndex
+	w.lastRecordedLogIndex = loss.BackupIndex
 	w.dataLossCount++
 }

@@ -40,7 +40,7 @@ func (m *machine) pause(how fault.PauseMode) {
 	m.world.net.hostsByName[m.name].setPaused(true)
 	m.world.net.tcp.Pause(m.name)
 	m.world.net.udp.Pause(m.name)
-	if how == fault.PauseMachine {
+	if how == fault.PauseModeMachine {
 		m.clocks.Suspend()
 		m.isSuspended = true
 	}

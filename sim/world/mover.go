@@ -36,14 +36,14 @@ type rangeMover struct {
 	machine *machine
 	sandbox *sandbox.Sandbox
 	cancel  context.CancelCauseFunc
-	// phase is the last reported phase of the move. world.mu guards it and the step to interrupt.
-	phase federation.Phase
+	// movePhase is the last reported phase of the move. world.mu guards it and the step to interrupt.
+	movePhase federation.Phase
 }
 
-func (w *World) addMoverMachines() error {
+func (w *World) addRangeMoverMachines() error {
 	for i := 0; i < maxRangeMovers && w.plan.Settings.Federated(); i++ {
 		m := w.newMachine(fmt.Sprint("m", i+1))
-		w.moverMachines = append(w.moverMachines, &m)
+		w.rangeMoverMachines = append(w.rangeMoverMachines, &m)
 		if err := w.attachToNetwork(m.name, simnet.ClientIdentity(workload.OperatorPrincipal), m.clocks); err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (w *World) formFederation(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startupTimeout)
 	defer cancel()
 	for {
-		err := w.runInMoverProcess(ctx, new(rangeMover), w.addClustersToFederation)
+		err := w.runInRangeMover(ctx, new(rangeMover), w.addClustersToFederation)
 		if err == nil || w.WaitUntil(ctx, w.Now()+time.Second) != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (w *World) addClustersToFederation(ctx context.Context, o *federation.Opera
 func (w *World) RunRangeMove(ctx context.Context, order fault.RangeMove) error {
 	m := &rangeMover{RangeMove: order}
 	if m.Path != "" {
-		return w.runInMoverProcess(ctx, m, func(ctx context.Context, o *federation.Operator) error { return m.moveRange(ctx, o, w.clusterName) })
+		return w.runInRangeMover(ctx, m, func(ctx context.Context, o *federation.Operator) error { return m.moveRange(ctx, o, w.clusterName) })
 	}
 	opts := federation.ActivateOptions{OldClusterStopped: true}
 	home := w
@@ -94,7 +94,7 @@ func (w *World) RunRangeMove(ctx context.Context, order fault.RangeMove) error {
 		}
 	}
 	w.mu.Unlock()
-	return home.runInMoverProcess(ctx, m,
+	return home.runInRangeMover(ctx, m,
 		func(ctx context.Context, o *federation.Operator) error { return activateAndSyncRoutes(ctx, o, opts) })
 }
 
@@ -116,11 +116,11 @@ func activateAndSyncRoutes(ctx context.Context, o *federation.Operator, opts fed
 	return errors.Join(err, syncErr)
 }
 
-// runInMoverProcess runs work in a new mover process, which discovers the federation through this cluster.
-func (w *World) runInMoverProcess(ctx context.Context, m *rangeMover, work func(context.Context, *federation.Operator) error) error {
+// runInRangeMover runs work in a new mover process, which discovers the federation through this cluster.
+func (w *World) runInRangeMover(ctx context.Context, m *rangeMover, work func(context.Context, *federation.Operator) error) error {
 	ctx, m.cancel = context.WithCancelCause(ctx)
 	defer m.cancel(nil)
-	deps, err := w.startMover(m)
+	deps, err := w.startRangeMover(m)
 	if err != nil {
 		return err
 	}
@@ -151,15 +151,15 @@ func withFederationOperator(
 	return work(ctx, o)
 }
 
-// startMover assigns a machine to a mover.
-func (w *World) startMover(m *rangeMover) (client.Deps, error) {
+// startRangeMover assigns a machine to a mover.
+func (w *World) startRangeMover(m *rangeMover) (client.Deps, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	i := slices.IndexFunc(w.moverMachines, func(candidate *machine) bool { return candidate.sandbox == nil })
+	i := slices.IndexFunc(w.rangeMoverMachines, func(candidate *machine) bool { return candidate.sandbox == nil })
 	if i < 0 {
 		return client.Deps{}, errNoMoverMachine
 	}
-	assigned, sb := w.moverMachines[i], sandbox.New()
+	assigned, sb := w.rangeMoverMachines[i], sandbox.New()
 	m.machine, m.sandbox = assigned, sb
 	assigned.sandbox = sb
 	assigned.incarnation++
@@ -167,7 +167,7 @@ func (w *World) startMover(m *rangeMover) (client.Deps, error) {
 	return client.Deps{
 		Network:  sb.WrapNetwork(w.net.hostsByName[assigned.name].openProcessNetwork(), w.ioDelays.maybeSleep),
 		Clocks:   assigned.clocks.Clocks(sb),
-		Rand:     random.New(w.plan.Seed, random.StreamClients, uint64(operatorRandomStream+1+i)<<16+assigned.incarnation),
+		Rand:     random.New(w.plan.Seed, random.StreamClients, uint64(rngOperator+1+i)<<16+assigned.incarnation),
 		Logger:   slog.New(sb.WrapLogHandler(w.deps.Logger.Handler())).With("mover", assigned.name),
 		Observer: trafficlog.New(assigned.name, assigned.incarnation, m, w.Now),
 	}, nil
@@ -202,8 +202,8 @@ func (m *rangeMover) onProgress(s federation.Step) {
 	defer m.sandbox.WaitIfPaused()
 	m.machine.world.mu.Lock()
 	defer m.machine.world.mu.Unlock()
-	m.phase = s.Phase
-	if m.InterruptStep.String() == string(s.Phase) {
+	m.movePhase = s.Phase
+	if m.InterruptAtStep.String() == string(s.Phase) {
 		m.injectFault()
 	}
 }
@@ -220,9 +220,9 @@ func (m *rangeMover) Record(event history.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sendsRoutes := request.Command.Kind == history.CommandSetRoutes || request.Command.Kind == history.CommandActivateCluster
-	isPublishing := sendsRoutes && (m.phase == federation.PhaseTransferred || m.Path == "")
-	isCleaning := request.Command.Kind == history.CommandCopyValues && m.phase == federation.PhaseMoved
-	if isPublishing && m.InterruptStep == fault.MoveStepSyncingRoutes || isCleaning && m.InterruptStep == fault.MoveStepCleaning {
+	isPublishing := sendsRoutes && (m.movePhase == federation.PhaseTransferred || m.Path == "")
+	isCleaning := request.Command.Kind == history.CommandCopyValues && m.movePhase == federation.PhaseMoved
+	if isPublishing && m.InterruptAtStep == fault.MoveStepSyncingRoutes || isCleaning && m.InterruptAtStep == fault.MoveStepCleaning {
 		m.injectFault()
 	}
 }
@@ -232,13 +232,13 @@ func (m *rangeMover) injectFault() {
 	if m.machine.sandbox != m.sandbox {
 		return
 	}
-	m.InterruptStep = 0
-	m.machine.world.nemesis.ReportEvent(fault.EventMoveStep, "")
+	m.InterruptAtStep = 0
+	m.machine.world.nemesis.ReportEvent(fault.EventRangeMoveStep, "")
 	switch {
-	case m.CrashAtStep:
+	case m.CrashOnInterrupt:
 		m.terminateProcess(history.ProcessCrashed, errMoverCrashed)
 	case m.StallDuration > 0:
-		m.machine.pause(fault.PauseProcess)
+		m.machine.pause(fault.PauseModeProcess)
 		time.AfterFunc(m.StallDuration, m.resume) //nolint:forbidigo // runs in virtual time
 	}
 }

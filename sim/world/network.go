@@ -19,7 +19,7 @@ import (
 )
 
 // The streams of random.StreamNetwork.
-const streamUDP, streamTCP, streamConnFaults = 0, 1, 2
+const rngUDP, rngTCP, rngConnFaults = 0, 1, 2
 
 // simNetwork carries TCP and UDP traffic between machines, and applies faults to both. The maps are
 // read-only once all machines have joined.
@@ -31,10 +31,10 @@ type simNetwork struct {
 	hostsByName    map[string]*networkHost
 	namesByAddress map[string]string
 
-	// mu guards rng, lastFaultAt, and the values to which degradations points.
-	mu           sync.Mutex
-	rng          *rand.Rand
-	degradations map[directedLink]*fault.LinkQuality
+	// mu guards rng, lastFaultAt, and the values to which qualityByLink points.
+	mu            sync.Mutex
+	rng           *rand.Rand
+	qualityByLink map[directedLink]*fault.LinkQuality
 	// lastFaultAt holds the true time at which a fault last started or healed on each link.
 	lastFaultAt map[directedLink]time.Duration
 }
@@ -46,12 +46,12 @@ func (n *simNetwork) init(p plan.Plan) (err error) {
 	}
 	udp := datagrams.DefaultConfig()
 	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.MinMTU)
-	n.udp = datagrams.New(deps(streamUDP), udp)
-	n.tcp = simnet.NewWithDeps(deps(streamTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBufferSize(s), TCP: tcpConfig(s)})
-	n.rng = random.New(p.Seed, random.StreamNetwork, streamConnFaults)
+	n.udp = datagrams.New(deps(rngUDP), udp)
+	n.tcp = simnet.NewWithDeps(deps(rngTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBufferSize(s), TCP: tcpConfig(s)})
+	n.rng = random.New(p.Seed, random.StreamNetwork, rngConnFaults)
 	n.hostsByName = map[string]*networkHost{}
 	n.namesByAddress = map[string]string{}
-	n.degradations = map[directedLink]*fault.LinkQuality{}
+	n.qualityByLink = map[directedLink]*fault.LinkQuality{}
 	n.lastFaultAt = map[directedLink]time.Duration{}
 	if s.Transport != plan.TransportPlain {
 		n.ca, err = certs.NewCA(clusterName, certValidity())
@@ -71,7 +71,7 @@ func (w *World) attachToNetwork(name string, identity simnet.Identity, clocks *c
 	w.net.hostsByName[name], w.net.namesByAddress[hostAddress] = h, name
 	for _, other := range append(w.machineNames(), name) {
 		for _, link := range []directedLink{{name, other}, {other, name}} {
-			w.net.degradations[link] = new(fault.LinkQuality)
+			w.net.qualityByLink[link] = new(fault.LinkQuality)
 			w.applyLinkQuality(link, fault.LinkQuality{})
 		}
 	}
@@ -132,7 +132,7 @@ func (w *World) SetLinkQuality(from, to string, degradation fault.LinkQuality) e
 func (n *simNetwork) isDegraded(link directedLink) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.degradations[link] != nil && *n.degradations[link] != fault.LinkQuality{}
+	return n.qualityByLink[link] != nil && *n.qualityByLink[link] != fault.LinkQuality{}
 }
 
 // isUsableAtFullSpeed reports whether at least one transport can use a link at full speed.
@@ -150,7 +150,7 @@ func (w *World) applyLinkQuality(link directedLink, degradation fault.LinkQualit
 	w.net.udp.SetLink(link.from, link.to, effectiveLinkQuality(w.plan.Settings, degradation, degradation.BlockUDP))
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()
-	*w.net.degradations[link] = degradation
+	*w.net.qualityByLink[link] = degradation
 }
 
 // ResetConnections implements fault.NetworkControl.

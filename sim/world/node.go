@@ -35,10 +35,10 @@ type nodeMachine struct {
 	// advertiseAddress overrides the advertised address once the operator has corrected it. It is
 	// guarded by world.mu.
 	advertiseAddress string
-	// clonesByNode is copied from fault.Intruder.
-	clonesByNode map[string]string
-	// needsInit is set while the operator is asking this node to create a cluster. It is guarded by world.mu.
-	needsInit bool
+	// intruderClonesByNode is copied from fault.Intruder.
+	intruderClonesByNode map[string]string
+	// isInitRequested is set while the operator is asking this node to create a cluster. It is guarded by world.mu.
+	isInitRequested bool
 	// isIntruder is set for nodes outside the cluster. hasStolenKey is set if an attacker is using the
 	// node's key.
 	isIntruder, hasStolenKey bool
@@ -67,19 +67,19 @@ type nodeMachine struct {
 	isReplaced bool
 
 	// These fields describe the current process and are nil if the node is down. They are guarded by world.mu.
-	process  *nodes.Node
-	openDisk *disk.Handle
-	cancel   context.CancelCauseFunc
-	shutdown *shutdownState
-	// appliedIndex belongs to the current process. stateCounts counts the sessions, locks and waiters
+	process    *nodes.Node
+	diskHandle *disk.ProcessHandle
+	cancel     context.CancelCauseFunc
+	shutdown   *shutdownState
+	// appliedIndex belongs to the current process. objectCounts counts the sessions, locks and waiters
 	// at that index.
 	appliedIndex uint64
 	// hasJoined is set once the current process applies an entry, which implies that a leader has contacted it.
-	hasJoined   bool
-	stateCounts history.RemainingCounts
+	hasJoined    bool
+	objectCounts history.RemainingCounts
 	// resourceReleaseFuncs release the resources reserved by exhaustResources.
 	resourceReleaseFuncs []func()
-	lastState            fault.NodeState
+	lastNodeState        fault.NodeState
 }
 
 func (w *World) newNode(name string, number uint64) (*nodeMachine, error) {
@@ -98,7 +98,7 @@ func (n *nodeMachine) startProcess() {
 	n.hadFailingDisk = n.hasFailingDisk
 	n.appliedIndex = 0
 	n.hasJoined = false
-	n.stateCounts = history.RemainingCounts{}
+	n.objectCounts = history.RemainingCounts{}
 	n.incarnation++
 	ctx, cancel := context.WithCancelCause(context.Background())
 	n.cancel = cancel
@@ -183,7 +183,7 @@ func (n *nodeMachine) correctAdvertiseAddress(sb *sandbox.Sandbox, address strin
 func (n *nodeMachine) initCluster(ctx context.Context, sb *sandbox.Sandbox, process *nodes.Node) {
 	w := n.world
 	w.mu.Lock()
-	isNeeded := n.needsInit && n.originalDisk == nil
+	isNeeded := n.isInitRequested && n.originalDisk == nil
 	w.mu.Unlock()
 	for delay := settlePollInterval; isNeeded && w.WaitUntil(ctx, w.Now()+delay) == nil; delay = min(2*delay, maxInitRetryDelay) {
 		sb.WaitIfPaused()
@@ -192,7 +192,7 @@ func (n *nodeMachine) initCluster(ctx context.Context, sb *sandbox.Sandbox, proc
 		isNeeded = problem != nil && len(process.Members()) == 0
 		w.mu.Lock()
 		if n.sandbox == sb {
-			n.needsInit = isNeeded
+			n.isInitRequested = isNeeded
 		}
 		w.mu.Unlock()
 	}
@@ -207,7 +207,7 @@ func (n *nodeMachine) newProcess(
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.InitialMembers = n.id, w.nodeAddresses(n.initialMembers)
-	for id, machine := range n.clonesByNode {
+	for id, machine := range n.intruderClonesByNode {
 		cfg.InitialMembers[id] = w.nodeAddress(machine)
 	}
 	if len(cfg.InitialMembers) == 0 {
@@ -233,13 +233,13 @@ func (n *nodeMachine) newProcess(
 }
 
 // trySetProcess registers process as the node's current process, unless it has already crashed.
-func (n *nodeMachine) trySetProcess(sb *sandbox.Sandbox, process *nodes.Node, openDisk *disk.Handle) bool {
+func (n *nodeMachine) trySetProcess(sb *sandbox.Sandbox, process *nodes.Node, openDisk *disk.ProcessHandle) bool {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.sandbox != sb {
 		return false
 	}
-	n.process, n.openDisk = process, openDisk
+	n.process, n.diskHandle = process, openDisk
 	n.leakCheckRoots = append(n.leakCheckRoots, process)
 	// Operators do not start older versions after the cluster version is raised.
 	w, s := n.world, n.world.plan.Settings
@@ -269,13 +269,13 @@ func (n *nodeMachine) handleProcessExit(sb *sandbox.Sandbox, fate history.Proces
 
 // terminateProcess closes the sandbox and stops the process's goroutines. The caller holds world.mu.
 func (n *nodeMachine) terminateProcess(unsynced disk.CrashKind) {
-	n.refreshState()
+	n.refreshNodeState()
 	n.kill()
 	n.disk.SetCrashKind(unsynced)
 	n.disk.Crash()
 	cancel := n.cancel
-	n.process, n.openDisk, n.cancel = nil, nil, nil
-	n.lastState.Running, n.lastState.Paused = false, false
+	n.process, n.diskHandle, n.cancel = nil, nil, nil
+	n.lastNodeState.Running, n.lastNodeState.Paused = false, false
 	// Stop goroutines that are only blocked on the context.
 	go cancel(nodes.ErrSimulatedCrash)
 }

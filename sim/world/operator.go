@@ -55,7 +55,7 @@ func (w *World) connectAsOperator(ctx context.Context, observed bool) (*client.C
 	cfg.Agent = workload.OperatorPrincipal
 	deps := client.Deps{
 		Network: network, Clocks: w.operator.clocks.Clocks(sandbox.New()), Logger: w.deps.Logger,
-		Rand: random.New(w.plan.Seed, random.StreamClients, operatorRandomStream<<16+incarnation),
+		Rand: random.New(w.plan.Seed, random.StreamClients, rngOperator<<16+incarnation),
 	}
 	if observed {
 		deps.Observer = trafficlog.New(w.operator.name, incarnation, w.deps.Recorder, w.Now)
@@ -71,7 +71,7 @@ func (w *World) connectAsOperator(ctx context.Context, observed bool) (*client.C
 	}, nil
 }
 
-const operatorRandomStream = 1 << 16
+const rngOperator = 1 << 16
 
 // errNotYetVoter means that a member is not a voter yet because it has not caught up.
 var errNotYetVoter = errors.New("world: member is not a voter yet")

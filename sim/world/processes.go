@@ -41,7 +41,7 @@ func (w *World) Crash(name string, unsynced fault.UnsyncedWrites) error {
 
 // crashKindByUnsyncedWrites maps fault options to disk crash kinds.
 var crashKindByUnsyncedWrites = map[fault.UnsyncedWrites]disk.CrashKind{
-	fault.UnsyncedKept: disk.CrashKeepsWrites, fault.UnsyncedLost: disk.CrashLosesWrites, fault.UnsyncedTorn: disk.CrashTearsWrites,
+	fault.UnsyncedWritesKept: disk.CrashKeepsWrites, fault.UnsyncedWritesLost: disk.CrashLosesWrites, fault.UnsyncedWritesTorn: disk.CrashTearsWrites,
 }
 
 // StartNode implements fault.ProcessControl. It starts a node on its current disk contents.
@@ -99,7 +99,7 @@ func (w *World) Resume(name string) error {
 		return err
 	}
 	if c, err := w.findClient(name); err == nil {
-		c.deliverCommands()
+		c.deliverFaultCommands()
 	}
 	m.resume()
 	return nil
@@ -109,7 +109,7 @@ func (w *World) Resume(name string) error {
 func (w *World) SetPreemption(node string, p fault.Preemption) error {
 	n, err := w.findNode(node)
 	if err == nil {
-		n.clocks.SetPreemptHook(func() { w.ioDelays.maybeSleepWith(p.ProbabilityPPM, p.MaxPause) })
+		n.clocks.SetPreemptHook(func() { w.ioDelays.sleepWithProbability(p.ProbabilityPPM, p.MaxPause) })
 		n.setImpairment("preemption", &n.isPreempted, p != fault.Preemption{})
 		n.applyDelay.Store(int64(p.ApplyDelay))
 		n.exhaustResources(p.ExhaustedResources)

@@ -42,14 +42,14 @@ func (w *World) Restore(r fault.RestoreSpec) error {
 		return err
 	}
 	w.routeTable = history.RouteTable{}
-	w.lastEpochAt = w.Now()
+	w.lastTokenEpochAt = w.Now()
 	w.isVoterByMember, w.membershipTerm = make(map[string]bool, len(r.Members)), 0
 	for _, name := range r.Members {
 		w.isVoterByMember[name] = name == r.Node || r.StartEmpty // the others are promoted once they catch up
 	}
 	for _, n := range w.nodes {
 		n.originalDisk, n.initialMembers, n.advertiseAddress = nil, nil, ""
-		n.needsInit = r.StartEmpty && n.name == r.Node
+		n.isInitRequested = r.StartEmpty && n.name == r.Node
 		if slices.Contains(r.Members, n.name) {
 			n.initialMembers = r.Members
 		}
@@ -80,7 +80,7 @@ func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.RestoreSpec) (i
 	if err != nil {
 		return initial, err
 	}
-	initial, begun, err := w.newEpochDisk(target, state, w.nodeAddresses(r.Members))
+	initial, begun, err := w.diskContentsForNewEpoch(target, state, w.nodeAddresses(r.Members))
 	if err != nil {
 		return initial, err
 	}
@@ -97,7 +97,7 @@ func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.RestoreSpec) (i
 func (w *World) withOfflineDisk(c disk.Contents, f func(raftwire.Stores) error) (disk.Contents, error) {
 	cfg := diskConfig(w.plan.Settings)
 	cfg.SyncTime, cfg.SyncJitter = 0, 0
-	d, err := disk.New(cfg, clockwork.NewRealClock(), random.New(w.plan.Seed, random.StreamDisks, offlineDiskRandomStream))
+	d, err := disk.New(cfg, clockwork.NewRealClock(), random.New(w.plan.Seed, random.StreamDisks, rngOfflineDisk))
 	if err != nil {
 		return disk.Contents{}, err
 	}
@@ -110,7 +110,7 @@ func (w *World) withOfflineDisk(c disk.Contents, f func(raftwire.Stores) error) 
 	return d.CopyContents(), err
 }
 
-const offlineDiskRandomStream = 1 << 32
+const rngOfflineDisk = 1 << 32
 
 // loadNewestState returns the most recent state on the nodes' disks. It also records unapplied entries,
 // which become part of the new epoch even if they were never committed. The caller holds world.mu.
@@ -170,8 +170,8 @@ var _ replica.ApplySink = unappliedEntryRecorder{}
 // OnApply implements replica.ApplySink.
 func (r unappliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	r.world.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.ObserveApplied("", e, a, nil) })
-	if a.Entry.Index > r.world.lastRecordedIndex {
-		r.world.lastRecordedIndex = a.Entry.Index
+	if a.Entry.Index > r.world.lastRecordedLogIndex {
+		r.world.lastRecordedLogIndex = a.Entry.Index
 		r.world.deps.Recorder.Record(r.world.toHistoryEntry(e, a))
 	}
 }
@@ -193,18 +193,18 @@ func (w *World) restoreForIntruder(n *nodeMachine, s fault.Intruder) (disk.Conte
 	state.SavedAt = w.restoreSourceTime
 	members := w.nodeAddresses(s.Members)
 	members[n.id] = w.nodeAddress(n.name)
-	initial, _, err := w.newEpochDisk(n, state, members)
+	initial, _, err := w.diskContentsForNewEpoch(n, state, members)
 	return initial, err
 }
 
-// newEpochDisk returns a node's initial disk contents for the next epoch. members maps nodes to
+// diskContentsForNewEpoch returns a node's initial disk contents for the next epoch. members maps nodes to
 // addresses. The caller holds world.mu.
-func (w *World) newEpochDisk(n *nodeMachine, s recovery.SavedState, members map[string]string) (initial disk.Contents,
+func (w *World) diskContentsForNewEpoch(n *nodeMachine, s recovery.SavedState, members map[string]string) (initial disk.Contents,
 	begun recovery.EpochInfo, err error,
 ) {
 	cfg := recovery.Config{
 		Cluster: w.clusterName, Node: n.id, Members: members, Now: n.wallTime(), MinLeaseRetention: keepLeasesDuration,
-		Rand: random.New(w.plan.Seed, random.StreamDisks, offlineDiskRandomStream+uint64(w.Now())+s.Index),
+		Rand: random.New(w.plan.Seed, random.StreamDisks, rngOfflineDisk+uint64(w.Now())+s.Index),
 	}
 	if _, err := recovery.NextEpoch(s, cfg.Now, 0); errors.Is(err, recovery.ErrClockBehind) {
 		cfg.KnownIssuedToken = max(1, uint64(s.Engine.LastToken())) // set the token explicitly if the clock is unusable; 0 means unset

@@ -15,9 +15,9 @@ const (
 	startupTimeout = 2 * time.Minute
 	// settlePollInterval is how often to check whether the run has settled.
 	settlePollInterval = 100 * time.Millisecond
-	// appliedIndexInterval is how often to record each node's applied index.
-	appliedIndexInterval = 500 * time.Millisecond
-	maxDurationMargin    = time.Minute
+	// appliedIndexSampleInterval is how often to record each node's applied index.
+	appliedIndexSampleInterval = 500 * time.Millisecond
+	maxDurationMargin          = time.Minute
 )
 
 // MaxDuration returns an upper bound on the duration of Run.
@@ -63,7 +63,7 @@ func (w *World) startClustersAndClients(ctx context.Context) error {
 
 func (w *World) startNodes() error {
 	w.mu.Lock()
-	w.nodes[0].needsInit = true
+	w.nodes[0].isInitRequested = true
 	w.mu.Unlock()
 	for _, n := range w.plan.Settings.ClusterNodes(w.clusterIndex) {
 		if n.Role != plan.RoleSpare {
@@ -111,7 +111,7 @@ func (w *World) addNonvoterWithRetry(ctx context.Context, name string) error {
 // runRecoveryPhase waits for the healed machines to recover, checks for leaks, and waits for the clients to exit.
 func (w *World) runRecoveryPhase(ctx context.Context, o *nemesis.Outcome) error {
 	w.healedMachines = o.HealedSet
-	close(w.healedCh)
+	close(w.faultsHealedCh)
 	defer w.recoveryDone.Store(true)
 	for _, cluster := range w.clusters {
 		defer cluster.recordAppliedIndexes()
@@ -134,7 +134,7 @@ func (w *World) awaitQuiescence(ctx context.Context, o *nemesis.Outcome) error {
 		o.LaggingNodes, o.RemainingState = nil, history.RemainingCounts{}
 		for _, cluster := range w.clusters {
 			o.LaggingNodes = append(o.LaggingNodes, cluster.laggingNodes(o.HealedSet)...)
-			o.RemainingState = cmp.Or(o.RemainingState, cluster.remainingCountsOnLeader(running))
+			o.RemainingState = cmp.Or(o.RemainingState, cluster.leaderObjectCounts(running))
 		}
 		if o.IsSettled() || w.Now() >= deadline {
 			return nil
@@ -153,21 +153,21 @@ func (w *World) laggingNodes(core nemesis.HealedSet) []string {
 	return w.nodesWithPendingChange(core.Nodes)
 }
 
-// remainingCountsOnLeader returns the state remaining on the leader after all clients have exited. It returns the
+// leaderObjectCounts returns the state remaining on the leader after all clients have exited. It returns the
 // zero value if a client is still running, because its session is expected to exist.
-func (w *World) remainingCountsOnLeader(running bool) history.RemainingCounts {
+func (w *World) leaderObjectCounts(running bool) history.RemainingCounts {
 	n, err := w.findNode(w.Leader())
 	if running || err != nil {
 		return history.RemainingCounts{}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return n.stateCounts
+	return n.objectCounts
 }
 
 // sampleAppliedIndexes periodically records each node's applied index for the oracles until the run has settled.
 func (w *World) sampleAppliedIndexes(ctx context.Context) {
-	for w.WaitUntil(ctx, w.Now()+appliedIndexInterval) == nil && !w.recoveryDone.Load() {
+	for w.WaitUntil(ctx, w.Now()+appliedIndexSampleInterval) == nil && !w.recoveryDone.Load() {
 		for _, cluster := range w.clusters {
 			cluster.recordAppliedIndexes()
 		}
@@ -186,7 +186,7 @@ func (w *World) recordAppliedIndexes() {
 func (w *World) lastEntryIndex() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.lastRecordedIndex
+	return w.lastRecordedLogIndex
 }
 
 // HistoryHeader returns the first line of the history, which describes the run.

@@ -93,7 +93,7 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.LeaderLease = min(toTrueTime(s.LeaderLeaseTimeout(), rate), cfg.HeartbeatTimeout)
 	cfg.CommitTimeout = s.CommitTimeout
 	cfg.SnapshotThreshold, cfg.TrailingLogs = uint64(s.SnapshotThreshold), uint64(s.TrailingLogs)
-	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
+	cfg.SnapshotInterval, cfg.DiskWriteTimeout = s.SnapshotInterval, s.WriteDeadline
 	cfg.RestoreTimeout = s.RestoreTimeout
 	cfg.EngineLimits = engineLimits(s)
 	cfg.Proposer.MaxQueuedPerPrincipal, cfg.Proposer.MaxBatchCommands = s.ProposalQueueSize, s.MaxBatchCommands

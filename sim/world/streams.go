@@ -67,7 +67,7 @@ func (n *faultyNetwork) wrapConn(c transport.Conn, dialed string) transport.Conn
 	if _, err := w.findNode(end.LocalHost); err != nil { // both ends report to the node's cluster
 		w = n.net.hostsByName[end.RemoteHost].world
 	}
-	return &faultyConn{c, n.net, n.net.degradations[directedLink{end.LocalHost, end.RemoteHost}], w, end}
+	return &faultyConn{c, n.net, n.net.qualityByLink[directedLink{end.LocalHost, end.RemoteHost}], w, end}
 }
 
 type faultyListener struct {
@@ -86,7 +86,7 @@ func (l faultyListener) Accept(ctx context.Context) (transport.Conn, error) {
 type faultyConn struct {
 	transport.Conn
 	net         *simNetwork
-	degradation *fault.LinkQuality // outbound link
+	linkQuality *fault.LinkQuality // outbound link
 	world       *World
 	streamEnd   monitors.StreamEnd // shared by all streams
 }
@@ -105,7 +105,7 @@ func (c *faultyConn) AcceptStream(ctx context.Context) (transport.Stream, error)
 		return nil, err
 	}
 	if s.Purpose() == transport.PurposeBulk && c.streamEnd.PeerIdentity.Node != "" {
-		s = &snapshotStream{Stream: s, conn: c, lastReportAt: c.world.Now()}
+		s = &snapshotStream{Stream: s, conn: c, impairmentReportedAt: c.world.Now()}
 	}
 	return c.wrapWithTap(c.wrapWithFaults(s), false /* opener */), nil
 }
@@ -124,7 +124,7 @@ func (c *faultyConn) wrapWithTap(s transport.Stream, opener bool) transport.Stre
 func (c *faultyConn) wrapWithFaults(s transport.Stream) transport.Stream {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if limit := c.degradation.MaxBulkDelay; limit > 0 && s.Purpose() == transport.PurposeBulk {
+	if limit := c.linkQuality.MaxBulkDelay; limit > 0 && s.Purpose() == transport.PurposeBulk {
 		s = &delayedStream{Stream: s, delay: time.Duration(c.net.rng.Int64N(int64(limit)) + 1)}
 	}
 	return &faultyStream{Stream: s, conn: c, stallProbabilityFactor: random.Pick(c.net.rng, 0, 0, 1, 3)}
@@ -136,7 +136,7 @@ func (c *faultyConn) Park(ready func()) bool { return sandbox.Park(c.Conn, ready
 func (c *faultyConn) randomResetOffset(size int) (int, bool) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if c.degradation.ResetPPM == 0 || c.net.rng.IntN(million) >= c.degradation.ResetPPM {
+	if c.linkQuality.ResetPPM == 0 || c.net.rng.IntN(million) >= c.linkQuality.ResetPPM {
 		return 0, false
 	}
 	return c.net.rng.IntN(size + 1), true
@@ -145,16 +145,16 @@ func (c *faultyConn) randomResetOffset(size int) (int, bool) {
 func (c *faultyConn) randomStallDuration(weight int) time.Duration {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if c.degradation.StallPPM == 0 || c.net.rng.IntN(million) >= weight*c.degradation.StallPPM {
+	if c.linkQuality.StallPPM == 0 || c.net.rng.IntN(million) >= weight*c.linkQuality.StallPPM {
 		return 0
 	}
-	return time.Duration(c.net.rng.Int64N(int64(c.degradation.MaxStall)))
+	return time.Duration(c.net.rng.Int64N(int64(c.linkQuality.MaxStall)))
 }
 
 func (c *faultyConn) hasStallFault() bool {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	return c.degradation.StallPPM > 0
+	return c.linkQuality.StallPPM > 0
 }
 
 // tappedStream copies a process's reads and writes to the monitors.
@@ -211,7 +211,7 @@ func (s *faultyStream) Park(ready func()) bool { return sandbox.Park(s.Stream, r
 // resets are being injected.
 func (s *faultyStream) TryWrite(p []byte) bool {
 	s.conn.net.mu.Lock()
-	eager := s.conn.degradation.ResetPPM == 0 && s.conn.net.rng.IntN(2) == 0
+	eager := s.conn.linkQuality.ResetPPM == 0 && s.conn.net.rng.IntN(2) == 0
 	s.conn.net.mu.Unlock()
 	return eager && sandbox.TryWrite(s.Stream, p)
 }
@@ -244,8 +244,8 @@ func (s *faultyStream) Write(p []byte) (int, error) {
 // snapshotStream marks a node as impaired during a slow snapshot transfer, when it cannot store entries.
 type snapshotStream struct {
 	transport.Stream
-	conn         *faultyConn
-	lastReportAt time.Duration
+	conn                 *faultyConn
+	impairmentReportedAt time.Duration
 }
 
 func (s *snapshotStream) Park(ready func()) bool { return sandbox.Park(s.Stream, ready) }
@@ -254,8 +254,8 @@ func (s *snapshotStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
 	w := s.conn.world
 	lease := w.plan.Settings.HeartbeatTimeout * time.Duration(w.plan.Settings.LeaderLeasePercent) / 100
-	if n > 0 && w.Now()-s.lastReportAt > lease/2 {
-		s.lastReportAt = w.Now()
+	if n > 0 && w.Now()-s.impairmentReportedAt > lease/2 {
+		s.impairmentReportedAt = w.Now()
 		w.deps.Recorder.Record(history.Impairment{
 			Name: s.conn.streamEnd.LocalHost, Type: history.ImpairmentSlowSnapshot, Ended: true, CausesElection: true,
 		})

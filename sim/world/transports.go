@@ -67,7 +67,7 @@ func (h *networkHost) setIdentity(identity simnet.Identity) error {
 
 // openProcessNetwork sets up networking for a new process. The caller holds world.mu.
 func (h *networkHost) openProcessNetwork() transport.Network {
-	h.monitor = h.world.transportChecker.NewTransportMonitor(h.monitorEnv())
+	h.monitor = h.world.transportChecker.NewTransportMonitor(h.transportMonitorEnv())
 	h.setPaused(false)
 	monitored := h.monitor.WrapNetwork(h.newTransport())
 	return &faultyNetwork{
@@ -120,8 +120,8 @@ func certValidity() certs.Validity {
 	return certs.Validity{IssuedAt: trueWallTime().Add(-time.Hour), Lifetime: certLifetime}
 }
 
-// fakeIssueTime returns the issue time of client identities without TLS. It is later than the revocations in a run.
-func fakeIssueTime() time.Time { return time.Date(1999, time.January, 1, 0, 0, 0, 0, time.UTC) }
+// fakeCertIssueTime returns the issue time of client identities without TLS. It is later than the revocations in a run.
+func fakeCertIssueTime() time.Time { return time.Date(1999, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
 // trueWallTime returns the accurate wall-clock time.
 func trueWallTime() time.Time {

@@ -31,12 +31,12 @@ func (w *World) Nodes() []fault.NodeState {
 	defer w.mu.Unlock()
 	states := make([]fault.NodeState, 0, len(w.nodes))
 	for _, n := range w.nodes {
-		n.refreshState()
+		n.refreshNodeState()
 	}
 	for _, n := range w.nodes {
 		voter, member := w.isVoterByMember[n.name]
-		n.lastState.IsMember, n.lastState.IsVoter = member, voter
-		states = append(states, n.lastState)
+		n.lastNodeState.IsMember, n.lastNodeState.IsVoter = member, voter
+		states = append(states, n.lastNodeState)
 	}
 	return states
 }
@@ -62,12 +62,12 @@ func (w *World) Clients() []fault.ClientState {
 	return states
 }
 
-// refreshState updates n.lastState if the node's status is available. The caller holds world.mu.
-func (n *nodeMachine) refreshState() {
-	n.lastState.Name, n.lastState.AppliedIndex = n.name, n.appliedIndex // the applied index resets on restart
-	n.lastState.Running, n.lastState.HasJoined = n.sandbox != nil, n.sandbox != nil && n.hasJoined
-	n.lastState.Paused = n.sandbox != nil && n.sandbox.IsPaused()
-	if n.process == nil || n.lastState.Paused || n.isIntruder {
+// refreshNodeState updates n.lastState if the node's status is available. The caller holds world.mu.
+func (n *nodeMachine) refreshNodeState() {
+	n.lastNodeState.Name, n.lastNodeState.AppliedIndex = n.name, n.appliedIndex // the applied index resets on restart
+	n.lastNodeState.Running, n.lastNodeState.HasJoined = n.sandbox != nil, n.sandbox != nil && n.hasJoined
+	n.lastNodeState.Paused = n.sandbox != nil && n.sandbox.IsPaused()
+	if n.process == nil || n.lastNodeState.Paused || n.isIntruder {
 		return
 	}
 	n.checkSplitBrainReports()

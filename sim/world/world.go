@@ -54,8 +54,8 @@ type sharedState struct {
 	workloadCredentials workload.MemoryCredentialStore
 	ioDelays            ioDelayInjector
 	nemesis             *nemesis.Nemesis
-	// healedCh is closed when fault injection ends. healedMachines is set before that.
-	healedCh       chan struct{}
+	// faultsHealedCh is closed when fault injection ends. healedMachines is set before that.
+	faultsHealedCh chan struct{}
 	healedMachines nemesis.HealedSet
 	recoveryDone   atomic.Bool
 	// The leak check closes closeClientsCh to make the idle clients disconnect, and then closes exitClientsCh
@@ -76,14 +76,14 @@ type sharedState struct {
 	clients []*clientMachine
 	// operator changes the members and the access control list.
 	operator *operatorMachine
-	// moverMachines holds the machines that run range moves in a federation.
-	moverMachines []*machine
+	// rangeMoverMachines holds the machines that run range moves in a federation.
+	rangeMoverMachines []*machine
 	// mutexDelays delays goroutines between critical sections.
 	mutexDelays mutexDelayState
 	// cutLinks records which link directions are currently partitioned.
 	cutLinks map[directedLink]bool
-	// lastEpochAt is when a federated cluster last derived its tokens from the wall clock.
-	lastEpochAt time.Duration
+	// lastTokenEpochAt is when a federated cluster last derived its tokens from the wall clock.
+	lastTokenEpochAt time.Duration
 }
 
 // World simulates one cluster and the machines that connect to it. It implements fault.Target and is
@@ -113,9 +113,9 @@ type World struct {
 	// membershipTerm is the latest term for which a leader's configuration was seen.
 	membershipTerm  uint64
 	addressByMember map[string]string
-	// lastRecordedIndex is the highest recorded log index, and clusterVersion the version at that index.
-	lastRecordedIndex uint64
-	clusterVersion    engine.ClusterVersion
+	// lastRecordedLogIndex is the highest recorded log index, and clusterVersion the version at that index.
+	lastRecordedLogIndex uint64
+	clusterVersion       engine.ClusterVersion
 	// expectedSplitBrains lists the split-brain reports that injected faults may cause, without details.
 	expectedSplitBrains []splitbrain.Finding
 }
@@ -127,13 +127,13 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	applyLimitOverrides(&p.Settings.TinyLimits)
 	c := &sharedState{
 		plan: p, recorder: deps.Monitors.WrapRecorder(deps.Recorder), transportChecker: deps.Monitors,
-		guardedResources: workload.NewGuardedResources(), healedCh: make(chan struct{}), cutLinks: make(map[directedLink]bool),
+		guardedResources: workload.NewGuardedResources(), faultsHealedCh: make(chan struct{}), cutLinks: make(map[directedLink]bool),
 		closeClientsCh: make(chan struct{}), exitClientsCh: make(chan struct{}),
 		ioDelays: ioDelayInjector{
-			rng: random.New(p.Seed, random.StreamIODelays, streamIODelays), probabilityPPM: p.Settings.IODelayPPM, maxDelay: p.Settings.MaxIODelay,
+			rng: random.New(p.Seed, random.StreamIODelays, rngIODelays), probabilityPPM: p.Settings.IODelayPPM, maxDelay: p.Settings.MaxIODelay,
 		},
 		mutexDelays: mutexDelayState{
-			rng: random.New(p.Seed, random.StreamIODelays, streamMutexDelays), cooldownEndByCallSite: map[uint32]time.Duration{},
+			rng: random.New(p.Seed, random.StreamIODelays, rngMutexDelays), cooldownEndByCallSite: map[uint32]time.Duration{},
 		},
 	}
 	if p.Settings.Federated() {
@@ -178,7 +178,7 @@ func (s *sharedState) addCluster(deps Deps) error {
 		names = append(names, n.Name)
 		if n.Role == plan.RoleVoter {
 			w.isVoterByMember[n.Name] = true
-			created.initialMembers = s.plan.ClusterAt(w.clusterIndex).Voters
+			created.initialMembers = s.plan.ClusterSpecAt(w.clusterIndex).Voters
 		}
 	}
 	w.deps.Monitors.SetClusterNodes(names)
@@ -204,7 +204,7 @@ func (w *World) addExternalMachines() (err error) {
 		w.clients = append(w.clients, created)
 	}
 	w.operator, err = w.newOperator()
-	return errors.Join(err, w.addMoverMachines())
+	return errors.Join(err, w.addRangeMoverMachines())
 }
 
 // allNodes returns the nodes of all clusters.

@@ -54,7 +54,7 @@ func (b *benchRunner) runExperiment(ctx context.Context, e experiment) error {
 func (b *benchRunner) measureInterleaved(
 	ctx context.Context, cells []benchCase, measure func(ctx context.Context, c benchCase, run int) (metricSample, error),
 ) error {
-	for run := range b.runCount {
+	for run := range b.repetitions {
 		for i := range cells {
 			c := cells[(run+i)%len(cells)]
 			if err := retryUntilReady(ctx, b.servicesByName[c.Service].checkReady); err != nil {
@@ -73,7 +73,7 @@ func (b *benchRunner) measureInterleaved(
 
 func (b *benchRunner) recordResult(c benchCase, run int, s metricSample) {
 	b.results = append(b.results, runResult{c, run + 1, s})
-	b.logProgress("%s, run %d of %d, %d clients, %v: %v", c.Scenario, run+1, b.runCount, c.ClientCount, c.serviceConfig, s)
+	b.logProgress("%s, run %d of %d, %d clients, %v: %v", c.Scenario, run+1, b.repetitions, c.ClientCount, c.serviceConfig, s)
 }
 
 func (b *benchRunner) logProgress(format string, args ...any) {

@@ -17,22 +17,22 @@ const (
 
 // lineStyles uses dash patterns so that lines are distinguishable without color.
 var lineStyles = map[serviceConfig]struct{ color, dashes string }{
-	lockstepSharedConns: {"#0b4f9e", "none"}, lockstepConnPerClient: {"#45a5e6", "none"},
-	redisConnPerClient: {"#d55e00", "7 4"}, etcdSharedConns: {"#666666", "2 3"},
+	configLockstepShared: {"#0b4f9e", "none"}, configLockstepPerClient: {"#45a5e6", "none"},
+	configRedisPerClient: {"#d55e00", "7 4"}, configEtcdShared: {"#666666", "2 3"},
 }
 
 // chartAxis maps values to the range 0 to 1.
 type chartAxis struct {
-	ticks []float64
-	scale func(float64) float64
+	ticks     []float64
+	scaleFunc func(float64) float64
 }
 
 func (a chartAxis) normalize(v float64) float64 {
-	low, high := a.scale(a.ticks[0]), a.scale(a.ticks[len(a.ticks)-1])
+	low, high := a.scaleFunc(a.ticks[0]), a.scaleFunc(a.ticks[len(a.ticks)-1])
 	if low == high {
 		return 0.5
 	}
-	return (a.scale(v) - low) / (high - low)
+	return (a.scaleFunc(v) - low) / (high - low)
 }
 
 // roundTickValue returns the i-th number in the sequence 0.001, 0.002, 0.005, 0.01 and so on.
@@ -44,7 +44,7 @@ func newLinearAxis(values metricSeries) chartAxis {
 	for roundTickValue(i)*maxSteps < high {
 		i++
 	}
-	a := chartAxis{scale: func(v float64) float64 { return v }}
+	a := chartAxis{scaleFunc: func(v float64) float64 { return v }}
 	for tick := 0.0; tick < high+roundTickValue(i); tick += roundTickValue(i) {
 		a.ticks = append(a.ticks, tick)
 	}
@@ -52,7 +52,7 @@ func newLinearAxis(values metricSeries) chartAxis {
 }
 
 func newLogAxis(values metricSeries) chartAxis {
-	a := chartAxis{scale: math.Log}
+	a := chartAxis{scaleFunc: math.Log}
 	for i := 0; i == 0 || roundTickValue(i-1) < slices.Max(values); i++ {
 		if roundTickValue(i+1) > slices.Min(values) {
 			a.ticks = append(a.ticks, roundTickValue(i))
@@ -64,14 +64,14 @@ func newLogAxis(values metricSeries) chartAxis {
 type svgChart struct {
 	strings.Builder
 	runResults
-	clientAxis chartAxis
+	clientCountAxis chartAxis
 }
 
 // renderChart draws throughput and latency against the number of clients.
 func renderChart(all runResults, counts []int) string {
-	d := &svgChart{runResults: all, clientAxis: chartAxis{scale: math.Log}}
+	d := &svgChart{runResults: all, clientCountAxis: chartAxis{scaleFunc: math.Log}}
 	for _, n := range counts {
-		d.clientAxis.ticks = append(d.clientAxis.ticks, float64(n))
+		d.clientCountAxis.ticks = append(d.clientCountAxis.ticks, float64(n))
 	}
 	d.addElement(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12" fill="#222">`,
 		3*panelWidth, chartHeight)
@@ -102,7 +102,7 @@ func (sc *svgChart) metricValues(q metric) (all metricSeries) {
 }
 
 func (sc *svgChart) drawPanel(position int, title string, q metric, yAxis chartAxis) {
-	x := func(n float64) float64 { return plotWidth * sc.clientAxis.normalize(n) }
+	x := func(n float64) float64 { return plotWidth * sc.clientCountAxis.normalize(n) }
 	y := func(v float64) float64 { return plotHeight * (1 - yAxis.normalize(v)) }
 	sc.addElement(`<g transform="translate(%d %d)">`, position*panelWidth+plotLeft, plotTop)
 	sc.addElement(`<text y="-16" font-size="13" font-weight="bold">%s</text>`, title)
@@ -114,13 +114,13 @@ func (sc *svgChart) drawPanel(position int, title string, q metric, yAxis chartA
 		sc.addElement(`<path d="M0 %.1fh%d" stroke="#e4e4e4"/><text x="-8" y="%.1f" text-anchor="end">%s</text>`,
 			y(tick), plotWidth, y(tick)+4, label)
 	}
-	for _, n := range sc.clientAxis.ticks {
+	for _, n := range sc.clientCountAxis.ticks {
 		sc.addElement(`<text x="%.1f" y="%d" text-anchor="middle">%s</text>`, x(n), plotHeight+18, formatThousands(int(n)))
 	}
 	sc.addElement(`<text x="%d" y="%d" text-anchor="middle">clients</text>`, plotWidth/2, plotHeight+36)
 	for _, c := range slices.Backward(comparedConfigs) {
 		var points []string
-		for _, n := range sc.clientAxis.ticks {
+		for _, n := range sc.clientCountAxis.ticks {
 			s, color := sc.seriesFor(benchCase{experimentLockCycles, int(n), c}, q), lineStyles[c].color
 			points = append(points, fmt.Sprintf("%.1f,%.1f", x(n), y(s.median())))
 			sc.addElement(`<path d="M%.1f %.1fV%.1f" stroke="%s"/>`, x(n), y(slices.Min(s)), y(slices.Max(s)), color)

@@ -143,8 +143,8 @@ func (c *clientSet) runLoad(ctx context.Context, warmup, duration time.Duration)
 	slices.Sort(acquires)
 	s := metricSample{
 		metricCycleRate: float64(n) / took.Seconds(), metricAcquireP50: acquires[n/2].Seconds() * 1e3,
-		metricAcquireP99: acquires[n*99/100].Seconds() * 1e3,
-		metricServerCPU:  servers.Seconds() * 1e6 / float64(n), metricClientCPU: own.Seconds() * 1e6 / float64(n),
+		metricAcquireP99:        acquires[n*99/100].Seconds() * 1e3,
+		metricServerCPUPerCycle: servers.Seconds() * 1e6 / float64(n), metricClientCPUPerCycle: own.Seconds() * 1e6 / float64(n),
 		metricFailedRequests: float64(len(errs)),
 	}
 	if c.fairness != nil {

@@ -44,9 +44,9 @@ var experiments = []experiment{
 	{name: experimentConnect, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureConnect},
 	{name: experimentOverload, services: []string{lockstepName}, run: (*benchRunner).measureOverload},
 	{name: experimentRedisPort, services: []string{leaderRedisPortName, redisName}, run: (*benchRunner).measureRedisPorts},
-	roundTripExperiment(2 * time.Millisecond),
-	roundTripExperiment(30 * time.Millisecond),
-	roundTripExperiment(80 * time.Millisecond),
+	newRoundTripExperiment(2 * time.Millisecond),
+	newRoundTripExperiment(30 * time.Millisecond),
+	newRoundTripExperiment(80 * time.Millisecond),
 }
 
 func newBenchCases(row string, clients int, columns ...serviceConfig) (all []benchCase) {
@@ -58,12 +58,12 @@ func newBenchCases(row string, clients int, columns ...serviceConfig) (all []ben
 
 func (b *benchRunner) measureCycles(ctx context.Context) error {
 	measure := func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
-		return b.measureLoad(ctx, c, b.defaultTopology(c), b.warmup)
+		return b.measureLoad(ctx, c, b.defaultTopology(c), b.warmupDuration)
 	}
 	for _, n := range b.clientCounts {
 		// Run Redis between the two configurations that it is compared with.
-		if err := b.measureInterleaved(ctx, newBenchCases(experimentLockCycles, n, lockstepSharedConns,
-			redisConnPerClient, lockstepConnPerClient, etcdSharedConns), measure); err != nil {
+		if err := b.measureInterleaved(ctx, newBenchCases(experimentLockCycles, n, configLockstepShared,
+			configRedisPerClient, configLockstepPerClient, configEtcdShared), measure); err != nil {
 			return err
 		}
 	}
@@ -71,22 +71,22 @@ func (b *benchRunner) measureCycles(ctx context.Context) error {
 }
 
 func (b *benchRunner) measureHandOffs(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newBenchCases(experimentHandOffs, contenderCount, lockstepSharedConns, etcdSharedConns),
+	return b.measureInterleaved(ctx, newBenchCases(experimentHandOffs, contenderCount, configLockstepShared, configEtcdShared),
 		func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 			topology := b.defaultTopology(c)
 			topology.lockCount = 1
-			return b.measureLoad(ctx, c, topology, b.warmup)
+			return b.measureLoad(ctx, c, topology, b.warmupDuration)
 		})
 }
 
 func (b *benchRunner) measureIdleCluster(ctx context.Context) error {
-	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleCluster, 0, lockstepConnPerClient, etcdConnPerClient), idleSampleDuration)
+	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleCluster, 0, configLockstepPerClient, configEtcdPerClient), idleSampleDuration)
 }
 
 // measureIdleClients measures the CPU cost of idle clients. It samples for a full TTL, because clients that
 // connect together send their heartbeats in bursts.
 func (b *benchRunner) measureIdleClients(ctx context.Context) error {
-	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleClients, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient), lockTTL)
+	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleClients, b.idleClientCount, configLockstepPerClient, configEtcdPerClient), lockTTL)
 }
 
 // measureIdleCPU measures all services concurrently, since they use too little CPU to affect each other.
@@ -103,7 +103,7 @@ func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []benchCase, spa
 		}()
 	}
 	sleep(ctx, idleSettleDelay)
-	for run := range b.runCount {
+	for run := range b.repetitions {
 		before, began := make([]time.Duration, len(cells)), time.Now()
 		for i, c := range cells {
 			before[i] = b.servicesByName[c.Service].serverCPUTime()
@@ -120,7 +120,7 @@ func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []benchCase, spa
 
 // measureConnect measures how long it takes for all clients to open a session, maxConcurrentDials at a time.
 func (b *benchRunner) measureConnect(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newBenchCases(experimentConnect, b.idleClientCount, lockstepConnPerClient, etcdConnPerClient),
+	return b.measureInterleaved(ctx, newBenchCases(experimentConnect, b.idleClientCount, configLockstepPerClient, configEtcdPerClient),
 		func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 			topology, s := b.defaultTopology(c), b.servicesByName[c.Service]
 			before, began := s.serverCPUTime(), time.Now()
@@ -137,13 +137,13 @@ func (b *benchRunner) measureConnect(ctx context.Context) error {
 
 func (b *benchRunner) measureOverload(ctx context.Context) error {
 	measure := func(ctx context.Context, c benchCase, run int) (metricSample, error) {
-		warmup := b.warmup
+		warmup := b.warmupDuration
 		if run == 0 && c.ClientCount == slices.Max(b.overloadClientCounts) {
 			warmup += lockTTL // allow enough time for sessions to expire
 		}
 		return b.measureLoad(ctx, c, b.defaultTopology(c), warmup)
 	}
-	for _, column := range []serviceConfig{lockstepSharedConns, lockstepConnPerClient} {
+	for _, column := range []serviceConfig{configLockstepShared, configLockstepPerClient} {
 		var all []benchCase
 		for _, n := range b.overloadClientCounts {
 			all = append(all, benchCase{experimentOverload, n, column})

@@ -20,15 +20,15 @@ const maxHandshakes = 16
 // use the default options.
 type lockstepCluster struct {
 	childProcesses
-	dataDir        string
-	handshakeSlots chan struct{}
+	dataDir       string
+	dialSemaphore chan struct{}
 	// listenAddresses maps the advertised addresses of nodes behind a relay to their real ones.
 	listenAddresses map[string]string
 }
 
 func newLockstepCluster(dir string) *lockstepCluster {
 	return &lockstepCluster{
-		dataDir: filepath.Join(dir, "lockstep"), handshakeSlots: make(chan struct{}, maxHandshakes), listenAddresses: map[string]string{},
+		dataDir: filepath.Join(dir, "lockstep"), dialSemaphore: make(chan struct{}, maxHandshakes), listenAddresses: map[string]string{},
 	}
 }
 
@@ -76,7 +76,7 @@ func (c *lockstepCluster) newClient(ctx context.Context) (*client.Client, error)
 	}
 	release := func() { _ = network.Close() }
 	opened, err := client.New(ctx, client.DefaultConfig(plan.Addresses()...), client.Deps{
-		Network: dialLimitedNetwork{directNetwork{network, c.listenAddresses}, c.handshakeSlots},
+		Network: dialLimitedNetwork{directNetwork{network, c.listenAddresses}, c.dialSemaphore},
 		Clocks:  system.Clocks(), Rand: system.Rand(), OnClosed: release,
 	})
 	if err != nil {
@@ -99,13 +99,13 @@ func (n directNetwork) Dial(ctx context.Context, address string) (transport.Conn
 // dialLimitedNetwork uses a semaphore to limit the number of concurrent dials.
 type dialLimitedNetwork struct {
 	transport.Network
-	slots chan struct{}
+	dialSemaphore chan struct{}
 }
 
 func (n dialLimitedNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	select {
-	case n.slots <- struct{}{}:
-		defer func() { <-n.slots }()
+	case n.dialSemaphore <- struct{}{}:
+		defer func() { <-n.dialSemaphore }()
 		return n.Network.Dial(ctx, address)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)

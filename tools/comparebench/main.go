@@ -26,8 +26,8 @@ type options struct {
 	clientCounts, overloadClientCounts clientCountsFlag
 	sharedConnCount                    int
 	idleClientCount                    int
-	runCount                           int
-	duration, warmup                   time.Duration
+	repetitions                        int
+	duration, warmupDuration           time.Duration
 	roundTripDuration                  time.Duration
 	jsonFile, chartFile                string
 }
@@ -87,10 +87,10 @@ func parseFlags(args []string) (options, error) {
 	f.Var(&o.overloadClientCounts, "overload", "client `counts` for the overload experiment")
 	f.IntVar(&o.idleClientCount, "many", 1000, "the number of clients for connect and idle-clients")
 	f.IntVar(&o.sharedConnCount, "connections", 4, "number of shared connections")
-	f.IntVar(&o.runCount, "runs", 5, "number of runs per measurement")
+	f.IntVar(&o.repetitions, "runs", 5, "number of runs per measurement")
 	f.DurationVar(&o.duration, "duration", 1500*time.Millisecond, "duration of each load measurement")
 	f.DurationVar(&o.roundTripDuration, "rtt-duration", 5*time.Second, "duration of each load measurement in the rtt rows")
-	f.DurationVar(&o.warmup, "warmup", 300*time.Millisecond, "warmup time before each measurement")
+	f.DurationVar(&o.warmupDuration, "warmup", 300*time.Millisecond, "warmup time before each measurement")
 	f.StringVar(&o.jsonFile, "json", "", "write every measurement to this `file`")
 	f.StringVar(&o.chartFile, "picture", "", "write a throughput and latency chart to this SVG `file`")
 	_ = f.Parse(args) // exits on error
@@ -100,7 +100,7 @@ func parseFlags(args []string) (options, error) {
 			return o, fmt.Errorf("invalid --rows %s: expected one or more of %s", *rows, strings.Join(known, ","))
 		}
 	}
-	if o.runCount < 1 || o.sharedConnCount < 1 || o.idleClientCount < 1 || o.duration <= 0 || o.roundTripDuration <= 0 || o.warmup < 0 {
+	if o.repetitions < 1 || o.sharedConnCount < 1 || o.idleClientCount < 1 || o.duration <= 0 || o.roundTripDuration <= 0 || o.warmupDuration < 0 {
 		return o, errors.New("runs, connections, clients and duration must be positive")
 	}
 	return o, nil

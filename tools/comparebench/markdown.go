@@ -9,7 +9,7 @@ import (
 )
 
 // comparedConfigs lists the configurations that the acquire/release experiment compares.
-var comparedConfigs = []serviceConfig{lockstepSharedConns, lockstepConnPerClient, redisConnPerClient, etcdSharedConns}
+var comparedConfigs = []serviceConfig{configLockstepShared, configLockstepPerClient, configRedisPerClient, configEtcdShared}
 
 type markdownReport struct {
 	strings.Builder
@@ -24,7 +24,7 @@ func formatMarkdown(all runResults, o options) string {
 		return ""
 	}
 	r := &markdownReport{runResults: all, options: o}
-	fmt.Fprintf(r, "Medians of %d runs on %d cores.\n", o.runCount, runtime.NumCPU())
+	fmt.Fprintf(r, "Medians of %d runs on %d cores.\n", o.repetitions, runtime.NumCPU())
 	r.addRedisComparison()
 	r.addEtcdComparison()
 	r.addOverloadRatios()
@@ -35,7 +35,7 @@ func formatMarkdown(all runResults, o options) string {
 		r.addTable("cycles per second", experimentLockCycles, o.clientCounts, comparedConfigs, metricCycleRate)
 		r.addTable("acquire p50; p99, ms", experimentLockCycles, o.clientCounts, comparedConfigs, metricAcquireP50, metricAcquireP99)
 		r.addTable("CPU per cycle (servers; clients), µs",
-			experimentLockCycles, o.clientCounts, comparedConfigs, metricServerCPU, metricClientCPU)
+			experimentLockCycles, o.clientCounts, comparedConfigs, metricServerCPUPerCycle, metricClientCPUPerCycle)
 	}
 	if r.hasExperiment(experimentOverload) {
 		r.addTable("overload: cycles per second; acquire p99, ms",
@@ -53,36 +53,36 @@ func (r *markdownReport) addRedisComparison() {
 	if !r.hasExperiment(experimentLockCycles) {
 		return
 	}
-	for _, c := range []serviceConfig{lockstepConnPerClient, lockstepSharedConns} {
+	for _, c := range []serviceConfig{configLockstepPerClient, configLockstepShared} {
 		for _, n := range r.clientCounts {
 			if !c.SharedConnections || n > r.sharedConnCount {
 				r.addRatioRow(formatClientCount(n)+", "+c.connectionMode()+", of Redis",
-					benchCase{experimentLockCycles, n, c}, benchCase{experimentLockCycles, n, redisConnPerClient})
+					benchCase{experimentLockCycles, n, c}, benchCase{experimentLockCycles, n, configRedisPerClient})
 			}
 		}
 	}
 	n := slices.Max(r.clientCounts)
 	r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs",
-		benchCase{experimentLockCycles, n, redisConnPerClient}, metricServerCPU)
+		benchCase{experimentLockCycles, n, configRedisPerClient}, metricServerCPUPerCycle)
 }
 
 func (r *markdownReport) addEtcdComparison() {
 	if r.hasExperiment(experimentHandOffs) {
 		r.addRatioRow(fmt.Sprintf("hand-offs of one lock with %d waiters, relative to etcd", contenderCount),
-			benchCase{experimentHandOffs, contenderCount, lockstepSharedConns}, benchCase{experimentHandOffs, contenderCount, etcdSharedConns})
+			benchCase{experimentHandOffs, contenderCount, configLockstepShared}, benchCase{experimentHandOffs, contenderCount, configEtcdShared})
 	}
-	r.addComparisonRow("idle cluster of three, % of a core", benchCase{experimentIdleCluster, 0, etcdConnPerClient}, metricCPUPercent)
+	r.addComparisonRow("idle cluster of three, % of a core", benchCase{experimentIdleCluster, 0, configEtcdPerClient}, metricCPUPercent)
 	r.addComparisonRow(formatClientCount(r.idleClientCount)+" idle, a connection each, % of a core",
-		benchCase{experimentIdleClients, r.idleClientCount, etcdConnPerClient}, metricCPUPercent)
+		benchCase{experimentIdleClients, r.idleClientCount, configEtcdPerClient}, metricCPUPercent)
 	r.addComparisonRow(formatClientCount(r.idleClientCount)+" connect, s",
-		benchCase{experimentConnect, r.idleClientCount, etcdConnPerClient}, metricElapsedSeconds)
+		benchCase{experimentConnect, r.idleClientCount, configEtcdPerClient}, metricElapsedSeconds)
 }
 
 func (r *markdownReport) addOverloadRatios() {
 	if !r.hasExperiment(experimentOverload) {
 		return
 	}
-	for _, c := range []serviceConfig{lockstepConnPerClient, lockstepSharedConns} {
+	for _, c := range []serviceConfig{configLockstepPerClient, configLockstepShared} {
 		best := benchCase{experimentOverload, r.overloadClientCounts[0], c}
 		for _, n := range r.overloadClientCounts[1:] {
 			more := benchCase{experimentOverload, n, c}
@@ -104,7 +104,7 @@ func (r *markdownReport) addRatioRow(label string, one, other benchCase) {
 // experiment was run.
 func (r *markdownReport) addComparisonRow(label string, peer benchCase, q metric) {
 	if r.hasExperiment(peer.Scenario) {
-		r.addSummaryRow(label, r.seriesFor(benchCase{peer.Scenario, peer.ClientCount, lockstepConnPerClient}, q),
+		r.addSummaryRow(label, r.seriesFor(benchCase{peer.Scenario, peer.ClientCount, configLockstepPerClient}, q),
 			peer.Service+": "+formatNumber(r.seriesFor(peer, q).median()))
 	}
 }

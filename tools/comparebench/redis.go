@@ -86,7 +86,7 @@ func (l *redisLocker) acquire(ctx context.Context) (err error) {
 
 func (l *redisLocker) release(ctx context.Context) error {
 	time.Sleep(l.holdTime)
-	defer time.Sleep(l.idleDelay)
+	defer time.Sleep(l.delayAfterRelease)
 	return l.heldLock.Release(ctx)
 }
 

@@ -38,8 +38,8 @@ func (p *lockstepRedisPort) checkReady(ctx context.Context) error {
 
 // lockUsagePattern describes how a Redis client uses its lock.
 type lockUsagePattern struct {
-	// If idleDelay, the delay after a release, is zero, the same client usually reacquires the lock.
-	retryDelay, holdTime, idleDelay time.Duration
+	// If delayAfterRelease, the delay after a release, is zero, the same client usually reacquires the lock.
+	retryDelay, holdTime, delayAfterRelease time.Duration
 }
 
 // redisWorkload is a workload to run against both Redis and Lockstep's Redis ports.
@@ -59,7 +59,7 @@ var redisWorkloads = []redisWorkload{
 	}},
 	{
 		"16 poll every 10 ms, work for 1 ms and stay away for 10 ms", contenderCount, 1,
-		lockUsagePattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond, idleDelay: 10 * time.Millisecond},
+		lockUsagePattern{retryDelay: 10 * time.Millisecond, holdTime: time.Millisecond, delayAfterRelease: 10 * time.Millisecond},
 	},
 }
 
@@ -68,12 +68,12 @@ func (b *benchRunner) measureRedisPorts(ctx context.Context) error {
 	follower := *b.servicesByName[leaderRedisPortName].(*lockstepRedisPort)
 	follower.nodeIndex, b.servicesByName[followerRedisPortName] = 1, &follower
 	for _, l := range redisWorkloads {
-		all := newBenchCases(l.name, l.clientCount, leaderRedisPort, redisConnPerClient, followerRedisPort)
+		all := newBenchCases(l.name, l.clientCount, configLeaderRedisPort, configRedisPerClient, configFollowerRedisPort)
 		err := b.measureInterleaved(ctx, all, func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 			topology := b.defaultTopology(c)
 			topology.lockCount = l.lockCount
 			b.servicesByName[c.Service].(interface{ setLockPattern(lockUsagePattern) }).setLockPattern(l.lockUsagePattern)
-			return b.measureLoad(ctx, c, topology, b.warmup)
+			return b.measureLoad(ctx, c, topology, b.warmupDuration)
 		})
 		if err != nil {
 			return err
@@ -83,11 +83,11 @@ func (b *benchRunner) measureRedisPorts(ctx context.Context) error {
 }
 
 func (r *markdownReport) addRedisPortRatios() {
-	for _, c := range []serviceConfig{leaderRedisPort, followerRedisPort} {
+	for _, c := range []serviceConfig{configLeaderRedisPort, configFollowerRedisPort} {
 		for _, l := range redisWorkloads {
 			if r.hasExperiment(l.name) {
 				r.addRatioRow(c.Service+": "+l.name+", of Redis",
-					benchCase{l.name, l.clientCount, c}, benchCase{l.name, l.clientCount, redisConnPerClient})
+					benchCase{l.name, l.clientCount, c}, benchCase{l.name, l.clientCount, configRedisPerClient})
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func (r *markdownReport) addFairnessTable() {
 	r.writeTableHeader("grants to the last holder, %; acquire p99, ms", leaderRedisPortName, redisName)
 	for _, l := range polling {
 		fields := []string{l.name}
-		for _, c := range []serviceConfig{leaderRedisPort, redisConnPerClient} {
+		for _, c := range []serviceConfig{configLeaderRedisPort, configRedisPerClient} {
 			key := benchCase{l.name, l.clientCount, c}
 			fields = append(fields, fmt.Sprintf("%.0f; %s",
 				r.seriesFor(key, metricReacquirePercent).median(), formatNumber(r.seriesFor(key, metricAcquireP99).median())))

@@ -35,9 +35,9 @@ func startRelay(roundTrip time.Duration, targets []string) (*relay.Relay, []stri
 	return r, proxies, nil
 }
 
-// relayedLockstep is a Lockstep cluster whose nodes advertise the addresses of a relay. The nodes have
+// relayedLockstepCluster is a Lockstep cluster whose nodes advertise the addresses of a relay. The nodes have
 // the same settings as under `lockstepd dev`, and clients bypass the relay.
-type relayedLockstep struct {
+type relayedLockstepCluster struct {
 	*lockstepCluster
 	relay *relay.Relay
 }
@@ -54,7 +54,7 @@ func startRelayedLockstep(s serviceSetup) (service, error) {
 	}
 	// The relay does not delay the TCP handshake, which would give TCP a head start over QUIC.
 	r.BlockProtocol(relay.TCP)
-	c := &relayedLockstep{newLockstepCluster(s.dir), r}
+	c := &relayedLockstepCluster{newLockstepCluster(s.dir), r}
 	plan := &localcluster.Topology{Cluster: localcluster.DefaultClusterName}
 	for i := range clusterSize {
 		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: advertised[i], AdminAddress: admins[i]})
@@ -67,7 +67,7 @@ func startRelayedLockstep(s serviceSetup) (service, error) {
 	return c, nil
 }
 
-func (l *relayedLockstep) startNodes(s serviceSetup, plan *localcluster.Topology) error {
+func (l *relayedLockstepCluster) startNodes(s serviceSetup, plan *localcluster.Topology) error {
 	layout := localcluster.DirLayout{RootDir: l.dataDir}
 	if err := layout.WriteFiles(plan); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (l *relayedLockstep) startNodes(s serviceSetup, plan *localcluster.Topology
 }
 
 // checkReady also creates the cluster, which `lockstepd serve` leaves to the operator.
-func (l *relayedLockstep) checkReady(ctx context.Context) error {
+func (l *relayedLockstepCluster) checkReady(ctx context.Context) error {
 	operator, err := l.newClient(ctx)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (l *relayedLockstep) checkReady(ctx context.Context) error {
 	return l.lockstepCluster.checkReady(ctx)
 }
 
-func (l *relayedLockstep) stop() {
+func (l *relayedLockstepCluster) stop() {
 	l.kill()
 	l.relay.Close()
 }

@@ -12,19 +12,19 @@ import (
 type metric string
 
 const (
-	metricCycleRate        metric = "cycles_per_second"
-	metricAcquireP50       metric = "acquire_p50_ms"
-	metricAcquireP99       metric = "acquire_p99_ms"
-	metricWriteP50         metric = "write_p50_ms"
-	metricWriteP95         metric = "write_p95_ms"
-	metricReacquirePercent metric = "percent_to_the_same_client_again"
-	metricServerCPU        metric = "server_us_per_pair"
-	metricClientCPU        metric = "client_us_per_pair"
-	metricCPUPercent       metric = "percent_of_a_core"
-	metricElapsedSeconds   metric = "seconds"
-	metricServerCPUSeconds metric = "server_cpu_seconds"
-	metricFailedRequests   metric = "failed_requests"
-	metricLostSessions     metric = "lost_sessions"
+	metricCycleRate         metric = "cycles_per_second"
+	metricAcquireP50        metric = "acquire_p50_ms"
+	metricAcquireP99        metric = "acquire_p99_ms"
+	metricWriteP50          metric = "write_p50_ms"
+	metricWriteP95          metric = "write_p95_ms"
+	metricReacquirePercent  metric = "percent_to_the_same_client_again"
+	metricServerCPUPerCycle metric = "server_us_per_pair"
+	metricClientCPUPerCycle metric = "client_us_per_pair"
+	metricCPUPercent        metric = "percent_of_a_core"
+	metricElapsedSeconds    metric = "seconds"
+	metricServerCPUSeconds  metric = "server_cpu_seconds"
+	metricFailedRequests    metric = "failed_requests"
+	metricLostSessions      metric = "lost_sessions"
 )
 
 // metricSample is the outcome of one measurement.

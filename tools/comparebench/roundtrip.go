@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// roundTripClients is the number of clients in a round-trip experiment.
-	roundTripClients = 32
+	// roundTripClientCount is the number of clients in a round-trip experiment.
+	roundTripClientCount = 32
 	// writesPerSecond is the mean arrival rate at which write latency is measured.
 	writesPerSecond = 80
 )
 
-// roundTripExperiment compares clusters that have the given round-trip time between any two nodes.
-func roundTripExperiment(roundTrip time.Duration) experiment {
+// newRoundTripExperiment compares clusters that have the given round-trip time between any two nodes.
+func newRoundTripExperiment(roundTrip time.Duration) experiment {
 	name := fmt.Sprint("rtt-", roundTrip)
 	return experiment{
 		name: name, services: []string{lockstepName, etcdName}, roundTripDelay: roundTrip,
 		run: func(b *benchRunner, ctx context.Context) error {
-			return b.measureInterleaved(ctx, newBenchCases(name, roundTripClients, lockstepSharedConns, etcdSharedConns), b.measureCyclesAndWrites)
+			return b.measureInterleaved(ctx, newBenchCases(name, roundTripClientCount, configLockstepShared, configEtcdShared), b.measureCyclesAndWrites)
 		},
 	}
 }
@@ -35,10 +35,10 @@ func (b *benchRunner) measureCyclesAndWrites(ctx context.Context, c benchCase, r
 	if err != nil {
 		return nil, err
 	}
-	s, err := clients.runLoad(ctx, b.warmup, b.roundTripDuration)
+	s, err := clients.runLoad(ctx, b.warmupDuration, b.roundTripDuration)
 	var writes metricSample
 	if err == nil {
-		writes, err = clients.measureWrites(ctx, randomArrivals(uint64(run), b.roundTripDuration)) // the same times for every service
+		writes, err = clients.measureWrites(ctx, poissonArrivalTimes(uint64(run), b.roundTripDuration)) // the same times for every service
 	}
 	lostSessions := clients.disconnect(ctx)
 	if err != nil {
@@ -55,7 +55,7 @@ type lockToggler struct {
 	isHolding bool
 }
 
-func (t *lockToggler) write(ctx context.Context) error {
+func (t *lockToggler) acquireOrRelease(ctx context.Context) error {
 	t.isHolding = !t.isHolding
 	if t.isHolding {
 		return t.acquire(ctx)
@@ -63,8 +63,8 @@ func (t *lockToggler) write(ctx context.Context) error {
 	return t.release(ctx)
 }
 
-// randomArrivals returns the ascending arrival times of a Poisson process with a fixed total count.
-func randomArrivals(seed uint64, duration time.Duration) []time.Duration {
+// poissonArrivalTimes returns the ascending arrival times of a Poisson process with a fixed total count.
+func poissonArrivalTimes(seed uint64, duration time.Duration) []time.Duration {
 	random := rand.New(rand.NewPCG(seed, 0))
 	arrivals := make([]time.Duration, max(1, int(writesPerSecond*duration.Seconds())))
 	for i := range arrivals {
@@ -91,7 +91,7 @@ func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration)
 		writes.Go(func() error {
 			arrived := time.Now()
 			w := <-idle
-			err := w.write(ctx)
+			err := w.acquireOrRelease(ctx)
 			latencies[i] = time.Since(arrived)
 			idle <- w
 			return err
@@ -115,7 +115,7 @@ func (r *markdownReport) addRoundTripTable() {
 		"Lockstep cycles per second", "etcd cycles per second")
 	for _, e := range measured {
 		var latencies, cycles []string
-		for _, c := range newBenchCases(e.name, roundTripClients, lockstepSharedConns, etcdSharedConns) {
+		for _, c := range newBenchCases(e.name, roundTripClientCount, configLockstepShared, configEtcdShared) {
 			latencies = append(latencies,
 				formatNumber(r.seriesFor(c, metricWriteP50).median())+"; "+formatNumber(r.seriesFor(c, metricWriteP95).median()))
 			cycles = append(cycles, formatNumber(r.seriesFor(c, metricCycleRate).median()))

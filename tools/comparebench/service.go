@@ -62,13 +62,13 @@ type serviceConfig struct {
 }
 
 var (
-	lockstepSharedConns   = serviceConfig{lockstepName, true}
-	lockstepConnPerClient = serviceConfig{lockstepName, false}
-	etcdSharedConns       = serviceConfig{etcdName, true}
-	etcdConnPerClient     = serviceConfig{etcdName, false}
-	redisConnPerClient    = serviceConfig{redisName, false}
-	leaderRedisPort       = serviceConfig{leaderRedisPortName, false}
-	followerRedisPort     = serviceConfig{followerRedisPortName, false}
+	configLockstepShared    = serviceConfig{lockstepName, true}
+	configLockstepPerClient = serviceConfig{lockstepName, false}
+	configEtcdShared        = serviceConfig{etcdName, true}
+	configEtcdPerClient     = serviceConfig{etcdName, false}
+	configRedisPerClient    = serviceConfig{redisName, false}
+	configLeaderRedisPort   = serviceConfig{leaderRedisPortName, false}
+	configFollowerRedisPort = serviceConfig{followerRedisPortName, false}
 )
 
 func (c serviceConfig) String() string { return c.Service + ", " + c.connectionMode() }

@@ -35,7 +35,7 @@ func (g *generator) generateCodecs() *sourceBuffer {
 		s.writeLine("func (x *%s) decode(d *decoder) {\nfor len(d.unreadBytes) > 0 {\nswitch d.readVarint() {", name)
 		for _, f := range fields {
 			if hasGeneratedCodec(f) {
-				s.writeLine("case %d:\n%s", wireTag(f), g.decodeStatements(f))
+				s.writeLine("case %d:\n%s", wireTag(f), g.formatDecodeStatements(f))
 			}
 		}
 		s.writeLine("default:\nd.abort()\n}\n}\n}\n")
@@ -92,8 +92,8 @@ func (s *sourceBuffer) writeEncodeMethod(m protoreflect.MessageDescriptor, field
 	s.writeLine("}\n")
 }
 
-// decodeStatements returns the Go statements that decode field f.
-func (g *generator) decodeStatements(f protoreflect.FieldDescriptor) string {
+// formatDecodeStatements returns the Go statements that decode field f.
+func (g *generator) formatDecodeStatements(f protoreflect.FieldDescriptor) string {
 	switch name, kind, oneof := apiFieldName(f), f.Kind(), f.ContainingOneof(); {
 	case oneof != nil && (oneof.Name() != "body" || f.Message() == nil):
 	case oneof != nil:

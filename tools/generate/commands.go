@@ -9,31 +9,31 @@ import (
 	"strings"
 )
 
-// numberedStruct describes an engine command or result struct and the number that identifies it when encoded.
-type numberedStruct struct {
-	name   string
-	number int
-	fields []*types.Var
+// wireStruct describes an engine command or result struct and the number that identifies it when encoded.
+type wireStruct struct {
+	name       string
+	typeNumber int
+	fields     []*types.Var
 	// hasRequestHeader is true if the struct's first field is a Request. That field is not included in fields.
 	hasRequestHeader bool
 }
 
-// numberedStructs returns the structs annotated with the given directive, sorted by number.
-func (p *goPackage) numberedStructs(verb string) (all []numberedStruct) {
+// wireStructs returns the structs annotated with the given directive, sorted by number.
+func (p *goPackage) wireStructs(verb string) (all []wireStruct) {
 	for _, d := range p.findDirectives(verb) {
 		number, err := strconv.Atoi(d.arguments)
 		if err != nil || d.annotatedType == nil {
 			p.recordError("%v: the directive must specify a number and be followed by a struct", p.fileSet.Position(d.pos))
 			continue
 		}
-		n := numberedStruct{name: d.annotatedType.Name(), number: number, fields: structFields(d.annotatedType.Type())}
+		n := wireStruct{name: d.annotatedType.Name(), typeNumber: number, fields: structFields(d.annotatedType.Type())}
 		n.hasRequestHeader = n.fields[0].Name() == "Request"
 		if n.hasRequestHeader {
 			n.fields = n.fields[1:]
 		}
 		all = append(all, n)
 	}
-	slices.SortStableFunc(all, func(a, b numberedStruct) int { return cmp.Compare(a.number, b.number) })
+	slices.SortStableFunc(all, func(a, b wireStruct) int { return cmp.Compare(a.typeNumber, b.typeNumber) })
 	return all
 }
 
@@ -50,11 +50,11 @@ func (p *goPackage) generateCommands() {
 			}
 		}
 	}
-	for _, c := range p.numberedStructs("command") {
-		kinds.writeLine("Kind%s CommandKind = %d", c.name, c.number)
+	for _, c := range p.wireStructs("command") {
+		kinds.writeLine("Kind%s CommandKind = %d", c.name, c.typeNumber)
 		words.writeLine("Kind%s: %q,", c.name, splitCamelCase(c.name))
 		constructors.writeLine("Kind%[1]s: func() Command { return new(%[1]s) },", c.name)
-		bodies.writeLine("case *%s:\nreturn %s", c.name, p.encodeExpr(c))
+		bodies.writeLine("case *%s:\nreturn %s", c.name, p.formatEncodeExpr(c))
 		p.output.writeLine("// Kind returns Kind%[1]s.\nfunc (*%[1]s) Kind() CommandKind { return Kind%[1]s }\n", c.name)
 		cases, signature, arguments := &requests, "*session *"+c.name+" Result", "s, v"
 		if !c.hasRequestHeader {
@@ -81,11 +81,11 @@ func (p *goPackage) generateCommands() {
 // generateResults generates the kind numbers and encodings for results that are cached for retries.
 func (p *goPackage) generateResults() {
 	var constructors, bodies sourceBuffer
-	for _, r := range p.numberedStructs("response") {
-		p.output.writeLine("func (*%s) cachedKind() cachedResultKind { return %d }\n", r.name, r.number)
-		if r.number != 0 {
-			constructors.writeLine("%d: func() Result { return new(%s) },", r.number, r.name)
-			bodies.writeLine("case *%s:\nreturn %s", r.name, p.encodeExpr(r))
+	for _, r := range p.wireStructs("response") {
+		p.output.writeLine("func (*%s) cachedKind() cachedResultKind { return %d }\n", r.name, r.typeNumber)
+		if r.typeNumber != 0 {
+			constructors.writeLine("%d: func() Result { return new(%s) },", r.typeNumber, r.name)
+			bodies.writeLine("case *%s:\nreturn %s", r.name, p.formatEncodeExpr(r))
 		}
 	}
 	p.output.writeLine("var newCachedResult = [...]func() Result{\n%s}\n", &constructors)
@@ -99,9 +99,9 @@ func (p *goPackage) writeTypeSwitch(doc, signature string, cases *sourceBuffer, 
 	p.output.writeLine("panicOnBug(%q, v)\nreturn %s\n}\n}\n", "%T is an unknown type", otherwise)
 }
 
-// encodeExpr returns the expression that encodes struct v with codec x. It uses the codec method named
+// formatEncodeExpr returns the expression that encodes struct v with codec x. It uses the codec method named
 // after the struct if there is one, and otherwise encodes the fields in order.
-func (p *goPackage) encodeExpr(n numberedStruct) string {
+func (p *goPackage) formatEncodeExpr(n wireStruct) string {
 	if slices.Contains(p.methodsBySignature("codec")["*"+n.name+" codec"], unexportedName(n.name)) {
 		return "x." + unexportedName(n.name) + "(v)"
 	}

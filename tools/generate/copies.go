@@ -25,14 +25,14 @@ func (c *typeConverter) canConvert(from, to types.Type) bool {
 
 var (
 	copyDirectivePattern = regexp.MustCompile(`^(\w+)(\(\S+\) \S+)((?: \w+=\S+)*)$`)
-	fieldCallPattern     = regexp.MustCompile(`^(\w+)\((\w+)\)$`)
+	fieldFuncCallPattern = regexp.MustCompile(`^(\w+)\((\w+)\)$`)
 )
 
 // generateConverters generates a conversion function for each directive of this form:
 //
 //	//lockstep:copy event(*lockstepv1.Event) Event Name=Node WallTime=timeFromUnixNanos(WallTimeNs) Locks=-
 //
-// Every destination field must have a source. If the package defines finishEvent(out, in), it is
+// Every destination field must have a source. If the package defines postProcessEvent(out, in), it is
 // called last. Fields use the package's conversion function for their types if there is one.
 // Otherwise, numbers and strings use Go conversions, and structs get a generated converter.
 func (p *goPackage) generateConverters() {
@@ -129,7 +129,7 @@ func (p *goPackage) writeConverter(c *typeConverter) {
 		if source == "-" || !f.Exported() && f.Pkg() != p.typesPackage {
 			continue
 		}
-		call := fieldCallPattern.FindStringSubmatch(source)
+		call := fieldFuncCallPattern.FindStringSubmatch(source)
 		if call != nil {
 			source = call[2]
 		}
@@ -139,11 +139,11 @@ func (p *goPackage) writeConverter(c *typeConverter) {
 		case call != nil:
 			body.writeLine("out.%s = %s(%s)", f.Name(), call[1], value)
 		default:
-			body.writeLine("%s", p.assignStatement("out."+f.Name(), value, typ, f.Type()))
+			body.writeLine("%s", p.formatAssignment("out."+f.Name(), value, typ, f.Type()))
 		}
 	}
-	if finish := "finish" + toCamelCase(c.name, nil); p.lookup(finish) != nil {
-		body.writeLine("%s(%s, in)", finish, out)
+	if hook := "postProcess" + toCamelCase(c.name, nil); p.lookup(hook) != nil {
+		body.writeLine("%s(%s, in)", hook, out)
 	}
 	from, to := p.formatType(c.sourceType), p.formatType(c.targetType)
 	p.output.writeLine("// %[1]s converts %[2]s to %[3]s.\nfunc %[1]s(in %[2]s) (out %[3]s) {\n%[4]sreturn out\n}\n", c.name, from, to, &body)
@@ -179,8 +179,8 @@ func findSourceField(from types.Type, name string) (value string, typ types.Type
 	return "", nil
 }
 
-// assignStatement returns the statement that converts a value and stores it in target.
-func (p *goPackage) assignStatement(target, value string, from, to types.Type) string {
+// formatAssignment returns the statement that converts a value and stores it in target.
+func (p *goPackage) formatAssignment(target, value string, from, to types.Type) string {
 	if types.Identical(from, to) {
 		return target + " = " + value
 	}
@@ -195,7 +195,7 @@ func (p *goPackage) assignStatement(target, value string, from, to types.Type) s
 	}
 	fromList, _ := from.Underlying().(*types.Slice)
 	if toList, _ := to.Underlying().(*types.Slice); fromList != nil && toList != nil {
-		each := p.assignStatement(target+"[i]", "list[i]", fromList.Elem(), toList.Elem())
+		each := p.formatAssignment(target+"[i]", "list[i]", fromList.Elem(), toList.Elem())
 		return fmt.Sprintf("if list := %s; len(list) > 0 {\n%s = make(%s, len(list))\nfor i := range list {\n%s\n}\n}",
 			value, target, p.formatType(to), each)
 	}
@@ -230,7 +230,7 @@ func (p *goPackage) generateFrameConverters(engine *goPackage) {
 func (p *goPackage) forEachFrameBody(
 	frame string, engine *goPackage, verb string, visit func(field string, message, engineType types.Type),
 ) {
-	for _, n := range engine.numberedStructs(verb) {
+	for _, n := range engine.wireStructs(verb) {
 		engineType := types.NewPointer(engine.lookup(n.name).Type())
 		for _, body := range frameBodyFields(frame) {
 			message := types.NewPointer(p.loadPackage(apiImportPath).lookup(string(body.Message().Name())).Type())

@@ -28,7 +28,7 @@ func (p *goPackage) generateEnums() {
 			for i := 1; i < enum.Values().Len(); i++ {
 				v := enum.Values().Get(i)
 				value := strings.ToLower(strings.TrimPrefix(string(v.Name()), common))
-				name := d.arguments + goName(value)
+				name := d.arguments + goNameFromHistoryName(value)
 				doc := protoComments(proto, string(v.Name()))
 				constants.writeLine("%s%s %s = %d", strings.Replace(doc, "//", "// "+name+":", 1), name, typ, v.Number())
 				words.writeLine("%s: %q,", name, cmp.Or(enumNameOverrides[value], strings.ReplaceAll(value, "_", " ")))

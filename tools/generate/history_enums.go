@@ -9,8 +9,8 @@ import (
 
 // enumSpec describes a protobuf enum. Value numbers are preserved.
 type enumSpec struct {
-	// prefix is the prefix for the Go constants.
-	protoName, prefix string
+	// constPrefix is the prefix for the Go constants.
+	protoName, constPrefix string
 	// extraValues lists additional values, numbered after the protobuf ones.
 	extraValues []string
 	// storeAsNumbers is set if histories store values as numbers instead of names.
@@ -26,11 +26,11 @@ func (g *generator) writeHistoryEnum(e enumSpec) {
 		for len(values) < int(v.Number()) {
 			values = append(values, "")
 		}
-		values[v.Number()-1] = strings.ToLower(strings.TrimPrefix(historyName(v), common))
+		values[v.Number()-1] = strings.ToLower(strings.TrimPrefix(historyNameFromProto(v), common))
 	}
-	g.historyCode.writeLine("// %s mirrors %s and uses the same numeric values.", historyName(d), d.FullName())
-	g.writeEnumConstants(historyName(d), e.prefix, slices.Concat(values, e.extraValues))
-	g.writeEnumMethods(historyName(d), !e.storeAsNumbers)
+	g.historyCode.writeLine("// %s mirrors %s and uses the same numeric values.", historyNameFromProto(d), d.FullName())
+	g.writeEnumConstants(historyNameFromProto(d), e.constPrefix, slices.Concat(values, e.extraValues))
+	g.writeEnumMethods(historyNameFromProto(d), !e.storeAsNumbers)
 }
 
 // writeEnumConstants generates an enum type, its constants and their names. Values are numbered from 1, and an
@@ -39,8 +39,8 @@ func (g *generator) writeEnumConstants(name, prefix string, values []string) {
 	var constants, words sourceBuffer
 	for i, v := range values {
 		if v != "" {
-			constants.writeLine("%s %s = %d", prefix+goName(v), name, i+1)
-			words.writeLine("%s: %q,", prefix+goName(v), strings.ReplaceAll(v, "_", "-"))
+			constants.writeLine("%s %s = %d", prefix+goNameFromHistoryName(v), name, i+1)
+			words.writeLine("%s: %q,", prefix+goNameFromHistoryName(v), strings.ReplaceAll(v, "_", "-"))
 		}
 	}
 	g.historyCode.writeLine("type %s uint8\n\nconst (\n%s)\n\nvar %sNames = enumNames{\n%s}\n", name, &constants, unexportedName(name), &words)
@@ -68,8 +68,8 @@ func (g *generator) writeEventKinds() {
 	g.writeEnumMethods("Kind", true /* marshalled */)
 	var cases sourceBuffer
 	for _, e := range historyEventKinds {
-		g.historyCode.writeLine("// Kind implements Event.\nfunc (%[1]s) Kind() Kind { return Kind%[1]s }\n", goName(e))
-		cases.writeLine("case Kind%[1]s:\nreturn decode[%[1]s](text)", goName(e))
+		g.historyCode.writeLine("// Kind implements Event.\nfunc (%[1]s) Kind() Kind { return Kind%[1]s }\n", goNameFromHistoryName(e))
+		cases.writeLine("case Kind%[1]s:\nreturn decode[%[1]s](text)", goNameFromHistoryName(e))
 	}
 	g.historyCode.writeLine("func decodeEvent(kind Kind, text []byte) (Event, error) {\nswitch kind {\n%s}", &cases)
 	g.historyCode.writeLine("return nil, fmt.Errorf(%q, ErrSyntax)\n}\n", "%w: kind is missing")

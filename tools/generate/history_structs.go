@@ -25,7 +25,7 @@ type unionSpec struct {
 	name, frameMessage, doc string
 	// These fields select the union's kinds, in numbering order. extraKinds have no protobuf message.
 	extraKinds        []string
-	includesBody      func(body protoreflect.FieldDescriptor) bool
+	frameBodyFilter   func(body protoreflect.FieldDescriptor) bool
 	trailingBodyNames []protoreflect.Name
 	// extraFields lists additional fields that are not in any message.
 	extraFields []fieldSpec
@@ -46,18 +46,18 @@ func hasField(f protoreflect.FieldDescriptor, name protoreflect.Name) bool {
 
 func (g *generator) writeHistoryMessage(n messageSpec) {
 	m := mustFindDescriptor[protoreflect.MessageDescriptor](n.protoName)
-	name, fields := historyName(m), historyFields(m, "m", n.useSlices)
+	name, fields := historyNameFromProto(m), historyFields(m, "m", n.useSlices)
 	g.historyCode.writeLine("// %s mirrors %s. See that message for field documentation.", name, m.FullName())
 	g.writeStruct(name, slices.Concat(fields, n.extraFields))
 	if !n.skipTrafficLog {
 		g.trafficLogCode.writeLine("func %sOf(m *lockstepv1.%s) history.%s {",
 			unexportedName(name), strings.ReplaceAll(n.protoName, ".", "_"), name)
-		g.trafficLogCode.writeLine("return history.%s{\n%s}\n}\n", name, literalElements(fields))
+		g.trafficLogCode.writeLine("return history.%s{\n%s}\n}\n", name, compositeLiteralFields(fields))
 	}
 }
 
 func (g *generator) writeHistoryUnion(u unionSpec) {
-	bodies := slices.DeleteFunc(frameBodyFields(u.frameMessage), func(f protoreflect.FieldDescriptor) bool { return !u.includesBody(f) })
+	bodies := slices.DeleteFunc(frameBodyFields(u.frameMessage), func(f protoreflect.FieldDescriptor) bool { return !u.frameBodyFilter(f) })
 	for _, name := range u.trailingBodyNames {
 		bodies = append(bodies, mustFindDescriptor[protoreflect.FieldDescriptor](u.frameMessage+"."+string(name)))
 	}
@@ -68,10 +68,10 @@ func (g *generator) writeHistoryUnion(u unionSpec) {
 		unexportedName(u.name), u.frameMessage, u.name)
 	for _, body := range bodies {
 		fields := historyFields(body.Message(), "b."+apiFieldName(body), false /* asSlices */)
-		kinds, all = append(kinds, historyName(body)), append(all, fields...)
+		kinds, all = append(kinds, historyNameFromProto(body)), append(all, fields...)
 		g.trafficLogCode.writeLine("case *lockstepv1.%s_%s:", u.frameMessage, apiFieldName(body))
 		g.trafficLogCode.writeLine("return history.%[1]s{\nKind: history.%[1]s%s,\n%s}",
-			u.name, goName(historyName(body)), literalElements(fields))
+			u.name, goNameFromHistoryName(historyNameFromProto(body)), compositeLiteralFields(fields))
 	}
 	g.trafficLogCode.writeLine("}\nreturn history.%s{}\n}\n", u.name)
 
@@ -101,18 +101,18 @@ func (g *generator) writeStruct(name string, fields []fieldSpec) {
 			tag += ",string"
 		}
 		if f.doc != "" {
-			g.historyCode.writeLine("// %s %s.", goName(f.jsonKey), f.doc)
+			g.historyCode.writeLine("// %s %s.", goNameFromHistoryName(f.jsonKey), f.doc)
 		}
-		g.historyCode.writeLine("%s %s `json:%q`", goName(f.jsonKey), f.goType, tag)
+		g.historyCode.writeLine("%s %s `json:%q`", goNameFromHistoryName(f.jsonKey), f.goType, tag)
 	}
 	g.historyCode.writeLine("}\n")
 }
 
-// literalElements returns composite literal elements that copy the fields from the protobuf message.
-func literalElements(fields []fieldSpec) *sourceBuffer {
+// compositeLiteralFields returns composite literal elements that copy the fields from the protobuf message.
+func compositeLiteralFields(fields []fieldSpec) *sourceBuffer {
 	s := new(sourceBuffer)
 	for _, f := range fields {
-		s.writeLine("%s: %s,", goName(f.jsonKey), f.valueExpr)
+		s.writeLine("%s: %s,", goNameFromHistoryName(f.jsonKey), f.valueExpr)
 	}
 	return s
 }
@@ -141,7 +141,7 @@ func historyFields(m protoreflect.MessageDescriptor, from string, asSlices bool)
 		case convert != "":
 			value = convert + "(" + get + ")"
 		}
-		fields = append(fields, fieldSpec{jsonKey: historyName(f), goType: typ, valueExpr: value})
+		fields = append(fields, fieldSpec{jsonKey: historyNameFromProto(f), goType: typ, valueExpr: value})
 	}
 	return fields
 }
@@ -150,9 +150,9 @@ func historyFields(m protoreflect.MessageDescriptor, from string, asSlices bool)
 func historyFieldType(f protoreflect.FieldDescriptor) (typ, convert string) {
 	switch {
 	case f.Message() != nil:
-		return historyName(f.Message()), unexportedName(historyName(f.Message())) + "Of"
+		return historyNameFromProto(f.Message()), unexportedName(historyNameFromProto(f.Message())) + "Of"
 	case f.Enum() != nil:
-		return historyName(f.Enum()), "history." + historyName(f.Enum())
+		return historyNameFromProto(f.Enum()), "history." + historyNameFromProto(f.Enum())
 	case f.Name() == "permissions":
 		return "Permissions", "history.Permissions"
 	case strings.HasSuffix(string(f.Name()), "_ns"):

@@ -10,7 +10,7 @@ import (
 var commandUnion = unionSpec{
 	name: "Command", frameMessage: "ClientFrame", doc: "a client request or a server-generated command",
 	extraKinds: []string{"become_leader", "tick", "unresponsive", "alive", "expire_session", "raise_cluster_version", "require_routes"},
-	includesBody: func(f protoreflect.FieldDescriptor) bool {
+	frameBodyFilter: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
 	trailingBodyNames: []protoreflect.Name{
@@ -37,7 +37,7 @@ var resultUnion = unionSpec{
 	name: "Result", frameMessage: "NodeFrame", doc: "the response to a command",
 	// "view" is the response to a read. "lost" means that the connection failed before a response arrived.
 	extraKinds: []string{"became_leader", "view", "lost"},
-	includesBody: func(f protoreflect.FieldDescriptor) bool {
+	frameBodyFilter: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "position") && !slices.Contains([]protoreflect.Name{"session_state", "validated", "status"}, f.Name())
 	},
 	trailingBodyNames: []protoreflect.Name{"problem"},
@@ -84,16 +84,16 @@ var historyEnums = []enumSpec{
 	{protoName: "Mode"},
 	{protoName: "Policy", storeAsNumbers: true},
 	{protoName: "DeadlockScheme", storeAsNumbers: true},
-	{protoName: "Reason", prefix: "Reason"},
-	{protoName: "KeyAction", prefix: "Key"},
-	{protoName: "RecordKind", prefix: "Record"},
-	{protoName: "RunState", prefix: "Run"},
-	{protoName: "Code", prefix: "Code"},
-	{protoName: "EndReason", prefix: "End"},
-	{protoName: "EventKind", prefix: "Change"},
-	{protoName: "Cancelled.Outcome", prefix: "Cancel"},
+	{protoName: "Reason", constPrefix: "Reason"},
+	{protoName: "KeyAction", constPrefix: "Key"},
+	{protoName: "RecordKind", constPrefix: "Record"},
+	{protoName: "RunState", constPrefix: "Run"},
+	{protoName: "Code", constPrefix: "Code"},
+	{protoName: "EndReason", constPrefix: "End"},
+	{protoName: "EventKind", constPrefix: "Change"},
+	{protoName: "Cancelled.Outcome", constPrefix: "Cancel"},
 	// "ended" is the client-side state of a session that the client closed.
-	{protoName: "SessionStateKind", prefix: "Session", extraValues: []string{"ended"}},
+	{protoName: "SessionStateKind", constPrefix: "Session", extraValues: []string{"ended"}},
 }
 
 // historyEventKinds lists the history event kinds. Each has a corresponding struct in package history.

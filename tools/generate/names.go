@@ -36,13 +36,13 @@ func qualifiedProtoName(d protoreflect.Descriptor) string {
 	return strings.TrimPrefix(string(d.FullName()), protoPackagePrefix)
 }
 
-// historyName returns the history name for a protobuf descriptor.
-func historyName(d protoreflect.Descriptor) string {
+// historyNameFromProto returns the history name for a protobuf descriptor.
+func historyNameFromProto(d protoreflect.Descriptor) string {
 	return cmp.Or(historyNameOverrides[qualifiedProtoName(d)], historyNameOverrides[string(d.Name())], string(d.Name()))
 }
 
-// goName converts a history name to a Go identifier, such as "ttl_ns" to TTL.
-func goName(name string) string {
+// goNameFromHistoryName converts a history name to a Go identifier, such as "ttl_ns" to TTL.
+func goNameFromHistoryName(name string) string {
 	return toCamelCase(strings.TrimSuffix(name, "_ns"), initialisms)
 }
 

@@ -61,7 +61,7 @@ func startLockstepAsSentinels(t *testing.T) (*serviceCluster, sentinelConnConfig
 				access.addresses = append(access.addresses, n.RedisAddress)
 			}
 			for _, n := range c.Nodes {
-				file := c.Layout().NodeConfigPath(n.Name)
+				file := c.FileLayout().NodeConfigPath(n.Name)
 				config, err := os.ReadFile(file)
 				require.NoError(t, err)
 				config = fmt.Appendf(config, "redis:\n  sentinels: [%s]\n", strings.Join(access.addresses, ", "))
@@ -72,7 +72,7 @@ func startLockstepAsSentinels(t *testing.T) (*serviceCluster, sentinelConnConfig
 	code, output := nodes.RunCLI(t, "passwords", "issue", "shop")
 	require.Zero(t, code, output)
 	access.password = regexp.MustCompile(`lockstep_\w+`).FindString(output)
-	access.caFile = filepath.Join(nodes.Layout().NodeDir("n1"), "ca.pem")
+	access.caFile = filepath.Join(nodes.FileLayout().NodeDir("n1"), "ca.pem")
 	return wrapLockstepCluster(t, nodes), access
 }
 

@@ -22,27 +22,27 @@ import (
 // limitChecks maps each place that enforces a limit to its entries in package capacity. A nil value
 // needs a comment that explains why there is no usage to report.
 var limitChecks = map[string][]*capacity.Limit{
-	"limitSessions":        {capacity.Sessions},
-	"limitLocks":           {capacity.Locks},
-	"limitMemory":          {capacity.MemoryBytes},
-	"limitValueBytes":      {capacity.ValueBytes},
-	"limitRules":           {capacity.PathPolicies},
-	"limitLimiters":        {capacity.RateLimiters},
-	"limitRuns":            {capacity.RunRecords},
-	"limitKeyedLimiters":   {capacity.RateLimiters},
-	"b.limitName":          {capacity.RateLimiters, capacity.RunRecords},
-	"limitRateReceipts":    {capacity.RateReceipts},
-	"limitRateWaiters":     {capacity.RateWaiters},
-	"limitRequestsPerLock": {capacity.RequestsPerLock},
-	"limitLocksPerSession": {capacity.SessionLocks},
-	"limitWaitsPerSession": {capacity.SessionWaiters},
-	"limitWaitsOnLock":     {capacity.SessionWaiters},
-	"limitWaitingLeases":   {capacity.WaitingLeases},
-	"limitHoldCount":       {capacity.ReentrantAcquires},
-	"limitQueueSlots":      nil, // the size of one request
-	"limitPriority":        nil, // a field of one request
-	"limitHierarchyValues": nil, // the work of one request
-	"limitLeaseWork":       nil, // resets with each log entry
+	"limitSessions":              {capacity.Sessions},
+	"limitLocks":                 {capacity.Locks},
+	"limitMemory":                {capacity.MemoryBytes},
+	"limitValueBytes":            {capacity.ValueBytes},
+	"limitRules":                 {capacity.PathPolicies},
+	"limitLimiters":              {capacity.RateLimiters},
+	"limitRuns":                  {capacity.RunRecords},
+	"limitKeyedLimiters":         {capacity.RateLimiters},
+	"b.limitName":                {capacity.RateLimiters, capacity.RunRecords},
+	"limitRateReceipts":          {capacity.RateReceipts},
+	"limitRateWaiters":           {capacity.RateWaiters},
+	"limitRequestsPerLock":       {capacity.RequestsPerLock},
+	"limitLocksPerSession":       {capacity.SessionLocks},
+	"limitWaitsPerSession":       {capacity.SessionWaiters},
+	"limitSessionWaitsPerLock":   {capacity.SessionWaiters},
+	"limitWaitingLeases":         {capacity.WaitingLeases},
+	"limitHoldCount":             {capacity.ReentrantAcquires},
+	"limitQueueSlots":            nil, // the size of one request
+	"limitPriority":              nil, // a field of one request
+	"limitHierarchyChangeValues": nil, // the work of one request
+	"limitLeaseWork":             nil, // resets with each log entry
 
 	`"sessions of this principal"`:                 {capacity.SessionQuota},
 	`"locks held or waited for by this principal"`: {capacity.LockQuota},
@@ -58,7 +58,7 @@ var limitChecks = map[string][]*capacity.Limit{
 	"serve.overQuotaProblem":      {capacity.RequestQuota},
 	"tcp.markAuthenticated":       {capacity.TCPSockets, capacity.RedisSockets},
 	"watch.registerWatch":         {capacity.Watches, capacity.WatchQuota},
-	"watch.handleStart":           {capacity.WatchesPerStream},
+	"watch.handleStartWatch":      {capacity.WatchesPerStream},
 	"serve.resourceExhaustedProblem": {
 		capacity.RelayedStreams, capacity.SessionBindings, capacity.RequestBytes, capacity.ResponseBytes,
 		capacity.ConcurrentReads, capacity.AuditSearches,

@@ -30,8 +30,8 @@ func parseSkips(text string) (allowedSkips, error) {
 	return s, nil
 }
 
-// shortSkipPrefix is the skip reason prefix for tests disabled by -short.
-const shortSkipPrefix = "not with -short: "
+// shortModeSkipPrefix is the skip reason prefix for tests disabled by -short.
+const shortModeSkipPrefix = "not with -short: "
 
 // missingDepPattern matches a skip caused by a missing dependency and captures the dependency name.
 var missingDepPattern = regexp.MustCompile(`\.go:\d+: needs ([^:\n]+)`)
@@ -43,7 +43,7 @@ func printSkipSummary(out io.Writer, skipped map[testID]string) {
 		remedy := "more time: make unit e2e"
 		if match := missingDepPattern.FindStringSubmatch(reason); match != nil {
 			remedy = match[1]
-		} else if !strings.Contains(reason, shortSkipPrefix) {
+		} else if !strings.Contains(reason, shortModeSkipPrefix) {
 			continue
 		}
 		name, _, _ := strings.Cut(t.Test, "/")
@@ -64,7 +64,7 @@ func printSkipSummary(out io.Writer, skipped map[testID]string) {
 func (s allowedSkips) findMismatches(skipped map[testID]string, passed []testID, strict bool) []string {
 	var problems []string
 	for t, reason := range skipped {
-		allowed := strings.Contains(reason, shortSkipPrefix) || !strict && missingDepPattern.MatchString(reason)
+		allowed := strings.Contains(reason, shortModeSkipPrefix) || !strict && missingDepPattern.MatchString(reason)
 		if s[t] == "" && !allowed {
 			problems = append(problems, fmt.Sprintf("skipped: %v: %s", t, reason))
 		}

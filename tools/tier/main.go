@@ -39,8 +39,8 @@ const (
 	statusInterrupted targetStatus = "interrupted"
 )
 
-// targetRun is one make target and its result.
-type targetRun struct {
+// makeTargetResult is one make target and its result.
+type makeTargetResult struct {
 	target           string
 	timeout, elapsed time.Duration
 	status           targetStatus
@@ -71,17 +71,17 @@ func main() {
 
 // run runs the make targets in args. Each argument has the form TARGET:LIMIT.
 func (t testTierRunner) run(ctx context.Context, args []string) error {
-	var parts []*targetRun
+	var parts []*makeTargetResult
 	for _, arg := range args {
 		target, text, _ := strings.Cut(arg, ":")
 		limit, err := time.ParseDuration(text)
 		if err != nil {
 			return fmt.Errorf("%q: expected TARGET:LIMIT, such as lint:10m", arg)
 		}
-		parts = append(parts, &targetRun{target: target, timeout: limit})
+		parts = append(parts, &makeTargetResult{target: target, timeout: limit})
 	}
 	for _, target := range t.skipTargets {
-		if !slices.ContainsFunc(parts, func(p *targetRun) bool { return p.target == target }) {
+		if !slices.ContainsFunc(parts, func(p *makeTargetResult) bool { return p.target == target }) {
 			return fmt.Errorf("cannot skip %q: this tier has no such part", target)
 		}
 	}
@@ -105,7 +105,7 @@ func (t testTierRunner) run(ctx context.Context, args []string) error {
 	return t.printSummary(parts, findings)
 }
 
-func (t testTierRunner) runTarget(ctx context.Context, p *targetRun) targetStatus {
+func (t testTierRunner) runTarget(ctx context.Context, p *makeTargetResult) targetStatus {
 	if slices.Contains(t.skipTargets, p.target) {
 		return statusSkipped
 	}
@@ -128,7 +128,7 @@ func (t testTierRunner) runTarget(ctx context.Context, p *targetRun) targetStatu
 	}
 	err := cmd.Wait()
 	if limited.Err() != nil {
-		killAfterGrace(cmd.Process.Pid)
+		killGroupAfterTimeout(cmd.Process.Pid)
 	}
 	switch {
 	case err == nil:
@@ -141,8 +141,8 @@ func (t testTierRunner) runTarget(ctx context.Context, p *targetRun) targetStatu
 	return statusFailed
 }
 
-// killAfterGrace waits up to stopTimeout for a process group to exit, and then kills any remaining processes.
-func killAfterGrace(group int) {
+// killGroupAfterTimeout waits up to stopTimeout for a process group to exit, and then kills any remaining processes.
+func killGroupAfterTimeout(group int) {
 	for start := time.Now(); time.Since(start) < stopTimeout; time.Sleep(50 * time.Millisecond) {
 		if syscall.Kill(-group, 0) != nil {
 			return
@@ -153,7 +153,7 @@ func killAfterGrace(group int) {
 
 // printSummary prints the results. If any targets did not complete successfully, it returns an error with
 // the command to rerun them.
-func (t testTierRunner) printSummary(parts []*targetRun, findings []byte) error {
+func (t testTierRunner) printSummary(parts []*makeTargetResult, findings []byte) error {
 	const row = "%-16s %8v %8v  %s\n"
 	fmt.Fprintf(t.out, "\n"+row, "PART", "TIME", "LIMIT", "RESULT")
 	var total time.Duration

@@ -31,12 +31,12 @@ type Deps struct {
 
 // Authenticator authenticates a process's peers. It is safe for concurrent use.
 type Authenticator struct {
-	deps                  Deps
-	rejectionLogger       rejectionLogger
-	outdatedCertLogger    outdatedCertLogger
-	handshakeLimiter      handshakeLimiter
-	unauthenticatedBudget unauthenticatedBudget
-	gatewayHandler        atomic.Pointer[func(*GatewayConn)]
+	deps                   Deps
+	rejectionLogger        rejectionLogger
+	outdatedCertLogger     outdatedCertLogger
+	handshakeLimiter       handshakeLimiter
+	unauthenticatedLimiter unauthenticatedLimiter
+	gatewayHandler         atomic.Pointer[func(*GatewayConn)]
 	// rejectedCertCount counts calls to ReportRejection.
 	rejectedCertCount atomic.Uint64
 
@@ -57,7 +57,7 @@ func New(deps Deps) *Authenticator {
 		deps.Clock = clockwork.NewRealClock()
 	}
 	return &Authenticator{
-		deps: deps, handshakeLimiter: handshakeLimiter{clock: deps.Clock, runQueueSlots: make(chan struct{}, maxRunQueueSlots)},
+		deps: deps, handshakeLimiter: handshakeLimiter{clock: deps.Clock, cpuSemaphore: make(chan struct{}, maxCPUSlots)},
 		peersByConn: map[transport.Conn]*VerifiedPeer{}, peersByTLSConn: map[net.Conn]*VerifiedPeer{},
 		rejectionLogger:    rejectionLogger{logger: deps.Logger, clock: deps.Clock},
 		outdatedCertLogger: outdatedCertLogger{logger: deps.Logger, clock: deps.Clock},
@@ -78,8 +78,8 @@ type VerifiedPeer struct {
 	// rawChain is the peer's chain in DER form, which uses a fifth of the memory of parsed certificates.
 	rawChain   [][]byte
 	isOutgoing bool
-	// issuerID is the ID of the CA that issued the dialer's certificate.
-	issuerID        string
+	// dialerIssuerID is the ID of the CA that issued the dialer's certificate.
+	dialerIssuerID  string
 	timeUntilExpiry func() time.Duration
 }
 
@@ -96,7 +96,7 @@ func VerifyServer(creds *certs.Credentials, remote net.Addr, chain []*x509.Certi
 	}
 	peer := newVerifiedPeer(creds, remote, chain, trust)
 	peer.Principal, peer.Node = principal, node
-	peer.isOutgoing, peer.issuerID = true, creds.IssuerID
+	peer.isOutgoing, peer.dialerIssuerID = true, creds.IssuerID
 	return peer, nil
 }
 
@@ -104,7 +104,7 @@ func VerifyServer(creds *certs.Credentials, remote net.Addr, chain []*x509.Certi
 // it reports the rejection and returns a certs error, which the transport should encode with EncodeRejection
 // and send to the peer.
 func (auth *Authenticator) AdmitPeer(a *Handshake, remote net.Addr, chain []*x509.Certificate) (*VerifiedPeer, error) {
-	peer, err := auth.verifyDialer(remote, chain)
+	peer, err := auth.verifyIncomingPeer(remote, chain)
 	if err != nil {
 		auth.ReportRejection(remote, err)
 		return nil, err
@@ -113,9 +113,9 @@ func (auth *Authenticator) AdmitPeer(a *Handshake, remote net.Addr, chain []*x50
 	return peer, nil
 }
 
-func (auth *Authenticator) verifyDialer(remote net.Addr, chain []*x509.Certificate) (*VerifiedPeer, error) {
+func (auth *Authenticator) verifyIncomingPeer(remote net.Addr, chain []*x509.Certificate) (*VerifiedPeer, error) {
 	creds := auth.Credentials()
-	trust, err := creds.VerifyDialer(chain)
+	trust, err := creds.VerifyIncomingChain(chain)
 	if err != nil {
 		return nil, err
 	}
@@ -133,12 +133,12 @@ func (auth *Authenticator) verifyDialer(remote net.Addr, chain []*x509.Certifica
 }
 
 // newVerifiedPeer leaves Principal and Node for the caller to set.
-func newVerifiedPeer(creds *certs.Credentials, remote net.Addr, chain []*x509.Certificate, trust certs.TrustInfo) *VerifiedPeer {
+func newVerifiedPeer(creds *certs.Credentials, remote net.Addr, chain []*x509.Certificate, trust certs.ChainTrust) *VerifiedPeer {
 	v := &VerifiedPeer{
 		Peer: transport.Peer{
 			Address: remote.String(), CertSerial: chain[0].SerialNumber.Text(16), IssuedAt: certs.IssueTime(chain[0]), ExpiresAt: trust.ExpiresAt,
 		},
-		issuerID:        trust.IssuerID,
+		dialerIssuerID:  trust.IssuerID,
 		timeUntilExpiry: func() time.Duration { return creds.TimeUntil(trust.ExpiresAt) },
 	}
 	if creds.NotAfter.Before(v.ExpiresAt) {

@@ -12,8 +12,8 @@ const (
 	// handshake or the login, while its port has spare capacity. A JVM that starts on a busy machine
 	// can need many seconds.
 	SlowClientTimeout = 30 * time.Second
-	// timeoutExtensionStep is how much time a slow client gets before the capacity is checked again.
-	timeoutExtensionStep = 500 * time.Millisecond
+	// timeoutExtension is how much time a slow client gets before the capacity is checked again.
+	timeoutExtension = 500 * time.Millisecond
 )
 
 // ExtendableTimeoutConn is an unauthenticated connection whose timeouts can be extended.
@@ -22,8 +22,8 @@ type ExtendableTimeoutConn interface {
 	HasSpareCapacity() bool
 }
 
-// ClientTimer limits the time for one step of connecting. It is safe for concurrent use.
-type ClientTimer struct {
+// SlowClientTimer limits the time for one step of connecting. It is safe for concurrent use.
+type SlowClientTimer struct {
 	clock    clockwork.Clock
 	conn     ExtendableTimeoutConn
 	onExpire func()
@@ -33,22 +33,22 @@ type ClientTimer struct {
 	timer clockwork.Timer
 }
 
-// StartClientTimer calls expire after timeout, unless the timer is stopped. As long as conn has spare
+// StartSlowClientTimer calls expire after timeout, unless the timer is stopped. As long as conn has spare
 // capacity, the timeout is extended up to SlowClientTimeout. If conn is nil, it is never extended.
-func StartClientTimer(clock clockwork.Clock, conn ExtendableTimeoutConn, timeout time.Duration, expire func()) *ClientTimer {
-	t := &ClientTimer{clock: clock, conn: conn, onExpire: expire}
+func StartSlowClientTimer(clock clockwork.Clock, conn ExtendableTimeoutConn, timeout time.Duration, expire func()) *SlowClientTimer {
+	t := &SlowClientTimer{clock: clock, conn: conn, onExpire: expire}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.timer = clock.AfterFunc(timeout, func() { t.extendOrExpire(timeout) })
 	return t
 }
 
-func (t *ClientTimer) extendOrExpire(waited time.Duration) {
+func (t *SlowClientTimer) extendOrExpire(waited time.Duration) {
 	mayExtend := waited < SlowClientTimeout && t.conn != nil && t.conn.HasSpareCapacity()
 	t.mu.Lock()
 	isRunning := t.timer != nil
 	if isRunning && mayExtend {
-		t.timer = t.clock.AfterFunc(timeoutExtensionStep, func() { t.extendOrExpire(waited + timeoutExtensionStep) })
+		t.timer = t.clock.AfterFunc(timeoutExtension, func() { t.extendOrExpire(waited + timeoutExtension) })
 	}
 	t.mu.Unlock()
 	if isRunning && !mayExtend {
@@ -57,7 +57,7 @@ func (t *ClientTimer) extendOrExpire(waited time.Duration) {
 }
 
 // Stop cancels the timer. It does not wait for a call to expire that is in progress.
-func (t *ClientTimer) Stop() {
+func (t *SlowClientTimer) Stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.timer != nil {

@@ -17,8 +17,8 @@ const (
 	CodeRejected RejectionCode = 1
 	// CodeBusy means that the node cannot accept the connection right now. The dialer may retry.
 	CodeBusy RejectionCode = 2
-	// firstCertificateCode+i is the code for certificateErrors[i].
-	firstCertificateCode RejectionCode = 16
+	// firstCertRejectionCode+i is the code for certificateErrors[i].
+	firstCertRejectionCode RejectionCode = 16
 )
 
 // certificateErrors are the reasons for rejecting a certificate, in the order of their codes. Add new ones
@@ -38,7 +38,7 @@ func EncodeRejection(err error) (code RejectionCode, reason string) {
 	for i, known := range certificateErrors {
 		if errors.Is(err, known) {
 			details := strings.TrimPrefix(strings.TrimPrefix(err.Error(), known.Error()), ": ")
-			return firstCertificateCode + RejectionCode(i), transport.TruncateCloseReason(details)
+			return firstCertRejectionCode + RejectionCode(i), transport.TruncateCloseReason(details)
 		}
 	}
 	return CodeRejected, transport.TruncateCloseReason(err.Error())
@@ -84,8 +84,8 @@ func DecodeRejection(creds *certs.Credentials, code RejectionCode, reason string
 	switch {
 	case code == CodeBusy:
 		return &DialError{Kind: transport.ErrBusy, Cause: errors.New(reason)}
-	case code >= firstCertificateCode && int(code-firstCertificateCode) < len(certificateErrors):
-		return &DialError{Kind: ErrRejectedByNode, Cause: creds.RejectionError(certificateErrors[code-firstCertificateCode], reason)}
+	case code >= firstCertRejectionCode && int(code-firstCertRejectionCode) < len(certificateErrors):
+		return &DialError{Kind: ErrRejectedByNode, Cause: creds.RejectionError(certificateErrors[code-firstCertRejectionCode], reason)}
 	}
 	return &DialError{Kind: ErrRejectedByNode, Cause: errors.New(reason)}
 }
@@ -111,5 +111,5 @@ func NewLocalRejection(err error) error {
 // IsCertificateError reports whether err was caused by a rejected certificate.
 func IsCertificateError(err error) bool {
 	code, _ := EncodeRejection(err)
-	return code >= firstCertificateCode
+	return code >= firstCertRejectionCode
 }

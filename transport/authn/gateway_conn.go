@@ -18,7 +18,7 @@ const (
 	AuthTimeout = 10 * time.Second
 	// maxPendingTLSConns is the maximum number of TLS gateway connections that have not authenticated yet.
 	// At the limit, each new connection evicts an existing one.
-	maxPendingTLSConns = 4 * maxHostHandshakes
+	maxPendingTLSConns = 4 * maxHandshakesPerHost
 	// maxPendingPlainConns is the maximum number of unauthenticated plaintext connections. It is
 	// higher than the TLS limit because these connections are cheaper.
 	maxPendingPlainConns = 4096
@@ -36,7 +36,7 @@ type GatewayConn struct {
 	// certPeer is set if the client presented a valid certificate. Otherwise certErr is set.
 	certPeer  *VerifiedPeer
 	certErr   error
-	authTimer *ClientTimer
+	authTimer *SlowClientTimer
 	closedCh  chan struct{}
 	// pendingConns holds the connection until it authenticates. It is guarded by Authenticator.mu.
 	pendingConns *ratelimit.PendingConnSet[netip.Prefix]
@@ -50,10 +50,12 @@ type GatewayConn struct {
 	stopCertTracking func()
 }
 
-// SetGateway registers the handler for incoming gateway connections. The handler must close each connection.
-func (auth *Authenticator) SetGateway(serve func(*GatewayConn)) { auth.gatewayHandler.Store(&serve) }
+// SetGatewayHandler registers the handler for incoming gateway connections. The handler must close each connection.
+func (auth *Authenticator) SetGatewayHandler(serve func(*GatewayConn)) {
+	auth.gatewayHandler.Store(&serve)
+}
 
-// HasGateway reports whether SetGateway was called.
+// HasGateway reports whether SetGatewayHandler was called.
 func (auth *Authenticator) HasGateway() bool { return auth.gatewayHandler.Load() != nil }
 
 // ServeGateway calls AcceptTLS and passes the result to the gateway.
@@ -82,11 +84,11 @@ func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
 func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
 	c.closedCh = make(chan struct{})
 	slow, _ := c.Conn.(ExtendableTimeoutConn)
-	c.authTimer = StartClientTimer(auth.deps.Clock, slow, AuthTimeout, func() { _ = c.Conn.Close() })
+	c.authTimer = StartSlowClientTimer(auth.deps.Clock, slow, AuthTimeout, func() { _ = c.Conn.Close() })
 	if c.certPeer != nil {
-		c.mu.Lock() // the certificate may expire before trackVerifiedTLS returns
+		c.mu.Lock() // the certificate may expire before trackVerifiedTLSConn returns
 		defer c.mu.Unlock()
-		c.stopCertTracking = auth.trackVerifiedTLS(c, c.certPeer)
+		c.stopCertTracking = auth.trackVerifiedTLSConn(c, c.certPeer)
 		return c
 	}
 	auth.mu.Lock()

@@ -19,7 +19,7 @@ func TestUnauthenticatedGatewayConnsAreLimited(t *testing.T) {
 		clock := clockwork.NewRealClock()
 		g := authn.New(authn.Deps{Clock: clock})
 		var conns []*authn.GatewayConn
-		g.SetGateway(func(v *authn.GatewayConn) { conns = append(conns, v) })
+		g.SetGatewayHandler(func(v *authn.GatewayConn) { conns = append(conns, v) })
 		connect := func(host byte) {
 			a, err := g.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(10, 0, 0, host)}, true /* verified */, authn.WeightTCP)
 			require.NoError(t, err)

@@ -15,41 +15,41 @@ import (
 )
 
 const (
-	// maxHostHandshakes is the handshake limit for a single host. The total across hosts is twice
+	// maxHandshakesPerHost is the handshake limit for a single host. The total across hosts is twice
 	// that. Anyone who can reach the port can start a handshake, and each costs about a millisecond
 	// of CPU and a few kilobytes. A higher limit would not help a burst of legitimate clients,
 	// which queue for the CPU anyway.
-	maxHostHandshakes = 256
+	maxHandshakesPerHost = 256
 	// These limits reserve extra capacity, because an attacker with many addresses can exhaust the
 	// normal total. A host with no recent failures can start reservedHandshakesPerHost handshakes while the total
 	// is below maxTotalHandshakes. Hosts that have authenticated before share a higher total,
-	// maxTotalForKnownHosts, and keep their reservation until that is exceeded by maxHostHandshakes.
-	reservedHandshakesPerHost, maxTotalHandshakes, maxTotalForKnownHosts = 8, 3 * maxHostHandshakes, 4 * maxHostHandshakes
+	// knownHostsHandshakeLimit, and keep their reservation until that is exceeded by maxHandshakesPerHost.
+	reservedHandshakesPerHost, maxTotalHandshakes, knownHostsHandshakeLimit = 8, 3 * maxHandshakesPerHost, 4 * maxHandshakesPerHost
 	// handshakeWindow is how long a handshake counts toward the limits, which turns them into rate
 	// limits. Successful handshakes are exempt while the client stays connected, because all clients
 	// reconnect together after a leader change.
 	handshakeWindow = time.Second
 	// A handshake over the limit is queued, which is cheaper than handling an immediate retry. It
 	// proceeds as soon as its host has capacity, which is checked every queueCheckInterval. It is rejected
-	// after a random timeout between minQueueTimeout and twice that.
-	minQueueTimeout    = time.Second
-	queueCheckInterval = 25 * time.Millisecond
-	// maxQueuedWeight applies to each host's queued handshakes.
-	maxQueuedWeight = maxHostHandshakes * int64(WeightQUIC)
-	// maxRunQueueSlots is how many handshakes may start per pass through the scheduler's run queue.
-	maxRunQueueSlots = 4
+	// after a random timeout between minHandshakeQueueTimeout and twice that.
+	minHandshakeQueueTimeout = time.Second
+	queueCheckInterval       = 25 * time.Millisecond
+	// maxQueuedWeightPerHost applies to each host's queued handshakes.
+	maxQueuedWeightPerHost = maxHandshakesPerHost * int64(WeightQUIC)
+	// maxCPUSlots is how many handshakes may start per pass through the scheduler's run queue.
+	maxCPUSlots = 4
 	// maxCPUWait is how long a handshake waits for the CPU before it is rejected. In sustained overload
 	// every handshake waits this long, so it must leave most of the peer's timeout for the work.
 	maxCPUWait = 250 * time.Millisecond
-	// overloadThreshold is the number of recent handshakes at which QUIC starts validating source addresses.
-	overloadThreshold = 16
+	// overloadHandshakeCount is the number of recent handshakes at which QUIC starts validating source addresses.
+	overloadHandshakeCount = 16
 )
 
-// newHostRateLimit returns the handshake rate limit for hosts that have not authenticated before.
+// unknownHostRateLimit returns the handshake rate limit for hosts that have not authenticated before.
 // Hundreds of simultaneous handshakes would delay the leader's heartbeats. Successful handshakes do
 // not count toward this limit.
-func newHostRateLimit() ratelimit.Limit {
-	return ratelimit.Limit{PerSecond: maxHostHandshakes, Burst: maxHostHandshakes / 2}
+func unknownHostRateLimit() ratelimit.Limit {
+	return ratelimit.Limit{PerSecond: maxHandshakesPerHost, Burst: maxHandshakesPerHost / 2}
 }
 
 var errTooManyHandshakes = errors.New("too many handshakes")
@@ -58,29 +58,29 @@ var errTooManyHandshakes = errors.New("too many handshakes")
 // it cannot starve other hosts. Callers must hold mu.
 type handshakeLimiter struct {
 	clock clockwork.Clock
-	// runQueueSlots is a semaphore for handshakes waiting in the run queue; see awaitCPU.
-	runQueueSlots chan struct{}
+	// cpuSemaphore is a semaphore for handshakes waiting in the run queue; see awaitCPU.
+	cpuSemaphore chan struct{}
 
 	mu sync.Mutex
 	// UsageCounter counts recent handshakes. All three are per host.
 	ratelimit.UsageCounter[netip.Prefix]
-	openConns, queuedWeight ratelimit.UsageCounter[netip.Prefix]
+	openConnsByHost, queuedWeightByHost ratelimit.UsageCounter[netip.Prefix]
 	// queuesByHost holds each host's queued handshakes, oldest first.
 	queuesByHost    map[netip.Prefix][]*Handshake
 	isQueueTimerSet bool
 	// recentHandshakes lists the handshakes in the current window, oldest first.
-	recentHandshakes []*handshakeRecord
+	recentHandshakes []*handshakeEntry
 	// failedHosts and authenticatedHosts hold the hosts with a recent failed or successful handshake.
 	failedHosts, authenticatedHosts recentHosts
 	// Suspect hosts are rate limited in a separate bucket, so that they cannot prevent new hosts from
-	// connecting. Both buckets use newHostRateLimit.
-	newHostBucket, suspectHostBucket ratelimit.TokenBucket
+	// connecting. Both buckets use unknownHostRateLimit.
+	unknownHostBucket, suspectHostBucket ratelimit.TokenBucket
 	// hostsByNodeID maps each node ID to its last known host. These hosts can always start a few handshakes,
 	// regardless of the total.
 	hostsByNodeID map[string]netip.Prefix
 }
 
-type handshakeRecord struct {
+type handshakeEntry struct {
 	host      netip.Prefix
 	startedAt time.Time
 	// countsTowardLimit is true if the handshake counts toward the limits. It is false while the client is
@@ -89,11 +89,11 @@ type handshakeRecord struct {
 }
 
 // tryStart records the start of a handshake. It returns nil if the host has reached its limit.
-func (h *handshakeLimiter) tryStart(host netip.Prefix) *handshakeRecord {
+func (h *handshakeLimiter) tryStart(host netip.Prefix) *handshakeEntry {
 	if !h.canStart(host) {
 		return nil
 	}
-	record := &handshakeRecord{host: host, startedAt: h.clock.Now()}
+	record := &handshakeEntry{host: host, startedAt: h.clock.Now()}
 	h.recentHandshakes = append(h.recentHandshakes, record)
 	h.countHandshake(record)
 	return record
@@ -104,14 +104,14 @@ func (h *handshakeLimiter) canStart(host netip.Prefix) bool {
 	h.pruneExpired()
 	known := h.isKnownHost(host)
 	switch {
-	case h.HasCapacityFor(host, 1, maxHostHandshakes), known && h.ByKey[host] < maxHostHandshakes &&
-		h.HasCapacityFor(host, 1, maxTotalForKnownHosts/2):
+	case h.HasCapacityFor(host, 1, maxHandshakesPerHost), known && h.ByKey[host] < maxHandshakesPerHost &&
+		h.HasCapacityFor(host, 1, knownHostsHandshakeLimit/2):
 		return true
 	case h.isSuspectHost(host):
 		return false
 	default:
 		return h.ByKey[host] < reservedHandshakesPerHost &&
-			(h.Total < maxTotalHandshakes || known && h.Total < maxTotalForKnownHosts+maxHostHandshakes || h.isNodeHost(host))
+			(h.Total < maxTotalHandshakes || known && h.Total < knownHostsHandshakeLimit+maxHandshakesPerHost || h.isNodeHost(host))
 	}
 }
 
@@ -125,7 +125,7 @@ func (h *handshakeLimiter) isSuspectHost(host netip.Prefix) bool {
 // isKnownHost reports whether a peer recently authenticated from host. This outweighs any failures, since
 // the host may be a shared proxy and legitimate clients also abandon handshakes when the node is busy.
 func (h *handshakeLimiter) isKnownHost(host netip.Prefix) bool {
-	return h.openConns.ByKey[host] > 0 || h.authenticatedHosts.contains(host, h.clock.Now()) || h.isNodeHost(host)
+	return h.openConnsByHost.ByKey[host] > 0 || h.authenticatedHosts.contains(host, h.clock.Now()) || h.isNodeHost(host)
 }
 
 func (h *handshakeLimiter) isNodeHost(host netip.Prefix) bool {
@@ -150,16 +150,16 @@ func (h *handshakeLimiter) recordNodeHost(name, address string) {
 }
 
 // recordSuccess records that the peer authenticated, and stops counting its handshake toward the limits.
-func (h *handshakeLimiter) recordSuccess(s *handshakeRecord) {
+func (h *handshakeLimiter) recordSuccess(s *handshakeEntry) {
 	h.pruneExpired()
 	h.uncountHandshake(s)
-	h.openConns.Add(s.host, 1)
+	h.openConnsByHost.Add(s.host, 1)
 }
 
-// recordClose records that an authenticated connection has closed. If the handshake started within
+// recordConnClosed records that an authenticated connection has closed. If the handshake started within
 // handshakeWindow, it counts toward the limits again.
-func (h *handshakeLimiter) recordClose(s *handshakeRecord) {
-	h.openConns.Add(s.host, -1)
+func (h *handshakeLimiter) recordConnClosed(s *handshakeEntry) {
+	h.openConnsByHost.Add(s.host, -1)
 	h.authenticatedHosts.add(s.host, h.clock.Now())
 	h.pruneExpired()
 	if !s.isExpired {
@@ -167,12 +167,12 @@ func (h *handshakeLimiter) recordClose(s *handshakeRecord) {
 	}
 }
 
-func (h *handshakeLimiter) countHandshake(s *handshakeRecord) {
+func (h *handshakeLimiter) countHandshake(s *handshakeEntry) {
 	s.countsTowardLimit = true
 	h.Add(s.host, 1)
 }
 
-func (h *handshakeLimiter) uncountHandshake(s *handshakeRecord) {
+func (h *handshakeLimiter) uncountHandshake(s *handshakeEntry) {
 	if s.countsTowardLimit {
 		s.countsTowardLimit = false
 		h.Add(s.host, -1)

@@ -36,7 +36,7 @@ func (f handshakeFixture) beginHandshake(address string) (a *Handshake, end func
 	require.NoError(f.t, err)
 	ctx, end := context.WithCancel(f.t.Context())
 	a, err = f.auth.BeginHandshake(ctx, at, true /* verified */, WeightQUIC)
-	if err == nil && a.record == nil {
+	if err == nil && a.limiterEntry == nil {
 		err = errTooManyHandshakes // treat a queued handshake as rejected
 	}
 	if err != nil {
@@ -74,12 +74,12 @@ func (f handshakeFixture) exhaustLimit(address string) (n int, fail func()) {
 func TestHandshakesLimitedPerHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHandshakeFixture(t)
-		for range 2 * maxHostHandshakes {
+		for range 2 * maxHandshakesPerHost {
 			f.connect("192.0.2.9:1") // successful handshakes are not limited
 		}
 		assert.Zero(t, f.Total)
 		began, fail := f.exhaustLimit("[2001:db8::1]:1")
-		assert.Equal(t, maxHostHandshakes, began)
+		assert.Equal(t, maxHandshakesPerHost, began)
 		_, _, err := f.beginHandshake("[2001:db8::2]:2")
 		require.Error(t, err, "another address of the same subnet")
 		f.connect("192.0.2.1:1")
@@ -90,7 +90,7 @@ func TestHandshakesLimitedPerHost(t *testing.T) {
 		synctest.Wait()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		began, fail = f.exhaustLimit("[2001:db8::1]:1")
-		assert.Equal(t, maxHostHandshakes, began, "the host may be a proxy, so failures do not lower its limit")
+		assert.Equal(t, maxHandshakesPerHost, began, "the host may be a proxy, so failures do not lower its limit")
 		fail()
 	})
 }
@@ -112,7 +112,7 @@ func TestFloodFromManyHostsDoesNotBlockOthers(t *testing.T) {
 			began, _ := f.exhaustLimit(host(n))
 			all += began
 		}
-		assert.Less(t, all, 2*maxHostHandshakes)
+		assert.Less(t, all, 2*maxHandshakesPerHost)
 		for range all {
 			_, _ = (&Handshake{limiter: f.handshakeLimiter, host: netip.MustParsePrefix("127.0.0.1/32")}).applyRateLimit()
 		}
@@ -144,7 +144,7 @@ func TestNewHostsLeaveCapacityForKnownHosts(t *testing.T) {
 		for n := range 100 {
 			f.exhaustLimit(host(1, n))
 		}
-		assert.EqualValues(t, maxTotalForKnownHosts+maxHostHandshakes, f.Total)
+		assert.EqualValues(t, knownHostsHandshakeLimit+maxHandshakesPerHost, f.Total)
 		f.connect("192.0.2.2:1")
 	})
 }
@@ -164,13 +164,13 @@ func TestSuccessMarksHostKnown(t *testing.T) {
 		synctest.Wait()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		began, fail := f.exhaustLimit("192.0.2.1:1")
-		assert.Equal(t, maxHostHandshakes, began)
+		assert.Equal(t, maxHandshakesPerHost, began)
 		fail()
 		for _, end := range ends {
 			end()
 		}
 		synctest.Wait()
-		assert.Empty(t, f.openConns.ByKey)
+		assert.Empty(t, f.openConnsByHost.ByKey)
 	})
 }
 
@@ -185,14 +185,14 @@ func TestAbortedHandshakeIsNotSuspect(t *testing.T) {
 		left, _, err := f.beginHandshake("192.0.2.1:1")
 		require.NoError(t, err)
 		began, _ := f.exhaustLimit("192.0.2.1:1")
-		assert.Equal(t, maxHostHandshakes-1, began)
+		assert.Equal(t, maxHandshakesPerHost-1, began)
 
 		synctest.Wait()
 		next, err := f.auth.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
 		require.NoError(t, err)
-		require.Nil(t, next.record)
+		require.Nil(t, next.limiterEntry)
 		left.Withdraw()
-		assert.NotNil(t, next.record, "it gets the place of one that has left")
+		assert.NotNil(t, next.limiterEntry, "it gets the place of one that has left")
 	})
 }
 
@@ -200,7 +200,7 @@ func TestAbortedHandshakeIsNotSuspect(t *testing.T) {
 func TestShortConnectionsCountTowardLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHandshakeFixture(t)
-		for range maxHostHandshakes {
+		for range maxHandshakesPerHost {
 			f.connect("192.0.2.1:1")()
 			synctest.Wait()
 		}
@@ -217,7 +217,7 @@ func TestShortConnectionsCountTowardLimit(t *testing.T) {
 
 func TestOverloadedAtHandshakeThreshold(t *testing.T) {
 	f := newHandshakeFixture(t)
-	for range overloadThreshold {
+	for range overloadHandshakeCount {
 		assert.False(t, f.auth.Overloaded())
 		_, _, err := f.beginHandshake("192.0.2.9:1")
 		require.NoError(t, err)
@@ -251,7 +251,7 @@ func TestHandshakesOverLimitAreQueued(t *testing.T) {
 			}
 			all = append(all, proceeded)
 		}
-		assert.Len(t, all, maxHostHandshakes, "one host leaves capacity for the next")
+		assert.Len(t, all, maxHandshakesPerHost, "one host leaves capacity for the next")
 		_, other := waits("192.0.2.2:1")
 		require.NoError(t, <-other, "another host need not wait")
 		f.clock.Advance(handshakeWindow)
@@ -262,8 +262,8 @@ func TestHandshakesOverLimitAreQueued(t *testing.T) {
 		}
 		close(closed)
 		require.ErrorIs(t, <-last, errTooManyHandshakes)
-		assert.Empty(t, f.queuedWeight.ByKey)
-		assert.Zero(t, f.queuedWeight.Total)
+		assert.Empty(t, f.queuedWeightByHost.ByKey)
+		assert.Zero(t, f.queuedWeightByHost.Total)
 	})
 }
 
@@ -294,7 +294,7 @@ func TestSuccessfulHandshakeReleasesSlot(t *testing.T) {
 		}
 		for _, a := range arrivals {
 			require.NoError(t, a.AwaitAdmission(nil))
-			require.LessOrEqual(t, f.Total, int64(maxHostHandshakes))
+			require.LessOrEqual(t, f.Total, int64(maxHandshakesPerHost))
 			a.markSucceeded()
 		}
 		assert.Empty(t, f.queuesByHost)
@@ -341,8 +341,8 @@ func TestHandshakeIsRejectedWhileTheRunQueueIsStuck(t *testing.T) {
 			require.NoError(t, err)
 			return a
 		}
-		for range maxRunQueueSlots {
-			h.runQueueSlots <- struct{}{}
+		for range maxCPUSlots {
+			h.cpuSemaphore <- struct{}{}
 		}
 		rejected, began := begin(), h.clock.Now()
 		require.ErrorIs(t, rejected.AwaitAdmission(nil), errTooManyHandshakes)
@@ -351,7 +351,7 @@ func TestHandshakeIsRejectedWhileTheRunQueueIsStuck(t *testing.T) {
 		require.False(t, h.failedHosts.contains(rejected.host, h.clock.Now()), "the host must not become a suspect")
 		h.recordNodeHost("n2", "[::1]:1")
 		require.NoError(t, begin().AwaitAdmission(nil), "another node gets through")
-		<-h.runQueueSlots
+		<-h.cpuSemaphore
 		for range 2 {
 			require.NoError(t, begin().AwaitAdmission(nil), "an unfinished handshake holds no slot")
 		}

@@ -31,13 +31,13 @@ type Handshake struct {
 	isAddressVerified bool
 	weight            HandshakeWeight
 
-	// The fields below are guarded by limiter.mu. record is nil while the handshake is queued, and
+	// The fields below are guarded by limiter.mu. limiterEntry is nil while the handshake is queued, and
 	// dequeuedCh is closed when it leaves the queue.
-	record               *handshakeRecord
+	limiterEntry         *handshakeEntry
 	dequeuedCh           chan struct{}
 	succeeded, withdrawn bool
-	// chargedBucket is the newHostRateLimit bucket that was charged for this handshake, or nil.
-	chargedBucket *ratelimit.TokenBucket
+	// chargedRateBucket is the unknownHostRateLimit bucket that was charged for this handshake, or nil.
+	chargedRateBucket *ratelimit.TokenBucket
 }
 
 // BeginHandshake registers a new connection before its handshake. When the connection closes, the
@@ -48,16 +48,16 @@ func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, ve
 	a := &Handshake{limiter: h, ctx: ctx, host: HostKey(from), isAddressVerified: verified, weight: weight}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.startQueued(a.host) // serve the queue first, so that a reconnect loop cannot starve others at the same address
-	a.record = h.tryStart(a.host)
-	if a.record == nil {
-		if !h.queuedWeight.HasCapacityFor(a.host, int64(weight), maxQueuedWeight) {
+	h.startQueuedHandshakes(a.host) // serve the queue first, so that a reconnect loop cannot starve others at the same address
+	a.limiterEntry = h.tryStart(a.host)
+	if a.limiterEntry == nil {
+		if !h.queuedWeightByHost.HasCapacityFor(a.host, int64(weight), maxQueuedWeightPerHost) {
 			return nil, errTooManyHandshakes
 		}
 		if h.queuesByHost == nil {
 			h.queuesByHost = map[netip.Prefix][]*Handshake{}
 		}
-		h.queuedWeight.Add(a.host, int64(weight))
+		h.queuedWeightByHost.Add(a.host, int64(weight))
 		h.queuesByHost[a.host], a.dequeuedCh = append(h.queuesByHost[a.host], a), make(chan struct{})
 	}
 	context.AfterFunc(ctx, a.End)
@@ -70,7 +70,7 @@ func (auth *Authenticator) Overloaded() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.pruneExpired()
-	return h.Total >= overloadThreshold
+	return h.Total >= overloadHandshakeCount
 }
 
 // AwaitAdmission blocks until the handshake may continue, or returns an error if it is rejected. It waits for
@@ -99,7 +99,7 @@ func (ha *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
 // reconnect as well. No slot is held during I/O, so a slow peer cannot delay others.
 func (ha *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
 	h := ha.limiter
-	if !h.acquireRunQueueSlot(cancelCh) {
+	if !h.acquireCPUSlot(cancelCh) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.isNodeHost(ha.host) && h.ByKey[ha.host] <= reservedHandshakesPerHost {
@@ -109,22 +109,22 @@ func (ha *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
 		return errTooManyHandshakes
 	}
 	runtime.Gosched()
-	<-h.runQueueSlots
+	<-h.cpuSemaphore
 	return nil
 }
 
-// acquireRunQueueSlot tries to acquire the runQueueSlots semaphore for up to maxCPUWait, and reports whether
+// acquireCPUSlot tries to acquire the cpuSemaphore semaphore for up to maxCPUWait, and reports whether
 // it succeeded. The caller must not hold mu.
-func (h *handshakeLimiter) acquireRunQueueSlot(cancelCh <-chan struct{}) bool {
+func (h *handshakeLimiter) acquireCPUSlot(cancelCh <-chan struct{}) bool {
 	select {
-	case h.runQueueSlots <- struct{}{}:
+	case h.cpuSemaphore <- struct{}{}:
 		return true
 	default:
 	}
 	timer := h.clock.NewTimer(maxCPUWait)
 	defer timer.Stop()
 	select {
-	case h.runQueueSlots <- struct{}{}:
+	case h.cpuSemaphore <- struct{}{}:
 		return true
 	case <-timer.Chan():
 	case <-cancelCh:
@@ -132,7 +132,7 @@ func (h *handshakeLimiter) acquireRunQueueSlot(cancelCh <-chan struct{}) bool {
 	return false
 }
 
-// applyRateLimit applies newHostRateLimit and returns how long the handshake must wait. If it also returns
+// applyRateLimit applies unknownHostRateLimit and returns how long the handshake must wait. If it also returns
 // an error, the handshake is rejected after the wait.
 func (ha *Handshake) applyRateLimit() (time.Duration, error) {
 	h := ha.limiter
@@ -141,16 +141,16 @@ func (ha *Handshake) applyRateLimit() (time.Duration, error) {
 	if h.isKnownHost(ha.host) {
 		return 0, nil
 	}
-	now, bucket := h.clock.Now(), &h.newHostBucket
+	now, bucket := h.clock.Now(), &h.unknownHostBucket
 	if h.isSuspectHost(ha.host) {
 		bucket = &h.suspectHostBucket
 	}
-	if newHostRateLimit().RefillTime(1-bucket.Tokens(newHostRateLimit(), now)) > minQueueTimeout {
+	if unknownHostRateLimit().RefillTime(1-bucket.Tokens(unknownHostRateLimit(), now)) > minHandshakeQueueTimeout {
 		ha.withdrawn = true // don't record a failure for the host
-		return minQueueTimeout, errTooManyHandshakes
+		return minHandshakeQueueTimeout, errTooManyHandshakes
 	}
-	ha.chargedBucket = bucket
-	return bucket.Take(newHostRateLimit(), 1, now), nil
+	ha.chargedRateBucket = bucket
+	return bucket.Take(unknownHostRateLimit(), 1, now), nil
 }
 
 // awaitCapacity waits until the host is below its handshake limit.
@@ -159,7 +159,7 @@ func (ha *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
 		return nil
 	}
 	h := ha.limiter
-	timer := h.clock.NewTimer(minQueueTimeout + rand.N(minQueueTimeout))
+	timer := h.clock.NewTimer(minHandshakeQueueTimeout + rand.N(minHandshakeQueueTimeout))
 	defer timer.Stop()
 	h.mu.Lock()
 	h.scheduleQueueCheck()
@@ -171,9 +171,9 @@ func (ha *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.startQueued(ha.host)
+	h.startQueuedHandshakes(ha.host)
 	ha.leaveQueue()
-	if ha.record == nil {
+	if ha.limiterEntry == nil {
 		return errTooManyHandshakes
 	}
 	return nil
@@ -185,9 +185,9 @@ func (ha *Handshake) Withdraw() {
 	ha.limiter.mu.Lock()
 	defer ha.limiter.mu.Unlock()
 	ha.withdrawn = true
-	if ha.record != nil {
-		ha.limiter.uncountHandshake(ha.record)
-		ha.limiter.startQueued(ha.host)
+	if ha.limiterEntry != nil {
+		ha.limiter.uncountHandshake(ha.limiterEntry)
+		ha.limiter.startQueuedHandshakes(ha.host)
 	}
 }
 
@@ -200,26 +200,26 @@ func (ha *Handshake) markSucceeded() {
 		return // the connection has closed, so End may already have run
 	}
 	ha.succeeded = true
-	if ha.chargedBucket != nil {
-		ha.chargedBucket.Take(newHostRateLimit(), -1, h.clock.Now())
+	if ha.chargedRateBucket != nil {
+		ha.chargedRateBucket.Take(unknownHostRateLimit(), -1, h.clock.Now())
 	}
-	h.recordSuccess(ha.record)
-	h.startQueued(ha.host)
+	h.recordSuccess(ha.limiterEntry)
+	h.startQueuedHandshakes(ha.host)
 }
 
-// startQueued starts as many of a host's queued handshakes as its limit allows, oldest first.
-func (h *handshakeLimiter) startQueued(host netip.Prefix) {
+// startQueuedHandshakes starts as many of a host's queued handshakes as its limit allows, oldest first.
+func (h *handshakeLimiter) startQueuedHandshakes(host netip.Prefix) {
 	for len(h.queuesByHost[host]) > 0 {
 		next := h.queuesByHost[host][0]
-		next.record = h.tryStart(host)
-		if next.record == nil {
+		next.limiterEntry = h.tryStart(host)
+		if next.limiterEntry == nil {
 			return
 		}
 		next.leaveQueue()
 	}
 }
 
-// scheduleQueueCheck periodically calls startQueued for as long as any handshakes are queued.
+// scheduleQueueCheck periodically calls startQueuedHandshakes for as long as any handshakes are queued.
 func (h *handshakeLimiter) scheduleQueueCheck() {
 	if h.isQueueTimerSet || len(h.queuesByHost) == 0 {
 		return
@@ -229,7 +229,7 @@ func (h *handshakeLimiter) scheduleQueueCheck() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		for host := range h.queuesByHost {
-			h.startQueued(host)
+			h.startQueuedHandshakes(host)
 		}
 		h.isQueueTimerSet = false
 		h.scheduleQueueCheck()
@@ -242,10 +242,10 @@ func (ha *Handshake) End() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case ha.record == nil:
+	case ha.limiterEntry == nil:
 		ha.leaveQueue()
 	case ha.succeeded:
-		h.recordClose(ha.record)
+		h.recordConnClosed(ha.limiterEntry)
 	case ha.isAddressVerified && !ha.withdrawn: // an unverified address could be spoofed
 		h.failedHosts.add(ha.host, h.clock.Now())
 	}
@@ -262,6 +262,6 @@ func (ha *Handshake) leaveQueue() {
 	if len(h.queuesByHost[ha.host]) == 0 {
 		delete(h.queuesByHost, ha.host)
 	}
-	h.queuedWeight.Add(ha.host, -int64(ha.weight))
+	h.queuedWeightByHost.Add(ha.host, -int64(ha.weight))
 	close(ha.dequeuedCh)
 }

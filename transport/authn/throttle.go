@@ -20,16 +20,16 @@ const (
 	// CostWebUI is the cost of sending the web UI.
 	CostWebUI ResponseCost = 32
 
-	// hostCostPerSecond is the rate limit for each host, in ResponseCost units. totalCostPerSecond is the limit
+	// maxHostCostPerSecond is the rate limit for each host, in ResponseCost units. maxTotalCostPerSecond is the limit
 	// for all hosts combined.
-	hostCostPerSecond  = 1024
-	totalCostPerSecond = 4 * hostCostPerSecond
+	maxHostCostPerSecond  = 1024
+	maxTotalCostPerSecond = 4 * maxHostCostPerSecond
 	// maxThrottleDelay is the maximum time to wait for either the per-host budget or the total budget.
 	maxThrottleDelay = 4 * time.Second
 )
 
-// unauthenticatedBudget limits the responses to unauthenticated requests.
-type unauthenticatedBudget struct {
+// unauthenticatedLimiter limits the responses to unauthenticated requests.
+type unauthenticatedLimiter struct {
 	totalBucket ratelimit.TokenBucket
 	// Hosts share a bucket if their addresses have the same hash.
 	hostBuckets [256]ratelimit.TokenBucket
@@ -42,9 +42,9 @@ type unauthenticatedBudget struct {
 // Throttle returns false if the backlog is too long, ctx is canceled or the connection closes. The
 // gateway should then send at most a short error.
 func (c *GatewayConn) Throttle(ctx context.Context, cost ResponseCost) bool {
-	budget := &c.auth.unauthenticatedBudget
+	budget := &c.auth.unauthenticatedLimiter
 	host := &budget.hostBuckets[byte(crc32.ChecksumIEEE(c.host.Addr().AsSlice()))]
-	return c.awaitBudget(ctx, host, hostCostPerSecond, cost) && c.awaitBudget(ctx, &budget.totalBucket, totalCostPerSecond, cost)
+	return c.awaitBudget(ctx, host, maxHostCostPerSecond, cost) && c.awaitBudget(ctx, &budget.totalBucket, maxTotalCostPerSecond, cost)
 }
 
 func (c *GatewayConn) awaitBudget(ctx context.Context, bucket *ratelimit.TokenBucket, perSecond float64, cost ResponseCost) bool {

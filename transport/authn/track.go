@@ -34,19 +34,19 @@ func (auth *Authenticator) TrackConn(conn transport.Conn, peer *VerifiedPeer) {
 	})
 }
 
-// TrackTLS is like TrackConn for a server that does its own handshakes. It closes the connection
+// TrackTLSConn is like TrackConn for a server that does its own handshakes. It closes the connection
 // immediately if the client certificate is invalid. The caller must call untrack when the connection ends.
-func (auth *Authenticator) TrackTLS(conn *tls.Conn) (untrack func()) {
+func (auth *Authenticator) TrackTLSConn(conn *tls.Conn) (untrack func()) {
 	if chain := conn.ConnectionState().PeerCertificates; len(chain) > 0 {
-		if peer, err := auth.verifyDialer(conn.RemoteAddr(), chain); err == nil {
-			return auth.trackVerifiedTLS(conn.NetConn(), peer)
+		if peer, err := auth.verifyIncomingPeer(conn.RemoteAddr(), chain); err == nil {
+			return auth.trackVerifiedTLSConn(conn.NetConn(), peer)
 		}
 		_ = conn.NetConn().Close()
 	}
 	return func() {}
 }
 
-func (auth *Authenticator) trackVerifiedTLS(conn net.Conn, peer *VerifiedPeer) (untrack func()) {
+func (auth *Authenticator) trackVerifiedTLSConn(conn net.Conn, peer *VerifiedPeer) (untrack func()) {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
 	auth.peersByTLSConn[conn] = peer

@@ -35,7 +35,7 @@ func (auth *Authenticator) DistrustedConns() []transport.Conn {
 // certificate from a different CA.
 func (auth *Authenticator) OutdatedConns() []transport.Conn {
 	creds := auth.deps.Credentials()
-	return auth.filterConns(func(c *VerifiedPeer) bool { return c.isOutgoing && c.issuerID != creds.IssuerID })
+	return auth.filterConns(func(c *VerifiedPeer) bool { return c.isOutgoing && c.dialerIssuerID != creds.IssuerID })
 }
 
 func (auth *Authenticator) filterConns(matches func(*VerifiedPeer) bool) []transport.Conn {
@@ -57,11 +57,11 @@ func (auth *Authenticator) ClientCountsByCA() map[string]int {
 	count := map[string]int{}
 	for _, c := range auth.peersByConn {
 		if !c.isOutgoing && c.Node == "" {
-			count[c.issuerID]++
+			count[c.dialerIssuerID]++
 		}
 	}
 	for _, c := range auth.peersByTLSConn {
-		count[c.issuerID]++
+		count[c.dialerIssuerID]++
 	}
 	return count
 }
@@ -81,9 +81,9 @@ type outdatedCertLogger struct {
 	logger *slog.Logger
 	clock  clockwork.Clock
 
-	mu             sync.Mutex
-	loggedWarnings map[string]struct{}
-	intervalStart  time.Time
+	mu                sync.Mutex
+	loggedWarnings    map[string]struct{}
+	intervalStartedAt time.Time
 }
 
 // logWarnings warns about a peer's certificate. formerCA is the issuing CA's ID if that CA is being
@@ -92,8 +92,8 @@ func (o *outdatedCertLogger) logWarnings(peer transport.Peer, formerCA string, c
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := o.clock.Now()
-	if o.loggedWarnings == nil || now.Sub(o.intervalStart) >= certWarningInterval {
-		o.loggedWarnings, o.intervalStart = map[string]struct{}{}, now
+	if o.loggedWarnings == nil || now.Sub(o.intervalStartedAt) >= certWarningInterval {
+		o.loggedWarnings, o.intervalStartedAt = map[string]struct{}{}, now
 	}
 	warnOnce := func(message, key string, value any) {
 		id := key + peer.Principal

@@ -35,9 +35,9 @@ const (
 	keyMismatchTimeout = time.Second
 	// keyMismatchRetryDelay is how long New waits before rereading a mismatched key and certificate.
 	keyMismatchRetryDelay = 50 * time.Millisecond
-	// If the certificate expires in less than urgentReloadThreshold, the files are reread on every handshake,
+	// If the certificate expires in less than urgentReloadBeforeExpiry, the files are reread on every handshake,
 	// because polling may be too slow.
-	urgentReloadThreshold = 30 * time.Second
+	urgentReloadBeforeExpiry = 30 * time.Second
 )
 
 // Reloader holds the credentials that a process uses for new connections. It is safe for
@@ -51,13 +51,13 @@ type Reloader struct {
 	wakeCh chan struct{}
 
 	mu sync.Mutex
-	// lastFiles holds the file contents from the last load attempt.
-	lastFiles   CredentialFiles
-	lastReadErr string
-	lastLoadErr error
-	// polledFiles holds the file contents from the previous poll.
-	polledFiles CredentialFiles
-	polledErr   string
+	// lastLoadFiles holds the file contents from the last load attempt.
+	lastLoadFiles CredentialFiles
+	lastReadErr   string
+	lastLoadErr   error
+	// lastPollFiles holds the file contents from the previous poll.
+	lastPollFiles CredentialFiles
+	lastPollErr   string
 }
 
 // New returns a Reloader that starts with the given file contents, or the error from
@@ -75,7 +75,7 @@ func New(first CredentialFiles, deps Deps) (*Reloader, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Reloader{deps: deps, lastFiles: first, wakeCh: make(chan struct{}, 1)}
+	r := &Reloader{deps: deps, lastLoadFiles: first, wakeCh: make(chan struct{}, 1)}
 	r.currentCreds.Store(creds)
 	return r, nil
 }
@@ -89,7 +89,7 @@ func (r *Reloader) FilesUnusable() bool { return r.filesUnusable.Load() }
 // HandshakeCredentials is like Current, but first rereads the files if the certificate is about to
 // expire or has expired.
 func (r *Reloader) HandshakeCredentials() *certs.Credentials {
-	if creds := r.Current(); creds.TimeUntil(creds.NotAfter) < urgentReloadThreshold {
+	if creds := r.Current(); creds.TimeUntil(creds.NotAfter) < urgentReloadBeforeExpiry {
 		r.ReloadIfChanged()
 	}
 	return r.Current()
@@ -108,7 +108,7 @@ func (r *Reloader) ReloadIfChanged() {
 // operator-initiated reloads.
 func (r *Reloader) Reload() {
 	r.mu.Lock()
-	r.lastFiles, r.lastReadErr = CredentialFiles{}, ""
+	r.lastLoadFiles, r.lastReadErr = CredentialFiles{}, ""
 	r.mu.Unlock()
 	r.ReloadIfChanged()
 	select {
@@ -124,8 +124,8 @@ func (r *Reloader) poll() {
 	defer r.mu.Unlock()
 	files, err := r.deps.ReadFiles()
 	reason := errorText(err)
-	if same := reason == r.polledErr && files.equal(r.polledFiles); !same {
-		r.polledFiles, r.polledErr = files, reason
+	if same := reason == r.lastPollErr && files.equal(r.lastPollFiles); !same {
+		r.lastPollFiles, r.lastPollErr = files, reason
 		return
 	}
 	r.loadIfChanged(files, err)
@@ -142,11 +142,11 @@ func (r *Reloader) loadIfChanged(files CredentialFiles, err error) {
 		return
 	}
 	r.lastReadErr = ""
-	changed := !files.equal(r.lastFiles)
+	changed := !files.equal(r.lastLoadFiles)
 	if !changed && !errors.Is(r.lastLoadErr, certs.ErrExpired) { // retry a certificate that was not valid yet
 		return
 	}
-	r.lastFiles = files
+	r.lastLoadFiles = files
 	next, err := r.deps.LoadCredentials(files)
 	r.lastLoadErr = err
 	if err != nil {

@@ -19,8 +19,8 @@ const (
 	warningRepeatInterval = 24 * time.Hour
 )
 
-// ConnSource finds connections that were established with old credentials. *quictcp.Network implements it.
-type ConnSource interface {
+// StaleConnSource finds connections that were established with old credentials. *quictcp.Network implements it.
+type StaleConnSource interface {
 	// DistrustedConns returns the connections to peers that the current credentials do not trust.
 	DistrustedConns() []transport.Conn
 	// OutdatedConns returns the outgoing connections that use a certificate from this process's previous CA.
@@ -31,21 +31,21 @@ type ConnSource interface {
 // fileWatcher is the state of Watch.
 type fileWatcher struct {
 	*Reloader
-	conns            ConnSource
+	connSource       StaleConnSource
 	lastCheckedCreds *certs.Credentials
-	// needsRecheck forces one more check, to catch handshakes that were in progress during the reload.
-	needsRecheck bool
+	// needsConnRecheck forces one more check, to catch handshakes that were in progress during the reload.
+	needsConnRecheck bool
 	// lastDialError is the last reason why a peer did not accept the new certificate.
-	lastDialError string
-	lastWarnings  string
-	lastWarnedAt  time.Time
+	lastDialError      string
+	lastExpiryWarnings string
+	lastWarnedAt       time.Time
 }
 
 // Watch polls the files until ctx is canceled. Changes take effect within two intervals, and peers
 // that are no longer trusted are disconnected within DrainTimeout after that. If the new certificate
 // is from a different CA, outgoing connections are also reestablished.
-func (r *Reloader) Watch(ctx context.Context, interval time.Duration, conns ConnSource) {
-	f := &fileWatcher{Reloader: r, conns: conns, lastCheckedCreds: r.Current()}
+func (r *Reloader) Watch(ctx context.Context, interval time.Duration, conns StaleConnSource) {
+	f := &fileWatcher{Reloader: r, connSource: conns, lastCheckedCreds: r.Current()}
 	ticker := r.deps.Clock.NewTicker(interval)
 	defer ticker.Stop()
 	for {
@@ -64,26 +64,26 @@ func (r *Reloader) Watch(ctx context.Context, interval time.Duration, conns Conn
 // closeStaleConns closes connections that a credential change has invalidated.
 func (f *fileWatcher) closeStaleConns(ctx context.Context) {
 	creds := f.Current()
-	if creds == f.lastCheckedCreds && !f.needsRecheck {
+	if creds == f.lastCheckedCreds && !f.needsConnRecheck {
 		return
 	}
-	f.needsRecheck = creds != f.lastCheckedCreds
+	f.needsConnRecheck = creds != f.lastCheckedCreds
 	f.lastCheckedCreds = creds
-	f.closeDistrusted(ctx)
-	f.closeOutdated(ctx)
+	f.closeDistrustedConns(ctx)
+	f.closeOutdatedConns(ctx)
 }
 
-// closeOutdated closes outgoing connections that use a certificate from the previous CA, forcing their owners to
+// closeOutdatedConns closes outgoing connections that use a certificate from the previous CA, forcing their owners to
 // redial before that CA is dropped. It keeps a connection if a test dial with the new certificate fails.
-func (f *fileWatcher) closeOutdated(ctx context.Context) {
-	outdated := f.conns.OutdatedConns()
+func (f *fileWatcher) closeOutdatedConns(ctx context.Context) {
+	outdated := f.connSource.OutdatedConns()
 	for i, c := range outdated {
 		if i > 0 && !f.waitBetweenCloses(ctx, len(outdated)) {
 			return
 		}
-		probe, err := f.conns.Dial(ctx, c.Peer().Address)
+		probe, err := f.connSource.Dial(ctx, c.Peer().Address)
 		if err != nil {
-			f.needsRecheck = true
+			f.needsConnRecheck = true
 			if reason := err.Error(); reason != f.lastDialError && ctx.Err() == nil {
 				f.lastDialError = reason
 				f.deps.Logger.Warn("failed to connect to peer with the new certificate; keeping the existing connection",
@@ -96,9 +96,9 @@ func (f *fileWatcher) closeOutdated(ctx context.Context) {
 	}
 }
 
-// closeDistrusted closes the connections to peers that are no longer trusted.
-func (f *fileWatcher) closeDistrusted(ctx context.Context) {
-	distrusted := f.conns.DistrustedConns()
+// closeDistrustedConns closes the connections to peers that are no longer trusted.
+func (f *fileWatcher) closeDistrustedConns(ctx context.Context) {
+	distrusted := f.connSource.DistrustedConns()
 	for i, c := range distrusted {
 		if i > 0 && !f.waitBetweenCloses(ctx, len(distrusted)) {
 			return
@@ -127,8 +127,8 @@ func (f *fileWatcher) logExpiryWarnings() {
 	for _, w := range warnings {
 		text += w.Text + "\n"
 	}
-	if now := f.deps.Clock.Now(); text != f.lastWarnings || now.Sub(f.lastWarnedAt) >= warningRepeatInterval {
-		f.lastWarnings, f.lastWarnedAt = text, now
+	if now := f.deps.Clock.Now(); text != f.lastExpiryWarnings || now.Sub(f.lastWarnedAt) >= warningRepeatInterval {
+		f.lastExpiryWarnings, f.lastWarnedAt = text, now
 		for _, w := range warnings {
 			if w.Expired {
 				f.deps.Logger.Error(w.Text)

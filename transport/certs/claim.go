@@ -38,10 +38,10 @@ func claimedNodeID(presented []*x509.Certificate) string {
 	if len(presented) == 1 || !bytes.Equal(last.RawSubjectPublicKeyInfo, presented[0].RawSubjectPublicKeyInfo) {
 		return ""
 	}
-	return nodeInCommonName(last)
+	return nodeIDFromCommonName(last)
 }
 
-func nodeInCommonName(cert *x509.Certificate) string {
+func nodeIDFromCommonName(cert *x509.Certificate) string {
 	if id, ok := strings.CutPrefix(cert.Subject.CommonName, nodePrincipalPrefix); ok && isNodeID(id) {
 		return id
 	}

@@ -17,12 +17,12 @@ import (
 type Credentials struct {
 	certificate tls.Certificate
 	parsedChain []*x509.Certificate
-	// certWithNodeIDClaim is parsedChain plus a certificate that states the node ID (see withNodeClaim), or
+	// certWithNodeIDClaim is parsedChain plus a certificate that states the node ID (see appendNodeIDClaim), or
 	// nil if the common name already identifies the node.
 	certWithNodeIDClaim *tls.Certificate
 	namingRules         NamingRules
 	trustedCAs          []*x509.Certificate
-	roots               *x509.CertPool
+	rootCAPool          *x509.CertPool
 	wallClock           func() time.Time
 	statelessResetKey   [sha256.Size]byte
 	certFile            string
@@ -88,7 +88,7 @@ func LoadNode(bundle []byte, own KeyPair, wall func() time.Time, naming NamingRu
 	if err := cmp.Or(err, checkTLSCompatible(leaf)); err != nil {
 		return nil, fmt.Errorf("%s: %w", cmp.Or(own.CertFile, "certificate"), err)
 	}
-	if nodeInCommonName(leaf) == node && slices.Equal(c.namingRules.matchNodeIDs(certificateNames(leaf)), []string{node}) {
+	if nodeIDFromCommonName(leaf) == node && slices.Equal(c.namingRules.matchNodeIDs(certificateNames(leaf)), []string{node}) {
 		return c, nil
 	}
 	// Nodes that share a certificate need different reset keys. Otherwise an attacker could use one node
@@ -127,11 +127,11 @@ func parseCredentials(bundle []byte, own KeyPair, wall func() time.Time, naming 
 	}
 	c := &Credentials{
 		certificate: tls.Certificate{PrivateKey: key, Leaf: leaf}, parsedChain: presented, namingRules: naming,
-		trustedCAs: cas, roots: x509.NewCertPool(), wallClock: wall,
+		trustedCAs: cas, rootCAPool: x509.NewCertPool(), wallClock: wall,
 		Serial: leaf.SerialNumber.Text(16), IssuedAt: IssueTime(leaf), certFile: own.CertFile,
 	}
 	for _, a := range cas {
-		c.roots.AddCert(a)
+		c.rootCAPool.AddCert(a)
 	}
 	signed := c.findChain(presented)
 	if signed == nil {
@@ -209,7 +209,7 @@ func (c *Credentials) RejectionError(cause error, details string) error {
 func (c *Credentials) ServerTLS(protocol string, rejected func(error)) *tls.Config {
 	cfg := c.UnverifiedServerTLS(protocol)
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		_, err := c.VerifyDialer(state.PeerCertificates)
+		_, err := c.VerifyIncomingChain(state.PeerCertificates)
 		if err != nil && rejected != nil {
 			rejected(err)
 		}
@@ -219,7 +219,7 @@ func (c *Credentials) ServerTLS(protocol string, rejected func(error)) *tls.Conf
 }
 
 // UnverifiedServerTLS returns a configuration that accepts any client certificate whose key the client
-// holds. The caller must call VerifyDialer before using the connection. Verifying after the handshake
+// holds. The caller must call VerifyIncomingChain before using the connection. Verifying after the handshake
 // lets the server send a detailed error instead of a bare TLS alert.
 func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 	cfg := c.baseTLSConfig(protocol)
@@ -234,7 +234,7 @@ func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 }
 
 // Roots returns the trusted CAs as a new pool.
-func (c *Credentials) Roots() *x509.CertPool { return c.roots.Clone() }
+func (c *Credentials) Roots() *x509.CertPool { return c.rootCAPool.Clone() }
 
 // ClientTLS returns a configuration for dialing. It requires TLS 1.3 and a node certificate from a
 // trusted CA. Otherwise the handshake fails with one of this package's errors.

@@ -200,7 +200,7 @@ func TestUnrelatedCertificatesAreNotNodes(t *testing.T) {
 			require.ErrorIs(t, err, c.want, "as listener")
 		})
 	}
-	_, err := n1.VerifyDialer(shared.chain)
+	_, err := n1.VerifyIncomingChain(shared.chain)
 	require.ErrorIs(t, err, certs.ErrWrongCertType, "the nodes' certificate is no client")
 }
 
@@ -213,7 +213,7 @@ func TestMisleadingNamesAreRejected(t *testing.T) {
 		"spiffe://example.com/shop/../admin", "spiffe://example.com/shop/%77eb", "spiffe://example.com/shop/web?x",
 		"spiffe://example.org/shop/web", "spiffe://example.com/shop/" + strings.Repeat("x", certs.MaxPrincipalLength),
 	} {
-		_, err := n1.VerifyDialer(issuing.issue(t, names).chain)
+		_, err := n1.VerifyIncomingChain(issuing.issue(t, names).chain)
 		assert.ErrorIs(t, err, certs.ErrNoIdentity, names)
 	}
 }
@@ -254,7 +254,7 @@ func TestIntermediateCACanBeTrustedWithoutRoot(t *testing.T) {
 	assert.True(t, shared.loadAsNode(t, root, "n1").TrustsChain(cousin.chain))
 	n1, padded := shared.loadAsNode(t, issuing, "n1"), slices.Concat(cousin.chain, issuing.chain)
 	assert.False(t, n1.TrustsChain(padded))
-	_, err := n1.VerifyDialer(padded)
+	_, err := n1.VerifyIncomingChain(padded)
 	require.ErrorIs(t, err, certs.ErrUnknownCA)
 }
 
@@ -300,7 +300,7 @@ func TestNamePatternValidation(t *testing.T) {
 	for _, bad := range []certs.NamePattern{
 		"", "node/*", "cn:", "cn: x", "cn:*-*", "cn:*", "dns:*", "dns:locks.*", "dns:*.Example.com", "spiffe://*", "spiffe://example.com*",
 	} {
-		assert.ErrorIs(t, bad.CheckForNodes(), certs.ErrInvalidName, bad)
+		assert.ErrorIs(t, bad.CheckNodePattern(), certs.ErrInvalidName, bad)
 	}
 }
 
@@ -357,7 +357,7 @@ func TestChainExpiresAtEarliestNotAfter(t *testing.T) {
 		leaf := root.issue(t, "cn:Issuing", asCA, ends[1]).issue(t, serverNamePattern+" "+allNodesPattern, ends[2])
 		n1, want := leaf.loadAsNode(t, root, "n1"), testNow.Add(time.Minute)
 		assert.Equal(t, want, n1.NotAfter, name)
-		for _, verify := range []func([]*x509.Certificate) (certs.TrustInfo, error){n1.VerifyDialer, n1.VerifyServer} {
+		for _, verify := range []func([]*x509.Certificate) (certs.ChainTrust, error){n1.VerifyIncomingChain, n1.VerifyServer} {
 			trust, err := verify(leaf.withNodeClaim(t, "n2").chain) // the claim is not part of the verified chain
 			require.NoError(t, err)
 			assert.Equal(t, want, trust.ExpiresAt, name)

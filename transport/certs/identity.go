@@ -49,7 +49,7 @@ func (c *Credentials) IdentifyServer(presented []*x509.Certificate) (principal, 
 	if len(presented) == 0 {
 		return "", "", ErrNoCertificate
 	}
-	node = cmp.Or(claimedNodeID(presented), nodeInCommonName(presented[0]))
+	node = cmp.Or(claimedNodeID(presented), nodeIDFromCommonName(presented[0]))
 	switch {
 	case node == "":
 		return "", "", fmt.Errorf("%w: %s is not a node certificate", ErrWrongCertType, describeCert(presented[0]))

@@ -44,8 +44,8 @@ func (p NamePattern) Check() error {
 	return nil
 }
 
-// CheckForNodes is like Check, and also rejects a pattern that matches every name.
-func (p NamePattern) CheckForNodes() error {
+// CheckNodePattern is like Check, and also rejects a pattern that matches every name.
+func (p NamePattern) CheckNodePattern() error {
 	if p == commonNamePrefix+"*" || p == dnsNamePrefix+"*" || p == spiffePrefix+"*" {
 		return fmt.Errorf("%w: %q is too broad: use a pattern that only matches node certificates, such as dns:*.locks.example.com",
 			ErrInvalidName, p)

@@ -14,42 +14,42 @@ import (
 // caIDBytes is the number of key ID bytes used in a CA ID.
 const caIDBytes = 4
 
-// TrustInfo describes a verified certificate chain.
-type TrustInfo struct {
+// ChainTrust describes a verified certificate chain.
+type ChainTrust struct {
 	// IssuerID is the ID of the trusted CA.
 	IssuerID string
 	// ExpiresAt is the earliest expiry time in the chain, including the CA certificate.
 	ExpiresAt time.Time
 }
 
-func (ch certChain) trustInfo() TrustInfo {
-	return TrustInfo{IssuerID: CAID(ch.root()), ExpiresAt: ch.notAfter()}
+func (ch certChain) toChainTrust() ChainTrust {
+	return ChainTrust{IssuerID: CAID(ch.root()), ExpiresAt: ch.notAfter()}
 }
 
-// VerifyDialer verifies the certificate chain presented on an incoming connection. On failure, it
+// VerifyIncomingChain verifies the certificate chain presented on an incoming connection. On failure, it
 // returns one of this package's errors.
-func (c *Credentials) VerifyDialer(presented []*x509.Certificate) (TrustInfo, error) {
+func (c *Credentials) VerifyIncomingChain(presented []*x509.Certificate) (ChainTrust, error) {
 	verified, err := c.verifyChain("" /* file */, presented, x509.ExtKeyUsageClientAuth)
 	if err != nil {
-		return TrustInfo{}, err
+		return ChainTrust{}, err
 	}
 	_, node, err := c.Identify(presented)
 	if err != nil {
-		return TrustInfo{}, err
+		return ChainTrust{}, err
 	}
 	if node != "" && slices.ContainsFunc(verified[1:], restrictsKeyUsage) { // a client-only CA must not be able to issue node certificates
 		return c.VerifyServer(presented)
 	}
-	return verified.trustInfo(), nil
+	return verified.toChainTrust(), nil
 }
 
 // VerifyServer checks a server's certificate chain. ClientTLS also checks its names.
-func (c *Credentials) VerifyServer(presented []*x509.Certificate) (TrustInfo, error) {
+func (c *Credentials) VerifyServer(presented []*x509.Certificate) (ChainTrust, error) {
 	verified, err := c.verifyChain("" /* file */, presented, x509.ExtKeyUsageServerAuth)
 	if err != nil {
-		return TrustInfo{}, err
+		return ChainTrust{}, err
 	}
-	return verified.trustInfo(), nil
+	return verified.toChainTrust(), nil
 }
 
 // TimeUntil returns the time left until t on the clock that certificates are checked against.
@@ -87,7 +87,7 @@ func (c *Credentials) verifyChain(file string, presented []*x509.Certificate, us
 		intermediates.AddCert(issuer[0])
 	}
 	chains, err := presented[0].Verify(x509.VerifyOptions{
-		Roots: c.roots, Intermediates: intermediates, CurrentTime: c.wallClock(), KeyUsages: []x509.ExtKeyUsage{usage},
+		Roots: c.rootCAPool, Intermediates: intermediates, CurrentTime: c.wallClock(), KeyUsages: []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
 		return nil, c.translateVerifyError(file, presented, usage, err)

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// staleFallbackDelay is how long to wait for a DNS lookup before falling back to the cached addresses.
-	staleFallbackDelay = 50 * time.Millisecond
+	// cachedAddrFallbackDelay is how long to wait for a DNS lookup before falling back to the cached addresses.
+	cachedAddrFallbackDelay = 50 * time.Millisecond
 	// refreshInterval is how often a DNSCache resolves the names passed to Prefetch.
 	refreshInterval = 30 * time.Second
 )
@@ -58,7 +58,7 @@ func (d *DNSCache) LookupNetIP(ctx context.Context, family, host string) ([]neti
 	}
 	select {
 	case <-d.startRefresh(q):
-	case <-d.clock.After(staleFallbackDelay):
+	case <-d.clock.After(cachedAddrFallbackDelay):
 	case <-ctx.Done():
 	}
 	return d.cachedAddrs(q), nil

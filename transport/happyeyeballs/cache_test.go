@@ -60,7 +60,7 @@ func TestCacheSurvivesDNSFailure(t *testing.T) {
 			ips, err := cache.LookupNetIP(t.Context(), "ip4", "n1")
 			assert.NoError(t, err, step.name)
 			assert.Equal(t, []netip.Addr{netip.MustParseAddr(step.want)}, ips, step.name)
-			assert.LessOrEqual(t, clock.Since(began), staleFallbackDelay, step.name)
+			assert.LessOrEqual(t, clock.Since(began), cachedAddrFallbackDelay, step.name)
 			clock.Sleep(2 * time.Second)
 		}
 	})

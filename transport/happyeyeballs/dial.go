@@ -31,7 +31,7 @@ func Dial(ctx context.Context, resolver Resolver, address string, dial DialFunc)
 	if ip, parseErr := netip.ParseAddr(host); parseErr == nil {
 		return dial(ctx, netip.AddrPortFrom(ip, port), address)
 	}
-	return (&dialRace{resolver: resolver, dial: dial, address: address, port: port}).run(ctx, host)
+	return (&dialRace{resolver: resolver, dialFunc: dial, address: address, port: port}).run(ctx, host)
 }
 
 // ParseHostPort parses HOST:PORT. Its errors wrap transport.ErrInvalidAddress.

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// attemptDelay is how long to wait for one address before also trying the next.
-	attemptDelay = 100 * time.Millisecond
+	// dialAttemptDelay is how long to wait for one address before also trying the next.
+	dialAttemptDelay = 100 * time.Millisecond
 	// resolutionDelay is how long to wait for the second address family after the first has resolved.
 	resolutionDelay = 50 * time.Millisecond
 )
@@ -31,16 +31,16 @@ type Resolver interface {
 // sequence could use up the caller's entire timeout.
 type dialRace struct {
 	resolver Resolver
-	dial     DialFunc
+	dialFunc DialFunc
 	// address is the HOST:PORT passed to Dial.
 	address string
 	port    uint16
 
-	lookupResults                chan lookupResult
-	dialResults                  chan dialResult
-	pendingLookups, pendingDials int
-	untriedAddrs, triedAddrs     []netip.Addr
-	lookupErrs, dialErrs         []error
+	lookupResultCh                       chan lookupResult
+	dialResultCh                         chan dialResult
+	pendingLookupCount, pendingDialCount int
+	untriedAddrs, triedAddrs             []netip.Addr
+	lookupErrs, dialErrs                 []error
 }
 
 // lookupResult is the result of looking up the addresses of one family.
@@ -71,19 +71,19 @@ func (r *dialRace) run(ctx context.Context, host string) (transport.Conn, error)
 		if ctx.Err() != nil { // cancellation also stops the lookups and attempts
 			return nil, r.timeoutError(context.Cause(ctx))
 		}
-		if r.pendingLookups+r.pendingDials+len(r.untriedAddrs) == 0 {
+		if r.pendingLookupCount+r.pendingDialCount+len(r.untriedAddrs) == 0 {
 			return nil, r.combinedError()
 		}
 		select {
-		case l := <-r.lookupResults:
+		case l := <-r.lookupResultCh:
 			r.addLookupResult(l)
-			if r.pendingLookups == 0 && r.pendingDials == 0 {
+			if r.pendingLookupCount == 0 && r.pendingDialCount == 0 {
 				stop()
-			} else if r.pendingDials == 0 && len(r.triedAddrs) == 0 {
+			} else if r.pendingDialCount == 0 && len(r.triedAddrs) == 0 {
 				resetDelay(resolutionDelay)
 			}
-		case a := <-r.dialResults:
-			r.pendingDials--
+		case a := <-r.dialResultCh:
+			r.pendingDialCount--
 			if a.err == nil {
 				return a.conn, nil
 			}
@@ -94,7 +94,7 @@ func (r *dialRace) run(ctx context.Context, host string) (transport.Conn, error)
 		case <-delay.Done():
 			if ctx.Err() == nil {
 				r.dialNext(ctx)
-				resetDelay(attemptDelay)
+				resetDelay(dialAttemptDelay)
 			}
 		}
 	}
@@ -102,13 +102,13 @@ func (r *dialRace) run(ctx context.Context, host string) (transport.Conn, error)
 
 // startLookups resolves IPv4 and IPv6 in parallel, because some DNS servers never respond to AAAA queries.
 func (r *dialRace) startLookups(ctx context.Context, host string) {
-	r.lookupResults = make(chan lookupResult, len(addressFamilies))
-	r.dialResults = make(chan dialResult)
-	r.pendingLookups = len(addressFamilies)
+	r.lookupResultCh = make(chan lookupResult, len(addressFamilies))
+	r.dialResultCh = make(chan dialResult)
+	r.pendingLookupCount = len(addressFamilies)
 	for _, family := range addressFamilies {
 		go func() {
 			ips, err := r.resolver.LookupNetIP(ctx, family, host)
-			r.lookupResults <- lookupResult{ips, err}
+			r.lookupResultCh <- lookupResult{ips, err}
 		}()
 	}
 }
@@ -116,7 +116,7 @@ func (r *dialRace) startLookups(ctx context.Context, host string) {
 // addLookupResult merges in the result of a lookup. Families are interleaved, starting with IPv4 because most
 // nodes listen on it. Addresses are shuffled so that a client does not always pick the same node.
 func (r *dialRace) addLookupResult(l lookupResult) {
-	r.pendingLookups--
+	r.pendingLookupCount--
 	if l.err != nil {
 		r.lookupErrs = append(r.lookupErrs, l.err)
 		return
@@ -147,18 +147,18 @@ func (r *dialRace) dialNext(ctx context.Context) {
 	}
 	ip := r.untriedAddrs[0]
 	r.untriedAddrs, r.triedAddrs = r.untriedAddrs[1:], append(r.triedAddrs, ip)
-	r.pendingDials++
+	r.pendingDialCount++
 	go func() {
-		c, err := r.dial(ctx, netip.AddrPortFrom(ip, r.port), r.address+" ("+ip.String()+")")
-		r.dialResults <- dialResult{c, err}
+		c, err := r.dialFunc(ctx, netip.AddrPortFrom(ip, r.port), r.address+" ("+ip.String()+")")
+		r.dialResultCh <- dialResult{c, err}
 	}()
 }
 
 func (r *dialRace) closeLosingConns() {
-	running := r.pendingDials
+	running := r.pendingDialCount
 	go func() {
 		for range running {
-			if a := <-r.dialResults; a.conn != nil {
+			if a := <-r.dialResultCh; a.conn != nil {
 				_ = a.conn.Close("connected to another address")
 			}
 		}

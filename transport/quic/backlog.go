@@ -16,14 +16,14 @@ const (
 	maxFullAcceptQueues = 8
 )
 
-// backlogLimiter counts the client connections whose accept queues are full.
-type backlogLimiter struct {
+// streamBacklogLimiter counts the client connections whose accept queues are full.
+type streamBacklogLimiter struct {
 	mu sync.Mutex
 	ratelimit.UsageCounter[string]
 }
 
 // tryAdd adds n (1 or -1) to the principal's count. It returns false if that would exceed the limit.
-func (b *backlogLimiter) tryAdd(principal string, n int64) bool {
+func (b *streamBacklogLimiter) tryAdd(principal string, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if n > 0 && !b.HasCapacityFor(principal, n, maxFullAcceptQueues) {

@@ -19,11 +19,11 @@ type conn struct {
 	peer     transport.Peer
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	// incomingStreams delivers streams whose purpose byte has been read. acceptSlots is a semaphore
+	// incomingStreams delivers streams whose purpose byte has been read. acceptQueueSlots is a semaphore
 	// limiting how many are pending.
-	incomingStreams chan *stream
-	acceptSlots     chan struct{}
-	backlogLimiter  *backlogLimiter
+	incomingStreams  chan *stream
+	acceptQueueSlots chan struct{}
+	backlogLimiter   *streamBacklogLimiter
 }
 
 var _ transport.Conn = (*conn)(nil)
@@ -31,7 +31,7 @@ var _ transport.Conn = (*conn)(nil)
 // newConn wraps a connection whose peer is verified.
 func (n *Network) newConn(quicConn *quicgo.Conn, peer *authn.VerifiedPeer) (*conn, error) {
 	c := &conn{
-		quicConn: quicConn, incomingStreams: make(chan *stream), acceptSlots: make(chan struct{}, maxUnacceptedStreams),
+		quicConn: quicConn, incomingStreams: make(chan *stream), acceptQueueSlots: make(chan struct{}, maxUnacceptedStreams),
 		backlogLimiter: &n.backlogLimiter, peer: peer.Peer,
 	}
 	c.peer.Transport = transport.QUIC
@@ -105,7 +105,7 @@ func (c *conn) acceptLoop() {
 // acquireAcceptSlot waits for a slot in the accept queue. It returns false if the connection is closed.
 func (c *conn) acquireAcceptSlot() bool {
 	select {
-	case c.acceptSlots <- struct{}{}:
+	case c.acceptQueueSlots <- struct{}{}:
 		return true
 	default:
 	}
@@ -115,7 +115,7 @@ func (c *conn) acquireAcceptSlot() bool {
 	}
 	defer c.backlogLimiter.tryAdd(c.peer.Principal, -1)
 	select {
-	case c.acceptSlots <- struct{}{}:
+	case c.acceptQueueSlots <- struct{}{}:
 		return true
 	case <-c.ctx.Done():
 		return false
@@ -124,7 +124,7 @@ func (c *conn) acquireAcceptSlot() bool {
 
 func (c *conn) readPurposeAndEnqueue(quicStream *quicgo.Stream) {
 	if c.peer.Node == "" {
-		defer func() { <-c.acceptSlots }()
+		defer func() { <-c.acceptQueueSlots }()
 	}
 	var purpose [1]byte
 	_ = quicStream.SetReadDeadline(clockwork.NewRealClock().Now().Add(purposeReadTimeout)) // cannot fail on an open stream

@@ -19,11 +19,11 @@ import (
 
 func TestContract(t *testing.T) {
 	home, elsewhere := certstest.New(t), certstest.New(t)
-	node := home.NodeCredentials(t, transporttest.ServerNode)
+	node := home.NodeCredentials(t, transporttest.ServerNodeID)
 	client := home.ClientCredentials(t, transporttest.ClientPrincipal)
 	untrusted := elsewhere.NodeCredentials(t, "mallory")
 
-	transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
+	transporttest.Run(t, func(t *testing.T, settings transporttest.FixtureSettings) transporttest.Fixture {
 		cfg := quic.DefaultConfig()
 		// In tests that do not wait for timeouts, a slow machine must not look like a dead peer.
 		cfg.IdleTimeout, cfg.HandshakeTimeout = time.Minute, time.Minute

@@ -38,7 +38,7 @@ type Network struct {
 	cfg            Config
 	deps           Deps
 	windowLimiter  windowLimiter
-	backlogLimiter backlogLimiter
+	backlogLimiter streamBacklogLimiter
 
 	mu     sync.Mutex
 	closed bool
@@ -60,16 +60,16 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	disableBufferWarning()
+	disableUDPBufferWarning()
 	if deps.Resolver == nil {
 		deps.Resolver = net.DefaultResolver
 	}
 	return &Network{cfg: cfg, deps: deps, conns: map[*conn]struct{}{}}, nil
 }
 
-// disableBufferWarning suppresses the warning that quic-go prints when it cannot enlarge the socket
+// disableUDPBufferWarning suppresses the warning that quic-go prints when it cannot enlarge the socket
 // buffers. Smaller buffers work fine.
-var disableBufferWarning = sync.OnceFunc(func() {
+var disableUDPBufferWarning = sync.OnceFunc(func() {
 	const variable = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 	if _, set := os.LookupEnv(variable); !set {
 		_ = os.Setenv(variable, "true")

@@ -32,16 +32,16 @@ type windowLimiter struct {
 	ratelimit.UsageCounter[string]
 }
 
-// connWindow tracks the growth of an incoming connection's receive window. Its fields are guarded
+// connWindowState tracks the growth of an incoming connection's receive window. Its fields are guarded
 // by windowLimiter.mu.
-type connWindow struct {
+type connWindowState struct {
 	// principal is empty until the peer has authenticated.
 	principal      string
 	isNode, closed bool
 	grownBytes     int64
 }
 
-// windowContextKey is the context key for an incoming connection's *connWindow.
+// windowContextKey is the context key for an incoming connection's *connWindowState.
 type windowContextKey struct{}
 
 // initialWindow returns the initial window for the next connection, up to limit.
@@ -56,14 +56,14 @@ func (l *windowLimiter) registerConn(ctx context.Context) context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.openConnCount++
-	w := &connWindow{}
+	w := &connWindowState{}
 	context.AfterFunc(ctx, func() { l.releaseWindow(w) })
 	return context.WithValue(ctx, windowContextKey{}, w)
 }
 
 // markAuthenticated allows an authenticated connection's window to grow.
 func (l *windowLimiter) markAuthenticated(ctx context.Context, peer transport.Peer) {
-	if w, ok := ctx.Value(windowContextKey{}).(*connWindow); ok {
+	if w, ok := ctx.Value(windowContextKey{}).(*connWindowState); ok {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		w.principal, w.isNode = peer.Principal, peer.Node != ""
@@ -73,7 +73,7 @@ func (l *windowLimiter) markAuthenticated(ctx context.Context, peer transport.Pe
 // tryGrow reports whether a connection's receive window may grow by the given number of bytes. If so, it
 // charges a client's increase to its principal.
 func (l *windowLimiter) tryGrow(ctx context.Context, change int64) bool {
-	w, ok := ctx.Value(windowContextKey{}).(*connWindow)
+	w, ok := ctx.Value(windowContextKey{}).(*connWindowState)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -89,7 +89,7 @@ func (l *windowLimiter) tryGrow(ctx context.Context, change int64) bool {
 	return true
 }
 
-func (l *windowLimiter) releaseWindow(w *connWindow) {
+func (l *windowLimiter) releaseWindow(w *connWindowState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.openConnCount--

@@ -31,12 +31,12 @@ const (
 	// nodePostConnectFallbackDelay is used instead of postConnectFallbackDelay when a node is
 	// dialing, because node dials time out after two seconds.
 	nodePostConnectFallbackDelay = 1200 * time.Millisecond
-	// waitAfterRejection is how long to wait for the other transport after a rejection. A TLS-inspecting
+	// postRejectionTimeout is how long to wait for the other transport after a rejection. A TLS-inspecting
 	// firewall presents an untrusted certificate over TCP, but may let QUIC through.
-	waitAfterRejection = 500 * time.Millisecond
-	// minRetryTimeout is the minimum timeout for retrying the preferred transport after the fallback has
+	postRejectionTimeout = 500 * time.Millisecond
+	// minPreferredRetryTimeout is the minimum timeout for retrying the preferred transport after the fallback has
 	// connected.
-	minRetryTimeout = 50 * time.Millisecond
+	minPreferredRetryTimeout = 50 * time.Millisecond
 	// fallbackCacheTTL is how long to try the fallback first for an address where the preferred transport failed.
 	fallbackCacheTTL = 5 * time.Minute
 )
@@ -57,10 +57,10 @@ func chooseTransports(requested transport.Name, node bool) (preferred, fallback 
 
 // fallbackDialer dials with the preferred transport and falls back to the other.
 type fallbackDialer struct {
-	clock                    clockwork.Clock
-	networksByName           map[transport.Name]transport.Network
-	preferred, fallback      transport.Name
-	postConnectFallbackDelay time.Duration
+	clock                                 clockwork.Clock
+	networksByName                        map[transport.Name]transport.Network
+	preferredTransport, fallbackTransport transport.Name
+	postConnectFallbackDelay              time.Duration
 
 	mu sync.Mutex
 	// fallbackTimeByAddr records when each address last needed the fallback transport.
@@ -72,7 +72,7 @@ func newDialer(requested transport.Name, node bool, overUDP, overTCP transport.N
 		clock: clockwork.NewRealClock(), fallbackTimeByAddr: map[string]time.Time{}, postConnectFallbackDelay: postConnectFallbackDelay,
 		networksByName: map[transport.Name]transport.Network{transport.QUIC: overUDP, transport.TCP: overTCP},
 	}
-	d.preferred, d.fallback = chooseTransports(requested, node)
+	d.preferredTransport, d.fallbackTransport = chooseTransports(requested, node)
 	if node {
 		d.postConnectFallbackDelay = nodePostConnectFallbackDelay
 	}
@@ -81,24 +81,24 @@ func newDialer(requested transport.Name, node bool, overUDP, overTCP transport.N
 
 // Dial implements transport.Network.
 func (d *fallbackDialer) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	if d.fallback == "" {
-		return d.networksByName[d.preferred].Dial(ctx, address)
+	if d.fallbackTransport == "" {
+		return d.networksByName[d.preferredTransport].Dial(ctx, address)
 	}
 	if d.recentlyFellBack(address) {
-		result := d.raceTransports(ctx, address, d.fallback, d.preferred)
-		if result.err == nil && result.transportName == d.preferred {
+		result := d.raceTransports(ctx, address, d.fallbackTransport, d.preferredTransport)
+		if result.err == nil && result.transportName == d.preferredTransport {
 			d.recordFallback(address, false)
 		}
 		return result.conn, result.err
 	}
-	result := d.raceTransports(ctx, address, d.preferred, d.fallback)
-	if result.err != nil || result.transportName == d.preferred {
+	result := d.raceTransports(ctx, address, d.preferredTransport, d.fallbackTransport)
+	if result.err != nil || result.transportName == d.preferredTransport {
 		return result.conn, result.err
 	}
 	// Retry the preferred transport, in case the node started between the two attempts.
-	retryCtx, cancel := context.WithTimeout(ctx, minRetryTimeout+min(2*result.elapsed, fallbackDelay))
+	retryCtx, cancel := context.WithTimeout(ctx, minPreferredRetryTimeout+min(2*result.elapsed, fallbackDelay))
 	defer cancel()
-	if conn, err := d.networksByName[d.preferred].Dial(retryCtx, address); err == nil {
+	if conn, err := d.networksByName[d.preferredTransport].Dial(retryCtx, address); err == nil {
 		_ = result.conn.Close("switching to the preferred transport")
 		return conn, nil
 	}
@@ -142,7 +142,7 @@ func (r dialResult) isConclusive() bool {
 // returns the first successful connection and closes the other.
 func (d *fallbackDialer) raceTransports(ctx context.Context, address string, first, second transport.Name) dialResult {
 	var connected atomic.Bool
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, tcpConnectedKey{}, &connected))
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, tcpConnectedContextKey{}, &connected))
 	defer cancel()
 	results, done := make(chan dialResult), make(chan struct{})
 	defer close(done)
@@ -173,9 +173,9 @@ func (d *fallbackDialer) raceTransports(ctx context.Context, address string, fir
 		}
 	}
 	if !errors.Is(result.err, transport.ErrRejected) && !errors.Is(result.err, transport.ErrNotTLS) {
-		return mergeResults(result, <-results)
+		return mergeDialResults(result, <-results)
 	}
-	if other, ok := d.awaitResult(waitAfterRejection, results); ok && other.isConclusive() {
+	if other, ok := d.awaitResult(postRejectionTimeout, results); ok && other.isConclusive() {
 		return other
 	}
 	return result
@@ -193,8 +193,8 @@ func (d *fallbackDialer) awaitResult(timeout time.Duration, results <-chan dialR
 	}
 }
 
-// mergeResults returns the later attempt. If neither attempt reached a node, the error includes both failures.
-func mergeResults(earlier, later dialResult) dialResult {
+// mergeDialResults returns the later attempt. If neither attempt reached a node, the error includes both failures.
+func mergeDialResults(earlier, later dialResult) dialResult {
 	if later.isConclusive() || errors.Is(later.err, transport.ErrRejected) || earlier.err.Error() == later.err.Error() {
 		return later
 	}
@@ -207,14 +207,14 @@ func mergeResults(earlier, later dialResult) dialResult {
 	return later
 }
 
-// tcpConnectedKey is the context key for an *atomic.Bool that notifyingSocketProvider sets once TCP has connected.
-type tcpConnectedKey struct{}
+// tcpConnectedContextKey is the context key for an *atomic.Bool that connectNotifyingSockets sets once TCP has connected.
+type tcpConnectedContextKey struct{}
 
-type notifyingSocketProvider struct{ tcp.SocketProvider }
+type connectNotifyingSockets struct{ tcp.SocketProvider }
 
-func (p notifyingSocketProvider) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (p connectNotifyingSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := p.SocketProvider.Dial(ctx, address)
-	if connected, racing := ctx.Value(tcpConnectedKey{}).(*atomic.Bool); racing && err == nil {
+	if connected, racing := ctx.Value(tcpConnectedContextKey{}).(*atomic.Bool); racing && err == nil {
 		connected.Store(true)
 	}
 	return conn, err

@@ -44,7 +44,7 @@ func (n *fakeNetwork) Dial(ctx context.Context, address string) (transport.Conn,
 	if n.dialCount.Add(1) <= n.droppedDials {
 		takes, err = dialTimeout, authn.ErrNoResponse
 	}
-	if connected, racing := ctx.Value(tcpConnectedKey{}).(*atomic.Bool); racing && n.socketConnects {
+	if connected, racing := ctx.Value(tcpConnectedContextKey{}).(*atomic.Bool); racing && n.socketConnects {
 		connected.Store(true)
 	}
 	select {
@@ -70,7 +70,7 @@ func (c fakeConn) Close(string) error {
 }
 
 func TestDial(t *testing.T) {
-	const retry = minRetryTimeout + 2*fastDialDelay
+	const retry = minPreferredRetryTimeout + 2*fastDialDelay
 	foreign, declined := authn.NewLocalRejection(certs.ErrUnknownCA), authn.DecodeRejection(nil, authn.CodeRejected, "no")
 	for _, c := range []struct {
 		name      string
@@ -105,10 +105,10 @@ func TestDial(t *testing.T) {
 		{name: "a firewall inspects TLS", tcp: &fakeNetwork{dialErr: foreign}, want: transport.QUIC, after: fastDialDelay, dials: 3},
 		{name: "a foreign cluster", tcp: &fakeNetwork{
 			dialErr: foreign,
-		}, quic: newBlockedNetwork(), err: certs.ErrUnknownCA, after: waitAfterRejection, dials: 2},
+		}, quic: newBlockedNetwork(), err: certs.ErrUnknownCA, after: postRejectionTimeout, dials: 2},
 		{name: "plain HTTP", tcp: &fakeNetwork{
 			dialErr: transport.ErrNotTLS,
-		}, quic: newBlockedNetwork(), err: transport.ErrNotTLS, after: waitAfterRejection, dials: 2},
+		}, quic: newBlockedNetwork(), err: transport.ErrNotTLS, after: postRejectionTimeout, dials: 2},
 		{name: "the node rejects", tcp: &fakeNetwork{dialErr: declined}, err: transport.ErrRejected, dials: 1},
 		{name: "the node is busy", tcp: &fakeNetwork{dialErr: authn.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
 		{

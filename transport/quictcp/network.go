@@ -70,7 +70,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	dnsCache := happyeyeballs.NewDNSCache(deps.Resolver, clock)
 	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{ListenPacket: deps.ListenUDP, Auth: deps.Auth, Resolver: dnsCache})
 	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
-		Sockets: notifyingSocketProvider{deps.TCPSockets}, Handshaker: tcp.NewTLSHandshaker(deps.Auth),
+		Sockets: connectNotifyingSockets{deps.TCPSockets}, Handshaker: tcp.NewTLSHandshaker(deps.Auth),
 		Clock: clock, Resolver: dnsCache, OnSocketLimit: deps.OnSocketLimit,
 		OnBadProxyHeader: deps.Auth.ReportRejection,
 	})

@@ -94,7 +94,7 @@ func TestDistrustedAndOutdatedConnsDuringCARotation(t *testing.T) {
 func TestGatewayConnsCloseWhenCAIsDistrusted(t *testing.T) {
 	old := certstest.New(t)
 	node, gatewayConns := newTestPeer(t, transport.TCP, old.NodeCredentials(t, "n1")), make(chan *authn.GatewayConn, 1)
-	node.SetGateway(func(v *authn.GatewayConn) { gatewayConns <- v })
+	node.SetGatewayHandler(func(v *authn.GatewayConn) { gatewayConns <- v })
 	conn, err := tls.Dial("tcp", listen(t, node, "127.0.0.1:0").Addr(), old.ClientCredentials(t, "alice").ClientTLS("h2"))
 	require.NoError(t, err)
 	context.AfterFunc(testContext(t), func() { _ = conn.Close() })

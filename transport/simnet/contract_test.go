@@ -21,14 +21,14 @@ func TestContract(t *testing.T) {
 		{"with latency, real clock", 100 * time.Microsecond, clockwork.NewRealClock()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
+			transporttest.Run(t, func(t *testing.T, settings transporttest.FixtureSettings) transporttest.Fixture {
 				return newFixture(t, settings, c.latency, c.clock)
 			})
 		})
 	}
 }
 
-func newFixture(t *testing.T, settings transporttest.Settings, latency time.Duration, clock clockwork.Clock) transporttest.Fixture {
+func newFixture(t *testing.T, settings transporttest.FixtureSettings, latency time.Duration, clock clockwork.Clock) transporttest.Fixture {
 	t.Helper()
 	cfg := simnet.DefaultConfig()
 	cfg.Latency = latency
@@ -45,7 +45,7 @@ func newFixture(t *testing.T, settings transporttest.Settings, latency time.Dura
 		elapse = func() { fake.Advance(10 * time.Millisecond) }
 	}
 	return transporttest.Fixture{
-		Server:             net.AddHost("server", simnet.NodeIdentity(transporttest.ServerNode)),
+		Server:             net.AddHost("server", simnet.NodeIdentity(transporttest.ServerNodeID)),
 		Client:             net.AddHost("client", simnet.ClientIdentity(transporttest.ClientPrincipal)),
 		Untrusted:          net.AddHost("stranger", simnet.UntrustedIdentity("mallory")),
 		ServerAddress:      "server:0",

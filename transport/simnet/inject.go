@@ -12,14 +12,14 @@ var _ FaultInjector = (*Net)(nil)
 func (n *Net) CutLink(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.setCut(from, to, true)
+	n.setLinkCut(from, to, true)
 }
 
 // RestoreLink implements FaultInjector.
 func (n *Net) RestoreLink(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.setCut(from, to, false)
+	n.setLinkCut(from, to, false)
 	n.eventQueue.RunDue()
 }
 
@@ -104,8 +104,8 @@ func (n *Net) Heal(a, b string) {
 func (n *Net) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, w := range n.allLinks {
-		n.setCut(w.hosts.from, w.hosts.to, false)
+	for _, w := range n.orderedLinks {
+		n.setLinkCut(w.endpoints.from, w.endpoints.to, false)
 	}
 	n.eventQueue.RunDue()
 }
@@ -129,7 +129,7 @@ func (n *Net) CountConnections(a, b string) int {
 	return len(n.socketsBetween(a, b))
 }
 
-func (n *Net) setCut(from, to string, cut bool) {
+func (n *Net) setLinkCut(from, to string, cut bool) {
 	w := n.getOrCreateLink(from, to)
 	blocked := w.isBlocked()
 	w.isCut = cut
@@ -142,7 +142,7 @@ func (n *Net) setCut(from, to string, cut bool) {
 func (n *Net) socketsBetween(a, b string) []*socket {
 	var found []*socket
 	for _, s := range n.sockets {
-		if s.isDialer && s.canSend() && s.peer.canSend() && (s.outLink.hosts == linkKey{a, b} || s.outLink.hosts == linkKey{b, a}) {
+		if s.isDialer && s.canSend() && s.peer.canSend() && (s.outLink.endpoints == linkKey{a, b} || s.outLink.endpoints == linkKey{b, a}) {
 			found = append(found, s)
 		}
 	}

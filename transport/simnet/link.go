@@ -15,9 +15,9 @@ const (
 
 	// maxLossesPerPacket is how many times a single packet can be lost. A link with 100% loss is treated as cut.
 	maxLossesPerPacket = 6
-	// maxThrottledSegment is the maximum size of a segment on a link with limited bandwidth, so
+	// maxThrottledSegmentSize is the maximum size of a segment on a link with limited bandwidth, so
 	// that connections interleave.
-	maxThrottledSegment = 4 << 10
+	maxThrottledSegmentSize = 4 << 10
 )
 
 // handleSegmentEvent is called by the event queue when a segment finishes transmitting or reaches its destination.
@@ -32,7 +32,7 @@ func (n *Net) handleSegmentEvent(p *segment) {
 // link is a one-way path between two hosts. Its fields are guarded by net.mu.
 type link struct {
 	net          *Net
-	hosts        linkKey
+	endpoints    linkKey
 	quality      LinkQuality
 	isUnimpaired bool // set if the link has no delays or faults
 	isCut        bool
@@ -141,7 +141,7 @@ func (l *link) retransmitTimeout() time.Duration {
 	if l.quality.RetransmitTimeout > 0 {
 		return l.quality.RetransmitTimeout
 	}
-	reverse := l.net.getOrCreateLink(l.hosts.to, l.hosts.from).quality
+	reverse := l.net.getOrCreateLink(l.endpoints.to, l.endpoints.from).quality
 	return max(MinRetransmitTimeout, 3*(l.quality.Latency+l.quality.Jitter+reverse.Latency+reverse.Jitter))
 }
 

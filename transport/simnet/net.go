@@ -21,8 +21,8 @@ type Net struct {
 	mu             sync.Mutex
 	hosts          map[string]*Host  // iteration order is random
 	hostsByAddress map[string]*Host  // iteration order is random
-	links          map[linkKey]*link // use allLinks to iterate in a deterministic order
-	allLinks       []*link
+	links          map[linkKey]*link // use orderedLinks to iterate in a deterministic order
+	orderedLinks   []*link
 	sockets        []*socket // open sockets, oldest first
 	lastConnID     uint64
 	eventQueue     *eventqueue.Queue[*segment]
@@ -81,10 +81,10 @@ func (n *Net) getOrCreateLink(from, to string) *link {
 	key := linkKey{from, to}
 	w, known := n.links[key]
 	if !known {
-		w = &link{net: n, hosts: key}
+		w = &link{net: n, endpoints: key}
 		w.setQuality(LinkQuality{Latency: n.cfg.Latency})
 		n.links[key] = w
-		n.allLinks = append(n.allLinks, w)
+		n.orderedLinks = append(n.orderedLinks, w)
 	}
 	return w
 }
@@ -93,9 +93,9 @@ func (n *Net) getOrCreateLink(from, to string) *link {
 func (n *Net) recordEvent(kind EventKind, p *segment) {
 	n.eventCounts[kind]++
 	if n.deps.OnEvent != nil {
-		key := p.sender.outLink.hosts
+		key := p.sender.outLink.endpoints
 		n.deps.OnEvent(Event{
-			Time: n.eventQueue.Now(), Kind: kind, FromHost: key.from, ToHost: key.to, ConnID: p.sender.middlebox.connID, Bytes: p.wireSize(),
+			Time: n.eventQueue.Now(), Kind: kind, FromHost: key.from, ToHost: key.to, ConnID: p.sender.middleboxEntry.connID, Bytes: p.wireSize(),
 		})
 	}
 }

@@ -85,8 +85,8 @@ func (hs hostSockets) Dial(ctx context.Context, address string) (net.Conn, error
 func (n *Net) connect(from, to socketAddr) *socket {
 	n.lastConnID++
 	c := &middleboxEntry{connID: n.lastConnID, lastUsedAt: n.eventQueue.Now()}
-	here := &socket{net: n, middlebox: c, localAddr: from, outLink: n.getOrCreateLink(from.host.name, to.host.name), isDialer: true}
-	there := &socket{net: n, middlebox: c, localAddr: to, outLink: n.getOrCreateLink(to.host.name, from.host.name), peer: here}
+	here := &socket{net: n, middleboxEntry: c, localAddr: from, outLink: n.getOrCreateLink(from.host.name, to.host.name), isDialer: true}
+	there := &socket{net: n, middleboxEntry: c, localAddr: to, outLink: n.getOrCreateLink(to.host.name, from.host.name), peer: here}
 	here.peer = there
 	here.changedCond.L = &n.mu
 	there.changedCond.L = &n.mu

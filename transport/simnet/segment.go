@@ -56,25 +56,25 @@ func (s *socket) send(kind segmentKind, data []byte) {
 	p.sender = s
 	p.data = append(p.data, data...)
 	n.recordEvent(EventSent, p)
-	if limit := w.quality.MiddleboxTimeout; s.middlebox.isExpired || limit > 0 && now-s.middlebox.lastUsedAt > limit {
+	if limit := w.quality.MiddleboxTimeout; s.middleboxEntry.isExpired || limit > 0 && now-s.middleboxEntry.lastUsedAt > limit {
 		testprobe.Reached(testprobe.SimnetMiddleboxDroppedIdleConn)
-		s.middlebox.isExpired = true
+		s.middleboxEntry.isExpired = true
 		n.recordEvent(EventDropped, p)
 		return
 	}
-	s.middlebox.lastUsedAt = now
+	s.middleboxEntry.lastUsedAt = now
 	switch {
-	case w.isUnimpaired && !w.isCut && s.firstInFlight == nil:
+	case w.isUnimpaired && !w.isCut && s.inFlightHead == nil:
 		n.deliverSegment(p)
 	case kind == segmentReset:
 		n.eventQueue.Add(now+w.quality.Latency+w.quality.Jitter, p)
 	default:
-		if s.firstInFlight == nil {
-			s.firstInFlight = p
+		if s.inFlightHead == nil {
+			s.inFlightHead = p
 		} else {
-			s.lastInFlight.next = p
+			s.inFlightTail.next = p
 		}
-		s.lastInFlight = p
+		s.inFlightTail = p
 		w.sendSegment(p, now)
 	}
 }
@@ -93,11 +93,11 @@ func (n *Net) handleArrival(p *segment) {
 		n.deliverSegment(p)
 	default:
 		p.hasArrived = true
-		if p != s.firstInFlight {
+		if p != s.inFlightHead {
 			testprobe.Reached(testprobe.SimnetSegmentArrivedOutOfOrder)
 		}
-		for p = s.firstInFlight; p != nil && p.hasArrived; p = s.firstInFlight {
-			s.firstInFlight = p.next
+		for p = s.inFlightHead; p != nil && p.hasArrived; p = s.inFlightHead {
+			s.inFlightHead = p.next
 			n.deliverSegment(p)
 		}
 	}

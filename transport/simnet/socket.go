@@ -29,11 +29,11 @@ type middleboxEntry struct {
 
 // socket is one end of a connection, and a net.Conn without write deadlines. Its fields are guarded by net.mu.
 type socket struct {
-	net       *Net
-	middlebox *middleboxEntry
-	localAddr socketAddr
-	peer      *socket
-	outLink   *link
+	net            *Net
+	middleboxEntry *middleboxEntry
+	localAddr      socketAddr
+	peer           *socket
+	outLink        *link
 
 	changedCond           sync.Cond
 	isDialer, established bool
@@ -48,9 +48,9 @@ type socket struct {
 	readTimer    clockwork.Timer
 
 	recvBuf bytes.Buffer
-	// firstInFlight and lastInFlight delimit a list. firstQueuedSegment is the first segment that is still
+	// inFlightHead and inFlightTail delimit a list. firstQueuedSegment is the first segment that is still
 	// waiting for bandwidth.
-	firstInFlight, firstQueuedSegment, lastInFlight *segment
+	inFlightHead, firstQueuedSegment, inFlightTail *segment
 	// peerUnreadBytes includes unsentBytes, which are still queued for bandwidth.
 	peerUnreadBytes, unsentBytes int
 	isWriteBlocked               bool
@@ -127,7 +127,7 @@ func (s *socket) write(p []byte) (written int, err error) {
 		}
 		n := min(len(p)-written, s.net.cfg.SocketBuffer-s.peerUnreadBytes, maxUnsentBytes-s.unsentBytes)
 		if s.outLink.quality.Bandwidth > 0 {
-			n = min(n, maxThrottledSegment)
+			n = min(n, maxThrottledSegmentSize)
 		}
 		if n == 0 || s.localAddr.host.paused {
 			break

@@ -54,10 +54,10 @@ func (c Config) Validate() error {
 		return fmt.Errorf("tcp: HandshakeTimeout is %v, must be positive", c.HandshakeTimeout)
 	case c.StreamWindow < 1:
 		return fmt.Errorf("tcp: StreamWindow is %d, must be positive", c.StreamWindow)
-	case c.MaxStreamWindow < c.StreamWindow || c.MaxStreamWindow > maxCredit:
-		return fmt.Errorf("tcp: MaxStreamWindow is %d, must be between %d and %d", c.MaxStreamWindow, c.StreamWindow, maxCredit)
-	case c.MaxStreams < 1 || c.MaxStreams > maxCredit:
-		return fmt.Errorf("tcp: MaxStreams is %d, must be between 1 and %d", c.MaxStreams, maxCredit)
+	case c.MaxStreamWindow < c.StreamWindow || c.MaxStreamWindow > maxFlowCredit:
+		return fmt.Errorf("tcp: MaxStreamWindow is %d, must be between %d and %d", c.MaxStreamWindow, c.StreamWindow, maxFlowCredit)
+	case c.MaxStreams < 1 || c.MaxStreams > maxFlowCredit:
+		return fmt.Errorf("tcp: MaxStreams is %d, must be between 1 and %d", c.MaxStreams, maxFlowCredit)
 	case c.Backlog < 1:
 		return fmt.Errorf("tcp: Backlog is %d, must be positive", c.Backlog)
 	case c.MaxSockets < 2:

@@ -47,13 +47,13 @@ type conn struct {
 
 	// peerInitialWindow is the initial stream window from the peer's hello, or zero until that arrives.
 	peerInitialWindow int
-	// streamCredit is how many more streams this side may open.
-	streamCredit flowCredit
-	// peerStreamCredit is how many more streams the peer may open, and isPeerBlocked is set if it has
+	// openStreamCredit is how many more streams this side may open.
+	openStreamCredit flowCredit
+	// peerOpenStreamCredit is how many more streams the peer may open, and isPeerAwaitingCredit is set if it has
 	// asked for more. peerStreamCount is the number of open streams that the peer initiated.
-	peerStreamCredit, peerStreamCount int
-	isPeerBlocked                     bool
-	acceptQueue                       []*stream
+	peerOpenStreamCredit, peerStreamCount int
+	isPeerAwaitingCredit                  bool
+	acceptQueue                           []*stream
 
 	// bufferedFrames are sent with the next write.
 	bufferedFrames []byte
@@ -74,9 +74,9 @@ func (n *Network) newConn(l *listener, s *socket, secured HandshakeResult) *conn
 	if l == nil {
 		c.lastStreamID = 1
 	}
-	limit := maxNodeBacklog
-	if c.isClient() {
-		limit = maxClientBacklog
+	limit := maxNodeWriteBacklog
+	if c.hasClientPeer() {
+		limit = maxClientWriteBacklog
 	}
 	s.configureWriteQueue(limit, c.handleSocketDrained)
 	if secured.OnEstablished != nil {
@@ -85,27 +85,27 @@ func (n *Network) newConn(l *listener, s *socket, secured HandshakeResult) *conn
 	return c
 }
 
-// isClient reports whether the peer is a client. Clients get smaller buffers than nodes.
-func (c *conn) isClient() bool { return c.peer.Node == "" }
+// hasClientPeer reports whether the peer is a client. Clients get smaller buffers than nodes.
+func (c *conn) hasClientPeer() bool { return c.peer.Node == "" }
 
 // sendHello sends the hello frame and the initial stream credit.
 func (c *conn) sendHello() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.bufferFrame(frameHeader{frameHello, connStreamID, uint32(c.initialWindow())})
-	c.grantStreamCredit()
+	c.bufferFrame(frameHeader{frameHello, controlStreamID, uint32(c.initialWindow())})
+	c.grantOpenStreamCredit()
 }
 
 // OpenStream implements transport.Conn.
 func (c *conn) OpenStream(ctx context.Context, purpose transport.StreamPurpose) (transport.Stream, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.waitUntil(ctx, func() bool { return c.hasOrRequestCredit(&c.streamCredit, connStreamID) }); err != nil {
+	if err := c.waitUntil(ctx, func() bool { return c.hasOrRequestCredit(&c.openStreamCredit, controlStreamID) }); err != nil {
 		return nil, err
 	}
-	c.streamCredit.remaining--
+	c.openStreamCredit.remaining--
 	c.lastStreamID += 2
-	for c.lastStreamID == connStreamID || c.streams[c.lastStreamID] != nil { // skip reserved and used IDs after wraparound
+	for c.lastStreamID == controlStreamID || c.streams[c.lastStreamID] != nil { // skip reserved and used IDs after wraparound
 		c.lastStreamID += 2
 	}
 	s := c.newStream(c.lastStreamID, purpose)
@@ -122,7 +122,7 @@ func (c *conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
 	}
 	s := c.acceptQueue[0]
 	c.acceptQueue[0], c.acceptQueue = nil, c.acceptQueue[1:]
-	c.grantStreamCredit()
+	c.grantOpenStreamCredit()
 	return s, nil
 }
 
@@ -157,13 +157,13 @@ func (c *conn) Peer() transport.Peer { return c.peer }
 func (c *conn) Context() context.Context { return c.ctx }
 
 // Close implements transport.Conn. The socket remains open until the peer closes its side or a short
-// timeout expires; see lingerIdleChecks.
+// timeout expires; see closeLingerIdleChecks.
 func (c *conn) Close(reason string) error {
 	reason = transport.TruncateCloseReason(reason)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		c.sendFrame(frameHeader{frameClose, connStreamID, uint32(len(reason))}, []byte(reason))
+		c.sendFrame(frameHeader{frameClose, controlStreamID, uint32(len(reason))}, []byte(reason))
 		c.socket.closeWrite()
 		c.markClosed(&transport.CloseError{Reason: reason})
 	}
@@ -202,7 +202,7 @@ func (c *conn) checkIdle() {
 	c.controlFrameCost = 0
 	switch {
 	case c.err != nil:
-		if c.idleCheckCount >= lingerIdleChecks {
+		if c.idleCheckCount >= closeLingerIdleChecks {
 			_ = c.socket.Close()
 		}
 	case c.socket.hasRecentRead.Swap(false):

@@ -39,9 +39,9 @@ func newTestConn(t *testing.T) *testConn {
 	w := &testConn{conn: c, t: t, clientPipe: far, clientReader: frameReader{src: far}}
 	c.sendHello()
 	require.NoError(t, n.startConn(c))
-	require.Equal(t, frameHeader{frameHello, connStreamID, initialClientWindow}, w.readHeader())
-	require.Equal(t, frameHeader{frameCredit, connStreamID, maxUnacceptedStreams}, w.readHeader())
-	w.sendHeaders(frameHeader{frameHello, connStreamID, maxCredit}, frameHeader{frameCredit, connStreamID, 100})
+	require.Equal(t, frameHeader{frameHello, controlStreamID, initialClientWindow}, w.readHeader())
+	require.Equal(t, frameHeader{frameCredit, controlStreamID, maxUnacceptedStreams}, w.readHeader())
+	w.sendHeaders(frameHeader{frameHello, controlStreamID, maxFlowCredit}, frameHeader{frameCredit, controlStreamID, 100})
 	return w
 }
 
@@ -81,8 +81,8 @@ func openFrames(n int) (headers []frameHeader) {
 }
 
 var protocolViolations = map[string][]frameHeader{
-	"a second hello":        {{frameHello, connStreamID, 1}},
-	"an unknown kind":       {{200, connStreamID, 0}},
+	"a second hello":        {{frameHello, controlStreamID, 1}},
+	"an unknown kind":       {{200, controlStreamID, 0}},
 	"a stream of the node":  {{frameOpen, 2, 1}},
 	"a stream twice":        {{frameOpen, 1, 1}, {frameOpen, 1, 1}},
 	"a long purpose":        {{frameOpen, 1, 256}},
@@ -90,7 +90,7 @@ var protocolViolations = map[string][]frameHeader{
 	"beyond the window":     {{frameOpen, 1, 1}, {frameData, 1, initialClientWindow}, {frameData, 1, 1}},
 	"data after the end":    {{frameOpen, 1, 1}, {frameEnd, 1, 0}, {frameData, 1, 1}},
 	"a long frame":          {{frameData, 7, maxPayload + 1}},
-	"a long reason":         {{frameClose, connStreamID, transport.MaxCloseReasonSize + 1}},
+	"a long reason":         {{frameClose, controlStreamID, transport.MaxCloseReasonSize + 1}},
 	"credit that overflows": {{frameOpen, 1, 1}, {frameCredit, 1, 1}},
 	"a ping on a stream":    {{frameOpen, 1, 1}, {framePing, 1, 0}},
 	"streams that are reset before they are accepted": slices.Repeat(
@@ -185,7 +185,7 @@ func TestWriteDeadlineFiresOnStalledSocket(t *testing.T) {
 func TestNonReadingClientIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		for range maxClientBacklog / headerSize {
+		for range maxClientWriteBacklog / headerSize {
 			w.sendHeaders(frameHeader{frameOpen, 1, 1})
 			if s, err := w.AcceptStream(t.Context()); err == nil {
 				s.Reset()
@@ -244,7 +244,7 @@ func TestConfig_Validate(t *testing.T) {
 		"KeepAlive":        func(c *Config) { c.KeepAlive = c.IdleTimeout },
 		"HandshakeTimeout": func(c *Config) { c.HandshakeTimeout = 0 },
 		"StreamWindow":     func(c *Config) { c.StreamWindow = 0 },
-		"MaxStreamWindow":  func(c *Config) { c.MaxStreamWindow = maxCredit + 1 },
+		"MaxStreamWindow":  func(c *Config) { c.MaxStreamWindow = maxFlowCredit + 1 },
 		"MaxStreams":       func(c *Config) { c.MaxStreams = 0 },
 		"Backlog":          func(c *Config) { c.Backlog = 0 },
 		"MaxSockets":       func(c *Config) { c.MaxSockets = 1 },
@@ -283,11 +283,11 @@ func TestTrySendKeepsOrderAndNeverBlocks(t *testing.T) {
 func TestSecondResetDoesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		before := w.streamCredit.remaining
+		before := w.openStreamCredit.remaining
 		s := w.mustOpenStream(transport.PurposeOps)
 		s.Reset()
 		s.Reset()
-		require.Equal(t, before, w.streamCredit.remaining, "the peer ends a connection that opens more streams than it has offered")
+		require.Equal(t, before, w.openStreamCredit.remaining, "the peer ends a connection that opens more streams than it has offered")
 	})
 }
 

@@ -20,10 +20,10 @@ import (
 
 func TestContract(t *testing.T) {
 	home := certstest.New(t)
-	node, client := home.NodeCredentials(t, transporttest.ServerNode), home.ClientCredentials(t, transporttest.ClientPrincipal)
+	node, client := home.NodeCredentials(t, transporttest.ServerNodeID), home.ClientCredentials(t, transporttest.ClientPrincipal)
 	untrusted := certstest.New(t).NodeCredentials(t, "mallory")
 
-	transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
+	transporttest.Run(t, func(t *testing.T, settings transporttest.FixtureSettings) transporttest.Fixture {
 		cfg := tcp.DefaultConfig()
 		// In tests that do not wait for timeouts, a slow machine must not look like a dead peer.
 		cfg.IdleTimeout, cfg.HandshakeTimeout = time.Minute, time.Minute

@@ -16,7 +16,7 @@ type flowCredit struct {
 }
 
 func (c *flowCredit) add(h frameHeader) error {
-	if int(h.value) > maxCredit-c.remaining {
+	if int(h.value) > maxFlowCredit-c.remaining {
 		return h.protocolError("too much credit")
 	}
 	c.remaining, c.blockedFrameSent = c.remaining+int(h.value), false
@@ -32,21 +32,21 @@ func (c *conn) hasOrRequestCredit(credit *flowCredit, stream uint32) bool {
 	return credit.remaining > 0
 }
 
-// grantStreamCredit grants the peer more stream credit if it is running low and the limits allow.
-func (c *conn) grantStreamCredit() {
+// grantOpenStreamCredit grants the peer more stream credit if it is running low and the limits allow.
+func (c *conn) grantOpenStreamCredit() {
 	available := c.network.cfg.MaxStreams - max(c.peerStreamCount, len(c.acceptQueue)) // a stream can close before it is accepted
-	if c.isClient() {
+	if c.hasClientPeer() {
 		available = min(available, maxUnacceptedStreams-len(c.acceptQueue))
 	}
-	if more := available - c.peerStreamCredit; more > 0 && (c.isPeerBlocked || more >= c.peerStreamCredit) {
-		c.peerStreamCredit, c.isPeerBlocked = available, false
-		c.sendFrame(frameHeader{frameCredit, connStreamID, uint32(more)}, nil)
+	if more := available - c.peerOpenStreamCredit; more > 0 && (c.isPeerAwaitingCredit || more >= c.peerOpenStreamCredit) {
+		c.peerOpenStreamCredit, c.isPeerAwaitingCredit = available, false
+		c.sendFrame(frameHeader{frameCredit, controlStreamID, uint32(more)}, nil)
 	}
 }
 
 // initialWindow returns how many bytes the peer may send on a new stream.
 func (c *conn) initialWindow() int {
-	if c.isClient() {
+	if c.hasClientPeer() {
 		return min(initialClientWindow, c.network.cfg.StreamWindow)
 	}
 	return c.network.cfg.StreamWindow
@@ -60,11 +60,11 @@ func (s *stream) grantByteCredit() {
 		return
 	}
 	// For small requests, piggyback the credit on the next response to save a packet.
-	urgent := s.isPeerBlocked || s.recvWindow > initialClientWindow || len(c.bufferedFrames) > maxRetainedBuffer
-	if s.isPeerBlocked {
+	urgent := s.isPeerAwaitingCredit || s.recvWindow > initialClientWindow || len(c.bufferedFrames) > maxRetainedBuffer
+	if s.isPeerAwaitingCredit {
 		read += s.growWindow()
 	}
-	s.recvCredit, s.isPeerBlocked = s.recvCredit+read, false
+	s.recvCredit, s.isPeerAwaitingCredit = s.recvCredit+read, false
 	c.bufferFrame(frameHeader{frameCredit, s.id, uint32(read)})
 	if urgent {
 		c.flush(nil)
@@ -74,11 +74,11 @@ func (s *stream) grantByteCredit() {
 // growWindow enlarges the window if the limits allow, and returns the increase.
 func (s *stream) growWindow() int {
 	c, limit := s.conn, s.conn.network.cfg.MaxStreamWindow
-	if c.isClient() {
+	if c.hasClientPeer() {
 		limit = c.network.cfg.StreamWindow
 	}
 	more := int(min(windowGrowthFactor*int64(s.recvWindow), int64(limit))) - s.recvWindow
-	if c.isClient() && !c.network.windowLimiter.tryAdd(c.peer.Principal, more) {
+	if c.hasClientPeer() && !c.network.windowLimiter.tryAdd(c.peer.Principal, more) {
 		return 0
 	}
 	s.recvWindow += more

@@ -40,9 +40,9 @@ const (
 	// headerSize is the size of a frame header: a one-byte kind, a four-byte stream ID and a four-byte
 	// value. Integers are big endian.
 	headerSize = 1 + 4 + 4
-	// connStreamID is the stream ID for connection-level frames. The dialer opens odd-numbered streams and
+	// controlStreamID is the stream ID for connection-level frames. The dialer opens odd-numbered streams and
 	// the listener even-numbered ones.
-	connStreamID = 0
+	controlStreamID = 0
 )
 
 // frameHeader is the fixed-size part of a frame.
@@ -75,7 +75,7 @@ func (f *frameReader) readFrame() (h frameHeader, payload []byte, err error) {
 	}
 	h = frameHeader{frameKind(f.headerBuf[0]), binary.BigEndian.Uint32(f.headerBuf[1:]), binary.BigEndian.Uint32(f.headerBuf[5:])}
 	switch {
-	case h.value > maxCredit, h.kind == frameData && h.value > maxPayload, h.kind == frameClose && h.value > transport.MaxCloseReasonSize:
+	case h.value > maxFlowCredit, h.kind == frameData && h.value > maxPayload, h.kind == frameClose && h.value > transport.MaxCloseReasonSize:
 		return h, nil, h.protocolError("value is too large")
 	case h.kind == frameData, h.kind == frameClose:
 		f.payloadBuf = frameBufferPool.Get().(*[maxTLSRecord]byte)

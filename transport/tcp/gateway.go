@@ -37,7 +37,7 @@ func gatewayTLSConfig(cfg *tls.Config, protocols ...string) *tls.Config {
 }
 
 // newGatewayTLSConn prepares an established TLS connection for use in an authn.GatewayConn.
-func newGatewayTLSConn(conn *tls.Conn, underlying *limitedConn) net.Conn {
+func newGatewayTLSConn(conn *tls.Conn, underlying *readLimitedSocket) net.Conn {
 	if s, ok := underlying.Conn.(*socket); ok {
 		underlying.Conn = blockingSocket{s} // the write queue is empty once the handshake completes
 		enableKeepAlive(s)
@@ -62,21 +62,21 @@ type gatewayTLSConn struct {
 
 // PreventEviction implements authn.EvictableConn.
 func (t gatewayTLSConn) PreventEviction() {
-	if underlying, ok := t.reader.underlying.Conn.(authn.EvictableConn); ok {
+	if underlying, ok := t.reader.socket.Conn.(authn.EvictableConn); ok {
 		underlying.PreventEviction()
 	}
 }
 
 // HasSpareCapacity implements authn.ExtendableTimeoutConn.
 func (t gatewayTLSConn) HasSpareCapacity() bool {
-	underlying, ok := t.reader.underlying.Conn.(authn.ExtendableTimeoutConn)
+	underlying, ok := t.reader.socket.Conn.(authn.ExtendableTimeoutConn)
 	return ok && underlying.HasSpareCapacity()
 }
 
 func (t gatewayTLSConn) Read(p []byte) (int, error) {
 	n, err := t.reader.Read(p)
 	if n > 0 {
-		t.reader.underlying.remainingBytes += maxGatewayRecordPadding
+		t.reader.socket.remainingBytes += maxGatewayRecordPadding
 	}
 	return n, err
 }

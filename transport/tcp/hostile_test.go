@@ -23,10 +23,10 @@ func TestControlFrameFloodClosesTheConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newTestConn(t)
-				w.network.allowOverhead("alice", principalOverheadBudget) // simulate other connections using up the budget
+				w.network.allowControlFrame("alice", principalControlBudget) // simulate other connections using up the budget
 				w.sendHeaders(frameHeader{frameOpen, 1, 1}, h, h)
 				require.NoError(t, w.ctx.Err(), "a modest connection does not pay for them")
-				w.sendHeaders(slices.Repeat([]frameHeader{h}, connOverheadBudget)...)
+				w.sendHeaders(slices.Repeat([]frameHeader{h}, connControlBudget)...)
 				require.ErrorIs(t, context.Cause(w.ctx), errControlFrameFlood)
 			})
 		})
@@ -36,7 +36,7 @@ func TestControlFrameFloodClosesTheConnection(t *testing.T) {
 func TestPingsCountTowardOverheadBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		w.sendHeaders(slices.Repeat([]frameHeader{{kind: framePing}}, (connOverheadBudget+principalOverheadBudget)/responseFrameCost+1)...)
+		w.sendHeaders(slices.Repeat([]frameHeader{{kind: framePing}}, (connControlBudget+principalControlBudget)/responseFrameCost+1)...)
 		require.ErrorIs(t, context.Cause(w.ctx), errControlFrameFlood)
 	})
 }
@@ -45,11 +45,11 @@ func TestPingsCountTowardOverheadBudget(t *testing.T) {
 func TestFloodAfterCloseClosesTheSocket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		w.network.allowOverhead("alice", principalOverheadBudget)
+		w.network.allowControlFrame("alice", principalControlBudget)
 		require.NoError(t, w.Close("enough"))
 		w.sendHeaders(openFrames(2)...)
 		require.NotEmpty(t, w.network.listConns())
-		w.sendHeaders(openFrames(connOverheadBudget)...)
+		w.sendHeaders(openFrames(connControlBudget)...)
 		require.Empty(t, w.network.listConns())
 	})
 }
@@ -58,12 +58,12 @@ func TestOverheadBudgetIsPerPrincipalAndRefills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
 		for range 2 {
-			w.network.allowOverhead("bob", principalOverheadBudget)
-			w.sendHeaders(slices.Repeat([]frameHeader{{kind: framePing}}, principalOverheadBudget/responseFrameCost)...)
+			w.network.allowControlFrame("bob", principalControlBudget)
+			w.sendHeaders(slices.Repeat([]frameHeader{{kind: framePing}}, principalControlBudget/responseFrameCost)...)
 			w.network.deps.Clock.Sleep(w.network.cfg.idleCheckInterval())
 			synctest.Wait()
 		}
-		w.network.allowOverhead("alice", principalOverheadBudget)
+		w.network.allowControlFrame("alice", principalControlBudget)
 		w.sendHeaders(frameHeader{kind: framePing}, frameHeader{frameOpen, 1, 1})
 		w.sendHeaders(slices.Repeat([]frameHeader{{frameData, 1, 1}}, initialClientWindow)...)
 		require.NoError(t, w.ctx.Err())
@@ -165,7 +165,7 @@ func TestTLSBufferingBoundedAfterHandshake(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		go far.Write(make([]byte, 1<<20))
-		underlying := &limitedConn{Conn: near, remainingBytes: maxHandshakeBytes}
+		underlying := &readLimitedSocket{Conn: near, remainingBytes: maxHandshakeBytes}
 		for ; times > 0 && err == nil; times-- {
 			_, err = readLimitedTLSConn{overheadReader{underlying, tlsRecordOverhead + extra}, underlying}.Read(make([]byte, data))
 		}

@@ -7,8 +7,8 @@ const (
 	maxTLSRecord = 16 << 10
 	// maxPayload is the maximum payload of a frame. Streams are interleaved frame by frame.
 	maxPayload = maxTLSRecord - 128
-	// maxCredit caps outstanding credit to prevent integer overflow.
-	maxCredit = 1 << 30
+	// maxFlowCredit caps outstanding credit to prevent integer overflow.
+	maxFlowCredit = 1 << 30
 
 	// initialClientWindow is the initial receive window for client streams.
 	initialClientWindow = 2 << 10
@@ -28,16 +28,16 @@ const (
 	maxKernelUnsentBytes = 2 * maxTLSRecord
 	// maxHeartbeatBacklog is the write backlog above which heartbeats lose their priority.
 	maxHeartbeatBacklog = 4 * maxTLSRecord
-	// maxClientBacklog and maxNodeBacklog limit the unsent bytes on a connection, which is dropped
+	// maxClientWriteBacklog and maxNodeWriteBacklog limit the unsent bytes on a connection, which is dropped
 	// if it exceeds the limit. This can only happen if the peer keeps triggering control frames
 	// without reading them. The limit is higher for nodes because they may reset all their streams
 	// at the same time.
-	maxClientBacklog = 6 * maxTLSRecord
-	maxNodeBacklog   = 4 << 20
+	maxClientWriteBacklog = 6 * maxTLSRecord
+	maxNodeWriteBacklog   = 4 << 20
 
-	// lingerIdleChecks is how long to wait after Close for the peer to close its side, measured in idle check
+	// closeLingerIdleChecks is how long to wait after Close for the peer to close its side, measured in idle check
 	// intervals.
-	lingerIdleChecks = 2
+	closeLingerIdleChecks = 2
 	// acceptRetryDelay is the delay after an Accept error, such as running out of file descriptors.
 	acceptRetryDelay = 50 * time.Millisecond
 )

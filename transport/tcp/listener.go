@@ -109,10 +109,10 @@ func acceptedConns(ctx context.Context, from net.Listener, clock clockwork.Clock
 	}
 }
 
-// withClientTimeout returns a context that is canceled when an authn.ClientTimer for s expires.
+// withClientTimeout returns a context that is canceled when an authn.SlowClientTimer for s expires.
 func withClientTimeout(ctx context.Context, clock clockwork.Clock, s *socket, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	timer := authn.StartClientTimer(clock, s, timeout, func() { cancel(authn.ErrNoResponse) })
+	timer := authn.StartSlowClientTimer(clock, s, timeout, func() { cancel(authn.ErrNoResponse) })
 	return ctx, func() {
 		timer.Stop()
 		cancel(nil)

@@ -66,11 +66,11 @@ type Deps struct {
 
 // Network implements transport.Network. The caller must close it.
 type Network struct {
-	cfg             Config
-	deps            Deps
-	windowLimiter   windowLimiter
-	overheadLimiter overheadLimiter
-	socketLimiter   socketLimiter
+	cfg                 Config
+	deps                Deps
+	windowLimiter       windowLimiter
+	controlFrameLimiter controlFrameLimiter
+	socketLimiter       socketLimiter
 
 	mu        sync.Mutex
 	closed    bool
@@ -190,7 +190,7 @@ func (n *Network) scheduleIdleCheck() {
 		return
 	}
 	n.idleTimer = n.deps.Clock.AfterFunc(n.cfg.idleCheckInterval(), func() {
-		n.pruneOverhead()
+		n.pruneControlFrameBuckets()
 		for _, c := range n.listConns() {
 			c.checkIdle()
 		}

@@ -8,34 +8,34 @@ import (
 )
 
 const (
-	// connOverheadBudget is each client connection's budget for control frames between two idle checks. It is
+	// connControlBudget is each client connection's budget for control frames between two idle checks. It is
 	// enough for normal pings.
-	connOverheadBudget = 4 * responseFrameCost
-	// principalOverheadBudget is an additional budget for control frames between two idle checks,
+	connControlBudget = 4 * responseFrameCost
+	// principalControlBudget is an additional budget for control frames between two idle checks,
 	// shared by all of a principal's connections. It amounts to a few milliseconds of CPU time.
-	principalOverheadBudget = 64 << 10
+	principalControlBudget = 64 << 10
 	// responseFrameCost is the cost of a frame that needs a system call to respond to. Other frames cost 1.
 	responseFrameCost = 16
 	// Data received for a closed stream is discarded, and costs one unit per discardedBytesPerCostUnit bytes.
 	discardedBytesPerCostUnit = 256
 )
 
-// overheadLimiter rate-limits each principal's frames that do not advance any stream. These frames
+// controlFrameLimiter rate-limits each principal's frames that do not advance any stream. These frames
 // bypass flow control and are invisible to higher layers, so a client could otherwise use them to
 // saturate a CPU.
-type overheadLimiter struct {
+type controlFrameLimiter struct {
 	mu                 sync.Mutex
 	bucketsByPrincipal map[string]*ratelimit.TokenBucket
 }
 
-func (c Config) overheadLimit() ratelimit.Limit {
-	return ratelimit.Limit{PerSecond: principalOverheadBudget / c.idleCheckInterval().Seconds(), Burst: principalOverheadBudget}
+func (c Config) controlFrameLimit() ratelimit.Limit {
+	return ratelimit.Limit{PerSecond: principalControlBudget / c.idleCheckInterval().Seconds(), Burst: principalControlBudget}
 }
 
-// allowOverhead deducts cost from a principal's control frame budget. It returns false if the budget
+// allowControlFrame deducts cost from a principal's control frame budget. It returns false if the budget
 // is exhausted.
-func (n *Network) allowOverhead(principal string, cost int) bool {
-	o := &n.overheadLimiter
+func (n *Network) allowControlFrame(principal string, cost int) bool {
+	o := &n.controlFrameLimiter
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.bucketsByPrincipal == nil {
@@ -44,30 +44,30 @@ func (n *Network) allowOverhead(principal string, cost int) bool {
 	if o.bucketsByPrincipal[principal] == nil {
 		o.bucketsByPrincipal[principal] = new(ratelimit.TokenBucket)
 	}
-	return o.bucketsByPrincipal[principal].Allow(n.cfg.overheadLimit(), float64(cost), n.deps.Clock.Now())
+	return o.bucketsByPrincipal[principal].Allow(n.cfg.controlFrameLimit(), float64(cost), n.deps.Clock.Now())
 }
 
-// pruneOverhead drops the buckets of idle principals.
-func (n *Network) pruneOverhead() {
-	n.overheadLimiter.mu.Lock()
-	defer n.overheadLimiter.mu.Unlock()
+// pruneControlFrameBuckets drops the buckets of idle principals.
+func (n *Network) pruneControlFrameBuckets() {
+	n.controlFrameLimiter.mu.Lock()
+	defer n.controlFrameLimiter.mu.Unlock()
 	now := n.deps.Clock.Now()
-	maps.DeleteFunc(n.overheadLimiter.bucketsByPrincipal,
-		func(_ string, b *ratelimit.TokenBucket) bool { return b.IsFull(n.cfg.overheadLimit(), now) })
+	maps.DeleteFunc(n.controlFrameLimiter.bucketsByPrincipal,
+		func(_ string, b *ratelimit.TokenBucket) bool { return b.IsFull(n.cfg.controlFrameLimit(), now) })
 }
 
-// chargeOverhead charges a received frame to the peer's control frame budget. It returns false if the
+// chargeControlFrame charges a received frame to the peer's control frame budget. It returns false if the
 // budget is exhausted. The caller must hold mu.
-func (c *conn) chargeOverhead(h frameHeader) bool {
-	if !c.isClient() {
+func (c *conn) chargeControlFrame(h frameHeader) bool {
+	if !c.hasClientPeer() {
 		return true
 	}
-	n := c.frameOverheadCost(h)
+	n := c.costOfFrame(h)
 	c.controlFrameCost += n
-	return n == 0 || c.controlFrameCost <= connOverheadBudget || c.network.allowOverhead(c.peer.Principal, n)
+	return n == 0 || c.controlFrameCost <= connControlBudget || c.network.allowControlFrame(c.peer.Principal, n)
 }
 
-func (c *conn) frameOverheadCost(h frameHeader) int {
+func (c *conn) costOfFrame(h frameHeader) int {
 	switch s := c.streams[h.streamID]; {
 	case h.kind == framePing:
 		return responseFrameCost

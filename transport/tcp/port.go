@@ -104,7 +104,7 @@ func (p *gatewayPort) admitSocket(ctx context.Context, s *socket) {
 
 // peekFirstByte waits for the client's first byte without consuming it.
 func (p *gatewayPort) peekFirstByte(s *socket) (byte, error) {
-	timer := authn.StartClientTimer(p.Clock, s, authn.AuthTimeout, func() { _ = s.Close() })
+	timer := authn.StartSlowClientTimer(p.Clock, s, authn.AuthTimeout, func() { _ = s.Close() })
 	defer timer.Stop()
 	if err := s.readProxyHeader(p.Proxies, p.Auth.ReportRejection); err != nil {
 		return 0, err
@@ -140,7 +140,7 @@ func (p *gatewayPort) handshake(ctx context.Context, s *socket) error {
 	if err != nil {
 		return err
 	}
-	limited := &limitedConn{Conn: socket, remainingBytes: maxHandshakeBytes}
+	limited := &readLimitedSocket{Conn: socket, remainingBytes: maxHandshakeBytes}
 	conn := tls.Server(limited, p.tlsConfig())
 	if err := conn.HandshakeContext(ctx); err != nil {
 		handshake.End()

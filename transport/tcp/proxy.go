@@ -10,11 +10,11 @@ import (
 	"slices"
 )
 
-// maxProxyHeader is the maximum PROXY header size, including extensions.
-const maxProxyHeader = 2 << 10
+// maxProxyHeaderSize is the maximum PROXY header size, including extensions.
+const maxProxyHeaderSize = 2 << 10
 
-// errProxyHeader is reported when a trusted proxy does not send a valid header.
-var errProxyHeader = errors.New("this address is in proxy.from, but sent no valid PROXY header: configure the proxy to send one")
+// errInvalidProxyHeader is reported when a trusted proxy does not send a valid header.
+var errInvalidProxyHeader = errors.New("this address is in proxy.from, but sent no valid PROXY header: configure the proxy to send one")
 
 // TrustedProxies lists the proxies that are trusted to report client addresses. The zero value trusts none.
 type TrustedProxies struct {
@@ -34,10 +34,10 @@ func (s *socket) readProxyHeader(trusted TrustedProxies, report func(net.Addr, e
 	if _, err := s.peek(); err != nil {
 		return err // don't report health checks, which disconnect without sending data
 	}
-	in := bufio.NewReaderSize(s, maxProxyHeader)
+	in := bufio.NewReaderSize(s, maxProxyHeaderSize)
 	client, err := trusted.ReadHeader(in)
 	if err != nil {
-		err = fmt.Errorf("%w (%w)", errProxyHeader, err)
+		err = fmt.Errorf("%w (%w)", errInvalidProxyHeader, err)
 		if report != nil {
 			report(s.RemoteAddr(), err)
 		}
@@ -47,7 +47,7 @@ func (s *socket) readProxyHeader(trusted TrustedProxies, report func(net.Addr, e
 	s.peekedData = bytes.Clone(rest)
 	if client != nil {
 		s.proxiedAddr = client
-		s.limiter.moveToProxiedHost(s)
+		s.socketLimiter.moveToProxiedHost(s)
 	}
 	return nil
 }

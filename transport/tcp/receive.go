@@ -35,13 +35,13 @@ func (c *conn) receiveFrame() error {
 	case h.kind == frameClose:
 		c.markClosed(&transport.CloseError{Reason: string(payload), Remote: true})
 		return c.err
-	case !c.chargeOverhead(h):
+	case !c.chargeControlFrame(h):
 		return errControlFrameFlood
 	case c.err != nil:
 		return nil
 	case (h.kind == frameHello) != (c.peerInitialWindow == 0):
 		return h.protocolError("a hello must be the first frame, and must not be repeated")
-	case h.streamID == connStreamID:
+	case h.streamID == controlStreamID:
 		return c.handleConnFrame(h)
 	case h.kind == frameOpen:
 		return c.handleOpenFrame(h)
@@ -61,10 +61,10 @@ func (c *conn) handleConnFrame(h frameHeader) error {
 		}
 	case frameCredit:
 		c.changedCond.Broadcast()
-		return c.streamCredit.add(h)
+		return c.openStreamCredit.add(h)
 	case frameBlocked:
-		c.isPeerBlocked = true
-		c.grantStreamCredit()
+		c.isPeerAwaitingCredit = true
+		c.grantOpenStreamCredit()
 	case framePing:
 		if c.socket.writeBacklog() == 0 { // otherwise the pending data serves as the pong
 			c.sendFrame(frameHeader{kind: framePong}, nil)
@@ -82,10 +82,10 @@ func (c *conn) handleOpenFrame(h frameHeader) error {
 		return h.protocolError("the stream ID is not available")
 	case h.value > math.MaxUint8:
 		return h.protocolError("purpose is out of range")
-	case c.peerStreamCredit == 0:
+	case c.peerOpenStreamCredit == 0:
 		return h.protocolError("too many streams")
 	}
-	c.peerStreamCredit--
+	c.peerOpenStreamCredit--
 	c.peerStreamCount++
 	c.acceptQueue = append(c.acceptQueue, c.newStream(h.streamID, transport.StreamPurpose(h.value)))
 	c.changedCond.Broadcast()
@@ -122,7 +122,7 @@ func (s *stream) handleFrame(h frameHeader, payload []byte) error {
 		s.writeCond.Signal()
 		return s.sendCredit.add(h)
 	case frameBlocked:
-		s.isPeerBlocked = true
+		s.isPeerAwaitingCredit = true
 		s.grantByteCredit()
 		s.conn.flush(nil) // send any buffered credit
 	default:

@@ -32,8 +32,8 @@ func (c *conn) flush(payload []byte) {
 	}
 }
 
-// maySend reports whether s may send a data frame now. If not, it queues s until leaveSendQueue is called.
-func (c *conn) maySend(s *stream) bool {
+// maySendOrEnqueue reports whether s may send a data frame now. If not, it queues s until leaveSendQueue is called.
+func (c *conn) maySendOrEnqueue(s *stream) bool {
 	backlog := c.socket.writeBacklog()
 	if s.purpose == transport.PurposeHeartbeat && backlog < maxHeartbeatBacklog {
 		return true

@@ -61,7 +61,7 @@ func forEachProtocol(t *testing.T, f func(t *testing.T, p *slowPort, protocol st
 					go tcp.ServePort(p, tcp.PortConfig{MaxSockets: cfg.MaxSockets, HandshakeTimeout: cfg.HandshakeTimeout},
 						tcp.PortDeps{Auth: auth, Clock: p.clock, Serve: serve})
 				} else {
-					auth.SetGateway(serve)
+					auth.SetGatewayHandler(serve)
 					network, err := tcp.New(cfg, tcp.Deps{Sockets: p, Handshaker: tcp.NewTLSHandshaker(auth), Clock: p.clock})
 					require.NoError(t, err)
 					defer network.Close()

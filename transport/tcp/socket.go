@@ -14,8 +14,8 @@ type socket struct {
 	net.Conn
 	// hasRecentRead is set whenever data is received, and cleared by each idle check.
 	hasRecentRead atomic.Bool
-	// limiter is nil for outgoing sockets. limiter.mu guards host, isAuthenticated and acceptedDuringFlood.
-	limiter                              *socketLimiter
+	// socketLimiter is nil for outgoing sockets. Its mu guards host, isAuthenticated and acceptedDuringFlood.
+	socketLimiter                        *socketLimiter
 	host                                 netip.Prefix
 	isAuthenticated, acceptedDuringFlood bool
 	// proxiedAddr is the client address from the PROXY header, if any.
@@ -28,14 +28,14 @@ type socket struct {
 	// plus the size of the write in progress, and never exceeds maxUnwrittenBytes.
 	writeQueue                        []byte
 	unwrittenBytes, maxUnwrittenBytes int
-	// onDrained, if not nil, is called after each background write, without mu held.
-	onDrained func()
+	// onBackgroundWrite, if not nil, is called after each background write, without mu held.
+	onBackgroundWrite func()
 	// onFlushed, if not nil, is called once all queued data has been written.
 	onFlushed func()
 }
 
 func newSocket(conn net.Conn) *socket {
-	return &socket{Conn: conn, maxUnwrittenBytes: maxClientBacklog}
+	return &socket{Conn: conn, maxUnwrittenBytes: maxClientWriteBacklog}
 }
 
 func (s *socket) Read(p []byte) (int, error) {
@@ -71,10 +71,10 @@ func (s *socket) RemoteAddr() net.Addr {
 }
 
 // PreventEviction implements authn.EvictableConn.
-func (s *socket) PreventEviction() { s.limiter.markAuthenticated(s, false /* isNode */) }
+func (s *socket) PreventEviction() { s.socketLimiter.markAuthenticated(s, false /* isNode */) }
 
 // HasSpareCapacity implements authn.ExtendableTimeoutConn.
-func (s *socket) HasSpareCapacity() bool { return s.limiter.hasSpareCapacity(s) }
+func (s *socket) HasSpareCapacity() bool { return s.socketLimiter.hasSpareCapacity(s) }
 
 // Write only fails if the queue is full. Network errors are reported by Read instead, so that the
 // peer's close reason is seen first.
@@ -99,18 +99,18 @@ func (s *socket) Write(p []byte) (int, error) {
 }
 
 func (s *socket) Close() error {
-	if s.limiter != nil {
-		defer s.limiter.releaseSocket(s)
+	if s.socketLimiter != nil {
+		defer s.socketLimiter.releaseSocket(s)
 	}
 	return s.Conn.Close()
 }
 
-func (s *socket) peerClosed() bool { return isClosedByPeer(s.Conn) }
+func (s *socket) hasPeerClosed() bool { return isClosedByPeer(s.Conn) }
 
 // isClosedByPeer reports whether the peer has closed conn, if that can be determined without reading.
 func isClosedByPeer(conn net.Conn) bool {
-	detector, ok := conn.(interface{ peerClosed() bool })
-	return ok && detector.peerClosed()
+	detector, ok := conn.(interface{ hasPeerClosed() bool })
+	return ok && detector.hasPeerClosed()
 }
 
 func (s *socket) drainWriteQueue() {
@@ -128,7 +128,7 @@ func (s *socket) drainWriteQueue() {
 		if !more && s.onFlushed != nil {
 			s.onFlushed()
 		}
-		onDrained := s.onDrained
+		onDrained := s.onBackgroundWrite
 		s.mu.Unlock()
 		if onDrained != nil {
 			onDrained()
@@ -140,7 +140,7 @@ func (s *socket) drainWriteQueue() {
 func (s *socket) configureWriteQueue(limit int, onDrained func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.maxUnwrittenBytes, s.onDrained = limit, onDrained
+	s.maxUnwrittenBytes, s.onBackgroundWrite = limit, onDrained
 }
 
 // writeBacklog returns the number of bytes not yet written to the kernel.

@@ -14,12 +14,12 @@ const (
 	// maxUnauthenticatedSockets is the maximum number of unauthenticated sockets per port. It is
 	// higher than the limit on running and queued handshakes.
 	maxUnauthenticatedSockets = 8192
-	// A fraction of the socket limit, 1/socketReserveDivisor, is reserved for nodes and for peers that are
+	// A fraction of the socket limit, 1/reservedSocketsDivisor, is reserved for nodes and for peers that are
 	// still authenticating.
-	socketReserveDivisor = 8
-	// maxSlowSockets is the number of unauthenticated sockets per port whose timeouts can be extended. It is
+	reservedSocketsDivisor = 8
+	// maxSlowClientSockets is the number of unauthenticated sockets per port whose timeouts can be extended. It is
 	// enough for the connection pools of several applications that start together.
-	maxSlowSockets = 256
+	maxSlowClientSockets = 256
 )
 
 // socketLimiter limits the number of incoming sockets. Otherwise anyone who can reach the port could
@@ -31,15 +31,15 @@ type socketLimiter struct {
 
 	mu                     sync.Mutex
 	unauthenticatedSockets ratelimit.PendingConnSet[netip.Prefix]
-	authenticatedCounts    ratelimit.UsageCounter[netip.Prefix]
+	authenticatedByHost    ratelimit.UsageCounter[netip.Prefix]
 }
 
 // registerSocket registers a new connection, evicting an older unauthenticated one if necessary.
 func (sl *socketLimiter) registerSocket(raw net.Conn) *socket {
 	s := newSocket(raw)
-	s.limiter, s.host = sl, authn.HostKey(raw.RemoteAddr())
+	s.socketLimiter, s.host = sl, authn.HostKey(raw.RemoteAddr())
 	sl.mu.Lock()
-	free := sl.maxSockets - int(sl.authenticatedCounts.Total)
+	free := sl.maxSockets - int(sl.authenticatedByHost.Total)
 	evicted := sl.unauthenticatedSockets.Add(s, s.host, min(maxUnauthenticatedSockets, free))
 	s.acceptedDuringFlood = sl.isFlooded(s)
 	sl.mu.Unlock()
@@ -75,18 +75,18 @@ func (sl *socketLimiter) hasSpareCapacity(s *socket) bool {
 // isFlooded reports whether there are too many unauthenticated sockets to give s extra time. A flood
 // from a few hosts does not affect the others. The caller must hold mu.
 func (sl *socketLimiter) isFlooded(s *socket) bool {
-	free := sl.maxSockets - int(sl.authenticatedCounts.Total)
-	return !sl.unauthenticatedSockets.IsWithinFairShare(s, min(maxSlowSockets, free/socketReserveDivisor))
+	free := sl.maxSockets - int(sl.authenticatedByHost.Total)
+	return !sl.unauthenticatedSockets.IsWithinFairShare(s, min(maxSlowClientSockets, free/reservedSocketsDivisor))
 }
 
 // markAuthenticated protects a socket from eviction. If the host has reached its limit, it closes the
 // socket instead, and the client falls back to QUIC, which does not need a file descriptor.
 func (sl *socketLimiter) markAuthenticated(s *socket, isNode bool) {
 	sl.mu.Lock()
-	fits := sl.authenticatedCounts.HasCapacityFor(s.host, 1, sl.hostLimit(isNode))
+	fits := sl.authenticatedByHost.HasCapacityFor(s.host, 1, sl.maxSocketsPerHost(isNode))
 	if fits && sl.unauthenticatedSockets.Remove(s) {
 		s.isAuthenticated = true
-		sl.authenticatedCounts.Add(s.host, 1)
+		sl.authenticatedByHost.Add(s.host, 1)
 	}
 	rejected := !fits && !s.isAuthenticated
 	sl.mu.Unlock()
@@ -99,11 +99,11 @@ func (sl *socketLimiter) markAuthenticated(s *socket, isNode bool) {
 	}
 }
 
-// hostLimit returns the maximum number of sockets for a single host.
-func (sl *socketLimiter) hostLimit(isNode bool) int64 {
+// maxSocketsPerHost returns the maximum number of sockets for a single host.
+func (sl *socketLimiter) maxSocketsPerHost(isNode bool) int64 {
 	limit := sl.maxSockets
 	if !isNode {
-		limit -= sl.maxSockets / socketReserveDivisor
+		limit -= sl.maxSockets / reservedSocketsDivisor
 	}
 	return int64(limit / 2)
 }
@@ -113,10 +113,10 @@ func (sl *socketLimiter) measureCapacity(r capacity.UsageReport, l *capacity.Lim
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	var top capacity.TopConsumer
-	for host, n := range sl.authenticatedCounts.ByKey {
+	for host, n := range sl.authenticatedByHost.ByKey {
 		top = top.Max(capacity.TopConsumer{Kind: "host", Name: host.Addr().String(), Used: n})
 	}
-	r.ObserveFairShare(l, top, sl.authenticatedCounts.Total, 2*sl.hostLimit(false /* isNode */), 1)
+	r.ObserveFairShare(l, top, sl.authenticatedByHost.Total, 2*sl.maxSocketsPerHost(false /* isNode */), 1)
 }
 
 // releaseSocket frees a closed socket's slot.
@@ -126,6 +126,6 @@ func (sl *socketLimiter) releaseSocket(s *socket) {
 	sl.unauthenticatedSockets.Remove(s)
 	if s.isAuthenticated {
 		s.isAuthenticated = false
-		sl.authenticatedCounts.Add(s.host, -1)
+		sl.authenticatedByHost.Add(s.host, -1)
 	}
 }

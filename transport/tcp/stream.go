@@ -21,8 +21,8 @@ type stream struct {
 	// endSent and endReceived record which sides have called CloseWrite. isReleased is set once the
 	// stream is removed from the connection.
 	endSent, endReceived, isReleased bool
-	// isPeerBlocked is set while the peer is waiting for credit.
-	isPeerBlocked bool
+	// isPeerAwaitingCredit is set while the peer is waiting for credit.
+	isPeerAwaitingCredit bool
 	// resetErr is the error to return after either side has reset the stream.
 	resetErr error
 
@@ -129,7 +129,7 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 			return 0, errWriteDeadline
 		case len(p) == 0:
 			return 0, nil
-		case c.hasOrRequestCredit(&s.sendCredit, s.id) && c.maySend(s):
+		case c.hasOrRequestCredit(&s.sendCredit, s.id) && c.maySendOrEnqueue(s):
 			n := min(len(p), s.sendCredit.remaining, maxPayload)
 			s.sendCredit.remaining -= n
 			s.sendFrame(frameData, p[:n])
@@ -172,7 +172,7 @@ func (s *stream) Reset() {
 	switch {
 	case s.isReleased || s.resetErr != nil:
 	case s.openFramePending:
-		c.streamCredit.remaining++
+		c.openStreamCredit.remaining++
 		c.changedCond.Broadcast()
 	default:
 		s.sendFrame(frameReset, nil)
@@ -201,12 +201,12 @@ func (s *stream) release() {
 	delete(c.streams, s.id)
 	s.wakeReader()
 	s.writeCond.Signal()
-	if grown := s.recvWindow - c.initialWindow(); grown > 0 && c.isClient() {
+	if grown := s.recvWindow - c.initialWindow(); grown > 0 && c.hasClientPeer() {
 		c.network.windowLimiter.tryAdd(c.peer.Principal, -grown)
 	}
 	if !c.isLocalStreamID(s.id) {
 		c.peerStreamCount--
-		c.grantStreamCredit()
+		c.grantOpenStreamCredit()
 	}
 }
 

@@ -50,7 +50,7 @@ func (s *rawSocket) TryWrite(p []byte) (int, error) {
 	return s.writeCall.takeResult("write", s.rawConn.Write(s.writeCall.rawConnFunc))
 }
 
-func (s *rawSocket) peerClosed() (closed bool) {
+func (s *rawSocket) hasPeerClosed() (closed bool) {
 	_ = s.rawConn.Control(func(fd uintptr) {
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0 /* timeout */)
 		closed = n > 0

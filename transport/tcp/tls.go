@@ -19,12 +19,12 @@ import (
 const ALPNProtocol = "lockstep-tcp/1"
 
 const (
-	// statusAccepted is the status byte that the server sends after the handshake if it accepts the client.
+	// handshakeStatusAccepted is the status byte that the server sends after the handshake if it accepts the client.
 	// Any other value is an authn.RejectionCode and is followed by the reason for the rejection.
-	statusAccepted = 0
-	// alertOverloaded is the TLS internal_error alert. As with QUIC, the server sends it when there are
+	handshakeStatusAccepted = 0
+	// tlsAlertOverloaded is the TLS internal_error alert. As with QUIC, the server sends it when there are
 	// too many handshakes.
-	alertOverloaded tls.AlertError = 80 //nolint:errname // a protocol constant
+	tlsAlertOverloaded tls.AlertError = 80 //nolint:errname // a protocol constant
 	// maxHandshakeBytes limits how many bytes an unverified client can send. Without it, crypto/tls would
 	// buffer up to 256 KiB of certificates.
 	maxHandshakeBytes = 32 << 10
@@ -32,25 +32,25 @@ const (
 	tlsRecordOverhead = 5 + 1 + 16
 )
 
-// overloadedAlertRecord is alertOverloaded encoded as a TLS record (RFC 8446, sections 5.1 and 6).
-var overloadedAlertRecord = []byte{21, 3, 3, 0, 2, 2, byte(alertOverloaded)}
+// overloadedAlertRecord is tlsAlertOverloaded encoded as a TLS record (RFC 8446, sections 5.1 and 6).
+var overloadedAlertRecord = []byte{21, 3, 3, 0, 2, 2, byte(tlsAlertOverloaded)}
 
 // NewTLSHandshaker returns a Handshaker that uses mutual TLS 1.3.
 //
 // In TLS 1.3, the client finishes its handshake before the server has verified the client certificate. The
 // server therefore sends a status byte afterward, so that a rejection does not look like a lost connection.
 func NewTLSHandshaker(auth *authn.Authenticator) Handshaker {
-	return mutualTLS{auth, new(atomic.Pointer[serverTLSCache])}
+	return mutualTLS{auth, new(atomic.Pointer[cachedServerTLSConfig])}
 }
 
 type mutualTLS struct {
 	auth        *authn.Authenticator
-	configCache *atomic.Pointer[serverTLSCache]
+	configCache *atomic.Pointer[cachedServerTLSConfig]
 }
 
-// serverTLSCache caches the server configuration for a set of credentials. Sharing it saves memory, since
+// cachedServerTLSConfig caches the server configuration for a set of credentials. Sharing it saves memory, since
 // each connection retains its configuration.
-type serverTLSCache struct {
+type cachedServerTLSConfig struct {
 	creds *certs.Credentials
 	cfg   *tls.Config
 }
@@ -58,7 +58,7 @@ type serverTLSCache struct {
 func (m mutualTLS) serverConfig() *tls.Config {
 	creds, last := m.auth.Credentials(), m.configCache.Load()
 	if last == nil || last.creds != creds {
-		last = &serverTLSCache{creds, m.withHTTPFallback(withFullSizeRecords(creds.UnverifiedServerTLS(ALPNProtocol)), creds)}
+		last = &cachedServerTLSConfig{creds, m.withHTTPFallback(withFullSizeRecords(creds.UnverifiedServerTLS(ALPNProtocol)), creds)}
 		m.configCache.Store(last)
 	}
 	return last.cfg
@@ -88,7 +88,7 @@ func (m mutualTLS) Client(_ context.Context, socket net.Conn) (HandshakeResult, 
 	if _, err := io.ReadFull(conn, status[:]); err != nil {
 		return HandshakeResult{}, classifyHandshakeError(creds, err)
 	}
-	if status[0] != statusAccepted {
+	if status[0] != handshakeStatusAccepted {
 		reason, _ := io.ReadAll(io.LimitReader(conn, transport.MaxCloseReasonSize)) // best effort; the code is enough
 		return HandshakeResult{}, authn.DecodeRejection(creds, authn.RejectionCode(status[0]), string(reason))
 	}
@@ -110,7 +110,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ HandshakeResu
 			handshake.End()
 		}
 	}()
-	limited := &limitedConn{Conn: socket, remainingBytes: maxHandshakeBytes}
+	limited := &readLimitedSocket{Conn: socket, remainingBytes: maxHandshakeBytes}
 	conn := tls.Server(limited, m.serverConfig())
 	if err := handshakeWithALPN(conn); err != nil {
 		if state := conn.ConnectionState(); state.HandshakeComplete && m.auth.HasGateway() {
@@ -130,7 +130,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ HandshakeResu
 		return HandshakeResult{}, err
 	}
 	limited.remainingBytes = maxHandshakeBytes
-	_, err = conn.Write([]byte{statusAccepted})
+	_, err = conn.Write([]byte{handshakeStatusAccepted})
 	return HandshakeResult{ReadWriter: readLimitedTLSConn{conn, limited}, Peer: peer.Peer, OnEstablished: func(c transport.Conn) {
 		m.auth.TrackConn(c, peer)
 		context.AfterFunc(c.Context(), handshake.End)
@@ -186,7 +186,7 @@ func handshakeWithALPN(conn *tls.Conn) error {
 // classifyHandshakeError classifies a client handshake error for authn.WrapDialError.
 func classifyHandshakeError(creds *certs.Credentials, err error) error {
 	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // crypto/tls does not export this error type
-		if alert.Err.Error() == alertOverloaded.Error() {
+		if alert.Err.Error() == tlsAlertOverloaded.Error() {
 			return authn.ErrOverloaded
 		}
 		return authn.NewTLSAlertError(creds, alert.Err.Error())
@@ -205,22 +205,22 @@ func classifyHandshakeError(creds *certs.Credentials, err error) error {
 // because crypto/tls buffers post-handshake messages and responds to any number of key updates.
 type readLimitedTLSConn struct {
 	io.ReadWriter
-	underlying *limitedConn
+	socket *readLimitedSocket
 }
 
 func (r readLimitedTLSConn) Read(b []byte) (int, error) {
 	n, err := r.ReadWriter.Read(b)
-	r.underlying.remainingBytes = min(r.underlying.remainingBytes+n+tlsRecordOverhead, maxHandshakeBytes)
+	r.socket.remainingBytes = min(r.socket.remainingBytes+n+tlsRecordOverhead, maxHandshakeBytes)
 	return n, err
 }
 
-// limitedConn limits how many bytes TLS can read from a socket.
-type limitedConn struct {
+// readLimitedSocket limits how many bytes TLS can read from a socket.
+type readLimitedSocket struct {
 	net.Conn
 	remainingBytes int
 }
 
-func (c *limitedConn) Read(b []byte) (int, error) {
+func (c *readLimitedSocket) Read(b []byte) (int, error) {
 	if c.remainingBytes == 0 {
 		return 0, errors.New("the peer sent too many TLS handshake messages, or they are too large")
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 func testPeerIdentity(t *testing.T, p *connectedFixture) {
-	require.Equal(t, "node/"+ServerNode, p.clientConn.Peer().Principal)
-	require.Equal(t, ServerNode, p.clientConn.Peer().Node)
+	require.Equal(t, "node/"+ServerNodeID, p.clientConn.Peer().Principal)
+	require.Equal(t, ServerNodeID, p.clientConn.Peer().Node)
 	require.NotEmpty(t, p.clientConn.Peer().Address)
 	require.Equal(t, ClientPrincipal, p.serverConn.Peer().Principal)
 	require.Empty(t, p.serverConn.Peer().Node)
@@ -20,7 +20,7 @@ func testPeerIdentity(t *testing.T, p *connectedFixture) {
 }
 
 func testDialNoListener(t *testing.T, p *connectedFixture) {
-	err := p.dialErr(t, p.Client, p.UnreachableAddress)
+	err := p.dialExpectingError(t, p.Client, p.UnreachableAddress)
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 }
 
@@ -39,7 +39,7 @@ func testDialBadAddress(t *testing.T, p *connectedFixture) {
 }
 
 func testDialByUntrusted(t *testing.T, p *connectedFixture) {
-	err := p.dialErr(t, p.Untrusted, p.listener.Addr())
+	err := p.dialExpectingError(t, p.Untrusted, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRejected)
 	require.ErrorContains(t, err, "certificate")
 
@@ -52,14 +52,14 @@ func testDialToUntrusted(t *testing.T, p *connectedFixture) {
 	listener, err := p.Untrusted.Listen(p.UntrustedAddress)
 	require.NoError(t, err)
 	defer listener.Close()
-	err = p.dialErr(t, p.Client, listener.Addr())
+	err = p.dialExpectingError(t, p.Client, listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRejected)
 	require.ErrorContains(t, err, "certificate")
 }
 
 func testDialUnresponsivePeer(t *testing.T, p *connectedFixture) {
 	p.Partition()
-	err := p.dialErr(t, p.Client, p.listener.Addr())
+	err := p.dialExpectingError(t, p.Client, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 }
 
@@ -102,8 +102,8 @@ func testListenerClose(t *testing.T, p *connectedFixture) {
 	p.openStream(t)
 }
 
-// closeReasonTest returns a test that closes a connection with reason and expects both sides to report want.
-func closeReasonTest(reason, want string) func(*testing.T, *connectedFixture) {
+// newCloseReasonTest returns a test that closes a connection with reason and expects both sides to report want.
+func newCloseReasonTest(reason, want string) func(*testing.T, *connectedFixture) {
 	return func(t *testing.T, p *connectedFixture) {
 		t.Helper()
 		client, server := p.openStream(t)
@@ -173,7 +173,7 @@ func testShortPartition(t *testing.T, p *connectedFixture) {
 	mustWrite(t, client, "held back")
 	p.Heal()
 	var got string
-	require.NoError(t, p.runAdvancingClock(t, func() error {
+	require.NoError(t, p.runWhileAdvancingClock(t, func() error {
 		buf := make([]byte, len("held back"))
 		n, err := server.Read(buf)
 		got = string(buf[:n])

@@ -10,10 +10,10 @@ import (
 // Run runs the conformance tests. Each test gets a new Fixture with one open connection.
 func Run(t *testing.T, factory FixtureFactory) {
 	t.Helper()
-	plain, faulty := Settings{}, Settings{InjectsFaults: true}
+	plain, faulty := FixtureSettings{}, FixtureSettings{InjectsFaults: true}
 	for _, test := range []struct {
 		name     string
-		settings Settings
+		settings FixtureSettings
 		run      func(t *testing.T, p *connectedFixture)
 	}{
 		{"peer identity", plain, testPeerIdentity},
@@ -27,9 +27,9 @@ func Run(t *testing.T, factory FixtureFactory) {
 		{"accept ends with its context", plain, testAcceptCanceledContext},
 		{"accept after close", plain, testAcceptAfterClose},
 		{"listener close closes connections", plain, testListenerClose},
-		{"close reason reaches the peer", plain, closeReasonTest("leaving for lunch", "leaving for lunch")},
-		{"close reason is empty", plain, closeReasonTest("", "")},
-		{"close reason is too long", plain, closeReasonTest(strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReasonSize))},
+		{"close reason reaches the peer", plain, newCloseReasonTest("leaving for lunch", "leaving for lunch")},
+		{"close reason is empty", plain, newCloseReasonTest("", "")},
+		{"close reason is too long", plain, newCloseReasonTest(strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReasonSize))},
 		{"close wakes every call", plain, testCloseUnblocksCalls},
 		{"half-open connection is noticed", faulty, testHalfOpen},
 		{"silence shorter than the idle timeout", faulty, testShortPartition},
@@ -50,13 +50,13 @@ func Run(t *testing.T, factory FixtureFactory) {
 		{"reset mid-frame with data in flight", plain, testResetWithDataInFlight},
 		{"reset by the reader", plain, testResetByReader},
 		{"reset wakes both sides", plain, testResetUnblocksCalls},
-		{"reset of an unannounced stream", Settings{MaxStreams: 2}, testResetBeforeFirstWrite},
+		{"reset of an unannounced stream", FixtureSettings{MaxStreams: 2}, testResetBeforeFirstWrite},
 		{"parking", plain, testPark},
 		{"huge and zero frames", plain, testHugeAndEmptyFrames},
 		{"slow readers do not block other streams", plain, testSlowReaders},
 		{"thousands of streams", plain, testThousandsOfStreams},
 		{"streams from both sides at once", plain, testConcurrentOpen},
-		{"stream limit", Settings{MaxStreams: smallStreamLimit}, testStreamLimit},
+		{"stream limit", FixtureSettings{MaxStreams: smallStreamLimit}, testStreamLimit},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, newConnectedFixture(t, factory, test.settings)) })
 	}

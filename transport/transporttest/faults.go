@@ -14,7 +14,7 @@ func testOneWayPartition(t *testing.T, p *connectedFixture) {
 	client, server := p.openStream(t)
 	p.PartitionOneWay()
 	mustWrite(t, server, "one way is open")
-	require.Equal(t, "one way is open", p.readAdvancingClock(t, client, len("one way is open")))
+	require.Equal(t, "one way is open", p.readWhileAdvancingClock(t, client, len("one way is open")))
 	mustWrite(t, client, "never heard")
 	require.ErrorIs(t, p.awaitClose(t, p.serverConn), transport.ErrConnLost)
 	require.ErrorIs(t, p.awaitClose(t, p.clientConn), transport.ErrConnLost)
@@ -31,9 +31,9 @@ func testShortOneWayPartition(t *testing.T, p *connectedFixture) {
 	mustWrite(t, client, "one ")
 	mustWrite(t, client, "two")
 	p.HealOneWay()
-	require.Equal(t, "one two", p.readAdvancingClock(t, server, len("one two")))
+	require.Equal(t, "one two", p.readWhileAdvancingClock(t, server, len("one two")))
 	mustWrite(t, server, "answer")
-	require.Equal(t, "answer", p.readAdvancingClock(t, client, len("answer")))
+	require.Equal(t, "answer", p.readWhileAdvancingClock(t, client, len("answer")))
 	require.NoError(t, p.clientConn.Context().Err())
 	require.NoError(t, p.serverConn.Context().Err())
 }
@@ -47,10 +47,10 @@ func testShortPause(t *testing.T, p *connectedFixture) {
 	mustWrite(t, client, "order")
 	require.NoError(t, second.CloseWrite())
 	p.ResumeServer()
-	require.Equal(t, "in order", p.readAdvancingClock(t, server, len("in order")))
-	require.Equal(t, "another stream", p.readAdvancingClock(t, secondServer, len("another stream")))
+	require.Equal(t, "in order", p.readWhileAdvancingClock(t, server, len("in order")))
+	require.Equal(t, "another stream", p.readWhileAdvancingClock(t, secondServer, len("another stream")))
 	mustWrite(t, server, "answer")
-	require.Equal(t, "answer", p.readAdvancingClock(t, client, len("answer")))
+	require.Equal(t, "answer", p.readWhileAdvancingClock(t, client, len("answer")))
 	require.NoError(t, p.clientConn.Context().Err())
 	require.NoError(t, p.serverConn.Context().Err())
 }
@@ -61,7 +61,7 @@ func testLongPause(t *testing.T, p *connectedFixture) {
 	mustWrite(t, client, "are you there?")
 	require.ErrorIs(t, p.awaitClose(t, p.clientConn), transport.ErrConnLost)
 	require.ErrorIs(t, readOneByte(client), transport.ErrConnLost)
-	err := p.dialErr(t, p.Client, p.listener.Addr())
+	err := p.dialExpectingError(t, p.Client, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 	p.ResumeServer()
 	require.ErrorIs(t, p.awaitClose(t, p.serverConn), transport.ErrConnLost, "the server must notice after resuming")
@@ -81,11 +81,11 @@ func testLongPause(t *testing.T, p *connectedFixture) {
 	require.Equal(t, "!", mustRead(t, server, 1))
 }
 
-// readAdvancingClock reads size bytes while advancing the clock.
-func (f *connectedFixture) readAdvancingClock(t *testing.T, s transport.Stream, size int) string {
+// readWhileAdvancingClock reads size bytes while advancing the clock.
+func (f *connectedFixture) readWhileAdvancingClock(t *testing.T, s transport.Stream, size int) string {
 	t.Helper()
 	var got string
-	require.NoError(t, f.runAdvancingClock(t, func() error {
+	require.NoError(t, f.runWhileAdvancingClock(t, func() error {
 		buf := make([]byte, size)
 		_, err := io.ReadFull(s, buf)
 		got = string(buf)

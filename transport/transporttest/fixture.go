@@ -14,13 +14,13 @@ import (
 
 // Names of the identities that a Fixture provides.
 const (
-	ServerNode      = "n1"
+	ServerNodeID    = "n1"
 	ClientPrincipal = "alice"
 )
 
 // Fixture is a test network with a server, a client and an untrusted peer. Each test gets a new Fixture.
 type Fixture struct {
-	// Server and Client authenticate as ServerNode and ClientPrincipal, and trust each other. Untrusted
+	// Server and Client authenticate as ServerNodeID and ClientPrincipal, and trust each other. Untrusted
 	// has a certificate from a different CA.
 	Server, Client, Untrusted transport.Network
 	// ServerAddress and UntrustedAddress are free addresses for listeners.
@@ -40,8 +40,8 @@ type Fixture struct {
 	PauseServer, ResumeServer func()
 }
 
-// Settings configures the Fixture of a test.
-type Settings struct {
+// FixtureSettings configures the Fixture of a test.
+type FixtureSettings struct {
 	// MaxStreams is how many streams one side may have open. If it is zero, the fixture must allow
 	// several thousand.
 	MaxStreams int
@@ -52,7 +52,7 @@ type Settings struct {
 
 // FixtureFactory returns a new Fixture that is cleaned up with t. Its streams must not buffer more than a few
 // megabytes.
-type FixtureFactory func(t *testing.T, settings Settings) Fixture
+type FixtureFactory func(t *testing.T, settings FixtureSettings) Fixture
 
 // waitTimeout is how long a test waits for anything before it fails, in real time.
 const waitTimeout = 20 * time.Second
@@ -65,7 +65,7 @@ type connectedFixture struct {
 	clientConn, serverConn transport.Conn
 }
 
-func newConnectedFixture(t *testing.T, factory FixtureFactory, settings Settings) *connectedFixture {
+func newConnectedFixture(t *testing.T, factory FixtureFactory, settings FixtureSettings) *connectedFixture {
 	t.Helper()
 	w := factory(t, settings)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
@@ -88,10 +88,10 @@ func (f *connectedFixture) dial(t *testing.T) (client, server transport.Conn) {
 	return client, server
 }
 
-// dialErr dials while advancing the clock and returns the error.
-func (f *connectedFixture) dialErr(t *testing.T, from transport.Network, address string) error {
+// dialExpectingError dials while advancing the clock and returns the error.
+func (f *connectedFixture) dialExpectingError(t *testing.T, from transport.Network, address string) error {
 	t.Helper()
-	return f.runAdvancingClock(t, func() error {
+	return f.runWhileAdvancingClock(t, func() error {
 		_, err := from.Dial(f.timeoutCtx, address)
 		return err
 	})
@@ -135,9 +135,9 @@ func runAsync(call func() (any, error)) <-chan error {
 	return result
 }
 
-// runAdvancingClock runs call while advancing the clock and returns its error. The test fails if
+// runWhileAdvancingClock runs call while advancing the clock and returns its error. The test fails if
 // call does not return in time.
-func (f Fixture) runAdvancingClock(t *testing.T, call func() error) error {
+func (f Fixture) runWhileAdvancingClock(t *testing.T, call func() error) error {
 	t.Helper()
 	result := make(chan error, 1)
 	go func() { result <- call() }()

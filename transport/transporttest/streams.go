@@ -116,7 +116,7 @@ func testReadDeadline(t *testing.T, p *connectedFixture) {
 	client, server := p.openStream(t)
 
 	require.NoError(t, server.SetReadDeadline(p.Clock.Now().Add(20*time.Millisecond)))
-	require.ErrorIs(t, p.runAdvancingClock(t, func() error { return readOneByte(server) }), os.ErrDeadlineExceeded)
+	require.ErrorIs(t, p.runWhileAdvancingClock(t, func() error { return readOneByte(server) }), os.ErrDeadlineExceeded)
 	require.ErrorIs(t, readOneByte(server), os.ErrDeadlineExceeded, "until it is moved")
 
 	require.NoError(t, server.SetReadDeadline(time.Time{}))
@@ -133,7 +133,7 @@ func testReadDeadline(t *testing.T, p *connectedFixture) {
 func testWriteDeadline(t *testing.T, p *connectedFixture) {
 	client, server := p.openStream(t)
 	require.NoError(t, client.SetWriteDeadline(p.Clock.Now().Add(100*time.Millisecond)))
-	require.ErrorIs(t, p.runAdvancingClock(t, func() error { return writeUntilError(client) }), os.ErrDeadlineExceeded)
+	require.ErrorIs(t, p.runWhileAdvancingClock(t, func() error { return writeUntilError(client) }), os.ErrDeadlineExceeded)
 
 	mustWrite(t, server, "reading is unaffected")
 	mustRead(t, client, len("reading is unaffected"))
@@ -271,7 +271,7 @@ func testSlowReaders(t *testing.T, p *connectedFixture) {
 			stuck = append(stuck, client)
 		}
 	}
-	require.NoError(t, p.runAdvancingClock(t, func() error {
+	require.NoError(t, p.runWhileAdvancingClock(t, func() error {
 		var filling sync.WaitGroup
 		for _, s := range stuck {
 			filling.Go(func() {

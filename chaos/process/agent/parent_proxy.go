@@ -15,15 +15,15 @@ import (
 type parentProxy struct {
 	output *lineWriter
 
-	mu            sync.Mutex
-	lastRequestID uint64
-	pendingByID   map[uint64]chan Response
+	mu             sync.Mutex
+	lastRequestID  uint64
+	responseChByID map[uint64]chan Response
 }
 
 var _ workload.CredentialStore = (*parentProxy)(nil)
 
 func newParentProxy(output *lineWriter) *parentProxy {
-	return &parentProxy{output: output, pendingByID: map[uint64]chan Response{}}
+	return &parentProxy{output: output, responseChByID: map[uint64]chan Response{}}
 }
 
 // roundTrip sends a request and waits for the response.
@@ -32,7 +32,7 @@ func (p *parentProxy) roundTrip(ctx context.Context, req Request) (Response, err
 	p.mu.Lock()
 	p.lastRequestID++
 	req.ID = p.lastRequestID
-	p.pendingByID[req.ID] = responseCh
+	p.responseChByID[req.ID] = responseCh
 	p.mu.Unlock()
 	p.output.sendRequest(req)
 	select {
@@ -47,9 +47,9 @@ func (p *parentProxy) roundTrip(ctx context.Context, req Request) (Response, err
 func (p *parentProxy) deliverResponse(resp Response) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if responseCh := p.pendingByID[resp.ID]; responseCh != nil {
+	if responseCh := p.responseChByID[resp.ID]; responseCh != nil {
 		responseCh <- resp
-		delete(p.pendingByID, resp.ID)
+		delete(p.responseChByID, resp.ID)
 	}
 }
 

@@ -28,9 +28,9 @@ const (
 type directedLink struct {
 	isCut   bool
 	quality LinkQuality
-	// busyUntil is when the link finishes sending its backlog. lastArrival only tracks in-order
+	// busyUntil is when the link finishes sending its backlog. lastArrivalTime only tracks in-order
 	// packets.
-	busyUntil, lastArrival time.Time
+	busyUntil, lastArrivalTime time.Time
 	// packetCount counts the packets sent in this direction, including lost ones.
 	packetCount int
 }
@@ -49,10 +49,10 @@ func (l *directedLink) schedulePacket(now time.Time, size int, rng *rand.Rand) [
 	if randomChance(q.ReorderPPM, rng) {
 		at = at.Add(time.Millisecond + randomDelay(maxReorderDelay, rng))
 	} else {
-		if at.Before(l.lastArrival) {
-			at = l.lastArrival
+		if at.Before(l.lastArrivalTime) {
+			at = l.lastArrivalTime
 		}
-		l.lastArrival = at
+		l.lastArrivalTime = at
 	}
 	if randomChance(q.DuplicatePPM, rng) {
 		return []time.Time{at, at.Add(randomDelay(maxDuplicateDelay, rng))}

@@ -120,8 +120,8 @@ func (r *Relay) StartProxy(name, proxyAddr, serverAddr string) error {
 	return nil
 }
 
-// linkLocked returns the link from one process to another, creating it if necessary. The caller must hold mu.
-func (r *Relay) linkLocked(from, to string) *directedLink {
+// findOrCreateLinkLocked returns the link from one process to another, creating it if necessary. The caller must hold mu.
+func (r *Relay) findOrCreateLinkLocked(from, to string) *directedLink {
 	key := linkKey{from, to}
 	if r.links[key] == nil {
 		r.links[key] = &directedLink{quality: r.defaultQuality}
@@ -133,14 +133,14 @@ func (r *Relay) linkLocked(from, to string) *directedLink {
 func (r *Relay) CutLink(from, to string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.linkLocked(from, to).isCut = true
+	r.findOrCreateLinkLocked(from, to).isCut = true
 }
 
 // RestoreLink restores a direction that was cut.
 func (r *Relay) RestoreLink(from, to string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.linkLocked(from, to).isCut = false
+	r.findOrCreateLinkLocked(from, to).isCut = false
 }
 
 // CutFlows temporarily blocks all existing flows and connections to the named process, in both
@@ -184,8 +184,8 @@ func (r *Relay) BlockProtocol(p Protocol) {
 	r.blockedProtocol = p
 }
 
-// isAllowedLocked reports whether BlockProtocol and CutFlows allow the traffic.
-func (r *Relay) isAllowedLocked(p Protocol, state *flowState) bool {
+// isTrafficAllowedLocked reports whether BlockProtocol and CutFlows allow the traffic.
+func (r *Relay) isTrafficAllowedLocked(p Protocol, state *flowState) bool {
 	return r.blockedProtocol != p && !r.clock.Now().Before(state.blockedUntil)
 }
 
@@ -193,14 +193,14 @@ func (r *Relay) isAllowedLocked(p Protocol, state *flowState) bool {
 func (r *Relay) IsPartitioned(a, b string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.linkLocked(a, b).isCut || r.linkLocked(b, a).isCut
+	return r.findOrCreateLinkLocked(a, b).isCut || r.findOrCreateLinkLocked(b, a).isCut
 }
 
 // SetLinkQuality sets the impairments for subsequent traffic from one process to another.
 func (r *Relay) SetLinkQuality(from, to string, q LinkQuality) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.linkLocked(from, to).quality = q
+	r.findOrCreateLinkLocked(from, to).quality = q
 }
 
 // Close closes all sockets.
@@ -227,8 +227,8 @@ func (r *Relay) relayPacket(flow *udpFlow, from, to string, size int, deliver fu
 	r.mu.Lock()
 	now := r.clock.Now()
 	var arrivals []time.Time
-	if r.isAllowedLocked(UDP, &flow.flowState) {
-		arrivals = r.linkLocked(from, to).schedulePacket(now, size, r.rng)
+	if r.isTrafficAllowedLocked(UDP, &flow.flowState) {
+		arrivals = r.findOrCreateLinkLocked(from, to).schedulePacket(now, size, r.rng)
 	}
 	r.mu.Unlock()
 	for _, at := range arrivals {

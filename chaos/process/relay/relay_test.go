@@ -82,7 +82,7 @@ func (f *relayFixture) readPacket(c *net.UDPConn, wait time.Duration) (string, *
 func (f *relayFixture) packetCount(from, to string) int {
 	f.relay.mu.Lock()
 	defer f.relay.mu.Unlock()
-	return f.relay.linkLocked(from, to).packetCount
+	return f.relay.findOrCreateLinkLocked(from, to).packetCount
 }
 
 func TestPacketRoundTrip(t *testing.T) {

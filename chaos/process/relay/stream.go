@@ -14,8 +14,8 @@ const (
 	// The limit is per direction, and applies backpressure to the sender.
 	maxSegmentsInFlight = 256
 	// maxSegmentBytes is the maximum number of bytes to read at a time.
-	maxSegmentBytes      = 16 << 10
-	blockedRetryInterval = 10 * time.Millisecond
+	maxSegmentBytes         = 16 << 10
+	blockedFlowPollInterval = 10 * time.Millisecond
 )
 
 // tcpStream is a proxied TCP connection. Faults delay its data and its EOF, but never drop them.
@@ -102,7 +102,7 @@ func (s *tcpStream) readSegments(ctx context.Context, from net.Conn, link linkKe
 		for {
 			n, err := from.Read(buffer)
 			r.mu.Lock()
-			due, pause := r.linkLocked(link.from, link.to).scheduleSegment(r.clock.Now(), n, r.rng)
+			due, pause := r.findOrCreateLinkLocked(link.from, link.to).scheduleSegment(r.clock.Now(), n, r.rng)
 			r.mu.Unlock()
 			select {
 			case segments <- tcpSegment{bytes.Clone(buffer[:n]), err, due}:
@@ -145,9 +145,9 @@ func (s *tcpStream) waitUntilUnblocked(ctx context.Context, link linkKey) bool {
 	r := s.proxy.relay
 	for {
 		r.mu.Lock()
-		open := r.isAllowedLocked(TCP, &s.flowState) && !r.linkLocked(link.from, link.to).isCut
+		open := r.isTrafficAllowedLocked(TCP, &s.flowState) && !r.findOrCreateLinkLocked(link.from, link.to).isCut
 		r.mu.Unlock()
-		if open || !s.sleep(ctx, blockedRetryInterval) {
+		if open || !s.sleep(ctx, blockedFlowPollInterval) {
 			return open
 		}
 	}

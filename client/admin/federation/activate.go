@@ -44,7 +44,7 @@ func (o ActivateOptions) reportDataMissing(r routes.Route) {
 func (o *Operator) Activate(ctx context.Context, name string, opts ActivateOptions) error {
 	o.resetConns()
 	defer o.resetConns()
-	if err := o.loadFederationAt(ctx, opts.Addresses); err != nil {
+	if err := o.dialAndLoadFederation(ctx, opts.Addresses); err != nil {
 		return err
 	}
 	prober := o.newAddressProber()
@@ -63,7 +63,7 @@ func (o *Operator) Activate(ctx context.Context, name string, opts ActivateOptio
 		return err
 	}
 	if !c.table.Active {
-		if err := o.checkAssertions(c, prober, opts); err != nil {
+		if err := o.checkActivationAssertions(c, prober, opts); err != nil {
 			return err
 		}
 		if err := o.activateCluster(ctx, c, opts); err != nil {
@@ -92,8 +92,8 @@ func (o *Operator) finishActivation(ctx context.Context, name string, opts Activ
 	return o.syncActiveClusters(ctx, o.collectStatus(ctx), SyncOptions{OnSettingsCopied: opts.OnSettingsCopied})
 }
 
-// loadFederationAt is like loadFederation, but first connects to the given addresses.
-func (o *Operator) loadFederationAt(ctx context.Context, addresses []string) error {
+// dialAndLoadFederation is like loadFederation, but first connects to the given addresses.
+func (o *Operator) dialAndLoadFederation(ctx context.Context, addresses []string) error {
 	for _, address := range addresses {
 		c, err := o.dialAddresses(ctx, address)
 		if err != nil {
@@ -146,8 +146,8 @@ func (o *Operator) memberConns() (all []*clusterConn) {
 	return all
 }
 
-// checkAssertions rejects an activation whose assertions are missing, or contradicted by evidence.
-func (o *Operator) checkAssertions(target *clusterConn, prober *addressProber, opts ActivateOptions) error {
+// checkActivationAssertions rejects an activation whose assertions are missing, or contradicted by evidence.
+func (o *Operator) checkActivationAssertions(target *clusterConn, prober *addressProber, opts ActivateOptions) error {
 	all, names := o.memberConns(), o.knownClusters.Names()
 	if opts.NewFederation {
 		if len(o.knownClusters) > 1 || len(target.table.Routes) > 0 {

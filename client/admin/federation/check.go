@@ -22,11 +22,11 @@ func (m *moveRunner) checkPreconditions(ctx context.Context) error {
 		return newRouteConflictError("%s has no slots: first run `lockstep routes spread %s`",
 			m.Range.Prefix, prose.SafeShellArg(m.Range.Prefix, "NAMESPACE"))
 	}
-	source, err := m.readSideState(ctx, m.source)
+	source, err := m.readClusterState(ctx, m.source)
 	if err != nil {
 		return err
 	}
-	target, err := m.readSideState(ctx, m.target)
+	target, err := m.readClusterState(ctx, m.target)
 	if err != nil {
 		return err
 	}
@@ -52,19 +52,19 @@ func (m *moveRunner) checkPreconditions(ctx context.Context) error {
 	return nil
 }
 
-// moveSideState holds the range state and settings of a move's source or target.
-type moveSideState struct {
+// moveClusterState holds the range state and settings of a move's source or target.
+type moveClusterState struct {
 	admin.RangeState
 	clusterSettings
 }
 
-func (m *moveRunner) readSideState(ctx context.Context, c *clusterConn) (s moveSideState, err error) {
+func (m *moveRunner) readClusterState(ctx context.Context, c *clusterConn) (s moveClusterState, err error) {
 	if err := c.checkNodeFederation(ctx); err != nil {
-		return moveSideState{}, err
+		return moveClusterState{}, err
 	}
 	s.RangeState, err = c.admin.RangeState(ctx, m.Range)
 	if err != nil {
-		return moveSideState{}, c.wrapError(err)
+		return moveClusterState{}, c.wrapError(err)
 	}
 	s.clusterSettings, err = readSettings(ctx, c.client)
 	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool {

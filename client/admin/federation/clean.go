@@ -10,10 +10,10 @@ import (
 	"lockstep/client/admin"
 )
 
-// deleteForeignData deletes a cluster's data in a range that another cluster owns, such as values left by a move
+// deleteUnownedRangeData deletes a cluster's data in a range that another cluster owns, such as values left by a move
 // or locks restored from a backup.
-func (o *Operator) deleteForeignData(ctx context.Context, c *clusterConn, r routes.Route) error {
-	state, err := c.breakForeignLocks(ctx, r.Range)
+func (o *Operator) deleteUnownedRangeData(ctx context.Context, c *clusterConn, r routes.Route) error {
+	state, err := c.breakUnownedRangeLocks(ctx, r.Range)
 	if err != nil || state.Served || state.RecordCount() == 0 {
 		return err
 	}
@@ -27,16 +27,16 @@ func (o *Operator) deleteForeignData(ctx context.Context, c *clusterConn, r rout
 	}
 	// Use the owner's token counter to fence the deletes. Any later move uses a higher value, so a
 	// delayed delete cannot remove the data copied by that move.
-	err = c.deleteRecords(ctx, r.Range, owner.table.LastToken, func(admin.RecordKey) bool { return true }, func() error { return nil })
+	err = c.deleteRangeRecords(ctx, r.Range, owner.table.LastToken, func(admin.RecordKey) bool { return true }, func() error { return nil })
 	if errors.Is(err, client.ReasonRouteConflict) {
 		return nil // a newer move will replace the values
 	}
 	return err
 }
 
-// breakForeignLocks breaks all grants in a range that the cluster does not serve, and returns the resulting
+// breakUnownedRangeLocks breaks all grants in a range that the cluster does not serve, and returns the resulting
 // state. These grants were restored from a backup and had already ended before the range moved.
-func (c *clusterConn) breakForeignLocks(ctx context.Context, r routes.Range) (admin.RangeState, error) {
+func (c *clusterConn) breakUnownedRangeLocks(ctx context.Context, r routes.Range) (admin.RangeState, error) {
 	for {
 		state, err := c.admin.RangeState(ctx, r)
 		if err != nil || state.Served {
@@ -58,8 +58,8 @@ func (c *clusterConn) breakForeignLocks(ctx context.Context, r routes.Range) (ad
 	}
 }
 
-// forEachRecordPage calls visit for each page of records in a range. It calls visit at least once.
-func (c *clusterConn) forEachRecordPage(ctx context.Context, r routes.Range, visit func(admin.RangeState) error) error {
+// forEachRangePage calls visit for each page of records in a range. It calls visit at least once.
+func (c *clusterConn) forEachRangePage(ctx context.Context, r routes.Range, visit func(admin.RangeState) error) error {
 	var after admin.RecordKey
 	for {
 		state, err := c.admin.RangeValues(ctx, r, after)
@@ -81,7 +81,7 @@ func (c *clusterConn) copyRange(
 	copied := map[admin.RecordKey]bool{}
 	// Send empty pages too. The target keeps accepting delayed writes from earlier moves until it has
 	// received a write from this move.
-	err := source.forEachRecordPage(ctx, r, func(state admin.RangeState) error {
+	err := source.forEachRangePage(ctx, r, func(state admin.RangeState) error {
 		if err := beforePage(state); err != nil {
 			return err
 		}
@@ -96,14 +96,14 @@ func (c *clusterConn) copyRange(
 	if err != nil {
 		return err
 	}
-	return c.deleteRecords(ctx, r, number, func(key admin.RecordKey) bool { return !copied[key] }, afterPage)
+	return c.deleteRangeRecords(ctx, r, number, func(key admin.RecordKey) bool { return !copied[key] }, afterPage)
 }
 
-// deleteRecords deletes the records in a range that match shouldDelete. It calls onPage once per page.
-func (c *clusterConn) deleteRecords(
+// deleteRangeRecords deletes the records in a range that match shouldDelete. It calls onPage once per page.
+func (c *clusterConn) deleteRangeRecords(
 	ctx context.Context, r routes.Range, number uint64, shouldDelete func(admin.RecordKey) bool, onPage func() error,
 ) error {
-	return c.forEachRecordPage(ctx, r, func(state admin.RangeState) error {
+	return c.forEachRangePage(ctx, r, func(state admin.RangeState) error {
 		var deletions []admin.CopiedValue
 		for _, v := range state.Page {
 			if shouldDelete(v.Key) {

@@ -68,14 +68,14 @@ func (o *Operator) findConflicts(ctx context.Context, s *Status, prober *address
 		}
 	}
 	if len(all) == 0 {
-		return s.describeSelfActivations()
+		return s.describeUnilateralActivations()
 	}
 	return all
 }
 
-// describeSelfActivations reports clusters that were activated without involving the others. This is unsafe even
+// describeUnilateralActivations reports clusters that were activated without involving the others. This is unsafe even
 // if no routes overlap, because they are missing their predecessors' locks and revocations.
-func (s *Status) describeSelfActivations() (all []string) {
+func (s *Status) describeUnilateralActivations() (all []string) {
 	active := slices.DeleteFunc(slices.Clone(s.Clusters), func(m Member) bool { return !m.isActive() })
 	for _, m := range active {
 		for _, other := range active {
@@ -179,9 +179,9 @@ func mayHideRoutes(t *routes.Table, namespace string) bool {
 	return t.LastToken == 0 && t.Routes.Find(namespace).Prefix != namespace
 }
 
-// deactivatePredecessors deactivates replaced clusters that have come back online. It returns an error
+// deactivateReplacedClusters deactivates replaced clusters that have come back online. It returns an error
 // for each one, because its lock holders may still be running.
-func (o *Operator) deactivatePredecessors(ctx context.Context, s *Status, prober *addressProber) (joinedErr error) {
+func (o *Operator) deactivateReplacedClusters(ctx context.Context, s *Status, prober *addressProber) (joinedErr error) {
 	for _, n := range prober.findUnlistedClusters(s) {
 		// A cluster that was mistakenly activated with --first has a newer epoch but is not a replacement.
 		replaced := slices.ContainsFunc(s.Clusters, func(m Member) bool {
@@ -192,13 +192,13 @@ func (o *Operator) deactivatePredecessors(ctx context.Context, s *Status, prober
 			return entry.Epoch > n.table.LocalCluster().Epoch && slices.Contains(entry.AllAddresses(), n.address)
 		})
 		if replaced {
-			joinedErr = errors.Join(joinedErr, o.deactivatePredecessor(ctx, n))
+			joinedErr = errors.Join(joinedErr, o.deactivateReplacedCluster(ctx, n))
 		}
 	}
 	return joinedErr
 }
 
-func (o *Operator) deactivatePredecessor(ctx context.Context, n probeResult) error {
+func (o *Operator) deactivateReplacedCluster(ctx context.Context, n probeResult) error {
 	c, err := o.dialAddresses(ctx, n.address)
 	if err != nil {
 		return err

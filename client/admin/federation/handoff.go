@@ -61,7 +61,7 @@ func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...s
 
 // finishHandoff has the target accept a pending route, unless a concurrent move does so first.
 func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss bool) (err error) {
-	for range maxRetryRounds {
+	for range maxConflictRetries {
 		err = o.acceptRange(ctx, r, allowLoss)
 		lost := isLostCopyError(err)
 		if !lost && !errors.Is(err, client.ReasonRouteConflict) {
@@ -84,7 +84,7 @@ func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss 
 // acceptRange repairs the target's copy if necessary, and sends AcceptRange.
 func (o *Operator) acceptRange(ctx context.Context, r routes.Route, allowLoss bool) error {
 	target := o.connsByName[r.Cluster]
-	state, err := target.breakForeignLocks(ctx, r.Range)
+	state, err := target.breakUnownedRangeLocks(ctx, r.Range)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (o *Operator) acceptRange(ctx context.Context, r routes.Route, allowLoss bo
 
 // recopyRange copies a pending range again, if the source has a better copy than the target.
 func (o *Operator) recopyRange(ctx context.Context, r routes.Route, targetIntact, allowLoss bool) error {
-	sourceState, err := o.readSourceState(ctx, r)
+	sourceState, err := o.readSourceRangeState(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -119,8 +119,8 @@ func (o *Operator) recopyRange(ctx context.Context, r routes.Route, targetIntact
 	return o.connsByName[r.Cluster].copyRange(ctx, o.connsByName[r.SourceCluster], r.Range, r.Version, anyPage, func() error { return nil })
 }
 
-// readSourceState summarizes the data remaining on a pending route's source.
-func (o *Operator) readSourceState(ctx context.Context, r routes.Route) (admin.RangeState, error) {
+// readSourceRangeState summarizes the data remaining on a pending route's source.
+func (o *Operator) readSourceRangeState(ctx context.Context, r routes.Route) (admin.RangeState, error) {
 	if entry, _ := o.knownClusters.Find(r.SourceCluster); entry.State() == routes.StateRemoved {
 		return admin.RangeState{Digest: ^r.Digest}, nil // a restore brought back an old handoff
 	}
@@ -128,5 +128,5 @@ func (o *Operator) readSourceState(ctx context.Context, r routes.Route) (admin.R
 	if err := o.syncRoutes(ctx, r.Cluster, r.SourceCluster); err != nil {
 		return admin.RangeState{}, err
 	}
-	return o.connsByName[r.SourceCluster].breakForeignLocks(ctx, r.Range)
+	return o.connsByName[r.SourceCluster].breakUnownedRangeLocks(ctx, r.Range)
 }

@@ -13,8 +13,8 @@ import (
 
 const (
 	// DefaultMaxPause is used when MoveOptions.MaxPause is zero.
-	DefaultMaxPause = 5 * time.Second
-	maxSlotsPerStep = 16
+	DefaultMaxPause     = 5 * time.Second
+	maxSlotsPerMoveStep = 16
 )
 
 // MoveOptions configures the operations that move ranges.
@@ -123,13 +123,13 @@ func (o *Operator) runMoves(ctx context.Context, moves []routes.Route, opts Move
 	return err
 }
 
-func splitIntoSteps(all routes.Routes, r routes.Range, to string) (list []Step) {
+func splitIntoMoveSteps(all routes.Routes, r routes.Range, to string) (list []Step) {
 	for _, route := range all.ClipToRange(r) {
 		if route.Cluster == to {
 			continue
 		}
-		for done := uint32(0); done < max(route.SlotCount, 1); done += maxSlotsPerStep {
-			batch := routes.Range{Prefix: r.Prefix, FirstSlot: route.FirstSlot + done, SlotCount: min(maxSlotsPerStep, route.SlotCount-done)}
+		for done := uint32(0); done < max(route.SlotCount, 1); done += maxSlotsPerMoveStep {
+			batch := routes.Range{Prefix: r.Prefix, FirstSlot: route.FirstSlot + done, SlotCount: min(maxSlotsPerMoveStep, route.SlotCount-done)}
 			list = append(list, Step{Range: batch, SourceCluster: route.Cluster, TargetCluster: to})
 		}
 	}
@@ -139,7 +139,7 @@ func splitIntoSteps(all routes.Routes, r routes.Range, to string) (list []Step) 
 func (o *Operator) dryRunMoves(ctx context.Context, moves []routes.Route, opts MoveOptions) error {
 	s := o.collectStatus(ctx)
 	for _, m := range moves {
-		for _, step := range splitIntoSteps(s.Routes, m.Range, m.Cluster) {
+		for _, step := range splitIntoMoveSteps(s.Routes, m.Range, m.Cluster) {
 			if _, err := o.fetchTables(ctx, step.SourceCluster, step.TargetCluster); err != nil {
 				return err
 			}
@@ -159,7 +159,7 @@ func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opt
 		if err := o.finishHandoffs(ctx, r.Prefix, involved...); err != nil {
 			return err
 		}
-		remaining := splitIntoSteps(o.connsByName[to].table.Routes, r, to)
+		remaining := splitIntoMoveSteps(o.connsByName[to].table.Routes, r, to)
 		if len(remaining) == 0 {
 			if !o.connsByName[to].table.ServesRange(r) {
 				continue // a concurrent move just transferred part of the range

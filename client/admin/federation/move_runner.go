@@ -50,7 +50,7 @@ func (m *moveRunner) run(ctx context.Context) error {
 	if m.hasOwnerlessLock() {
 		return &RangeBusyError{m.Step} // waiting would not help
 	}
-	if _, err := m.target.breakForeignLocks(ctx, m.Range); err != nil {
+	if _, err := m.target.breakUnownedRangeLocks(ctx, m.Range); err != nil {
 		return err
 	}
 	clock := m.operator.clock

@@ -37,10 +37,10 @@ type clusterConn struct {
 	client     *client.Cluster
 	disconnect func()
 	admin      *admin.Client
-	// dialedEntry is the table entry used to connect. It is zero if the caller supplied the address.
-	dialedEntry routes.Cluster
-	table       *routes.Table
-	activeDrain admin.Drain
+	// dialedTableEntry is the table entry used to connect. It is zero if the caller supplied the address.
+	dialedTableEntry routes.Cluster
+	table            *routes.Table
+	activeDrain      admin.Drain
 	// clusterID is the cluster ID when the table was read. The connection's ID can change after a restore.
 	clusterID string
 }
@@ -100,7 +100,7 @@ func (o *Operator) storeConn(c *clusterConn) {
 func (o *Operator) getOrDialCluster(name string) (*clusterConn, error) {
 	entry, known := o.knownClusters.Find(name)
 	// Reuse the connection, unless it has never worked and the cluster's addresses have changed.
-	if c := o.connsByName[name]; c != nil && (c.table != nil || slices.Equal(c.dialedEntry.Addresses, entry.Addresses)) {
+	if c := o.connsByName[name]; c != nil && (c.table != nil || slices.Equal(c.dialedTableEntry.Addresses, entry.Addresses)) {
 		return c, nil
 	}
 	if !known && name != o.homeCluster.Name() {
@@ -110,7 +110,7 @@ func (o *Operator) getOrDialCluster(name string) (*clusterConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.dialedEntry = entry
+	c.dialedTableEntry = entry
 	o.storeConn(c)
 	return c, nil
 }

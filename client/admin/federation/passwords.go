@@ -23,11 +23,11 @@ func findPassword(in []admin.Password, id string) (p admin.Password, found bool)
 // copyPasswords copies passwords from source to c. If both have the same password, the stricter limits
 // apply. However, an active cluster's limits always replace limits restored from a backup.
 func (c *clusterConn) copyPasswords(ctx context.Context, source *clusterConn) error {
-	have, err := readAccess(ctx, c.client)
+	have, err := readACL(ctx, c.client)
 	if err != nil {
 		return err
 	}
-	wanted, err := readAccess(ctx, source.client)
+	wanted, err := readACL(ctx, source.client)
 	if err != nil {
 		return source.wrapError(err)
 	}
@@ -54,14 +54,14 @@ func (c *clusterConn) copyPasswords(ctx context.Context, source *clusterConn) er
 // must resolve this, because the password may be legitimate or may have been issued by an attacker
 // while c was missing a revocation.
 func (c *clusterConn) checkPasswordsKnown(ctx context.Context, trusted []*clusterConn) error {
-	have, err := readAccess(ctx, c.client)
+	have, err := readACL(ctx, c.client)
 	if err != nil {
 		return c.wrapError(err)
 	}
 	var known []admin.Password
 	var names, unknown []string
 	for _, other := range trusted {
-		list, err := readAccess(ctx, other.client)
+		list, err := readACL(ctx, other.client)
 		if err != nil {
 			return other.wrapError(err)
 		}

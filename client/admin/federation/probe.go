@@ -16,9 +16,9 @@ import (
 const (
 	// probeTimeout is the timeout for each probe that is sent before activating a cluster.
 	probeTimeout = 10 * time.Second
-	// retiredProbeTimeout is the timeout for routine probes of former addresses and removed clusters. They
+	// oldAddressProbeTimeout is the timeout for routine probes of former addresses and removed clusters. They
 	// normally do not respond, so every status command waits this long.
-	retiredProbeTimeout = time.Second
+	oldAddressProbeTimeout = time.Second
 )
 
 // probeTarget is a candidate address for the named cluster.
@@ -41,22 +41,22 @@ func (r probeResult) isActive() bool {
 // addressProber probes each address separately to detect clusters with the same name. A regular connection
 // would miss them, because it uses whichever node responds first.
 type addressProber struct {
-	homeCluster             *client.Cluster
-	timeout, retiredTimeout time.Duration
-	probedTargets           map[probeTarget]bool
-	results                 []probeResult
+	homeCluster                *client.Cluster
+	timeout, oldAddressTimeout time.Duration
+	probedTargets              map[probeTarget]bool
+	results                    []probeResult
 }
 
 func (o *Operator) newAddressProber() *addressProber {
 	return &addressProber{
-		homeCluster: o.homeCluster, timeout: probeTimeout, retiredTimeout: probeTimeout, probedTargets: map[probeTarget]bool{},
+		homeCluster: o.homeCluster, timeout: probeTimeout, oldAddressTimeout: probeTimeout, probedTargets: map[probeTarget]bool{},
 	}
 }
 
 // probeKnownAddresses probes all known addresses with short timeouts. It is not used for activation.
 func (o *Operator) probeKnownAddresses(ctx context.Context) *addressProber {
 	prober := o.newAddressProber()
-	prober.timeout, prober.retiredTimeout = statusTimeout, retiredProbeTimeout
+	prober.timeout, prober.oldAddressTimeout = statusTimeout, oldAddressProbeTimeout
 	prober.probeClusters(ctx, o.knownClusters...)
 	return prober
 }
@@ -76,7 +76,7 @@ func (p *addressProber) probeClusters(ctx context.Context, clusters ...routes.Cl
 		}
 	}
 	for _, c := range clusters {
-		add(c.Name, c.AllAddresses(), p.retiredTimeout) // an old copy of a removed cluster may still be running
+		add(c.Name, c.AllAddresses(), p.oldAddressTimeout) // an old copy of a removed cluster may still be running
 		if c.State() != routes.StateRemoved {
 			add(c.Name, c.Addresses, p.timeout)
 		}

@@ -23,14 +23,14 @@ func (o *Operator) syncRevocations(ctx context.Context, s *Status, onCopied func
 
 // mergeRevocations copies all revocations and the strictest password limits to every cluster. Limits are not
 // copied from inactive to active clusters, because a backup may predate a password extension. Nothing is copied
-// from an untrusted cluster (see isTrustedAmong). onCopied may be nil.
+// from an untrusted cluster (see isTrustedForRevocations). onCopied may be nil.
 func mergeRevocations(ctx context.Context, all []*clusterConn, onCopied func(SettingsDifference)) error {
 	// Repeat until nothing changes, because applying a revocation can revoke passwords, and those
 	// revocations must be copied too.
-	for range maxRetryRounds {
+	for range maxConflictRetries {
 		lists := make([]*admin.Access, len(all))
 		for i, c := range all {
-			list, err := readAccess(ctx, c.client)
+			list, err := readACL(ctx, c.client)
 			if err != nil {
 				return c.wrapError(err)
 			}
@@ -40,7 +40,7 @@ func mergeRevocations(ctx context.Context, all []*clusterConn, onCopied func(Set
 		changed := false
 		for i, c := range all {
 			for k, source := range all {
-				if !source.isTrustedAmong(all) {
+				if !source.isTrustedForRevocations(all) {
 					continue
 				}
 				setting, err := c.copyRestrictions(ctx, source, lists[i], lists[k])
@@ -61,24 +61,24 @@ func mergeRevocations(ctx context.Context, all []*clusterConn, onCopied func(Set
 	return newRouteConflictError("revocations or password limits keep changing: try again")
 }
 
-// isTrustedAmong reports whether c's revocations may be copied to other clusters. A cluster without routes
+// isTrustedForRevocations reports whether c's revocations may be copied to other clusters. A cluster without routes
 // started without the federation's revocations, so a revoked operator may have written to it. It is only
 // trusted if no cluster has more recent data.
-func (c *clusterConn) isTrustedAmong(all []*clusterConn) bool {
+func (c *clusterConn) isTrustedForRevocations(all []*clusterConn) bool {
 	return !slices.ContainsFunc(all, func(other *clusterConn) bool { return other.dataRecencyRank() > c.dataRecencyRank() })
 }
 
 // checkRevocationsKnown returns an error if c is untrusted and has a revocation that source lacks.
 // Revocations cannot be deleted, so it would spread as soon as c is active.
 func (c *clusterConn) checkRevocationsKnown(ctx context.Context, source *clusterConn) error {
-	if c.isTrustedAmong([]*clusterConn{source}) {
+	if c.isTrustedForRevocations([]*clusterConn{source}) {
 		return nil
 	}
-	have, err := readAccess(ctx, c.client)
+	have, err := readACL(ctx, c.client)
 	if err != nil {
 		return c.wrapError(err)
 	}
-	known, err := readAccess(ctx, source.client)
+	known, err := readACL(ctx, source.client)
 	if err != nil {
 		return source.wrapError(err)
 	}
@@ -122,7 +122,7 @@ func (c *clusterConn) copyRestrictions(ctx context.Context, source *clusterConn,
 	if err != nil {
 		return "", err
 	}
-	updated, err := readAccess(ctx, c.client)
+	updated, err := readACL(ctx, c.client)
 	if err != nil {
 		return "", err
 	}

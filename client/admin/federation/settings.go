@@ -24,7 +24,7 @@ type clusterSettings struct {
 	rules  []client.Rules
 }
 
-func readAccess(ctx context.Context, c *client.Cluster) (*admin.Access, error) {
+func readACL(ctx context.Context, c *client.Cluster) (*admin.Access, error) {
 	access, err := admin.New(c).Access(ctx)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func readAccess(ctx context.Context, c *client.Cluster) (*admin.Access, error) {
 }
 
 func readSettings(ctx context.Context, c *client.Cluster) (s clusterSettings, err error) {
-	s.access, err = readAccess(ctx, c)
+	s.access, err = readACL(ctx, c)
 	if err != nil {
 		return clusterSettings{}, err
 	}

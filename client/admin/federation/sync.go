@@ -12,13 +12,13 @@ import (
 	"lockstep/client/admin"
 )
 
-// maxRetryRounds limits the number of retries after concurrent changes.
-const maxRetryRounds = 8
+// maxConflictRetries limits the number of retries after concurrent changes.
+const maxConflictRetries = 8
 
 // syncClusterList sends the merged cluster list to the named active clusters and returns them with
 // refreshed tables.
 func (o *Operator) syncClusterList(ctx context.Context, names []string) ([]*clusterConn, error) {
-	for range maxRetryRounds {
+	for range maxConflictRetries {
 		all, err := o.fetchTables(ctx, names...)
 		if err != nil {
 			return nil, err
@@ -58,7 +58,7 @@ func mergeTables(all []*clusterConn) *routes.Table {
 func (o *Operator) syncRoutes(ctx context.Context, names ...string) error {
 	// A cluster updates a route's version (Route.Version) when it receives the range, so another round
 	// may be needed to propagate the update.
-	for range maxRetryRounds {
+	for range maxConflictRetries {
 		all, err := o.syncClusterList(ctx, names)
 		if err != nil {
 			return err
@@ -99,7 +99,7 @@ func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 		return err
 	}
 	prober := o.probeKnownAddresses(ctx)
-	if err := o.deactivatePredecessors(ctx, s, prober); err != nil {
+	if err := o.deactivateReplacedClusters(ctx, s, prober); err != nil {
 		return err
 	}
 	if err := o.checkConflicts(ctx, s, prober); err != nil {
@@ -195,7 +195,7 @@ func (o *Operator) syncAndCleanRanges(ctx context.Context, s *Status, prefix str
 			if r.Cluster == name || !slices.Contains(names, r.Cluster) || prefix != "" && r.Prefix != prefix {
 				continue
 			}
-			if err := o.deleteForeignData(ctx, c, r); err != nil {
+			if err := o.deleteUnownedRangeData(ctx, c, r); err != nil {
 				return err
 			}
 		}

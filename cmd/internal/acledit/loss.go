@@ -17,7 +17,7 @@ type PermissionLoss struct {
 	// HeldLocks lists held locks that the principal may no longer acquire. They remain held until they are
 	// released or their sessions end, but their leases cannot be extended.
 	HeldLocks []string `json:"held_locks,omitempty"`
-	// HasMoreHeldLocks is set if HeldLocks was truncated to MaxHeldLocks locks.
+	// HasMoreHeldLocks is set if HeldLocks was truncated to MaxListedHeldLocks locks.
 	HasMoreHeldLocks bool `json:"has_more_held_locks,omitempty"`
 	// AwaitedLocks lists the locks whose pending requests will be canceled.
 	AwaitedLocks []string `json:"awaited_locks,omitempty"`
@@ -25,8 +25,8 @@ type PermissionLoss struct {
 	LosesAllPermissions bool `json:"loses_all_permissions,omitempty"`
 }
 
-// MaxHeldLocks is the maximum length of PermissionLoss.HeldLocks.
-const MaxHeldLocks = 100
+// MaxListedHeldLocks is the maximum length of PermissionLoss.HeldLocks.
+const MaxListedHeldLocks = 100
 
 // MayRemovePermissions reports whether the change could remove a principal's permission to acquire a lock, or all
 // of its permissions.
@@ -38,7 +38,7 @@ func MayRemovePermissions(before, after admin.ACL) bool {
 	return slices.ContainsFunc(old.Rules, func(r authz.Rule) bool {
 		// If r.Principal is a wildcard pattern, PermissionsOf returns only the rules that apply to
 		// every matching principal.
-		a := principalChange{rulesBefore: old.PermissionsOf(r.Principal), rulesAfter: next.PermissionsOf(r.Principal)}
+		a := principalRulesChange{rulesBefore: old.PermissionsOf(r.Principal), rulesAfter: next.PermissionsOf(r.Principal)}
 		return !a.rulesAfter.HasAnyPermission() || a.losesAcquirePermission(r.Path)
 	})
 }
@@ -49,27 +49,27 @@ type LossPreview struct {
 	AffectedPrincipals []string
 	// HasWaiters is set if any of AffectedPrincipals has pending requests.
 	HasWaiters         bool
-	changesByPrincipal map[string]*principalChange
+	changesByPrincipal map[string]*principalRulesChange
 }
 
-type principalChange struct {
+type principalRulesChange struct {
 	PermissionLoss
 	rulesBefore, rulesAfter *authz.PrincipalAccess
 }
 
-func (c *principalChange) losesAcquirePermission(path string) bool {
+func (c *principalRulesChange) losesAcquirePermission(path string) bool {
 	return c.rulesBefore.Allows(authz.Acquire, path) && !c.rulesAfter.Allows(authz.Acquire, path)
 }
 
 // NewLossPreview starts a preview. usage must include every principal that has a session or lease.
 func NewLossPreview(before, after admin.ACL, usage []admin.Usage) *LossPreview {
 	old, next := ToAuthzList(before), ToAuthzList(after)
-	p := &LossPreview{changesByPrincipal: map[string]*principalChange{}}
+	p := &LossPreview{changesByPrincipal: map[string]*principalRulesChange{}}
 	for _, u := range usage {
 		if u.Sessions+u.Leases == 0 {
 			continue
 		}
-		a := &principalChange{rulesBefore: old.PermissionsOf(u.Principal), rulesAfter: next.PermissionsOf(u.Principal)}
+		a := &principalRulesChange{rulesBefore: old.PermissionsOf(u.Principal), rulesAfter: next.PermissionsOf(u.Principal)}
 		a.PermissionLoss = PermissionLoss{
 			Principal: u.Principal, LosesAllPermissions: a.rulesBefore.HasAnyPermission() && !a.rulesAfter.HasAnyPermission(),
 		}
@@ -112,7 +112,7 @@ func (p *LossPreview) NeedsScan(prefix string, holders ...string) bool {
 // RecordLosses records the locks and pending requests whose owners would lose the acquire permission. sessions
 // is used to look up each owner's principal.
 func (p *LossPreview) RecordLosses(sessions []client.SessionInfo, locks []client.LockInfo, waiters []client.WaiterInfo) {
-	owners := map[client.SessionID]*principalChange{}
+	owners := map[client.SessionID]*principalRulesChange{}
 	for _, s := range sessions {
 		owners[s.Session] = p.changesByPrincipal[s.Principal]
 	}
@@ -120,7 +120,7 @@ func (p *LossPreview) RecordLosses(sessions []client.SessionInfo, locks []client
 		for _, h := range l.Holders {
 			switch a := owners[h.Session]; {
 			case a == nil || a.HasMoreHeldLocks || !a.losesAcquirePermission(l.Path) || slices.Contains(a.HeldLocks, l.Path):
-			case len(a.HeldLocks) == MaxHeldLocks:
+			case len(a.HeldLocks) == MaxListedHeldLocks:
 				a.HasMoreHeldLocks = true
 			default:
 				a.HeldLocks = append(a.HeldLocks, l.Path)

@@ -27,12 +27,12 @@ const (
 
 var (
 	serialLabelPattern = regexp.MustCompile(`^\s*serial([ _]?number)?\s*[=:]?`)
-	// decimalAndHexPattern matches a short serial number as printed by "openssl x509 -text", such
+	// opensslShortSerialPattern matches a short serial number as printed by "openssl x509 -text", such
 	// as "4096 (0x1000)".
-	decimalAndHexPattern   = regexp.MustCompile(`^[0-9]+ \((0x[0-9a-f]+)\)$`)
-	hexSerialPattern       = regexp.MustCompile(`^(0x)?[0-9a-f]+([-:\s]+[0-9a-f]{2})*$`)
-	serialSeparatorPattern = regexp.MustCompile(`^0x|[-:\s]`)
-	certFileNamePattern    = regexp.MustCompile(`\.(pem|crt|cer|key|der|p12)$`)
+	opensslShortSerialPattern = regexp.MustCompile(`^[0-9]+ \((0x[0-9a-f]+)\)$`)
+	hexSerialPattern          = regexp.MustCompile(`^(0x)?[0-9a-f]+([-:\s]+[0-9a-f]{2})*$`)
+	serialSeparatorPattern    = regexp.MustCompile(`^0x|[-:\s]`)
+	certFileNamePattern       = regexp.MustCompile(`\.(pem|crt|cer|key|der|p12)$`)
 )
 
 // ToAuthzRevocation converts a revocation to the engine's type.
@@ -108,7 +108,7 @@ func (rr RevocationResolver) passwordOwner(id string) string {
 // first, then decimal if applicable. It returns nil for invalid input.
 func parseSerial(text string) (candidates []string) {
 	text = strings.TrimSpace(serialLabelPattern.ReplaceAllString(strings.ToLower(text), ""))
-	text = decimalAndHexPattern.ReplaceAllString(text, "$1")
+	text = opensslShortSerialPattern.ReplaceAllString(text, "$1")
 	if !hexSerialPattern.MatchString(text) {
 		return nil
 	}
@@ -164,13 +164,13 @@ func (rr RevocationResolver) resolveName(r admin.RevokedCertificate) (all []admi
 	}
 	// Operators routinely revoke a node's unused certificates, so it is normal for no active certificate to match.
 	known = slices.ContainsFunc(similar, func(c admin.Credential) bool {
-		return IsRevokedBy(r, c) || ToAuthzRevocation(r).AppliesToNodes() && matchesName(r, c)
+		return IsRevokedBy(r, c) || ToAuthzRevocation(r).AppliesToNodes() && matchesIgnoringIssueTime(r, c)
 	})
 	return []admin.RevokedCertificate{r}, known, nil
 }
 
-// matchesName is like IsRevokedBy, but ignores the issue time.
-func matchesName(r admin.RevokedCertificate, c admin.Credential) bool {
+// matchesIgnoringIssueTime is like IsRevokedBy, but ignores the issue time.
+func matchesIgnoringIssueTime(r admin.RevokedCertificate, c admin.Credential) bool {
 	return IsRevokedBy(r, admin.Credential{Principal: c.Principal})
 }
 
@@ -179,7 +179,7 @@ func matchesName(r admin.RevokedCertificate, c admin.Credential) bool {
 func (rr RevocationResolver) FindPostdatedCredentials(r admin.RevokedCertificate) (all []admin.RevokedCertificate) {
 	r.Principal = authz.TrimSubjectPrefix(r.Principal)
 	for _, c := range rr.findSimilarCredentials(r) {
-		if matchesName(r, c) && !IsRevokedBy(r, c) {
+		if matchesIgnoringIssueTime(r, c) && !IsRevokedBy(r, c) {
 			all = append(all, admin.RevokedCertificate{Principal: c.Principal, Serial: c.Serial, Password: c.Password})
 		}
 	}

@@ -22,11 +22,11 @@ import (
 const FileExtension = ".backup"
 
 const (
-	// timeLayout is the timestamp format used in file names. It sorts chronologically.
-	timeLayout = "20060102T150405Z"
-	// tempPrefix marks temporary files, which are considered abandoned after tempMaxAge.
-	tempPrefix = ".unfinished-"
-	tempMaxAge = 24 * time.Hour
+	// fileNameTimeLayout is the timestamp format used in file names. It sorts chronologically.
+	fileNameTimeLayout = "20060102T150405Z"
+	// tempFilePrefix marks temporary files, which are considered abandoned after tempFileMaxAge.
+	tempFilePrefix = ".unfinished-"
+	tempFileMaxAge = 24 * time.Hour
 )
 
 // ErrExists is returned by Save if the file exists and must not be replaced.
@@ -44,7 +44,7 @@ type SavedFile struct {
 
 // FileName returns a backup's file name. A series is a set of backups that are rotated together.
 func FileName(series string, at time.Time) string {
-	return series + "-" + at.UTC().Format(timeLayout) + FileExtension
+	return series + "-" + at.UTC().Format(fileNameTimeLayout) + FileExtension
 }
 
 // Save writes a backup to a temporary file, syncs and verifies it, and renames it. An incomplete backup never appears
@@ -72,7 +72,7 @@ func AddToSeries(directory, series string, at time.Time, write func(io.Writer) e
 
 // saveViaTempFile writes a temporary file next to file, and calls rename to give it its final name.
 func saveViaTempFile(file string, write func(io.Writer) error, rename func(temporary string) (string, error)) (SavedFile, error) {
-	f, err := os.CreateTemp(filepath.Dir(file), tempPrefix+filepath.Base(file)+"-*") // only the owner can read it
+	f, err := os.CreateTemp(filepath.Dir(file), tempFilePrefix+filepath.Base(file)+"-*") // only the owner can read it
 	if errors.Is(err, fs.ErrNotExist) {
 		return SavedFile{}, fmt.Errorf("%w: %s: create it first", ErrNoDirectory, filepath.Dir(file))
 	}
@@ -148,7 +148,7 @@ func ListSeries(directory, series string) (files []string, timestamps []time.Tim
 func parseFileTimestamp(name, series string) (time.Time, bool) {
 	rest, hasPrefix := strings.CutPrefix(name, series+"-")
 	text, hasSuffix := strings.CutSuffix(rest, FileExtension)
-	at, err := time.Parse(timeLayout, text)
+	at, err := time.Parse(fileNameTimeLayout, text)
 	return at, hasPrefix && hasSuffix && err == nil
 }
 
@@ -166,7 +166,7 @@ func FindNewest(directory, cluster string) (file string, err error) {
 	entries, err := os.ReadDir(directory)
 	var latest time.Time
 	for _, e := range entries {
-		series := e.Name()[:max(0, len(e.Name())-len("-"+timeLayout+FileExtension))]
+		series := e.Name()[:max(0, len(e.Name())-len("-"+fileNameTimeLayout+FileExtension))]
 		at, isBackupName := parseFileTimestamp(e.Name(), series)
 		if !isBackupName || !e.Type().IsRegular() {
 			continue
@@ -224,10 +224,10 @@ func Prune(directory, series, clusterID string, keep int, now time.Time) (remove
 	}
 	files = slices.DeleteFunc(files, func(file string) bool { return peekHeader(file).ClusterID != clusterID })
 	removed = files[:max(0, len(files)-keep)]
-	abandoned, err := filepath.Glob(filepath.Join(directory, tempPrefix+"*"))
+	abandoned, err := filepath.Glob(filepath.Join(directory, tempFilePrefix+"*"))
 	abandoned = slices.DeleteFunc(abandoned, func(file string) bool {
 		info, err := os.Lstat(file)
-		return !strings.HasPrefix(filepath.Base(file), tempPrefix+series+"-") || err != nil || now.Sub(info.ModTime()) < tempMaxAge
+		return !strings.HasPrefix(filepath.Base(file), tempFilePrefix+series+"-") || err != nil || now.Sub(info.ModTime()) < tempFileMaxAge
 	})
 	problems := []error{err}
 	for _, file := range slices.Concat(removed, abandoned) {

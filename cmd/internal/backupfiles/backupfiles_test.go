@@ -107,7 +107,7 @@ func TestMissingParentDir(t *testing.T) {
 	_, err := Save(filepath.Join(dir, "x.backup"), false, nil)
 	require.ErrorIs(t, err, ErrNoDirectory)
 	assert.ErrorContains(t, err, dir+": create it first")
-	assert.NotContains(t, err.Error(), tempPrefix)
+	assert.NotContains(t, err.Error(), tempFilePrefix)
 }
 
 func TestFindNewestSearchesAllSeries(t *testing.T) {
@@ -116,7 +116,7 @@ func TestFindNewestSearchesAllSeries(t *testing.T) {
 	require.ErrorContains(t, err, "contains no backup file")
 	for _, name := range []string{
 		FileName("orders-n1", at), FileName("orders", at.Add(time.Hour)), FileName("a", at),
-		"orders-notes.backup", "z.backup", tempPrefix + FileName("a", at.Add(2*time.Hour)) + "-1",
+		"orders-notes.backup", "z.backup", tempFilePrefix + FileName("a", at.Add(2*time.Hour)) + "-1",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
@@ -153,12 +153,12 @@ func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
 	at := time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
 	others := []string{
 		FileName("orders-n1", at), FileName("other", at), "orders-notes.backup", "orders-20260501T030000Z.txt", "readme",
-		tempPrefix + FileName("other", at) + "-1",
+		tempFilePrefix + FileName("other", at) + "-1",
 	}
 	for i := range 4 {
 		others = append(others, FileName("orders", at.Add(time.Duration(i)*time.Hour)))
 	}
-	abandoned := tempPrefix + FileName("orders", at) + "-1"
+	abandoned := tempFilePrefix + FileName("orders", at) + "-1"
 	for _, name := range append(others, abandoned) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
@@ -166,7 +166,7 @@ func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, removed, 2)
 	assert.Contains(t, listFileNames(t, dir), abandoned, "a process may still write it")
-	_, err = Prune(dir, "orders", "", 2, time.Now().Add(tempMaxAge+time.Hour))
+	_, err = Prune(dir, "orders", "", 2, time.Now().Add(tempFileMaxAge+time.Hour))
 	require.NoError(t, err)
 	assert.ElementsMatch(t, append(others[:6], others[8:]...), listFileNames(t, dir))
 }

@@ -17,8 +17,8 @@ import (
 // retryDelay is the delay before a failed backup is retried. It is capped at the backup interval.
 const retryDelay = time.Minute
 
-// pollInterval is how often to check whether the epoch has changed or a range has moved to this cluster.
-const pollInterval = time.Second
+// epochAndMovePollInterval is how often to check whether the epoch has changed or a range has moved to this cluster.
+const epochAndMovePollInterval = time.Second
 
 // postMoveBackupSuffix marks the extra backups taken after a range moves to this cluster. Only the newest is
 // kept, and it does not count toward Scheduler.MaxBackups, so frequent moves cannot displace regular backups.
@@ -108,7 +108,7 @@ func (s *Scheduler) waitUntilDue(ctx context.Context, wait time.Duration, epoch,
 			return false
 		case <-due:
 			return true
-		case <-time.After(pollInterval):
+		case <-time.After(epochAndMovePollInterval):
 			if s.CurrentEpoch() > epoch || s.LastIncomingMoveToken() > token {
 				return true
 			}
@@ -160,7 +160,7 @@ func (s *Scheduler) backUpAndPrune(now time.Time, regular bool) (SavedFile, erro
 	}
 	saved, err := AddToSeries(s.Directory, series, now, func(w io.Writer) error {
 		if s.MinFreeBytes > 0 {
-			w = &spaceCheckingWriter{Writer: w, directory: s.Directory, minFreeBytes: s.MinFreeBytes, freeBytes: s.FreeBytes}
+			w = &spaceCheckingWriter{Writer: w, directory: s.Directory, minFreeBytes: s.MinFreeBytes, freeBytesFunc: s.FreeBytes}
 		}
 		_, err := s.WriteBackup(w)
 		return err

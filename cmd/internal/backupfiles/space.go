@@ -17,16 +17,16 @@ const bytesBetweenSpaceChecks = 1 << 20
 // up the space needed by the Raft log.
 type spaceCheckingWriter struct {
 	io.Writer
-	directory       string
-	minFreeBytes    uint64
-	freeBytes       func(directory string) (uint64, error)
-	bytesUntilCheck int
+	directory            string
+	minFreeBytes         uint64
+	freeBytesFunc        func(directory string) (uint64, error)
+	bytesUntilSpaceCheck int
 }
 
 func (s *spaceCheckingWriter) Write(p []byte) (int, error) {
-	s.bytesUntilCheck -= len(p)
-	if s.bytesUntilCheck < 0 {
-		free, err := s.freeBytes(s.directory)
+	s.bytesUntilSpaceCheck -= len(p)
+	if s.bytesUntilSpaceCheck < 0 {
+		free, err := s.freeBytesFunc(s.directory)
 		if err != nil {
 			return 0, err
 		}
@@ -34,7 +34,7 @@ func (s *spaceCheckingWriter) Write(p []byte) (int, error) {
 			return 0, fmt.Errorf("%w: %s has %d MiB left, and the node needs %d MiB: free some space, or keep fewer backups",
 				ErrLowDiskSpace, s.directory, free>>20, s.minFreeBytes>>20)
 		}
-		s.bytesUntilCheck = bytesBetweenSpaceChecks
+		s.bytesUntilSpaceCheck = bytesBetweenSpaceChecks
 	}
 	return s.Writer.Write(p)
 }

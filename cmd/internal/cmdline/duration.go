@@ -13,8 +13,8 @@ import (
 // daysOrWeeksPattern matches the units that time.ParseDuration does not support.
 var daysOrWeeksPattern = regexp.MustCompile(`(\d+(?:\.\d+)?)([dw])`)
 
-// zeroUnitTrimmer shortens the defaults shown in the help, for example from 1h0m0s to 1h.
-var zeroUnitTrimmer = strings.NewReplacer("h0m0s", "h", "m0s", "m")
+// durationZeroTrimmer shortens the defaults shown in the help, for example from 1h0m0s to 1h.
+var durationZeroTrimmer = strings.NewReplacer("h0m0s", "h", "m0s", "m")
 
 // ParseDuration is like time.ParseDuration, but also accepts days and weeks, such as 1d, 1d12h or 2w.
 // A day is always 24 hours.
@@ -29,11 +29,11 @@ func ParseDuration(s string) (time.Duration, error) {
 	}))
 }
 
-// extendedDurationFlag wraps a duration flag so that it is parsed with ParseDuration.
-type extendedDurationFlag struct{ pflag.Value }
+// dayWeekDurationFlag wraps a duration flag so that it is parsed with ParseDuration.
+type dayWeekDurationFlag struct{ pflag.Value }
 
 // Set implements pflag.Value.
-func (f extendedDurationFlag) Set(s string) error {
+func (f dayWeekDurationFlag) Set(s string) error {
 	d, err := ParseDuration(s)
 	if err != nil {
 		return f.Value.Set(s) // return pflag's own error
@@ -41,13 +41,13 @@ func (f extendedDurationFlag) Set(s string) error {
 	return f.Value.Set(d.String())
 }
 
-// ExtendDurationFlags makes all duration flags of cmd and its subcommands accept days and weeks.
-func ExtendDurationFlags(cmd *cobra.Command) {
+// AllowDayAndWeekUnits makes all duration flags of cmd and its subcommands accept days and weeks.
+func AllowDayAndWeekUnits(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
-			if _, already := f.Value.(extendedDurationFlag); !already && f.Value.Type() == "duration" {
-				f.Value = extendedDurationFlag{f.Value}
-				f.DefValue = zeroUnitTrimmer.Replace(f.DefValue)
+			if _, already := f.Value.(dayWeekDurationFlag); !already && f.Value.Type() == "duration" {
+				f.Value = dayWeekDurationFlag{f.Value}
+				f.DefValue = durationZeroTrimmer.Replace(f.DefValue)
 				if f.DefValue == "0s" {
 					f.DefValue = "0" // pflag only hides a "0s" default for its built-in duration type
 				}
@@ -55,6 +55,6 @@ func ExtendDurationFlags(cmd *cobra.Command) {
 		})
 	}
 	for _, sub := range cmd.Commands() {
-		ExtendDurationFlags(sub)
+		AllowDayAndWeekUnits(sub)
 	}
 }

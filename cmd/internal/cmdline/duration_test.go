@@ -29,7 +29,7 @@ func TestSubcommandDurationFlagsAcceptDays(t *testing.T) {
 	root, sub := &cobra.Command{Use: "root"}, &cobra.Command{Use: "below", Run: func(*cobra.Command, []string) {}}
 	root.AddCommand(sub)
 	sub.Flags().DurationVar(&got, "ttl", time.Second, "")
-	ExtendDurationFlags(root)
+	AllowDayAndWeekUnits(root)
 	root.SetArgs([]string{"below", "--ttl", "2d"})
 	require.NoError(t, root.Execute())
 	assert.Equal(t, 48*time.Hour, got)
@@ -41,7 +41,7 @@ func TestHelpOmitsZeroDefaults(t *testing.T) {
 	cmd := &cobra.Command{Use: "root"}
 	cmd.Flags().Duration("wait", 0, "")
 	cmd.Flags().Duration("ttl", 30*time.Second, "")
-	ExtendDurationFlags(cmd)
+	AllowDayAndWeekUnits(cmd)
 	assert.NotContains(t, cmd.Flags().FlagUsages(), "default 0")
 	assert.Contains(t, cmd.Flags().FlagUsages(), "default 30s")
 }

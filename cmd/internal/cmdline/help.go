@@ -52,9 +52,9 @@ func writeUsage(cmd *cobra.Command) error {
 		fmt.Fprintf(&b, "  %s [command]\n", cmd.CommandPath())
 	}
 	if len(cmd.Aliases) > 0 {
-		writeSection(&b, "Aliases:", "  "+cmd.NameAndAliases())
+		writeHelpSection(&b, "Aliases:", "  "+cmd.NameAndAliases())
 	}
-	writeSection(&b, "Examples:", cmd.Example)
+	writeHelpSection(&b, "Examples:", cmd.Example)
 	writeCommands(&b, cmd)
 	writeFlags(&b, cmd)
 	if footer := cmd.Annotations[footerAnnotationKey]; footer != "" {
@@ -76,10 +76,10 @@ func writeCommands(b *strings.Builder, cmd *cobra.Command) {
 	}
 	rest := "Available Commands:"
 	for _, group := range cmd.Groups() {
-		writeSection(b, group.Title, byGroup[group.ID])
+		writeHelpSection(b, group.Title, byGroup[group.ID])
 		rest = "Additional Commands:"
 	}
-	writeSection(b, rest, byGroup[""])
+	writeHelpSection(b, rest, byGroup[""])
 }
 
 func writeFlags(b *strings.Builder, cmd *cobra.Command) {
@@ -96,14 +96,14 @@ func writeFlags(b *strings.Builder, cmd *cobra.Command) {
 	rest := "Flags:"
 	for line := range strings.Lines(cmd.Annotations[flagGroupAnnotationKey]) {
 		title := strings.TrimSpace(line)
-		writeSection(b, title+" Flags:", usages([]string{title}))
+		writeHelpSection(b, title+" Flags:", usages([]string{title}))
 		rest = "Other Flags:"
 	}
-	writeSection(b, rest, usages(nil /* group */))
-	writeSection(b, "Global Flags:", cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
+	writeHelpSection(b, rest, usages(nil /* group */))
+	writeHelpSection(b, "Global Flags:", cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
 }
 
-func writeSection(b *strings.Builder, title, body string) {
+func writeHelpSection(b *strings.Builder, title, body string) {
 	if body != "" {
 		fmt.Fprintf(b, "\n%s\n%s\n", title, strings.TrimRight(body, "\n"))
 	}

@@ -15,7 +15,7 @@ import (
 func TestHelpGroupsFlags(t *testing.T) {
 	var out strings.Builder
 	root := &cobra.Command{Use: "tool"}
-	cmdline.ConfigureRoot(root, &out, io.Discard)
+	cmdline.ConfigureRootCommand(root, &out, io.Discard)
 	root.PersistentFlags().Bool("verbose", false, "log more")
 	work := &cobra.Command{
 		Use: "work", Long: "Do the work.", Example: "  tool work", Annotations: cmdline.FooterAnnotation("Exit Codes:\n  75  busy"),
@@ -64,6 +64,6 @@ func TestPlainUsageMatchesCobra(t *testing.T) {
 	root.AddCommand(&cobra.Command{Use: "work", Short: "Work", GroupID: "main", Run: run}, cmdline.ManPagesCommand("tool", "1.2"))
 	root.InitDefaultHelpCmd()
 	want := root.UsageString()
-	cmdline.ConfigureRoot(root, io.Discard, io.Discard)
+	cmdline.ConfigureRootCommand(root, io.Discard, io.Discard)
 	assert.Equal(t, want, root.UsageString())
 }

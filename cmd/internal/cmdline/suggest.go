@@ -53,9 +53,9 @@ type UsageError struct{ Err error }
 func (e UsageError) Error() string { return e.Err.Error() }
 func (e UsageError) Unwrap() error { return e.Err }
 
-// ConfigureRoot sets up the output, help layout and usage errors for a root command. The caller is
+// ConfigureRootCommand sets up the output, help layout and usage errors for a root command. The caller is
 // responsible for printing errors. Running the command without arguments prints the help.
-func ConfigureRoot(root *cobra.Command, stdout, stderr io.Writer) {
+func ConfigureRootCommand(root *cobra.Command, stdout, stderr io.Writer) {
 	root.Args, root.SilenceErrors, root.SilenceUsage = RejectUnknownSubcommand, true, true
 	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	root.SetUsageFunc(writeUsage)

@@ -35,7 +35,7 @@ func (c *configValidator) checkCertNamePatterns() {
 	c.require("tls.nodes", naming.NodePatterns == nil || len(naming.NodePatterns) > 0,
 		"is empty: set a pattern such as dns:*.locks.example.com")
 	for _, pattern := range naming.NodePatterns {
-		c.requireNoError("tls.nodes", pattern.CheckForNodes())
+		c.requireNoError("tls.nodes", pattern.CheckNodePattern())
 	}
 	c.require("tls.clients", naming.ClientPatterns == nil || len(naming.ClientPatterns) > 0,
 		"is empty: set a pattern such as dns:*.apps.example.com")

@@ -34,13 +34,13 @@ type Config struct {
 	// Flags holds a flag for each option. Explicitly set flags override the file.
 	Flags *pflag.FlagSet
 	// File is the path of the configuration file, or empty.
-	File       string
-	linesByKey map[string]int
+	File             string
+	lineNumbersByKey map[string]int
 }
 
 // New returns a configuration with the default settings.
 func New() *Config {
-	l := &Config{Settings: DefaultSettings(), linesByKey: map[string]int{}}
+	l := &Config{Settings: DefaultSettings(), lineNumbersByKey: map[string]int{}}
 	l.Flags = newOptionFlags(&l.Settings)
 	return l
 }
@@ -93,16 +93,16 @@ func (co *Config) parseFile(data []byte) error {
 	if root == nil {
 		return nil // an empty file sets nothing
 	}
-	return co.parseGroup("", root)
+	return co.parseOptionGroup("", root)
 }
 
-// parseGroup parses a YAML mapping of options and nested groups. It continues after an error so that all
+// parseOptionGroup parses a YAML mapping of options and nested groups. It continues after an error so that all
 // errors are reported together.
 //
 // We walk the tree by hand because we need line numbers, which the strict decoders in yaml/v4 and
 // goccy/go-yaml discard. koanf and ff discard them too, parse a node named 012 as 10, and ignore
 // additional documents.
-func (co *Config) parseGroup(prefix string, node *yaml.Node) error {
+func (co *Config) parseOptionGroup(prefix string, node *yaml.Node) error {
 	if node.Tag == "!!null" {
 		return nil // all options of the group are commented out
 	}
@@ -111,20 +111,20 @@ func (co *Config) parseGroup(prefix string, node *yaml.Node) error {
 	}
 	var problems []error
 	for i := 0; i+1 < len(node.Content); i += 2 {
-		problems = append(problems, co.parseEntry(prefix, node.Content[i], node.Content[i+1]))
+		problems = append(problems, co.parseOptionOrGroup(prefix, node.Content[i], node.Content[i+1]))
 	}
 	return errors.Join(problems...)
 }
 
-// parseEntry reads one option or group.
-func (co *Config) parseEntry(prefix string, name, value *yaml.Node) error {
+// parseOptionOrGroup reads one option or group.
+func (co *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) error {
 	key := prefix + name.Value
-	if first, isDuplicate := co.linesByKey[key]; isDuplicate {
+	if first, isDuplicate := co.lineNumbersByKey[key]; isDuplicate {
 		return co.newOptionError(name, key, "is set twice, first on line %d", first)
 	}
-	co.linesByKey[key] = name.Line
+	co.lineNumbersByKey[key] = name.Line
 	if len(co.keysInGroup(key+".")) > 0 {
-		return co.parseGroup(key+".", value)
+		return co.parseOptionGroup(key+".", value)
 	}
 	option := co.flagForKey(key)
 	if option == nil {
@@ -196,7 +196,7 @@ func (co *Config) OptionSource(key string) string {
 	if f := co.flagForKey(key); f.Changed {
 		return "--" + f.Name
 	}
-	if line, ok := co.linesByKey[key]; ok {
+	if line, ok := co.lineNumbersByKey[key]; ok {
 		return fmt.Sprintf("%s:%d", co.File, line)
 	}
 	return "default"

@@ -80,9 +80,9 @@ type Admin struct {
 // UsesTLS reports whether the admin HTTP server uses TLS. Plain HTTP is only used on loopback addresses.
 func (a Admin) UsesTLS() bool { return a.CertFile != "" || !isLoopbackAddress(a.ListenAddress) }
 
-// ListenWarning returns a warning if the node listens on loopback but advertises a non-loopback
+// LoopbackListenWarning returns a warning if the node listens on loopback but advertises a non-loopback
 // address. Otherwise it returns "".
-func (s *Settings) ListenWarning() string {
+func (s *Settings) LoopbackListenWarning() string {
 	if !isLoopbackAddress(s.Listen) || isLoopbackAddress(s.AdvertiseAddress()) {
 		return ""
 	}

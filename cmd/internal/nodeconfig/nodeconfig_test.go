@@ -174,7 +174,7 @@ func TestRedisAddressAdvertisedToSentinelClients(t *testing.T) {
 		l, err := loadFromYAML(t, fullConfigYAML+"redis: {"+options+"}\n")
 		require.NoError(t, err)
 		l.Advertise = "n1.example.com:7411"
-		assert.Equal(t, want, l.RedisAddress())
+		assert.Equal(t, want, l.RedisAdvertiseAddress())
 	}
 }
 

@@ -86,7 +86,7 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 	f.Var((*durationFlag)(&s.Raft.SnapshotInterval), "raft-snapshot-interval", "how often to check the snapshot threshold")
 	f.Var((*uint64Flag)(&s.Raft.TrailingLogs), "raft-trailing-logs",
 		"number of log entries to retain after a snapshot so that slow followers can catch up")
-	f.Var((*durationFlag)(&s.Raft.WriteDeadline), "raft-write-deadline",
+	f.Var((*durationFlag)(&s.Raft.DiskWriteTimeout), "raft-write-deadline",
 		"disk write timeout; the node halts if a write takes longer")
 	f.Var(&s.Disk.MinFreeSpace, "disk-min-free", "free disk space required to start the node")
 	f.Var(&s.Disk.SegmentSize, "disk-segment-size", "size of each Raft log segment file")

@@ -28,9 +28,9 @@ type Redis struct {
 	DatabaseCount      uint64
 }
 
-// RedisAddress returns the Redis address to advertise. The settings must be valid and have the Redis
+// RedisAdvertiseAddress returns the Redis address to advertise. The settings must be valid and have the Redis
 // listener enabled.
-func (s *Settings) RedisAddress() string {
+func (s *Settings) RedisAdvertiseAddress() string {
 	if s.Redis.AdvertiseAddress != "" {
 		return s.Redis.AdvertiseAddress
 	}

@@ -28,8 +28,8 @@ const (
 	MaxRaftTimeout = time.Minute
 	// MinBackupInterval is the minimum interval between scheduled backups.
 	MinBackupInterval = time.Second
-	// MaxStopTimeout is the longest graceful shutdown timeout.
-	MaxStopTimeout = 5 * time.Minute
+	// MaxShutdownTimeout is the longest graceful shutdown timeout.
+	MaxShutdownTimeout = 5 * time.Minute
 	// MinAuditLogSize is the smallest useful size of the audit log.
 	MinAuditLogSize ByteSize = 1 << 20
 )
@@ -58,8 +58,8 @@ func (co *Config) Validate() error {
 	c.require("backup.every", co.Backup.Interval >= MinBackupInterval, "%v is below %v", co.Backup.Interval, MinBackupInterval)
 	c.require("backup.keep", co.Backup.MaxBackups >= 1, "%d is below 1", co.Backup.MaxBackups)
 	c.requireNoError("form.first-token", recovery.CheckFirstToken(co.Bootstrap.FirstToken))
-	c.require("stop.timeout", co.Shutdown.Timeout > 0 && co.Shutdown.Timeout <= MaxStopTimeout,
-		"%v is outside the range 0 to %v", co.Shutdown.Timeout, MaxStopTimeout)
+	c.require("stop.timeout", co.Shutdown.Timeout > 0 && co.Shutdown.Timeout <= MaxShutdownTimeout,
+		"%v is outside the range 0 to %v", co.Shutdown.Timeout, MaxShutdownTimeout)
 	return errors.Join(c.errs...)
 }
 
@@ -182,8 +182,8 @@ func (c *configValidator) checkRaftOptions() {
 	c.require("raft.snapshot-threshold", r.SnapshotThreshold >= 1, "must be at least 1")
 	c.require("raft.snapshot-interval", r.SnapshotInterval >= time.Second, "%v is shorter than 1s", r.SnapshotInterval)
 	c.require("raft.trailing-logs", r.TrailingLogs >= 1, "must be at least 1")
-	c.require("raft.write-deadline", r.WriteDeadline >= time.Second && r.WriteDeadline <= 10*time.Minute,
-		"%v is outside the range 1s to 10m", r.WriteDeadline)
+	c.require("raft.write-deadline", r.DiskWriteTimeout >= time.Second && r.DiskWriteTimeout <= 10*time.Minute,
+		"%v is outside the range 1s to 10m", r.DiskWriteTimeout)
 }
 
 // FormatEffectiveConfig returns the effective configuration, one option per line, with the origin of each value.

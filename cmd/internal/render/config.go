@@ -12,12 +12,12 @@ import (
 
 // ClientConfig is the output of `lockstep config`. It contains key file paths, but never the keys themselves.
 type ClientConfig struct {
-	// EffectiveSettings holds the effective connection settings. It is nil if no cluster was found; see Problem.
+	// EffectiveSettings holds the effective connection settings. It is nil if no cluster was found; see ErrorMessage.
 	EffectiveSettings *ConnectionSettings `json:"effective,omitempty"`
 	// Clusters lists the clusters defined in the configuration files.
 	Clusters []ConfiguredCluster `json:"clusters"`
-	// Problem is the error message if the configuration is invalid.
-	Problem string `json:"problem,omitempty"`
+	// ErrorMessage is set if the configuration is invalid.
+	ErrorMessage string `json:"problem,omitempty"`
 }
 
 // ConnectionSettings holds the connection settings and the source of each value.
@@ -50,12 +50,12 @@ type Certificate struct {
 	ValidUntil *time.Time `json:"valid_until,omitempty"`
 	// ExpiryWarning is set if the certificate expires soon.
 	ExpiryWarning string `json:"warning,omitempty"`
-	// Problem is the error message if the certificate is unusable.
-	Problem string `json:"problem,omitempty"`
+	// ErrorMessage is set if the certificate is unusable.
+	ErrorMessage string `json:"problem,omitempty"`
 }
 
 func (c Certificate) formatValidity() string {
-	if c.Problem != "" {
+	if c.ErrorMessage != "" {
 		return "unusable"
 	}
 	return "until " + c.ValidUntil.Format(time.DateOnly)
@@ -71,7 +71,7 @@ type ConfiguredCluster struct {
 }
 
 // WriteConfig prints the effective connection settings and the configured clusters. Table output omits
-// ClientConfig.Problem, which the caller reports as an error.
+// ClientConfig.ErrorMessage, which the caller reports as an error.
 func WriteConfig(w io.Writer, f Format, c ClientConfig) error {
 	if f != FormatTable {
 		return EncodeDocument(w, f, c)
@@ -108,7 +108,7 @@ func (b *textBuffer) printConnectionSettings(c ConnectionSettings) {
 	t.addRow("cert", c.CertFile.Value, c.CertFile.Source)
 	t.addRow("key", c.KeyFile.Value, c.KeyFile.Source)
 	b.printTable(t)
-	if c.Certificate.Problem != "" {
+	if c.Certificate.ErrorMessage != "" {
 		return
 	}
 	b.printf("\nThe certificate belongs to %s and is valid until %s.\n",

@@ -25,9 +25,9 @@ type LockExplanation struct {
 	Revocations []admin.HistoryRecord `json:"revocations,omitempty"`
 	// RevocationsError is set if Revocations may be incomplete, and contains the reason.
 	RevocationsError string `json:"revocations_error,omitempty"`
-	// RawFacts is the raw data behind the descriptions.
-	RawFacts *inspect.Explanation `json:"facts"`
-	ReadInfo client.ReadInfo      `json:"read_info"`
+	// RawExplanation is the raw data behind the descriptions.
+	RawExplanation *inspect.Explanation `json:"facts"`
+	ReadInfo       client.ReadInfo      `json:"read_info"`
 }
 
 // NewLockExplanation prepares the response of inspect.Client.Describe for printing.
@@ -37,7 +37,7 @@ func NewLockExplanation(x *inspect.Explanation) LockExplanation {
 	return LockExplanation{
 		Path: x.Lock.Path, Summary: d.Summary, QueueOrder: d.QueueOrder, Holders: emptyIfNil(d.Holders),
 		Waiters: emptyIfNil(d.Requests), Advice: emptyIfNil(d.Advice),
-		RawFacts: &facts, ReadInfo: x.ReadInfo,
+		RawExplanation: &facts, ReadInfo: x.ReadInfo,
 	}
 }
 
@@ -82,7 +82,7 @@ func WriteLockExplanation(w io.Writer, f Format, x LockExplanation) error {
 			p.printf("   - %s\n", reason)
 		}
 	}
-	if more := int(x.RawFacts.Lock.Waiters) - len(x.Waiters); more > 0 {
+	if more := int(x.RawExplanation.Lock.Waiters) - len(x.Waiters); more > 0 {
 		p.printf("\n%d more waiting (use --waiters %d to list them)\n", more, min(100, more+len(x.Waiters)))
 	}
 	if len(x.Revocations) > 0 {

@@ -45,8 +45,8 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryOptions) err
 		}
 		what := r.Action + textIf(r.Actor != "", ", held by") // the principal is the former holder
 		held := textIf(r.HeldMS > 0, formatDuration(time.Duration(r.HeldMS)*time.Millisecond))
-		t.addRow(r.Time.In(v.TimeZone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(formatRecordClient(r), r.Host),
-			held, formatNonZero(r.Token), formatReason(r))
+		t.addRow(r.Time.In(v.TimeZone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(formatAuditClient(r), r.Host),
+			held, formatNonZero(r.Token), formatAuditReason(r))
 	}
 	t.keepColumnIf("CLUSTER", h.Records[0].Cluster != "")
 	// Hide the path column only if every record is about the prefix itself.
@@ -77,16 +77,16 @@ func IncompleteSearchReason(h *admin.History) string {
 	return ""
 }
 
-// formatRecordClient formats a record's client label and lease ID.
-func formatRecordClient(r *admin.HistoryRecord) string {
+// formatAuditClient formats a record's client label and lease ID.
+func formatAuditClient(r *admin.HistoryRecord) string {
 	if r.Lease {
 		return formatSessionName(r.Session, r.Lease, r.Client)
 	}
 	return r.Client
 }
 
-// formatReason formats a record's reason, along with the operator and relaying node, if any.
-func formatReason(r *admin.HistoryRecord) string {
+// formatAuditReason formats a record's reason, along with the operator and relaying node, if any.
+func formatAuditReason(r *admin.HistoryRecord) string {
 	text := r.Reason
 	if r.Actor != "" {
 		text = "by " + client.Revoker{Principal: r.Actor, Label: r.ActorClient, Reason: r.Reason}.String()
@@ -111,7 +111,7 @@ func (o HistoryOptions) formatFootnotes(h *admin.History) string {
 		case gap.Action != "":
 			if !gap.Until.Before(o.Since) {
 				notes = append(notes,
-					clusterPrefix+formatMissingRecords(gap)+" between "+gap.Since.In(o.TimeZone).Format(time.DateTime)+
+					clusterPrefix+formatHistoryGap(gap)+" between "+gap.Since.In(o.TimeZone).Format(time.DateTime)+
 						" and "+untilText+" were dropped due to high volume.")
 			}
 		case gap.Until.IsZero():
@@ -130,8 +130,8 @@ func (o HistoryOptions) formatFootnotes(h *admin.History) string {
 	return textIf(len(notes) > 0, "\n"+strings.Join(notes, "\n")+"\n")
 }
 
-// formatMissingRecords describes the number and kind of records missing in a gap.
-func formatMissingRecords(gap admin.HistoryGap) string {
+// formatHistoryGap describes the number and kind of records missing in a gap.
+func formatHistoryGap(gap admin.HistoryGap) string {
 	text := "Some records"
 	if gap.LostRecords > 0 {
 		text = fmt.Sprintf("Up to %d records", gap.LostRecords)
@@ -146,7 +146,7 @@ func FormatRevocationNotice(path string, order *client.Revoker) string {
 
 // formatPastRevocation describes a past revocation from the audit log.
 func formatPastRevocation(r *admin.HistoryRecord, now time.Time) string {
-	from, actionFormat := cmp.Or(formatRecordClient(r), r.Principal, "a former holder"), "revoked %[4]s from %[3]s"
+	from, actionFormat := cmp.Or(formatAuditClient(r), r.Principal, "a former holder"), "revoked %[4]s from %[3]s"
 	if r.Action == "revoking" {
 		actionFormat = "asked %[3]s to release %[4]s"
 	}

@@ -41,11 +41,11 @@ var outputWriters = map[string]any{
 		return Fprintf(w, "%s\n", FormatBlockedReason(x, waiter))
 	},
 	"WriteHistory": WriteHistory, "WriteLocks": writeLocks, "WriteSessions": writeSessions,
-	"WriteWaitGraph": WriteWaitGraph, "WriteRuns": WriteRuns, "WriteLimiter": WriteLimiter,
+	"WriteWaitGraph": WriteWaitGraph, "WriteJobRuns": WriteJobRuns, "WriteRateLimiter": WriteRateLimiter,
 	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteRevokedGrants": WriteRevokedGrants, "WritePolicies": WritePolicies,
-	"WriteUsage": WriteUsage, "WriteOrphans": WriteOrphans,
+	"WritePrincipalUsage": WritePrincipalUsage, "WriteOrphanedResources": WriteOrphanedResources,
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
-	"WriteRoutes": WriteRoutes, "WriteMoves": WriteMoves,
+	"WriteRoutes": WriteRoutes, "WriteRangeMoves": WriteRangeMoves,
 	"Write": func(w io.Writer, f Format, cluster, problem string) error {
 		l := NewListingWriter(w, f, cluster, cluster)
 		l.Sections[0].Finish(problem)

@@ -15,8 +15,8 @@ type RateLimiterStatus struct {
 	RetryAfter time.Duration `json:"retry_after_ns"`
 }
 
-// WriteLimiter prints the state of a rate limiter.
-func WriteLimiter(w io.Writer, f Format, l RateLimiterStatus) error {
+// WriteRateLimiter prints the state of a rate limiter.
+func WriteRateLimiter(w io.Writer, f Format, l RateLimiterStatus) error {
 	if f != FormatTable {
 		return EncodeDocument(w, f, l)
 	}

@@ -30,10 +30,10 @@ type ListingWriter struct {
 // ClusterSection is one cluster's part of a listing. Printing blocks until all earlier sections have
 // finished.
 type ClusterSection struct {
-	listing                *ListingWriter
-	cluster                string
-	previousDoneCh, doneCh chan struct{}
-	hasOutput              bool
+	listing                   *ListingWriter
+	cluster                   string
+	prevSectionDoneCh, doneCh chan struct{}
+	hasOutput                 bool
 	// unstreamedJSON is a JSON object with everything except the streamed list.
 	unstreamedJSON bytes.Buffer
 	errorMessage   string
@@ -51,7 +51,7 @@ func NewListingWriter(w io.Writer, f Format, clusters ...string) *ListingWriter 
 	close(previousDone)
 	for _, name := range clusters {
 		p := &ClusterSection{
-			listing: l, cluster: name, previousDoneCh: previousDone, doneCh: make(chan struct{}), principalTotals: map[string]PrincipalTotals{},
+			listing: l, cluster: name, prevSectionDoneCh: previousDone, doneCh: make(chan struct{}), principalTotals: map[string]PrincipalTotals{},
 		}
 		l.Sections, previousDone = append(l.Sections, p), p.doneCh
 	}
@@ -68,7 +68,7 @@ func (c *ClusterSection) Format() Format {
 
 // Write adds text that is already formatted and escaped.
 func (c *ClusterSection) Write(text []byte) (int, error) {
-	<-c.previousDoneCh
+	<-c.prevSectionDoneCh
 	l := c.listing
 	if len(l.Sections) > 1 && l.format != FormatTable {
 		return c.unstreamedJSON.Write(text)
@@ -85,7 +85,7 @@ func (c *ClusterSection) Write(text []byte) (int, error) {
 // Finish ends this cluster's output and unblocks the next section. If the query failed, problem is the
 // error message.
 func (c *ClusterSection) Finish(problem string) {
-	<-c.previousDoneCh
+	<-c.prevSectionDoneCh
 	c.errorMessage = problem
 	close(c.doneCh)
 }
@@ -95,7 +95,7 @@ const jsonListTerminator = "\n  ]"
 
 // streamItems appends items to the document's first list, which is named key.
 func streamItems[T any](p *ClusterSection, key string, items []T, read client.ReadInfo) error {
-	<-p.previousDoneCh
+	<-p.prevSectionDoneCh
 	l := p.listing
 	l.streamedFieldName = key
 	if len(items) == 0 {
@@ -129,9 +129,9 @@ func streamItems[T any](p *ClusterSection, key string, items []T, read client.Re
 
 // listingSummary holds the fields that follow a streamed list.
 type listingSummary struct {
-	Total      uint64            `json:"total"`
-	Principals []PrincipalTotals `json:"principals,omitzero"`
-	ReadInfo   client.ReadInfo   `json:"read_info"`
+	TotalMatches uint64            `json:"total"`
+	Principals   []PrincipalTotals `json:"principals,omitzero"`
+	ReadInfo     client.ReadInfo   `json:"read_info"`
 }
 
 func (c *ClusterSection) bufferSummary(s listingSummary) error {

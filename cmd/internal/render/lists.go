@@ -121,13 +121,13 @@ func (c *ClusterSection) WriteLocks(l LocksPage, prefix string) error {
 		if err := streamItems(c, "locks", l.toListedLocks(), l.ReadInfo); err != nil || l.HasMorePages {
 			return err
 		}
-		return c.bufferSummary(listingSummary{Total: l.TotalMatches, ReadInfo: l.ReadInfo})
+		return c.bufferSummary(listingSummary{TotalMatches: l.TotalMatches, ReadInfo: l.ReadInfo})
 	}
 	if len(l.Locks) == 0 && l.IsFiltered {
-		return newEmptyReadError(l.ReadInfo, "No matching locks%s. Unused locks are not listed.\n", formatPrefixClause(prefix))
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No matching locks%s. Unused locks are not listed.\n", formatPrefixClause(prefix))
 	}
 	if len(l.Locks) == 0 {
-		return newEmptyReadError(l.ReadInfo, "No locks are in use%s. To acquire one:\n  lockstep lock %s -- sleep 60\n",
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No locks are in use%s. To acquire one:\n  lockstep lock %s -- sleep 60\n",
 			formatPrefixClause(prefix), prose.SafeShellArg(exampleLockPath(prefix), "PATH"))
 	}
 	t := newLockTable(l)
@@ -212,14 +212,14 @@ func (c *ClusterSection) WriteSessions(l SessionsPage) error {
 			return err
 		}
 		return c.bufferSummary(listingSummary{
-			Total: l.TotalMatches, Principals: emptyIfNil(sortByRequestRate(c.principalTotals)), ReadInfo: l.ReadInfo,
+			TotalMatches: l.TotalMatches, Principals: emptyIfNil(sortByRequestRate(c.principalTotals)), ReadInfo: l.ReadInfo,
 		})
 	}
 	if len(l.Sessions) == 0 && l.IsFiltered {
-		return newEmptyReadError(l.ReadInfo, "No matching sessions or leases.\n")
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No matching sessions or leases.\n")
 	}
 	if len(l.Sessions) == 0 {
-		return newEmptyReadError(l.ReadInfo,
+		return newEmptyResultErrorWithAge(l.ReadInfo,
 			"No open sessions. A client opens a session when it acquires a lock:\n  lockstep lock /demo -- sleep 60\n")
 	}
 	for _, s := range l.Sessions {
@@ -290,7 +290,7 @@ func WriteWaiters(w io.Writer, f Format, l WaiterList, prefix string) error {
 		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Waiters) == 0 {
-		return newEmptyReadError(l.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
 	}
 	t := newTable("PATH", "AHEAD>", "MODE", "WHO", "WAITER>", "WAITING>", "TIMES OUT", "TOGETHER WITH")
 	labels := newSessionLabels(l.Sessions)

@@ -80,7 +80,7 @@ func WritePasswords(w io.Writer, f Format, l PasswordList) error {
 		return EncodeDocument(w, f, l)
 	}
 	if len(l.Passwords) == 0 {
-		return newEmptyReadError(l.ReadInfo, "No passwords found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No passwords found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
 	}
 	t := newTable("ID", "PRINCIPAL", "STATE", "ISSUED", "EXPIRES", "FROM", "NOTE")
 	for _, p := range l.Passwords {

@@ -132,7 +132,7 @@ var (
 		Clusters: []ConfiguredCluster{
 			{
 				Name: "billing", Endpoints: []string{"10.1.0.1:7411"},
-				Certificate: Certificate{Problem: "no such file"}, Source: "/home/eva/.config/lockstep/client.yaml:2",
+				Certificate: Certificate{ErrorMessage: "no such file"}, Source: "/home/eva/.config/lockstep/client.yaml:2",
 			},
 			{
 				Name: "orders", IsDefault: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"},
@@ -245,10 +245,14 @@ func TestGolden(t *testing.T) {
 			n.Status.CountsHidden, n.Status.Sessions, n.Status.Locks, n.Status.Waiters, n.Status.LastToken = true, 0, 0, 0, 0
 			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{n}))
 		}},
-		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsageList(&testAccess)) }},
-		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsageList(&admin.Access{})) }},
+		{"usage", func(w io.Writer, f Format) error {
+			return WritePrincipalUsage(w, f, NewPrincipalUsageList(&testAccess))
+		}},
+		{"usage_none", func(w io.Writer, f Format) error {
+			return WritePrincipalUsage(w, f, NewPrincipalUsageList(&admin.Access{}))
+		}},
 		{"left", func(w io.Writer, f Format) error {
-			return WriteOrphans(w, f, OrphanList{Orphans: []OrphanedResource{
+			return WriteOrphanedResources(w, f, OrphanedResourceList{Orphans: []OrphanedResource{
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLock, Token: 7, Principal: "team-a"}, WasFreed: true},
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLockDelay, Token: 8, Principal: "team-a"}},
 				{OrphanedResource: admin.OrphanedResource{
@@ -256,7 +260,7 @@ func TestGolden(t *testing.T) {
 				}, RemovalProblem: "the lock is not free"},
 			}, ReadInfo: testAccess.ReadInfo})
 		}},
-		{"left_none", func(w io.Writer, f Format) error { return WriteOrphans(w, f, OrphanList{}) }},
+		{"left_none", func(w io.Writer, f Format) error { return WriteOrphanedResources(w, f, OrphanedResourceList{}) }},
 		{"acl", func(w io.Writer, f Format) error { return WriteACL(w, f, NewACLOutput(&testAccess)) }},
 		{"acl_own", func(w io.Writer, f Format) error {
 			own := admin.Access{ACL: admin.ACL{Rules: testAccess.Rules[1:2]}, Principal: "team-a", ReadInfo: testAccess.ReadInfo}
@@ -328,7 +332,7 @@ func TestGolden(t *testing.T) {
 		}},
 		{"config", func(w io.Writer, f Format) error { return WriteConfig(w, f, testConfig) }},
 		{"config_unusable", func(w io.Writer, f Format) error {
-			return WriteConfig(w, f, ClientConfig{Clusters: []ConfiguredCluster{}, Problem: "no cluster is known"})
+			return WriteConfig(w, f, ClientConfig{Clusters: []ConfiguredCluster{}, ErrorMessage: "no cluster is known"})
 		}},
 		{"status_nobody", func(w io.Writer, f Format) error {
 			return WriteStatus(w, f, NewClusterStatus([]NodeStatus{newUnreachableNode("n1")}))

@@ -43,7 +43,7 @@ type FederationMember struct {
 	Addresses []string `json:"addresses"`
 }
 
-const stateNoResponse = "no response"
+const noResponseStateText = "no response"
 
 // NewRoutesStatus converts a federation's status for printing, including only the routes under prefix.
 // explain is used to format errors.
@@ -58,7 +58,7 @@ func NewRoutesStatus(s *federation.Status, prefix string, explain func(error) st
 	unserved := s.UnservedRoutes()
 	var ownerless []string
 	for _, r := range s.Routes.ForPrefix(prefix) {
-		state := cmp.Or(textIf(unresponsive[r.Cluster], stateNoResponse), textIf(slices.Contains(unserved, r), "no owner"), "served")
+		state := cmp.Or(textIf(unresponsive[r.Cluster], noResponseStateText), textIf(slices.Contains(unserved, r), "no owner"), "served")
 		v.addRoute(Route{r.Range, r.Cluster, state})
 	}
 	for _, r := range v.Routes {
@@ -81,7 +81,7 @@ func (s *RoutesStatus) addCluster(m federation.Member, explain func(error) strin
 		s.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			`see docs/operate/sharding.md to restore it`)
 	case m.Err != nil:
-		state = stateNoResponse
+		state = noResponseStateText
 		s.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			"start its nodes. If they were replaced, run `lockstep routes sync --cluster "+prose.SafeShellArg(m.Name, "CLUSTER")+
 				" --endpoints NEW_ADDRESS`. If it is permanently lost, see docs/operate/sharding.md to restore it")
@@ -124,8 +124,8 @@ func (s *RoutesStatus) addRoute(r Route) {
 	s.Routes = append(s.Routes, r)
 }
 
-// AddDifferences records the differences between clusters and reports each as a problem.
-func (s *RoutesStatus) AddDifferences(all []federation.SettingsDifference) {
+// AddSettingDifferences records the differences between clusters and reports each as a problem.
+func (s *RoutesStatus) AddSettingDifferences(all []federation.SettingsDifference) {
 	s.SettingDifferences = all
 	for _, d := range all {
 		s.Problems.Add(health.FederationMismatch, "",
@@ -134,8 +134,8 @@ func (s *RoutesStatus) AddDifferences(all []federation.SettingsDifference) {
 	}
 }
 
-// AddConflicts records the ownership conflicts and reports them ahead of all other problems.
-func (s *RoutesStatus) AddConflicts(all []string) {
+// AddRangeConflicts records the ownership conflicts and reports them ahead of all other problems.
+func (s *RoutesStatus) AddRangeConflicts(all []string) {
 	s.RangeConflicts = all
 	var found health.Problems
 	for _, conflict := range all {
@@ -175,8 +175,8 @@ func WriteRoutes(w io.Writer, f Format, v RoutesStatus) error {
 	return p.flushTo(w)
 }
 
-// MoveReport is the output of the commands that move ranges.
-type MoveReport struct {
+// RangeMoveReport is the output of the commands that move ranges.
+type RangeMoveReport struct {
 	DryRun bool `json:"dry_run"`
 	// Steps lists the completed steps, or the planned steps for a dry run.
 	Steps []MoveStep `json:"steps"`
@@ -200,9 +200,9 @@ After the move:
   - A single request cannot acquire locks in both clusters, and nesting locks across them requires a wait timeout.
 `
 
-// WriteMoves prints a dry run's plan, or the locks that blocked a move. Table output omits completed
+// WriteRangeMoves prints a dry run's plan, or the locks that blocked a move. Table output omits completed
 // steps, which WriteCompletedMove prints.
-func WriteMoves(w io.Writer, f Format, m MoveReport) error {
+func WriteRangeMoves(w io.Writer, f Format, m RangeMoveReport) error {
 	if f != FormatTable {
 		m.Steps = emptyIfNil(m.Steps)
 		return EncodeDocument(w, f, m)
@@ -217,7 +217,7 @@ func WriteMoves(w io.Writer, f Format, m MoveReport) error {
 	for _, s := range m.Steps {
 		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
 			formatCount(s.State.Values, "value"), prose.FormatBytes(int64(s.State.ValueBytes)),
-			formatLimiterAndRunCounts(&s.State), formatCount(s.State.BusyLocks, "lock"))
+			formatLimiterAndJobCounts(&s.State), formatCount(s.State.BusyLocks, "lock"))
 		p.printMoveBlockers(&s)
 	}
 	p.WriteString(moveClientImpactText)
@@ -230,11 +230,11 @@ func WriteMoves(w io.Writer, f Format, m MoveReport) error {
 // WriteCompletedMove prints one line for a completed step.
 func WriteCompletedMove(w io.Writer, s federation.Step) error {
 	return Fprintf(w, "Moved %s from %s to %s: %s%s, paused for %s.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
-		formatCount(s.State.Values, "value"), formatLimiterAndRunCounts(&s.State), formatDuration(s.PauseTime))
+		formatCount(s.State.Values, "value"), formatLimiterAndJobCounts(&s.State), formatDuration(s.PauseTime))
 }
 
-// formatLimiterAndRunCounts formats a range's rate limiter and run record counts, omitting zeros.
-func formatLimiterAndRunCounts(s *admin.RangeState) string {
+// formatLimiterAndJobCounts formats a range's rate limiter and run record counts, omitting zeros.
+func formatLimiterAndJobCounts(s *admin.RangeState) string {
 	return textIf(s.Limiters > 0, ", "+formatCount(s.Limiters, "rate limiter")) + textIf(s.Runs > 0, ", "+formatCount(s.Runs, "run record"))
 }
 

@@ -23,7 +23,7 @@ func WritePolicies(w io.Writer, f Format, l PolicyList) error {
 		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Rules) == 0 {
-		return newEmptyReadError(l.ReadInfo, "All namespaces use the default policy. To view or change a policy:\n"+
+		return newEmptyResultErrorWithAge(l.ReadInfo, "All namespaces use the default policy. To view or change a policy:\n"+
 			"  lockstep policy /demo\n  lockstep policy /demo --queue hybrid\n")
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
@@ -49,7 +49,7 @@ func WriteDeadlocks(w io.Writer, f Format, l DeadlockList) error {
 		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Deadlocks) == 0 {
-		return newEmptyReadError(l.ReadInfo,
+		return newEmptyResultErrorWithAge(l.ReadInfo,
 			"No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
 	}
 	var p textBuffer

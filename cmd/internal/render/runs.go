@@ -8,20 +8,20 @@ import (
 	"lockstep/client/once"
 )
 
-// RunList is the output of `lockstep runs`.
-type RunList struct {
+// JobRunList is the output of `lockstep runs`.
+type JobRunList struct {
 	Runs     []once.Run      `json:"runs"`
 	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
-// WriteRuns prints one row for each run.
-func WriteRuns(w io.Writer, f Format, l RunList, prefix string) error {
+// WriteJobRuns prints one row for each run.
+func WriteJobRuns(w io.Writer, f Format, l JobRunList, prefix string) error {
 	if f != FormatTable {
 		l.Runs = emptyIfNil(l.Runs)
 		return encodeWithWallTimes(w, f, l, l.ReadInfo.WallTimeAt)
 	}
 	if len(l.Runs) == 0 {
-		return newEmptyReadError(l.ReadInfo, "No runs are recorded%s.\n", formatPrefixClause(prefix))
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No runs are recorded%s.\n", formatPrefixClause(prefix))
 	}
 	t := newTable("PATH", "RUN ID", "STATE", "HOST", "STARTED", "DURATION>", "ATTEMPTS>")
 	for _, r := range l.Runs {

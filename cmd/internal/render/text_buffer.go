@@ -63,11 +63,11 @@ type EmptyResultError struct{ text string }
 func (e *EmptyResultError) Error() string { return e.text }
 
 func newEmptyResultError(format string, args ...any) error {
-	return newEmptyReadError(client.ReadInfo{}, format, args...)
+	return newEmptyResultErrorWithAge(client.ReadInfo{}, format, args...)
 }
 
-// newEmptyReadError is like newEmptyResultError, but also reports the age of a stale read.
-func newEmptyReadError(read client.ReadInfo, format string, args ...any) error {
+// newEmptyResultErrorWithAge is like newEmptyResultError, but also reports the age of a stale read.
+func newEmptyResultErrorWithAge(read client.ReadInfo, format string, args ...any) error {
 	var p textBuffer
 	p.printf(format, args...)
 	p.printStaleness(read)

@@ -61,11 +61,11 @@ type TopSample struct {
 	ReadInfo           client.ReadInfo `json:"read_info"`
 	// Clusters is only set for a federation. In that case, Cluster and ReadInfo describe the first
 	// cluster, and the other fields cover all clusters.
-	Clusters []TopCluster `json:"clusters,omitempty"`
+	Clusters []TopClusterSummary `json:"clusters,omitempty"`
 }
 
-// TopCluster holds the data for a cluster's summary line.
-type TopCluster struct {
+// TopClusterSummary holds the data for a cluster's summary line.
+type TopClusterSummary struct {
 	ClusterStatus
 	GrantsPerSecond    float64 `json:"grants_per_second"`
 	SessionsInJeopardy int     `json:"sessions_in_jeopardy"`
@@ -79,7 +79,7 @@ func MergeTopSamples(samples []TopSample) TopSample {
 		Locks: []TopLock{}, Sessions: []TopSession{},
 	}
 	for _, t := range samples {
-		all.Clusters = append(all.Clusters, TopCluster{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy})
+		all.Clusters = append(all.Clusters, TopClusterSummary{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy})
 		all.SamplePeriod = max(all.SamplePeriod, t.SamplePeriod)
 		all.GrantsPerSecond += t.GrantsPerSecond
 		all.SessionsInJeopardy += t.SessionsInJeopardy
@@ -97,9 +97,9 @@ func MergeTopSamples(samples []TopSample) TopSample {
 	return all
 }
 
-func (t *TopSample) clusterSummaries() []TopCluster {
+func (t *TopSample) clusterSummaries() []TopClusterSummary {
 	if len(t.Clusters) == 0 {
-		return []TopCluster{{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy}}
+		return []TopClusterSummary{{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy}}
 	}
 	return t.Clusters
 }
@@ -286,7 +286,7 @@ func WriteTop(w io.Writer, f Format, t TopSample, order TopSortOrder, width int)
 	return p.flushTo(w)
 }
 
-func (t *TopSample) formatClusterSummary(c TopCluster) string {
+func (t *TopSample) formatClusterSummary(c TopClusterSummary) string {
 	if c.ConnectionProblem != "" {
 		return c.Cluster + ": NO DATA: " + c.ConnectionProblem
 	}

@@ -22,7 +22,7 @@ func newBusyTopSample() TopSample {
 		ReadInfo: testWaiters.ReadInfo,
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
-	t.Principals = NewUsageList(&testAccess).Principals
+	t.Principals = NewPrincipalUsageList(&testAccess).Principals
 	found := inspect.FoundLocks{Sessions: append(testSessions.Sessions, testWaiters.Sessions...), ReadInfo: testWaiters.ReadInfo}
 	found.ReadInfo.Now = testWaiters.Now
 	for _, l := range testLocks.Locks {

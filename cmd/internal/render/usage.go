@@ -11,8 +11,8 @@ import (
 	"lockstep/internal/prose"
 )
 
-// UsageList is the output of `lockstep acl usage`.
-type UsageList struct {
+// PrincipalUsageList is the output of `lockstep acl usage`.
+type PrincipalUsageList struct {
 	Principals []PrincipalUsage `json:"principals"`
 	ReadInfo   client.ReadInfo  `json:"read_info"`
 }
@@ -25,9 +25,9 @@ type PrincipalUsage struct {
 	Cluster string `json:"cluster,omitempty"`
 }
 
-// NewUsageList pairs each principal's usage with its quota.
-func NewUsageList(a *admin.Access) UsageList {
-	u := UsageList{Principals: []PrincipalUsage{}, ReadInfo: a.ReadInfo}
+// NewPrincipalUsageList pairs each principal's usage with its quota.
+func NewPrincipalUsageList(a *admin.Access) PrincipalUsageList {
+	u := PrincipalUsageList{Principals: []PrincipalUsage{}, ReadInfo: a.ReadInfo}
 	quotas := acledit.ToAuthzList(a.ACL)
 	for _, used := range a.Usage {
 		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.PrincipalQuota(used.Principal))})
@@ -35,13 +35,13 @@ func NewUsageList(a *admin.Access) UsageList {
 	return u
 }
 
-// WriteUsage prints resource usage by principal.
-func WriteUsage(w io.Writer, f Format, u UsageList) error {
+// WritePrincipalUsage prints resource usage by principal.
+func WritePrincipalUsage(w io.Writer, f Format, u PrincipalUsageList) error {
 	if f != FormatTable {
 		return EncodeDocument(w, f, u)
 	}
 	if len(u.Principals) == 0 {
-		return newEmptyReadError(u.ReadInfo, "No principals have open sessions or leftovers.\n")
+		return newEmptyResultErrorWithAge(u.ReadInfo, "No principals have open sessions or leftovers.\n")
 	}
 	return printTableWithStaleness(w, newUsageTable(u.Principals), u.ReadInfo)
 }
@@ -67,8 +67,8 @@ func formatUsageAndQuota(n, quota uint32) string {
 	return formatNumber(n) + textIf(quota != 0, " of "+formatNumber(quota))
 }
 
-// OrphanList is the output of `lockstep acl leftovers`.
-type OrphanList struct {
+// OrphanedResourceList is the output of `lockstep acl leftovers`.
+type OrphanedResourceList struct {
 	Orphans  []OrphanedResource `json:"orphans"`
 	ReadInfo client.ReadInfo    `json:"read_info"`
 }
@@ -81,14 +81,14 @@ type OrphanedResource struct {
 	RemovalProblem string `json:"problem,omitempty"`
 }
 
-// WriteOrphans prints resources that outlive their sessions.
-func WriteOrphans(w io.Writer, f Format, l OrphanList) error {
+// WriteOrphanedResources prints resources that outlive their sessions.
+func WriteOrphanedResources(w io.Writer, f Format, l OrphanedResourceList) error {
 	if f != FormatTable {
 		l.Orphans = emptyIfNil(l.Orphans)
 		return EncodeDocument(w, f, l)
 	}
 	if len(l.Orphans) == 0 {
-		return newEmptyReadError(l.ReadInfo, "No leftovers found.\n")
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No leftovers found.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
 	for _, x := range l.Orphans {

@@ -16,10 +16,10 @@ func WriteWaitGraph(w io.Writer, f Format, g inspect.WaitGraph, prefix string) e
 		return encodeWithWallTimes(w, f, g, g.ReadInfo.WallTimeAt)
 	}
 	if len(g.Roots) == 0 {
-		return newEmptyReadError(g.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
+		return newEmptyResultErrorWithAge(g.ReadInfo, "No requests are waiting%s.\n", formatPrefixClause(prefix))
 	}
 	var p textBuffer
-	t := waitTreeBuilder{labels: newSessionLabels(g.Sessions), readInfo: &g.ReadInfo}
+	t := waitTreeBuilder{sessionLabels: newSessionLabels(g.Sessions), readInfo: &g.ReadInfo}
 	for i := range g.Roots {
 		root := t.buildLockNode(&g.Roots[i])
 		p.WriteString(textIf(i > 0, "\n"))
@@ -50,8 +50,8 @@ func (b *textBuffer) printTree(lines []treeNode, indent string) {
 }
 
 type waitTreeBuilder struct {
-	labels   sessionLabels
-	readInfo *client.ReadInfo
+	sessionLabels sessionLabels
+	readInfo      *client.ReadInfo
 }
 
 func (t waitTreeBuilder) formatElapsed(then client.LogTime) string {
@@ -80,7 +80,7 @@ func (t waitTreeBuilder) formatLockState(l *inspect.BlockingLock) string {
 	var holders []string
 	for i := range l.Holders {
 		h := &l.Holders[i]
-		name := t.labels.holderName(h)
+		name := t.sessionLabels.holderName(h)
 		if h.Session == 0 {
 			name = "an ended session"
 		}
@@ -104,7 +104,7 @@ func (t waitTreeBuilder) formatLockState(l *inspect.BlockingLock) string {
 func (t waitTreeBuilder) buildRequestNode(r *inspect.BlockedRequest, path string) treeNode {
 	w := &r.Waiter
 	o := treeNode{
-		text: t.labels.sessionName(w.Session) + " has waited " + t.formatElapsed(w.QueuedAt) + textIf(w.Path != path, " for "+w.Path),
+		text: t.sessionLabels.sessionName(w.Session) + " has waited " + t.formatElapsed(w.QueuedAt) + textIf(w.Path != path, " for "+w.Path),
 	}
 	o.text += " (" + textIf(w.ConvertingToken != 0, "to convert to ") + w.Mode.String() + ")"
 	o.text += textIf(len(w.AdditionalLocks) > 0, ", together with "+formatAdditionalLocks(w.AdditionalLocks)) +

@@ -16,17 +16,17 @@ import (
 	"lockstep/client/once"
 )
 
-// maxBufferedReleases is the number of `release` requests that can be buffered for a call. A watch with the
+// releaseChCapacity is the number of `release` requests that can be buffered for a call. A watch with the
 // `step` option consumes one per value.
-const maxBufferedReleases = 1 << 20
+const releaseChCapacity = 1 << 20
 
-// driverCall holds the state of one request from the test.
-type driverCall struct {
+// testRequest holds the state of one request from the test.
+type testRequest struct {
 	id, op    string
 	lockPaths []string
 	args      map[string]string
-	// These are the calls referenced by the client, call and within arguments.
-	openClientCall, targetCall, outerCall *driverCall
+	// These are the requests referenced by the client, call and within arguments.
+	clientOwner, targetRequest, enclosingRequest *testRequest
 
 	cancel    context.CancelFunc
 	releaseCh chan struct{}
@@ -42,11 +42,11 @@ type driverCall struct {
 
 func main() {
 	slog.SetLogLoggerLevel(slog.LevelDebug)
-	calls := map[string]*driverCall{}
+	calls := map[string]*testRequest{}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		c := parseCall(lines.Text())
+		c := parseTestRequest(lines.Text())
 		calls[c.id] = c
-		c.openClientCall, c.targetCall, c.outerCall = calls[c.args["client"]], calls[c.args["call"]], calls[c.args["within"]]
+		c.clientOwner, c.targetRequest, c.enclosingRequest = calls[c.args["client"]], calls[c.args["call"]], calls[c.args["within"]]
 		ctx := context.Background()
 		if ctxCall := calls[c.args["context"]]; ctxCall != nil {
 			ctx = context.WithoutCancel(ctxCall.criticalSectionCtx)
@@ -62,9 +62,9 @@ func main() {
 	}
 }
 
-func parseCall(line string) *driverCall {
+func parseTestRequest(line string) *testRequest {
 	words := strings.Fields(line)
-	c := &driverCall{id: words[0], op: words[1], args: map[string]string{}, releaseCh: make(chan struct{}, maxBufferedReleases)}
+	c := &testRequest{id: words[0], op: words[1], args: map[string]string{}, releaseCh: make(chan struct{}, releaseChCapacity)}
 	for _, word := range words[2:] {
 		if strings.HasPrefix(word, "/") {
 			c.lockPaths = append(c.lockPaths, word)
@@ -76,21 +76,21 @@ func parseCall(line string) *driverCall {
 	return c
 }
 
-func (c *driverCall) emitEvent(words ...any) {
+func (c *testRequest) emitEvent(words ...any) {
 	fmt.Println(c.id, strings.Join(strings.Fields(fmt.Sprintln(words...)), " "))
 }
 
-func (c *driverCall) hasArg(name string) bool {
+func (c *testRequest) hasArg(name string) bool {
 	_, found := c.args[name]
 	return found
 }
 
-func (c *driverCall) intArg(name string) int {
+func (c *testRequest) intArg(name string) int {
 	n, _ := strconv.Atoi(c.args[name]) // 0 if absent
 	return n
 }
 
-func (c *driverCall) durationArg(name string) time.Duration {
+func (c *testRequest) durationArg(name string) time.Duration {
 	d, _ := time.ParseDuration(c.args[name] + "s") // 0 if absent
 	return d
 }

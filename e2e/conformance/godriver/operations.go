@@ -14,15 +14,15 @@ import (
 	"lockstep/client/election"
 )
 
-func (c *driverCall) run(ctx context.Context) (result any, err error) {
-	if c.targetCall != nil {
-		return c.runOnTargetCall(ctx, c.targetCall)
+func (c *testRequest) run(ctx context.Context) (result any, err error) {
+	if c.targetRequest != nil {
+		return c.runOnTargetRequest(ctx, c.targetRequest)
 	}
 	switch c.op {
 	case "open":
 		c.client, err = client.Open(ctx, c.clientOptions()...)
 	case "forget":
-		c.openClientCall.client = nil
+		c.clientOwner.client = nil
 	case "gc":
 		runtime.GC()
 	case "sync":
@@ -33,7 +33,7 @@ func (c *driverCall) run(ctx context.Context) (result any, err error) {
 		files, err := os.ReadDir("/dev/fd")
 		return len(files), err
 	default:
-		return c.runOnClient(ctx, c.openClientCall.client)
+		return c.runOnClient(ctx, c.clientOwner.client)
 	}
 	return "", err
 }
@@ -47,7 +47,7 @@ func waitForGoroutinesIdle() {
 	}
 }
 
-func (c *driverCall) runOnTargetCall(ctx context.Context, target *driverCall) (any, error) {
+func (c *testRequest) runOnTargetRequest(ctx context.Context, target *testRequest) (any, error) {
 	switch c.op {
 	case "release":
 		target.releaseCh <- struct{}{}
@@ -67,7 +67,7 @@ func (c *driverCall) runOnTargetCall(ctx context.Context, target *driverCall) (a
 	return "", nil
 }
 
-func (c *driverCall) runOnClient(ctx context.Context, cl *client.Client) (any, error) {
+func (c *testRequest) runOnClient(ctx context.Context, cl *client.Client) (any, error) {
 	switch c.op {
 	case "close":
 		return "", cl.Close()
@@ -94,7 +94,7 @@ func (c *driverCall) runOnClient(ctx context.Context, cl *client.Client) (any, e
 		value, err := cl.Value(ctx, c.lockPaths[0])
 		return string(value.Data), err
 	case "set":
-		options := selectOptions(c, map[string]client.ValueOption{"if_version": client.IfVersion(client.Version(c.intArg("if_version")))})
+		options := requestedOptions(c, map[string]client.ValueOption{"if_version": client.IfVersion(client.Version(c.intArg("if_version")))})
 		version, err := cl.SetValue(ctx, c.lockPaths[0], []byte(c.args["value"]), options...)
 		return uint64(version), err
 	case "watch":
@@ -111,8 +111,8 @@ func (c *driverCall) runOnClient(ctx context.Context, cl *client.Client) (any, e
 	return c.runRecipe(ctx, cl)
 }
 
-// selectOptions returns the options that are set in the request.
-func selectOptions[Option any](c *driverCall, byName map[string]Option) (options []Option) {
+// requestedOptions returns the options that are set in the request.
+func requestedOptions[Option any](c *testRequest, byName map[string]Option) (options []Option) {
 	for name, option := range byName {
 		if c.hasArg(name) {
 			options = append(options, option)
@@ -121,29 +121,29 @@ func selectOptions[Option any](c *driverCall, byName map[string]Option) (options
 	return options
 }
 
-func (c *driverCall) clientOptions() []client.Option {
-	return append(selectOptions(c, map[string]client.Option{
+func (c *testRequest) clientOptions() []client.Option {
+	return append(requestedOptions(c, map[string]client.Option{
 		"ttl":     client.WithSessionTTL(c.durationArg("ttl")),
 		"timeout": client.WithRequestTimeout(c.durationArg("timeout")),
 		"label":   client.WithAgent(c.args["label"]),
 	}), client.WithBackgroundConnect(), client.WithLogger(slog.Default()))
 }
 
-func (c *driverCall) lockOptions() []client.LockOption {
-	options := selectOptions(c, map[string]client.LockOption{
+func (c *testRequest) lockOptions() []client.LockOption {
+	options := requestedOptions(c, map[string]client.LockOption{
 		"wait":      client.WithWait(c.durationArg("wait")),
 		"hold":      client.WithHold(c.durationArg("hold")),
 		"shared":    client.WithMode(client.ModeShared),
 		"permits":   client.WithPermits(uint32(c.intArg("permits")), uint32(c.intArg("total_permits"))),
 		"reentrant": client.Reentrant(),
 	})
-	if c.outerCall != nil {
-		options = append(options, c.outerCall.nestedLockOption)
+	if c.enclosingRequest != nil {
+		options = append(options, c.enclosingRequest.nestedLockOption)
 	}
 	return options
 }
 
-func (c *driverCall) runLock(ctx context.Context, cl *client.Client) error {
+func (c *testRequest) runLock(ctx context.Context, cl *client.Client) error {
 	if len(c.lockPaths) > 1 {
 		return c.runMultiLock(ctx, cl)
 	}
@@ -157,7 +157,7 @@ func (c *driverCall) runLock(ctx context.Context, cl *client.Client) error {
 	return errors.Join(c.runWithGrant(g.Context(), g), g.Release(context.WithoutCancel(ctx)))
 }
 
-func (c *driverCall) runMultiLock(ctx context.Context, cl *client.Client) error {
+func (c *testRequest) runMultiLock(ctx context.Context, cl *client.Client) error {
 	session, err := c.multiLockSession(ctx, cl)
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (c *driverCall) runMultiLock(ctx context.Context, cl *client.Client) error 
 		c.holdUntilRelease(ctx, g, c.grant.Token(), c.grant.Floor())
 		return nil
 	})
-	if c.outerCall != nil && errors.Is(err, client.ErrSessionExpired) {
+	if c.enclosingRequest != nil && errors.Is(err, client.ErrSessionExpired) {
 		return errors.Join(client.ErrLost, err) // the outer grant has ended with its session
 	}
 	return err
@@ -179,9 +179,9 @@ func (c *driverCall) runMultiLock(ctx context.Context, cl *client.Client) error 
 
 // multiLockSession returns a session for a multi-lock request, because the Go client requires an explicit
 // session for those.
-func (c *driverCall) multiLockSession(ctx context.Context, cl *client.Client) (*client.Session, error) {
-	if c.outerCall != nil {
-		return c.outerCall.grant.Session(), nil
+func (c *testRequest) multiLockSession(ctx context.Context, cl *client.Client) (*client.Session, error) {
+	if c.enclosingRequest != nil {
+		return c.enclosingRequest.grant.Session(), nil
 	}
 	cluster, err := cl.ClusterFor(ctx, c.lockPaths[0])
 	if err != nil {
@@ -190,7 +190,7 @@ func (c *driverCall) multiLockSession(ctx context.Context, cl *client.Client) (*
 	return cluster.NewSession(ctx)
 }
 
-func (c *driverCall) runWithGrant(ctx context.Context, g *client.Grant) error {
+func (c *testRequest) runWithGrant(ctx context.Context, g *client.Grant) error {
 	c.grant, c.nestedLockOption = g, client.Within(g)
 	c.holdUntilRelease(ctx, g, g.Token(), g.Floor())
 	return nil
@@ -204,8 +204,8 @@ type adoptedLease struct {
 
 func (a adoptedLease) Context() context.Context { return a.ctx }
 
-func (c *driverCall) runAdoptLease(ctx context.Context, cl *client.Client) error {
-	ttl := c.openClientCall.durationArg("ttl")
+func (c *testRequest) runAdoptLease(ctx context.Context, cl *client.Client) error {
+	ttl := c.clientOwner.durationArg("ttl")
 	lease, err := cl.AdoptLease(ctx, c.args["secret"], ttl)
 	if err != nil {
 		return err
@@ -232,10 +232,10 @@ type heldLocks interface {
 
 // holdUntilRelease runs the critical section until a `release` request arrives. It reports a lost
 // lock but keeps running.
-func (c *driverCall) holdUntilRelease(ctx context.Context, h heldLocks, token, floor client.Token) {
+func (c *testRequest) holdUntilRelease(ctx context.Context, h heldLocks, token, floor client.Token) {
 	c.heldLocks, c.criticalSectionCtx = h, ctx
 	if c.hasArg("closing") {
-		_ = c.openClientCall.client.Close() // always returns nil
+		_ = c.clientOwner.client.Close() // always returns nil
 	}
 	c.emitEvent("held", uint64(token), uint64(floor))
 	// A `cancel` request also cancels ctx, but does not mean that the lock was lost.
@@ -250,17 +250,17 @@ func (c *driverCall) holdUntilRelease(ctx context.Context, h heldLocks, token, f
 	<-c.releaseCh
 }
 
-func (c *driverCall) runWatch(ctx context.Context, cl *client.Client) error {
-	options := selectOptions(c, map[string]client.WatchOption{"confirm": client.WatchConfirmInterval(time.Second)})
+func (c *testRequest) runWatch(ctx context.Context, cl *client.Client) error {
+	options := requestedOptions(c, map[string]client.WatchOption{"confirm": client.WatchConfirmInterval(time.Second)})
 	for event, err := range cl.Watch(ctx, c.lockPaths[0], append(options, client.WatchListing())...) {
 		compacted, relisted := errors.AsType[*client.CompactedError](err)
 		switch {
 		case relisted:
-			c.emitListing(compacted.Locks)
+			c.emitLockList(compacted.Locks)
 		case err != nil:
 			return err
 		case event.Kind == client.EventListing:
-			c.emitListing(event.Locks)
+			c.emitLockList(event.Locks)
 		case event.Kind == client.EventValueSet:
 			c.emitValue(event.Path, event.Value)
 		case event.Kind == client.EventConfirmed:
@@ -272,7 +272,7 @@ func (c *driverCall) runWatch(ctx context.Context, cl *client.Client) error {
 	return ctx.Err()
 }
 
-func (c *driverCall) emitListing(locks []client.LockInfo) {
+func (c *testRequest) emitLockList(locks []client.LockInfo) {
 	c.emitEvent("reset")
 	for _, l := range locks {
 		if l.Value != nil {
@@ -282,7 +282,7 @@ func (c *driverCall) emitListing(locks []client.LockInfo) {
 	c.emitEvent("current")
 }
 
-func (c *driverCall) emitValue(path string, value *client.Value) {
+func (c *testRequest) emitValue(path string, value *client.Value) {
 	c.emitEvent("value", path, string(value.Data))
 	if c.hasArg("step") {
 		<-c.releaseCh

@@ -12,10 +12,10 @@ import (
 	"lockstep/client/ratelimit"
 )
 
-func (c *driverCall) runRecipe(ctx context.Context, cl *client.Client) (any, error) {
+func (c *testRequest) runRecipe(ctx context.Context, cl *client.Client) (any, error) {
 	switch c.op {
 	case "once":
-		return boolToInt(c.runOnceJob(ctx, cl))
+		return boolToInt(c.runJobOnce(ctx, cl))
 	case "runs":
 		runs, _, err := once.List(ctx, cl, c.lockPaths[0])
 		var words []string
@@ -48,14 +48,14 @@ func (c *driverCall) runRecipe(ctx context.Context, cl *client.Client) (any, err
 	return "", errors.ErrUnsupported
 }
 
-func (c *driverCall) runOnceJob(ctx context.Context, cl *client.Client) (bool, error) {
+func (c *testRequest) runJobOnce(ctx context.Context, cl *client.Client) (bool, error) {
 	job := func(ctx context.Context, g *client.Grant) error {
 		if err := c.runWithGrant(ctx, g); err != nil || !c.hasArg("fail") {
 			return err
 		}
 		return fmt.Errorf("%w: run %s fails", client.ErrInvalid, once.RunID(ctx))
 	}
-	options := selectOptions(c, map[string]once.Option{
+	options := requestedOptions(c, map[string]once.Option{
 		"retry": once.WithRetry(), "rerun": once.WithRerun(), "retention": once.WithRetention(c.durationArg("retention")),
 	})
 	if !c.hasArg("cron") {
@@ -66,8 +66,8 @@ func (c *driverCall) runOnceJob(ctx context.Context, cl *client.Client) (bool, e
 	return once.DoScheduled(ctx, cl, c.lockPaths[0], schedule, job, options...)
 }
 
-func (c *driverCall) newRateLimiter(cl *client.Client, path string) *ratelimit.Limiter {
-	options := selectOptions(c, map[string]ratelimit.Option{"burst": ratelimit.WithBurst(c.intArg("burst"))})
+func (c *testRequest) newRateLimiter(cl *client.Client, path string) *ratelimit.Limiter {
+	options := requestedOptions(c, map[string]ratelimit.Option{"burst": ratelimit.WithBurst(c.intArg("burst"))})
 	return ratelimit.New(cl, path, c.intArg("rate"), c.durationArg("period"), options...).ForKey(c.args["key"])
 }
 

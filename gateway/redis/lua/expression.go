@@ -5,20 +5,20 @@ type compiledExpr func(*vm) value
 
 // An operand is a compiled expression. Some operands can also yield several values, or be assigned to.
 type operand struct {
-	eval          compiledExpr
-	debugName     valueLabel
-	constValue    value                                     // set if the operand is a constant
-	pushAllValues func(*vm) (top int)                       // set for calls and varargs; pushes all values and returns the first index
-	tableAndKey   []compiledExpr                            // set if the operand is a field
-	assign        func(m *vm, tableAndKey []value, v value) // nil unless the operand is assignable
+	evalFunc         compiledExpr
+	debugName        valueLabel
+	constValue       value                                     // set if the operand is a constant
+	pushAllValues    func(*vm) (top int)                       // set for calls and varargs; pushes all values and returns the first index
+	tableAndKeyExprs []compiledExpr                            // set if the operand is a field
+	assignFunc       func(m *vm, tableAndKey []value, v value) // nil unless the operand is assignable
 }
 
 func constantOperand(v value) operand {
-	return operand{constValue: v, eval: func(*vm) value { return v }}
+	return operand{constValue: v, evalFunc: func(*vm) value { return v }}
 }
 
 func multiValueOperand(pushAll func(*vm) int) operand {
-	return operand{pushAllValues: pushAll, eval: func(m *vm) value { return valueAtOrNil(m.pop(pushAll(m)), 0) }}
+	return operand{pushAllValues: pushAll, evalFunc: func(m *vm) value { return valueAtOrNil(m.pop(pushAll(m)), 0) }}
 }
 
 // An exprList is a comma-separated list of expressions. Only the last can yield several values.
@@ -32,7 +32,7 @@ func newExprList(operands ...operand) (l exprList) {
 		if i == len(operands)-1 && o.pushAllValues != nil {
 			l.multiValueTail = o.pushAllValues
 		} else {
-			l.singleValueExprs = append(l.singleValueExprs, o.eval)
+			l.singleValueExprs = append(l.singleValueExprs, o.evalFunc)
 		}
 	}
 	return l
@@ -54,7 +54,7 @@ func (p *parser) parseExprList() exprList {
 	var before []compiledExpr
 	o := p.parseExpr()
 	for ; p.accept(","); o = p.parseExpr() {
-		before = append(before, o.eval)
+		before = append(before, o.evalFunc)
 	}
 	l := newExprList(o)
 	l.singleValueExprs = append(before, l.singleValueExprs...)
@@ -95,7 +95,7 @@ func (p *parser) parseSuffixedExpr() (o operand) {
 		o = p.resolveVariable(p.expect(nameToken))
 	case p.accept("("):
 		o = p.parseExpr()
-		o.pushAllValues, o.assign = nil, nil
+		o.pushAllValues, o.assignFunc = nil, nil
 		p.expect(")")
 	default:
 		p.failf("unexpected symbol")
@@ -108,9 +108,9 @@ func (p *parser) parseSuffixedExpr() (o operand) {
 			o = indexOperand(o, p.parseExpr())
 			p.expect("]")
 		case p.accept(":"):
-			o = p.parseMethodCall(o.eval, o.debugName)
+			o = p.parseMethodCall(o.evalFunc, o.debugName)
 		case p.tokenKind == "(" || p.tokenKind == "{" || p.tokenKind == stringToken:
-			o = p.parseCall(o.eval, o.debugName)
+			o = p.parseCall(o.evalFunc, o.debugName)
 		default:
 			return o
 		}
@@ -122,12 +122,12 @@ func (p *parser) parseFieldAccess(base operand) operand {
 }
 
 func indexOperand(base, index operand) operand {
-	container, key, name := base.eval, index.eval, base.debugName
+	container, key, name := base.evalFunc, index.evalFunc, base.debugName
 	o := operand{
-		debugName:   "field '?'",
-		eval:        func(m *vm) value { return m.indexValue(container(m), key(m), name) },
-		tableAndKey: []compiledExpr{container, key},
-		assign: func(m *vm, tableAndKey []value, v value) {
+		debugName:        "field '?'",
+		evalFunc:         func(m *vm) value { return m.indexValue(container(m), key(m), name) },
+		tableAndKeyExprs: []compiledExpr{container, key},
+		assignFunc: func(m *vm, tableAndKey []value, v value) {
 			if !tableAndKey[0].isTable() {
 				m.throwTypeError("index", tableAndKey[0], name)
 			}
@@ -137,7 +137,7 @@ func indexOperand(base, index operand) operand {
 	if index.constValue.isString() {
 		o.debugName = newValueLabel("field", index.constValue.str)
 		if base.constValue.isTable() { // libraries are immutable, so look up the field at compile time
-			o.eval = constantOperand(base.constValue.obj.get(new(vm), index.constValue)).eval
+			o.evalFunc = constantOperand(base.constValue.obj.get(new(vm), index.constValue)).evalFunc
 		}
 	}
 	return o
@@ -209,10 +209,10 @@ func (p *parser) parseConstructorItem() constructorItem {
 		key = constantOperand(stringValue(p.expect(nameToken)))
 	default:
 		o := p.parseExpr()
-		return constructorItem{value: o.eval, pushAllValues: o.pushAllValues}
+		return constructorItem{value: o.evalFunc, pushAllValues: o.pushAllValues}
 	}
 	p.expect("=")
-	return constructorItem{key: key.eval, value: p.parseExpr().eval}
+	return constructorItem{key: key.evalFunc, value: p.parseExpr().evalFunc}
 }
 
 func (p *parser) parseTableConstructor() operand {
@@ -221,7 +221,7 @@ func (p *parser) parseTableConstructor() operand {
 		items = append(items, p.parseConstructorItem())
 	}
 	p.expect("}")
-	return operand{eval: func(m *vm) value {
+	return operand{evalFunc: func(m *vm) value {
 		t, top := m.newObject("table"), len(m.stack)
 		for i, it := range items {
 			switch {

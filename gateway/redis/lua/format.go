@@ -17,15 +17,15 @@ func stringFormat(m *vm, a builtinArgs) {
 	var b strings.Builder
 	for format, i := a.stringAt(0), 0; format != ""; {
 		plain, rest, found := strings.Cut(format, "%")
-		m.writeAndCharge(&b, plain)
+		m.appendChargingMemory(&b, plain)
 		format = strings.TrimPrefix(rest, "%")
 		if len(format) < len(rest) {
-			m.writeAndCharge(&b, "%")
+			m.appendChargingMemory(&b, "%")
 		} else if found {
 			i++
 			m.chargeSteps(stepsPerFormatDirective)
 			parts := formatDirectivePattern.FindStringSubmatch(rest[:min(len(rest), maxFormatDirectiveBytes)])
-			m.writeAndCharge(&b, formatDirective{parts[1], parts[2], parts[3], parts[4]}.formatArg(a, i))
+			m.appendChargingMemory(&b, formatDirective{parts[1], parts[2], parts[3], parts[4]}.formatArg(a, i))
 			format = rest[len(parts[0]):]
 		}
 	}
@@ -37,7 +37,7 @@ type formatDirective struct{ flags, width, precision, verb string }
 
 func (d formatDirective) formatArg(a builtinArgs, i int) string {
 	if i >= len(a.values) {
-		a.fail(i, "no value")
+		a.throwBadArgument(i, "no value")
 	}
 	head := "%" + d.flags + d.width
 	switch d.verb {

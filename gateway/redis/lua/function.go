@@ -22,7 +22,7 @@ type localVariable struct {
 	name           string
 	declaringScope *funcScope
 	slot           int
-	shadowed       *localVariable // the outer variable with the same name, or nil
+	shadowedVar    *localVariable // the outer variable with the same name, or nil
 }
 
 // declareLocals assigns consecutive slots to new variables.
@@ -30,7 +30,7 @@ func (p *parser) declareLocals(names ...string) (first int) {
 	s := p.scope
 	first = len(s.locals)
 	for i, name := range names {
-		p.visibleLocals[name] = &localVariable{name: name, declaringScope: s, slot: first + i, shadowed: p.visibleLocals[name]}
+		p.visibleLocals[name] = &localVariable{name: name, declaringScope: s, slot: first + i, shadowedVar: p.visibleLocals[name]}
 		s.locals = append(s.locals, p.visibleLocals[name])
 	}
 	s.slotCount = max(s.slotCount, len(s.locals))
@@ -43,7 +43,7 @@ func (p *parser) declareLocals(names ...string) (first int) {
 // closeScope removes all variables whose slot is at least first from the current scope.
 func (p *parser) closeScope(first int) {
 	for _, v := range slices.Backward(p.scope.locals[first:]) {
-		p.visibleLocals[v.name] = v.shadowed
+		p.visibleLocals[v.name] = v.shadowedVar
 	}
 	p.scope.locals = p.scope.locals[:first]
 }
@@ -68,16 +68,16 @@ func (p *parser) resolveVariable(name string) operand {
 	}
 	if i := v.slot; v.declaringScope == p.scope {
 		return operand{
-			debugName: newValueLabel("local", name),
-			eval:      func(m *vm) value { return *m.localRef(i) },
-			assign:    func(m *vm, _ []value, v value) { *m.localRef(i) = v },
+			debugName:  newValueLabel("local", name),
+			evalFunc:   func(m *vm) value { return *m.localRef(i) },
+			assignFunc: func(m *vm, _ []value, v value) { *m.localRef(i) = v },
 		}
 	}
 	i := p.upvalueIndex(v)
 	return operand{
-		debugName: newValueLabel("upvalue", name),
-		eval:      func(m *vm) value { return *m.upvalues[i] },
-		assign:    func(m *vm, _ []value, v value) { *m.upvalues[i] = v },
+		debugName:  newValueLabel("upvalue", name),
+		evalFunc:   func(m *vm) value { return *m.upvalues[i] },
+		assignFunc: func(m *vm, _ []value, v value) { *m.upvalues[i] = v },
 	}
 }
 
@@ -87,7 +87,7 @@ func (p *parser) parseChunk() *compiledFunction {
 }
 
 func (p *parser) parseFunctionBody(s *funcScope, parameters []string, end string) *compiledFunction {
-	outer := p.enterLevel()
+	outer := p.enterNestingLevel()
 	s.outer, p.scope = p.scope, s
 	p.declareLocals(parameters...)
 	body := p.parseStatements()
@@ -95,7 +95,7 @@ func (p *parser) parseFunctionBody(s *funcScope, parameters []string, end string
 	p.closeScope(0)
 	p.scope = s.outer
 	f := &compiledFunction{body: body, paramCount: len(parameters), slotCount: s.slotCount, syntaxTreeDepth: p.syntaxTreeDepth}
-	p.leaveLevel(outer)
+	p.leaveNestingLevel(outer)
 	return f
 }
 
@@ -116,7 +116,7 @@ func (p *parser) parseFunctionDef(parameters ...string) operand {
 	for i, v := range s.upvalues {
 		captures[i] = p.compileUpvalueCapture(v)
 	}
-	return operand{eval: func(m *vm) value {
+	return operand{evalFunc: func(m *vm) value {
 		m.chargeMemory((1 + len(captures)) * bytesPerValue)
 		upvalues := make([]*value, len(captures))
 		for i, capture := range captures {
@@ -139,7 +139,7 @@ func (f *compiledFunction) run(m *vm, upvalues []*value, args []value) {
 	m.firstSlotIndex = len(m.localSlots)
 	m.upvalues = upvalues
 	m.varargs = args[min(f.paramCount, len(args)):]
-	m.increaseDepth(f.syntaxTreeDepth)
+	m.increaseStackDepth(f.syntaxTreeDepth)
 	m.chargeSteps(1 + f.slotCount)
 	checkStackLimit(m.firstSlotIndex + f.slotCount)
 	m.localSlots = slices.Grow(m.localSlots, f.slotCount)[:m.firstSlotIndex+f.slotCount]

@@ -18,14 +18,14 @@ var keywords = strings.Fields("and break do else elseif end false for function i
 
 // A lexer holds the current token. To look ahead, advance a copy.
 type lexer struct {
-	tokenKind       string
-	lexeme          string
-	literalValue    value // the value of a number or string token
-	unreadSource    string
-	line            int
-	prevTokenLine   int
-	slowParseCount  int // count of numeric literals that were slow to parse
-	unchargedTokens int // unchargedTokens not yet charged to a statement
+	tokenKind           string
+	lexeme              string
+	literalValue        value // the value of a number or string token
+	unreadSource        string
+	line                int
+	prevTokenLine       int
+	slowNumberCount     int // count of numeric literals that were slow to parse
+	unchargedTokenCount int // unchargedTokenCount not yet charged to a statement
 }
 
 type syntaxError string
@@ -115,7 +115,7 @@ func (l *lexer) parseShebang() (noWrites bool) {
 }
 
 func (l *lexer) nextToken() {
-	l.unchargedTokens++
+	l.unchargedTokenCount++
 	l.prevTokenLine = l.line
 	l.skipSpaceAndComments()
 	start := l.unreadSource
@@ -166,10 +166,10 @@ func (l *lexer) scanNumber() value {
 	if !ok {
 		l.failf("malformed number")
 	}
-	if wasSlowToParse(l.lexeme, n) {
-		l.slowParseCount++
-		if l.slowParseCount > maxSlowParseLiterals {
-			l.failf("script has more than %d very large, small or long numbers", maxSlowParseLiterals)
+	if isSlowNumberLiteral(l.lexeme, n) {
+		l.slowNumberCount++
+		if l.slowNumberCount > maxSlowNumberLiterals {
+			l.failf("script has more than %d very large, small or long numbers", maxSlowNumberLiterals)
 		}
 	}
 	return numberValue(n)

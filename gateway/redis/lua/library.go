@@ -25,11 +25,11 @@ func resolveGlobal(name string) operand {
 	o := constantOperand(v)
 	switch {
 	case name == "KEYS":
-		o.eval = func(m *vm) value { return m.keysTable }
+		o.evalFunc = func(m *vm) value { return m.keysTable }
 	case name == "ARGV":
-		o.eval = func(m *vm) value { return m.argvTable }
+		o.evalFunc = func(m *vm) value { return m.argvTable }
 	case v.isNil():
-		o.eval = func(m *vm) value {
+		o.evalFunc = func(m *vm) value {
 			if slices.Contains(unsupportedGlobals, name) {
 				m.throwUnsupported(name)
 			}
@@ -37,7 +37,7 @@ func resolveGlobal(name string) operand {
 			return value{}
 		}
 	}
-	o.debugName, o.assign = newValueLabel("global", name), func(m *vm, _ []value, _ value) { m.failf(readOnlyTableMessage) }
+	o.debugName, o.assignFunc = newValueLabel("global", name), func(m *vm, _ []value, _ value) { m.failf(readOnlyTableMessage) }
 	return o
 }
 
@@ -59,7 +59,7 @@ func newLibrary(functions builtinFuncs, constants map[string]value, unsupported 
 }
 
 func newBuiltin(name string, f func(*vm, builtinArgs)) value {
-	return value{obj: &heapObject{typeName: "function", invoke: func(m *vm, args []value) { f(m, builtinArgs{m, name, args}) }}}
+	return value{obj: &heapObject{typeName: "function", invokeFunc: func(m *vm, args []value) { f(m, builtinArgs{m, name, args}) }}}
 }
 
 // builtinArgs checks and converts the arguments of a library function. Indexes start at 0.
@@ -69,15 +69,15 @@ type builtinArgs struct {
 	values   []value
 }
 
-func (a builtinArgs) fail(i int, reason string) {
+func (a builtinArgs) throwBadArgument(i int, reason string) {
 	a.vm.failf("bad argument #%d to '%s' (%s)", i+1, a.funcName, reason)
 }
 
 func (a builtinArgs) checkType(i int, typeName string, ok bool) {
 	if i >= len(a.values) {
-		a.fail(i, typeName+" expected, got no value")
+		a.throwBadArgument(i, typeName+" expected, got no value")
 	} else if !ok {
-		a.fail(i, typeName+" expected, got "+a.values[i].typeName())
+		a.throwBadArgument(i, typeName+" expected, got "+a.values[i].typeName())
 	}
 }
 
@@ -85,7 +85,7 @@ func (a builtinArgs) valueOrNil(i int) value { return valueAtOrNil(a.values, i) 
 
 func (a builtinArgs) requireFirstArg() value {
 	if len(a.values) == 0 {
-		a.fail(0, "value expected")
+		a.throwBadArgument(0, "value expected")
 	}
 	return a.values[0]
 }
@@ -101,7 +101,7 @@ func (a builtinArgs) stringAt(i int) string {
 	return s
 }
 
-func (a builtinArgs) stringOr(i int, fallback string) string {
+func (a builtinArgs) stringOrDefault(i int, fallback string) string {
 	if a.valueOrNil(i).isNil() {
 		return fallback
 	}
@@ -119,15 +119,15 @@ func (a builtinArgs) integerAt(i int) int {
 	return int(max(math.MinInt32/2, min(truncateToInt64(a.numberAt(i)), math.MaxInt32/2)))
 }
 
-func (a builtinArgs) integerOr(i, fallback int) int {
+func (a builtinArgs) integerOrDefault(i, fallback int) int {
 	if a.valueOrNil(i).isNil() {
 		return fallback
 	}
 	return a.integerAt(i)
 }
 
-// writeAndCharge appends s to b. It charges twice the length, because the builder copies when it grows.
-func (m *vm) writeAndCharge(b *strings.Builder, s string) {
+// appendChargingMemory appends s to b. It charges twice the length, because the builder copies when it grows.
+func (m *vm) appendChargingMemory(b *strings.Builder, s string) {
 	m.chargeMemory(2 * len(s))
 	b.Grow(len(s))
 	b.WriteString(s)

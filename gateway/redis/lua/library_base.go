@@ -40,13 +40,13 @@ func baseNext(m *vm, a builtinArgs) {
 
 func baseAssert(m *vm, a builtinArgs) {
 	if !a.requireFirstArg().isTruthy() {
-		m.failf("%s", a.stringOr(1, "assertion failed!"))
+		m.failf("%s", a.stringOrDefault(1, "assertion failed!"))
 	}
 	m.pushAll(a.values...)
 }
 
 func baseError(m *vm, a builtinArgs) {
-	if message, ok := m.toString(a.valueOrNil(0)); ok && a.integerOr(1, 1) > 0 {
+	if message, ok := m.toString(a.valueOrNil(0)); ok && a.integerOrDefault(1, 1) > 0 {
 		m.failf("%s", message)
 	}
 	m.throw(a.valueOrNil(0))
@@ -58,7 +58,7 @@ func basePcall(m *vm, a builtinArgs) {
 	caller := m.callFrame
 	m.push(boolValue(true))
 	m.pushAll(a.values[1:]...)
-	m.increaseDepth(4)
+	m.increaseStackDepth(4)
 	m.line = 0
 	failure := m.protectedCall(f, top+1)
 	m.localSlots, m.callFrame = m.localSlots[:slots], caller
@@ -93,14 +93,14 @@ func baseSelect(m *vm, a builtinArgs) {
 		i += len(a.values)
 	}
 	if i < 1 {
-		a.fail(0, "index out of range")
+		a.throwBadArgument(0, "index out of range")
 	}
 	m.pushAll(a.values[min(i, len(a.values)):]...)
 }
 
 func baseUnpack(m *vm, a builtinArgs) {
 	t := a.requireFirstTable()
-	for i, last := a.integerOr(1, 1), a.integerOr(2, t.length(m)); i <= last; i++ {
+	for i, last := a.integerOrDefault(1, 1), a.integerOrDefault(2, t.length(m)); i <= last; i++ {
 		m.pushAll(t.get(m, intValue(i)))
 	}
 }
@@ -108,11 +108,11 @@ func baseUnpack(m *vm, a builtinArgs) {
 func baseTonumber(m *vm, a builtinArgs) {
 	var n float64
 	var ok bool
-	switch base := a.integerOr(1, 10); {
+	switch base := a.integerOrDefault(1, 10); {
 	case base == 10:
 		n, ok = m.toNumber(a.requireFirstArg())
 	case base < 2 || base > 36:
-		a.fail(1, "base out of range")
+		a.throwBadArgument(1, "base out of range")
 	default:
 		n, ok = m.parseInBase(a.stringAt(0), base)
 	}

@@ -12,16 +12,16 @@ var jsonNull = value{obj: &heapObject{typeName: "userdata"}}
 var cjsonLibrary = newLibrary(builtinFuncs{"decode": cjsonDecode}, map[string]value{"null": jsonNull}, "encode")
 
 // The memory used by a json.Decoder is estimated as jsonDecoderBaseBytes plus
-// jsonDecoderInputCopies times the input size.
-const jsonDecoderBaseBytes, jsonDecoderInputCopies = 1024, 6
+// jsonDecoderMemoryFactor times the input size.
+const jsonDecoderBaseBytes, jsonDecoderMemoryFactor = 1024, 6
 
 func cjsonDecode(m *vm, a builtinArgs) {
 	source := a.stringAt(0)
-	m.chargeMemory(jsonDecoderBaseBytes + jsonDecoderInputCopies*len(source))
+	m.chargeMemory(jsonDecoderBaseBytes + jsonDecoderMemoryFactor*len(source))
 	m.chargeSteps(len(source) / 2)
 	// encoding/json replaces invalid UTF-8, which could make two different owner names compare equal.
 	if !utf8.ValidString(source) || !json.Valid([]byte(source)) {
-		a.fail(0, "invalid JSON")
+		a.throwBadArgument(0, "invalid JSON")
 	}
 	d := json.NewDecoder(strings.NewReader(source))
 	d.UseNumber()
@@ -50,7 +50,7 @@ func (m *vm) decodeJSONValue(d *json.Decoder) value {
 // decodeJSONTable reads the rest of an array or an object.
 func (m *vm) decodeJSONTable(d *json.Decoder, opening json.Delim) value {
 	const height = 2 // one stack frame each for decodeJSONValue and decodeJSONTable
-	m.increaseDepth(height)
+	m.increaseStackDepth(height)
 	t := m.newObject("table")
 	for i := 1; d.More(); i++ {
 		key := intValue(i)

@@ -13,13 +13,13 @@ var stringLibrary = newLibrary(builtinFuncs{
 	"match":  stringMatch,
 	"rep":    stringRep,
 	"sub": func(m *vm, a builtinArgs) {
-		m.push(stringValue(substring(a.stringAt(0), a.integerAt(1), a.integerOr(2, -1))))
+		m.push(stringValue(substring(a.stringAt(0), a.integerAt(1), a.integerOrDefault(2, -1))))
 	},
 	"upper": func(m *vm, a builtinArgs) { m.push(m.changeCase(a.stringAt(0), 'A')) },
 }, nil /* constants */, "dump gfind gsub reverse")
 
-// absolutePosition converts a negative position, which is relative to the end of s, to an absolute position.
-func absolutePosition(s string, i int) int {
+// absoluteStringIndex converts a negative position, which is relative to the end of s, to an absolute position.
+func absoluteStringIndex(s string, i int) int {
 	if i < 0 {
 		return len(s) + 1 + i
 	}
@@ -27,7 +27,7 @@ func absolutePosition(s string, i int) int {
 }
 
 func substring(s string, first, last int) string {
-	first, last = max(absolutePosition(s, first), 1), min(absolutePosition(s, last), len(s))
+	first, last = max(absoluteStringIndex(s, first), 1), min(absoluteStringIndex(s, last), len(s))
 	if first > last {
 		return ""
 	}
@@ -35,8 +35,8 @@ func substring(s string, first, last int) string {
 }
 
 func stringByte(m *vm, a builtinArgs) {
-	s, first := a.stringAt(0), a.integerOr(1, 1)
-	for _, c := range []byte(substring(s, first, a.integerOr(2, first))) {
+	s, first := a.stringAt(0), a.integerOrDefault(1, 1)
+	for _, c := range []byte(substring(s, first, a.integerOrDefault(2, first))) {
 		m.pushAll(intValue(int(c)))
 	}
 }
@@ -48,7 +48,7 @@ func stringChar(m *vm, a builtinArgs) {
 		c := a.integerAt(i)
 		s[i] = byte(c)
 		if int(s[i]) != c {
-			a.fail(i, "invalid value")
+			a.throwBadArgument(i, "invalid value")
 		}
 	}
 	m.push(stringValue(string(s)))
@@ -76,7 +76,7 @@ func stringRep(m *vm, a builtinArgs) {
 // findFirstMatch implements the search for string.find and string.match.
 func (m *patternMatcher) findFirstMatch(a builtinArgs, isFind bool) (start, end int) {
 	pattern := a.stringAt(1)
-	from := max(0, min(absolutePosition(m.subject, a.integerOr(2, 1))-1, len(m.subject)))
+	from := max(0, min(absoluteStringIndex(m.subject, a.integerOrDefault(2, 1))-1, len(m.subject)))
 	m.vm.chargeSteps(2 + len(pattern)/scannedBytesPerStep)
 	if !isFind || !a.valueOrNil(3).isTruthy() && strings.ContainsAny(pattern, "^$*+?.([%-") {
 		pattern, anchored := strings.CutPrefix(pattern, "^")
@@ -84,7 +84,7 @@ func (m *patternMatcher) findFirstMatch(a builtinArgs, isFind bool) (start, end 
 	}
 	// strings.Index is faster, but charging for its worst case would overcharge ordinary searches.
 	for start = from; start+len(pattern) <= len(m.subject); start++ {
-		m.vm.chargeSteps(1 + len(pattern)/bytesPerStep)
+		m.vm.chargeSteps(1 + len(pattern)/bulkBytesPerStep)
 		if strings.HasPrefix(m.subject[start:], pattern) {
 			return start, start + len(pattern)
 		}

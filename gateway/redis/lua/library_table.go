@@ -11,16 +11,16 @@ var tableLibrary = newLibrary(builtinFuncs{
 
 func tableConcat(m *vm, a builtinArgs) {
 	var b strings.Builder
-	t, separator := a.requireFirstTable(), a.stringOr(1, "")
-	for i, last := a.integerOr(2, 1), a.integerOr(3, t.length(m)); i <= last; i++ {
+	t, separator := a.requireFirstTable(), a.stringOrDefault(1, "")
+	for i, last := a.integerOrDefault(2, 1), a.integerOrDefault(3, t.length(m)); i <= last; i++ {
 		v := t.get(m, intValue(i))
 		s, ok := m.toString(v)
 		if !ok {
 			m.failf("invalid value (%s) at index %d in table for 'concat'", v.typeName(), i)
 		}
-		m.writeAndCharge(&b, s)
+		m.appendChargingMemory(&b, s)
 		if i < last {
-			m.writeAndCharge(&b, separator)
+			m.appendChargingMemory(&b, separator)
 		}
 	}
 	m.push(stringValue(b.String()))
@@ -45,7 +45,7 @@ func tableInsert(m *vm, a builtinArgs) {
 func tableRemove(m *vm, a builtinArgs) {
 	t := a.requireFirstTable()
 	last := t.length(m)
-	pos := a.integerOr(1, last)
+	pos := a.integerOrDefault(1, last)
 	if pos < 1 || pos > last {
 		return
 	}

@@ -10,11 +10,11 @@ const MaxSourceBytes = 32 << 10
 
 // Compile-time limits. The first three match standard Lua.
 const (
-	maxNesting           = 200  // nested blocks and expressions
-	maxLocals            = 200  // local variables in scope per function
-	maxUpvalues          = 60   // captured variables per function
-	maxSlowParseLiterals = 50   // literals like 5e-324, which are thousands of times slower to parse
-	maxSyntaxTreeDepth   = 1000 // height of the tree of compiled functions; unlike nesting, it grows with a chain like a+b+c
+	maxNestingDepth       = 200  // nested blocks and expressions
+	maxLocals             = 200  // local variables in scope per function
+	maxUpvalues           = 60   // captured variables per function
+	maxSlowNumberLiterals = 50   // literals like 5e-324, which are thousands of times slower to parse
+	maxSyntaxTreeDepth    = 1000 // height of the tree of compiled functions; unlike nesting, it grows with a chain like a+b+c
 )
 
 // Runtime limits.
@@ -47,7 +47,7 @@ type ResourceUsage struct{ Steps, Bytes int }
 // Costs of operations. A step takes at most about 50 ns, as measured by BenchmarkHostile.
 const (
 	tokensPerStep           = 2
-	bytesPerStep            = 64 // for bytes that are compared, copied or hashed in bulk
+	bulkBytesPerStep        = 64 // for bytes that are compared, copied or hashed in bulk
 	scannedBytesPerStep     = 16 // for bytes that are processed one at a time
 	stepsPerPow             = 4
 	stepsPerHostCall        = 30
@@ -82,12 +82,12 @@ func (m *vm) chargeMemory(bytes int) {
 	if m.bytesUsed > maxMemoryBytes {
 		abortOnLimit("needs more than %d bytes of memory", maxMemoryBytes)
 	}
-	m.chargeSteps(1 + bytes/bytesPerStep)
+	m.chargeSteps(1 + bytes/bulkBytesPerStep)
 }
 
-// increaseDepth adds height to the stack depth and aborts the script if the limit is exceeded. The caller
+// increaseStackDepth adds height to the stack depth and aborts the script if the limit is exceeded. The caller
 // must restore m.stackDepth.
-func (m *vm) increaseDepth(height int) {
+func (m *vm) increaseStackDepth(height int) {
 	m.stackDepth += height
 	if m.stackDepth > maxStackDepth-m.depthLimitReduction {
 		abortOnLimit("nests calls, blocks and expressions more than %d deep", maxStackDepth)

@@ -22,7 +22,7 @@ func (p *parser) parseLoopBody(names ...string) (body compiledStmt, first int) {
 }
 
 func (p *parser) parseWhileLoop() compiledStmt {
-	condition, steps := p.parseExpr().eval, p.statementSteps()
+	condition, steps := p.parseExpr().evalFunc, p.statementStepCost()
 	body, _ := p.parseLoopBody()
 	return func(m *vm) controlFlow {
 		for ; condition(m).isTruthy(); m.chargeSteps(steps) {
@@ -40,7 +40,7 @@ func (p *parser) parseRepeatLoop() compiledStmt {
 	body := p.parseStatements()
 	p.scope.loopDepth--
 	p.expect("until")
-	condition, steps := p.parseExpr().eval, p.statementSteps()
+	condition, steps := p.parseExpr().evalFunc, p.statementStepCost()
 	p.closeScope(first) // the body's variables must remain visible in the condition
 	return func(m *vm) controlFlow {
 		for ; ; m.chargeSteps(steps) {
@@ -80,11 +80,11 @@ func (p *parser) parseForLoop() compiledStmt {
 }
 
 func (p *parser) parseNumericFor(name string) compiledStmt {
-	from := p.parseExpr().eval
+	from := p.parseExpr().evalFunc
 	p.expect(",")
-	to, by := p.parseExpr().eval, constantOperand(numberValue(1)).eval
+	to, by := p.parseExpr().evalFunc, constantOperand(numberValue(1)).evalFunc
 	if p.accept(",") {
-		by = p.parseExpr().eval
+		by = p.parseExpr().evalFunc
 	}
 	body, counter := p.parseLoopBody(name)
 	return func(m *vm) controlFlow {

@@ -25,22 +25,22 @@ var arithmeticOps = map[string]func(a, b float64) float64{
 
 // parseOperatorExpr parses an expression whose operators bind more strongly than the limit.
 func (p *parser) parseOperatorExpr(limit int) (o operand) {
-	outer := p.enterLevel()
+	outer := p.enterNestingLevel()
 	if op := p.tokenKind; p.accept("not") || p.accept("-") || p.accept("#") {
 		o = p.parseOperatorExpr(unaryPrecedence)
-		o = operand{eval: compileUnaryOp(op, o.eval, o.debugName)}
+		o = operand{evalFunc: compileUnaryOp(op, o.evalFunc, o.debugName)}
 	} else {
 		o = p.parseSimpleExpr()
 	}
 	for op := p.tokenKind; operatorPrecedence[op].left > limit; op = p.tokenKind {
 		p.nextToken()
 		if op == "^" {
-			p.unchargedTokens += stepsPerPow * tokensPerStep
+			p.unchargedTokenCount += stepsPerPow * tokensPerStep
 		}
-		o = operand{eval: compileBinaryOp(op, o, p.parseOperatorExpr(operatorPrecedence[op].right))}
+		o = operand{evalFunc: compileBinaryOp(op, o, p.parseOperatorExpr(operatorPrecedence[op].right))}
 		p.incrementSyntaxTreeDepth()
 	}
-	p.leaveLevel(outer)
+	p.leaveNestingLevel(outer)
 	return o
 }
 
@@ -49,7 +49,7 @@ func compileUnaryOp(op string, e compiledExpr, name valueLabel) compiledExpr {
 	case "not":
 		return func(m *vm) value { return boolValue(!e(m).isTruthy()) }
 	case "-":
-		return func(m *vm) value { return numberValue(-m.arithOperand(e(m), name)) }
+		return func(m *vm) value { return numberValue(-m.toArithOperand(e(m), name)) }
 	}
 	return func(m *vm) value {
 		v := e(m)
@@ -64,7 +64,7 @@ func compileUnaryOp(op string, e compiledExpr, name valueLabel) compiledExpr {
 }
 
 func compileBinaryOp(op string, l, r operand) compiledExpr {
-	left, right, leftName, rightName := l.eval, r.eval, l.debugName, r.debugName
+	left, right, leftName, rightName := l.evalFunc, r.evalFunc, l.debugName, r.debugName
 	switch op {
 	case "and", "or":
 		return func(m *vm) value {
@@ -85,7 +85,7 @@ func compileBinaryOp(op string, l, r operand) compiledExpr {
 	case "..":
 		return func(m *vm) value {
 			a, b := left(m), right(m)
-			head, tail := m.concatOperand(a, leftName), m.concatOperand(b, rightName)
+			head, tail := m.toConcatOperand(a, leftName), m.toConcatOperand(b, rightName)
 			m.chargeMemory(len(head) + len(tail))
 			return stringValue(head + tail)
 		}
@@ -93,11 +93,11 @@ func compileBinaryOp(op string, l, r operand) compiledExpr {
 	compute := arithmeticOps[op]
 	return func(m *vm) value {
 		a, b := left(m), right(m)
-		return numberValue(compute(m.arithOperand(a, leftName), m.arithOperand(b, rightName)))
+		return numberValue(compute(m.toArithOperand(a, leftName), m.toArithOperand(b, rightName)))
 	}
 }
 
-func (m *vm) arithOperand(v value, name valueLabel) float64 {
+func (m *vm) toArithOperand(v value, name valueLabel) float64 {
 	n, ok := m.toNumber(v)
 	if !ok {
 		m.throwTypeError("perform arithmetic on", v, name)
@@ -105,7 +105,7 @@ func (m *vm) arithOperand(v value, name valueLabel) float64 {
 	return n
 }
 
-func (m *vm) concatOperand(v value, name valueLabel) string {
+func (m *vm) toConcatOperand(v value, name valueLabel) string {
 	s, ok := m.toString(v)
 	if !ok {
 		m.throwTypeError("concatenate", v, name)
@@ -114,14 +114,14 @@ func (m *vm) concatOperand(v value, name valueLabel) string {
 }
 
 func (m *vm) equal(a, b value) bool {
-	m.chargeSteps(min(len(a.str), len(b.str)) / bytesPerStep)
+	m.chargeSteps(min(len(a.str), len(b.str)) / bulkBytesPerStep)
 	return a == b
 }
 
 func (m *vm) less(a, b value, orEqual bool) bool {
 	switch {
 	case a.isString() && b.isString():
-		m.chargeSteps(min(len(a.str), len(b.str)) / bytesPerStep)
+		m.chargeSteps(min(len(a.str), len(b.str)) / bulkBytesPerStep)
 		a, b = intValue(strings.Compare(a.str, b.str)), intValue(0)
 	case a.typeName() != b.typeName():
 		m.failf("attempt to compare %s with %s", a.typeName(), b.typeName())

@@ -6,7 +6,7 @@ type parser struct {
 	scope           *funcScope
 	visibleLocals   map[string]*localVariable
 	nestingDepth    int
-	syntaxTreeDepth int // of the tallest tree of compiled functions since the last enterLevel
+	syntaxTreeDepth int // of the tallest tree of compiled functions since the last enterNestingLevel
 }
 
 func (p *parser) accept(kind string) bool {
@@ -39,17 +39,17 @@ func (p *parser) parseNameList() []string {
 	return names
 }
 
-// enterLevel begins a nesting level. The caller passes the result to leaveLevel.
-func (p *parser) enterLevel() (outerHeight int) {
+// enterNestingLevel begins a nesting level. The caller passes the result to leaveNestingLevel.
+func (p *parser) enterNestingLevel() (outerHeight int) {
 	p.nestingDepth++
-	if p.nestingDepth > maxNesting {
+	if p.nestingDepth > maxNestingDepth {
 		p.failf("chunk has too many syntax levels")
 	}
 	outerHeight, p.syntaxTreeDepth = p.syntaxTreeDepth, 0
 	return outerHeight
 }
 
-func (p *parser) leaveLevel(outerHeight int) {
+func (p *parser) leaveNestingLevel(outerHeight int) {
 	p.incrementSyntaxTreeDepth()
 	p.nestingDepth--
 	p.syntaxTreeDepth = max(p.syntaxTreeDepth, outerHeight)
@@ -62,7 +62,7 @@ func (p *parser) incrementSyntaxTreeDepth() {
 	}
 }
 
-// statementSteps returns the number of steps to charge for the current statement, based on its
+// statementStepCost returns the number of steps to charge for the current statement, based on its
 // token count excluding nested blocks. The steps are charged up front so that simple expressions
 // need no accounting.
-func (p *parser) statementSteps() int { return 1 + p.unchargedTokens/tokensPerStep }
+func (p *parser) statementStepCost() int { return 1 + p.unchargedTokenCount/tokensPerStep }

@@ -16,8 +16,8 @@ const (
 	noMatch = -1
 
 	// Special values of capture.end.
-	captureUnfinished   = -1
-	capturePositionOnly = -2
+	captureEndUnfinished   = -1
+	captureEndPositionOnly = -2
 )
 
 // search finds the first match at or after from. If there is no match, end is noMatch.
@@ -34,7 +34,7 @@ func (m *patternMatcher) search(from int, pattern string, anchored bool) (start,
 
 // match matches p against the subject starting at the given offset. It returns the end offset, or noMatch.
 func (m *patternMatcher) match(pos int, p string) int {
-	m.vm.increaseDepth(2)
+	m.vm.increaseStackDepth(2)
 	for p != "" && pos != noMatch {
 		m.vm.chargeSteps(1)
 		pos, p = m.matchItem(pos, p)
@@ -47,9 +47,9 @@ func (m *patternMatcher) match(pos int, p string) int {
 func (m *patternMatcher) matchItem(pos int, p string) (end int, rest string) {
 	switch second := byteAt(p, 1); {
 	case p[0] == '(' && second == ')':
-		return m.startCapture(capture{pos, capturePositionOnly}, p[2:]), ""
+		return m.startCapture(capture{pos, captureEndPositionOnly}, p[2:]), ""
 	case p[0] == '(':
-		return m.startCapture(capture{pos, captureUnfinished}, p[1:]), ""
+		return m.startCapture(capture{pos, captureEndUnfinished}, p[1:]), ""
 	case p[0] == ')':
 		return m.endCapture(pos, p[1:]), ""
 	case p == "$" && pos == len(m.subject):
@@ -59,7 +59,7 @@ func (m *patternMatcher) matchItem(pos int, p string) (end int, rest string) {
 	case p[0] == '%' && (second == 'b' || second == 'f' || isDigit(second)):
 		m.vm.throwUnsupported("the pattern " + p[:2])
 	}
-	profile := p[:m.classLength(p)]
+	profile := p[:m.charClassLength(p)]
 	rest = p[len(profile):]
 	if rest != "" && strings.Contains("?*+-", rest[:1]) {
 		return m.matchRepetition(pos, profile, rest[0], rest[1:]), ""
@@ -105,7 +105,7 @@ func (m *patternMatcher) startCapture(c capture, rest string) int {
 
 func (m *patternMatcher) endCapture(pos int, rest string) int {
 	i := len(m.captures) - 1
-	for i >= 0 && m.captures[i].end != captureUnfinished {
+	for i >= 0 && m.captures[i].end != captureEndUnfinished {
 		i--
 	}
 	if i < 0 {
@@ -114,13 +114,13 @@ func (m *patternMatcher) endCapture(pos int, rest string) int {
 	m.captures[i].end = pos
 	end := m.match(pos, rest)
 	if end == noMatch {
-		m.captures[i].end = captureUnfinished
+		m.captures[i].end = captureEndUnfinished
 	}
 	return end
 }
 
-// classLength returns the length of the character class (a, %a or [a-z]) at the start of p.
-func (m *patternMatcher) classLength(p string) int {
+// charClassLength returns the length of the character class (a, %a or [a-z]) at the start of p.
+func (m *patternMatcher) charClassLength(p string) int {
 	switch {
 	case p == "%":
 		m.vm.failf("malformed pattern (ends with '%%')")
@@ -189,9 +189,9 @@ func inCharClass(c, name byte) bool {
 func (m *patternMatcher) pushCaptures() {
 	for _, c := range m.captures {
 		switch c.end {
-		case captureUnfinished:
+		case captureEndUnfinished:
 			m.vm.failf("unfinished capture")
-		case capturePositionOnly:
+		case captureEndPositionOnly:
 			m.vm.push(intValue(c.start + 1))
 		default:
 			m.vm.push(stringValue(m.subject[c.start:c.end]))

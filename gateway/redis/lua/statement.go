@@ -32,16 +32,16 @@ func (p *parser) parseStatements() compiledStmt {
 		line, steps int
 	}
 	var all []compiled
-	outer, tokens := p.enterLevel(), p.unchargedTokens
+	outer, tokens := p.enterNestingLevel(), p.unchargedTokenCount
 	for last := false; !last && !p.atBlockEnd(); p.accept(";") {
-		last, p.unchargedTokens = p.tokenKind == "return" || p.tokenKind == "break", 0
+		last, p.unchargedTokenCount = p.tokenKind == "return" || p.tokenKind == "break", 0
 		line, height := p.line, p.syntaxTreeDepth
 		p.syntaxTreeDepth = 0
-		all = append(all, compiled{p.parseStatement(), line, p.statementSteps()})
+		all = append(all, compiled{p.parseStatement(), line, p.statementStepCost()})
 		p.syntaxTreeDepth = max(height, p.syntaxTreeDepth)
 	}
-	p.unchargedTokens = tokens
-	p.leaveLevel(outer)
+	p.unchargedTokenCount = tokens
+	p.leaveNestingLevel(outer)
 	return func(m *vm) controlFlow {
 		for _, s := range all {
 			m.line = s.line
@@ -87,12 +87,12 @@ func (p *parser) parseIf() compiledStmt {
 	var conditions []compiledExpr
 	var bodies []compiledStmt
 	for more := true; more; more = p.accept("elseif") {
-		conditions = append(conditions, p.parseExpr().eval)
+		conditions = append(conditions, p.parseExpr().evalFunc)
 		p.expect("then")
 		bodies = append(bodies, p.parseBlock())
 	}
 	if p.accept("else") {
-		conditions, bodies = append(conditions, constantOperand(boolValue(true)).eval), append(bodies, p.parseBlock())
+		conditions, bodies = append(conditions, constantOperand(boolValue(true)).evalFunc), append(bodies, p.parseBlock())
 	}
 	p.expect("end")
 	return func(m *vm) controlFlow {
@@ -107,7 +107,7 @@ func (p *parser) parseIf() compiledStmt {
 
 func (p *parser) parseLocalDecl() compiledStmt {
 	if p.accept("function") {
-		i, f := p.declareLocals(p.expect(nameToken)), p.parseFunctionDef().eval
+		i, f := p.declareLocals(p.expect(nameToken)), p.parseFunctionDef().evalFunc
 		return func(m *vm) controlFlow {
 			m.initLocal(i, value{})
 			v := f(m) // evaluate f first, because capturing the variable moves it to the heap
@@ -161,7 +161,7 @@ func (p *parser) parseCallOrAssignment() compiledStmt {
 	for p.accept(",") {
 		targets = append(targets, p.parseSuffixedExpr())
 	}
-	if slices.ContainsFunc(targets, func(o operand) bool { return o.assign == nil }) {
+	if slices.ContainsFunc(targets, func(o operand) bool { return o.assignFunc == nil }) {
 		p.failf("syntax error")
 	}
 	p.expect("=")
@@ -173,14 +173,14 @@ func compileAssignment(targets []operand, values exprList) compiledStmt {
 	return func(m *vm) controlFlow {
 		top := len(m.stack)
 		for i := range targets {
-			for _, part := range targets[i].tableAndKey {
+			for _, part := range targets[i].tableAndKeyExprs {
 				m.push(part(m))
 			}
 		}
 		first := values.pushValues(m)
 		for i, pos := len(targets)-1, first; i >= 0; i-- {
-			pos -= len(targets[i].tableAndKey)
-			targets[i].assign(m, m.stack[pos:], valueAtOrNil(m.stack, first+i))
+			pos -= len(targets[i].tableAndKeyExprs)
+			targets[i].assignFunc(m, m.stack[pos:], valueAtOrNil(m.stack, first+i))
 		}
 		m.pop(top)
 		return flowNext

@@ -7,12 +7,12 @@ import "math"
 type table struct {
 	arrayPart       []value       // the values of the keys 1 to len(arrayPart)
 	hashEntries     []tableEntry  // all other keys
-	entryIndexByKey map[value]int // positions in hashEntries, once there are more than maxLinearEntries
+	entryIndexByKey map[value]int // positions in hashEntries, once there are more than maxLinearSearchEntries
 }
 
 type tableEntry struct{ key, value value }
 
-const maxLinearEntries = 4
+const maxLinearSearchEntries = 4
 
 func (t *table) findInArray(key value) (int, bool) {
 	i := int(key.num)
@@ -20,7 +20,7 @@ func (t *table) findInArray(key value) (int, bool) {
 }
 
 func (t *table) findInHash(m *vm, key value) (int, bool) {
-	m.chargeSteps(1 + maxLinearEntries*len(key.str)/bytesPerStep)
+	m.chargeSteps(1 + maxLinearSearchEntries*len(key.str)/bulkBytesPerStep)
 	if t.entryIndexByKey != nil {
 		m.chargeSteps(1)
 		i, ok := t.entryIndexByKey[key]
@@ -71,7 +71,7 @@ func (o *heapObject) set(m *vm, key, v value) {
 // appendEntry appends a new entry. The key must not already exist.
 func (t *table) appendEntry(key, v value) {
 	t.hashEntries = append(t.hashEntries, tableEntry{key, v})
-	if len(t.hashEntries) <= maxLinearEntries {
+	if len(t.hashEntries) <= maxLinearSearchEntries {
 		return
 	}
 	if t.entryIndexByKey == nil {

@@ -22,7 +22,7 @@ type heapObject struct {
 	id         int        // printed instead of an address; 0 for the read-only objects that all runs share
 	errorClass ErrorClass // set if this table holds an error reply from the Host
 	table
-	invoke func(m *vm, args []value) // pushes the results; nil unless this is a function
+	invokeFunc func(m *vm, args []value) // pushes the results; nil unless this is a function
 }
 
 var (
@@ -63,15 +63,15 @@ func (m *vm) toNumber(v value) (float64, bool) {
 	}
 	m.chargeSteps(2 + 3*len(v.str))
 	n, ok := parseNumber(v.str)
-	if ok && wasSlowToParse(v.str, n) {
+	if ok && isSlowNumberLiteral(v.str, n) {
 		m.chargeSteps(stepsPerSlowNumberParse)
 	}
 	return n, ok
 }
 
-// wasSlowToParse reports whether parseNumber may have used arbitrary-precision arithmetic. A zero result may
+// isSlowNumberLiteral reports whether parseNumber may have used arbitrary-precision arithmetic. A zero result may
 // be an underflow.
-func wasSlowToParse(s string, n float64) bool {
+func isSlowNumberLiteral(s string, n float64) bool {
 	return hasExtremeMagnitude(n) || len(s) > 40 || n == 0 && strings.Contains(s, "-")
 }
 

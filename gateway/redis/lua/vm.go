@@ -77,12 +77,12 @@ func valueAtOrNil(values []value, i int) value {
 
 // call calls f and replaces the arguments above top with its results. name is used in error messages.
 func (m *vm) call(f value, name valueLabel, top int) {
-	if f.isNil() || f.obj.invoke == nil {
+	if f.isNil() || f.obj.invokeFunc == nil {
 		m.throwTypeError("call", f, name)
 	}
 	end := len(m.stack)
-	m.increaseDepth(1)
-	f.obj.invoke(m, m.stack[top:end:end])
+	m.increaseStackDepth(1)
+	f.obj.invokeFunc(m, m.stack[top:end:end])
 	m.stackDepth--
 	m.chargeSteps(1 + (len(m.stack)-end)/2)
 	m.stack = append(m.stack[:top], m.stack[end:]...)
@@ -101,7 +101,7 @@ func (m *vm) newObject(typeName string) *heapObject {
 
 func (m *vm) newFunction(run func(*vm, []value)) value {
 	o := m.newObject("function")
-	o.invoke = run
+	o.invokeFunc = run
 	return value{obj: o}
 }
 
@@ -109,7 +109,7 @@ func (m *vm) newFunction(run func(*vm, []value)) value {
 func (m *vm) reset() {
 	for i := range min(m.objectCount, len(m.preallocatedObjects)) {
 		o := &m.preallocatedObjects[i]
-		o.table, o.invoke = table{arrayPart: clearForReuse(o.arrayPart), hashEntries: clearForReuse(o.hashEntries)}, nil
+		o.table, o.invokeFunc = table{arrayPart: clearForReuse(o.arrayPart), hashEntries: clearForReuse(o.hashEntries)}, nil
 	}
 	m.stack, m.localSlots, m.hostCommandArgs = clearForReuse(m.stack), clearForReuse(m.localSlots), clearForReuse(m.hostCommandArgs)
 	m.callFrame = callFrame{}

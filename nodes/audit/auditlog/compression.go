@@ -20,8 +20,8 @@ import (
 const (
 	compressedSuffix  = ".gz"
 	fileFormatVersion = 3
-	// Principals whose records make up less than 1/lowVolumeShareDivisor of a file share a single account.
-	lowVolumeShareDivisor = 64
+	// Principals whose records make up less than 1/smallAccountDivisor of a file share a single account.
+	smallAccountDivisor = 64
 )
 
 // errLogClosing means that the log is being closed.
@@ -67,7 +67,7 @@ func (s *fileSummary) addBlock(b *logBlock) {
 func (s *fileSummary) encodeExtraField(all map[audit.QuotaAccount]int) ([]byte, error) {
 	s.Format, s.BytesByAccount = fileFormatVersion, map[accountID]int{}
 	for a, n := range all {
-		if n < s.UncompressedBytes/lowVolumeShareDivisor {
+		if n < s.UncompressedBytes/smallAccountDivisor {
 			a.Principal = ""
 		}
 		s.BytesByAccount[hashAccount(a)] += n

@@ -15,10 +15,10 @@ import (
 // out anyone else's history. Eviction starts with the oldest records but keeps the first few in each
 // file, which preserves the activity leading up to a flood.
 const (
-	// Eviction keeps the first 1/keptShareDivisor of an account's data in a file, unless that is
-	// less than minKeptBytes.
-	keptShareDivisor = 16
-	minKeptBytes     = 1 << 10
+	// Eviction keeps the first 1/evictionKeepDivisor of an account's data in a file, unless that is
+	// less than minBytesAfterEviction.
+	evictionKeepDivisor   = 16
+	minBytesAfterEviction = 1 << 10
 )
 
 // accountFileUsage is the amount of data that one account has in one file.
@@ -47,8 +47,8 @@ func planEvictions(files []rotatedFile, limit int64) (keepBytes []map[accountID]
 		i := slices.IndexFunc(usages[id], func(p *accountFileUsage) bool { return 4*size(p)*float64(len(usages[id])) >= used[id] })
 		p := usages[id][i]
 		before := size(p)
-		p.bytes /= keptShareDivisor
-		if p.bytes < minKeptBytes {
+		p.bytes /= evictionKeepDivisor
+		if p.bytes < minBytesAfterEviction {
 			p.bytes = 0
 			usages[id] = slices.Delete(usages[id], i, i+1)
 		}
@@ -93,7 +93,7 @@ func (f *fileStore) enforceSizeLimit() error {
 			return nil
 		}
 		if keepBytes := planEvictions(old, limit); keepBytes != nil {
-			err = f.evictAndMerge(old, keepBytes)
+			err = f.evictAndMergeFiles(old, keepBytes)
 		} else {
 			err = f.replaceFiles(old[:1], nil)
 		}
@@ -103,9 +103,9 @@ func (f *fileStore) enforceSizeLimit() error {
 	}
 }
 
-// evictAndMerge performs the planned evictions, and merges adjacent files so that small files do not
+// evictAndMergeFiles performs the planned evictions, and merges adjacent files so that small files do not
 // accumulate. A merged file spans at most one day, so that it can still expire on time.
-func (f *fileStore) evictAndMerge(old []rotatedFile, keepBytes []map[accountID]int) error {
+func (f *fileStore) evictAndMergeFiles(old []rotatedFile, keepBytes []map[accountID]int) error {
 	for from := 0; from < len(old); {
 		to := from
 		length := 0
@@ -130,7 +130,7 @@ func (f *fileStore) evictAndMerge(old []rotatedFile, keepBytes []map[accountID]i
 				x.filterFile(text, o.fileSummary, keepBytes[from+i])
 			}
 			var lines io.Reader
-			if text := x.keptLinesWithGaps(); len(text) > 0 {
+			if text := x.survivingLinesWithGaps(); len(text) > 0 {
 				lines = bytes.NewReader(text)
 			}
 			if err := f.replaceFiles(old[from:to], lines); err != nil {
@@ -144,7 +144,7 @@ func (f *fileStore) evictAndMerge(old []rotatedFile, keepBytes []map[accountID]i
 
 // evictionFilter accumulates the lines that survive eviction.
 type evictionFilter struct {
-	keptLines []byte
+	survivingLines []byte
 	// lastRecord is the newest record in the input.
 	gapsByAccount map[accountID]*audit.Record
 	lastRecord    audit.Record
@@ -166,7 +166,7 @@ func (f *evictionFilter) filterFile(text []byte, s *fileSummary, keepBytes map[a
 			f.countEvicted(id, account, line)
 			continue
 		}
-		f.keptLines = append(f.keptLines, line...)
+		f.survivingLines = append(f.survivingLines, line...)
 	}
 	if r := audit.LastRecord(text); r.Action != "" {
 		f.lastRecord = r
@@ -205,12 +205,12 @@ func (f *evictionFilter) countEvicted(id accountID, account audit.QuotaAccount, 
 	f.gapsByAccount[id] = missing
 }
 
-// keptLinesWithGaps returns the surviving lines followed by the gap records.
-func (f *evictionFilter) keptLinesWithGaps() []byte {
+// survivingLinesWithGaps returns the surviving lines followed by the gap records.
+func (f *evictionFilter) survivingLinesWithGaps() []byte {
 	for _, id := range slices.Sorted(maps.Keys(f.gapsByAccount)) {
 		gap := f.gapsByAccount[id]
 		gap.Time, gap.Position = f.lastRecord.Time, f.lastRecord.Position
-		f.keptLines = audit.AppendLine(f.keptLines, gap)
+		f.survivingLines = audit.AppendLine(f.survivingLines, gap)
 	}
-	return f.keptLines
+	return f.survivingLines
 }

@@ -51,15 +51,15 @@ type fileStore struct {
 	maintenanceWG         sync.WaitGroup
 	uncompressedFileCount int
 	lastMaintenanceAt     time.Time
-	// throttleSleep pauses compression. It returns an error if the log is closing.
-	throttleSleep func(time.Duration) error
+	// throttleSleepFunc pauses compression. It returns an error if the log is closing.
+	throttleSleepFunc func(time.Duration) error
 }
 
 // openFileStore opens the audit log directory. Closing stop signals shutdown.
 func openFileStore(cfg Config, stop chan struct{}) (*fileStore, error) {
 	f := &fileStore{
 		cfg: cfg, uncompressedBlockIndex: blockIndexCache{}, startedAt: time.Now(),
-		lastMaintenanceAt: time.Now(), throttleSleep: func(d time.Duration) error {
+		lastMaintenanceAt: time.Now(), throttleSleepFunc: func(d time.Duration) error {
 			select {
 			case <-time.After(d):
 				return nil

@@ -35,7 +35,7 @@ const (
 
 // recordBounds summarizes a file or a block.
 type recordBounds struct {
-	// FirstPosition is the position of the first record. End is the latest timestamp of any record.
+	// FirstPosition is the position of the first record. EndTime is the latest timestamp of any record.
 	FirstPosition audit.Position `json:"first_position"`
 	EndTime       time.Time      `json:"end_time,omitzero"`
 	// Actions lists the account categories that appear in records or gaps. HasGaps is set if there

@@ -30,7 +30,7 @@ func writeCompressedFiles(tb testing.TB, cfg Config, records, perFile int, chang
 	f, err := openFileStore(cfg, nil)
 	require.NoError(tb, err)
 	defer f.close()
-	f.throttleSleep = func(time.Duration) error { return nil }
+	f.throttleSleepFunc = func(time.Duration) error { return nil }
 	begin := time.Now().Add(-24 * time.Hour)
 	var text []byte
 	for i := range records {

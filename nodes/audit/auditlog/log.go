@@ -36,16 +36,16 @@ const maxRotationBytes = 16 << 20
 func (c *Config) rotationBytes() uint64 { return min(maxRotationBytes, c.MaxTotalBytes/32) }
 
 const (
-	// batchLinger is how long to wait for more records before writing a batch.
-	batchLinger = 100 * time.Millisecond
+	// batchLingerDelay is how long to wait for more records before writing a batch.
+	batchLingerDelay = 100 * time.Millisecond
 	// housekeepingInterval is how often the log saves its position and checks for expired files.
 	housekeepingInterval = time.Second
-	// searchTimeout limits how long a search waits to start, and how long it then scans. maxSearches limits
+	// searchTimeout limits how long a search waits to start, and how long it then scans. maxPendingSearches limits
 	// the number of running and waiting searches.
-	searchTimeout = time.Second
-	maxSearches   = 16
-	// warnInterval is the minimum interval between write failure warnings.
-	warnInterval = time.Minute
+	searchTimeout      = time.Second
+	maxPendingSearches = 16
+	// writeWarningInterval is the minimum interval between write failure warnings.
+	writeWarningInterval = time.Minute
 )
 
 var errTooManySearches = errors.New("too many concurrent searches; try again later")
@@ -129,7 +129,7 @@ func (l *Log) runWriter() {
 		select {
 		case <-l.WakeCh():
 			select {
-			case <-time.After(batchLinger):
+			case <-time.After(batchLingerDelay):
 			case <-l.stopCh:
 			}
 		case <-ticker.C:
@@ -198,7 +198,7 @@ func (l *Log) flush() {
 }
 
 func (l *Log) warnWriteFailure(err error) {
-	if now := time.Now(); now.Sub(l.lastWarnAt) >= warnInterval {
+	if now := time.Now(); now.Sub(l.lastWarnAt) >= writeWarningInterval {
 		l.lastWarnAt = now
 		l.logger.Warn("failed to write audit records; locking is not affected", "directory",
 			l.cfg.Directory, "lost", l.recordsLostSinceWrite, "reason", err)
@@ -229,7 +229,7 @@ func (l *Log) LostRecords() uint64 {
 func (l *Log) Search(ctx context.Context, q audit.Query) (audit.SearchResult, error) {
 	concurrent := l.searchCount.Add(1)
 	defer l.searchCount.Add(-1)
-	if concurrent > maxSearches {
+	if concurrent > maxPendingSearches {
 		return audit.SearchResult{}, errTooManySearches
 	}
 	limit := searchTimeout

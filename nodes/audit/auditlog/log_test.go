@@ -283,7 +283,7 @@ func TestConcurrentSearchesAreLimited(t *testing.T) {
 		found audit.SearchResult
 		err   error
 	}
-	responses := make(chan response, 2*maxSearches)
+	responses := make(chan response, 2*maxPendingSearches)
 	for range cap(responses) {
 		go func() {
 			found, err := l.Search(t.Context(), audit.Query{PathPrefix: "/", Limit: 1, Timeout: time.Second / 4})
@@ -301,7 +301,7 @@ func TestConcurrentSearchesAreLimited(t *testing.T) {
 		require.True(t, a.found.HasMore())
 		require.Empty(t, a.found.Gaps)
 	}
-	require.GreaterOrEqual(t, rejected, maxSearches, "these do not even wait")
+	require.GreaterOrEqual(t, rejected, maxPendingSearches, "these do not even wait")
 	<-l.searchSem
 	found, err := l.Search(t.Context(), audit.Query{PathPrefix: "/", Limit: 1})
 	require.NoError(t, err)

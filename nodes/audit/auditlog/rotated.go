@@ -22,9 +22,9 @@ import (
 
 const (
 	maintenanceInterval = time.Minute
-	// minUptimeForExpiry is the minimum uptime before expired files are deleted, because a machine may boot with
+	// minUptimeForFileExpiry is the minimum uptime before expired files are deleted, because a machine may boot with
 	// the wrong time.
-	minUptimeForExpiry = time.Hour
+	minUptimeForFileExpiry = time.Hour
 	// maxUncompressedFiles is the maximum number of rotated files awaiting compression.
 	maxUncompressedFiles = 2
 )
@@ -182,7 +182,7 @@ func (f *fileStore) compressAndExpireFiles() error {
 	}
 	for _, o := range slices.Backward(old) { // the newest files are searched first
 		switch {
-		case time.Since(f.startedAt) >= minUptimeForExpiry && time.Since(o.modTime) > f.cfg.Retention:
+		case time.Since(f.startedAt) >= minUptimeForFileExpiry && time.Since(o.modTime) > f.cfg.Retention:
 			err = f.replaceFiles([]rotatedFile{o}, nil)
 		case o.size == 0:
 		case !strings.HasSuffix(o.name, compressedSuffix):

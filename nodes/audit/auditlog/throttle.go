@@ -18,13 +18,13 @@ const (
 type byteThrottle struct {
 	ratelimit.CPUThrottle
 	bytesSinceYield int
-	// sleepErr is the first error from fileStore.throttleSleep. Once it is set, the throttle stops pausing.
+	// sleepErr is the first error from fileStore.throttleSleepFunc. Once it is set, the throttle stops pausing.
 	sleepErr error
 }
 
 func (f *fileStore) newThrottle() *byteThrottle {
 	t := &byteThrottle{CPUThrottle: ratelimit.CPUThrottle{TimeSlice: compressionTimeSlice, MaxPause: 40 * compressionTimeSlice, Now: time.Now}}
-	t.Sleep = func(d time.Duration) { t.sleepErr = f.throttleSleep(d) }
+	t.Sleep = func(d time.Duration) { t.sleepErr = f.throttleSleepFunc(d) }
 	return t
 }
 

@@ -11,7 +11,7 @@ import (
 func TestCompressionThrottleStopsOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var pauses []time.Duration
-		f := &fileStore{throttleSleep: func(d time.Duration) error {
+		f := &fileStore{throttleSleepFunc: func(d time.Duration) error {
 			pauses = append(pauses, d)
 			if len(pauses) == 3 {
 				return errLogClosing

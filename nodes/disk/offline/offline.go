@@ -92,9 +92,9 @@ func restoreModTimes(modTimes map[string]time.Time) error {
 	return nil
 }
 
-// CheckUnused returns an error wrapping disk.ErrNotEmpty unless the directory is empty or belongs to a
+// CheckDirUnused returns an error wrapping disk.ErrNotEmpty unless the directory is empty or belongs to a
 // stopped node that never stored any data.
-func CheckUnused(directory string, logger *slog.Logger) error {
+func CheckDirUnused(directory string, logger *slog.Logger) error {
 	notEmpty := disk.CheckEmpty(directory)
 	if notEmpty == nil {
 		return nil
@@ -105,13 +105,13 @@ func CheckUnused(directory string, logger *slog.Logger) error {
 	return notEmpty
 }
 
-// Create starts a new epoch in an unused data directory. s must not be used afterward. See CheckUnused
+// Create starts a new epoch in an unused data directory. s must not be used afterward. See CheckDirUnused
 // and recovery.BeginEpoch for errors.
 func Create(directory string, s recovery.SavedState, cfg recovery.Config, logger *slog.Logger) (begun recovery.EpochInfo, err error) {
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return begun, err
 	}
-	if err := CheckUnused(directory, logger); err != nil {
+	if err := CheckDirUnused(directory, logger); err != nil {
 		return begun, err
 	}
 	to, err := newEpochDiskConfig(directory, s, cfg)

@@ -32,8 +32,8 @@ var (
 // Close waits for in-flight calls, because raft-wal 0.4.0 panics if one outlives the log.
 type walStore struct {
 	*wal.WAL
-	segmentVFS *errorRecordingVFS
-	rotation   *rotationTracker
+	segmentVFS      *errorRecordingVFS
+	rotationTracker *rotationTracker
 
 	// closeMu is read-locked by every call, and write-locked while the log is being closed.
 	closeMu sync.RWMutex
@@ -80,7 +80,7 @@ func (s *walStore) GetLog(index uint64, e *raft.Log) error {
 // DeleteRange deletes entries at the beginning or at the end of the log.
 func (s *walStore) DeleteRange(first, last uint64) error {
 	return s.withOpenLog(func() error {
-		if s.rotation.waitIfPending() {
+		if s.rotationTracker.waitIfPending() {
 			testprobe.Reached(testprobe.DiskDeleteWaitedForRotation)
 		}
 		return s.WAL.DeleteRange(first, last)
@@ -109,7 +109,7 @@ func (s *walStore) GetUint64(key []byte) (uint64, error) {
 
 // Close waits for in-flight calls and closes the log.
 func (s *walStore) Close() error {
-	s.rotation.close()
+	s.rotationTracker.close()
 	s.closeMu.Lock()
 	defer s.closeMu.Unlock()
 	s.closed = true
@@ -121,7 +121,7 @@ func (s *walStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{
 
 // StoreLogs appends entries; they are durable when it returns nil.
 func (s *walStore) StoreLogs(entries []*raft.Log) error {
-	s.rotation.waitIfPending()
+	s.rotationTracker.waitIfPending()
 	err := s.withOpenLog(func() error { return s.WAL.StoreLogs(entries) })
 	if err == nil {
 		return nil

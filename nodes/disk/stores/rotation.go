@@ -60,14 +60,14 @@ func (r *rotationTracker) waitIfPending() bool {
 // it returns true.
 type sealDetectingWriter struct {
 	types.SegmentWriter
-	rotation *rotationTracker
+	rotationTracker *rotationTracker
 }
 
 // Sealed reports whether the segment is full, and returns the position of its index.
 func (w sealDetectingWriter) Sealed() (bool, uint64, error) {
 	full, index, err := w.SegmentWriter.Sealed()
 	if full && err == nil {
-		w.rotation.markPending()
+		w.rotationTracker.markPending()
 	}
 	return full, index, err
 }
@@ -76,14 +76,14 @@ func (w sealDetectingWriter) Sealed() (bool, uint64, error) {
 // list, before the new segment is created.
 type rotationAwareMetaStore struct {
 	types.MetaStore
-	rotation *rotationTracker
+	rotationTracker *rotationTracker
 }
 
 // CommitState replaces the list of segments durably.
 func (m rotationAwareMetaStore) CommitState(state types.PersistentState) error {
 	err := m.MetaStore.CommitState(state)
 	if err != nil {
-		m.rotation.markFinished()
+		m.rotationTracker.markFinished()
 	}
 	return err
 }

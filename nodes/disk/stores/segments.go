@@ -15,17 +15,17 @@ import (
 // have no index, which raft-wal 0.4.0 cannot read.
 type segmentFiler struct {
 	types.SegmentFiler
-	rotation *rotationTracker
+	rotationTracker *rotationTracker
 }
 
 // Create creates a segment.
 func (f segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	w, err := f.SegmentFiler.Create(info)
-	f.rotation.markFinished()
+	f.rotationTracker.markFinished()
 	if err != nil {
 		return nil, err
 	}
-	return sealDetectingWriter{w, f.rotation}, nil
+	return sealDetectingWriter{w, f.rotationTracker}, nil
 }
 
 // RecoverTail opens the segment that the log was appending to.
@@ -34,7 +34,7 @@ func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 	if err != nil {
 		return nil, err
 	}
-	return sealDetectingWriter{w, f.rotation}, nil
+	return sealDetectingWriter{w, f.rotationTracker}, nil
 }
 
 // Open opens a sealed segment. When the tail of the log is truncated, raft-wal seals the segment without writing

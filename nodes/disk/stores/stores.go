@@ -77,7 +77,7 @@ func openLog(cfg Config) (*walStore, error) {
 	if err != nil {
 		return nil, wrapOpenError(cfg.LogDir, err)
 	}
-	return &walStore{WAL: w, segmentVFS: files, rotation: tracker}, nil
+	return &walStore{WAL: w, segmentVFS: files, rotationTracker: tracker}, nil
 }
 
 func wrapOpenError(path string, err error) error {

@@ -82,10 +82,10 @@ type Detector struct {
 	// term and leader identify the leader being monitored. leader is empty if there is none.
 	term   uint64
 	leader string
-	// hasLeaderContact is set if the leader has responded since the last tick. missCount counts
+	// hasLeaderContact is set if the leader has responded since the last tick. missedCheckCount counts
 	// consecutive ticks without a response.
 	hasLeaderContact bool
-	missCount        int
+	missedCheckCount int
 	lastContact      time.Time
 	// ticksSinceHeartbeat counts ticks since the last heartbeat or probe response. Those messages are padded, so
 	// they show that the link can carry full-size packets. Appends are not padded, so they stop counting
@@ -113,7 +113,7 @@ func New(node string, cfg Config, raft Raft, deps Deps) *Detector {
 func (d *Detector) LeaderView() *lockstepv1.LeaderProbeReply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.suspectsLeaderLocked() && d.missCount <= appendDelayMaxMissFactor*d.cfg.MissThreshold {
+	if d.suspectsLeaderLocked() && d.missedCheckCount <= appendDelayMaxMissFactor*d.cfg.MissThreshold {
 		d.raft.DelayAppends(d.term, 2*d.cfg.CheckInterval)
 	}
 	return d.leaderViewLocked()
@@ -128,13 +128,13 @@ func (d *Detector) leaderViewLocked() *lockstepv1.LeaderProbeReply {
 }
 
 func (d *Detector) suspectsLeaderLocked() bool {
-	return d.leader != "" && d.missCount >= max(d.cfg.MissThreshold, 2*d.slowestResponseTicks)
+	return d.leader != "" && d.missedCheckCount >= max(d.cfg.MissThreshold, 2*d.slowestResponseTicks)
 }
 
-// checkLeader checks for contact with the leader since the last tick. If Raft has received nothing, which may
-// just mean that a disk is slow, tick probes the leader directly. If that fails too, it polls the
+// checkLeaderContact checks for contact with the leader since the last tick. If Raft has received nothing, which may
+// just mean that a disk is slow, it probes the leader directly. If that fails too, it polls the
 // other voters. missWeight is the number of misses to add if there was no contact.
-func (d *Detector) checkLeader(missWeight int) {
+func (d *Detector) checkLeaderContact(missWeight int) {
 	voters := d.deps.VoterIDs()
 	d.mu.Lock()
 	leader, _ := d.raft.Leader()
@@ -149,12 +149,12 @@ func (d *Detector) checkLeader(missWeight int) {
 	case term != d.term || leader != d.leader:
 		d.term = term
 		d.leader = leader
-		d.missCount, d.ticksSinceHeartbeat = 0, 0
+		d.missedCheckCount, d.ticksSinceHeartbeat = 0, 0
 	case d.hasLeaderContact:
 		// Cap the value so that a network outage is not mistaken for a slow leader.
-		d.slowestResponseTicks, d.missCount = min(max(d.slowestResponseTicks, d.missCount), d.cfg.MissThreshold), 0
+		d.slowestResponseTicks, d.missedCheckCount = min(max(d.slowestResponseTicks, d.missedCheckCount), d.cfg.MissThreshold), 0
 	default:
-		d.missCount += missWeight
+		d.missedCheckCount += missWeight
 	}
 	d.tickCount++
 	if d.tickCount%slowestResponseHalfLifeTicks == 0 {

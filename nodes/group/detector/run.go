@@ -25,7 +25,7 @@ func (d *Detector) Run(ctx context.Context) {
 			return
 		case <-timer.Chan():
 			wasSuspected := d.suspectsLeader()
-			d.checkLeader(missWeight)
+			d.checkLeaderContact(missWeight)
 			missWeight = 1
 			if !wasSuspected && d.suspectsLeader() {
 				next /= 4 // followers tick at nearly the same time, so the others should agree soon
@@ -37,7 +37,7 @@ func (d *Detector) Run(ctx context.Context) {
 			if index != prevIndex && isMonitoring && missWeight == 1 {
 				continue
 			}
-			d.checkLeader(0)
+			d.checkLeaderContact(0)
 			missWeight = 1
 			if index == prevIndex {
 				missWeight, next = idleTimeoutTicks-1, idleTimeoutTicks*next

@@ -17,16 +17,16 @@ const ttl = 10 * time.Second
 func TestUnresponsiveTimeIsRecordedInStepsUntilExpiry(t *testing.T) {
 	table := expiry.New(0, nil)
 	table.AddSession(1, ttl, 0)
-	var got []expiry.Decision
+	var got []expiry.DueCommand
 	for {
-		next, ok := table.ScheduleNextAdvance()
+		next, ok := table.ScheduleNextWake()
 		if !ok {
 			break
 		}
-		got = append(got, table.Advance(next)...)
+		got = append(got, table.TakeDueCommands(next)...)
 	}
 	step := ttl / 4
-	want := []expiry.Decision{
+	want := []expiry.DueCommand{
 		{Session: 1, UnresponsiveFor: step},
 		{Session: 1, UnresponsiveFor: step},
 		{Session: 1, UnresponsiveFor: step},
@@ -45,8 +45,8 @@ func TestUnresponsiveProposalsAreRateLimited(t *testing.T) {
 	}
 	var recorded []int
 	for range 3 {
-		next, _ := table.ScheduleNextAdvance()
-		recorded = append(recorded, len(table.Advance(next)))
+		next, _ := table.ScheduleNextWake()
+		recorded = append(recorded, len(table.TakeDueCommands(next)))
 	}
 	assert.Equal(t, []int{5000, 5000, 2000}, recorded)
 }
@@ -55,7 +55,7 @@ func TestHeartbeatConfirmedAfterUnresponsiveNeedsAlive(t *testing.T) {
 	table := expiry.New(0, nil)
 	table.AddSession(1, ttl, 0)
 	require.Equal(t, expiry.StateHealthy, table.SessionState(1))
-	require.Len(t, table.Advance(ttl/4), 1)
+	require.Len(t, table.TakeDueCommands(ttl/4), 1)
 	assert.Equal(t, expiry.StateMarkedUnresponsive, table.AcknowledgeHeartbeat(1, time.Second),
 		"the round ended after Unresponsive was proposed")
 	assert.Equal(t, expiry.StateHealthy, table.RecordAliveCommand(1, table.UnresponsiveCommandCount(1), 3*time.Second))
@@ -65,9 +65,9 @@ func TestHeartbeatConfirmedAfterUnresponsiveNeedsAlive(t *testing.T) {
 func TestAliveDoesNotClearLaterUnresponsive(t *testing.T) {
 	table := expiry.New(0, nil)
 	table.AddSession(1, ttl, 0)
-	require.Len(t, table.Advance(ttl/4), 1)
+	require.Len(t, table.TakeDueCommands(ttl/4), 1)
 	proposed := table.UnresponsiveCommandCount(1)
-	require.Len(t, table.Advance(ttl/2), 1, "before Alive is applied")
+	require.Len(t, table.TakeDueCommands(ttl/2), 1, "before Alive is applied")
 	assert.Equal(t, expiry.StateMarkedUnresponsive, table.RecordAliveCommand(1, proposed, ttl/2-1), "the log has Alive, then Unresponsive")
 	assert.Equal(t, expiry.StateMarkedUnresponsive, table.AcknowledgeHeartbeat(1, ttl/2))
 	assert.Equal(t, expiry.StateHealthy, table.RecordAliveCommand(1, table.UnresponsiveCommandCount(1), ttl/2))
@@ -76,43 +76,43 @@ func TestAliveDoesNotClearLaterUnresponsive(t *testing.T) {
 func TestNewTableDeductsRecordedUnresponsiveTime(t *testing.T) {
 	table := expiry.New(time.Hour, []expiry.ExistingSession{{ID: 1, TTL: ttl, UnresponsiveFor: 9 * time.Second}})
 	assert.Equal(t, expiry.StateMarkedUnresponsive, table.SessionState(1))
-	assert.Empty(t, table.Advance(time.Hour+time.Second-1))
-	assert.Equal(t, []expiry.Decision{{Session: 1, ShouldExpire: true}}, table.Advance(time.Hour+time.Second))
+	assert.Empty(t, table.TakeDueCommands(time.Hour+time.Second-1))
+	assert.Equal(t, []expiry.DueCommand{{Session: 1, ShouldExpire: true}}, table.TakeDueCommands(time.Hour+time.Second))
 }
 
 func TestLeaderStallExtendsDeadlines(t *testing.T) {
 	table := expiry.New(0, nil)
 	table.AddSession(1, ttl, 0)
-	planned, ok := table.ScheduleNextAdvance()
+	planned, ok := table.ScheduleNextWake()
 	require.True(t, ok)
 	stall := 20 * time.Second
-	decisions := table.Advance(planned + stall)
+	decisions := table.TakeDueCommands(planned + stall)
 	for _, d := range decisions {
 		assert.False(t, d.ShouldExpire, "the node itself did not run for that time")
 		assert.LessOrEqual(t, d.UnresponsiveFor, ttl/4, "only what was observed is recorded")
 	}
-	assert.Empty(t, filterExpiries(table.Advance(planned+stall+ttl-ttl/4-1)))
+	assert.Empty(t, filterExpiries(table.TakeDueCommands(planned+stall+ttl-ttl/4-1)))
 }
 
-// A leader that resumes from a stall may open or renew a session before it calls Advance.
+// A leader that resumes from a stall may open or renew a session before it calls TakeDueCommands.
 func TestStallBeforeLastHeartbeatDoesNotExtendDeadline(t *testing.T) {
 	const resumed = 2 * ttl
 	table := expiry.New(0, nil)
 	table.AddSession(1, ttl, 0)
-	_, _ = table.ScheduleNextAdvance()
+	_, _ = table.ScheduleNextWake()
 	require.Equal(t, expiry.StateHealthy, table.AcknowledgeHeartbeat(1, resumed))
 	table.AddSession(2, ttl, resumed)
-	assert.Empty(t, table.Advance(resumed))
-	assert.Empty(t, filterExpiries(table.Advance(resumed+ttl-1)))
-	assert.Len(t, filterExpiries(table.Advance(resumed+ttl)), 2)
+	assert.Empty(t, table.TakeDueCommands(resumed))
+	assert.Empty(t, filterExpiries(table.TakeDueCommands(resumed+ttl-1)))
+	assert.Len(t, filterExpiries(table.TakeDueCommands(resumed+ttl)), 2)
 }
 
 func TestSmallScheduleLagDoesNotDelayExpiry(t *testing.T) {
 	table := expiry.New(0, nil)
 	table.AddSession(1, ttl, 0)
-	_, _ = table.ScheduleNextAdvance()
-	table.Advance(ttl/4 + 500*time.Millisecond)
-	assert.Len(t, filterExpiries(table.Advance(ttl)), 1)
+	_, _ = table.ScheduleNextWake()
+	table.TakeDueCommands(ttl/4 + 500*time.Millisecond)
+	assert.Len(t, filterExpiries(table.TakeDueCommands(ttl)), 1)
 }
 
 func TestClosedSessionIsRemoved(t *testing.T) {
@@ -121,12 +121,12 @@ func TestClosedSessionIsRemoved(t *testing.T) {
 	table.RemoveSession(1)
 	table.RemoveSession(1)
 	assert.Equal(t, expiry.StateUnknown, table.SessionState(1))
-	_, ok := table.ScheduleNextAdvance()
+	_, ok := table.ScheduleNextWake()
 	assert.False(t, ok)
 }
 
-func filterExpiries(ds []expiry.Decision) []expiry.Decision {
-	var out []expiry.Decision
+func filterExpiries(ds []expiry.DueCommand) []expiry.DueCommand {
+	var out []expiry.DueCommand
 	for _, d := range ds {
 		if d.ShouldExpire {
 			out = append(out, d)
@@ -151,12 +151,12 @@ func TestProp_ExpiryIsNeitherEarlyNorLate(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			to := now + time.Duration(rapid.IntRange(1, 4000).Draw(t, "ms"))*time.Millisecond
 			for {
-				next, ok := table.ScheduleNextAdvance()
+				next, ok := table.ScheduleNextWake()
 				if !ok || next > to {
 					break
 				}
 				now = max(now, next)
-				for _, d := range table.Advance(now) {
+				for _, d := range table.TakeDueCommands(now) {
 					if !d.ShouldExpire {
 						recorded[d.Session] += d.UnresponsiveFor
 						require.LessOrEqual(t, recorded[d.Session], now-last[d.Session])
@@ -196,8 +196,8 @@ func BenchmarkHeartbeats100k(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		now += 20 * time.Microsecond
 		table.AcknowledgeHeartbeat(engine.SessionID(i%n+1), now)
-		if next, ok := table.ScheduleNextAdvance(); ok && next <= now {
-			table.Advance(now)
+		if next, ok := table.ScheduleNextWake(); ok && next <= now {
+			table.TakeDueCommands(now)
 		}
 	}
 }

@@ -35,18 +35,18 @@ func (h *wakeHeap) Pop() any {
 	return row
 }
 
-func (t *Table) addTimer(row *sessionTimer) {
+func (t *DeadlineTable) addTimer(row *sessionTimer) {
 	t.timersBySession[row.id] = row
 	row.wakeAt = row.nextWakeTime()
 	heap.Push(&t.wakeQueue, row)
 }
 
-func (t *Table) removeTimer(row *sessionTimer) {
+func (t *DeadlineTable) removeTimer(row *sessionTimer) {
 	delete(t.timersBySession, row.id)
 	heap.Remove(&t.wakeQueue, row.heapIndex)
 }
 
-func (t *Table) rescheduleTimer(row *sessionTimer) {
+func (t *DeadlineTable) rescheduleTimer(row *sessionTimer) {
 	row.wakeAt = row.nextWakeTime()
 	heap.Fix(&t.wakeQueue, row.heapIndex)
 }

@@ -44,7 +44,7 @@ func (l *Leadership) runDeadlineLoop() {
 func (l *Leadership) newDeadlineTimer() (clockwork.Timer, <-chan time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.expiryTable.ScheduleNextAdvance()
+	l.expiryTable.ScheduleNextWake()
 	l.nextWakeAt = l.nextProposalTime()
 	if l.nextWakeAt == expiry.Never {
 		return nil, nil
@@ -57,10 +57,10 @@ func (l *Leadership) newDeadlineTimer() (clockwork.Timer, <-chan time.Time) {
 func (l *Leadership) nextProposalTime() expiry.Instant {
 	at := l.expiryTable.NextWakeTime()
 	if len(l.rejectedExpiries) > 0 {
-		at = min(at, l.retryAt)
+		at = min(at, l.proposalRetryAt)
 	}
 	if l.hasEngineDeadline && !l.isTickPending {
-		at = min(at, max(l.nextTickTime(), l.retryAt))
+		at = min(at, max(l.nextTickTime(), l.proposalRetryAt))
 	}
 	return at
 }
@@ -75,24 +75,24 @@ func (l *Leadership) proposeDueCommands() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.timeAsLeader()
-	late := l.expiryTable.ScheduleLag(now)
-	decisions := l.expiryTable.Advance(now)
+	late := l.expiryTable.WakeDelay(now)
+	decisions := l.expiryTable.TakeDueCommands(now)
 	l.observeExpiries(decisions, late)
-	if now >= l.retryAt {
+	if now >= l.proposalRetryAt {
 		decisions = append(l.rejectedExpiries, decisions...)
 		l.rejectedExpiries = nil
 	}
 	for _, d := range decisions {
-		if l.SubmitInternal(l.commandForDecision(d), expiryCompletion{l, d}) != nil {
+		if l.SubmitInternal(l.toEngineCommand(d), expiryCompletion{l, d}) != nil {
 			return // no longer the leader
 		}
 	}
-	if l.hasEngineDeadline && !l.isTickPending && now >= max(l.nextTickTime(), l.retryAt) {
+	if l.hasEngineDeadline && !l.isTickPending && now >= max(l.nextTickTime(), l.proposalRetryAt) {
 		l.isTickPending = l.SubmitInternal(&engine.Tick{Term: l.term}, tickCompletion{l}) == nil
 	}
 }
 
-func (l *Leadership) observeExpiries(decisions []expiry.Decision, late time.Duration) {
+func (l *Leadership) observeExpiries(decisions []expiry.DueCommand, late time.Duration) {
 	o := l.tracker.deps.Observer
 	if o == nil {
 		return
@@ -104,7 +104,7 @@ func (l *Leadership) observeExpiries(decisions []expiry.Decision, late time.Dura
 	}
 }
 
-func (l *Leadership) commandForDecision(d expiry.Decision) engine.Command {
+func (l *Leadership) toEngineCommand(d expiry.DueCommand) engine.Command {
 	if d.ShouldExpire {
 		return &engine.ExpireSession{Term: l.term, Session: d.Session}
 	}
@@ -115,7 +115,7 @@ func (l *Leadership) commandForDecision(d expiry.Decision) engine.Command {
 // effects are delivered as events.
 type expiryCompletion struct {
 	leadership *Leadership
-	decision   expiry.Decision
+	dueCommand expiry.DueCommand
 }
 
 // OnResult implements propose.Completion.
@@ -124,11 +124,11 @@ func (expiryCompletion) OnResult(engine.Result) {}
 // OnFailure implements propose.Completion. An expiry is final, so it is retried for as long as this node is the
 // leader. Unresponsive is not retried, because it could end up after the Alive that was meant to cancel it.
 func (c expiryCompletion) OnFailure(error) {
-	if !c.decision.ShouldExpire {
+	if !c.dueCommand.ShouldExpire {
 		return
 	}
 	testprobe.Reached(testprobe.LeadershipExpiryProposalFailed)
-	c.leadership.scheduleRetry(func() { c.leadership.rejectedExpiries = append(c.leadership.rejectedExpiries, c.decision) })
+	c.leadership.scheduleProposalRetry(func() { c.leadership.rejectedExpiries = append(c.leadership.rejectedExpiries, c.dueCommand) })
 }
 
 type tickCompletion struct{ leadership *Leadership }
@@ -144,14 +144,14 @@ func (c tickCompletion) OnResult(engine.Result) {
 // OnFailure implements propose.Completion.
 func (c tickCompletion) OnFailure(error) {
 	testprobe.Reached(testprobe.LeadershipTickProposalFailed)
-	c.leadership.scheduleRetry(func() { c.leadership.isTickPending = false })
+	c.leadership.scheduleProposalRetry(func() { c.leadership.isTickPending = false })
 }
 
-// scheduleRetry schedules a retry after proposalRetryDelay. It calls record with mu held to record what to retry.
-func (l *Leadership) scheduleRetry(record func()) {
+// scheduleProposalRetry schedules a retry after proposalRetryDelay. It calls record with mu held to record what to retry.
+func (l *Leadership) scheduleProposalRetry(record func()) {
 	l.mu.Lock()
 	record()
-	l.retryAt = l.timeAsLeader() + proposalRetryDelay
+	l.proposalRetryAt = l.timeAsLeader() + proposalRetryDelay
 	l.mu.Unlock()
 	l.wakeDeadlineLoop()
 }

@@ -129,7 +129,7 @@ func runWithTrackerClocks(t *testing.T, clockSet clocks.Clocks, f func(t *testin
 		require.NoError(t, err)
 		s.tracker = leadership.New("n1",
 			leadership.Config{Proposer: propose.DefaultConfig(), QuorumCheck: quorum.DefaultConfig()}, leadership.Deps{
-				Voters: s, Clocks: clockSet, Logger: logger, OnLeaderChange: func() {}, IsOperator: func(string) bool { return false },
+				VoterClient: s, Clocks: clockSet, Logger: logger, OnLeaderChange: func() {}, IsOperator: func(string) bool { return false },
 			})
 		s.replica.Subscribe(s.tracker)
 		ctx, cancel := context.WithCancel(context.Background())

@@ -30,7 +30,7 @@ func (l *Leadership) HandleHeartbeats(ids []engine.SessionID, done []HeartbeatCa
 	}
 	// Use a single quorum check for the batch to save queue space. Rejections need the check too,
 	// because only the current leader may report that a session is gone.
-	l.ConfirmWithQuorum(false, func(_ uint64, err error) {
+	l.ConfirmLeadership(false, func(_ uint64, err error) {
 		for _, i := range rest {
 			switch {
 			case err != nil:

@@ -41,13 +41,13 @@ type Leadership struct {
 
 	// mu is held while an expiry decision is made and queued, so that decisions reach the log in order.
 	mu          sync.Mutex
-	expiryTable *expiry.Table
+	expiryTable *expiry.DeadlineTable
 	// pendingAliveCommands counts the pending Alive commands for each session.
 	pendingAliveCommands map[engine.SessionID]int
-	// rejectedExpiries holds the session expiries that Raft rejected. retryAt is the earliest time at which a
+	// rejectedExpiries holds the session expiries that Raft rejected. proposalRetryAt is the earliest time at which a
 	// rejected expiry or Tick command may be retried.
-	rejectedExpiries []expiry.Decision
-	retryAt          expiry.Instant
+	rejectedExpiries []expiry.DueCommand
+	proposalRetryAt  expiry.Instant
 	// engineDeadline is only valid if hasEngineDeadline is set.
 	engineDeadline    engine.LogTime
 	hasEngineDeadline bool
@@ -99,9 +99,9 @@ func (l *Leadership) SubmitInternal(command engine.Command, done propose.Complet
 	return l.proposer.SubmitInternal(command, done)
 }
 
-// ConfirmWithQuorum calls done once a quorum check has proved that this node was leader after this call; see
+// ConfirmLeadership calls done once a quorum check has proved that this node was leader after this call; see
 // quorum.Checker.ConfirmLeadership.
-func (l *Leadership) ConfirmWithQuorum(urgent bool, done quorum.ConfirmCallback) {
+func (l *Leadership) ConfirmLeadership(urgent bool, done quorum.CheckDoneCallback) {
 	l.quorumChecker.ConfirmLeadership(urgent, done)
 }
 
@@ -148,7 +148,7 @@ func (l *Leadership) updateDeadlines(e *engine.Engine, events []engine.Event) {
 	}
 	l.engineDeadline, l.hasEngineDeadline = e.NextDeadline()
 	l.lastEntryTime = e.Time()
-	if !l.expiryTable.IsScheduleCurrent() || l.nextProposalTime() < l.nextWakeAt {
+	if !l.expiryTable.IsWakeTimeCurrent() || l.nextProposalTime() < l.nextWakeAt {
 		l.wakeDeadlineLoop()
 	}
 }

@@ -54,10 +54,10 @@ type MetricsObserver interface {
 
 // Deps holds the dependencies of a Tracker. All fields except Observer are required.
 type Deps struct {
-	// Voters is used for quorum checks.
-	Voters quorum.VoterClient
-	Clocks clocks.Clocks
-	Logger *slog.Logger
+	// VoterClient is used for quorum checks.
+	VoterClient quorum.VoterClient
+	Clocks      clocks.Clocks
+	Logger      *slog.Logger
 	// Observer, if not nil, receives heartbeat and expiry latencies.
 	Observer MetricsObserver
 	// OnLeaderChange is called when this node gains or loses leadership, or when the leader may have changed.
@@ -76,9 +76,9 @@ type Tracker struct {
 	clocks  clocks.Clocks
 	raft    atomic.Pointer[Raft] // nil until Run
 	current atomic.Pointer[Leadership]
-	// becomeLeaderTerm is the last term for which BecomeLeader was proposed. It is 0 if there was none or the
+	// lastProposedLeaderTerm is the last term for which BecomeLeader was proposed. It is 0 if there was none or the
 	// proposal failed.
-	becomeLeaderTerm atomic.Uint64
+	lastProposedLeaderTerm atomic.Uint64
 	// stopped is set when Run returns. A Leadership created after that would never be closed.
 	stopped atomic.Bool
 }
@@ -133,16 +133,16 @@ func (tr *Tracker) pollRaft(raft Raft) {
 		tr.endLeadership(t)
 	}
 	term := raft.Term()
-	if !raft.IsLeader() || term == tr.becomeLeaderTerm.Load() {
+	if !raft.IsLeader() || term == tr.lastProposedLeaderTerm.Load() {
 		return
 	}
-	tr.becomeLeaderTerm.Store(term)
+	tr.lastProposedLeaderTerm.Store(term)
 	commands := []engine.Command{&engine.BecomeLeader{Node: tr.node, Term: term, Token: tr.firstToken() - 1}}
 	if tr.cfg.Federation != "" {
 		commands = append(commands, &engine.RequireRoutes{Federation: tr.cfg.Federation, Cluster: tr.cfg.Cluster})
 	}
 	proposal := raft.Propose(replica.AppendEntry(nil, 0 /* no stamp */, engine.Batch{Commands: commands}))
-	go tr.awaitBecomeLeader(proposal, term)
+	go tr.awaitBecomeLeaderCommit(proposal, term)
 }
 
 // firstToken returns the initial fencing token for a cluster that has not issued any yet.
@@ -154,13 +154,13 @@ func (tr *Tracker) firstToken() engine.Token {
 	return engine.FirstToken(uint64(second))
 }
 
-// awaitBecomeLeader waits for a BecomeLeader proposal and allows a retry in the same term if it failed. A
+// awaitBecomeLeaderCommit waits for a BecomeLeader proposal and allows a retry in the same term if it failed. A
 // duplicate is harmless, since it only recreates the Leadership.
-func (tr *Tracker) awaitBecomeLeader(proposal *raftwire.Proposal, term uint64) {
+func (tr *Tracker) awaitBecomeLeaderCommit(proposal *raftwire.Proposal, term uint64) {
 	if _, _, err := proposal.Wait(); err != nil {
 		testprobe.Reached(testprobe.LeadershipBecomeLeaderFailed)
 		tr.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
-		tr.becomeLeaderTerm.CompareAndSwap(term, 0)
+		tr.lastProposedLeaderTerm.CompareAndSwap(term, 0)
 	}
 }
 
@@ -213,7 +213,7 @@ func (tr *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.expiryTable = expiry.New(0, sessions)
-	t.quorumChecker = quorum.New(tr.cfg.QuorumCheck, tr.node, term, tr.deps.Voters, tr.clocks.Mono)
+	t.quorumChecker = quorum.New(tr.cfg.QuorumCheck, tr.node, term, tr.deps.VoterClient, tr.clocks.Mono)
 	t.proposer = propose.New(tr.cfg.Proposer, raft, t, term, tr.clocks.Mono)
 	tr.current.Store(t)
 	go t.runDeadlineLoop()

@@ -138,10 +138,10 @@ func (p *Proposer) completeOldestEntry() {
 	took, target := p.clock.Since(e.proposedAt), 0
 	if err == nil {
 		if len(p.inFlight) == 0 {
-			target = p.lingerTargetLen(estimateFollowUpCommands(e.batch, response.(*replica.AppliedEntry), took))
+			target = p.lingerTargetQueueLen(estimateFollowUpCommands(e.batch, response.(*replica.AppliedEntry), took))
 		}
 		p.recordCommit(e, index)
 	}
 	p.completeEntry(e, response, err)
-	p.linger(target, took)
+	p.lingerForBatch(target, took)
 }

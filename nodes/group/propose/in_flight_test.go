@@ -104,7 +104,7 @@ func TestNoEntryOverlapsWithACLChange(t *testing.T) {
 	withDistantFollowers(t, func(t *testing.T, p *propose.Proposer, l *fakeRaft) {
 		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "operator"}, &engine.SetACL{}, make(outcomeWaiter, 1)))
 		credential, done := new(revocableCredential), make(outcomeWaiter, 1)
-		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p", Credentials: credential}, &engine.Tick{}, done))
+		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p", RevocationChecker: credential}, &engine.Tick{}, done))
 		entries := collectEntries(t, l)
 		require.Len(t, entries, 1)
 		credential.Store(true)

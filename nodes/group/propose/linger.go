@@ -21,8 +21,8 @@ func (p *Proposer) RecordQueueLenBeforeReply() {
 	p.queueLenBeforeReply = len(p.queue)
 }
 
-// lingerTargetLen returns the queue length to wait for when n more commands are expected, or 0 to skip lingering.
-func (p *Proposer) lingerTargetLen(n int) int {
+// lingerTargetQueueLen returns the queue length to wait for when n more commands are expected, or 0 to skip lingering.
+func (p *Proposer) lingerTargetQueueLen(n int) int {
 	if n < 2 || p.cfg.Linger == 0 {
 		return 0
 	}
@@ -31,13 +31,13 @@ func (p *Proposer) lingerTargetLen(n int) int {
 	return min(n+p.queueLenBeforeReply, p.cfg.MaxBatchCommands)
 }
 
-// linger delays the next batch until the queue reaches the target length. The delay is limited to the previous
+// lingerForBatch delays the next batch until the queue reaches the target length. The delay is limited to the previous
 // commit's duration or Config.Linger, whichever is shorter, multiplied by burstLingerFactor for bursts.
 //
 // Closed-loop clients send their next request as soon as they get a response. Without a delay they
 // split into two groups that alternate entries. Since every entry costs an fsync on each node, that
 // would halve throughput without improving latency.
-func (p *Proposer) linger(target int, took time.Duration) {
+func (p *Proposer) lingerForBatch(target int, took time.Duration) {
 	p.mu.Lock()
 	if len(p.queue) >= target {
 		p.mu.Unlock()
@@ -87,7 +87,7 @@ func estimateFollowUpCommands(batch []queuedCommand, applied *replica.AppliedEnt
 			(w.RateQuota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.RateQuota)*took.Seconds()))
 	}
 	for i := range batch {
-		if !isQueuedResult(applied.Outcome.Results[i]) && isExpected(&batch[i]) {
+		if !isWaiterQueuedResult(applied.Outcome.Results[i]) && isExpected(&batch[i]) {
 			n++
 		}
 	}
@@ -99,7 +99,7 @@ func estimateFollowUpCommands(batch []queuedCommand, applied *replica.AppliedEnt
 	return n
 }
 
-func isQueuedResult(result engine.Result) bool {
+func isWaiterQueuedResult(result engine.Result) bool {
 	_, queued := result.(*engine.Queued)
 	leased, ok := result.(*engine.Leased)
 	return queued || ok && leased.Waiter != 0

@@ -71,8 +71,8 @@ type Caller struct {
 	// BatchInfo, if not nil, is filled in before the command's Completion is called, unless the
 	// command was never proposed.
 	BatchInfo *BatchInfo
-	// Credentials, if not nil, is checked just before the command is proposed.
-	Credentials RevocationChecker
+	// RevocationChecker, if not nil, is checked just before the command is proposed.
+	RevocationChecker RevocationChecker
 }
 
 // RevocationChecker lets a Proposer drop commands whose credentials were revoked while they were queued.
@@ -142,10 +142,10 @@ func (c *queuedCommand) changesACL() bool {
 // Proposer batches commands into log entries. One goroutine stamps, proposes and completes the entries,
 // so all three happen in log order. It is safe for concurrent use.
 type Proposer struct {
-	cfg    Config
-	raft   Raft
-	leader LeaderState
-	term   uint64
+	cfg         Config
+	raft        Raft
+	leaderState LeaderState
+	term        uint64
 
 	mu                  sync.Mutex
 	queue               []queuedCommand
@@ -156,7 +156,7 @@ type Proposer struct {
 	hasUrgentCommands   bool          // set if the queued commands can skip throttledEntryDelay
 	lastProposedAt      time.Time     // when the previous entry was proposed; only used by run
 	queueLenBeforeReply int           // queue length just before the last entry's responses were sent
-	targetQueueLen      int           // queue length that linger waits for; 0 if it does not wait
+	targetQueueLen      int           // queue length that lingerForBatch waits for; 0 if it does not wait
 	lingerDoneCh        chan struct{} // signaled when the queue length reaches targetQueueLen
 	wakeCh              chan struct{} // signaled when the queue becomes non-empty or urgent
 	closeCh             chan struct{}
@@ -170,7 +170,7 @@ type Proposer struct {
 // New starts a Proposer for the given term. clock must be monotonic.
 func New(cfg Config, raft Raft, leader LeaderState, term uint64, clock clockwork.Clock) *Proposer {
 	p := &Proposer{
-		cfg: cfg, raft: raft, leader: leader, term: term, clock: clock, queuedByPrincipal: map[string]int{},
+		cfg: cfg, raft: raft, leaderState: leader, term: term, clock: clock, queuedByPrincipal: map[string]int{},
 		wakeCh: make(chan struct{}, 1), lingerDoneCh: make(chan struct{}, 1), closeCh: make(chan struct{}),
 	}
 	go p.run()
@@ -190,7 +190,7 @@ func (p *Proposer) Submit(ctx context.Context, from Caller, command engine.Comma
 		return ErrNotProposed
 	}
 	if !fairshare.CanAllocateWithReserve(int64(p.queuedByPrincipal[w.Principal]), 1, int64(len(p.queue)),
-		int64(p.cfg.MaxQueuedPerPrincipal), func() bool { return p.leader.IsOperator(w.Principal) }) {
+		int64(p.cfg.MaxQueuedPerPrincipal), func() bool { return p.leaderState.IsOperator(w.Principal) }) {
 		p.mu.Unlock()
 		testprobe.Reached(testprobe.ProposeQueueFull)
 		return ErrQueueFull
@@ -262,7 +262,7 @@ func (p *Proposer) nextBatch() []queuedCommand {
 			return nil
 		}
 		live := slices.DeleteFunc(p.splitAfterACLChange(batch), func(w queuedCommand) bool {
-			if w.Credentials != nil && w.Credentials.IsRevoked() {
+			if w.RevocationChecker != nil && w.RevocationChecker.IsRevoked() {
 				w.completion.OnFailure(ErrNotProposed)
 				return true
 			}
@@ -355,7 +355,7 @@ func (p *Proposer) drainQueues() []queuedCommand {
 // proposeBatch stamps a batch with the log time and submits it to Raft. The timestamp is taken after the
 // last command has arrived. If leadership was lost, the commands fail instead.
 func (p *Proposer) proposeBatch(batch []queuedCommand, buffer *[]engine.Command) {
-	if !p.leader.IsStillLeader() {
+	if !p.leaderState.IsStillLeader() {
 		failBatch(batch, ErrNotProposed)
 		return
 	}
@@ -364,36 +364,36 @@ func (p *Proposer) proposeBatch(batch []queuedCommand, buffer *[]engine.Command)
 	}
 	proposedAt := p.clock.Now()
 	p.lastProposedAt = proposedAt
-	lastConfirmSeq := p.leader.LastQuorumRequestSeq()
+	lastConfirmSeq := p.leaderState.LastQuorumRequestSeq()
 	commands := (*buffer)[:0]
 	for _, w := range batch {
 		commands = append(commands, w.command)
 	}
-	data := replica.AppendEntry(p.encodeBuf[:0], p.term, engine.Batch{Time: p.leader.Now(), Commands: commands})
+	data := replica.AppendEntry(p.encodeBuf[:0], p.term, engine.Batch{Time: p.leaderState.Now(), Commands: commands})
 	if fit := p.countWithinByteLimit(data, batch); fit < len(batch) {
 		p.requeue(batch[fit:])
 		batch, commands = batch[:fit], commands[:fit]
-		data = replica.AppendEntry(data[:0], p.term, engine.Batch{Time: p.leader.Now(), Commands: commands})
+		data = replica.AppendEntry(data[:0], p.term, engine.Batch{Time: p.leaderState.Now(), Commands: commands})
 	}
 	if cap(data) <= p.cfg.MaxBatchBytes {
 		p.encodeBuf, data = data, slices.Clone(data)
 	}
 	clear(commands)
 	*buffer = commands
-	proposal := p.raft.Propose(data, encodeOrigins(batch)...)
+	proposal := p.raft.Propose(data, encodeCommandOrigins(batch)...)
 	p.inFlight = append(p.inFlight,
 		&inFlightEntry{batch: batch, sizeBytes: len(data), proposal: proposal, lastQuorumRequestSeq: lastConfirmSeq, proposedAt: proposedAt})
 }
 
-// encodeOrigins encodes where privileged commands, new sessions and lease operations came from. The command
+// encodeCommandOrigins encodes where privileged commands, new sessions and lease operations came from. The command
 // alone is not enough for auditing, because clients choose their labels and a compromised node could
 // impersonate other principals.
-func encodeOrigins(batch []queuedCommand) (note []byte) {
+func encodeCommandOrigins(batch []queuedCommand) (note []byte) {
 	for i, w := range batch {
 		switch w.command.(type) {
 		case *engine.OpenSession, *engine.AcquireLease, *engine.ReleaseLease, *engine.ChangeKeys,
 			*engine.Revoke, *engine.SetRules, *engine.SetACL, *engine.StartRun, *engine.DeleteRun:
-			note = replica.AppendOrigin(note, i+1, w.CommandOrigin)
+			note = replica.AppendCommandOrigin(note, i+1, w.CommandOrigin)
 		}
 	}
 	return note
@@ -415,7 +415,7 @@ func (p *Proposer) countWithinByteLimit(data []byte, batch []queuedCommand) int 
 func (p *Proposer) recordCommit(e *inFlightEntry, index uint64) {
 	lastConfirmSeq := e.lastQuorumRequestSeq
 	if e.proposal.Term() == p.term {
-		p.leader.RecordCommit(lastConfirmSeq, index)
+		p.leaderState.RecordCommit(lastConfirmSeq, index)
 	}
 	p.mu.Lock()
 	p.stats.CommittedCommands += uint64(len(e.batch))

@@ -46,9 +46,9 @@ type VoterClient interface {
 	RequestTerm(node string, term, nonce uint64)
 }
 
-// ConfirmCallback receives the outcome of a request: the commit index at the start of the successful check, or
+// CheckDoneCallback receives the outcome of a request: the commit index at the start of the successful check, or
 // ErrLeadershipLost, ErrNoQuorum or ErrQueueFull. It is called once, without locks held.
-type ConfirmCallback func(readIndex uint64, err error)
+type CheckDoneCallback func(readIndex uint64, err error)
 
 // Checker runs quorum checks for one leader term. It is safe for concurrent use.
 type Checker struct {
@@ -61,22 +61,22 @@ type Checker struct {
 	mu               sync.Mutex
 	closed           bool
 	lastRequestSeq   uint64 // sequence number of the latest request
-	waitingRequests  []confirmRequest
-	activeRounds     []*checkRound
+	waitingRequests  []quorumCheckRequest
+	activeRounds     []*quorumCheckRound
 	lastNonce        uint64
 	hasUrgentRequest bool // set if a request other than a heartbeat is waiting
-	timer            clockwork.Timer
+	roundTimer       clockwork.Timer
 }
 
-// confirmRequest is a pending ConfirmLeadership call.
-type confirmRequest struct {
+// quorumCheckRequest is a pending ConfirmLeadership call.
+type quorumCheckRequest struct {
 	seq       uint64
 	arrivedAt time.Time
-	onDone    ConfirmCallback
+	onDone    CheckDoneCallback
 }
 
-// checkRound is a single quorum check, which queries all voters for their term in parallel.
-type checkRound struct {
+// quorumCheckRound is a single quorum check, which queries all voters for their term in parallel.
+type quorumCheckRound struct {
 	nonce uint64
 	// lastRequestSeq is the sequence number of the last request that arrived before the round started.
 	lastRequestSeq uint64
@@ -93,7 +93,7 @@ func New(cfg Config, self string, term uint64, voters VoterClient, clock clockwo
 
 // ConfirmLeadership calls done when a quorum check that started after this call succeeds. Non-urgent requests,
 // such as heartbeats, may be delayed by up to Config.Linger for batching.
-func (c *Checker) ConfirmLeadership(urgent bool, done ConfirmCallback) {
+func (c *Checker) ConfirmLeadership(urgent bool, done CheckDoneCallback) {
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -110,7 +110,7 @@ func (c *Checker) ConfirmLeadership(urgent bool, done ConfirmCallback) {
 		return
 	}
 	c.lastRequestSeq++
-	c.waitingRequests = append(c.waitingRequests, confirmRequest{seq: c.lastRequestSeq, arrivedAt: c.clock.Now(), onDone: done})
+	c.waitingRequests = append(c.waitingRequests, quorumCheckRequest{seq: c.lastRequestSeq, arrivedAt: c.clock.Now(), onDone: done})
 	c.hasUrgentRequest = c.hasUrgentRequest || urgent
 	callbacks := c.startRoundIfDueLocked()
 	c.mu.Unlock()
@@ -185,8 +185,8 @@ func (c *Checker) closeLocked() []func() {
 		return nil
 	}
 	c.closed = true
-	if c.timer != nil {
-		c.timer.Stop()
+	if c.roundTimer != nil {
+		c.roundTimer.Stop()
 	}
 	waiting := c.waitingRequests
 	c.waitingRequests, c.activeRounds = nil, nil
@@ -203,7 +203,7 @@ func (c *Checker) startRoundLocked() []func() {
 	}
 	c.lastNonce++
 	voters := c.voterClient.VoterIDs()
-	next := &checkRound{
+	next := &quorumCheckRound{
 		nonce: c.lastNonce, lastRequestSeq: c.lastRequestSeq, readIndex: c.voterClient.CommitIndex(), startedAt: c.clock.Now(),
 		ackedByVoter: make(map[string]bool, len(voters)),
 	}
@@ -218,7 +218,7 @@ func (c *Checker) startRoundLocked() []func() {
 			testprobe.Reached(testprobe.QuorumCheckRequestSent)
 		}
 	}
-	c.resetTimerLocked()
+	c.resetRoundTimerLocked()
 	if _, voter := next.ackedByVoter[c.selfID]; voter {
 		next.ackedByVoter[c.selfID] = true
 		next.ackCount++
@@ -229,7 +229,7 @@ func (c *Checker) startRoundLocked() []func() {
 
 // completeIfMajorityLocked completes the round's requests if a majority has replied and the local
 // term is unchanged.
-func (c *Checker) completeIfMajorityLocked(round *checkRound) []func() {
+func (c *Checker) completeIfMajorityLocked(round *quorumCheckRound) []func() {
 	if round.ackCount*2 <= len(round.ackedByVoter) {
 		return nil
 	}
@@ -246,7 +246,7 @@ func (c *Checker) completeRequestsLocked(lastSeq, readIndex uint64) []func() {
 	var callbacks []func()
 	for len(c.waitingRequests) > 0 && c.waitingRequests[0].seq <= lastSeq {
 		done := c.waitingRequests[0].onDone
-		c.waitingRequests[0] = confirmRequest{}
+		c.waitingRequests[0] = quorumCheckRequest{}
 		c.waitingRequests = c.waitingRequests[1:]
 		callbacks = append(callbacks, func() { done(readIndex, nil) })
 	}
@@ -269,7 +269,7 @@ func (c *Checker) startRoundIfDueLocked() []func() {
 	if len(c.waitingRequests) > 0 && !c.clock.Now().Before(c.nextRoundTimeLocked()) {
 		return c.startRoundLocked()
 	}
-	c.resetTimerLocked()
+	c.resetRoundTimerLocked()
 	return nil
 }
 
@@ -300,33 +300,33 @@ func (c *Checker) nextRoundTimeLocked() time.Time {
 	return newest.startedAt.Add(gap)
 }
 
-// resetTimerLocked sets the timer for the next event: starting a round, or timing out the oldest request.
-func (c *Checker) resetTimerLocked() {
-	if c.timer != nil {
-		c.timer.Stop()
-		c.timer = nil
+// resetRoundTimerLocked sets the timer for the next event: starting a round, or timing out the oldest request.
+func (c *Checker) resetRoundTimerLocked() {
+	if c.roundTimer != nil {
+		c.roundTimer.Stop()
+		c.roundTimer = nil
 	}
 	if c.closed || len(c.waitingRequests) == 0 {
 		return
 	}
 	now := c.clock.Now()
 	wait := min(c.waitingRequests[0].arrivedAt.Add(c.cfg.Timeout).Sub(now), c.nextRoundTimeLocked().Sub(now))
-	c.timer = c.clock.AfterFunc(max(wait, 0), c.onTimer)
+	c.roundTimer = c.clock.AfterFunc(max(wait, 0), c.onRoundTimer)
 }
 
-func (c *Checker) onTimer() {
+func (c *Checker) onRoundTimer() {
 	c.mu.Lock()
-	callbacks := c.onTimerLocked()
+	callbacks := c.onRoundTimerLocked()
 	c.mu.Unlock()
 	runCallbacks(callbacks)
 }
 
-func (c *Checker) onTimerLocked() []func() {
+func (c *Checker) onRoundTimerLocked() []func() {
 	if c.closed {
 		return nil
 	}
 	now := c.clock.Now()
-	var late []confirmRequest
+	var late []quorumCheckRequest
 	for len(c.waitingRequests) > 0 && now.Sub(c.waitingRequests[0].arrivedAt) >= c.cfg.Timeout {
 		late = append(late, c.waitingRequests[0])
 		c.waitingRequests = c.waitingRequests[1:]
@@ -340,11 +340,11 @@ func (c *Checker) onTimerLocked() []func() {
 		return callbacks
 	}
 	// Discard the rounds whose requests have all timed out.
-	c.activeRounds = slices.DeleteFunc(c.activeRounds, func(old *checkRound) bool { return old.lastRequestSeq < c.waitingRequests[0].seq })
+	c.activeRounds = slices.DeleteFunc(c.activeRounds, func(old *quorumCheckRound) bool { return old.lastRequestSeq < c.waitingRequests[0].seq })
 	return append(callbacks, c.startRoundIfDueLocked()...)
 }
 
-func failureCallbacks(waiting []confirmRequest, err error) []func() {
+func failureCallbacks(waiting []quorumCheckRequest, err error) []func() {
 	callbacks := make([]func(), 0, len(waiting))
 	for _, w := range waiting {
 		callbacks = append(callbacks, func() { w.onDone(0, err) })

@@ -72,7 +72,7 @@ func (t *Transport) addEntriesToAppend(node string, request *raft.AppendEntriesR
 	if running == nil || len(request.Entries) < libraryMaxAppendEntries {
 		return
 	}
-	bytes, maxBytes := payloadBytes(request.Entries...), t.appendLimits.maxBytes(node)
+	bytes, maxBytes := payloadBytes(request.Entries...), t.appendSizeLimiter.maxBytes(node)
 	last := min(running.LastIndex(), request.PrevLogEntry+uint64(t.cfg.MaxAppendEntries))
 	for index := request.PrevLogEntry + uint64(len(request.Entries)) + 1; index <= last && bytes < maxBytes; index++ {
 		e := new(raft.Log)
@@ -87,7 +87,7 @@ func (t *Transport) addEntriesToAppend(node string, request *raft.AppendEntriesR
 // trimAppendToLimit removes the entries that exceed the reduced limit of a slow link, but never the first one.
 // Raft sends the rest with its next request.
 func (t *Transport) trimAppendToLimit(node string, request *raft.AppendEntriesRequest) {
-	maxBytes := t.appendLimits.maxBytes(node)
+	maxBytes := t.appendSizeLimiter.maxBytes(node)
 	if maxBytes == targetAppendBytes {
 		return
 	}
@@ -106,31 +106,31 @@ func payloadBytes(entries ...*raft.Log) (bytes int) {
 	return bytes
 }
 
-// appendLimits keeps appends small enough for each follower's link to deliver them within AppendTimeout.
+// appendSizeLimiter keeps appends small enough for each follower's link to deliver them within AppendTimeout.
 // As in TCP slow start, the limit drops after a failure and doubles after each prompt response.
-type appendLimits struct {
+type appendSizeLimiter struct {
 	mu sync.Mutex
 	// limitHalvingsByNode is how often targetAppendBytes has been halved, for each follower with a reduced limit.
 	limitHalvingsByNode map[string]int
 }
 
-func (l *appendLimits) maxBytes(node string) int {
+func (l *appendSizeLimiter) maxBytes(node string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return targetAppendBytes >> l.limitHalvingsByNode[node]
 }
 
 // recordFailure sets the smallest limit, unless the request was too small for its size to be the cause.
-func (l *appendLimits) recordFailure(node string, request *raft.AppendEntriesRequest) {
+func (l *appendSizeLimiter) recordFailure(node string, request *raft.AppendEntriesRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if payloadBytes(request.Entries...) > targetAppendBytes>>maxAppendHalvings {
-		l.limitHalvingsByNode[node] = maxAppendHalvings
+	if payloadBytes(request.Entries...) > targetAppendBytes>>maxAppendSizeHalvings {
+		l.limitHalvingsByNode[node] = maxAppendSizeHalvings
 	}
 }
 
 // recordResponse doubles a reduced limit if the response took less than a quarter of the timeout.
-func (l *appendLimits) recordResponse(node string, took, timeout time.Duration) {
+func (l *appendSizeLimiter) recordResponse(node string, took, timeout time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {

@@ -20,8 +20,8 @@ const (
 	streamClassControl   streamClass = 3
 )
 
-// callSpec describes the destination and the timeout of a request.
-type callSpec struct {
+// rpcSpec describes the destination and the timeout of a request.
+type rpcSpec struct {
 	node    string
 	class   streamClass
 	timeout time.Duration
@@ -41,17 +41,17 @@ type streamPool struct {
 
 	mu          sync.Mutex
 	closed      bool
-	idleStreams map[streamPoolKey][]*callStream
-	busyStreams map[*callStream]struct{}
+	idleStreams map[streamPoolKey][]*rpcStream
+	busyStreams map[*rpcStream]struct{}
 }
 
-type callStream struct {
+type rpcStream struct {
 	outbound *peers.OutboundStream
 	frameBuf []byte
 }
 
 // call sends a request and decodes the response into response, on the caller's goroutine.
-func (p *streamPool) call(c callSpec, encode func(dst []byte) []byte, response any) error {
+func (p *streamPool) call(c rpcSpec, encode func(dst []byte) []byte, response any) error {
 	s, err := p.acquire(c)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (p *streamPool) call(c callSpec, encode func(dst []byte) []byte, response a
 	return nil
 }
 
-func (p *streamPool) roundTrip(s *callStream, c callSpec, encode func([]byte) []byte, response any) error {
+func (p *streamPool) roundTrip(s *rpcStream, c rpcSpec, encode func([]byte) []byte, response any) error {
 	deadline := p.transport.deadlineAfter(c.timeout)
 	s.frameBuf = endFrame(encode(beginFrame(s.frameBuf[:0])))
 	if c.class != streamClassAppend {
@@ -110,7 +110,7 @@ func readFrame(out *peers.OutboundStream, deadline time.Time) ([]byte, error) {
 }
 
 // acquire returns an idle stream, or opens a new one.
-func (p *streamPool) acquire(c callSpec) (*callStream, error) {
+func (p *streamPool) acquire(c rpcSpec) (*rpcStream, error) {
 	if s, err := p.acquireIdle(c); s != nil || err != nil {
 		return s, err
 	}
@@ -118,7 +118,7 @@ func (p *streamPool) acquire(c callSpec) (*callStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &callStream{outbound: out}
+	s := &rpcStream{outbound: out}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -129,7 +129,7 @@ func (p *streamPool) acquire(c callSpec) (*callStream, error) {
 	return s, nil
 }
 
-func (p *streamPool) acquireIdle(c callSpec) (*callStream, error) {
+func (p *streamPool) acquireIdle(c rpcSpec) (*rpcStream, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -148,7 +148,7 @@ func (p *streamPool) acquireIdle(c callSpec) (*callStream, error) {
 	return nil, nil
 }
 
-func (p *streamPool) release(s *callStream, c callSpec) {
+func (p *streamPool) release(s *rpcStream, c rpcSpec) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.busyStreams, s)
@@ -160,7 +160,7 @@ func (p *streamPool) release(s *callStream, c callSpec) {
 	p.idleStreams[key] = append(p.idleStreams[key], s)
 }
 
-func (p *streamPool) discard(s *callStream) {
+func (p *streamPool) discard(s *rpcStream) {
 	s.outbound.Stream.Reset()
 	p.mu.Lock()
 	defer p.mu.Unlock()

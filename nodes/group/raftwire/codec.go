@@ -28,17 +28,17 @@ import (
 type messageType byte
 
 const (
-	msgAppend          messageType = 1
-	msgAppendReply     messageType = 2
-	msgVote            messageType = 3
-	msgVoteReply       messageType = 4
-	msgPreVote         messageType = 5
-	msgPreVoteReply    messageType = 6
-	msgTimeoutNow      messageType = 7
-	msgTimeoutNowReply messageType = 8
-	msgInstall         messageType = 9
-	msgInstallReply    messageType = 10
-	msgFailure         messageType = 11
+	msgAppend               messageType = 1
+	msgAppendReply          messageType = 2
+	msgVote                 messageType = 3
+	msgVoteReply            messageType = 4
+	msgPreVote              messageType = 5
+	msgPreVoteReply         messageType = 6
+	msgTimeoutNow           messageType = 7
+	msgTimeoutNowReply      messageType = 8
+	msgInstallSnapshot      messageType = 9
+	msgInstallSnapshotReply messageType = 10
+	msgFailure              messageType = 11
 )
 
 const (

@@ -23,7 +23,7 @@ func encodeReply(dst []byte, response raft.RPCResponse) []byte {
 	case *raft.TimeoutNowResponse:
 		return append(dst, byte(msgTimeoutNowReply))
 	case *raft.InstallSnapshotResponse:
-		return append(appendUvarints(append(dst, byte(msgInstallReply)), r.Term), flagIf(r.Success, flagSuccess))
+		return append(appendUvarints(append(dst, byte(msgInstallSnapshotReply)), r.Term), flagIf(r.Success, flagSuccess))
 	default:
 		panic(fmt.Sprintf("raftwire: cannot encode response type %T", r))
 	}
@@ -73,7 +73,7 @@ func decodeReply(frame []byte, response any) (term uint64, err error) {
 	case *raft.TimeoutNowResponse:
 		want(msgTimeoutNowReply)
 	case *raft.InstallSnapshotResponse:
-		want(msgInstallReply)
+		want(msgInstallSnapshotReply)
 		term = c.readUvarint()
 		r.Term, r.Success = term, c.readFlags(flagSuccess) != 0
 	default:

@@ -137,13 +137,13 @@ func decodeTimeoutNow(frame, node []byte) (*raft.TimeoutNowRequest, error) {
 	return &raft.TimeoutNowRequest{RPCHeader: newRPCHeader(node)}, c.finish()
 }
 
-func encodeInstall(dst []byte, r *raft.InstallSnapshotRequest) []byte {
-	dst = appendUvarints(append(dst, byte(msgInstall)), uint64(r.SnapshotVersion), r.Term,
+func encodeInstallSnapshot(dst []byte, r *raft.InstallSnapshotRequest) []byte {
+	dst = appendUvarints(append(dst, byte(msgInstallSnapshot)), uint64(r.SnapshotVersion), r.Term,
 		r.LastLogIndex, r.LastLogTerm, r.ConfigurationIndex, uint64(r.Size))
 	return appendLengthPrefixed(dst, r.Configuration)
 }
 
-func decodeInstall(frame, node []byte) (*raft.InstallSnapshotRequest, error) {
+func decodeInstallSnapshot(frame, node []byte) (*raft.InstallSnapshotRequest, error) {
 	c := frameDecoder{remaining: frame}
 	r := &raft.InstallSnapshotRequest{RPCHeader: newRPCHeader(node)}
 	version := c.readUvarint()
@@ -187,7 +187,7 @@ func decodeRequest(frame, node []byte) (any, error) {
 	case msgTimeoutNow:
 		return decodeTimeoutNow(body, node)
 	case msgAppendReply, msgVoteReply, msgPreVoteReply, msgTimeoutNowReply,
-		msgInstall, msgInstallReply, msgFailure:
+		msgInstallSnapshot, msgInstallSnapshotReply, msgFailure:
 		return nil, fmt.Errorf("%w: message %d is not a valid request on this stream", errMalformed, kind)
 	default:
 		return nil, fmt.Errorf("%w: unknown message %d", errMalformed, kind)

@@ -74,8 +74,8 @@ func TestProp_OtherRequestsRoundTrip(t *testing.T) {
 
 func TestInstallRoundTrip(t *testing.T) {
 	sent := newInstallRequest(7, 100, 6, 1234)
-	frame := encodeInstall(nil, sent)
-	got, err := decodeInstall(frame[1:], testNodeID)
+	frame := encodeInstallSnapshot(nil, sent)
+	got, err := decodeInstallSnapshot(frame[1:], testNodeID)
 	require.NoError(t, err)
 	require.Equal(t, sent, got)
 }
@@ -187,11 +187,11 @@ func TestU7_CommitIndexIsClamped(t *testing.T) {
 func FuzzDecodeRequest(f *testing.F) {
 	f.Add(encodeAppend(nil, &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Term: 1, Data: []byte("x")}}}))
 	f.Add(encodeVote(nil, &raft.RequestVoteRequest{Term: 1}))
-	f.Add(encodeInstall(nil, newInstallRequest(1, 2, 1, 3)))
+	f.Add(encodeInstallSnapshot(nil, newInstallRequest(1, 2, 1, 3)))
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		request, err := decodeRequest(frame, testNodeID)
 		if len(frame) > 0 {
-			decodeInstall(frame[1:], testNodeID)
+			decodeInstallSnapshot(frame[1:], testNodeID)
 		}
 		if err != nil {
 			return

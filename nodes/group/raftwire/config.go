@@ -36,19 +36,19 @@ type Config struct {
 	// TrailingLogs is the number of entries retained after a snapshot is taken, so that slightly lagging
 	// followers can catch up from the log. It must be at least 1.
 	TrailingLogs uint64
-	// CallTimeout applies to votes and heartbeats, AppendTimeout to appends, and ChunkTimeout to each
+	// CallTimeout applies to votes and heartbeats, AppendTimeout to appends, and SnapshotChunkTimeout to each
 	// snapshot chunk. The timeout of a vote restarts while the voter reports that it is waiting for its disk.
-	CallTimeout, AppendTimeout, ChunkTimeout time.Duration
+	CallTimeout, AppendTimeout, SnapshotChunkTimeout time.Duration
 	// RestoreTimeout is how long a follower may take to restore a received snapshot.
 	RestoreTimeout time.Duration
-	// WriteDeadline is how long a disk write may take before the node halts.
-	WriteDeadline time.Duration
-	// MaxTransferTime is how long a leadership transfer may cause proposals to be rejected before the
+	// DiskWriteTimeout is how long a disk write may take before the node halts.
+	DiskWriteTimeout time.Duration
+	// MaxLeaderTransferTime is how long a leadership transfer may cause proposals to be rejected before the
 	// node halts.
-	MaxTransferTime time.Duration
-	// MaxRepeatedInstalls is how many times the node may receive the same snapshot without making progress
+	MaxLeaderTransferTime time.Duration
+	// MaxRepeatedSnapshots is how many times the node may receive the same snapshot without making progress
 	// before it halts.
-	MaxRepeatedInstalls int
+	MaxRepeatedSnapshots int
 	// RecordWallTime adds the leader's wall-clock time to each entry, for use by the audit log (see
 	// ProposalInfoReceiver). The setting may differ between nodes.
 	RecordWallTime bool
@@ -57,22 +57,22 @@ type Config struct {
 // DefaultConfig returns a Config with all fields set except Node and Address.
 func DefaultConfig() Config {
 	return Config{
-		HeartbeatTimeout:    750 * time.Millisecond,
-		ElectionTimeout:     750 * time.Millisecond,
-		LeaderLease:         750 * time.Millisecond,
-		CommitTimeout:       25 * time.Millisecond,
-		MaxAppendEntries:    maxEntriesPerAppend,
-		MaxEntryBytes:       1 << 20,
-		SnapshotThreshold:   16384,
-		SnapshotInterval:    30 * time.Second,
-		TrailingLogs:        8192,
-		CallTimeout:         2 * time.Second,
-		AppendTimeout:       10 * time.Second,
-		ChunkTimeout:        10 * time.Second,
-		RestoreTimeout:      time.Minute,
-		WriteDeadline:       10 * time.Second,
-		MaxTransferTime:     15 * time.Second,
-		MaxRepeatedInstalls: 8,
+		HeartbeatTimeout:      750 * time.Millisecond,
+		ElectionTimeout:       750 * time.Millisecond,
+		LeaderLease:           750 * time.Millisecond,
+		CommitTimeout:         25 * time.Millisecond,
+		MaxAppendEntries:      maxEntriesPerAppend,
+		MaxEntryBytes:         1 << 20,
+		SnapshotThreshold:     16384,
+		SnapshotInterval:      30 * time.Second,
+		TrailingLogs:          8192,
+		CallTimeout:           2 * time.Second,
+		AppendTimeout:         10 * time.Second,
+		SnapshotChunkTimeout:  10 * time.Second,
+		RestoreTimeout:        time.Minute,
+		DiskWriteTimeout:      10 * time.Second,
+		MaxLeaderTransferTime: 15 * time.Second,
+		MaxRepeatedSnapshots:  8,
 	}
 }
 
@@ -102,11 +102,11 @@ func (c Config) Validate() error {
 	reject(c.TrailingLogs < 1, "TrailingLogs must be at least 1, to retain the snapshot's last entry")
 	reject(c.CallTimeout <= 0, "CallTimeout %v must be positive", c.CallTimeout)
 	reject(c.AppendTimeout <= 0, "AppendTimeout %v must be positive", c.AppendTimeout)
-	reject(c.ChunkTimeout <= 0, "ChunkTimeout %v must be positive", c.ChunkTimeout)
+	reject(c.SnapshotChunkTimeout <= 0, "SnapshotChunkTimeout %v must be positive", c.SnapshotChunkTimeout)
 	reject(c.RestoreTimeout <= 0, "RestoreTimeout %v must be positive", c.RestoreTimeout)
-	reject(c.WriteDeadline <= 0, "WriteDeadline %v must be positive", c.WriteDeadline)
-	reject(c.MaxTransferTime < 2*c.ElectionTimeout+c.CallTimeout,
-		"MaxTransferTime %v must be at least 2*ElectionTimeout + CallTimeout", c.MaxTransferTime)
-	reject(c.MaxRepeatedInstalls < 2, "MaxRepeatedInstalls %d must be at least 2", c.MaxRepeatedInstalls)
+	reject(c.DiskWriteTimeout <= 0, "DiskWriteTimeout %v must be positive", c.DiskWriteTimeout)
+	reject(c.MaxLeaderTransferTime < 2*c.ElectionTimeout+c.CallTimeout,
+		"MaxLeaderTransferTime %v must be at least 2*ElectionTimeout + CallTimeout", c.MaxLeaderTransferTime)
+	reject(c.MaxRepeatedSnapshots < 2, "MaxRepeatedSnapshots %d must be at least 2", c.MaxRepeatedSnapshots)
 	return errors.Join(problems...)
 }

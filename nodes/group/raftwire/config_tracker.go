@@ -95,9 +95,9 @@ func (r *Raft) MembersIndex() uint64 {
 func (r *Raft) MembershipCommitCh() <-chan struct{} { return r.membershipCommitCh }
 
 func (r *Raft) recordConfigCommit(index uint64) {
-	defer r.stable.lock()()
+	defer r.stableStore.lock()()
 	if index > r.log.configTracker.committedIndex.Load() {
-		r.stable.save(keyCommittedConfigIndex, binary.BigEndian.AppendUint64(nil, index))
+		r.stableStore.save(keyCommittedConfigIndex, binary.BigEndian.AppendUint64(nil, index))
 		r.log.configTracker.committedIndex.Store(index)
 	}
 	trySignal(r.membershipCommitCh)

@@ -19,13 +19,13 @@ import (
 // run concurrently. Installing a snapshot blocks other requests (rule U9), so that they cannot change
 // the log between the dispatcher's checks and the installation.
 type rpcDispatcher struct {
-	consumerCh chan raft.RPC
-	log        *logStore
-	snapshots  *snapshotStore
-	stable     *stableStore
-	storeGuard *storeGuard
-	clock      clockwork.Clock
-	timeouts   queueTimeouts
+	consumerCh    chan raft.RPC
+	log           *logStore
+	snapshots     *snapshotStore
+	stableStore   *stableStore
+	storeGuard    *storeFailureGuard
+	clock         clockwork.Clock
+	queueTimeouts queueTimeouts
 
 	voteFilter    voteFilter
 	electionTimer *electionTimer
@@ -35,12 +35,12 @@ type rpcDispatcher struct {
 	// appendDelay is set by Raft.DelayAppends.
 	appendDelay atomic.Pointer[appendDelay]
 
-	// installMu is read-locked by an ordinary request from the moment it is handed to Raft until Raft
+	// snapshotInstallMu is read-locked by an ordinary request from the moment it is handed to Raft until Raft
 	// has responded. An installation write-locks it.
-	installMu sync.RWMutex
-	// pendingInstalls counts the snapshot installs that are holding or waiting for installMu.
-	pendingInstalls atomic.Int64
-	installLoop     installLoopDetector
+	snapshotInstallMu sync.RWMutex
+	// pendingSnapshotInstalls counts the snapshot installs that are holding or waiting for snapshotInstallMu.
+	pendingSnapshotInstalls atomic.Int64
+	snapshotLoopDetector    snapshotLoopDetector
 }
 
 // queueTimeouts limits how long requests wait for Raft to accept them, matching the sender's timeouts.
@@ -69,7 +69,7 @@ var errQueueTimeout = errors.New("raftwire: timed out waiting for Raft to accept
 // by the caller. ctx is the stream's context; if it is canceled before Raft accepts the request, the
 // request is dropped.
 func (d *rpcDispatcher) dispatch(ctx context.Context, request any, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
-	until := d.clock.Now().Add(d.timeouts.forRequest(request))
+	until := d.clock.Now().Add(d.queueTimeouts.forRequest(request))
 	a, isAppend := request.(*raft.AppendEntriesRequest)
 	if isAppend && d.onAppend != nil {
 		d.onAppend(a)
@@ -77,11 +77,11 @@ func (d *rpcDispatcher) dispatch(ctx context.Context, request any, responses cha
 	if isAppend {
 		d.awaitAppendDelay(ctx, a)
 	}
-	if isAppend && isHeartbeat(a) && d.pendingInstalls.Load() > 0 && d.isCurrentTerm(a.Term) {
+	if isAppend && isHeartbeat(a) && d.pendingSnapshotInstalls.Load() > 0 && d.isCurrentTerm(a.Term) {
 		return newHeartbeatAck(a.Term), nil // respond without waiting for the snapshot install (rule U16)
 	}
-	d.installMu.RLock()
-	defer d.installMu.RUnlock()
+	d.snapshotInstallMu.RLock()
+	defer d.snapshotInstallMu.RUnlock()
 	var matchedIndex uint64
 	deliver := d.deliverToRaft
 	if isAppend {
@@ -104,7 +104,7 @@ func (d *rpcDispatcher) dispatch(ctx context.Context, request any, responses cha
 	case *raft.AppendEntriesResponse:
 		d.skipConflictingEntries(a, r)
 		if r.Success {
-			d.installLoop.recordProgress(matchedIndex)
+			d.snapshotLoopDetector.recordProgress(matchedIndex)
 			if matchedIndex == 0 { // the request was a heartbeat
 				trySignal(d.leaderActivityCh)
 			}
@@ -208,21 +208,21 @@ func (d *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
 func (d *rpcDispatcher) installSnapshot(
 	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
 ) (response raft.RPCResponse, discarded bool, err error) {
-	until := d.clock.Now().Add(d.timeouts.snapshotInstall)
+	until := d.clock.Now().Add(d.queueTimeouts.snapshotInstall)
 	d.log.syncBeforeNewTerm() // the response below does not pass through Raft
-	d.pendingInstalls.Add(1)
-	defer d.pendingInstalls.Add(-1)
-	d.installMu.Lock()
-	defer d.installMu.Unlock()
+	d.pendingSnapshotInstalls.Add(1)
+	defer d.pendingSnapshotInstalls.Add(-1)
+	d.snapshotInstallMu.Lock()
+	defer d.snapshotInstallMu.Unlock()
 	pos := logPosition{request.LastLogIndex, request.LastLogTerm}
-	term, _ := d.stable.GetUint64([]byte(keyCurrentTerm))
+	term, _ := d.stableStore.GetUint64([]byte(keyCurrentTerm))
 	// Requests from older terms are passed on, so that Raft can reject them.
 	if request.Term >= term && d.hasEntriesThrough(pos) {
 		testprobe.Reached(testprobe.RaftSkippedRedundantSnapshot)
 		if _, err := io.Copy(io.Discard, data); err != nil {
 			return raft.RPCResponse{}, true, fmt.Errorf("raftwire: failed to discard snapshot: %w", err)
 		}
-		d.recordInstall(pos)
+		d.recordSnapshotInstall(pos)
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: term, Success: true}}, true, nil
 	}
 	responses := make(chan raft.RPCResponse, 1)
@@ -230,7 +230,7 @@ func (d *rpcDispatcher) installSnapshot(
 	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
 		d.log.configTracker.latestIndex.Store(0) // Raft now uses the snapshot's configuration
 		d.log.changeNotifier.notify()
-		d.recordInstall(pos)
+		d.recordSnapshotInstall(pos)
 	}
 	return response, false, err
 }
@@ -245,15 +245,15 @@ func (d *rpcDispatcher) hasEntriesThrough(pos logPosition) bool {
 	return ok && term == pos.term
 }
 
-func (d *rpcDispatcher) recordInstall(pos logPosition) {
-	if d.installLoop.recordInstall(pos) {
+func (d *rpcDispatcher) recordSnapshotInstall(pos logPosition) {
+	if d.snapshotLoopDetector.recordInstall(pos) {
 		d.storeGuard.haltf("received the snapshot (index %d) %d times %w because of "+
-			"conflicting log entries; restart the node to discard them", pos.index, d.installLoop.maxInstalls, ErrSnapshotLoop)
+			"conflicting log entries; restart the node to discard them", pos.index, d.snapshotLoopDetector.maxInstalls, ErrSnapshotLoop)
 	}
 }
 
-// installLoopDetector detects a loop in which the leader keeps sending the same snapshot (rule U4).
-type installLoopDetector struct {
+// snapshotLoopDetector detects a loop in which the leader keeps sending the same snapshot (rule U4).
+type snapshotLoopDetector struct {
 	maxInstalls int
 
 	mu               sync.Mutex
@@ -262,8 +262,8 @@ type installLoopDetector struct {
 }
 
 // recordInstall counts a received snapshot and reports whether it has now been received
-// Config.MaxRepeatedInstalls times.
-func (d *installLoopDetector) recordInstall(pos logPosition) bool {
+// Config.MaxRepeatedSnapshots times.
+func (d *snapshotLoopDetector) recordInstall(pos logPosition) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if pos != d.snapshotPosition {
@@ -277,7 +277,7 @@ func (d *installLoopDetector) recordInstall(pos logPosition) bool {
 }
 
 // recordProgress records that the log matches the leader's up to index.
-func (d *installLoopDetector) recordProgress(index uint64) {
+func (d *snapshotLoopDetector) recordProgress(index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.installCount > 0 && index >= d.snapshotPosition.index {

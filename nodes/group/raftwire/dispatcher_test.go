@@ -32,9 +32,9 @@ func newTestDispatcher(t *testing.T, h *haltRecorder, first uint64, terms []uint
 	}
 	return &rpcDispatcher{
 		consumerCh: make(chan raft.RPC), log: newLogWithEntries(t, h, disk, first, terms...),
-		snapshots: snapshots, stable: stable, storeGuard: g,
-		clock: g.clock, installLoop: installLoopDetector{maxInstalls: 3}, electionTimer: &electionTimer{clock: g.clock, stable: stable},
-		timeouts: queueTimeouts{otherRPC: time.Minute, vote: time.Minute, appendEntries: time.Hour, snapshotInstall: time.Hour},
+		snapshots: snapshots, stableStore: stable, storeGuard: g,
+		clock: g.clock, snapshotLoopDetector: snapshotLoopDetector{maxInstalls: 3}, electionTimer: &electionTimer{clock: g.clock, stableStore: stable},
+		queueTimeouts: queueTimeouts{otherRPC: time.Minute, vote: time.Minute, appendEntries: time.Hour, snapshotInstall: time.Hour},
 	}
 }
 
@@ -117,7 +117,7 @@ func TestU9_InstallBlocksOtherRequests(t *testing.T) {
 		_, _, err := g.installSnapshot(t.Context(), newInstallRequest(5, 8, 2, 0), strings.NewReader(""))
 		installed <- err
 	}()
-	require.Eventually(t, func() bool { return !g.installMu.TryRLock() || releaseReadLock(g) }, waitTimeout, pollInterval)
+	require.Eventually(t, func() bool { return !g.snapshotInstallMu.TryRLock() || releaseReadLock(g) }, waitTimeout, pollInterval)
 	select {
 	case rpc := <-g.consumerCh:
 		t.Fatalf("%T was passed to Raft before the previous RPC got its response", rpc.Command)
@@ -128,7 +128,7 @@ func TestU9_InstallBlocksOtherRequests(t *testing.T) {
 	// Now Raft is handling the installation, so no other request may reach it.
 	second := <-g.consumerCh
 	require.IsType(t, &raft.InstallSnapshotRequest{}, second.Command)
-	require.False(t, g.installMu.TryRLock())
+	require.False(t, g.snapshotInstallMu.TryRLock())
 	go func() {
 		_, err := g.dispatch(t.Context(), heartbeat, make(chan raft.RPCResponse, 1))
 		ordinary <- err
@@ -143,7 +143,7 @@ func TestU9_InstallBlocksOtherRequests(t *testing.T) {
 
 // releaseReadLock releases the read lock after a successful TryRLock.
 func releaseReadLock(g *rpcDispatcher) bool {
-	g.installMu.RUnlock()
+	g.snapshotInstallMu.RUnlock()
 	return false
 }
 
@@ -290,15 +290,15 @@ func TestU9_TimedOutRequestIsDropped(t *testing.T) {
 			passed <- err
 		}()
 		require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
-		clock.Advance(g.timeouts.otherRPC)
+		clock.Advance(g.queueTimeouts.otherRPC)
 		require.ErrorIs(t, <-passed, errQueueTimeout)
 	})
 	t.Run("for an installation", func(t *testing.T) {
 		_, err := g.deliverToRaft(t.Context(), clock.Now(), raft.RPC{Command: heartbeat}, nil)
 		require.ErrorIs(t, err, errQueueTimeout)
 	})
-	require.Equal(t, g.timeouts.appendEntries, g.timeouts.forRequest(&raft.AppendEntriesRequest{Entries: makeEntries(1, 1)}))
-	require.Equal(t, g.timeouts.otherRPC, g.timeouts.forRequest(&raft.RequestVoteRequest{}))
+	require.Equal(t, g.queueTimeouts.appendEntries, g.queueTimeouts.forRequest(&raft.AppendEntriesRequest{Entries: makeEntries(1, 1)}))
+	require.Equal(t, g.queueTimeouts.otherRPC, g.queueTimeouts.forRequest(&raft.RequestVoteRequest{}))
 }
 
 // A disk that was restored from an old copy may have forgotten votes and committed entries.
@@ -306,7 +306,7 @@ func TestNodeAbstainsAfterPossibleStateLoss(t *testing.T) {
 	h := new(haltRecorder)
 	g := newTestDispatcher(t, h, 1, []uint64{1, 2}, logPosition{})
 	bounds := VoteRestrictions{}.WithPeerState(7, 3, 3).WithPeerState(4, 2, 9)
-	bounds.lastEntryDeadline = g.clock.Now().Add(time.Minute)
+	bounds.requiredEntryExpiresAt = g.clock.Now().Add(time.Minute)
 	vote := func(term, lastTerm, lastIndex uint64) bool {
 		return g.rejectIfAbstaining(&raft.RequestVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
 	}
@@ -314,7 +314,7 @@ func TestNodeAbstainsAfterPossibleStateLoss(t *testing.T) {
 		return g.rejectIfAbstaining(&raft.RequestPreVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
 	}
 	require.True(t, vote(1, 1, 1), "it knows of no past")
-	g.voteFilter.restrictions.Store(&bounds)
+	g.voteFilter.voteRestrictions.Store(&bounds)
 	require.False(t, vote(7, 3, 3), "it may have voted")
 	require.True(t, preVote(7, 3, 3), "the candidate must get to a later term")
 	require.True(t, vote(8, 3, 3))
@@ -329,7 +329,7 @@ func TestNodeAbstainsAfterPossibleStateLoss(t *testing.T) {
 	require.True(t, vote(8, 2, 9), "Raft sees that this log is the longer one")
 	require.False(t, vote(7, 3, 3), "a vote is never given twice")
 	require.NoError(t, g.log.DeleteRange(3, 3))
-	bounds.lastEntryDeadline = g.clock.Now()
+	bounds.requiredEntryExpiresAt = g.clock.Now()
 	require.True(t, vote(8, 2, 9), "whoever has the entry may be gone forever")
 }
 
@@ -340,14 +340,14 @@ func TestRequestCanceledDuringInstallIsDropped(t *testing.T) {
 	seen := acceptAllRPCs(t, g)
 	for range 100 { // Raft may not be ready immediately
 		ctx, cancel := context.WithCancel(t.Context())
-		g.installMu.Lock()
+		g.snapshotInstallMu.Lock()
 		passed := make(chan error, 1)
 		go func() {
 			_, err := g.dispatch(ctx, &raft.TimeoutNowRequest{}, make(chan raft.RPCResponse, 1))
 			passed <- err
 		}()
 		cancel()
-		g.installMu.Unlock()
+		g.snapshotInstallMu.Unlock()
 		require.ErrorIs(t, <-passed, context.Canceled)
 	}
 	require.Empty(t, seen)

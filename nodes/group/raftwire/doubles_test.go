@@ -71,8 +71,8 @@ func mustNotHalt(t *testing.T, h *haltRecorder, f func()) {
 	require.True(t, returned, "halted: %s", h.firstReason())
 }
 
-func newTestGuard(h *haltRecorder) *storeGuard {
-	return &storeGuard{clock: clockwork.NewRealClock(), operationTimeout: time.Minute, halt: h.halt}
+func newTestGuard(h *haltRecorder) *storeFailureGuard {
+	return &storeFailureGuard{clock: clockwork.NewRealClock(), operationTimeout: time.Minute, halt: h.halt}
 }
 
 func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }

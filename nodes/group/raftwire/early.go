@@ -91,7 +91,7 @@ func (s *logStore) syncBeforeNewTerm() {
 func (s *logStore) awaitWrite(w *backgroundWrite) {
 	<-w.doneCh
 	if !w.isDurable {
-		s.guard.haltWithStoreError("log store: failed to write entries %d to %d", w.firstIndex, w.lastIndex)
+		s.storeGuard.haltWithStoreError("log store: failed to write entries %d to %d", w.firstIndex, w.lastIndex)
 	}
 }
 

@@ -3,7 +3,7 @@ package raftwire
 import "errors"
 
 var (
-	// ErrMembersChanged means that a conditional membership change was not made. See WithMembersIndex.
+	// ErrMembersChanged means that a conditional membership change was not made. See WithExpectedMembersIndex.
 	ErrMembersChanged = errors.New("raftwire: the membership has changed")
 	// ErrNotLeader is returned when an operation requires the leader and this node is not the leader. If
 	// Proposal.Wait returns it, the entry is not in the log and never will be.
@@ -37,8 +37,8 @@ var (
 	ErrRestoreSnapshot = errors.New("failed to restore snapshot")
 	// ErrDiskStalled means that a disk operation exceeded its deadline (rule U5).
 	ErrDiskStalled = errors.New("the disk is stalled")
-	// ErrTransferStuck means that a leadership transfer never finished (rule U3).
-	ErrTransferStuck = errors.New("a stuck leadership transfer")
+	// ErrLeaderTransferStuck means that a leadership transfer never finished (rule U3).
+	ErrLeaderTransferStuck = errors.New("a stuck leadership transfer")
 	// ErrSnapshotLoop means that the node keeps receiving the same snapshot (rule U4).
 	ErrSnapshotLoop = errors.New("without making progress")
 )

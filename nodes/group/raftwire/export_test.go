@@ -3,7 +3,7 @@ package raftwire
 // The cluster tests use these to send messages as a node would.
 var (
 	EncodeAppend  = encodeAppend
-	EncodeInstall = encodeInstall
+	EncodeInstall = encodeInstallSnapshot
 	EncodeVote    = encodeVote
 )
 

@@ -9,24 +9,24 @@ import (
 // format is a version (1 byte), the Unix time in nanoseconds (8 bytes, big endian) and an optional
 // note from the proposer. Nodes ignore unknown versions, so the format can be extended.
 const (
-	extensionsVersion     = 1
-	extensionsHeaderBytes = 1 + 8
+	entryExtensionsVersion     = 1
+	entryExtensionsHeaderBytes = 1 + 8
 )
 
-func (r *Raft) encodeExtensions(note []byte) []byte {
+func (r *Raft) encodeEntryExtensions(note []byte) []byte {
 	if !r.cfg.RecordWallTime {
 		return nil
 	}
-	data := append(make([]byte, 0, extensionsHeaderBytes+len(note)), extensionsVersion)
+	data := append(make([]byte, 0, entryExtensionsHeaderBytes+len(note)), entryExtensionsVersion)
 	data = binary.BigEndian.AppendUint64(data, uint64(r.deps.Clocks.Wall().UnixNano()))
 	return append(data, note...)
 }
 
-// decodeExtensions decodes the timestamp and note from an entry's extensions. It returns the zero time if
+// decodeEntryExtensions decodes the timestamp and note from an entry's extensions. It returns the zero time if
 // there is no timestamp.
-func decodeExtensions(extensions []byte) (at time.Time, note []byte) {
-	if len(extensions) < extensionsHeaderBytes || extensions[0] != extensionsVersion {
+func decodeEntryExtensions(extensions []byte) (at time.Time, note []byte) {
+	if len(extensions) < entryExtensionsHeaderBytes || extensions[0] != entryExtensionsVersion {
 		return time.Time{}, nil
 	}
-	return time.Unix(0, int64(binary.BigEndian.Uint64(extensions[1:]))), extensions[extensionsHeaderBytes:]
+	return time.Unix(0, int64(binary.BigEndian.Uint64(extensions[1:]))), extensions[entryExtensionsHeaderBytes:]
 }

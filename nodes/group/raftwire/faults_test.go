@@ -103,7 +103,7 @@ func TestU5_DiskStallEndsLeadership(t *testing.T) {
 		begun := monoClock.Now()
 		p := victim.raft.Propose([]byte("perhaps"))
 		require.Contains(t, <-victim.haltReasons, "disk is stalled")
-		require.Equal(t, raftwire.DefaultConfig().WriteDeadline, monoClock.Since(begun))
+		require.Equal(t, raftwire.DefaultConfig().DiskWriteTimeout, monoClock.Since(begun))
 		// Simulate the process exiting, so that the write never completes and cannot commit the entry.
 		c.net.Crash(victim.name)
 		disks[victim].writeErr.Store(new(error(syscall.EIO)))
@@ -289,11 +289,11 @@ func TestOpenRejectsInvalidConfigAndDeps(t *testing.T) {
 		"trailing":        func(c *raftwire.Config) { c.TrailingLogs = 0 },
 		"call timeout":    func(c *raftwire.Config) { c.CallTimeout = 0 },
 		"append timeout":  func(c *raftwire.Config) { c.AppendTimeout = 0 },
-		"chunk timeout":   func(c *raftwire.Config) { c.ChunkTimeout = 0 },
+		"chunk timeout":   func(c *raftwire.Config) { c.SnapshotChunkTimeout = 0 },
 		"restore timeout": func(c *raftwire.Config) { c.RestoreTimeout = 0 },
-		"write deadline":  func(c *raftwire.Config) { c.WriteDeadline = 0 },
-		"transfer bound":  func(c *raftwire.Config) { c.MaxTransferTime = time.Second },
-		"installs":        func(c *raftwire.Config) { c.MaxRepeatedInstalls = 1 },
+		"write deadline":  func(c *raftwire.Config) { c.DiskWriteTimeout = 0 },
+		"transfer bound":  func(c *raftwire.Config) { c.MaxLeaderTransferTime = time.Second },
+		"installs":        func(c *raftwire.Config) { c.MaxRepeatedSnapshots = 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := cfg

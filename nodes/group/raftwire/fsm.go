@@ -18,11 +18,11 @@ var (
 
 // fsm adapts StateMachine to Raft's interface.
 type fsm struct {
-	stateMachine StateMachine
-	storeGuard   *storeGuard
-	snapshots    *snapshotStore
-	appliedIndex atomic.Uint64
-	replayCost   replayCostTracker
+	stateMachine      StateMachine
+	storeGuard        *storeFailureGuard
+	snapshots         *snapshotStore
+	appliedIndex      atomic.Uint64
+	replayCostTracker replayCostTracker
 	// onConfigCommit is called with the index of each configuration that is committed.
 	onConfigCommit func(index uint64)
 }
@@ -36,11 +36,11 @@ type applyResult struct {
 // Apply executes a committed entry.
 func (f *fsm) Apply(e *raft.Log) any {
 	if m, timed := f.stateMachine.(ProposalInfoReceiver); timed {
-		m.SetProposalInfo(decodeExtensions(e.Extensions))
+		m.SetProposalInfo(decodeEntryExtensions(e.Extensions))
 	}
 	began := f.storeGuard.clock.Now()
 	response := f.stateMachine.Apply(e.Index, e.Term, e.Data)
-	f.replayCost.recordApplyTime(f.storeGuard.clock.Since(began))
+	f.replayCostTracker.recordApplyTime(f.storeGuard.clock.Since(began))
 	f.appliedIndex.Store(e.Index)
 	return applyResult{term: e.Term, response: response}
 }
@@ -56,7 +56,7 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 // has been applied since the last snapshot. This check is needed because Raft miscalculates the log
 // length after installing a snapshot, and calls Snapshot repeatedly.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	f.replayCost.totalApplyTime = 0
+	f.replayCostTracker.totalApplyTime = 0
 	if f.appliedIndex.Load() <= f.snapshots.lastSnapshotPosition().index {
 		return nil, raft.ErrNothingNewToSnapshot
 	}
@@ -91,7 +91,7 @@ type fsmSnapshot struct {
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	clock := s.fsm.storeGuard.clock
 	began := clock.Now()
-	defer func() { s.fsm.replayCost.lastSnapshotNanos.Store(int64(clock.Since(began))) }()
+	defer func() { s.fsm.replayCostTracker.lastSnapshotNanos.Store(int64(clock.Since(began))) }()
 	at := sink.(*snapshotSink).position
 	if err := snapshotfile.Write(sink, at.index, at.term, s.image); err != nil {
 		sink.Cancel()

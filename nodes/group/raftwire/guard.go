@@ -10,22 +10,22 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// storeGuard halts the process when a store fails or stalls (rules U5 and U8). Raft cannot handle store
+// storeFailureGuard halts the process when a store fails or stalls (rules U5 and U8). Raft cannot handle store
 // errors safely: it either panics or continues without knowing whether the write succeeded. A restart
 // recovers the true state from disk.
-type storeGuard struct {
+type storeFailureGuard struct {
 	clock            clockwork.Clock
 	operationTimeout time.Duration
 	halt             func(reason error)
 }
 
 // haltf stops the process. It does not return, even if halt returns.
-func (g *storeGuard) haltf(format string, args ...any) {
+func (g *storeFailureGuard) haltf(format string, args ...any) {
 	g.halt(fmt.Errorf(format, args...))
 	select {}
 }
 
-func (g *storeGuard) haltWithStoreError(format string, args ...any) {
+func (g *storeFailureGuard) haltWithStoreError(format string, args ...any) {
 	g.haltf("%w", &StoreError{fmt.Errorf(format, args...)})
 }
 
@@ -47,7 +47,7 @@ func (w *watchdog) Stop() {
 // If the process or VM is paused, a single timer could fire on resume before a completed call gets to
 // return. To avoid this, the last quarter of the deadline uses a second timer that is only started
 // once the first has fired.
-func (g *storeGuard) startWatchdog(operation string) *watchdog {
+func (g *storeFailureGuard) startWatchdog(operation string) *watchdog {
 	w, last := new(watchdog), g.operationTimeout/4
 	w.timer = g.clock.AfterFunc(g.operationTimeout-last, func() {
 		g.clock.AfterFunc(last, func() {
@@ -59,7 +59,7 @@ func (g *storeGuard) startWatchdog(operation string) *watchdog {
 	return w
 }
 
-func (g *storeGuard) haltOnStall(operation string) {
+func (g *storeFailureGuard) haltOnStall(operation string) {
 	testprobe.Reached(testprobe.RaftStoreStalled)
 	g.haltWithStoreError("%s took longer than %v: %w; check the disk and restart the node", operation, g.operationTimeout, ErrDiskStalled)
 }

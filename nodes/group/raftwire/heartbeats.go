@@ -23,9 +23,9 @@ type heartbeatSchedule struct {
 	nextTimeByNode map[string]time.Time
 }
 
-// reserveNextSlot returns how long to delay a heartbeat to node. A heartbeat that is already late
+// reserveNextSendTime returns how long to delay a heartbeat to node. A heartbeat that is already late
 // is sent immediately.
-func (s *heartbeatSchedule) reserveNextSlot(node string, now time.Time, period time.Duration) time.Duration {
+func (s *heartbeatSchedule) reserveNextSendTime(node string, now time.Time, period time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wait := min(max(s.nextTimeByNode[node].Sub(now), 0), period)
@@ -33,13 +33,13 @@ func (s *heartbeatSchedule) reserveNextSlot(node string, now time.Time, period t
 	return wait
 }
 
-// awaitHeartbeatSlot blocks until the next heartbeat to node is due.
-func (t *Transport) awaitHeartbeatSlot(node string) {
+// awaitHeartbeatDue blocks until the next heartbeat to node is due.
+func (t *Transport) awaitHeartbeatDue(node string) {
 	period := t.cfg.HeartbeatTimeout / heartbeatsPerTimeout
 	if period > t.cfg.LeaderLease/minHeartbeatsPerLease {
 		return
 	}
-	if wait := t.heartbeatSchedule.reserveNextSlot(node, t.clock.Now(), period); wait > 0 {
+	if wait := t.heartbeatSchedule.reserveNextSendTime(node, t.clock.Now(), period); wait > 0 {
 		ctx, cancel := t.contextWithTimeout(wait)
 		defer cancel()
 		<-ctx.Done()

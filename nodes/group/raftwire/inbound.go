@@ -98,10 +98,10 @@ func (t *Transport) serveSnapshotStream(ctx context.Context, in *peers.InboundSt
 	if err != nil {
 		return err
 	}
-	if len(received) == 0 || messageType(received[0]) != msgInstall {
+	if len(received) == 0 || messageType(received[0]) != msgInstallSnapshot {
 		return fmt.Errorf("%w: a bulk stream must begin with a snapshot header", errMalformed)
 	}
-	request, err := decodeInstall(received[1:], []byte(in.Hello.GetFromNode()))
+	request, err := decodeInstallSnapshot(received[1:], []byte(in.Hello.GetFromNode()))
 	if err == nil {
 		err = t.checkTermPlausible(in.Hello.GetFromNode(), request.Term)
 	}
@@ -164,7 +164,7 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 }
 
 func (r *snapshotReader) readChunk() ([]byte, error) {
-	if err := r.stream.SetReadDeadline(r.transport.deadlineAfter(r.transport.cfg.ChunkTimeout)); err != nil {
+	if err := r.stream.SetReadDeadline(r.transport.deadlineAfter(r.transport.cfg.SnapshotChunkTimeout)); err != nil {
 		return nil, err
 	}
 	chunk, err := r.frames.Read()

@@ -9,10 +9,10 @@ const (
 	maxEntriesPerAppend = 1024
 	// libraryMaxAppendEntries is the most entries that Raft itself puts into a request, whatever their size.
 	// addEntriesToAppend adds more until the request has targetAppendBytes. After a failure, that size is halved
-	// maxAppendHalvings times.
+	// maxAppendSizeHalvings times.
 	libraryMaxAppendEntries = 32
 	targetAppendBytes       = 1 << 20
-	maxAppendHalvings       = 6
+	maxAppendSizeHalvings   = 6
 	// maxMergedAppendBytes is the size at which a follower stops merging queued appends.
 	maxMergedAppendBytes = 4 << 20
 	// entriesSkippedOnConflict is how many entries a leader skips when its log conflicts with a follower's.
@@ -39,11 +39,11 @@ const (
 	maxCachedEntryBytes = 256 << 10
 	// campaignTimeout is how long Campaign waits for Raft to accept the request.
 	campaignTimeout = 100 * time.Millisecond
-	// If two proposals are rejected more than maxTransferRejectionGap apart, they are assumed to
+	// If two proposals are rejected more than leaderTransferGapThreshold apart, they are assumed to
 	// have been rejected by different leadership transfers.
-	maxTransferRejectionGap = 5 * time.Second
+	leaderTransferGapThreshold = 5 * time.Second
 	// repeatedLogInterval is the minimum interval between identical Raft log messages.
 	repeatedLogInterval = 10 * time.Second
-	// observationBufferSize is the capacity of the channel on which Raft reports state changes.
-	observationBufferSize = 64
+	// raftObserverChanSize is the capacity of the channel on which Raft reports state changes.
+	raftObserverChanSize = 64
 )

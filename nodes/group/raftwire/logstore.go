@@ -22,7 +22,7 @@ var (
 // process instead of returning an error.
 type logStore struct {
 	inner         raft.LogStore
-	guard         *storeGuard
+	storeGuard    *storeFailureGuard
 	cache         entryCache
 	configTracker configTracker
 	// pendingWrite is the background write in progress, or nil if all entries are durable.
@@ -38,8 +38,8 @@ type logStore struct {
 	changeNotifier changeNotifier
 }
 
-func newLogStore(inner raft.LogStore, g *storeGuard) *logStore {
-	return &logStore{inner: inner, guard: g, overdueWriteCh: make(chan struct{}, 1), overdueThreshold: g.operationTimeout}
+func newLogStore(inner raft.LogStore, g *storeFailureGuard) *logStore {
+	return &logStore{inner: inner, storeGuard: g, overdueWriteCh: make(chan struct{}, 1), overdueThreshold: g.operationTimeout}
 }
 
 // IsMonotonic reports whether the wrapped store forbids gaps. If it does, Raft must empty the store
@@ -53,7 +53,7 @@ func (s *logStore) IsMonotonic() bool {
 func (s *logStore) FirstIndex() (uint64, error) {
 	index, err := s.inner.FirstIndex()
 	if err != nil {
-		s.guard.haltWithStoreError("log store: failed to read first index: %w", err)
+		s.storeGuard.haltWithStoreError("log store: failed to read first index: %w", err)
 	}
 	return index, nil
 }
@@ -65,7 +65,7 @@ func (s *logStore) LastIndex() (uint64, error) {
 	}
 	index, err := s.inner.LastIndex()
 	if err != nil {
-		s.guard.haltWithStoreError("log store: failed to read last index: %w", err)
+		s.storeGuard.haltWithStoreError("log store: failed to read last index: %w", err)
 	}
 	return index, nil
 }
@@ -79,17 +79,17 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	if s.cache.get(index, e) {
 		return nil
 	}
-	watchdog := s.guard.startWatchdog("reading from the log store")
+	watchdog := s.storeGuard.startWatchdog("reading from the log store")
 	err := s.inner.GetLog(index, e)
 	watchdog.Stop()
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return raft.ErrLogNotFound
 	case err != nil:
-		s.guard.haltWithStoreError("log store: %w %d: %w", ErrReadEntry, index, err)
+		s.storeGuard.haltWithStoreError("log store: %w %d: %w", ErrReadEntry, index, err)
 	}
 	if err := verifyAndStripEntryTrailer(e, index); err != nil {
-		s.guard.haltWithStoreError("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))
+		s.storeGuard.haltWithStoreError("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))
 	}
 	s.configTracker.recordStartupEntry(e)
 	return nil
@@ -140,16 +140,16 @@ func (s *logStore) writeSync(entries []*raft.Log) {
 		withTrailer[i].Data = slab[begin:len(slab):len(slab)]
 		pointers[i] = &withTrailer[i]
 	}
-	watchdog := s.guard.startWatchdog("writing to the log store")
-	s.writeTimes.beginWrite(s.guard.clock.Now())
-	overdue := s.guard.clock.AfterFunc(s.writeTimes.overdueTimeout(s.overdueThreshold), func() { trySignal(s.overdueWriteCh) })
+	watchdog := s.storeGuard.startWatchdog("writing to the log store")
+	s.writeTimes.beginWrite(s.storeGuard.clock.Now())
+	overdue := s.storeGuard.clock.AfterFunc(s.writeTimes.overdueTimeout(s.overdueThreshold), func() { trySignal(s.overdueWriteCh) })
 	err := s.inner.StoreLogs(pointers)
 	overdue.Stop()
-	s.writeTimes.endWrite(s.guard.clock.Now())
+	s.writeTimes.endWrite(s.storeGuard.clock.Now())
 	watchdog.Stop()
 	if err != nil {
 		testprobe.Reached(testprobe.RaftLogStoreWriteFailed)
-		s.guard.haltWithStoreError("log store: failed to write %d entries: %w (the outcome is unknown); check the disk and restart the node",
+		s.storeGuard.haltWithStoreError("log store: failed to write %d entries: %w (the outcome is unknown); check the disk and restart the node",
 			len(entries), err)
 	}
 	s.bytesWritten.Add(uint64(size))
@@ -160,11 +160,11 @@ func (s *logStore) writeSync(entries []*raft.Log) {
 func (s *logStore) DeleteRange(first, last uint64) error {
 	s.sync() // finish any background write first (rule E6)
 	s.cache.dropRange(first, last)
-	watchdog := s.guard.startWatchdog("deleting from the log store")
+	watchdog := s.storeGuard.startWatchdog("deleting from the log store")
 	err := s.inner.DeleteRange(first, last)
 	watchdog.Stop()
 	if err != nil {
-		s.guard.haltWithStoreError("log store: failed to delete entries %d to %d: %w", first, last, err)
+		s.storeGuard.haltWithStoreError("log store: failed to delete entries %d to %d: %w", first, last, err)
 	}
 	return nil
 }

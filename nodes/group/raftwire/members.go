@@ -13,9 +13,9 @@ import (
 // address and change atomically with it. The disk ID follows a "#", as in "10.0.0.1:7411#6b1f...". A
 // trailing "+" marks a joining member, and "=n3" means that it replaces n3.
 const (
-	diskIDSeparator   = "#"
-	joiningSuffix     = "+"
-	replacesSeparator = "="
+	diskIDSeparator       = "#"
+	joiningMemberSuffix   = "+"
+	replacedNodeSeparator = "="
 )
 
 // encodeAddress encodes the member's address and attributes for the Raft configuration.
@@ -25,18 +25,18 @@ func (s Server) encodeAddress() raft.ServerAddress {
 		encoded += diskIDSeparator + s.DiskID
 	}
 	if s.IsJoining {
-		encoded += joiningSuffix
+		encoded += joiningMemberSuffix
 	}
 	if s.ReplacesNode != "" {
-		encoded += replacesSeparator + s.ReplacesNode
+		encoded += replacedNodeSeparator + s.ReplacesNode
 	}
 	return raft.ServerAddress(encoded)
 }
 
 func decodeServer(s raft.Server) Server {
 	address, disk, _ := strings.Cut(string(s.Address), diskIDSeparator)
-	disk, replaces, _ := strings.Cut(disk, replacesSeparator)
-	disk, joining := strings.CutSuffix(disk, joiningSuffix)
+	disk, replaces, _ := strings.Cut(disk, replacedNodeSeparator)
+	disk, joining := strings.CutSuffix(disk, joiningMemberSuffix)
 	return Server{
 		Node: string(s.ID), Address: address, DiskID: disk, IsVoter: s.Suffrage == raft.Voter, IsJoining: joining, ReplacesNode: replaces,
 	}
@@ -45,8 +45,8 @@ func decodeServer(s raft.Server) Server {
 // CheckAddress returns an error if address is not in host:port form, or if it contains the reserved
 // characters "#" or "+".
 func CheckAddress(address string) error {
-	if !strings.Contains(address, ":") || strings.ContainsAny(address, diskIDSeparator+joiningSuffix) {
-		return fmt.Errorf("raftwire: invalid address %q: use host:port with no %s or %s characters", address, diskIDSeparator, joiningSuffix)
+	if !strings.Contains(address, ":") || strings.ContainsAny(address, diskIDSeparator+joiningMemberSuffix) {
+		return fmt.Errorf("raftwire: invalid address %q: use host:port with no %s or %s characters", address, diskIDSeparator, joiningMemberSuffix)
 	}
 	return nil
 }
@@ -67,17 +67,17 @@ func (r *Raft) Voters() []Server {
 	return slices.DeleteFunc(r.Members(), func(s Server) bool { return !s.IsVoter })
 }
 
-type membersIndexKey struct{}
+type membersIndexContextKey struct{}
 
-// WithMembersIndex returns a context in which PutMember, DemoteVoter and RemoveMember fail with ErrMembersChanged
+// WithExpectedMembersIndex returns a context in which PutMember, DemoteVoter and RemoveMember fail with ErrMembersChanged
 // unless the latest membership change has the given index. An index of 0 sets no condition.
-func WithMembersIndex(ctx context.Context, index uint64) context.Context {
-	return context.WithValue(ctx, membersIndexKey{}, index)
+func WithExpectedMembersIndex(ctx context.Context, index uint64) context.Context {
+	return context.WithValue(ctx, membersIndexContextKey{}, index)
 }
 
-// CheckMembersIndex returns ErrMembersChanged if the index from WithMembersIndex is out of date.
+// CheckMembersIndex returns ErrMembersChanged if the index from WithExpectedMembersIndex is out of date.
 func (r *Raft) CheckMembersIndex(ctx context.Context) error {
-	if expected, _ := ctx.Value(membersIndexKey{}).(uint64); expected != 0 && expected != r.MembersIndex() {
+	if expected, _ := ctx.Value(membersIndexContextKey{}).(uint64); expected != 0 && expected != r.MembersIndex() {
 		return ErrMembersChanged
 	}
 	return nil
@@ -89,7 +89,7 @@ func (r *Raft) changeMembers(ctx context.Context, begin func(expected uint64) ra
 	if err := r.CheckMembersIndex(ctx); err != nil {
 		return err
 	}
-	expected, _ := ctx.Value(membersIndexKey{}).(uint64)
+	expected, _ := ctx.Value(membersIndexContextKey{}).(uint64)
 	err := r.awaitFuture(ctx, func() raft.Future { return begin(expected) })
 	if IsRejection(err) && expected != 0 && r.log.configTracker.latestIndex.Load() > expected { // Raft's own error is untyped
 		return ErrMembersChanged

@@ -135,7 +135,7 @@ func (p *appendPipeline) awaitResponse(f *appendFuture) error {
 	if err := p.transport.decodeResponse(frame, p.outbound.Node, f.response); err != nil {
 		return err
 	}
-	p.transport.appendLimits.recordResponse(p.outbound.Node, p.transport.clock.Since(f.sentAt), p.transport.cfg.AppendTimeout)
+	p.transport.appendSizeLimiter.recordResponse(p.outbound.Node, p.transport.clock.Since(f.sentAt), p.transport.cfg.AppendTimeout)
 	p.transport.handleAppendResponse(p.outbound.Node, f.request, f.response)
 	p.allowIdleIfCaughtUp(f)
 	return nil

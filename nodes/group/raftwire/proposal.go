@@ -38,12 +38,12 @@ func (r *Raft) Propose(data []byte, note ...byte) *Proposal {
 		p.complete(nil, 0, 0, fmt.Errorf("%w: %d bytes, limit %d", ErrEntryTooLarge, size, r.cfg.MaxEntryBytes))
 		return p
 	}
-	if !r.proposals.add(p, r.deps.Clocks.Mono.Now()) {
+	if !r.pendingProposals.add(p, r.deps.Clocks.Mono.Now()) {
 		p.complete(nil, 0, 0, fmt.Errorf("%w: %w", ErrNotLeader, ErrStopped))
 		return p
 	}
-	future := r.raft.ApplyLog(raft.Log{Data: data, Extensions: r.encodeExtensions(note)}, 0 /* no timeout */)
-	setFutureShutdownCh(future, r.proposals.raftStoppedCh)
+	future := r.raft.ApplyLog(raft.Log{Data: data, Extensions: r.encodeEntryExtensions(note)}, 0 /* no timeout */)
+	setFutureShutdownCh(future, r.pendingProposals.raftStoppedCh)
 	go r.awaitProposal(p, future)
 	return p
 }
@@ -59,11 +59,11 @@ func (r *Raft) IsWaitingForNetwork() bool {
 	if isWriting {
 		return false
 	}
-	age := r.proposals.oldestAge(r.deps.Clocks.Mono.Now())
-	r.proposals.mu.Lock()
-	defer r.proposals.mu.Unlock()
-	return r.CommitIndex()+uint64(len(r.proposals.submitTimes)) <= r.LastIndex() &&
-		max(age, r.proposals.lastProposalLatency) >= 2*writeTime+minNetworkWait
+	age := r.pendingProposals.oldestAge(r.deps.Clocks.Mono.Now())
+	r.pendingProposals.mu.Lock()
+	defer r.pendingProposals.mu.Unlock()
+	return r.CommitIndex()+uint64(len(r.pendingProposals.submitTimes)) <= r.LastIndex() &&
+		max(age, r.pendingProposals.lastProposalLatency) >= 2*writeTime+minNetworkWait
 }
 
 // setFutureShutdownCh makes future return when ended is closed. If Raft shuts down just as an entry
@@ -83,7 +83,7 @@ func (r *Raft) awaitProposal(p *Proposal, future raft.ApplyFuture) {
 		return // no response means that the process is halting in Apply
 	}
 	r.transferWatchdog.recordProposal(errors.Is(err, raft.ErrLeadershipTransferInProgress))
-	r.proposals.remove(p, r.deps.Clocks.Mono.Now())
+	r.pendingProposals.remove(p, r.deps.Clocks.Mono.Now())
 	if err != nil {
 		p.complete(nil, 0, 0, translateProposalError(err))
 		return

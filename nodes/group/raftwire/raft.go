@@ -19,10 +19,10 @@ type Raft struct {
 	transport          *Transport
 	fsm                *fsm
 	log                *logStore
-	stable             *stableStore
+	stableStore        *stableStore
 	snapshots          *snapshotStore
 	transferWatchdog   *leaderTransferWatchdog
-	proposals          pendingProposals
+	pendingProposals   pendingProposals
 	slowCommitDetector *slowCommitDetector
 	leaderChangeCh     chan struct{}
 	// unpersistedLeader is set when a new leader contacts this node while its disk is slow.
@@ -42,27 +42,27 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	if err := deps.validate(); err != nil {
 		return nil, err
 	}
-	g := &storeGuard{clock: deps.Clocks.Mono, operationTimeout: cfg.WriteDeadline, halt: deps.Halt}
+	g := &storeFailureGuard{clock: deps.Clocks.Mono, operationTimeout: cfg.DiskWriteTimeout, halt: deps.Halt}
 	r := &Raft{
 		cfg: cfg, deps: deps,
 		fsm: &fsm{
-			stateMachine: deps.StateMachine, storeGuard: g, replayCost: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)},
+			stateMachine: deps.StateMachine, storeGuard: g, replayCostTracker: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)},
 		},
 		log:                newLogStore(deps.Stores.Log, g),
-		transferWatchdog:   &leaderTransferWatchdog{clock: deps.Clocks.Mono, maxTransferTime: cfg.MaxTransferTime, storeGuard: g},
+		transferWatchdog:   &leaderTransferWatchdog{clock: deps.Clocks.Mono, maxTransferTime: cfg.MaxLeaderTransferTime, storeGuard: g},
 		leaderChangeCh:     make(chan struct{}, 1),
 		membershipCommitCh: make(chan struct{}, 1),
 		stopCh:             make(chan struct{}),
-		proposals:          pendingProposals{raftStoppedCh: make(chan struct{})},
+		pendingProposals:   pendingProposals{raftStoppedCh: make(chan struct{})},
 		slowCommitDetector: newSlowCommitDetector(cfg.HeartbeatTimeout),
 	}
 	r.log.overdueThreshold = cfg.HeartbeatTimeout
 	var err error
-	r.stable, err = openStableStore(deps.Stores.Stable, g)
+	r.stableStore, err = openStableStore(deps.Stores.Stable, g)
 	if err != nil {
 		return nil, err
 	}
-	r.stable.beforeTermWrite, r.stable.plannedVote = r.log.syncBeforeNewTerm, r.plannedVote
+	r.stableStore.onBeforeTermWrite, r.stableStore.plannedVoteFunc = r.log.syncBeforeNewTerm, r.predictVoteCandidate
 	r.snapshots, err = openSnapshotStore(deps.Stores.Snapshots, g)
 	if err != nil {
 		return nil, err
@@ -73,25 +73,25 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	}
 	last, _ := r.log.LastIndex()
 	if last == 0 && r.snapshots.lastSnapshotPosition().index == 0 {
-		r.stable.resetIncompleteBootstrap()
+		r.stableStore.resetIncompleteBootstrap()
 	}
-	if err := r.log.configTracker.loadPersisted(r.stable, r.snapshots); err != nil {
+	if err := r.log.configTracker.loadPersisted(r.stableStore, r.snapshots); err != nil {
 		return nil, err
 	}
 	r.transport = newTransport(cfg, deps, &rpcDispatcher{
-		consumerCh: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, storeGuard: g,
+		consumerCh: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stableStore: r.stableStore, storeGuard: g,
 		clock:            deps.Clocks.Mono,
 		onAppend:         r.recordUnpersistedLeader,
 		leaderActivityCh: make(chan struct{}, 1),
-		electionTimer:    &electionTimer{cfg: cfg, clock: deps.Clocks.Mono, stable: r.stable},
-		timeouts: queueTimeouts{
+		electionTimer:    &electionTimer{cfg: cfg, clock: deps.Clocks.Mono, stableStore: r.stableStore},
+		queueTimeouts: queueTimeouts{
 			otherRPC: cfg.CallTimeout, vote: cfg.maxVoteWait(), appendEntries: cfg.AppendTimeout,
 			snapshotInstall: cfg.RestoreTimeout, heartbeatDiskWait: cfg.LeaderLease / 8,
 		},
-		installLoop: installLoopDetector{maxInstalls: cfg.MaxRepeatedInstalls},
+		snapshotLoopDetector: snapshotLoopDetector{maxInstalls: cfg.MaxRepeatedSnapshots},
 	})
 	r.transport.onHeartbeat = r.sampleCommitLatency
-	r.raft, err = raft.NewRaft(cfg.libraryConfig(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
+	r.raft, err = raft.NewRaft(cfg.libraryConfig(deps), r.fsm, r.log, r.stableStore, r.snapshots, r.transport)
 	if err != nil {
 		r.transport.Close()
 		return nil, fmt.Errorf("raftwire: %w", err)
@@ -132,11 +132,11 @@ func (c Config) libraryConfig(deps Deps) *raft.Config {
 
 // observeStateChanges logs Raft state changes and notifies subscribers.
 func (r *Raft) observeStateChanges() {
-	observations := make(chan raft.Observation, observationBufferSize)
+	observations := make(chan raft.Observation, raftObserverChanSize)
 	r.raft.RegisterObserver(raft.NewObserver(observations, false /* blocking */, func(o *raft.Observation) bool {
 		switch data := o.Data.(type) {
 		case raft.RequestVoteRequest: // the filter runs on the main loop, before Raft handles the request
-			r.stable.lastVoteRequest.Store(&data)
+			r.stableStore.lastVoteRequest.Store(&data)
 		case raft.RaftState, raft.LeaderObservation, raft.RequestPreVoteRequest:
 			return true
 		}
@@ -255,7 +255,7 @@ func (r *Raft) Shutdown(ctx context.Context) error {
 		r.log.drainWrites() // wait for any background write (rule E6)
 		ended <- err
 	}()
-	defer r.proposals.close()
+	defer r.pendingProposals.close()
 	select {
 	case err := <-ended:
 		return err
@@ -269,7 +269,7 @@ func (r *Raft) awaitFuture(ctx context.Context, begin func() raft.Future) error 
 	ended := make(chan error, 1)
 	go func() {
 		future := begin()
-		setFutureShutdownCh(future, r.proposals.raftStoppedCh)
+		setFutureShutdownCh(future, r.pendingProposals.raftStoppedCh)
 		ended <- future.Error()
 	}()
 	select {

@@ -38,7 +38,7 @@ func sampleFrames(*testing.T) map[string][]byte {
 		"vote":              encodeVote(nil, &raft.RequestVoteRequest{Term: 7, LastLogIndex: 300, LastLogTerm: 6, LeadershipTransfer: true}),
 		"pre-vote":          encodePreVote(nil, &raft.RequestPreVoteRequest{Term: 7, LastLogIndex: 300, LastLogTerm: 6}),
 		"timeout now":       encodeTimeoutNow(nil, &raft.TimeoutNowRequest{}),
-		"install":           encodeInstall(nil, install),
+		"install":           encodeInstallSnapshot(nil, install),
 		"append reply":      reply(&raft.AppendEntriesResponse{Term: 7, LastLog: 300, Success: true}),
 		"append rejection":  reply(&raft.AppendEntriesResponse{Term: 7, LastLog: 300, NoRetryBackoff: true}),
 		"vote reply":        reply(&raft.RequestVoteResponse{Term: 7, Granted: true}),

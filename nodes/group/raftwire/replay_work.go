@@ -37,11 +37,11 @@ func (r *Raft) snapshotWhenDue() {
 		select {
 		case <-r.stopCh:
 			return
-		case <-r.fsm.replayCost.snapshotDueCh:
+		case <-r.fsm.replayCostTracker.snapshotDueCh:
 		}
 		_ = r.Snapshot(context.Background()) // Raft logs the error, and later entries trigger a retry
 		select {
-		case <-r.fsm.replayCost.snapshotDueCh: // discard a signal based on the previous snapshot's duration
+		case <-r.fsm.replayCostTracker.snapshotDueCh: // discard a signal based on the previous snapshot's duration
 		default:
 		}
 	}

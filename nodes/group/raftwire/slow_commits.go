@@ -10,10 +10,10 @@ const (
 	minSlowCommitLatency = time.Second
 	// slowCommitBudgetFactor is how much delay a leader may accumulate, in multiples of that latency.
 	slowCommitBudgetFactor = 8
-	// The budget doubles each time the node resigns, at most maxBudgetDoublings times. This limits
-	// elections when every leader is slow. It is reset after budgetResetInterval without a slow commit.
-	maxBudgetDoublings  = 6
-	budgetResetInterval = time.Hour
+	// The budget doubles each time the node resigns, at most maxSlowCommitDoublings times. This limits
+	// elections when every leader is slow. It is reset after slowCommitResetInterval without a slow commit.
+	maxSlowCommitDoublings  = 6
+	slowCommitResetInterval = time.Hour
 )
 
 // slowCommitDetector detects a leader whose commits stay slow even though its heartbeats arrive. It is a
@@ -44,17 +44,17 @@ func (r *Raft) sampleCommitLatency(term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := r.deps.Clocks.Mono.Now()
-	if term < c.term || r.proposals.oldestAge(now) < c.latencyThreshold {
+	if term < c.term || r.pendingProposals.oldestAge(now) < c.latencyThreshold {
 		return
 	}
 	if term > c.term {
 		if r.transport.hasResigned(c.term) {
-			c.budgetDoublings = min(c.budgetDoublings+1, maxBudgetDoublings)
+			c.budgetDoublings = min(c.budgetDoublings+1, maxSlowCommitDoublings)
 		}
 		c.term, c.accumulatedDelay = term, 0
 	}
 	elapsed := now.Sub(c.lastSlowSampleAt)
-	if elapsed > budgetResetInterval {
+	if elapsed > slowCommitResetInterval {
 		c.budgetDoublings = 0
 	}
 	budget := slowCommitBudgetFactor * c.latencyThreshold << c.budgetDoublings

@@ -15,8 +15,8 @@ import (
 const (
 	// slowWriteThreshold is the threshold for recording a write as slow.
 	slowWriteThreshold = 250 * time.Millisecond
-	// Consecutive writes that each take at least slowStreakThreshold are treated as one long write.
-	slowStreakThreshold = 100 * time.Millisecond
+	// Consecutive writes that each take at least slowWriteStreakThreshold are treated as one long write.
+	slowWriteStreakThreshold = 100 * time.Millisecond
 )
 
 // writeTimeTracker measures the writes to one store, which happen one at a time.
@@ -30,7 +30,7 @@ type writeTimeTracker struct {
 	lastSlowDuration time.Duration
 	lastSlowAt       time.Time
 	// slowStreakDuration is the total duration of the latest consecutive writes that each took at
-	// least slowStreakThreshold.
+	// least slowWriteStreakThreshold.
 	slowStreakDuration time.Duration
 	// averageDuration is a moving average of write durations. Each sample is capped at slowWriteThreshold.
 	averageDuration time.Duration
@@ -41,7 +41,7 @@ type writeTimeTracker struct {
 func (w *writeTimeTracker) overdueTimeout(limit time.Duration) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return min(max(limit-w.slowStreakDuration, slowStreakThreshold), limit)
+	return min(max(limit-w.slowStreakDuration, slowWriteStreakThreshold), limit)
 }
 
 func (w *writeTimeTracker) beginWrite(now time.Time) {
@@ -57,7 +57,7 @@ func (w *writeTimeTracker) endWrite(now time.Time) {
 	w.lastDuration = took
 	w.averageDuration += (min(took, slowWriteThreshold) - w.averageDuration) / 4
 	w.slowStreakDuration += took
-	if took < slowStreakThreshold {
+	if took < slowWriteStreakThreshold {
 		w.slowStreakDuration = 0
 	}
 	if took >= slowWriteThreshold {
@@ -90,7 +90,7 @@ func (w *writeTimeTracker) slowestRecentWrite(now time.Time, within time.Duratio
 // window. It never blocks on the disk.
 func (r *Raft) SlowestRecentWrite(within time.Duration) time.Duration {
 	now := r.deps.Clocks.Mono.Now()
-	return max(r.log.writeTimes.slowestRecentWrite(now, within), r.stable.writeTimes.slowestRecentWrite(now, within))
+	return max(r.log.writeTimes.slowestRecentWrite(now, within), r.stableStore.writeTimes.slowestRecentWrite(now, within))
 }
 
 // EstimatedWriteTime estimates how long this node takes to store an entry. It is at least
@@ -138,7 +138,7 @@ func (r *Raft) state() State {
 func (d *rpcDispatcher) deliverHeartbeat(
 	ctx context.Context, until time.Time, rpc raft.RPC, responses chan raft.RPCResponse,
 ) (raft.RPCResponse, error) {
-	if soon := d.clock.Now().Add(d.timeouts.heartbeatDiskWait); soon.Before(until) {
+	if soon := d.clock.Now().Add(d.queueTimeouts.heartbeatDiskWait); soon.Before(until) {
 		response, err := d.deliverToRaft(ctx, soon, rpc, responses)
 		if !errors.Is(err, errQueueTimeout) {
 			return response, err
@@ -170,7 +170,7 @@ type unpersistedLeader struct {
 // client requests can be forwarded to the new leader in the meantime.
 func (r *Raft) recordUnpersistedLeader(request *raft.AppendEntriesRequest) {
 	running := r.log.configTracker.raft.Load()
-	if running == nil || request.Term <= running.CurrentTerm() || r.SlowestRecentWrite(r.cfg.WriteDeadline) < slowWriteThreshold {
+	if running == nil || request.Term <= running.CurrentTerm() || r.SlowestRecentWrite(r.cfg.DiskWriteTimeout) < slowWriteThreshold {
 		return
 	}
 	r.unpersistedLeader.Store(&unpersistedLeader{raft.ServerID(request.ID), request.Term, r.deps.Clocks.Mono.Now()})

@@ -26,10 +26,10 @@ const pausedElectionTimeout = time.Hour
 
 // electionTimer controls Raft's election timer. It is safe for concurrent use.
 type electionTimer struct {
-	cfg    Config
-	clock  clockwork.Clock
-	stable *stableStore
-	raft   atomic.Pointer[raft.Raft] // nil until Raft runs
+	cfg         Config
+	clock       clockwork.Clock
+	stableStore *stableStore
+	raft        atomic.Pointer[raft.Raft] // nil until Raft runs
 
 	mu       sync.Mutex
 	isPaused bool
@@ -101,7 +101,7 @@ func (e *electionTimer) pauseForOwnVote() {
 // scheduleResume ends the pause after a delay that lets Raft see it and begin writing its vote.
 func (e *electionTimer) scheduleResume() {
 	e.clock.AfterFunc(e.cfg.ElectionTimeout/32, func() {
-		if _, isWriting := e.stable.writeTimes.latestWrite(); isWriting {
+		if _, isWriting := e.stableStore.writeTimes.latestWrite(); isWriting {
 			e.scheduleResume()
 			return
 		}
@@ -144,13 +144,13 @@ func (e *electionTimer) isSlowElectionActive() bool {
 	defer e.mu.Unlock()
 	now := e.clock.Now()
 	return now.Sub(e.lastPendingVoteAt) < e.cfg.ElectionTimeout ||
-		e.stable.writeTimes.slowestRecentWrite(now, e.cfg.ElectionTimeout) >= slowWriteThreshold
+		e.stableStore.writeTimes.slowestRecentWrite(now, e.cfg.ElectionTimeout) >= slowWriteThreshold
 }
 
 func isVoteInProgressFrame(payload []byte) bool { return bytes.Equal(payload, voteInProgressPayload) }
 
 // maxVoteWait returns how long a voter keeps a candidate waiting.
-func (c Config) maxVoteWait() time.Duration { return max(c.WriteDeadline/2, c.CallTimeout) }
+func (c Config) maxVoteWait() time.Duration { return max(c.DiskWriteTimeout/2, c.CallTimeout) }
 
 // reportPendingVote sends pending-vote frames until stop is called, if request is a vote request. It
 // gives up on a stalled disk, which must not delay an election among the other nodes.
@@ -183,9 +183,9 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 	}
 }
 
-// plannedVote returns the candidate that Raft is about to vote for in a term that it is entering, or nil.
+// predictVoteCandidate returns the candidate that Raft is about to vote for in a term that it is entering, or nil.
 // It runs on Raft's main loop, so the log cannot change concurrently.
-func (r *Raft) plannedVote(term uint64, request *raft.RequestVoteRequest) []byte {
+func (r *Raft) predictVoteCandidate(term uint64, request *raft.RequestVoteRequest) []byte {
 	running := r.log.configTracker.raft.Load()
 	if running == nil {
 		return nil

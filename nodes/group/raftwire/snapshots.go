@@ -26,8 +26,8 @@ func (p logPosition) isOlderThan(q logPosition) bool {
 // snapshotStore wraps the snapshot store. It rejects stale snapshots (rule U9) and halts the process
 // on storage errors.
 type snapshotStore struct {
-	inner raft.SnapshotStore
-	guard *storeGuard
+	inner      raft.SnapshotStore
+	storeGuard *storeFailureGuard
 	// publishMu serializes snapshot completion.
 	publishMu      sync.Mutex
 	newestPosition atomic.Pointer[logPosition]
@@ -35,8 +35,8 @@ type snapshotStore struct {
 	membersIndex atomic.Uint64
 }
 
-func openSnapshotStore(inner raft.SnapshotStore, g *storeGuard) (*snapshotStore, error) {
-	s := &snapshotStore{inner: inner, guard: g}
+func openSnapshotStore(inner raft.SnapshotStore, g *storeFailureGuard) (*snapshotStore, error) {
+	s := &snapshotStore{inner: inner, storeGuard: g}
 	s.newestPosition.Store(&logPosition{})
 	kept, err := inner.List()
 	if err != nil {
@@ -62,11 +62,11 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	if newest := s.lastSnapshotPosition(); index <= newest.index {
 		return nil, fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrStaleSnapshot, index, newest.index)
 	}
-	watchdog := s.guard.startWatchdog("creating a snapshot")
+	watchdog := s.storeGuard.startWatchdog("creating a snapshot")
 	inner, err := s.inner.Create(version, index, term, configuration, configurationIndex, trans)
 	watchdog.Stop()
 	if err != nil {
-		s.guard.haltWithStoreError("snapshot store: failed to create snapshot at index %d: %w", index, err)
+		s.storeGuard.haltWithStoreError("snapshot store: failed to create snapshot at index %d: %w", index, err)
 	}
 	return &snapshotSink{store: s, inner: inner, position: logPosition{index, term}, membersIndex: configurationIndex}, nil
 }
@@ -75,14 +75,14 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	kept, err := s.inner.List()
 	if err != nil {
-		s.guard.haltWithStoreError("snapshot store: %w", err)
+		s.storeGuard.haltWithStoreError("snapshot store: %w", err)
 	}
 	return kept, nil
 }
 
 // Open opens a snapshot. It fails only if a newer snapshot has replaced this one in the meantime.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	watchdog := s.guard.startWatchdog("opening a snapshot")
+	watchdog := s.storeGuard.startWatchdog("opening a snapshot")
 	meta, source, err := s.inner.Open(id)
 	watchdog.Stop()
 	if err == nil {
@@ -90,7 +90,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	}
 	kept, _ := s.List()
 	if slices.ContainsFunc(kept, func(m *raft.SnapshotMeta) bool { return m.ID == id }) {
-		s.guard.haltWithStoreError("snapshot store: failed to open %s: %w", id, err)
+		s.storeGuard.haltWithStoreError("snapshot store: failed to open %s: %w", id, err)
 	}
 	return nil, nil, fmt.Errorf("raftwire: snapshot %s was replaced by a newer one: %w", id, err)
 }
@@ -112,11 +112,11 @@ func (s *snapshotSink) ID() string { return s.inner.ID() }
 
 // Write appends to the snapshot. It halts the process instead of returning an error.
 func (s *snapshotSink) Write(p []byte) (int, error) {
-	watchdog := s.store.guard.startWatchdog("writing a snapshot")
+	watchdog := s.store.storeGuard.startWatchdog("writing a snapshot")
 	n, err := s.inner.Write(p)
 	watchdog.Stop()
 	if err != nil {
-		s.store.guard.haltWithStoreError("snapshot store: failed to write snapshot at index %d: %w", s.position.index, err)
+		s.store.storeGuard.haltWithStoreError("snapshot store: failed to write snapshot at index %d: %w", s.position.index, err)
 	}
 	return n, nil
 }
@@ -138,11 +138,11 @@ func (s *snapshotSink) publish() error {
 		s.Cancel()
 		return fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrStaleSnapshot, s.position.index, newest.index)
 	}
-	watchdog := s.store.guard.startWatchdog("finishing a snapshot")
+	watchdog := s.store.storeGuard.startWatchdog("finishing a snapshot")
 	err := s.inner.Close()
 	watchdog.Stop()
 	if err != nil {
-		s.store.guard.haltWithStoreError("snapshot store: failed to finalize snapshot at index %d: %w", s.position.index, err)
+		s.store.storeGuard.haltWithStoreError("snapshot store: failed to finalize snapshot at index %d: %w", s.position.index, err)
 	}
 	s.store.newestPosition.Store(&s.position)
 	s.store.membersIndex.Store(s.membersIndex)
@@ -156,7 +156,7 @@ func (s *snapshotSink) Cancel() error {
 	}
 	s.closed = true
 	if err := s.inner.Cancel(); err != nil {
-		s.store.guard.haltWithStoreError("snapshot store: failed to discard snapshot at index %d: %w", s.position.index, err)
+		s.store.storeGuard.haltWithStoreError("snapshot store: failed to discard snapshot at index %d: %w", s.position.index, err)
 	}
 	return nil
 }

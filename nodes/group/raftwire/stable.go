@@ -31,19 +31,19 @@ const (
 // If Raft enters a term in order to vote in it, stableStore writes that record at once, instead of the
 // term. This halves the syncs in an election (rule U18).
 type stableStore struct {
-	inner raft.StableStore
-	guard *storeGuard
-	// beforeTermWrite, if not nil, is called before a term is written.
-	beforeTermWrite func()
-	// plannedVote, if not nil, returns the candidate to vote for when entering a term, or nil.
-	plannedVote func(term uint64, request *raft.RequestVoteRequest) []byte
+	inner      raft.StableStore
+	storeGuard *storeFailureGuard
+	// onBeforeTermWrite, if not nil, is called before a term is written.
+	onBeforeTermWrite func()
+	// plannedVoteFunc, if not nil, returns the candidate to vote for when entering a term, or nil.
+	plannedVoteFunc func(term uint64, request *raft.RequestVoteRequest) []byte
 	// lastVoteRequest is the request that Raft is handling, or handled last.
 	lastVoteRequest atomic.Pointer[raft.RequestVoteRequest]
 	writeTimes      writeTimeTracker
 
-	// lockCh is the lock for writes and the fields below. A channel lets virtual time advance while
+	// mutexCh is the lock for writes and the fields below. A channel lets virtual time advance while
 	// a test waits for it.
-	lockCh              chan struct{}
+	mutexCh             chan struct{}
 	term                uint64
 	vote                voteRecord
 	bufferedVoteTerm    uint64
@@ -60,8 +60,8 @@ func (v voteRecord) equals(other voteRecord) bool {
 }
 
 func (s *stableStore) lock() (unlock func()) {
-	s.lockCh <- struct{}{}
-	return func() { <-s.lockCh }
+	s.mutexCh <- struct{}{}
+	return func() { <-s.mutexCh }
 }
 
 // resetIncompleteBootstrap resets the term of a node that stopped during Bootstrap, after it wrote the
@@ -74,8 +74,8 @@ func (s *stableStore) resetIncompleteBootstrap() {
 }
 
 // openStableStore reads the term and the vote.
-func openStableStore(inner raft.StableStore, g *storeGuard) (*stableStore, error) {
-	s := &stableStore{inner: inner, guard: g, lockCh: make(chan struct{}, 1)}
+func openStableStore(inner raft.StableStore, g *storeFailureGuard) (*stableStore, error) {
+	s := &stableStore{inner: inner, storeGuard: g, mutexCh: make(chan struct{}, 1)}
 	term, err := s.load(keyCurrentTerm, 8)
 	if err != nil {
 		return nil, err
@@ -117,14 +117,14 @@ func (s *stableStore) load(key string, minBytes int) ([]byte, error) {
 
 // SetUint64 writes the current term, or buffers a vote's term until Set is called.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
-	if s.beforeTermWrite != nil && string(key) == keyCurrentTerm {
-		s.beforeTermWrite()
+	if s.onBeforeTermWrite != nil && string(key) == keyCurrentTerm {
+		s.onBeforeTermWrite()
 	}
 	defer s.lock()()
 	switch string(key) {
 	case keyCurrentTerm:
 		if value < s.term {
-			s.guard.haltf("stable store: refusing to decrease the term from %d to %d", s.term, value)
+			s.storeGuard.haltf("stable store: refusing to decrease the term from %d to %d", s.term, value)
 		}
 		if value == s.term {
 			return nil
@@ -133,7 +133,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	case keyVoteTerm:
 		s.bufferedVoteTerm, s.hasBufferedVoteTerm = value, true
 	default:
-		s.guard.haltf("stable store: write to unknown key %q", key)
+		s.storeGuard.haltf("stable store: write to unknown key %q", key)
 	}
 	return nil
 }
@@ -141,8 +141,8 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 // saveTerm enters a later term. The caller must hold the lock.
 func (s *stableStore) saveTerm(term uint64) {
 	var candidate []byte
-	if s.plannedVote != nil {
-		candidate = s.plannedVote(term, s.lastVoteRequest.Load())
+	if s.plannedVoteFunc != nil {
+		candidate = s.plannedVoteFunc(term, s.lastVoteRequest.Load())
 	}
 	if len(candidate) > 0 {
 		s.saveVote(voteRecord{term, candidate})
@@ -164,11 +164,11 @@ func (s *stableStore) saveVote(next voteRecord) {
 func (s *stableStore) Set(key, value []byte) error {
 	defer s.lock()()
 	if string(key) != keyVoteCandidate || !s.hasBufferedVoteTerm || len(value) == 0 {
-		s.guard.haltf("stable store: out-of-order write to key %q", key)
+		s.storeGuard.haltf("stable store: out-of-order write to key %q", key)
 	}
 	next := voteRecord{term: s.bufferedVoteTerm, candidate: append([]byte(nil), value...)}
 	if next.term < s.vote.term || next.term == s.vote.term && !next.equals(s.vote) {
-		s.guard.haltf("stable store: vote in term %d for %s conflicts with earlier vote in term %d for %s",
+		s.storeGuard.haltf("stable store: vote in term %d for %s conflicts with earlier vote in term %d for %s",
 			next.term, next.candidate, s.vote.term, s.vote.candidate)
 	}
 	s.saveVote(next)
@@ -178,25 +178,25 @@ func (s *stableStore) Set(key, value []byte) error {
 
 // save writes a value. The value is durable when save returns.
 func (s *stableStore) save(key string, data []byte) {
-	watchdog := s.guard.startWatchdog("writing to the stable store")
-	s.writeTimes.beginWrite(s.guard.clock.Now())
+	watchdog := s.storeGuard.startWatchdog("writing to the stable store")
+	s.writeTimes.beginWrite(s.storeGuard.clock.Now())
 	err := s.inner.Set([]byte(key), addValueTrailer(key, data))
-	s.writeTimes.endWrite(s.guard.clock.Now())
+	s.writeTimes.endWrite(s.storeGuard.clock.Now())
 	watchdog.Stop()
 	if err != nil {
-		s.guard.haltWithStoreError("stable store: failed to write %s: %w", key, err)
+		s.storeGuard.haltWithStoreError("stable store: failed to write %s: %w", key, err)
 	}
 }
 
 // LoadLocalValue returns a value that SaveLocalValue wrote, or nil if the key is missing.
 func (r *Raft) LoadLocalValue(key string) ([]byte, error) {
-	return r.stable.load(localKeyPrefix+key, 0)
+	return r.stableStore.load(localKeyPrefix+key, 0)
 }
 
 // SaveLocalValue durably stores a node-local value in the stable store. Raft does not use these values.
 func (r *Raft) SaveLocalValue(key string, data []byte) {
-	defer r.stable.lock()()
-	r.stable.save(localKeyPrefix+key, data)
+	defer r.stableStore.lock()()
+	r.stableStore.save(localKeyPrefix+key, data)
 }
 
 // GetUint64 returns the current term or the term of the last vote, or 0 if it is not set.
@@ -211,7 +211,7 @@ func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 		}
 		return s.vote.term, nil
 	}
-	s.guard.haltf("stable store: read of unknown key %q", key)
+	s.storeGuard.haltf("stable store: read of unknown key %q", key)
 	return 0, nil
 }
 
@@ -219,7 +219,7 @@ func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 func (s *stableStore) Get(key []byte) ([]byte, error) {
 	defer s.lock()()
 	if string(key) != keyVoteCandidate {
-		s.guard.haltf("stable store: read of unknown key %q", key)
+		s.storeGuard.haltf("stable store: read of unknown key %q", key)
 	}
 	return s.vote.candidate, nil
 }

@@ -92,8 +92,8 @@ func TestU8_AnyEntryCorruptionHalts(t *testing.T) {
 }
 
 func TestU8_NoStoreErrorReachesRaft(t *testing.T) {
-	snapshot := func(b *faultySnapshotStore, g *storeGuard) *snapshotStore {
-		s := &snapshotStore{inner: b, guard: g}
+	snapshot := func(b *faultySnapshotStore, g *storeFailureGuard) *snapshotStore {
+		s := &snapshotStore{inner: b, storeGuard: g}
 		s.newestPosition.Store(&logPosition{})
 		return s
 	}
@@ -104,48 +104,50 @@ func TestU8_NoStoreErrorReachesRaft(t *testing.T) {
 		}
 		return sink
 	}
-	for name, run := range map[string]func(g *storeGuard){
-		"append": func(g *storeGuard) {
+	for name, run := range map[string]func(g *storeFailureGuard){
+		"append": func(g *storeFailureGuard) {
 			newLogStore(&faultyLogStore{onStore: failWithDiskError}, g).StoreLogs(makeEntries(1, 1))
 		},
-		"append one": func(g *storeGuard) {
+		"append one": func(g *storeFailureGuard) {
 			newLogStore(&faultyLogStore{onStore: failWithDiskError}, g).StoreLog(makeEntries(1, 1)[0])
 		},
-		"read": func(g *storeGuard) {
+		"read": func(g *storeFailureGuard) {
 			newLogStore(&faultyLogStore{onGet: failWithDiskError}, g).GetLog(1, new(raft.Log))
 		},
-		"delete": func(g *storeGuard) { newLogStore(&faultyLogStore{onDelete: failWithDiskError}, g).DeleteRange(1, 2) },
-		"first index": func(g *storeGuard) {
+		"delete": func(g *storeFailureGuard) {
+			newLogStore(&faultyLogStore{onDelete: failWithDiskError}, g).DeleteRange(1, 2)
+		},
+		"first index": func(g *storeFailureGuard) {
 			newLogStore(&faultyLogStore{onFirstOrLastIndex: failWithDiskError}, g).FirstIndex()
 		},
-		"last index": func(g *storeGuard) {
+		"last index": func(g *storeFailureGuard) {
 			newLogStore(&faultyLogStore{onFirstOrLastIndex: failWithDiskError}, g).LastIndex()
 		},
-		"term": func(g *storeGuard) {
-			s := &stableStore{inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, guard: g, lockCh: make(chan struct{}, 1)}
+		"term": func(g *storeFailureGuard) {
+			s := &stableStore{inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, storeGuard: g, mutexCh: make(chan struct{}, 1)}
 			s.SetUint64([]byte(keyCurrentTerm), 5)
 		},
-		"vote": func(g *storeGuard) {
-			s := &stableStore{inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, guard: g, lockCh: make(chan struct{}, 1)}
+		"vote": func(g *storeFailureGuard) {
+			s := &stableStore{inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, storeGuard: g, mutexCh: make(chan struct{}, 1)}
 			s.SetUint64([]byte(keyVoteTerm), 5)
 			s.Set([]byte(keyVoteCandidate), []byte("n1"))
 		},
-		"create a snapshot": func(g *storeGuard) { create(snapshot(&faultySnapshotStore{onCreate: failWithDiskError}, g)) },
-		"write a snapshot": func(g *storeGuard) {
+		"create a snapshot": func(g *storeFailureGuard) { create(snapshot(&faultySnapshotStore{onCreate: failWithDiskError}, g)) },
+		"write a snapshot": func(g *storeFailureGuard) {
 			create(snapshot(&faultySnapshotStore{SnapshotStore: memstore.New(), onWrite: failWithDiskError}, g)).Write([]byte("x"))
 		},
-		"finish a snapshot": func(g *storeGuard) {
+		"finish a snapshot": func(g *storeFailureGuard) {
 			create(snapshot(&faultySnapshotStore{SnapshotStore: memstore.New(), onClose: failWithDiskError}, g)).Close()
 		},
-		"list snapshots": func(g *storeGuard) { snapshot(&faultySnapshotStore{onList: failWithDiskError}, g).List() },
-		"open a snapshot": func(g *storeGuard) {
+		"list snapshots": func(g *storeFailureGuard) { snapshot(&faultySnapshotStore{onList: failWithDiskError}, g).List() },
+		"open a snapshot": func(g *storeFailureGuard) {
 			disk := memstore.New()
 			s := snapshot(&faultySnapshotStore{SnapshotStore: disk, onOpen: failWithDiskError}, g)
 			sink := create(s)
 			sink.Close()
 			s.Open(sink.ID())
 		},
-		"restore a snapshot": func(g *storeGuard) {
+		"restore a snapshot": func(g *storeFailureGuard) {
 			(&fsm{storeGuard: g}).Restore(io.NopCloser(bytes.NewReader([]byte("nonsense, and enough of it for a head"))))
 		},
 	} {
@@ -165,23 +167,23 @@ func TestU8_FailedReadHaltsWithItsError(t *testing.T) {
 }
 
 func TestU5_StalledWriteHaltsAfterDeadline(t *testing.T) {
-	for name, run := range map[string]func(g *storeGuard, stall func() error){
-		"append": func(g *storeGuard, stall func() error) {
+	for name, run := range map[string]func(g *storeFailureGuard, stall func() error){
+		"append": func(g *storeFailureGuard, stall func() error) {
 			newLogStore(&faultyLogStore{LogStore: memstore.New(), onStore: stall}, g).StoreLogs(makeEntries(1, 1))
 		},
-		"delete": func(g *storeGuard, stall func() error) {
+		"delete": func(g *storeFailureGuard, stall func() error) {
 			newLogStore(&faultyLogStore{LogStore: memstore.New(), onDelete: stall}, g).DeleteRange(1, 1)
 		},
-		"read": func(g *storeGuard, stall func() error) {
+		"read": func(g *storeFailureGuard, stall func() error) {
 			newLogStore(&faultyLogStore{LogStore: memstore.New(), onGet: stall}, g).GetLog(1, new(raft.Log))
 		},
-		"vote": func(g *storeGuard, stall func() error) {
+		"vote": func(g *storeFailureGuard, stall func() error) {
 			stalled := &faultyStableStore{StableStore: memstore.New(), onSet: func(string) error { return stall() }}
-			s := &stableStore{inner: stalled, guard: g, lockCh: make(chan struct{}, 1)}
+			s := &stableStore{inner: stalled, storeGuard: g, mutexCh: make(chan struct{}, 1)}
 			s.SetUint64([]byte(keyCurrentTerm), 5)
 		},
-		"snapshot": func(g *storeGuard, stall func() error) {
-			s := &snapshotStore{inner: &faultySnapshotStore{SnapshotStore: memstore.New(), onClose: stall}, guard: g}
+		"snapshot": func(g *storeFailureGuard, stall func() error) {
+			s := &snapshotStore{inner: &faultySnapshotStore{SnapshotStore: memstore.New(), onClose: stall}, storeGuard: g}
 			s.newestPosition.Store(&logPosition{})
 			sink, _ := s.Create(1, 10, 1, raft.Configuration{}, 1, nil)
 			sink.Close()
@@ -191,7 +193,7 @@ func TestU5_StalledWriteHaltsAfterDeadline(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clock, h := clockwork.NewRealClock(), newHaltRecorder()
 				stalled, free := make(chan struct{}), make(chan struct{})
-				g := &storeGuard{clock: clock, operationTimeout: 10 * time.Second, halt: h.halt}
+				g := &storeFailureGuard{clock: clock, operationTimeout: 10 * time.Second, halt: h.halt}
 				returned := make(chan struct{})
 				go func() {
 					defer close(returned)
@@ -212,7 +214,7 @@ func TestU5_StalledWriteHaltsAfterDeadline(t *testing.T) {
 
 func TestU5_TimelyWriteDoesNotHalt(t *testing.T) {
 	clock, h := clockwork.NewFakeClock(), newHaltRecorder()
-	s := newLogStore(memstore.New(), &storeGuard{clock: clock, operationTimeout: time.Second, halt: h.halt})
+	s := newLogStore(memstore.New(), &storeFailureGuard{clock: clock, operationTimeout: time.Second, halt: h.halt})
 	require.NoError(t, s.StoreLogs(makeEntries(1, 1, 1)))
 	clock.Advance(time.Hour)
 	require.Empty(t, h.firstReason())
@@ -414,7 +416,7 @@ func TestU3_StuckTransferHaltsNode(t *testing.T) {
 	clock, h := clockwork.NewFakeClock(), newHaltRecorder()
 	fresh := func() *leaderTransferWatchdog {
 		return &leaderTransferWatchdog{
-			clock: clock, maxTransferTime: 15 * time.Second, storeGuard: &storeGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt},
+			clock: clock, maxTransferTime: 15 * time.Second, storeGuard: &storeFailureGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt},
 		}
 	}
 	reject := func(w *leaderTransferWatchdog, times int) {
@@ -432,7 +434,7 @@ func TestU3_StuckTransferHaltsNode(t *testing.T) {
 	t.Run("after a pause it is another transfer", func(t *testing.T) {
 		w := fresh()
 		reject(w, 15)
-		clock.Advance(maxTransferRejectionGap)
+		clock.Advance(leaderTransferGapThreshold)
 		reject(w, 15)
 	})
 	t.Run("rejected beyond the bound", func(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 // Integers are big endian. The checksum covers everything before it. An entry's checksum also
 // covers its extensions, and a value's checksum begins with its key.
 const (
-	trailerVersion    = 1
-	entryTrailerBytes = 8 + 8 + 1 + 1 + 4
-	valueTrailerBytes = 1 + 4
+	checksumTrailerVersion = 1
+	entryTrailerBytes      = 8 + 8 + 1 + 1 + 4
+	valueTrailerBytes      = 1 + 4
 )
 
 var crc32cTable = crc32.MakeTable(crc32.Castagnoli)
@@ -30,7 +30,7 @@ func appendEntryWithTrailer(dst []byte, e *raft.Log) []byte {
 	dst = append(dst, e.Data...)
 	dst = binary.BigEndian.AppendUint64(dst, e.Index)
 	dst = binary.BigEndian.AppendUint64(dst, e.Term)
-	dst = append(dst, byte(e.Type), trailerVersion)
+	dst = append(dst, byte(e.Type), checksumTrailerVersion)
 	return binary.BigEndian.AppendUint32(dst, entryChecksum(dst[begin:], e.Extensions))
 }
 
@@ -52,7 +52,7 @@ func verifyAndStripEntryTrailer(e *raft.Log, index uint64) error {
 	storedIndex, storedTerm := binary.BigEndian.Uint64(trailer), binary.BigEndian.Uint64(trailer[8:])
 	storedType, version := raft.LogType(trailer[16]), trailer[17]
 	switch {
-	case version != trailerVersion:
+	case version != checksumTrailerVersion:
 		return fmt.Errorf("%w: format version %d is unknown", ErrCorrupt, version)
 	case storedIndex != index || e.Index != index:
 		return fmt.Errorf("%w: entry %d (header: %d) is stored at index %d", ErrCorrupt, storedIndex, e.Index, index)
@@ -65,7 +65,7 @@ func verifyAndStripEntryTrailer(e *raft.Log, index uint64) error {
 }
 
 func addValueTrailer(key string, data []byte) []byte {
-	withTrailer := append(append(make([]byte, 0, len(data)+valueTrailerBytes), data...), trailerVersion)
+	withTrailer := append(append(make([]byte, 0, len(data)+valueTrailerBytes), data...), checksumTrailerVersion)
 	return binary.BigEndian.AppendUint32(withTrailer, valueChecksum(key, withTrailer))
 }
 
@@ -82,7 +82,7 @@ func verifyAndStripValueTrailer(key string, withTrailer []byte) ([]byte, error) 
 	if got := valueChecksum(key, withTrailer[:n+1]); got != sum {
 		return nil, fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrCorrupt, got, sum)
 	}
-	if withTrailer[n] != trailerVersion {
+	if withTrailer[n] != checksumTrailerVersion {
 		return nil, fmt.Errorf("%w: format version %d is unknown", ErrCorrupt, withTrailer[n])
 	}
 	return withTrailer[:n:n], nil

@@ -14,7 +14,7 @@ import (
 type leaderTransferWatchdog struct {
 	clock           clockwork.Clock
 	maxTransferTime time.Duration
-	storeGuard      *storeGuard
+	storeGuard      *storeFailureGuard
 
 	mu sync.Mutex
 	// firstRejectedAt and lastRejectedAt are the start and end of the current run of
@@ -25,7 +25,7 @@ type leaderTransferWatchdog struct {
 // recordProposal records whether a leadership transfer caused Raft to reject a proposal.
 func (t *leaderTransferWatchdog) recordProposal(rejected bool) {
 	if t.recordAndCheckStuck(rejected) {
-		t.storeGuard.haltf("%w has blocked all proposals for %v; restart the node to clear it", ErrTransferStuck, t.maxTransferTime)
+		t.storeGuard.haltf("%w has blocked all proposals for %v; restart the node to clear it", ErrLeaderTransferStuck, t.maxTransferTime)
 	}
 }
 
@@ -38,7 +38,7 @@ func (t *leaderTransferWatchdog) recordAndCheckStuck(rejected bool) bool {
 	}
 	now := t.clock.Now()
 	// A rejection after a long gap may be caused by a different transfer, so restart the measurement.
-	if t.firstRejectedAt.IsZero() || now.Sub(t.lastRejectedAt) > maxTransferRejectionGap {
+	if t.firstRejectedAt.IsZero() || now.Sub(t.lastRejectedAt) > leaderTransferGapThreshold {
 		t.firstRejectedAt = now
 	}
 	t.lastRejectedAt = now

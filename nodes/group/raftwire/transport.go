@@ -35,9 +35,9 @@ type Transport struct {
 	logger            *slog.Logger
 	onAppendAcked     func(node string, term, index uint64)
 	dispatcher        *rpcDispatcher
-	pool              streamPool
+	streamPool        streamPool
 	heartbeatSchedule heartbeatSchedule
-	appendLimits      appendLimits
+	appendSizeLimiter appendSizeLimiter
 	// onHeartbeat is called before each heartbeat is sent.
 	onHeartbeat func(term uint64)
 	// activeLeaderTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go
@@ -59,8 +59,8 @@ func newTransport(cfg Config, deps Deps, g *rpcDispatcher) *Transport {
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.heartbeatSchedule = heartbeatSchedule{startTime: t.clock.Now(), nextTimeByNode: map[string]time.Time{}}
-	t.appendLimits = appendLimits{limitHalvingsByNode: map[string]int{}}
-	t.pool = streamPool{transport: t, idleStreams: map[streamPoolKey][]*callStream{}, busyStreams: map[*callStream]struct{}{}}
+	t.appendSizeLimiter = appendSizeLimiter{limitHalvingsByNode: map[string]int{}}
+	t.streamPool = streamPool{transport: t, idleStreams: map[streamPoolKey][]*rpcStream{}, busyStreams: map[*rpcStream]struct{}{}}
 	deps.Peers.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.newStreamHandler(t.serveRaftStream))
 	deps.Peers.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.newStreamHandler(t.serveSnapshotStream))
 	return t
@@ -94,9 +94,9 @@ func (t *Transport) AppendEntries(
 	}
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
-		t.awaitHeartbeatSlot(string(id))
+		t.awaitHeartbeatDue(string(id))
 		t.onHeartbeat(request.Term)
-		err := t.pool.call(callSpec{string(id), streamClassHeartbeat, t.cfg.CallTimeout}, encode, response)
+		err := t.streamPool.call(rpcSpec{string(id), streamClassHeartbeat, t.cfg.CallTimeout}, encode, response)
 		if err == nil && response.Term > request.Term {
 			t.dispatcher.log.changeNotifier.notify() // wake the pipeline, since Raft ignores the term in heartbeat responses
 		}
@@ -108,12 +108,12 @@ func (t *Transport) AppendEntries(
 		return fmt.Errorf("raftwire: %w", err)
 	}
 	began := t.clock.Now()
-	err := t.pool.call(callSpec{string(id), streamClassAppend, t.cfg.AppendTimeout}, encode, response)
+	err := t.streamPool.call(rpcSpec{string(id), streamClassAppend, t.cfg.AppendTimeout}, encode, response)
 	if err != nil {
-		t.appendLimits.recordFailure(string(id), request)
+		t.appendSizeLimiter.recordFailure(string(id), request)
 		return err
 	}
-	t.appendLimits.recordResponse(string(id), t.clock.Since(began), t.cfg.AppendTimeout)
+	t.appendSizeLimiter.recordResponse(string(id), t.clock.Since(began), t.cfg.AppendTimeout)
 	t.handleAppendResponse(string(id), request, response)
 	return nil
 }
@@ -141,7 +141,7 @@ func (t *Transport) RequestVote(
 		*response = *rejection
 		return nil
 	}
-	return t.pool.call(callSpec{string(id), streamClassControl, t.cfg.CallTimeout},
+	return t.streamPool.call(rpcSpec{string(id), streamClassControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodeVote(dst, request) }, response)
 }
 
@@ -154,7 +154,7 @@ func (t *Transport) RequestPreVote(
 		return nil
 	}
 	defer t.dispatcher.electionTimer.trackPreVote(string(id), request)()
-	err := t.pool.call(callSpec{string(id), streamClassControl, t.cfg.CallTimeout},
+	err := t.streamPool.call(rpcSpec{string(id), streamClassControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodePreVote(dst, request) }, response)
 	if err == nil && response.Granted {
 		t.dispatcher.electionTimer.pauseForOwnVote()
@@ -172,7 +172,7 @@ func (t *Transport) RequestPreVote(
 func (t *Transport) TimeoutNow(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse,
 ) error {
-	return t.pool.call(callSpec{string(id), streamClassControl, t.cfg.CallTimeout},
+	return t.streamPool.call(rpcSpec{string(id), streamClassControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodeTimeoutNow(dst, request) }, response)
 }
 
@@ -201,9 +201,9 @@ func (t *Transport) InstallSnapshot(
 }
 
 func (t *Transport) sendSnapshot(out *peers.OutboundStream, request *raft.InstallSnapshotRequest, data io.Reader) error {
-	frame := endFrame(encodeInstall(beginFrame(nil), request))
+	frame := endFrame(encodeInstallSnapshot(beginFrame(nil), request))
 	for last := false; ; {
-		if err := writeFrame(out.Stream, frame, t.deadlineAfter(t.cfg.ChunkTimeout)); err != nil || last {
+		if err := writeFrame(out.Stream, frame, t.deadlineAfter(t.cfg.SnapshotChunkTimeout)); err != nil || last {
 			return err
 		}
 		frame = append(beginFrame(frame[:0]), make([]byte, snapshotChunkBytes)...)
@@ -219,7 +219,7 @@ func (t *Transport) sendSnapshot(out *peers.OutboundStream, request *raft.Instal
 // Close aborts all streams and calls and stops accepting requests.
 func (t *Transport) Close() error {
 	t.cancel()
-	t.pool.close()
+	t.streamPool.close()
 	return nil
 }
 

@@ -24,25 +24,25 @@ type voteFilter struct {
 	raft atomic.Pointer[raft.Raft] // nil until Raft runs
 	// isLeaderSuspected is set while this node considers its leader dead; see Raft.SetLeaderSuspected.
 	isLeaderSuspected atomic.Bool
-	restrictions      atomic.Pointer[VoteRestrictions]
+	voteRestrictions  atomic.Pointer[VoteRestrictions]
 }
 
 // VoteRestrictions is an upper bound on this node's earlier Raft activity, as reported by its peers. It matters if
 // the disk was restored from an old copy: the node may have voted in any term up to MaxTerm, and
 // acknowledged any entry up to the last one its peers have.
 type VoteRestrictions struct {
-	MaxTerm   uint64
-	lastEntry logPosition
-	// lastEntryDeadline is when the node stops requiring candidates to have lastEntry. The requirement has
+	MaxTerm           uint64
+	requiredLastEntry logPosition
+	// requiredEntryExpiresAt is when the node stops requiring candidates to have requiredLastEntry. The requirement has
 	// to expire, because every node with that entry may be permanently lost.
-	lastEntryDeadline time.Time
+	requiredEntryExpiresAt time.Time
 }
 
 // WithPeerState returns r updated with a peer's term and last log position.
 func (r VoteRestrictions) WithPeerState(term, lastTerm, lastIndex uint64) VoteRestrictions {
 	r.MaxTerm = max(r.MaxTerm, term)
-	if last := (logPosition{lastIndex, lastTerm}); r.lastEntry.isOlderThan(last) {
-		r.lastEntry = last
+	if last := (logPosition{lastIndex, lastTerm}); r.requiredLastEntry.isOlderThan(last) {
+		r.requiredLastEntry = last
 	}
 	return r
 }
@@ -51,15 +51,15 @@ func (r VoteRestrictions) WithPeerState(term, lastTerm, lastIndex uint64) VoteRe
 // bounds.MaxTerm. The node also rejects candidates whose logs end before the position recorded in
 // bounds, until it has that entry itself or the given duration has elapsed.
 func (r *Raft) AbstainFromVoting(bounds VoteRestrictions, within time.Duration) {
-	bounds.lastEntryDeadline = r.deps.Clocks.Mono.Now().Add(within)
-	r.transport.dispatcher.voteFilter.restrictions.Store(&bounds)
+	bounds.requiredEntryExpiresAt = r.deps.Clocks.Mono.Now().Add(within)
+	r.transport.dispatcher.voteFilter.voteRestrictions.Store(&bounds)
 }
 
 // rejectIfAbstaining returns a rejection if AbstainFromVoting forbids an incoming or outgoing vote
 // request, and nil otherwise. Pre-votes are allowed in any term, because they are not binding and
 // help a lagging candidate advance its term.
 func (d *rpcDispatcher) rejectIfAbstaining(request any) any {
-	bounds := d.voteFilter.restrictions.Load()
+	bounds := d.voteFilter.voteRestrictions.Load()
 	if bounds == nil {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (d *rpcDispatcher) rejectIfAbstaining(request any) any {
 // mayLackAckedEntries reports whether a log ending at last may be missing entries that this node
 // once acknowledged.
 func (d *rpcDispatcher) mayLackAckedEntries(bounds *VoteRestrictions, last logPosition) bool {
-	return last.isOlderThan(bounds.lastEntry) && !d.hasEntriesThrough(bounds.lastEntry) && d.clock.Now().Before(bounds.lastEntryDeadline)
+	return last.isOlderThan(bounds.requiredLastEntry) && !d.hasEntriesThrough(bounds.requiredLastEntry) && d.clock.Now().Before(bounds.requiredEntryExpiresAt)
 }
 
 // rewriteVoteRequest rewrites a vote request's header so that Raft decides by comparing logs. The vote still goes

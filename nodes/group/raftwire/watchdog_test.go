@@ -16,7 +16,7 @@ func TestProcessPauseIsNotDiskStall(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var halted atomic.Bool
 			clock := clockwork.NewFakeClock()
-			g := &storeGuard{clock: clock, operationTimeout: 10 * time.Second, halt: func(error) {
+			g := &storeFailureGuard{clock: clock, operationTimeout: 10 * time.Second, halt: func(error) {
 				halted.Store(true)
 				runtime.Goexit()
 			}}

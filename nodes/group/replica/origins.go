@@ -13,9 +13,9 @@ type CommandOrigin struct {
 	ClientAddress, Credential string
 }
 
-// AppendOrigin encodes a command's origin and appends it to note, the metadata stored with a log
+// AppendCommandOrigin encodes a command's origin and appends it to note, the metadata stored with a log
 // entry. command is the command's 1-based index in the entry.
-func AppendOrigin(note []byte, command int, o CommandOrigin) []byte {
+func AppendCommandOrigin(note []byte, command int, o CommandOrigin) []byte {
 	note = binary.AppendUvarint(note, uint64(command))
 	for _, text := range [...]string{o.RelayNode, o.ClientAddress, o.Credential} {
 		note = append(binary.AppendUvarint(note, uint64(len(text))), text...)
@@ -23,9 +23,9 @@ func AppendOrigin(note []byte, command int, o CommandOrigin) []byte {
 	return note
 }
 
-// decodeOrigins decodes the records written by AppendOrigin into a map keyed by command index. It stops at
+// decodeCommandOrigins decodes the records written by AppendCommandOrigin into a map keyed by command index. It stops at
 // the first malformed record.
-func decodeOrigins(note []byte) map[uint32]*CommandOrigin {
+func decodeCommandOrigins(note []byte) map[uint32]*CommandOrigin {
 	if len(note) == 0 {
 		return nil
 	}

@@ -21,9 +21,9 @@ type AppliedEntry struct {
 	// ProposedAt is the leader's wall-clock time when it proposed the entry, or zero if it was not
 	// recorded. It is the same on all nodes.
 	ProposedAt time.Time
-	// Origins maps a command's 1-based index in the entry to its origin. Origins are only recorded for
+	// CommandOrigins maps a command's 1-based index in the entry to its origin. Origins are only recorded for
 	// certain audited commands.
-	Origins map[uint32]*CommandOrigin
+	CommandOrigins map[uint32]*CommandOrigin
 	// HandoffCommandIndexes has one element for each waiter that was granted a lock. The element is
 	// the 1-based index of the command that caused the grant. Unlike the events, it remains valid
 	// after the next entry is applied.
@@ -51,13 +51,13 @@ type ApplySink interface {
 
 // Replica guards an engine with a lock. It is safe for concurrent use.
 type Replica struct {
-	cfg    engine.Config
-	logger *slog.Logger
-	halt   func(reason error)
-	// nextEntryProposedAt and nextEntryOrigins describe the next entry to be applied. They are only
+	cfg      engine.Config
+	logger   *slog.Logger
+	haltFunc func(reason error)
+	// nextEntryProposedAt and nextCommandOrigins describe the next entry to be applied. They are only
 	// accessed from the apply goroutine.
 	nextEntryProposedAt time.Time
-	nextEntryOrigins    map[uint32]*CommandOrigin
+	nextCommandOrigins  map[uint32]*CommandOrigin
 
 	mu           sync.RWMutex
 	engine       *engine.Engine
@@ -79,7 +79,7 @@ func New(cfg engine.Config, logger *slog.Logger, halt func(reason error)) (*Repl
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Replica{cfg: cfg, logger: logger, halt: halt, engine: engine.New(cfg)}, nil
+	return &Replica{cfg: cfg, logger: logger, haltFunc: halt, engine: engine.New(cfg)}, nil
 }
 
 // Subscribe adds a sink. It must be called before Raft is opened, so that the sink misses nothing.
@@ -91,17 +91,17 @@ func (r *Replica) Subscribe(s ApplySink) {
 
 // SetProposalInfo implements raftwire.ProposalInfoReceiver.
 func (r *Replica) SetProposalInfo(wall time.Time, note []byte) {
-	r.nextEntryProposedAt, r.nextEntryOrigins = wall, decodeOrigins(note)
+	r.nextEntryProposedAt, r.nextCommandOrigins = wall, decodeCommandOrigins(note)
 }
 
 // Apply implements raftwire.StateMachine. It returns *AppliedEntry.
 func (r *Replica) Apply(index, term uint64, data []byte) any {
 	entry, err := DecodeEntry(index, term, data)
 	if err != nil {
-		r.halt(fmt.Errorf("failed to apply entry %d (term %d): %w (state digest %016x at index %d)",
+		r.haltFunc(fmt.Errorf("failed to apply entry %d (term %d): %w (state digest %016x at index %d)",
 			index, term, err, r.LastDigest().Sum, r.LastDigest().Index))
 	}
-	applied := &AppliedEntry{Entry: entry, ProposedAt: r.nextEntryProposedAt, Origins: r.nextEntryOrigins}
+	applied := &AppliedEntry{Entry: entry, ProposedAt: r.nextEntryProposedAt, CommandOrigins: r.nextCommandOrigins}
 	r.mu.Lock()
 	before := r.engine.Time()
 	applied.Outcome = r.engine.Apply(applied.Entry)

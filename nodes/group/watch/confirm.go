@@ -12,14 +12,14 @@ const (
 	minFreshnessInterval     = 250 * time.Millisecond
 )
 
-func freshnessInterval(set *lockstepv1.WatchSet) time.Duration {
+func freshnessCheckInterval(set *lockstepv1.WatchSet) time.Duration {
 	return cmp.Or(time.Duration(set.GetConfirmIntervalMs())*time.Millisecond, defaultFreshnessInterval)
 }
 
 // freshnessCheck tracks a check that a stream's watches are up to date. Progress reports are not enough,
 // because a partitioned node looks the same as an idle one. Events keep flowing while the check runs.
 type freshnessCheck struct {
-	state           freshnessState
+	state           freshnessCheckState
 	pendingRequests int
 	// resultCh receives the result of Deps.ConfirmUpToDate. It is only used while the state is
 	// freshnessNodeCatchingUp.
@@ -33,10 +33,10 @@ type freshnessCheck struct {
 	maxAge      time.Duration
 }
 
-type freshnessState uint8
+type freshnessCheckState uint8
 
 const (
-	freshnessIdle freshnessState = iota
+	freshnessIdle freshnessCheckState = iota
 	// freshnessNodeCatchingUp means that the node is catching up with the leader.
 	freshnessNodeCatchingUp
 	// freshnessStreamCatchingUp means that the stream is catching up with the node.

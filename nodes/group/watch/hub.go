@@ -50,8 +50,8 @@ type Hub struct {
 	changedCh          chan struct{}
 	stats              Stats
 	watchesByPrincipal map[string]int
-	// streamUsages holds the usage of each stream that has watches.
-	streamUsages map[*streamUsage]struct{}
+	// watchCounters holds the usage of each stream that has watches.
+	watchCounters map[*streamWatchCounter]struct{}
 	// namedStreams holds the streams that have a WatchSet.stream_id.
 	namedStreams map[streamKey]*namedStream
 
@@ -91,7 +91,7 @@ func New(cfg Config) (*Hub, error) {
 		cfg: cfg, ring: make([]*[eventsPerChunk]engine.Event, min(cfg.MaxHistoryEvents, cfg.MaxHistoryBytes/eventOverheadBytes)/eventsPerChunk+1),
 		watchesByPrincipal: make(map[string]int), workerSlots: fairshare.NewFairSemaphore(workers),
 		scratchPool: make(chan *scratchBuffers, workers),
-		cpuLimiter:  newCPULimiter(), namedStreams: make(map[streamKey]*namedStream), streamUsages: make(map[*streamUsage]struct{}),
+		cpuLimiter:  newCPULimiter(), namedStreams: make(map[streamKey]*namedStream), watchCounters: make(map[*streamWatchCounter]struct{}),
 	}
 	for range workers {
 		h.scratchPool <- &scratchBuffers{events: make([]engine.Event, 0, eventsPerRead)}
@@ -306,7 +306,7 @@ func (h *Hub) MeasureCapacity(r capacity.UsageReport, acl *authz.ACL) {
 	var stream, top capacity.TopConsumer
 	h.mu.RLock()
 	total, watches := h.stats.OpenWatches, maps.Clone(h.watchesByPrincipal)
-	for u := range h.streamUsages {
+	for u := range h.watchCounters {
 		stream = stream.Max(capacity.PrincipalConsumer(u.principal, int64(u.watchCount)))
 	}
 	h.mu.RUnlock()
@@ -316,11 +316,11 @@ func (h *Hub) MeasureCapacity(r capacity.UsageReport, acl *authz.ACL) {
 		r.Observe(capacity.WatchQuota, own, int64(acl.PrincipalQuota(principal).Watches))
 	}
 	r.Observe(capacity.WatchesPerStream, stream, int64(h.cfg.MaxStreamWatches))
-	fairshare.ReportUsage(r, capacity.Watches, top, int64(total), maxWatches)
+	fairshare.ReportUsage(r, capacity.Watches, top, int64(total), maxWatchesPerPrincipal)
 }
 
-// streamUsage tracks one stream's watch count. Hub.mu guards watchCount and isReleased.
-type streamUsage struct {
+// streamWatchCounter tracks one stream's watch count. Hub.mu guards watchCount and isReleased.
+type streamWatchCounter struct {
 	principal  string
 	watchCount int
 	// isReleased is set once the stream is closed or replaced and its watches no longer count toward limits.
@@ -329,7 +329,7 @@ type streamUsage struct {
 
 // registerWatch registers a new watch. It returns an error if that would exceed the quota or the
 // node's limit. A quota of 0 means unlimited.
-func (h *Hub) registerWatch(u *streamUsage, quota uint32, operator func() bool) error {
+func (h *Hub) registerWatch(u *streamWatchCounter, quota uint32, operator func() bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	principal, own := u.principal, h.watchesByPrincipal[u.principal]
@@ -337,42 +337,42 @@ func (h *Hub) registerWatch(u *streamUsage, quota uint32, operator func() bool) 
 	case quota > 0 && own >= int(quota):
 		return fmt.Errorf("%q has reached its quota of watches on this node (%d open): stop a watch or ask an operator to raise the quota",
 			principal, own)
-	case !fairshare.CanAllocateWithReserve(int64(own), 1, int64(h.stats.OpenWatches), maxWatches, operator):
+	case !fairshare.CanAllocateWithReserve(int64(own), 1, int64(h.stats.OpenWatches), maxWatchesPerPrincipal, operator):
 		return fmt.Errorf("%q has reached its current limit of %d watches on this node (maximum %d): "+
 			"stop unused watches, watch a common prefix, or use another node",
-			principal, own, maxWatches)
+			principal, own, maxWatchesPerPrincipal)
 	}
 	h.addWatchCountLocked(u, 1)
 	return nil
 }
 
-func (h *Hub) unregisterWatch(u *streamUsage) {
+func (h *Hub) unregisterWatch(u *streamWatchCounter) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.addWatchCountLocked(u, -1)
 }
 
-// releaseUsage stops counting a stream's watches toward the limits. It is idempotent.
-func (h *Hub) releaseUsage(u *streamUsage) {
+// releaseWatchCount stops counting a stream's watches toward the limits. It is idempotent.
+func (h *Hub) releaseWatchCount(u *streamWatchCounter) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.releaseUsageLocked(u)
+	h.releaseWatchCountLocked(u)
 }
 
-func (h *Hub) releaseUsageLocked(u *streamUsage) {
+func (h *Hub) releaseWatchCountLocked(u *streamWatchCounter) {
 	h.addWatchCountLocked(u, -u.watchCount)
 	u.isReleased = true
 }
 
-func (h *Hub) addWatchCountLocked(u *streamUsage, watches int) {
+func (h *Hub) addWatchCountLocked(u *streamWatchCounter, watches int) {
 	if u.isReleased {
 		return
 	}
 	u.watchCount += watches
 	if u.watchCount > 0 {
-		h.streamUsages[u] = struct{}{}
+		h.watchCounters[u] = struct{}{}
 	} else {
-		delete(h.streamUsages, u)
+		delete(h.watchCounters, u)
 	}
 	h.stats.OpenWatches += watches
 	h.watchesByPrincipal[u.principal] += watches

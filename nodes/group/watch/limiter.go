@@ -21,8 +21,8 @@ const (
 	// cpuCreditPerEvent is the extra CPU time that a principal is allowed for each event. It is enough to send
 	// every event once, regardless of the event rate.
 	cpuCreditPerEvent = 2 * time.Microsecond
-	// cpuBurst is how much CPU time a previously idle principal can use before it is throttled.
-	cpuBurst = 100 * time.Millisecond
+	// cpuTimeBurst is how much CPU time a previously idle principal can use before it is throttled.
+	cpuTimeBurst = 100 * time.Millisecond
 	// maxConcurrentListings limits how many initial snapshots a principal can receive concurrently. Each snapshot
 	// pins an old version of the state in memory while the client is reading it, which could take hours.
 	maxConcurrentListings = 4
@@ -33,18 +33,18 @@ const (
 // cpuLimiter throttles a principal's watches when they exceed their CPU share, so that they cannot
 // slow down other clients. Throttling also batches events, which makes them cheaper to send.
 type cpuLimiter struct {
-	mu                  sync.Mutex
-	loadsByPrincipal    map[string]*principalLoad
-	throttledPrincipals map[*principalLoad]struct{}
+	mu                   sync.Mutex
+	throttlesByPrincipal map[string]*principalThrottle
+	throttledPrincipals  map[*principalThrottle]struct{}
 }
 
-// principalLoad tracks the CPU usage of one principal's watches.
-type principalLoad struct {
-	// runLock is a mutex that lets only one of the principal's streams run at a time. A stream also
+// principalThrottle tracks the CPU usage of one principal's watches.
+type principalThrottle struct {
+	// activeStreamMutex is a mutex that lets only one of the principal's streams run at a time. A stream also
 	// holds it while being throttled.
-	runLock chan struct{}
-	// listingSlots is a semaphore that limits how many initial snapshots are sent concurrently.
-	listingSlots chan struct{}
+	activeStreamMutex chan struct{}
+	// listingSem is a semaphore that limits how many initial snapshots are sent concurrently.
+	listingSem chan struct{}
 	// cpuLimiter.mu guards the remaining fields.
 	streamCount int
 	// cpuBudget holds the principal's CPU budget, in seconds. lastCreditedEventSeq is the sequence
@@ -54,30 +54,30 @@ type principalLoad struct {
 }
 
 func newCPULimiter() *cpuLimiter {
-	return &cpuLimiter{loadsByPrincipal: map[string]*principalLoad{}, throttledPrincipals: map[*principalLoad]struct{}{}}
+	return &cpuLimiter{throttlesByPrincipal: map[string]*principalThrottle{}, throttledPrincipals: map[*principalThrottle]struct{}{}}
 }
 
 // registerStream returns the principal's load. The caller must call unregisterStream.
-func (l *cpuLimiter) registerStream(principal string) *principalLoad {
+func (l *cpuLimiter) registerStream(principal string) *principalThrottle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := l.loadsByPrincipal[principal]
+	w := l.throttlesByPrincipal[principal]
 	if w == nil {
-		if len(l.loadsByPrincipal) >= principalPruneThreshold {
-			for other, w := range l.loadsByPrincipal {
+		if len(l.throttlesByPrincipal) >= principalPruneThreshold {
+			for other, w := range l.throttlesByPrincipal {
 				if w.streamCount == 0 && !w.cpuBudget.IsOverdrawn() {
-					delete(l.loadsByPrincipal, other)
+					delete(l.throttlesByPrincipal, other)
 				}
 			}
 		}
-		w = &principalLoad{runLock: make(chan struct{}, 1), listingSlots: make(chan struct{}, maxConcurrentListings)}
-		l.loadsByPrincipal[principal] = w
+		w = &principalThrottle{activeStreamMutex: make(chan struct{}, 1), listingSem: make(chan struct{}, maxConcurrentListings)}
+		l.throttlesByPrincipal[principal] = w
 	}
 	w.streamCount++
 	return w
 }
 
-func (l *cpuLimiter) unregisterStream(w *principalLoad) {
+func (l *cpuLimiter) unregisterStream(w *principalThrottle) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w.streamCount--
@@ -88,7 +88,7 @@ func (l *cpuLimiter) unregisterStream(w *principalLoad) {
 
 // chargeCPU charges CPU time to a principal and returns how long its streams must pause. event is the
 // sequence number of the calling stream's next event.
-func (l *cpuLimiter) chargeCPU(w *principalLoad, work time.Duration, now time.Time, event uint64) (pause time.Duration) {
+func (l *cpuLimiter) chargeCPU(w *principalThrottle, work time.Duration, now time.Time, event uint64) (pause time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.throttledPrincipals, w)
@@ -97,7 +97,7 @@ func (l *cpuLimiter) chargeCPU(w *principalLoad, work time.Duration, now time.Ti
 		work -= time.Duration(event-w.lastCreditedEventSeq) * cpuCreditPerEvent
 		w.lastCreditedEventSeq = event
 	}
-	pause = w.cpuBudget.Take(ratelimit.Limit{PerSecond: share, Burst: cpuBurst.Seconds()}, work.Seconds(), now)
+	pause = w.cpuBudget.Take(ratelimit.Limit{PerSecond: share, Burst: cpuTimeBurst.Seconds()}, work.Seconds(), now)
 	if pause > 0 {
 		l.throttledPrincipals[w] = struct{}{}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // runAtFullSpeed runs w at full speed for span and returns the amount of work completed.
-func (l *cpuLimiter) runAtFullSpeed(w *principalLoad, from time.Time, span time.Duration) (done time.Duration) {
+func (l *cpuLimiter) runAtFullSpeed(w *principalThrottle, from time.Time, span time.Duration) (done time.Duration) {
 	const step = time.Millisecond
 	for now := from; now.Before(from.Add(span)); done += step {
 		now = now.Add(step + l.chargeCPU(w, step, now, 1))
@@ -26,10 +26,10 @@ func TestCPUShareIsEnforcedPerPrincipal(t *testing.T) {
 	p, start := newCPULimiter(), time.Unix(1000, 0)
 	greedy, modest := p.registerStream("greedy"), p.registerStream("modest")
 	assert.Same(t, greedy, p.registerStream("greedy"))
-	assert.InDelta(t, principalCPUShare*60, p.runAtFullSpeed(greedy, start, time.Minute).Seconds(), 2*cpuBurst.Seconds())
+	assert.InDelta(t, principalCPUShare*60, p.runAtFullSpeed(greedy, start, time.Minute).Seconds(), 2*cpuTimeBurst.Seconds())
 	assert.Positive(t, p.chargeCPU(greedy, 10*time.Millisecond, start.Add(time.Minute), 1))
 	assert.Zero(t, p.chargeCPU(modest, 10*time.Millisecond, start.Add(time.Minute), 1), "others do not pay for it")
-	assert.InDelta(t, principalCPUShare*60*2/3, p.runAtFullSpeed(modest, start.Add(time.Minute), time.Minute).Seconds(), 2*cpuBurst.Seconds(),
+	assert.InDelta(t, principalCPUShare*60*2/3, p.runAtFullSpeed(modest, start.Add(time.Minute), time.Minute).Seconds(), 2*cpuTimeBurst.Seconds(),
 		"two have a third each")
 	assert.Zero(t, p.chargeCPU(greedy, 10*time.Millisecond, start.Add(2*time.Minute), 1), "it was idle")
 }
@@ -42,7 +42,7 @@ func TestReadingEachEventOnceIsNotThrottled(t *testing.T) {
 	for event := uint64(portion); event < 10_000_000; event += portion {
 		assert.Zero(t, p.chargeCPU(auditor, portion*cpuCreditPerEvent, now, event))
 	}
-	assert.Positive(t, p.chargeCPU(auditor, cpuBurst+time.Millisecond, now, 0), "another of its streams examines them again")
+	assert.Positive(t, p.chargeCPU(auditor, cpuTimeBurst+time.Millisecond, now, 0), "another of its streams examines them again")
 }
 
 func TestPrincipalsWithoutStreamsArePruned(t *testing.T) {
@@ -54,7 +54,7 @@ func TestPrincipalsWithoutStreamsArePruned(t *testing.T) {
 	for i := range 3 * principalPruneThreshold {
 		p.unregisterStream(p.registerStream(string(rune(i))))
 	}
-	assert.LessOrEqual(t, len(p.loadsByPrincipal), principalPruneThreshold)
+	assert.LessOrEqual(t, len(p.throttlesByPrincipal), principalPruneThreshold)
 	assert.Same(t, stays, p.registerStream("stays"))
 }
 

@@ -4,8 +4,8 @@ const (
 	// maxFrameItems is the maximum number of items in a frame. It is low enough that they fit even if
 	// every path has the maximum length.
 	maxFrameItems = 4096
-	// maxWatches is the per-node watch limit for a single principal. The total across principals is twice that.
-	maxWatches = 128 << 10
+	// maxWatchesPerPrincipal is the per-node watch limit for a single principal. The total across principals is twice that.
+	maxWatchesPerPrincipal = 128 << 10
 	// eventOverheadBytes is the size of an event in memory, without its path, name and value.
 	eventOverheadBytes = 192
 	// valueOverheadBytes is the size of a value in memory, without its data.
@@ -26,9 +26,9 @@ const (
 	maxStreamIDBytes = 64
 	// listingFrameBytes is the target frame size for a watch's initial snapshot.
 	listingFrameBytes = 256 << 10
-	// maxHoldersPerRecord is the maximum number of holders in one record of an initial snapshot. A lock with
+	// maxHoldersPerListedLock is the maximum number of holders in one record of an initial snapshot. A lock with
 	// more holders is split across records.
-	maxHoldersPerRecord = 256
+	maxHoldersPerListedLock = 256
 	// flushThresholdBytes is the buffer size that triggers a flush.
 	flushThresholdBytes = 64 << 10
 	// maxRetainedEventBufferCap is the largest event buffer that a watch retains for reuse.

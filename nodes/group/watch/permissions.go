@@ -19,14 +19,14 @@ func (p *eventPump) refreshPermissions() {
 	}
 	p.acl, p.permissions = list, list.PermissionsOf(p.deps.Principal)
 	for _, id := range p.sortedWatchIDs() {
-		if w := p.watchesByID[id]; !p.canReadAny(w.prefix, w.isExact) {
+		if w := p.watchesByID[id]; !p.canReadAnyWatchedPath(w.prefix, w.isExact) {
 			p.endWatch(id, lockstepv1.WatchEnded_REASON_FORBIDDEN, p.permissionDeniedDetail(w.prefix))
 		}
 	}
 }
 
-// canReadAny reports whether the watcher has read permission on at least one of the watched paths.
-func (p *eventPump) canReadAny(prefix string, exact bool) bool {
+// canReadAnyWatchedPath reports whether the watcher has read permission on at least one of the watched paths.
+func (p *eventPump) canReadAnyWatchedPath(prefix string, exact bool) bool {
 	if exact {
 		return p.permissions.Allows(authz.Read, prefix)
 	}

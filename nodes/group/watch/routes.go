@@ -66,7 +66,7 @@ func (p *eventPump) closeReroutedWatches(seq uint64, e *engine.Event) {
 
 // rejectUnservedWatch rejects a new watch on a prefix that this cluster does not serve.
 func (p *eventPump) rejectUnservedWatch(w *activeWatch) {
-	if p.hub.HeadPosition().Index < w.startAfter.Index {
+	if p.hub.HeadPosition().Index < w.startAfterPosition.Index {
 		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_STOPPED,
 			"this node is behind the requested position and does not serve the prefix; retry")
 		return
@@ -99,7 +99,7 @@ func (p *eventPump) routesIfPartiallyServed(w *activeWatch) *lockstepv1.RouteTab
 		return nil
 	}
 	table := *w.routes
-	table.Routes = table.Routes.Redact(func(namespace string) bool { return p.canReadAny(namespace, false /* exact */) })
+	table.Routes = table.Routes.Redact(func(namespace string) bool { return p.canReadAnyWatchedPath(namespace, false /* exact */) })
 	return protoconv.RouteTable(&table)
 }
 

@@ -23,7 +23,7 @@ func CheckWatchSet(set *lockstepv1.WatchSet) error {
 	switch {
 	case len(set.GetWatches()) == 0:
 		return errors.New(`watches is empty: specify at least one watch, for example {"watches": [{"prefix": "/"}]}`)
-	case freshnessInterval(set) < minFreshnessInterval:
+	case freshnessCheckInterval(set) < minFreshnessInterval:
 		return fmt.Errorf("invalid confirmIntervalMs %d: must be 0 or at least %d",
 			set.GetConfirmIntervalMs(), minFreshnessInterval.Milliseconds())
 	case len(set.GetStreamId()) > maxStreamIDBytes:
@@ -43,9 +43,9 @@ func CheckWatchSet(set *lockstepv1.WatchSet) error {
 // periodically, since the watcher cannot request them. It returns nil once all watches have ended.
 // It returns an error if send fails, ctx is canceled or the stream is replaced.
 func (h *Hub) ServeWatchSet(ctx context.Context, deps Deps, set *lockstepv1.WatchSet, send SendFunc) error {
-	dst := &sendFuncStream{send: send, clock: deps.Clock, openWatches: len(set.GetWatches())}
+	dst := &sendFuncStream{send: send, clock: deps.Clock, openWatchCount: len(set.GetWatches())}
 	dst.ctx, dst.cancel = context.WithCancelCause(ctx)
-	interval := freshnessInterval(set)
+	interval := freshnessCheckInterval(set)
 	due := deps.Clock.NewTicker(interval)
 	defer due.Stop()
 	p := newEventPump(h, deps, dst)
@@ -53,11 +53,11 @@ func (h *Hub) ServeWatchSet(ctx context.Context, deps Deps, set *lockstepv1.Watc
 	// maxAge lets many streams share one check
 	p.freshnessCheck = freshnessCheck{pendingRequests: 1, nextCheckCh: due.Chan(), maxAge: interval / 4}
 	if id := set.GetStreamId(); id != "" {
-		unregister := h.registerNamedStream(streamKey{deps.Principal, id}, &namedStream{&p.usage, dst.cancel})
+		unregister := h.registerNamedStream(streamKey{deps.Principal, id}, &namedStream{&p.watchCounter, dst.cancel})
 		defer unregister()
 	}
 	p.run(dst.ctx, nil /* requests */)
-	if dst.openWatches == 0 {
+	if dst.openWatchCount == 0 {
 		return nil
 	}
 	return context.Cause(dst.ctx)
@@ -67,8 +67,8 @@ type streamKey struct{ principal, id string }
 
 // namedStream is a stream with a client-chosen ID. Opening another stream with the same ID closes it.
 type namedStream struct {
-	usage  *streamUsage
-	cancel context.CancelCauseFunc
+	watchCounter *streamWatchCounter
+	cancel       context.CancelCauseFunc
 }
 
 // registerNamedStream registers a stream and closes any previous stream with the same key. The old stream stops
@@ -78,7 +78,7 @@ func (h *Hub) registerNamedStream(key streamKey, s *namedStream) (unregister fun
 	defer h.mu.Unlock()
 	if old := h.namedStreams[key]; old != nil {
 		old.cancel(errStreamReplaced)
-		h.releaseUsageLocked(old.usage)
+		h.releaseWatchCountLocked(old.watchCounter)
 	}
 	h.namedStreams[key] = s
 	return func() {
@@ -97,8 +97,8 @@ type sendFuncStream struct {
 	send          SendFunc
 	clock         clockwork.Clock
 	writeDeadline time.Time
-	// openWatches is the number of watches for which no WatchEnded frame has been sent yet.
-	openWatches int
+	// openWatchCount is the number of watches for which no WatchEnded frame has been sent yet.
+	openWatchCount int
 }
 
 // Write implements io.Writer. data must contain whole frames.
@@ -110,9 +110,9 @@ func (s *sendFuncStream) Write(data []byte) (int, error) {
 		ends := f.GetEnded() != nil
 		err := s.send(ctx, f)
 		if err == nil && ends {
-			s.openWatches--
+			s.openWatchCount--
 		}
-		if err != nil || s.openWatches == 0 {
+		if err != nil || s.openWatchCount == 0 {
 			s.cancel(err)
 		}
 	}

@@ -112,7 +112,7 @@ type eventPump struct {
 	// initialWatches holds the watches that start before any event is sent.
 	initialWatches []*lockstepv1.StartWatch
 	watchesByID    map[uint64]*activeWatch
-	usage          streamUsage
+	watchCounter   streamWatchCounter
 	// prefixWatches and exactWatches index the watches by path.
 	prefixWatches, exactWatches map[string][]*activeWatch
 	// watchedBuckets caches the hashes of all watched prefixes. It is reset to nil when a watch is
@@ -131,7 +131,7 @@ type eventPump struct {
 	acl         *authz.ACL
 	// err is the first error that made the stream unusable.
 	err              error
-	principalLoad    *principalLoad
+	throttle         *principalThrottle
 	sliceStartedAt   time.Time
 	unchargedCPU     time.Duration
 	connClosedCh     <-chan struct{}
@@ -153,10 +153,10 @@ type activeWatch struct {
 	id      uint64
 	prefix  string
 	isExact bool
-	// startAfter is the log position after which the watch starts. startSeq is the corresponding
+	// startAfterPosition is the log position after which the watch starts. startSeq is the corresponding
 	// event sequence number.
-	startAfter engine.Position
-	startSeq   uint64
+	startAfterPosition engine.Position
+	startSeq           uint64
 	// lastReportedPosition is the last position reported to the watcher.
 	lastReportedPosition engine.Position
 	unsentEvents         []*lockstepv1.Event
@@ -166,23 +166,23 @@ type activeWatch struct {
 
 func newEventPump(h *Hub, deps Deps, dst Stream) *eventPump {
 	return &eventPump{
-		hub: h, deps: deps, stream: dst, watchesByID: make(map[uint64]*activeWatch), usage: streamUsage{principal: deps.Principal},
+		hub: h, deps: deps, stream: dst, watchesByID: make(map[uint64]*activeWatch), watchCounter: streamWatchCounter{principal: deps.Principal},
 		prefixWatches: make(map[string][]*activeWatch), exactWatches: make(map[string][]*activeWatch),
-		principalLoad: h.cpuLimiter.registerStream(deps.Principal),
+		throttle: h.cpuLimiter.registerStream(deps.Principal),
 	}
 }
 
 func (p *eventPump) run(ctx context.Context, requests <-chan *lockstepv1.WatchRequest) {
-	defer p.hub.releaseUsage(&p.usage)
+	defer p.hub.releaseWatchCount(&p.watchCounter)
 	progress := p.deps.Clock.NewTicker(p.hub.cfg.ProgressInterval)
 	defer progress.Stop()
-	defer p.hub.cpuLimiter.unregisterStream(p.principalLoad)
+	defer p.hub.cpuLimiter.unregisterStream(p.throttle)
 	p.connClosedCh = ctx.Done()
 	p.beginTimeSlice()
 	defer func() {
 		p.endTimeSlice()
 		// any resulting pause delays the principal's next stream
-		p.hub.cpuLimiter.chargeCPU(p.principalLoad, p.unchargedCPU, p.deps.Clock.Now(), p.cursorSeq)
+		p.hub.cpuLimiter.chargeCPU(p.throttle, p.unchargedCPU, p.deps.Clock.Now(), p.cursorSeq)
 	}()
 	p.startInitialWatches()
 	for p.err == nil && p.deliverEvents() == nil && p.advanceFreshnessCheck() == nil {
@@ -215,7 +215,7 @@ func (p *eventPump) startInitialWatches() {
 // awaitWork blocks until a request arrives, a timer fires or new events are available. It handles requests
 // and timers itself. The caller must call deliverEvents afterward.
 func (p *eventPump) awaitWork(requests <-chan *lockstepv1.WatchRequest, progress <-chan time.Time) {
-	more, do := p.newEventsChan(), func() {}
+	more, do := p.eventsAvailableCh(), func() {}
 	p.endTimeSlice()
 	select {
 	case request, open := <-requests:
@@ -239,9 +239,9 @@ func (p *eventPump) awaitWork(requests <-chan *lockstepv1.WatchRequest, progress
 	}
 }
 
-// newEventsChan returns a channel that is closed when new events are available, or nil if the
+// eventsAvailableCh returns a channel that is closed when new events are available, or nil if the
 // stream has no watches.
-func (p *eventPump) newEventsChan() <-chan struct{} {
+func (p *eventPump) eventsAvailableCh() <-chan struct{} {
 	if len(p.watchesByID) == 0 {
 		return nil
 	}
@@ -355,8 +355,8 @@ func (p *eventPump) flush() error {
 // beginTimeSlice starts a time slice, after waiting for the principal's CPU budget and a worker slot. If
 // the connection closes while the stream is throttled, it sets p.err and the caller must stop.
 func (p *eventPump) beginTimeSlice() {
-	p.principalLoad.runLock <- struct{}{}
-	if pause := p.hub.cpuLimiter.chargeCPU(p.principalLoad, p.unchargedCPU+cpuCostPerTimeSlice, p.deps.Clock.Now(), p.cursorSeq); pause > 0 {
+	p.throttle.activeStreamMutex <- struct{}{}
+	if pause := p.hub.cpuLimiter.chargeCPU(p.throttle, p.unchargedCPU+cpuCostPerTimeSlice, p.deps.Clock.Now(), p.cursorSeq); pause > 0 {
 		timer := p.deps.Clock.NewTimer(pause)
 		select {
 		case <-timer.Chan():
@@ -378,5 +378,5 @@ func (p *eventPump) endTimeSlice() {
 	p.hub.scratchPool <- p.scratch
 	p.scratch = nil
 	p.hub.workerSlots.Release()
-	<-p.principalLoad.runLock
+	<-p.throttle.activeStreamMutex
 }

@@ -26,7 +26,7 @@ func (p *eventPump) handleRequest(request *lockstepv1.WatchRequest) {
 	}()
 	switch body := request.GetBody().(type) {
 	case *lockstepv1.WatchRequest_Start:
-		p.handleStart(body.Start)
+		p.handleStartWatch(body.Start)
 	case *lockstepv1.WatchRequest_Stop:
 		p.endWatch(body.Stop.GetWatch(), lockstepv1.WatchEnded_REASON_STOPPED, "")
 	case *lockstepv1.WatchRequest_Confirm:
@@ -36,13 +36,13 @@ func (p *eventPump) handleRequest(request *lockstepv1.WatchRequest) {
 	}
 }
 
-func (p *eventPump) handleStart(request *lockstepv1.StartWatch) {
+func (p *eventPump) handleStartWatch(request *lockstepv1.StartWatch) {
 	p.refreshPermissions()
-	if err := p.validateStart(request); err != nil {
+	if err := p.validateStartWatch(request); err != nil {
 		p.endWatch(request.GetWatch(), lockstepv1.WatchEnded_REASON_INVALID, err.Error())
 		return
 	}
-	if !p.canReadAny(request.GetPrefix(), request.GetExact()) {
+	if !p.canReadAnyWatchedPath(request.GetPrefix(), request.GetExact()) {
 		p.sendWatchEnded(request.GetWatch(), lockstepv1.WatchEnded_REASON_FORBIDDEN, p.permissionDeniedDetail(request.GetPrefix()))
 		return
 	}
@@ -51,12 +51,12 @@ func (p *eventPump) handleStart(request *lockstepv1.StartWatch) {
 		p.sendWatchEnded(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, full)
 		return
 	}
-	if err := p.hub.registerWatch(&p.usage, p.acl.PrincipalQuota(p.deps.Principal).Watches, p.deps.IsOperator); err != nil {
+	if err := p.hub.registerWatch(&p.watchCounter, p.acl.PrincipalQuota(p.deps.Principal).Watches, p.deps.IsOperator); err != nil {
 		p.sendWatchEnded(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, err.Error())
 		return
 	}
 	if !p.startWatch(request) {
-		p.hub.unregisterWatch(&p.usage)
+		p.hub.unregisterWatch(&p.watchCounter)
 	}
 }
 
@@ -71,14 +71,14 @@ func (p *eventPump) startWatch(request *lockstepv1.StartWatch) bool {
 		if !p.acquireListingSlot() {
 			return false
 		}
-		defer func() { <-p.principalLoad.listingSlots }()
+		defer func() { <-p.throttle.listingSem }()
 		listing, err = p.snapshotForListing(w)
 	case request.GetAfterPosition() != nil:
-		w.startAfter = protoconv.FromPosition(request.GetAfterPosition())
-		w.startSeq, err = p.hub.Seek(w.startAfter)
+		w.startAfterPosition = protoconv.FromPosition(request.GetAfterPosition())
+		w.startSeq, err = p.hub.Seek(w.startAfterPosition)
 	default:
-		w.startAfter = p.hub.HeadPosition()
-		w.startSeq, err = p.hub.Seek(w.startAfter)
+		w.startAfterPosition = p.hub.HeadPosition()
+		w.startSeq, err = p.hub.Seek(w.startAfterPosition)
 	}
 	if errors.Is(err, errNodeHasNoData) {
 		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_STOPPED, err.Error())
@@ -93,9 +93,9 @@ func (p *eventPump) startWatch(request *lockstepv1.StartWatch) bool {
 		p.rejectUnservedWatch(w)
 		return false
 	}
-	w.lastReportedPosition = w.startAfter
+	w.lastReportedPosition = w.startAfterPosition
 	p.bufferFrame(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Started{
-		Started: &lockstepv1.WatchStarted{Position: protoconv.Position(w.startAfter), Routes: p.routesIfPartiallyServed(w)},
+		Started: &lockstepv1.WatchStarted{Position: protoconv.Position(w.startAfterPosition), Routes: p.routesIfPartiallyServed(w)},
 	}})
 	if listing != nil && p.sendListing(w, listing) != nil {
 		return false // the stream has failed; the next write returns the error
@@ -103,7 +103,7 @@ func (p *eventPump) startWatch(request *lockstepv1.StartWatch) bool {
 	return p.catchUpAndAddWatch(w)
 }
 
-func (p *eventPump) validateStart(request *lockstepv1.StartWatch) error {
+func (p *eventPump) validateStartWatch(request *lockstepv1.StartWatch) error {
 	_, isDuplicate := p.watchesByID[request.GetWatch()]
 	switch {
 	case request.GetWatch() == 0:
@@ -122,14 +122,14 @@ func (p *eventPump) validateStart(request *lockstepv1.StartWatch) error {
 // maxConcurrentListings). It returns false if the connection closes first.
 func (p *eventPump) acquireListingSlot() bool {
 	select {
-	case p.principalLoad.listingSlots <- struct{}{}:
+	case p.throttle.listingSem <- struct{}{}:
 		return true
 	default:
 	}
 	p.endTimeSlice()
 	defer p.beginTimeSlice()
 	select {
-	case p.principalLoad.listingSlots <- struct{}{}:
+	case p.throttle.listingSem <- struct{}{}:
 		return true
 	case <-p.connClosedCh:
 		p.err = errConnClosed
@@ -149,8 +149,8 @@ func (p *eventPump) snapshotForListing(w *activeWatch) (view *engine.FilteredVie
 			return
 		}
 		view = e.View().FilterFor(p.deps.Principal)
-		w.startAfter = entryEndPosition(e.Index())
-		w.startSeq, err = p.hub.Seek(w.startAfter)
+		w.startAfterPosition = entryEndPosition(e.Index())
+		w.startSeq, err = p.hub.Seek(w.startAfterPosition)
 	})
 	return view, err
 }
@@ -165,7 +165,7 @@ func (p *eventPump) sendListing(w *activeWatch, view *engine.FilteredView) error
 		list, size = p.newLockList(w, view.Time()), 0
 		return p.flush()
 	}
-	for lock := range view.LockChunks(w.prefix, "", maxHoldersPerRecord) {
+	for lock := range view.LockChunks(w.prefix, "", maxHoldersPerListedLock) {
 		if w.isExact && lock.Path != w.prefix {
 			break // the exact path sorts first, so only descendants remain
 		}
@@ -181,7 +181,7 @@ func (p *eventPump) sendListing(w *activeWatch, view *engine.FilteredView) error
 }
 
 func (p *eventPump) newLockList(w *activeWatch, now engine.LogTime) *lockstepv1.LockList {
-	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: protoconv.Position(w.startAfter), StalenessNs: -1, NowNs: uint64(now)}
+	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: protoconv.Position(w.startAfterPosition), StalenessNs: -1, NowNs: uint64(now)}
 	info.Routes = p.routesIfPartiallyServed(w)
 	for _, m := range p.hub.clockMarks() {
 		info.ClockMarks = append(info.ClockMarks, protoconv.ClockMark(m.LogTime, m.WallTime))
@@ -193,7 +193,7 @@ func (p *eventPump) newLockList(w *activeWatch, now engine.LogTime) *lockstepv1.
 // the watch was closed first.
 func (p *eventPump) catchUpAndAddWatch(w *activeWatch) bool {
 	if len(p.watchesByID) == 0 {
-		p.cursorSeq, p.cursorPosition = w.startSeq, w.startAfter
+		p.cursorSeq, p.cursorPosition = w.startSeq, w.startAfterPosition
 	}
 	if w.startSeq < p.cursorSeq {
 		testprobe.Reached(testprobe.WatchCaughtUpWithStream)
@@ -226,7 +226,7 @@ func (p *eventPump) catchUpAndAddWatch(w *activeWatch) bool {
 		}
 		seq = next
 	}
-	if !p.canReadAny(w.prefix, w.isExact) { // the watcher lost its permission while catching up
+	if !p.canReadAnyWatchedPath(w.prefix, w.isExact) { // the watcher lost its permission while catching up
 		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_FORBIDDEN, p.permissionDeniedDetail(w.prefix))
 		return false
 	}
@@ -256,7 +256,7 @@ func (w *activeWatch) matchesEvent(e *engine.Event) bool {
 // converted yet. queueEvent returns it for reuse with the next watch.
 func (p *eventPump) queueEvent(w *activeWatch, e *engine.Event, message *lockstepv1.Event) *lockstepv1.Event {
 	// Skip events that the watcher already received from a more up-to-date node.
-	if e.Position.Compare(w.startAfter) <= 0 {
+	if e.Position.Compare(w.startAfterPosition) <= 0 {
 		testprobe.Reached(testprobe.WatchSkippedAlreadySeenEvent)
 		return message
 	}
@@ -369,7 +369,7 @@ func (p *eventPump) endWatch(id uint64, reason lockstepv1.WatchEnded_Reason, det
 func (p *eventPump) removeWatch(id uint64) {
 	if w := p.watchesByID[id]; w != nil {
 		delete(p.watchesByID, id)
-		p.hub.unregisterWatch(&p.usage)
+		p.hub.unregisterWatch(&p.watchCounter)
 		p.watchedBuckets = nil
 		index := p.pathIndexFor(w)
 		rest := slices.DeleteFunc(index[w.prefix], func(other *activeWatch) bool { return other == w })

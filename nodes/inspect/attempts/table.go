@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// countWindow is how long a path stays in the table after its last rejection. Reported counts are the sum
+	// countWindowDuration is how long a path stays in the table after its last rejection. Reported counts are the sum
 	// of the current and previous windows.
-	countWindow = 2 * time.Minute
-	// pollerRetention replaces window as the retention time if the lock has not been granted since the last
-	// rejection. It is long enough to track a job that retries hourly.
-	pollerRetention = 65 * time.Minute
+	countWindowDuration = 2 * time.Minute
+	// polledPathRetention replaces countWindowDuration as the retention time if the lock has not been
+	// granted since the last rejection. It is long enough to track a job that retries hourly.
+	polledPathRetention = 65 * time.Minute
 	// pollingGracePeriod determines when a client is considered to have stopped polling. This happens if it makes
 	// no attempt for twice its longest retry interval plus patience.
 	pollingGracePeriod = 10 * time.Second
@@ -26,16 +26,16 @@ const (
 	maxPathsPerPrincipal = 4096
 )
 
-// Counts describes the recent attempts for one lock.
-type Counts struct {
+// TryLockCounts describes the recent attempts for one lock.
+type TryLockCounts struct {
 	Granted, Rejected uint64
 	// RejectionStreakStart is the log time at which the current streak of failures began. It is 0 after a grant
 	// or once polling stops.
 	RejectionStreakStart engine.LogTime
 }
 
-// Tracker tracks paths with recent rejections. The zero value is ready to use, and it is safe for concurrent use.
-type Tracker struct {
+// TryLockTracker tracks paths with recent rejections. The zero value is ready to use, and it is safe for concurrent use.
+type TryLockTracker struct {
 	mu          sync.Mutex
 	statsByPath map[string]*pathStats
 	// lruByPrincipal charges each path to the principal whose rejected attempt created its entry.
@@ -61,29 +61,29 @@ type windowCounts struct{ granted, rejected uint64 }
 // advanceWindow rolls the counts over to a new window if the current window has ended.
 func (s *pathStats) advanceWindow(now engine.LogTime) {
 	switch elapsed := now.Sub(s.windowStart); {
-	case elapsed >= 2*countWindow:
+	case elapsed >= 2*countWindowDuration:
 		s.previousWindow, s.currentWindow = windowCounts{}, windowCounts{}
 		s.windowStart = now
-	case elapsed >= countWindow:
+	case elapsed >= countWindowDuration:
 		s.previousWindow, s.currentWindow = s.currentWindow, windowCounts{}
-		s.windowStart += engine.LogTime(countWindow)
+		s.windowStart += engine.LogTime(countWindowDuration)
 	}
 }
 
 func (s *pathStats) isExpired(now engine.LogTime) bool {
 	if s.lastRejectedRequest.RejectedSince != 0 {
-		return now.Sub(s.lastRejectedAt) >= pollerRetention
+		return now.Sub(s.lastRejectedAt) >= polledPathRetention
 	}
-	return now.Sub(s.lastRejectedAt) >= countWindow
+	return now.Sub(s.lastRejectedAt) >= countWindowDuration
 }
 
-func (s *pathStats) recentCounts(now engine.LogTime) Counts {
-	c := Counts{Granted: s.currentWindow.granted + s.previousWindow.granted, Rejected: s.currentWindow.rejected + s.previousWindow.rejected}
+func (s *pathStats) recentCounts(now engine.LogTime) TryLockCounts {
+	c := TryLockCounts{Granted: s.currentWindow.granted + s.previousWindow.granted, Rejected: s.currentWindow.rejected + s.previousWindow.rejected}
 	if now.Sub(s.lastRejectedAt) <= pollingGracePeriod+2*s.maxRetryInterval {
 		c.RejectionStreakStart = s.lastRejectedRequest.RejectedSince
 	}
-	if s.isExpired(now) || c.RejectionStreakStart == 0 && now.Sub(s.lastRejectedAt) >= countWindow {
-		return Counts{}
+	if s.isExpired(now) || c.RejectionStreakStart == 0 && now.Sub(s.lastRejectedAt) >= countWindowDuration {
+		return TryLockCounts{}
 	}
 	return c
 }
@@ -102,7 +102,7 @@ func (s *pathStats) recordGrant(ev *engine.Event) {
 
 // RecordRejection counts a rejection. If the principal's share of the table is full, its least recently used
 // path is evicted.
-func (t *Tracker) RecordRejection(principal string, request engine.LockRequest, now engine.LogTime) {
+func (t *TryLockTracker) RecordRejection(principal string, request engine.LockRequest, now engine.LogTime) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.findUnexpired(request.Path, now)
@@ -126,7 +126,7 @@ func (t *Tracker) RecordRejection(principal string, request engine.LockRequest, 
 }
 
 // RecordEvents counts the grants in a log entry's events. A leader change clears the table.
-func (t *Tracker) RecordEvents(events []engine.Event) {
+func (t *TryLockTracker) RecordEvents(events []engine.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := 0; i < len(events) && len(t.statsByPath) > 0; i++ {
@@ -145,22 +145,22 @@ func (t *Tracker) RecordEvents(events []engine.Event) {
 }
 
 // PathCounts returns the counts for a path, or zero counts if it has no recent rejections.
-func (t *Tracker) PathCounts(path string, now engine.LogTime) Counts {
+func (t *TryLockTracker) PathCounts(path string, now engine.LogTime) TryLockCounts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r := t.findUnexpired(path, now); r != nil {
 		return r.recentCounts(now)
 	}
-	return Counts{}
+	return TryLockCounts{}
 }
 
 // AllCounts returns the counts of all paths with recent rejections.
-func (t *Tracker) AllCounts(now engine.LogTime) map[string]Counts {
+func (t *TryLockTracker) AllCounts(now engine.LogTime) map[string]TryLockCounts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make(map[string]Counts, len(t.statsByPath))
+	all := make(map[string]TryLockCounts, len(t.statsByPath))
 	for path, r := range t.statsByPath {
-		if c := r.recentCounts(now); c != (Counts{}) {
+		if c := r.recentCounts(now); c != (TryLockCounts{}) {
 			all[path] = c
 		}
 	}
@@ -168,7 +168,7 @@ func (t *Tracker) AllCounts(now engine.LogTime) map[string]Counts {
 }
 
 // ActivePollers returns the requests that are still being retried without success, sorted by path.
-func (t *Tracker) ActivePollers(now engine.LogTime) (all []engine.PolledLock) {
+func (t *TryLockTracker) ActivePollers(now engine.LogTime) (all []engine.PolledLock) {
 	t.mu.Lock()
 	for _, r := range t.statsByPath {
 		if r.recentCounts(now).RejectionStreakStart != 0 {
@@ -180,7 +180,7 @@ func (t *Tracker) ActivePollers(now engine.LogTime) (all []engine.PolledLock) {
 	return all
 }
 
-func (t *Tracker) findUnexpired(path string, now engine.LogTime) *pathStats {
+func (t *TryLockTracker) findUnexpired(path string, now engine.LogTime) *pathStats {
 	r := t.statsByPath[path]
 	if r != nil && r.isExpired(now) {
 		t.remove(r)
@@ -190,7 +190,7 @@ func (t *Tracker) findUnexpired(path string, now engine.LogTime) *pathStats {
 }
 
 // addPath returns a new entry, or nil if the table is full.
-func (t *Tracker) addPath(principal, path string, now engine.LogTime) *pathStats {
+func (t *TryLockTracker) addPath(principal, path string, now engine.LogTime) *pathStats {
 	if t.statsByPath == nil {
 		t.statsByPath, t.lruByPrincipal = map[string]*pathStats{}, map[string]*list.List{}
 	}
@@ -212,7 +212,7 @@ func (t *Tracker) addPath(principal, path string, now engine.LogTime) *pathStats
 	return r
 }
 
-func (t *Tracker) remove(r *pathStats) {
+func (t *TryLockTracker) remove(r *pathStats) {
 	delete(t.statsByPath, r.lastRejectedRequest.Path)
 	own := t.lruByPrincipal[r.principal]
 	own.Remove(r.lruElement)
@@ -222,7 +222,7 @@ func (t *Tracker) remove(r *pathStats) {
 }
 
 // sweepExpired periodically deletes expired entries.
-func (t *Tracker) sweepExpired(now engine.LogTime) {
+func (t *TryLockTracker) sweepExpired(now engine.LogTime) {
 	if now.Sub(t.lastSweepAt) < pollingGracePeriod {
 		return
 	}

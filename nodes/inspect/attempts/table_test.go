@@ -17,16 +17,16 @@ func exclusiveRequest(path string) engine.LockRequest {
 }
 
 func TestRecentCountsDuringRejections(t *testing.T) {
-	var table Tracker
+	var table TryLockTracker
 	for now := 1; now <= 600; now++ {
 		table.RecordRejection("p", exclusiveRequest("/a"), logTimeSeconds(now))
 	}
-	require.Equal(t, Counts{Rejected: 240, RejectionStreakStart: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(600)))
+	require.Equal(t, TryLockCounts{Rejected: 240, RejectionStreakStart: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(600)))
 	table.RecordEvents([]engine.Event{
 		{Kind: engine.EventGranted, Path: "/a", Mode: engine.Exclusive, Time: logTimeSeconds(601)},
 		{Kind: engine.EventGranted, Path: "/b", Time: logTimeSeconds(601)},
 	})
-	require.Equal(t, map[string]Counts{"/a": {Granted: 1, Rejected: 120}}, table.AllCounts(logTimeSeconds(601)))
+	require.Equal(t, map[string]TryLockCounts{"/a": {Granted: 1, Rejected: 120}}, table.AllCounts(logTimeSeconds(601)))
 	require.Empty(t, table.ActivePollers(logTimeSeconds(601)))
 	table.RecordEvents([]engine.Event{{Kind: engine.EventSessionOpened, Time: logTimeSeconds(720)}})
 	require.Empty(t, table.statsByPath)
@@ -34,7 +34,7 @@ func TestRecentCountsDuringRejections(t *testing.T) {
 }
 
 func TestPollerActivityUsesRetryInterval(t *testing.T) {
-	var table Tracker
+	var table TryLockTracker
 	table.RecordRejection("cron", exclusiveRequest("/a"), logTimeSeconds(1))
 	require.Len(t, table.ActivePollers(logTimeSeconds(11)), 1)
 	require.Empty(t, table.ActivePollers(logTimeSeconds(12)), "it may have been a single attempt")
@@ -46,23 +46,23 @@ func TestPollerActivityUsesRetryInterval(t *testing.T) {
 }
 
 func TestHourlyPollerCountsAsActive(t *testing.T) {
-	var table Tracker
+	var table TryLockTracker
 	for _, now := range []int{1, 2, 3601, 3602} {
 		table.RecordRejection("cron", exclusiveRequest("/a"), logTimeSeconds(now))
 	}
-	require.Equal(t, Counts{Rejected: 2, RejectionStreakStart: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(7200)))
+	require.Equal(t, TryLockCounts{Rejected: 2, RejectionStreakStart: logTimeSeconds(1)}, table.PathCounts("/a", logTimeSeconds(7200)))
 	require.Empty(t, table.AllCounts(logTimeSeconds(3*3600)))
 }
 
 func TestSharedGrantKeepsExclusivePollerActive(t *testing.T) {
-	var table Tracker
+	var table TryLockTracker
 	table.RecordRejection("writer", exclusiveRequest("/a"), logTimeSeconds(1))
 	table.RecordEvents([]engine.Event{{Kind: engine.EventGranted, Path: "/a", Mode: engine.Shared, Time: logTimeSeconds(2)}})
 	require.Len(t, table.ActivePollers(logTimeSeconds(3)), 1)
 }
 
 func TestFloodingPrincipalEvictsOnlyOwnPaths(t *testing.T) {
-	var table Tracker
+	var table TryLockTracker
 	table.RecordRejection("early", exclusiveRequest("/early"), 1)
 	for i := range 10 * maxPathsPerPrincipal {
 		table.RecordRejection(fmt.Sprint("flood", i%5), exclusiveRequest(fmt.Sprint("/", i)), 2)
@@ -75,7 +75,7 @@ func TestFloodingPrincipalEvictsOnlyOwnPaths(t *testing.T) {
 }
 
 func BenchmarkReject(b *testing.B) {
-	var table Tracker
+	var table TryLockTracker
 	b.ReportAllocs()
 	for b.Loop() {
 		table.RecordRejection("p", exclusiveRequest("/redis/0/orders"), 1)

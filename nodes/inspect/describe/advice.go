@@ -32,10 +32,10 @@ func (d *lockDescriber) suggestCommands() (all []*lockstepv1.Advice) {
 				prose.TextIf(now, " --now"), g.GetToken())
 		}
 	}
-	if awaited := d.Neighbors.AwaitedPaths; len(awaited) > 0 {
+	if awaited := d.RelatedLocks.AwaitedPaths; len(awaited) > 0 {
 		add("see who is waiting for that lock and why", "lockstep explain %s", prose.SafeShellArg(awaited[0], "PATH"))
 	}
-	if d.Neighbors.Truncated {
+	if d.RelatedLocks.Truncated {
 		add("list the locks below it", "lockstep locks %s", prose.SafeShellArg(d.lock.GetPath(), "PATH"))
 	}
 	if hasWaitChain && d.Explanation.GetRules().GetDeadlockScheme() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
@@ -60,17 +60,17 @@ func (d *lockDescriber) blockingGrants() (all []*lockstepv1.Grant) {
 // needs --now. The description is empty if no action is needed.
 func (h *holderDescriber) releaseAdvice() (effect string, needsNowFlag bool) {
 	switch k := h.kind(); {
-	case k == holderSessionEnded:
+	case k == holderKindSessionEnded:
 		return "", false
-	case k == holderOrphaned:
+	case k == holderKindOrphaned:
 		return "release it after checking for unfinished work", false
-	case k == holderLeaseNoTTL:
+	case k == holderKindLeaseNoTTL:
 		return "release it now, once you are sure the holder has stopped", true
 	case h.isBeingRevoked() || h.CannotExtend:
 		return "in an emergency, release it immediately (unsafe without fencing)", true
-	case k == holderLeaseWithTTL:
+	case k == holderKindLeaseWithTTL:
 		return "block extensions so that the " + h.leaseKindName() + " expires " + h.describeGrantExpiry(), false
-	case k == holderLive:
+	case k == holderKindLive:
 		return "stop " + h.sessionLabel(h.grant.GetSession()) + " and release the lock", false
 	default:
 		return "release it now, once you are sure the process has exited", true

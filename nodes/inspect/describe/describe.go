@@ -16,8 +16,8 @@ const MaxHolders = 10
 // LockDetails holds the information about a lock that is visible to the reader.
 type LockDetails struct {
 	// Explanation is the lock's state. It must include the session for each grant in Holders.
-	Explanation *lockstepv1.Explanation
-	Neighbors   engine.RelatedLocks
+	Explanation  *lockstepv1.Explanation
+	RelatedLocks engine.RelatedLocks
 	// Holders lists up to MaxHolders grants. Grants on the lock itself come first, followed by grants on
 	// its ancestors and descendants.
 	Holders []*lockstepv1.Grant
@@ -44,7 +44,7 @@ func Lock(facts LockDetails) *lockstepv1.Description {
 		h := d.newHolderDescriber(g)
 		out.Holders = append(out.Holders, &lockstepv1.Description_Holder{
 			Grant: g, Summary: h.summarySentence(), Outlook: h.describeReleaseLikelihood(),
-			IfRevoked: h.describeRevokeEffect(), IfForced: h.describeForceEffect(),
+			IfRevoked: h.describeRevokeEffect(), IfForced: h.describeForceRevokeEffect(),
 			MayRevoke: h.MayRevoke, WaitsFor: h.WaitsFor,
 		})
 	}
@@ -108,10 +108,10 @@ func (d *lockDescriber) clockOffset(t uint64) (offset time.Duration) {
 
 // formatTimeUntil formats a future log time, such as "in 5s".
 func (d *lockDescriber) formatTimeUntil(t uint64) string {
-	return formatRemaining(time.Duration(t - d.lock.GetNowNs()))
+	return formatRemainingTime(time.Duration(t - d.lock.GetNowNs()))
 }
 
-func formatRemaining(remaining time.Duration) string {
+func formatRemainingTime(remaining time.Duration) string {
 	if remaining <= 0 {
 		return "now"
 	}

@@ -115,7 +115,7 @@ func (c *describeTestCase) buildFacts(t *testing.T) LockDetails {
 	blocker := mergeTextProtos(t, &lockstepv1.Blocker{Path: g.GetPath()}, c.blockerProto)
 	x.Waiters[0].Blockers = []*lockstepv1.Blocker{blocker}
 	c.grantDetails.MayRevoke = true
-	f := LockDetails{Explanation: x, Neighbors: c.neighbors, Principal: "ci"}
+	f := LockDetails{Explanation: x, RelatedLocks: c.neighbors, Principal: "ci"}
 	f.LookupGrantDetails = func(string, engine.Token) engine.GrantDetails { return c.grantDetails }
 	if blocker.GetWaiterAhead() != nil || blocker.GetLockDelay() != nil {
 		return f
@@ -126,7 +126,7 @@ func (c *describeTestCase) buildFacts(t *testing.T) LockDetails {
 		x.Lock.Holders = append(x.Lock.Holders, g)
 	} else if strings.HasPrefix(g.GetPath(), "/a") {
 		f.Holders = append(f.Holders, g)
-		f.Neighbors.HeldPaths = []string{g.GetPath()}
+		f.RelatedLocks.HeldPaths = []string{g.GetPath()}
 	}
 	return f
 }

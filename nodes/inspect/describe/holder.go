@@ -13,18 +13,18 @@ import (
 type holderKind uint8
 
 const (
-	// holderLive is a healthy session.
-	holderLive holderKind = iota + 1
-	// holderUnresponsive is a session that has missed heartbeats.
-	holderUnresponsive
-	// holderDisconnected is a session that has just lost its connection.
-	holderDisconnected
-	// holderSessionEnded is a session whose grants are being freed.
-	holderSessionEnded
-	// holderOrphaned is a persistent grant whose session is gone.
-	holderOrphaned
-	holderLeaseWithTTL
-	holderLeaseNoTTL
+	// holderKindLive is a healthy session.
+	holderKindLive holderKind = iota + 1
+	// holderKindUnresponsive is a session that has missed heartbeats.
+	holderKindUnresponsive
+	// holderKindDisconnected is a session that has just lost its connection.
+	holderKindDisconnected
+	// holderKindSessionEnded is a session whose grants are being freed.
+	holderKindSessionEnded
+	// holderKindOrphaned is a persistent grant whose session is gone.
+	holderKindOrphaned
+	holderKindLeaseWithTTL
+	holderKindLeaseNoTTL
 )
 
 type holderDescriber struct {
@@ -43,19 +43,19 @@ func (h *holderDescriber) kind() holderKind {
 	seesAddress := h.IsOperator || s.GetPrincipal() == h.Principal
 	switch {
 	case h.grant.GetSession() == 0:
-		return holderOrphaned
+		return holderKindOrphaned
 	case s.GetIsLease() && h.hasExpiry():
-		return holderLeaseWithTTL
+		return holderKindLeaseWithTTL
 	case s.GetIsLease():
-		return holderLeaseNoTTL
+		return holderKindLeaseNoTTL
 	case s.GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
-		return holderSessionEnded
+		return holderKindSessionEnded
 	case s.GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_JEOPARDY, h.sinceLastHeartbeat() > time.Duration(s.GetTtlNs())/2:
-		return holderUnresponsive
+		return holderKindUnresponsive
 	case seesAddress && s.GetHeartbeatAgeNs() > 0 && s.GetAddress() == "":
-		return holderDisconnected
+		return holderKindDisconnected
 	default:
-		return holderLive
+		return holderKindLive
 	}
 }
 
@@ -69,7 +69,7 @@ func (h *holderDescriber) outlivesSession() bool {
 }
 
 func (h *holderDescriber) isTerraformLock() bool {
-	return h.kind() == holderLeaseNoTTL && h.session.GetClientKind() == lockstepv1.ClientKindTerraform
+	return h.kind() == holderKindLeaseNoTTL && h.session.GetClientKind() == lockstepv1.ClientKindTerraform
 }
 
 func (h *holderDescriber) sinceLastHeartbeat() time.Duration {
@@ -83,7 +83,7 @@ func (h *holderDescriber) describeSessionExpiry() string {
 	if h.session.GetHeartbeatAgeNs() == 0 {
 		return "once the leader has seen no heartbeat for " + prose.FormatDuration(ttl)
 	}
-	return formatRemaining(ttl - h.sinceLastHeartbeat())
+	return formatRemainingTime(ttl - h.sinceLastHeartbeat())
 }
 
 // describeGrantExpiry describes when a lease or timed hold expires.
@@ -101,7 +101,7 @@ func (h *holderDescriber) leaseKindName() string {
 // heldByPhrase returns a phrase that completes "the lock is ...".
 func (h *holderDescriber) heldByPhrase() string {
 	mode, age := nonExclusiveModeSuffix(h.grant), h.formatAge(h.grant.GetGrantedAtNs())
-	if h.kind() == holderOrphaned {
+	if h.kind() == holderKindOrphaned {
 		return fmt.Sprintf("held%s by a persistent grant whose session has ended (acquired %s ago)", mode, age)
 	}
 	return fmt.Sprintf("held%s by %s (acquired %s ago)", mode, h.sessionLabel(h.grant.GetSession()), age)
@@ -114,7 +114,7 @@ func (h *holderDescriber) waitingForPhrase() string {
 func (h *holderDescriber) summarySentence() string {
 	g, s := h.grant, h.session
 	who, facts := "A persistent grant", fmt.Sprintf("%s, token %d", formatMode(g), g.GetToken())
-	if h.kind() != holderOrphaned {
+	if h.kind() != holderKindOrphaned {
 		who = h.capitalizedSessionLabel(g.GetSession())
 		facts += prose.TextIf(who == s.GetLabel(), ", "+h.formatSessionID(g.GetSession()))
 	}
@@ -159,26 +159,26 @@ func (h *holderDescriber) describeLiveness() (s string) {
 		then = "the lock will remain held because it is persistent."
 	}
 	switch h.kind() {
-	case holderLive:
+	case holderKindLive:
 		s = lastHeartbeat + ". If it has crashed since then, " + then
 		if h.session.GetHeartbeatAgeNs() == 0 {
 			s = "Its last heartbeat time is not available on this node. If it has crashed, " + then
 		}
-	case holderUnresponsive:
+	case holderKindUnresponsive:
 		s = lastHeartbeat + ", so it may be down, hung or disconnected. Unless it recovers, " + then
-	case holderDisconnected:
+	case holderKindDisconnected:
 		s = lastHeartbeat + " and its connection has closed, so it has probably crashed. Unless it recovers, " + then
-	case holderSessionEnded:
+	case holderKindSessionEnded:
 		s = "Its session has ended, and the lock is being released."
 		if h.outlivesSession() {
 			s = "Its session has ended, but " + then
 		}
-	case holderOrphaned:
+	case holderKindOrphaned:
 		s = "Its command failed or was killed" + prose.TextIf(!h.hasExpiry(), ", and the lock will not be released automatically") +
 			". Check for unfinished work, then release the lock."
-	case holderLeaseWithTTL:
+	case holderKindLeaseWithTTL:
 		s = "The " + h.leaseExpiryPhrase() + "." + prose.TextIf(h.CannotExtend, " The holder can use the lock until then.")
-	case holderLeaseNoTTL:
+	case holderKindLeaseNoTTL:
 		s = "The " + h.leaseExpiryPhrase() + ". The server cannot tell whether the holder is still running."
 	}
 	return s

@@ -63,15 +63,15 @@ func (h *holderDescriber) releaseTimingClause() string {
 	s := prose.TextIf(h.hasExpiry(), "; the hold expires "+h.describeGrantExpiry()) +
 		prose.TextIf(h.isBeingRevoked(), "; the holder has been asked to release it but may still be using it")
 	switch h.kind() {
-	case holderLeaseWithTTL, holderLeaseNoTTL:
+	case holderKindLeaseWithTTL, holderKindLeaseNoTTL:
 		return "; the " + h.leaseExpiryPhrase()
-	case holderOrphaned:
+	case holderKindOrphaned:
 		s += prose.TextIf(!h.hasExpiry(), "; an operator must release it")
-	case holderUnresponsive:
+	case holderKindUnresponsive:
 		s += "; the session is unresponsive and expires " + h.describeSessionExpiry()
-	case holderSessionEnded:
+	case holderKindSessionEnded:
 		s += "; the session has ended"
-	case holderLive, holderDisconnected:
+	case holderKindLive, holderKindDisconnected:
 	}
 	return s
 }

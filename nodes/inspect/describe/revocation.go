@@ -10,40 +10,40 @@ func (h *holderDescriber) describeRevokeEffect() (s string) {
 	}
 	who := h.capitalizedSessionLabel(h.grant.GetSession())
 	switch h.kind() {
-	case holderLive:
+	case holderKindLive:
 		s = who + " will be told to stop, which may interrupt its work. The lock is released once it stops or its session expires, " +
 			"so it cannot overlap with the next holder."
-	case holderUnresponsive, holderDisconnected:
+	case holderKindUnresponsive, holderKindDisconnected:
 		s = who + " will be told to stop if it reconnects. Otherwise the lock will be released " + h.describeSessionExpiry() + "."
-	case holderLeaseWithTTL:
+	case holderKindLeaseWithTTL:
 		if h.CannotExtend {
 			return ""
 		}
 		s = "The server will no longer extend the " + h.leaseKindName() + ". " + who + " will find out when it next tries to extend it, " +
 			"and can keep the lock until the " + h.leaseKindName() + " expires " + h.describeGrantExpiry() + "." + h.otherLocksWarning()
-	case holderOrphaned:
+	case holderKindOrphaned:
 		return "The lock will be released immediately. It is not in use, but the failed command may have left work unfinished."
-	case holderSessionEnded, holderLeaseNoTTL:
+	case holderKindSessionEnded, holderKindLeaseNoTTL:
 		return ""
 	}
 	return s + h.lockDelayNotice()
 }
 
-// describeForceEffect describes the effect of an immediate revocation. It returns "" if there is no
+// describeForceRevokeEffect describes the effect of an immediate revocation. It returns "" if there is no
 // reason to force one.
-func (h *holderDescriber) describeForceEffect() string {
+func (h *holderDescriber) describeForceRevokeEffect() string {
 	var risk string
 	switch h.kind() {
-	case holderLive:
+	case holderKindLive:
 		risk = "It may keep working until it is notified."
-	case holderUnresponsive, holderDisconnected:
+	case holderKindUnresponsive, holderKindDisconnected:
 		risk = "If it is still running, it may keep working until it reconnects or its session expires."
-	case holderLeaseWithTTL:
+	case holderKindLeaseWithTTL:
 		risk = "It is not notified and may keep working until it tries to extend the " + h.leaseKindName() +
 			", which is due to expire " + h.describeGrantExpiry() + "."
-	case holderLeaseNoTTL:
+	case holderKindLeaseNoTTL:
 		risk = "It is not notified. If it is still running, it may keep working indefinitely."
-	case holderSessionEnded, holderOrphaned:
+	case holderKindSessionEnded, holderKindOrphaned:
 		return ""
 	}
 	next := "Other clients can acquire the lock in the meantime."
@@ -62,7 +62,7 @@ func (h *holderDescriber) describeForceEffect() string {
 
 // otherLocksWarning describes how revoking a lease with a TTL affects its other locks.
 func (h *holderDescriber) otherLocksWarning() string {
-	if h.kind() != holderLeaseWithTTL || h.session.GetGrants() < 2 {
+	if h.kind() != holderKindLeaseWithTTL || h.session.GetGrants() < 2 {
 		return ""
 	}
 	return " The lease will also lose its " + prose.Pluralize(h.session.GetGrants()-1, "other lock") + " " + h.describeGrantExpiry() +

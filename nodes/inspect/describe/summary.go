@@ -19,7 +19,7 @@ func (d *lockDescriber) summarizeLock() string {
 		}
 	}
 	return s + d.describePollers() +
-		prose.TextIf(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxRelatedLocks))
+		prose.TextIf(d.RelatedLocks.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxRelatedLocks))
 }
 
 func (d *lockDescriber) describeLockState() string {
@@ -59,8 +59,8 @@ func (d *lockDescriber) describeHierarchyBlockers() string {
 			reasons = append(reasons, abbreviatePaths(paths)+" are "+state)
 		}
 	}
-	add(d.Neighbors.HeldPaths, "held")
-	add(d.Neighbors.DelayedPaths, "blocked by a lock delay that ends "+d.formatTimeUntil(uint64(d.Neighbors.DelayedUntil)))
+	add(d.RelatedLocks.HeldPaths, "held")
+	add(d.RelatedLocks.DelayedPaths, "blocked by a lock delay that ends "+d.formatTimeUntil(uint64(d.RelatedLocks.DelayedUntil)))
 	return prose.TextIf(len(reasons) > 0, ", but cannot be acquired exclusively because "+strings.Join(reasons, ", and "))
 }
 
@@ -70,7 +70,7 @@ func abbreviatePaths(paths []string) string {
 }
 
 func (d *lockDescriber) describeQueue() string {
-	waiters, awaited := d.Explanation.GetWaiters(), d.Neighbors.AwaitedPaths
+	waiters, awaited := d.Explanation.GetWaiters(), d.RelatedLocks.AwaitedPaths
 	if len(waiters) == 0 && d.lock.GetWaiters() > 0 { // waiters on descendants exhausted the search limit
 		return prose.Pluralize(d.lock.GetWaiters(), "request") + " in the queue"
 	}

@@ -13,7 +13,7 @@ import (
 // TotalMatches includes all matches.
 func (s *Searcher) SearchLocks(prefix, after string, m *lockstepv1.LockSearch, limit int) ResultPage[engine.LockRef] {
 	best := topMatches[engine.LockRef]{page: pageRange{int(m.GetSkip()), limit}}
-	inPath, involved := newPattern(m.GetPath()), s.newSessionPredicate(m)
+	inPath, involved := newSubstringPattern(m.GetPath()), s.newSessionPredicate(m)
 	total := 0
 	for path, l := range s.View.LockRefs(prefix) {
 		s.OnRecordScanned()
@@ -31,7 +31,7 @@ func (s *Searcher) SearchLocks(prefix, after string, m *lockstepv1.LockSearch, l
 // newSessionPredicate returns a predicate that at least one holder or waiter must satisfy, or nil if the search
 // does not filter by client.
 func (s *Searcher) newSessionPredicate(m *lockstepv1.LockSearch) func(engine.SessionID) bool {
-	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.LeaderInfo}
+	f := clientFilter{newSubstringPattern(m.GetClient()), newSubstringPattern(m.GetHost()), s.LeaderInfo}
 	only := engine.SessionID(m.GetSession())
 	if only == 0 && f.clientPattern.isEmpty() && f.hostPattern.isEmpty() {
 		return nil
@@ -78,17 +78,17 @@ func (s *Searcher) newClientMatcher(f *clientFilter) func(engine.SessionID) bool
 func (s *Searcher) lockSortKey(path string, l engine.LockRef, order lockstepv1.LockSearch_Order) sortKey {
 	switch order {
 	case lockstepv1.LockSearch_ORDER_WAITERS:
-		return sortKey{-int64(l.WaiterCount()), -int64(s.AttemptsByPath[path].Rejected), heldSince(l)}
+		return sortKey{-int64(l.WaiterCount()), -int64(s.AttemptsByPath[path].Rejected), heldSinceSortValue(l)}
 	case lockstepv1.LockSearch_ORDER_AGE:
-		return sortKey{heldSince(l)}
+		return sortKey{heldSinceSortValue(l)}
 	case lockstepv1.LockSearch_ORDER_WAIT:
-		return sortKey{s.oldestWaitStart(path, l), heldSince(l)}
+		return sortKey{s.oldestWaitStart(path, l), heldSinceSortValue(l)}
 	case lockstepv1.LockSearch_ORDER_UNSPECIFIED:
 	}
 	return sortKey{}
 }
 
-func heldSince(l engine.LockRef) int64 {
+func heldSinceSortValue(l engine.LockRef) int64 {
 	if since, held := l.HeldSince(); held {
 		return int64(since)
 	}

@@ -82,7 +82,7 @@ func generateSearcher(t *rapid.T) *Searcher {
 		labels = append(labels, label)
 	}
 	slices.Sort(labels)
-	b, rejected := newFixture(), map[string]attempts.Counts{}
+	b, rejected := newFixture(), map[string]attempts.TryLockCounts{}
 	for range 4 {
 		b.openSession("root", oneOf(t, labels...))
 	}
@@ -94,7 +94,7 @@ func generateSearcher(t *rapid.T) *Searcher {
 		b.now += engine.LogTime(oneOf(t, 0, 200*time.Millisecond))
 		path := oneOf(t, "/a", "/a-b", "/Build") + oneOf(t, "/1", "/2", "/3/Desk", "/3", "/οδος", "/7")
 		mode := oneOf(t, engine.Shared, engine.Exclusive)
-		rejected[path] = oneOf(t, attempts.Counts{}, attempts.Counts{Rejected: 3}, attempts.Counts{Rejected: 1, RejectionStreakStart: b.now})
+		rejected[path] = oneOf(t, attempts.TryLockCounts{}, attempts.TryLockCounts{Rejected: 3}, attempts.TryLockCounts{Rejected: 1, RejectionStreakStart: b.now})
 		if id := oneOf[engine.SessionID](t, 0, 0, 0, 1, 2, 3, 4); id != 0 {
 			b.applyCommand(&engine.Acquire{
 				Request: b.nextRequest(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever,
@@ -267,7 +267,7 @@ func BenchmarkSearch(b *testing.B) {
 func TestSearchMatchesUnescapedRedisKeys(t *testing.T) {
 	for _, path := range []string{"/redis/0/a%2Fb%20c", "/redis/0/a%2Fb%20c%%01ab"} {
 		for text, want := range map[string]bool{"A/b c": true, "a%2Fb": true, "a b": false} {
-			require.Equal(t, want, newPattern(text).matchesLockName(path), "%q in %s", text, path)
+			require.Equal(t, want, newSubstringPattern(text).matchesLockName(path), "%q in %s", text, path)
 		}
 	}
 }

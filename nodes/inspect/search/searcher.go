@@ -13,7 +13,7 @@ type Searcher struct {
 	// ReadTime is the log time of the read.
 	ReadTime engine.LogTime
 	// AttemptsByPath holds recent try-lock attempts by path. It may be nil.
-	AttemptsByPath map[string]attempts.Counts
+	AttemptsByPath map[string]attempts.TryLockCounts
 	LeaderInfo     LeaderSessionInfo
 	// OnRecordScanned is called for each record that is examined. It may block to throttle the search.
 	OnRecordScanned func()

@@ -23,7 +23,7 @@ func (s *Searcher) SearchSessions(
 ) ResultPage[engine.SessionID] {
 	m := request.GetSearch()
 	best := topMatches[engine.SessionID]{page: pageRange{int(m.GetSkip()), limit}}
-	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.LeaderInfo}
+	f := clientFilter{newSubstringPattern(m.GetClient()), newSubstringPattern(m.GetHost()), s.LeaderInfo}
 	total, expiries := 0, s.newLeaseExpiryLookup(m.GetNearExpiry())
 	for info := range candidates {
 		s.OnRecordScanned()

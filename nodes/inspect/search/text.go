@@ -11,7 +11,7 @@ import (
 // substringPattern is a case-insensitive substring matcher.
 type substringPattern struct{ lowercasePattern, scratchBuffer []byte }
 
-func newPattern(text string) *substringPattern {
+func newSubstringPattern(text string) *substringPattern {
 	return &substringPattern{lowercasePattern: appendCaseFolded(nil, text)}
 }
 

@@ -15,10 +15,10 @@ var ruleCacheHitsAreFresh = newRule("CacheHitsAreFresh")
 type cacheTracker struct {
 	// pendingReads holds the in-flight reads, keyed by operation number.
 	pendingReads map[uint64]cachedRead
-	// confirmedAt is the send time of the last confirmed request. loadedAtByPath is the send time of
+	// watchConfirmedAt is the send time of the last confirmed request. loadedAtByPath is the send time of
 	// the last successful read of each path.
-	confirmedAt    bootTime
-	loadedAtByPath map[string]bootTime
+	watchConfirmedAt bootTime
+	loadedAtByPath   map[string]bootTime
 	// leasesBySecret holds the client's shared leases.
 	leasesBySecret map[string]*sharedLease
 }
@@ -50,7 +50,7 @@ func (c *clientMonitor) newWatchObserver() *streamObserver {
 	}
 	reply := decodeAndObserve(func(f *lockstepv1.WatchFrame) {
 		if f.GetConfirmed() != nil {
-			c.caches.confirmedAt = max(c.caches.confirmedAt, pending[0])
+			c.caches.watchConfirmedAt = max(c.caches.watchConfirmedAt, pending[0])
 		}
 		if f.GetConfirmed() != nil || f.GetUnconfirmed() != nil {
 			pending = pending[1:]
@@ -91,7 +91,7 @@ func (c *clientMonitor) checkCachedRead(e history.Return) {
 	if !cached || e.Outcome != history.OutcomeOK {
 		return
 	}
-	validUntil := max(c.caches.loadedAtByPath[r.path], c.caches.confirmedAt+subtractDriftMargin(r.maxStaleness))
+	validUntil := max(c.caches.loadedAtByPath[r.path], c.caches.watchConfirmedAt+subtractDriftMargin(r.maxStaleness))
 	for _, l := range c.caches.leasesBySecret {
 		if l.path == r.path && r.maxStaleness == 0 {
 			validUntil = max(validUntil, l.validUntil)

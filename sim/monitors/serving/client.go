@@ -71,9 +71,9 @@ type requestAttempt struct {
 	// session and sequence are zero if the request has no header.
 	session  *clientSession
 	sequence uint64
-	// binding and roundTripsSinceInterrupt are copied from the session when the request is sent. They are
+	// sessionBinding and roundTripsSinceInterrupt are copied from the session when the request is sent. They are
 	// only set if the request has a header.
-	binding                  *sessionBinding
+	sessionBinding           *sessionBinding
 	roundTripsSinceInterrupt int
 	// wasRejected is set if a node reported that it did not execute this attempt.
 	wasRejected bool
@@ -102,8 +102,8 @@ func (s *clientStream) observeRequest(f *lockstepv1.ClientFrame) {
 	if t := s.clientSessions[h.GetSession()]; t != nil && s.bindingsBySession[t.sessionID] != nil {
 		a.session = t
 		a.sequence = h.GetSequence()
-		a.binding = s.bindingsBySession[t.sessionID]
-		a.roundTripsSinceInterrupt = a.binding.roundTripsSinceInterrupt
+		a.sessionBinding = s.bindingsBySession[t.sessionID]
+		a.roundTripsSinceInterrupt = a.sessionBinding.roundTripsSinceInterrupt
 		s.require(ruleClientRebindsAfterInterruption, a.roundTripsSinceInterrupt <= maxRoundTripsAfterInterrupt,
 			"%s kept using session %d after its event stream was interrupted", s.name, t.sessionID)
 		t.checkHeader(h)
@@ -144,7 +144,7 @@ func (s *clientStream) observeNodeFrame(f *lockstepv1.NodeFrame) {
 
 func (s *clientStream) recordResponse(a *requestAttempt, f *lockstepv1.NodeFrame) {
 	s.caches.recordResponse(a, f)
-	if session, isBind := boundSession(a.frame, f); isBind {
+	if session, isBind := sessionIDBoundBy(a.frame, f); isBind {
 		s.recordBind(session, a, f)
 	}
 	if p := f.GetProblem(); p != nil {
@@ -152,7 +152,7 @@ func (s *clientStream) recordResponse(a *requestAttempt, f *lockstepv1.NodeFrame
 		a.retryAt = s.now() + max(time.Duration(p.GetRetryAfterNs()), time.Nanosecond)
 	}
 	if a.roundTripsSinceInterrupt > 0 {
-		a.binding.roundTripsSinceInterrupt = max(a.binding.roundTripsSinceInterrupt, a.roundTripsSinceInterrupt+1)
+		a.sessionBinding.roundTripsSinceInterrupt = max(a.sessionBinding.roundTripsSinceInterrupt, a.roundTripsSinceInterrupt+1)
 	}
 	if a.session != nil && isFinalResponse(f) {
 		a.session.recordOutcome(a.sequence, f)

@@ -29,9 +29,9 @@ const maxEarlyRetries = 2
 type clientSession struct {
 	*clientMonitor
 	sessionID uint64
-	// hasResponse is the set of requests with a known outcome.
+	// completedSequences is the set of requests with a known outcome.
 	attemptsBySequence map[uint64][]*requestAttempt
-	hasResponse        map[uint64]bool
+	completedSequences map[uint64]bool
 	// maxAckedSequence and maxSeenPosition are the highest values sent in request headers.
 	// seenPositionUpdatedAt is when maxSeenPosition last increased.
 	maxAckedSequence      uint64
@@ -41,21 +41,21 @@ type clientSession struct {
 	grantUpdatePosition engine.Position
 	// lostGrants holds grants that an error response reported as lost. A grant may briefly remain
 	// in the log after its hold limit expires.
-	lostGrants map[*grantRecord]bool
+	lostGrants map[*loggedGrant]bool
 	validityTracker
 }
 
 func newClientSession(c *clientMonitor, session uint64) *clientSession {
 	return &clientSession{
-		clientMonitor: c, sessionID: session, attemptsBySequence: map[uint64][]*requestAttempt{}, hasResponse: map[uint64]bool{},
-		lostGrants: map[*grantRecord]bool{}, validityTracker: newValidityTracker(),
+		clientMonitor: c, sessionID: session, attemptsBySequence: map[uint64][]*requestAttempt{}, completedSequences: map[uint64]bool{},
+		lostGrants: map[*loggedGrant]bool{}, validityTracker: newValidityTracker(),
 	}
 }
 
 func (cs *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
 	for cs.maxAckedSequence < h.GetAckedThrough() {
 		cs.maxAckedSequence++
-		if !cs.require(ruleSequencesStayInWindow, cs.hasResponse[cs.maxAckedSequence],
+		if !cs.require(ruleSequencesStayInWindow, cs.completedSequences[cs.maxAckedSequence],
 			"%s acknowledged response %d in session %d before receiving it",
 			cs.name, cs.maxAckedSequence, cs.sessionID) {
 			return
@@ -109,13 +109,13 @@ func (cs *clientSession) firstInDoubtAttempt(sequence uint64) *requestAttempt {
 
 // recordOutcome records the response to a request.
 func (cs *clientSession) recordOutcome(sequence uint64, f *lockstepv1.NodeFrame) {
-	cs.hasResponse[sequence] = true
+	cs.completedSequences[sequence] = true
 	a := cs.firstInDoubtAttempt(sequence)
 	if a == nil {
 		return
 	}
 	if f.GetCancelled() != nil {
-		cs.hasResponse[a.frame.GetCancel().GetTargetSequence()] = true
+		cs.completedSequences[a.frame.GetCancel().GetTargetSequence()] = true
 	}
 	if granted := f.GetGranted(); granted != nil {
 		cs.recordHoldDeadline(granted.GetGrant(), a.sentAt, granted.GetHoldRemainingNs())

@@ -113,7 +113,7 @@ func (n *nodeMonitor) checkHeartbeatResult(a requestArrival, h *lockstepv1.Heart
 	default:
 		return
 	}
-	n.require(ruleCurrentLeaderAcksHeartbeats, n.confirmedLeaderSince(a.arrivedAt),
+	n.require(ruleCurrentLeaderAcksHeartbeats, n.isLeaderConfirmedSince(a.arrivedAt),
 		"%s returned %v for session %d without a quorum check after the heartbeat arrived",
 		n.name, r.GetState(), h.GetSession())
 }

@@ -15,17 +15,17 @@ var (
 
 // sessionFeed tracks a session's events and responses on one stream.
 type sessionFeed struct {
-	sessionID uint64
-	log       *sessionHistory
-	// nextItem is the first unsent item. lastSentIndex is the log index of the last item sent.
-	nextItem      int
-	lastSentIndex uint64
+	sessionID      uint64
+	sessionHistory *sessionHistory
+	// nextItemIndex is the first unsent item. lastSentLogIndex is the log index of the last item sent.
+	nextItemIndex    int
+	lastSentLogIndex uint64
 }
 
-// nextExpected returns the next event or response that the node must send, or nil if there is none yet.
-func (f *sessionFeed) nextExpected() *feedItem {
-	if f.nextItem < len(f.log.feedItems) {
-		return &f.log.feedItems[f.nextItem]
+// nextExpectedItem returns the next event or response that the node must send, or nil if there is none yet.
+func (f *sessionFeed) nextExpectedItem() *feedItem {
+	if f.nextItemIndex < len(f.sessionHistory.feedItems) {
+		return &f.sessionHistory.feedItems[f.nextItemIndex]
 	}
 	return nil
 }
@@ -34,18 +34,18 @@ func (f *sessionFeed) nextExpected() *feedItem {
 func (s *serverStream) beginFeed(session, index uint64) {
 	if log := s.log.getOrCreateSession(session); log.stateAt(index).exists {
 		s.endFeed(session)
-		s.feeds = append(s.feeds, &sessionFeed{sessionID: session, log: log, nextItem: log.itemCountThrough(index), lastSentIndex: index})
+		s.sessionFeeds = append(s.sessionFeeds, &sessionFeed{sessionID: session, sessionHistory: log, nextItemIndex: log.feedItemCountThrough(index), lastSentLogIndex: index})
 	}
 }
 
 func (s *serverStream) endFeed(session uint64) {
-	s.feeds = slices.DeleteFunc(s.feeds, func(f *sessionFeed) bool { return f.sessionID == session })
+	s.sessionFeeds = slices.DeleteFunc(s.sessionFeeds, func(f *sessionFeed) bool { return f.sessionID == session })
 }
 
 // findFeed returns the feed of a session, or nil.
 func (s *serverStream) findFeed(session uint64) *sessionFeed {
-	if i := slices.IndexFunc(s.feeds, func(f *sessionFeed) bool { return f.sessionID == session }); i >= 0 {
-		return s.feeds[i]
+	if i := slices.IndexFunc(s.sessionFeeds, func(f *sessionFeed) bool { return f.sessionID == session }); i >= 0 {
+		return s.sessionFeeds[i]
 	}
 	return nil
 }
@@ -54,13 +54,13 @@ func (s *serverStream) checkFeedOrder(f *lockstepv1.NodeFrame) {
 	events := f.GetSessionEvents()
 	for _, e := range events.GetEvents() {
 		pos := toEnginePosition(e.GetPosition())
-		s.checkNextItem(events.GetSession(), "the event at", pos, func(it *feedItem) bool { return it.request == nil && it.position == pos })
+		s.checkNextFeedItem(events.GetSession(), "the event at", pos, func(it *feedItem) bool { return it.request == nil && it.position == pos })
 	}
 	if events.GetInterrupted() {
 		s.endFeed(events.GetSession())
 	}
 	if sequence := f.GetSequence(); sequence != 0 {
-		s.checkNextItem(f.GetSession(), "the response to request", sequence, func(it *feedItem) bool {
+		s.checkNextFeedItem(f.GetSession(), "the response to request", sequence, func(it *feedItem) bool {
 			return it.request != nil && it.request.Sequence == sequence
 		})
 	}
@@ -69,20 +69,20 @@ func (s *serverStream) checkFeedOrder(f *lockstepv1.NodeFrame) {
 	}
 }
 
-// checkNextItem checks that the node sent the next expected item. kind and name describe the item actually sent.
-func (s *serverStream) checkNextItem(session uint64, kind string, name any, matches func(*feedItem) bool) {
+// checkNextFeedItem checks that the node sent the next expected item. kind and name describe the item actually sent.
+func (s *serverStream) checkNextFeedItem(session uint64, kind string, name any, matches func(*feedItem) bool) {
 	f := s.findFeed(session)
 	if !s.require(ruleSessionEventsHaveNoGaps, f != nil, "%s sent %s %v on a stream that has not bound session %d",
 		s.name, kind, name, session) {
 		return
 	}
-	expected := f.nextExpected()
+	expected := f.nextExpectedItem()
 	if !s.require(ruleSessionEventsHaveNoGaps, expected != nil && matches(expected),
 		"%s sent session %d %s %v instead of %v", s.name, session, kind, name, expected) {
 		return
 	}
-	f.nextItem++
-	f.lastSentIndex = expected.position.Index
+	f.nextItemIndex++
+	f.lastSentLogIndex = expected.position.Index
 	if expected.isFinalEvent {
 		s.endFeed(session)
 	}
@@ -91,8 +91,8 @@ func (s *serverStream) checkNextItem(session uint64, kind string, name any, matc
 
 // checkFeedsSentUpTo checks that every session on the stream was sent all items through index.
 func (s *serverStream) checkFeedsSentUpTo(index uint64) {
-	for _, f := range s.feeds {
-		if expected := f.nextExpected(); expected != nil {
+	for _, f := range s.sessionFeeds {
+		if expected := f.nextExpectedItem(); expected != nil {
 			s.require(ruleSessionEventsHaveNoGaps, expected.position.Index > index,
 				"%s has passed index %d without sending session %d %v", s.name, index, f.sessionID, expected)
 		}
@@ -106,13 +106,13 @@ func (s *serverStream) checkSessionState(state *lockstepv1.SessionState) {
 	if f == nil {
 		return
 	}
-	s.require(ruleSessionEventsHaveNoGaps, f.lastSentIndex <= index, "%s sent session %d its state at index %d after entry %d",
-		s.name, id, index, f.lastSentIndex)
-	if !f.log.stateAt(index).isAlive {
+	s.require(ruleSessionEventsHaveNoGaps, f.lastSentLogIndex <= index, "%s sent session %d its state at index %d after entry %d",
+		s.name, id, index, f.lastSentLogIndex)
+	if !f.sessionHistory.stateAt(index).isAlive {
 		return
 	}
 	var acknowledged uint64
-	for _, it := range slices.Backward(f.log.feedItems[:f.log.itemCountThrough(index)]) {
+	for _, it := range slices.Backward(f.sessionHistory.feedItems[:f.sessionHistory.feedItemCountThrough(index)]) {
 		if it.request == nil {
 			continue
 		}

@@ -31,11 +31,11 @@ type leaderTerm struct {
 	proposedAtByIndex map[uint64]bootTime
 	// lastCommitProposedAt is when the leader started writing the most recently applied entry.
 	lastCommitProposedAt bootTime
-	// confirmedAtByPeer holds the send time of the last request that each peer acknowledged in this term.
-	confirmedAtByPeer map[string]bootTime
-	// logClockOrigin is an upper bound on the monotonic time at which the log clock was 0. It is unset until
+	// ackedSendTimeByPeer holds the send time of the last request that each peer acknowledged in this term.
+	ackedSendTimeByPeer map[string]bootTime
+	// logClockStart is an upper bound on the monotonic time at which the log clock was 0. It is unset until
 	// the first timestamp.
-	logClockOrigin   time.Time
+	logClockStart    time.Time
 	sessionDeadlines map[uint64]*sessionDeadline
 	// timeSinceUnresponsiveEntry holds the time spent committing entries since each session's
 	// inactivity was last recorded.
@@ -51,7 +51,7 @@ type voterSet struct {
 
 func newLeaderTerm(n *nodeMonitor, term uint64) *leaderTerm {
 	return &leaderTerm{
-		nodeMonitor: n, term: term, proposedAtByIndex: map[uint64]bootTime{}, confirmedAtByPeer: map[string]bootTime{},
+		nodeMonitor: n, term: term, proposedAtByIndex: map[uint64]bootTime{}, ackedSendTimeByPeer: map[string]bootTime{},
 		sessionDeadlines: map[uint64]*sessionDeadline{}, timeSinceUnresponsiveEntry: map[uint64]time.Duration{},
 	}
 }
@@ -78,13 +78,13 @@ func (l *leaderTerm) observeEntryWrite(e *raft.Log) {
 	if entry.Time != 0 {
 		l.require(ruleLeaderWaitsForFirstCommit, l.isServing, "%s timestamped entry %d before applying an entry from term %d",
 			l.name, e.Index, l.term)
-		if origin := l.clocks.Mono.Now().Add(-time.Duration(entry.Time)); l.logClockOrigin.IsZero() || origin.Before(l.logClockOrigin) {
-			l.logClockOrigin = origin
+		if origin := l.clocks.Mono.Now().Add(-time.Duration(entry.Time)); l.logClockStart.IsZero() || origin.Before(l.logClockStart) {
+			l.logClockStart = origin
 		}
 	}
 	for _, c := range entry.Commands {
 		if r := engine.RequestOf(c); r != nil {
-			l.consumeAttempt(requestKey{uint64(r.Session), r.Sequence}, "proposes")
+			l.resolveRequestAttempt(requestKey{uint64(r.Session), r.Sequence}, "proposes")
 		}
 	}
 }
@@ -118,7 +118,7 @@ func (l *leaderTerm) hasQuorumAckSince(since bootTime) bool {
 	return l.lastCommitProposedAt >= since || slices.ContainsFunc(l.voterSets, func(c voterSet) bool {
 		acks := 0
 		for _, voter := range c.voters {
-			if voter == l.name || l.confirmedAtByPeer[voter] >= since {
+			if voter == l.name || l.ackedSendTimeByPeer[voter] >= since {
 				acks++
 			}
 		}
@@ -126,7 +126,7 @@ func (l *leaderTerm) hasQuorumAckSince(since bootTime) bool {
 	})
 }
 
-// confirmedLeaderSince reports whether a majority has confirmed the node's leadership at or after the given time.
-func (n *nodeMonitor) confirmedLeaderSince(since bootTime) bool {
+// isLeaderConfirmedSince reports whether a majority has confirmed the node's leadership at or after the given time.
+func (n *nodeMonitor) isLeaderConfirmedSince(since bootTime) bool {
 	return slices.ContainsFunc(n.leaderTerms, func(l *leaderTerm) bool { return l.hasQuorumAckSince(since) })
 }

@@ -17,12 +17,12 @@ type committedLog struct {
 	watchEvents  []watchEvent
 	sessionsByID map[uint64]*sessionHistory
 	// grantsByToken includes past tokens.
-	grantsByToken map[uint64]*grantRecord
+	grantsByToken map[uint64]*loggedGrant
 	aclWasEverSet bool
 }
 
 func newCommittedLog() committedLog {
-	return committedLog{sessionsByID: map[uint64]*sessionHistory{}, grantsByToken: map[uint64]*grantRecord{}}
+	return committedLog{sessionsByID: map[uint64]*sessionHistory{}, grantsByToken: map[uint64]*loggedGrant{}}
 }
 
 // watchEvent is an event with the fields that watches filter on.
@@ -31,16 +31,16 @@ type watchEvent struct {
 	path     string
 }
 
-type grantRecord struct {
-	// issuedAt and endedAt are log positions. endedAt is zero while the grant is active.
-	issuedAt, endedAt          engine.Position
+type loggedGrant struct {
+	// issuePosition and endPosition are log positions. endPosition is zero while the grant is active.
+	issuePosition, endPosition engine.Position
 	hasHoldLimit, wasReentered bool
 	// firstRevocationID is the number of the grant's first revocation, or 0.
 	firstRevocationID uint64
 }
 
-func (g *grantRecord) hasEndedAsOf(pos engine.Position) bool {
-	return g.endedAt.Index != 0 && g.endedAt.Compare(pos) <= 0
+func (g *loggedGrant) hasEndedAsOf(pos engine.Position) bool {
+	return g.endPosition.Index != 0 && g.endPosition.Compare(pos) <= 0
 }
 
 type sessionHistory struct {
@@ -89,8 +89,8 @@ func (s *sessionHistory) statesSince(index uint64) []sessionState {
 
 func (s *sessionHistory) stateAt(index uint64) sessionState { return s.statesSince(index)[0] }
 
-// itemCountThrough returns the number of events and responses at or before the given log index.
-func (s *sessionHistory) itemCountThrough(index uint64) int {
+// feedItemCountThrough returns the number of events and responses at or before the given log index.
+func (s *sessionHistory) feedItemCountThrough(index uint64) int {
 	return sort.Search(len(s.feedItems), func(i int) bool { return s.feedItems[i].position.Index > index })
 }
 
@@ -149,22 +149,22 @@ func (l *committedLog) addEvent(e *engine.Engine, ev *engine.Event, inResponse b
 		return
 	}
 	l.addSessionState(e, ev.Session)
-	l.updateGrantRecord(ev)
+	l.updateLoggedGrant(ev)
 	if !inResponse && isDeliveredToSession(ev) {
 		s := l.getOrCreateSession(uint64(ev.Session))
 		s.feedItems = append(s.feedItems, feedItem{position: ev.Position, isFinalEvent: ev.Kind == engine.EventSessionDeleted})
 	}
 }
 
-func (l *committedLog) updateGrantRecord(ev *engine.Event) {
+func (l *committedLog) updateLoggedGrant(ev *engine.Event) {
 	switch g := l.grantsByToken[uint64(ev.Token)]; {
 	case ev.Kind == engine.EventConverted:
 		l.grantsByToken[uint64(ev.Token)] = l.grantsByToken[uint64(ev.PreviousToken)]
 	case ev.Kind == engine.EventGranted && g == nil:
-		l.grantsByToken[uint64(ev.Token)] = &grantRecord{issuedAt: ev.Position, hasHoldLimit: ev.ExpiresAt != 0}
+		l.grantsByToken[uint64(ev.Token)] = &loggedGrant{issuePosition: ev.Position, hasHoldLimit: ev.ExpiresAt != 0}
 	case g == nil:
 	case ev.Kind == engine.EventGrantEnded, ev.Kind == engine.EventOrphaned:
-		g.endedAt = ev.Position
+		g.endPosition = ev.Position
 	case ev.Kind == engine.EventRevoking && g.firstRevocationID == 0:
 		g.firstRevocationID = ev.RevocationNumber
 	case ev.HoldCount > 1:

@@ -18,12 +18,12 @@ type nodeMonitor struct {
 	appliedIndex, lastLogTerm uint64
 	leaderTerms               []*leaderTerm
 	readIndexes               []readIndexResult
-	// hasReceivedCommit is set once a leader has sent this node a commit index.
-	hasReceivedCommit bool
+	// hasLeaderCommitIndex is set once a leader has sent this node a commit index.
+	hasLeaderCommitIndex bool
 	// relayedAtByPayload holds the last time each response arrived from a leader, keyed by its encoding.
 	relayedAtByPayload map[string]bootTime
-	// undecidedAttempts counts the received attempts of each request that have been neither proposed nor rejected.
-	undecidedAttempts map[requestKey]int
+	// undecidedAttemptCounts counts the received attempts of each request that have been neither proposed nor rejected.
+	undecidedAttemptCounts map[requestKey]int
 	// inDoubtKeyChanges is the set of forwarded ChangeKeys requests that may have been executed,
 	// keyed by their secrets.
 	inDoubtKeyChanges map[string]bool
@@ -33,7 +33,7 @@ type nodeMonitor struct {
 func (m *Monitor) RegisterNode(name string, c clocks.Clocks) {
 	m.nodes[name] = &nodeMonitor{
 		monitoredProcess: monitoredProcess{m, name, c}, relayedAtByPayload: map[string]bootTime{},
-		undecidedAttempts: map[requestKey]int{}, inDoubtKeyChanges: map[string]bool{},
+		undecidedAttemptCounts: map[requestKey]int{}, inDoubtKeyChanges: map[string]bool{},
 	}
 }
 
@@ -57,7 +57,7 @@ func (n *nodeMonitor) newStreamObserver(
 // RecordCommitReceived records that a node received an append request with a commit index.
 func (m *Monitor) RecordCommitReceived(name string) {
 	if n := m.nodes[name]; n != nil {
-		n.hasReceivedCommit = true
+		n.hasLeaderCommitIndex = true
 	}
 }
 
@@ -113,10 +113,10 @@ type requestArrival struct {
 	minLogTime time.Duration
 }
 
-func (n *nodeMonitor) newArrival() requestArrival {
+func (n *nodeMonitor) newRequestArrival() requestArrival {
 	a := requestArrival{arrivedAt: n.now(), commitIndex: n.log.appliedIndex, appliedIndex: n.appliedIndex, term: n.lastLogTerm}
-	if l := n.findLeaderTerm(n.lastLogTerm); l != nil && !l.logClockOrigin.IsZero() {
-		a.minLogTime = n.clocks.Mono.Now().Sub(l.logClockOrigin)
+	if l := n.findLeaderTerm(n.lastLogTerm); l != nil && !l.logClockStart.IsZero() {
+		a.minLogTime = n.clocks.Mono.Now().Sub(l.logClockStart)
 	}
 	return a
 }

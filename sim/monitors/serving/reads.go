@@ -51,7 +51,7 @@ func (n *nodeMonitor) newPeerClientObserver(peer string) *streamObserver {
 		q := pending[r.GetId()]
 		delete(pending, r.GetId())
 		if l := n.findLeaderTerm(q.term); l != nil && r.GetQuorumCheck().GetTerm() == q.term {
-			l.confirmedAtByPeer[peer] = max(l.confirmedAtByPeer[peer], q.sentAt)
+			l.ackedSendTimeByPeer[peer] = max(l.ackedSendTimeByPeer[peer], q.sentAt)
 		}
 		if r.GetReadIndex() != nil {
 			n.readIndexes = append(n.readIndexes, readIndexResult{q.sentAt, n.now(), r.GetReadIndex().GetIndex()})
@@ -64,7 +64,7 @@ func (n *nodeMonitor) newPeerClientObserver(peer string) *streamObserver {
 // peer.
 func (n *nodeMonitor) newPeerServerObserver() *streamObserver {
 	pending := map[uint64]requestArrival{}
-	request := func(q *lockstepv1.PeerRequest) { pending[q.GetId()] = n.newArrival() }
+	request := func(q *lockstepv1.PeerRequest) { pending[q.GetId()] = n.newRequestArrival() }
 	reply := func(r *lockstepv1.PeerReply) {
 		a := pending[r.GetId()]
 		delete(pending, r.GetId())
@@ -89,7 +89,7 @@ func (n *nodeMonitor) checkRead(q *pendingRequest, f *lockstepv1.NodeFrame) {
 		} else if age := time.Duration(body.GetReadInfo().GetStalenessNs()); age >= 0 {
 			n.checkStaleness(q.requestArrival, age, responsePosition(f).Index)
 		} else {
-			n.require(ruleStaleReadsWaitForRecovery, n.hasReceivedCommit || len(n.leaderTerms) > 0,
+			n.require(ruleStaleReadsWaitForRecovery, n.hasLeaderCommitIndex || len(n.leaderTerms) > 0,
 				"%s served a read at index %d without having seen a commit since startup", n.name, responsePosition(f).Index)
 		}
 	case *lockstepv1.Validated, *lockstepv1.SessionState, *lockstepv1.Keys, *lockstepv1.Leased, *lockstepv1.SessionOpened:
@@ -103,7 +103,7 @@ func (n *nodeMonitor) checkRead(q *pendingRequest, f *lockstepv1.NodeFrame) {
 }
 
 func (n *nodeMonitor) checkLinearizable(a requestArrival, response any, index uint64) {
-	n.require(ruleCurrentLeaderServesReads, n.confirmedLeaderSince(a.arrivedAt),
+	n.require(ruleCurrentLeaderServesReads, n.isLeaderConfirmedSince(a.arrivedAt),
 		"%s sent a %T without a quorum check after the request arrived", n.name, response)
 	n.require(ruleReadsAreLinearizable, index >= a.commitIndex,
 		"%s sent a %T at index %d, but entry %d was committed when the request arrived",
@@ -116,7 +116,7 @@ func (n *nodeMonitor) checkStaleness(a requestArrival, age time.Duration, index 
 	isRecentEnough := func(r readIndexResult) bool {
 		return r.index <= index && max(a.arrivedAt, r.receivedAt)-r.requestedAt <= age
 	}
-	n.require(ruleReadsReflectReadIndex, n.confirmedLeaderSince(a.arrivedAt-age) || slices.ContainsFunc(n.readIndexes, isRecentEnough),
+	n.require(ruleReadsReflectReadIndex, n.isLeaderConfirmedSince(a.arrivedAt-age) || slices.ContainsFunc(n.readIndexes, isRecentEnough),
 		"%s has no proof that its state at index %d is at most %v old", n.name, index, age)
 }
 

@@ -40,10 +40,10 @@ type pendingRequest struct {
 // serverStream is the server side of a request stream from a client or a forwarding node.
 type serverStream struct {
 	*nodeMonitor
-	pending []*pendingRequest
+	pendingRequests []*pendingRequest
 	// lastPendingTickAt is when pendingRequest.secondsPending was last incremented.
 	lastPendingTickAt bootTime
-	feeds             []*sessionFeed
+	sessionFeeds      []*sessionFeed
 }
 
 func (n *nodeMonitor) newRequestObserver() *streamObserver {
@@ -54,12 +54,12 @@ func (n *nodeMonitor) newRequestObserver() *streamObserver {
 }
 
 func (s *serverStream) observeRequest(f *lockstepv1.ClientFrame) {
-	q := &pendingRequest{requestArrival: s.newArrival(), frame: f}
+	q := &pendingRequest{requestArrival: s.newRequestArrival(), frame: f}
 	if h := requestHeader(f); h != nil {
 		q.key = requestKey{h.GetSession(), h.GetSequence()}
-		s.undecidedAttempts[q.key]++
+		s.undecidedAttemptCounts[q.key]++
 	}
-	s.pending = append(s.pending, q)
+	s.pendingRequests = append(s.pendingRequests, q)
 }
 
 // observeNodeFrame checks a response frame. relayedAt is when the node last received the same frame from a leader,
@@ -70,7 +70,7 @@ func (s *serverStream) observeNodeFrame(f *lockstepv1.NodeFrame, relayedAt bootT
 	if q == nil {
 		return
 	}
-	if session, isBind := boundSession(q.frame, f); isBind {
+	if session, isBind := sessionIDBoundBy(q.frame, f); isBind {
 		s.beginFeed(session, responsePosition(f).Index)
 	}
 	results := f.GetHeartbeatReply().GetResults()
@@ -79,7 +79,7 @@ func (s *serverStream) observeNodeFrame(f *lockstepv1.NodeFrame, relayedAt bootT
 	}
 	switch {
 	case reportsNotExecuted(f):
-		s.consumeAttempt(q.key, "denies")
+		s.resolveRequestAttempt(q.key, "denies")
 	case relayedAt >= q.arrivedAt, q.key.sequence != 0:
 	case len(results) > 0:
 		for i, h := range q.frame.GetSendHeartbeats().GetHeartbeats() {
@@ -98,15 +98,15 @@ func (s *serverStream) popPendingRequest(f *lockstepv1.NodeFrame) *pendingReques
 	if f.GetId() == 0 {
 		return nil
 	}
-	i := slices.IndexFunc(s.pending, func(q *pendingRequest) bool {
+	i := slices.IndexFunc(s.pendingRequests, func(q *pendingRequest) bool {
 		return q.frame.GetId() == f.GetId() && (f.GetSession() == 0 || q.key.session == f.GetSession() && q.key.sequence == f.GetSequence())
 	})
 	if !s.require(ruleOneResponsePerRequest, i >= 0, "%s sent a %T with ID %d, which matches no pending request",
 		s.name, f.GetBody(), f.GetId()) {
 		return nil
 	}
-	q := s.pending[i]
-	s.pending = slices.Delete(s.pending, i, i+1)
+	q := s.pendingRequests[i]
+	s.pendingRequests = slices.Delete(s.pendingRequests, i, i+1)
 	if reportsNotExecuted(f) {
 		s.attributeRejectionToNewest(q)
 	}
@@ -116,7 +116,7 @@ func (s *serverStream) popPendingRequest(f *lockstepv1.NodeFrame) *pendingReques
 // attributeRejectionToNewest attributes a denial to the newest pending copy of a request. Responses to
 // identical frames are indistinguishable, and a node may deny a duplicate while serving the original.
 func (s *serverStream) attributeRejectionToNewest(rejected *pendingRequest) {
-	for _, q := range s.pending {
+	for _, q := range s.pendingRequests {
 		if q.frame.GetId() == rejected.frame.GetId() && proto.Equal(q.frame, rejected.frame) {
 			q.requestArrival, rejected.requestArrival = rejected.requestArrival, q.requestArrival
 		}
@@ -130,21 +130,21 @@ func (s *serverStream) checkNoDroppedRequests() {
 		return
 	}
 	s.lastPendingTickAt = s.now()
-	for _, q := range s.pending {
+	for _, q := range s.pendingRequests {
 		q.secondsPending++
 		s.require(ruleOneResponsePerRequest, q.secondsPending != maxPendingSeconds || q.frame.GetChangeMember() != nil,
 			"%s left a %T pending for %v while serving later requests", s.name, q.frame.GetBody(), s.now()-q.arrivedAt)
 	}
 }
 
-// consumeAttempt checks that a node does not propose or reject a request more often than it received it.
+// resolveRequestAttempt checks that a node does not propose or reject a request more often than it received it.
 // Gateway sessions are skipped because the monitor cannot observe their requests.
-func (n *nodeMonitor) consumeAttempt(key requestKey, action string) {
+func (n *nodeMonitor) resolveRequestAttempt(key requestKey, action string) {
 	if n.clientSessions[key.session] == nil {
 		return
 	}
-	n.undecidedAttempts[key]--
-	n.require(ruleResponsesMatchEffects, n.undecidedAttempts[key] >= 0,
+	n.undecidedAttemptCounts[key]--
+	n.require(ruleResponsesMatchEffects, n.undecidedAttemptCounts[key] >= 0,
 		"%s %s request %d of session %d, but has already proposed or denied each copy",
 		n.name, action, key.sequence, key.session)
 }

@@ -122,8 +122,8 @@ func reportsNotExecuted(f *lockstepv1.NodeFrame) bool {
 	return f.GetProblem() != nil && f.GetProblem().GetCode() != lockstepv1.Code_CODE_UNKNOWN_OUTCOME
 }
 
-// boundSession returns the session that a response binds to the stream, if any.
-func boundSession(q *lockstepv1.ClientFrame, f *lockstepv1.NodeFrame) (uint64, bool) {
+// sessionIDBoundBy returns the session that a response binds to the stream, if any.
+func sessionIDBoundBy(q *lockstepv1.ClientFrame, f *lockstepv1.NodeFrame) (uint64, bool) {
 	if opened := f.GetSessionOpened(); opened != nil {
 		return opened.GetSession(), true
 	}

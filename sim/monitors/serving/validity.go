@@ -25,10 +25,10 @@ var (
 type validityTracker struct {
 	renewals []sessionRenewal
 	// holdDeadlines stores the deadline of each grant that has a hold limit.
-	holdDeadlines map[*grantRecord]bootTime
+	holdDeadlines map[*loggedGrant]bootTime
 	// These record when the client first released a grant, responded to a revocation, or closed the
 	// session.
-	releasedAt        map[*grantRecord]bootTime
+	releasedAtByGrant map[*loggedGrant]bootTime
 	revocationAckedAt map[uint64]bootTime
 	sessionClosedAt   bootTime
 	// conversionsByToken holds the most recent Convert request for each fencing token.
@@ -37,7 +37,7 @@ type validityTracker struct {
 
 func newValidityTracker() validityTracker {
 	return validityTracker{
-		holdDeadlines: map[*grantRecord]bootTime{}, releasedAt: map[*grantRecord]bootTime{},
+		holdDeadlines: map[*loggedGrant]bootTime{}, releasedAtByGrant: map[*loggedGrant]bootTime{},
 		revocationAckedAt: map[uint64]bootTime{}, conversionsByToken: map[uint64]*requestAttempt{},
 	}
 }
@@ -72,13 +72,13 @@ func (cs *clientSession) recordReleases(a *requestAttempt) {
 	switch body := frameBody(a.frame).(type) {
 	case *lockstepv1.Release:
 		g := cs.log.grantsByToken[body.GetToken()]
-		cs.releasedAt[g] = cmp.Or(cs.releasedAt[g], a.sentAt)
+		cs.releasedAtByGrant[g] = cmp.Or(cs.releasedAtByGrant[g], a.sentAt)
 	case *lockstepv1.AckRevocation:
 		cs.revocationAckedAt[body.GetRevocationNumber()] = cmp.Or(cs.revocationAckedAt[body.GetRevocationNumber()], a.sentAt)
 	case *lockstepv1.EndSession:
 		cs.sessionClosedAt = cmp.Or(cs.sessionClosedAt, a.sentAt)
 	case *lockstepv1.Convert:
-		if !cs.hasResponse[a.sequence] {
+		if !cs.completedSequences[a.sequence] {
 			cs.conversionsByToken[body.GetToken()] = a
 		}
 	}
@@ -92,12 +92,12 @@ func (cs *clientSession) checkValidityClaim(v history.ValidityCheck) {
 	}
 	// Events with the same timestamp may have happened in either order.
 	isPast := func(when bootTime) bool { return when != 0 && when < now }
-	cs.require(ruleClientGrantsMatchLog, g.issuedAt.Compare(cs.grantUpdatePosition) <= 0,
+	cs.require(ruleClientGrantsMatchLog, g.issuePosition.Compare(cs.grantUpdatePosition) <= 0,
 		"%s relies on token %d from %v, but received events only through %v",
-		cs.name, v.Token, g.issuedAt, cs.grantUpdatePosition)
+		cs.name, v.Token, g.issuePosition, cs.grantUpdatePosition)
 	cs.require(ruleClientGrantsMatchLog, !isPast(cs.seenPositionUpdatedAt) ||
 		!g.hasEndedAsOf(cs.maxSeenPosition), "%s relies on token %d, which ended at %v, and has seen %v",
-		cs.name, v.Token, g.endedAt, cs.maxSeenPosition)
+		cs.name, v.Token, g.endPosition, cs.maxSeenPosition)
 
 	checkedAt := cmp.Or(v.BootTime, now)
 	var validUntil bootTime
@@ -116,7 +116,7 @@ func (cs *clientSession) checkValidityClaim(v history.ValidityCheck) {
 	}
 
 	isReleased := isPast(cs.sessionClosedAt) || isPast(cs.revocationAckedAt[g.firstRevocationID]) ||
-		isPast(cs.releasedAt[g]) && !g.wasReentered
+		isPast(cs.releasedAtByGrant[g]) && !g.wasReentered
 	if c := cs.conversionsByToken[v.Token]; c != nil && isPast(c.sentAt) && v.Mode == history.Exclusive {
 		isReleased = isReleased || c.frame.GetConvert().GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE
 	}

@@ -19,7 +19,7 @@ type watchStream struct {
 	*nodeMonitor
 	requestedWatches     map[uint64]*lockstepv1.StartWatch
 	activeWatches        map[uint64]*activeWatch
-	pendingConfirmations []requestArrival
+	pendingWatchConfirms []requestArrival
 }
 
 type activeWatch struct {
@@ -42,7 +42,7 @@ func (s *watchStream) observeRequest(q *lockstepv1.WatchRequest) {
 		s.requestedWatches[start.GetWatch()] = start
 	}
 	if q.GetConfirm() != nil {
-		s.pendingConfirmations = append(s.pendingConfirmations, s.newArrival())
+		s.pendingWatchConfirms = append(s.pendingWatchConfirms, s.newRequestArrival())
 	}
 }
 
@@ -65,13 +65,13 @@ func (s *watchStream) observeWatchFrame(f *lockstepv1.WatchFrame) {
 		}
 		s.advanceWatch(w, toEnginePosition(f.GetEvents().GetThroughPosition()), false /* wasSent */)
 	case f.GetConfirmed() != nil, f.GetUnconfirmed() != nil:
-		if !s.require(ruleOneResponsePerRequest, len(s.pendingConfirmations) > 0, "%s responded twice to a confirmation request", s.name) {
+		if !s.require(ruleOneResponsePerRequest, len(s.pendingWatchConfirms) > 0, "%s responded twice to a confirmation request", s.name) {
 			return
 		}
 		if f.GetConfirmed() != nil {
-			s.checkConfirmation(s.pendingConfirmations[0])
+			s.checkWatchConfirmation(s.pendingWatchConfirms[0])
 		}
-		s.pendingConfirmations = s.pendingConfirmations[1:]
+		s.pendingWatchConfirms = s.pendingWatchConfirms[1:]
 	}
 }
 
@@ -90,8 +90,8 @@ func (s *watchStream) advanceWatch(w *activeWatch, to engine.Position, wasSent b
 	w.deliveredThrough = maxPosition(w.deliveredThrough, to)
 }
 
-func (s *watchStream) checkConfirmation(a requestArrival) {
-	hasReadIndex := s.confirmedLeaderSince(a.arrivedAt) ||
+func (s *watchStream) checkWatchConfirmation(a requestArrival) {
+	hasReadIndex := s.isLeaderConfirmedSince(a.arrivedAt) ||
 		slices.ContainsFunc(s.readIndexes, func(r readIndexResult) bool { return r.requestedAt >= a.arrivedAt })
 	s.require(ruleReadsReflectReadIndex, hasReadIndex, "%s confirmed watches without a read index since the request arrived", s.name)
 	for _, id := range slices.Sorted(maps.Keys(s.activeWatches)) {

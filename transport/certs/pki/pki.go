@@ -22,12 +22,12 @@ const (
 	CAFile = "ca.pem"
 	// CAKeyFile is the issuing CA's private key. Anyone with this key can impersonate any node or client.
 	CAKeyFile = "ca-key.pem"
-	// NodeFile and NodeKeyFile hold a node's certificate and key.
-	NodeFile    = "node.pem"
-	NodeKeyFile = "node-key.pem"
-	// ClientFile and ClientKeyFile hold a client's certificate and key.
-	ClientFile    = "client.pem"
-	ClientKeyFile = "client-key.pem"
+	// NodeCertFile and NodeKeyFile hold a node's certificate and key.
+	NodeCertFile = "node.pem"
+	NodeKeyFile  = "node-key.pem"
+	// ClientCertFile and ClientKeyFile hold a client's certificate and key.
+	ClientCertFile = "client.pem"
+	ClientKeyFile  = "client-key.pem"
 	// ClientConfigFile lists the cluster endpoints and the client's CA, certificate and key files.
 	ClientConfigFile = "client.yaml"
 )
@@ -90,7 +90,7 @@ func IssueNode(a *certs.CA, dir, node string, hosts []string, validity certs.Val
 	if err != nil {
 		return err
 	}
-	return saveKeyPair(dir, keyPairFiles{cert: NodeFile, key: NodeKeyFile}, pair, a)
+	return saveKeyPair(dir, keyPairFiles{cert: NodeCertFile, key: NodeKeyFile}, pair, a)
 }
 
 // IssueClient issues a client certificate for principal and writes it to dir along with its key and
@@ -100,7 +100,7 @@ func IssueClient(a *certs.CA, dir, principal string, validity certs.Validity) er
 	if err != nil {
 		return err
 	}
-	return saveKeyPair(dir, keyPairFiles{cert: ClientFile, key: ClientKeyFile}, pair, a)
+	return saveKeyPair(dir, keyPairFiles{cert: ClientCertFile, key: ClientKeyFile}, pair, a)
 }
 
 type keyPairFiles struct{ cert, key string }

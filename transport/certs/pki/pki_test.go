@@ -24,7 +24,7 @@ func TestIssuedCredentialsLoad(t *testing.T) {
 	node, client := filepath.Join(dir, "n1"), filepath.Join(dir, "client")
 	require.NoError(t, IssueNode(a, node, "n1", []string{"127.0.0.1"}, oneHourValidity()))
 	require.NoError(t, IssueClient(a, client, "operator", oneHourValidity()))
-	for _, f := range []struct{ dir, cert, key string }{{node, NodeFile, NodeKeyFile}, {client, ClientFile, ClientKeyFile}} {
+	for _, f := range []struct{ dir, cert, key string }{{node, NodeCertFile, NodeKeyFile}, {client, ClientCertFile, ClientKeyFile}} {
 		read := func(name string) []byte {
 			data, err := os.ReadFile(filepath.Join(f.dir, name))
 			require.NoError(t, err)

@@ -29,7 +29,7 @@ type RenewedCert struct {
 // safe to rerun after an interruption.
 func RenewCerts(a *certs.CA, dir string, validity certs.Validity, hosts ...string) ([]RenewedCert, error) {
 	var all []RenewedCert
-	for _, names := range []keyPairFiles{{NodeFile, NodeKeyFile}, {ClientFile, ClientKeyFile}} {
+	for _, names := range []keyPairFiles{{NodeCertFile, NodeKeyFile}, {ClientCertFile, ClientKeyFile}} {
 		path := filepath.Join(dir, names.cert)
 		old, err := ReadCertificate(path)
 		if errors.Is(err, os.ErrNotExist) {
@@ -59,7 +59,7 @@ func RenewCerts(a *certs.CA, dir string, validity certs.Validity, hosts ...strin
 		all = append(all, RenewedCert{Principal: fresh.Subject.CommonName, IssuerID: certs.CAID(a.Certificate()), NotAfter: fresh.NotAfter})
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: %s has neither %s nor %s: see `lockstepd certs --help`", ErrNothingToRenew, dir, NodeFile, ClientFile)
+		return nil, fmt.Errorf("%w: %s has neither %s nor %s: see `lockstepd certs --help`", ErrNothingToRenew, dir, NodeCertFile, ClientCertFile)
 	}
 	return all, nil
 }

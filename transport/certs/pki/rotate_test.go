@@ -55,8 +55,8 @@ func TestReplaceCA(t *testing.T) {
 			require.Len(t, renewed, 1)
 			require.Equal(t, "node/n1", renewed[0].Principal)
 		}
-		own := loadCredentials(t, node, NodeFile, NodeKeyFile)
-		cert, err := ReadCertificate(filepath.Join(node, NodeFile))
+		own := loadCredentials(t, node, NodeCertFile, NodeKeyFile)
+		cert, err := ReadCertificate(filepath.Join(node, NodeCertFile))
 		require.NoError(t, err)
 		assert.Equal(t, []string{certs.NodeServerName, "n1.example.org"}, cert.DNSNames)
 		assert.Equal(t, "10.0.0.1", cert.IPAddresses[0].String())
@@ -137,16 +137,16 @@ func TestRenewNeedsACertificate(t *testing.T) {
 	require.NoError(t, err)
 	client := t.TempDir()
 	require.NoError(t, IssueClient(b, client, "alice", oneHourValidity()))
-	before := loadCredentials(t, client, ClientFile, ClientKeyFile)
+	before := loadCredentials(t, client, ClientCertFile, ClientKeyFile)
 	_, err = RenewCerts(a, client, oneHourValidity())
 	require.ErrorIs(t, err, ErrExists)
-	assert.Equal(t, before.String(), loadCredentials(t, client, ClientFile, ClientKeyFile).String())
+	assert.Equal(t, before.String(), loadCredentials(t, client, ClientCertFile, ClientKeyFile).String())
 	missed := t.TempDir()
 	require.NoError(t, os.CopyFS(missed, os.DirFS(client)))
 	require.NoError(t, os.Remove(filepath.Join(missed, CAFile)))
 	_, err = RenewCerts(a, missed, oneHourValidity())
 	require.NoError(t, err, "as the error says")
-	loadCredentials(t, missed, ClientFile, ClientKeyFile)
+	loadCredentials(t, missed, ClientCertFile, ClientKeyFile)
 
 	// A group-readable key keeps its permissions.
 	key := filepath.Join(client, ClientKeyFile)
@@ -193,7 +193,7 @@ func TestReplaceCAWithoutItsKey(t *testing.T) {
 			require.NoError(t, err)
 			all, issuing := listCAStates(t, dir)
 			assert.Equal(t, []CAState{CAStateIssuing}, all)
-			assert.Equal(t, issuing, loadCredentials(t, node, NodeFile, NodeKeyFile).IssuerID)
+			assert.Equal(t, issuing, loadCredentials(t, node, NodeCertFile, NodeKeyFile).IssuerID)
 		})
 	}
 }

@@ -20,7 +20,7 @@ import (
 // faults.
 func TestContract(t *testing.T) {
 	home, elsewhere := newCA(t), newCA(t)
-	node := home.nodeCredentials(t, transporttest.ServerNode)
+	node := home.nodeCredentials(t, transporttest.ServerNodeID)
 	client := home.clientCredentials(t, transporttest.ClientPrincipal)
 	untrusted := elsewhere.nodeCredentials(t, "mallory")
 	for _, c := range []struct {
@@ -35,14 +35,14 @@ func TestContract(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel() // the test mostly waits
-			transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
+			transporttest.Run(t, func(t *testing.T, settings transporttest.FixtureSettings) transporttest.Fixture {
 				return newContractFixture(t, settings, c.quality, node, client, untrusted)
 			})
 		})
 	}
 }
 
-func newContractFixture(t *testing.T, settings transporttest.Settings, q simnet.LinkQuality,
+func newContractFixture(t *testing.T, settings transporttest.FixtureSettings, q simnet.LinkQuality,
 	node, client, untrusted *certs.Credentials,
 ) transporttest.Fixture {
 	t.Helper()

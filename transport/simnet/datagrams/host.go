@@ -22,9 +22,9 @@ type Host struct {
 	lastPort      uint16
 	paused        bool
 	resumedCond   *sync.Cond
-	// resetKey is the host's QUIC stateless reset key. It is only valid if hasResetKey is set.
-	resetKey    [32]byte
-	hasResetKey bool
+	// statelessResetKey is the host's QUIC stateless reset key. It is only valid if hasResetKey is set.
+	statelessResetKey [32]byte
+	hasResetKey       bool
 }
 
 // Name returns the host's name.
@@ -38,7 +38,7 @@ func (h *Host) Address(port uint16) string { return netip.AddrPortFrom(h.ip, por
 func (h *Host) SetResetKey(key [32]byte) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	h.resetKey, h.hasResetKey = key, true
+	h.statelessResetKey, h.hasResetKey = key, true
 }
 
 // ListenPacket implements quic.ListenPacketFunc. address is HOST:PORT, where HOST is this host's

@@ -11,12 +11,12 @@ import (
 var _ simnet.FaultInjector = (*Net)(nil)
 
 // CutLink implements simnet.FaultInjector. Packets are dropped, and QUIC retransmits lost data.
-func (n *Net) CutLink(from, to string) { n.setCut(from, to, true) }
+func (n *Net) CutLink(from, to string) { n.setLinkCut(from, to, true) }
 
 // RestoreLink implements simnet.FaultInjector.
-func (n *Net) RestoreLink(from, to string) { n.setCut(from, to, false) }
+func (n *Net) RestoreLink(from, to string) { n.setLinkCut(from, to, false) }
 
-func (n *Net) setCut(from, to string, cut bool) {
+func (n *Net) setLinkCut(from, to string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.getOrCreateLink(from, to).isCut = cut

@@ -24,10 +24,10 @@ type packet struct {
 
 // link carries packets from one host to another.
 type link struct {
-	net     *Net
-	hosts   linkKey
-	quality simnet.LinkQuality
-	isCut   bool
+	net       *Net
+	endpoints linkKey
+	quality   simnet.LinkQuality
+	isCut     bool
 	// busyUntil is when the link finishes transmitting its queue. lastArrivalAt is for the latest
 	// in-order packet, which later packets must not overtake.
 	busyUntil, lastArrivalAt time.Duration
@@ -43,7 +43,7 @@ func (l *link) send(from *net.UDPAddr, to uint16, data []byte) {
 	n.recordEvent(simnet.EventSent, l, len(data))
 	if id, short := parseConnectionID(data); short {
 		l.recordFlow(id, from, to)
-		if l.withProbability(q.ResetRate) && n.forgeReset(l, quicFlow{connID: id, srcAddr: from, dstPort: to}) {
+		if l.occursWithProbability(q.ResetRate) && n.forgeStatelessReset(l, quicFlow{connID: id, srcAddr: from, dstPort: to}) {
 			n.recordEvent(simnet.EventConnReset, l, len(data))
 		}
 	}
@@ -54,7 +54,7 @@ func (l *link) send(from *net.UDPAddr, to uint16, data []byte) {
 	case len(data) > n.cfg.MTU || !q.AllowsPacketSize(len(data)):
 		n.recordEvent(simnet.EventDropped, l, len(data))
 		return
-	case l.withProbability(q.LossRate):
+	case l.occursWithProbability(q.LossRate):
 		n.recordEvent(simnet.EventLost, l, len(data))
 		return
 	}
@@ -64,13 +64,13 @@ func (l *link) send(from *net.UDPAddr, to uint16, data []byte) {
 		return
 	}
 	l.scheduleArrival(departs, from, to, data)
-	if l.withProbability(q.DuplicateRate) {
+	if l.occursWithProbability(q.DuplicateRate) {
 		n.recordEvent(simnet.EventDuplicated, l, len(data))
 		l.scheduleArrival(departs, from, to, data)
 	}
 }
 
-func (l *link) withProbability(chance float64) bool {
+func (l *link) occursWithProbability(chance float64) bool {
 	return chance > 0 && l.net.deps.Rand.Float64() < chance
 }
 
@@ -99,7 +99,7 @@ func (l *link) scheduleArrival(departs time.Duration, from *net.UDPAddr, to uint
 	if q.Jitter > 0 {
 		due += time.Duration(n.deps.Rand.Int64N(int64(q.Jitter) + 1))
 	}
-	if l.withProbability(q.ReorderRate) {
+	if l.occursWithProbability(q.ReorderRate) {
 		n.recordEvent(simnet.EventReordered, l, len(data))
 		due += time.Duration(n.deps.Rand.Int64N(int64(max(minReorderDelay, 2*(q.Latency+q.Jitter)))))
 	} else {
@@ -117,7 +117,7 @@ func (n *Net) handleArrival(p *packet) {
 		n.recordEvent(simnet.EventBlocked, w, len(p.data))
 		return
 	}
-	h := n.hosts[w.hosts.to]
+	h := n.hosts[w.endpoints.to]
 	s, open := h.socketsByPort[p.dstPort]
 	if !open || !s.enqueuePacket(p.data, p.srcAddr) {
 		n.recordEvent(simnet.EventDropped, w, len(p.data))

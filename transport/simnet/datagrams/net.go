@@ -79,7 +79,7 @@ func (n *Net) getOrCreateLink(from, to string) *link {
 	key := linkKey{from, to}
 	w, known := n.links[key]
 	if !known {
-		w = &link{net: n, hosts: key, quality: simnet.LinkQuality{Latency: n.cfg.Latency}}
+		w = &link{net: n, endpoints: key, quality: simnet.LinkQuality{Latency: n.cfg.Latency}}
 		n.links[key] = w
 	}
 	return w
@@ -90,7 +90,7 @@ func (n *Net) recordEvent(kind simnet.EventKind, w *link, size int) {
 	n.eventCounts[kind]++
 	if n.deps.OnEvent != nil {
 		n.deps.OnEvent(simnet.Event{
-			Time: n.eventQueue.Now(), Kind: kind, FromHost: w.hosts.from, ToHost: w.hosts.to, Bytes: size,
+			Time: n.eventQueue.Now(), Kind: kind, FromHost: w.endpoints.from, ToHost: w.endpoints.to, Bytes: size,
 		})
 	}
 }

@@ -59,10 +59,10 @@ func (l *link) recordFlow(id [connIDLength]byte, from *net.UDPAddr, to uint16) {
 	l.flows = append(l.flows, quicFlow{id, from, to, now})
 }
 
-// forgeReset sends the link's sender a stateless reset (RFC 9000, 10.3) that appears to come from the
+// forgeStatelessReset sends the link's sender a stateless reset (RFC 9000, 10.3) that appears to come from the
 // receiver, and reports whether it was delivered. It works even if the reverse link is cut.
-func (n *Net) forgeReset(w *link, c quicFlow) bool {
-	receiver, sender := n.hosts[w.hosts.to], n.hosts[w.hosts.from]
+func (n *Net) forgeStatelessReset(w *link, c quicFlow) bool {
+	receiver, sender := n.hosts[w.endpoints.to], n.hosts[w.endpoints.from]
 	s, open := sender.socketsByPort[uint16(c.srcAddr.Port)]
 	if !open || !receiver.hasResetKey {
 		return false
@@ -74,7 +74,7 @@ func (n *Net) forgeReset(w *link, c quicFlow) bool {
 		}
 	}
 	packet[0] = 0x40 | packet[0]&0x3f
-	mac := hmac.New(sha256.New, receiver.resetKey[:])
+	mac := hmac.New(sha256.New, receiver.statelessResetKey[:])
 	mac.Write(c.connID[:])
 	copy(packet[statelessResetSize-resetTokenSize:], mac.Sum(nil))
 	return s.enqueuePacket(packet, &net.UDPAddr{IP: receiver.ip.AsSlice(), Port: int(c.dstPort)})
@@ -85,7 +85,7 @@ func (n *Net) resetAllFlows(w *link) int {
 	forged := 0
 	since := n.eventQueue.Now() - flowTimeout
 	for _, c := range w.flows {
-		if c.lastPacketAt >= since && n.forgeReset(w, c) {
+		if c.lastPacketAt >= since && n.forgeStatelessReset(w, c) {
 			forged++
 			w.resetConnIDs = append(w.resetConnIDs, c.connID)
 		}

@@ -11,7 +11,7 @@ import (
 type Queue[T any] struct {
 	clock     clockwork.Clock
 	createdAt time.Time
-	lock      sync.Locker
+	ownerMu   sync.Locker
 	onEvent   func(T)
 
 	heap         []scheduledEvent[T]
@@ -31,7 +31,7 @@ type scheduledEvent[T any] struct {
 // New returns an empty Queue. It calls onEvent for each event that is due, with lock held. onEvent may
 // add more events.
 func New[T any](clock clockwork.Clock, lock sync.Locker, onEvent func(T)) *Queue[T] {
-	return &Queue[T]{clock: clock, createdAt: clock.Now(), lock: lock, onEvent: onEvent, timerDueAt: -1}
+	return &Queue[T]{clock: clock, createdAt: clock.Now(), ownerMu: lock, onEvent: onEvent, timerDueAt: -1}
 }
 
 // Now returns the time since the Queue was created.
@@ -86,8 +86,8 @@ func (q *Queue[T]) armTimer() {
 }
 
 func (q *Queue[T]) handleTimer() {
-	q.lock.Lock()
-	defer q.lock.Unlock()
+	q.ownerMu.Lock()
+	defer q.ownerMu.Unlock()
 	q.timerDueAt = -1
 	q.RunDue()
 }

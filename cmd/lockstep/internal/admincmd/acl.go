@@ -28,7 +28,7 @@ var (
 		ExitCode: cli.ExitNotAcquired,
 		Hint:     "use --yes to apply the change anyway",
 	}
-	errFirstRuleNotOperator error = &cli.Error{
+	errFirstRuleLacksOperator error = &cli.Error{
 		Message:  "the first rule must add an operator, or no client could change permissions afterward",
 		ExitCode: cli.ExitUsage,
 	}
@@ -83,7 +83,7 @@ func configureACLListCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Com
 // aclFlags holds the flags shared by the commands that modify the ACL.
 type aclFlags struct {
 	format            *render.Format
-	dryRun, confirmed bool
+	dryRun, assumeYes bool
 	// fileName and fileVersion are the name and ACL version of the file being loaded. A nonzero version must
 	// match the home cluster's ACL version.
 	fileName    string
@@ -98,7 +98,7 @@ type aclFlags struct {
 func addACLFlags(cmd *cobra.Command) *aclFlags {
 	f := &aclFlags{format: render.AddOutputFlag(cmd)}
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "preview the change and the affected clients without applying it")
-	cmd.Flags().BoolVar(&f.confirmed, "yes", false,
+	cmd.Flags().BoolVar(&f.assumeYes, "yes", false,
 		"allow removing permissions that are in use, including your own operator access")
 	return f
 }
@@ -131,7 +131,7 @@ The first rule must grant admin on /, so that the cluster still has an operator.
 		return changeACL(cmd.Context(), conn, out, flags, func(current *admin.Access) (admin.ACL, error) {
 			if len(current.Rules) == 0 && (rule.Path != "/" || rule.Permissions&admin.PermissionAdmin == 0) {
 				return admin.ACL{}, fmt.Errorf("%w; to add yourself, run: lockstep acl allow %s / admin",
-					errFirstRuleNotOperator, prose.SafeShellArg(current.Principal, "PRINCIPAL"))
+					errFirstRuleLacksOperator, prose.SafeShellArg(current.Principal, "PRINCIPAL"))
 			}
 			return acledit.AddPermissions(current.ACL, rule), nil
 		})

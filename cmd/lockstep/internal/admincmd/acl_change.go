@@ -47,9 +47,9 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 		changes := make([]aclChange, len(e.clusters))
 		e.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
 			changes[i] = aclChange{
-				flags: flags, edit: edit, revocations: r.entries, requireFileVersion: flags.fileVersion != 0 && c.Name() == e.client.Home().Name(),
+				flags: flags, edit: edit, revocations: r.revocations, requireFileVersion: flags.fileVersion != 0 && c.Name() == e.client.Home().Name(),
 			}
-			return changes[i].computePlan(ctx, c)
+			return changes[i].computePlannedACL(ctx, c)
 		})
 		planErr := errors.Join(e.errs...)
 		unchecked := flags.fileVersion != 0 &&
@@ -95,7 +95,7 @@ func (f *aclFlags) resolveRevocations(ctx context.Context, e *clusterFanout) (*r
 		}
 		stored := (&admin.ACL{Revoked: fresh}).MissingRevocations(f.revocations)
 		for _, list := range r.resolver.ClusterACLs {
-			r.entries = append(r.entries, list.MissingRevocations(stored)...)
+			r.revocations = append(r.revocations, list.MissingRevocations(stored)...)
 		}
 	}
 	for _, entered := range fresh {
@@ -114,13 +114,13 @@ func (f *aclFlags) resolveRevocations(ctx context.Context, e *clusterFanout) (*r
 func applyACLChanges(ctx context.Context, r *revocationBatch, changes []aclChange) (rejected bool) {
 	for _, losesMember := range []bool{true, false} {
 		r.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
-			if r.disconnectsMember(i) != losesMember {
+			if r.revokesMemberCert(i) != losesMember {
 				return nil
 			}
-			return changes[i].commitPlan(ctx, c)
+			return changes[i].commitPlannedACL(ctx, c)
 		})
 		for i, err := range r.errs {
-			if err != nil && r.disconnectsMember(i) {
+			if err != nil && r.revokesMemberCert(i) {
 				return true
 			}
 		}
@@ -149,8 +149,8 @@ func summarizeACLChanges(out cli.Output, changes []aclChange) render.ACLChange {
 	return result
 }
 
-// computePlan computes the change without applying it.
-func (a *aclChange) computePlan(ctx context.Context, c *client.Cluster) error {
+// computePlannedACL computes the change without applying it.
+func (a *aclChange) computePlannedACL(ctx context.Context, c *client.Cluster) error {
 	current, err := fetchACLAsOperator(ctx, c, "change permissions")
 	if err != nil {
 		return err
@@ -178,24 +178,24 @@ func (a *aclChange) computePlan(ctx context.Context, c *client.Cluster) error {
 	}
 	a.result.PermissionLosses, err = predictPermissionLosses(ctx, c, current, next)
 	if a.flags.dryRun {
-		if rejection := acledit.PredictRejection(current.ACL, next, current.Principal, a.flags.confirmed); rejection != nil {
+		if rejection := acledit.PredictRejection(current.ACL, next, current.Principal, a.flags.assumeYes); rejection != nil {
 			a.result.RejectionReason = rejection.Error()
 		}
-	} else if len(a.result.PermissionLosses) > 0 && !a.flags.confirmed {
+	} else if len(a.result.PermissionLosses) > 0 && !a.flags.assumeYes {
 		return errPermissionsInUse
 	}
 	return err
 }
 
-// commitPlan commits the planned change. If the ACL was modified concurrently, it plans again and retries.
-func (a *aclChange) commitPlan(ctx context.Context, c *client.Cluster) error {
+// commitPlannedACL commits the planned change. If the ACL was modified concurrently, it plans again and retries.
+func (a *aclChange) commitPlannedACL(ctx context.Context, c *client.Cluster) error {
 	for a.hasChanges() {
-		err := admin.New(c).SetACL(ctx, a.plannedACL, a.currentACL.Version, a.flags.confirmed)
+		err := admin.New(c).SetACL(ctx, a.plannedACL, a.currentACL.Version, a.flags.assumeYes)
 		if !errors.Is(err, client.ReasonValueChanged) {
 			a.result.Changed = err == nil
 			return err
 		}
-		if err := a.computePlan(ctx, c); err != nil {
+		if err := a.computePlannedACL(ctx, c); err != nil {
 			return err
 		}
 	}

@@ -19,11 +19,11 @@ const (
 	// maxUsageEntries is the number of principals at which a node truncates admin.Access.Usage. It copies
 	// serve.MaxUsageEntries, because the CLI does not link the server.
 	maxUsageEntries = 1000
-	// maxPerPrincipalSearches is the base limit on per-principal searches. holdersPerSearch raises it for
+	// maxPerPrincipalSearches is the base limit on per-principal searches. holderBatchSize raises it for
 	// clusters with many locks.
 	maxPerPrincipalSearches = 20
-	// lockDownloadsPerSearch is roughly how many locks can be downloaded for the cost of one search.
-	lockDownloadsPerSearch = 1000
+	// searchCostInLocks is roughly how many locks can be downloaded for the cost of one search.
+	searchCostInLocks = 1000
 )
 
 func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *admin.Access, next admin.ACL) ([]acledit.PermissionLoss,
@@ -44,7 +44,7 @@ func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *ad
 	if table != nil && !table.Active { // an inactive cluster cannot list locks
 		return preview.Losses(), nil
 	}
-	for holders := range slices.Chunk(preview.AffectedPrincipals, holdersPerSearch(len(preview.AffectedPrincipals), usage)) {
+	for holders := range slices.Chunk(preview.AffectedPrincipals, holderBatchSize(len(preview.AffectedPrincipals), usage)) {
 		for _, prefix := range preview.LostPrefixes(holders...) {
 			if table != nil && !slices.ContainsFunc(table.Routes.ForPrefix(prefix), table.OwnsRoute) {
 				continue
@@ -68,14 +68,14 @@ func predictPermissionLosses(ctx context.Context, c *client.Cluster, current *ad
 	return preview.Losses(), nil
 }
 
-// holdersPerSearch chooses between one search per holder and a single unfiltered search. An unfiltered
+// holderBatchSize chooses between one search per holder and a single unfiltered search. An unfiltered
 // search may download every lock, and makes the node rescan the prefix for each page.
-func holdersPerSearch(holders int, usage []admin.Usage) int {
+func holderBatchSize(holders int, usage []admin.Usage) int {
 	locks := 0
 	for _, u := range usage {
 		locks += int(u.Locks)
 	}
-	if holders > maxPerPrincipalSearches+locks/lockDownloadsPerSearch {
+	if holders > maxPerPrincipalSearches+locks/searchCostInLocks {
 		return holders
 	}
 	return 1
@@ -102,7 +102,7 @@ func untruncatedUsage(ctx context.Context, c *client.Cluster, reported []admin.U
 // addLocksToPreview searches under prefix for locks that holders could no longer acquire, and adds them to
 // the preview.
 func addLocksToPreview(ctx context.Context, c *client.Cluster, preview *acledit.LossPreview, prefix string, holders []string) error {
-	search := inspect.LockSearch{Prefix: prefix, Limit: acledit.MaxHeldLocks + 1}
+	search := inspect.LockSearch{Prefix: prefix, Limit: acledit.MaxListedHeldLocks + 1}
 	if len(holders) == 1 {
 		search.Client = holders[0] // also matches similar names and labels, which the preview filters out
 	}
@@ -112,7 +112,7 @@ func addLocksToPreview(ctx context.Context, c *client.Cluster, preview *acledit.
 			return err
 		}
 		if slices.ContainsFunc(found.Locks, func(l client.LockInfo) bool { return l.OmittedHolders > 0 }) {
-			if err := multiread.FillTruncatedHolders(ctx, c, found.Locks); err != nil {
+			if err := multiread.FetchFullHolderLists(ctx, c, found.Locks); err != nil {
 				return err
 			}
 			found.Sessions, err = inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(found.Locks, nil))

@@ -85,9 +85,9 @@ using remain valid, so renew them first. If a node key has leaked, you must also
 type revocationBatch struct {
 	*clusterFanout
 	resolver acledit.RevocationResolver
-	// entries are the revocations to store. unmatchedEntries is the subset that matches no known
+	// revocations are the revocations to store. unmatchedRevocations is the subset that matches no known
 	// credential.
-	entries, unmatchedEntries []admin.RevokedCertificate
+	revocations, unmatchedRevocations []admin.RevokedCertificate
 	// credentialsByCluster accumulates the results of findCredentials.
 	credentialsByCluster [][]admin.NodeCredentials
 }
@@ -118,7 +118,7 @@ func (r *revocationBatch) findCredentials(ctx context.Context, wanted admin.Revo
 	return slices.Concat(found...)
 }
 
-// resolveAndAdd resolves a revocation entered by the operator and adds it to entries.
+// resolveAndAdd resolves a revocation entered by the operator and adds it to the batch.
 func (r *revocationBatch) resolveAndAdd(ctx context.Context, entered admin.RevokedCertificate) error {
 	entries, known, err := r.resolver.Resolve(entered)
 	if err != nil {
@@ -127,9 +127,9 @@ func (r *revocationBatch) resolveAndAdd(ctx context.Context, entered admin.Revok
 	if entries[0].Password != "" {
 		r.findCredentials(ctx, entries[0]) // record the password's open connections
 	}
-	r.entries = append(r.entries, entries...)
+	r.revocations = append(r.revocations, entries...)
 	if !known {
-		r.unmatchedEntries = append(r.unmatchedEntries, entries[0])
+		r.unmatchedRevocations = append(r.unmatchedRevocations, entries[0])
 	}
 	return nil
 }
@@ -154,8 +154,8 @@ func (r *revocationBatch) addExistingCredentials(ctx context.Context, entered ad
 	if err := r.resolveAndAdd(ctx, entered); err != nil {
 		return err
 	}
-	if postdated := r.resolver.FindPostdatedCredentials(r.entries[0]); len(postdated) > 0 {
-		r.entries, r.unmatchedEntries = append(r.entries, postdated...), nil
+	if postdated := r.resolver.FindPostdatedCredentials(r.revocations[0]); len(postdated) > 0 {
+		r.revocations, r.unmatchedRevocations = append(r.revocations, postdated...), nil
 	}
 	<-secondEnds
 	return nil
@@ -173,17 +173,17 @@ func (r *revocationBatch) addReplacedCertificates() {
 		inUse := func(own admin.Credential) bool { return own.Serial == c.Serial }
 		successor := func(own admin.Credential) bool { return own.Principal == c.Principal && own.Issued.Equal(c.Issued) }
 		if slices.ContainsFunc(current, successor) && !slices.ContainsFunc(current, inUse) {
-			r.entries = append(r.entries, admin.RevokedCertificate{Principal: c.Principal, Serial: c.Serial})
+			r.revocations = append(r.revocations, admin.RevokedCertificate{Principal: c.Principal, Serial: c.Serial})
 		}
 	}
 }
 
 func (r *revocationBatch) coversCredential(c admin.Credential) bool {
-	return slices.ContainsFunc(r.entries, func(entry admin.RevokedCertificate) bool { return acledit.IsRevokedBy(entry, c) })
+	return slices.ContainsFunc(r.revocations, func(entry admin.RevokedCertificate) bool { return acledit.IsRevokedBy(entry, c) })
 }
 
-// disconnectsMember reports whether any member of the cluster is using a revoked certificate.
-func (r *revocationBatch) disconnectsMember(cluster int) bool {
+// revokesMemberCert reports whether any member of the cluster is using a revoked certificate.
+func (r *revocationBatch) revokesMemberCert(cluster int) bool {
 	return slices.ContainsFunc(r.credentialsByCluster[cluster], func(n admin.NodeCredentials) bool {
 		return slices.ContainsFunc(n.Credentials, func(c admin.Credential) bool { return c.IsNodeCertificate && r.coversCredential(c) })
 	})
@@ -215,7 +215,7 @@ func (r *revocationBatch) affectedConnections(out cli.Output) (all []render.Clos
 
 // awaitEnforcement waits until all nodes enforce the revocations, and returns the connections that were closed.
 func (r *revocationBatch) awaitEnforcement(ctx context.Context, out cli.Output) (closed []render.ClosedConnections, err error) {
-	if len(r.entries) == 0 {
+	if len(r.revocations) == 0 {
 		return nil, nil
 	}
 	confirmed, errs := make([][]string, len(r.clusters)), make([]error, len(r.clusters))
@@ -233,20 +233,20 @@ func (r *revocationBatch) awaitEnforcement(ctx context.Context, out cli.Output) 
 	if len(closed) == 0 && len(nodes) > 0 {
 		out.Notef("no matching connection was open on %s.", strings.Join(nodes, ", "))
 	}
-	for _, advice := range revocationAdvice(r.resolver.ClusterACLs, r.entries) {
+	for _, advice := range revocationAdvice(r.resolver.ClusterACLs, r.revocations) {
 		out.Notef("%s", advice)
 	}
-	return closed, errors.Join(errors.Join(errs...), r.checkNoClusterMissed(ctx), r.checkAllMatched("is"))
+	return closed, errors.Join(errors.Join(errs...), r.checkAllClustersUpdated(ctx), r.checkAllMatched("is"))
 }
 
 // checkAllMatched returns an error if a revocation matches no known credential. The revocation is still
 // stored, because a stolen key may not have been used yet.
 func (r *revocationBatch) checkAllMatched(verb string) error {
-	if len(r.unmatchedEntries) == 0 {
+	if len(r.unmatchedRevocations) == 0 {
 		return nil
 	}
 	var names []string
-	for _, entry := range r.unmatchedEntries {
+	for _, entry := range r.unmatchedRevocations {
 		names = append(names, render.FormatRevokedCredentials(entry))
 	}
 	failure := &cli.Error{

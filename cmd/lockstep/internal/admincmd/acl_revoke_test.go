@@ -15,7 +15,7 @@ func TestRevocationMustReachAllCurrentClusters(t *testing.T) {
 	active := func(name string, known ...routes.Cluster) *routes.Table {
 		return &routes.Table{Cluster: name, Active: true, Clusters: known}
 	}
-	check := func(tables ...*routes.Table) error { return checkListedClustersReached(tables) }
+	check := func(tables ...*routes.Table) error { return checkRoutedClustersReached(tables) }
 	assert.NoError(t, check(active("a", a, b), active("b", a, b)))
 	assert.NoError(t, check(active("a", a, routes.Cluster{Name: "removed", StateChanges: 2})))
 	assert.ErrorContains(t, check(active("a", a, b)), "missed cluster b")
@@ -32,5 +32,5 @@ func TestCertificateReplacedWithinASecondIsRevoked(t *testing.T) {
 		{Principal: "node/n2", Serial: "b1", Issued: issued}, // n2 has not responded
 	}}}}}
 	r.addReplacedCertificates()
-	assert.Equal(t, []admin.RevokedCertificate{{Principal: "node/n1", Serial: "a1"}}, r.entries)
+	assert.Equal(t, []admin.RevokedCertificate{{Principal: "node/n1", Serial: "a1"}}, r.revocations)
 }

@@ -32,14 +32,14 @@ clients see only their own usage.`,
 			if err != nil {
 				return err
 			}
-			return render.WriteUsage(out.Stdout, format, render.NewUsageList(found))
+			return render.WritePrincipalUsage(out.Stdout, format, render.NewPrincipalUsageList(found))
 		})
 	})
 	return cmd
 }
 
-// maxConcurrentRemovals limits the number of concurrent requests sent by "acl leftovers --free".
-const maxConcurrentRemovals = 60
+// maxConcurrentOrphanRemovals limits the number of concurrent requests sent by "acl leftovers --free".
+const maxConcurrentOrphanRemovals = 60
 
 func aclOrphansCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var prefix string
@@ -82,7 +82,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 					}
 					defer cli.EndSession(out, remover)
 				}
-				var l render.OrphanList
+				var l render.OrphanedResourceList
 				all, info, err := admin.New(c).ListOrphans(ctx, prefix, principal, options...)
 				l.ReadInfo = info
 				if err != nil {
@@ -92,11 +92,11 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 					l.Orphans = append(l.Orphans, render.OrphanedResource{OrphanedResource: x})
 				}
 				if free {
-					if err := removeOrphanedItems(ctx, admin.InSession(remover), l.Orphans); err != nil {
+					if err := removeOrphanedResources(ctx, admin.InSession(remover), l.Orphans); err != nil {
 						return err
 					}
 				}
-				if err := render.WriteOrphans(out.Stdout, format, l); err != nil {
+				if err := render.WriteOrphanedResources(out.Stdout, format, l); err != nil {
 					return err
 				}
 				if slices.ContainsFunc(l.Orphans, func(x render.OrphanedResource) bool { return x.RemovalProblem != "" }) {
@@ -109,12 +109,12 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 	return cmd
 }
 
-// removeOrphanedItems removes the leftovers and records any failures. Locks are removed first, because a
+// removeOrphanedResources removes the leftovers and records any failures. Locks are removed first, because a
 // held lock's value cannot be cleared and some policies cannot change while the namespace has locks.
-func removeOrphanedItems(ctx context.Context, operator *admin.Client, all []render.OrphanedResource) error {
+func removeOrphanedResources(ctx context.Context, operator *admin.Client, all []render.OrphanedResource) error {
 	for _, kind := range []admin.OrphanKind{admin.OrphanedLock, admin.OrphanedValue, admin.OrphanedRules, admin.OrphanedLimiter} {
 		var group errgroup.Group
-		group.SetLimit(maxConcurrentRemovals)
+		group.SetLimit(maxConcurrentOrphanRemovals)
 		for i := range all {
 			if x := &all[i]; x.Kind == kind {
 				group.Go(func() error {

@@ -25,13 +25,13 @@ import (
 const tempClusterStartTimeout = 60 * time.Second
 
 type benchFlags struct {
-	clientCounts         []int
-	maxConnections       int
-	lockCount            int
-	includeConnPerClient bool
-	lockstepdPath        string
-	cfg                  bench.Config
-	format               *render.Format
+	clientCounts             []int
+	maxConnections           int
+	lockCount                int
+	addConnPerClientWorkload bool
+	lockstepdPath            string
+	cfg                      bench.Config
+	format                   *render.Format
 }
 
 func benchCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -52,8 +52,8 @@ the median throughput, in acquire/release cycles per second, and latency over se
 	flags.IntSliceVar(&f.clientCounts, "clients", []int{1, 16, 64, 256}, "numbers of concurrent clients to benchmark")
 	flags.IntVar(&f.maxConnections, "connections", 4, "maximum number of connections shared by the clients")
 	flags.IntVar(&f.lockCount, "locks", 0, "number of locks to contend for (default: one per client)")
-	flags.BoolVar(&f.includeConnPerClient, "each", false, "also run the benchmark with one connection per client")
-	flags.IntVar(&f.cfg.Runs, "runs", f.cfg.Runs, "number of runs per client count")
+	flags.BoolVar(&f.addConnPerClientWorkload, "each", false, "also run the benchmark with one connection per client")
+	flags.IntVar(&f.cfg.RunsPerWorkload, "runs", f.cfg.RunsPerWorkload, "number of runs per client count")
 	flags.DurationVar(&f.cfg.Duration, "duration", f.cfg.Duration, "duration of each run")
 	flags.DurationVar(&f.cfg.Warmup, "warmup", f.cfg.Warmup, "warm-up time before each run")
 	flags.StringVar(&f.cfg.PathPrefix, "prefix", f.cfg.PathPrefix, "path prefix for the benchmark locks")
@@ -70,7 +70,7 @@ func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *bench
 			bench.Workload{ClientCount: n, ConnectionCount: min(n, f.maxConnections), LockCount: f.lockCount})
 	}
 	for _, n := range f.clientCounts {
-		if f.includeConnPerClient && n > f.maxConnections { // otherwise every client already has a dedicated connection
+		if f.addConnPerClientWorkload && n > f.maxConnections { // otherwise every client already has a dedicated connection
 			f.cfg.Workloads = append(f.cfg.Workloads, bench.Workload{ClientCount: n, LockCount: f.lockCount})
 		}
 	}
@@ -87,7 +87,7 @@ func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *bench
 	var m benchOutput
 	var err error
 	m.Rows, err = bench.Run(ctx, f.cfg, conn.OpenPool, func(row bench.Workload, run int) {
-		fmt.Fprintf(out.Stderr, "%d clients, run %d of %d ...\n", row.ClientCount, run, f.cfg.Runs)
+		fmt.Fprintf(out.Stderr, "%d clients, run %d of %d ...\n", row.ClientCount, run, f.cfg.RunsPerWorkload)
 	})
 	if err != nil {
 		return err

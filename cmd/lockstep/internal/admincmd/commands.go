@@ -11,13 +11,13 @@ func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 	return []*cobra.Command{
 		initCommand(conn, out),
 		statusCommand(conn, out),
-		conn.MarkSingleCluster(membersCommand(conn, out)),
+		conn.MarkSingleClusterCommand(membersCommand(conn, out)),
 		policyCommand(conn, out),
 		aclCommand(conn, out),
 		passwordsCommand(conn, out),
 		routesCommand(conn, out),
-		conn.MarkSingleCluster(backupCommand(conn, out)),
-		conn.MarkSingleCluster(reportCommand(conn, out)),
+		conn.MarkSingleClusterCommand(backupCommand(conn, out)),
+		conn.MarkSingleClusterCommand(reportCommand(conn, out)),
 		benchCommand(conn, out),
 	}
 }

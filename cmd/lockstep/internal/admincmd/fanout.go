@@ -107,21 +107,21 @@ func (f *clusterFanout) trustedACLs(ctx context.Context, lists []*admin.Access) 
 	return trusted
 }
 
-// checkNoClusterMissed returns an error if a new or replacement cluster may have missed the change. A cluster
+// checkAllClustersUpdated returns an error if a new or replacement cluster may have missed the change. A cluster
 // is added to the routing tables before it copies revocations, and we read the tables after making the
 // change. The cluster has therefore either copied the change or appears in the tables.
-func (f *clusterFanout) checkNoClusterMissed(ctx context.Context) error {
+func (f *clusterFanout) checkAllClustersUpdated(ctx context.Context) error {
 	tables := make([]*routes.Table, len(f.clusters))
 	f.forEachHealthy(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
 		tables[i], _, err = admin.New(c).Routes(ctx)
 		return err
 	})
-	return checkListedClustersReached(tables)
+	return checkRoutedClustersReached(tables)
 }
 
-// checkListedClustersReached returns an error unless we reached every cluster named in the routing tables, at its
+// checkRoutedClustersReached returns an error unless we reached every cluster named in the routing tables, at its
 // latest known epoch.
-func checkListedClustersReached(tables []*routes.Table) error {
+func checkRoutedClustersReached(tables []*routes.Table) error {
 	if slices.Contains(tables, nil) {
 		return nil // not a federation, or failureSummary reports the failed cluster
 	}
@@ -144,7 +144,7 @@ func checkListedClustersReached(tables []*routes.Table) error {
 		return incomplete("the change only reached inactive clusters, whose cluster lists may be out of date")
 	}
 	for _, t := range tables {
-		if !t.Active && !isListedByActiveCluster(t.LocalCluster(), tables) {
+		if !t.Active && !isInActiveClusterRoutes(t.LocalCluster(), tables) {
 			return &cli.Error{
 				Message:  "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
 				ExitCode: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",
@@ -154,10 +154,10 @@ func checkListedClustersReached(tables []*routes.Table) error {
 	return nil
 }
 
-// isListedByActiveCluster reports whether c appears with the same epoch in an active cluster's
+// isInActiveClusterRoutes reports whether c appears with the same epoch in an active cluster's
 // routing table. A replacement cluster only appears there after the operator has confirmed that the
 // old cluster is stopped.
-func isListedByActiveCluster(c routes.Cluster, tables []*routes.Table) bool {
+func isInActiveClusterRoutes(c routes.Cluster, tables []*routes.Table) bool {
 	return slices.ContainsFunc(tables, func(t *routes.Table) bool {
 		entry, _ := t.Clusters.Find(c.Name)
 		return t.Active && entry.Epoch == c.Epoch

@@ -20,8 +20,8 @@ import (
 const (
 	// initTimeout is the default --timeout for init, which often runs while the nodes are still starting.
 	initTimeout = 30 * time.Second
-	// initNoticeDelay is how long init runs before it prints what it is waiting for.
-	initNoticeDelay = 5 * time.Second
+	// initProgressDelay is how long init runs before it prints what it is waiting for.
+	initProgressDelay = 5 * time.Second
 )
 
 // errInitUnfinished is returned if the nodes accepted the request, but did not elect a leader in time.
@@ -71,7 +71,7 @@ look empty, so it would create a second cluster that grants locks already held i
 		}
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		notice := time.AfterFunc(initNoticeDelay, func() {
+		notice := time.AfterFunc(initProgressDelay, func() {
 			fmt.Fprintf(out.Stderr, "lockstep: waiting up to %v for all members and endpoints to respond\n", conn.Timeout)
 		})
 		defer notice.Stop()

@@ -96,10 +96,10 @@ func (r *voterReconciler) run(ctx context.Context, noWait bool) error {
 		if err != nil {
 			return err
 		}
-		if err := r.findListProblem(members); err != nil {
+		if err := r.checkDesiredVoters(members); err != nil {
 			return newVoterListError(err.Error())
 		}
-		if i := slices.IndexFunc(members, r.isUnlistedJoiningMember); i >= 0 {
+		if i := slices.IndexFunc(members, r.isUndesiredJoiningMember); i >= 0 {
 			if err := r.removeMember(ctx, members[i].Node); err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func (r *voterReconciler) run(ctx context.Context, noWait bool) error {
 			return err
 		}
 		if len(joining) == 0 {
-			return r.removeUnlistedVoters(ctx, members)
+			return r.removeUndesiredVoters(ctx, members)
 		}
 		names := strings.Join(joining, ", ")
 		if noWait {
@@ -130,9 +130,9 @@ func (r *voterReconciler) isDesiredVoter(node string) bool {
 	return slices.ContainsFunc(r.desiredVoters, func(w client.Member) bool { return w.Node == node })
 }
 
-// isUnlistedJoiningMember reports whether m is still joining but is no longer in the desired list. These members
+// isUndesiredJoiningMember reports whether m is still joining but is no longer in the desired list. These members
 // are removed first, because a desired node may use the same address.
-func (r *voterReconciler) isUnlistedJoiningMember(m admin.MemberInfo) bool {
+func (r *voterReconciler) isUndesiredJoiningMember(m admin.MemberInfo) bool {
 	return m.Joining && !m.Voter && !r.isDesiredVoter(m.Node)
 }
 
@@ -140,8 +140,8 @@ func newVoterListError(detail string) error {
 	return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: detail}
 }
 
-// findListProblem checks the desired voters for likely mistakes.
-func (r *voterReconciler) findListProblem(members []admin.MemberInfo) error {
+// checkDesiredVoters checks the desired voters for likely mistakes.
+func (r *voterReconciler) checkDesiredVoters(members []admin.MemberInfo) error {
 	for _, w := range r.desiredVoters {
 		if m, found := findMember(members, w.Node); found && m.Address != w.Address {
 			return fmt.Errorf("%s is at %s; to move it, run `lockstep members set-address %s %s`",
@@ -192,15 +192,15 @@ func (r *voterReconciler) hasLostDisk(ctx context.Context, m admin.MemberInfo) b
 	return err == nil && status.Node == m.Node && status.ClusterID == "" && status.JoinWaitReason != ""
 }
 
-// removeUnlistedVoters removes the unlisted voters and prints the result.
-func (r *voterReconciler) removeUnlistedVoters(ctx context.Context, members []admin.MemberInfo) error {
+// removeUndesiredVoters removes the unlisted voters and prints the result.
+func (r *voterReconciler) removeUndesiredVoters(ctx context.Context, members []admin.MemberInfo) error {
 	down := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return !m.Connected && r.isDesiredVoter(m.Node) })
 	leaving := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Connected && m.Voter && !r.isDesiredVoter(m.Node) })
 	if down >= 0 && leaving >= 0 {
 		return newVoterListError(fmt.Sprintf("%s is unreachable from the leader, so no voter was removed; repair it, or list %s instead",
 			members[down].Node, members[leaving].Node))
 	}
-	slices.SortStableFunc(members, func(a, b admin.MemberInfo) int { return cmp.Compare(removalRank(a), removalRank(b)) })
+	slices.SortStableFunc(members, func(a, b admin.MemberInfo) int { return cmp.Compare(memberRemovalRank(a), memberRemovalRank(b)) })
 	var voters []admin.MemberInfo
 	for _, m := range members {
 		switch {
@@ -233,9 +233,9 @@ func (r *voterReconciler) removeMember(ctx context.Context, node string) error {
 	return nil
 }
 
-// removalRank orders members for removal, least important first. The cluster rejects the removal of a
+// memberRemovalRank orders members for removal, least important first. The cluster rejects the removal of a
 // healthy voter while another member is joining.
-func removalRank(m admin.MemberInfo) int {
+func memberRemovalRank(m admin.MemberInfo) int {
 	switch {
 	case m.Leader:
 		return 2

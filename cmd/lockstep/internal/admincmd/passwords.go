@@ -75,7 +75,7 @@ To import your own password with --file, generate it like this:
     https://n1.example.com:7411/lockstep.v1.LeaseService/Acquire`,
 		Args: cli.ExactArgs("PRINCIPAL"), ValidArgsFunction: completeFromACL(conn, principalCompletions),
 	}
-	format, limits := render.AddOutputFlag(cmd), addPasswordFlags(cmd)
+	format, limits := render.AddOutputFlag(cmd), addPasswordLimitFlags(cmd)
 	note := cmd.Flags().String("note", "", "description of the password's purpose or owner")
 	file := cmd.Flags().String("file", "", "import the password from this `file` instead of generating one")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -185,9 +185,9 @@ restrictions are disconnected. Extending an expired password reactivates it.`,
   lockstep passwords limit 3f9a0c51d27e --expires never --from anywhere`,
 		Args: cobra.MatchAll(cli.ExactArgs("ID"), checkPasswordIDArg), ValidArgsFunction: completeFromACL(conn, passwordIDCompletions),
 	}
-	format, limits := render.AddOutputFlag(cmd), addPasswordFlags(cmd)
+	format, limits := render.AddOutputFlag(cmd), addPasswordLimitFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		edit, err := limits.newLimitsEdit(time.Now())
+		edit, err := limits.newLimitsEditFunc(time.Now())
 		if err != nil {
 			return err
 		}
@@ -201,7 +201,7 @@ restrictions are disconnected. Extending an expired password reactivates it.`,
 				}
 				return err
 			})
-			incomplete := e.checkNoClusterMissed(cmd.Context())
+			incomplete := e.checkAllClustersUpdated(cmd.Context())
 			for i, list := range lists {
 				if has(list) && e.errs[i] == nil {
 					return errors.Join(render.WritePassword(out.Stdout, *format, render.NewPassword(results[i], time.Now())),
@@ -235,11 +235,11 @@ Exit codes are the same as for "lockstep acl revoke".`,
 			if err := r.resolveAndAdd(ctx, admin.RevokedCertificate{Password: id}); err != nil {
 				return err
 			}
-			storeRevocations(ctx, e, r.entries...)
+			storeRevocations(ctx, e, r.revocations...)
 			if e.firstHealthyIndex() < 0 {
 				return e.failureSummary()
 			}
-			result := render.Password{Password: admin.Password{ID: id, Principal: r.entries[0].Principal}, State: render.PasswordRevoked}
+			result := render.Password{Password: admin.Password{ID: id, Principal: r.revocations[0].Principal}, State: render.PasswordRevoked}
 			var err error
 			result.DisconnectedClients, err = r.awaitEnforcement(ctx, out)
 			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.failureSummary(), err)

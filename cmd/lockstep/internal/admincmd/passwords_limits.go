@@ -12,15 +12,15 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// passwordFlags holds the --expires and --from flags.
-type passwordFlags struct {
+// passwordLimitFlags holds the --expires and --from flags.
+type passwordLimitFlags struct {
 	cmd            *cobra.Command
 	expires        string
 	sourceNetworks []string
 }
 
-func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
-	f := &passwordFlags{cmd: cmd}
+func addPasswordLimitFlags(cmd *cobra.Command) *passwordLimitFlags {
+	f := &passwordLimitFlags{cmd: cmd}
 	cmd.Flags().StringVar(&f.expires, "expires", "", "expiration `time`, such as 90d, 2030-01-31 (UTC) or \"never\"")
 	cmd.Flags().StringSliceVar(&f.sourceNetworks, "from", nil, "allowed source `networks`, such as 10.0.0.0/8,192.0.2.7 or \"anywhere\"")
 	_ = cmd.RegisterFlagCompletionFunc("expires", cli.CompleteChoices("1d", "30d", "90d", "never"))
@@ -30,7 +30,7 @@ func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
 
 // parseLimits converts the flags to password limits. Empty values are rejected so that an unset
 // shell variable cannot remove a limit.
-func (f *passwordFlags) parseLimits(now time.Time) (limits admin.PasswordLimits, err error) {
+func (f *passwordLimitFlags) parseLimits(now time.Time) (limits admin.PasswordLimits, err error) {
 	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
 		limits.Expires = parseExpiry(f.expires, now)
 		if !limits.Expires.After(now) {
@@ -51,8 +51,8 @@ func (f *passwordFlags) parseLimits(now time.Time) (limits admin.PasswordLimits,
 	return limits, nil
 }
 
-// newLimitsEdit returns a function that updates only the limits specified on the command line.
-func (f *passwordFlags) newLimitsEdit(now time.Time) (func(*admin.PasswordLimits), error) {
+// newLimitsEditFunc returns a function that updates only the limits specified on the command line.
+func (f *passwordLimitFlags) newLimitsEditFunc(now time.Time) (func(*admin.PasswordLimits), error) {
 	expires, from := f.cmd.Flags().Changed("expires"), f.cmd.Flags().Changed("from")
 	if !expires && !from {
 		return nil, cli.Usagef("%s: specify a limit: --expires, --from, or both", f.cmd.CommandPath())

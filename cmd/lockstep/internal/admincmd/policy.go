@@ -18,7 +18,7 @@ import (
 
 type policyFlags struct {
 	hierarchyMode, queuePolicy, deadlockScheme string
-	stepInterval                               time.Duration
+	agingStep                                  time.Duration
 	seed                                       uint64
 	resetToDefault                             bool
 }
@@ -58,7 +58,7 @@ Deadlock Handling:
 	flags.StringVar(&f.hierarchyMode, "hierarchy", "",
 		"whether locks cover their child paths: on (default) or off; the namespace must be idle")
 	flags.StringVar(&f.deadlockScheme, "deadlocks", "", "deadlock handling: detect, wait-die, wound-wait, ordered or timeout")
-	flags.DurationVar(&f.stepInterval, "step", 0, "interval used by the hybrid and deadline policies")
+	flags.DurationVar(&f.agingStep, "step", 0, "interval used by the hybrid and deadline policies")
 	flags.BoolVar(&f.resetToDefault, "reset", false, "reset PATH and all locks under it to the default policy")
 	flags.Uint64Var(&f.seed, "seed", 0, "random seed to use with --queue random")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -142,8 +142,8 @@ func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
 		}
 		rules = append(rules, admin.RuleDeadlocks(scheme))
 	}
-	if f.stepInterval != 0 {
-		rules = append(rules, admin.RuleAgingStep(f.stepInterval))
+	if f.agingStep != 0 {
+		rules = append(rules, admin.RuleAgingStep(f.agingStep))
 	}
 	if f.seed != 0 {
 		rules = append(rules, admin.RuleSeed(f.seed))

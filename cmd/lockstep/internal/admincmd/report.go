@@ -176,7 +176,7 @@ func fetchReportsViaEndpoints(ctx context.Context, c *client.Client, endpoints [
 }
 
 func fetchNodeReport(ctx context.Context, c *client.Client, address string) ([]*zip.File, error) {
-	var report reportBuffer
+	var report nodeReportBuffer
 	if err := admin.New(c).DiagnosticReport(ctx, address, &report); err != nil {
 		return nil, err
 	}
@@ -187,10 +187,10 @@ func fetchNodeReport(ctx context.Context, c *client.Client, address string) ([]*
 	return archive.File, nil
 }
 
-// reportBuffer holds up to maxNodeReportBytes bytes.
-type reportBuffer []byte
+// nodeReportBuffer holds up to maxNodeReportBytes bytes.
+type nodeReportBuffer []byte
 
-func (b *reportBuffer) Write(p []byte) (int, error) {
+func (b *nodeReportBuffer) Write(p []byte) (int, error) {
 	if len(*b)+len(p) > maxNodeReportBytes {
 		return 0, errors.New("the report is too large")
 	}

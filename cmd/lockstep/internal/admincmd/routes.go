@@ -41,7 +41,7 @@ or / for all other paths. Changes require operator access and are safe to interr
 			return cmdline.RejectUnknownSubcommand(cmd, args)
 		},
 	}
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		table, _, err := admin.New(r.client).Routes(ctx)
 		switch {
 		case err != nil:
@@ -60,8 +60,8 @@ or / for all other paths. Changes require operator access and are safe to interr
 	return cmd
 }
 
-// routesCmdState holds the state shared by "lockstep routes" and its subcommands.
-type routesCmdState struct {
+// routesRunner holds the state shared by "lockstep routes" and its subcommands.
+type routesRunner struct {
 	client   *client.Client
 	operator *federation.Operator
 	out      cli.Output
@@ -71,7 +71,7 @@ type routesCmdState struct {
 // configureRoutesCommand sets up cmd to connect and call run. --timeout applies to each request rather than the
 // whole command.
 func configureRoutesCommand(
-	conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesCmdState, []string) error,
+	conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesRunner, []string) error,
 ) {
 	format := render.AddOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -81,14 +81,14 @@ func configureRoutesCommand(
 			return err
 		}
 		defer c.Close()
-		r := &routesCmdState{client: c, operator: federation.New(c), out: out, format: *format}
+		r := &routesRunner{client: c, operator: federation.New(c), out: out, format: *format}
 		defer r.operator.Close()
 		return run(cmd.Context(), r, args)
 	}
 }
 
 // showRoutes prints the routes at and below a prefix.
-func (r *routesCmdState) showRoutes(ctx context.Context, prefix string) error {
+func (r *routesRunner) showRoutes(ctx context.Context, prefix string) error {
 	v, err := describeRoutes(ctx, r.operator, prefix)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (r *routesCmdState) showRoutes(ctx context.Context, prefix string) error {
 }
 
 // printRoutes prints the routes and converts any problems to an exit code.
-func (r *routesCmdState) printRoutes(v render.RoutesStatus) error {
+func (r *routesRunner) printRoutes(v render.RoutesStatus) error {
 	switch err := render.WriteRoutes(r.out.Stdout, r.format, v); {
 	case err != nil:
 		return err
@@ -114,7 +114,7 @@ func (r *routesCmdState) printRoutes(v render.RoutesStatus) error {
 func describeStandaloneCluster(ctx context.Context, o *federation.Operator) render.RoutesStatus {
 	s := new(federation.Status)
 	v := render.NewRoutesStatus(s, "/", cli.FormatError)
-	v.AddConflicts(o.Conflicts(ctx, s))
+	v.AddRangeConflicts(o.Conflicts(ctx, s))
 	return v
 }
 
@@ -127,9 +127,9 @@ func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) 
 		return render.RoutesStatus{}, err
 	}
 	v := render.NewRoutesStatus(s, prefix, cli.FormatError)
-	v.AddConflicts(o.Conflicts(ctx, s))
+	v.AddRangeConflicts(o.Conflicts(ctx, s))
 	differences, err := s.SettingsDifferences(ctx)
-	v.AddDifferences(differences)
+	v.AddSettingDifferences(differences)
 	if err != nil && !errors.Is(err, client.ReasonForbidden) {
 		v.Problems.Add(health.FederationMismatch, "", "failed to compare permissions across all clusters: "+cli.FormatError(err),
 			"try again")

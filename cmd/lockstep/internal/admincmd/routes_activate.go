@@ -43,7 +43,7 @@ allow two clients to hold the same lock.`,
 		"confirm that the old nodes and lock holders of all inactive clusters are permanently stopped")
 	flags.BoolVar(&opts.NewFederation, "first", false, "confirm that no cluster in this federation has ever served requests")
 	flags.StringSliceVar(&opts.Clusters, "clusters", nil, "`names` of all clusters in the federation, required if none is active")
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		opts.OnSettingsCopied = r.printCopiedSettings
 		opts.OnDataMissing = func(route routes.Route) {
 			out.Notef("warning: cluster %s does not have the data for %s; values and run records may be missing or outdated",

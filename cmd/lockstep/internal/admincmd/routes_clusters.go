@@ -25,7 +25,7 @@ Afterward, set "federation: NAME" on each node and perform a rolling restart.`,
 			return toUsageError(cmd, validate.FederationName(args[0]))
 		}),
 	}
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		table, _, err := admin.New(r.client).Routes(ctx)
 		if err != nil {
 			return err
@@ -49,7 +49,7 @@ func toUsageError(cmd *cobra.Command, err error) error {
 	return nil
 }
 
-func (r *routesCmdState) printCopiedSettings(d federation.SettingsDifference) {
+func (r *routesRunner) printCopiedSettings(d federation.SettingsDifference) {
 	r.out.Notef("copied from %s to %s: %s", d.OtherCluster, d.Cluster, strings.Join(d.Settings, ", "))
 }
 
@@ -67,7 +67,7 @@ routes activate" instead.`,
 			return toUsageError(cmd, validate.Address(args[0]))
 		}),
 	}
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		if _, err := r.operator.Add(ctx, args, federation.SyncOptions{OnSettingsCopied: r.printCopiedSettings}); err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ Run this after an interrupted move or a membership change.`,
 	var opts federation.SyncOptions
 	cmd.Flags().StringVar(&opts.SourceCluster, "from", "",
 		"also copy permissions, quotas, passwords and policies from this `cluster` to all others")
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, _ []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, _ []string) error {
 		opts.OnSettingsCopied = r.printCopiedSettings
 		if err := r.operator.Sync(ctx, opts); err != nil {
 			return err

@@ -43,19 +43,19 @@ routes sync". Back up the destination cluster afterward.`,
 	}
 	cmd.Flags().StringVar(&to, "to", "", "destination `cluster`")
 	cmd.Flags().Func("slots", "move only these `slots` of a spread namespace, such as 7 or 0-63", func(text string) (err error) {
-		moved, err = parseSlots(text)
+		moved, err = parseHashSlotRange(text)
 		return err
 	})
 	opts := addMoveFlags(cmd)
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		moved.Prefix = args[0]
 		return r.runMove(ctx, opts, func() error { return r.operator.Move(ctx, moved, to, *opts) })
 	})
 	return cmd
 }
 
-// parseSlots parses a slot or slot range. The caller must set the result's Prefix.
-func parseSlots(text string) (routes.Range, error) {
+// parseHashSlotRange parses a slot or slot range. The caller must set the result's Prefix.
+func parseHashSlotRange(text string) (routes.Range, error) {
 	from, to, several := strings.Cut(text, "-")
 	if !several {
 		to = from
@@ -80,7 +80,7 @@ not taken into account. See "lockstep routes move --help" for the effect on clie
 		Args: cobra.MatchAll(cli.MinArgs(0, "NAMESPACE"), namespaceArgValidator(routes.SlotsPerNamespace)),
 	}
 	opts := addMoveFlags(cmd)
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		return r.runMove(ctx, opts, func() error { return r.operator.Balance(ctx, cli.OptionalArg(args, 0), *opts) })
 	})
 	return cmd
@@ -99,7 +99,7 @@ reachable. Once started, the removal cannot be reversed without wiping the clust
 	}
 	to := cmd.Flags().String("to", "", "destination `cluster` for namespaces that are not spread (default: first in alphabetical order)")
 	opts := addMoveFlags(cmd)
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		err := r.runMove(ctx, opts, func() error { return r.operator.Remove(ctx, args[0], *to, *opts) })
 		if err == nil && !opts.DryRun {
 			out.Notef("removed cluster %s; you can stop its nodes once no client configuration refers to them", args[0])
@@ -124,11 +124,11 @@ func addMoveFlags(cmd *cobra.Command) *federation.MoveOptions {
 }
 
 // runMove calls run to move ranges, and prints the progress and result.
-func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptions, run func() error) error {
+func (r *routesRunner) runMove(ctx context.Context, opts *federation.MoveOptions, run func() error) error {
 	if err := r.operator.CheckConflicts(ctx); err != nil {
 		return err
 	}
-	p := &moveProgress{routesCmdState: r, result: render.MoveReport{DryRun: opts.DryRun}}
+	p := &rangeMoveProgress{routesRunner: r, result: render.RangeMoveReport{DryRun: opts.DryRun}}
 	opts.OnProgress = p.recordStep
 	err := run()
 	if busy, ok := errors.AsType[*federation.RangeBusyError](err); ok {
@@ -143,7 +143,7 @@ func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptio
 		targets = append(targets, p.result.Steps[i].TargetCluster)
 	}
 	slices.Sort(targets)
-	writeErr := render.WriteMoves(r.out.Stdout, r.format, p.result)
+	writeErr := render.WriteRangeMoves(r.out.Stdout, r.format, p.result)
 	switch {
 	case len(targets) == 0 && err == nil:
 		r.out.Notef("there is nothing to move")
@@ -162,7 +162,7 @@ func (r *routesCmdState) runMove(ctx context.Context, opts *federation.MoveOptio
 
 // lookUpBlockingSessions looks up the sessions that are blocking a step. If the lookup fails, only
 // session IDs are shown.
-func (r *routesCmdState) lookUpBlockingSessions(ctx context.Context, step *render.MoveStep) {
+func (r *routesRunner) lookUpBlockingSessions(ctx context.Context, step *render.MoveStep) {
 	if len(step.State.Locks) == 0 {
 		return
 	}
@@ -177,15 +177,15 @@ func (r *routesCmdState) lookUpBlockingSessions(ctx context.Context, step *rende
 	}
 }
 
-// moveProgress prints move progress and records the completed steps.
-type moveProgress struct {
-	*routesCmdState
-	result render.MoveReport
+// rangeMoveProgress prints move progress and records the completed steps.
+type rangeMoveProgress struct {
+	*routesRunner
+	result render.RangeMoveReport
 	// nextPrintAt is the earliest time for another message about the current step.
 	nextPrintAt time.Time
 }
 
-func (p *moveProgress) recordStep(s federation.Step) {
+func (p *rangeMoveProgress) recordStep(s federation.Step) {
 	switch s.Phase {
 	case federation.PhaseChecked:
 		p.nextPrintAt = time.Now().Add(time.Second / 2)
@@ -211,7 +211,7 @@ func (p *moveProgress) recordStep(s federation.Step) {
 	}
 }
 
-func (p *moveProgress) printThrottled(format string, args ...any) {
+func (p *rangeMoveProgress) printThrottled(format string, args ...any) {
 	if now := time.Now(); now.After(p.nextPrintAt) {
 		p.nextPrintAt = now.Add(2 * time.Second)
 		p.out.Notef(format, args...)

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/prose"
 )
 
-const maxSpreadSampleLocks = 10_000
+const maxSpreadPreviewLocks = 10_000
 
 const spreadWarningFormat = `Spreading %[1]s cannot be undone. Afterward, clients will not be able to:
   - Lock %[1]s itself or store a value there.
@@ -21,7 +21,7 @@ Sampled %[2]s in %[3]d of %[4]d slots. The slot is determined by the second path
 To check whether any client has used %[1]s itself, run: lockstep history %[5]s --exact
 `
 
-var errSpreadUnconfirmed error = &cli.Error{
+var errSpreadNeedsYesFlag error = &cli.Error{
 	Message: "nothing was changed", ExitCode: cli.ExitNotAcquired, Hint: "if your applications can work with these restrictions, run the " +
 		"command again with --yes",
 }
@@ -42,7 +42,7 @@ ones.`,
 	}
 	dryRun := cmd.Flags().Bool("dry-run", false, "show the restrictions that would apply without changing anything")
 	yes := cmd.Flags().Bool("yes", false, "confirm that you want to spread the namespace permanently")
-	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesCmdState, args []string) error {
+	configureRoutesCommand(conn, out, cmd, func(ctx context.Context, r *routesRunner, args []string) error {
 		s, err := r.operator.Status(ctx)
 		if err != nil {
 			return err
@@ -51,7 +51,7 @@ ones.`,
 			if err := r.printSpreadPreview(ctx, args[0]); err != nil || *dryRun {
 				return err
 			}
-			return errSpreadUnconfirmed
+			return errSpreadNeedsYesFlag
 		}
 		if err := r.operator.CheckConflicts(ctx); err != nil {
 			return err
@@ -65,7 +65,7 @@ ones.`,
 	return cmd
 }
 
-func (r *routesCmdState) printSpreadPreview(ctx context.Context, namespace string) error {
+func (r *routesRunner) printSpreadPreview(ctx context.Context, namespace string) error {
 	locks, slots := 0, map[uint32]bool{}
 	for l, err := range r.client.ListLocks(ctx, namespace).All() {
 		if err != nil {
@@ -73,7 +73,7 @@ func (r *routesCmdState) printSpreadPreview(ctx context.Context, namespace strin
 		}
 		slots[routes.SlotForPath(l.Path)] = true
 		locks++
-		if locks == maxSpreadSampleLocks {
+		if locks == maxSpreadPreviewLocks {
 			break
 		}
 	}

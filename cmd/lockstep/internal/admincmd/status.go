@@ -55,7 +55,7 @@ Exit Codes:
 		}
 		timeout := conn.Timeout - conn.Timeout/5 // leave time for follow-up requests
 		if *wait > 0 {
-			conn.Timeout = max(conn.Timeout, *wait+multiread.StatusTimeout+timeout) // allow time for the final poll
+			conn.Timeout = max(conn.Timeout, *wait+multiread.NodeStatusTimeout+timeout) // allow time for the final poll
 		}
 		err := conn.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			var federation *render.FederationStatus
@@ -67,7 +67,7 @@ Exit Codes:
 			case c.Federated():
 				wg.Go(func() { federation = fetchFederationStatus(cmd.Context(), c, timeout) })
 			default:
-				wg.Go(func() { local = findStandaloneSplitBrain(ctx, c) })
+				wg.Go(func() { local = findMissingRoutesSplitBrain(ctx, c) })
 			}
 			cluster, missing, err := awaitMembersReady(ctx, c, *wait, timeout)
 			if err != nil {

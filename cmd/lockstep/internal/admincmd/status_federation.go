@@ -53,16 +53,16 @@ func fetchOtherClusterStatus(ctx context.Context, c *client.Cluster, timeout tim
 		cluster.Cluster, cluster.ConnectionProblem = c.Name(), cli.FormatError(err)
 		return cluster
 	}
-	cluster := render.NewClusterStatus(multiread.NodeStatusesWithin(ctx, c, timeout))
+	cluster := render.NewClusterStatus(multiread.NodeStatusesWithTimeout(ctx, c, timeout))
 	cluster.Cluster = c.Name()
 	addAddressChangeHints(ctx, c, &cluster)
 	cluster.Diagnose()
 	return cluster
 }
 
-// findStandaloneSplitBrain reports a split brain if the cluster has no routing table but is listed
+// findMissingRoutesSplitBrain reports a split brain if the cluster has no routing table but is listed
 // in a federation.
-func findStandaloneSplitBrain(ctx context.Context, c *client.Client) health.Problems {
+func findMissingRoutesSplitBrain(ctx context.Context, c *client.Client) health.Problems {
 	o := federation.New(c)
 	defer o.Close()
 	return describeStandaloneCluster(ctx, o).Problems

@@ -32,7 +32,7 @@ func awaitMembersReady(
 		missing = absentMemberNames(members)
 		if len(missing) == 0 { // querying a disconnected node would delay every poll
 			nodes := multiread.MemberStatuses(ctx, c.Home(), toClientMembers(members), timeout)
-			multiread.FetchUnreachableViaEndpoint(ctx, c.Home(), nodes, timeout)
+			multiread.RetryStatusesViaEndpoint(ctx, c.Home(), nodes, timeout)
 			cluster = render.NewClusterStatus(nodes)
 			if goal == (client.Position{}) {
 				goal = cluster.HighestLogPosition()
@@ -49,11 +49,11 @@ func awaitMembersReady(
 			return cluster, missing, nil
 		}
 	}
-	return render.NewClusterStatus(multiread.NodeStatusesWithin(ctx, c.Home(), timeout)), missing, nil
+	return render.NewClusterStatus(multiread.NodeStatusesWithTimeout(ctx, c.Home(), timeout)), missing, nil
 }
 
 func fetchMembersFromLeader(ctx context.Context, c client.Target) ([]admin.MemberInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, multiread.StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, multiread.NodeStatusTimeout)
 	defer cancel()
 	return admin.New(c).ListMembers(ctx)
 }

@@ -13,17 +13,17 @@ import (
 const (
 	// MaxClients is the maximum number of clients in a Workload.
 	MaxClients = 100_000
-	// MaxRuns is the maximum value of Config.Runs.
+	// MaxRuns is the maximum value of Config.RunsPerWorkload.
 	MaxRuns    = 100
 	sessionTTL = 30 * time.Second
 )
 
 // Config configures a benchmark.
 type Config struct {
-	// Workloads are each measured Runs times, and the median is reported.
+	// Workloads are each measured RunsPerWorkload times, and the median is reported.
 	Workloads []Workload
-	// Runs is the number of times to measure each workload. It must be between 1 and MaxRuns.
-	Runs int
+	// RunsPerWorkload is the number of times to measure each workload. It must be between 1 and MaxRuns.
+	RunsPerWorkload int
 	// Warmup is how long to run before each measurement starts. It may be 0.
 	Warmup time.Duration
 	// Duration is the length of each measurement. It must be positive.
@@ -44,7 +44,7 @@ type Workload struct {
 
 // DefaultConfig returns the default configuration. The caller must add at least one Workload.
 func DefaultConfig() Config {
-	return Config{Runs: 3, Warmup: time.Second, Duration: 3 * time.Second, PathPrefix: "/bench"}
+	return Config{RunsPerWorkload: 3, Warmup: time.Second, Duration: 3 * time.Second, PathPrefix: "/bench"}
 }
 
 // Validate reports the first invalid field.
@@ -63,8 +63,8 @@ func (c Config) Validate() error {
 			return fmt.Errorf("bench: invalid lock count %d: must not be negative", r.LockCount)
 		}
 	}
-	if c.Runs < 1 || c.Runs > MaxRuns {
-		return fmt.Errorf("bench: invalid run count %d: must be between 1 and %d", c.Runs, MaxRuns)
+	if c.RunsPerWorkload < 1 || c.RunsPerWorkload > MaxRuns {
+		return fmt.Errorf("bench: invalid run count %d: must be between 1 and %d", c.RunsPerWorkload, MaxRuns)
 	}
 	if c.Duration <= 0 || c.Warmup < 0 {
 		return fmt.Errorf("bench: duration (%v) must be positive and warm-up (%v) must not be negative", c.Duration, c.Warmup)

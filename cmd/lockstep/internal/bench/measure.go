@@ -23,7 +23,7 @@ func Run(ctx context.Context, cfg Config, dial DialFunc, progress func(workload 
 	results := make([]Measurement, 0, len(cfg.Workloads))
 	for _, workload := range cfg.Workloads {
 		var runs []Measurement
-		for run := range cfg.Runs {
+		for run := range cfg.RunsPerWorkload {
 			progress(workload, run+1)
 			s, err := measureOneRun(ctx, cfg, workload, dial)
 			if err != nil {

@@ -85,7 +85,7 @@ func (w *testWorld) startCommand(c operatorCommand, pauseAt func(request string)
 	}
 	var stdout, stderr strings.Builder
 	out, root := cli.Output{Stdout: &stdout, Stderr: &stderr}, &cobra.Command{Use: "lockstep"}
-	cmdline.ConfigureRoot(root, &stdout, &stderr)
+	cmdline.ConfigureRootCommand(root, &stdout, &stderr)
 	conn := cli.NewConnector(root, &stderr)
 	conn.Dial = w.newDialFunc(c.targetSite, p)
 	root.AddCommand(admincmd.Commands(conn, out)...)

@@ -104,7 +104,7 @@ func (w *testWorld) checkRevokedAreRejected(s *clusterSite) {
 	for c := range w.expectedRevocations(s.clusterIncarnation) {
 		var accepted bool
 		if c.passwordID == "" {
-			accepted = s.Node(leader).CheckRevoked(transport.Peer{
+			accepted = s.Node(leader).CheckCertificateRevoked(transport.Peer{
 				Principal: c.principal, CertSerial: c.serial, IssuedAt: credentialIssueTime,
 			}) == nil
 		} else {

@@ -13,12 +13,12 @@ import (
 )
 
 // CheckCertificate loads and validates the client certificate. On failure, the error is also recorded
-// in the result's Problem field.
+// in the result's ErrorMessage field.
 func CheckCertificate(found *clientconfig.ResolvedConfig, now time.Time) (render.Certificate, error) {
 	pem, err := found.ReadCredentials()
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)
-		return render.Certificate{Problem: FormatError(err)}, err
+		return render.Certificate{ErrorMessage: FormatError(err)}, err
 	}
 	credentials, err := certs.Load(pem.CA, certs.KeyPair{
 		Cert: pem.Cert, Key: pem.Key, CertFile: found.Cert.Value, KeyFile: found.Key.Value, CAFile: found.CA.Value,
@@ -32,7 +32,7 @@ func CheckCertificate(found *clientconfig.ResolvedConfig, now time.Time) (render
 		err = credentials.Validate()
 	}
 	if err != nil {
-		return render.Certificate{Problem: FormatError(err)}, err
+		return render.Certificate{ErrorMessage: FormatError(err)}, err
 	}
 	until := credentials.NotAfter.UTC()
 	description := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)

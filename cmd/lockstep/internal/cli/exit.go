@@ -201,7 +201,7 @@ func ReportError(out Output, err error) int {
 func FormatError(err error) string {
 	text := strings.ReplaceAll(packagePrefixPattern.ReplaceAllString(err.Error(), "$1"), ": "+context.DeadlineExceeded.Error(), "")
 	if before, after, found := strings.Cut(text, ": "+unknownOutcomeText); found { // keep the operation name, since it may have succeeded
-		return strings.Replace(before, ": "+unavailableText, "", 1) + after + "; " + unknownOutcomeText
+		return strings.Replace(before, ": "+clusterUnavailableText, "", 1) + after + "; " + unknownOutcomeText
 	}
 	parts := strings.Split(unavailablePrefixPattern.ReplaceAllString(text, "$1$2"), ": ")
 	for i := len(parts) - 2; i > 0; i-- {
@@ -215,11 +215,11 @@ func FormatError(err error) string {
 // unknownOutcomeText is the client's message for a request that may have taken effect.
 var unknownOutcomeText = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "lockstep: ")
 
-var unavailableText = strings.TrimPrefix(client.ErrUnavailable.Error(), "lockstep: ")
+var clusterUnavailableText = strings.TrimPrefix(client.ErrUnavailable.Error(), "lockstep: ")
 
-// unavailablePrefixPattern matches the operation name and unavailableText that the client puts before
+// unavailablePrefixPattern matches the operation name and clusterUnavailableText that the client puts before
 // the cause of an error. It captures the cluster name so that FormatError can preserve it.
-var unavailablePrefixPattern = regexp.MustCompile(`(^|: )(?:[^:]+: )??(cluster \S+: )?` + regexp.QuoteMeta(unavailableText) + `: `)
+var unavailablePrefixPattern = regexp.MustCompile(`(^|: )(?:[^:]+: )??(cluster \S+: )?` + regexp.QuoteMeta(clusterUnavailableText) + `: `)
 
 // packagePrefixPattern matches package prefixes, such as "engine: ", in an error message. It does not match those
 // words when they end a sentence, path or key.

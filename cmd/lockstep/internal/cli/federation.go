@@ -12,9 +12,9 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-// maxConsecutiveMovedErrors is how many consecutive ReasonMoved errors WithOwningCluster tolerates
+// maxRangeMovedErrors is how many consecutive ReasonMoved errors WithOwningCluster tolerates
 // from the same cluster. A retry can succeed if the range has since moved back to that cluster.
-const maxConsecutiveMovedErrors = 3
+const maxRangeMovedErrors = 3
 
 // clusterLookupTimeout is the timeout for discovering the addresses for --cluster.
 const clusterLookupTimeout = 3 * time.Second
@@ -32,15 +32,15 @@ func WithOwningCluster(ctx context.Context, c *client.Client, path string, try f
 		}
 		err = try(owner)
 		rejections++
-		if !errors.Is(err, client.ReasonMoved) || rejections == maxConsecutiveMovedErrors {
+		if !errors.Is(err, client.ReasonMoved) || rejections == maxRangeMovedErrors {
 			return err
 		}
 	}
 }
 
-// MarkSingleCluster makes cmd and its subcommands print which cluster in a federation they apply
+// MarkSingleClusterCommand makes cmd and its subcommands print which cluster in a federation they apply
 // to. It returns cmd.
-func (conn *Connector) MarkSingleCluster(cmd *cobra.Command) *cobra.Command {
+func (conn *Connector) MarkSingleClusterCommand(cmd *cobra.Command) *cobra.Command {
 	cmd.PersistentPreRun = func(*cobra.Command, []string) { conn.isSingleClusterCommand = true }
 	return cmd
 }

@@ -43,7 +43,7 @@ func ProcessName() string {
 // EndSession closes the session, releasing its locks. A failure only prints a warning, because the
 // cluster releases the locks when the session expires.
 func EndSession(out Output, session *client.Session) {
-	if err := EndSessionWithin(session, ReleaseTimeout); err != nil {
+	if err := EndSessionWithTimeout(session, ReleaseTimeout); err != nil {
 		if errors.Is(err, client.ErrOutcomeUnknown) {
 			err = ErrNoResponse
 		}
@@ -52,8 +52,8 @@ func EndSession(out Output, session *client.Session) {
 	}
 }
 
-// EndSessionWithin ends a session, and returns an error if the session may still exist.
-func EndSessionWithin(session *client.Session, timeout time.Duration) error {
+// EndSessionWithTimeout ends a session, and returns an error if the session may still exist.
+func EndSessionWithTimeout(session *client.Session, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := session.End(ctx); !errors.Is(err, client.ErrSessionExpired) && !errors.Is(err, client.ReasonClosed) {

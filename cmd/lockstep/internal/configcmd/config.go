@@ -34,7 +34,7 @@ Clusters in ~/.config/lockstep/client.yaml override clusters with the same name 
 	cmd.RunE = func(*cobra.Command, []string) error {
 		config, problem := effectiveConfig(conn, time.Now())
 		if problem != nil {
-			config.Problem = cli.FormatError(problem)
+			config.ErrorMessage = cli.FormatError(problem)
 		}
 		return errors.Join(render.WriteConfig(out.Stdout, *format, config), problem)
 	}

@@ -30,9 +30,9 @@ type Demo struct {
 	// Notef prints progress messages. It must be safe for concurrent use.
 	Notef func(format string, args ...any)
 
-	stop             context.CancelCauseFunc
-	scenarioWG       sync.WaitGroup
-	closeWarningOnce sync.Once
+	stop                    context.CancelCauseFunc
+	scenarioWG              sync.WaitGroup
+	sessionCloseWarningOnce sync.Once
 
 	// cluster is the cluster that owns RootPath.
 	cluster *client.Cluster
@@ -94,8 +94,8 @@ func (d *Demo) withSession(
 }
 
 func (d *Demo) closeSession(s *client.Session) {
-	if err := cli.EndSessionWithin(s, cleanupTimeout); err != nil {
-		d.closeWarningOnce.Do(func() {
+	if err := cli.EndSessionWithTimeout(s, cleanupTimeout); err != nil {
+		d.sessionCloseWarningOnce.Do(func() {
 			d.Notef("failed to close a session; its locks will be released within %v", sessionTTL)
 		})
 	}

@@ -18,11 +18,11 @@ func newBootTimeAlarm() *bootTimeAlarm {
 		return nil
 	}
 	a := &bootTimeAlarm{fd: fd, timerFile: os.NewFile(uintptr(fd), "alarm"), firedCh: make(chan struct{})}
-	go a.forwardExpirations()
+	go a.forwardTimerEvents()
 	return a
 }
 
-func (a *bootTimeAlarm) forwardExpirations() {
+func (a *bootTimeAlarm) forwardTimerEvents() {
 	var times [8]byte
 	for {
 		if _, err := a.timerFile.Read(times[:]); err != nil {

@@ -12,8 +12,8 @@ import (
 // group if CommandSpec.KillDaemons is set. A helper, the forwarder, remains in the group and
 // forwards the signals it receives to the guard.
 
-// signalForwarderName is the forwarder's argv[0], which init uses to detect that it is the forwarder.
-const signalForwarderName = "lockstep-deputy"
+// signalForwarderArgv0 is the forwarder's argv[0], which init uses to detect that it is the forwarder.
+const signalForwarderArgv0 = "lockstep-deputy"
 
 // runSignalForwarder forwards signals to the guard until standard input is closed. It signals readiness by closing
 // standard output.
@@ -49,7 +49,7 @@ func startSignalForwarder(guardPID int) (stop func(), err error) {
 		return nil, err
 	}
 	defer ready.Close()
-	pid, err := syscall.ForkExec(executablePath(), []string{signalForwarderName, "of", strconv.Itoa(guardPID)}, &syscall.ProcAttr{
+	pid, err := syscall.ForkExec(executablePath(), []string{signalForwarderArgv0, "of", strconv.Itoa(guardPID)}, &syscall.ProcAttr{
 		Files: []uintptr{input.Fd(), output.Fd()},
 	})
 	output.Close()

@@ -380,9 +380,9 @@ func TestStalledGuardStillWaitsForAStopSignal(t *testing.T) {
 	p, out := startShell(t, farDeadline, parentAndChildScript)
 	readOutputInt(t, out)
 	g := supervisor{
-		guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, mainExitedAt: time.Now().Add(-time.Second),
+		guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, mainProcExitedAt: time.Now().Add(-time.Second),
 	}
-	assert.False(t, g.canKillRemaining())
+	assert.False(t, g.canKillRemainingProcs())
 	g.pollsSinceExit = signalPollsAfterExit
-	assert.True(t, g.canKillRemaining())
+	assert.True(t, g.canKillRemainingProcs())
 }

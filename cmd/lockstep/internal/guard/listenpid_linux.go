@@ -12,9 +12,9 @@ import (
 // See sd_listen_fds(3).
 const listenPIDEnvVar = "LISTEN_PID"
 
-// listenPIDShimName is argv[0] for a shim that sets LISTEN_PID to its own PID and then execs the command.
+// listenPIDShimArgv0 is argv[0] for a shim that sets LISTEN_PID to its own PID and then execs the command.
 // Without it, the command would ignore the sockets that systemd passed to lockstep.
-const listenPIDShimName = "lockstep-adopt"
+const listenPIDShimArgv0 = "lockstep-adopt"
 
 func execWithListenPID(path string, args []string) {
 	_ = os.Setenv(listenPIDEnvVar, strconv.Itoa(os.Getpid()))

@@ -38,9 +38,9 @@ func init() {
 		// Pdeathsig kills the command when the thread that started it exits, so we must start it from a
 		// thread that lives as long as the process. Go always runs init on the main thread.
 		os.Exit(runGuard(os.Args[1:]))
-	case os.Args[0] == signalForwarderName:
+	case os.Args[0] == signalForwarderArgv0:
 		os.Exit(runSignalForwarder(os.Args[2]))
-	case os.Args[0] == listenPIDShimName:
+	case os.Args[0] == listenPIDShimArgv0:
 		execWithListenPID(os.Args[1], os.Args[2:])
 	}
 }
@@ -99,7 +99,7 @@ func runGuard(arguments []string) int {
 	syscall.CloseOnExec(s.reportFD)
 	requests, reports := os.NewFile(uintptr(s.requestFD), "orders"), os.NewFile(uintptr(s.reportFD), "reports")
 	g := &supervisor{
-		guardConfig: s, reportPipe: reports, requestCh: make(chan guardRequest), mainExitedCh: make(chan struct{}),
+		guardConfig: s, reportPipe: reports, requestCh: make(chan guardRequest), mainProcExitedCh: make(chan struct{}),
 		signalCh: make(chan os.Signal, 16),
 	}
 	// Caught signals revert to their default action in the command, while ignored signals remain ignored.
@@ -118,11 +118,11 @@ func runGuard(arguments []string) int {
 	if err := g.startMainProcess(command[0], command[1:]); err != nil {
 		var errno syscall.Errno
 		errors.As(err, &errno)
-		_ = guardReport{reportStartFailed, uint32(errno)}.send(reports)
+		_ = guardReport{reportKindStartFailed, uint32(errno)}.send(reports)
 		return 1
 	}
 	g.detachFromTerminal()
-	_ = guardReport{reportStarted, uint32(g.processes.mainPID)}.send(reports) // readRequests detects if lockstep has exited
+	_ = guardReport{reportKindStarted, uint32(g.processes.mainPID)}.send(reports) // readRequests detects if lockstep has exited
 	go g.readRequests(requests)
 	go g.reapUntilMainExits()
 	return g.run()
@@ -143,18 +143,18 @@ type supervisor struct {
 	stopRequested    bool
 	reportPipe       io.Writer
 	// requestCh receives requests from lockstep. It is closed when lockstep exits.
-	requestCh    chan guardRequest
-	mainExitedCh chan struct{}
-	signalCh     chan os.Signal
+	requestCh        chan guardRequest
+	mainProcExitedCh chan struct{}
+	signalCh         chan os.Signal
 
 	// These arrays are indexed by signal number. signalReceivedAt is when the guard last received the
 	// signal. signalRelayAt is when to forward it to the command, if only lockstep has received it.
 	signalReceivedAt, signalRelayAt [32]time.Time
 	// lastStopSignal is the most recent stop signal, or 0.
 	lastStopSignal syscall.Signal
-	// mainExitedAt is zero while the main process runs. pollsSinceExit counts timer wakeups.
-	mainExitedAt   time.Time
-	pollsSinceExit int
+	// mainProcExitedAt is zero while the main process runs. pollsSinceExit counts timer wakeups.
+	mainProcExitedAt time.Time
+	pollsSinceExit   int
 }
 
 func (s *supervisor) startMainProcess(path string, args []string) error {
@@ -163,13 +163,13 @@ func (s *supervisor) startMainProcess(path string, args []string) error {
 	if err != nil {
 		return err
 	}
-	s.processes = processTree{subreaperPID: os.Getpid(), sessionID: session, includeDaemons: s.killDaemons}
+	s.processes = processTree{subreaperPID: os.Getpid(), unixSessionID: session, includeDaemons: s.killDaemons}
 	attr := &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if !hasProcessTable() {
 		s.processes.useProcessGroup, attr.Setpgid = true, true
 	}
 	if os.Getenv(listenPIDEnvVar) == strconv.Itoa(os.Getppid()) {
-		args = append([]string{listenPIDShimName, path}, args...)
+		args = append([]string{listenPIDShimArgv0, path}, args...)
 		path = s.lockstepPath
 	}
 	s.processes.mainPID, err = startProcess(path, args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr})
@@ -214,7 +214,7 @@ func (s *supervisor) readRequests(requests io.Reader) {
 // reapUntilMainExits reaps child processes until the main process exits. It leaves the main process
 // unreaped so that its PID cannot be reused.
 func (s *supervisor) reapUntilMainExits() {
-	defer close(s.mainExitedCh)
+	defer close(s.mainProcExitedCh)
 	for {
 		pid, err := awaitAnyChildExit()
 		if errors.Is(err, syscall.EINTR) {
@@ -235,7 +235,7 @@ func (s *supervisor) run() int {
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	exits := s.mainExitedCh
+	exits := s.mainProcExitedCh
 	for {
 		select {
 		case req, ok := <-s.requestCh:
@@ -249,31 +249,31 @@ func (s *supervisor) run() int {
 			s.handleSignal(sig.(syscall.Signal))
 		case <-exits:
 			exits = nil
-			s.mainExitedAt, s.pollsSinceExit = time.Now(), 0
+			s.mainProcExitedAt, s.pollsSinceExit = time.Now(), 0
 		case <-fired:
 		case <-timer.C:
 			s.pollsSinceExit++
 		}
-		if exits == nil && s.canKillRemaining() {
-			return s.killRemainingAndReport()
+		if exits == nil && s.canKillRemainingProcs() {
+			return s.killAllAndReportExit()
 		}
-		timer.Reset(s.processDeadlines())
+		timer.Reset(s.handleDueTimers())
 	}
 }
 
 // handleRequest executes a request from lockstep.
 func (s *supervisor) handleRequest(req guardRequest) {
 	switch {
-	case req.trackPID != 0:
-		s.processes.trackPIDs(req.trackPID)
+	case req.pidToTrack != 0:
+		s.processes.trackPIDs(req.pidToTrack)
 	case req.signal == 0:
 		s.killDeadline = req.deadline
-	case !req.isRelayed:
+	case !req.isRelayedSignal:
 		s.stopRequested = s.stopRequested || isStopSignal(req.signal) && s.processes.isMainRunning()
 		if s.stopRequested {
 			s.childGracePeriod = max(s.childGracePeriod, s.stopGracePeriod)
 		}
-		s.signalCommand(req.signal)
+		s.signalProcessTree(req.signal)
 	default:
 		offset, _ := req.deadline.timeRemaining()
 		if arrived := time.Now().Add(offset); arrived.Sub(s.signalReceivedAt[req.signal]) > 2*maxSignalDeliveryDelay {
@@ -291,7 +291,7 @@ func (s *supervisor) handleSignal(sig syscall.Signal) {
 	}
 }
 
-func (s *supervisor) signalCommand(sig syscall.Signal) {
+func (s *supervisor) signalProcessTree(sig syscall.Signal) {
 	signaled := s.processes.signalAll(sig)
 	if isStopSignal(sig) {
 		s.processes.trackPIDs(signaled...) // otherwise a process orphaned by the signal could be mistaken for a daemon
@@ -305,8 +305,8 @@ func (s *supervisor) recordStopSignal(sig syscall.Signal) {
 	s.processes.signalAll(syscall.SIGCONT)
 }
 
-// processDeadlines relays due signals and enforces the deadline. It returns the time until the next check.
-func (s *supervisor) processDeadlines() time.Duration {
+// handleDueTimers relays due signals and enforces the deadline. It returns the time until the next check.
+func (s *supervisor) handleDueTimers() time.Duration {
 	next := time.Hour
 	for sig, relayAt := range s.signalRelayAt {
 		if relayAt.IsZero() {
@@ -317,9 +317,9 @@ func (s *supervisor) processDeadlines() time.Duration {
 			continue
 		}
 		s.signalRelayAt[sig] = time.Time{}
-		s.signalCommand(syscall.Signal(sig))
+		s.signalProcessTree(syscall.Signal(sig))
 	}
-	if !s.mainExitedAt.IsZero() {
+	if !s.mainProcExitedAt.IsZero() {
 		next = min(next, maxSignalDeliveryDelay/signalPollsAfterExit)
 	}
 	if s.killedAtDeadline {
@@ -338,19 +338,19 @@ func (s *supervisor) processDeadlines() time.Duration {
 	return max(next, time.Millisecond)
 }
 
-// canKillRemaining reports whether the remaining processes can be killed now that the main process
+// canKillRemainingProcs reports whether the remaining processes can be killed now that the main process
 // has exited. After a stop signal, it allows the grace period if any process may still be handling
 // the signal. Otherwise it waits briefly, in case the main process was terminated by a signal that
 // has not reached the guard yet.
-func (s *supervisor) canKillRemaining() bool {
+func (s *supervisor) canKillRemainingProcs() bool {
 	if isOnlyChildProcess(s.processes.mainPID) {
 		return true
 	}
 	others := s.processes.listPIDs()
-	if len(others) == 0 && time.Since(s.mainExitedAt) < maxSignalDeliveryDelay/2 {
+	if len(others) == 0 && time.Since(s.mainProcExitedAt) < maxSignalDeliveryDelay/2 {
 		return false // lockstep may still ask us to track another process
 	}
-	if len(others) == 0 || s.killedAtDeadline || time.Since(s.mainExitedAt) > max(s.childGracePeriod, maxSignalDeliveryDelay) {
+	if len(others) == 0 || s.killedAtDeadline || time.Since(s.mainProcExitedAt) > max(s.childGracePeriod, maxSignalDeliveryDelay) {
 		return true
 	}
 	if s.lastStopSignal == 0 {
@@ -360,7 +360,7 @@ func (s *supervisor) canKillRemaining() bool {
 	return !slices.ContainsFunc(others, func(pid int) bool { return pid > 0 && hasSignalHandler(pid, s.lastStopSignal) })
 }
 
-func (s *supervisor) killRemainingAndReport() int {
+func (s *supervisor) killAllAndReportExit() int {
 	if !isOnlyChildProcess(s.processes.mainPID) {
 		s.processes.killAll()
 	}
@@ -368,13 +368,13 @@ func (s *supervisor) killRemainingAndReport() int {
 	if err != nil {
 		return 1
 	}
-	last := guardReport{reportExited, uint32(ws)}
+	last := guardReport{reportKindExited, uint32(ws)}
 	switch {
 	// Check the status too: on a busy machine, the guard can wake up late for a command that exited in time.
 	case s.killedAtDeadline && ws.Signaled() && ws.Signal() == syscall.SIGKILL:
-		last.kind = reportTimedOut
+		last.kind = reportKindTimedOut
 	case s.stopRequested:
-		last.kind = reportStoppedOnRequest
+		last.kind = reportKindStoppedOnRequest
 	}
 	_ = last.send(s.reportPipe)
 	// Resume lockstep so that it can release the lock. It may be suspended with no shell left to resume it.

@@ -106,14 +106,14 @@ func (p *Process) awaitCommandStart(spec CommandSpec) error {
 	switch {
 	case err != nil:
 		return os.NewSyscallError("the guard process exited before starting the command", err)
-	case first.kind == reportStartFailed:
+	case first.kind == reportKindStartFailed:
 		return &os.PathError{Op: "start", Path: spec.Path, Err: syscall.Errno(first.value)}
-	case first.kind != reportStarted:
+	case first.kind != reportKindStarted:
 		return errors.New("the guard process sent an unexpected first message, " + strconv.Itoa(int(first.kind)))
 	}
 	p.processes = processTree{subreaperPID: p.guardPID, mainPID: int(first.value), includeDaemons: spec.KillDaemons}
 	p.processes.useProcessGroup = !hasProcessTable()
-	p.processes.sessionID, err = getsid()
+	p.processes.unixSessionID, err = getsid()
 	return err
 }
 
@@ -134,7 +134,8 @@ func (p *Process) awaitExitReport() {
 	p.hasExited = true
 	p.mu.Unlock()
 	p.exitStatusCh <- ExitStatus{
-		WaitStatus: syscall.WaitStatus(last.value), TimedOut: last.kind == reportTimedOut, StopRequested: last.kind == reportStoppedOnRequest,
+		WaitStatus: syscall.WaitStatus(last.value),
+		TimedOut:   last.kind == reportKindTimedOut, StopRequested: last.kind == reportKindStoppedOnRequest,
 		GuardDied: err != nil,
 	}
 	close(p.exitStatusCh)
@@ -182,7 +183,7 @@ func (p *Process) Signal(sig syscall.Signal) {
 // RelaySignal forwards a signal to the command, unless the command already received it directly from a
 // terminal or service manager.
 func (p *Process) RelaySignal(sig syscall.Signal, received time.Time) {
-	_ = guardRequest{signal: sig, isRelayed: true, deadline: newDualClockDeadline(received)}.send(p.requestPipe)
+	_ = guardRequest{signal: sig, isRelayedSignal: true, deadline: newDualClockDeadline(received)}.send(p.requestPipe)
 }
 
 // Kill immediately kills all of the command's processes, including suspended ones.
@@ -214,7 +215,7 @@ func (p *Process) HasProcess(pid int, track bool) bool {
 		return true
 	}
 	p.processes.trackPIDs(pid)
-	return guardRequest{trackPID: pid}.send(p.requestPipe) == nil
+	return guardRequest{pidToTrack: pid}.send(p.requestPipe) == nil
 }
 
 // HasOtherUserProcess reports whether the command has a process that cannot be signaled because another

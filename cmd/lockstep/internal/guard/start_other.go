@@ -26,7 +26,7 @@ func Start(spec CommandSpec, _ time.Time) (*Process, error) {
 	if err != nil {
 		return nil, &os.PathError{Op: "start", Path: spec.Path, Err: err}
 	}
-	p := &Process{processes: processTree{subreaperPID: os.Getpid(), mainPID: pid, sessionID: -1}, exitStatusCh: make(chan ExitStatus, 1)}
+	p := &Process{processes: processTree{subreaperPID: os.Getpid(), mainPID: pid, unixSessionID: -1}, exitStatusCh: make(chan ExitStatus, 1)}
 	go p.awaitExit()
 	return p, nil
 }

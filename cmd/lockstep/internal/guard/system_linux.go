@@ -13,7 +13,7 @@ const (
 	prSetChildSubreaper = 36
 	clockMonotonic      = 1
 	clockBootTime       = 7
-	waitIDAnyProcess    = 0 // P_ALL of waitid(2)
+	waitidTypeAll       = 0 // P_ALL of waitid(2)
 	timerfdAbsoluteTime = 1 // TFD_TIMER_ABSTIME
 )
 
@@ -53,7 +53,7 @@ func readClock(id uintptr) int64 {
 // awaitAnyChildExit waits for a child to exit and returns its PID without reaping it.
 func awaitAnyChildExit() (pid int, err error) {
 	var info [16]uint64 // siginfo_t is 128 bytes
-	_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, waitIDAnyProcess, 0, uintptr(unsafe.Pointer(&info)),
+	_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, waitidTypeAll, 0, uintptr(unsafe.Pointer(&info)),
 		syscall.WEXITED|syscall.WNOWAIT, 0, 0)
 	// The PID follows three 32-bit fields, which are padded to a multiple of 8 bytes on 64-bit systems.
 	const word = unsafe.Sizeof(uintptr(0))

@@ -62,7 +62,7 @@ func parseProcStat(pid int, stat []byte) (processEntry, bool) {
 	}
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
-	return processEntry{pid: pid, parentPID: parent, sessionID: session, isZombie: fields[0][0] == 'Z' || fields[0][0] == 'X'},
+	return processEntry{pid: pid, parentPID: parent, unixSessionID: session, isZombie: fields[0][0] == 'Z' || fields[0][0] == 'X'},
 		err1 == nil && err2 == nil
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 type processEntry struct {
-	pid, parentPID, sessionID int
+	pid, parentPID, unixSessionID int
 	// isZombie is set if the process has exited but has not been reaped.
 	isZombie bool
 }
@@ -25,7 +25,7 @@ func (t processTree) selectPIDs(table []processEntry) []int {
 	var found []int
 	var add func(p processEntry, belongs bool)
 	add = func(p processEntry, belongs bool) {
-		belongs = belongs || slices.Contains(t.trackedPIDs, p.pid) || slices.Contains(t.trackedPIDs, p.sessionID)
+		belongs = belongs || slices.Contains(t.trackedPIDs, p.pid) || slices.Contains(t.trackedPIDs, p.unixSessionID)
 		if belongs && !p.isZombie {
 			found = append(found, p.pid)
 		}
@@ -34,16 +34,16 @@ func (t processTree) selectPIDs(table []processEntry) []int {
 		}
 	}
 	for _, p := range children[t.subreaperPID] {
-		add(p, t.includeDaemons || p.pid == t.mainPID || p.sessionID == t.sessionID)
+		add(p, t.includeDaemons || p.pid == t.mainPID || p.unixSessionID == t.unixSessionID)
 	}
 	return found
 }
 
 // processTree finds and signals the processes of one command.
 type processTree struct {
-	// subreaperPID inherits orphans. sessionID is the main process's initial session.
-	subreaperPID, mainPID, sessionID int
-	includeDaemons                   bool
+	// subreaperPID inherits orphans. unixSessionID is the main process's initial session.
+	subreaperPID, mainPID, unixSessionID int
+	includeDaemons                       bool
 	// useProcessGroup is set if the process table is unavailable. In that case, the command runs in a separate
 	// process group, and signals only reach that group.
 	useProcessGroup bool

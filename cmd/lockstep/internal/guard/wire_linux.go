@@ -58,19 +58,19 @@ func (d dualClockDeadline) timeRemaining() (mono, boot time.Duration) {
 type guardRequest struct {
 	deadline dualClockDeadline
 	signal   syscall.Signal
-	// isRelayed is set for a forwarded signal, which the command may also have received directly. In
+	// isRelayedSignal is set for a forwarded signal, which the command may also have received directly. In
 	// that case, deadline is the time when lockstep received it.
-	isRelayed bool
-	// trackPID is the PID of a process to kill with the command, or 0.
-	trackPID int
+	isRelayedSignal bool
+	// pidToTrack is the PID of a process to kill with the command, or 0.
+	pidToTrack int
 }
 
 func (req guardRequest) send(w io.Writer) error {
 	signal := uint64(req.signal)
-	if req.isRelayed {
+	if req.isRelayedSignal {
 		signal |= 1 << 32
 	}
-	signal |= uint64(req.trackPID) << 33
+	signal |= uint64(req.pidToTrack) << 33
 	return writeUint64s(w, uint64(req.deadline.monotonicNanos), uint64(req.deadline.bootTimeNanos), signal)
 }
 
@@ -79,7 +79,7 @@ func receiveRequest(r io.Reader) (guardRequest, error) {
 	err := readUint64s(r, &mono, &boot, &signal)
 	return guardRequest{
 		deadline: dualClockDeadline{int64(mono), int64(boot)}, signal: syscall.Signal(signal & 0xff),
-		isRelayed: signal>>32&1 != 0, trackPID: int(signal >> 33),
+		isRelayedSignal: signal>>32&1 != 0, pidToTrack: int(signal >> 33),
 	}, err
 }
 
@@ -87,16 +87,16 @@ func receiveRequest(r io.Reader) (guardRequest, error) {
 type reportKind uint32
 
 const (
-	// reportStarted means that the command is running. The value is its PID.
-	reportStarted reportKind = 1
-	// reportStartFailed means that the command could not be started. The value is the errno.
-	reportStartFailed reportKind = 2
-	// reportExited means that all processes have exited. The value is the main process's wait status.
-	reportExited reportKind = 3
-	// reportTimedOut is like reportExited, but the guard killed the command at the deadline.
-	reportTimedOut reportKind = 4
-	// reportStoppedOnRequest is like reportExited, but lockstep sent a stop signal first.
-	reportStoppedOnRequest reportKind = 5
+	// reportKindStarted means that the command is running. The value is its PID.
+	reportKindStarted reportKind = 1
+	// reportKindStartFailed means that the command could not be started. The value is the errno.
+	reportKindStartFailed reportKind = 2
+	// reportKindExited means that all processes have exited. The value is the main process's wait status.
+	reportKindExited reportKind = 3
+	// reportKindTimedOut is like reportKindExited, but the guard killed the command at the deadline.
+	reportKindTimedOut reportKind = 4
+	// reportKindStoppedOnRequest is like reportKindExited, but lockstep sent a stop signal first.
+	reportKindStoppedOnRequest reportKind = 5
 )
 
 type guardReport struct {

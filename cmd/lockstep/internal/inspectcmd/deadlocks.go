@@ -39,7 +39,7 @@ the owner whose request was rejected to break the cycle.`,
 			if err != nil {
 				return err
 			}
-			l.ClientLabels = sessionLabels(l.Deadlocks)
+			l.ClientLabels = deadlockSessionLabels(l.Deadlocks)
 			if dot {
 				return render.PrintDeadlocksDOT(out.Stdout, l)
 			}
@@ -49,7 +49,7 @@ the owner whose request was rejected to break the cycle.`,
 	return cmd
 }
 
-func sessionLabels(deadlocks []admin.Deadlock) map[client.SessionID]string {
+func deadlockSessionLabels(deadlocks []admin.Deadlock) map[client.SessionID]string {
 	clients := map[client.SessionID]string{}
 	for _, d := range deadlocks {
 		for _, link := range d.Links {

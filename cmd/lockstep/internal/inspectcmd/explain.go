@@ -34,7 +34,7 @@ also includes forced releases from the last 24 hours.`,
 			return err
 		}
 		explained := render.NewLockExplanation(x)
-		explained.Revocations, explained.RevocationsError = recentRevocations(ctx, c, args[0], !explained.RawFacts.Rules.Hierarchy)
+		explained.Revocations, explained.RevocationsError = recentRevocations(ctx, c, args[0], !explained.RawExplanation.Rules.Hierarchy)
 		return render.WriteLockExplanation(out.Stdout, *read.Format, explained)
 	})
 	return cmd
@@ -45,9 +45,9 @@ const (
 	revocationLookback  = 24 * time.Hour
 	maxRevocationsShown = 3
 	// historySearchTimeout is the timeout for the audit log search, after which the history is omitted.
-	// historyNodeTimeout is the timeout for each node.
-	historySearchTimeout = 6 * time.Second
-	historyNodeTimeout   = time.Second
+	// historyPerNodeTimeout is the timeout for each node.
+	historySearchTimeout  = 6 * time.Second
+	historyPerNodeTimeout = time.Second
 )
 
 // recentRevocations searches the audit log for recent revocations of the lock, including child locks
@@ -57,7 +57,7 @@ func recentRevocations(ctx context.Context, c *client.Client, path string, exact
 	defer cancel()
 	h, err := admin.New(c).History(ctx, admin.HistoryQuery{
 		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
-		Since: time.Now().Add(-revocationLookback), Limit: 2 * maxRevocationsShown, Timeout: historyNodeTimeout,
+		Since: time.Now().Add(-revocationLookback), Limit: 2 * maxRevocationsShown, Timeout: historyPerNodeTimeout,
 	})
 	if err != nil && (h == nil || len(h.Records) == 0) {
 		return nil, cli.FormatError(err)

@@ -12,7 +12,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-func limiterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func rateLimiterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "limiter PATH --rate N --period DURATION",
 		Short: "Show a rate limiter's remaining permits",
@@ -41,7 +41,7 @@ which appears full if it is not in use. Requires the acquire permission on PATH.
 			return err
 		}
 		limiter := render.RateLimiterStatus{Path: path, RemainingPermits: result.Remaining, Burst: size, RetryAfter: result.RetryAfter}
-		return render.WriteLimiter(out.Stdout, *format, limiter)
+		return render.WriteRateLimiter(out.Stdout, *format, limiter)
 	})
 	return cmd
 }

@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/prose"
 )
 
-func runsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func jobRunsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "runs [PREFIX]",
 		SuggestFor: []string{"jobs"},
@@ -41,17 +41,18 @@ A run is marked unfinished if it was interrupted by a crash, a signal or a lost 
 		if n := limit.effectiveLimit(*flags.Format); n > 0 && n < total {
 			runs = runs[total-n:]
 		}
-		if err := render.WriteRuns(out.Stdout, *flags.Format, render.RunList{Runs: runs, ReadInfo: read}, cli.PrefixFromArgs(args)); err != nil {
+		if err := render.WriteJobRuns(out.Stdout, *flags.Format, render.JobRunList{Runs: runs, ReadInfo: read},
+			cli.PrefixFromArgs(args)); err != nil {
 			return err
 		}
 		printOmittedCount(out, len(runs), uint64(total), "PREFIX")
 		return nil
 	})
-	cmd.AddCommand(deleteRunCommand(conn, out), pruneRunsCommand(conn, out))
+	cmd.AddCommand(deleteJobRunCommand(conn, out), pruneJobRunsCommand(conn, out))
 	return cmd
 }
 
-func deleteRunCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func deleteJobRunCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete PATH ID",
 		Short: "Delete a run record",
@@ -78,7 +79,7 @@ run that is in progress cannot be deleted. To free capacity, use "lockstep runs 
 	}
 }
 
-func pruneRunsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+func pruneJobRunsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var options once.PruneOptions
 	cmd := &cobra.Command{
 		Use:   "prune PATH",

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	minSampleInterval = 100 * time.Millisecond
+	minTopSampleInterval = 100 * time.Millisecond
 	// oneShotSampleInterval is the default sampling interval in non-interactive mode.
 	oneShotSampleInterval = 500 * time.Millisecond
 	// oneShotTopRows is the number of locks and sessions to print in non-interactive mode.
@@ -43,8 +43,8 @@ If the output is not a terminal, the command prints a single sample and exits.`,
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "refresh interval")
 	order := render.AddTopSortFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if interval < minSampleInterval {
-			return cli.Usagef("lockstep top: invalid --interval %v: must be at least %v", interval, minSampleInterval)
+		if interval < minTopSampleInterval {
+			return cli.Usagef("lockstep top: invalid --interval %v: must be at least %v", interval, minTopSampleInterval)
 		}
 		c, err := conn.Open(cmd.Context())
 		if err != nil {
@@ -87,7 +87,7 @@ func printTopOnce(
 	t.Sort(order)
 	t.TruncateLists(oneShotTopRows)
 	err = render.WriteTop(out.Stdout, f, t, order, 0 /* width */)
-	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.ConnectionProblem != "" }) {
+	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopClusterSummary) bool { return c.ConnectionProblem != "" }) {
 		return cli.ExitError(cli.ExitUnavailable)
 	}
 	return err

@@ -64,10 +64,10 @@ type OuterProcess struct {
 
 // HeldLock is the state of a held lock.
 type HeldLock struct {
-	Path  string       `json:"path"`
-	Token client.Token `json:"token"`
-	Floor client.Token `json:"floor"`
-	Mode  string       `json:"mode"`
+	Path       string       `json:"path"`
+	Token      client.Token `json:"token"`
+	TokenFloor client.Token `json:"floor"`
+	Mode       string       `json:"mode"`
 	// Permits is the number of semaphore permits held.
 	Permits uint32 `json:"permits,omitempty"`
 	// PermitNumbers lists the permit numbers in the same format as LOCKSTEP_PERMIT.

@@ -61,7 +61,7 @@ func TestConvertReturnsNewGrant(t *testing.T) {
 	startServer(t, &fakeGrant{state: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}})
 	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Operation: jobsocket.OpConvert, Mode: "X"})
 	require.NoError(t, err)
-	assert.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: 7, Floor: 2, Mode: "exclusive"}}, a)
+	assert.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: 7, TokenFloor: 2, Mode: "exclusive"}}, a)
 }
 
 func TestMultipleLocks(t *testing.T) {
@@ -159,7 +159,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		a.OuterProcesses = nil
 		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{
-			Path: "/a", Token: g.state.Token, Floor: 2,
+			Path: "/a", Token: g.state.Token, TokenFloor: 2,
 			Mode: g.state.Mode.String(),
 		}}, a)
 	})

@@ -50,11 +50,11 @@ type Server struct {
 	stop             context.CancelFunc
 	goroutines       sync.WaitGroup
 
-	// mu guards borrowerPID, and is held during a downgrade.
+	// mu guards reentrantCommandPID, and is held during a downgrade.
 	mu sync.Mutex
-	// borrowerPID is the PID of the most recent nested command that reused these locks through --reentrant,
+	// reentrantCommandPID is the PID of the most recent nested command that reused these locks through --reentrant,
 	// or 0 if there was none. That command provides a separate socket for its own children.
-	borrowerPID int
+	reentrantCommandPID int
 }
 
 // Serve listens on a new socket. Requests block until StartServing is called. A Server with no grants
@@ -177,7 +177,7 @@ func (s *Server) handleRequest(ctx context.Context, conn net.Conn, line []byte) 
 	if !s.isCommandProcess(req.PID, req.KillWithCommand) {
 		return newErrorResponse(errCallerOutsideCommand)
 	}
-	if req.KillWithCommand && !s.tryLendLocks(req.PID) {
+	if req.KillWithCommand && !s.tryAllowReentry(req.PID) {
 		return newErrorResponse(errConcurrentReentry)
 	}
 	if len(s.grants) == 0 {
@@ -219,7 +219,7 @@ func (s *Server) heldLocksResponse() Response {
 
 func (s *Server) describeGrant(g Grant, state client.GrantState) HeldLock {
 	return HeldLock{
-		Path: g.Path(), Token: state.Token, Floor: state.Floor, Mode: state.Mode.String(),
+		Path: g.Path(), Token: state.Token, TokenFloor: state.Floor, Mode: state.Mode.String(),
 		Permits: state.Permits, PermitNumbers: s.permitNumbersByPath[g.Path()],
 	}
 }
@@ -251,21 +251,21 @@ var errConcurrentReentry = &client.Error{
 	Detail: "another --reentrant command is using the outer command's locks: run them one at a time, or without the outer lock",
 }
 
-// tryLendLocks allows the --reentrant command with the given PID to reuse the locks. It returns false if
+// tryAllowReentry allows the --reentrant command with the given PID to reuse the locks. It returns false if
 // another command is already using them.
-func (s *Server) tryLendLocks(pid int) bool {
+func (s *Server) tryAllowReentry(pid int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if pid != s.borrowerPID && s.hasBorrowerLocked() {
+	if pid != s.reentrantCommandPID && s.hasReentrantCommandLocked() {
 		return false
 	}
-	s.borrowerPID = pid
+	s.reentrantCommandPID = pid
 	return true
 }
 
-// hasBorrowerLocked reports whether a --reentrant command is using the locks. The caller must hold s.mu.
-func (s *Server) hasBorrowerLocked() bool {
-	return s.borrowerPID != 0 && s.isCommandProcess(s.borrowerPID, false /* track */)
+// hasReentrantCommandLocked reports whether a --reentrant command is using the locks. The caller must hold s.mu.
+func (s *Server) hasReentrantCommandLocked() bool {
+	return s.reentrantCommandPID != 0 && s.isCommandProcess(s.reentrantCommandPID, false /* track */)
 }
 
 // validateGrants checks this process's grants and any that the command borrowed from enclosing processes.
@@ -307,7 +307,7 @@ func (s *Server) convertGrant(ctx context.Context, req Request) error {
 	if !mode.Covers(grant.State().Mode) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.hasBorrowerLocked() {
+		if s.hasReentrantCommandLocked() {
 			return fmt.Errorf("%w: cannot downgrade %s while a --reentrant command is using it", client.ErrInvalid, grant.Path())
 		}
 	}

@@ -130,8 +130,8 @@ func findBlockerCandidates(ctx context.Context, c *client.Cluster, paths []strin
 	return candidates, nil
 }
 
-// applyConflictFlags applies --skip and --conflict-exit-code to an acquire error.
-func applyConflictFlags(out cli.Output, err error, f lockFlags) error {
+// applySkipAndExitCodeFlags applies --skip and --conflict-exit-code to an acquire error.
+func applySkipAndExitCodeFlags(out cli.Output, err error, f lockFlags) error {
 	switch {
 	case !errors.As(err, new(contentionError)), !f.skipIfHeld && f.conflictExitCode == cli.ExitNotAcquired:
 		return err

@@ -39,7 +39,7 @@ Converting a lock changes its fencing token. Pass the output to eval to update t
 	cmd.Flags().BoolVar(&try, "try", false, "fail immediately if other holders block the conversion")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		waitSet := cmd.Flags().Changed("wait")
-		if timeout, ok := waitLimitFromTimeout(cmd.Flags()); ok {
+		if timeout, ok := maxWaitFromTimeoutFlag(cmd.Flags()); ok {
 			wait, waitSet = timeout, true
 		}
 		switch _, err := client.ParseMode(args[0]); {
@@ -113,7 +113,7 @@ func callJobSocketAndPrint(ctx context.Context, out cli.Output, req jobsocket.Re
 		}
 		suffix := jobsocket.EnvVarSuffix(i)
 		words = append(words,
-			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", suffix, held.Token, suffix, held.Floor, suffix, held.Mode))
+			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", suffix, held.Token, suffix, held.TokenFloor, suffix, held.Mode))
 	}
 	_, err = fmt.Fprintln(out.Stdout, strings.Join(words, " "))
 	return err

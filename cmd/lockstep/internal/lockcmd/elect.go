@@ -69,8 +69,8 @@ was lost.`,
 	flags.StringVar(&identity, "as", cli.ProcessName(), "name or address to publish as the lock value while this process is the leader")
 	flags.Lookup("as").DefValue = "HOST[PID]" // keep the build machine's hostname out of the man page
 	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the leader is replaced after this long without a heartbeat")
-	flags.DurationVar(&f.yieldTimeout, "yield", defaultYieldTimeout, "time between SIGTERM and SIGKILL when leadership is revoked")
+	flags.DurationVar(&f.revokeGrace, "yield", defaultRevokeGrace, "time between SIGTERM and SIGKILL when leadership is revoked")
 	flags.DurationVar(&f.lockDelay, "delay", 0, "time to wait before replacing a failed leader, so that in-flight writes can finish")
-	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsUsage)
+	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsFlagHelp)
 	return cmd
 }

@@ -46,7 +46,7 @@ func heldLocksByPath(grants *client.Grants, numbers map[string]string) map[strin
 	held := map[string]jobsocket.HeldLock{}
 	for _, g := range grants.All() {
 		state := g.State()
-		held[g.Path()] = jobsocket.HeldLock{Path: g.Path(), Token: state.Token, Floor: state.Floor, PermitNumbers: numbers[g.Path()]}
+		held[g.Path()] = jobsocket.HeldLock{Path: g.Path(), Token: state.Token, TokenFloor: state.Floor, PermitNumbers: numbers[g.Path()]}
 	}
 	return held
 }
@@ -57,7 +57,7 @@ func lockEnvVars(locks []client.LockRequest, held map[string]jobsocket.HeldLock)
 	for i, l := range locks {
 		state, suffix := held[l.Path], jobsocket.EnvVarSuffix(i)
 		variables = append(variables,
-			"LOCKSTEP_PATH"+suffix+"="+l.Path, "LOCKSTEP_TOKEN"+suffix+"="+state.Token.String(), "LOCKSTEP_FLOOR"+suffix+"="+state.Floor.String())
+			"LOCKSTEP_PATH"+suffix+"="+l.Path, "LOCKSTEP_TOKEN"+suffix+"="+state.Token.String(), "LOCKSTEP_FLOOR"+suffix+"="+state.TokenFloor.String())
 		if state.PermitNumbers != "" {
 			variables = append(variables, "LOCKSTEP_PERMIT"+suffix+"="+state.PermitNumbers)
 		}

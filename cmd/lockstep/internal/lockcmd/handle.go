@@ -21,13 +21,13 @@ import (
 	"lockstep/internal/prose"
 )
 
-// handleEnvVar is the environment variable from which renew and release read the handle by default.
-const handleEnvVar = "LOCKSTEP_HANDLE"
+// leaseHandleEnvVar is the environment variable from which renew and release read the handle by default.
+const leaseHandleEnvVar = "LOCKSTEP_HANDLE"
 
-const handlePrefix = "lockstep1."
+const leaseHandlePrefix = "lockstep1."
 
-// minHandleTTL is the shortest --ttl. A shorter lease could expire before the next step starts.
-const minHandleTTL = 3 * time.Second
+// minLeaseHandleTTL is the shortest --ttl. A shorter lease could expire before the next step starts.
+const minLeaseHandleTTL = 3 * time.Second
 
 // leaseHandle lets a later process renew or release a lease. It contains the lease's secret.
 type leaseHandle struct {
@@ -43,34 +43,34 @@ func (h leaseHandle) String() string {
 	if err != nil {
 		panic("lockstep: failed to encode handle: " + err.Error())
 	}
-	return handlePrefix + base64.RawURLEncoding.EncodeToString(text)
+	return leaseHandlePrefix + base64.RawURLEncoding.EncodeToString(text)
 }
 
-func parseHandle(text string) (h leaseHandle, err error) {
-	encoded, found := strings.CutPrefix(strings.TrimSpace(text), handlePrefix)
+func parseLeaseHandle(text string) (h leaseHandle, err error) {
+	encoded, found := strings.CutPrefix(strings.TrimSpace(text), leaseHandlePrefix)
 	data, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err == nil {
 		err = json.Unmarshal(data, &h)
 	}
 	if !found || err != nil || len(h.Paths) == 0 || h.Secret == "" {
 		return h, cli.Usagef("lockstep: invalid or truncated handle: expected the output of `lockstep acquire`, which starts with %q",
-			handlePrefix)
+			leaseHandlePrefix)
 	}
 	return h, nil
 }
 
-// findHandle reads the handle from an @FILE argument, a literal argument, or the environment.
-func findHandle(out cli.Output, cmd *cobra.Command, args []string) (leaseHandle, error) {
-	text := os.Getenv(handleEnvVar)
+// readLeaseHandle reads the handle from an @FILE argument, a literal argument, or the environment.
+func readLeaseHandle(out cli.Output, cmd *cobra.Command, args []string) (leaseHandle, error) {
+	text := os.Getenv(leaseHandleEnvVar)
 	if len(args) > 0 {
 		text = args[0]
-		if strings.HasPrefix(text, handlePrefix) {
-			out.Notef("warning: the handle is visible to other users in the process list; use %s or @FILE instead", handleEnvVar)
+		if strings.HasPrefix(text, leaseHandlePrefix) {
+			out.Notef("warning: the handle is visible to other users in the process list; use %s or @FILE instead", leaseHandleEnvVar)
 		}
 	}
 	if text == "" {
 		return leaseHandle{}, cli.Usagef("%s: the handle is missing: pass @FILE, or set %s to the output of `lockstep acquire`",
-			cmd.CommandPath(), handleEnvVar)
+			cmd.CommandPath(), leaseHandleEnvVar)
 	}
 	if file, ok := strings.CutPrefix(text, "@"); ok {
 		content, err := os.ReadFile(file)
@@ -79,7 +79,7 @@ func findHandle(out cli.Output, cmd *cobra.Command, args []string) (leaseHandle,
 		}
 		text = string(content)
 	}
-	return parseHandle(text)
+	return parseLeaseHandle(text)
 }
 
 type acquireOutput struct {
@@ -89,10 +89,10 @@ type acquireOutput struct {
 }
 
 type acquireOutputLock struct {
-	Path  string       `json:"path"`
-	Mode  string       `json:"mode"`
-	Token client.Token `json:"token"`
-	Floor client.Token `json:"floor"`
+	Path       string       `json:"path"`
+	Mode       string       `json:"mode"`
+	Token      client.Token `json:"token"`
+	TokenFloor client.Token `json:"floor"`
 }
 
 func acquireCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -126,13 +126,13 @@ renew" before each step that needs the lock.`,
 		"note to show to other users (default: the CI job URL)")
 	flags.StringVar(&file, "file", "", "write the handle to this `file` (mode 0600) instead of printing it")
 	flags.BoolVar(&env, "env", false,
-		"print shell assignments for "+handleEnvVar+", LOCKSTEP_PATH, LOCKSTEP_TOKEN and LOCKSTEP_FLOOR")
+		"print shell assignments for "+leaseHandleEnvVar+", LOCKSTEP_PATH, LOCKSTEP_TOKEN and LOCKSTEP_FLOOR")
 	cmdline.GroupFlags(cmd, "Mode", "shared", "mode", "permits")
 	cmdline.GroupFlags(cmd, "Wait", "wait", "try", "priority", "latest")
 	cmdline.GroupFlags(cmd, "Output", "file", "env", "output")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f.resolveMaxWait(cmd.Flags())
-		f.yieldTimeout = defaultYieldTimeout
+		f.revokeGrace = defaultRevokeGrace
 		f.waitStartedAt = time.Now()
 		locks, err := parseLockRequests(out, cmd.CommandPath(), args)
 		if err == nil {
@@ -141,8 +141,8 @@ renew" before each step that needs the lock.`,
 		if err != nil {
 			return err
 		}
-		if f.ttl < minHandleTTL {
-			return cli.Usagef("%s: --ttl %v is too short: must be at least %v", cmd.CommandPath(), f.ttl, minHandleTTL)
+		if f.ttl < minLeaseHandleTTL {
+			return cli.Usagef("%s: --ttl %v is too short: must be at least %v", cmd.CommandPath(), f.ttl, minLeaseHandleTTL)
 		}
 		if _, err := os.Stat(filepath.Dir(file)); err != nil { // fail early, before waiting for the lock
 			return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
@@ -180,11 +180,11 @@ func writeAcquireOutput(out cli.Output, format render.Format, got acquireOutput,
 	var text strings.Builder
 	switch {
 	case env:
-		fmt.Fprintf(&text, "%s=%s\n", handleEnvVar, quoteForEval(got.Handle))
+		fmt.Fprintf(&text, "%s=%s\n", leaseHandleEnvVar, quoteForEval(got.Handle))
 		for i, l := range got.Locks {
 			suffix := jobsocket.EnvVarSuffix(i)
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
-				suffix, quoteForEval(l.Path), suffix, l.Token, suffix, l.Floor)
+				suffix, quoteForEval(l.Path), suffix, l.Token, suffix, l.TokenFloor)
 		}
 	case format != render.FormatTable:
 		return render.EncodeDocument(out.Stdout, format, got)
@@ -206,11 +206,11 @@ file is given.`,
 		Example: `  lockstep renew @deploy.lock && ./next-step`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			h, err := findHandle(out, cmd, args)
+			h, err := readLeaseHandle(out, cmd, args)
 			if err != nil {
 				return err
 			}
-			return renewHandle(cmd.Context(), conn, out, h)
+			return renewLeaseHandle(cmd.Context(), conn, out, h)
 		},
 	}
 }

@@ -29,13 +29,13 @@ func TestHandleInArgumentsPrintsWarning(t *testing.T) {
 		{"in a file that the environment names", "@" + file, nil, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Setenv(handleEnvVar, c.variable)
+			t.Setenv(leaseHandleEnvVar, c.variable)
 			var stderr bytes.Buffer
 			out := cli.Output{Stderr: &stderr}
-			got, err := findHandle(out, renewCommand(nil, out), c.args)
+			got, err := readLeaseHandle(out, renewCommand(nil, out), c.args)
 			require.NoError(t, err)
 			assert.Equal(t, h, got)
-			assert.Equal(t, c.warns, bytes.Contains(stderr.Bytes(), []byte(handleEnvVar)), stderr.String())
+			assert.Equal(t, c.warns, bytes.Contains(stderr.Bytes(), []byte(leaseHandleEnvVar)), stderr.String())
 			assert.NotContains(t, stderr.String(), h.String())
 		})
 	}

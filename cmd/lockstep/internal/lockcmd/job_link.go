@@ -10,8 +10,8 @@ import (
 	"lockstep/engine"
 )
 
-// linkEnvVar is the environment variable that provides the default for --link.
-const linkEnvVar = "LOCKSTEP_LINK"
+// jobLinkEnvVar is the environment variable that provides the default for --link.
+const jobLinkEnvVar = "LOCKSTEP_LINK"
 
 // ciJobTemplates describes the job URL and triggering user for each CI system. The first template
 // whose variables are all set is used.
@@ -46,7 +46,7 @@ func describeCIJob(getenv func(string) string) string {
 // jobLink returns the URL to attach to the locks, or "". An invalid auto-detected URL is ignored,
 // since the user did not ask for it.
 func (f lockFlags) jobLink(getenv func(string) string) string {
-	if given := cmp.Or(f.linkURL, getenv(linkEnvVar)); given != "" {
+	if given := cmp.Or(f.linkURL, getenv(jobLinkEnvVar)); given != "" {
 		return given
 	}
 	url, _, _ := strings.Cut(describeCIJob(getenv), " by ")

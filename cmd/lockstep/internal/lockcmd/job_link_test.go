@@ -48,7 +48,7 @@ func TestJobLink(t *testing.T) {
 			"GITHUB_SERVER_URL": "https://github", "GITHUB_REPOSITORY": "a/b", "GITHUB_RUN_ID": "7", "GITHUB_ACTOR": "anna",
 		},
 		"http://jenkins/job/a%20b/7/": {"BUILD_URL": "http://jenkins/job/a b/7/"},
-		"https://own":                 {"BUILD_URL": "http://jenkins/", linkEnvVar: "https://own"},
+		"https://own":                 {"BUILD_URL": "http://jenkins/", jobLinkEnvVar: "https://own"},
 		"":                            {"BUILD_URL": "http://me:secret@jenkins/"},
 	} {
 		getenv := func(name string) string { return env[name] }

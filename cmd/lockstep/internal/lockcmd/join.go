@@ -102,9 +102,9 @@ To add a node to the cluster, use "lockstep members add".`,
 	flags.DurationVar(&f.maxWait, "wait", 0,
 		"maximum time to wait (default: --ttl plus 10s if the name is in use, no limit if the group is frozen)")
 	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the member is removed after this long without a heartbeat")
-	flags.DurationVar(&f.yieldTimeout, "yield", defaultYieldTimeout, "time between SIGTERM and SIGKILL when the name is revoked or lost")
+	flags.DurationVar(&f.revokeGrace, "yield", defaultRevokeGrace, "time between SIGTERM and SIGKILL when the name is revoked or lost")
 	flags.BoolVar(&strict, "strict", false, "stop CMD during an outage, so that two processes never run with the same name")
-	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsUsage)
+	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsFlagHelp)
 	return cmd
 }
 
@@ -131,9 +131,9 @@ func runAsGroupMember(ctx context.Context, conn *cli.Connector, out cli.Output, 
 		StdioFiles: [3]*os.File{os.Stdin, os.Stdout, os.Stderr},
 	}
 	reason := func() string { return cli.FormatError(context.Cause(member.commandCtx)) }
-	outcome, err := lockedjob.Run(command, newUnlimitedValidity(), lockedjob.Config{
-		ValidityWindow: f.ttl, Notef: out.Notef, LossReason: reason, OnBeforeStop: member.unpublishIfJoined,
-		RevokedCh: member.commandCtx.Done(), RevokedReason: reason, YieldTimeout: f.yieldTimeout,
+	outcome, err := lockedjob.Run(command, newNeverExpiringGrant(), lockedjob.Config{
+		ValidityWindow: f.ttl, Notef: out.Notef, DescribeLoss: reason, OnBeforeStop: member.unpublishIfJoined,
+		RevokedCh: member.commandCtx.Done(), DescribeRevocation: reason, RevokeGrace: f.revokeGrace,
 	})
 	switch {
 	case err != nil:

@@ -17,8 +17,8 @@ import (
 // supersedePollInterval is how often a --latest request checks for newer requests.
 const supersedePollInterval = 2 * time.Second
 
-// latestRequestTag returns the session tag that identifies --latest requests.
-func (f lockFlags) latestRequestTag() string {
+// supersedableSessionTag returns the session tag that identifies --latest requests.
+func (f lockFlags) supersedableSessionTag() string {
 	if f.isSupersedable {
 		return lockstepv1.ClientKindLockLatest
 	}

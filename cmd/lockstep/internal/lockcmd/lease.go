@@ -67,7 +67,7 @@ func runAcquire(
 // in which case the caller must release it.
 func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockRequest, f lockFlags) (*client.Lease, error) {
 	request := client.LeaseRequest{
-		Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire"), ClientKind: f.latestRequestTag(), OnQueued: w.setSessionID,
+		Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire"), ClientKind: f.supersedableSessionTag(), OnQueued: w.setSessionID,
 	}
 	request.FailIfMoving = f.isSupersedable // see errRangeMovedWhileQueued
 	for _, l := range locks[1:] {
@@ -135,9 +135,9 @@ func printLeaseValidity(out cli.Output, h leaseHandle, lease *client.Lease) {
 	out.Notef("holding %s for %v, unless renewed", strings.Join(h.Paths, ", "), left.Truncate(time.Second))
 }
 
-// renewHandle restarts the lease's TTL. It never releases locks, even if some were lost, because a
+// renewLeaseHandle restarts the lease's TTL. It never releases locks, even if some were lost, because a
 // running step may still rely on the previous renewal.
-func renewHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h leaseHandle) error {
+func renewLeaseHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h leaseHandle) error {
 	return h.withLease(ctx, conn, out, func(ctx context.Context, lease *client.Lease) error {
 		if err := h.extendAndVerify(ctx, lease, 0 /* the original TTL */); err != nil {
 			return err
@@ -147,8 +147,8 @@ func renewHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h lea
 	})
 }
 
-// releaseHandle releases a handle's locks. It returns an error if any of them had already been lost.
-func releaseHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h leaseHandle) error {
+// releaseLeaseHandle releases a handle's locks. It returns an error if any of them had already been lost.
+func releaseLeaseHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h leaseHandle) error {
 	return h.withLease(ctx, conn, out, func(ctx context.Context, lease *client.Lease) error {
 		// Release succeeds even if the lease has lost some of its locks or was just released. To detect
 		// these cases, try to extend the lease first.

@@ -29,10 +29,10 @@ import (
 const (
 	// outageReleaseTimeout replaces cli.ReleaseTimeout if the cluster is already unresponsive.
 	outageReleaseTimeout = 200 * time.Millisecond
-	// defaultYieldTimeout is how long a command may take to stop after its lock is revoked.
-	defaultYieldTimeout = 5 * time.Second
-	// yieldKillMargin is the extra time allowed for killing a command that did not stop within --yield.
-	yieldKillMargin = 5 * time.Second
+	// defaultRevokeGrace is how long a command may take to stop after its lock is revoked.
+	defaultRevokeGrace = 5 * time.Second
+	// revokeKillMargin is the extra time allowed for killing a command that did not stop within --yield.
+	revokeKillMargin = 5 * time.Second
 	// holdDeadlineTolerance is the tolerance for comparing session and grant deadlines that were extended by the
 	// same heartbeat.
 	holdDeadlineTolerance = 100 * time.Millisecond
@@ -44,7 +44,7 @@ const (
 	ttlToGraceDivisor = 10
 )
 
-const killDaemonsUsage = "on Linux, also stop any daemons started by CMD"
+const killDaemonsFlagHelp = "on Linux, also stop any daemons started by CMD"
 
 type lockFlags struct {
 	shared, tryOnly           bool
@@ -54,14 +54,14 @@ type lockFlags struct {
 	// mayBeHeldByOuterCommand is set if we cannot determine whether an enclosing command holds the lock.
 	mayBeHeldByOuterCommand bool
 	// conflictExitCode is the exit code to use if another client holds the lock.
-	conflictExitCode        int
-	mode                    string
-	maxWait, maxHold, ttl   time.Duration
-	permits                 string
-	priority                uint32
-	lockDelay, yieldTimeout time.Duration
-	persistent              bool
-	killDaemons             bool
+	conflictExitCode       int
+	mode                   string
+	maxWait, maxHold, ttl  time.Duration
+	permits                string
+	priority               uint32
+	lockDelay, revokeGrace time.Duration
+	persistent             bool
+	killDaemons            bool
 	// minHoldTime is the minimum time to hold the lock, even if CMD exits sooner.
 	minHoldTime            time.Duration
 	hasMaxWait, hasMaxHold bool
@@ -170,9 +170,9 @@ Exit Codes:
 		"minimum time to hold the lock, even if CMD exits sooner")
 	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the lock is released after this long without a heartbeat")
 	flags.DurationVar(&f.lockDelay, "delay", 0, "if the lock expires, block new holders for this long so that in-flight writes can finish")
-	flags.DurationVar(&f.yieldTimeout, "yield", defaultYieldTimeout, "time between SIGTERM and SIGKILL when the lock is revoked")
+	flags.DurationVar(&f.revokeGrace, "yield", defaultRevokeGrace, "time between SIGTERM and SIGKILL when the lock is revoked")
 	flags.BoolVar(&f.persistent, "persistent", false, "if CMD fails, keep the lock until it is released with \"lockstep release --force\"")
-	flags.BoolVar(&f.killDaemons, "kill-daemons", false, killDaemonsUsage)
+	flags.BoolVar(&f.killDaemons, "kill-daemons", false, killDaemonsFlagHelp)
 	cmdline.GroupFlags(cmd, "Mode", "shared", "mode", "permits", "reentrant")
 	cmdline.GroupFlags(cmd, "Wait", "wait", "try", "skip", "conflict-exit-code", "priority", "latest")
 	cmdline.GroupFlags(cmd, "Lifetime", "ttl", "hold", "min-hold", "delay", "yield", "persistent", "kill-daemons")
@@ -190,15 +190,15 @@ func (f *lockFlags) registerCommonFlags(flags *pflag.FlagSet) {
 	flags.Uint32Var(&f.priority, "priority", 0,
 		"priority from 0 to 1000 (highest), if the queue policy uses priorities")
 	flags.StringVar(&f.linkURL, "link", "",
-		"job or trace `URL` to show to other users (default: $"+linkEnvVar+" or the CI job URL)")
+		"job or trace `URL` to show to other users (default: $"+jobLinkEnvVar+" or the CI job URL)")
 	flags.BoolVar(&f.isSupersedable, "latest", false,
 		"stop waiting if the same principal makes a newer --latest request for the same locks")
 }
 
-// waitLimitFromTimeout returns the value of --timeout if it also limits the wait for a lock, which users of
+// maxWaitFromTimeoutFlag returns the value of --timeout if it also limits the wait for a lock, which users of
 // flock(1) and consul lock expect. That requires an explicit --timeout and no other flag that decides
 // how long to wait. A timeout above the longest supported wait leaves the wait unlimited.
-func waitLimitFromTimeout(flags *pflag.FlagSet) (time.Duration, bool) {
+func maxWaitFromTimeoutFlag(flags *pflag.FlagSet) (time.Duration, bool) {
 	timeout, err := flags.GetDuration("timeout")
 	overridden := slices.ContainsFunc([]string{"wait", "try", "skip", "once-per"}, flags.Changed)
 	return timeout, err == nil && flags.Changed("timeout") && !overridden && timeout > 0 && timeout <= engine.MaxWait
@@ -207,7 +207,7 @@ func waitLimitFromTimeout(flags *pflag.FlagSet) (time.Duration, bool) {
 // resolveMaxWait sets hasMaxWait, and defaults --wait to --timeout.
 func (f *lockFlags) resolveMaxWait(flags *pflag.FlagSet) {
 	f.hasMaxWait = flags.Changed("wait")
-	if timeout, ok := waitLimitFromTimeout(flags); ok {
+	if timeout, ok := maxWaitFromTimeoutFlag(flags); ok {
 		f.maxWait, f.hasMaxWait = timeout, true
 	}
 }
@@ -225,7 +225,7 @@ func (f lockFlags) validate() error {
 		return f.usagef("%v", err)
 	}
 	if err := lockpath.ValidateLink(f.jobLink(os.Getenv)); err != nil {
-		return f.usagef("--link or %s: %v", linkEnvVar, err)
+		return f.usagef("--link or %s: %v", jobLinkEnvVar, err)
 	}
 	switch {
 	case f.permits != "" && (f.shared || f.mode != ""):
@@ -244,8 +244,8 @@ func (f lockFlags) validate() error {
 		return f.usagef("invalid --min-hold %v: must not be negative", f.minHoldTime)
 	case f.hasMaxHold && f.minHoldTime >= f.maxHold:
 		return f.usagef("--min-hold %v must be less than --hold %v", f.minHoldTime, f.maxHold)
-	case f.yieldTimeout <= 0:
-		return f.usagef("invalid --yield %v: must be positive", f.yieldTimeout)
+	case f.revokeGrace <= 0:
+		return f.usagef("invalid --yield %v: must be positive", f.revokeGrace)
 	case f.lockDelay < 0:
 		return f.usagef("invalid --delay %v: must not be negative", f.lockDelay)
 	case f.killDaemons && !guard.CanKillDaemons():
@@ -259,7 +259,7 @@ func (f lockFlags) validate() error {
 // connectContext returns a context that applies the --wait limit to connecting.
 func (f lockFlags) connectContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if f.maxWait > 0 {
-		return context.WithTimeout(ctx, f.maxWait+clientWaitMargin)
+		return context.WithTimeout(ctx, f.maxWait+clientTimeoutMargin)
 	}
 	return context.WithCancel(ctx)
 }
@@ -293,7 +293,7 @@ func runUnderLocks(
 	defer catchSIGPIPE()()
 	if len(locks) == 0 {
 		return runUnderBorrowedLocks(ctx, out, lockedjob.Command{Path: executable, Args: command},
-			lockEnvVars(requested, borrowed), f.yieldTimeout)
+			lockEnvVars(requested, borrowed), f.revokeGrace)
 	}
 	connectCtx, cancelConnect := f.connectContext(ctx)
 	defer cancelConnect()
@@ -303,7 +303,7 @@ func runUnderLocks(
 	}
 	defer c.Close()
 	if f.runOnceJob != nil {
-		if due, err := f.runOnceJob.resolveRun(connectCtx, out, c, locks[0].Path); !due {
+		if due, err := f.runOnceJob.resolveRunIDAndCheckDue(connectCtx, out, c, locks[0].Path); !due {
 			return err
 		}
 		f = f.runOnceJob.withRemainingWait(f)
@@ -312,13 +312,13 @@ func runUnderLocks(
 	}
 	var j *lockJob
 	err = f.withOwningCluster(ctx, connectCtx, c, locks[0].Path, func(connectCtx context.Context, owner *client.Cluster, f lockFlags) error {
-		session, err := owner.NewSession(connectCtx, client.WithTTL(f.ttl), client.WithClientKind(f.latestRequestTag()),
+		session, err := owner.NewSession(connectCtx, client.WithTTL(f.ttl), client.WithClientKind(f.supersedableSessionTag()),
 			client.WithGrace(f.ttl/ttlToGraceDivisor), client.WithLabel(f.sessionLabel(command[0])), withOuterSessions(owner))
 		if err != nil {
 			return err
 		}
 		clientapi.Of(session).DisableHoldMargin() // lockedjob already stops the command before the hold expires
-		j = &lockJob{conn: conn, out: out, flags: f, client: c, session: session, doneCh: make(chan struct{})}
+		j = &lockJob{conn: conn, out: out, flags: f, client: c, session: session, processesExitedCh: make(chan struct{})}
 		j.revokedCtx, j.markRevoked = context.WithCancel(context.Background())
 		err = j.acquireLocks(ctx, locks)
 		if err != nil {
@@ -327,10 +327,10 @@ func runUnderLocks(
 		return err
 	})
 	if err != nil {
-		return applyConflictFlags(out, err, f)
+		return applySkipAndExitCodeFlags(out, err, f)
 	}
 	defer j.cleanUp(ctx)
-	if due, err := j.recordRunStart(ctx); !due {
+	if due, err := j.recordJobRunStart(ctx); !due {
 		return err
 	}
 	return j.runCommand(ctx, lockedjob.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)

@@ -77,7 +77,7 @@ func closeAfterFailedAcquire(out cli.Output, session *client.Session, rejection 
 	if errors.Is(rejection, cli.ErrNoResponse) {
 		timeout = outageReleaseTimeout
 	}
-	if cli.EndSessionWithin(session, timeout) != nil {
+	if cli.EndSessionWithTimeout(session, timeout) != nil {
 		warnCancelUnconfirmed(out, session.TTL())
 	}
 }

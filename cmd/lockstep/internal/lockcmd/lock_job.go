@@ -30,11 +30,11 @@ type lockJob struct {
 	grants              *client.Grants
 	orderedGrants       []*client.Grant
 	permitNumbersByPath map[string]string
-	// revokedCtx is canceled when any lock is revoked. doneCh is closed once all of the command's
+	// revokedCtx is canceled when any lock is revoked. processesExitedCh is closed once all of the command's
 	// processes have exited.
-	revokedCtx  context.Context
-	markRevoked context.CancelFunc
-	doneCh      chan struct{}
+	revokedCtx        context.Context
+	markRevoked       context.CancelFunc
+	processesExitedCh chan struct{}
 	// membership is nil unless the job has joined a group.
 	membership    *members.Membership
 	commandExited atomic.Bool
@@ -47,7 +47,7 @@ type lockJob struct {
 
 // acquireLocks acquires the locks and permit numbers. The command must not run if it fails.
 func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) error {
-	options := []client.LockOption{client.WithYield(j.flags.yieldTimeout+yieldKillMargin, j.handleRevocation)}
+	options := []client.LockOption{client.WithYield(j.flags.revokeGrace+revokeKillMargin, j.handleRevocation)}
 	if j.flags.isSupersedable {
 		options = append(options, clientapi.Of(j.session).FailIfMoving()) // see errRangeMovedWhileQueued
 	}
@@ -79,7 +79,7 @@ func (j *lockJob) handleRevocation(ctx context.Context, g *client.Grant) {
 	}
 	j.markRevoked()
 	select {
-	case <-j.doneCh:
+	case <-j.processesExitedCh:
 	case <-ctx.Done():
 	}
 }
@@ -110,8 +110,8 @@ func (j *lockJob) runCommand(
 	}
 	startedAt, started := time.Now(), false
 	cfg := lockedjob.Config{
-		ValidityWindow: window, LossReason: func() string { return describeLockLoss(j.session, j.grants) },
-		RevokedCh: j.revokedCtx.Done(), YieldTimeout: j.flags.yieldTimeout,
+		ValidityWindow: window, DescribeLoss: func() string { return describeLockLoss(j.session, j.grants) },
+		RevokedCh: j.revokedCtx.Done(), RevokeGrace: j.flags.revokeGrace,
 		Notef:     func(format string, args ...any) { j.out.Notef(format, args...) },
 		OnStarted: func(has func(int, bool) bool) { started = true; socket.StartServing(has) },
 	}
@@ -122,7 +122,7 @@ func (j *lockJob) runCommand(
 	outcome, err := lockedjob.Run(command, j.grants, cfg)
 	j.commandExited.Store(true)
 	j.commandFailed = started && (outcome.LockLost || outcome.ExitCode != 0)
-	if err := j.recordRunOutcome(ctx, started && !j.commandFailed, outcome); err != nil {
+	if err := j.recordJobRunOutcome(ctx, started && !j.commandFailed, outcome); err != nil {
 		return err
 	}
 	if outcome.LockLost {
@@ -167,7 +167,7 @@ func (j *lockJob) handleLockLoss(startErr error) error {
 // cleanUp releases the job's locks and closes its session. Persistent locks are kept if the command
 // failed, and the session is left to expire if a lock delay must apply.
 func (j *lockJob) cleanUp(ctx context.Context) {
-	close(j.doneCh)
+	close(j.processesExitedCh)
 	if j.flags.persistent && j.grants != nil {
 		releasePersistentOnSuccess(ctx, j.out, j.session.Cluster(), j.grants, j.commandFailed)
 	}

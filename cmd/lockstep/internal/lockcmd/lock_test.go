@@ -26,7 +26,7 @@ func TestTimeoutFlagLimitsLockWait(t *testing.T) {
 			flags := lockCommand(new(cli.Connector), cli.Output{}).Flags()
 			flags.Duration("timeout", cli.DefaultTimeout, "")
 			require.NoError(t, flags.Parse(strings.Fields(args)))
-			timeout, ok := waitLimitFromTimeout(flags)
+			timeout, ok := maxWaitFromTimeoutFlag(flags)
 			require.Equal(t, limitsWait, ok)
 			if ok {
 				assert.Equal(t, 2*time.Second, timeout)

@@ -21,8 +21,8 @@ const (
 	// startupOutageTimeout is how long --once-per waits if the cluster is unavailable at startup. The usual
 	// deadline is the next scheduled time, but only the cluster can compute that.
 	startupOutageTimeout = time.Hour
-	// maxServerWait is the longest lock wait that the server accepts.
-	maxServerWait       = 30 * 24 * time.Hour
+	// maxServerLockWait is the longest lock wait that the server accepts.
+	maxServerLockWait   = 30 * 24 * time.Hour
 	outageRetryInterval = time.Second
 )
 
@@ -39,7 +39,7 @@ type runOnceJob struct {
 	// from the schedule.
 	runOnceFlags
 	startedAt time.Time
-	// If waitUntilNextRun is set, resolveRun updates waitDeadline to the next scheduled time.
+	// If waitUntilNextRun is set, resolveRunIDAndCheckDue updates waitDeadline to the next scheduled time.
 	waitDeadline     time.Time
 	waitUntilNextRun bool
 	// skipWarning is set if the start is far from the scheduled time.
@@ -135,9 +135,9 @@ func isOutage(err error) bool {
 	return errors.Is(err, cli.ErrNoResponse) || client.Retryable(err) && !lasting
 }
 
-// resolveRun resolves the run ID and reports whether the command may still need to run. This lets a late
+// resolveRunIDAndCheckDue resolves the run ID and reports whether the command may still need to run. This lets a late
 // host skip waiting for the lock if the run has already succeeded.
-func (r *runOnceJob) resolveRun(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
+func (r *runOnceJob) resolveRunIDAndCheckDue(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
 	var status once.Status
 	if r.runID == "" {
 		status, err = once.Resolve(ctx, c, path, once.Schedule{Cron: r.schedule, TimeZone: r.timeZone, StartTime: r.startedAt})
@@ -149,7 +149,7 @@ func (r *runOnceJob) resolveRun(ctx context.Context, out cli.Output, c *client.C
 	}
 	r.runID, r.skipWarning = status.ID, cmp.Or(r.skipWarning, status.SkipWarning)
 	if r.waitUntilNextRun && !status.NextTime.IsZero() {
-		r.waitDeadline = r.startedAt.Add(min(status.NextTime.Sub(r.startedAt), maxServerWait))
+		r.waitDeadline = r.startedAt.Add(min(status.NextTime.Sub(r.startedAt), maxServerLockWait))
 	}
 	if status.Succeeded() && !r.rerunSucceeded {
 		r.printSkipNotice(out)
@@ -180,9 +180,9 @@ func (r *runOnceJob) printSkipNotice(out cli.Output) {
 	}
 }
 
-// recordRunStart records the start of a run-once job and reports whether the command should run. It always
+// recordJobRunStart records the start of a run-once job and reports whether the command should run. It always
 // returns true for other jobs.
-func (j *lockJob) recordRunStart(ctx context.Context) (due bool, err error) {
+func (j *lockJob) recordJobRunStart(ctx context.Context) (due bool, err error) {
 	r := j.flags.runOnceJob
 	if r == nil {
 		return true, nil
@@ -204,10 +204,10 @@ func (j *lockJob) recordRunStart(ctx context.Context) (due bool, err error) {
 	return r.attempt != nil, err
 }
 
-// recordRunOutcome records the outcome of a run-once job, and does nothing for other jobs. An interrupted run
+// recordJobRunOutcome records the outcome of a run-once job, and does nothing for other jobs. An interrupted run
 // is left marked as unfinished, because its work may be incomplete. If the command exited with code 0
-// after a stop signal, recordRunOutcome returns a cli.SignalError.
-func (j *lockJob) recordRunOutcome(ctx context.Context, succeeded bool, outcome lockedjob.Outcome) error {
+// after a stop signal, recordJobRunOutcome returns a cli.SignalError.
+func (j *lockJob) recordJobRunOutcome(ctx context.Context, succeeded bool, outcome lockedjob.Outcome) error {
 	r := j.flags.runOnceJob
 	switch {
 	case r == nil:

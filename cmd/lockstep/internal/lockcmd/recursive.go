@@ -11,13 +11,13 @@ import (
 )
 
 // recursiveFlags holds --recursive and its related flags.
-type recursiveFlags struct{ enabled, dryRun, confirmed bool }
+type recursiveFlags struct{ enabled, dryRun, assumeYes bool }
 
 func (f *recursiveFlags) registerFlags(cmd *cobra.Command, usage string) {
 	flags := cmd.Flags()
 	flags.BoolVarP(&f.enabled, "recursive", "r", false, usage)
 	flags.BoolVar(&f.dryRun, "dry-run", false, "preview a --recursive change without applying it")
-	flags.BoolVar(&f.confirmed, "yes", false, "confirm a --recursive change to /, which affects the entire cluster")
+	flags.BoolVar(&f.assumeYes, "yes", false, "confirm a --recursive change to /, which affects the entire cluster")
 }
 
 // argsValidator returns an argument validator. If --recursive is set, it requires the named arguments, starting
@@ -25,7 +25,7 @@ func (f *recursiveFlags) registerFlags(cmd *cobra.Command, usage string) {
 func (f *recursiveFlags) argsValidator(plain cobra.PositionalArgs, names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
-		case !f.enabled && (f.dryRun || f.confirmed):
+		case !f.enabled && (f.dryRun || f.assumeYes):
 			return cli.Usagef("%s: --dry-run and --yes require --recursive", cmd.CommandPath())
 		case !f.enabled:
 			return plain(cmd, args)
@@ -39,7 +39,7 @@ func (f *recursiveFlags) argsValidator(plain cobra.PositionalArgs, names ...stri
 		if len(args) != len(names) || args[0] != "/" {
 			return cli.ExactArgs(names...)(cmd, args)
 		}
-		if !f.dryRun && !f.confirmed {
+		if !f.dryRun && !f.assumeYes {
 			return cli.Usagef("%s: / covers the entire cluster; preview with --dry-run, then confirm with --yes", cmd.CommandPath())
 		}
 		return nil

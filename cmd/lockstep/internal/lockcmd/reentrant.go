@@ -43,7 +43,7 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 				}
 				held, err := findCoveringLock(ctx, c, outer.Locks, f.withDefaultMode(wanted))
 				if err == nil && held != nil {
-					err = f.checkCanBorrow(*held, f.withDefaultMode(wanted))
+					err = f.checkCanBorrowOuterLock(*held, f.withDefaultMode(wanted))
 				}
 				if err != nil {
 					return err
@@ -77,14 +77,14 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 
 // queryOuterLocks returns the locks held by enclosing lockstep processes.
 func queryOuterLocks(ctx context.Context, req jobsocket.Request) (jobsocket.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, controlSocketTimeout)
+	ctx, cancel := context.WithTimeout(ctx, jobSocketTimeout)
 	defer cancel()
 	req.Operation = jobsocket.OpGetAllLocks
 	return jobsocket.Call(ctx, req)
 }
 
-// checkCanBorrow returns an error if the flags are incompatible with reusing an outer command's lock.
-func (f lockFlags) checkCanBorrow(held jobsocket.HeldLock, wanted client.LockRequest) error {
+// checkCanBorrowOuterLock returns an error if the flags are incompatible with reusing an outer command's lock.
+func (f lockFlags) checkCanBorrowOuterLock(held jobsocket.HeldLock, wanted client.LockRequest) error {
 	switch {
 	case f.hasMaxHold || f.persistent || f.minHoldTime > 0 || f.lockDelay > 0 || f.killDaemons:
 		return cli.Usagef("lockstep lock: an outer command holds %s, so --hold, --min-hold, --delay, --persistent and --kill-daemons must "+
@@ -159,8 +159,8 @@ func runUnderBorrowedLocks(ctx context.Context, out cli.Output, command lockedjo
 	}
 	command.Env = childEnvironment(append(variables, jobsocket.PathEnvVar+"="+socket.Path())...)
 	command.StdioFiles, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
-	validity := newUnlimitedValidity() // the process that holds the locks stops this one if they are lost
-	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{YieldTimeout: yield, Notef: out.Notef, OnStarted: socket.StartServing})
+	validity := newNeverExpiringGrant() // the process that holds the locks stops this one if they are lost
+	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{RevokeGrace: yield, Notef: out.Notef, OnStarted: socket.StartServing})
 	switch {
 	case err != nil:
 		return err
@@ -171,13 +171,13 @@ func runUnderBorrowedLocks(ctx context.Context, out cli.Output, command lockedjo
 	}
 }
 
-// unlimitedValidity is a lockedjob.GrantValidity that never expires.
-type unlimitedValidity struct{ farFuture time.Time }
+// neverExpiringGrant is a lockedjob.GrantValidity that never expires.
+type neverExpiringGrant struct{ farFutureTime time.Time }
 
-func newUnlimitedValidity() unlimitedValidity {
-	return unlimitedValidity{time.Now().AddDate(100, 0, 0)}
+func newNeverExpiringGrant() neverExpiringGrant {
+	return neverExpiringGrant{time.Now().AddDate(100, 0, 0)}
 }
 
-func (unlimitedValidity) Held() bool               { return true }
-func (v unlimitedValidity) HeldUntil() time.Time   { return v.farFuture }
-func (unlimitedValidity) Context() context.Context { return context.Background() }
+func (neverExpiringGrant) Held() bool               { return true }
+func (v neverExpiringGrant) HeldUntil() time.Time   { return v.farFutureTime }
+func (neverExpiringGrant) Context() context.Context { return context.Background() }

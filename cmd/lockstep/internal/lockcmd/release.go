@@ -63,11 +63,11 @@ to resources that do not check fencing tokens.`,
 	cmdline.GroupFlags(cmd, "Recursive", "recursive", "dry-run", "yes")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !f.force && (len(args) == 0 || !strings.HasPrefix(args[0], "/")) {
-			h, err := findHandle(out, cmd, args)
+			h, err := readLeaseHandle(out, cmd, args)
 			if err != nil {
 				return err
 			}
-			return releaseHandle(cmd.Context(), conn, out, h)
+			return releaseLeaseHandle(cmd.Context(), conn, out, h)
 		}
 		if !f.force && !recursive.dryRun {
 			return cli.Usagef("lockstep release: --force is required to release a lock held by another process")
@@ -86,7 +86,7 @@ to resources that do not check fencing tokens.`,
 				return err
 			}
 			if len(released) == 0 {
-				if err := reportRelatedHolders(ctx, out, c, args[0], *format); err != nil {
+				if err := reportParentOrChildHolders(ctx, out, c, args[0], *format); err != nil {
 					return err
 				}
 			}
@@ -105,9 +105,9 @@ to resources that do not check fencing tokens.`,
 	return cmd
 }
 
-// reportRelatedHolders is called when path has no direct holder. If a parent or child lock is held, it
+// reportParentOrChildHolders is called when path has no direct holder. If a parent or child lock is held, it
 // prints the holders and returns an error, because the path is still blocked.
-func reportRelatedHolders(ctx context.Context, out cli.Output, c *client.Client, path string, format render.Format) error {
+func reportParentOrChildHolders(ctx context.Context, out cli.Output, c *client.Client, path string, format render.Format) error {
 	described, err := inspect.New(c).Describe(ctx, path, 1)
 	if err != nil {
 		return err

@@ -27,10 +27,10 @@ const (
 	// defaultOutageTimeout is how long a waiting request tolerates an unreachable cluster, unless
 	// --timeout is set.
 	defaultOutageTimeout = 30 * time.Second
-	controlSocketTimeout = 10 * time.Second
-	// clientWaitMargin is added to --wait for the client-side timeout. The server normally enforces --wait, so
+	jobSocketTimeout     = 10 * time.Second
+	// clientTimeoutMargin is added to --wait for the client-side timeout. The server normally enforces --wait, so
 	// this only matters if it is unresponsive.
-	clientWaitMargin = 2 * time.Second
+	clientTimeoutMargin = 2 * time.Second
 	// maxWaiterChainLength is the maximum number of waiters that findSelfDeadlock traverses.
 	maxWaiterChainLength = 16
 	// lockOwnerID is the owner ID that "lockstep lock" uses for the locks it acquires.
@@ -90,7 +90,7 @@ func (w *waitMonitor) start(ctx context.Context, limit time.Duration) (context.C
 	ctx, w.cancel = context.WithCancelCause(ctx)
 	stop := func() { w.cancel(nil) }
 	if limit > 0 {
-		timer := time.AfterFunc(limit+clientWaitMargin, func() { w.cancel(w.unresponsiveError()) })
+		timer := time.AfterFunc(limit+clientTimeoutMargin, func() { w.cancel(w.unresponsiveError()) })
 		stop = func() { timer.Stop(); w.cancel(nil) }
 	}
 	go w.reportProgress(ctx)
@@ -328,11 +328,11 @@ func outerSessionIDs(c *client.Cluster) (sessions []client.SessionID) {
 
 // ownLeaseConflictHint returns a hint if the blocking holder is the lease in LOCKSTEP_HANDLE, or "" otherwise.
 func ownLeaseConflictHint(c *client.Cluster, holder *client.GrantInfo) string {
-	h, err := parseHandle(os.Getenv(handleEnvVar))
+	h, err := parseLeaseHandle(os.Getenv(leaseHandleEnvVar))
 	if err != nil || holder == nil || h.Cluster != c.Name() || !slices.Contains(h.Tokens, holder.Token) {
 		return ""
 	}
-	return handleEnvVar + " already holds " + holder.Path +
+	return leaseHandleEnvVar + " already holds " + holder.Path +
 		"; steps in the same pipeline should use \"lockstep renew\" instead of \"lockstep lock\""
 }
 

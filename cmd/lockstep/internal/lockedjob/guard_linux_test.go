@@ -74,7 +74,7 @@ func TestLateExitCodeIsPreserved(t *testing.T) {
 			notef := func(format string, args ...any) { messages = append(messages, fmt.Sprintf(format, args...)) }
 			validity := &blockingValidity{fakeValidity: newFakeValidity(t, time.Hour)}
 			r := startScriptWithConfig(t, validity,
-				Config{ValidityWindow: time.Minute, LossReason: func() string { return "time is up" }, Notef: notef},
+				Config{ValidityWindow: time.Minute, DescribeLoss: func() string { return "time is up" }, Notef: notef},
 				`echo $$ $PPID; kill -STOP $PPID; `+end.script)
 			line, err := r.stdout.ReadString('\n')
 			require.NoError(t, err)
@@ -98,7 +98,7 @@ func TestLateExitCodeIsPreserved(t *testing.T) {
 func TestChildGracePeriodLastsUntilLockExpiry(t *testing.T) {
 	validity := newFakeValidity(t, time.Hour)
 	cfg := Config{
-		ValidityWindow: 4 * time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, YieldTimeout: time.Millisecond,
+		ValidityWindow: 4 * time.Minute, DescribeLoss: func() string { return "time is up" }, Notef: t.Logf, RevokeGrace: time.Millisecond,
 	}
 	r := startScriptWithConfig(t, validity, cfg,
 		`sh -c 'trap "sleep 1; echo saved; exit" TERM; echo ready; while :; do sleep 0.05; done'; true`)
@@ -116,8 +116,8 @@ func TestChildrenAreKilledAtTheirDeadline(t *testing.T) {
 		t.Run(cause, func(t *testing.T) {
 			validity, revoked := newFakeValidity(t, time.Hour), make(chan struct{})
 			r := startScriptWithConfig(t, validity, Config{
-				ValidityWindow: time.Hour, LossReason: func() string { return "time is up" }, Notef: t.Logf,
-				RevokedCh: revoked, YieldTimeout: time.Second,
+				ValidityWindow: time.Hour, DescribeLoss: func() string { return "time is up" }, Notef: t.Logf,
+				RevokedCh: revoked, RevokeGrace: time.Second,
 			}, `sh -c 'trap : TERM; echo ready; while :; do sleep 0.05; done'; true`)
 			r.awaitReady(t)
 			switch cause {

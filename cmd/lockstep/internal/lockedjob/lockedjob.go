@@ -36,14 +36,14 @@ type Config struct {
 	ValidityWindow time.Duration
 	// Notef prints a message for the user. It is only called from Run's goroutine.
 	Notef func(format string, args ...any)
-	// LossReason returns a user-facing explanation of why the grant is about to expire.
-	LossReason func() string
+	// DescribeLoss returns a user-facing explanation of why the grant is about to expire.
+	DescribeLoss func() string
 	// RevokedCh, if not nil, is closed when the lock is revoked. Run then sends SIGTERM, followed by
-	// SIGKILL after YieldTimeout.
-	RevokedCh    <-chan struct{}
-	YieldTimeout time.Duration
-	// RevokedReason, if not nil, overrides the default revocation message.
-	RevokedReason func() string
+	// SIGKILL after RevokeGrace.
+	RevokedCh   <-chan struct{}
+	RevokeGrace time.Duration
+	// DescribeRevocation, if not nil, overrides the default revocation message.
+	DescribeRevocation func() string
 	// OnBeforeStop, if not nil, runs in a separate goroutine on the first SIGTERM, SIGINT or SIGQUIT, and
 	// delays forwarding these signals until it returns. Other signals, such as SIGHUP, do not trigger it
 	// because servers often keep running after them.
@@ -55,10 +55,10 @@ type Config struct {
 
 // MaxGracePeriod returns the longest time between SIGTERM and SIGKILL, whether the grant is expiring or revoked.
 // Child processes get this long to stop even if the main process exits first. After a signal from
-// outside, such as Ctrl-C, they only get YieldTimeout.
+// outside, such as Ctrl-C, they only get RevokeGrace.
 func (c Config) MaxGracePeriod() time.Duration {
 	p := newStopSchedule(c.ValidityWindow)
-	return max(c.YieldTimeout, p.sigtermMargin-p.sigkillMargin)
+	return max(c.RevokeGrace, p.sigtermMargin-p.sigkillMargin)
 }
 
 // Outcome describes how the command exited.
@@ -162,15 +162,15 @@ func Run(command Command, validity GrantValidity, cfg Config) (Outcome, error) {
 	signal.Notify(signals, append(guard.ForwardedSignals(), syscall.SIGCONT)...)
 	defer signal.Stop(signals)
 
-	r := &commandRunner{validity: validity, stopSchedule: newStopSchedule(cfg.ValidityWindow), cfg: cfg, signals: signals}
+	r := &commandRunner{grantValidity: validity, stopSchedule: newStopSchedule(cfg.ValidityWindow), cfg: cfg, signals: signals}
 	if sig := r.awaitRenewal(); sig != 0 {
 		return Outcome{ExitCode: 128 + int(sig), Signal: sig}, nil
 	}
 	if !validity.Held() {
 		return Outcome{LockLost: true}, errors.New("the lock was lost before the command could start")
 	}
-	command.ChildGracePeriod, command.StopGracePeriod = cfg.YieldTimeout, cfg.MaxGracePeriod()
-	process, err := guard.Start(command, r.stopSchedule.guardDeadline(validity.HeldUntil()))
+	command.ChildGracePeriod, command.StopGracePeriod = cfg.RevokeGrace, cfg.MaxGracePeriod()
+	process, err := guard.Start(command, r.stopSchedule.guardKillDeadline(validity.HeldUntil()))
 	if err != nil {
 		return Outcome{}, explainStartError(command.Path, err)
 	}
@@ -207,20 +207,20 @@ type receivedSignal struct {
 }
 
 type commandRunner struct {
-	validity     GrantValidity
-	stopSchedule stopSchedule
-	cfg          Config
-	signals      chan os.Signal
-	process      *guard.Process
+	grantValidity GrantValidity
+	stopSchedule  stopSchedule
+	cfg           Config
+	signals       chan os.Signal
+	process       *guard.Process
 
-	// delayedSignals are held until Config.OnBeforeStop returns, which closes beforeStopDoneCh. The
+	// delayedSignals are held until Config.OnBeforeStop returns, which closes stopHookDoneCh. The
 	// channel is nil if no signals are pending.
-	delayedSignals   []receivedSignal
-	beforeStopDoneCh chan struct{}
+	delayedSignals []receivedSignal
+	stopHookDoneCh chan struct{}
 
 	sentSIGTERM, sentSIGKILL bool
-	// yieldDeadline is when to kill the command after a revocation; zero if the lock was not revoked.
-	yieldDeadline time.Time
+	// revokeKillDeadline is when to kill the command after a revocation; zero if the lock was not revoked.
+	revokeKillDeadline time.Time
 }
 
 // awaitRenewal waits for the next heartbeat if the grant is so close to expiring that the command
@@ -229,7 +229,7 @@ type commandRunner struct {
 func (r *commandRunner) awaitRenewal() syscall.Signal {
 	timer := time.NewTicker(renewalPollInterval)
 	defer timer.Stop()
-	for r.validity.Held() && time.Until(r.validity.HeldUntil()) <= r.stopSchedule.sigtermMargin {
+	for r.grantValidity.Held() && time.Until(r.grantValidity.HeldUntil()) <= r.stopSchedule.sigtermMargin {
 		select {
 		case sig := <-r.signals:
 			if sig != syscall.SIGCONT {
@@ -244,7 +244,7 @@ func (r *commandRunner) awaitRenewal() syscall.Signal {
 func (r *commandRunner) superviseCommand() Outcome {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	done, revoked := r.validity.Context().Done(), r.cfg.RevokedCh
+	done, revoked := r.grantValidity.Context().Done(), r.cfg.RevokedCh
 	for {
 		select {
 		case status := <-r.process.Done():
@@ -253,8 +253,8 @@ func (r *commandRunner) superviseCommand() Outcome {
 			if sig != syscall.SIGCONT { // SIGCONT only triggers an immediate validity check
 				r.relaySignal(sig.(syscall.Signal))
 			}
-		case <-r.beforeStopDoneCh:
-			r.beforeStopDoneCh, r.cfg.OnBeforeStop = nil, nil
+		case <-r.stopHookDoneCh:
+			r.stopHookDoneCh, r.cfg.OnBeforeStop = nil, nil
 			for _, s := range r.delayedSignals {
 				r.process.RelaySignal(s.signal, s.receivedAt)
 			}
@@ -262,10 +262,10 @@ func (r *commandRunner) superviseCommand() Outcome {
 			revoked = nil
 			r.handleRevocation()
 		case <-done:
-			done = nil // stop selecting on the closed channel; enforceValidity kills the command
+			done = nil // stop selecting on the closed channel; stopIfGrantExpiring kills the command
 		case <-timer.C:
 		}
-		timer.Reset(r.enforceValidity())
+		timer.Reset(r.stopIfGrantExpiring())
 	}
 }
 
@@ -276,11 +276,11 @@ func (r *commandRunner) relaySignal(sig syscall.Signal) {
 		return
 	}
 	r.delayedSignals = append(r.delayedSignals, receivedSignal{sig, time.Now()})
-	if r.beforeStopDoneCh == nil {
-		r.beforeStopDoneCh = make(chan struct{})
+	if r.stopHookDoneCh == nil {
+		r.stopHookDoneCh = make(chan struct{})
 		go func() {
 			r.cfg.OnBeforeStop()
-			close(r.beforeStopDoneCh)
+			close(r.stopHookDoneCh)
 		}()
 	}
 }
@@ -299,22 +299,22 @@ func (r *commandRunner) outcomeFromStatus(status guard.ExitStatus) Outcome {
 		r.cfg.Notef("the lock was lost while lockstep was suspended; the guard process killed the command")
 	case status.GuardDied:
 		r.cfg.Notef("the guard process was killed, which also killed the command")
-	case !outcome.LockLost && !r.validity.Held():
+	case !outcome.LockLost && !r.grantValidity.Held():
 		r.cfg.Notef("the command exited, but lockstep was stalled and did not notice until after the lock expired; " +
 			"the command may have overlapped with another holder")
 	}
 	return outcome
 }
 
-// enforceValidity signals the command if the grant is expiring. It returns the time until the next check.
-func (r *commandRunner) enforceValidity() time.Duration {
+// stopIfGrantExpiring signals the command if the grant is expiring. It returns the time until the next check.
+func (r *commandRunner) stopIfGrantExpiring() time.Duration {
 	// Call HeldUntil before Held. The grant may expire between the calls, but it cannot become valid again.
-	until := r.validity.HeldUntil()
-	// send SIGKILL at yieldDeadline
-	if end := r.yieldDeadline.Add(r.stopSchedule.sigkillMargin); !r.yieldDeadline.IsZero() && end.Before(until) {
+	until := r.grantValidity.HeldUntil()
+	// send SIGKILL at revokeKillDeadline
+	if end := r.revokeKillDeadline.Add(r.stopSchedule.sigkillMargin); !r.revokeKillDeadline.IsZero() && end.Before(until) {
 		until = end
 	}
-	act, next := r.stopSchedule.nextAction(r.validity.Held(), time.Until(until), r.sentSIGTERM)
+	act, next := r.stopSchedule.nextAction(r.grantValidity.Held(), time.Until(until), r.sentSIGTERM)
 	switch act {
 	case stopActionNone:
 	case stopActionTerminate:
@@ -322,7 +322,7 @@ func (r *commandRunner) enforceValidity() time.Duration {
 			return next // the exit status is about to arrive
 		}
 		r.sentSIGTERM = true
-		r.requestStop("the lock is about to be lost because " + r.cfg.LossReason() + "; stopping the command")
+		r.requestStop("the lock is about to be lost because " + r.cfg.DescribeLoss() + "; stopping the command")
 	case stopActionKill:
 		if !r.sentSIGKILL && r.process.IsRunning() {
 			r.cfg.Notef("the lock was lost; killing the command")
@@ -331,20 +331,20 @@ func (r *commandRunner) enforceValidity() time.Duration {
 		r.process.Kill()
 		return ValidityCheckInterval
 	}
-	r.process.SetDeadline(r.stopSchedule.guardDeadline(until))
+	r.process.SetDeadline(r.stopSchedule.guardKillDeadline(until))
 	return next
 }
 
 // handleRevocation starts stopping the command after a revocation.
 func (r *commandRunner) handleRevocation() {
-	r.yieldDeadline = time.Now().Add(r.cfg.YieldTimeout)
+	r.revokeKillDeadline = time.Now().Add(r.cfg.RevokeGrace)
 	if !r.sentSIGTERM && r.process.IsRunning() {
 		r.sentSIGTERM = true
 		reason := "the lock was revoked"
-		if r.cfg.RevokedReason != nil {
-			reason = r.cfg.RevokedReason()
+		if r.cfg.DescribeRevocation != nil {
+			reason = r.cfg.DescribeRevocation()
 		}
-		r.requestStop("%s; stopping the command (SIGKILL in %v)", reason, r.cfg.YieldTimeout)
+		r.requestStop("%s; stopping the command (SIGKILL in %v)", reason, r.cfg.RevokeGrace)
 	}
 }
 

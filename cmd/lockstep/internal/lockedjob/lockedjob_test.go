@@ -61,7 +61,7 @@ type runningJob struct {
 func startScript(t *testing.T, validity GrantValidity, window time.Duration, script string) runningJob {
 	t.Helper()
 	return startScriptWithConfig(t, validity,
-		Config{ValidityWindow: window, LossReason: func() string { return "time is up" }, Notef: t.Logf}, script)
+		Config{ValidityWindow: window, DescribeLoss: func() string { return "time is up" }, Notef: t.Logf}, script)
 }
 
 func startScriptWithConfig(t *testing.T, validity GrantValidity, cfg Config, script string) runningJob {
@@ -207,9 +207,9 @@ func TestRevokedCommandIsSignaledThenKilled(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			revoked := make(chan struct{})
 			r := startScriptWithConfig(t, newFakeValidity(t, time.Hour),
-				Config{ValidityWindow: time.Minute, LossReason: func() string {
+				Config{ValidityWindow: time.Minute, DescribeLoss: func() string {
 					return "time is up"
-				}, Notef: t.Logf, RevokedCh: revoked, YieldTimeout: c.yield},
+				}, Notef: t.Logf, RevokedCh: revoked, RevokeGrace: c.yield},
 				c.script)
 			r.awaitReady(t)
 			began := time.Now()

@@ -25,9 +25,9 @@ func newStopSchedule(window time.Duration) stopSchedule {
 	return stopSchedule{sigtermMargin: window / 4, sigkillMargin: min(window/8, MaxKillMargin)}
 }
 
-// guardDeadline returns the time at which the guard should kill the command if the grant expires at until.
+// guardKillDeadline returns the time at which the guard should kill the command if the grant expires at until.
 // The guard is a fallback, so its deadline is halfway between our own SIGKILL and the expiry.
-func (s stopSchedule) guardDeadline(until time.Time) time.Time {
+func (s stopSchedule) guardKillDeadline(until time.Time) time.Time {
 	return until.Add(-s.sigkillMargin / 2)
 }
 

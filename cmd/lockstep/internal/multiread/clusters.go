@@ -133,7 +133,7 @@ func AwaitMemberDiscovery(ctx context.Context, c *client.Cluster) error {
 	if len(c.Members()) > 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, NodeStatusTimeout)
 	defer cancel()
 	_, err := admin.New(c).Status(ctx, "")
 	return err

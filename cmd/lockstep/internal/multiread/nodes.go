@@ -16,23 +16,23 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// StatusTimeout is the default timeout for fetching a node's status or the member list.
-const StatusTimeout = 4 * time.Second
+// NodeStatusTimeout is the default timeout for fetching a node's status or the member list.
+const NodeStatusTimeout = 4 * time.Second
 
 // NodeStatuses requests the status of all nodes.
 func NodeStatuses(ctx context.Context, c *client.Cluster) []render.NodeStatus {
-	return NodeStatusesWithin(ctx, c, StatusTimeout)
+	return NodeStatusesWithTimeout(ctx, c, NodeStatusTimeout)
 }
 
-// NodeStatusesWithin is like NodeStatuses, with a timeout for each node.
-func NodeStatusesWithin(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.NodeStatus {
+// NodeStatusesWithTimeout is like NodeStatuses, with a timeout for each node.
+func NodeStatusesWithTimeout(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.NodeStatus {
 	nodes := MemberStatuses(ctx, c, c.Members(), timeout)
 	if len(nodes) == 0 { // the connected node has no member list yet
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
 			nodes = []render.NodeStatus{{Node: status.Node, Status: &status}}
 		}
 	}
-	FetchUnreachableViaEndpoint(ctx, c, nodes, timeout)
+	RetryStatusesViaEndpoint(ctx, c, nodes, timeout)
 	// A node that lost its disk reports its configured member list, which may be outdated or empty.
 	members := newestMemberList(nodes)
 	if len(members) == 0 {
@@ -115,9 +115,9 @@ func MemberStatuses(ctx context.Context, c *client.Cluster, members []client.Mem
 	return nodes
 }
 
-// FetchUnreachableViaEndpoint tries to fetch the status of unreachable nodes through the node that the client is
+// RetryStatusesViaEndpoint tries to fetch the status of unreachable nodes through the node that the client is
 // connected to. This helps when the endpoint is a tunnel or proxy. It uses only a fraction of timeout.
-func FetchUnreachableViaEndpoint(ctx context.Context, c *client.Cluster, nodes []render.NodeStatus, timeout time.Duration) {
+func RetryStatusesViaEndpoint(ctx context.Context, c *client.Cluster, nodes []render.NodeStatus, timeout time.Duration) {
 	if !slices.ContainsFunc(nodes, IsUnreachable) {
 		return
 	}

@@ -133,7 +133,7 @@ func searchLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, o
 		if found.ReadInfo.More && s.Order != inspect.LocksByPath {
 			return newTooManyToSortError(len(found.Locks), found.Total, "use a lower --limit, narrow the search, or omit --sort")
 		}
-		if err := FillTruncatedHolders(ctx, c, found.Locks, opts...); err != nil {
+		if err := FetchFullHolderLists(ctx, c, found.Locks, opts...); err != nil {
 			return err
 		}
 		for _, lock := range found.Locks {
@@ -148,8 +148,8 @@ func searchLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, o
 	}
 }
 
-// FillTruncatedHolders fetches the full holder list for each lock whose holders were truncated in a search result.
-func FillTruncatedHolders(ctx context.Context, c *client.Cluster, locks []client.LockInfo, options ...client.ReadOption) error {
+// FetchFullHolderLists fetches the full holder list for each lock whose holders were truncated in a search result.
+func FetchFullHolderLists(ctx context.Context, c *client.Cluster, locks []client.LockInfo, options ...client.ReadOption) error {
 	for i := range locks {
 		if lock := &locks[i]; lock.OmittedHolders > 0 {
 			whole, _, err := c.GetLock(ctx, lock.Path, options...)

@@ -35,10 +35,10 @@ const (
 
 // Item is a grant to release or a value to clear, along with the outcome.
 type Item struct {
-	Path    string            `json:"path"`
-	Grant   *client.GrantInfo `json:"grant,omitempty"`
-	Version client.Version    `json:"version,omitempty"`
-	Outcome Outcome           `json:"outcome"`
+	Path         string            `json:"path"`
+	Grant        *client.GrantInfo `json:"grant,omitempty"`
+	ValueVersion client.Version    `json:"version,omitempty"`
+	Outcome      Outcome           `json:"outcome"`
 	// Error is the error message if the request failed.
 	Error string `json:"error,omitempty"`
 
@@ -82,9 +82,9 @@ func (c *BulkChange) scanLocks(ctx context.Context, visit func(client.LockInfo))
 // itemRequestFunc changes one item.
 type itemRequestFunc func(context.Context, *Item) (Outcome, error)
 
-// applyToUntouchedItems sends a request for each untouched item. It continues past rejections, but
+// applyToRemainingItems sends a request for each untouched item. It continues past rejections, but
 // stops on any other error.
-func (c *BulkChange) applyToUntouchedItems(ctx context.Context, send itemRequestFunc) error {
+func (c *BulkChange) applyToRemainingItems(ctx context.Context, send itemRequestFunc) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxConcurrentRequests)
 	requestCtx, abandon := context.WithCancel(context.WithoutCancel(ctx))
@@ -167,6 +167,6 @@ func (c *BulkChange) openSessions(ctx context.Context, command string) (sessions
 // closeAll closes the sessions. Errors are ignored because the sessions hold no locks.
 func (c sessionsByCluster) closeAll() {
 	for _, s := range c {
-		_ = cli.EndSessionWithin(s, interruptGracePeriod)
+		_ = cli.EndSessionWithTimeout(s, interruptGracePeriod)
 	}
 }

@@ -12,7 +12,7 @@ func (c *BulkChange) ClearValues(ctx context.Context) error {
 	c.itemNoun = "values"
 	err := c.scanLocks(ctx, func(l client.LockInfo) {
 		if l.Value != nil {
-			c.items = append(c.items, Item{Path: l.Path, Version: l.Value.Version, Outcome: OutcomeUntouched, clusterName: l.Cluster})
+			c.items = append(c.items, Item{Path: l.Path, ValueVersion: l.Value.Version, Outcome: OutcomeUntouched, clusterName: l.Cluster})
 		}
 	})
 	if err != nil || c.DryRun || len(c.items) == 0 {
@@ -23,8 +23,8 @@ func (c *BulkChange) ClearValues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.applyToUntouchedItems(ctx, func(ctx context.Context, item *Item) (Outcome, error) {
-		_, err := sessions[item.clusterName].SetValue(ctx, item.Path, nil, client.IfVersion(item.Version))
+	return c.applyToRemainingItems(ctx, func(ctx context.Context, item *Item) (Outcome, error) {
+		_, err := sessions[item.clusterName].SetValue(ctx, item.Path, nil, client.IfVersion(item.ValueVersion))
 		return OutcomeCleared, err
 	})
 }

@@ -42,7 +42,7 @@ func (c *BulkChange) ReleaseGrants(ctx context.Context, revokeGrant RevokeFunc) 
 		}
 		return OutcomeRevoking, err
 	}
-	if err := c.applyToUntouchedItems(ctx, revoke); err != nil {
+	if err := c.applyToRemainingItems(ctx, revoke); err != nil {
 		return err
 	}
 	return c.awaitGrantsReleased(ctx, revoke)
@@ -60,7 +60,7 @@ func (c *BulkChange) awaitGrantsReleased(ctx context.Context, revoke itemRequest
 		if pause == progressInterval {
 			c.Out.Notef("waiting for %d of %d grants to be released", pending, len(c.items))
 		}
-		if err := c.applyToUntouchedItems(ctx, revoke); err != nil {
+		if err := c.applyToRemainingItems(ctx, revoke); err != nil {
 			return err
 		}
 		if !cli.Sleep(ctx, pause) {

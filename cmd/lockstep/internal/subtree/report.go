@@ -65,7 +65,7 @@ func (c *BulkChange) printItems(format render.Format) error {
 func (item Item) formatLine() string {
 	g := item.Grant
 	if g == nil {
-		return fmt.Sprintf("%s (version %v)", item.Path, item.Version)
+		return fmt.Sprintf("%s (version %v)", item.Path, item.ValueVersion)
 	}
 	holder := fmt.Sprint("session ", g.Session)
 	switch {

@@ -13,7 +13,7 @@ import (
 
 // clusterSampleTimeout limits how long one slow cluster can delay a federation-wide sample. It allows time
 // for the remaining requests after a node's status request times out.
-const clusterSampleTimeout = multiread.StatusTimeout + 3*time.Second
+const clusterSampleTimeout = multiread.NodeStatusTimeout + 3*time.Second
 
 // sampleFederation samples every cluster in the federation and merges the results.
 func (s *Sampler) sampleFederation(ctx context.Context) (render.TopSample, error) {

@@ -53,7 +53,7 @@ func (s *Sampler) sampleCluster(ctx context.Context, c *client.Cluster) (render.
 	if err != nil {
 		return t, err
 	}
-	t.Principals = render.NewUsageList(access).Principals
+	t.Principals = render.NewPrincipalUsageList(access).Principals
 	return t, nil
 }
 

@@ -32,8 +32,8 @@ type evictionGroup struct {
 type trackedConn struct {
 	net.Conn
 	listener *limitListener
-	// untrackCert stops monitoring the client certificate. Only the connection's goroutine accesses it.
-	untrackCert func()
+	// stopCertMonitor stops monitoring the client certificate. Only the connection's goroutine accesses it.
+	stopCertMonitor func()
 	// cancelRequests cancels the connection's requests. It is needed because net/http does not detect a closed
 	// connection until the request body has been read.
 	cancelRequests context.CancelFunc

@@ -29,8 +29,8 @@ const (
 type Config struct {
 	// TLS is the configuration for incoming connections. If it is nil, the server uses plain HTTP.
 	TLS *tls.Config
-	// TrackCertificate, if not nil, closes a connection once its client certificate is no longer valid.
-	TrackCertificate func(*tls.Conn) (untrack func())
+	// MonitorClientCert, if not nil, closes a connection once its client certificate is no longer valid.
+	MonitorClientCert func(*tls.Conn) (untrack func())
 	// Access controls who may use the protected endpoints.
 	Access AccessControl
 	// PublicPaths lists the paths that do not require authentication.
@@ -38,7 +38,7 @@ type Config struct {
 }
 
 // Server is the admin HTTP server.
-type Server struct{ http http.Server }
+type Server struct{ httpServer http.Server }
 
 // New returns a server for handler.
 func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
@@ -53,17 +53,17 @@ func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
 	}}
 }
 
-// onConnState passes a TLS connection to TrackCertificate before its first request is served.
+// onConnState passes a TLS connection to MonitorClientCert before its first request is served.
 func (co Config) onConnState(accepted net.Conn, state http.ConnState) {
 	secured, ok := accepted.(*tls.Conn)
-	if !ok || co.TrackCertificate == nil {
+	if !ok || co.MonitorClientCert == nil {
 		return
 	}
 	switch c := secured.NetConn().(*trackedConn); {
-	case state == http.StateActive && c.untrackCert == nil:
-		c.untrackCert = co.TrackCertificate(secured)
-	case state == http.StateClosed && c.untrackCert != nil:
-		c.untrackCert()
+	case state == http.StateActive && c.stopCertMonitor == nil:
+		c.stopCertMonitor = co.MonitorClientCert(secured)
+	case state == http.StateClosed && c.stopCertMonitor != nil:
+		c.stopCertMonitor()
 	}
 }
 
@@ -95,11 +95,11 @@ func (p *requestPacer) wait(r *http.Request) {
 // Serve accepts connections until Close is called.
 func (s *Server) Serve(listener net.Listener) {
 	listener = &limitListener{Listener: listener, maxConns: MaxConnections}
-	if s.http.TLSConfig != nil {
-		listener = tls.NewListener(listener, s.http.TLSConfig)
+	if s.httpServer.TLSConfig != nil {
+		listener = tls.NewListener(listener, s.httpServer.TLSConfig)
 	}
-	_ = s.http.Serve(listener) // only returns once the server or listener is closed
+	_ = s.httpServer.Serve(listener) // only returns once the server or listener is closed
 }
 
 // Close closes the listener and all connections.
-func (s *Server) Close() error { return s.http.Close() }
+func (s *Server) Close() error { return s.httpServer.Close() }

@@ -299,7 +299,7 @@ func TestConnectionLimitEvictsOldest(t *testing.T) {
 // Rejected requests must be rate limited too, or unauthenticated clients could use them to consume CPU.
 func TestRequestsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		handler := New(Config{}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler
+		handler := New(Config{}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).httpServer.Handler
 		began := time.Now()
 		for range 251 {
 			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://attacker.example/metrics", nil))
@@ -334,7 +334,7 @@ func TestAnonymousConnectionsDoNotEvictAScraperAtTheSameAddress(t *testing.T) {
 
 func TestRejectedAndAbandonedRequestsDoNotDelayProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		handler := New(Config{PublicPaths: []string{"/healthz"}}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler
+		handler := New(Config{PublicPaths: []string{"/healthz"}}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).httpServer.Handler
 		serve := func(ctx context.Context, path string) {
 			defer func() { _ = recover() }() // http.ErrAbortHandler
 			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil))

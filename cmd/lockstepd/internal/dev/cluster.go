@@ -64,14 +64,14 @@ type Config struct {
 type Health struct {
 	// Leader is the ID of the leader, or empty if there is no leader with a quorum.
 	Leader string
-	// RespondingNodes is the number of nodes that responded to the health check.
-	RespondingNodes int
+	// RespondingNodeCount is the number of nodes that responded to the health check.
+	RespondingNodeCount int
 }
 
 // Deps are the dependencies of a cluster.
 type Deps struct {
-	// Binary is the path of the lockstepd executable.
-	Binary string
+	// BinaryPath is the path of the lockstepd executable.
+	BinaryPath string
 	// CheckHealth returns the health of a running cluster.
 	CheckHealth func(context.Context, localcluster.DirLayout, *localcluster.Topology) Health
 	// Out receives messages for the user and the nodes' output.
@@ -156,7 +156,7 @@ func (su *supervisor) addNodeProcesses(s clusterSpec, color bool) {
 			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(su.processes)%6, m.Node)
 		}
 		su.processes = append(su.processes, &nodeProcess{
-			nodeID: m.Node, binaryPath: su.deps.Binary, dirLayout: s.dirLayout,
+			nodeID: m.Node, binaryPath: su.deps.BinaryPath, dirLayout: s.dirLayout,
 			args:   s.dirLayout.ServeArgs(m.Node, su.deps.ServeArgs...),
 			output: &linePrefixer{mu: &su.outputMu, w: su.deps.Out, prefix: []byte(prefix)},
 			printf: su.printf,
@@ -264,7 +264,7 @@ func (su *supervisor) printBannerWhenHealthy(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case health.Leader != "" && health.RespondingNodes >= len(su.firstTopology.Members)-int(su.failedNodeCount.Load()):
+		case health.Leader != "" && health.RespondingNodeCount >= len(su.firstTopology.Members)-int(su.failedNodeCount.Load()):
 			if len(su.otherClusters) > 0 {
 				if err := setUpFederation(ctx, su.allClusters()); err != nil {
 					su.printf("Failed to set up the federation: %v. Run `lockstep routes` to check its state.", err)
@@ -276,7 +276,7 @@ func (su *supervisor) printBannerWhenHealthy(ctx context.Context) {
 		case !warned && time.Since(startedAt) > unhealthyWarningDelay:
 			warned = true
 			su.printf("The cluster is still unhealthy after %v: %d of %d nodes are up (leader: %s). Restart with --log-level info for details.",
-				unhealthyWarningDelay, health.RespondingNodes, len(su.firstTopology.Members), cmp.Or(health.Leader, "none"))
+				unhealthyWarningDelay, health.RespondingNodeCount, len(su.firstTopology.Members), cmp.Or(health.Leader, "none"))
 		}
 	}
 }
@@ -303,7 +303,7 @@ func (su *supervisor) formatBanner(h Health, took time.Duration) string {
 		}
 		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.AdminAddress, more)
 	}
-	lockstep := filepath.Join(filepath.Dir(su.deps.Binary), "lockstep")
+	lockstep := filepath.Join(filepath.Dir(su.deps.BinaryPath), "lockstep")
 	if wd, err := os.Getwd(); err == nil {
 		if relative, err := filepath.Rel(wd, lockstep); err == nil && !strings.HasPrefix(relative, "..") {
 			lockstep = "./" + relative

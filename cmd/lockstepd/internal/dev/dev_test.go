@@ -83,9 +83,9 @@ func newTestDeps(t *testing.T, out *syncBuffer) Deps {
 	program, err := os.Executable()
 	require.NoError(t, err)
 	return Deps{
-		Binary: program,
+		BinaryPath: program,
 		CheckHealth: func(_ context.Context, _ localcluster.DirLayout, p *localcluster.Topology) Health {
-			return Health{Leader: p.Members[0].Node, RespondingNodes: strings.Count(out.String(), "serves")}
+			return Health{Leader: p.Members[0].Node, RespondingNodeCount: strings.Count(out.String(), "serves")}
 		},
 		Out: out,
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // clientFileNames lists the files in the client directory that a client needs in order to connect.
-var clientFileNames = []string{"endpoints", pki.CAFile, pki.ClientFile, pki.ClientKeyFile}
+var clientFileNames = []string{"endpoints", pki.CAFile, pki.ClientCertFile, pki.ClientKeyFile}
 
 // exposeOnAllInterfaces makes the cluster usable from other containers and machines. It passes flags instead of
 // editing the configuration files, so a node that is started by hand still listens on loopback.
@@ -61,9 +61,9 @@ func listenOnAllInterfaces(port uint16) (net.Listener, error) {
 	return net.Listen("tcp", fmt.Sprintf(":%d", port))
 }
 
-// withClientFiles serves clientFileNames under /client/, for CI jobs that cannot share a volume with the
+// withClientFileServer serves clientFileNames under /client/, for CI jobs that cannot share a volume with the
 // cluster. Callers of api already act as the operator, so the key grants no additional permissions.
-func withClientFiles(layout localcluster.DirLayout, api http.Handler) http.Handler {
+func withClientFileServer(layout localcluster.DirLayout, api http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, ok := strings.CutPrefix(r.URL.Path, "/client/")
 		if !ok || r.Method != http.MethodGet || !slices.Contains(clientFileNames, name) {

@@ -21,8 +21,8 @@ const (
 	// delay doubles with each restart.
 	minRestartBackoff = 250 * time.Millisecond
 	maxRestartBackoff = 10 * time.Second
-	// backoffResetUptime is how long a child must run before its restart delay is reset.
-	backoffResetUptime = 30 * time.Second
+	// uptimeToResetBackoff is how long a child must run before its restart delay is reset.
+	uptimeToResetBackoff = 30 * time.Second
 )
 
 // nodeProcess is a supervised node process.
@@ -57,7 +57,7 @@ func (p *nodeProcess) supervise(ctx context.Context) error {
 		if !exit.ShouldRestart() {
 			return fmt.Errorf("%s %s", p.nodeID, exit.Description())
 		}
-		if time.Since(startedAt) > backoffResetUptime {
+		if time.Since(startedAt) > uptimeToResetBackoff {
 			backoff = minRestartBackoff
 		}
 		p.printf("%s %s; restarting it in %v", p.nodeID, exit.Description(), backoff)

@@ -31,7 +31,7 @@ func servePlaintextHTTP(layout localcluster.DirLayout, topology *localcluster.To
 	}
 	proxy := uiproxy.NewProxy(uiproxy.ClusterConfig{Addresses: topology.LocalAddresses, Credentials: layout.LoadClientCredentials})
 	if topology.AdvertiseHost != "" {
-		server = uiproxy.Serve(listener, withClientFiles(layout, proxy), topology.AdvertiseHost)
+		server = uiproxy.Serve(listener, withClientFileServer(layout, proxy), topology.AdvertiseHost)
 		return "http://" + localcluster.WithHost(listener.Addr().String(), topology.AdvertiseHost), server, nil
 	}
 	return "http://" + listener.Addr().String(), uiproxy.Serve(listener, proxy), nil

@@ -14,16 +14,16 @@ var (
 
 var (
 	// latencyBuckets holds the buckets for internal latencies, from 0.1 ms to 10 s.
-	latencyBuckets = append(bucketsForDecades(-4, 1, fineBucketSteps), 10)
+	latencyBuckets = append(bucketsForPowersOfTen(-4, 1, fineBucketSteps), 10)
 	// waitAndHoldBuckets holds the buckets for wait and hold durations, from 0.1 ms to 18 h. Each
 	// bucket adds one series per namespace.
-	waitAndHoldBuckets = slices.Concat(bucketsForDecades(-4, -3, coarseBucketSteps),
-		bucketsForDecades(-3, 2, fineBucketSteps), bucketsForDecades(2, 5, coarseBucketSteps))
+	waitAndHoldBuckets = slices.Concat(bucketsForPowersOfTen(-4, -3, coarseBucketSteps),
+		bucketsForPowersOfTen(-3, 2, fineBucketSteps), bucketsForPowersOfTen(2, 5, coarseBucketSteps))
 )
 
-// bucketsForDecades returns bucket boundaries from 10^from seconds up to, but excluding, 10^to. It computes them
+// bucketsForPowersOfTen returns bucket boundaries from 10^from seconds up to, but excluding, 10^to. It computes them
 // in whole microseconds to avoid floating-point noise in labels.
-func bucketsForDecades(from, to int, percents []float64) (bounds []float64) {
+func bucketsForPowersOfTen(from, to int, percents []float64) (bounds []float64) {
 	for exponent := from; exponent < to; exponent++ {
 		for _, percent := range percents {
 			microseconds := percent * math.Pow10(exponent+4)

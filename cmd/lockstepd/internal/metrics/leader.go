@@ -17,21 +17,21 @@ import (
 // leaderMetrics records metrics for entries applied while this node is the leader. Its maps are only
 // accessed by the apply goroutine.
 type leaderMetrics struct {
-	commitDuration, commandsPerEntry, handoffDuration prometheus.Observer
-	commandsApplied                                   counterCache[reflect.Type]
-	commandsRejected                                  counterCache[engine.Reason]
-	leasesEnded                                       counterCache[engine.EndReason]
-	staleTokenRejections                              *prometheus.CounterVec
-	countersByEventKind                               map[engine.EventKind]prometheus.Counter
-	acquireDuration, holdDuration, queueLength        *prometheus.HistogramVec
-	waitsFailed, grantsEnded                          *prometheus.CounterVec
-	leasesExpired                                     *prometheus.CounterVec
-	tryLocksRejected                                  *prometheus.CounterVec
-	rateLimitDecisions, runsEnded                     *prometheus.CounterVec
-	lastFailedRunTime                                 *prometheus.GaugeVec
-	alertIgnoredPaths                                 engine.IgnoredPaths
-	namespaceLabels                                   *namespaceLabels
-	metricsByNamespace                                map[string]*namespaceMetrics
+	commitDuration, commandsPerEntry, lockHandoffDuration prometheus.Observer
+	commandsApplied                                       counterCache[reflect.Type]
+	commandsRejected                                      counterCache[engine.Reason]
+	leasesEnded                                           counterCache[engine.EndReason]
+	staleTokenRejections                                  *prometheus.CounterVec
+	countersByEventKind                                   map[engine.EventKind]prometheus.Counter
+	acquireDuration, holdDuration, queueLength            *prometheus.HistogramVec
+	waitsFailed, grantsEnded                              *prometheus.CounterVec
+	leasesExpired                                         *prometheus.CounterVec
+	tryLocksRejected                                      *prometheus.CounterVec
+	rateLimitDecisions, jobRunsEnded                      *prometheus.CounterVec
+	lastJobFailureTime                                    *prometheus.GaugeVec
+	alertIgnoredPaths                                     engine.IgnoredPaths
+	namespaceLabels                                       *namespaceLabels
+	metricsByNamespace                                    map[string]*namespaceMetrics
 }
 
 var _ nodes.MetricsObserver = (*Metrics)(nil)
@@ -45,7 +45,7 @@ func newLeaderMetrics(m *Metrics) leaderMetrics {
 			"Latency from sealing a command batch to applying it on the leader.", latencyBuckets).WithLabelValues(),
 		commandsPerEntry: m.registerHistogram("lockstep_commit_commands",
 			"Number of commands per committed log entry.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues(),
-		handoffDuration: m.registerHistogram("lockstep_handoff_duration_seconds",
+		lockHandoffDuration: m.registerHistogram("lockstep_handoff_duration_seconds",
 			"Latency from sealing the batch that releases a lock to granting it to the next waiter.", latencyBuckets).WithLabelValues(),
 		commandsApplied: newCounterCache(m.registerCounter("lockstep_commands_total",
 			"Total number of commands applied by the leader.", "command"), commandLabel),
@@ -82,11 +82,11 @@ func newLeaderMetrics(m *Metrics) leaderMetrics {
 		rateLimitDecisions: m.registerCounter("lockstep_rate_limit_decisions_total",
 			"Total number of rate limit decisions: `allowed`, `denied` or `queued`. Each poll by a waiter is counted.",
 			namespaceLabelName, "decision"),
-		runsEnded: m.registerCounter("lockstep_runs_ended_total",
+		jobRunsEnded: m.registerCounter("lockstep_runs_ended_total",
 			"Total number of run attempts by outcome: `succeeded`, `failed` or `unfinished`. Outcomes reported late are counted again.",
 			namespaceLabelName,
 			"outcome"),
-		lastFailedRunTime: m.registerGauge("lockstep_last_failed_run_timestamp_seconds",
+		lastJobFailureTime: m.registerGauge("lockstep_last_failed_run_timestamp_seconds",
 			"Unix time of the last failed or unfinished run recorded by this leader.", namespaceLabelName),
 		alertIgnoredPaths:  m.alertIgnoredPaths,
 		namespaceLabels:    &namespaceLabels{labeledNamespaces: map[string]bool{}},
@@ -103,7 +103,7 @@ func newLeaderMetrics(m *Metrics) leaderMetrics {
 
 // ObserveLeaderApply implements nodes.MetricsObserver.
 func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.AppliedEntry, now engine.LogTime) {
-	l := &m.leader
+	l := &m.leaderMetrics
 	sealedAt := a.Entry.Time
 	if sealedAt == 0 {
 		sealedAt = now // the entry was not timestamped by this leader
@@ -115,7 +115,7 @@ func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.AppliedEntry, 
 		l.recordCommand(c, a.Outcome.Results[i])
 	}
 	for i := range a.Outcome.RunChanges {
-		l.recordRunChange(&a.Outcome.RunChanges[i])
+		l.recordJobRunEnd(&a.Outcome.RunChanges[i])
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
@@ -133,7 +133,7 @@ func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.AppliedEntry, 
 
 // RecordFailedTryLock implements serve.RequestMeter.
 func (m *Metrics) RecordFailedTryLock(path string) {
-	m.leader.tryLocksRejected.WithLabelValues(m.leader.namespaceLabels.labelFor(lockpath.Namespace(path))).Inc()
+	m.leaderMetrics.tryLocksRejected.WithLabelValues(m.leaderMetrics.namespaceLabels.labelFor(lockpath.Namespace(path))).Inc()
 }
 
 // recordCommand counts a command and its result.
@@ -160,7 +160,7 @@ func (l *leaderMetrics) recordEvent(ev *engine.Event, sealedAt, now engine.LogTi
 		start := sealedAt
 		if ev.Waiter != 0 {
 			start = ev.StartedAt
-			l.handoffDuration.Observe(secondsBetween(sealedAt, now))
+			l.lockHandoffDuration.Observe(secondsBetween(sealedAt, now))
 		}
 		l.metricsForPath(ev.Path).acquireDuration.Observe(secondsBetween(start, now))
 	case engine.EventGrantEnded:

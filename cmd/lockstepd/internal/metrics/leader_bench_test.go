@@ -43,9 +43,9 @@ func BenchmarkScrape(b *testing.B) {
 	}
 	m.SetDataSources(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },
-		ReplicationLag: func() serve.ReplicationLag { return serve.ReplicationLag{} }, RejectedCertificates: func() uint64 { return 0 },
-		BlockedRequests: func() serve.BlockingAges { return serve.BlockingAges{} }, Capacity: func() capacity.UsageReport { return nil },
-		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
+		ReplicationLag: func() serve.ReplicationLag { return serve.ReplicationLag{} }, RejectedCertCount: func() uint64 { return 0 },
+		BlockedRequests: func() serve.BlockingAges { return serve.BlockingAges{} }, CapacityUsage: func() capacity.UsageReport { return nil },
+		DiskFreeBytes: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})
 	for b.Loop() {
 		m.Handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/metrics", nil))

@@ -32,20 +32,20 @@ type Certificate struct {
 
 // Deps holds the data sources read at scrape time. All fields are required.
 type Deps struct {
-	Node, Cluster, Version string
+	NodeID, ClusterName, Version string
 	// Stats returns the node's counters, and Problems its health.
 	Stats    func() nodes.Stats
 	Problems func() health.Problems
-	// Capacity returns the usage of all limits.
-	Capacity func() capacity.UsageReport
+	// CapacityUsage returns the usage of all limits.
+	CapacityUsage func() capacity.UsageReport
 	// BlockedRequests returns the waiting requests and the grants blocking them.
 	BlockedRequests func() serve.BlockingAges
 	// ReplicationLag queries the leader for this node's replication lag.
 	ReplicationLag func() serve.ReplicationLag
-	// RejectedCertificates returns the number of connections rejected because of a bad certificate.
-	RejectedCertificates func() uint64
-	// DiskFree returns the available space on the data volume, in bytes.
-	DiskFree func() (uint64, error)
+	// RejectedCertCount returns the number of connections rejected because of a bad certificate.
+	RejectedCertCount func() uint64
+	// DiskFreeBytes returns the available space on the data volume, in bytes.
+	DiskFreeBytes func() (uint64, error)
 	// Certificates returns the certificates in use.
 	Certificates func() []Certificate
 }
@@ -57,10 +57,10 @@ type Metrics struct {
 	descriptions      []Description
 	alertIgnoredPaths engine.IgnoredPaths
 
-	leader            leaderMetrics
-	requests          *requestMetrics
+	leaderMetrics     leaderMetrics
+	requestMetrics    *requestMetrics
 	heartbeatDuration prometheus.Observer
-	expiryLag         prometheus.Observer
+	sessionExpiryLag  prometheus.Observer
 	logWriteDuration  prometheus.Observer
 	logEntriesWritten prometheus.Counter
 	// backupStatus is nil if scheduled backups are disabled.
@@ -71,10 +71,10 @@ type Metrics struct {
 // with InstrumentLogStore. ignore is the value of alerts.ignore.
 func New(ignore ...string) *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry(), alertIgnoredPaths: ignore}
-	m.leader, m.requests = newLeaderMetrics(m), newRequestMetrics(m)
+	m.leaderMetrics, m.requestMetrics = newLeaderMetrics(m), newRequestMetrics(m)
 	m.heartbeatDuration = m.registerHistogram("lockstep_heartbeat_duration_seconds",
 		"Time taken by the leader to acknowledge a heartbeat.", latencyBuckets).WithLabelValues()
-	m.expiryLag = m.registerHistogram("lockstep_expiry_lag_seconds",
+	m.sessionExpiryLag = m.registerHistogram("lockstep_expiry_lag_seconds",
 		"Time taken by the leader to detect that a session's deadline has passed.", latencyBuckets).WithLabelValues()
 	m.logWriteDuration = m.registerHistogram("lockstep_log_write_duration_seconds",
 		"Latency of Raft log writes, including fsync.", latencyBuckets).WithLabelValues()
@@ -99,7 +99,7 @@ func (m *Metrics) Handler() http.Handler {
 func (m *Metrics) ObserveHeartbeat(took time.Duration) { m.heartbeatDuration.Observe(took.Seconds()) }
 
 // ObserveExpiry implements nodes.MetricsObserver.
-func (m *Metrics) ObserveExpiry(late time.Duration) { m.expiryLag.Observe(late.Seconds()) }
+func (m *Metrics) ObserveExpiry(late time.Duration) { m.sessionExpiryLag.Observe(late.Seconds()) }
 
 // SetBackupStatus updates the scheduled backup metrics. The caller must not modify state afterward.
 func (m *Metrics) SetBackupStatus(state *lockstepv1.ScheduledBackups) { m.backupStatus.Store(state) }

@@ -32,12 +32,12 @@ import (
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	m.SetDataSources(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.HealthProblems,
+		NodeID: "n1", ClusterName: "test", Version: "v1", Stats: node.Stats, Problems: node.HealthProblems,
 		ReplicationLag: node.Lag, BlockedRequests: node.BlockingAges,
-		Capacity:             node.Capacity,
-		RejectedCertificates: func() uint64 { return 7 },
-		DiskFree:             func() (uint64, error) { return 4 << 30, nil },
-		Certificates:         func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
+		CapacityUsage:     node.Capacity,
+		RejectedCertCount: func() uint64 { return 7 },
+		DiskFreeBytes:     func() (uint64, error) { return 4 << 30, nil },
+		Certificates:      func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
 	})
 	w := httptest.NewRecorder()
 	m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -152,7 +152,7 @@ func TestNamespaceLabelCardinalityIsLimited(t *testing.T) {
 		}}}, 0)
 	}
 	series := make(chan prometheus.Metric, 100*MaxNamespaceLabels)
-	m.leader.acquireDuration.Collect(series)
+	m.leaderMetrics.acquireDuration.Collect(series)
 	assert.Len(t, series, MaxNamespaceLabels+1)
 }
 
@@ -165,8 +165,8 @@ func TestScrapeSucceedsWhenDiskQueryFails(t *testing.T) {
 		m := New()
 		m.SetDataSources(Deps{
 			Stats: c.Node("n1").Stats, Problems: c.Node("n1").HealthProblems, Certificates: func() []Certificate { return nil },
-			ReplicationLag: c.Node("n1").Lag, BlockedRequests: c.Node("n1").BlockingAges, RejectedCertificates: func() uint64 { return 0 },
-			DiskFree: func() (uint64, error) { return 0, errors.New("broken") }, Capacity: c.Node("n1").Capacity,
+			ReplicationLag: c.Node("n1").Lag, BlockedRequests: c.Node("n1").BlockingAges, RejectedCertCount: func() uint64 { return 0 },
+			DiskFreeBytes: func() (uint64, error) { return 0, errors.New("broken") }, CapacityUsage: c.Node("n1").Capacity,
 		})
 		w := httptest.NewRecorder()
 		m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))

@@ -93,7 +93,7 @@ func (l *leaderMetrics) newNamespaceMetrics(name string) *namespaceMetrics {
 		queueLength:        l.queueLength.WithLabelValues(name),
 		leasesExpired:      l.leasesExpired.WithLabelValues(name),
 		rateLimitDecisions: newCounterCache(l.rateLimitDecisions.MustCurryWith(labels), func(decision string) string { return decision }),
-		jobRunsEnded:       newCounterCache(l.runsEnded.MustCurryWith(labels), reasonLabel[engine.RunState]),
+		jobRunsEnded:       newCounterCache(l.jobRunsEnded.MustCurryWith(labels), reasonLabel[engine.RunState]),
 		label:              name,
 	}
 	// Initialize the series used by alerts, because Prometheus misses the first increase of a new series.

@@ -21,16 +21,16 @@ func (l *leaderMetrics) recordRateLimitDecision(c *engine.TakePermits, d *engine
 	l.metricsForPath(c.Limits[0].Path).rateLimitDecisions.get(decision).Inc()
 }
 
-// recordRunChange updates the metrics when a run-once job ends. It also records the time of the last
+// recordJobRunEnd updates the metrics when a run-once job ends. It also records the time of the last
 // failure for alerting. A counter would not be enough, because Prometheus misses an increase that
 // happens before the series is first scraped.
-func (l *leaderMetrics) recordRunChange(run *engine.RunChange) {
+func (l *leaderMetrics) recordJobRunEnd(run *engine.RunChange) {
 	if run.Deleted || run.State == engine.RunRunning {
 		return
 	}
 	n := l.metricsForPath(run.Path)
 	n.jobRunsEnded.get(run.State).Inc()
 	if run.State != engine.RunSucceeded {
-		l.lastFailedRunTime.WithLabelValues(n.label).Set(float64(time.Now().Unix()))
+		l.lastJobFailureTime.WithLabelValues(n.label).Set(float64(time.Now().Unix()))
 	}
 }

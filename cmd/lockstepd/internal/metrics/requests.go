@@ -42,18 +42,18 @@ func newRequestMetrics(m *Metrics) *requestMetrics {
 
 // RecordRequest implements serve.RequestMeter.
 func (m *Metrics) RecordRequest(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
-	m.requests.completedRequests[protocol][outcome].Inc()
+	m.requestMetrics.completedRequests[protocol][outcome].Inc()
 	if took != serve.LatencyNotMeasured {
-		m.requests.durationsByProtocol[protocol].Observe(took.Seconds())
+		m.requestMetrics.durationsByProtocol[protocol].Observe(took.Seconds())
 	}
 }
 
 // RecordLoginFailure implements serve.RequestMeter.
 func (m *Metrics) RecordLoginFailure(protocol serve.Protocol) {
-	m.requests.failedLogins[protocol].Add(1)
+	m.requestMetrics.failedLogins[protocol].Add(1)
 }
 
 // RecordRedisError implements serve.RequestMeter.
 func (m *Metrics) RecordRedisError(reason string) {
-	m.requests.redisErrors.WithLabelValues(reason).Inc()
+	m.requestMetrics.redisErrors.WithLabelValues(reason).Inc()
 }

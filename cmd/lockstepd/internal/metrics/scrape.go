@@ -22,7 +22,7 @@ type scrapeData struct {
 	stats          nodes.Stats
 	problems       health.Problems
 	replicationLag serve.ReplicationLag
-	capacity       capacity.UsageReport
+	capacityUsage  capacity.UsageReport
 	// oldestWaitAges and oldestBlockingGrantAges are keyed by namespace.
 	oldestWaitAges, oldestBlockingGrantAges map[string]time.Duration
 	// failedLogins is keyed by protocol.
@@ -47,7 +47,7 @@ func (d *scrapeData) reportAll(metric declareMetricFunc) {
 	s := &d.stats
 	gauge("lockstep_leader", "Whether this node is the leader (1) or not (0).", boolToFloat(s.IsServingAsLeader))
 	gauge("lockstep_ready", "Whether this node can serve clients (1) or not (0). Matches `/readyz`.",
-		boolToFloat(len(d.problems.NodeFailures(d.deps.Node)) == 0))
+		boolToFloat(len(d.problems.NodeFailures(d.deps.NodeID)) == 0))
 	problem := metric("lockstep_problem", KindGauge, "Whether this node is reporting the given health problem (1) or not (0).", "code",
 		"severity")
 	for _, code := range health.NodeLocalCodes() {
@@ -89,7 +89,7 @@ func (d *scrapeData) reportAll(metric declareMetricFunc) {
 	build := metric("lockstep_build_info", KindGauge, "Build information. The value is always 1.", "version", "go_version")
 	build(1, d.deps.Version, runtime.Version())
 	node := metric("lockstep_node_info", KindGauge, "Node ID and cluster name. The value is always 1.", "node", "cluster")
-	node(1, d.deps.Node, d.deps.Cluster)
+	node(1, d.deps.NodeID, d.deps.ClusterName)
 	connections := metric("lockstep_client_connections", KindGauge,
 		"Number of client connections, either `direct` or `relayed` to the leader by other nodes.", "route")
 	connections(float64(s.DirectClients), "direct")
@@ -122,7 +122,7 @@ func (d *scrapeData) reportAll(metric declareMetricFunc) {
 func (d *scrapeData) reportCapacity(metric declareMetricFunc) {
 	used := metric("lockstep_capacity_used", KindGauge, "Current usage of a limited resource, as a count or in bytes.", "limit")
 	limit := metric("lockstep_capacity_limit", KindGauge, "Value of `lockstep_capacity_used` at which requests are rejected.", "limit")
-	for l, u := range d.capacity {
+	for l, u := range d.capacityUsage {
 		used(float64(u.Used), l.Name)
 		limit(float64(u.Limit), l.Name)
 	}
@@ -200,17 +200,17 @@ func (s *scrapeCollector) Describe(ch chan<- *prometheus.Desc) {
 func (s *scrapeCollector) Collect(ch chan<- prometheus.Metric) {
 	deps := s.metrics.deps
 	r := scrapeData{
-		deps: deps, replicationLag: deps.ReplicationLag(), stats: deps.Stats(), problems: deps.Problems(), capacity: deps.Capacity(),
+		deps: deps, replicationLag: deps.ReplicationLag(), stats: deps.Stats(), problems: deps.Problems(), capacityUsage: deps.CapacityUsage(),
 	}
-	blocked, labels := deps.BlockedRequests(), s.metrics.leader.namespaceLabels
+	blocked, labels := deps.BlockedRequests(), s.metrics.leaderMetrics.namespaceLabels
 	r.oldestWaitAges = labels.oldestAgeByNamespace(blocked.WaitAges, s.metrics.alertIgnoredPaths)
 	r.oldestBlockingGrantAges = labels.oldestAgeByNamespace(blocked.GrantAges, s.metrics.alertIgnoredPaths)
-	r.failedLogins = map[string]uint64{"tls": deps.RejectedCertificates()}
+	r.failedLogins = map[string]uint64{"tls": deps.RejectedCertCount()}
 	for _, protocol := range []serve.Protocol{serve.ProtocolHTTP, serve.ProtocolRedis} {
-		r.failedLogins[protocol.String()] = s.metrics.requests.failedLogins[protocol].Load()
+		r.failedLogins[protocol.String()] = s.metrics.requestMetrics.failedLogins[protocol].Load()
 	}
 	r.backupStatus, r.certificates = s.metrics.backupStatus.Load(), deps.Certificates()
-	if free, err := deps.DiskFree(); err == nil {
+	if free, err := deps.DiskFreeBytes(); err == nil {
 		r.diskFreeBytes = &free
 	}
 	r.reportAll(func(name string, kind Kind, _ string, _ ...string) emitSampleFunc {

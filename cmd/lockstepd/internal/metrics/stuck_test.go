@@ -13,5 +13,5 @@ import (
 func TestStuckAlertUsesTheServerThreshold(t *testing.T) {
 	rules, err := os.ReadFile("../../../../packaging/prometheus/alerts.yaml")
 	require.NoError(t, err)
-	require.Contains(t, string(rules), fmt.Sprintf("(lockstep_oldest_blocking_grant_seconds) > %.0f\n", engine.StuckThreshold.Seconds()))
+	require.Contains(t, string(rules), fmt.Sprintf("(lockstep_oldest_blocking_grant_seconds) > %.0f\n", engine.StuckLockThreshold.Seconds()))
 }

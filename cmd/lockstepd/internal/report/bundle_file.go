@@ -20,9 +20,9 @@ const (
 )
 
 type bundleFile struct {
-	name  string
-	write func(*redactingWriter)
-	// isCollecting is set while write is in progress. After a timeout, write may still be running when
+	name          string
+	writeContents func(*redactingWriter)
+	// isCollecting is set during writeContents. After a timeout, that call may still be running when
 	// the next report starts.
 	isCollecting atomic.Bool
 }
@@ -42,7 +42,7 @@ func (f *bundleFile) collect(s secretScrubber) []byte {
 			f.isCollecting.Store(false)
 			done <- out.buffer.Bytes()
 		}()
-		f.write(&out)
+		f.writeContents(&out)
 	}()
 	select {
 	case contents := <-done:

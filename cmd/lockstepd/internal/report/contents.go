@@ -21,18 +21,18 @@ func (r *Reporter) defineFiles() []*bundleFile {
 		return func(out *redactingWriter) { write(out, node.Replica().View()) }
 	}
 	return []*bundleFile{
-		{name: "goroutines.txt", write: writeGoroutines},
-		{name: "log.txt", write: r.writeLog},
-		{name: "configuration.txt", write: func(out *redactingWriter) { out.writeText(r.deps.Configuration) }},
-		{name: "events-notable.jsonl", write: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.notableEvents)) }},
-		{name: "events-routine.jsonl", write: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.routineEvents)) }},
-		{name: "metrics.txt", write: r.writeMetrics},
-		{name: "status.json", write: func(out *redactingWriter) { out.writeProto(proto.CloneOf(node.Status())) }},
-		{name: "blocked.json", write: func(out *redactingWriter) { out.writeProto(node.WaitGraph()) }},
-		{name: "locks.jsonl", write: state(writeLocks)},
-		{name: "sessions.jsonl", write: state(writeSessions)},
-		{name: "deadlocks.jsonl", write: state(writeDeadlocks)},
-		{name: "policies.jsonl", write: state(writePolicies)},
+		{name: "goroutines.txt", writeContents: writeGoroutines},
+		{name: "log.txt", writeContents: r.writeLog},
+		{name: "configuration.txt", writeContents: func(out *redactingWriter) { out.writeText(r.deps.Configuration) }},
+		{name: "events-notable.jsonl", writeContents: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.notableEvents)) }},
+		{name: "events-routine.jsonl", writeContents: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.routineEvents)) }},
+		{name: "metrics.txt", writeContents: r.writeMetrics},
+		{name: "status.json", writeContents: func(out *redactingWriter) { out.writeProto(proto.CloneOf(node.Status())) }},
+		{name: "blocked.json", writeContents: func(out *redactingWriter) { out.writeProto(node.WaitGraph()) }},
+		{name: "locks.jsonl", writeContents: state(writeLocks)},
+		{name: "sessions.jsonl", writeContents: state(writeSessions)},
+		{name: "deadlocks.jsonl", writeContents: state(writeDeadlocks)},
+		{name: "policies.jsonl", writeContents: state(writePolicies)},
 	}
 }
 
@@ -43,7 +43,7 @@ func writeGoroutines(out *redactingWriter) {
 }
 
 func (r *Reporter) writeLog(out *redactingWriter) {
-	for _, line := range slices.Backward(r.deps.Log.copyLines()) {
+	for _, line := range slices.Backward(r.deps.LogBuffer.copyLines()) {
 		out.writeText(line)
 	}
 }

@@ -14,8 +14,8 @@ import (
 type Deps struct {
 	Node          *nodes.Node
 	MetricSamples func() []metrics.Sample
-	// Log holds the node's recent log lines.
-	Log *LogBuffer
+	// LogBuffer holds the node's recent log lines.
+	LogBuffer *LogBuffer
 	// Version and Configuration are the build version and the effective settings.
 	Version, Configuration string
 	// Environment is the process environment. It is only used to find secrets to redact, and is not

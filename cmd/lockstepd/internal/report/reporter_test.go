@@ -31,7 +31,7 @@ func readZipFile(t *testing.T, report []byte, name string) string {
 func TestReportHasRecentEventsAndWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{NodeCount: 1})
-		r := New(Deps{Node: c.Node("n1"), MetricSamples: func() []metrics.Sample { return nil }, Log: new(LogBuffer)})
+		r := New(Deps{Node: c.Node("n1"), MetricSamples: func() []metrics.Sample { return nil }, LogBuffer: new(LogBuffer)})
 		holder, waiter := c.Session(t), c.Session(t)
 		_, err := holder.Lock("/deploy").Acquire(t.Context())
 		require.NoError(t, err)
@@ -56,12 +56,12 @@ func TestReportHasRecentEventsAndWaiters(t *testing.T) {
 
 func TestFileCollectionSurvivesHangPanicAndOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hangs := bundleFile{write: func(*redactingWriter) { <-t.Context().Done() }}
+		hangs := bundleFile{writeContents: func(*redactingWriter) { <-t.Context().Done() }}
 		assert.Contains(t, string(hangs.collect(nil)), "timed out")
 		assert.Contains(t, string(hangs.collect(nil)), "from an earlier report")
-		panics := bundleFile{write: func(*redactingWriter) { panic("broken") }}
+		panics := bundleFile{writeContents: func(*redactingWriter) { panic("broken") }}
 		assert.Contains(t, string(panics.collect(nil)), "panic: broken")
-		endless := bundleFile{write: func(out *redactingWriter) {
+		endless := bundleFile{writeContents: func(out *redactingWriter) {
 			for hasSpace := true; hasSpace; {
 				hasSpace = out.writeText(strings.Repeat("x", 1000))
 			}

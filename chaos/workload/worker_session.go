@@ -13,38 +13,38 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// sessionSlot holds a session used by one or more workers.
-type sessionSlot struct {
+// workerSession holds a session used by one or more workers.
+type workerSession struct {
 	process *clientProcess
 	// ownerName is the name under which the session is published.
 	ownerName     string
 	isUnpublished bool
-	// userCount counts the workers that are not done yet.
-	userCount slotUserCount
+	// refCount counts the workers that are not done yet.
+	refCount sessionRefCount
 
-	// lockCh is a semaphore held while opening, closing or abandoning the session.
-	lockCh         chan struct{}
+	// lifecycleSem is a semaphore held while opening, closing or abandoning the session.
+	lifecycleSem   chan struct{}
 	mu             sync.Mutex
 	currentSession *client.Session
 
-	// nextCluster is the cluster for the next session, or nil for the home cluster. It is guarded by
-	// lockCh.
-	nextCluster *client.Cluster
+	// nextSessionCluster is the cluster for the next session, or nil for the home cluster. It is guarded by
+	// lifecycleSem.
+	nextSessionCluster *client.Cluster
 }
 
-func newSessionSlot(p *clientProcess, worker string) *sessionSlot {
-	return &sessionSlot{process: p, ownerName: worker, lockCh: make(chan struct{}, 1), userCount: slotUserCount{zeroCh: make(chan struct{})}}
+func newWorkerSession(p *clientProcess, worker string) *workerSession {
+	return &workerSession{process: p, ownerName: worker, lifecycleSem: make(chan struct{}, 1), refCount: sessionRefCount{zeroCh: make(chan struct{})}}
 }
 
-// slotUserCount counts the workers that use a session slot.
-type slotUserCount struct {
+// sessionRefCount counts the workers that use a workerSession.
+type sessionRefCount struct {
 	mu     sync.Mutex
 	count  int
 	zeroCh chan struct{} // closed when the last user has left
 }
 
 // Add adds n to the count.
-func (u *slotUserCount) Add(n int) {
+func (u *sessionRefCount) Add(n int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.count += n
@@ -54,22 +54,22 @@ func (u *slotUserCount) Add(n int) {
 }
 
 // Done subtracts one from the count.
-func (u *slotUserCount) Done() { u.Add(-1) }
+func (u *sessionRefCount) Done() { u.Add(-1) }
 
-// lock returns false if ctx is done first.
-func (s *sessionSlot) lock(ctx context.Context) bool {
+// lockLifecycle returns false if ctx is done first.
+func (s *workerSession) lockLifecycle(ctx context.Context) bool {
 	select {
-	case s.lockCh <- struct{}{}:
+	case s.lifecycleSem <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-func (s *sessionSlot) unlock() { <-s.lockCh }
+func (s *workerSession) unlockLifecycle() { <-s.lifecycleSem }
 
 // liveSession returns the current session, or nil if it has expired or been closed.
-func (s *sessionSlot) liveSession() *client.Session {
+func (s *workerSession) liveSession() *client.Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.currentSession == nil || s.currentSession.Context().Err() != nil {
@@ -78,19 +78,19 @@ func (s *sessionSlot) liveSession() *client.Session {
 	return s.currentSession
 }
 
-func (s *sessionSlot) setSession(session *client.Session) {
+func (s *workerSession) setSession(session *client.Session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.currentSession = session
 }
 
-// ensureSession returns the slot's session. If none is alive, it opens one with the plan's settings, and
+// ensureSession returns the current session. If none is alive, it opens one with the plan's settings, and
 // returns nil if that fails.
-func (s *sessionSlot) ensureSession(ctx context.Context, worker string) *client.Session {
-	if !s.lock(ctx) {
+func (s *workerSession) ensureSession(ctx context.Context, worker string) *client.Session {
+	if !s.lockLifecycle(ctx) {
 		return nil
 	}
-	defer s.unlock()
+	defer s.unlockLifecycle()
 	if live := s.liveSession(); live != nil {
 		return live
 	}
@@ -98,7 +98,7 @@ func (s *sessionSlot) ensureSession(ctx context.Context, worker string) *client.
 }
 
 // openSessionLocked ends the current session and opens a new one.
-func (s *sessionSlot) openSessionLocked(ctx context.Context, worker string, ttl time.Duration, grace plan.GracePercent) *client.Session {
+func (s *workerSession) openSessionLocked(ctx context.Context, worker string, ttl time.Duration, grace plan.GracePercent) *client.Session {
 	s.endSessionLocked(ctx, worker)
 	settings := s.process.cfg.Plan.Settings.ForClient(s.process.cfg.ClientName)
 	ttl, grace = cmp.Or(ttl, settings.TTL), cmp.Or(grace, settings.Grace)
@@ -107,7 +107,7 @@ func (s *sessionSlot) openSessionLocked(ctx context.Context, worker string, ttl 
 	if gracePeriod > 0 {
 		options = append(options, client.WithGrace(gracePeriod))
 	}
-	cluster := cmp.Or(s.nextCluster, s.process.client.Home())
+	cluster := cmp.Or(s.nextSessionCluster, s.process.client.Home())
 	op := s.process.recordCall(history.Call{
 		Worker: worker, Operation: history.OpOpenSession, Cluster: cluster.Name(), TTL: ttl, Grace: gracePeriod,
 	})
@@ -134,7 +134,7 @@ func graceDuration(ttl time.Duration, g plan.GracePercent) time.Duration {
 }
 
 // registerSession records a new session and starts monitoring it.
-func (s *sessionSlot) registerSession(op uint64, session *client.Session) {
+func (s *workerSession) registerSession(op uint64, session *client.Session) {
 	c := clientapi.Of(session).Credential()
 	s.process.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: c.Session})
 	if !s.isUnpublished {
@@ -145,7 +145,7 @@ func (s *sessionSlot) registerSession(op uint64, session *client.Session) {
 }
 
 // endSessionLocked ends the current session if it is alive.
-func (s *sessionSlot) endSessionLocked(ctx context.Context, worker string) bool {
+func (s *workerSession) endSessionLocked(ctx context.Context, worker string) bool {
 	session := s.liveSession()
 	if session == nil {
 		return false
@@ -155,24 +155,24 @@ func (s *sessionSlot) endSessionLocked(ctx context.Context, worker string) bool 
 }
 
 // endSession ends the current session if it is alive, and waits for the response.
-func (s *sessionSlot) endSession(ctx context.Context, worker string) bool {
-	if !s.lock(ctx) {
+func (s *workerSession) endSession(ctx context.Context, worker string) bool {
+	if !s.lockLifecycle(ctx) {
 		return false
 	}
-	defer s.unlock()
+	defer s.unlockLifecycle()
 	return s.endSessionLocked(ctx, worker)
 }
 
-func (s *sessionSlot) abandonSession(ctx context.Context, worker string) bool {
+func (s *workerSession) abandonSession(ctx context.Context, worker string) bool {
 	return s.discardSession(ctx, worker, s.liveSession(), history.OpAbandonSession)
 }
 
-// discardSession ends or abandons a session, which need not be the slot's current one.
-func (s *sessionSlot) discardSession(ctx context.Context, worker string, session *client.Session, operation history.Operation) bool {
-	if session == nil || !s.lock(ctx) {
+// discardSession ends or abandons a session, which need not be the current one.
+func (s *workerSession) discardSession(ctx context.Context, worker string, session *client.Session, operation history.Operation) bool {
+	if session == nil || !s.lockLifecycle(ctx) {
 		return false
 	}
-	defer s.unlock()
+	defer s.unlockLifecycle()
 	if session == s.liveSession() {
 		s.setSession(nil)
 	}
@@ -183,7 +183,7 @@ func (s *sessionSlot) discardSession(ctx context.Context, worker string, session
 }
 
 func (p *clientProcess) endOrAbandonSession(ctx context.Context, worker string, session *client.Session, operation history.Operation) bool {
-	op := p.recordCall(withSession(session, history.Call{Worker: worker, Operation: operation}))
+	op := p.recordCall(callWithSession(session, history.Call{Worker: worker, Operation: operation}))
 	var err error
 	if operation == history.OpAbandonSession {
 		clientapi.Of(session).Abandon()
@@ -208,7 +208,7 @@ func (p *clientProcess) recordSessionEvents(session *client.Session) {
 			Cause: context.Cause(session.Context()).Error(), IsNotification: true,
 		})
 	})
-	p.eventConsumers.Go(func() {
+	p.eventConsumerWG.Go(func() {
 		for e := range events {
 			state := history.SessionState(e.State)
 			p.mu.Lock()
