@@ -274,7 +274,8 @@ func TestCertificateDoesNotImplyAdmin(t *testing.T) {
 		code, output := c.RunCLI(t, strings.Fields(line)...)
 		assert.Equal(t, 77, code, "%s: %s", line, output)
 	}
-	assert.Contains(t, runBashScript(t, c.DataDir, "lockstepd serve --check --config "+c.FileLayout().NodeConfigPath("n1")), "operators is empty")
+	assert.Contains(t, runBashScript(t, c.DataDir, "lockstepd serve --check --config "+c.FileLayout().NodeConfigPath("n1")),
+		"operators is empty")
 }
 
 func TestServeCheckWarnsOfUnusableNames(t *testing.T) {

@@ -35,7 +35,8 @@ func (st *state) snapshotRecordCounts() snapshotRecordCounts {
 	return snapshotRecordCounts{
 		hasACL: st.acl != nil, orphans: uint64(cow.Len(&st.orphanCreators)), sessions: uint64(cow.Len(&st.sessions)),
 		locks:   uint64(cow.Len(&st.locks)),
-		waiters: uint64(cow.Len(&st.waitersByID)), deadlockChecks: uint64(cow.Len(&st.deadlockChecks)), receipts: uint64(st.requestReceipts.Len()),
+		waiters: uint64(cow.Len(&st.waitersByID)), deadlockChecks: uint64(cow.Len(&st.deadlockChecks)),
+		receipts:     uint64(st.requestReceipts.Len()),
 		keyedRecords: uint64(cow.Len(&st.keyedRecords)), rateReceipts: uint64(st.rateReceipts.Len()),
 	}
 }

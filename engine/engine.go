@@ -75,8 +75,10 @@ func newEngine(st state) *Engine {
 		lockReader:   lockReader{state: st},
 		applyContext: applyContext{searchStepsByPrincipal: make(map[string]int)},
 		usageTracker: usageTracker{byPrincipal: make(map[string]*principalUsage)},
-		recordStore: keyedRecordStore{expiryIndex: cow.New[recordExpiryKey, struct{}](recordExpiryKey.compare),
-			activeRunsByToken: make(map[Token]RecordKey)},
+		recordStore: keyedRecordStore{
+			expiryIndex:       cow.New[recordExpiryKey, struct{}](recordExpiryKey.compare),
+			activeRunsByToken: make(map[Token]RecordKey),
+		},
 		receiptStore: requestReceiptStore{sequenceByHash: make(map[[32]byte]uint64)},
 		deadlockDetector: deadlockDetector{
 			waitersHoldingLocks: cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),

@@ -127,8 +127,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			e.lastWaiterID++
 			requested := []LockRequest{{Path: "/c", Mode: Shared}}
 			e.issueGrants(mutableSession(e, 3),
-				&waiter{id: e.lastWaiterID, session: 3, owner: 5, ownerAge: 1, requestedLocks: requested,
-					queueSlots: e.appendQueueSlots(nil, requested)})
+				&waiter{
+					id: e.lastWaiterID, session: 3, owner: 5, ownerAge: 1, requestedLocks: requested,
+					queueSlots: e.appendQueueSlots(nil, requested),
+				})
 			mutableSession(e, 3).waitOutcomes = nil
 		}},
 		{"NoGrantableWaiter", "waiter not woken", func(e *Engine) {

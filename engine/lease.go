@@ -295,8 +295,10 @@ func endedLeaseReceipt(reason EndReason) requestReceipt {
 }
 
 func rejectionReceipt(r *Rejected) requestReceipt {
-	return requestReceipt{rejectReason: r.Reason, endReason: r.EndReason, missingPermission: r.Permission,
-		exceededQuota: r.Quota, limitName: r.Limit, path: r.Path}
+	return requestReceipt{
+		rejectReason: r.Reason, endReason: r.EndReason, missingPermission: r.Permission,
+		exceededQuota: r.Quota, limitName: r.Limit, path: r.Path,
+	}
 }
 
 func (es *applyContext) rejectFromReceipt(r requestReceipt) Result {

@@ -367,7 +367,8 @@ func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
 		}
 		c.Await("the reads wait", func() bool { return resourceUsage(c, leader, fairshare.ResourceInFlightReads) >= reads/2 })
 		synctest.Wait()
-		assert.Greater(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes), resourceUsage(c, leader, fairshare.ResourceInFlightReads)*padding)
+		assert.Greater(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes),
+			resourceUsage(c, leader, fairshare.ResourceInFlightReads)*padding)
 		c.Await("the reads complete", func() bool { return resourceUsage(c, leader, fairshare.ResourceInFlightReads) == 0 })
 		assert.Less(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes), int64(reads/2*padding))
 	})

@@ -25,7 +25,9 @@ func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 				ops, _ := setUpACL(t, c)
 				follower := c.Followers()[0]
 				ann := func(serial string, issued int64) gatewayClient {
-					caller, err := c.Node(follower).AdmitGatewayClient(transport.Peer{Principal: "ann", CertSerial: serial, IssuedAt: time.Unix(issued, 0)})
+					caller, err := c.Node(follower).AdmitGatewayClient(transport.Peer{
+						Principal: "ann", CertSerial: serial, IssuedAt: time.Unix(issued, 0),
+					})
 					require.NoError(t, err)
 					return gatewayClient{caller, t}
 				}
@@ -61,7 +63,9 @@ func TestRequestQueuedBehindItsRevocationIsDropped(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		ops, _ := setUpACL(t, c)
 		admit := func(principal string) gatewayClient {
-			caller, err := c.Node(c.AwaitLeader()).AdmitGatewayClient(transport.Peer{Principal: principal, CertSerial: "ab", IssuedAt: time.Unix(1000, 0)})
+			caller, err := c.Node(c.AwaitLeader()).AdmitGatewayClient(transport.Peer{
+				Principal: principal, CertSerial: "ab", IssuedAt: time.Unix(1000, 0),
+			})
 			require.NoError(t, err)
 			return gatewayClient{caller, t}
 		}

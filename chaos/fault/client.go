@@ -36,7 +36,8 @@ var clientFaultKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-pause", Family: familyClient, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond, DurationClass: DurationClassNearTTL,
+		Name: "client-pause", Family: familyClient, RequiredCaps: CanPause, MinDuration: 50 * time.Millisecond,
+		DurationClass:   DurationClassNearTTL,
 		Guarantee:       guaranteeExclusion,
 		Description:     "a client process is paused, possibly for longer than its TTL",
 		HealDescription: "the process resumes and checks which grants are still valid",
@@ -52,7 +53,8 @@ var clientFaultKinds = []Kind{
 		HealDescription: "the process runs without interruption",
 		params:          []paramDef{clientParam, pauseDurationParam, timeBetweenPausesParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pauseRepeatedly(client, v.pauseDuration, v.timeBetweenPauses) })
+			return in.applyToVictim(v.clientSelector, in.liveClients(),
+				func(client string) { in.pauseRepeatedly(client, v.pauseDuration, v.timeBetweenPauses) })
 		},
 	},
 	{

@@ -272,7 +272,8 @@ func injectRolledBackDisk(in *Injection, v paramValues) error {
 
 func injectReplacedDisk(in *Injection, v paramValues) error {
 	node, err := in.pickVictim(v.nodeSelector,
-		slices.DeleteFunc(in.votersWithIntactDisks(), func(name string) bool { return !in.injector.keepsQuorumWithout(name, true /* losesDisk */) }))
+		slices.DeleteFunc(in.votersWithIntactDisks(),
+			func(name string) bool { return !in.injector.keepsQuorumWithout(name, true /* losesDisk */) }))
 	if err != nil {
 		return err
 	}

@@ -59,8 +59,9 @@ func compareLinks(a, b directedLink) int {
 // the goroutine that calls Inject.
 func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Duration, do func())) *Injector {
 	o := &Injector{
-		target: target, capabilities: target.Capabilities(), clusterSpec: cluster, scheduleAction: schedule, backgroundTasks: newBackgroundTasks(),
-		cutLinks: overrideMap[directedLink, struct{}]{}, pausedProcesses: overrideMap[string, PauseMode]{},
+		target: target, capabilities: target.Capabilities(), clusterSpec: cluster, scheduleAction: schedule,
+		backgroundTasks: newBackgroundTasks(),
+		cutLinks:        overrideMap[directedLink, struct{}]{}, pausedProcesses: overrideMap[string, PauseMode]{},
 		keptDownProcesses: overrideMap[string, struct{}]{},
 		swappedDisks:      overrideMap[string, DiskContents]{}, intruders: overrideMap[string, struct{}]{},
 		linkQuality: newOverridableSetting(func(link directedLink, values []LinkQuality) error {
@@ -88,7 +89,8 @@ func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Durati
 // eventSource is set, the "leader" and "any" selectors resolve to that node.
 func (i *Injector) Inject(id int, duration time.Duration, effect *Effect, eventSource string, rng *rand.Rand) (*Injection, bool) {
 	in := &Injection{
-		id: id, duration: duration, effect: effect, injector: i, target: i.target, eventSource: eventSource, rng: rng, hasUndoByKey: map[any]bool{},
+		id: id, duration: duration, effect: effect, injector: i, target: i.target, eventSource: eventSource,
+		rng: rng, hasUndoByKey: map[any]bool{},
 	}
 	if err := effect.kind.inject(in, effect.params); errors.Is(err, errNoVictim) {
 		in.Heal() // revert any partial changes

@@ -100,7 +100,8 @@ func Kinds() []Kind { return slices.Clone(allKinds) }
 
 var allKinds = appendTriggeredKinds(slices.Concat(
 	partitionFaultKinds(), linkFaultKinds, clientNetworkFaultKinds, processFaultKinds, diskFaultKinds, clockFaultKinds,
-	membershipFaultKinds, restoreFaultKinds, staleLeaderFaultKinds, identityFaultKinds, clientFaultKinds, aclFaultKinds, deposeLeaderFaultKinds, federationFaultKinds,
+	membershipFaultKinds, restoreFaultKinds, staleLeaderFaultKinds, identityFaultKinds, clientFaultKinds,
+	aclFaultKinds, deposeLeaderFaultKinds, federationFaultKinds,
 ))
 
 func findKind(kinds []Kind, name string) (Kind, bool) {

@@ -31,7 +31,8 @@ var partitionShapes = []Kind{
 		Guarantee:   guaranteeLinearizable,
 		Description: "a node can receive from the other nodes but not send to them, or the reverse",
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClientLinks), v.direction) })
+			return in.applyToVictim(v.nodeSelector, in.members(),
+				func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClientLinks), v.direction) })
 		},
 	},
 	{

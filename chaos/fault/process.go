@@ -126,7 +126,8 @@ var processFaultKinds = []Kind{
 		HealDescription: "the node runs without interruption",
 		params:          []paramDef{nodeParam, pauseDurationParam, timeBetweenPausesParam},
 		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pauseRepeatedly(node, v.pauseDuration, v.timeBetweenPauses) })
+			return in.applyToVictim(v.nodeSelector, in.liveMembers(),
+				func(node string) { in.pauseRepeatedly(node, v.pauseDuration, v.timeBetweenPauses) })
 		},
 	},
 	{

@@ -86,7 +86,8 @@ func (g *generator) prependDeposeLeaderPhase(r *rand.Rand) {
 	for _, event := range []fault.Event{
 		fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive,
 	} {
-		kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k.Trigger != event || !k.AppliesTo(g.plan.FirstClusterSpec()) })
+		kinds := slices.DeleteFunc(fault.Kinds(),
+			func(k fault.Kind) bool { return k.Trigger != event || !k.AppliesTo(g.plan.FirstClusterSpec()) })
 		if len(kinds) == 0 {
 			continue
 		}

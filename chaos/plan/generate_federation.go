@@ -65,7 +65,8 @@ func (g *generator) addFederationWorkers(r *rand.Rand) {
 		explicit, routed := Worker{Client: numberedName("c", i+1), Name: "w1"}, Worker{Client: numberedName("c", i+1), Name: "w2"}
 		for range steps {
 			step := random.Pick(r, gen.acquireStep, gen.sharedAcquireStep, gen.canceledAcquireStep, gen.holdLimitStep,
-				gen.reentrantStep, gen.convertStep, gen.readOrWriteValueStep, gen.readOrWriteValueStep, gen.multiLockStep, gen.singleAcquireStep, gen.watchStep)
+				gen.reentrantStep, gen.convertStep, gen.readOrWriteValueStep, gen.readOrWriteValueStep,
+				gen.multiLockStep, gen.singleAcquireStep, gen.watchStep)
 			explicit.Steps = append(explicit.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: step(r)})
 			routed.Steps = append(routed.Steps, Step{ThinkTime: gen.randomThinkTime(r, interval), Action: gen.clientRoutedStep(r)})
 		}

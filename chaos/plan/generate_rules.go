@@ -75,7 +75,9 @@ func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
 func (g *generator) provokeDeadlocks(r *rand.Rand) {
 	for i := range g.plan.Namespaces {
 		g.plan.Namespaces[i].WaitPolicy.DeadlockPolicy = pickWeighted(r,
-			[]weightedChoice[DeadlockPolicy]{{4, deadlockPolicyDetect}, {3, deadlockPolicyWaitDie}, {3, deadlockPolicyWoundWait}, {2, deadlockPolicyOrdered}})
+			[]weightedChoice[DeadlockPolicy]{
+				{4, deadlockPolicyDetect}, {3, deadlockPolicyWaitDie}, {3, deadlockPolicyWoundWait}, {2, deadlockPolicyOrdered},
+			})
 	}
 	namespace := random.Pick(r, g.plan.Namespaces...).Path
 	if namespace == "/" {

@@ -217,7 +217,8 @@ func (g *stepGenerator) holdLimitStep(r *rand.Rand) Action {
 	maybeSet(r, 3, &a.Mode, ModeShared)
 	maybeSet(r, 3, &a.LockDelay, logUniformTime(r, 50*time.Millisecond, 3*time.Second))
 	if random.OneIn(r, 4) {
-		a.Persistent, a.EndAction = true, random.Pick(r, EndActionCloseSession, EndActionAbandonSession, EndActionAbandonGrant, EndActionKeepGrant)
+		a.Persistent = true
+		a.EndAction = random.Pick(r, EndActionCloseSession, EndActionAbandonSession, EndActionAbandonGrant, EndActionKeepGrant)
 	}
 	return a
 }
@@ -263,7 +264,9 @@ func (g *stepGenerator) multiLockStep(r *rand.Rand) Action {
 	maybeSet(r, 6, &a.HoldLimit, logUniformTime(r, 10*time.Millisecond, 4*time.Second))
 	maybeSet(r, 6, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
 	a.EndAction = pickWeighted(r,
-		[]weightedChoice[EndAction]{{8, EndActionRelease}, {3, EndActionKeepGrant}, {1, EndActionAbandonGrant}, {1, EndActionCloseSession}, {1, EndActionAbandonSession}})
+		[]weightedChoice[EndAction]{
+			{8, EndActionRelease}, {3, EndActionKeepGrant}, {1, EndActionAbandonGrant}, {1, EndActionCloseSession}, {1, EndActionAbandonSession},
+		})
 	return a
 }
 

@@ -65,7 +65,8 @@ func (l *AcquireLease) fields() []planfield.Field {
 		planfield.Duration("dies", &l.CrashWhilePendingAfter, 0, maxDurationFieldValue, 0),
 		planfield.Bool("abandons", &l.LetExpire),
 		planfield.WordSpec{Ptr: &l.HandOffTo, Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("to"),
-		planfield.Bool("http", &l.UseHTTP), planfield.Bool("idempotency-keys", &l.UseIdempotencyKey), planfield.Bool("repeats", &l.ResendRequests),
+		planfield.Bool("http", &l.UseHTTP), planfield.Bool("idempotency-keys", &l.UseIdempotencyKey),
+		planfield.Bool("repeats", &l.ResendRequests),
 		planfield.Bool("no-secret", &l.OmitSecret),
 	}
 }

@@ -42,7 +42,9 @@ func (p *Plan) lines() []planLine {
 	var lines []planLine
 	for i, f := range p.Settings.fields() {
 		if !f.IsDefault() {
-			lines = append(lines, planLine{linePos: linePos{section: sectionSettings, indexInSection: i}, prefix: "set", leadingFields: []planfield.Field{f}})
+			lines = append(lines, planLine{
+				linePos: linePos{section: sectionSettings, indexInSection: i}, prefix: "set", leadingFields: []planfield.Field{f},
+			})
 		}
 	}
 	for i := range p.ClockSkews {
@@ -72,7 +74,9 @@ func (p *Plan) lines() []planLine {
 
 func (w *Worker) lines(i int) []planLine {
 	var lines []planLine
-	workerLine := planLine{linePos: linePos{section: sectionWorkers, indexInSection: i}, prefix: "worker " + w.FullName(), leadingFields: w.fields()}
+	workerLine := planLine{
+		linePos: linePos{section: sectionWorkers, indexInSection: i}, prefix: "worker " + w.FullName(), leadingFields: w.fields(),
+	}
 	if len(w.Steps) == 0 || w.hasCustomSettings() {
 		lines = append(lines, workerLine)
 	}

@@ -37,7 +37,8 @@ func TestParse(t *testing.T) {
 	assert.Equal(t, []Worker{
 		{Client: "c1", Name: "w1", Iterations: 0, Steps: []Step{
 			{ThinkTime: 20 * time.Millisecond, Action: &Acquire{
-				Path: "/orders/eu", Mode: ModeExclusive, MaxWait: 2 * time.Second, HoldFor: time.Second, API: APILockHandle, EndAction: EndActionRelease,
+				Path: "/orders/eu", Mode: ModeExclusive, MaxWait: 2 * time.Second, HoldFor: time.Second,
+				API: APILockHandle, EndAction: EndActionRelease,
 			}},
 			{Action: &Release{All: true}},
 		}},

@@ -57,5 +57,6 @@ func (g *JoinGroup) fields() []planfield.Field {
 }
 
 func (p Plan) usesRecipes() bool {
-	return len(ActionsOfType[*Campaign](p))+len(ActionsOfType[*EnterBarrier](p))+len(ActionsOfType[*UseGate](p))+len(ActionsOfType[*JoinGroup](p)) > 0
+	return len(ActionsOfType[*Campaign](p))+len(ActionsOfType[*EnterBarrier](p))+len(ActionsOfType[*UseGate](p))+
+		len(ActionsOfType[*JoinGroup](p)) > 0
 }

@@ -128,10 +128,11 @@ func (p Plan) ResolvesDeadlocks(path string) bool {
 			rootPolicy = ns.WaitPolicy.DeadlockPolicy
 		}
 	}
-	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() && !slices.ContainsFunc(ActionsOfType[*SetNamespaceRules](p), func(a *SetNamespaceRules) bool {
-		return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.DeadlockPolicy != 0 &&
-			!a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks()
-	})
+	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() &&
+		!slices.ContainsFunc(ActionsOfType[*SetNamespaceRules](p), func(a *SetNamespaceRules) bool {
+			return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.DeadlockPolicy != 0 &&
+				!a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks()
+		})
 }
 
 // hierarchySettings returns all hierarchy settings that apply to path.

@@ -16,6 +16,7 @@ func (unsupportedFaultStubs) AddNonvoter(context.Context, string) error { return
 func (unsupportedFaultStubs) AddToRivalCluster(context.Context, string, string) error {
 	return fault.ErrUnsupported
 }
+
 func (unsupportedFaultStubs) SetACL(context.Context, fault.AccessList) error {
 	return fault.ErrUnsupported
 }

@@ -48,7 +48,8 @@ func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bo
 	short := p.randomShortTimeout()
 	contenders := acquireStepPerAPI(func() string { return plan.RedisKeyPath(0) }, short, short)
 	for range 3 {
-		contenders = append(contenders, &plan.AcquireRedisKeys{KeyCount: 1, TTL: time.Second, MaxWait: 4 * short, Timeout: 2 * short, AcquireCycles: 2})
+		contenders = append(contenders,
+			&plan.AcquireRedisKeys{KeyCount: 1, TTL: time.Second, MaxWait: 4 * short, Timeout: 2 * short, AcquireCycles: 2})
 	}
 	runConcurrently(contenders, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.runStep(ctx, contenders[i]) }) })
 	steps := acquireStepPerAPI(func() string { return locks[p.randIntN(len(locks))] }, time.Minute, 0)
@@ -90,7 +91,9 @@ func (w *worker) checkWithdrawOnDisconnect(ctx context.Context) {
 		if !w.acquireLease(ctx, &held, 2*leaseTimeout) {
 			return
 		}
-		w.runAcquireLease(ctx, &plan.AcquireLease{Locks: locks, TTL: leaseTimeout, MaxWait: plan.Forever, Timeout: detectDelay, UseHTTP: true, OmitSecret: true})
+		w.runAcquireLease(ctx, &plan.AcquireLease{
+			Locks: locks, TTL: leaseTimeout, MaxWait: plan.Forever, Timeout: detectDelay, UseHTTP: true, OmitSecret: true,
+		})
 		w.sleep(ctx, detectDelay)
 		w.releaseLease(ctx, held)
 		if w.runAcquireLease(ctx, &plan.AcquireLease{Locks: locks, TTL: leaseTimeout, MaxWait: time.Second}) {
@@ -107,7 +110,9 @@ func (w *worker) checkLockFreeAfterDisconnect(ctx context.Context) {
 	if !w.acquireLease(ctx, &held, detectDelay) {
 		return
 	}
-	w.runAcquireLease(ctx, &plan.AcquireLease{Locks: exclusiveLock(path), TTL: time.Hour, MaxWait: plan.Forever, Timeout: maxBackoff, UseHTTP: true})
+	w.runAcquireLease(ctx, &plan.AcquireLease{
+		Locks: exclusiveLock(path), TTL: time.Hour, MaxWait: plan.Forever, Timeout: maxBackoff, UseHTTP: true,
+	})
 	w.sleep(ctx, detectDelay)
 	w.releaseLease(ctx, held)
 	w.retryUntilSuccess(ctx, &plan.AcquireLease{Locks: exclusiveLock(path), TTL: leaseTimeout, MaxWait: plan.Forever, UseHTTP: true})

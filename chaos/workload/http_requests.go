@@ -138,7 +138,8 @@ func (s *httpSession) postHeartbeat(ctx context.Context, node string) (*lockstep
 		sessions = append([]string{forgedCredential(s.previousSessionID)}, sessions...)
 	}
 	url := methodURL(node, "SessionService/SendHeartbeats")
-	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, url, http.Header{sessionHeaderName: sessions}, new(lockstepv1.SendHeartbeats))
+	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, url, http.Header{sessionHeaderName: sessions},
+		new(lockstepv1.SendHeartbeats))
 	if err != nil {
 		return nil, err
 	}

@@ -95,7 +95,8 @@ func (w *worker) openHTTPSession(ctx context.Context, step *plan.RunHTTPSession)
 		return nil
 	}
 	s := &httpSession{
-		worker: w, step: step, apiClient: w.httpClientFor(""), secret: []byte("the secret of " + w.uniqueString()), eventCh: make(chan struct{}, 1),
+		worker: w, step: step, apiClient: w.httpClientFor(""), secret: []byte("the secret of " + w.uniqueString()),
+		eventCh: make(chan struct{}, 1),
 	}
 	s.ttl = s.cfg.Plan.Settings.TTL
 	s.grace = validity.MinGrace(s.ttl)

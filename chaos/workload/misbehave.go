@@ -37,7 +37,8 @@ func (w *worker) runSendBadRequests(ctx context.Context, step *plan.SendBadReque
 		return false
 	}
 	sender := &misbehavingClient{
-		httpSession: s, lockPath: step.Path, targetNode: s.apiClient.pickNode(), seenGrants: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}},
+		httpSession: s, lockPath: step.Path, targetNode: s.apiClient.pickNode(),
+		seenGrants: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}},
 	}
 	connCtx, disconnect := w.withTimeout(ctx, time.Duration(step.RequestCount)*step.Pause+hijackTimeout)
 	defer disconnect()
@@ -106,7 +107,8 @@ func (c *misbehavingClient) randomRequest() replayableRequest {
 	case 2:
 		return newReplayableRequest(c, hdr.Session, &lockstepv1.Extend{Header: hdr, Owner: owner, Path: path, Token: token, HoldNs: hold})
 	case 3:
-		return newReplayableRequest(c, hdr.Session, &lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
+		return newReplayableRequest(c, hdr.Session,
+			&lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
 	case 4:
 		return newReplayableRequest(c, hdr.Session,
 			&lockstepv1.SetValue{Header: hdr, Path: path, Token: token, Data: []byte(c.uniqueString()), Ephemeral: true})
@@ -123,14 +125,16 @@ func (c *misbehavingClient) randomRequest() replayableRequest {
 		if c.randIntN(2) == 0 {
 			path = c.lockPath + "-lease" // usually free, so later requests name a live lease with the wrong path
 		}
-		return newReplayableRequest(c, 0, &lockstepv1.AcquireLease{Secret: c.pickLeaseSecret(), Label: c.name, Path: path, Mode: mode, HoldNs: hold})
+		return newReplayableRequest(c, 0,
+			&lockstepv1.AcquireLease{Secret: c.pickLeaseSecret(), Label: c.name, Path: path, Mode: mode, HoldNs: hold})
 	case 9:
 		return newReplayableRequest(c, 0, &lockstepv1.ExtendLease{Secret: c.pickLeaseSecret(), Path: path, Token: token, HoldNs: hold})
 	case 10:
 		return newReplayableRequest(c, 0, &lockstepv1.ReleaseLease{Secret: c.pickLeaseSecret(), Path: path, Token: token})
 	}
 	hold *= int64(c.randIntN(2))
-	return newReplayableRequest(c, hdr.Session, &lockstepv1.Acquire{Header: hdr, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
+	return newReplayableRequest(c, hdr.Session,
+		&lockstepv1.Acquire{Header: hdr, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
 }
 
 // pickLeaseSecret returns the secret of the newest lease, or sometimes the previous one.

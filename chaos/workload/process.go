@@ -228,7 +228,9 @@ func (p *clientProcess) createWorkers(specs []plan.Worker) []*worker {
 	}
 	var workers []*worker
 	for _, s := range specs {
-		w := &worker{clientProcess: p, spec: s, name: s.FullName(), workerSession: sessionsByOwner[s.Name], versionsByPath: map[string]client.Version{}}
+		w := &worker{
+			clientProcess: p, spec: s, name: s.FullName(), workerSession: sessionsByOwner[s.Name], versionsByPath: map[string]client.Version{},
+		}
 		if s.SessionOwner != "" {
 			// Fall back to a separate session if the referenced worker does not exist or is itself sharing one.
 			w.workerSession = sessionsByOwner[s.SessionOwner]

@@ -27,7 +27,9 @@ var (
 	redisNoTTLWriteTemplates = []string{
 		"SET key value", "SETNX key value", "GETSET key value", "PERSIST key", "MSET key value other value", "MSETNX key value other value",
 	}
-	redisTTLProbeTemplates = []string{"PTTL key", "PTTL key", "PEXPIRE key ms XX", "PEXPIRE key ms NX", "PEXPIRE key 1 GT", "PEXPIRE key 9000 LT"}
+	redisTTLProbeTemplates = []string{
+		"PTTL key", "PTTL key", "PEXPIRE key ms XX", "PEXPIRE key ms NX", "PEXPIRE key 1 GT", "PEXPIRE key 9000 LT",
+	}
 	// redisFinalCommandTemplates are used at the end of a program, because a new key must not be modified
 	// after its token has been read.
 	redisFinalCommandTemplates = []string{"LOCKSTEP.TOKEN key", "LOCKSTEP.TOKEN key value", "TTL key"}

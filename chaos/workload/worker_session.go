@@ -33,7 +33,9 @@ type workerSession struct {
 }
 
 func newWorkerSession(p *clientProcess, worker string) *workerSession {
-	return &workerSession{process: p, ownerName: worker, lifecycleSem: make(chan struct{}, 1), refCount: sessionRefCount{zeroCh: make(chan struct{})}}
+	return &workerSession{
+		process: p, ownerName: worker, lifecycleSem: make(chan struct{}, 1), refCount: sessionRefCount{zeroCh: make(chan struct{})},
+	}
 }
 
 // sessionRefCount counts the workers that use a workerSession.

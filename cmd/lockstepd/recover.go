@@ -106,7 +106,8 @@ func recoverCluster(ctx context.Context, s *nodeconfig.Settings, file string, o 
 		return err
 	}
 	self := livenodes.RunningNode{
-		LastLogTerm: stored.LogEnd.Term, LastLogIndex: stored.LogEnd.Index, Epoch: stored.Engine.Epoch(), HasChangedAddress: voters.fromRaftLog != nil,
+		LastLogTerm: stored.LogEnd.Term, LastLogIndex: stored.LogEnd.Index, Epoch: stored.Engine.Epoch(),
+		HasChangedAddress: voters.fromRaftLog != nil,
 	}
 	counts := stored.Engine.Counts()
 	fmt.Fprintf(out, `Node %s of cluster %s, data directory %s:
@@ -140,7 +141,8 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	}
 	begun, old, err := offline.StartEpochInPlace(s.DataDir, recovery.Config{
 		Cluster: s.ClusterName, Node: s.NodeID, Members: map[string]string{s.NodeID: address}, Federation: s.FederationName,
-		FormerMembers: voters.expected, FormerAddresses: voters.fromRaftLog, Now: time.Now(), MinLeaseRetention: *o.leaseRetention, Rand: system.Rand(),
+		FormerMembers: voters.expected, FormerAddresses: voters.fromRaftLog, Now: time.Now(),
+		MinLeaseRetention: *o.leaseRetention, Rand: system.Rand(),
 	}, discardLogger)
 	if errors.Is(err, recovery.ErrClockBehind) {
 		return exitErrorf(exitcode.InvalidConfig, "recover: %w", err)

@@ -98,7 +98,8 @@ func TestInterruptedJobDoesNotSucceed(t *testing.T) {
 		c := s.openClient("")
 		job := c.MustAcquire("once /job run=a")
 		s.mustRunCLI("release /job --force --now")
-		harness.Eventually(s.T, "the loss", func() bool { return strings.HasPrefix(job.StartFollowUpCall("check").NextEvent(), "error LockLost") })
+		harness.Eventually(s.T, "the loss",
+			func() bool { return strings.HasPrefix(job.StartFollowUpCall("check").NextEvent(), "error LockLost") })
 		job.ReleaseExpectingLoss()
 		c.StartCall("once /job run=a").Expect("error RunRejected unfinished")
 		c.MustAcquire("once /job run=a retry").Release()
@@ -174,7 +175,8 @@ func TestLateScheduledJobSkipIsLogged(t *testing.T) {
 		scheduled := time.Now().UTC().Truncate(time.Hour).Add(-time.Hour)
 		c.MustAcquire("once /job run=%s", scheduled.Format(time.RFC3339)).Release()
 		for _, delay := range []time.Duration{time.Minute, 30 * time.Minute} {
-			require.Equal(s, "0", c.MustCall("once /job cron=@hourly time_zone=UTC start=%s", scheduled.Add(delay).Format("2006-01-02T15:04:05-07:00")))
+			require.Equal(s, "0", c.MustCall("once /job cron=@hourly time_zone=UTC start=%s",
+				scheduled.Add(delay).Format("2006-01-02T15:04:05-07:00")))
 		}
 		harness.Eventually(s.T, "a warning", func() bool { return strings.Contains(c.LogOutput(), "started 30m0s after") })
 		require.NotContains(s, c.LogOutput(), "started 1m0s after")

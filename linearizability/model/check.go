@@ -141,7 +141,8 @@ func isInvalidDrain(c *history.Command) bool {
 func isInvalidCopyValues(c *history.Command) bool {
 	values := c.Values.Items()
 	for i, v := range values {
-		if !isValidPath(v.Path) || i > 0 && recordKeyFromCopiedValue(v).compare(recordKeyFromCopiedValue(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
+		if !isValidPath(v.Path) || i > 0 && recordKeyFromCopiedValue(v).compare(recordKeyFromCopiedValue(values[i-1])) <= 0 ||
+			v.Run.State == history.RunRunning ||
 			len(v.Data) > maxValueBytes || (v.Data == "") != (v.Version == 0) {
 			return true
 		}

@@ -49,7 +49,8 @@ func (s *Service) fireDueDeadlines() {
 // nextDeadline returns the earliest deadline, or the zero value if there is none.
 func (s *Service) nextDeadline() (next pendingDeadline) {
 	consider := func(d pendingDeadline) {
-		if d.dueAt != 0 && (next.dueAt == 0 || d.dueAt < next.dueAt || d.dueAt == next.dueAt && d.createdPosition.Compare(next.createdPosition) < 0) {
+		if d.dueAt != 0 && (next.dueAt == 0 || d.dueAt < next.dueAt ||
+			d.dueAt == next.dueAt && d.createdPosition.Compare(next.createdPosition) < 0) {
 			next = d
 		}
 	}

@@ -229,7 +229,8 @@ func (s *Service) spreadNamespace(sess *session, c *history.Command) history.Res
 	if r := s.checkPathsServed(pathAccess{path: c.Path, isAcquire: true}); r.Reason != 0 {
 		return r
 	}
-	hasRuns := findFirst(s.limiterOrRunBudgetFor(history.RecordRun).records, func(r *limiterOrRunRecord) bool { return r.path == c.Path }) != nil
+	hasRuns := findFirst(s.limiterOrRunBudgetFor(history.RecordRun).records,
+		func(r *limiterOrRunRecord) bool { return r.path == c.Path }) != nil
 	if _, inUse := s.Lock(c.Path); inUse || hasRuns {
 		return s.reject(history.ReasonRouteConflict)
 	}

@@ -55,7 +55,8 @@ func (sess *session) info() history.SessionInfo {
 	return history.SessionInfo{
 		Session: sess.id, State: sess.state, Ended: sess.endReason == history.EndSessionEnded, Principal: sess.principal,
 		Label: sess.label, TTL: sess.ttl, Grace: sess.gracePeriod, Unresponsive: sess.unresponsiveTime, Grants: uint32(len(sess.grants)),
-		Waiters: uint32(len(sess.waiters)), OpenedPosition: sess.openPosition, LastGrantChange: sess.grantChangePosition, IsLease: sess.lease != nil,
+		Waiters: uint32(len(sess.waiters)), OpenedPosition: sess.openPosition, LastGrantChange: sess.grantChangePosition,
+		IsLease: sess.lease != nil,
 	}
 }
 

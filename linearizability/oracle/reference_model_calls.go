@@ -336,7 +336,8 @@ func isGrantedOrQueued(r history.Result) bool {
 // checkNoEffectAfterFailure checks that a request does not take effect after being reported as failed.
 func (mc *refModelChecker) checkNoEffectAfterFailure(l history.Line, req *sentRequest, result history.Result) {
 	op := req.clientOp
-	if op == nil || op.returnSeq == 0 || op.hasAmbiguousRequests || op.result.Outcome != history.OutcomeRejected || !isGrantedOrQueued(result) {
+	if op == nil || op.returnSeq == 0 || op.hasAmbiguousRequests || op.result.Outcome != history.OutcomeRejected ||
+		!isGrantedOrQueued(result) {
 		return
 	}
 	mc.countCheck()

@@ -106,7 +106,8 @@ func (mc *refModelChecker) checkKeyExecution(execution *loggedExecution) {
 		op.gatewayUndoSeq = execution.seq
 		mc.checkKeyReply(op)
 	default:
-		mc.reportViolation([]uint64{op.callSeq, op.applyingExecution.seq, execution.seq}, "%s, which takes effect in entry %d and again in entry %d",
+		mc.reportViolation([]uint64{op.callSeq, op.applyingExecution.seq, execution.seq},
+			"%s, which takes effect in entry %d and again in entry %d",
 			op.call, op.applyingExecution.index, execution.index)
 	}
 }

@@ -216,6 +216,7 @@ func (l *programLinearizer) matchCommit(stmtIndex, snapIndex int, conn redismode
 // client disconnects.
 func (l *programLinearizer) undoesEarlierCommit(snapIndex int) bool {
 	return slices.ContainsFunc(l.keySnapshots[:snapIndex], func(earlier *keySnapshot) bool {
-		return earlier.committingExecution != nil && earlier.committingExecution.isUndoneBy(&l.keySnapshots[snapIndex].committingExecution.command)
+		return earlier.committingExecution != nil &&
+			earlier.committingExecution.isUndoneBy(&l.keySnapshots[snapIndex].committingExecution.command)
 	})
 }

@@ -22,7 +22,8 @@ func checkRetention(log *history.Log) Assessment {
 		validHoldFraction: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
 		wallClocks: map[string]*wallClock{}, serverSessions: map[uint64]*serverSession{}, clientSessions: map[clientSessionKey]*retainedSession{},
 		grants: map[uint64]*retainedGrant{}, originalTokens: map[uint64]uint64{}, leasesByWorker: map[string]*retainedLease{},
-		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstRequestAttempt{}, clientCloseTimes: map[string][]time.Duration{},
+		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstRequestAttempt{},
+		clientCloseTimes: map[string][]time.Duration{},
 	}
 	for _, l := range log.Lines {
 		k.handleEvent(l)

@@ -31,8 +31,11 @@ func checkRunOnce(log *history.Log) Assessment {
 			continue
 		}
 		last := earlier[len(earlier)-1]
-		if !c.mayRunAgain(last, c.callsForSameRun(calls), log) && countDataLossesBetween(losses, c.call.Path, last.callSeq, c.jobExecution.callSeq) == 0 {
-			result.reportViolation([]uint64{min(last.jobExecution.callSeq, c.jobExecution.callSeq), max(last.jobExecution.callSeq, c.jobExecution.callSeq)},
+		if !c.mayRunAgain(last, c.callsForSameRun(calls), log) &&
+			countDataLossesBetween(losses, c.call.Path, last.callSeq, c.jobExecution.callSeq) == 0 {
+			result.reportViolation([]uint64{
+				min(last.jobExecution.callSeq, c.jobExecution.callSeq), max(last.jobExecution.callSeq, c.jobExecution.callSeq),
+			},
 				"run %s of %s runs twice: in %s and in %s", c.call.Data, c.call.Path, last.call.Worker, c.call.Worker)
 		}
 	}
@@ -113,7 +116,8 @@ func checkJobRunOverlaps(log *history.Log, jobCalls []*runOnceCall, result *Asse
 		if last := lastByPath[c.call.Path]; last != nil {
 			result.countCheck()
 			if lastValidSeq := lastValidSeqs[pathToken{c.call.Path, last.jobExecution.call.Token}]; lastValidSeq > c.jobExecution.callSeq {
-				result.reportViolation([]uint64{c.jobExecution.callSeq, lastValidSeq}, "runs %s and %s of %s overlap", last.call.Data, c.call.Data, c.call.Path)
+				result.reportViolation([]uint64{c.jobExecution.callSeq, lastValidSeq}, "runs %s and %s of %s overlap",
+					last.call.Data, c.call.Data, c.call.Path)
 			}
 		}
 		lastByPath[c.call.Path] = c

@@ -63,7 +63,8 @@ func (cs *ChangeSet) loadKey(path string) *trackedKey {
 		}
 		if initial.ExpiresAt != 0 {
 			k.ttl = ttlRange{
-				max(initial.ExpiresAt-cs.linearizationPoint.MaxLogTime, time.Millisecond), max(initial.ExpiresAt-cs.linearizationPoint.MinLogTime, time.Millisecond),
+				max(initial.ExpiresAt-cs.linearizationPoint.MaxLogTime, time.Millisecond),
+				max(initial.ExpiresAt-cs.linearizationPoint.MinLogTime, time.Millisecond),
 			}
 		}
 		cs.keysByPath[path] = k
@@ -122,7 +123,8 @@ func (k *trackedKey) netAction() history.KeyAction {
 
 func (k *trackedKey) matchesChange(c history.KeyChange) bool {
 	ttlMatches := k.ttl.min <= c.Hold && c.Hold <= k.ttl.max
-	return c.Action == k.netAction() && c.Forced == k.removedWithoutRead && (c.Action == 0 || ttlMatches) && (!k.wasCreated || c.Data == k.value)
+	return c.Action == k.netAction() && c.Forced == k.removedWithoutRead && (c.Action == 0 || ttlMatches) &&
+		(!k.wasCreated || c.Data == k.value)
 }
 
 func (k *trackedKey) valueReply() ReplyPattern {

@@ -56,7 +56,8 @@ func (c *admissionControl) tryAdmit(a QuotaAccount, count int) bool {
 
 // allowRejectionRecord applies the rate limit for rejection records, which any client can trigger at will.
 func (c *admissionControl) allowRejectionRecord(a QuotaAccount, now time.Time) bool {
-	if c.lastRejectionAt.Sub(now) > rejectionRecordBurst*rejectionRecordInterval { // the clock has jumped back, so the buckets would not refill
+	// the clock has jumped back, so the buckets would not refill
+	if c.lastRejectionAt.Sub(now) > rejectionRecordBurst*rejectionRecordInterval {
 		clear(c.rejectionBuckets)
 		c.lastRejectionAt = now
 	} else if now.After(c.lastRejectionAt) {

@@ -42,7 +42,8 @@ func (e *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	if r.IsLease {
 		l = append(l, `,"lease":true`...)
 	}
-	l = l.appendOptionalString(`,"mode":`, r.Mode).appendOptionalToken(`,"token":"`, r.Token).appendOptionalToken(`,"previous_token":"`, r.PreviousToken)
+	l = l.appendOptionalString(`,"mode":`, r.Mode).appendOptionalToken(`,"token":"`,
+		r.Token).appendOptionalToken(`,"previous_token":"`, r.PreviousToken)
 	l = l.appendOptionalString(`,"link":`, r.JobLink)
 	if r.HeldMS != 0 {
 		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)

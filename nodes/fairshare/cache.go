@@ -28,7 +28,9 @@ const itemOverheadBytes = 256
 
 // NewPerPrincipalCache returns an empty PerPrincipalCache with the given per-principal and total byte limits.
 func NewPerPrincipalCache[V any](maxPrincipalBytes, maxTotalBytes int) *PerPrincipalCache[V] {
-	return &PerPrincipalCache[V]{maxPrincipalBytes: maxPrincipalBytes, maxTotalBytes: maxTotalBytes, partitionsByPrincipal: map[string]*cachePartition[V]{}}
+	return &PerPrincipalCache[V]{
+		maxPrincipalBytes: maxPrincipalBytes, maxTotalBytes: maxTotalBytes, partitionsByPrincipal: map[string]*cachePartition[V]{},
+	}
 }
 
 // Get looks up a principal's item by name.

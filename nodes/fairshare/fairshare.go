@@ -160,7 +160,9 @@ func (t *UsageTable) RefAccount(principal string) *Account {
 	defer t.mu.Unlock()
 	a := t.accounts[principal]
 	if a == nil {
-		a = &Account{HeavyWorkSem: make(chan struct{}, 1), table: t, principal: principal, principalLimiters: t.getOrCreateLimitersLocked(principal)}
+		a = &Account{
+			HeavyWorkSem: make(chan struct{}, 1), table: t, principal: principal, principalLimiters: t.getOrCreateLimitersLocked(principal),
+		}
 		t.accounts[principal] = a
 	}
 	a.refCount++

@@ -125,7 +125,8 @@ func (ma *Manager) unconfirmedAddressProblem() *lockstepv1.Problem {
 		"if the cluster has a quorum, you can also run `lockstep members set-address %[1]s %[3]s`; "+
 		"if it has none and its old addresses are gone for good, "+
 		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
-		ma.cfg.Node, cmp.Or(ma.storedAddress(), ma.diskIdentity.OldAddress), ma.cfg.Address, (countVoters(ma.localLogHandshake().GetMembers())+1)/2)
+		ma.cfg.Node, cmp.Or(ma.storedAddress(), ma.diskIdentity.OldAddress), ma.cfg.Address,
+		(countVoters(ma.localLogHandshake().GetMembers())+1)/2)
 }
 
 // finishAddressChange clears the move once the cluster has committed another address. ma.mu must be held.

@@ -85,7 +85,8 @@ func (ma *Manager) MayPromoteMembers(committed uint64) bool {
 	defer ma.mu.Unlock()
 	have := 1
 	for _, m := range ma.deps.Raft.Members() {
-		if known := ma.peerDiskStates[m.Node]; m.Node != ma.cfg.Node && m.DiskID != "" && known.DiskID == m.DiskID && known.AckedIndex >= committed {
+		if known := ma.peerDiskStates[m.Node]; m.Node != ma.cfg.Node && m.DiskID != "" &&
+			known.DiskID == m.DiskID && known.AckedIndex >= committed {
 			have++
 		}
 	}
@@ -121,7 +122,8 @@ func (ma *Manager) checkCanJoinViaPeer(node string, hs *lockstepv1.PeerHandshake
 				node, ma.cfg.Cluster, ma.cfg.Node)
 		}
 	}
-	if rejected := ma.checkEmptyDiskMayJoin(ma.cfg.Node, ma.diskIdentity.DiskID, hs.GetMembers()); rejected != nil || !hs.GetQuorumUncertain() {
+	if rejected := ma.checkEmptyDiskMayJoin(ma.cfg.Node, ma.diskIdentity.DiskID, hs.GetMembers()); rejected != nil ||
+		!hs.GetQuorumUncertain() {
 		return rejected
 	}
 	return transientProblem("%s cannot join cluster %q yet: %s has no leader or is waiting for a membership change to commit",

@@ -38,7 +38,9 @@ func (m *Manager) acceptStreams(conn transport.Conn, account *fairshare.Account,
 	if account == nil {
 		limit = max(limit, minPeerStreamLimit)
 	}
-	(&streamAcceptor{Manager: m, conn: conn, usageAccount: account, streamSem: make(chan struct{}, limit), onConnClosed: onClosed}).scheduleAcceptLoop()
+	(&streamAcceptor{
+		Manager: m, conn: conn, usageAccount: account, streamSem: make(chan struct{}, limit), onConnClosed: onClosed,
+	}).scheduleAcceptLoop()
 }
 
 func (a *streamAcceptor) scheduleAcceptLoop() { a.readerPool.Go(a.runAcceptLoop) }

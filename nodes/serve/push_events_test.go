@@ -20,7 +20,8 @@ func TestEveryEventTypeIsHandled(t *testing.T) {
 	)
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.NotEqual(t, slices.Contains(unsent, kind), eventNeedsPush(&engine.Event{Kind: kind, Waiter: 1}), "decide whether sessions get %s", name)
+		assert.NotEqual(t, slices.Contains(unsent, kind), eventNeedsPush(&engine.Event{Kind: kind, Waiter: 1}),
+			"decide whether sessions get %s", name)
 	}
 }
 

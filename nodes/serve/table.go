@@ -17,13 +17,16 @@ import (
 // columns.
 var requestSpecs = map[protoreflect.Name]*requestSpec{
 	// Sessions.
-	"open_session": {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand, validate: checkOpenSession},
+	"open_session": {
+		accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand, validate: checkOpenSession,
+	},
 	"bind_session": {
 		accessPolicy: accessBySecret, execMode: execOnLeader, costClass: costSessionBinding, handler: bindSession, validate: checkBindSession,
 	},
 	"end_session": {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
 	"send_heartbeats": {
-		accessPolicy: accessEachBoundSession, execMode: execOnLeaderNoWait, costClass: costHeartbeat, handler: handleHeartbeats, validate: checkHeartbeats,
+		accessPolicy: accessEachBoundSession, execMode: execOnLeaderNoWait, costClass: costHeartbeat,
+		handler: handleHeartbeats, validate: checkHeartbeats,
 	},
 	"get_session": {accessPolicy: accessBoundSession, execMode: execLinearizable, costClass: costSessionState, handler: getSessionState},
 
@@ -35,21 +38,27 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	"cancel":         {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
 	"set_value":      {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 	"ack_revocation": {accessPolicy: accessBoundSession, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
-	"validate":       {accessPolicy: accessBoundSession, pathField: "path", execMode: execLinearizable, costClass: costNormal, handler: validateGrant},
-	"revoke":         {accessPolicy: accessPrivileged, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
-	"set_rules":      {accessPolicy: accessPrivileged, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"validate": {
+		accessPolicy: accessBoundSession, pathField: "path", execMode: execLinearizable, costClass: costNormal, handler: validateGrant,
+	},
+	"revoke":    {accessPolicy: accessPrivileged, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
+	"set_rules": {accessPolicy: accessPrivileged, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 
 	// Leases. Like releases, extensions may overdraw the quota so that a busy principal does not lose its locks.
 	"acquire_lease": {
 		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand, validate: checkLeaseSecret,
 	},
 	"extend_lease": {
-		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
+		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costOverdraftAllowed,
+		handler: handleCommand, validate: checkLeaseSecret,
 	},
 	"release_lease": {
-		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand, validate: checkLeaseSecret,
+		accessPolicy: accessSecretAndPermission, execMode: execViaLog, costClass: costOverdraftAllowed,
+		handler: handleCommand, validate: checkLeaseSecret,
 	},
-	"await_lease": {accessPolicy: accessBySecret, execMode: execOnLeader, costClass: costSessionBinding, handler: awaitLease, validate: checkLeaseSecret},
+	"await_lease": {
+		accessPolicy: accessBySecret, execMode: execOnLeader, costClass: costSessionBinding, handler: awaitLease, validate: checkLeaseSecret,
+	},
 
 	// Rate limits and runs. Like releases, finish_run requests may overdraw the quota.
 	"take_permits": {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
@@ -60,15 +69,21 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	"finish_run": {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costOverdraftAllowed, handler: handleCommand},
 	"delete_run": {accessPolicy: accessPrivilegedNoSession, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 	"get_run": {
-		accessPolicy: accessReadLock, pathField: "path", execMode: execAllowStale, costClass: costLargeRead, handler: getJobRun, validate: checkGetJobRun,
+		accessPolicy: accessReadLock, pathField: "path",
+		execMode: execAllowStale, costClass: costLargeRead, handler: getJobRun, validate: checkGetJobRun,
 	},
 	"list_runs": {
-		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead, handler: listJobRuns, validate: checkListJobRuns,
+		accessPolicy: accessReadPrefix, pathField: "prefix",
+		execMode: execAllowStale, costClass: costLargeRead, handler: listJobRuns, validate: checkListJobRuns,
 	},
 
 	// Requests from the Redis gateway.
-	"change_keys":  {accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costKeyChange, handler: changeKeys, validate: checkChangeKeys},
-	"share_script": {accessPolicy: accessAnyPermission, execMode: execOnLeader, costClass: costNormal, handler: storeSharedScript, validate: checkShareScript},
+	"change_keys": {
+		accessPolicy: accessAnyPermission, execMode: execViaLog, costClass: costKeyChange, handler: changeKeys, validate: checkChangeKeys,
+	},
+	"share_script": {
+		accessPolicy: accessAnyPermission, execMode: execOnLeader, costClass: costNormal, handler: storeSharedScript, validate: checkShareScript,
+	},
 
 	// Read-only queries.
 	"get_lock": {accessPolicy: accessReadLock, pathField: "path", execMode: execAllowStale, costClass: costLargeRead, handler: getLock},
@@ -80,7 +95,9 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead,
 		handler: listWaiters, validate: checkListWaiters,
 	},
-	"get_wait_graph": {accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead, handler: getWaitGraph},
+	"get_wait_graph": {
+		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead, handler: getWaitGraph,
+	},
 	"list_orphans": {
 		accessPolicy: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, costClass: costLargeRead,
 		handler: listOrphans, validate: checkListOrphans,
@@ -110,7 +127,8 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	// Federation management.
 	"get_routes": {accessPolicy: accessAnyClient, execMode: execAllowStale, costClass: costLargeRead, handler: getRoutes},
 	"get_range": {
-		accessPolicy: accessOperatorOnly, execMode: execLinearizable, costClass: costLargeRead, handler: getRouteRange, validate: checkGetRouteRange,
+		accessPolicy: accessOperatorOnly, execMode: execLinearizable, costClass: costLargeRead,
+		handler: getRouteRange, validate: checkGetRouteRange,
 	},
 	"init_routes":      {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 	"set_clusters":     {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},

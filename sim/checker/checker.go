@@ -178,7 +178,8 @@ func (re *Result) checkNotVacuous(partial bool) error {
 	case c.HTTPLeases == 0 && re.History.Header().Target == history.TargetProcess &&
 		slices.ContainsFunc(plan.ActionsOfType[*plan.AcquireLease](re.Plan), func(a *plan.AcquireLease) bool { return a.UseHTTP }):
 		return errors.New("no lease was granted over HTTP, although the plan has lease requests")
-	case c.RedisAcquires == 0 && re.History.Header().Target == history.TargetProcess && len(plan.ActionsOfType[*plan.AcquireRedisKeys](re.Plan)) > 0:
+	case c.RedisAcquires == 0 && re.History.Header().Target == history.TargetProcess &&
+		len(plan.ActionsOfType[*plan.AcquireRedisKeys](re.Plan)) > 0:
 		return errors.New("no key was granted on a Redis port, although the plan has Redis requests")
 	case c.Faults == 0 && len(re.Plan.Faults) > 0:
 		return errors.New("none of the planned faults was injected")

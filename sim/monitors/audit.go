@@ -67,7 +67,8 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 		_, known := ch.auditTracker.principalsBySession[c.Session]
 		isLease := leases[c.Session] || leaseRejected && !known
 		if auditActionsByChange[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
-			ch.auditTracker.expectedRecords = append(ch.auditTracker.expectedRecords, expectedAuditRecord{Change: c, epoch: epoch, deletingPrincipal: deleters[c.Token]})
+			ch.auditTracker.expectedRecords = append(ch.auditTracker.expectedRecords,
+				expectedAuditRecord{Change: c, epoch: epoch, deletingPrincipal: deleters[c.Token]})
 		}
 	}
 	for n, c := range e.Runs {

@@ -76,7 +76,8 @@ func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots 
 }
 
 func (ch *Checker) checkRestartPreservedData(n, prev *raftNode) {
-	ch.require(ruleRestartPreservesData, n.snapshotLastEntry.index >= prev.snapshotLastEntry.index, "%s has lost its snapshot at %v", n.name, prev.snapshotLastEntry)
+	ch.require(ruleRestartPreservesData, n.snapshotLastEntry.index >= prev.snapshotLastEntry.index,
+		"%s has lost its snapshot at %v", n.name, prev.snapshotLastEntry)
 	for _, index := range slices.Sorted(maps.Keys(prev.log)) {
 		if !ch.require(ruleRestartPreservesData, n.log[index] == prev.log[index], "%s has lost %v", n.name, prev.log[index]) {
 			break
@@ -185,7 +186,8 @@ func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 
 func (ch *Checker) observeSnapshotStored(n *raftNode, id entryID, unsynced string) {
 	ch.checkDataIsSynced(n, unsynced)
-	ch.require(ruleStateNeverRegresses, id.index > n.snapshotLastEntry.index, "%s stored a snapshot at %v after one at %v", n.name, id, n.snapshotLastEntry)
+	ch.require(ruleStateNeverRegresses, id.index > n.snapshotLastEntry.index,
+		"%s stored a snapshot at %v after one at %v", n.name, id, n.snapshotLastEntry)
 	n.snapshotLastEntry = id
 	n.cluster.lastIndexByDisk[n.ownDisk.Disk] = max(n.cluster.lastIndexByDisk[n.ownDisk.Disk], id.index)
 }

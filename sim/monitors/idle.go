@@ -101,7 +101,8 @@ func (c *LeakCheck) TakeSample(t *TransportMonitor, kind string, measure func() 
 		return true
 	}
 	open, counts := t.OpenCounts(), measure()
-	c.limitUnitValues["k"], c.limitUnitValues["e"], c.limitUnitValues["s"] = open["open.connections"], open["open.expiring"], open["open.streams"]
+	c.limitUnitValues["k"] = open["open.connections"]
+	c.limitUnitValues["e"], c.limitUnitValues["s"] = open["open.expiring"], open["open.streams"]
 	c.limitUnitValues["d"] = 0
 	if t.IsNode {
 		c.limitUnitValues["d"] = 1

@@ -130,5 +130,6 @@ func (ch *Checker) reportViolation(oracle, rule, format string, args ...any) {
 	}
 	ch.findingCountByRule[rule]++
 	message := rule + ": " + fmt.Sprintf(format, args...)
-	ch.report.Findings = append(ch.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: ch.eventCountFunc()})
+	ch.report.Findings = append(ch.report.Findings,
+		history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: ch.eventCountFunc()})
 }

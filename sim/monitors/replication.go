@@ -51,12 +51,15 @@ func (n *raftNode) recordReceivedRequest(request raftMessage) pendingRaftCall {
 	}
 	_, inLog := n.log[request.prevEntry.index]
 	notTruncating := n.deletesInFlight == 0 && n.hasEntry(n.lastEntry()) // during a truncation, Raft may look up deleted entries
-	return pendingRaftCall{request, request.term < n.term, n.snapshotLastEntry.index > 0 && request.prevEntry == n.snapshotLastEntry && !inLog && notTruncating}
+	return pendingRaftCall{
+		request, request.term < n.term, n.snapshotLastEntry.index > 0 && request.prevEntry == n.snapshotLastEntry && !inLog && notTruncating,
+	}
 }
 
 func (ch *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingRaftCall, reply raftMessage) {
 	if call.followsSnapshot && call.prevEntry == n.snapshotLastEntry && call.term == n.term {
-		ch.require(ruleAppendAfterSnapshotSucceeds, reply.success, "%s rejected an append after %v, where its snapshot ends", n.name, n.snapshotLastEntry)
+		ch.require(ruleAppendAfterSnapshotSucceeds, reply.success, "%s rejected an append after %v, where its snapshot ends",
+			n.name, n.snapshotLastEntry)
 	}
 	if !reply.success {
 		return

@@ -41,7 +41,8 @@ func (w *World) Crash(name string, unsynced fault.UnsyncedWrites) error {
 
 // crashKindByUnsyncedWrites maps fault options to disk crash kinds.
 var crashKindByUnsyncedWrites = map[fault.UnsyncedWrites]disk.CrashKind{
-	fault.UnsyncedWritesKept: disk.CrashKeepsWrites, fault.UnsyncedWritesLost: disk.CrashLosesWrites, fault.UnsyncedWritesTorn: disk.CrashTearsWrites,
+	fault.UnsyncedWritesKept: disk.CrashKeepsWrites, fault.UnsyncedWritesLost: disk.CrashLosesWrites,
+	fault.UnsyncedWritesTorn: disk.CrashTearsWrites,
 }
 
 // StartNode implements fault.ProcessControl. It starts a node on its current disk contents.

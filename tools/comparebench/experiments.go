@@ -86,7 +86,8 @@ func (b *benchRunner) measureIdleCluster(ctx context.Context) error {
 // measureIdleClients measures the CPU cost of idle clients. It samples for a full TTL, because clients that
 // connect together send their heartbeats in bursts.
 func (b *benchRunner) measureIdleClients(ctx context.Context) error {
-	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleClients, b.idleClientCount, configLockstepPerClient, configEtcdPerClient), lockTTL)
+	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleClients, b.idleClientCount, configLockstepPerClient, configEtcdPerClient),
+		lockTTL)
 }
 
 // measureIdleCPU measures all services concurrently, since they use too little CPU to affect each other.

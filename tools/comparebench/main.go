@@ -100,7 +100,8 @@ func parseFlags(args []string) (options, error) {
 			return o, fmt.Errorf("invalid --rows %s: expected one or more of %s", *rows, strings.Join(known, ","))
 		}
 	}
-	if o.repetitions < 1 || o.sharedConnCount < 1 || o.idleClientCount < 1 || o.duration <= 0 || o.roundTripDuration <= 0 || o.warmupDuration < 0 {
+	if o.repetitions < 1 || o.sharedConnCount < 1 || o.idleClientCount < 1 || o.duration <= 0 ||
+		o.roundTripDuration <= 0 || o.warmupDuration < 0 {
 		return o, errors.New("runs, connections, clients and duration must be positive")
 	}
 	return o, nil

@@ -24,7 +24,8 @@ func newRoundTripExperiment(roundTrip time.Duration) experiment {
 	return experiment{
 		name: name, services: []string{lockstepName, etcdName}, roundTripDelay: roundTrip,
 		run: func(b *benchRunner, ctx context.Context) error {
-			return b.measureInterleaved(ctx, newBenchCases(name, roundTripClientCount, configLockstepShared, configEtcdShared), b.measureCyclesAndWrites)
+			return b.measureInterleaved(ctx, newBenchCases(name, roundTripClientCount, configLockstepShared, configEtcdShared),
+				b.measureCyclesAndWrites)
 		},
 	}
 }

@@ -340,7 +340,8 @@ func (c *Checker) onRoundTimerLocked() []func() {
 		return callbacks
 	}
 	// Discard the rounds whose requests have all timed out.
-	c.activeRounds = slices.DeleteFunc(c.activeRounds, func(old *quorumCheckRound) bool { return old.lastRequestSeq < c.waitingRequests[0].seq })
+	c.activeRounds = slices.DeleteFunc(c.activeRounds,
+		func(old *quorumCheckRound) bool { return old.lastRequestSeq < c.waitingRequests[0].seq })
 	return append(callbacks, c.startRoundIfDueLocked()...)
 }
 

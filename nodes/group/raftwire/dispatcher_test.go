@@ -33,7 +33,8 @@ func newTestDispatcher(t *testing.T, h *haltRecorder, first uint64, terms []uint
 	return &rpcDispatcher{
 		consumerCh: make(chan raft.RPC), log: newLogWithEntries(t, h, disk, first, terms...),
 		snapshots: snapshots, stableStore: stable, storeGuard: g,
-		clock: g.clock, snapshotLoopDetector: snapshotLoopDetector{maxInstalls: 3}, electionTimer: &electionTimer{clock: g.clock, stableStore: stable},
+		clock: g.clock, snapshotLoopDetector: snapshotLoopDetector{maxInstalls: 3},
+		electionTimer: &electionTimer{clock: g.clock, stableStore: stable},
 		queueTimeouts: queueTimeouts{otherRPC: time.Minute, vote: time.Minute, appendEntries: time.Hour, snapshotInstall: time.Hour},
 	}
 }

@@ -89,7 +89,8 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 		s.storeGuard.haltWithStoreError("log store: %w %d: %w", ErrReadEntry, index, err)
 	}
 	if err := verifyAndStripEntryTrailer(e, index); err != nil {
-		s.storeGuard.haltWithStoreError("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))
+		s.storeGuard.haltWithStoreError("log store: entry %d is %w: this disk can no longer be trusted; %s",
+			index, err, ReplaceDiskAdvice("NODE"))
 	}
 	s.configTracker.recordStartupEntry(e)
 	return nil

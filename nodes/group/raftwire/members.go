@@ -46,7 +46,8 @@ func decodeServer(s raft.Server) Server {
 // characters "#" or "+".
 func CheckAddress(address string) error {
 	if !strings.Contains(address, ":") || strings.ContainsAny(address, diskIDSeparator+joiningMemberSuffix) {
-		return fmt.Errorf("raftwire: invalid address %q: use host:port with no %s or %s characters", address, diskIDSeparator, joiningMemberSuffix)
+		return fmt.Errorf("raftwire: invalid address %q: use host:port with no %s or %s characters",
+			address, diskIDSeparator, joiningMemberSuffix)
 	}
 	return nil
 }

@@ -124,11 +124,15 @@ func TestU8_NoStoreErrorReachesRaft(t *testing.T) {
 			newLogStore(&faultyLogStore{onFirstOrLastIndex: failWithDiskError}, g).LastIndex()
 		},
 		"term": func(g *storeFailureGuard) {
-			s := &stableStore{inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, storeGuard: g, mutexCh: make(chan struct{}, 1)}
+			s := &stableStore{
+				inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, storeGuard: g, mutexCh: make(chan struct{}, 1),
+			}
 			s.SetUint64([]byte(keyCurrentTerm), 5)
 		},
 		"vote": func(g *storeFailureGuard) {
-			s := &stableStore{inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, storeGuard: g, mutexCh: make(chan struct{}, 1)}
+			s := &stableStore{
+				inner: &faultyStableStore{onSet: func(string) error { return errDisk }}, storeGuard: g, mutexCh: make(chan struct{}, 1),
+			}
 			s.SetUint64([]byte(keyVoteTerm), 5)
 			s.Set([]byte(keyVoteCandidate), []byte("n1"))
 		},
@@ -416,7 +420,8 @@ func TestU3_StuckTransferHaltsNode(t *testing.T) {
 	clock, h := clockwork.NewFakeClock(), newHaltRecorder()
 	fresh := func() *leaderTransferWatchdog {
 		return &leaderTransferWatchdog{
-			clock: clock, maxTransferTime: 15 * time.Second, storeGuard: &storeFailureGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt},
+			clock: clock, maxTransferTime: 15 * time.Second,
+			storeGuard: &storeFailureGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt},
 		}
 	}
 	reject := func(w *leaderTransferWatchdog, times int) {

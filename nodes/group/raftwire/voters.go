@@ -80,7 +80,8 @@ func (d *rpcDispatcher) rejectIfAbstaining(request any) any {
 // mayLackAckedEntries reports whether a log ending at last may be missing entries that this node
 // once acknowledged.
 func (d *rpcDispatcher) mayLackAckedEntries(bounds *VoteRestrictions, last logPosition) bool {
-	return last.isOlderThan(bounds.requiredLastEntry) && !d.hasEntriesThrough(bounds.requiredLastEntry) && d.clock.Now().Before(bounds.requiredEntryExpiresAt)
+	return last.isOlderThan(bounds.requiredLastEntry) && !d.hasEntriesThrough(bounds.requiredLastEntry) &&
+		d.clock.Now().Before(bounds.requiredEntryExpiresAt)
 }
 
 // rewriteVoteRequest rewrites a vote request's header so that Raft decides by comparing logs. The vote still goes

@@ -29,7 +29,8 @@ func TestCPUShareIsEnforcedPerPrincipal(t *testing.T) {
 	assert.InDelta(t, principalCPUShare*60, p.runAtFullSpeed(greedy, start, time.Minute).Seconds(), 2*cpuTimeBurst.Seconds())
 	assert.Positive(t, p.chargeCPU(greedy, 10*time.Millisecond, start.Add(time.Minute), 1))
 	assert.Zero(t, p.chargeCPU(modest, 10*time.Millisecond, start.Add(time.Minute), 1), "others do not pay for it")
-	assert.InDelta(t, principalCPUShare*60*2/3, p.runAtFullSpeed(modest, start.Add(time.Minute), time.Minute).Seconds(), 2*cpuTimeBurst.Seconds(),
+	assert.InDelta(t, principalCPUShare*60*2/3, p.runAtFullSpeed(modest, start.Add(time.Minute), time.Minute).Seconds(),
+		2*cpuTimeBurst.Seconds(),
 		"two have a third each")
 	assert.Zero(t, p.chargeCPU(greedy, 10*time.Millisecond, start.Add(2*time.Minute), 1), "it was idle")
 }

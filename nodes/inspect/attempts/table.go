@@ -78,7 +78,9 @@ func (s *pathStats) isExpired(now engine.LogTime) bool {
 }
 
 func (s *pathStats) recentCounts(now engine.LogTime) TryLockCounts {
-	c := TryLockCounts{Granted: s.currentWindow.granted + s.previousWindow.granted, Rejected: s.currentWindow.rejected + s.previousWindow.rejected}
+	c := TryLockCounts{
+		Granted: s.currentWindow.granted + s.previousWindow.granted, Rejected: s.currentWindow.rejected + s.previousWindow.rejected,
+	}
 	if now.Sub(s.lastRejectedAt) <= pollingGracePeriod+2*s.maxRetryInterval {
 		c.RejectionStreakStart = s.lastRejectedRequest.RejectedSince
 	}

@@ -94,7 +94,8 @@ func generateSearcher(t *rapid.T) *Searcher {
 		b.now += engine.LogTime(oneOf(t, 0, 200*time.Millisecond))
 		path := oneOf(t, "/a", "/a-b", "/Build") + oneOf(t, "/1", "/2", "/3/Desk", "/3", "/οδος", "/7")
 		mode := oneOf(t, engine.Shared, engine.Exclusive)
-		rejected[path] = oneOf(t, attempts.TryLockCounts{}, attempts.TryLockCounts{Rejected: 3}, attempts.TryLockCounts{Rejected: 1, RejectionStreakStart: b.now})
+		rejected[path] = oneOf(t, attempts.TryLockCounts{}, attempts.TryLockCounts{Rejected: 3},
+			attempts.TryLockCounts{Rejected: 1, RejectionStreakStart: b.now})
 		if id := oneOf[engine.SessionID](t, 0, 0, 0, 1, 2, 3, 4); id != 0 {
 			b.applyCommand(&engine.Acquire{
 				Request: b.nextRequest(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever,

@@ -34,7 +34,8 @@ func (f *sessionFeed) nextExpectedItem() *feedItem {
 func (s *serverStream) beginFeed(session, index uint64) {
 	if log := s.log.getOrCreateSession(session); log.stateAt(index).exists {
 		s.endFeed(session)
-		s.sessionFeeds = append(s.sessionFeeds, &sessionFeed{sessionID: session, sessionHistory: log, nextItemIndex: log.feedItemCountThrough(index), lastSentLogIndex: index})
+		s.sessionFeeds = append(s.sessionFeeds,
+			&sessionFeed{sessionID: session, sessionHistory: log, nextItemIndex: log.feedItemCountThrough(index), lastSentLogIndex: index})
 	}
 }
 

@@ -113,7 +113,8 @@ func callJobSocketAndPrint(ctx context.Context, out cli.Output, req jobsocket.Re
 		}
 		suffix := jobsocket.EnvVarSuffix(i)
 		words = append(words,
-			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", suffix, held.Token, suffix, held.TokenFloor, suffix, held.Mode))
+			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s",
+				suffix, held.Token, suffix, held.TokenFloor, suffix, held.Mode))
 	}
 	_, err = fmt.Fprintln(out.Stdout, strings.Join(words, " "))
 	return err

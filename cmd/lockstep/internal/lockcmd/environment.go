@@ -57,7 +57,8 @@ func lockEnvVars(locks []client.LockRequest, held map[string]jobsocket.HeldLock)
 	for i, l := range locks {
 		state, suffix := held[l.Path], jobsocket.EnvVarSuffix(i)
 		variables = append(variables,
-			"LOCKSTEP_PATH"+suffix+"="+l.Path, "LOCKSTEP_TOKEN"+suffix+"="+state.Token.String(), "LOCKSTEP_FLOOR"+suffix+"="+state.TokenFloor.String())
+			"LOCKSTEP_PATH"+suffix+"="+l.Path, "LOCKSTEP_TOKEN"+suffix+"="+state.Token.String(),
+			"LOCKSTEP_FLOOR"+suffix+"="+state.TokenFloor.String())
 		if state.PermitNumbers != "" {
 			variables = append(variables, "LOCKSTEP_PERMIT"+suffix+"="+state.PermitNumbers)
 		}

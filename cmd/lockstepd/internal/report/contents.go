@@ -24,8 +24,12 @@ func (r *Reporter) defineFiles() []*bundleFile {
 		{name: "goroutines.txt", writeContents: writeGoroutines},
 		{name: "log.txt", writeContents: r.writeLog},
 		{name: "configuration.txt", writeContents: func(out *redactingWriter) { out.writeText(r.deps.Configuration) }},
-		{name: "events-notable.jsonl", writeContents: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.notableEvents)) }},
-		{name: "events-routine.jsonl", writeContents: func(out *redactingWriter) { writeEvents(out, r.events.copyEvents(&r.events.routineEvents)) }},
+		{name: "events-notable.jsonl", writeContents: func(out *redactingWriter) {
+			writeEvents(out, r.events.copyEvents(&r.events.notableEvents))
+		}},
+		{name: "events-routine.jsonl", writeContents: func(out *redactingWriter) {
+			writeEvents(out, r.events.copyEvents(&r.events.routineEvents))
+		}},
 		{name: "metrics.txt", writeContents: r.writeMetrics},
 		{name: "status.json", writeContents: func(out *redactingWriter) { out.writeProto(proto.CloneOf(node.Status())) }},
 		{name: "blocked.json", writeContents: func(out *redactingWriter) { out.writeProto(node.WaitGraph()) }},
