@@ -78,7 +78,7 @@ func readResultToHistory(f *lockstepv1.NodeFrame) history.View {
 		return sessionStateToHistoryView(b.SessionState)
 	case *lockstepv1.NodeFrame_Validated:
 		r := b.Validated
-		v := history.View{Position: positionFromProto(r.GetPosition()), Linearizable: true, Held: r.GetHeld()}
+		v := history.View{Position: positionOf(r.GetPosition()), Linearizable: true, Held: r.GetHeld()}
 		if r.GetGrant() != nil {
 			v.Grants, v.Remaining = []history.Grant{grantOf(r.GetGrant())}, []time.Duration{time.Duration(r.GetHoldRemainingNs())}
 		}
@@ -114,7 +114,7 @@ func readResultToHistory(f *lockstepv1.NodeFrame) history.View {
 		return v
 	case *lockstepv1.NodeFrame_Status:
 		s := b.Status
-		return history.View{Node: s.GetNode(), Position: positionFromProto(s.GetPosition()), Staleness: -1}
+		return history.View{Node: s.GetNode(), Position: positionOf(s.GetPosition()), Staleness: -1}
 	default:
 		return history.View{Staleness: -1}
 	}
@@ -131,7 +131,7 @@ func lockWithHolderPaths(m *lockstepv1.Lock) history.Lock {
 
 func sessionStateToHistoryView(r *lockstepv1.SessionState) history.View {
 	v := history.View{
-		Position: positionFromProto(r.GetPosition()), Linearizable: true,
+		Position: positionOf(r.GetPosition()), Linearizable: true,
 		Waiters: convertEach(r.GetWaiters(), waiterOf), WaitOutcomes: convertEach(r.GetWaitOutcomes(), waitOutcomeOf),
 	}
 	if r.GetSession() != nil {
@@ -146,12 +146,12 @@ func sessionStateToHistoryView(r *lockstepv1.SessionState) history.View {
 
 func readInfoToHistoryView(info *lockstepv1.ReadInfo, more bool) history.View {
 	return history.View{
-		Node: info.GetNode(), Position: positionFromProto(info.GetPosition()), Linearizable: info.GetLinearizable(),
+		Node: info.GetNode(), Position: positionOf(info.GetPosition()), Linearizable: info.GetLinearizable(),
 		Staleness: time.Duration(info.GetStalenessNs()), More: more,
 	}
 }
 
-func positionFromProto(p *lockstepv1.Position) history.Position {
+func positionOf(p *lockstepv1.Position) history.Position {
 	return history.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 

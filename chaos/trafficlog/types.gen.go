@@ -25,7 +25,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.EndSession.GetHeader().GetSession(),
 			Sequence:          b.EndSession.GetHeader().GetSequence(),
 			AckedThrough:      b.EndSession.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.EndSession.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.EndSession.GetHeader().GetEventsSeenThrough()),
 		}
 	case *lockstepv1.ClientFrame_Acquire:
 		return history.Command{
@@ -33,7 +33,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.Acquire.GetHeader().GetSession(),
 			Sequence:          b.Acquire.GetHeader().GetSequence(),
 			AckedThrough:      b.Acquire.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.Acquire.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.Acquire.GetHeader().GetEventsSeenThrough()),
 			Owner:             b.Acquire.GetOwner(),
 			Path:              b.Acquire.GetPath(),
 			Mode:              history.Mode(b.Acquire.GetMode()),
@@ -52,7 +52,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.Release.GetHeader().GetSession(),
 			Sequence:          b.Release.GetHeader().GetSequence(),
 			AckedThrough:      b.Release.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.Release.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.Release.GetHeader().GetEventsSeenThrough()),
 			Owner:             b.Release.GetOwner(),
 			Path:              b.Release.GetPath(),
 			Token:             b.Release.GetToken(),
@@ -63,7 +63,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.Cancel.GetHeader().GetSession(),
 			Sequence:          b.Cancel.GetHeader().GetSequence(),
 			AckedThrough:      b.Cancel.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.Cancel.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.Cancel.GetHeader().GetEventsSeenThrough()),
 			TargetSequence:    b.Cancel.GetTargetSequence(),
 		}
 	case *lockstepv1.ClientFrame_Convert:
@@ -72,7 +72,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.Convert.GetHeader().GetSession(),
 			Sequence:          b.Convert.GetHeader().GetSequence(),
 			AckedThrough:      b.Convert.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.Convert.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.Convert.GetHeader().GetEventsSeenThrough()),
 			Owner:             b.Convert.GetOwner(),
 			Path:              b.Convert.GetPath(),
 			Token:             b.Convert.GetToken(),
@@ -85,7 +85,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.Extend.GetHeader().GetSession(),
 			Sequence:          b.Extend.GetHeader().GetSequence(),
 			AckedThrough:      b.Extend.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.Extend.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.Extend.GetHeader().GetEventsSeenThrough()),
 			Owner:             b.Extend.GetOwner(),
 			Path:              b.Extend.GetPath(),
 			Token:             b.Extend.GetToken(),
@@ -97,7 +97,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.SetRules.GetHeader().GetSession(),
 			Sequence:          b.SetRules.GetHeader().GetSequence(),
 			AckedThrough:      b.SetRules.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.SetRules.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.SetRules.GetHeader().GetEventsSeenThrough()),
 			Path:              b.SetRules.GetPath(),
 			Policy:            history.Policy(b.SetRules.GetPolicy()),
 			DeadlockScheme:    history.Scheme(b.SetRules.GetDeadlockScheme()),
@@ -110,7 +110,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.SetValue.GetHeader().GetSession(),
 			Sequence:          b.SetValue.GetHeader().GetSequence(),
 			AckedThrough:      b.SetValue.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.SetValue.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.SetValue.GetHeader().GetEventsSeenThrough()),
 			Path:              b.SetValue.GetPath(),
 			Token:             b.SetValue.GetToken(),
 			Data:              string(b.SetValue.GetData()),
@@ -123,7 +123,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.Revoke.GetHeader().GetSession(),
 			Sequence:          b.Revoke.GetHeader().GetSequence(),
 			AckedThrough:      b.Revoke.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.Revoke.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.Revoke.GetHeader().GetEventsSeenThrough()),
 			Path:              b.Revoke.GetPath(),
 			Token:             b.Revoke.GetToken(),
 			Immediate:         b.Revoke.GetImmediate(),
@@ -134,7 +134,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.AckRevocation.GetHeader().GetSession(),
 			Sequence:          b.AckRevocation.GetHeader().GetSequence(),
 			AckedThrough:      b.AckRevocation.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.AckRevocation.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.AckRevocation.GetHeader().GetEventsSeenThrough()),
 			RevocationNumber:  b.AckRevocation.GetRevocationNumber(),
 		}
 	case *lockstepv1.ClientFrame_SetAcl:
@@ -143,7 +143,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.SetAcl.GetHeader().GetSession(),
 			Sequence:          b.SetAcl.GetHeader().GetSequence(),
 			AckedThrough:      b.SetAcl.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.SetAcl.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.SetAcl.GetHeader().GetEventsSeenThrough()),
 			ACL:               aclOf(b.SetAcl.GetAcl()),
 			Version:           b.SetAcl.GetVersion(),
 			AllowLockout:      b.SetAcl.GetAllowLockout(),
@@ -193,7 +193,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.InitRoutes.GetHeader().GetSession(),
 			Sequence:          b.InitRoutes.GetHeader().GetSequence(),
 			AckedThrough:      b.InitRoutes.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.InitRoutes.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.InitRoutes.GetHeader().GetEventsSeenThrough()),
 			Federation:        b.InitRoutes.GetFederation(),
 		}
 	case *lockstepv1.ClientFrame_SetClusters:
@@ -202,7 +202,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.SetClusters.GetHeader().GetSession(),
 			Sequence:          b.SetClusters.GetHeader().GetSequence(),
 			AckedThrough:      b.SetClusters.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.SetClusters.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.SetClusters.GetHeader().GetEventsSeenThrough()),
 			Federation:        b.SetClusters.GetFederation(),
 			Clusters:          history.ListOf(convertEach(b.SetClusters.GetClusters(), federatedClusterOf)...),
 			ExpectedClusters:  history.ListOf(convertEach(b.SetClusters.GetExpectedClusters(), federatedClusterOf)...),
@@ -214,7 +214,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.SetRoutes.GetHeader().GetSession(),
 			Sequence:          b.SetRoutes.GetHeader().GetSequence(),
 			AckedThrough:      b.SetRoutes.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.SetRoutes.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.SetRoutes.GetHeader().GetEventsSeenThrough()),
 			Table:             routeTableOf(b.SetRoutes.GetTable()),
 		}
 	case *lockstepv1.ClientFrame_ActivateCluster:
@@ -223,7 +223,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.ActivateCluster.GetHeader().GetSession(),
 			Sequence:          b.ActivateCluster.GetHeader().GetSequence(),
 			AckedThrough:      b.ActivateCluster.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.ActivateCluster.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.ActivateCluster.GetHeader().GetEventsSeenThrough()),
 			Table:             routeTableOf(b.ActivateCluster.GetTable()),
 			OldClusterStopped: b.ActivateCluster.GetOldClusterStopped(),
 			NewFederation:     b.ActivateCluster.GetNewFederation(),
@@ -234,7 +234,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.SpreadNamespace.GetHeader().GetSession(),
 			Sequence:          b.SpreadNamespace.GetHeader().GetSequence(),
 			AckedThrough:      b.SpreadNamespace.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.SpreadNamespace.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.SpreadNamespace.GetHeader().GetEventsSeenThrough()),
 			Path:              b.SpreadNamespace.GetPath(),
 		}
 	case *lockstepv1.ClientFrame_Drain:
@@ -243,7 +243,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.Drain.GetHeader().GetSession(),
 			Sequence:          b.Drain.GetHeader().GetSequence(),
 			AckedThrough:      b.Drain.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.Drain.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.Drain.GetHeader().GetEventsSeenThrough()),
 			Range:             rangeOf(b.Drain.GetRange()),
 			TargetCluster:     b.Drain.GetTargetCluster(),
 			DrainNumber:       b.Drain.GetDrainNumber(),
@@ -256,7 +256,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.CopyValues.GetHeader().GetSession(),
 			Sequence:          b.CopyValues.GetHeader().GetSequence(),
 			AckedThrough:      b.CopyValues.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.CopyValues.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.CopyValues.GetHeader().GetEventsSeenThrough()),
 			Range:             rangeOf(b.CopyValues.GetRange()),
 			FencingNumber:     b.CopyValues.GetFencingNumber(),
 			Values:            history.ListOf(convertEach(b.CopyValues.GetValues(), copiedValueOf)...),
@@ -267,7 +267,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.TransferRange.GetHeader().GetSession(),
 			Sequence:          b.TransferRange.GetHeader().GetSequence(),
 			AckedThrough:      b.TransferRange.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.TransferRange.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.TransferRange.GetHeader().GetEventsSeenThrough()),
 			DrainNumber:       b.TransferRange.GetDrainNumber(),
 			Digest:            b.TransferRange.GetDigest(),
 		}
@@ -277,7 +277,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Session:           b.AcceptRange.GetHeader().GetSession(),
 			Sequence:          b.AcceptRange.GetHeader().GetSequence(),
 			AckedThrough:      b.AcceptRange.GetHeader().GetAckedThrough(),
-			EventsSeenThrough: positionFromProto(b.AcceptRange.GetHeader().GetEventsSeenThrough()),
+			EventsSeenThrough: positionOf(b.AcceptRange.GetHeader().GetEventsSeenThrough()),
 			Range:             rangeOf(b.AcceptRange.GetRange()),
 			RouteVersion:      b.AcceptRange.GetRouteVersion(),
 			Digest:            b.AcceptRange.GetDigest(),
@@ -421,7 +421,7 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Grant:      grantOf(b.Rejection.GetHolder()),
 			Limit:      b.Rejection.GetLimit(),
 			RetryAfter: time.Duration(b.Rejection.GetRetryAfterNs()),
-			Position:   positionFromProto(b.Rejection.GetPosition()),
+			Position:   positionOf(b.Rejection.GetPosition()),
 			OwnerAge:   b.Rejection.GetOwnerAge(),
 			Quota:      b.Rejection.GetQuota(),
 			Permission: b.Rejection.GetPermission(),
@@ -437,19 +437,19 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Session:  b.SessionOpened.GetSession(),
 			TTL:      time.Duration(b.SessionOpened.GetTtlNs()),
 			Grace:    time.Duration(b.SessionOpened.GetGraceNs()),
-			Position: positionFromProto(b.SessionOpened.GetPosition()),
+			Position: positionOf(b.SessionOpened.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_SessionBound:
 		return history.Result{
 			Kind:     history.ResultBound,
 			TTL:      time.Duration(b.SessionBound.GetTtlNs()),
 			Grace:    time.Duration(b.SessionBound.GetGraceNs()),
-			Position: positionFromProto(b.SessionBound.GetPosition()),
+			Position: positionOf(b.SessionBound.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Done:
 		return history.Result{
 			Kind:     history.ResultDone,
-			Position: positionFromProto(b.Done.GetPosition()),
+			Position: positionOf(b.Done.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Granted:
 		return history.Result{
@@ -457,20 +457,20 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Grant:            grantOf(b.Granted.GetGrant()),
 			AdditionalGrants: history.ListOf(convertEach(b.Granted.GetAdditionalGrants(), grantOf)...),
 			HoldRemaining:    time.Duration(b.Granted.GetHoldRemainingNs()),
-			Position:         positionFromProto(b.Granted.GetPosition()),
+			Position:         positionOf(b.Granted.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Queued:
 		return history.Result{
 			Kind:         history.ResultQueued,
 			Waiter:       b.Queued.GetWaiter(),
-			Position:     positionFromProto(b.Queued.GetPosition()),
+			Position:     positionOf(b.Queued.GetPosition()),
 			WaitersAhead: b.Queued.GetWaitersAhead(),
 		}
 	case *lockstepv1.NodeFrame_Released:
 		return history.Result{
 			Kind:           history.ResultReleased,
 			RemainingHolds: b.Released.GetRemainingHolds(),
-			Position:       positionFromProto(b.Released.GetPosition()),
+			Position:       positionOf(b.Released.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Cancelled:
 		return history.Result{
@@ -479,19 +479,19 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Grant:            grantOf(b.Cancelled.GetGrant()),
 			AdditionalGrants: history.ListOf(convertEach(b.Cancelled.GetAdditionalGrants(), grantOf)...),
 			HoldRemaining:    time.Duration(b.Cancelled.GetHoldRemainingNs()),
-			Position:         positionFromProto(b.Cancelled.GetPosition()),
+			Position:         positionOf(b.Cancelled.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_ValueSet:
 		return history.Result{
 			Kind:     history.ResultValueSet,
 			Version:  b.ValueSet.GetVersion(),
-			Position: positionFromProto(b.ValueSet.GetPosition()),
+			Position: positionOf(b.ValueSet.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Revoked:
 		return history.Result{
 			Kind:             history.ResultRevoked,
 			RevocationNumber: b.Revoked.GetRevocationNumber(),
-			Position:         positionFromProto(b.Revoked.GetPosition()),
+			Position:         positionOf(b.Revoked.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Leased:
 		return history.Result{
@@ -503,7 +503,7 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Time:             time.Duration(b.Leased.GetTimeNs()),
 			Waiter:           b.Leased.GetWaiter(),
 			WaitersAhead:     b.Leased.GetWaitersAhead(),
-			Position:         positionFromProto(b.Leased.GetPosition()),
+			Position:         positionOf(b.Leased.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Keys:
 		return history.Result{
@@ -511,13 +511,13 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Changed:  b.Keys.GetChanged(),
 			Keys:     history.ListOf(convertEach(b.Keys.GetKeys(), keyStateOf)...),
 			Time:     time.Duration(b.Keys.GetTimeNs()),
-			Position: positionFromProto(b.Keys.GetPosition()),
+			Position: positionOf(b.Keys.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Drained:
 		return history.Result{
 			Kind:        history.ResultDrained,
 			DrainNumber: b.Drained.GetDrainNumber(),
-			Position:    positionFromProto(b.Drained.GetPosition()),
+			Position:    positionOf(b.Drained.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_RateDecision:
 		return history.Result{
@@ -526,19 +526,19 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Remaining:  b.RateDecision.GetRemaining(),
 			RetryAfter: time.Duration(b.RateDecision.GetRetryAfterNs()),
 			Queued:     b.RateDecision.GetQueued(),
-			Position:   positionFromProto(b.RateDecision.GetPosition()),
+			Position:   positionOf(b.RateDecision.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_RunStarted:
 		return history.Result{
 			Kind:     history.ResultRunStarted,
 			Run:      runOf(b.RunStarted.GetRun()),
-			Position: positionFromProto(b.RunStarted.GetPosition()),
+			Position: positionOf(b.RunStarted.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_RunFinished:
 		return history.Result{
 			Kind:     history.ResultRunFinished,
 			Run:      runOf(b.RunFinished.GetRun()),
-			Position: positionFromProto(b.RunFinished.GetPosition()),
+			Position: positionOf(b.RunFinished.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Problem:
 		return history.Result{
@@ -560,7 +560,7 @@ func grantOf(m *lockstepv1.Grant) history.Grant {
 		Token:            m.GetToken(),
 		Floor:            m.GetFloor(),
 		HoldCount:        m.GetHoldCount(),
-		GrantedPosition:  positionFromProto(m.GetGrantedPosition()),
+		GrantedPosition:  positionOf(m.GetGrantedPosition()),
 		Waiter:           m.GetWaiter(),
 		ExpiresAt:        time.Duration(m.GetExpiresAtNs()),
 		GrantedAt:        time.Duration(m.GetGrantedAtNs()),
@@ -578,7 +578,7 @@ func waiterOf(m *lockstepv1.Waiter) history.Waiter {
 		Session:         m.GetSession(),
 		Owner:           m.GetOwner(),
 		Mode:            history.Mode(m.GetMode()),
-		QueuedPosition:  positionFromProto(m.GetQueuedPosition()),
+		QueuedPosition:  positionOf(m.GetQueuedPosition()),
 		Deadline:        time.Duration(m.GetDeadlineNs()),
 		WaitersAhead:    m.GetWaitersAhead(),
 		QueuedAt:        time.Duration(m.GetQueuedAtNs()),
@@ -597,7 +597,7 @@ func waitOutcomeOf(m *lockstepv1.WaitOutcome) history.WaitOutcome {
 		Sequence: m.GetSequence(),
 		Token:    m.GetToken(),
 		Reason:   history.EndReason(m.GetReason()),
-		Position: positionFromProto(m.GetPosition()),
+		Position: positionOf(m.GetPosition()),
 		OwnerAge: m.GetOwnerAge(),
 	}
 }
@@ -675,9 +675,9 @@ func sessionInfoOf(m *lockstepv1.SessionInfo) history.SessionInfo {
 		Grace:           time.Duration(m.GetGraceNs()),
 		Grants:          m.GetGrants(),
 		Waiters:         m.GetWaiters(),
-		OpenedPosition:  positionFromProto(m.GetOpenedPosition()),
+		OpenedPosition:  positionOf(m.GetOpenedPosition()),
 		Unresponsive:    time.Duration(m.GetUnresponsiveNs()),
-		LastGrantChange: positionFromProto(m.GetLastGrantChange()),
+		LastGrantChange: positionOf(m.GetLastGrantChange()),
 		Ended:           m.GetEnded(),
 		IsLease:         m.GetIsLease(),
 	}
