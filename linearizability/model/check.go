@@ -74,6 +74,7 @@ func isInvalidGrantRef(c *history.Command) bool {
 func isInvalidRevoke(c *history.Command) bool       { return !isValidPath(c.Path) || c.Token == 0 }
 func hasInvalidRange(c *history.Command) bool       { return !isValidRange(c.Range) }
 func lacksRevocationNumber(c *history.Command) bool { return c.RevocationNumber == 0 }
+func lacksDrainNumber(c *history.Command) bool      { return c.DrainNumber == 0 }
 func isInvalidSetACL(c *history.Command) bool       { return !isValidACL(c.ACL) }
 
 // hasValidLocks reports whether the requested locks are distinct, sorted by path and use valid modes.

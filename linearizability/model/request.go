@@ -31,7 +31,7 @@ var sessionCommandSpecs = map[history.CommandKind]struct {
 	history.CommandDrain:         {execute: (*Service).updateDrain, isInvalid: isInvalidDrain, permission: history.PermissionAdmin},
 	history.CommandCopyValues:    {execute: (*Service).copyRangeValues, isInvalid: isInvalidCopyValues, permission: history.PermissionAdmin},
 	history.CommandAcceptRange:   {execute: (*Service).acceptRange, isInvalid: hasInvalidRange, permission: history.PermissionAdmin},
-	history.CommandTransferRange: {execute: (*Service).transferRange, isInvalid: lacksRevocationNumber, permission: history.PermissionAdmin},
+	history.CommandTransferRange: {execute: (*Service).transferRange, isInvalid: lacksDrainNumber, permission: history.PermissionAdmin},
 }
 
 // executeSessionCommand executes a session command at most once. Retries with the same sequence number get the
