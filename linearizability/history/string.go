@@ -78,8 +78,8 @@ func (r Response) String() string {
 // String formats the command and its nonzero fields.
 func (c Command) String() string {
 	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session,
-		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.IfVersion, "version", c.Version,
-		"target", c.TargetSequence, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
+		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "above token", c.AboveToken, "data", c.Data, "if version", c.IfVersion,
+		"version", c.Version, "target", c.TargetSequence, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
 		"term", c.Term, "wait", formatDuration(c.Wait), "stale", formatDuration(c.MaxStaleness),
 		"lease", c.shortLeaseHash(), "keys", c.Keys, "again", c.IsRetry,
 		"", c.Limits, "withdraw", c.Withdraw, "run", c.ID, "retry", c.Retry, "rerun", c.Rerun, "", c.Outcome)
