@@ -1,6 +1,10 @@
 package historyconv
 
 import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,4 +36,66 @@ func TestUnsupportedValuePanics(t *testing.T) {
 	require.Panics(t, func() { Convert[history.Command](Mystery{}) })
 	require.Panics(t, func() { Convert[history.Result](Mystery{}) })
 	require.Panics(t, func() { Convert[history.Grant](struct{ Path uint64 }{}) })
+}
+
+// Fields are matched by name, so renaming only one side would leave the oracles reading zero.
+func TestOnlyListedFieldsAreDropped(t *testing.T) {
+	dropped := map[string]bool{}
+	var walk func(dst, src reflect.Type)
+	walk = func(dst, src reflect.Type) {
+		if items, isList := dst.MethodByName("Items"); isList {
+			walk(items.Type.Out(0), src)
+		} else if dst.Kind() == reflect.Slice {
+			walk(dst.Elem(), src)
+		} else if src.Kind() == reflect.Slice || src.Kind() == reflect.Pointer {
+			walk(dst, src.Elem())
+		} else if src.Kind() == reflect.Struct {
+			for f := range src.Fields() {
+				name := src.Name() + "." + f.Name
+				if dstField, found := dst.FieldByName(cmp.Or(engineToHistoryNames[name], f.Name)); found {
+					walk(dstField.Type, f.Type)
+				} else if f.Anonymous {
+					walk(dst, f.Type)
+				} else {
+					dropped[name] = true
+				}
+			}
+		}
+	}
+	for dst, sources := range engineTypesByHistoryType {
+		for _, src := range sources {
+			walk(dst, reflect.TypeOf(src))
+		}
+	}
+	require.ElementsMatch(t, strings.Fields(droppedFields), slices.Collect(maps.Keys(dropped)))
+}
+
+// droppedFields lists the engine fields that histories intentionally omit.
+const droppedFields = `
+	ACL.Passwords Acquire.Source AcquireLease.ClientKind AcquireLease.Source Deadlock.Labels Deadlock.Time Event.Client Event.Command
+	Event.IsAdditionalLock Event.Revoker Event.Routes Event.Source Event.StartedAt Grant.Source OpenSession.ClientKind
+	Revoke.ForMove Revoke.Reason RunChange.Command SessionInfo.ClientKind SessionInfo.Host SessionInfo.LastSequence
+	SessionInfo.OpenedAt SessionInfo.SecretHash`
+
+var engineTypesByHistoryType = map[reflect.Type][]any{
+	reflect.TypeFor[history.Command](): {
+		engine.BecomeLeader{}, engine.Tick{}, engine.OpenSession{}, engine.EndSession{}, engine.Unresponsive{}, engine.Alive{},
+		engine.ExpireSession{}, engine.Acquire{}, engine.Release{}, engine.Cancel{}, engine.Convert{}, engine.SetValue{},
+		engine.Revoke{}, engine.AckRevocation{}, engine.SetRules{}, engine.SetACL{}, engine.RaiseClusterVersion{}, engine.Extend{},
+		engine.AcquireLease{}, engine.ExtendLease{}, engine.ReleaseLease{}, engine.ChangeKeys{}, engine.RequireRoutes{},
+		engine.InitRoutes{}, engine.SetClusters{}, engine.SetRoutes{}, engine.SpreadNamespace{}, engine.Drain{},
+		engine.TransferRange{}, engine.CopyValues{}, engine.TakePermits{}, engine.ResetLimiter{}, engine.StartRun{},
+		engine.FinishRun{}, engine.DeleteRun{}, engine.AcceptRange{}, engine.ActivateCluster{},
+	},
+	reflect.TypeFor[history.Result](): {
+		engine.BecameLeader{}, engine.Keys{}, engine.Leased{}, engine.Opened{}, engine.RateDecision{}, engine.RunFinished{},
+		engine.RunStarted{}, engine.Done{}, engine.Granted{}, engine.Queued{}, engine.Released{}, engine.Cancelled{},
+		engine.Rejected{}, engine.ValueSet{}, engine.Revoked{}, engine.Drained{},
+	},
+	reflect.TypeFor[history.Change]():      {engine.Event{}},
+	reflect.TypeFor[history.RunChange]():   {engine.RunChange{}},
+	reflect.TypeFor[history.Lock]():        {engine.LockInfo{}},
+	reflect.TypeFor[history.SessionInfo](): {engine.SessionInfo{}},
+	reflect.TypeFor[history.WaitOutcome](): {engine.WaitOutcome{}},
+	reflect.TypeFor[history.Deadlock]():    {engine.Deadlock{}},
 }
