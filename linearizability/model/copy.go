@@ -70,12 +70,12 @@ func (s *Service) isStaleRangeCopy(c *history.Command) bool {
 	}
 	return s.lastCopyDrainIDs[c.Range] > c.FencingNumber ||
 		slices.ContainsFunc(routes.ownersInRange(c.Range),
-			func(o SlotOwner) bool { return s.routingTable.storesRouteData(o) || o.Version > c.FencingNumber })
+			func(o RouteSlotOwner) bool { return s.routingTable.storesRouteData(o) || o.Version > c.FencingNumber })
 }
 
 // pruneFinishedRangeCopies stops tracking a range's copy once all routes in the range are at least as new as the copy.
 func (s *Service) pruneFinishedRangeCopies() {
 	maps.DeleteFunc(s.lastCopyDrainIDs, func(r history.Range, version uint64) bool {
-		return !slices.ContainsFunc(s.routingTable.routes.ownersInRange(r), func(o SlotOwner) bool { return o.Version < version })
+		return !slices.ContainsFunc(s.routingTable.routes.ownersInRange(r), func(o RouteSlotOwner) bool { return o.Version < version })
 	})
 }

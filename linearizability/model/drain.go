@@ -196,7 +196,7 @@ func (s *Service) transferRange(sess *session, c *history.Command) history.Resul
 	}
 	next := s.routingTable.clone()
 	next.routes.setOwner(s.activeDrain.pathRange,
-		SlotOwner{Cluster: s.activeDrain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
+		RouteSlotOwner{Cluster: s.activeDrain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
 	return s.installRoutingTable(sess, s.activeDrain.pathRange.Prefix, next, 0 /* counter */)
 }
 
@@ -209,6 +209,6 @@ func (s *Service) acceptRange(sess *session, c *history.Command) history.Result 
 		return s.reject(history.ReasonRouteConflict)
 	}
 	next := t.clone()
-	next.routes.setOwner(c.Range, SlotOwner{Cluster: t.localCluster, Version: s.lastToken + 1, AcceptedVersion: s.lastToken + 1})
+	next.routes.setOwner(c.Range, RouteSlotOwner{Cluster: t.localCluster, Version: s.lastToken + 1, AcceptedVersion: s.lastToken + 1})
 	return s.installRoutingTable(sess, c.Range.Prefix, next, 0 /* counter */)
 }

@@ -78,7 +78,7 @@ func isValidACL(list history.ACL) bool {
 	revoked := list.Revoked.Items()
 	for i, r := range rules {
 		if !isValidPrincipalPattern(r.Principal) || r.Permissions == 0 || r.Path != rootPath && !isValidPath(r.Path) ||
-			i > 0 && !isPairLess(rules[i-1].Path, r.Path, rules[i-1].Principal, r.Principal) {
+			i > 0 && !isLexicallyBefore(rules[i-1].Path, r.Path, rules[i-1].Principal, r.Principal) {
 			return false
 		}
 	}
@@ -93,7 +93,7 @@ func isValidACL(list history.ACL) bool {
 			return false
 		case q == history.Quota{Principal: q.Principal, Namespace: q.Namespace}:
 			return false
-		case i > 0 && !isPairLess(quotas[i-1].Principal, q.Principal, quotas[i-1].Namespace, q.Namespace):
+		case i > 0 && !isLexicallyBefore(quotas[i-1].Principal, q.Principal, quotas[i-1].Namespace, q.Namespace):
 			return false
 		}
 	}
@@ -131,7 +131,7 @@ func isValidPrincipalPattern(pattern string) bool {
 	return pattern != "" && len(pattern) <= maxPrincipalBytes && !strings.Contains(pattern[:len(pattern)-1], "*")
 }
 
-// isPairLess reports whether (first, second) sorts before (nextFirst, nextSecond).
-func isPairLess(first, nextFirst, second, nextSecond string) bool {
+// isLexicallyBefore reports whether (first, second) sorts before (nextFirst, nextSecond).
+func isLexicallyBefore(first, nextFirst, second, nextSecond string) bool {
 	return first < nextFirst || first == nextFirst && second < nextSecond
 }

@@ -19,12 +19,12 @@ type Routes map[string]*namespaceRoutes
 // namespace is spread across clusters.
 type namespaceRoutes struct {
 	isSpread   bool
-	slotOwners [SlotsPerNamespace]SlotOwner
+	slotOwners [SlotsPerNamespace]RouteSlotOwner
 }
 
-// SlotOwner identifies the cluster that a slot is routed to. Version is the route's version, which
+// RouteSlotOwner identifies the cluster that a slot is routed to. Version is the route's version, which
 // increases when ownership changes.
-type SlotOwner struct {
+type RouteSlotOwner struct {
 	Cluster string
 	Version uint64
 	// SourceCluster and HandoffDigest are set while the range is being handed over. They hold the
@@ -36,7 +36,7 @@ type SlotOwner struct {
 }
 
 // IsServedBy reports whether the route points to cluster and no handover is in progress.
-func (o SlotOwner) IsServedBy(cluster string) bool {
+func (o RouteSlotOwner) IsServedBy(cluster string) bool {
 	return o.Cluster == cluster && o.SourceCluster == ""
 }
 
@@ -44,18 +44,18 @@ func (o SlotOwner) IsServedBy(cluster string) bool {
 func RoutesFromTable(t history.RouteTable) Routes {
 	routes := Routes{}
 	for _, r := range t.Routes.Items() {
-		routes.setOwner(r.Range, SlotOwner{r.Cluster, r.Version, r.SourceCluster, r.Digest, r.AcceptedVersion})
+		routes.setOwner(r.Range, RouteSlotOwner{r.Cluster, r.Version, r.SourceCluster, r.Digest, r.AcceptedVersion})
 	}
 	return routes
 }
 
 // PathOwner returns the owner of a path.
-func (rs Routes) PathOwner(path string) SlotOwner {
+func (rs Routes) PathOwner(path string) RouteSlotOwner {
 	return rs.SlotOwner(namespaceOf(path), HashSlot(path))
 }
 
 // SlotOwner returns the owner of a slot in a namespace.
-func (rs Routes) SlotOwner(namespace string, slot int) SlotOwner {
+func (rs Routes) SlotOwner(namespace string, slot int) RouteSlotOwner {
 	return rs.forNamespace(namespace).slotOwners[slot]
 }
 
@@ -72,7 +72,7 @@ func (rs Routes) forNamespace(namespace string) *namespaceRoutes {
 }
 
 // ownersInRange returns the owner of each slot in r.
-func (rs Routes) ownersInRange(r history.Range) []SlotOwner {
+func (rs Routes) ownersInRange(r history.Range) []RouteSlotOwner {
 	return rs.forNamespace(r.Prefix).slotOwners[r.FirstSlot:rangeEndSlot(r)]
 }
 
@@ -82,7 +82,7 @@ func rangeEndSlot(r history.Range) uint32 {
 
 // setOwner assigns a range to a new owner. It copies the namespace's slots first, because clones of the map
 // may share them.
-func (rs Routes) setOwner(r history.Range, owner SlotOwner) {
+func (rs Routes) setOwner(r history.Range, owner RouteSlotOwner) {
 	ns := *rs.forNamespace(r.Prefix)
 	ns.isSpread = r.SlotCount != 0
 	for slot := r.FirstSlot; slot < rangeEndSlot(r); slot++ {

@@ -49,12 +49,12 @@ func (t *routingTable) clone() *routingTable {
 	return &next
 }
 
-func (t *routingTable) ownsRoute(o SlotOwner) bool {
+func (t *routingTable) ownsRoute(o RouteSlotOwner) bool {
 	return t != nil && t.routesConfirmed && o.IsServedBy(t.localCluster)
 }
 
 // storesRouteData reports whether the cluster serves a route, or is on either side of its handoff.
-func (t *routingTable) storesRouteData(o SlotOwner) bool {
+func (t *routingTable) storesRouteData(o RouteSlotOwner) bool {
 	return t.ownsRoute(o) || o.SourceCluster == t.localCluster || o.SourceCluster != "" && o.Cluster == t.localCluster
 }
 
@@ -67,7 +67,7 @@ func (t *routingTable) awaitsHandoff(r history.Range, version uint64) bool {
 	slots, end := t.routes[r.Prefix].slotOwners, rangeEndSlot(r)
 	o := slots[r.FirstSlot]
 	extendsBeyond := r.FirstSlot > 0 && slots[r.FirstSlot-1] == o || end < SlotsPerNamespace && slots[end] == o
-	hasMixedOwners := slices.ContainsFunc(t.routes.ownersInRange(r), func(other SlotOwner) bool { return other != o })
+	hasMixedOwners := slices.ContainsFunc(t.routes.ownersInRange(r), func(other RouteSlotOwner) bool { return other != o })
 	return !extendsBeyond && !hasMixedOwners && o.SourceCluster != "" && o.Cluster == t.localCluster && o.Version == version
 }
 
@@ -132,7 +132,7 @@ func (s *Service) initRoutes(sess *session, c *history.Command) history.Result {
 
 func (s *Service) routeAllToSelf(sess *session, next *routingTable) history.Result {
 	next.routesConfirmed = true
-	next.routes.setOwner(history.Range{Prefix: rootPath}, SlotOwner{Cluster: next.localCluster})
+	next.routes.setOwner(history.Range{Prefix: rootPath}, RouteSlotOwner{Cluster: next.localCluster})
 	return s.installRoutingTable(sess, rootPath, next, 0 /* counter */)
 }
 
@@ -176,7 +176,7 @@ func (s *Service) activateCluster(sess *session, c *history.Command) history.Res
 	if c.OldClusterStopped {
 		if c.NewFederation {
 			incoming = Routes{}
-			incoming.setOwner(history.Range{Prefix: rootPath}, SlotOwner{Cluster: old.localCluster})
+			incoming.setOwner(history.Range{Prefix: rootPath}, RouteSlotOwner{Cluster: old.localCluster})
 		}
 		return s.mergeRoutes(sess, incoming, max(c.Table.LastToken, c.Token))
 	}

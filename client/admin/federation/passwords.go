@@ -50,10 +50,10 @@ func (c *clusterConn) copyPasswords(ctx context.Context, source *clusterConn) er
 	return nil
 }
 
-// checkPasswordsKnown returns an error if c has a password that no trusted cluster has. An operator
+// checkNoUntrustedPasswords returns an error if c has a password that no trusted cluster has. An operator
 // must resolve this, because the password may be legitimate or may have been issued by an attacker
 // while c was missing a revocation.
-func (c *clusterConn) checkPasswordsKnown(ctx context.Context, trusted []*clusterConn) error {
+func (c *clusterConn) checkNoUntrustedPasswords(ctx context.Context, trusted []*clusterConn) error {
 	have, err := readACL(ctx, c.client)
 	if err != nil {
 		return c.wrapError(err)

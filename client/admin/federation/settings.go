@@ -121,7 +121,7 @@ func (o *Operator) copySettingsToAll(ctx context.Context, s *Status, opts SyncOp
 			c := o.connsByName[m.Name]
 			err := c.copySettings(ctx, sources[0], opts)
 			if err == nil {
-				err = c.checkPasswordsKnown(ctx, sources)
+				err = c.checkNoUntrustedPasswords(ctx, sources)
 			}
 			joinedErr = errors.Join(joinedErr, err)
 		}
@@ -150,7 +150,7 @@ func (o *Operator) refreshSettings(ctx context.Context, c *clusterConn, all []*c
 	trusted := slices.DeleteFunc(slices.Clone(all), func(other *clusterConn) bool {
 		return other != source && (other.isActive() != source.isActive() || len(other.table.Routes) == 0)
 	})
-	if err := c.checkPasswordsKnown(ctx, trusted); err != nil {
+	if err := c.checkNoUntrustedPasswords(ctx, trusted); err != nil {
 		return err
 	}
 	for _, other := range all { // if another cluster's revocation is legitimate, c must not serve without it
@@ -198,7 +198,7 @@ func (c *clusterConn) copySettings(ctx context.Context, source *clusterConn, opt
 	}
 	have.access.Passwords = slices.DeleteFunc(have.access.Passwords, func(p admin.Password) bool {
 		_, shared := findPassword(wanted.access.Passwords, p.ID)
-		return !shared // see checkPasswordsKnown
+		return !shared // see checkNoUntrustedPasswords
 	})
 	differing := have.diff(wanted)
 	if len(differing) == 0 {

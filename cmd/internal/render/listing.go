@@ -34,9 +34,9 @@ type ClusterSection struct {
 	cluster                   string
 	prevSectionDoneCh, doneCh chan struct{}
 	hasOutput                 bool
-	// unstreamedJSON is a JSON object with everything except the streamed list.
-	unstreamedJSON bytes.Buffer
-	errorMessage   string
+	// jsonWithoutList is a JSON object with everything except the streamed list.
+	jsonWithoutList bytes.Buffer
+	errorMessage    string
 
 	columnWidths []int
 	// bufferedSessions and principalTotals are printed after the last page of a session listing.
@@ -71,7 +71,7 @@ func (c *ClusterSection) Write(text []byte) (int, error) {
 	<-c.prevSectionDoneCh
 	l := c.listing
 	if len(l.Sections) > 1 && l.format != FormatTable {
-		return c.unstreamedJSON.Write(text)
+		return c.jsonWithoutList.Write(text)
 	}
 	if len(l.Sections) > 1 && !c.hasOutput {
 		if err := Fprintf(l.w, "%s# Cluster %s\n", EscapedLines(textIf(l.hasOutput, "\n")), c.cluster); err != nil {
@@ -136,7 +136,7 @@ type listingSummary struct {
 
 func (c *ClusterSection) bufferSummary(s listingSummary) error {
 	data, err := json.MarshalIndent(s, "", "  ")
-	c.unstreamedJSON.Write(insertWallTimes(data, s.ReadInfo.WallTimeAt))
+	c.jsonWithoutList.Write(insertWallTimes(data, s.ReadInfo.WallTimeAt))
 	return err
 }
 
@@ -166,7 +166,7 @@ func (l *ListingWriter) Close() error {
 // marshalUnstreamedFields returns the fields that were not streamed, as an indented JSON object.
 func (l *ListingWriter) marshalUnstreamedFields() ([]byte, error) {
 	if len(l.Sections) == 1 {
-		return l.Sections[0].unstreamedJSON.Bytes(), nil
+		return l.Sections[0].jsonWithoutList.Bytes(), nil
 	}
 	joined, err := mergeSections(l.Sections)
 	if err != nil {
@@ -187,7 +187,7 @@ func mergeSections(sections []*ClusterSection) (jsonObject, error) {
 			fields["problem"] = section.errorMessage
 			continue
 		}
-		decoder := json.NewDecoder(&section.unstreamedJSON)
+		decoder := json.NewDecoder(&section.jsonWithoutList)
 		decoder.UseNumber()
 		if err := decoder.Decode(&fields); err != nil {
 			return nil, err

@@ -46,7 +46,7 @@ func (n *nodeMonitor) newStreamObserver(
 	case kind == lockstepv1.Hello_KIND_PEER:
 		return n.newPeerServerObserver()
 	case opener:
-		return n.newRelayObserver()
+		return n.newLeaderRelayObserver()
 	case purpose == transport.PurposeWatch:
 		return n.newWatchObserver()
 	default:

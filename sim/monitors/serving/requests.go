@@ -149,8 +149,8 @@ func (n *nodeMonitor) resolveRequestAttempt(key requestKey, action string) {
 		n.name, action, key.sequence, key.session)
 }
 
-// newRelayObserver is for a stream on which the node relays requests to a leader.
-func (n *nodeMonitor) newRelayObserver() *streamObserver {
+// newLeaderRelayObserver is for a stream on which the node relays requests to a leader.
+func (n *nodeMonitor) newLeaderRelayObserver() *streamObserver {
 	secrets := map[uint64]string{}
 	request := func(f *lockstepv1.ClientFrame) {
 		keys := f.GetChangeKeys()
