@@ -166,8 +166,8 @@ func (f *sessionStateFetch) onResponse(_ *rpcCall, response *lockstepv1.NodeFram
 	case state.GetSession().GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
 		s.markEndedLocked(s.endedErrorLocked())
 	default:
-		s.eventApplier.stateFetch, s.eventApplier.appliedThrough =
-			nil, maxPosition(s.eventApplier.appliedThrough, positionFromProto(state.GetPosition()))
+		s.eventApplier.stateFetch = nil
+		s.eventApplier.appliedThrough = maxPosition(s.eventApplier.appliedThrough, positionFromProto(state.GetPosition()))
 		s.eventApplier.replaceGrantsLocked(state, f.firstSentAt)
 		s.eventApplier.completeRequestsLocked(state, f.responseConn)
 		s.tryExtendGrantsLocked()

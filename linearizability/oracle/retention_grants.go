@@ -106,8 +106,8 @@ func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response)
 func (rc *retentionChecker) dropSupersededHoldLimits(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
 	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdLimitValidity) bool {
 		if old.logDeadline < deadline {
-			g.extendedAt, g.mayHaveExpired =
-				period.receivedAt, g.mayHaveExpired || rc.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= rc.maxRecordingLag
+			g.extendedAt = period.receivedAt
+			g.mayHaveExpired = g.mayHaveExpired || rc.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= rc.maxRecordingLag
 		}
 		return old.logDeadline < deadline
 	})
