@@ -334,7 +334,6 @@ func endpointRank(endpoints []string, address string) int {
 	return 1
 }
 
-// leastLoadedLink returns the link with the fewest sessions.
 func (c *Cluster) leastLoadedLink() *clusterLink {
 	best, fewest := c.links[0], -1
 	c.mu.Lock()

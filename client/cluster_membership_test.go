@@ -22,7 +22,6 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// membershipOperator changes cluster membership and starts and stops nodes.
 type membershipOperator struct {
 	t           *testing.T
 	cluster     *testCluster
@@ -49,7 +48,6 @@ func (o *membershipOperator) requireChange(_ []admin.MemberInfo, err error) {
 	})
 }
 
-// startNode starts a new node on a new host.
 func (o *membershipOperator) startNode() (node, address string) {
 	o.hostCount++
 	node = fmt.Sprintf("m%d", o.hostCount)

@@ -192,7 +192,6 @@ func TestAgentLengthIsLimited(t *testing.T) {
 	require.ErrorContains(t, err, "Agent is too long: 257 bytes")
 }
 
-// nodeSearchCounter is a log handler that counts how often a client looks for another node.
 type nodeSearchCounter struct {
 	slog.Handler
 	count atomic.Int64

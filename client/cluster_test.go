@@ -53,7 +53,6 @@ func (c *testCluster) connect(t *testing.T, change ...func(*client.Config)) (*cl
 	return cl, host
 }
 
-// clientOrCluster is the subset of Client and Cluster used by the test helpers.
 type clientOrCluster interface {
 	NewSession(context.Context, ...client.SessionOption) (*client.Session, error)
 	ListLocks(context.Context, string, ...client.ReadOption) *client.List[client.LockInfo]

@@ -83,7 +83,6 @@ func DefaultConfig(endpoints ...string) Config {
 	}
 }
 
-// opOpen is the Error.Op reported by Open and New.
 const opOpen = "open"
 
 // Validate checks the configuration and returns an error describing every invalid field.

@@ -215,10 +215,8 @@ func (c *conn) sendAndReceive(ctx context.Context, request *lockstepv1.ClientFra
 	return response, transport.ReadMessage(c.requestStream.reader, response)
 }
 
-// nodeID returns the ID of the node at the other end.
 func (c *conn) nodeID() string { return c.welcome.GetNode() }
 
-// markAliveLocked records that the node is alive.
 func (c *conn) markAliveLocked() {
 	c.lastFrameAt = c.link.cluster.clock().Now()
 	c.failureDetector.recordFrame()
@@ -268,7 +266,6 @@ func (c *Cluster) observerClockNow() time.Duration {
 	return c.deps.Observer.Now()
 }
 
-// observeRequestLocked reports a request that is about to be sent on n.
 func (l *clusterLink) observeRequestLocked(c *rpcCall, n *conn) {
 	o := l.cluster.deps.Observer
 	if o == nil {
@@ -280,7 +277,6 @@ func (l *clusterLink) observeRequestLocked(c *rpcCall, n *conn) {
 	o.OnRequest(clientapi.RequestAttempt{CallID: c.callID, Attempt: c.sendCount + 1, Node: n.nodeID(), Frame: &c.frame})
 }
 
-// observeResponse reports a response that arrived on n.
 func (l *clusterLink) observeResponse(c *rpcCall, n *conn, f *lockstepv1.NodeFrame) {
 	if o := l.cluster.deps.Observer; o != nil {
 		o.OnResponse(clientapi.RequestAttempt{CallID: c.callID, Attempt: c.sendCount, Node: n.nodeID(), Frame: &c.frame}, f)

@@ -38,7 +38,6 @@ type rpcCall struct {
 	callState
 }
 
-// callState is the progress of a call.
 type callState struct {
 	// conn is the connection carrying the call, or nil if the call is waiting to be sent.
 	conn         *conn
@@ -96,7 +95,6 @@ func (c *rpcCall) needsLeader() bool {
 // wireID returns the request's ID on its current stream.
 func (c *rpcCall) wireID() uint64 { return c.frame.GetId() }
 
-// callResult is a response for a waiting goroutine.
 type callResult struct {
 	frame *lockstepv1.NodeFrame
 	err   error
@@ -268,7 +266,6 @@ func (l *clusterLink) discardIfUnexecuted(c *rpcCall) (harmless bool) {
 	return harmless
 }
 
-// discardCall drops a call whose response is no longer needed.
 func (l *clusterLink) discardCall(c *rpcCall) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

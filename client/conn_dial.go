@@ -22,14 +22,12 @@ const (
 	maxNodeSearchBackoff = 10 * time.Second
 )
 
-// dialRoundFailure is the result of a dial round in which every node failed.
 type dialRoundFailure struct {
 	err error
 	// isPermanent is set if every node rejected the client with a permanent error.
 	isPermanent bool
 }
 
-// dialRoundError collects the errors from a failed dial round.
 type dialRoundError struct{ errs []error }
 
 // Error joins the errors into one line, grouping the unresponsive nodes together.
@@ -92,7 +90,6 @@ func (l *clusterLink) recordDialFailure(err error) {
 	}
 }
 
-// nodeSearch describes the better connection to look for.
 type nodeSearch struct {
 	// leaderAddr is the leader's address, if known.
 	leaderAddr string
@@ -165,7 +162,7 @@ func (c *Cluster) isOnlyNode(n *conn) bool {
 	return len(members) == 1 && members[0].Address == n.address && slices.Equal(c.dialCandidates(""), []string{n.address})
 }
 
-// findBetterConn opens a connection that meets the goal, or returns nil.
+// findBetterConn opens a connection that satisfies the search, or returns nil.
 func (l *clusterLink) findBetterConn(n *conn, g nodeSearch) *conn {
 	l.mu.Lock()
 	needless := l.conn != n || g.hasRecoveredLocked(n)
@@ -269,7 +266,6 @@ func (l *clusterLink) redialBeforeCertExpiry(n *conn) {
 	}
 }
 
-// offerBetterConn asks the link to switch from n to a better connection.
 func (l *clusterLink) offerBetterConn(n, better *conn) {
 	select {
 	case l.betterConnCh <- better:
@@ -337,7 +333,6 @@ func (l *clusterLink) connectToAnyNode(ctx context.Context, avoid string) (*conn
 	return nil, &dialRoundError{errs: errs}
 }
 
-// closeLateConns closes the connections that lost the race.
 func closeLateConns(results <-chan dialResult, running int) {
 	for range running {
 		if late := <-results; late.conn != nil {
@@ -387,7 +382,6 @@ func (r *lockedRand) fillBytes(b []byte) {
 	}
 }
 
-// shuffle permutes n elements randomly.
 func (r *lockedRand) shuffle(n int, swap func(i, j int)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -20,7 +20,6 @@ import (
 	"lockstep/transport"
 )
 
-// slowDialNetwork is a network that delays handshakes with one node.
 type slowDialNetwork struct {
 	transport.Network
 	node  string
@@ -151,7 +150,6 @@ func TestDialRateFallsOnlyWhileNodesAreBusy(t *testing.T) {
 	})
 }
 
-// recoveringNetwork is a network whose dials fail until a given time.
 type recoveringNetwork struct {
 	transport.Network
 	recoverAt time.Time

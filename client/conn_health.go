@@ -21,8 +21,7 @@ const (
 	// before they expire.
 	pingIntervalWhileHolding = time.Second
 	// pingTimeout is how long to wait for a ping response, in addition to the node's usual latency.
-	pingTimeout = 300 * time.Millisecond
-	// maxResponseLag caps failureDetector.responseLag.
+	pingTimeout    = 300 * time.Millisecond
 	maxResponseLag = 300 * time.Millisecond
 )
 
@@ -99,7 +98,6 @@ func (d *failureDetector) tick(last deadlineSweepMode, isAwaiting bool, maxIdle 
 	return true
 }
 
-// isPinging reports whether a ping is due or in flight.
 func (d *failureDetector) isPinging() bool {
 	return d.state == detectorPingDue || d.state == detectorPingSent
 }
@@ -331,7 +329,6 @@ func (l *clusterLink) isUnresponsive(n *conn) bool {
 	return isAwaiting && oldest.Before(since)
 }
 
-// leaderQuery looks up the current leader on the connected node.
 type leaderQuery struct {
 	rpcCall
 	conn *conn

@@ -31,7 +31,6 @@ type dialQueue struct {
 
 	// Guarded by dialLimiter.mu.
 
-	// refCount counts the running and waiting dials.
 	refCount int
 	// limit is the current window. reservedSlots counts the slots that are kept filled to enforce it.
 	limit         float64

@@ -22,7 +22,6 @@ const (
 	rttToleranceDivisor = 5
 )
 
-// nodeRTTResult is a new connection and its round-trip time.
 type nodeRTTResult struct {
 	dialResult
 	roundTrip time.Duration
@@ -137,7 +136,6 @@ func (l *clusterLink) measureNodeRTT(ctx context.Context, address string) nodeRT
 	return nodeRTTResult{dialResult{conn: n}, shortest}
 }
 
-// pingBeforeAttach pings over a connection that is not yet attached to a link.
 func (c *conn) pingBeforeAttach() error {
 	c.lastWireID++
 	ping := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{}}

@@ -19,7 +19,6 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// recordingObserver is an observer that records everything.
 type recordingObserver struct {
 	startedAt time.Time
 
@@ -64,7 +63,6 @@ func (o *recordingObserver) OnSessionChange(c clientapi.SessionChange) {
 	o.states = append(o.states, State(c.State))
 }
 
-// connectWithObserver starts a client process with an observer on the given host.
 func (s *fakeService) connectWithObserver(t *testing.T, host string) (*Client, *recordingObserver) {
 	t.Helper()
 	n := &recordingObserver{startedAt: testClock.Now(), requests: make(map[clientapi.RequestAttempt]bool)}

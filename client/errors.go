@@ -310,7 +310,6 @@ func (e *Error) Unwrap() []error {
 	return all
 }
 
-// newInvalidError returns an ErrInvalid for a request that fails client-side validation.
 func newInvalidError(op, format string, args ...any) error {
 	return &Error{Op: op, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 }
@@ -394,7 +393,6 @@ func contextCause(ctx context.Context) error {
 	return cause
 }
 
-// joinedErrors combines several underlying errors.
 type joinedErrors []error
 
 // joinErrors combines the non-nil errors. It returns nil if there are none.

@@ -9,7 +9,6 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// problemError wraps a Problem reported by a node.
 type problemError struct {
 	code   lockstepv1.Code
 	detail string
@@ -48,7 +47,6 @@ const (
 	actionEndSession
 )
 
-// classifyProblem maps a Problem to an action and an error.
 func classifyProblem(p *lockstepv1.Problem) (problemAction, error) {
 	cause := &problemError{code: p.GetCode(), detail: p.GetDetail()}
 	fail := func(category error, reason Reason) (problemAction, error) {
@@ -91,7 +89,6 @@ func isPermanentError(err error) bool {
 	return errors.Is(err, ErrNotPermitted) || errors.Is(err, ErrInvalid)
 }
 
-// withOp annotates an error with the operation and path.
 func withOp(op, path string, err error) error {
 	if err == nil {
 		return nil
@@ -108,7 +105,6 @@ func withOp(op, path string, err error) error {
 	return &Error{Op: op, Path: path, Err: ErrUnavailable, Cause: err}
 }
 
-// errorsByReason maps server rejection reasons to client errors.
 var errorsByReason = map[lockstepv1.Reason]struct {
 	err    error
 	reason Reason
@@ -159,7 +155,6 @@ var errorsByReason = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED: {ErrOutcomeUnknown, ""},
 }
 
-// newRejectionError converts a Rejection to an *Error.
 func newRejectionError(op, path string, r *lockstepv1.Rejection) *Error {
 	e := &Error{
 		Op: op, Path: path, Detail: r.GetDetail(), Limit: r.GetLimit(), Permission: r.GetPermission(), OwningCluster: r.GetCluster(),
@@ -180,7 +175,6 @@ func newRejectionError(op, path string, r *lockstepv1.Rejection) *Error {
 	return e
 }
 
-// isSessionEnded reports whether a rejection means that the session can no longer be used.
 func isSessionEnded(r *lockstepv1.Rejection) bool {
 	reason := r.GetReason()
 	return reason == lockstepv1.Reason_REASON_SESSION_UNKNOWN || reason == lockstepv1.Reason_REASON_SESSION_EXPIRED ||

@@ -34,7 +34,6 @@ func (a internalAPI) InitCluster(ctx context.Context) error {
 	return withOp(op, "", newUnavailableError(lastErr))
 }
 
-// clusterInitializer holds the state that InitCluster keeps between attempts.
 type clusterInitializer struct {
 	cluster *Cluster
 	// targetNode receives every attempt. Nodes with disjoint member lists would each create a cluster.
@@ -42,7 +41,6 @@ type clusterInitializer struct {
 	isOutcomeUnknown bool
 }
 
-// sendRequest makes one attempt to create the cluster.
 func (i *clusterInitializer) sendRequest(ctx context.Context) error {
 	endpoints := i.cluster.dialAllEndpoints(ctx)
 	defer func() {

@@ -81,7 +81,6 @@ func (a internalAPI) TakePermits(
 	return decision, err
 }
 
-// rateLimitRequest holds the state shared by a rate limit request, its polls and its cancellation.
 type rateLimitRequest struct {
 	path, id string
 	limits   []*lockstepv1.RateLimit

@@ -37,7 +37,6 @@ type acquireRequest struct {
 	errAfterRelease     error
 }
 
-// requestedLock is one lock in an acquire request.
 type requestedLock struct {
 	lock *Lock
 	// grant is nil until the lock is granted. It is returned to the caller once all grants are valid.

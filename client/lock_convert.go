@@ -9,7 +9,6 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// convertRequest is a request to change a grant's mode.
 type convertRequest struct {
 	sessionRequest
 	frameBody        lockstepv1.ClientFrame_Convert

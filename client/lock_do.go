@@ -39,7 +39,6 @@ func (l *Locks) Do(ctx context.Context, fn func(context.Context, *Grants) error,
 	return runAndRelease(ctx, g, fn)
 }
 
-// withReleasedByDo marks a request as coming from Do.
 func withReleasedByDo(opts []LockOption) []LockOption {
 	return append(slices.Clip(opts), func(o *lockOptions) { o.releasedByDo = true })
 }
@@ -77,7 +76,6 @@ func isInsideDo() bool {
 	}
 }
 
-// runAndRelease runs fn while g is held, and then releases g.
 func runAndRelease[G heldLocks](ctx context.Context, g G, fn func(context.Context, G) error) (err error) {
 	held, cancel := context.WithCancelCause(withOuterGrants(ctx, g.grantList()))
 	validity := g.Context()
@@ -96,7 +94,6 @@ func runAndRelease[G heldLocks](ctx context.Context, g G, fn func(context.Contex
 	return fn(held, g)
 }
 
-// outerGrantsKey is the context key for the grants held by enclosing Do calls.
 type outerGrantsKey struct{}
 
 // outerGrantsFromContext returns the grants held by enclosing Do calls, outermost first.

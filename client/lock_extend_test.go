@@ -37,7 +37,6 @@ func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 	})
 }
 
-// setLatency sets the latencies of the holder's requests and of their responses.
 func (h timedHolder) setLatency(requests, responses time.Duration) {
 	for _, node := range []string{"n1", "n2", "n3"} {
 		h.Net().SetLatency(h.clientHost, node, requests)

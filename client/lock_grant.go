@@ -48,7 +48,6 @@ type grantRecord struct {
 	cancel       context.CancelCauseFunc
 }
 
-// validForLocked returns how much longer the grant is valid.
 func (gr *grantRecord) validForLocked(now validity.ClockReading) time.Duration {
 	s := gr.session
 	if s.endCause != nil || s.isEnding || gr.endCause != nil || !gr.isHoldTimeKnown {

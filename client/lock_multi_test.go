@@ -32,7 +32,6 @@ func lockRequestsFor(paths ...string) []client.LockRequest {
 	return requested
 }
 
-// acquireAllResult is the result of acquiring several locks in the background.
 type acquireAllResult struct {
 	*client.Grants
 	err error

@@ -80,7 +80,6 @@ func (l ticketList) withoutTicket(t *sendTicket) ticketList {
 	return l
 }
 
-// isBlocking reports whether t must wait for an earlier call.
 func (q *pathSendQueue) isBlocking(t *sendTicket) bool {
 	conflicting := q.tickets
 	if t.isShared {

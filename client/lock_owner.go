@@ -152,7 +152,6 @@ func (call *lockCall) isReentry(path string) bool {
 	return slices.ContainsFunc(call.enclosingGrants, func(g *Grant) bool { return g.Path() == path && g.isInUse() })
 }
 
-// outerGrants returns the grants of the calls that enclose this one.
 func (call *lockCall) outerGrants() (grants []*Grant) {
 	st := call.chain
 	st.mu.Lock()

@@ -84,7 +84,6 @@ func (g *Grant) mapExpiryToLost(err error) error {
 	return &Error{Err: ErrLost, Cause: err}
 }
 
-// awaitRelease waits for the result of beginRelease or until ctx is done.
 func (g *Grant) awaitRelease(ctx context.Context, waiter chan error) error {
 	select {
 	case err := <-waiter:

@@ -10,7 +10,6 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// yieldConfig holds the arguments to WithYield.
 type yieldConfig struct {
 	timeout  time.Duration
 	callback func(context.Context, *Grant)
@@ -30,7 +29,6 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 	})
 }
 
-// onRevokingLocked handles a revocation notice.
 func (gr *grantRecord) onRevokingLocked(number uint64) {
 	s := gr.session
 	if s.endCause != nil {
@@ -81,7 +79,6 @@ func (gr *grantRecord) runYieldCallbacks(yielding []*Grant) {
 	gr.markRevokedLocked()
 }
 
-// markRevokedLocked invalidates a grant that is being revoked.
 func (gr *grantRecord) markRevokedLocked() {
 	if !gr.revoked && gr.stopMarginTimer != nil { // a Do function outlasts the margin of an earlier loss
 		gr.stopMarginTimer.Stop()

@@ -15,7 +15,6 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// startAcquire acquires a lock in the background.
 func startAcquire(t *testing.T, l *client.Lock) <-chan error {
 	t.Helper()
 	got := make(chan error, 1)

@@ -172,7 +172,6 @@ func (o *openOptions) reloadEndpoints(before *clientconfig.ResolvedConfig) []str
 	return now.Endpoints
 }
 
-// newConfigError returns an error for invalid options, environment variables or files.
 func newConfigError(cause error, format string, args ...any) error {
 	return &Error{Op: opOpen, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...), Cause: cause}
 }

@@ -266,7 +266,6 @@ func TestOpenReloadsConfig(t *testing.T) {
 // This is a smaller version of TestOpenManyClientsConcurrently that also runs under the race detector.
 func TestOpenConcurrently(t *testing.T) { openConcurrently(t, 32) }
 
-// openConcurrently opens the given number of clients concurrently.
 func openConcurrently(t *testing.T, clients int) {
 	t.Helper()
 	isolateClientConfig(t)

@@ -86,8 +86,7 @@ type lockOptions struct {
 	failIfMoving bool
 	// isPerRequest is set while per-request options are being applied.
 	isPerRequest bool
-	// err describes an invalid option, if any.
-	err error
+	err          error
 }
 
 // noWaitLimit makes a request wait until its context is done.
@@ -110,7 +109,6 @@ func (o lockOptions) withOptions(opts []LockOption) lockOptions {
 	return changed
 }
 
-// withRequestOptions returns a copy of o with per-request options applied.
 func (o lockOptions) withRequestOptions(opts []LockOption) lockOptions {
 	o.isPerRequest = true
 	return o.withOptions(opts)
@@ -239,8 +237,7 @@ type readOptions struct {
 	pageSize      uint32
 	withoutLeases bool
 	pageTimeout   time.Duration
-	// err describes an invalid option, if any.
-	err error
+	err           error
 }
 
 // AnyAge can be passed to [ReadStale] to accept arbitrarily stale data.
@@ -288,8 +285,7 @@ type watchOptions struct {
 	matchesRoutes func(*routes.Table) bool
 	changedCh     chan struct{}
 	startErr      error
-	// err describes an invalid option, if any.
-	err error
+	err           error
 }
 
 // WatchConfirmInterval enables periodic progress notifications, which distinguish an idle watch from a stalled

@@ -35,7 +35,6 @@ func (c *skewedClocks) clocks() clocks.Clocks {
 
 func unskewedClocks() clocks.Clocks { return new(skewedClocks).clocks() }
 
-// clientProcess is a simulated client process.
 type clientProcess struct {
 	*Client
 	skew *skewedClocks
@@ -47,7 +46,6 @@ func runInVirtualTime(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, test)
 }
 
-// connect starts a client process on the given host.
 func (s *fakeService) connect(t *testing.T, host string, change ...func(*Config)) *clientProcess {
 	t.Helper()
 	p := &clientProcess{skew: new(skewedClocks), host: host}

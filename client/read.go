@@ -78,7 +78,6 @@ func (g *Grant) Validate(ctx context.Context) error {
 	return g.grantRecord.endCause // a loss is final, even while the server still has the grant
 }
 
-// consistency returns the requested consistency as a message.
 func (o readOptions) consistency() *lockstepv1.Consistency {
 	if o.maxStaleness == nil {
 		return nil

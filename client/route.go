@@ -24,7 +24,6 @@ const (
 // errRerouted means that an attempt must be retried with the current routing table.
 var errRerouted = &Error{Err: ErrInvalid, Reason: ReasonMoved}
 
-// routedRequest tracks a request's routing state across attempts.
 type routedRequest struct {
 	op, path string
 	// waitLimit is the WithWait limit. If it is 0, the request is retried for up to RequestTimeout.
@@ -51,7 +50,6 @@ type Target interface {
 	homeCluster() *Cluster
 	// clusterForPath returns the cluster to try next for a path.
 	clusterForPath(path string) (*Cluster, error)
-	// runAttempt calls try, which sends a request to a cluster.
 	runAttempt(ctx context.Context, cluster *Cluster, q routedRequest, try func(context.Context) error) error
 	// followMove reports whether an attempt failed because of a move, and should be retried.
 	followMove(ctx context.Context, cluster *Cluster, path string, err error) bool
@@ -172,7 +170,6 @@ func (c *Client) followMove(ctx context.Context, cluster *Cluster, path string, 
 	return false
 }
 
-// remainingWait subtracts elapsed from a WithWait limit.
 func remainingWait(wait, elapsed time.Duration) time.Duration {
 	if wait <= 0 {
 		return wait
@@ -224,7 +221,6 @@ func (r *routedRequest) timedOutDuringMove(ctx context.Context, err error) bool 
 	return cutShort && r.lastErr != nil && r.lastErr.Reason == ReasonMoving
 }
 
-// newMoveTimeoutError returns the error for a request that timed out during a move.
 func (r *routedRequest) newMoveTimeoutError(ctx context.Context, last *Error) error {
 	e := &Error{Op: r.op, Path: r.path, Cluster: last.Cluster, Err: ErrUnavailable, Reason: ReasonMoving, Detail: last.Detail}
 	e.Cause = contextCause(ctx)

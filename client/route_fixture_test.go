@@ -170,7 +170,6 @@ func runInBackground(ctx context.Context, work func(context.Context) error) <-ch
 	return done
 }
 
-// routeCounter measures a client's routing overhead.
 type routeCounter struct{ dialCount, tableReadCount, redirectCount atomic.Int32 }
 
 func (c *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = c }

@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// clusterResponse is one cluster's response to a read of a prefix.
 type clusterResponse[A clientapi.ReadResponse] struct {
 	cluster  *Cluster
 	response A
@@ -23,7 +22,6 @@ type clusterResponse[A clientapi.ReadResponse] struct {
 	err   error
 }
 
-// prefixRead is a prefix read that may span several clusters.
 type prefixRead[A clientapi.ReadResponse] struct {
 	target     Target
 	op, prefix string
@@ -162,7 +160,8 @@ type pathItem interface{ GetPath() string }
 // GetReadInfo implements clientapi.ReadResponse.
 func (p listPage[T]) GetReadInfo() *lockstepv1.ReadInfo { return p.readInfo }
 
-// listByPath is like newPagedList, but merges the pages of all clusters that have paths at or below prefix.
+// listByPath is like newPagedList, but merges the pages of all clusters that have paths at or below the
+// source's prefix.
 func listByPath[T pathItem, U any](
 	ctx context.Context, source prefixRead[listPage[T]], convert func(logID, T) U,
 	fetch func(ctx context.Context, cluster *Cluster, last T) (listPage[T], error),
@@ -205,7 +204,6 @@ type mergedPages[T pathItem] struct {
 	readInfos   []ReadInfo
 }
 
-// fetchAllPages fetches a page from each cluster that owns paths under the prefix.
 func (m *mergedPages[T]) fetchAllPages(ctx context.Context) (err error) {
 	m.pages, err = m.source.readAll(ctx)
 	m.unreadItems = nil

@@ -38,7 +38,6 @@ type clusterHealth struct {
 	epoch uint64
 }
 
-// pendingRequest is a request or watch that is waiting on a cluster.
 type pendingRequest struct {
 	cluster *Cluster
 	// isStillRouted reports whether the request is still routed to this cluster. If not, interrupt may be
@@ -254,7 +253,6 @@ func (c *Cluster) hasSessionsOrCalls() bool {
 	})
 }
 
-// isConnected reports whether the client has a connection to the cluster.
 func (c *Cluster) isConnected() bool {
 	l := c.links[0]
 	l.mu.Lock()

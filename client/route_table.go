@@ -40,7 +40,6 @@ func (r *router) attachCluster(c *Cluster) {
 	c.belongsToSameClient = r.hasCluster
 }
 
-// hasCluster reports whether c is one of the router's open clusters.
 func (r *router) hasCluster(c *Cluster) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,7 +73,6 @@ func (r *router) needsRouting() bool {
 	}
 }
 
-// hasRouteTo reports whether any path at or below prefix is routed to cluster.
 func (r *router) hasRouteTo(cluster *Cluster, prefix string) bool {
 	all := r.routes()
 	return len(all) == 0 || len(all.ForPrefix(prefix).OwnedBy(cluster.Name())) > 0

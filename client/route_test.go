@@ -20,7 +20,6 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// routedCallsByName returns one call for each kind of routed request.
 func routedCallsByName(ctx context.Context, path string) map[string]func(*client.Client) error {
 	lease := func(c *client.Client, secret string) error {
 		l, err := c.AcquireLease(ctx, client.LeaseRequest{Path: path, Secret: secret})

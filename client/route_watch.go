@@ -161,7 +161,6 @@ func (w *routedWatch) applyGapAndOutages(item watchItem) watchItem {
 	return item
 }
 
-// restart locates the current owners and starts a new source.
 func (w *routedWatch) restart(ctx context.Context) error {
 	c := w.client
 	if w.restartCount > 0 {
@@ -280,8 +279,7 @@ type mergedWatch struct {
 	nextPollIndex int
 	// pendingListing accumulates the initial snapshots from all clusters. It is nil if no snapshot is pending.
 	pendingListing *Event
-	// readyItems holds the items to yield next.
-	readyItems []watchItem
+	readyItems     []watchItem
 	// gapErr is set if any cluster's watch has missed events.
 	gapErr *CompactedError
 	// progressTimer is nil unless WatchConfirmInterval is used.
@@ -294,7 +292,6 @@ type mergedWatch struct {
 	lastProgressRoundNumber uint64
 }
 
-// clusterWatch is the watch on a single cluster within a mergedWatch.
 type clusterWatch struct {
 	*watch
 	hasListing       bool

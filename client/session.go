@@ -278,7 +278,6 @@ func (s *Session) checkDeadlines(now time.Time, rejected error) (maxIdle time.Du
 	return maxIdle
 }
 
-// checkOpenLocked returns an error if the session accepts no more requests.
 func (s *Session) checkOpenLocked(op, path string) error {
 	if s.endCause != nil {
 		return newSessionEndedError(op, path, s.endCause)
@@ -325,7 +324,6 @@ func (s *Session) markEndedLocked(cause *Error) {
 	}
 }
 
-// newSessionEndedError returns the error for an operation on a session that has ended.
 func newSessionEndedError(op, path string, cause error) error {
 	var e *Error
 	if !errors.As(cause, &e) {

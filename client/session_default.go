@@ -175,7 +175,6 @@ func (d *defaultSession) close(c *Cluster) {
 	}
 }
 
-// isOpen reports whether the session is accepting new requests.
 func (s *Session) isOpen() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

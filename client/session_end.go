@@ -56,7 +56,6 @@ func (s *Session) newEndRequest() *endRequest {
 	return f
 }
 
-// sendWhenWorkStops sends the request once no work is running under the session's grants.
 func (r *endRequest) sendWhenWorkStops() {
 	s := r.session
 	s.mu.Lock()
@@ -129,7 +128,6 @@ func (s *Session) awaitClose(isAwaited func(*Grant) bool) {
 	}
 }
 
-// isReleasedByDo reports whether the grant belongs to a Do call.
 func (g *Grant) isReleasedByDo() bool { return g.releasedByDo }
 
 // blocksSessionEnd reports whether closing the session must wait for the grant. Ending an explicit session
@@ -149,7 +147,6 @@ func (g *Grant) outlastsStopMargin() bool {
 
 func (s *Session) hasBlockingGrantLocked() bool { return s.hasGrantLocked((*Grant).blocksSessionEnd) }
 
-// hasGrantLocked reports whether an unreleased grant matches.
 func (s *Session) hasGrantLocked(matches func(*Grant) bool) bool {
 	for _, h := range s.grants.byLock {
 		if slices.ContainsFunc(h.handles, matches) {
@@ -190,7 +187,6 @@ func (s *Session) failLockRequestsLocked() {
 	}
 }
 
-// ignoreIfAlreadyEnded returns nil if the error means that the session had already ended.
 func (r *endRequest) ignoreIfAlreadyEnded(cause error) error {
 	if errors.Is(cause, errEndedByApplication) || errors.Is(cause, ErrSessionExpired) && !errors.Is(cause, ReasonClosed) {
 		return nil

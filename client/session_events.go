@@ -13,8 +13,7 @@ import (
 // the session's grants always match a single log position. See docs/internals/protocol.md for the
 // rules. Guarded by Session.mu.
 type eventApplier struct {
-	session *Session
-	// appliedThrough is the last log position applied.
+	session        *Session
 	appliedThrough Position
 	// stateFetch is non-nil while the session state is being refetched after a gap.
 	stateFetch *sessionStateFetch

@@ -13,7 +13,6 @@ import (
 
 func isGetSession(f *lockstepv1.ClientFrame) bool { return f.GetGetSession() != nil }
 
-// requireReturned asserts that an acquire has finished and returns its outcome.
 func requireReturned(t *testing.T, waiting <-chan acquireResult) acquireResult {
 	t.Helper()
 	select {

@@ -114,7 +114,6 @@ func (c *conn) popDueHeartbeats(now time.Time) (due []*Session, next time.Time) 
 	return due, next
 }
 
-// sendHeartbeatBatch sends heartbeats for the given sessions in a single frame.
 func (c *conn) sendHeartbeatBatch(sessions []*Session) error {
 	l := c.link
 	heartbeats := make([]*lockstepv1.Heartbeat, len(sessions))
@@ -145,7 +144,6 @@ func (c *conn) sendHeartbeatFrame(id uint64, heartbeats []*lockstepv1.Heartbeat)
 	return c.heartbeats.stream.writer.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: id, Body: body})
 }
 
-// readHeartbeatReplies processes heartbeat responses until the stream fails.
 func (c *conn) readHeartbeatReplies(ch *frameStream) error {
 	w, err := ch.readWelcome()
 	if err != nil {
@@ -166,7 +164,6 @@ func (c *conn) readHeartbeatReplies(ch *frameStream) error {
 	}
 }
 
-// handleHeartbeatReply handles the response to a ping or a batch of heartbeats.
 func (c *conn) handleHeartbeatReply(reply *lockstepv1.NodeFrame) {
 	if c.handlePong(reply.GetId()) {
 		return

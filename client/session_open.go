@@ -14,7 +14,6 @@ import (
 )
 
 const (
-	// sessionSecretBytes is the length of a session's secret.
 	sessionSecretBytes = 32
 	defaultTTL         = 10 * time.Second
 )
@@ -207,7 +206,6 @@ func (l *clusterLink) addSession(s *Session, via *conn) {
 	s.refreshValidityLocked(s.cluster.readClocks())
 }
 
-// bindRequest is the request that binds a session to a connection.
 type bindRequest struct {
 	rpcCall
 	targetSession *Session

@@ -238,7 +238,6 @@ func (r *sessionRequest) onWaitEndedLocked(reason EndReason) {
 	r.completeLocked(requestOutcome{err: e})
 }
 
-// failLocked fails a request locally.
 func (r *sessionRequest) failLocked(err error) {
 	err = cmp.Or(r.session.endCause, err)
 	if r.session.endCause != nil || errors.Is(err, ErrSessionExpired) {
@@ -320,7 +319,6 @@ func (w *sequenceWindow) allocate() (uint64, bool) {
 	return w.lastSequence, true
 }
 
-// hasCapacity reports whether a sequence number is available.
 func (w *sequenceWindow) hasCapacity() bool {
 	return len(w.freeSequences) > 0 || w.lastSequence-w.ackedThrough < maxInFlightWrites
 }
@@ -377,7 +375,6 @@ func (w *sequenceWindow) allRequests() []*sessionRequest {
 	return all
 }
 
-// hasLockRequest reports whether an acquire or a conversion is open.
 func (w *sequenceWindow) hasLockRequest() bool {
 	for _, r := range w.openRequests {
 		if r.isLockRequest() {

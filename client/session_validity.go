@@ -43,7 +43,6 @@ func (v *sessionValidity) canExtendGrants(applied Position) bool {
 	return v.hasPendingSpan && v.grantsChangedAt.Compare(applied) <= 0
 }
 
-// onHeartbeatAck extends the session's validity after a successful heartbeat.
 func (s *Session) onHeartbeatAck(from validity.ClockReading, observerSentAt time.Duration, r *lockstepv1.HeartbeatResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -99,7 +99,6 @@ type ValueOption func(*valueOptions)
 
 type valueOptions struct {
 	msg *lockstepv1.SetValue
-	// err describes an invalid option, if any.
 	err error
 }
 

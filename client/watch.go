@@ -61,7 +61,6 @@ func newWatchOptions(prefix string, opts []WatchOption) watchOptions {
 	return options
 }
 
-// watchStream is a running watch.
 type watchStream interface {
 	// next waits for the next item. It returns false if ctx is done first.
 	next(ctx context.Context) (watchItem, bool)
@@ -93,7 +92,6 @@ type watchItem struct {
 	isLast       bool
 }
 
-// watch is one running Watch loop.
 type watch struct {
 	hub       *watchHub
 	topic     *watchTopic

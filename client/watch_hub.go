@@ -120,7 +120,6 @@ func (h *watchHub) detachConnLocked() {
 	h.conn, h.isOpeningStream = nil, false
 }
 
-// close ends all watches.
 func (h *watchHub) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -10,7 +10,6 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// watchScope identifies the paths that a watch covers.
 type watchScope struct {
 	prefix      string
 	isExactPath bool
@@ -85,7 +84,6 @@ func (s *subscription) tryAddWatch(w *watch) bool {
 	return false
 }
 
-// needsSubscriptionLocked reports whether the watch is ready for events but has no subscription.
 func (w *watch) needsSubscriptionLocked() bool {
 	return w.subscription == nil && !w.isBufferFull && !w.stopped
 }
@@ -266,7 +264,6 @@ func (h *watchHub) onEventsLocked(s *subscription, batch *lockstepv1.WatchEvents
 	s.advanceTo(positionFromProto(batch.GetThroughPosition()))
 }
 
-// onSubscriptionEndedLocked handles a subscription that was ended by the server.
 func (h *watchHub) onSubscriptionEndedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	h.removeSubscriptionLocked(s)
 	fail := func(category error, reason Reason) {

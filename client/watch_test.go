@@ -15,7 +15,6 @@ import (
 	"lockstep/transport"
 )
 
-// fakeWatchServer serves watches from a growing list of events.
 type fakeWatchServer struct {
 	service       *fakeService
 	oldestIndex   uint64

@@ -107,7 +107,6 @@ func startAttackCluster(b *testing.B, a attackSpec) *harness.Cluster {
 	return c
 }
 
-// principalTLSOptions returns client options that authenticate as principal.
 func principalTLSOptions(c *harness.Cluster, principal string) []client.Option {
 	file := func(name string) string { return filepath.Join(c.DataDir, principal, name) }
 	return []client.Option{client.WithTLSFiles(file(pki.CAFile), file(pki.ClientCertFile), file(pki.ClientKeyFile))}
@@ -133,12 +132,10 @@ func startAttacker(b *testing.B, c *harness.Cluster, name string, cores float64)
 	return p
 }
 
-// attackImpact records an attack's impact on other clients.
 type attackImpact struct {
 	// latencyP50 and latencyP99 exclude seconds with CPU steal.
 	latencyP50, latencyP99, unfilteredP99 time.Duration
-	// peakNodeMemory is the highest memory usage of any node.
-	peakNodeMemory uint64
+	peakNodeMemory                        uint64
 }
 
 // measureAttackImpact acquires and releases a lock every few milliseconds for the duration span. If less than
@@ -175,7 +172,6 @@ func measureAttackImpact(b *testing.B, c *harness.Cluster, victim *client.Client
 	return s
 }
 
-// maxStealPerSecond is the maximum steal time for a second to be considered undisturbed.
 const maxStealPerSecond = 40 * time.Millisecond
 
 // cpuStealTime returns the CPU steal time. See proc_stat(5).
@@ -238,7 +234,6 @@ func residentMemory(b *testing.B, pid int) uint64 {
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// burnCPU uses as much CPU time as the given number of cores.
 func burnCPU(cores float64) {
 	const period = 10 * time.Millisecond
 	var all sync.WaitGroup

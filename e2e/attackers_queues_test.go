@@ -20,7 +20,6 @@ import (
 
 // These attackers send authorized but expensive requests and never release anything.
 
-// floodSession is a session that sends requests without waiting for the responses.
 type floodSession struct {
 	address       string
 	conn          transport.Conn
@@ -120,7 +119,6 @@ func (s *floodSession) nextHeader() *lockstepv1.RequestHeader {
 	return h
 }
 
-// waitForResponses waits until every request has a response.
 func (s *floodSession) waitForResponses() {
 	for s.responseCount.Load() < s.lastRequestID.Load() && s.conn.Context().Err() == nil {
 		time.Sleep(10 * time.Millisecond)
@@ -200,7 +198,6 @@ func (a *attackClient) floodWaitQueue() error {
 	})
 }
 
-// floodLockListings repeatedly lists thousands of locks.
 func (a *attackClient) floodLockListings() error {
 	return a.runInFloodSessions(2, func(r *floodSession) error {
 		for i := range 5000 {
@@ -235,14 +232,12 @@ func (a *attackClient) floodSessionStateReads() error {
 	})
 }
 
-// acquireAsOwner makes an owner wait for a lock.
 func (s *floodSession) acquireAsOwner(owner uint64, path string) error {
 	return s.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 		Header: s.nextHeader(), Owner: owner, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: waitForever,
 	}}})
 }
 
-// chainLockPath returns the path of lock i in the session's chain.
 func (s *floodSession) chainLockPath(i int) string {
 	return fmt.Sprintf("/hostile/%d/%04d", s.sessionID, i)
 }
@@ -261,7 +256,6 @@ func (s *floodSession) buildWaitChain(length int) (last uint64, err error) {
 	return first + uint64(length) - 1, err
 }
 
-// floodDeadlocks repeatedly turns a wait chain into a cycle.
 func (a *attackClient) floodDeadlocks() error {
 	return a.runInFloodSessions(1, func(r *floodSession) error {
 		last, err := r.buildWaitChain(300) // the longest chain that deadlock detection follows in one command
@@ -361,7 +355,6 @@ func (a *attackClient) floodHeartbeats() error {
 	})
 }
 
-// floodAuditSearches starts audit log searches without waiting for the results.
 func (a *attackClient) floodAuditSearches() error {
 	return a.runInFloodSessions(1, func(r *floodSession) error {
 		for id := uint64(1); ; id++ {

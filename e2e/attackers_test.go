@@ -39,8 +39,7 @@ const (
 	roleAttacker      = "attacker"
 	envAdminAddresses = "LOCKSTEP_E2E_ADMINS"
 	envRedisAddresses = "LOCKSTEP_E2E_REDIS"
-	// baselineLoadName is the process that generates CPU load for the baseline.
-	baselineLoadName = "harmless"
+	baselineLoadName  = "harmless"
 )
 
 // attackSpec describes an attack by an authenticated client with limited permissions.
@@ -99,7 +98,6 @@ var attackSpecs = []attackSpec{
 	{name: "all at once", permissions: "admin"},
 }
 
-// attackerNames returns the names of the attacks that run at the same time.
 func (a attackSpec) attackerNames() (names []string) {
 	switch {
 	case a.run != nil:
@@ -174,12 +172,10 @@ func newNetworkWithCert(dir, cert, key string) (transport.Network, error) {
 	return quictcp.New(quictcp.DefaultConfig(attackerTransport()), quictcp.Deps{Auth: authn.NewStatic(own)})
 }
 
-// attackerTransport returns the transport set in the environment, or the client default.
 func attackerTransport() transport.Name {
 	return cmp.Or(transport.Name(os.Getenv(clientconfig.EnvTransport)), transport.TCP)
 }
 
-// openClient returns a regular client with the attacker's certificate.
 func (a *attackClient) openClient(ctx context.Context) (*client.Client, error) {
 	dir := os.Getenv("LOCKSTEP_DATA")
 	file := func(name string) string { return filepath.Join(dir, name) }
@@ -262,7 +258,6 @@ func (a *attackClient) openStream(conn transport.Conn, purpose transport.StreamP
 	return stream, err
 }
 
-// floodRandomRequests sends requests of all kinds.
 func (a *attackClient) floodRandomRequests() error {
 	for i, address := range a.nodeAddrs {
 		go func() {

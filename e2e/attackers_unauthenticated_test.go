@@ -100,7 +100,6 @@ func exchangeHello(conn transport.Conn, purpose transport.StreamPurpose, hello *
 	return welcome, err
 }
 
-// attemptDNSRebinding simulates a browser-based DNS rebinding attack on the metrics endpoint.
 func (a *attackClient) attemptDNSRebinding() error {
 	const connections = 6
 	browser := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}

@@ -13,7 +13,6 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// testBenchCommand runs the benchmark on a cluster of real processes.
 func testBenchCommand(t *testing.T, c *harness.Cluster) {
 	code, out := c.RunCLI(t, "bench", "--clients", "1,4", "--runs", "1", "--duration", "300ms", "--warmup", "100ms", "-o", "json")
 	require.Equal(t, 0, code, out)

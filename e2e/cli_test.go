@@ -320,7 +320,6 @@ func testInterruptWhileWaiting(t *testing.T, c *harness.Cluster) {
 	held.Wait(t)
 }
 
-// testUntrustedCertRejected checks that a certificate from an untrusted CA is rejected with a clear message.
 func testUntrustedCertRejected(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
 	valid := certs.Validity{IssuedAt: time.Now(), Lifetime: time.Hour}
@@ -339,7 +338,6 @@ func testUntrustedCertRejected(t *testing.T, c *harness.Cluster) {
 	assert.Contains(t, out, "the endpoints and certificates belong to the same cluster")
 }
 
-// testExpiringCertWarning checks the warning about a certificate that is about to expire.
 func testExpiringCertWarning(t *testing.T, c *harness.Cluster) {
 	a, err := pki.ReadCA(filepath.Join(c.DataDir, "pki"))
 	require.NoError(t, err)
@@ -384,7 +382,6 @@ func testConfigFileOnly(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, 77, code, "the nodes do not belong to the cluster that the file names: %s", out)
 }
 
-// isProcessRunning reports whether the process exists and is not a zombie.
 func isProcessRunning(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {

@@ -20,7 +20,6 @@ for line in sys.stdin:
             pass
     print("done", flush=True)`
 
-// timeLockCycles returns how long a "pairs" process takes to run the given number of acquire/release cycles.
 func timeLockCycles(b *testing.B, p *harness.Process, cycles int) time.Duration {
 	b.Helper()
 	began, before := time.Now(), len(p.Lines())

@@ -47,7 +47,6 @@ func snapshotState(t *testing.T, c *client.Client) clusterState {
 	return s
 }
 
-// killWithoutWaiting sends SIGKILL to a node without waiting for it to exit.
 func killWithoutWaiting(n *harness.Node) error { return syscall.Kill(n.Process.Pid(), syscall.SIGKILL) }
 
 func containsAll(s string, parts ...string) bool {

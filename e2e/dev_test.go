@@ -168,7 +168,6 @@ func newRepoMirrorDir(t *testing.T) string {
 	return dir
 }
 
-// childPIDs returns the child processes of parent.
 func childPIDs(t *testing.T, parent int) []int {
 	t.Helper()
 	var pids []int

@@ -90,7 +90,6 @@ func TestIdleNodeHaltsWithoutItsDataDirectory(t *testing.T) {
 	c.WaitCaughtUp(t, n)
 }
 
-// fillDisk consumes all free space on a disk.
 func fillDisk(t *testing.T, dir string) (file string) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "filler"))

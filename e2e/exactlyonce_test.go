@@ -136,7 +136,6 @@ func (r *reentrantHolder) release(ctx context.Context) error {
 	return err
 }
 
-// serverHoldCount returns the acquisition count recorded by the server.
 func (r *reentrantHolder) serverHoldCount(t *testing.T) uint32 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

@@ -145,7 +145,6 @@ func buildExamples(t *testing.T, blocks []snippet.Snippet) []harness.Command {
 	return commands
 }
 
-// buildGoProgram compiles the given files against this module.
 func buildGoProgram(t *testing.T, program string, files map[string]string) {
 	t.Helper()
 	runGoOnFiles(t, files, "build", "-o", program)

@@ -90,7 +90,6 @@ func (c externalCACluster) mountCertificates(t *testing.T, issuer, trusted strin
 	require.NoError(t, os.Rename(c.caDir+"/next", c.caDir+"/mounted"))
 }
 
-// waitCertsReloaded waits until each node has reloaded its certificates the given number of times.
 func (c externalCACluster) waitCertsReloaded(t *testing.T, times int) {
 	t.Helper()
 	for _, n := range c.Nodes {
@@ -107,7 +106,6 @@ func (c externalCACluster) sendSIGHUP(t *testing.T) {
 	}
 }
 
-// clientTLSConfig returns the configuration of an ordinary TLS client.
 func (c externalCACluster) clientTLSConfig(t *testing.T, who string) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(c.caDir+"/old/"+who+"/tls.crt", c.caDir+"/old/"+who+"/tls.key")

@@ -139,7 +139,6 @@ func newNativeCycle(b *testing.B, c *harness.Cluster, path string) func() error 
 	}
 }
 
-// leaseHTTPConn is a persistent connection to the LeaseService.
 type leaseHTTPConn struct {
 	*tls.Conn
 	responseReader *bufio.Reader
@@ -162,7 +161,6 @@ func (h leaseHTTPConn) post(method, body string) ([]byte, error) {
 	return readResponseBody(http.ReadResponse(h.responseReader, nil))
 }
 
-// leasePostFunc calls a method of the LeaseService.
 type leasePostFunc func(method, body string) ([]byte, error)
 
 func dialHTTP2(b *testing.B, c *harness.Cluster, n *harness.Node) leasePostFunc {

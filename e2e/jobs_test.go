@@ -57,7 +57,6 @@ func startJob(t *testing.T, c *harness.Cluster, script string) *harness.Process 
 	})
 }
 
-// assertJobExits runs a script and checks its exit code and that its output contains the given text.
 func assertJobExits(t *testing.T, c *harness.Cluster, script string, code int, wantText string) {
 	t.Helper()
 	p := startJob(t, c, script)

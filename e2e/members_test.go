@@ -22,7 +22,6 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// membersByName returns the members that the command line lists.
 func membersByName(t *testing.T, c *harness.Cluster) map[string]admin.MemberInfo {
 	t.Helper()
 	code, out := c.RunCLI(t, "members", "-o", "json")

@@ -23,7 +23,6 @@ import (
 // envProfileDir sets the directory where BenchmarkMemory saves heap profiles.
 const envProfileDir = "LOCKSTEP_E2E_PROFILES"
 
-// memorySettleDelay is how long BenchmarkMemory lets the nodes idle.
 const memorySettleDelay = 20 * time.Second
 
 // BenchmarkMemory measures how many bytes each node needs for a session lock, a lease, a Redis key,
@@ -104,7 +103,6 @@ func readProcStatus(b *testing.B, n *harness.Node) []byte {
 	return status
 }
 
-// parseNumberAfter parses the number on the line that starts with label.
 func parseNumberAfter(b *testing.B, text []byte, label string) float64 {
 	b.Helper()
 	found := regexp.MustCompile(`(?m)^` + label + `\s+(\S+)`).FindSubmatch(text)

@@ -17,7 +17,6 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// assertCLIExit runs lockstep and checks its exit code and output.
 func assertCLIExit(t *testing.T, c *harness.Cluster, code int, output string, args ...string) {
 	t.Helper()
 	got, out := c.RunCLI(t, args...)

@@ -18,7 +18,6 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// requireCLIExit runs a CLI command, checks its exit code, and returns its output.
 func requireCLIExit(t *testing.T, c *harness.Cluster, want int, args ...string) string {
 	t.Helper()
 	code, out := c.RunCLI(t, args...)
@@ -26,7 +25,6 @@ func requireCLIExit(t *testing.T, c *harness.Cluster, want int, args ...string) 
 	return out
 }
 
-// awaitCLIOutput reruns a CLI command until its output contains text.
 func awaitCLIOutput(t *testing.T, c *harness.Cluster, text string, args ...string) (out string) {
 	t.Helper()
 	harness.Eventually(t, fmt.Sprintf("%v to say %q", args, text), func() bool {

@@ -62,7 +62,6 @@ var outageFaults = []struct {
 	{"all-disks-slow", func(b *testing.B, c *harness.Cluster, _, _ *harness.Node) { delayDiskSyncs(b, "500ms", c.Nodes...) }},
 }
 
-// outageScenario describes one run of BenchmarkOutage.
 type outageScenario struct {
 	name string
 	// syncDelay, if not empty, slows down one follower's disk before the fault, or every disk if
@@ -365,7 +364,6 @@ func configureNetwork(b *testing.B, command string) {
 	require.NoError(b, err, "%s: %s", command, output)
 }
 
-// delayDiskSyncs adds latency to the nodes' disk syncs.
 func delayDiskSyncs(b *testing.B, delay string, nodes ...*harness.Node) {
 	b.Helper()
 	strace, err := exec.LookPath("strace")

@@ -22,7 +22,6 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// startInTerminal runs a script on a terminal in the fixture's directory.
 func (e *exampleEnv) startInTerminal(t *testing.T, script string) *harness.Terminal {
 	t.Helper()
 	return e.cluster.StartTerminal(t, "/bin/sh", "-c", "cd '"+e.dir+"'; PATH='"+e.dir+"':$PATH; "+script)
@@ -196,7 +195,6 @@ func compareWithFlock(t *testing.T, p *exampleEnv, page string) {
 	}
 }
 
-// runBackupExample runs the nightly backup.
 func runBackupExample(t *testing.T, p *exampleEnv, code string) {
 	dir := filepath.Join(p.dir, "backups") + "/"
 	require.NoError(t, os.Mkdir(dir, 0o700))

@@ -33,7 +33,6 @@ return c.Do(ctx, "/orders/42", func(ctx context.Context, g *client.Grant) error 
 })
 `
 
-// guideCodeBlocks returns a guide's code blocks in the given language.
 func guideCodeBlocks(t *testing.T, guide, language string) (blocks []string) {
 	t.Helper()
 	for _, m := range codeBlockPattern.FindAllStringSubmatch(readGuide(t, guide), -1) {

@@ -91,7 +91,6 @@ func trimLines(lines []string) (all []string) {
 	return all
 }
 
-// gitHubStep is a GitHub Actions step.
 type gitHubStep struct{ ID, If, Uses, Run string }
 
 // runGitHubJob emulates the GitHub Actions runner.
@@ -128,7 +127,6 @@ func runGitHubWorkflow(t *testing.T, p *exampleEnv, code string) {
 		func(l *ciPipeline) bool { return l.runGitHubJob(t, workflow.Jobs["deploy"].Steps) })
 }
 
-// gitLabJob is a GitLab CI job.
 type gitLabJob struct {
 	Stage, When string
 	Script      []string

@@ -96,7 +96,6 @@ lockstep sessions --expiring --sort remaining
 
 var codeBlockPattern = regexp.MustCompile("(?ms)^```\\w*\n(.*?)^```$")
 
-// readGuide returns the text of a page in docs/guides.
 func readGuide(t *testing.T, name string) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/guides/" + name + ".md")
@@ -155,7 +154,6 @@ func newExampleEnv(t *testing.T, c *harness.Cluster) *exampleEnv {
 	return p
 }
 
-// writeScript creates an executable script.
 func (e *exampleEnv) writeScript(t *testing.T, name, script string) {
 	t.Helper()
 	harness.WriteExecutable(t, filepath.Join(e.dir, name), script)
@@ -191,7 +189,6 @@ func (e *exampleEnv) startCommand(t *testing.T, variables []string, command ...s
 	return harness.StartProcess(t, harness.Command{Path: env, Args: append(append(args, variables...), command...), Dir: e.dir})
 }
 
-// readStubLog returns the lines logged by the stubs.
 func (e *exampleEnv) readStubLog(t *testing.T) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(e.dir, "log"))

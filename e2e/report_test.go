@@ -20,7 +20,6 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// unzip returns the files of an archive by name.
 func unzip(t *testing.T, file string) map[string]string {
 	t.Helper()
 	archive, err := zip.OpenReader(file)

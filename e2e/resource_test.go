@@ -64,7 +64,6 @@ func (r *fencedResource) currentValue() string {
 	return r.value
 }
 
-// writeWithGrant writes to the resource as a client in this process.
 func (r *fencedResource) writeWithGrant(t *testing.T, g *client.Grant, value string) {
 	t.Helper()
 	require.NoError(t, r.putWithToken(t.Context(), g.Token(), g.Floor(), value))

@@ -186,7 +186,6 @@ func testListingsCoverAllClusters(t *testing.T, a, _ *harness.Cluster) {
 	assert.Zero(t, waiter.Wait(t))
 }
 
-// acceptsPassword reports whether a cluster's HTTP API accepts the password.
 func acceptsPassword(t *testing.T, c *harness.Cluster, password string) bool {
 	ca, err := os.ReadFile(filepath.Join(c.FileLayout().ClientDir(), "ca.pem"))
 	require.NoError(t, err)

@@ -137,7 +137,6 @@ func (c splitBrainCluster) readValueFromVictim(t *testing.T) string {
 	return c.mustRun(t, "get", "/config", "--stale", "1m", "--endpoints", c.victimNode.Address)
 }
 
-// copyVictimDisk returns a copy of the victim's data directory.
 func (c splitBrainCluster) copyVictimDisk(t *testing.T) string {
 	t.Helper()
 	c.victimNode.Kill(t)

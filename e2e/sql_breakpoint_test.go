@@ -45,7 +45,6 @@ func breakAtStep(number int) *sqlBreakpoint {
 	}
 }
 
-// breakAtPattern stops at the first step that matches a regular expression.
 func breakAtPattern(pattern string) *sqlBreakpoint {
 	b, re := breakAtStep(-1), regexp.MustCompile(pattern)
 	b.shouldStop = func(_ int, step string) bool { return re.MatchString(step) }

@@ -51,7 +51,6 @@ type sqlSchema struct {
 
 var sqlSchemaCount atomic.Int64
 
-// createExampleSchema creates the tables of an example's schema.sql.
 func (s *sqlServer) createExampleSchema(t *testing.T, example string) sqlSchema {
 	t.Helper()
 	name := fmt.Sprint("case", sqlSchemaCount.Add(1))
@@ -69,7 +68,6 @@ func (s sqlSchema) queryValue(t *testing.T, query string) string {
 	return s.server.queryValue(t, strings.ReplaceAll(query, "@", s.name))
 }
 
-// hasRowLockWaiter reports whether a client is waiting for a row lock.
 func (s sqlSchema) hasRowLockWaiter(t *testing.T) bool {
 	t.Helper()
 	return s.queryValue(t, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '@' AND wait_event_type = 'Lock'") != "0"
@@ -154,7 +152,6 @@ func killLeaderAtEachStep(t *testing.T, c *harness.Cluster, steps []string, test
 	c.WaitCaughtUp(t, leader)
 }
 
-// listLocksBelow lists the locks at and below a path.
 func listLocksBelow(t *testing.T, c *client.Client, path string) []client.LockInfo {
 	t.Helper()
 	locks, err := c.ListLocks(t.Context(), path).Collect()

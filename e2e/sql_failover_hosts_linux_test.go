@@ -47,7 +47,6 @@ type failoverPair struct {
 	ackedCommitIDs []int64
 }
 
-// dbHost is the failover script and its child processes.
 type dbHost struct {
 	name, dir, address string
 	scriptCommand      harness.Command
@@ -282,7 +281,6 @@ func (h *dbHost) kill(t *testing.T) {
 	os.Remove(h.dir + "data/postmaster.pid") // its process may linger as a zombie
 }
 
-// setBreakpoint sets the breakpoint of shellBreakpointScript.
 func (h *dbHost) setBreakpoint(t *testing.T, command string) {
 	require.NoError(t, os.WriteFile(h.dir+"break", []byte(command), 0o644))
 }

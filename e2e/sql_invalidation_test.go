@@ -101,7 +101,6 @@ func (f *cachedPriceFixture) storedPrice(t *testing.T) string {
 	return f.queryValue(t, "SELECT cents FROM @.prices")
 }
 
-// cacheServer is a running instance of the example.
 type cacheServer struct {
 	*harness.Process
 	address  string

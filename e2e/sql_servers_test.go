@@ -170,7 +170,6 @@ func (s *sqlServer) execStatements(t *testing.T, statements ...string) {
 	}
 }
 
-// queryValue returns the single result of a query.
 func (s *sqlServer) queryValue(t *testing.T, query string) (value string) {
 	t.Helper()
 	require.NoError(t, s.QueryRow(query).Scan(&value), query)
@@ -224,7 +223,6 @@ func sqlStateOf(err error) string {
 	return err.Error()
 }
 
-// mustRunIn runs a command in a directory, and returns its output.
 func mustRunIn(t *testing.T, dir string, command ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)

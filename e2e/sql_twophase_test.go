@@ -63,7 +63,6 @@ func TestTwoPhaseCommitExample(t *testing.T) {
 	})
 }
 
-// twoPhaseFixture is the shared fixture for the docs/examples/twophase tests.
 type twoPhaseFixture struct {
 	programPath string
 	databases   [2]*sqlServer
@@ -166,7 +165,6 @@ func (f twoPhaseFixture) canLatePrepareLockRow(t *testing.T) bool {
 	return k.hasPreparedTx(t)
 }
 
-// testBank has the accounts and locks of one test.
 type testBank struct {
 	fixture                    twoPhaseFixture
 	sourceSchema, targetSchema sqlSchema

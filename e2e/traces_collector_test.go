@@ -21,7 +21,6 @@ import (
 // secretMarker is included in every test secret, value, label and link. It must never appear in a span.
 const secretMarker = "confidential"
 
-// spanCollector receives spans by OTLP over HTTP.
 type spanCollector struct {
 	url string
 	// firstSpans stores the first span for each trace ID and name.

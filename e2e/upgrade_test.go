@@ -32,7 +32,6 @@ const upgradeSessionTTL = 30 * time.Second
 // missed more gets a snapshot from the leader.
 const raftTrailingLogs = 32
 
-// raftSnapshotThreshold is the snapshot threshold set by frequentSnapshotFlags.
 const raftSnapshotThreshold = 64
 
 var frequentSnapshotFlags = []string{

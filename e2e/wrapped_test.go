@@ -123,7 +123,6 @@ func testPagerPipelines(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// testShellJobControl suspends the command with Ctrl-Z, and continues it.
 func testShellJobControl(t *testing.T, c *harness.Cluster) {
 	testenv.FindBinaryOrSkip(t, "bash")
 	term := c.StartTerminal(t, "bash", "--norc", "-i")
@@ -137,7 +136,6 @@ func testShellJobControl(t *testing.T, c *harness.Cluster) {
 	term.WaitText(t, "code-0")
 }
 
-// suspendWithCtrlZ types Ctrl-Z, and waits until the shell has taken its terminal back.
 func suspendWithCtrlZ(t *testing.T, term *harness.Terminal) {
 	t.Helper()
 	term.SendKeys(t, "\x1a")

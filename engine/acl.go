@@ -194,7 +194,6 @@ func (e *Engine) checkPermissions(s *session, c Command) Result {
 	return e.rejectForbidden(permission, path)
 }
 
-// rejectForbidden returns a rejection for a missing permission on path.
 func (es *applyContext) rejectForbidden(permission authz.Permissions, path string) Result {
 	return es.rejectWithCause(ReasonForbidden, Cause{Permission: permission, Path: path})
 }

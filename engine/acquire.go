@@ -83,7 +83,6 @@ func (ac *Acquire) appendRequestedLocks(dst []LockRequest) []LockRequest {
 	return append(append(dst, LockRequest{ac.Path, ac.Mode, ac.Permits, ac.TotalPermits}), ac.AdditionalLocks...)
 }
 
-// grantImmediately grants a request that did not have to wait.
 func (e *Engine) grantImmediately(s *session, w *waiter) Result {
 	return e.newGrantsResponse(w, e.issueGrants(s, w))
 }
@@ -120,7 +119,6 @@ func (e *Engine) findOwnerGrant(s *session, owner OwnerID, path string) (l *lock
 	return l, g, held
 }
 
-// reenterGrant handles a reentrant acquisition of an existing grant.
 func (e *Engine) reenterGrant(s *session, l *lock, g *grant, req *LockRequest) Result {
 	if g.extras().revocationNumber != 0 { // the grant is being revoked
 		return e.reject(ReasonRevoked)

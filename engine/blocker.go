@@ -15,7 +15,6 @@ import (
 // on a view use the same code as Apply, each with its own lockReader.
 type lockReader struct {
 	state
-	// lookupCache caches recent findLock results.
 	lookupCache lockLookupCache
 	// searchStepsLeft is the remaining budget for visiting holders and waiters.
 	searchStepsLeft int
@@ -31,7 +30,6 @@ type cachedLookup struct {
 // its ancestors several times.
 type lockLookupCache [3]cachedLookup
 
-// put updates the cache entry for path.
 func (c *lockLookupCache) put(path string, l *lock) {
 	switch path {
 	case c[0].path:
@@ -43,7 +41,6 @@ func (c *lockLookupCache) put(path string, l *lock) {
 	c[0] = cachedLookup{path, l}
 }
 
-// findLock returns the record for path.
 func (lr *lockReader) findLock(path string) (*lock, bool) {
 	last := &lr.lookupCache
 	switch path {
@@ -177,7 +174,6 @@ func coversMode(own mode.Set, m Mode) bool {
 	return false
 }
 
-// splitModesByOwner splits the modes granted on l into those held by owner and those held by others.
 func (st *state) splitModesByOwner(l *lock, s *session, owner OwnerID) (others, own mode.Set) {
 	counts := l.heldModes
 	if g, held := l.grantOfOwner(s, owner); held {
@@ -288,7 +284,6 @@ func (lr *lockReader) yieldBlockingWaiters(l *lock, w *waiter, modes mode.Set, y
 	return true
 }
 
-// yieldDescendantBlockers yields the conflicting holders of a requested lock's descendants.
 func (lr *lockReader) yieldDescendantBlockers(w *waiter, req *LockRequest, yield func(blocker) bool) bool {
 	if !lr.effectiveRules(req.Path).Hierarchy {
 		return true

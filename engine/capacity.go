@@ -55,7 +55,6 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	return e.checkQuota(s, w, waits)
 }
 
-// countNewLockRecords returns the number of new lock records that w needs in a namespace.
 func (lr *lockReader) countNewLockRecords(w *waiter, namespace string) (n int) {
 	missing := func(p queueSlot) {
 		if _, found := lr.findLock(p.path); !found {
@@ -72,7 +71,7 @@ func (lr *lockReader) countNewLockRecords(w *waiter, namespace string) (n int) {
 }
 
 // checkQuota returns a rejection if a request would exceed its principal's quota. Requested and
-// leftover locks count toward the quota along with held locks.
+// orphaned locks count toward the quota along with held locks.
 func (e *Engine) checkQuota(s *session, w *waiter, waits bool) Result {
 	if e.acl == nil {
 		return nil
@@ -127,7 +126,6 @@ func (e *Engine) checkNamespaceQuota(namespace string, more func() int) Result {
 	return nil
 }
 
-// countNamespaceLocks counts the lock records in a namespace.
 func (st *state) countNamespaceLocks(namespace string) int {
 	from, to := lockpath.DescendantRange(namespace)
 	used := cow.CountBefore(&st.locks, to) - cow.CountBefore(&st.locks, from)

@@ -133,7 +133,7 @@ func TestPrincipalCannotExhaustLimits(t *testing.T) {
 	}
 }
 
-// releaseAllResources releases all of a principal's resources, including leftovers.
+// releaseAllResources releases all of a principal's resources, including orphans.
 func (f *engineFixture) releaseAllResources(principal string) {
 	for s := range f.View().Sessions(0) {
 		if s.Principal == principal {

@@ -55,7 +55,6 @@ func (s *EndSession) validate() error    { return s.checkHeader() }
 func (a *Alive) validate() error         { return checkLeaderCommand(a.Term, a.Session) }
 func (s *ExpireSession) validate() error { return checkLeaderCommand(s.Term, s.Session) }
 
-// checkLeaderCommand validates a leader-generated command that targets a session.
 func checkLeaderCommand(term uint64, s SessionID) error {
 	return cmp.Or(checkRequiredField("term", term > 0), checkRequiredField("session", s > 0))
 }
@@ -112,7 +111,6 @@ func (s *OpenSession) validate() error {
 	)
 }
 
-// checkTTL checks that the TTL is in range and that the grace period is safe for it.
 func checkTTL(ttl, grace time.Duration) error {
 	if err := checkDuration("TTL", ttl, MinTTL, MaxTTL); err != nil {
 		return err

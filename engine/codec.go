@@ -28,10 +28,8 @@ func newDecoder(data []byte) codec { return codec{data, 0} }
 
 func (x codec) isEncoding() bool { return x.oneByteVarintLimit != 0 }
 
-// failed reports whether a decoding error has occurred.
 func (x codec) failed() bool { return x.data == nil && x.oneByteVarintLimit == 0 }
 
-// isFullyDecoded reports whether the entire input was decoded successfully.
 func (x codec) isFullyDecoded() bool { return x.data != nil && len(x.data) == 0 }
 
 // failUnless records a decoding error if valid is false. It has no effect when writing.

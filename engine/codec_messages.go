@@ -131,7 +131,6 @@ func (x codec) revoke(c *Revoke) codec {
 // cachedResultKind identifies the type of a cached response. It is 0 for responses that are not cached.
 type cachedResultKind uint8
 
-// cachedResponse encodes a cached response.
 func (x codec) cachedResponse(result *Result) codec {
 	var kind cachedResultKind
 	if x.isEncoding() {
@@ -175,7 +174,6 @@ func (x codec) rejectionCause(c *Cause) codec {
 
 const minGrantBytes = 13
 
-// grants encodes the grants of one request.
 func (x codec) grants(first *Grant, additional *[]Grant) codec {
 	x = encodeOrDecodeLength(x.grant(first), additional, minGrantBytes)
 	for i := range *additional {
@@ -201,7 +199,6 @@ func (x codec) grant(g *Grant) codec {
 	return x
 }
 
-// optionalGrant encodes a grant that may be nil.
 func (x codec) optionalGrant(g **Grant) codec {
 	var exists Grant
 	if *g != nil {
@@ -225,7 +222,7 @@ func (x codec) mode(m *Mode) codec {
 // optionalFieldsFlag is set in the mode byte if the record is followed by optional fields.
 const optionalFieldsFlag = 0x80
 
-// modeAndOptionalFlag encodes a mode and the optionalFieldsFlag flag in one byte.
+// modeAndOptionalFlag encodes a mode and optionalFieldsFlag in one byte.
 func (x codec) modeAndOptionalFlag(m *Mode, more *bool) codec {
 	marked := *m
 	if *more {

@@ -24,7 +24,6 @@ const (
 	minLockDelayBytes          = 6
 )
 
-// snapshotRecordCounts holds the number of records of each kind in a snapshot.
 type snapshotRecordCounts struct {
 	hasACL                                                      bool
 	orphans, sessions, locks, waiters, deadlockChecks, receipts uint64
@@ -41,7 +40,6 @@ func (st *state) snapshotRecordCounts() snapshotRecordCounts {
 	}
 }
 
-// snapshotHeader encodes the top-level state fields and the record counts.
 func (x codec) snapshotHeader(st *state, n *snapshotRecordCounts) codec {
 	x = x.uint32((*uint32)(&st.clusterVersion)).position(&st.lastReorderPosition)
 	x = x.uint(&st.epoch).uint(&st.appliedIndex).uint(&st.appliedTerm).logTime(&st.logTime)
@@ -363,7 +361,8 @@ func (x codec) lockDelay(c *lockDelay) codec {
 	return x.mode(&c.Mode).uint32(&c.Permits).token(&c.Token).logTime(&c.ExpiresAt).position(&c.startPosition)
 }
 
-// waiterRecord encodes a queued request. The slots and sum fields are omitted because Restore recomputes them.
+// waiterRecord encodes a queued request. The queueSlots and fingerprintInDigest fields are omitted
+// because Restore recomputes them.
 func (x codec) waiterRecord(w *waiter) codec {
 	x = x.waiter(&w.id).int(&w.queueKey.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
 	x = x.position(&w.queuedPosition).logTime(&w.queuedAt).logTime(&w.deadline).boundedDuration(&w.holdLimit,

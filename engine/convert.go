@@ -87,7 +87,6 @@ func (e *Engine) upgradeGrant(s *session, l *lock, g *grant, c *Convert) Result 
 	return e.startWait(s, w, slot, c.Wait)
 }
 
-// grantResponse builds a Granted response from a grant's current state.
 func (e *Engine) grantResponse(l *lock, g *grant) Result {
 	response := &Granted{Grant: l.exportGrant(g), Position: e.position()}
 	if g.extras().expiresAt != 0 {

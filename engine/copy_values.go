@@ -331,7 +331,6 @@ func (v *CopiedValue) recordKey() RecordKey { return RecordKey{v.Kind, v.Path, v
 // hasKeyedRecord reports whether v writes a keyed record. Otherwise it is a value or a deletion.
 func (v *CopiedValue) hasKeyedRecord() bool { return v.Bucket != nil || v.Run != nil || v.Floor != "" }
 
-// checkKeyedRecord validates the fields of a keyed record.
 func (v *CopiedValue) checkKeyedRecord() error {
 	want := CopiedValue{Kind: v.Kind, Path: v.Path, ID: v.ID, Principal: v.Principal}
 	err := checkText("record ID", v.ID, len(namedRunPrefix)+MaxRunIDBytes)

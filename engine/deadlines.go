@@ -22,7 +22,6 @@ func (k deadlineKey) compare(l deadlineKey) int {
 	return k.createdPosition.Compare(l.createdPosition)
 }
 
-// deadlineKind identifies the type of a deadline.
 type deadlineKind uint8
 
 const (

@@ -67,7 +67,6 @@ const (
 // inlineSearchesPerEntry is the number of inline searches that fit into an entry's budget.
 const inlineSearchesPerEntry = 8
 
-// deadlockSearchResult is the outcome of a deadlock search from one request.
 type deadlockSearchResult struct {
 	// isConclusive is false if the search ran out of steps without reaching a decision. The request
 	// must then be rechecked in a later entry.

@@ -41,7 +41,6 @@ func (k pendingCheckOrderKey) compare(l pendingCheckOrderKey) int {
 		k.pendingDeadlockCheck.compare(l.pendingDeadlockCheck))
 }
 
-// deferCheck schedules a deadlock check for w.
 func (dd *deadlockDetector) deferCheck(s *session, w *waiter) {
 	dd.deferChecksFrom(pendingDeadlockCheck{s.client.Principal, EnclosingOwner{s.id, w.owner}}, w.id)
 }
@@ -54,7 +53,6 @@ func (dd *deadlockDetector) deferNestedChecks(s *session, owner OwnerID) {
 	}
 }
 
-// deferChecksFrom schedules checks for an owner's waiters, starting at id.
 func (dd *deadlockDetector) deferChecksFrom(d pendingDeadlockCheck, id WaiterID) {
 	r, _ := cow.Get(&dd.deadlockChecks, d)
 	r.scheduleFrom(id)

@@ -12,7 +12,6 @@ import (
 	"lockstep/engine/mode"
 )
 
-// multiPrincipalDriver extends testDriver with multiple principals.
 type multiPrincipalDriver struct{ *testDriver }
 
 func newMultiPrincipalDriver(t *testing.T) multiPrincipalDriver {

@@ -20,7 +20,6 @@ type deadlockGraph struct {
 	waitfor.Graph
 	// waiterByNode holds the request that each node represents, or nil for a group.
 	waiterByNode []*waiter
-	// nodesByGroup maps each group to its node index.
 	nodesByGroup map[groupNodeKey]int32
 	// lastSimpleWaiter caches the results of simpleWaiterBefore.
 	lastSimpleWaiter map[groupNodeKey]*waiter
@@ -81,7 +80,6 @@ func (g *deadlockGraph) addEdge(e waitfor.Edge) {
 	g.AddEdge(e)
 }
 
-// addRequestEdges adds a request's outgoing edges.
 func (g *deadlockGraph) addRequestEdges(i int32) {
 	w := g.waiterByNode[i]
 	s, _ := cow.Get(&g.sessions, w.session)

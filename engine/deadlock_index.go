@@ -18,11 +18,9 @@ type deadlockQueueIndex struct {
 	complexWaiters cow.Tree[modeQueueKey, *waiter]
 	// permitRequests holds the simple semaphore requests, largest first.
 	permitRequests cow.Tree[permitRequestKey, *waiter]
-	// conversions holds this lock's pending conversions.
-	conversions cow.Tree[conversionKey, *waiter]
+	conversions    cow.Tree[conversionKey, *waiter]
 }
 
-// modeQueueKey orders waiters by mode, then by queue key.
 type modeQueueKey struct {
 	mode     Mode
 	queueKey queue.Key
@@ -67,7 +65,6 @@ func (i *deadlockQueueIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitR
 	}
 }
 
-// conversionKey orders conversions by current mode, requested mode and waiter ID.
 type conversionKey struct {
 	fromMode, toMode Mode
 	waiterID         WaiterID
@@ -90,7 +87,6 @@ func (w *waiter) isSimpleWaiter(path string) bool {
 	return len(w.requestedLocks) == 1 && w.firstPath() == path && w.overlappingOwnGrants == 0
 }
 
-// addWaiter adds a request that is queued at a lock in mode m.
 func (i *deadlockQueueIndex) addWaiter(w *waiter, path string, m Mode) {
 	if w.convertingToken != 0 && w.firstPath() == path {
 		cow.Insert(&i.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id}, w)

@@ -68,7 +68,6 @@ func (r *randomLockWorkload) nextHeader(s SessionID) Request {
 	}
 }
 
-// randomCommand generates a random request, usually an acquire.
 func (r *randomLockWorkload) randomCommand(rng *rand.Rand) Command {
 	s, owner := SessionID(1+rng.IntN(randomSessionCount)), OwnerID(1+rng.IntN(2))
 	grants := r.e.SessionGrants(s)
@@ -144,8 +143,9 @@ func (r *randomLockWorkload) restoreCopy(v *View) *randomLockWorkload {
 	return &randomLockWorkload{t: r.t, e: e, lastSequences: next}
 }
 
-// applyWithoutDetection applies cmd and leaves any resulting deadlock in place. It disables detection after
-// cmd, but before the deferred search, because Timeout rejects conversions that could deadlock.
+// applyWithoutDetection applies cmd and leaves any resulting deadlock in place. It disables detection
+// after cmd, but before the deferred search, because SchemeTimeout rejects conversions that could
+// deadlock.
 func (r *randomLockWorkload) applyWithoutDetection(cmd Command) {
 	r.apply(&SetRules{Request: r.nextHeader(1), Path: rootPath, DeadlockScheme: SchemeDetect})
 	r.e.limits.DeferDeadlockSearch = true

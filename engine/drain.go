@@ -150,7 +150,6 @@ func (e *Engine) storeDrain(d ActiveDrain) {
 	}
 }
 
-// expireDrain cancels the current drain if it has timed out.
 func (e *Engine) expireDrain() {
 	if f := e.federation; f != nil && f.drain.DrainNumber != 0 && f.drain.ExpiresAt <= e.logTime {
 		e.storeDrain(ActiveDrain{})
@@ -199,7 +198,6 @@ func (e *Engine) transferRange(s *session, c *TransferRange) Result {
 // can cause a move to time out, but does not affect safety.
 const maxPathsScannedForDrain = 256
 
-// isPathDraining reports whether a path is in the draining range.
 func (st *state) isPathDraining(path string) bool {
 	f := st.federation
 	return f != nil && f.drain.DrainNumber != 0 && f.table.Routes.RangeContains(f.drain.Range, path)
@@ -267,7 +265,6 @@ func (lr *lockReader) isAffectedByDrain(w *waiter) bool {
 	return false
 }
 
-// mustParkForDrain reports whether the drain forbids granting a waiter.
 func (st *state) mustParkForDrain(w *waiter) bool {
 	return st.needsDrainingRange(w) && w.convertingToken == 0 && !st.holdsDrainingLock(w.session, w.owner)
 }

@@ -95,7 +95,6 @@ func newEngine(st state) *Engine {
 	return e
 }
 
-// wireComponents gives each part of the engine access to the parts that it depends on.
 func (e *Engine) wireComponents() {
 	e.replicatedState = &e.state
 	deps := storeDeps{state: &e.state, applyCtx: &e.applyContext, usage: &e.usageTracker, digest: &e.digest}
@@ -240,7 +239,6 @@ type applyContext struct {
 // very large number of grants or waits need more.
 const maxReusedEvents = 1024
 
-// reset starts a new entry with the given number of commands and work budget.
 func (es *applyContext) reset(commands, workBudget int) {
 	if cap(es.events) < commands+1 || cap(es.events) > maxReusedEvents {
 		es.events = make([]Event, 0, commands+1)
@@ -252,7 +250,6 @@ func (es *applyContext) reset(commands, workBudget int) {
 	}
 }
 
-// emitEvent records an event and returns its position.
 func (es *applyContext) emitEvent(ev Event) Position {
 	ev.Position = Position{Index: es.replicatedState.appliedIndex, Ordinal: uint32(len(es.events) + 1)}
 	ev.Time, ev.Command = es.replicatedState.logTime, es.commandIndex

@@ -14,7 +14,6 @@ import (
 	"lockstep/engine/mode"
 )
 
-// newEngineWithSessions returns an engine with a leader and n sessions.
 func newEngineWithSessions(tb testing.TB, n int) *Engine {
 	tb.Helper()
 	e := New(DefaultConfig(1))
@@ -46,7 +45,6 @@ func chunkCommands(commands []Command, n int) func(func([]Command) bool) {
 	}
 }
 
-// acquireReleaseLoad generates a log in which sessions acquire and release locks.
 type acquireReleaseLoad struct {
 	lastSequences []uint64
 	paths         []string

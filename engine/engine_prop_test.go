@@ -102,7 +102,6 @@ func requireNoDeadlock(t require.TestingT, e *Engine) {
 	}
 }
 
-// tallyOutcomes tallies an entry's events and responses.
 func tallyOutcomes(happened map[string]int, out ApplyResult) {
 	for _, ev := range out.Events {
 		happened[ev.Kind.String()]++
@@ -278,7 +277,6 @@ func TestProp_RetriesAreIdempotent(t *testing.T) {
 	})
 }
 
-// snapshotWithoutIndex encodes the engine's state, excluding the log index.
 func snapshotWithoutIndex(e *Engine) []byte {
 	st := e.state
 	st.appliedIndex = 0

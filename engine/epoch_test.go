@@ -12,7 +12,6 @@ import (
 	"lockstep/engine/authz"
 )
 
-// restoreIntoEpoch returns a copy of e restored into a new epoch.
 func restoreIntoEpoch(t require.TestingT, e *Engine, epoch uint64) *Engine {
 	view, err := e.StartEpoch(epoch, time.Minute)
 	require.NoError(t, err)

@@ -141,7 +141,6 @@ func (st *state) copyWaiterForRead(queued *waiter) *waiter {
 	return w
 }
 
-// describeHolder describes a holder that blocks a request.
 func (lr *lockReader) describeHolder(o blocker, m Mode) Blocker {
 	holder := o.lock.exportGrantWithSource(o.grant)
 	described := Blocker{Path: o.lock.path, Mode: m, Holder: &holder}

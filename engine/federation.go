@@ -83,7 +83,6 @@ func newRouteRejection(reason Reason, cause Cause, retryAfter time.Duration) *Re
 	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, RetryAfter: retryAfter}
 }
 
-// checkPathServed returns a rejection if this cluster does not serve path.
 func (st *state) checkPathServed(path string) *Rejected {
 	table := st.Routes()
 	if table.ServesPath(path) {
@@ -98,7 +97,6 @@ func (st *state) checkPathServed(path string) *Rejected {
 	return newRouteRejection(ReasonMoving, Cause{Inactive: true}, DefaultRetryAfter)
 }
 
-// pathAccess describes how a command accesses a path.
 type pathAccess struct {
 	path string
 	// mayAcquire is set if the command could acquire a lock in a range that is otherwise idle.
@@ -217,7 +215,6 @@ func (f *federationState) cloneAsInactive(first Token) *federationState {
 	return &federationState{table: &table}
 }
 
-// rejectRouteConflict returns a ReasonRouteConflict rejection with a formatted message.
 func (es *applyContext) rejectRouteConflict(format string, args ...any) *Rejected {
 	return &Rejected{Reason: ReasonRouteConflict, Detail: fmt.Sprintf(format, args...), Position: es.position()}
 }

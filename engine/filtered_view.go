@@ -130,7 +130,6 @@ func (v *FilteredView) redactWaiter(w Waiter) Waiter {
 	return w
 }
 
-// visibleSessionCounts counts a session's grants and waiters on readable paths.
 type visibleSessionCounts struct{ grants, waiters uint32 }
 
 // Sessions is like View.Sessions, but yields only the principal's own sessions and sessions that hold or are
@@ -214,7 +213,6 @@ func (v *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visi
 	return u
 }
 
-// allVisibleCounts counts every session's grants and waiters on readable paths.
 func (v *FilteredView) allVisibleCounts() map[SessionID]visibleSessionCounts {
 	seen := map[SessionID]visibleSessionCounts{}
 	for path, l := range v.readableLocks(rootPath, "") {

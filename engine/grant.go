@@ -219,7 +219,6 @@ func (e *Engine) mutableHolderSession(g *grant) *session {
 	return e.mutableSession(s)
 }
 
-// cancelConversion cancels the grant's pending conversion, if any.
 func (e *Engine) cancelConversion(s *session, g *grant, reason EndReason) {
 	if s == nil {
 		return
@@ -230,7 +229,6 @@ func (e *Engine) cancelConversion(s *session, g *grant, reason EndReason) {
 	}
 }
 
-// decrementHeldCounts subtracts a grant or lock delay from the lock's mode and permit counts.
 func (l *lock) decrementHeldCounts(m Mode, permits uint32) {
 	l.heldModes.Remove(m)
 	l.usedPermits -= permits

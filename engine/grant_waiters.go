@@ -91,7 +91,6 @@ func requestWorkUnits(w *waiter) int {
 // first baseQueueSlotCount.
 const workPerExtraQueueSlot = 3
 
-// workPerRequest is the fixed cost charged against WorkPerEntry for each request.
 const workPerRequest = 4
 
 // workPerWaiterRemoval is the cost of removing a waiter from one queue, which may unblock other requests.
@@ -248,7 +247,6 @@ func (lr *lockReader) blockedClassOf(w *waiter, l *lock, m Mode) blockedWaiterCl
 	}
 }
 
-// markBlocked records that w is blocked at w.queueSlots[slot].
 func (e *Engine) markBlocked(w *waiter, slot int) {
 	w.blockedQueueSlot = w.queueSlots[slot]
 	l, _ := e.findLock(w.blockedQueueSlot.path)
@@ -260,7 +258,6 @@ func (e *Engine) markBlocked(w *waiter, slot int) {
 	cow.Insert(&group.waiters, 0, w.queueKey, w)
 }
 
-// unmarkBlocked removes w from the index of the lock that was blocking it.
 func (e *Engine) unmarkBlocked(w *waiter) {
 	l, _ := e.findLock(w.blockedQueueSlot.path)
 	cow.Delete(&l.queue.blockedIndex.groupFor(w.blockedClass).waiters, 0, w.queueKey)

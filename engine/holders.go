@@ -123,7 +123,6 @@ func (h *holderSet) remove(generation uint64, t Token) {
 	cow.Delete(&h.tree.Tree, generation, t)
 }
 
-// grantExtras holds the rarely used fields of a grant.
 type grantExtras struct {
 	waiterID  WaiterID
 	expiresAt LogTime

@@ -167,7 +167,6 @@ func (c *ChangeKeys) client() Client {
 	return Client{Principal: c.Principal, Label: c.Label, Host: c.Host, IsLease: true}
 }
 
-// validate validates the client-supplied fields.
 func (c Client) validate() error {
 	return cmp.Or(
 		checkText("label", c.Label, MaxLabelBytes),

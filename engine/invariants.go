@@ -180,7 +180,6 @@ func checkModeCounts(e *Engine) error {
 	return nil
 }
 
-// countIntents counts, for each path, the intents of the grants and lock delays below it.
 func (st *state) countIntents() map[string]mode.Counts {
 	announced := map[string]mode.Counts{}
 	for path, l := range cow.All(&st.locks) {

@@ -208,7 +208,6 @@ func checkQueuedConversions(_ *Engine, l *lock) error {
 	return nil
 }
 
-// checkLockNotEmpty checks that no record is empty.
 func checkLockNotEmpty(_ *Engine, l *lock) error {
 	if l.isEmpty() {
 		return violationf("idle record was not deleted")
@@ -216,7 +215,6 @@ func checkLockNotEmpty(_ *Engine, l *lock) error {
 	return nil
 }
 
-// checkHolderSessions checks that every grant is consistent with its holder's session.
 func checkHolderSessions(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
 		if _, err := e.checkHolder(g); err != nil {
@@ -310,7 +308,6 @@ func checkRevocationsHaveGrants(e *Engine, s *session) error {
 	return nil
 }
 
-// checkOrphansArePersistent checks that every grant without an owner is persistent.
 func checkOrphansArePersistent(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
 		if isOwnerless := g.session == 0; isOwnerless != (g.owner == 0) || isOwnerless && !g.persistent {
@@ -341,7 +338,6 @@ func checkValueWellFormed(e *Engine, l *lock) error {
 	return violationf("version %d is tied to token %d, which has no grant", v.Version, v.GrantToken)
 }
 
-// checkValueTotals checks that the value totals match the lock records.
 func checkValueTotals(e *Engine) error {
 	sum, n := uint64(0), uint64(0)
 	for _, l := range cow.All(&e.locks) {

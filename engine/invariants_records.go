@@ -126,7 +126,6 @@ func checkUsageTotals(e *Engine) error {
 	return nil
 }
 
-// usageRecount recomputes each principal's usage from scratch.
 type usageRecount struct {
 	*Engine
 	byPrincipal              map[string]*principalUsage
@@ -149,7 +148,7 @@ func (ur *usageRecount) addUsage(u *principalUsage, share, memory int) {
 	}
 }
 
-// countOrphan counts a leftover and returns the usage that it is charged to.
+// countOrphan counts an orphan and returns the usage that it is charged to.
 func (ur *usageRecount) countOrphan(l OrphanedResource) *principalUsage {
 	principal, known := cow.Get(&ur.orphanCreators, l)
 	if !known {

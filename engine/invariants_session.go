@@ -72,7 +72,6 @@ func checkResponsesInWindow(_ *Engine, s *session) error {
 	return nil
 }
 
-// checkWaitOutcomeOrder checks that wait outcomes are sorted by position.
 func checkWaitOutcomeOrder(e *Engine, s *session) error {
 	before := Position{}
 	for _, o := range s.waitOutcomes {
@@ -204,7 +203,6 @@ func checkWaiterQueued(e *Engine, w *waiter) error {
 	return nil
 }
 
-// checkWaiterSession checks that every waiter has a session.
 func checkWaiterSession(e *Engine, w *waiter) error {
 	if _, found := cow.Get(&e.sessions, w.session); !found || w.owner == 0 {
 		return violationf("session %d, owner %d", w.session, w.owner)
@@ -223,7 +221,6 @@ func checkWaiterTimestamps(e *Engine, w *waiter) error {
 	return nil
 }
 
-// checkWaitDeadlineIndexed checks that a waiter's timeout is in the deadline index.
 func checkWaitDeadlineIndexed(e *Engine, w *waiter) error {
 	if w.deadline == 0 {
 		return nil

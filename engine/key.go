@@ -268,7 +268,6 @@ func (e *Engine) checkKeyCapacity(u *principalUsage, c *ChangeKeys) Result {
 	return e.checkCapacity(&session{sessionProtocolState: &emptySessionProtocolState, usage: u}, w, false /* waits */)
 }
 
-// keysResponse returns the current states of a command's keys.
 func (e *Engine) keysResponse(c *ChangeKeys, changed bool) Result {
 	response := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.logTime, Position: e.position()}
 	for i := range c.Keys {

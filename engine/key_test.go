@@ -50,7 +50,6 @@ func keyCommands(first Token) []Command {
 	}
 }
 
-// newEngineWithKeys returns an engine that has applied keyCommands.
 func newEngineWithKeys() *Engine {
 	e := New(DefaultConfig(1))
 	applyAfterDelay(e, 0, &BecomeLeader{Node: "n", Term: 1})

@@ -79,7 +79,6 @@ func (e *Engine) findLease(secretHash [32]byte) (*session, bool) {
 	return cow.Get(&e.sessions, id)
 }
 
-// secretIndexFor returns the secret index that s belongs in.
 func (e *Engine) secretIndexFor(s *session) map[[32]byte]SessionID {
 	if s.lease != nil {
 		return e.leasesBySecret
@@ -286,7 +285,6 @@ type requestReceipt struct {
 	secretHash [32]byte
 }
 
-// endedLeaseReceipt returns the receipt for a lease that ended for the given reason.
 func endedLeaseReceipt(reason EndReason) requestReceipt {
 	if reason == EndWaitTimedOut {
 		return requestReceipt{rejectReason: ReasonTimedOut}

@@ -52,7 +52,6 @@ type AcquireLease struct {
 	Source *Source
 }
 
-// toAcquire returns the equivalent Acquire command.
 func (l *AcquireLease) toAcquire() Acquire {
 	a := Acquire{
 		Request: Request{Session: 1, Sequence: 1}, Owner: leaseOwner, Source: l.Source,

@@ -47,7 +47,6 @@ func applyAfterDelay(e *Engine, d time.Duration, commands ...Command) []Result {
 	return e.Apply(Entry{Index: e.appliedIndex + 1, Term: max(e.appliedTerm, 1), Batch: Batch{Time: at, Commands: commands}}).Results
 }
 
-// newEngineWithLeases returns an engine that has applied leaseCommands.
 func newEngineWithLeases() *Engine {
 	e := New(DefaultConfig(1))
 	applyAfterDelay(e, 0, &BecomeLeader{Node: "n", Term: 1})

@@ -35,7 +35,6 @@ func newOpenCommand(n byte) *OpenSession {
 	return &OpenSession{SecretHash: [32]byte{n}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: "p"}
 }
 
-// applyAt applies a single command at the given log time.
 func (f *engineFixture) applyAt(now time.Duration, c Command) Result {
 	f.Helper()
 	out := f.Apply(Entry{Index: f.Index() + 1, Term: 1, Batch: Batch{Time: LogTime(now), Commands: []Command{c}}})

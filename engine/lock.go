@@ -166,7 +166,6 @@ func (e *Engine) createLock(path string) *lock {
 	return l
 }
 
-// isEmpty reports whether the record is empty and can be deleted.
 func (l *lock) isEmpty() bool {
 	return l.heldModes == mode.Counts{} && (l.queue == nil || queue.Len(&l.queue.waiters) == 0) && l.value == nil
 }
@@ -206,7 +205,6 @@ func (st *state) uncountLockIfUnused(l *lock) {
 	}
 }
 
-// countUsedLocks computes usedLockCount by visiting every lock record.
 func (st *state) countUsedLocks() (used uint64) {
 	for _, l := range cow.All(&st.locks) {
 		if l.isInUse() {

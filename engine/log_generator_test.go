@@ -13,25 +13,22 @@ import (
 // logGenerator generates random logs. It applies them to its own engine as it goes, so that it can generate
 // mostly valid commands along with some retries and invalid ones.
 type logGenerator struct {
-	engine        *Engine
-	limits        Limits
-	index         uint64
-	term          uint64
-	time          LogTime
-	lastSequences map[SessionID]uint64
-	sentCommands  []Command
-	leases        []AcquireLease
-	// keyCommandCount counts the ChangeKeys commands generated so far.
+	engine          *Engine
+	limits          Limits
+	index           uint64
+	term            uint64
+	time            LogTime
+	lastSequences   map[SessionID]uint64
+	sentCommands    []Command
+	leases          []AcquireLease
 	keyCommandCount int
-	// routingEnabled enables routing commands.
-	routingEnabled bool
+	routingEnabled  bool
 }
 
 func newLogGenerator(limits Limits) *logGenerator {
 	return &logGenerator{engine: New(Config{Epoch: 1, Limits: limits}), limits: limits, term: 1, lastSequences: map[SessionID]uint64{}}
 }
 
-// apply applies an entry to the world's own engine.
 func (lg *logGenerator) apply(entry Entry) {
 	lg.engine.Apply(entry)
 	lg.index = entry.Index
@@ -431,7 +428,6 @@ func (lg *logGenerator) randomSetACL(t *rapid.T) Command {
 	return &OpenSession{SecretHash: [32]byte{201 + byte(randomInt(t, 9, "secret"))}, TTL: 3 * time.Second, Grace: time.Second, Principal: "q"}
 }
 
-// randomRevocationCommand generates a revocation or its confirmation.
 func (lg *logGenerator) randomRevocationCommand(t *rapid.T) Command {
 	if randomInt(t, 7, "other") < 3 {
 		return lg.randomRevoke(t)
@@ -462,7 +458,6 @@ func (lg *logGenerator) randomRevoke(t *rapid.T) Command {
 	return c
 }
 
-// convertingGrants returns the grants with a waiting conversion.
 func (lg *logGenerator) convertingGrants() (all []Grant) {
 	for _, waits := range lg.waiters() {
 		for _, g := range lg.grants() {

@@ -35,7 +35,6 @@ func (r OrphanedResource) compare(k OrphanedResource) int {
 	return cmp.Or(strings.Compare(r.Path, k.Path), cmp.Compare(r.Kind, k.Kind), cmp.Compare(r.Token, k.Token))
 }
 
-// addOrphan records a leftover and charges it to u.
 func (e *Engine) addOrphan(l OrphanedResource, u *principalUsage) {
 	cow.Insert(&e.orphanCreators, e.viewGeneration, l, u.Principal)
 	e.digest.fingerprintSum += e.orphanFingerprint(l, u.Principal)
@@ -43,7 +42,7 @@ func (e *Engine) addOrphan(l OrphanedResource, u *principalUsage) {
 	*u.orphanCounter(l.Kind)++
 }
 
-// removeOrphan deletes a leftover and returns the usage that it was charged to.
+// removeOrphan deletes an orphan and returns the usage that it was charged to.
 func (e *Engine) removeOrphan(l OrphanedResource) *principalUsage {
 	u := e.orphanCreator(l)
 	cow.Delete(&e.orphanCreators, e.viewGeneration, l)
@@ -53,7 +52,7 @@ func (e *Engine) removeOrphan(l OrphanedResource) *principalUsage {
 	return u
 }
 
-// orphanCreator returns the usage that a leftover is charged to, or nil if it does not exist.
+// orphanCreator returns the usage that an orphan is charged to, or nil if it does not exist.
 func (e *Engine) orphanCreator(l OrphanedResource) *principalUsage {
 	if cow.Len(&e.orphanCreators) == 0 {
 		return nil

@@ -183,7 +183,6 @@ func (l *ResetLimiter) validate() error {
 	return cmp.Or(checkPath(l.Path), checkHashString(l.Key), checkPrincipal(l.Principal))
 }
 
-// rateLimiter executes rate limit commands.
 type rateLimiter struct {
 	*keyedRecordStore
 	rateReceiptIndex rateReceiptIndex

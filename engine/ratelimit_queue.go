@@ -94,7 +94,8 @@ func (rl *rateLimiter) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 }
 
 // joinRateQueue queues a request on the limiter that blocks it, if there is capacity, and returns the
-// time until the next poll. waitTime is the estimated wait. Only w.request and w.arrival need to be set.
+// time until the next poll. waitTime is the estimated wait. Only w.requestID and w.arrivalSeq need to
+// be set.
 func (rl *rateLimiter) joinRateQueue(
 	u *principalUsage, d *rateLimitCharge, w rateWaiter, waitTime time.Duration, wait WaitTimeout,
 ) time.Duration {

@@ -142,7 +142,6 @@ func (st *state) countLimitersAndRuns() (limiters, runs int) {
 	return limiters, cow.Len(&st.keyedRecords) - limiters
 }
 
-// countKeyedRecords counts the records of the given kinds within spans.
 func (st *state) countKeyedRecords(kinds []RecordKind, spans ...authz.PathSpan) (n int) {
 	for _, kind := range kinds {
 		for _, span := range spans {
@@ -282,7 +281,6 @@ func (x codec) jobRun(r *Run) codec {
 	return x.string(&r.Principal).string(&r.Host).string(&r.StartTime).uint(&r.DurationMs).uint(&r.RetentionMs)
 }
 
-// encodeOrDecodeOptional encodes a pointer that may be nil.
 func encodeOrDecodeOptional[T any](x codec, v **T, encode func(codec, *T) codec) codec {
 	present := *v != nil
 	x = x.bool(&present)

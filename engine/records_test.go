@@ -46,7 +46,6 @@ func newEngineWithRecords() *Engine {
 	return e
 }
 
-// randomRecordCommand generates a command for a rate limit or a run.
 func (lg *logGenerator) randomRecordCommand(t *rapid.T) Command {
 	path := randomElement(t, generatedPaths, "path")
 	id := randomElement(t, []string{runIDAtMinute(2), runIDAtMinute(1), "name", runIDAtMinute(3)}, "run")

@@ -51,12 +51,10 @@ func (r Reason) hasCustomDetail() bool {
 	return r == ReasonInvalid || r == ReasonLockout || r == ReasonRouteConflict
 }
 
-// rejectInvalid rejects a command that is invalid in the current state.
 func (es *applyContext) rejectInvalid(detail string) *Rejected {
 	return &Rejected{Reason: ReasonInvalid, Detail: detail, Position: es.position()}
 }
 
-// rejectExhausted rejects a request that would exceed the named limit.
 func (es *applyContext) rejectExhausted(limit string) *Rejected {
 	testprobe.Reached(testprobe.EngineRejectedOverLimit)
 	rejection := es.rejectWithCause(ReasonResourceExhausted, Cause{Limit: limit})

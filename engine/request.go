@@ -111,14 +111,12 @@ func (e *Engine) cacheResponse(s *session, sequence, fingerprint uint64, result 
 	e.chargeResponseBytes(s, responseBytes(result))
 }
 
-// recordWaitOutcome stores a wait outcome until the client acknowledges it.
 func (e *Engine) recordWaitOutcome(s *session, o WaitOutcome) {
 	s.unshareSessionProtocolState()
 	s.waitOutcomes = append(s.waitOutcomes, o)
 	e.chargeResponseBytes(s, waitOutcomeBytes)
 }
 
-// dropCachedResponses deletes cached responses up to and including the given sequence number.
 func (e *Engine) dropCachedResponses(s *session, through uint64) {
 	i, memory := 0, 0
 	for i < len(s.cachedResponses) && s.cachedResponses[i].sequence <= through {

@@ -108,7 +108,6 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	return e.Engine, nil
 }
 
-// snapshotRestorer fills a new engine with the records of a snapshot and rebuilds its indexes.
 type snapshotRestorer struct{ *Engine }
 
 func (st *state) validateHeader() error {
@@ -179,8 +178,8 @@ func (rs snapshotRestorer) restoreSession(data []byte, sum uint64) error {
 	return nil
 }
 
-// restoreOrphan restores the record of which principal a leftover is charged to. It must run before
-// the resource itself is restored.
+// restoreOrphan restores the record of which principal an orphan is charged to. It must run before the
+// resource itself is restored.
 func (rs snapshotRestorer) restoreOrphan(data []byte) error {
 	var l OrphanedResource
 	var principal string
@@ -306,7 +305,6 @@ func (rs snapshotRestorer) restoreWaiter(data []byte, sum uint64) error {
 	return nil
 }
 
-// restoreBlockedIndex rebuilds the index of which lock blocks each waiter.
 func (rs snapshotRestorer) restoreBlockedIndex() {
 	for _, w := range cow.All(&rs.waitersByID) {
 		s, _ := cow.Get(&rs.sessions, w.session)

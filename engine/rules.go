@@ -45,7 +45,6 @@ const (
 // Valid reports whether the scheme exists.
 func (s DeadlockScheme) Valid() bool { return s >= SchemeTimeout && s <= SchemeOrdered }
 
-// detectsDeadlocks reports whether the engine searches for deadlocks under this scheme.
 func (s DeadlockScheme) detectsDeadlocks() bool { return s != SchemeTimeout }
 
 // Rules configures queuing, hierarchy and deadlock handling for a namespace.
@@ -159,7 +158,6 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	return &Done{Position: e.position()}
 }
 
-// applyTo returns r with the command's settings applied.
 func (s *SetRules) applyTo(r Rules) Rules {
 	if s.Hierarchy != SwitchUnchanged {
 		r.Hierarchy = s.Hierarchy == SwitchOn
@@ -265,7 +263,6 @@ func (e *Engine) continueRequeue(previousTime LogTime) {
 	}
 }
 
-// nextRequeueTime returns the start of the next requeueInterval.
 func (st *state) nextRequeueTime() LogTime {
 	return (st.logTime/requeueInterval + 1) * requeueInterval
 }
@@ -329,7 +326,6 @@ func (e *Engine) reevaluateWaiter(w *waiter) {
 	}
 }
 
-// recomputeQueueKey returns the key of a queued request under the current rules.
 func (e *Engine) recomputeQueueKey(w *waiter) queue.Key {
 	if w.convertingToken != 0 {
 		return w.queueKey

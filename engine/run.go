@@ -29,7 +29,6 @@ type Run struct {
 	RetentionMs uint64
 }
 
-// jobRunAttempt is the content of a RecordRun.
 type jobRunAttempt struct {
 	Run
 	nonceHash string
@@ -159,7 +158,6 @@ func (r *keyedRecord) isRunningJob() bool {
 	return r != nil && r.jobRun != nil && r.jobRun.State == RunRunning
 }
 
-// runStore executes run commands and maintains each job's history.
 type runStore struct {
 	*keyedRecordStore
 	// reader is used to check that the caller holds the job's lock.

@@ -16,7 +16,6 @@ import (
 	"lockstep/engine/cow"
 )
 
-// directiveArgs holds a directive's positional arguments and named options.
 type directiveArgs struct {
 	t          *testing.T
 	positional []string
@@ -115,7 +114,6 @@ func parseQuota(t *testing.T, principal, bounds string) authz.Quota {
 	}
 }
 
-// printFilteredView prints everything that a principal sees.
 func printFilteredView(b *strings.Builder, s *FilteredView, explain string) {
 	for info := range s.Locks("/", "") {
 		printLock(b, info)
@@ -146,7 +144,6 @@ func printFilteredView(b *strings.Builder, s *FilteredView, explain string) {
 	}
 }
 
-// printUsage prints each principal's resource usage.
 func printUsage(b *strings.Builder, e *Engine) {
 	all := e.Usages()
 	slices.SortFunc(all, func(a, b Usage) int { return strings.Compare(a.Principal, b.Principal) })
@@ -194,7 +191,6 @@ func (a directiveArgs) positionOption(name string) (p Position) {
 	return p
 }
 
-// enumByName returns the value of an enumeration that prints as name.
 func enumByName[E interface {
 	~uint8
 	String() string

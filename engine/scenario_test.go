@@ -102,7 +102,6 @@ func (s *scenario) setLimits(w directiveArgs) {
 	s.engine = New(Config{Epoch: 1, Limits: s.limits})
 }
 
-// parseCommand parses a line into a command.
 func (s *scenario) parseCommand(w directiveArgs) Command {
 	s.t.Helper()
 	switch w.arg(0) {
@@ -313,7 +312,6 @@ func (s *scenario) apply(commands ...Command) string {
 	return b.String()
 }
 
-// recordOpenedSession updates the simulated client state from a response.
 func (s *scenario) recordOpenedSession(c Command, r Result) {
 	opened, ok := r.(*Opened)
 	if !ok {
@@ -326,7 +324,6 @@ func (s *scenario) recordOpenedSession(c Command, r Result) {
 	}
 }
 
-// roundTripSnapshot round-trips the engine through a snapshot.
 func (s *scenario) roundTripSnapshot() string {
 	s.t.Helper()
 	first, again := encodeSnapshot(s.t, s.engine), []byte(nil)

@@ -7,7 +7,6 @@ import (
 	"lockstep/engine/cow"
 )
 
-// session is the record for a session or lease.
 type session struct {
 	recordHeader
 	// Invariant: 0 < id <= state.lastSessionID (checkSessionWellFormed).
@@ -105,7 +104,6 @@ func (s *session) unshareSessionProtocolState() {
 	}
 }
 
-// cachedResponse is a response cached for retries.
 type cachedResponse struct {
 	sequence uint64
 	// fingerprint is a hash of the request, or wildcardFingerprint if the request was canceled before it arrived.
@@ -147,7 +145,6 @@ func (e *Engine) mutableSession(s *session) *session {
 	return s
 }
 
-// enterJeopardy moves the session from ALIVE to JEOPARDY.
 func (s *session) enterJeopardy() {
 	if s.state != SessionAlive {
 		panicOnBug("session %d: JEOPARDY from state %d", s.id, s.state)
@@ -155,7 +152,6 @@ func (s *session) enterJeopardy() {
 	s.state = SessionJeopardy
 }
 
-// leaveJeopardy moves the session from JEOPARDY back to ALIVE.
 func (s *session) leaveJeopardy() {
 	if s.state != SessionJeopardy {
 		panicOnBug("session %d: ALIVE from state %d", s.id, s.state)

@@ -15,13 +15,12 @@ import (
 // Most leases hold one lock and never wait, so their grant is indexed inline in the session record, which saves
 // a third of their memory. Always look up grants through the methods in this file, which handle both layouts.
 type sessionIndex struct {
-	pathsByToken      cow.Tree[Token, string]
-	tokensByOwner     cow.Tree[ownerGrantKey, Token]
-	waitersByID       cow.Tree[WaiterID, *waiter]
-	waitersByOwner    cow.Tree[OwnerID, *waiter]
-	waitersBySequence cow.Tree[uint64, *waiter]
-	waiterCountByPath cow.Tree[string, int]
-	// tokensByRevocation maps pending revocation numbers to grant tokens.
+	pathsByToken       cow.Tree[Token, string]
+	tokensByOwner      cow.Tree[ownerGrantKey, Token]
+	waitersByID        cow.Tree[WaiterID, *waiter]
+	waitersByOwner     cow.Tree[OwnerID, *waiter]
+	waitersBySequence  cow.Tree[uint64, *waiter]
+	waiterCountByPath  cow.Tree[string, int]
 	tokensByRevocation cow.Tree[uint64, Token]
 }
 
@@ -91,7 +90,6 @@ func (s *session) firstGrant() (Token, string) {
 	return 0, ""
 }
 
-// grantPath returns the path of the session's grant with the given token.
 func (s *session) grantPath(token Token) (string, bool) {
 	if s.inlineGrantToken != 0 && s.inlineGrantToken == token {
 		return s.lease.path, true
@@ -99,7 +97,6 @@ func (s *session) grantPath(token Token) (string, bool) {
 	return cow.Get(&s.index.pathsByToken, token)
 }
 
-// ownerGrantKey orders grants by owner, intent and path, which supports both point lookups and subtree counts.
 type ownerGrantKey struct {
 	owner OwnerID
 	// intent is the grant's intent mode on ancestor locks.
@@ -144,7 +141,6 @@ func newSessionIndex() *sessionIndex {
 	}
 }
 
-// findOwnerToken returns the token of an owner's grant on a lock.
 func (s *session) findOwnerToken(owner OwnerID, path string) (Token, bool) {
 	if s.grantCount == 0 {
 		return 0, false
@@ -218,7 +214,6 @@ func (s *session) ownerHoldsAnyLock(owner OwnerID) bool {
 	return false
 }
 
-// ownerHoldsLock reports whether owner holds the lock at path in any mode.
 func (s *session) ownerHoldsLock(owner OwnerID, path string) bool {
 	_, held := s.findOwnerToken(owner, path)
 	return held

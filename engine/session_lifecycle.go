@@ -124,7 +124,6 @@ func (e *Engine) findOpenSession(id SessionID) (*session, Result) {
 	}
 }
 
-// markUnresponsive records that a session has missed heartbeats.
 func (e *Engine) markUnresponsive(c *Unresponsive) Result {
 	s, rejection := e.findOpenSessionInTerm(c.Term, c.Session)
 	if rejection != nil {
@@ -140,7 +139,6 @@ func (e *Engine) markUnresponsive(c *Unresponsive) Result {
 	return &Done{Position: e.position()}
 }
 
-// markAlive takes a session out of jeopardy.
 func (e *Engine) markAlive(c *Alive) Result {
 	s, rejection := e.findOpenSessionInTerm(c.Term, c.Session)
 	if rejection != nil {
@@ -165,7 +163,6 @@ func (e *Engine) expireSession(c *ExpireSession) Result {
 	return &Done{Position: e.position()}
 }
 
-// closeSession closes a session at the client's request.
 func (e *Engine) closeSession(s *session, _ *EndSession) Result {
 	e.endSession(s, true /* ended by its client */)
 	return &Done{Position: e.position()}

@@ -64,7 +64,6 @@ type SpreadNamespace struct {
 	Path string
 }
 
-// redisNamespace is the namespace that stores Redis keys.
 const redisNamespace = "/redis"
 
 func (*InitRoutes) pathAndPermission() (string, authz.Permissions)      { return rootPath, authz.Admin }

@@ -140,8 +140,7 @@ type stateDigest struct {
 	dirtySessions     []*session
 	dirtyLocks        []*lock
 	dirtyKeyedRecords []*keyedRecord
-	// scratch is a reused buffer for encoding a record before hashing it.
-	scratch []byte
+	scratch           []byte
 }
 
 // markSessionDirty must be called on the writable record before every modification. The same applies to

@@ -24,7 +24,6 @@ import (
 	"lockstep/engine/fingerprint"
 )
 
-// newPopulatedEngine returns an engine populated with a variety of records.
 func newPopulatedEngine(t require.TestingT) *Engine {
 	limits := smallLimits()
 	limits.Locks, limits.WaitsPerSession, limits.LocksPerSession = 10, 10, 10
@@ -72,7 +71,6 @@ func newPopulatedEngine(t require.TestingT) *Engine {
 	return e
 }
 
-// newEngineWithACL returns an engine with a variety of records and an access control list.
 func newEngineWithACL(t require.TestingT) *Engine {
 	e := newPopulatedEngine(t)
 	list := authz.ACL{
@@ -100,7 +98,7 @@ func TestSnapshotRestoresPermissions(t *testing.T) {
 	require.Equal(t, data, recomputeChecksums(data))
 }
 
-// raiseVersionAndAddOrphans returns an engine with a raised cluster version and some leftovers.
+// raiseVersionAndAddOrphans returns an engine with a raised cluster version and some orphans.
 func raiseVersionAndAddOrphans(t require.TestingT, e *Engine) *Engine {
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
 		&RaiseClusterVersion{Term: 1, Version: MaxClusterVersion},

@@ -14,8 +14,6 @@ func newSource(job string) *Source {
 	return &Source{Link: "https://ci/" + job, TraceContext: strings.Repeat(job[:1], TraceContextBytes)}
 }
 
-// newEngineWithSources returns an engine with two leases that have a Source. One holds /a, and the other is
-// waiting for /a and /b.
 func newEngineWithSources() *Engine {
 	e := newEngineWithLeases()
 	holder, waiter := newLeaseCommand(10, "/a"), newLeaseCommand(11, "/a", LockRequest{Path: "/b", Mode: Shared})

@@ -48,8 +48,7 @@ type state struct {
 	waiterCount   uint64
 	valueCount    uint64
 	valueBytes    uint64
-	// leaseCount is the number of entries in the sessions tree that are leases.
-	leaseCount int
+	leaseCount    int
 
 	sessions    cow.Tree[SessionID, *session]
 	locks       cow.Tree[string, *lock]

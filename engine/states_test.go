@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// summarizeResult describes a response in a word or two.
 func summarizeResult(r Result) string {
 	switch r := r.(type) {
 	case *BecameLeader:

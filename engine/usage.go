@@ -43,7 +43,6 @@ type principalUsage struct {
 // usageTracker tracks the resources that are charged to each principal. Restore rebuilds it.
 type usageTracker struct {
 	byPrincipal map[string]*principalUsage
-	// memoryBytes is the total usage charged against Limits.MemoryBytes.
 	memoryBytes int
 }
 
@@ -177,7 +176,6 @@ const (
 // responses.
 func (l Limits) MemoryBytes() uint64 { return 8<<10 + 512*uint64(l.Locks) }
 
-// memoryBytes returns the number of bytes charged for a queued request.
 func (w *waiter) memoryBytes() int {
 	n := waiterBytes + lockEntryBytes*len(w.queueSlots)
 	for i := range w.requestedLocks {
@@ -329,7 +327,6 @@ func weightOfQueueSlots(slots int) int {
 	return 1 + max(0, slots-baseQueueSlotCount)/queueSlotsPerWeight
 }
 
-// commonSegmentCount returns the number of leading segments that two paths have in common.
 func commonSegmentCount(a, b string) int {
 	i := 0
 	for i < len(a) && i < len(b) && a[i] == b[i] {

@@ -94,7 +94,6 @@ func (e *Engine) putValue(l *lock, v *Value, writer *principalUsage) {
 	}
 }
 
-// addValueUsage adds the lock's value, if any, to the usage totals.
 func (e *Engine) addValueUsage(l *lock) {
 	if l.value == nil {
 		return
@@ -260,7 +259,6 @@ func (v *SetValue) validate() error {
 	return cmp.Or(v.checkHeader(), checkPath(v.Path))
 }
 
-// maxPrintedValueBytes is the length at which String truncates a value.
 const maxPrintedValueBytes = 32
 
 // String formats the value, truncating long data.

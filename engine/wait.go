@@ -128,7 +128,6 @@ func (l *lock) addWaiter(generation uint64, w *waiter, m Mode) {
 	l.queue.deadlockIndex.addWaiter(w, l.path, m)
 }
 
-// indexWaiter adds a queued request to the session and engine indexes.
 func (e *Engine) indexWaiter(s *session, w *waiter) {
 	cow.Insert(&s.mutableIndex().waitersByID, e.viewGeneration, w.id, w)
 	cow.Insert(&s.index.waitersByOwner, e.viewGeneration, w.owner, w)

@@ -19,8 +19,7 @@ type waitGraphBuilder struct {
 	view   *FilteredView
 	reader *lockReader
 	// onStep is called after each small unit of work.
-	onStep func()
-	// quadraticStepsLeft is the number of steps left before maxQuadraticGraphSteps is reached.
+	onStep             func()
 	quadraticStepsLeft int
 
 	vertices []*waitVertex
@@ -36,8 +35,8 @@ type waitGraphBuilder struct {
 	hiddenLocksVertex *waitVertex
 }
 
-// maxQuadraticGraphSteps limits the potentially quadratic work for requests that cannot share a vertex. Past
-// the limit, arcs are omitted. Every request is still listed, but a deadlock may be missed.
+// maxQuadraticGraphSteps limits the potentially quadratic work for requests that cannot share a vertex.
+// Past the limit, edges are omitted. Every request is still listed, but a deadlock may be missed.
 const maxQuadraticGraphSteps = 1 << 18
 
 type vertexKind uint8
@@ -57,7 +56,6 @@ const (
 	vertexKindOwner
 )
 
-// waitVertex is a node in the wait-for graph.
 type waitVertex struct {
 	kind vertexKind
 	// isGrantable is set if the vertex is neither part of a deadlock nor blocked by one.
@@ -69,7 +67,8 @@ type waitVertex struct {
 	// startedAt is when a request was queued, or when the oldest grant began.
 	startedAt         LogTime
 	outEdges, inEdges []waitEdge
-	// unresolvedEdgeWeight is the total weight of the outgoing arcs that must be resolved before this vertex.
+	// unresolvedEdgeWeight is the total weight of the outgoing edges that must be resolved before this
+	// vertex.
 	unresolvedEdgeWeight int64
 	// primaryBlocker has no target for a root blocker.
 	primaryBlocker waitEdge
@@ -80,7 +79,8 @@ type waitVertex struct {
 // endOfTime is later than every log time.
 const endOfTime LogTime = math.MaxInt64
 
-// waitEdge is an edge to another vertex. grant is set on arcs between a vertexKindHolders and an owner.
+// waitEdge is an edge to another vertex. grant is set on edges between a vertexKindHolders and an
+// owner.
 type waitEdge struct {
 	target *waitVertex
 	grant  *grant
@@ -104,7 +104,7 @@ type queueVertexKey struct {
 	lastWaiter *waiter
 }
 
-// newWaitGraphBuilder creates a graph with arcs from requests to their blockers. Call addOwnerEdges to
+// newWaitGraphBuilder creates a graph with edges from requests to their blockers. Call addOwnerEdges to
 // link grants to their owners.
 func newWaitGraphBuilder(view *FilteredView, pollers []PolledLock, step func()) *waitGraphBuilder {
 	b := &waitGraphBuilder{
@@ -147,7 +147,7 @@ func (b *waitGraphBuilder) addRequest(w *waiter) *waitVertex {
 	return v
 }
 
-// addRequestEdges adds a request's outgoing arcs. Every waiter gets at least one.
+// addRequestEdges adds a request's outgoing edges. Every waiter gets at least one.
 func (b *waitGraphBuilder) addRequestEdges(v *waitVertex) {
 	w := v.waiter
 	holder, exists := cow.Get(&b.reader.sessions, w.session)
@@ -181,8 +181,8 @@ func (b *waitGraphBuilder) fallbackBlocker(w *waiter, holder *session) *waitVert
 	return b.holdersVertex(grantSelector{lock: l})
 }
 
-// addSlotEdges adds the arcs for a request that is queued on l in mode m. holder is the request's session,
-// or nil if its owner holds no overlapping locks.
+// addSlotEdges adds the edges for a request that is queued on l in mode m. holder is the request's
+// session, or nil if its owner holds no overlapping locks.
 func (b *waitGraphBuilder) addSlotEdges(v *waitVertex, holder *session, l *lock, m Mode) {
 	w := v.waiter
 	held, own := l.heldModes.Modes(), mode.Set(0)
@@ -222,7 +222,6 @@ func (b *waitGraphBuilder) addSlotEdges(v *waitVertex, holder *session, l *lock,
 	}
 }
 
-// addQueueEdges links a request to the earlier waiters on l in mode m.
 func (b *waitGraphBuilder) addQueueEdges(v *waitVertex, l *lock, m Mode) {
 	for key := v.waiter.queueKey; ; {
 		b.onStep()

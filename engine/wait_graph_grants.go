@@ -239,7 +239,6 @@ func (b *waitGraphBuilder) waitingOwners() (owners []EnclosingOwner, vertices ma
 	return owners, vertices
 }
 
-// grantsOfOwners yields all grants held by the given owners.
 func (b *waitGraphBuilder) grantsOfOwners(owners []EnclosingOwner) iter.Seq2[ownerGrantKey, Token] {
 	return func(yield func(ownerGrantKey, Token) bool) {
 		for _, o := range owners {

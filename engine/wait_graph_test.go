@@ -23,7 +23,6 @@ func waitGraphOf(v *FilteredView, prefix string, pollers ...PolledLock) WaitGrap
 
 func unfilteredView(e *Engine) *FilteredView { return &FilteredView{view: e.View()} }
 
-// forEachTreeLock visits every lock in the trees along with its parent request.
 func forEachTreeLock(trees []BlockingLock, parent *Waiter, visit func(l *BlockingLock, parent *Waiter)) {
 	for i := range trees {
 		visit(&trees[i], parent)

@@ -7,14 +7,13 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// lockNode is a lock in a wait tree.
 type lockNode struct {
 	lockNodeKey
 	subtreeStats
 	// holderVertices lists the lock's vertices that block requests.
 	holderVertices []*waitVertex
 	requests       []*requestNode
-	// cycleSearchID identifies the first findCycle call that visited this branch.
+	// cycleSearchID identifies the first findCycle call that visited this lock node.
 	cycleSearchID int
 }
 
@@ -25,7 +24,6 @@ type lockNodeKey struct {
 	parentRequest *waitVertex
 }
 
-// requestNode is a request node in a wait tree.
 type requestNode struct {
 	*waiter
 	subtreeStats
@@ -35,7 +33,6 @@ type requestNode struct {
 	heldLocks    []*lockNode
 }
 
-// subtreeStats holds aggregate statistics for a subtree.
 type subtreeStats struct {
 	// waiterCount excludes pollers. oldestQueuedAt is the earliest queue time of those waiters.
 	waiterCount      uint32
@@ -58,7 +55,6 @@ func (s *subtreeStats) merge(part subtreeStats) {
 	s.matchesPrefix = s.matchesPrefix || part.matchesPrefix
 }
 
-// compareDeadlocksFirst orders deadlocked subtrees before others.
 func compareDeadlocksFirst(a, b *subtreeStats) int {
 	switch {
 	case a.inDeadlock == b.inDeadlock:
@@ -113,8 +109,8 @@ func (f *waitForest) buildTrees() (roots []*lockNode) {
 	return roots
 }
 
-// attachRequest follows a request's chain of primary blockers to a lock. It adds the request, and any waiters
-// along the way, to that lock's branch.
+// attachRequest follows a request's chain of primary blockers to a lock. It adds the request, and any
+// waiters along the way, to that lock's node.
 func (f *waitForest) attachRequest(v *waitVertex) {
 	var passed []*requestNode
 	for ; v.kind != vertexKindHolders; v = v.primaryBlocker.target {
@@ -138,7 +134,8 @@ func (f *waitForest) attachRequest(v *waitVertex) {
 	b.requests = append(b.requests, passed...)
 }
 
-// lockNodeOf returns the branch for v, which must be a vertexKindHolders or a request that is already in a tree.
+// lockNodeOf returns the lock node for v, which must be a vertexKindHolders or a request that is
+// already in a tree.
 func (f *waitForest) lockNodeOf(v *waitVertex) *lockNode {
 	if v.treeNode != nil {
 		return v.treeNode.blockingLock
@@ -161,8 +158,8 @@ func (f *waitForest) lockNodeOf(v *waitVertex) *lockNode {
 	return b
 }
 
-// findCycle follows parent links from b. If it discovers a new cycle, it marks the cycle and returns
-// one of its branches.
+// findCycle follows parent links from n. If it discovers a new cycle, it marks the cycle and returns
+// one of its lock nodes.
 func (n *lockNode) findCycle(walk int) *lockNode {
 	at := n
 	for at.parentRequest != nil && at.cycleSearchID == 0 {

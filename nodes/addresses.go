@@ -15,10 +15,8 @@ const (
 	// oldAddressProbeDelay before each attempt.
 	oldAddressProbeCount = 3
 	oldAddressProbeDelay = 500 * time.Millisecond
-	// voterProbeInterval is how long a moved node waits between probes of the other voters.
-	voterProbeInterval = time.Second
-	// addressRetryDelay is how long the leader waits before retrying a failed address update.
-	addressRetryDelay = 5 * time.Second
+	voterProbeInterval   = time.Second
+	addressRetryDelay    = 5 * time.Second
 )
 
 // checkNotDiskCopy returns ErrDiskDisabled if this node has a new address, but another instance is still

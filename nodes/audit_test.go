@@ -114,7 +114,6 @@ func TestRejectionsRecordClientHost(t *testing.T) {
 	})
 }
 
-// sessionOpenRecorder records the node through which each session was opened.
 type sessionOpenRecorder struct {
 	nodestest.MemoryAuditLog
 	mu           sync.Mutex

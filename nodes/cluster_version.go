@@ -19,9 +19,8 @@ func (n *Node) SetMaxClusterVersion(v engine.ClusterVersion) { n.maxClusterVersi
 // clusterVersionUpgrader raises the cluster version while this node is the leader. It is not safe
 // for concurrent use.
 type clusterVersionUpgrader struct {
-	node        *Node
-	nextCheckAt time.Time
-	// lastLoggedReason is the last logged reason why the version could not be raised.
+	node             *Node
+	nextCheckAt      time.Time
 	lastLoggedReason string
 }
 

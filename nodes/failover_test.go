@@ -46,7 +46,6 @@ func TestNextLeaderServesWithinHalfASecond(t *testing.T) {
 	}
 }
 
-// slowLog is a log with configurable write latency.
 type slowLog struct {
 	*memstore.Store
 	writeLatency *atomic.Int64

@@ -41,7 +41,6 @@ func runOnLeaderAndFollower(t *testing.T, cfg nodestest.Config, f func(t *testin
 	}
 }
 
-// gatewayClient is a client that uses HandleRequest instead of a stream.
 type gatewayClient struct {
 	*serve.Caller
 	t *testing.T

@@ -48,7 +48,6 @@ func (n *Node) HealthProblems() health.Problems {
 	return problems
 }
 
-// minFaultTolerantVoters is the smallest number of voters that tolerates a failure.
 const minFaultTolerantVoters = 3
 
 func (n *Node) membershipWarnings() (problems health.Problems) {

@@ -39,7 +39,6 @@ func TestHistorySearchNotChargedForWaiting(t *testing.T) {
 		})
 }
 
-// timeoutSearchAuditLog is an audit log whose searches always run until their timeout.
 type timeoutSearchAuditLog struct {
 	nodestest.MemoryAuditLog
 	totalSearchTime atomic.Int64

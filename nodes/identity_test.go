@@ -22,7 +22,6 @@ func requireLockStillHeld(t *testing.T, g *rawClient, path string, token uint64)
 	require.Greater(t, other.acquire("/free").GetToken(), token)
 }
 
-// waitFor waits for d on the cluster's clock.
 func waitFor(c *nodestest.Cluster, d time.Duration) { <-c.Clocks().Mono.After(d) }
 
 func TestBootstrapWithMemberOfRunningCluster(t *testing.T) {

@@ -58,7 +58,6 @@ func checkNoChangePending(r *raftwire.Raft, node string) error {
 	return nil
 }
 
-// checkNotBeingReplaced returns an error if node is being replaced and is therefore about to be removed.
 func checkNotBeingReplaced(r *raftwire.Raft, node string) error {
 	for _, m := range r.Members() {
 		if m.ReplacesNode == node {

@@ -21,7 +21,6 @@ func changeMemberFrame(change lockstepv1.ChangeMember_Change, node, address stri
 	}}}
 }
 
-// memberOnLeader looks up a member in the current leader's configuration.
 func memberOnLeader(c *nodestest.Cluster, name string) (member raftwire.Server) {
 	for _, m := range c.Node(c.AwaitLeader()).Members() {
 		if m.Node == name {
@@ -31,7 +30,6 @@ func memberOnLeader(c *nodestest.Cluster, name string) (member raftwire.Server) 
 	return member
 }
 
-// awaitVoter waits until a member is a full voter and is ready.
 func awaitVoter(c *nodestest.Cluster, name string) {
 	c.Await(name+" has a vote", func() bool {
 		m := memberOnLeader(c, name)

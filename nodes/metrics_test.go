@@ -115,7 +115,6 @@ func TestOnlyOperatorsGetBugReports(t *testing.T) {
 	})
 }
 
-// firstBackupFrame sends a BackupRequest to a node and returns the first frame of the response.
 func firstBackupFrame(t *testing.T, c *nodestest.Cluster, principal, node string, m *lockstepv1.BackupRequest) *lockstepv1.BackupFrame {
 	t.Helper()
 	network, _ := c.NewClientHost(principal)

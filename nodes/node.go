@@ -91,15 +91,11 @@ type Node struct {
 	// while a goroutine is blocked on a mutex.
 	membershipLock chan struct{}
 	// startedAt is written once, before running is set.
-	startedAt time.Time
-	// running is set while the node is serving streams.
-	running atomic.Bool
-	// listenerClosed is set once the node no longer accepts connections.
-	listenerClosed atomic.Bool
-	// maxClusterVersion is the highest cluster version that this node claims to support.
+	startedAt         time.Time
+	running           atomic.Bool
+	listenerClosed    atomic.Bool
 	maxClusterVersion atomic.Uint32
 
-	// lifetimeCtx is canceled when the node shuts down.
 	lifetimeCtx    context.Context
 	cancelLifetime context.CancelFunc
 }

@@ -76,7 +76,6 @@ func FuzzRequestsOnStreams(f *testing.F) {
 	})
 }
 
-// fuzzClient is a client that sends random requests.
 type fuzzClient struct {
 	nodestest.RequestGenerator
 	t         *testing.T
@@ -166,7 +165,6 @@ func (c *fuzzClient) sendViaGateway(f *lockstepv1.ClientFrame) {
 	require.NotNil(c.t, fields.ByNumber(bodyField(reply).Number()), "%s lacks the response %v", response, reply)
 }
 
-// responseFieldsByRequest maps rate limit and run requests to their response types.
 var responseFieldsByRequest = map[protoreflect.Name]protoreflect.Name{
 	"take_permits": "rate_decision", "reset_limiter": "done",
 	"get_run": "run_info", "start_run": "run_started", "finish_run": "run_finished", "list_runs": "run_list", "delete_run": "done",

@@ -32,7 +32,6 @@ const (
 	sessionGrace = 4 * time.Second
 )
 
-// newRawClient opens a session at a node.
 func newRawClient(t *testing.T, c *nodestest.Cluster, name, node string) *rawClient {
 	t.Helper()
 	g := &rawClient{t: t, cluster: c, principal: name, secret: []byte("the secret of " + name + ", long enough")}
@@ -123,7 +122,6 @@ func (c *rawClient) getSessionState() *lockstepv1.NodeFrame {
 	})
 }
 
-// sendHeartbeat sends one heartbeat and returns its state.
 func (c *rawClient) sendHeartbeat() lockstepv1.HeartbeatResult_State {
 	c.t.Helper()
 	reply, err := c.heartbeatStream.SendHeartbeats(c.session)
@@ -134,7 +132,6 @@ func (c *rawClient) sendHeartbeat() lockstepv1.HeartbeatResult_State {
 	return reply.GetHeartbeatReply().GetResults()[0].GetState()
 }
 
-// awaitGrantEvent waits until a grant on path has been pushed to the session.
 func (c *rawClient) awaitGrantEvent(path string) *lockstepv1.Event {
 	c.t.Helper()
 	var found *lockstepv1.Event
@@ -151,7 +148,6 @@ func (c *rawClient) awaitGrantEvent(path string) *lockstepv1.Event {
 	return found
 }
 
-// sleep waits for d on the cluster's clock.
 func sleep(c *nodestest.Cluster, d time.Duration) { <-c.Clocks().Mono.After(d) }
 
 const heartbeatAlive = lockstepv1.HeartbeatResult_STATE_ALIVE

@@ -164,7 +164,6 @@ func TestListingTimeAdvancesWhileIdle(t *testing.T) {
 	})
 }
 
-// rawWatcher reads a node's watch stream.
 type rawWatcher struct {
 	t      *testing.T
 	stream transport.Stream

@@ -153,7 +153,6 @@ func (n *Node) stop(ctx context.Context, raft *raftwire.Raft) error {
 	return nil
 }
 
-// newTimeoutContext returns a context that expires after d on the node's clock.
 func (n *Node) newTimeoutContext(d time.Duration) (context.Context, context.CancelFunc) {
 	return clocks.WithTimeout(context.Background(), n.deps.Clocks.Mono, d, context.DeadlineExceeded)
 }

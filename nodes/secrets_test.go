@@ -11,8 +11,6 @@ import (
 	"lockstep/transport"
 )
 
-// requestsAllowedWithoutSecret returns the requests that a connection can make on the victim's
-// session without its secret.
 func requestsAllowedWithoutSecret(t *testing.T, conn transport.Conn, victim *rawClient) []string {
 	t.Helper()
 	ops, beats := nodestest.NewRawClient(t, conn), nodestest.NewHeartbeatClient(t, conn)

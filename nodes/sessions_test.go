@@ -12,7 +12,6 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// hasSessionEnded reports whether the session has ended in a running node's state.
 func hasSessionEnded(c *nodestest.Cluster, id uint64) bool {
 	for _, name := range c.Names() {
 		if c.Node(name) == nil {

@@ -69,7 +69,6 @@ func withSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duratio
 	})
 }
 
-// acquireLease makes one attempt to commit a write.
 func (c *slowCluster) acquireLease(caller *nodestest.RawClient) (isGranted bool) {
 	path := fmt.Sprintf("/lease/%020d", c.leaseCount.Add(1))
 	response, _ := caller.Call(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{

@@ -17,7 +17,6 @@ import (
 // largeValueBytes is a value size that exceeds the size of a padded heartbeat.
 const largeValueBytes = 3000
 
-// stallingNetwork delays the large log entries that a node sends, but not its heartbeats.
 type stallingNetwork struct {
 	transport.Network
 	delay *atomic.Int64

@@ -12,7 +12,6 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// closableLog is a log that can be closed, like the on-disk log.
 type closableLog struct {
 	*memstore.Store
 	closed *atomic.Bool

@@ -21,7 +21,6 @@ import (
 	"lockstep/transport"
 )
 
-// sensitiveAuditLog is an audit log whose records contain operator-only fields.
 type sensitiveAuditLog struct{ nodestest.MemoryAuditLog }
 
 func (*sensitiveAuditLog) Search(ctx context.Context, q audit.Query) (audit.SearchResult, error) {

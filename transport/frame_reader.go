@@ -140,7 +140,6 @@ func (f *FrameReader) readFrame() (payload []byte, more bool, err error) {
 	return payload, more, nil
 }
 
-// fillBuffer reads until n bytes are buffered.
 func (f *FrameReader) fillBuffer(n int) error {
 	for empty := 0; f.writePos-f.readPos < n; {
 		if f.pendingErr != nil {

@@ -115,7 +115,7 @@ func TestFrameReader_ResumesAfterDeadline(t *testing.T) {
 	require.Equal(t, "whole", string(got))
 }
 
-// failoverReader reads from first until its first error, then from the other reader.
+// failoverReader reads from current until its first error, then from fallback.
 type failoverReader struct{ current, fallback io.Reader }
 
 func (r *failoverReader) Read(p []byte) (int, error) {
@@ -222,7 +222,6 @@ func assertFinalError(t *testing.T, left []byte, err error) {
 	}
 }
 
-// blockingWriter blocks until the test allows it to proceed.
 type blockingWriter struct {
 	mu             sync.Mutex
 	writes         [][]byte

@@ -12,8 +12,6 @@ const (
 	// fit in one packet.
 	MaxCloseReasonSize = 256
 
-	// initialReadBufferSize is the initial size of a reader's buffer, and thus the cost of an idle
-	// stream.
 	initialReadBufferSize = 128
 	// readAheadSize is the size to which a reader's buffer grows on a busy stream of small frames.
 	readAheadSize = 32 << 10

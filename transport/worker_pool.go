@@ -5,7 +5,6 @@ import (
 	"sync"
 )
 
-// maxIdleWorkers is the maximum number of idle goroutines in a WorkerPool.
 const maxIdleWorkers = 16
 
 // WorkerPool runs tasks on reusable goroutines, which avoids regrowing their stacks and lets idle

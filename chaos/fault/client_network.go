@@ -2,7 +2,6 @@ package fault
 
 import "time"
 
-// clientNetworkFaultKinds lists the faults that disrupt the network between clients and nodes.
 var clientNetworkFaultKinds = []Kind{
 	{
 		Name: "client-without-leader", Family: familyNetwork, RequiredCaps: CanCutLinks,

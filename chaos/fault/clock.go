@@ -6,7 +6,6 @@ import (
 	"lockstep/chaos/random"
 )
 
-// clockFaultKinds lists the faults that make node and client clocks drift or jump.
 var clockFaultKinds = []Kind{
 	{
 		Name: "node-clock-rate", Family: familyClock, RequiredCaps: CanSkewNodeClocks, MinDuration: 500 * time.Millisecond,
@@ -91,7 +90,6 @@ var clockFaultKinds = []Kind{
 
 const familyClock = "clock"
 
-// jumpSelectedClock steps the wall clock of the selected process.
 func (in *Injection) jumpSelectedClock(selector string, candidates []string, offset time.Duration) error {
 	return in.applyToVictim(selector, candidates, func(name string) { in.jumpWallClock(name, offset) })
 }

@@ -2,7 +2,6 @@ package fault
 
 import "time"
 
-// diskFaultKinds lists the faults that make disks slow down, fail, fill up or lose data.
 var diskFaultKinds = []Kind{
 	{
 		Name: "slow-disk", Family: familyDisk, RequiredCaps: CanSlowDisk, MinDuration: 200 * time.Millisecond,

@@ -168,8 +168,8 @@ func newDeposeLeaderKind(how, description string, needs Capabilities) Kind {
 // receives messages only from its side of the partition.
 const resumeBeforeHealMargin = 100 * time.Millisecond
 
-// injectDeposeLeader partitions the leader and up to v.leaderSideNodes other nodes from the rest. The
-// leader's side never contains more than half of the nodes.
+// injectDeposeLeader partitions the leader and up to v.leaderSideNodeCount other nodes from the rest.
+// The leader's side never contains more than half of the nodes.
 func injectDeposeLeader(in *Injection, v paramValues, how string) error {
 	leader, err := in.pickVictim(selectorLeader, in.runningNodes())
 	if err != nil {

@@ -284,7 +284,6 @@ func injectReplacedDisk(in *Injection, v paramValues) error {
 	return nil
 }
 
-// acceptNewDisk asks the cluster to accept a wiped node's new disk.
 func (in *Injection) acceptNewDisk(node string) {
 	in.changeMembership(func(ctx context.Context) error {
 		if !in.injector.IsNodeLost(node) {
@@ -299,7 +298,6 @@ func (in *Injection) acceptNewDisk(node string) {
 	})
 }
 
-// rollBackDisk restarts a node with the old copy of its disk.
 func (in *Injection) rollBackDisk(node string) {
 	in.runWhenDiskCloneDetectable(node, func() {
 		if !in.injector.hasDiskCopy(node) {

@@ -10,7 +10,6 @@ import (
 	"time"
 )
 
-// errNoVictim means that no process is currently eligible for the fault.
 var errNoVictim = errors.New("fault: no eligible process")
 
 // Injection is an active fault. It tracks its changes to the target so that Heal can revert them.
@@ -28,10 +27,9 @@ type Injection struct {
 	healed      bool
 	// Heal runs healActions first, and then undoActions, which revert the fault's changes.
 	healActions, undoActions []func()
-	// hasUndoByKey holds the keys that already have an undo callback.
-	hasUndoByKey      map[any]bool
-	affectedProcesses []string
-	paramDetails      []string
+	hasUndoByKey             map[any]bool
+	affectedProcesses        []string
+	paramDetails             []string
 }
 
 // addUndo registers an undo function. Duplicate registrations for a state and key are ignored.
@@ -50,7 +48,6 @@ func (in *Injection) markAffected(names ...string) {
 	}
 }
 
-// addParamDetail records a choice made at injection time, such as the two sides of a partition.
 func (in *Injection) addParamDetail(format string, args ...any) {
 	in.paramDetails = append(in.paramDetails, fmt.Sprintf(format, args...))
 }
@@ -91,7 +88,6 @@ func (in *Injection) restoreBothWays(a, b string) {
 	in.restoreLink(b, a)
 }
 
-// impairLink degrades one direction of a link.
 func (in *Injection) impairLink(from, to string, q LinkQuality) {
 	if from != to {
 		in.injector.linkQuality.addOverride(in, directedLink{from, to}, q, from, to)

@@ -25,8 +25,7 @@ type Injector struct {
 	diskQuality     *overridableSetting[string, DiskQuality]
 	clockRates      *overridableSetting[string, ClockRate]
 	// preemptions holds the nodes whose threads get descheduled.
-	preemptions *overridableSetting[string, Preemption]
-	// keptDownProcesses holds the processes that must not run.
+	preemptions       *overridableSetting[string, Preemption]
 	keptDownProcesses overrideMap[string, struct{}]
 	// Nodes in dataLossNodes and retiredNodes are never restarted. unusedSpares holds the spares that have
 	// not been added, and reservedSpares those that a fault is about to add. everRemovedNodes includes nodes
@@ -44,11 +43,9 @@ type Injector struct {
 	// membershipChanged is true if the membership may have changed in this run.
 	membershipChanged bool
 	aclWasSet         bool
-	// firstErr is the first unexpected target error.
-	firstErr error
+	firstErr          error
 }
 
-// directedLink is one direction of a link.
 type directedLink struct{ from, to string }
 
 func compareLinks(a, b directedLink) int {

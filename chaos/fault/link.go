@@ -6,7 +6,6 @@ import (
 	"lockstep/chaos/random"
 )
 
-// linkFaultKinds lists the faults that degrade network links, for example by delaying or dropping packets.
 var linkFaultKinds = []Kind{
 	{
 		Name: "slow-link", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,

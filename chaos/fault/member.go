@@ -119,7 +119,6 @@ func hasMultipleVoters(c ClusterSpec) bool  { return len(c.Voters) > 1 }
 func hasNonvoterOrSpare(c ClusterSpec) bool { return len(c.Nonvoters)+len(c.Spares) > 0 }
 func hasSpares(c ClusterSpec) bool          { return len(c.Spares) > 0 }
 
-// membershipTimeout is the timeout for a single membership change.
 const membershipTimeout = 10 * time.Second
 
 // changeMembership applies membership changes in order and stops at the first failure. It runs in the

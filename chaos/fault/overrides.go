@@ -38,10 +38,8 @@ func (m overrideMap[K, V]) valuesFor(key K) []V {
 	return values
 }
 
-// hasKey reports whether any fault currently affects key.
 func (m overrideMap[K, V]) hasKey(key K) bool { return len(m[key]) > 0 }
 
-// hasFault reports whether the given fault still affects at least one key.
 func (m overrideMap[K, V]) hasFault(faultID int) bool {
 	for _, overrides := range m {
 		if slices.ContainsFunc(overrides, func(o faultOverride[V]) bool { return o.faultID == faultID }) {

@@ -94,7 +94,6 @@ const familyNetwork = "network"
 func hasMultipleNodes(c ClusterSpec) bool    { return len(c.Voters)+len(c.Nonvoters) > 1 }
 func hasAtLeastFourNodes(c ClusterSpec) bool { return len(c.Voters)+len(c.Nonvoters) >= 4 }
 
-// partitionGroups partitions two groups of processes.
 func (in *Injection) partitionGroups(groupA, groupB []string) {
 	for _, a := range groupA {
 		for _, b := range groupB {
@@ -103,7 +102,7 @@ func (in *Injection) partitionGroups(groupA, groupB []string) {
 	}
 }
 
-// splitCluster partitions two groups of nodes. If cutClientLinks is set, each client is placed on a random
+// splitCluster partitions two groups of nodes. If cutClients is set, each client is placed on a random
 // side.
 func (in *Injection) splitCluster(groupA, groupB []string, cutClients bool) {
 	in.partitionGroups(groupA, groupB)
@@ -140,7 +139,6 @@ func (in *Injection) isolateNode(selector string, cutClients bool) error {
 	return in.applyToVictim(selector, in.members(), func(node string) { in.partitionGroups([]string{node}, in.peersToCut(cutClients)) })
 }
 
-// cutDirection is the direction in which a node is cut off.
 type cutDirection uint8
 
 const (
@@ -150,7 +148,6 @@ const (
 
 var cutDirectionNames = []string{directionOutbound: "mute", directionInbound: "deaf"}
 
-// cutOneWay cuts one direction of the links between a process and others.
 func (in *Injection) cutOneWay(name string, others []string, direction cutDirection) {
 	for _, other := range others {
 		if direction == directionOutbound {
@@ -230,7 +227,6 @@ func injectRingPartition(in *Injection, _ paramValues) error {
 	return nil
 }
 
-// flapLinks cuts and restores the links between a process and all nodes repeatedly.
 func (in *Injection) flapLinks(name string, interval time.Duration) {
 	in.runAlternately(interval, func() { in.partitionGroups([]string{name}, in.members()) }, func() {
 		for _, node := range in.members() {

@@ -77,7 +77,6 @@ func PrincipalOf(client string, principals int) string {
 	return "client"
 }
 
-// allClientsPattern is a pattern that matches the principals of all client processes.
 const allClientsPattern = "client*"
 
 // aclParams describes an ACL with up to three rules: one for selected clients under a path, one for

@@ -7,7 +7,6 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// processFaultKinds lists the faults that crash, stop, pause or slow down node processes.
 var processFaultKinds = []Kind{
 	{
 		Name: "crash", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond,
@@ -224,7 +223,6 @@ func injectLeaderCrashInCatchUp(in *Injection, v paramValues) error {
 	})
 }
 
-// stopMode selects a graceful stop or a crash.
 type stopMode uint8
 
 const (

@@ -84,7 +84,6 @@ func (in *Injection) pickRandom(names []string, n int) []string {
 	return names[:min(n, len(names))]
 }
 
-// applyToVictim resolves selector to one of the candidates, and calls do with its name.
 func (in *Injection) applyToVictim(selector string, candidates []string, do func(name string)) error {
 	name, err := in.pickVictim(selector, candidates)
 	if err != nil {

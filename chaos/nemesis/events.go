@@ -22,7 +22,6 @@ type triggerTracker struct {
 	cancelWait                   context.CancelCauseFunc
 }
 
-// armedFault is a fault waiting for its trigger.
 type armedFault struct {
 	plan.Fault
 	// priorEventFired is true if Fault.PriorEvent has fired under the current leader.

@@ -224,7 +224,6 @@ func (f *fakeTarget) wasCalled() bool {
 
 var errFake = errors.New("the fake was told to fail")
 
-// recorderFunc adapts a function to history.Recorder.
 type recorderFunc func(history.Event)
 
 // Record implements history.Recorder.

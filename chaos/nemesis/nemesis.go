@@ -38,7 +38,6 @@ type targetCluster struct {
 	injector *fault.Injector
 }
 
-// activeFault is an injected fault that has not healed yet.
 type activeFault struct {
 	plan.Fault
 	injection *fault.Injection
@@ -225,7 +224,6 @@ func (n *Nemesis) Heal(ctx context.Context) (HealedSet, error) {
 	return healed, n.targetErr()
 }
 
-// cancelActions cancels all pending and running fault actions.
 func (n *Nemesis) cancelActions() {
 	for _, c := range n.clusters {
 		c.injector.StopBackground()

@@ -263,14 +263,12 @@ func TestMembershipChangesAreSerialized(t *testing.T) {
 	assert.Equal(t, []string{"remove n2", "remove n3", "add n2", "promote n2", "add n3", "promote n3"}, changes)
 }
 
-// planResult is the result of running a generated plan.
 type planResult struct {
 	target   *fakeTarget
 	healed   HealedSet
 	problems []string
 }
 
-// runGeneratedPlan runs a plan to completion and reports any problems.
 func runGeneratedPlan(t *testing.T, p plan.Plan) (o planResult) {
 	t.Helper()
 	addProblem := func(format string, args ...any) { o.problems = append(o.problems, fmt.Sprintf(format, args...)) }

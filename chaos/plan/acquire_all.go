@@ -108,7 +108,6 @@ func (r LockRequest) String() string {
 	return r.Path
 }
 
-// parseLockRequest is the inverse of String.
 func parseLockRequest(s string) (LockRequest, error) {
 	req := LockRequest{Mode: ModeExclusive}
 	var suffix string
@@ -132,7 +131,6 @@ func parseLockRequest(s string) (LockRequest, error) {
 	return req, nil
 }
 
-// lockListValue is a planfield.Value that holds a list of locks.
 type lockListValue struct{ locks *[]LockRequest }
 
 func defaultLocks() []LockRequest {

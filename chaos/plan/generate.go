@@ -135,7 +135,6 @@ type generator struct {
 	plan Plan
 }
 
-// buildMixedScene generates the settings, workload and clocks for SceneMixed.
 func (g *generator) buildMixedScene() {
 	g.randomizeCluster(random.New(g.seed, random.StreamGenCluster, rngCluster))
 	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, rngSettings))

@@ -26,7 +26,6 @@ const (
 	simCapabilities = fault.AllCapabilities &^ (fault.CanMangleDatagrams | fault.CanDropIdleConns | fault.CanBlockProtocol)
 )
 
-// allowsExtraFaults reports whether the options permit additional faults and their workers.
 func (o GenerateOptions) allowsExtraFaults() bool {
 	restricted := o.NoFaults || len(o.FaultKinds) > 0 || o.MaxClients > 0 || o.MaxOpsPerSecond > 0
 	return !o.NoDirectedPlans && !restricted && o.Scene == SceneMixed && o.Capabilities.Has(simCapabilities)
@@ -78,7 +77,6 @@ func (g *generator) mergePlanText(text string) {
 	g.raiseLockLimit()
 }
 
-// allFaultsApply reports whether all of these faults can have an effect in a cluster.
 func allFaultsApply(faults []Fault, c fault.ClusterSpec) bool {
 	return !slices.ContainsFunc(faults, func(f Fault) bool { return !fault.KindOf(f.Effect).AppliesTo(c) })
 }

@@ -303,7 +303,6 @@ func (g *generator) newRandomFault(r *rand.Rand, kind fault.Kind, at time.Durati
 	return f
 }
 
-// durationPastTTL returns a duration long enough for a typical session to expire.
 func durationPastTTL(r *rand.Rand, s Settings) time.Duration {
 	return (s.TTL + random.Between(r, s.TTL/20, s.TTL)).Round(time.Millisecond)
 }

@@ -16,7 +16,6 @@ const shardedNamespace = "/s"
 // colocatedPaths groups paths that always belong to the same cluster. The last group only moves with "/".
 var colocatedPaths = [][]string{{"/a", "/a/b"}, {"/s/1", "/s/x{1}", "/s/1/y"}, {"/s/2", "/s/{2}x"}, {"/ab", "/c/1"}}
 
-// buildFederationScene generates a federation with continuous range moves.
 func (g *generator) buildFederationScene() {
 	s, defaults := &g.plan.Settings, DefaultSettings()
 	g.randomizeSettings(random.New(g.seed, random.StreamGenSettings, rngSettings))
@@ -77,7 +76,6 @@ func (g *generator) addFederationWorkers(r *rand.Rand) {
 	g.addUncontendedWriter()
 }
 
-// clientRoutedStep generates a call for which the client library selects the cluster.
 func (g *stepGenerator) clientRoutedStep(r *rand.Rand) Action {
 	a := g.newBaseAcquireStep(r)
 	a.API, a.Owner = APIClientAcquire, 0

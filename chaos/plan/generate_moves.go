@@ -8,7 +8,6 @@ import (
 	"lockstep/chaos/random"
 )
 
-// federationFaultKinds lists the node, network and client faults used in federations.
 var federationFaultKinds = []string{
 	"crash-leader", "crash-all", "power-cut", "pause-leader", "transfer", "slow-engine", "stalled-disk", "restore",
 	"partition shape=isolate-leader", "partition shape=split", "drop-connections", "reset-streams", "stall-streams", "loss",

@@ -9,7 +9,6 @@ import (
 	"lockstep/chaos/tinylimits"
 )
 
-// randomizeCluster generates the numbers of voters, nonvoters and spares.
 func (g *generator) randomizeCluster(r *rand.Rand) {
 	s := &g.plan.Settings
 	s.Voters = pickWeighted(r, []weightedChoice[int]{{2, 1}, {11, 3}, {7, 5}})
@@ -95,7 +94,6 @@ func (g *generator) chooseMutexDelays(r *rand.Rand) {
 	s.MutexDelay = min(logUniformTime(r, 200*time.Microsecond, 10*time.Millisecond), s.LeaderLeaseTimeout()/50)
 }
 
-// adjustForLiveness adjusts the settings so that a healthy cluster can work.
 func (s *Settings) adjustForLiveness() {
 	// A leader must be able to keep its leadership over a slow link.
 	s.Latency = min(s.Latency, s.HeartbeatTimeout/16)

@@ -46,7 +46,6 @@ var usagePatterns = []usagePattern{
 	{"several", 3, (*stepGenerator).multiLockStep},
 }
 
-// stepGenerator generates the workers of one plan.
 type stepGenerator struct {
 	settings            *Settings
 	capabilities        fault.Capabilities
@@ -60,7 +59,6 @@ type stepGenerator struct {
 	watchCount int
 }
 
-// addMainWorkload generates the client processes, their workers and the workers' steps.
 func (g *generator) addMainWorkload(r *rand.Rand) {
 	gen := &stepGenerator{settings: &g.plan.Settings, capabilities: g.opts.Capabilities}
 	gen.choosePaths(r, random.SplitMix64(g.seed^hashName("crowded"))%3 == 0)
@@ -154,7 +152,6 @@ func (g *stepGenerator) openSessionStep(r *rand.Rand) Action {
 	return a
 }
 
-// newBaseAcquireStep generates a basic acquire step for the usage patterns to customize.
 func (g *stepGenerator) newBaseAcquireStep(r *rand.Rand) *Acquire {
 	a := withDefaults(new(Acquire))
 	a.Path = g.randomPath(r)

@@ -90,10 +90,9 @@ func parseWithDefaults(s Settings, text string) (Plan, error) {
 func isSeparator(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
 
 type planParser struct {
-	plan       Plan
-	sawHeader  bool
-	lineNumber int
-	// unreadWords is the rest of the current line.
+	plan        Plan
+	sawHeader   bool
+	lineNumber  int
 	unreadWords []string
 	// workerIndexByName is keyed by full worker name. firstLineByKey detects duplicates.
 	workerIndexByName map[string]int
@@ -203,7 +202,6 @@ func (p *planParser) parseClock() error {
 	return nil
 }
 
-// findOrAddWorker returns the worker that the current line refers to.
 func (p *planParser) findOrAddWorker() (*Worker, error) {
 	fullName := p.nextWord()
 	if err := checkWorkerFullName(fullName); err != nil {

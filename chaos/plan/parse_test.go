@@ -52,7 +52,6 @@ func TestParse(t *testing.T) {
 	assert.NoError(t, p.Validate())
 }
 
-// newEffectWith returns a fault of a kind with the given values.
 func newEffectWith(t *testing.T, kind string, values ...string) *fault.Effect {
 	t.Helper()
 	e := fault.NewEffect(kind)

@@ -9,7 +9,6 @@ import (
 
 const maxPathBytes = 256
 
-// pathField returns a field that holds a lock path or prefix.
 func pathField(name string, ptr *string, def string) planfield.Field {
 	return planfield.WordSpec{Ptr: ptr, Default: def, Validate: checkPath, SampleWords: []string{"/a", "/a/b", "/hot", "/b/ü"}}.ToField(name)
 }

@@ -74,7 +74,6 @@ func (d DeadlockPolicy) resolvesDeadlocks() bool {
 	return d >= deadlockPolicyDetect && d <= deadlockPolicyWoundWait
 }
 
-// maxPriority is the highest priority of a request.
 const maxPriority = 1000
 
 func (r *NamespaceRules) fields() []planfield.Field {
@@ -135,7 +134,6 @@ func (p Plan) ResolvesDeadlocks(path string) bool {
 		})
 }
 
-// hierarchySettings returns all hierarchy settings that apply to path.
 func (p Plan) hierarchySettings(path string) (all []Toggle) {
 	for _, ns := range p.Namespaces {
 		if ns.appliesTo(path) {
@@ -150,7 +148,6 @@ func (p Plan) hierarchySettings(path string) (all []Toggle) {
 	return all
 }
 
-// appliesTo reports whether the namespace's rules may apply to path.
 func (r NamespaceRules) appliesTo(path string) bool {
 	return r.Path == "/" || r.Path == NamespaceOf(path)
 }

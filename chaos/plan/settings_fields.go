@@ -10,7 +10,6 @@ import (
 	"lockstep/chaos/tinylimits"
 )
 
-// maxGrantGapKeyword is the name of Settings.MaxGrantGap in a plan.
 const maxGrantGapKeyword = "grant-within"
 
 // DefaultSettings returns a cluster of three nodes with production settings on a local network.

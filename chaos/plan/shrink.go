@@ -145,7 +145,6 @@ func (s *shrinker) droppableLineGroups() []string {
 	return slices.DeleteFunc(names, func(g string) bool { return sizes[g] == len(lines) })
 }
 
-// withoutMatchingLines is WithoutLines with a predicate on lines.
 func (p Plan) withoutMatchingLines(drop func(line planLine) bool) Plan {
 	lines := p.lines()
 	return p.WithoutLines(func(i int) bool { return drop(lines[i]) })
@@ -176,7 +175,6 @@ func (s *shrinker) dropLineChunks() {
 	}
 }
 
-// resetFieldsByName tries resetting each field to its default across all lines.
 func (s *shrinker) resetFieldsByName() {
 	var names []string
 	for _, line := range s.smallestPlan.lines() {
@@ -205,7 +203,6 @@ func (s *shrinker) filterCandidates(candidates []Plan) []Plan {
 	return slices.DeleteFunc(candidates, func(p Plan) bool { return p.Validate() != nil || p.String() == current })
 }
 
-// simplifyValues simplifies each value as far as possible.
 func (s *shrinker) simplifyValues() {
 	for i := 0; i < len(s.smallestPlan.lines()); i++ {
 		for j := 0; ; j++ {

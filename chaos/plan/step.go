@@ -187,7 +187,6 @@ type Idle struct{}
 // GetStatus requests a node's status. Node defaults to the connected node.
 type GetStatus struct{ Node string }
 
-// actionTypes maps plan keywords to action types.
 var actionTypes = []struct {
 	keyword   string
 	prototype Action
@@ -334,7 +333,6 @@ func (s *GetStatus) fields() []planfield.Field {
 	return []planfield.Field{planfield.WordSpec{Ptr: &s.Node, Validate: checkNodeName, SampleWords: []string{"n1", "n3"}}.ToField("node")}
 }
 
-// maxPermits is the maximum semaphore size.
 const maxPermits = 1 << 16
 
 // maxBurstSize is the maximum burst size. It is several times the in-flight request limit.

@@ -25,7 +25,6 @@ type clientMachine struct {
 	workloadDone    bool
 }
 
-// agentConn is the parent's connection to one client incarnation.
 type agentConn struct {
 	client     *clientMachine
 	events     *eventLog
@@ -37,7 +36,6 @@ type agentConn struct {
 	workloadDone bool
 }
 
-// resourceWrite records a write to a guarded resource and whether the resource accepted it.
 type resourceWrite struct {
 	timedEvent
 	grantStillValid bool
@@ -169,7 +167,6 @@ func (a *agentConn) handleLine(line []byte) {
 	}
 }
 
-// handleRequest handles a request from the agent.
 func (a *agentConn) handleRequest(req agent.Request) {
 	store := &a.client.cluster.credentials
 	response := agent.Response{ID: req.ID}
@@ -209,7 +206,6 @@ func (a *agentConn) applyResourceWrite(id uint64, e history.ResourceWrite) {
 	}
 }
 
-// reportedEvents returns all events that the process reported.
 func (a *agentConn) reportedEvents() []timedEvent {
 	a.mu.Lock()
 	defer a.mu.Unlock()

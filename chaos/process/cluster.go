@@ -65,7 +65,6 @@ type Cluster struct {
 	harnessErr atomic.Pointer[error]
 }
 
-// appliedLogFile identifies the file in which a node process records the entries it applies.
 type appliedLogFile struct{ node, path string }
 
 var _ fault.Target = (*Cluster)(nil)
@@ -137,7 +136,6 @@ func (cl *Cluster) newNodeMachine(name string, number int) (*nodeMachine, error)
 		cl.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
 }
 
-// pathInRunDir returns a path below the run's directory.
 func (cl *Cluster) pathInRunDir(parts ...string) string {
 	return filepath.Join(append([]string{cl.cfg.Dir}, parts...)...)
 }
@@ -243,7 +241,6 @@ func (cl *Cluster) withLink(from, to string, do func(from, to string)) error {
 	return errors.Join(fromErr, toErr)
 }
 
-// recordProcessTransition records a process lifecycle event.
 func (cl *Cluster) recordProcessTransition(name string, transition history.ProcessTransition, reason string) {
 	e := history.Process{Name: name, Transition: transition, Reason: reason}
 	if fault.IsClient(name) {

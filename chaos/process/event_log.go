@@ -39,7 +39,6 @@ func (l *eventLog) Record(e history.Event) {
 	l.events = append(l.events, timedEvent{at, e})
 }
 
-// recordAt adds an event that happened at the given time.
 func (l *eventLog) recordAt(at time.Duration, e history.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -34,7 +34,6 @@ type machine struct {
 }
 
 const (
-	// sigstopTimeout limits the time a process may take to stop after SIGSTOP.
 	sigstopTimeout      = time.Second
 	sigstopPollInterval = 200 * time.Microsecond
 )
@@ -49,7 +48,6 @@ func (m *machine) pause() {
 	m.cluster.recordProcessTransition(m.name, history.ProcessPaused, "")
 }
 
-// waitForSigstop waits until the operating system has stopped the process.
 func waitForSigstop(c *localcluster.Process, clock clockwork.Clock) {
 	for waited := time.Duration(0); !allThreadsStopped(c.Pid()) && waited < sigstopTimeout; waited += sigstopPollInterval {
 		clock.Sleep(sigstopPollInterval)

@@ -14,7 +14,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// nodeMachine is a machine that runs lockstepd.
 type nodeMachine struct {
 	machine
 	hostNumber int
@@ -26,8 +25,7 @@ type nodeMachine struct {
 	// These fields cache the node's last known status. They are guarded by cluster.mu.
 	lastNodeState      fault.NodeState
 	lastStatusResponse cachedStatus
-	// clusterIDRecorded is true once the current process has reported its cluster ID.
-	clusterIDRecorded bool
+	clusterIDRecorded  bool
 }
 
 // appliedLogEnvVar is the environment variable that tells a probes build of lockstepd where to record

@@ -19,12 +19,9 @@ import (
 
 const (
 	firstLeaderTimeout = time.Minute
-	// settlePollInterval is how often to check whether the run has settled.
 	settlePollInterval = 200 * time.Millisecond
-	// progressInterval is how often progress is printed.
-	progressInterval = 10 * time.Second
-	// shutdownTimeout is how long to wait for the nodes to shut down.
-	shutdownTimeout = 15 * time.Second
+	progressInterval   = 10 * time.Second
+	shutdownTimeout    = 15 * time.Second
 )
 
 // RunResult is the result of a run.
@@ -97,7 +94,6 @@ func (cl *Cluster) startNodesAndClients(ctx context.Context) error {
 	return nil
 }
 
-// hadUnexpectedExit reports whether any process has exited unexpectedly.
 func (cl *Cluster) hadUnexpectedExit() bool {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
@@ -126,7 +122,6 @@ func (cl *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcom
 	}
 }
 
-// recordUnfinishedWork records any unfinished work in outcome.
 func (cl *Cluster) recordUnfinishedWork(outcome *nemesis.Outcome) {
 	unfinished, anyRunning := outcome.HealedSet.UnfinishedClients(cl.Clients())
 	outcome.UnfinishedClients, outcome.RemainingState = unfinished, history.RemainingCounts{}
@@ -164,7 +159,6 @@ func countLockRecords(s *lockstepv1.Status) uint64 {
 	return s.GetLocks()
 }
 
-// reportProgress prints a status line periodically.
 func (cl *Cluster) reportProgress(ctx context.Context) {
 	for cl.WaitUntil(ctx, cl.Now()+progressInterval) == nil {
 		cl.mu.Lock()

@@ -7,7 +7,6 @@ import (
 	"strconv"
 )
 
-// allThreadsStopped reports whether all of a process's threads are stopped.
 func allThreadsStopped(pid int) bool {
 	stats, err := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/stat")
 	if err != nil || len(stats) == 0 {

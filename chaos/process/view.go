@@ -15,7 +15,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// cachedStatus is the last status that a node's process returned.
 type cachedStatus struct {
 	status *lockstepv1.Status
 	// receivedAt is when the status was received. The status may have come from an earlier process.

@@ -71,7 +71,6 @@ func responseToHistory(f *lockstepv1.NodeFrame) (history.Result, history.View) {
 	return history.Result{Kind: history.ResultView}, readResultToHistory(f)
 }
 
-// readResultToHistory converts the result of a read to its history form.
 func readResultToHistory(f *lockstepv1.NodeFrame) history.View {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.NodeFrame_SessionState:
@@ -155,7 +154,6 @@ func positionOf(p *lockstepv1.Position) history.Position {
 	return history.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
-// convertEach converts the elements of a repeated field.
 func convertEach[M, T any](messages []M, convert func(M) T) (converted []T) {
 	for _, m := range messages {
 		converted = append(converted, convert(m))

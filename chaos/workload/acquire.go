@@ -23,7 +23,6 @@ func (p *clientProcess) withTimeout(ctx context.Context, d time.Duration) (conte
 	return clockwork.WithTimeout(ctx, p.monoClock, d)
 }
 
-// acquireRequest is an acquire step converted to the client library's types.
 type acquireRequest struct {
 	*plan.Acquire
 	session     *client.Session
@@ -95,7 +94,6 @@ func (w *worker) canWaitForever(path string, session *client.Session, owner clie
 	return !slices.ContainsFunc(w.grantsToReleaseLater, risksDeadlock) && !slices.ContainsFunc(w.abandonedGrants, risksDeadlock)
 }
 
-// toHistoryCall returns the history record for an acquire.
 func (r acquireRequest) toHistoryCall(worker string, owner uint64) history.Call {
 	c := callWithSession(r.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,

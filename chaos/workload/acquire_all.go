@@ -16,7 +16,6 @@ type heldLockSet struct {
 	trackedGrants []*trackedGrant
 }
 
-// runAcquireAll runs a step that acquires several locks at once.
 func (w *worker) runAcquireAll(ctx context.Context, step *plan.AcquireAll) bool {
 	session := w.workerSession.sessionForPath(ctx, w.name, step.Locks[0].Path)
 	if session == nil {

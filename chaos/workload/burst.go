@@ -87,7 +87,6 @@ func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) b
 	return acquiredCount.Load() > 0
 }
 
-// runConcurrently calls do for each element concurrently.
 func runConcurrently[T any](items []T, do func(i int)) {
 	var wg sync.WaitGroup
 	for i := range items {

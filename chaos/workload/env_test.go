@@ -40,7 +40,6 @@ type testEnv struct {
 	processesByName map[string]*runningClient
 }
 
-// runningClient is one incarnation of a client process.
 type runningClient struct {
 	cancel      context.CancelFunc
 	exitErrCh   chan error
@@ -163,7 +162,6 @@ func (te *testEnv) history() *history.Log {
 
 func (te *testEnv) historyLines() []history.Line { return te.history().Lines }
 
-// eventsOfType returns the recorded events of one kind.
 func eventsOfType[T history.Event](env *testEnv) []T {
 	var found []T
 	for _, l := range env.historyLines() {
@@ -174,7 +172,6 @@ func eventsOfType[T history.Event](env *testEnv) []T {
 	return found
 }
 
-// countOutcomes counts an operation's results by outcome.
 func (te *testEnv) countOutcomes(op history.Operation) map[history.Outcome]int {
 	calls := map[uint64]history.Operation{}
 	counts := map[history.Outcome]int{}

@@ -118,7 +118,6 @@ func (w *worker) checkLockFreeAfterDisconnect(ctx context.Context) {
 	w.retryUntilSuccess(ctx, &plan.AcquireLease{Locks: exclusiveLock(path), TTL: leaseTimeout, MaxWait: plan.Forever, UseHTTP: true})
 }
 
-// withTempWorker calls do with a temporary worker that is not part of the plan.
 func (p *clientProcess) withTempWorker(ctx context.Context, do func(*worker)) {
 	name := p.nextTempWorkerName()
 	w := &worker{clientProcess: p, name: name, workerSession: newWorkerSession(p, name)}

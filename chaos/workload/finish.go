@@ -8,7 +8,6 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// maxReacquiredLocks limits how many locks a worker reacquires at the end of a run.
 const maxReacquiredLocks = 4
 
 // releaseAndVerify releases all grants and verifies that the locks can be acquired again. It waits for every

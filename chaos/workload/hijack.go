@@ -120,7 +120,6 @@ func (w *worker) attemptHijack(ctx context.Context, node string, victim, attacke
 	return opsStream.hijackViaDuplicateID(victim, attacker)
 }
 
-// hijackViaHeartbeat sends a heartbeat for the victim.
 func hijackViaHeartbeat(ctx context.Context, conn transport.Conn, victim clientapi.SessionCredential) (breach string, err error) {
 	r, err := openRawStream(ctx, conn, transport.PurposeHeartbeat)
 	if err != nil {
@@ -182,7 +181,6 @@ func openRawStream(ctx context.Context, conn transport.Conn, purpose transport.S
 	return r, r.roundTrip(new(lockstepv1.Welcome), &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion})
 }
 
-// roundTrip sends a request and reads its response.
 func (r *rawStream) roundTrip(response, request proto.Message) error {
 	if err := r.send(request); err != nil {
 		return err

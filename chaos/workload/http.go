@@ -45,8 +45,7 @@ type httpClient struct {
 	nodeIndex atomic.Int64
 	// activeBursts counts the GatewayBurst steps in progress. While it is nonzero, requests use
 	// longHTTPAttemptTimeout and go to the same node until that node fails.
-	activeBursts atomic.Int32
-	// lastSessionID is the ID of the most recently opened session.
+	activeBursts  atomic.Int32
 	lastSessionID atomic.Uint64
 }
 

@@ -98,7 +98,6 @@ func (s *httpSession) recordErrorResponse(attempt clientapi.RequestAttempt, err 
 	s.newTrafficObserver().OnResponse(attempt, response)
 }
 
-// frameFromError returns the detail of an error as a frame, or nil.
 func frameFromError(err error) *lockstepv1.NodeFrame {
 	connectErr, ok := errors.AsType[*connect.Error](err)
 	if !ok || len(connectErr.Details()) == 0 {

@@ -16,8 +16,7 @@ import (
 // httpSession is an HTTP session. It holds at most one lock, for which it implements LeaseHandle.
 type httpSession struct {
 	*worker
-	step *plan.RunHTTPSession
-	// apiClient is the client of the session's cluster.
+	step      *plan.RunHTTPSession
 	apiClient *httpClient
 	id        uint64
 	secret    []byte

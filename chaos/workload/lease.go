@@ -14,14 +14,12 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// leaseTimeout is the default timeout for lease requests.
 const leaseTimeout = 5 * time.Second
 
 // workerLease tracks a worker's lease. The exported fields are serialized when the lease is handed over.
 type workerLease struct {
 	// Secret is initially empty if the node generates it.
-	Secret string
-	// AcquireCall is the call that acquired the lease.
+	Secret      string
 	AcquireCall history.Call
 	handle      LeaseHandle
 	// idempotencyKey is what the secret is derived from, if anything.
@@ -73,7 +71,6 @@ func (w *worker) runAcquireLease(ctx context.Context, step *plan.AcquireLease) b
 	return true
 }
 
-// leaseHandoffKey returns the CredentialStore key used to hand a lease to a worker.
 func leaseHandoffKey(worker string) string { return "lease for " + worker }
 
 // roundUpToMs rounds up to milliseconds, the resolution of the HTTP API.
@@ -84,7 +81,6 @@ func roundUpToMs(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// uniqueString returns a string that is unique within the run.
 func (w *worker) uniqueString() string {
 	w.uniqueStringCounter++
 	return w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.uniqueStringCounter)
@@ -233,7 +229,6 @@ func (w *worker) releaseLease(ctx context.Context, lease workerLease) {
 	w.recordOutcome(op, history.OpReleaseLease, lease.handle.Release(ctx))
 }
 
-// toHistoryCall returns the history record for an operation on the lease.
 func (s workerLease) toHistoryCall(operation history.Operation) history.Call {
 	c := s.AcquireCall
 	return history.Call{
@@ -242,7 +237,6 @@ func (s workerLease) toHistoryCall(operation history.Operation) history.Call {
 	}
 }
 
-// toHistoryReturn builds a result from the handle's grants.
 func (s workerLease) toHistoryReturn() history.Return {
 	r := history.Return{Outcome: history.OutcomeOK}
 	var additional []history.TokenAndFloor

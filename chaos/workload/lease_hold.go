@@ -10,7 +10,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// leaseOwnerID is the owner ID used for all lease grants.
 const leaseOwnerID = 1
 
 // State implements grantStateReporter. Only HeldUntil is set.
@@ -34,7 +33,6 @@ func (w *worker) holdLeaseAndWrite(ctx context.Context, lease workerLease, keepF
 	}
 }
 
-// buildLeaseWrites returns one write for each of the handle's grants.
 func (w *worker) buildLeaseWrites(lease workerLease) (writes []history.ResourceWrite) {
 	calls := lease.AcquireCall.SplitByLock()
 	for i, g := range lease.handle.Grants() {

@@ -187,7 +187,6 @@ type clientProcess struct {
 	nodeNames       []string
 	pinnedNode      string
 	validityTracker *validityTracker
-	// eventConsumerWG tracks the goroutines that consume session and watch events.
 	eventConsumerWG sync.WaitGroup
 
 	mu sync.Mutex
@@ -218,7 +217,6 @@ func (p *clientProcess) openClient(ctx context.Context) error {
 	}
 }
 
-// createWorkers creates the workers and assigns their sessions.
 func (p *clientProcess) createWorkers(specs []plan.Worker) []*worker {
 	sessionsByOwner := map[string]*workerSession{}
 	for _, s := range specs {
@@ -252,7 +250,6 @@ func (p *clientProcess) closeClient() {
 	p.validityTracker.checkAllGrants()
 }
 
-// nextTempWorkerName returns the name of a one-off worker outside the plan.
 func (p *clientProcess) nextTempWorkerName() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -280,7 +277,6 @@ func callWithSession(s *client.Session, c history.Call) history.Call {
 	return c
 }
 
-// recordReturn records the end of an operation.
 func (p *clientProcess) recordReturn(op uint64, r history.Return) {
 	r.Op = op
 	p.recorder.Record(r)
@@ -339,7 +335,6 @@ func (p *clientProcess) randIntN(n int) int {
 	return p.deps.Rand.IntN(n)
 }
 
-// isHealed reports whether the safety phase has ended.
 func (p *clientProcess) isHealed() bool {
 	select {
 	case <-p.deps.HealedCh:

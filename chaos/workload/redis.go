@@ -110,7 +110,6 @@ func (r *redisClient) close() {
 	}
 }
 
-// optionChangeCommands returns the commands that change the connection's options.
 func (c *redisConn) optionChangeCommands(options redisOptions) (commands [][]string) {
 	if options.db != c.db {
 		commands = append(commands, []string{"SELECT", itoa(options.db)})

@@ -39,7 +39,6 @@ var (
 // effect on a missing key.
 const redisAcquireTemplate = "SET key value NX PX 2500"
 
-// redisProgramBuilder generates the commands of a program step.
 type redisProgramBuilder struct {
 	*worker
 	step *plan.RunRedisProgram

@@ -11,7 +11,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// newGrantHistoryCall returns the history record for an operation on a grant.
 func (w *worker) newGrantHistoryCall(g *client.Grant, operation history.Operation) history.Call {
 	return callWithSession(g.Session(), history.Call{
 		Worker: w.name, Operation: operation, Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(g.Mode()), Token: uint64(g.Token()),
@@ -98,7 +97,8 @@ func (w *worker) runRelease(ctx context.Context, step *plan.Release) bool {
 	return true
 }
 
-// runValidateGrant validates the newest grant in w.keptGrants or, if there is none, the worker's last grant.
+// runValidateGrant validates the newest grant in w.grantsToReleaseLater or, if there is none, the
+// worker's last grant.
 func (w *worker) runValidateGrant(ctx context.Context) bool {
 	tracked := w.lastGrant
 	if len(w.grantsToReleaseLater) > 0 {

@@ -39,7 +39,6 @@ func (w *worker) runRevoke(ctx context.Context, step *plan.Revoke) bool {
 	return revokedAny
 }
 
-// delayedReleaseOption returns an option that delays the release of a revoked lock.
 func (w *worker) delayedReleaseOption(delay time.Duration) client.LockOption {
 	return client.WithYield(max(delay, time.Millisecond), func(ctx context.Context, g *client.Grant) {
 		w.sleepOrWake(ctx, delay*3/2, g.Context().Done(), nil) // some holders take longer than allowed

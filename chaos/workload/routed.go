@@ -8,7 +8,6 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// clusterSessionID identifies a session across clusters.
 type clusterSessionID struct {
 	cluster string
 	id      client.SessionID

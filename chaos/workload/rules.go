@@ -63,7 +63,6 @@ func (p *clientProcess) setNamespaceRules(ctx context.Context, ws *workerSession
 	return p.recordOutcome(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
 }
 
-// toAdminRules converts a namespace's rules to the client's types.
 func toAdminRules(ns plan.NamespaceRules) (rules []admin.Rule) {
 	policy := ns.WaitPolicy
 	if ns.Hierarchy != plan.ToggleUnchanged {

@@ -19,10 +19,8 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// testCapabilities lists the faults supported by the in-process test cluster.
 const testCapabilities = fault.CanCutLinks | fault.CanResetConns | fault.CanCrash | fault.CanCrashClients | fault.CanCommandClients
 
-// testTarget adapts testEnv to fault.Target.
 type testTarget struct{ *testEnv }
 
 var _ fault.Target = testTarget{}

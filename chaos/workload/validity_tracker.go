@@ -26,7 +26,6 @@ const (
 	maxValidityCheckAttempts = 50
 )
 
-// trackedGrant tracks a current or past acquisition.
 type trackedGrant struct {
 	grant      *client.Grant
 	workerName string
@@ -276,7 +275,6 @@ func (t *validityTracker) listGrants() []*trackedGrant {
 	return slices.Clone(t.trackedGrants)
 }
 
-// runScheduledChecks performs the scheduled checks until ctx is done.
 func (t *validityTracker) runScheduledChecks(ctx context.Context) {
 	for {
 		wait := slowPollInterval

@@ -33,7 +33,6 @@ func (w *worker) runWriteValue(ctx context.Context, step *plan.WriteValue) bool 
 	return w.writeValue(ctx, session, c, step.Clear)
 }
 
-// writeValueAsHolder sets the value of a lock that the worker holds.
 func (w *worker) writeValueAsHolder(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
 	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()

@@ -12,7 +12,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// activeWatch is a watch that runs in the background.
 type activeWatch struct {
 	cancel context.CancelFunc
 	doneCh chan struct{}
@@ -58,7 +57,6 @@ func (w *worker) startWatch(ctx context.Context, step *plan.Watch) {
 	})
 }
 
-// stopAndWait stops the watch and waits for its consumer to exit.
 func (w *activeWatch) stopAndWait() {
 	w.cancel()
 	<-w.doneCh
@@ -83,7 +81,6 @@ func (w *activeWatch) hasSeenToken(token client.Token) bool {
 	return w.highestToken >= token
 }
 
-// consumeWatchEvents records watch events until the watch stops.
 func (w *worker) consumeWatchEvents(ctx context.Context, step *plan.Watch, watch *activeWatch, name string, options []client.WatchOption) {
 	template := history.Watch{Watcher: name, Client: w.cfg.ClientName}
 	end := template

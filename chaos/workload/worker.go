@@ -30,8 +30,7 @@ type worker struct {
 	// redisClient is nil until a step needs it.
 	redisClient *redisClient
 	// versionsByPath maps paths to the versions of the values that the worker last read or wrote.
-	versionsByPath map[string]client.Version
-	// uniqueStringCounter is a counter used to generate unique values and secrets.
+	versionsByPath      map[string]client.Version
 	uniqueStringCounter int
 	watchesByID         [maxWatchesPerWorker]*activeWatch
 	startedWatchCount   int

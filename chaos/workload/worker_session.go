@@ -13,14 +13,12 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// workerSession holds a session used by one or more workers.
 type workerSession struct {
 	process *clientProcess
 	// ownerName is the name under which the session is published.
 	ownerName     string
 	isUnpublished bool
-	// refCount counts the workers that are not done yet.
-	refCount sessionRefCount
+	refCount      sessionRefCount
 
 	// lifecycleSem is a semaphore held while opening, closing or abandoning the session.
 	lifecycleSem   chan struct{}
@@ -38,7 +36,6 @@ func newWorkerSession(p *clientProcess, worker string) *workerSession {
 	}
 }
 
-// sessionRefCount counts the workers that use a workerSession.
 type sessionRefCount struct {
 	mu     sync.Mutex
 	count  int

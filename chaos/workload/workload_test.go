@@ -211,7 +211,6 @@ func TestRandomWorkloadsKeepMutualExclusion(t *testing.T) {
 	}
 }
 
-// restartCrashedClients restarts processes that crashed themselves.
 func (te *testEnv) restartCrashedClients() {
 	for _, name := range te.plan.Clients() {
 		select {
@@ -226,7 +225,6 @@ func (te *testEnv) restartCrashedClients() {
 	}
 }
 
-// restartedClients returns the processes that were started more than once.
 func (te *testEnv) restartedClients() []string {
 	var names []string
 	for name, proc := range te.processesByName {

@@ -10,7 +10,6 @@ import (
 	"lockstep/client"
 )
 
-// maxRevocationsPerRequest is the maximum number of revocations that RevokeCredentials sends in one request.
 const maxRevocationsPerRequest = 256
 
 // RevokedCertificate permanently revokes credentials. Exactly one of Serial, IssuedBefore and Password is set.

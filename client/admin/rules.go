@@ -42,8 +42,7 @@ type Rule func(*ruleOptions)
 
 type ruleOptions struct {
 	request *lockstepv1.SetRules
-	// err describes an invalid rule, if any.
-	err error
+	err     error
 }
 
 // newNonzeroRule returns a Rule that calls set. It rejects zero values, because the protocol treats

@@ -7,7 +7,6 @@ import (
 	"lockstep/client"
 )
 
-// gateClosedValue is the lock's value while the gate is closed.
 const gateClosedValue = "closed"
 
 // Gate blocks callers while it is closed. Its state is stored as a lock value, so it remains closed
@@ -59,7 +58,6 @@ func (g Gate) awaitOpen(ctx context.Context, c *client.Client, after client.Posi
 	return newTimeoutError(ctx)
 }
 
-// newTimeoutError returns the error for a watch that stopped because ctx was done.
 func newTimeoutError(ctx context.Context) error {
 	return &client.Error{Op: "wait", Err: client.ErrTimeout, Cause: context.Cause(ctx)}
 }

@@ -37,7 +37,6 @@ type Guarded[T any] struct {
 	leaseAttempt *leaseAttempt[T]
 }
 
-// leaseAttempt holds one lease attempt and the data loaded under that lease.
 type leaseAttempt[T any] struct {
 	requestedAt time.Time
 	// acquireDoneCh is closed when lease or acquireErr is set.

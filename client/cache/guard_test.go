@@ -16,7 +16,6 @@ import (
 	"lockstep/client/cache"
 )
 
-// guardedCounter is a piece of external data and the guard that caches it.
 type guardedCounter struct {
 	*cache.Guarded[int64]
 	storedValue, loadCount atomic.Int64

@@ -6,7 +6,6 @@ import (
 	"lockstep/client"
 )
 
-// clusterPositions holds one log position per cluster.
 type clusterPositions []client.Position
 
 func positionsFromReadInfo(read client.ReadInfo) clusterPositions {

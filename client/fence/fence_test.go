@@ -35,7 +35,6 @@ func openSQLiteFile(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 	return db
 }
 
-// storeFactories returns all implementations of Store.
 func storeFactories() map[string]func(testing.TB) fence.Store {
 	return map[string]func(testing.TB) fence.Store{
 		"memory": func(testing.TB) fence.Store { return new(fence.Memory) },

@@ -142,7 +142,6 @@ func newConflictError(op, resource string, err error) error {
 	return fmt.Errorf("%w: %s of %q: %w", ErrConflict, op, resource, err)
 }
 
-// runTxWithRetry runs do in a transaction, retrying on conflict.
 func (s SQL) runTxWithRetry(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
 	for attempt := 1; ; attempt++ {
 		err := runTx(ctx, db, do)
@@ -152,7 +151,6 @@ func (s SQL) runTxWithRetry(ctx context.Context, db *sql.DB, do func(*sql.Tx) er
 	}
 }
 
-// runTx runs do in one transaction.
 func runTx(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {

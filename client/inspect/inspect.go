@@ -19,7 +19,6 @@ type Client struct{ target client.Target }
 // that cluster.
 func New(c client.Target) *Client { return &Client{c} }
 
-// clusterResponse is one cluster's response to a read of a prefix.
 type clusterResponse[R clientapi.ReadResponse] struct {
 	cluster  *client.Cluster
 	response R

@@ -79,7 +79,6 @@ func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...client.R
 
 const opSearch = "search locks"
 
-// searchClusterLocks searches one cluster.
 func searchClusterLocks(ctx context.Context, c *client.Cluster, s LockSearch, opts []client.ReadOption) (*lockstepv1.LockList, error) {
 	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Limit: uint32(s.Limit), AfterPath: s.AfterPath}
 	m.Search = &lockstepv1.LockSearch{
@@ -153,7 +152,6 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 	return found, nil
 }
 
-// checkSearchArgs returns an error if a search cannot be sent.
 func (c *Client) checkSearchArgs(op string, skip, limit int, texts ...string) (err error) {
 	if min(skip, limit) < 0 || max(skip, limit) > math.MaxInt32 {
 		return newInvalidError(op, "limit and skip must not be negative or too large")

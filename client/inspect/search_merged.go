@@ -59,7 +59,6 @@ func searchClusterForMerge(ctx context.Context, c *client.Cluster, s LockSearch,
 
 func sameRoute(a, b *lockstepv1.Route) bool { return proto.Equal(a, b) }
 
-// mergeLockSearches merges per-cluster results into a single page.
 func mergeLockSearches(s LockSearch, responses []clusterResponse[lockSearchResponse], read client.ReadInfo) *FoundLocks {
 	found := &FoundLocks{ReadInfo: read}
 	unread := make([][]client.LockInfo, len(responses))

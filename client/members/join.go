@@ -218,7 +218,6 @@ func (m *Membership) Context() context.Context { return m.validityCtx }
 // the current grant if it fails. A rejoin publishes the latest data.
 func (m *Membership) Grant() *client.Grant { return m.publishedGrant.Load() }
 
-// acquireName acquires the lock that reserves the member's name.
 func (m *Membership) acquireName(ctx context.Context, opts ...client.LockOption) error {
 	grant, err := m.client.Acquire(ctx, m.path, slices.Concat(m.lockOptions, opts)...)
 	if err != nil {

@@ -104,7 +104,6 @@ func (m *Membership) awaitFinalGrant() *client.Grant {
 	return m.latestGrant.Load()
 }
 
-// isGrantEndedError reports whether a request failed because the member's grant had already ended.
 func isGrantEndedError(err error) bool {
 	return errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ReasonMoved)
 }

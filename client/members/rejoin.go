@@ -12,13 +12,11 @@ import (
 )
 
 const (
-	// jeopardyPollInterval is how often a member checks whether its grant has recovered.
 	jeopardyPollInterval = 250 * time.Millisecond
 	// reclaimWaitTimeout is how long a member waits for its name before rechecking the holder.
 	reclaimWaitTimeout = 5 * time.Second
 )
 
-// rejoinLoop rejoins the group whenever the member's grant is lost, until the membership ends.
 func (m *Membership) rejoinLoop() {
 	for {
 		grant := m.latestGrant.Load()

@@ -27,7 +27,6 @@ type View struct {
 	Members []Member
 }
 
-// memberIndex indexes a group's members by name.
 type memberIndex struct {
 	group  string
 	byName map[string]Member

@@ -17,7 +17,6 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// benchmarkTargets lists the single-core performance goals.
 var benchmarkTargets = []struct {
 	name      string
 	scene     plan.Scene
@@ -52,7 +51,6 @@ type benchmarkResult struct {
 	WallTime          time.Duration      `json:"wall_time_ns"`
 }
 
-// benchmarkReport holds all results and a description of the machine.
 type benchmarkReport struct {
 	CPUs         int               `json:"cpus"`
 	GoVersion    string            `json:"go"`

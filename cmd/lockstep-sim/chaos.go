@@ -28,7 +28,6 @@ import (
 	"lockstep/sim/world"
 )
 
-// chaosCommands returns the commands that run plans on real processes.
 func (a *app) chaosCommands() []*cobra.Command {
 	return []*cobra.Command{a.chaosCommand(), a.chaosAgentCommand()}
 }
@@ -44,7 +43,6 @@ input and writes recorded events to standard output.`,
 	}
 }
 
-// chaosOptions holds the flags of `lockstep-sim chaos`.
 type chaosOptions struct {
 	app                    *app
 	seed                   uint64
@@ -183,7 +181,6 @@ func (o *chaosOptions) runAndCheckPlan(ctx context.Context, p plan.Plan, cfg pro
 		checker.Options{Mutants: o.mutants, AllowPartialWorkload: o.planFile != "" && !o.requirePlannedActivity}), nil
 }
 
-// writeChaosReport prints which faults fired and what the oracles found.
 func writeChaosReport(w io.Writer, result *checker.Result) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	r := result.RunnerResult.NemesisOutcome

@@ -19,7 +19,6 @@ import (
 
 const stdinArgument = "-"
 
-// checkCmdOutput is the JSON or YAML output of `lockstep-sim check`.
 type checkCmdOutput struct {
 	File string `json:"file"`
 	checker.Report

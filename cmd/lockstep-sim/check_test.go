@@ -26,7 +26,6 @@ func writeEditedHistory(t *testing.T, old, replacement string, n int) string {
 	return file
 }
 
-// writeDoubleGrantHistory writes a history in which a lock is granted although another session holds it.
 func writeDoubleGrantHistory(t *testing.T) string {
 	t.Helper()
 	return writeEditedHistory(t, `"op":6,"outcome":"rejected","error":"ErrHeld"`,

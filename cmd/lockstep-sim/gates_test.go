@@ -113,7 +113,6 @@ func TestSwarmFailsOnLowActivity(t *testing.T) {
 	assert.Regexp(t, `10 runs had \d+ operations in total, expected at least 50 per run`, output)
 }
 
-// runSingleSeedSwarm returns the exit code and the output of a swarm with one run.
 func runSingleSeedSwarm(t *testing.T, simulate swarm.SimulateFunc) (int, string) {
 	t.Helper()
 	return runSwarmWithConfig(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, RerunEveryNthSeed: 1}, simulate)
@@ -129,7 +128,6 @@ func runSwarmWithConfig(t *testing.T, cfg swarm.Config, simulate swarm.SimulateF
 	return reportError(&out, err), out.String()
 }
 
-// runModifier modifies the host's settings for a guest run.
 type runModifier func(r *host.RunParams)
 
 func (m runModifier) newPlanRunner(t *testing.T) swarm.SimulateFunc {

@@ -15,7 +15,6 @@ import (
 	"lockstep/sim/mutants/catalog"
 )
 
-// newListCommand returns a command that prints a fixed list.
 func (a *app) newListCommand(use, short, long string, table func(w io.Writer), document any) *cobra.Command {
 	words := strings.Fields(use)
 	cmd := &cobra.Command{
@@ -33,7 +32,6 @@ func (a *app) newListCommand(use, short, long string, table func(w io.Writer), d
 	return cmd
 }
 
-// faultKindOutput is the JSON or YAML output for one kind of fault.
 type faultKindOutput struct {
 	Name               string             `json:"name"`
 	Family             string             `json:"family"`

@@ -45,7 +45,6 @@ func addPlanConfigFlags(cmd *cobra.Command) *planConfigFlags {
 	return r
 }
 
-// buildPlanConfig validates the flags and builds a plan configuration from them.
 func (f *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig, error) {
 	planConfig := f.baseConfig
 	l := &planConfig.Limits
@@ -75,7 +74,6 @@ func (f *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig,
 	return planConfig, nil
 }
 
-// checkFlagValues returns an error for the first word that is not a known name.
 func checkFlagValues(cmd *cobra.Command, flag string, words, known []string) error {
 	for _, w := range words {
 		if !slices.Contains(known, w) {

@@ -15,7 +15,6 @@ import (
 	"lockstep/cmd/internal/version"
 )
 
-// app holds the global flags and the output streams of all commands.
 type app struct {
 	stdout, stderr io.Writer
 
@@ -102,7 +101,6 @@ func rejectArguments(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// checkMutuallyExclusive returns an error if more than one of the flags is set.
 func checkMutuallyExclusive(cmd *cobra.Command, flags ...string) error {
 	var set []string
 	for _, f := range flags {

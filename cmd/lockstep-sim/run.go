@@ -18,7 +18,6 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// planSourceFlags holds the flags that select one plan: a seed or a file.
 type planSourceFlags struct {
 	cmd         *cobra.Command
 	configFlags *planConfigFlags
@@ -36,7 +35,6 @@ func addPlanSourceFlags(cmd *cobra.Command) *planSourceFlags {
 	return s
 }
 
-// selectedPlan is a plan with everything needed to run it.
 type selectedPlan struct {
 	swarm.PlanConfig
 	// seed comes from --seed or from the plan file.
@@ -77,7 +75,6 @@ func (s *planSourceFlags) selectPlan() (selectedPlan, error) {
 	return selectedPlan{PlanConfig: planConfig, seed: p.Seed, name: "plan-" + name, plan: p, replayCommand: replay, fromFile: true}, nil
 }
 
-// readPlan parses and validates a plan file.
 func readPlan(file string) (plan.Plan, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -172,7 +169,6 @@ client logs.`,
 	return cmd
 }
 
-// runCmdOutput is the JSON or YAML output for one run.
 type runCmdOutput struct {
 	swarm.RunSummary
 	Failure           *swarm.Failure       `json:"failure,omitempty"`
@@ -199,7 +195,6 @@ func (a *app) printRunResult(format *render.Format, r runCmdOutput, result *chec
 	return verdictToError(r.Verdict)
 }
 
-// writeSummary prints the run's statistics.
 func (r runCmdOutput) writeSummary(w io.Writer) error {
 	c := r.Counts
 	fmt.Fprintf(w, "    %d grants, %d expiries, %d waits, %d leaderships, %d marks reached\n",

@@ -122,7 +122,6 @@ func readClaimedCoverageMarks(cmd *cobra.Command, dirs []string) (marks []string
 	return marks, err
 }
 
-// addShrinkAndSaveFlags adds the flags that control how failures are shrunk and stored.
 func addShrinkAndSaveFlags(cmd *cobra.Command, cfg *swarm.Config) {
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.FailureDir, "out", cfg.FailureDir, "directory to save failed runs in")

@@ -51,7 +51,6 @@ func newAdminConfig(
 	return cfg, adminCert, nil
 }
 
-// checkAdminToken returns an error if the configured token file is unusable.
 func checkAdminToken(s *nodeconfig.Settings) error {
 	if s.Admin.TokenFile == "" {
 		return nil
@@ -71,7 +70,6 @@ func loadAdminKeyPair(s *nodeconfig.Settings) (*adminserver.KeyPair, error) {
 	return pair, nil
 }
 
-// adminDeps holds the data sources for the admin HTTP server and bug reports.
 type adminDeps struct {
 	node          *nodes.Node
 	metrics       *metrics.Metrics

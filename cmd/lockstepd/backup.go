@@ -108,7 +108,6 @@ func readStoppedNodeData(directory string) (cluster string, write func(io.Writer
 	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
 }
 
-// maxInspectTableRows is the maximum number of rows per table that `lockstepd backup inspect` prints.
 const maxInspectTableRows = 100
 
 func backupInspectCommand(stdout io.Writer) *cobra.Command {

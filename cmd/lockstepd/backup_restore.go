@@ -105,7 +105,6 @@ func (f *restoreFlags) chooseMembers(s *nodeconfig.Config, h backup.Header) (map
 	}
 }
 
-// formatMembers returns the members with their addresses.
 func formatMembers(members map[string]string) string {
 	var all []string
 	for _, node := range slices.Sorted(maps.Keys(members)) {
@@ -229,7 +228,6 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Config, file s
 
 const testRestoreHint = "to test the backup, use --rehearse DIR instead of --config"
 
-// checkBackupSourceCluster rejects a backup from a different cluster or federation.
 func checkBackupSourceCluster(s *nodeconfig.Config, file, cluster string, table *routes.Table) error {
 	const mismatch = "backup restore: %s is from %s %q, but %s is for %[2]s %[5]q: choose the matching backup or configuration; %s"
 	switch {
@@ -255,7 +253,6 @@ func ownedRangeNames(table *routes.Table) []string {
 	return ranges
 }
 
-// formatOwnedRanges formats the result of ownedRangeNames as a line.
 func formatOwnedRanges(ranges []string) string {
 	if ranges == nil {
 		return ""
@@ -263,7 +260,6 @@ func formatOwnedRanges(ranges []string) string {
 	return "Ranges in the saved data: " + cmp.Or(strings.Join(ranges, ", "), "none") + "\n"
 }
 
-// formatActivationSteps returns instructions for activating a restored or recovered cluster in its federation.
 func formatActivationSteps(cluster, address string) string {
 	return fmt.Sprintf(`This cluster is part of a federation and will not serve any paths until you activate it. Once it is
 running, run this command against another cluster, if there is one:
@@ -303,7 +299,6 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Co
 	return nil
 }
 
-// formatRestoreResult formats the result of a restore, followed by the next steps and caveats.
 func formatRestoreResult(
 	s *nodeconfig.Config, h backup.Header, begun recovery.EpochInfo, keepLeases time.Duration, members map[string]string,
 ) string {
@@ -331,7 +326,6 @@ Before clients reconnect:
 ` + begun.LockRetention.Explain(keepLeases) + render.FormatRestoredLeasesNote(h.LeaseCount)
 }
 
-// replaceMemberHint points to the right procedure for a single lost node.
 const replaceMemberHint = "if only one node has lost its disk, do not restore: run \"lockstep members replace\""
 
 // isNodeRunning reports whether another process has locked the data directory.
@@ -344,7 +338,6 @@ func isNodeRunning(directory string) bool {
 	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
 }
 
-// withOfflineDataDirHint adds a suggested fix to a data directory error.
 func withOfflineDataDirHint(err error) error {
 	hint := ""
 	switch {

@@ -104,7 +104,6 @@ To cancel a rotation, pass the new CA's ID.`,
 	}
 }
 
-// printCAs prints the result of a rotation step, the trusted CAs and the next step.
 func printCAs(stdout io.Writer, dir, message string) error {
 	fmt.Fprint(stdout, message) // a write error will surface below
 	all, err := pki.ListCAs(dir)

@@ -138,7 +138,6 @@ func checkBackupDirectory(directory string) error {
 	return checkWritable("backup.directory", directory)
 }
 
-// checkFreeSpace returns an error if the data volume has too little free space to start the node.
 func checkFreeSpace(s *nodeconfig.Settings) error {
 	// Ignore errors here, since checkWritable reports them.
 	if free, err := disk.FreeBytes(nearestExistingPath(s.DataDir)); err == nil && free < uint64(s.Disk.MinFreeSpace) {

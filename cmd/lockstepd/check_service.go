@@ -18,7 +18,6 @@ import (
 	"lockstep/cmd/lockstepd/internal/exitcode"
 )
 
-// systemdUnitName is the systemd unit installed by the OS packages.
 const systemdUnitName = "lockstepd.service"
 
 // serviceCheckEnvVar is set when the check runs with the service's systemd settings.

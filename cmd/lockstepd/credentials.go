@@ -24,7 +24,6 @@ import (
 // in docs/operate/tls.md depend on it.
 const certPollInterval = 5 * time.Second
 
-// loadNodeCredentials reads and validates the node certificate, private key and CA certificates.
 func loadNodeCredentials(s *nodeconfig.Settings) (*certs.Credentials, error) {
 	files, err := readCredentialFiles(s)
 	if err != nil {
@@ -107,7 +106,6 @@ func newCertReloader(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.R
 	})
 }
 
-// buildCertificateStatus builds the certificate section of the node status.
 func buildCertificateStatus(creds *certs.Credentials, authenticator *authn.Authenticator) *lockstepv1.Certificates {
 	clients := authenticator.ClientCountsByCA()
 	report := &lockstepv1.Certificates{

@@ -123,7 +123,6 @@ func runDevCluster(parent context.Context, cfg dev.Config, level string, stdout 
 	})
 }
 
-// devHealthChecker checks cluster health using the regular Go client.
 type devHealthChecker struct {
 	// mu is held during a health check.
 	mu     sync.Mutex

@@ -21,8 +21,7 @@ const (
 	minGCPercent = 50
 	// maxAllocBeforeFirstGC is how much a node may allocate at startup before the first collection. The limit
 	// is needed because reading the whole log can create enough garbage to exhaust memory.
-	maxAllocBeforeFirstGC = 512 << 20
-	// snapshotLoadPollInterval is how often tuneGC checks whether the node has loaded its snapshot.
+	maxAllocBeforeFirstGC    = 512 << 20
 	snapshotLoadPollInterval = 20 * time.Millisecond
 )
 

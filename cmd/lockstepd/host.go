@@ -19,7 +19,6 @@ import (
 )
 
 const (
-	// hostCheckInterval is the interval between directory checks.
 	hostCheckInterval   = 2 * time.Second
 	lowDiskWarningBytes = 1_000_000_000
 )
@@ -35,7 +34,6 @@ type hostMonitor struct {
 	checks            []*hostCheck
 }
 
-// hostCheck is the state of one periodic check.
 type hostCheck struct {
 	// startedAt is zero between checks. If a check takes longer than nodes.DiskStallThreshold, problemsIfStalled is
 	// reported instead of lastProblems.

@@ -26,7 +26,6 @@ type rateLimitedLogHandler struct {
 	limiter *logRateLimiter
 }
 
-// logRateLimiter tracks the logging rate for each message.
 type logRateLimiter struct {
 	now func() time.Time
 
@@ -34,7 +33,6 @@ type logRateLimiter struct {
 	bucketsByMessage map[string]*logTokenBucket
 }
 
-// logTokenBucket is the rate limiter for one message.
 type logTokenBucket struct {
 	ratelimit.TokenBucket
 	suppressedCount int

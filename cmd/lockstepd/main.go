@@ -23,7 +23,6 @@ func main() {
 	os.Exit(int(runCommandLine(os.Args[1:], os.Stdout, os.Stderr)))
 }
 
-// runCommandLine executes the command line and returns the exit code.
 func runCommandLine(args []string, stdout, stderr io.Writer) exitcode.Code {
 	root := rootCommand(stdout, stderr)
 	root.SetArgs(args)
@@ -85,5 +84,4 @@ func requireArgCount(minArgs, maxArgs int, name string) cobra.PositionalArgs {
 	}
 }
 
-// noArgs reports any argument as an error.
 var noArgs = requireArgCount(0, 0, "")

@@ -171,7 +171,6 @@ What to do next:
 	return err
 }
 
-// voterAddresses maps the other voters to the addresses at which they may be running.
 type voterAddresses struct {
 	// expected is where they should be running, and configured is what the members option says.
 	expected, configured map[string]string
@@ -284,7 +283,6 @@ func formatConfigFlag(file string) string {
 	return " --config " + prose.SafeShellArg(file, "FILE")
 }
 
-// formatMemberStatuses formats each member's address and status.
 func formatMemberStatuses(members []raftwire.Server, liveNodes map[string]livenodes.RunningNode) string {
 	var all []string
 	for _, m := range members {

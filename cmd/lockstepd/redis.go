@@ -18,7 +18,6 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// redisListener holds the configuration and dependencies of the Redis listener.
 type redisListener struct {
 	nodeconfig.Redis
 	advertiseAddress string

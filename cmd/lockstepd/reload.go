@@ -11,7 +11,6 @@ import (
 	"lockstep/cmd/internal/nodeconfig"
 )
 
-// configReloader compares the configuration file with the settings of the running node.
 type configReloader struct {
 	startupConfig        *nodeconfig.Config
 	logLevel             *slog.LevelVar

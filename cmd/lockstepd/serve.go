@@ -89,7 +89,6 @@ func loadAndValidateConfig(nodeCfg *nodeconfig.Config, file string) error {
 	return err
 }
 
-// newLogger returns a logger with the configured format.
 func newLogger(s *nodeconfig.Settings, level slog.Leveler, w io.Writer) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	var handler slog.Handler = slog.NewTextHandler(w, options)

@@ -28,8 +28,7 @@ type recordedConnection struct {
 }
 
 type recordedStream struct {
-	Purpose transport.StreamPurpose
-	// Responses holds the bytes sent by the node.
+	Purpose   transport.StreamPurpose
 	Responses []byte
 }
 
@@ -127,7 +126,6 @@ func runRecordedWorkload(t *testing.T, cl *client.Client) {
 	step(second.End(ctx))
 }
 
-// recordingNetwork records the traffic on its only connection.
 type recordingNetwork struct {
 	transport.Network
 	openedAt time.Time

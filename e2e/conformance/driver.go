@@ -18,8 +18,7 @@ import (
 )
 
 const (
-	eventWaitTimeout = time.Minute
-	// maxTranscriptLines is the maximum number of transcript lines that a failed test prints.
+	eventWaitTimeout   = time.Minute
 	maxTranscriptLines = 80
 )
 

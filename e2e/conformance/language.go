@@ -51,7 +51,6 @@ var Languages = []*Language{
 	},
 }
 
-// buildDriver builds the driver on first use, and returns its directory.
 func (l *Language) buildDriver(t *testing.T) string {
 	t.Helper()
 	testenv.FindBinaryOrSkip(t, l.requiredBinary)

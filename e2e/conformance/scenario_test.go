@@ -33,7 +33,6 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// scenario is the environment of one test in one language.
 type scenario struct {
 	*testing.T
 	language *Language

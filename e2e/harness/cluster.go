@@ -35,8 +35,7 @@ const (
 	// statusTimeout is the timeout for a status request. It allows for the time that a node spends
 	// trying to reach a quorum.
 	statusTimeout = 4 * time.Second
-	// pollInterval is how often a condition is checked.
-	pollInterval = 20 * time.Millisecond
+	pollInterval  = 20 * time.Millisecond
 )
 
 // Options configure a cluster.

@@ -14,7 +14,6 @@ type CPUStallMeter struct {
 	stalledNanos atomic.Int64
 }
 
-// stallProbeInterval is the intended length of each sleep.
 const stallProbeInterval = 10 * time.Millisecond
 
 // StartCPUStallMeter starts a measurement that lasts until the test ends.

@@ -19,8 +19,7 @@ const (
 	chartPath = "../../packaging/helm/lockstep"
 	// envControlPlaneDir is the environment variable that holds the control plane's working directory.
 	envControlPlaneDir = "LOCKSTEP_E2E_KUBERNETES"
-	// scriptTimeout is the timeout for each script and polling loop.
-	scriptTimeout = 6 * time.Minute
+	scriptTimeout      = 6 * time.Minute
 )
 
 // scriptPrelude is prepended to every script. It emulates `kubectl exec` and `kubectl logs`, which
@@ -97,7 +96,6 @@ func (r *helmRelease) writeFile(name, text string) {
 	require.NoError(r.t, os.WriteFile(filepath.Join(r.workDir, name), []byte(text), 0o600))
 }
 
-// runScript runs a shell script, and returns its output.
 func (r *helmRelease) runScript(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), scriptTimeout)
 	defer cancel()
@@ -142,7 +140,6 @@ func (r *helmRelease) docCodeBlocks(heading string) (blocks []string) {
 	return blocks
 }
 
-// install installs the chart, and starts a workload.
 func (r *helmRelease) install(flags ...string) *lockWorkload {
 	r.t.Helper()
 	r.mustRun("helm install lockstep $chart " + strings.Join(flags, " "))

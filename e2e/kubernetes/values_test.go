@@ -78,7 +78,6 @@ func TestHelmValuesRenderOrFail(t *testing.T) {
 	}
 }
 
-// allQuotaFieldsArg returns a --set argument that uses every numeric field of admin.Quota.
 func allQuotaFieldsArg() string {
 	set := []string{"permissions.quotas[0].principal=shop"}
 	for field := range reflect.TypeFor[admin.Quota]().Fields() {

@@ -9,7 +9,6 @@ import (
 
 // PrincipalAccess holds one principal's permissions. It is immutable. A nil pointer allows everything.
 type PrincipalAccess struct {
-	// rules holds the rules that match the principal.
 	rules []Rule
 	// readableSpans holds the ranges of readable paths, in order.
 	readableSpans []PathSpan

@@ -30,7 +30,6 @@ var permissionNames = [...]string{"read", "acquire", "value", "force", "admin"}
 // Valid reports whether the set is non-empty and contains only known permissions.
 func (p Permissions) Valid() bool { return p != 0 && p&^allPermissions == 0 }
 
-// withImplied returns p plus the permissions that it implies.
 func (p Permissions) withImplied() Permissions {
 	switch {
 	case p&Admin != 0:

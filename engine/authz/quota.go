@@ -30,7 +30,6 @@ type Quota struct {
 	Limiters, Runs uint32
 }
 
-// limitFields returns pointers to all limit fields.
 func (q *Quota) limitFields() [8]*uint32 {
 	return [...]*uint32{&q.Sessions, &q.Locks, &q.Waiters, &q.Watches, &q.Requests, &q.PriorityBelow, &q.Limiters, &q.Runs}
 }

@@ -196,7 +196,6 @@ func (ac *ACL) checkRevocations(checkName func(string) error) error {
 	return nil
 }
 
-// validate rejects a revocation that cannot match any credential.
 func (r Revocation) validate(checkName func(string) error) error {
 	switch {
 	case r.Serial != "" && r.Password == "" && r.IssuedBefore == 0:

@@ -86,7 +86,6 @@ func splitChild[K, V any](n *node[K, V], i int, generation uint64, rightEdge boo
 	n.children = slices.Insert(n.children, i+1, right)
 }
 
-// recountSize computes size from the items and the children.
 func recountSize[K, V any](n *node[K, V]) {
 	n.size = len(n.items)
 	for _, k := range n.children {

@@ -5,7 +5,6 @@ import (
 	"slices"
 )
 
-// itemsPerChunk is the number of items per allocated chunk.
 const itemsPerChunk = 256
 
 // Queue is a FIFO queue. As with Tree, copying a Queue creates a read-only view. It needs no generations because

@@ -7,8 +7,7 @@ const (
 	// two equal halves and one item between them.
 	maxItems = 47
 	// minItems is the size at or below which a deletion rebalances a node.
-	minItems = maxItems / 2
-	// capacityIncrement is the number of items by which a node's capacity grows.
+	minItems          = maxItems / 2
 	capacityIncrement = 8
 )
 
@@ -34,9 +33,8 @@ type item[K, V any] struct {
 
 type node[K, V any] struct {
 	generation uint64
-	// size is the number of items in the subtree.
-	size  int
-	items []item[K, V]
+	size       int
+	items      []item[K, V]
 	// children has one more element than items. It is empty in a leaf.
 	children []*node[K, V]
 }
@@ -123,7 +121,6 @@ func LastBefore[K, V any](t *Tree[K, V], key K) (last K, value V, found bool) {
 	return last, value, found
 }
 
-// lastItem returns the subtree's largest item.
 func lastItem[K, V any](n *node[K, V]) (key K, value V, found bool) {
 	for len(n.children) > 0 {
 		n = n.children[len(n.children)-1]

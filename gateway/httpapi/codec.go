@@ -24,7 +24,6 @@ type rawRequest struct {
 	isJSON bool
 }
 
-// responseMessage is a response that is not encoded yet.
 type responseMessage struct{ proto.Message }
 
 // connectCodec is a connect.Codec for rawRequest and responseMessage. Its value is the name of the
@@ -70,7 +69,7 @@ const (
 	cpuCostPerSchemaWrite = 200 * time.Microsecond
 )
 
-// decodeRequest decodes a request, enforcing the value limit derived from maxBodyBytes.
+// decodeRequest decodes a request, enforcing the value limit derived from maxBytes.
 func (c *apiCall) decodeRequest(in *rawRequest, m proto.Message, maxBytes int64) error {
 	values := in.countFieldValues(m)
 	if maxValues := int(maxBytes / minBodyBytesPerField); values > maxValues {

@@ -110,7 +110,6 @@ type sessionCaller struct {
 	boundSessions map[sessionCredential]bool
 }
 
-// newCall authenticates a request and returns its call.
 func (cc *clientConn) newCall(w http.ResponseWriter, r *http.Request) (*apiCall, error) {
 	peer, err := cc.authenticate(r)
 	if err != nil {

@@ -18,7 +18,6 @@ import (
 )
 
 const (
-	// errorReasonHeader is the response header that names the reason for an error.
 	errorReasonHeader = "Lockstep-Reason"
 	// movedAddressesHeader lists the nodes of the cluster to which a path has moved.
 	movedAddressesHeader = "Lockstep-Addresses"
@@ -126,7 +125,6 @@ func newErrorWithDetail(reason string, cause errorDetail) error {
 
 var errorWriter = connect.NewErrorWriter()
 
-// writeError writes an error response using the request's protocol.
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if failed, ok := errors.AsType[*connect.Error](err); ok && failed.Code() == connect.CodeUnauthenticated && isSameOrigin(r) {
 		failed.Meta().Set("WWW-Authenticate", `Bearer realm="Lockstep"`) // a Basic challenge would open the browser's login dialog

@@ -97,7 +97,6 @@ func dialServer(s *Server, principal string) net.Conn {
 	return clientSide
 }
 
-// testClient sends requests to one node as a given principal.
 type testClient struct {
 	*http.Client
 	t      *testing.T

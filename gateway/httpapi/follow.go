@@ -67,7 +67,6 @@ func nextFrameWithTimeout(ctx context.Context, from *serve.Caller, limit time.Du
 	return from.NextEvent(ctx)
 }
 
-// frameLogIndex returns the index of the log entry that produced a session frame.
 func frameLogIndex(f *lockstepv1.NodeFrame) uint64 {
 	if events := f.GetSessionEvents(); events != nil {
 		return events.GetEvents()[0].GetPosition().GetIndex()

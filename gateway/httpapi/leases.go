@@ -27,7 +27,6 @@ const (
 	quotaBackoff = 250 * time.Millisecond
 )
 
-// acquireLease implements LeaseService.Acquire.
 func (c *apiCall) acquireLease(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse,
 	error,
 ) {
@@ -225,7 +224,6 @@ func hashAdopterID(adopter string) (uint64, error) {
 	return max(binary.BigEndian.Uint64(sum[:]), 1), nil
 }
 
-// adoptLease implements LeaseService.Adopt.
 func (c *apiCall) adoptLease(ctx context.Context, m *lockstepv1.LeaseServiceAdoptRequest) (*lockstepv1.LeaseServiceAdoptResponse, error) {
 	if m.GetAdopter() == "" {
 		return nil, invalidf("adopter is missing: generate a random string of at least %d bytes and reuse it for retries", minIdempotencyKeyBytes)
@@ -240,7 +238,6 @@ func (c *apiCall) adoptLease(ctx context.Context, m *lockstepv1.LeaseServiceAdop
 	}, nil
 }
 
-// extendLease implements LeaseService.Extend.
 func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse,
 	error,
 ) {
@@ -267,7 +264,6 @@ func (c *apiCall) extendLease(ctx context.Context, m *lockstepv1.LeaseServiceExt
 	}, nil
 }
 
-// releaseLease implements LeaseService.Release.
 func (c *apiCall) releaseLease(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse,
 	error,
 ) {

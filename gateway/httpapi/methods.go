@@ -160,7 +160,6 @@ func (c *apiCall) serveUnary(ctx context.Context, request proto.Message, respons
 	return response.Interface(), nil
 }
 
-// newClientFrame wraps a request in a ClientFrame.
 func newClientFrame(request proto.Message) *lockstepv1.ClientFrame {
 	f, body := new(lockstepv1.ClientFrame), request.ProtoReflect()
 	fields := f.ProtoReflect().Descriptor().Fields()

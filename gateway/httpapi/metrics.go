@@ -30,7 +30,6 @@ func (s *Server) recordRequestMetrics(w http.ResponseWriter, r *http.Request, c 
 	meter.RecordRequest(protocol, outcome, took)
 }
 
-// outcomeForReason maps a Lockstep-Reason value to a metrics outcome.
 func outcomeForReason(reason string) serve.Outcome {
 	switch code := statusCodesByReason[reason]; {
 	case reason == "":
@@ -48,7 +47,6 @@ func outcomeForReason(reason string) serve.Outcome {
 	}
 }
 
-// recordLoginFailure logs and counts an authentication failure.
 func (cc *clientConn) recordLoginFailure(err error) {
 	cc.ReportRejection(err)
 	if meter := cc.node.RequestMeter(); meter != nil {

@@ -11,7 +11,6 @@ import (
 	"lockstep/engine"
 )
 
-// takeRateLimitPermits implements RateLimitService.Take.
 func (c *apiCall) takeRateLimitPermits(
 	ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest,
 ) (*lockstepv1.RateLimitServiceTakeResponse, error) {
@@ -39,7 +38,6 @@ func newPermitsFrame(m *lockstepv1.TakePermits) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: m}}
 }
 
-// buildPermitsRequest validates a request and fills in the defaults.
 func (c *apiCall) buildPermitsRequest(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.TakePermits, error) {
 	id, err := c.requestID(m.GetRequestId())
 	switch {
@@ -105,7 +103,6 @@ func (c *apiCall) awaitPermits(
 	return nil, context.Cause(ctx)
 }
 
-// resetRateLimiter implements RateLimitService.Reset.
 func (c *apiCall) resetRateLimiter(ctx context.Context, m *lockstepv1.ResetLimiter) (*lockstepv1.RateLimitServiceResetResponse, error) {
 	id, err := c.requestID(m.GetRequestId())
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// startJobRun implements RunService.StartRun.
 func (c *apiCall) startJobRun(ctx context.Context, m *lockstepv1.StartRun) (*lockstepv1.StartRunResponse, error) {
 	nonce, err := c.requestID(m.GetNonce())
 	if err != nil {
@@ -20,7 +19,6 @@ func (c *apiCall) startJobRun(ctx context.Context, m *lockstepv1.StartRun) (*loc
 	return &lockstepv1.StartRunResponse{Run: started.GetRun(), Nonce: nonce, Position: started.GetPosition()}, err
 }
 
-// deleteJobRun implements RunService.DeleteRun.
 func (c *apiCall) deleteJobRun(ctx context.Context, m *lockstepv1.DeleteRun) (*lockstepv1.DeleteRunResponse, error) {
 	if m.GetToken() == 0 && !m.GetClearFloor() && !m.GetPrune() {
 		response, err := c.send(ctx, newClientFrame(&lockstepv1.GetRun{Path: m.GetPath(), Id: m.GetId()}))

@@ -34,8 +34,7 @@ const (
 	// sending a response or stream message.
 	readTimeout  = 10 * time.Second
 	writeTimeout = 30 * time.Second
-	// idleTimeout is how long a connection stays open without requests.
-	idleTimeout = 2 * time.Minute
+	idleTimeout  = 2 * time.Minute
 	// Size limits for request headers and bodies. Administrative methods accept larger bodies.
 	maxHeaderBytes    = 16 << 10
 	maxBodyBytes      = 64 << 10
@@ -89,10 +88,8 @@ type Server struct {
 	listener     chanListener
 }
 
-// route is the handler and the limits for one URL path.
 type route struct {
 	http.Handler
-	// maxBodyBytes limits the size of the request body.
 	maxBodyBytes int64
 	// isServerStream is set for streaming responses. isClientStream is set if the request is also streamed.
 	isServerStream, isClientStream bool

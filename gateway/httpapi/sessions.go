@@ -18,8 +18,7 @@ import (
 const (
 	sessionHeader       = "Lockstep-Session"
 	sessionHeaderFormat = "%d.%x"
-	// maxBoundSessions is the maximum number of bound sessions cached per caller.
-	maxBoundSessions = 64
+	maxBoundSessions    = 64
 )
 
 // sessionCredential is the value of a Lockstep-Session header.
@@ -50,7 +49,6 @@ func referencedSessionIDs(request proto.Message) (ids []uint64) {
 var errNoSession = invalidf("no session specified: send the " + sessionHeader +
 	" header returned by OpenSession, or use LeaseService, which does not require a session")
 
-// fillMissingSessionIDs fills in missing session IDs from the request headers.
 func fillMissingSessionIDs(request proto.Message, presented []sessionCredential) {
 	if m, ok := request.(*lockstepv1.SendHeartbeats); ok && len(m.GetHeartbeats()) == 0 {
 		for _, s := range presented {
@@ -69,8 +67,8 @@ func fillMissingSessionIDs(request proto.Message, presented []sessionCredential)
 	}
 }
 
-// parseSessionHeaders sets c.sessions from the headers. A header is required for every session in the
-// request, even if the session is already bound to this connection.
+// parseSessionHeaders sets c.sessionCreds from the headers. A header is required for every session in
+// the request, even if the session is already bound to this connection.
 func (c *apiCall) parseSessionHeaders(request proto.Message) error {
 	if m, binds := request.(*lockstepv1.BindSession); binds {
 		m.WithoutEvents = true // events are only delivered by Follow
@@ -105,7 +103,6 @@ func (c *apiCall) parseSessionHeaders(request proto.Message) error {
 	return nil
 }
 
-// setSessionHeader sets the response header for a session that was opened.
 func (c *apiCall) setSessionHeader(request proto.Message, response *lockstepv1.NodeFrame) {
 	if m, opens := request.(*lockstepv1.OpenSession); opens {
 		c.writer.Header().Set(sessionHeader, sessionCredential{response.GetSessionOpened().GetSession(), string(m.GetSecret())}.String())
@@ -133,7 +130,8 @@ func (s sessionCredential) skipRejectedHeartbeat(f *lockstepv1.ClientFrame, err 
 	return true
 }
 
-// restoreHeartbeatSessionIDs undoes skipRejectedHeartbeat in a response. Results are in the order of c.sessions.
+// restoreHeartbeatSessionIDs undoes skipRejectedHeartbeat in a response. Results are in the order of
+// c.sessionCreds.
 func (c *apiCall) restoreHeartbeatSessionIDs(response *lockstepv1.NodeFrame) {
 	for i, result := range response.GetHeartbeatReply().GetResults() {
 		result.Session = c.sessionCreds[i].id

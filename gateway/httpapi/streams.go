@@ -13,7 +13,6 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// streamSendFunc sends the next message of a stream.
 type streamSendFunc func(proto.Message) error
 
 // serveStream serves a streaming method. Each stream gets a dedicated caller so that watches survive leader

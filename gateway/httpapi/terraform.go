@@ -36,7 +36,6 @@ type terraformLockValue struct {
 	token  uint64
 }
 
-// stateLockedError indicates that another client holds the lock.
 type stateLockedError struct{ terraformLockInfo }
 
 func (l *stateLockedError) Error() string { return "locked by " + l.Who }

@@ -28,7 +28,6 @@ const (
 	maxCPUCredit, maxCPUDebt = 2 * time.Millisecond, 250 * time.Microsecond
 )
 
-// resourceCharges tracks a connection's uncharged CPU time and unreleased memory.
 type resourceCharges struct {
 	// cpuDebt is the estimated CPU time that has not been charged yet. A negative value is a credit, capped
 	// at maxCPUCredit.
@@ -41,7 +40,6 @@ type resourceCharges struct {
 	heavyTaskDeadline time.Time
 }
 
-// addCPUCredit adds the CPU credit for a completed request to the leader.
 func (c *resourceCharges) addCPUCredit(keys int) {
 	c.cpuDebt = max(c.cpuDebt-cpuCreditPerKey*time.Duration(max(1, keys)), -maxCPUCredit)
 }

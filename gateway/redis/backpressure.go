@@ -18,7 +18,6 @@ const (
 	quotaWaitTimeout = 30 * time.Second
 )
 
-// pipelineWindow is a semaphore that limits in-flight transactions.
 type pipelineWindow struct {
 	txnSemaphore chan struct{}
 	// refCount counts the principal's shared callers. callerPool.mu guards it.

@@ -17,7 +17,6 @@ const closedReply = "closed"
 // releaseScript is a script that deletes a key if its value matches.
 const releaseScript = "`return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0`"
 
-// testClient is a minimal raw RESP client.
 type testClient struct {
 	net.Conn
 	reader         *bufio.Reader

@@ -148,7 +148,6 @@ func newInvalidCall(parseErr error) commandCall {
 	}}}
 }
 
-// asConnHandler adapts a function that returns its reply to commandSpec.connHandler.
 func asConnHandler(execute func(*conn, []string) (reply, error)) func(*conn, []string) {
 	return func(c *conn, args []string) { c.sendReplies([]reply{replyOrError(execute(c, args))}) }
 }

@@ -38,7 +38,6 @@ var redis84Templates = []string{"SET K V <|||NX> <IFEQ|IFNE> V <|EX 1000|KEEPTTL
 
 var choicePattern, keyOrValuePattern = regexp.MustCompile(`<.*?>`), regexp.MustCompile(`\b[KV]\b`)
 
-// commandGenerator generates random commands on three keys.
 type commandGenerator struct {
 	*rand.Rand
 	templates []string

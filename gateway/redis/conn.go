@@ -18,8 +18,7 @@ const (
 	// bufferOverheadFactor is the factor applied to a buffer's growth when it is charged to the principal. It
 	// accounts for argument copies and string headers.
 	bufferOverheadFactor = 3
-	// maxBatchCommands is the maximum number of commands per transaction.
-	maxBatchCommands = 256
+	maxBatchCommands     = 256
 	// maxPipelineInputDelay is the maximum delay for additional input to be treated as part of the same pipeline.
 	maxPipelineInputDelay = 100 * time.Millisecond
 	// drainTimeout is how long a closing connection discards input. Closing with unread input causes a TCP reset, which can
@@ -113,7 +112,6 @@ func (c *conn) interruptRead() {
 	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 }
 
-// closeWithError replies with an error and marks the connection for closing.
 func (c *conn) closeWithError(err error) {
 	c.writer.writeReply(errorReply(err))
 	c.closing = true
@@ -197,7 +195,6 @@ func (c *conn) allowBufferGrowth(size int) bool {
 	return !c.closing
 }
 
-// executeBufferedCommands executes all complete commands and returns the remaining input.
 func (c *conn) executeBufferedCommands(in []byte) (rest []byte) {
 	for more := true; more && c.isActive(); {
 		calls := c.callBuf[:0]

@@ -8,7 +8,6 @@ import (
 	"lockstep/gateway/redis/lua"
 )
 
-// evalHandler returns the handler for EVAL or EVALSHA.
 func evalHandler(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (reply, error) {
 	return func(t *txn, args []string) (reply, error) {
 		keys, err := parseInt(args[2])

@@ -75,7 +75,6 @@ func cmdPersist(t *txn, args []string) (reply, error) {
 	return intReply(1), k.setTTL(0)
 }
 
-// ttlHandler returns the handler for TTL or PTTL.
 func ttlHandler(unit time.Duration) func(*txn, []string) (reply, error) {
 	return func(t *txn, args []string) (reply, error) {
 		k := t.keyByName(args[1])

@@ -146,7 +146,6 @@ func (fi *fixture) dial(principal, node string) *testClient {
 	return newClient(clientSide)
 }
 
-// sendAsRoot sends a native protocol frame as "root".
 func (fi *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
 	fi.t.Helper()
 	caller, err := fi.Node(fi.AwaitLeader()).AdmitGatewayClient(transport.Peer{Principal: "root"})

@@ -30,7 +30,6 @@ const (
 	errClassUnsupported
 )
 
-// errorLabels describes an error class in logs and metrics.
 type errorLabels struct {
 	// reason is empty for errors that are a normal part of the protocol.
 	reason  string

@@ -5,7 +5,6 @@ import (
 	"time"
 )
 
-// keyMoveRetryInterval is the retry interval while keys are being moved to another cluster.
 const keyMoveRetryInterval = 100 * time.Millisecond
 
 // keyMoveRetrier retries a command while its keys are being moved to another cluster. The gateway does this

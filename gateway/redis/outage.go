@@ -7,7 +7,6 @@ import "time"
 // balancer or Sentinel discovery.
 
 const (
-	// readyCheckInterval is the interval between node readiness checks.
 	readyCheckInterval = time.Second
 	// outageFailureThreshold is the number of consecutive failed checks that indicates an outage.
 	// It is long enough to ride out an election.

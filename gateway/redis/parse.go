@@ -10,7 +10,6 @@ import (
 )
 
 const (
-	// maxArguments limits the number of arguments of a command.
 	maxArguments = 1024
 	// maxInlineParseCost limits the product of an inline command's length and its number of spaces. This bounds
 	// memory use, because redcon allocates a buffer for the rest of the line for each argument.

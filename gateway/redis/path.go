@@ -11,10 +11,8 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// redisNamespace is the parent path of all Redis databases.
 const redisNamespace = "/redis"
 
-// hashedPathPrefixBytes is how many bytes of an overlong path are kept before the hash.
 const hashedPathPrefixBytes = 128
 
 // LockPathForKey returns the lock path for a key: /redis/DB/KEY. The key is one segment, so that keys

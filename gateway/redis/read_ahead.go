@@ -16,7 +16,6 @@ type backgroundReader struct {
 	unreadData []byte
 }
 
-// backgroundReadStatus is the state of a background read.
 type backgroundReadStatus uint8
 
 const (

@@ -46,7 +46,6 @@ func (c *conn) cmdDBSize([]string) (reply, error) {
 	return intReply(count), err
 }
 
-// cmdKeys implements KEYS pattern.
 func (c *conn) cmdKeys(args []string) (reply, error) {
 	names, err := c.matchingKeys(globPattern(args[1]))
 	return arrayReply(bulkReplies(names...)...), err

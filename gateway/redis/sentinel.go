@@ -21,7 +21,6 @@ func (c *conn) cmdSentinel(args []string) {
 	}
 }
 
-// respondAsSentinel writes a reply, or returns an error.
 func (c *conn) respondAsSentinel(args []string) error {
 	cfg := &c.server.cfg
 	subcommand := matchOption(args[1], "get-master-addr-by-name", "master", "masters", "sentinels", "replicas", "slaves")

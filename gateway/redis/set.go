@@ -73,7 +73,6 @@ func cmdSet(t *txn, args []string) (reply, error) {
 	return s.apply(t, args[0], args[1], args[2])
 }
 
-// setExHandler returns the handler for SETEX or PSETEX.
 func setExHandler(expiryOption string) func(*txn, []string) (reply, error) {
 	return func(t *txn, args []string) (reply, error) {
 		return setOptions{expiryOption: expiryOption, expiryArg: args[2]}.apply(t, args[0], args[1], args[3])

@@ -32,7 +32,6 @@ type subscription struct {
 	channel string
 }
 
-// subscribeHandler returns the handler for SUBSCRIBE or PSUBSCRIBE.
 func subscribeHandler(kind subscriptionKind) func(*conn, []string) {
 	return func(c *conn, args []string) {
 		if slices.ContainsFunc(args[1:], func(channel string) bool { return !sentinelChannelPattern.MatchString(channel) }) {
@@ -48,7 +47,6 @@ func subscribeHandler(kind subscriptionKind) func(*conn, []string) {
 	}
 }
 
-// unsubscribeHandler returns the handler for UNSUBSCRIBE or PUNSUBSCRIBE.
 func unsubscribeHandler(kind subscriptionKind) func(*conn, []string) {
 	return func(c *conn, args []string) {
 		channels := args[1:]

@@ -41,9 +41,7 @@ const (
 type batchPolicy uint8
 
 const (
-	// batchPolicyAnyPosition means that the command can appear anywhere in a transaction.
 	batchPolicyAnyPosition batchPolicy = iota
-	// batchPolicyMustBeLast means that the command must be the last in its transaction.
 	batchPolicyMustBeLast
 	// batchPolicyOwnTxn means that the command needs a separate transaction, because it uses many keys or may
 	// have failed due to earlier commands.
@@ -162,7 +160,6 @@ func (t *txn) enforceKeyLimits() {
 	}
 }
 
-// isFull reports whether the transaction cannot accept more commands.
 func (t *txn) isFull() bool {
 	if t.phase == phaseReplayWithTokens { // the replay must include every committed command
 		return false
@@ -171,7 +168,6 @@ func (t *txn) isFull() bool {
 	return t.batchPolicy != batchPolicyAnyPosition || t.scriptSteps > maxScriptStepsPerKey*max(1, len(t.keys))
 }
 
-// failWithLimitError makes the current command fail because it has reached a limit.
 func (t *txn) failWithLimitError(limit error) {
 	t.limitErr = limit
 	t.batchPolicy = batchPolicyOwnTxn
@@ -266,12 +262,10 @@ func findKeyByPath(keys []txnKey, path string) *txnKey {
 	return nil
 }
 
-// hasChanges reports whether the transaction modifies any key.
 func (t *txn) hasChanges() bool {
 	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return k.netChange != 0 })
 }
 
-// hasUnconfirmedKeys reports whether the transaction depends on a key state that the leader has not confirmed.
 func (t *txn) hasUnconfirmedKeys() bool {
 	return slices.ContainsFunc(t.keys, func(k txnKey) bool { return !k.isStateConfirmed })
 }

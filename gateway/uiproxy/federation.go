@@ -25,8 +25,7 @@ const (
 	targetClusterHeader = "Lockstep-Cluster"
 	knownClustersHeader = "Lockstep-Clusters"
 
-	routeTableURLPath = "/lockstep.v1.ClusterService/GetRoutes"
-	// maxRouteTableBytes is the maximum size of a JSON-encoded routing table.
+	routeTableURLPath  = "/lockstep.v1.ClusterService/GetRoutes"
 	maxRouteTableBytes = 8 << 20
 )
 
@@ -94,7 +93,6 @@ func (f *federationProxy) setClustersHeader(h http.Header) {
 	h.Set(knownClustersHeader, strings.Join(names, ","))
 }
 
-// learnClustersFromResponse updates the cluster list from GetRoutes responses.
 func (f *federationProxy) learnClustersFromResponse(r *http.Response) error {
 	defer f.setClustersHeader(r.Header)
 	if r.Request.URL.Path != routeTableURLPath || r.Header.Get("Content-Type") != "application/json" {

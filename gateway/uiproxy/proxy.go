@@ -35,7 +35,6 @@ type ClusterConfig struct {
 	Credentials func() (*certs.Credentials, error)
 }
 
-// newClusterProxy returns a handler that passes each request to a node of one cluster.
 func (f *federationProxy) newClusterProxy(target ClusterConfig) http.Handler {
 	d := &clusterDialer{ClusterConfig: target}
 	return &httputil.ReverseProxy{

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// applyEdit edits a file with the given content and returns the result.
 func applyEdit(t *testing.T, content string, edit func(*FileEditor)) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "client.yaml")

@@ -101,7 +101,6 @@ func (re *configResolver) applySources(sources ...func() error) error {
 	return nil
 }
 
-// validateResult validates and returns the resolved settings.
 func (re *configResolver) validateResult() (*ResolvedConfig, error) {
 	for _, address := range re.resolved.Endpoints {
 		if err := CheckAddress(address); err != nil {
@@ -135,7 +134,6 @@ func (re *configResolver) hasCertificates() bool {
 	return re.options.HasCertificates || re.resolved.CA.Value != ""
 }
 
-// applyOptions applies the caller's explicit options.
 func (re *configResolver) applyOptions() error {
 	re.fillEndpoints(re.options.Endpoints, ExplicitOptionSource)
 	if re.options.CA+re.options.Cert+re.options.Key != "" {

@@ -37,7 +37,6 @@ func writeFile(t *testing.T, file, content string) {
 	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
 }
 
-// createDevDataDir creates the data directory of a development cluster.
 func createDevDataDir(t *testing.T, dir string) {
 	t.Helper()
 	writeFile(t, filepath.Join(dir, "client", "endpoints"), dir+":1\n")

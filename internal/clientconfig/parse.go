@@ -82,7 +82,6 @@ type fileParser struct {
 	errs     []error
 }
 
-// addError records an error at the given YAML node and returns it.
 func (p *fileParser) addError(node *yaml.Node, key, format string, args ...any) *Error {
 	problem := &Error{File: p.fileName, Line: node.Line, OptionPath: key, Detail: fmt.Sprintf(format, args...)}
 	p.errs = append(p.errs, problem)

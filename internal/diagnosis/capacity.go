@@ -44,7 +44,6 @@ func FormatLimitValue(l *capacity.Limit, n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// nearLimitWarnings returns one warning for each limit that is reached or nearly reached.
 func nearLimitWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	for _, l := range capacity.All() {
 		u, node := HighestUsage(c, l)

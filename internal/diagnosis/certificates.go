@@ -9,7 +9,6 @@ import (
 	"lockstep/internal/prose"
 )
 
-// expiryWarningPeriod is how far in advance to warn about certificate expiry.
 const expiryWarningPeriod = 30 * 24 * time.Hour
 
 // CertificateProblems reports node and CA certificates that have expired or will expire soon.

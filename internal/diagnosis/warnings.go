@@ -13,12 +13,10 @@ import (
 
 const (
 	// Latency is too high if a round trip exceeds the heartbeat timeout divided by highLatencyTimeoutDivisor.
-	highLatencyTimeoutDivisor = 2
-	// roundTripsPerHeartbeatTimeout is the number of round trips that a heartbeat timeout should span.
+	highLatencyTimeoutDivisor     = 2
 	roundTripsPerHeartbeatTimeout = 4
 )
 
-// missingBackupWarnings warns if no node has backups configured.
 func missingBackupWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	mayHave := func(n *lockstepv1.Cluster_Node) bool {
 		return !health.FromProto(n.GetStatus().GetProblems()).HasCode(health.NoBackups)
@@ -30,7 +28,6 @@ func missingBackupWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	return all
 }
 
-// mixedVersionWarnings warns if the nodes run different versions.
 func mixedVersionWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	var each []string
 	seen := map[string]bool{}
@@ -48,7 +45,6 @@ func mixedVersionWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	return all
 }
 
-// highLatencyWarnings warns if the latency between nodes is too high for the Raft timeouts.
 func highLatencyWarnings(c *lockstepv1.Cluster) (all health.Problems) {
 	var pair string // the nodes that are farthest apart
 	var longest, timeout time.Duration

@@ -85,7 +85,6 @@ func (l DirLayout) NewClientNetwork(from string, via transport.Name) (*quictcp.N
 	return quictcp.New(cfg, quictcp.Deps{Auth: authn.NewStatic(creds)})
 }
 
-// renewIfExpiring renews the certificate in file if it is about to expire.
 func renewIfExpiring(ca *certs.CA, file string, validity certs.Validity) error {
 	dir := filepath.Dir(file)
 	old, err := pki.ReadCertificate(file)

@@ -24,7 +24,6 @@ const maxPortsToTry = 1000
 
 const localhost = "127.0.0.1"
 
-// newTopology chooses node IDs and ports for a new cluster of n nodes.
 func (l DirLayout) newTopology(n int, from BasePorts) (*Topology, error) {
 	listen, err := findFreeAddresses(n, localhost, from.ListenPort, nil)
 	if err != nil {

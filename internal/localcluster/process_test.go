@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// runScript runs a script and returns its output and exit code.
 func runScript(t *testing.T, script string, input ...string) (lines []string, code int) {
 	t.Helper()
 	path, err := exec.LookPath("sh")

@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// startScript starts a script, and returns the lines that it prints.
 func startScript(t *testing.T, script string) (*Process, <-chan string) {
 	t.Helper()
 	lines := make(chan string, 1)

@@ -18,7 +18,6 @@ import (
 // dirsByMark maps each mark to the directories that use it, with one entry per call.
 type dirsByMark map[string][]string
 
-// findMarkCallSites finds the coverage marks used in production code.
 func findMarkCallSites(t *testing.T) (reached dirsByMark) {
 	t.Helper()
 	reached = dirsByMark{}

@@ -7,7 +7,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// acquire grants, queues or rejects a request.
 func (s *Service) acquire(sess *session, c *history.Command) history.Result {
 	if sess.waiterOfOwner(c.Owner) != nil {
 		return s.reject(history.ReasonAlreadyWaiting)
@@ -168,7 +167,6 @@ func (s *Service) grantResult(grants ...*grant) history.Result {
 	}
 }
 
-// rejectLockHeld rejects a non-blocking request and reports a conflicting holder.
 func (s *Service) rejectLockHeld(w *waiter) history.Result {
 	r := s.reject(history.ReasonHeld)
 	for _, b := range s.blockersOf(w) {

@@ -10,7 +10,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// isInvalidCommand reports whether a command is malformed.
 func isInvalidCommand(c *history.Command) bool {
 	switch c.Kind { //nolint:exhaustive // session commands are handled below
 	case history.CommandBecomeLeader:

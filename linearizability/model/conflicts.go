@@ -49,7 +49,6 @@ type heldMode struct {
 	lockDelay *lockDelay
 }
 
-// addHeldModes registers a grant or a lock delay on each of the given paths.
 func (s *Service) addHeldModes(pathModes []pathMode, g *grant, delay *lockDelay) {
 	for _, p := range pathModes {
 		l := s.getOrCreateLock(p.path)
@@ -57,7 +56,6 @@ func (s *Service) addHeldModes(pathModes []pathMode, g *grant, delay *lockDelay)
 	}
 }
 
-// removeHeldModes removes a grant or a lock delay from each of the given paths.
 func (s *Service) removeHeldModes(pathModes []pathMode, g *grant, delay *lockDelay) {
 	for _, p := range pathModes {
 		l := s.locks[p.path]
@@ -66,7 +64,6 @@ func (s *Service) removeHeldModes(pathModes []pathMode, g *grant, delay *lockDel
 	}
 }
 
-// markLockDirty marks a lock's waiters for reevaluation.
 func (s *Service) markLockDirty(l *lock) {
 	if !slices.Contains(s.dirtyLocks, l) {
 		s.dirtyLocks = append(s.dirtyLocks, l)
@@ -88,7 +85,6 @@ func (s *Service) removeFromQueues(w *waiter) {
 	}
 }
 
-// waitersAhead returns the requests that precede w in the lock's queue.
 func (l *lock) waitersAhead(w *waiter) []*waiter {
 	i, _ := slices.BinarySearchFunc(l.queue, w.queueKey, func(other *waiter, k queueKey) int { return other.queueKey.compare(k) })
 	return l.queue[:i]
@@ -114,7 +110,6 @@ func (w *waiter) requestForPath(path string) *history.LockRequest {
 	return nil
 }
 
-// hasSameOwnerAs reports whether a grant belongs to the request's owner.
 func (w *waiter) hasSameOwnerAs(g *grant) bool {
 	return g != nil && g.session == w.session && g.ownerID == w.ownerID
 }

@@ -173,14 +173,12 @@ func (s *Service) mustWaitForDrain(w *waiter) bool {
 	return s.requestsDrainingPath(w) && !s.holdsDrainingLock(w.session, w.ownerID)
 }
 
-// waitsForMovedLock reports whether w is waiting for a lock that this cluster no longer serves.
 func (s *Service) waitsForMovedLock(w *waiter) bool {
 	return s.routingTable != nil && w.convertingGrant == nil && slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool {
 		return !s.routingTable.ownsRoute(s.routingTable.routes.PathOwner(r.Path))
 	})
 }
 
-// requeueForRouteChange reevaluates all waiters after the drain or routing table changes.
 func (s *Service) requeueForRouteChange() {
 	if len(s.allWaiters()) > 0 {
 		s.requeueScan.start()

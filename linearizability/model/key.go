@@ -52,7 +52,6 @@ func (s *Service) redisKeyGrant(path string) *grant {
 	return findFirst(cmp.Or(s.locks[path], &lock{}).holders, func(g *grant) bool { return g.session.isRedisKey() })
 }
 
-// newExclusiveRequest builds an exclusive lock request for a new owner.
 func (s *Service) newExclusiveRequest(principal string, paths ...string) *waiter {
 	w := &waiter{session: &session{principal: principal}, ownerID: 1}
 	for _, path := range paths {
@@ -62,7 +61,6 @@ func (s *Service) newExclusiveRequest(principal string, paths ...string) *waiter
 	return w
 }
 
-// hasConflictingWaiter reports whether any waiting request conflicts with a key.
 func (s *Service) hasConflictingWaiter(path string) bool {
 	return slices.ContainsFunc(s.newExclusiveRequest("", path).pathModes, func(p pathMode) bool {
 		return slices.ContainsFunc(s.allWaiters(), func(w *waiter) bool {
@@ -107,7 +105,6 @@ func (s *Service) isKeyStateMismatch(k history.KeyChange) bool {
 	return state.Token != k.ExpectedToken || state.ExpiresAt != k.ExpectedExpiry || state.Blocked != k.ExpectedBlocked
 }
 
-// checkKeysReadable returns a rejection unless the principal can read every key.
 func (s *Service) checkKeysReadable(c *history.Command) history.Result {
 	for _, k := range c.Keys.Items() {
 		switch {

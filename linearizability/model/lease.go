@@ -103,7 +103,6 @@ func (s *Service) createLease(c *history.Command, request history.Command) *sess
 	return sess
 }
 
-// acquireLeaseLocks grants, queues or rejects a new lease's lock request.
 func (s *Service) acquireLeaseLocks(sess *session, c *history.Command) history.Result {
 	if denied := s.authorize(sess, leaseAcquireCommand(c)); denied.Reason != 0 {
 		return denied

@@ -82,7 +82,6 @@ func (s *Service) releaseLease(c *history.Command) history.Result {
 	return s.doneResult()
 }
 
-// checkLeaseAdopter returns a rejection if another caller has adopted the lease.
 func (s *Service) checkLeaseAdopter(sess *session, c *history.Command) history.Result {
 	if sess.lease.adopterID == 0 || sess.lease.adopterID == c.Adopter {
 		return history.Result{}
@@ -90,7 +89,6 @@ func (s *Service) checkLeaseAdopter(sess *session, c *history.Command) history.R
 	return s.reject(history.ReasonAdopted)
 }
 
-// rejectMissingLease returns the rejection for a secret with no active lease.
 func (s *Service) rejectMissingLease(secretHash string) history.Result {
 	if r := s.findSecretReceipt(secretHash); r != nil && r.reason == history.ReasonLeaseEnded {
 		return s.rejectionFromReceipt(r)
@@ -149,7 +147,6 @@ func (sess *session) recordLeaseLoss(reason history.EndReason) {
 	}
 }
 
-// removeEmptyLeases removes leases with no grants or waiters.
 func (s *Service) removeEmptyLeases() {
 	for _, sess := range filter(s.leases, func(sess *session) bool { return len(sess.grants)+len(sess.waiters) == 0 }) {
 		s.removeLease(sess, s.rejectLeaseEnded(sess.lease.lossReason))

@@ -54,9 +54,8 @@ const (
 
 	// leaseClaimTimeout is how long a queued lease survives without a retry. receiptRetention is
 	// the receipt retention time.
-	leaseClaimTimeout = 10 * time.Second
-	receiptRetention  = 30 * time.Second
-	// maxReceiptsExpiredPerEntry is the maximum number of receipts deleted per entry.
+	leaseClaimTimeout          = 10 * time.Second
+	receiptRetention           = 30 * time.Second
 	maxReceiptsExpiredPerEntry = 4096
 	// The number of bytes of memory charged for each lease and each receipt.
 	leaseMemoryBytes   = 1536
@@ -109,7 +108,6 @@ func DefaultLimits() history.Limits {
 	}
 }
 
-// withDefaultLimits replaces zero limits by their defaults.
 func withDefaultLimits(l history.Limits) history.Limits {
 	d := DefaultLimits()
 	l.Sessions = cmp.Or(l.Sessions, d.Sessions)

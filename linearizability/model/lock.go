@@ -383,7 +383,6 @@ func removeElement[T comparable](list []T, e T) []T {
 	return slices.Delete(list, i, i+1)
 }
 
-// filter returns a filtered copy of list.
 func filter[T any](list []T, match func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(e T) bool { return !match(e) })
 }

@@ -10,7 +10,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// scriptedService applies one command per entry to a service.
 type scriptedService struct {
 	t *testing.T
 	*Service

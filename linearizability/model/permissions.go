@@ -50,7 +50,6 @@ func (a *ACL) isOperator(principal string) bool {
 	return a.Allows(principal, history.PermissionAdmin, rootPath)
 }
 
-// hasNoPermissions reports whether a principal has no permission anywhere.
 func (a *ACL) hasNoPermissions(principal string) bool {
 	return len(a.rules) > 0 && !slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
 		return matchesPrincipal(r.Principal, principal)
@@ -99,8 +98,8 @@ func (s *Service) revokePrincipal(r history.RevokedCertificate) {
 	}
 }
 
-// revocationMatchesPrincipal is like matches, but only node patterns match nodes, and the pattern
-// for a DNS name may use any case.
+// revocationMatchesPrincipal is like matchesPrincipal, but only node patterns match nodes, and the
+// pattern for a DNS name may use any case.
 func revocationMatchesPrincipal(pattern, principal string) bool {
 	if strings.HasPrefix(principal, "node/") != strings.HasPrefix(pattern, "node/") {
 		return false
@@ -163,7 +162,6 @@ func (s *Service) rejectOverLimit(reason history.Reason, limit string, quota int
 	return r
 }
 
-// continuePermissionScan continues the scan for waiters that have lost their permissions.
 func (s *Service) continuePermissionScan() {
 	s.continueWaiterScan(&s.permissionScan, 0, func(w *waiter) {
 		if !w.session.hasEnded() && !s.isAllowedToWait(w) {

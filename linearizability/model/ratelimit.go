@@ -20,7 +20,6 @@ type tokenBucket struct {
 	waiters                 []*rateWaiter
 }
 
-// rateWaiter is a request in a limiter's queue.
 type rateWaiter struct {
 	requestHash, principal string
 	cost                   int64
@@ -61,7 +60,6 @@ func refillTime(permits, rate *big.Rat) time.Duration {
 	return math.MaxInt64
 }
 
-// limiterID returns a limiter's record ID.
 func limiterID(key string, periodMs uint64) string { return fmt.Sprintf("%d/%s", periodMs, key) }
 
 func limiterIDOf(l history.RateLimit) string {
@@ -140,7 +138,6 @@ func (r limiterRequest) timeUntilAllowed(arrival uint64) time.Duration {
 	return refillTime(ratAddInt(r.usedPermits, r.reservedPermits(arrival)+int64(r.Cost)-int64(r.Burst)), r.refillRate)
 }
 
-// longestDelayedRequest returns the first of reqs that must wait the longest.
 func longestDelayedRequest(reqs []limiterRequest, arrival uint64) limiterRequest {
 	return slices.MaxFunc(reqs, func(a, b limiterRequest) int {
 		return cmp.Compare(a.timeUntilAllowed(arrival), b.timeUntilAllowed(arrival))

@@ -47,7 +47,6 @@ func (s *Service) storeSecretReceipt(hash, principal string, rejection history.R
 	s.secretReceipts = slices.Insert(s.secretReceipts, i, r)
 }
 
-// expireSecretReceipts drops expired receipts, up to the per-entry limit.
 func (s *Service) expireSecretReceipts() {
 	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.secretReceipts) > 0 && s.secretReceipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.secretReceipts = s.secretReceipts[1:]

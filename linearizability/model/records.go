@@ -37,7 +37,6 @@ func (s *Service) addLimiterOrRun(r *limiterOrRunRecord) *limiterOrRunRecord {
 	return r
 }
 
-// checkLimiterOrRunAccess checks permissions and routing for a rate limit or run command.
 func (s *Service) checkLimiterOrRunAccess(c *history.Command, permission history.Permissions, accesses ...pathAccess) history.Result {
 	for _, a := range accesses {
 		if !s.acl.Allows(c.Principal, permission, a.path) {
@@ -106,7 +105,6 @@ func (s *Service) roundedUpDeadline(d time.Duration) time.Duration {
 	return (s.now + min(max(d, 1), maxOffset) + time.Second - 1).Truncate(time.Second)
 }
 
-// expireLimitersAndRuns deletes expired receipts and records, up to the per-entry limits.
 func (s *Service) expireLimitersAndRuns() {
 	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.rateReceipts) > 0 && s.rateReceipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.rateReceipts = s.rateReceipts[1:]

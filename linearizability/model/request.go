@@ -81,7 +81,6 @@ func withoutSessionHeader(c *history.Command) history.Command {
 	return b
 }
 
-// closeSession ends a session at the request of its client.
 func (s *Service) closeSession(sess *session, _ *history.Command) history.Result {
 	s.terminateSession(sess, history.EndSessionEnded)
 	return s.doneResult()

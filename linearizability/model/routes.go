@@ -71,7 +71,6 @@ func (rs Routes) forNamespace(namespace string) *namespaceRoutes {
 	return cmp.Or(rs[namespace], rs[rootPath])
 }
 
-// ownersInRange returns the owner of each slot in r.
 func (rs Routes) ownersInRange(r history.Range) []RouteSlotOwner {
 	return rs.forNamespace(r.Prefix).slotOwners[r.FirstSlot:rangeEndSlot(r)]
 }

@@ -10,7 +10,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// lockRules configures a namespace or a single lock.
 type lockRules struct {
 	// definedAtPath is where the rules were set, or empty for the built-in defaults.
 	definedAtPath    string
@@ -25,7 +24,6 @@ type lockRules struct {
 // rootPath holds the default rules.
 const rootPath = "/"
 
-// namespaceOf returns a path's first segment.
 func namespaceOf(path string) string {
 	return "/" + strings.Split(path, "/")[1]
 }

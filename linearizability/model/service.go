@@ -44,8 +44,7 @@ type Service struct {
 	acl                   ACL
 	deadlockHistory       []history.Deadlock
 	deadlockChecksByOwner map[history.EnclosingOwner]*deferredDeadlockCheck
-	// dirtyLocks lists the locks whose queues need to be reevaluated.
-	dirtyLocks []*lock
+	dirtyLocks            []*lock
 	// orphanSession holds persistent grants that have outlived their sessions.
 	orphanSession *session
 	// leases holds the sessions that represent leases, sorted by ID. secretReceipts is sorted by time and hash.
@@ -125,7 +124,6 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 // Now returns the log time.
 func (s *Service) Now() time.Duration { return s.now }
 
-// currentPosition returns the position of the last change.
 func (s *Service) currentPosition() history.Position {
 	return history.Position{Index: s.logIndex, Ordinal: s.entryChangeCount}
 }

@@ -74,7 +74,6 @@ func (sess *session) discardAckedResponses(ackedThrough uint64, seenThrough hist
 	})
 }
 
-// terminateSession terminates a session and starts cleaning up its grants and waiters.
 func (s *Service) terminateSession(sess *session, reason history.EndReason) {
 	sess.state, sess.endReason = history.SessionExpired, reason
 	kind := history.ChangeSessionExpired

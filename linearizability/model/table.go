@@ -78,7 +78,7 @@ func (t *routingTable) servesPath(path string) bool {
 
 func (t *routingTable) isConfirmed() bool { return t != nil && t.routesConfirmed }
 
-// hasSameClusters reports whether two tables have the same clusters in the same epochs and stages.
+// hasSameClusters reports whether two tables have the same clusters in the same epochs and states.
 func (t *routingTable) hasSameClusters(other *routingTable) bool {
 	return maps.EqualFunc(t.clusters, other.clusters, func(a, b history.FederatedCluster) bool {
 		return a.Epoch == b.Epoch && a.StateChanges == b.StateChanges
@@ -110,7 +110,6 @@ func (s *Service) cloneOrInitRoutingTable(c *history.Command) *routingTable {
 	return &routingTable{federationName: c.Federation, localCluster: c.Cluster, clusters: self, routes: Routes{}}
 }
 
-// newRoutingTable returns a table that contains the given clusters and no routes.
 func newRoutingTable(clusters history.List[history.FederatedCluster]) *routingTable {
 	t := &routingTable{clusters: map[string]history.FederatedCluster{}}
 	t.mergeClusters(clusters.Items()...)

@@ -25,7 +25,6 @@ func (s *Service) principalUsage(principal string) Usage {
 	return s.sumUsage(func(p string) bool { return p == principal })
 }
 
-// sumUsage sums the usage of all matching principals.
 func (s *Service) sumUsage(include func(principal string) bool) (u Usage) {
 	for _, sess := range s.sessions {
 		if !include(sess.principal) {
@@ -99,7 +98,6 @@ func weightedLockCountOf(requested []history.LockRequest) (weight int) {
 	return weight
 }
 
-// memoryBytes returns the bytes charged for a waiter.
 func (w *waiter) memoryBytes() int {
 	n := 1024 + 256*len(w.pathModes)
 	for _, r := range w.requestedLocks {
@@ -108,7 +106,6 @@ func (w *waiter) memoryBytes() int {
 	return n
 }
 
-// responseMemoryBytes returns the bytes charged for an unacknowledged response.
 func responseMemoryBytes(r history.Result) (n int) {
 	if r.Reason == history.ReasonDeadlock {
 		return 8192

@@ -27,7 +27,6 @@ func (s *Service) woundYoungerBlockers(w *waiter) (stillWaiting bool) {
 	return s.isStillWaiting(w)
 }
 
-// canWound reports whether an owner with the given seniority can preempt b.
 func (s *Service) canWound(b blocker, requester ownerSeniority) bool {
 	return s.lockRulesFor(b.path).deadlockScheme == history.WoundWait && requester.compare(b.seniority()) < 0 &&
 		(b.grant == nil || !b.grant.persistent && b.grant.revocationID == 0) && s.canPreempt(requester, b.seniority(), b.path)

@@ -56,7 +56,6 @@ func (b *historyBuilder) record(e history.Event) uint64 {
 
 func (b *historyBuilder) advanceTime(d time.Duration) { b.now += d }
 
-// commit adds an entry with the given commands.
 func (b *historyBuilder) commit(commands ...history.Command) []history.Result {
 	b.lastIndex++
 	e := history.Entry{Index: b.lastIndex, Term: b.term, Time: b.now, Commands: commands}
@@ -68,7 +67,6 @@ func (b *historyBuilder) commit(commands ...history.Command) []history.Result {
 // tick fires any expired deadlines.
 func (b *historyBuilder) tick() { b.commit(history.Command{Kind: history.CommandTick, Term: b.term}) }
 
-// expireSession expires an unresponsive session.
 func (b *historyBuilder) expireSession(c *testClient) {
 	b.commit(history.Command{Kind: history.CommandExpireSession, Term: b.term, Session: c.session})
 }
@@ -82,7 +80,6 @@ type testClient struct {
 	lastRequestID uint64
 }
 
-// startClient starts a client and opens its session.
 func (b *historyBuilder) startClient(name string) *testClient {
 	p := &testClient{historyBuilder: b, name: name}
 	b.record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: name})
@@ -207,7 +204,6 @@ func (tc *testClient) queueWithCommand(c history.Command) queuedAcquire {
 	return queuedAcquire{tc, op, c}
 }
 
-// receiveGrant returns the grant that the queued request eventually received.
 func (a queuedAcquire) receiveGrant() history.Grant {
 	a.t.Helper()
 	_, grants, _, _, _ := a.model.Session(a.session)
@@ -222,7 +218,6 @@ func (a queuedAcquire) receiveGrant() history.Grant {
 	return history.Grant{}
 }
 
-// tryHeldLock requests a lock that is not available.
 func (tc *testClient) tryHeldLock(owner uint64, path string, m history.Mode) {
 	tc.t.Helper()
 	c := tc.withHeader(acquireCommand(owner, path, m, 0))
@@ -310,7 +305,6 @@ func mutateEvent[E history.Event](r *historyBuilder, n int, change func(*E) bool
 	r.t.Fatal("there is nothing to spoil")
 }
 
-// dropEvent removes the first matching event.
 func dropEvent[E history.Event](r *historyBuilder, matches func(E) bool) {
 	r.t.Helper()
 	for i, l := range r.log.Lines {
@@ -325,14 +319,12 @@ func dropEvent[E history.Event](r *historyBuilder, matches func(E) bool) {
 	r.t.Fatal("there is nothing to leave out")
 }
 
-// requirePasses fails the test unless the oracle made checks and found no violation.
 func (b *historyBuilder) requirePasses(o oracle.Oracle) {
 	b.t.Helper()
 	v := o.Check(&b.log)
 	require.True(b.t, v.OK(), "%+v", v)
 }
 
-// requireViolation fails the test unless the oracle reports a finding that contains want.
 func (b *historyBuilder) requireViolation(o oracle.Oracle, want string) {
 	b.t.Helper()
 	v := o.Check(&b.log)

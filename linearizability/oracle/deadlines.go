@@ -16,7 +16,6 @@ var Deadlines = Oracle{history.OracleDeadlines, "No session, hold, wait or lock 
 	"log time runs no faster than the fastest clock, " +
 	"and deadlines fire even across leader changes.", checkDeadlines}
 
-// checkDeadlines tracks deadlines through the log.
 func checkDeadlines(log *history.Log) Assessment {
 	early := earlyExpiryChecker{
 		maxClockRate: 1 + maxClockDrift(log.Header()), acksBySession: map[uint64]sessionHeartbeatAck{},
@@ -71,7 +70,6 @@ type earlyExpiryChecker struct {
 	logTime          time.Duration
 }
 
-// queuedLeaseTimeout is how long a lease request stays queued without a retry.
 const queuedLeaseTimeout = 10 * time.Second
 
 type sessionRequestKey struct{ session, sequence uint64 }
@@ -198,7 +196,6 @@ func (ec *earlyExpiryChecker) checkChange(l history.Line, e history.Entry, c his
 	}
 }
 
-// checkDeadlineReached checks that a deadline fires only when log time has reached it.
 func (ec *earlyExpiryChecker) checkDeadlineReached(l history.Line, e history.Entry, description string, deadline recordedTime) {
 	ec.countCheck()
 	if deadline.seq == 0 {

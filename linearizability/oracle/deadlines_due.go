@@ -25,7 +25,6 @@ type dueDeadlineChecker struct {
 	deadlineQueue   []pendingDeadline
 }
 
-// activeLockDelay is a former grant whose lock delay is still in effect.
 type activeLockDelay struct {
 	seq, token uint64
 	mode       history.Mode
@@ -72,7 +71,6 @@ func (d *dueDeadlineChecker) applyRestore(seq uint64, minDeadlines map[uint64]ti
 	maps.DeleteFunc(d.activeDeadlines, func(key deadlineKey, _ time.Duration) bool { return key.kind == deadlineKindWait })
 }
 
-// recordRequestedLockDelay records the lock delay of a request that was just granted or queued.
 func (d *dueDeadlineChecker) recordRequestedLockDelay(index uint64, c history.Command, r history.Result) {
 	switch {
 	case isLeaseGranted(r), r.Kind == history.ResultGranted && r.Grant.GrantedPosition.Index == index && r.Grant.HoldCount == 1:
@@ -126,7 +124,6 @@ func (d *dueDeadlineChecker) applyChange(l history.Line, c history.Change) (fire
 	return false
 }
 
-// startLockDelay records the expected lock delay when a grant expires or is force-released.
 func (d *dueDeadlineChecker) startLockDelay(l history.Line, c history.Change) {
 	delay := d.lockDelayByToken[c.Token]
 	if delay > 0 && (c.Reason == history.EndSessionExpired || c.Reason == history.EndHoldExpired || c.Reason == history.EndBroken) {
@@ -134,7 +131,6 @@ func (d *dueDeadlineChecker) startLockDelay(l history.Line, c history.Change) {
 	}
 }
 
-// checkLockDelay checks that no lock is granted during its lock delay.
 func (d *dueDeadlineChecker) checkLockDelay(l history.Line, c history.Change) {
 	d.activeLockDelays[c.Path] = slices.DeleteFunc(d.activeLockDelays[c.Path],
 		func(delay activeLockDelay) bool { return delay.expiresAt <= d.logTime })

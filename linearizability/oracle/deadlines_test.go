@@ -47,7 +47,6 @@ func TestDeadlinesAcceptsValidHistory(t *testing.T) {
 	r.requirePasses(oracle.Deadlines)
 }
 
-// mutateChange modifies the first change of a kind.
 func mutateChange(r *historyBuilder, kind history.ChangeKind, change func(e *history.Entry, i int)) {
 	r.t.Helper()
 	mutateEvent(r, 0, func(e *history.Entry) bool {
@@ -128,7 +127,6 @@ func TestDeadlinesDetectsViolations(t *testing.T) {
 	}
 }
 
-// churnLeaders changes the leader repeatedly at the given interval.
 func (b *historyBuilder) churnLeaders(count int, termLength time.Duration) {
 	for range count {
 		b.term++

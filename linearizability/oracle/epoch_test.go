@@ -11,7 +11,6 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// restoreCluster starts a new epoch from the latest state.
 func (b *historyBuilder) restoreCluster(number uint64) {
 	e := history.Epoch{
 		Number: number, Node: "n1", Cluster: "sim-" + string(rune('0'+number)), Index: b.lastIndex, Term: b.term,

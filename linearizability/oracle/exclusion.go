@@ -45,7 +45,6 @@ func checkFederatedExclusion(log *history.Log) Assessment {
 // rates were within the bound.
 func CountOverlaps(log *history.Log) int { return len(findOverlaps(log, new(Assessment))) }
 
-// grantID identifies a grant by its owner and token.
 type grantID struct {
 	Session, Owner, Token uint64
 	Path                  string

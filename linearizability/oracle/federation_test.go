@@ -110,7 +110,6 @@ func (f *federationBuilder) recordWatchGap(step history.WatchStep) {
 	f.recordInCluster("", history.Watch{Step: history.WatchChange, Change: f.recordChange("b", history.ChangeGranted, 9, 8)})
 }
 
-// restrictACL limits access to a cluster to c1.
 func (f *federationBuilder) restrictACL(t *testing.T, cluster string) {
 	t.Helper()
 	r := newHistoryBuilder(t)

@@ -74,7 +74,6 @@ type fencingChecker struct {
 	maxReturnedTokens []observedToken
 }
 
-// clusterTokens tracks the tokens issued by one cluster.
 type clusterTokens struct {
 	highestTokenGrant recordedChange
 	grantsByToken     map[uint64]recordedChange
@@ -193,7 +192,6 @@ func (f *fencingChecker) checkFencingFloor(seq uint64, c history.Change) {
 	}
 }
 
-// recordCall saves an acquire or convert call until it returns.
 func (f *fencingChecker) recordCall(l history.Line, c history.Call) {
 	if c.Operation == history.OpAcquire || c.Operation == history.OpTryAcquire || c.Operation == history.OpConvert {
 		f.callsByOp[c.Op] = l
@@ -240,7 +238,6 @@ func (f *fencingChecker) checkLockResult(seq, callSeq uint64, c history.Call, r 
 	}
 }
 
-// maxTokenBefore returns the highest token returned to any caller before event seq.
 func (f *fencingChecker) maxTokenBefore(seq uint64) observedToken {
 	for i := len(f.maxReturnedTokens) - 1; i >= 0; i-- {
 		if f.maxReturnedTokens[i].seq < seq {

@@ -118,7 +118,6 @@ func TestFencingChecksReturnedTokensWithoutLog(t *testing.T) {
 	r.requireViolation(oracle.Fencing, "after token 200 had been reported")
 }
 
-// withoutEntries removes the log's entries from a history.
 func withoutEntries(lines []history.Line) []history.Line {
 	var kept []history.Line
 	for _, l := range lines {

@@ -75,7 +75,6 @@ func (h *healthTracker) trackHealth(l history.Line) (changed impairmentKey) {
 	return changed
 }
 
-// memberNames returns the names of all voters and non-voters.
 func (h *healthTracker) memberNames() []string {
 	return slices.Concat(h.members.Voters, h.members.Nonvoters)
 }
@@ -96,7 +95,6 @@ func (h *healthTracker) healthySince(since time.Duration, names ...string) bool 
 	return h.linksHealthySince(since, names...)
 }
 
-// linksHealthySince reports whether the links between the named machines have been healthy since the given time.
 func (h *healthTracker) linksHealthySince(since time.Duration, names ...string) bool {
 	for key, until := range h.impairedUntil {
 		if until > since && slices.Contains(names, key.machine) && slices.Contains(names, key.peer) {
@@ -106,7 +104,6 @@ func (h *healthTracker) linksHealthySince(since time.Duration, names ...string) 
 	return true
 }
 
-// affectsAny reports whether the impairment affects one of the named machines or a link between them.
 func (i impairmentKey) affectsAny(names []string) bool {
 	return slices.Contains(names, i.machine) && (i.peer == "" || slices.Contains(names, i.peer))
 }

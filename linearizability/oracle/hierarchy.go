@@ -35,7 +35,6 @@ func collectHierarchySettings(log *history.Log) *hierarchySettingTracker {
 	return h
 }
 
-// applyEntry records the rules that an entry sets.
 func (h *hierarchySettingTracker) applyEntry(seq uint64, e history.Entry) {
 	for i, c := range e.Commands {
 		if c.Kind != history.CommandSetRules || i >= len(e.Results) || e.Results[i].Kind != history.ResultDone || namespaceOf(c.Path) != c.Path {
@@ -54,7 +53,6 @@ func (h *hierarchySettingTracker) applyEntry(seq uint64, e history.Entry) {
 	}
 }
 
-// isEnabledAt reports whether hierarchical locking is enabled in path's namespace at event seq.
 func (h *hierarchySettingTracker) isEnabledAt(path string, seq uint64) bool {
 	for _, rulesPath := range []string{namespaceOf(path), rootPath} {
 		for _, change := range slices.Backward(h.changesByPath[rulesPath]) {
@@ -75,7 +73,6 @@ func (h *hierarchySettingTracker) conflictScope(path string, seq uint64) string 
 	return path
 }
 
-// pathMode is a lock path and mode.
 type pathMode struct {
 	path string
 	mode history.Mode
@@ -98,7 +95,6 @@ func (m pathMode) conflictsWith(other pathMode) bool {
 // rootPath holds the default rules.
 const rootPath = "/"
 
-// namespaceOf returns the first segment of a path, which identifies its namespace.
 func namespaceOf(path string) string {
 	if i := strings.IndexByte(path[1:], '/'); i >= 0 {
 		return path[:i+1]

@@ -9,7 +9,6 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// setRules sets rules, and reports whether the service rejected them.
 func (tc *testClient) setRules(c history.Command) (rejected bool) {
 	tc.t.Helper()
 	c = tc.withHeader(c)

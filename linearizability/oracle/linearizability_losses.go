@@ -8,7 +8,6 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// clusterDataLoss is an event at which a cluster has lost its data.
 type clusterDataLoss struct {
 	seq     uint64
 	cluster string
@@ -27,7 +26,6 @@ func (l clusterDataLoss) affectsPath(path string) bool {
 	return len(l.survivingRoutes.clustersServing(namespaceOf(path), model.HashSlot(path))) == 0
 }
 
-// countDataLossesBetween counts the losses that affect a path between two events.
 func countDataLossesBetween(losses []clusterDataLoss, path string, fromSeq, toSeq uint64) (n int) {
 	for _, loss := range losses {
 		if fromSeq < loss.seq && loss.seq < toSeq && loss.affectsPath(path) {

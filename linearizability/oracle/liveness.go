@@ -100,7 +100,6 @@ type pendingCall struct {
 	call history.Call
 }
 
-// dropCrashedProcess discards pending operations when their process crashes or restarts.
 func (l *livenessChecker) dropCrashedProcess(e history.Process) {
 	if e.Transition != history.ProcessCrashed && e.Transition != history.ProcessStarted {
 		return

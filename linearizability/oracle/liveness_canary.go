@@ -9,7 +9,6 @@ import (
 )
 
 const (
-	// canarySampleInterval is how often the healthy majorities are counted.
 	canarySampleInterval = 50 * time.Millisecond
 	// maxUnappliedEntries is how far a node can lag and still be considered caught up.
 	maxUnappliedEntries = 16
@@ -216,7 +215,6 @@ func (c *canaryChecker) checkLeaderDisk(l history.Line) {
 	}
 }
 
-// countHealthyMajorities returns the number of majorities that have been healthy since the given time.
 func (c *canaryChecker) countHealthyMajorities(since time.Duration) (count int) {
 	if c.Client == "" {
 		return 0

@@ -13,13 +13,11 @@ func exclusiveLock(path string) history.LockRequest {
 	return history.LockRequest{Path: path, Mode: history.Exclusive}
 }
 
-// withLocks adds more locks to a request.
 func withLocks(c history.Command, additional ...history.LockRequest) history.Command {
 	c.AdditionalLocks = history.ListOf(additional...)
 	return c
 }
 
-// multiGrantReturn returns the result of an acquire with several grants.
 func multiGrantReturn(session uint64, grants []history.Grant) history.Return {
 	e := history.Return{Outcome: history.OutcomeOK, Session: session, Token: grants[0].Token, Floor: grants[0].Floor}
 	var additional []history.TokenAndFloor
@@ -30,7 +28,6 @@ func multiGrantReturn(session uint64, grants []history.Grant) history.Return {
 	return e
 }
 
-// acquireAll acquires several locks at once.
 func (tc *testClient) acquireAll(c history.Command) []history.Grant {
 	tc.t.Helper()
 	c = tc.withHeader(c)
@@ -81,7 +78,6 @@ func (tc *testClient) tryHeldLocks(c history.Command) {
 	tc.recordReturn(op, rejectedReturn("ErrHeld"))
 }
 
-// receiveAllGrants returns the grants for a multi-lock waiter.
 func (a queuedAcquire) receiveAllGrants() (all []history.Grant) {
 	a.t.Helper()
 	_, grants, _, _, _ := a.model.Session(a.session)

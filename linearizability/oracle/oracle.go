@@ -58,7 +58,6 @@ func (a *Assessment) reportUndecided(steps int, format string, args ...any) {
 // drift, whichever is greater.
 func maxClockDrift(h history.Header) float64 { return max(h.MaxDriftPercent, h.DriftPercent) / 100 }
 
-// hasAppliedEntries reports whether a history includes log entries and their state changes.
 func hasAppliedEntries(log *history.Log) bool {
 	return slices.ContainsFunc(log.Lines, func(l history.Line) bool {
 		e, ok := l.Event.(history.Entry)

@@ -19,7 +19,6 @@ var PathOwnership = Oracle{
 // clusterRoutes maps cluster names to routes. It includes only clusters whose routing table is confirmed.
 type clusterRoutes map[string]model.Routes
 
-// updateRoutes updates the routes if the event changes a cluster's routing table.
 func (r clusterRoutes) updateRoutes(l history.Line) {
 	switch e := l.Event.(type) {
 	case history.Epoch, history.DataLoss:
@@ -37,7 +36,6 @@ func (r clusterRoutes) servesPath(cluster, path string) bool {
 	return r[cluster].PathOwner(path).IsServedBy(cluster)
 }
 
-// clustersServing returns the clusters that serve a slot of a namespace.
 func (r clusterRoutes) clustersServing(namespace string, slot int) (names []string) {
 	for name, routes := range r {
 		if routes.SlotOwner(namespace, slot).IsServedBy(name) {

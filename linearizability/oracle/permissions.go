@@ -15,7 +15,6 @@ var Permissions = Oracle{
 		"according to the ACL at that log position.", checkPermissions,
 }
 
-// checkPermissions checks every response, watch event and log entry.
 func checkPermissions(log *history.Log) Assessment {
 	r := permissionChecker{
 		acls: newACLHistory(log), sessionPrincipals: map[uint64]string{}, sentCommands: map[clientRequestID]history.Command{},
@@ -46,7 +45,6 @@ type permissionChecker struct {
 	appliedKeyCommands map[string]bool
 }
 
-// checkReadable checks that a client was allowed to read path as of the given log index.
 func (p *permissionChecker) checkReadable(seq uint64, client, path string, index uint64) {
 	if len(p.acls.versions) == 0 {
 		return
@@ -88,7 +86,6 @@ func (p *permissionChecker) checkLocksReadable(seq uint64, client string, locks 
 	}
 }
 
-// checkWatchEvent checks that a watch event reveals only paths that the client may read.
 func (p *permissionChecker) checkWatchEvent(seq uint64, e history.Watch) {
 	switch e.Step { //nolint:exhaustive // the other steps show nothing
 	case history.WatchSnapshot, history.WatchHistoryCompacted:
@@ -100,7 +97,6 @@ func (p *permissionChecker) checkWatchEvent(seq uint64, e history.Watch) {
 	}
 }
 
-// checkEntry checks that every change in an entry was authorized.
 func (p *permissionChecker) checkEntry(seq uint64, e history.Entry) {
 	for i, response := range e.Results[:min(len(e.Results), len(e.Commands))] {
 		if response.Kind == history.ResultLeased {

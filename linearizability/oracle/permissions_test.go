@@ -18,7 +18,6 @@ func (tc *testClient) setACL(version uint64, rules ...history.AccessRule) {
 	tc.recordResponse(call, r)
 }
 
-// tryForbiddenLock requests a lock that the client does not have permission to acquire.
 func (tc *testClient) tryForbiddenLock(path string) {
 	tc.t.Helper()
 	c := tc.withHeader(acquireCommand(9, path, history.Exclusive, -1))

@@ -26,7 +26,6 @@ func IsBlackBoxHistory(log *history.Log) bool {
 	})
 }
 
-// checkReferenceModel replays the log on the model and checks each client event against it.
 func checkReferenceModel(log *history.Log) Assessment {
 	if IsBlackBoxHistory(log) {
 		return Assessment{}
@@ -61,7 +60,6 @@ func checkReferenceModel(log *history.Log) Assessment {
 	return w.Assessment
 }
 
-// refModelChecker holds the ReferenceModel oracle's state while it replays a history.
 type refModelChecker struct {
 	Assessment
 	model *model.Service
@@ -112,7 +110,6 @@ type refModelChecker struct {
 	minClockRate      float64
 }
 
-// clientRequestID identifies a request of a client process.
 type clientRequestID struct {
 	client string
 	number uint64
@@ -135,7 +132,6 @@ func logKeyOf(c *history.Command) requestLogKey {
 	return requestLogKey{session: c.Session, sequence: c.Sequence}
 }
 
-// sentRequest is a request as its client sent it.
 type sentRequest struct {
 	command      history.Command
 	firstSentSeq uint64
@@ -155,7 +151,6 @@ type requestAttempt struct {
 	reportedNotExecuted bool
 }
 
-// loggedExecution is one occurrence of a request in the log, together with its result.
 type loggedExecution struct {
 	seq, index uint64
 	command    history.Command
@@ -167,7 +162,6 @@ type replayedEntry struct {
 	index uint64
 }
 
-// sessionLifetime records the events at which a session was opened and closed.
 type sessionLifetime struct {
 	openedSeq, endedSeq uint64
 	principal           string
@@ -193,7 +187,6 @@ func newRefModelChecker(log *history.Log) *refModelChecker {
 	return w
 }
 
-// replayEntry replays an entry and stores its responses.
 func (mc *refModelChecker) replayEntry(l history.Line, e history.Entry) {
 	mc.countCheck()
 	if n := len(mc.replayedEntries); n > 0 && mc.replayedEntries[n-1].index >= e.Index {
@@ -275,7 +268,6 @@ func (mc *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]hist
 	return e.Results, e.Changes
 }
 
-// recordGrant records a grant with a new token.
 func (mc *refModelChecker) recordGrant(l history.Line, c history.Change, counts *acquireReleaseCounts) {
 	g := &grantHistory{grantChange: c, grantedSeq: l.Seq, acquireReleaseCounts: counts}
 	mc.grantsByToken[c.Token] = g
@@ -291,7 +283,6 @@ func (mc *refModelChecker) reportDivergence(l history.Line, format string, args 
 	mc.reportViolation([]uint64{l.Seq}, format, args...)
 }
 
-// recordChanges updates the tracked grants and sessions with an entry's changes.
 func (mc *refModelChecker) recordChanges(l history.Line, changes []history.Change) {
 	for _, c := range changes {
 		session := getOrCreate(mc.sessionsByID, c.Session)

@@ -7,7 +7,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// clientOperation is a client API call and its result.
 type clientOperation struct {
 	call    history.Call
 	callSeq uint64
@@ -26,7 +25,6 @@ func (op *clientOperation) isAcquire() bool {
 
 func (op *clientOperation) succeeded() bool { return op.result.Outcome == history.OutcomeOK }
 
-// ownerLockKey identifies a client, an owner and the requested locks.
 type ownerLockKey struct {
 	client          string
 	session, owner  uint64
@@ -45,7 +43,6 @@ func ownerKeyOfRequest(client string, c *history.Command) ownerLockKey {
 // Owner IDs at or above minPlaceholderOwner are placeholders for calls whose real owner ID is unknown.
 const minPlaceholderOwner = 1 << 62
 
-// grantHistory is the history of a grant in the log.
 type grantHistory struct {
 	// grantChange is the change that issued the token.
 	grantChange               history.Change
@@ -84,7 +81,6 @@ func (g *grantHistory) applyChange(l history.Line, c history.Change) {
 	}
 }
 
-// recordCall records the beginning of an operation.
 func (mc *refModelChecker) recordCall(l history.Line, e history.Call) {
 	op := &clientOperation{call: e, callSeq: l.Seq, hasAmbiguousRequests: e.Owner >= minPlaceholderOwner}
 	mc.operationsByID[e.Op] = op
@@ -134,7 +130,6 @@ func (mc *refModelChecker) linkToOperation(req *sentRequest, e history.Request) 
 	}
 }
 
-// checkReturn checks that an operation's result is consistent with the log.
 func (mc *refModelChecker) checkReturn(l history.Line, e history.Return) {
 	op := mc.operationsByID[e.Op]
 	if op == nil {
@@ -212,7 +207,6 @@ func (mc *refModelChecker) wasDequeuedByACL(op *clientOperation) bool {
 	return slices.ContainsFunc(op.requests, func(req *sentRequest) bool { return mc.dequeuedByACL[logKeyOf(&req.command)] })
 }
 
-// checkNoLeakedGrant checks that a failed wait did not leak a grant.
 func (mc *refModelChecker) checkNoLeakedGrant(l history.Line, op *clientOperation) {
 	for _, req := range op.requests {
 		mc.countCheck()
@@ -225,14 +219,12 @@ func (mc *refModelChecker) checkNoLeakedGrant(l history.Line, op *clientOperatio
 	}
 }
 
-// grantsForQueuedRequest returns the grants that were issued to a request after it was queued.
 func (mc *refModelChecker) grantsForQueuedRequest(req *sentRequest) []*grantHistory {
 	return slices.DeleteFunc(slices.Clone(mc.grantsByQueuedRequest[logKeyOf(&req.command)]), func(g *grantHistory) bool {
 		return !commandRequestsPath(&req.command, g.grantChange.Path) || g.grantChange.Owner != req.command.Owner
 	})
 }
 
-// commandRequestsPath reports whether c requests the lock at path.
 func commandRequestsPath(c *history.Command, path string) bool {
 	return c.Path == path || slices.ContainsFunc(c.AdditionalLocks.Items(), func(lock history.LockRequest) bool { return lock.Path == path })
 }
@@ -297,7 +289,6 @@ func (mc *refModelChecker) checkNoEarlyRelease(l history.Line, g *grantHistory) 
 	}
 }
 
-// checkReleaseReturn checks that a successful release appears in the log.
 func (mc *refModelChecker) checkReleaseReturn(l history.Line, op *clientOperation) {
 	mc.checkErrNotHeld(l, op)
 	g := mc.grantsByToken[op.call.Token]
@@ -333,7 +324,6 @@ func isGrantedOrQueued(r history.Result) bool {
 	return r.Kind == history.ResultGranted || r.Kind == history.ResultQueued
 }
 
-// checkNoEffectAfterFailure checks that a request does not take effect after being reported as failed.
 func (mc *refModelChecker) checkNoEffectAfterFailure(l history.Line, req *sentRequest, result history.Result) {
 	op := req.clientOp
 	if op == nil || op.returnSeq == 0 || op.hasAmbiguousRequests || op.result.Outcome != history.OutcomeRejected ||
@@ -346,7 +336,6 @@ func (mc *refModelChecker) checkNoEffectAfterFailure(l history.Line, req *sentRe
 	}
 }
 
-// checkNoGrantAfterFailure checks that a waiter is not granted the lock after its call has failed.
 func (mc *refModelChecker) checkNoGrantAfterFailure(l history.Line, c history.Change) {
 	if c.Waiter == 0 {
 		return

@@ -13,13 +13,11 @@ import (
 // The gateway generates log commands on behalf of Redis clients. To correlate the two, the client sets
 // its connection name to the operation number, which becomes the last word of the command label.
 
-// keyActionsByOp maps each operation to the action it applies to its keys.
 var keyActionsByOp = map[history.Operation]history.KeyAction{
 	history.OpAcquireKeys: history.KeyPut, history.OpSetKeyTTL: history.KeySetExpiry, history.OpDeleteKeys: history.KeyDelete,
 	history.OpReadKeyToken: 0,
 }
 
-// keyOpTracker tracks Redis key operations.
 type keyOpTracker struct {
 	// byID indexes the operations by operation number. pending lists those that have not returned yet.
 	byID          map[uint64]*keyOperation
@@ -58,7 +56,6 @@ func (mc *refModelChecker) recordKeyCall(called *clientOperation) {
 	}
 }
 
-// recordKeyStates records the current key states for each pending operation.
 func (mc *refModelChecker) recordKeyStates() {
 	mc.recordKeySnapshots()
 	for _, op := range mc.keyOps.pending {
@@ -119,7 +116,6 @@ func (e *loggedExecution) isUndoneBy(c *history.Command) bool {
 	})
 }
 
-// matchesKeyOperation reports whether c matches the change requested by op.
 func (mc *refModelChecker) matchesKeyOperation(op *keyOperation, c *history.Command) bool {
 	matches := func(change history.KeyChange, call history.Call) bool {
 		hasSameValue := mc.keyOps.valuesByToken[change.ExpectedToken] == call.Data

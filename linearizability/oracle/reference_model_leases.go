@@ -8,7 +8,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// leaseCommandsByOp maps lease operations to log commands.
 var leaseCommandsByOp = map[history.Operation]history.CommandKind{
 	history.OpAcquireLease: history.CommandAcquireLease,
 	history.OpExtendLease:  history.CommandExtendLease,
@@ -78,7 +77,6 @@ func (mc *refModelChecker) leaseDurationsMatch(op *clientOperation, executions [
 	return false
 }
 
-// explainsLeaseResult reports whether this execution could have produced the result of op.
 func (e *loggedExecution) explainsLeaseResult(op *clientOperation) bool {
 	switch {
 	case e.command.Kind != leaseCommandsByOp[op.call.Operation]:

@@ -65,7 +65,6 @@ func (p *redisProgram) newKeySnapshot() *keySnapshot {
 	}}
 }
 
-// recordKeySnapshots records the current key states for each pending program.
 func (mc *refModelChecker) recordKeySnapshots() {
 	for _, p := range mc.redisPrograms.pendingByWorker {
 		snapshot := p.newKeySnapshot()

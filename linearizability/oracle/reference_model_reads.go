@@ -98,7 +98,6 @@ func (mc *refModelChecker) checkDueReads(isDue func(*recordedRead) bool) {
 	}
 }
 
-// checkReadIsCommitted checks that a read returned only committed state.
 func (mc *refModelChecker) checkReadIsCommitted(r *recordedRead) bool {
 	mc.countCheck()
 	if n := len(mc.replayedEntries); n > 0 && mc.replayedEntries[n-1].line.Seq > r.responseLine.Seq {
@@ -139,7 +138,6 @@ func (mc *refModelChecker) checkReadFreshness() {
 	}
 }
 
-// checkStalenessLimit reports whether a stale read's reported age is within the requested limit.
 func (mc *refModelChecker) checkStalenessLimit(r *recordedRead) bool {
 	maxAge, age := r.command.MaxStaleness, r.view.Staleness
 	switch {

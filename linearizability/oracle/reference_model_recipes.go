@@ -17,7 +17,6 @@ type recipeChecker struct {
 	epochFirstToken uint64
 }
 
-// recipeLock is the state of a lock according to the log.
 type recipeLock struct {
 	heldTokens, revokedTokens []uint64
 	// exclusiveToken belongs to the latest exclusive grant, and publisherToken to the latest grant that

@@ -9,7 +9,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// isRateOrRunCommand reports whether a command changes a rate limiter or a run record.
 func isRateOrRunCommand(c *history.Command) bool {
 	return c.Kind >= history.CommandTakePermits && c.Kind <= history.CommandDeleteRun
 }

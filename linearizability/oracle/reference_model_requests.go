@@ -83,8 +83,8 @@ func (r *sentRequest) matchesCommand(logged *history.Command) bool {
 	return r.command == *logged
 }
 
-// recordExecution records a command and its result from the log entry at index. It checks that a client
-// had already sent the command.
+// recordExecution records a command and its result from the log entry at logIndex. It checks that a
+// client had already sent the command.
 func (mc *refModelChecker) recordExecution(line history.Line, logIndex uint64, cmd *history.Command, result history.Result) {
 	if cmd.Kind == history.CommandChangeKeys { // the Redis gateway generates these on behalf of its clients
 		mc.checkKeyExecution(&loggedExecution{seq: line.Seq, index: logIndex, command: *cmd, result: result})
@@ -163,7 +163,6 @@ func (mc *refModelChecker) checkResponse(line history.Line, resp history.Respons
 	}
 }
 
-// checkResponseMatchesLog checks that some execution of the request had the result that the client got.
 func (mc *refModelChecker) checkResponseMatchesLog(line history.Line, client string, req *sentRequest, got history.Result) {
 	mc.checkedResponseCount++
 	mc.countCheck()

@@ -9,7 +9,6 @@ import (
 
 // The checks in this file catch client libraries that return results the server never sent.
 
-// checkHasLoggedResult checks that one of op's requests has a logged result matching the predicate.
 func (mc *refModelChecker) checkHasLoggedResult(l history.Line, op *clientOperation, matches func(history.Result) bool) {
 	if !mc.hasRecordedRequests || op.hasAmbiguousRequests {
 		return

@@ -7,7 +7,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// checkReadMatchesModel compares the rows returned by a read with the model.
 func (mc *refModelChecker) checkReadMatchesModel(r *recordedRead) {
 	mc.checkedResponseCount++
 	filtered := mc.model.ViewFor(mc.acls.principals[r.client])
@@ -96,7 +95,6 @@ func comparePageRows[T any](w *refModelChecker, r *recordedRead, got, want []T, 
 	}
 }
 
-// checkValidateRead checks a validate response against the model.
 func (mc *refModelChecker) checkValidateRead(r *recordedRead, want history.Grant, isHeld bool) {
 	mc.countCheck()
 	switch {

@@ -10,7 +10,6 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// buildTypicalHistory returns a run with a typical mix of operations.
 func buildTypicalHistory(t *testing.T) *historyBuilder {
 	t.Helper()
 	r := newHistoryBuilder(t)

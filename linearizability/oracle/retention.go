@@ -70,7 +70,6 @@ type retentionChecker struct {
 	clientCloseTimes map[string][]time.Duration
 }
 
-// serverSession is the state of a session according to the log.
 type serverSession struct {
 	ended bool
 	// minValidity is how long a heartbeat keeps the session valid, according to the service.
@@ -82,7 +81,6 @@ type serverSession struct {
 	bindRequestedAt time.Duration
 }
 
-// clientSessionKey identifies a session within a client process.
 type clientSessionKey struct {
 	client  string
 	session uint64
@@ -166,7 +164,6 @@ func (rc *retentionChecker) endAllSessions() {
 	clear(rc.clientSessions)
 }
 
-// applyEntry applies an entry's session and grant changes.
 func (rc *retentionChecker) applyEntry(l history.Line, e history.Entry) {
 	if e.NotApplied {
 		clear(rc.clientSessions)
@@ -209,7 +206,6 @@ func getOrCreate[K comparable, V any](m map[K]*V, key K) *V {
 	return m[key]
 }
 
-// dropSession discards the client-side state for a session and its grants.
 func (rc *retentionChecker) dropSession(session uint64) {
 	maps.DeleteFunc(rc.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.session == session })
 	for _, g := range rc.grants {

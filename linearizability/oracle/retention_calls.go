@@ -61,7 +61,6 @@ func (rc *retentionChecker) recordSuccess(l history.Line, c history.Call, e hist
 	}
 }
 
-// earlyCallTimeout describes a call that timed out before its deadline.
 type earlyCallTimeout struct {
 	client               string
 	callLine, returnLine history.Line
@@ -94,7 +93,6 @@ func (rc *retentionChecker) checkTimeout(callLine, l history.Line, c history.Cal
 	}
 }
 
-// reportEarlyTimeouts reports calls that timed out early, except during client shutdown.
 func (rc *retentionChecker) reportEarlyTimeouts() {
 	for _, early := range rc.earlyTimeouts {
 		isDuringCall := func(closedAt time.Duration) bool {

@@ -22,8 +22,7 @@ type retainedGrant struct {
 	// it, or 0 if it has not.
 	revocationID      uint64
 	revocationAckedAt time.Duration
-	// lastValidAt is when the application last found the grant valid.
-	lastValidAt time.Duration
+	lastValidAt       time.Duration
 	// holdLimits lists the hold limit deadlines reported to each client. A client uses whichever is
 	// earliest on its clock, which may jump between responses.
 	holdLimits map[string][]holdLimitValidity
@@ -70,7 +69,6 @@ func baseWorkerName(worker string) string {
 	return worker
 }
 
-// recordHoldLimits records the hold limit deadlines that a response reports to a client.
 func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response) {
 	request := rc.firstAttempts[clientRequestID{e.Client, e.Call}]
 	record := func(g history.Grant, remaining time.Duration) {
@@ -102,7 +100,6 @@ func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response)
 	}
 }
 
-// dropSupersededHoldLimits discards expiry times superseded by an extension.
 func (rc *retentionChecker) dropSupersededHoldLimits(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
 	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdLimitValidity) bool {
 		if old.logDeadline < deadline {
@@ -113,7 +110,6 @@ func (rc *retentionChecker) dropSupersededHoldLimits(g *retainedGrant, client st
 	})
 }
 
-// checkReportedValidity verifies the result of a client's validity check.
 func (rc *retentionChecker) checkReportedValidity(l history.Line, e history.ValidityCheck) {
 	s := rc.clientSessions[clientSessionKey{e.Client, e.Session}]
 	g := rc.ensureGrant(e.Token)

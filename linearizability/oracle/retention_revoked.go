@@ -8,7 +8,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// recordRevocationAck records a client's acknowledgment of a revocation.
 func (rc *retentionChecker) recordRevocationAck(l history.Line, e history.Request) {
 	for _, g := range rc.grants {
 		if g.session == e.Command.Session && g.revocationID == e.Command.RevocationNumber && g.revocationAckedAt == 0 {

@@ -21,7 +21,6 @@ type validityPeriod struct {
 	clientMayIgnore bool
 }
 
-// wallClock records a client's wall clock jumps.
 type wallClock struct{ jumps []clockJump }
 
 // clockJump records the time of a wall clock jump and the clock's offset afterward.
@@ -84,7 +83,6 @@ func (rc *retentionChecker) guaranteedValidity(client string, periods []validity
 	return basis, remaining
 }
 
-// maxValidityPeriods is the number of recent acknowledgments to keep.
 const maxValidityPeriods = 4
 
 // recordHeartbeatAck extends a session after a heartbeat. Grants are extended only if the client has

@@ -12,8 +12,7 @@ type stabilityTracker struct {
 	healthTracker
 	// hasExactTiming is set if the run uses simulated time and clock drift is within bounds. In that case, only
 	// injected faults can delay a process.
-	hasExactTiming bool
-	// leadershipChangedAt is when the leader or the members last changed.
+	hasExactTiming      bool
 	leadershipChangedAt time.Duration
 	leader              string
 	// healedPhase lists the healed processes, and healedAt is when they were healed.

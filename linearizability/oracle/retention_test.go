@@ -261,7 +261,6 @@ func TestRetentionAllowsEarlyTimeoutOnShutdown(t *testing.T) {
 	require.Zero(t, oracle.Retention.Check(&r.log).Violations)
 }
 
-// recordValidFor records the result of a validity check.
 func (tc *testClient) recordValidFor(g history.Grant, remaining time.Duration) {
 	tc.record(history.ValidityCheck{
 		Client: tc.name, Worker: tc.name + "/w1", Session: tc.session,
@@ -270,14 +269,12 @@ func (tc *testClient) recordValidFor(g history.Grant, remaining time.Duration) {
 	})
 }
 
-// recordGrantCanceled records that a grant's context was canceled.
 func (tc *testClient) recordGrantCanceled(g history.Grant) {
 	tc.record(history.ValidityCheck{
 		Client: tc.name, Worker: tc.name + "/w1", Session: tc.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Ended: true,
 	})
 }
 
-// recordSessionState records the session's state as the client sees it.
 func (tc *testClient) recordSessionState(state history.SessionState) {
 	tc.record(history.Session{Client: tc.name, Session: tc.session, State: state, TTL: ttl, Grace: grace})
 }
@@ -289,8 +286,6 @@ func (tc *testClient) revokeAndAcknowledge(g history.Grant) {
 	tc.commit(seen)
 }
 
-// failAcquireAsRevoked records that an acquire by the grant's owner is rejected because of the
-// revocation.
 func (tc *testClient) failAcquireAsRevoked(g history.Grant) {
 	op := tc.recordCall(history.Call{Operation: history.OpAcquire, Session: tc.session, Owner: g.Owner, Path: g.Path, Wait: -1})
 	tc.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrRevoked"})

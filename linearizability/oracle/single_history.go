@@ -55,8 +55,7 @@ type singleHistoryChecker struct {
 	// allNodes holds all nodes of the cluster, including those added later.
 	allNodes []string
 	// membership is the latest configuration. If the history has none, all nodes count as voters.
-	membership history.Members
-	// swappedDisks tracks disks that have been wiped or replaced.
+	membership   history.Members
 	swappedDisks map[string]swappedDisk
 	// majorityLostSeq is the event at which a majority of voters lost their disks, or 0.
 	majorityLostSeq uint64
@@ -65,11 +64,10 @@ type singleHistoryChecker struct {
 	// clusterID is the first cluster ID reported, and clusterIDReporter is the member that reported it.
 	clusterID, clusterIDReporter string
 	clusterIDSeq                 uint64
-	// termsByIndex holds the term of every entry.
-	termsByIndex        map[uint64]entryTerm
-	lastEntry           history.Entry
-	lastEntrySeq        uint64
-	firstAppliedEntries []firstAppliedEntry
+	termsByIndex                 map[uint64]entryTerm
+	lastEntry                    history.Entry
+	lastEntrySeq                 uint64
+	firstAppliedEntries          []firstAppliedEntry
 }
 
 type swappedDisk struct {
@@ -79,7 +77,6 @@ type swappedDisk struct {
 
 type entryTerm struct{ seq, term uint64 }
 
-// firstAppliedEntry is the first entry that a process applied.
 type firstAppliedEntry struct {
 	seq uint64
 	history.Participation
@@ -94,7 +91,6 @@ func (s *singleHistoryChecker) recordDiskSwap(seq uint64, e history.DiskSwap) {
 	s.updateMajorityLost(seq)
 }
 
-// updateMajorityLost records whether a majority of voters have lost their disks.
 func (s *singleHistoryChecker) updateMajorityLost(seq uint64) {
 	lostCount := 0
 	for _, name := range s.membership.Voters {
@@ -179,7 +175,6 @@ func (s *singleHistoryChecker) checkEntry(seq uint64, e history.Entry) {
 	}
 }
 
-// checkAppliedEntry checks that an applied entry matches the committed log.
 func (s *singleHistoryChecker) checkAppliedEntry(applied firstAppliedEntry) {
 	if committed, known := s.termsByIndex[applied.Index]; known && slices.Contains(s.allNodes, applied.Name) {
 		s.countCheck()

@@ -7,7 +7,6 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// buildThreeNodeHistory returns a run in which three nodes have joined the cluster.
 func buildThreeNodeHistory(t *testing.T) *historyBuilder {
 	t.Helper()
 	r := newHistoryBuilder(t, func(h *history.Header) { h.Nodes = []string{"n1", "n2", "n3"} })

@@ -56,10 +56,9 @@ func (w *watchChecker) collectChanges(log *history.Log) {
 type watchChecker struct {
 	Assessment
 	// changes holds all changes of the log, ordered by position.
-	changes  []recordedChange
-	watchers map[string]*watchState
-	acls     *aclHistory
-	// healedAt is the start of PhaseHealed.
+	changes       []recordedChange
+	watchers      map[string]*watchState
+	acls          *aclHistory
 	healedAt      time.Duration
 	healedClients []string
 }
@@ -151,7 +150,6 @@ func (w *watchChecker) wasAlwaysReadable(watch *watchState, c history.Change, to
 	return c.Kind == history.ChangeLeadershipBegan || w.acls.wasAlwaysReadable(watch.client, c.Path, c.Position.Index, toSeq)
 }
 
-// matchesChange reports whether c matches the watch's path filter.
 func (s *watchState) matchesChange(c history.Change) bool {
 	switch {
 	case s.prefix == "/" || s.prefix == "":

@@ -8,7 +8,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// endProcessWatches discards a process's watches when it exits.
 func (w *watchChecker) endProcessWatches(e history.Process) {
 	if e.Transition == history.ProcessPaused || e.Transition == history.ProcessResumed {
 		return

@@ -9,7 +9,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// commandCall is a command with its arguments.
 type commandCall struct {
 	changeSet *ChangeSet
 	dbPath    string

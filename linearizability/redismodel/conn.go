@@ -18,7 +18,6 @@ type Conn struct {
 	watchedKeys        []watchedKey
 }
 
-// watchedKey is the key state observed by WATCH.
 type watchedKey struct {
 	path           string
 	state          history.KeyState
@@ -40,7 +39,6 @@ func AccessedPaths(db string, program []history.RedisStatement) (paths []string)
 	return slices.Compact(paths)
 }
 
-// selectedDBAfter returns the database that is selected after s runs.
 func selectedDBAfter(db string, s history.RedisStatement) string {
 	if number, isSelect := strings.CutPrefix(s.Command, "SELECT "); isSelect {
 		return path.Dir(db) + "/" + number

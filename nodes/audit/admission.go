@@ -27,19 +27,15 @@ const (
 
 var rejectionRateLimit = ratelimit.Limit{PerSecond: 1 / rejectionRecordInterval.Seconds(), Burst: rejectionRecordBurst}
 
-// minGapRecordInterval is the minimum interval between gap records for an account.
 const minGapRecordInterval = time.Second
 
-// admissionControl decides which records to buffer and counts the ones it drops.
 type admissionControl struct {
 	// eventsByAccount counts the events buffered per account since the buffer became half full.
-	eventsByAccount map[QuotaAccount]int64
-	// rejectionBuckets rate-limits rejection records per account.
+	eventsByAccount  map[QuotaAccount]int64
 	rejectionBuckets map[QuotaAccount]*ratelimit.TokenBucket
 	lastRejectionAt  time.Time
-	// pendingGaps holds the pending gap record for each account that has dropped records.
-	pendingGaps  map[QuotaAccount]*Record
-	droppedCount uint64
+	pendingGaps      map[QuotaAccount]*Record
+	droppedCount     uint64
 }
 
 // tryAdmit reports whether the account can add an event to a buffer that already holds count events.

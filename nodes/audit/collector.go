@@ -38,9 +38,8 @@ type Collector struct {
 	// lastLoggedEventPosition is the position of the last event logged before the restart. It prevents duplicates when the
 	// replica replays entries.
 	lastLoggedEventPosition engine.Position
-	// appliedIndex is the index of the last log entry that the collector has processed.
-	appliedIndex      uint64
-	lastLocalPosition Position
+	appliedIndex            uint64
+	lastLocalPosition       Position
 	// currentACL is compared with the next ACL to describe what changed.
 	currentACL       authz.ACL
 	wallClockMap     replica.WallClockMap

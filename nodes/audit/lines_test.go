@@ -24,7 +24,6 @@ var updateGolden = flag.Bool("update", false, "write testdata anew")
 // baseWallTime is the leader's wall clock time at log time zero.
 var baseWallTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// testReplica is a replica with an audit log in memory.
 type testReplica struct {
 	t            *testing.T
 	replica      *replica.Replica

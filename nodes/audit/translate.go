@@ -17,7 +17,6 @@ type EventTranslator struct {
 	pendingRevocations map[engine.Token]pendingRevocation
 }
 
-// pendingRevocation records the operator and origin of a revocation request.
 type pendingRevocation struct {
 	revoker       *engine.Revoker
 	requestOrigin *replica.CommandOrigin

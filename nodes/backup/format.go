@@ -166,7 +166,6 @@ func readAndVerify(r io.Reader, read func(Header, io.Reader) error) (Header, err
 	}
 }
 
-// errorTrackingReader wraps a reader and remembers any error other than io.EOF.
 type errorTrackingReader struct {
 	io.Reader
 	err error

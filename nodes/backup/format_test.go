@@ -15,7 +15,6 @@ import (
 	"lockstep/engine"
 )
 
-// newSmallBackup returns a backup with one lock, and its header.
 func newSmallBackup(tb testing.TB) ([]byte, Header) {
 	tb.Helper()
 	e := engine.New(engine.DefaultConfig(1))
@@ -112,7 +111,6 @@ func TestPreReleaseBackupsAreRejected(t *testing.T) {
 	require.ErrorContains(t, err, "restore it with that build")
 }
 
-// newerVersionImage is a state written by a newer version.
 type newerVersionImage struct{}
 
 func (newerVersionImage) WriteSnapshot(w io.Writer) error {

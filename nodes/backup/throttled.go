@@ -10,7 +10,6 @@ import (
 	"lockstep/nodes/snapshotfile"
 )
 
-// encodeTimeSlice is how long encoding runs between pauses.
 const encodeTimeSlice = time.Millisecond
 
 // ThrottleStateImage wraps image so that writing it uses at most a third of a CPU.

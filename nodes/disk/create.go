@@ -104,13 +104,11 @@ func RollBackReplace(directory string) error {
 	return errors.Join(os.Remove(old), SyncDir(directory))
 }
 
-// hasStagingDir reports whether the directory has an unfinished Create or Replace.
 func hasStagingDir(directory string) bool {
 	_, err := os.Lstat(filepath.Join(directory, stagingDir))
 	return err == nil
 }
 
-// writeStagingDir writes the new contents to the staging directory.
 func writeStagingDir(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) error {
 	target := cfg.Directory
 	cfg.Directory = filepath.Join(target, stagingDir)
@@ -127,7 +125,6 @@ func writeStagingDir(cfg Config, logger *slog.Logger, fill func(raftwire.Stores)
 	return copyOwnership(target, cfg.Directory)
 }
 
-// commitStagingDir moves the staged contents into place.
 func commitStagingDir(directory string) error {
 	from := filepath.Join(directory, stagingDir)
 	for _, name := range dataDirEntries() {

@@ -21,7 +21,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// faultyFiles simulates a disk that becomes full or fails.
 type faultyFiles struct {
 	types.VFS
 	createErr, writeErr, syncErr atomic.Pointer[error]

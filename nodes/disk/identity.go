@@ -15,7 +15,6 @@ import (
 	"lockstep/internal/configfile"
 )
 
-// identityRecord is the content of the identity file.
 type identityRecord struct {
 	Format int `json:"format"`
 	Identity
@@ -89,7 +88,6 @@ func checkOrWriteIdentity(directory string, want Identity) (Identity, error) {
 	return have, nil
 }
 
-// writeIdentity writes the identity of a new directory.
 func writeIdentity(directory string, identity Identity) (Identity, error) {
 	if hasStagingDir(directory) { // an empty node could bootstrap a new cluster and reissue old tokens
 		return Identity{}, fmt.Errorf("%w: a restore or recovery of %s is in progress or was interrupted: run the same command again; "+

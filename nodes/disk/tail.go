@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// tailSegmentKey is the key of the tailSegmentRecord in the stable store.
 const tailSegmentKey = "disk/tail"
 
 // tailSegmentRecord identifies the newest segment that may contain acknowledged entries. raft-wal
@@ -27,7 +26,6 @@ type tailSegmentRecord struct {
 	Size int64  `json:"size"`
 }
 
-// saveTailSegment stores the tailSegmentRecord of a segment that has been synced.
 func saveTailSegment(meta types.MetaStore, f *trackedFile) error {
 	if err := SyncDir(filepath.Dir(f.path)); err != nil {
 		return err

@@ -25,15 +25,13 @@ type requiredFileTracker struct {
 	stores.Files
 	metaStore types.MetaStore
 
-	mu sync.Mutex
-	// permanentFiles lists the fixed files and subdirectories of the data directory.
+	mu             sync.Mutex
 	permanentFiles []*trackedFile
 	segmentsByName map[string]*trackedFile
 	// newestSnapshot may be nil. Older snapshots are not needed for a restart.
 	newestSnapshot *trackedFile
 }
 
-// trackedFile pairs a path with the file that it is expected to refer to.
 type trackedFile struct {
 	path      string
 	info      fs.FileInfo

@@ -14,7 +14,6 @@ type FairSemaphore struct {
 	waitQueues []waitQueue
 }
 
-// waitQueue holds one principal's waiters in arrival order.
 type waitQueue struct {
 	principal string
 	waiters   []chan struct{}

@@ -13,7 +13,6 @@ import (
 // least half of the voters have accepted its process. Each voter accepts one process per disk at a time,
 // and every quorum includes one of them.
 
-// addressCheckState is a node's progress in confirming its advertised address.
 type addressCheckState int
 
 const (
@@ -117,7 +116,6 @@ func (ma *Manager) includesHalfOfVoters(handshakes map[string]*lockstepv1.PeerHa
 	return 2*unmovedVoters >= countVoters(members)
 }
 
-// unconfirmedAddressProblem explains what a node with an unconfirmed address is waiting for.
 func (ma *Manager) unconfirmedAddressProblem() *lockstepv1.Problem {
 	return transientProblem("%[1]s advertises %[3]s but is stored as %[2]s, so its disk may be a copy; "+
 		"it is waiting for %[4]d of the other voters to accept it: if it is a copy or was left behind in a move, stop it; "+

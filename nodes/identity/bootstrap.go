@@ -175,7 +175,6 @@ func sameNodesAndAddresses(theirs []*lockstepv1.HandshakeMember, mine []initialM
 	})
 }
 
-// formatMembers formats a member list as in a configuration file.
 func formatMembers(members []*lockstepv1.HandshakeMember) string {
 	if len(members) == 0 {
 		return "none"

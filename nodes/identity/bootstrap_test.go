@@ -8,7 +8,6 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// initClusterWith asks n to create the cluster while the given nodes are reachable.
 func (n *testNode) initClusterWith(reachable ...*testNode) *lockstepv1.Problem {
 	probed := make(map[string]*lockstepv1.PeerHandshake)
 	for _, other := range reachable {

@@ -47,7 +47,6 @@ func errorFromProblem(p *lockstepv1.Problem) error {
 	return errors.New(p.GetDetail())
 }
 
-// diskDisabledError returns the ErrDiskDisabled for a disk that has been disabled.
 func (i diskIdentity) diskDisabledError() error {
 	if i.RolledBack {
 		return detailedError{ErrDiskRolledBack, i.DisabledReason}

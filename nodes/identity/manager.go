@@ -23,7 +23,6 @@ import (
 // a majority. If it proceeds, it can miss a disk rollback that only an unreachable voter knows about.
 const awaitAllVotersTimeout = 2 * time.Second
 
-// logRepeatInterval is the interval between repeats of the same log message.
 const logRepeatInterval = time.Minute
 
 // Config configures a Manager.
@@ -84,8 +83,7 @@ type Manager struct {
 	// formerAddress does not change after Open. See FormerAddress.
 	formerAddress string
 	// saveMu serializes writes of peerDiskStates to disk. It must be acquired while holding mu.
-	saveMu sync.Mutex
-	// addressChangeCh is signaled when a peer requests an address change.
+	saveMu          sync.Mutex
 	addressChangeCh chan struct{}
 
 	mu                  sync.Mutex
@@ -286,7 +284,6 @@ func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 	return nil
 }
 
-// acceptedHandshakes returns the handshakes of the members that this process has accepted.
 func (ma *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
 	members, accepted := ma.knownMembers(), make(map[string]*lockstepv1.PeerHandshake)
 	for node, isAccepted := range ma.acceptedPeers {

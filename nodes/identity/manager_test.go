@@ -70,7 +70,6 @@ func (d *fakeDisk) clone() *fakeDisk {
 	return &other
 }
 
-// testNode is a node that runs on a disk.
 type testNode struct {
 	*Manager
 	nodeID     string
@@ -126,7 +125,6 @@ func (n *testNode) receiveHandshake(from string, hs *lockstepv1.PeerHandshake, o
 	return n.AdmitPeer(from, hs)
 }
 
-// startCluster returns three nodes that have just formed a cluster.
 func startCluster(t *testing.T) (n1, n2, n3 *testNode) {
 	t.Helper()
 	n1, n2, n3 = mustStartNode(t, "n1", nil), mustStartNode(t, "n2", nil), mustStartNode(t, "n3", nil)

@@ -40,7 +40,6 @@ func awaitingInitProblem(node, cluster string) *lockstepv1.Problem {
 		"otherwise mount the data volume, start the other nodes, or restore a backup", node, cluster)
 }
 
-// clusterExistsProblem rejects a request to create a cluster.
 func clusterExistsProblem(cluster, node string) *lockstepv1.Problem {
 	return notJoinedProblem("cluster %q already exists on %s; see `lockstep status`", cluster, node)
 }
@@ -55,7 +54,6 @@ func wipedDiskProblem(node, cluster string) *lockstepv1.Problem {
 		node, cluster, node, node)
 }
 
-// staleDiskMessage reports that the disk is a stale copy and is missing acknowledged data.
 func staleDiskMessage(node string) string {
 	return fmt.Sprintf("the disk on %[1]s is missing data that the node has acknowledged: "+
 		"either it is an old copy, or a clone of the node has been started: %[2]s", node, raftwire.ReplaceDiskAdvice(node))
@@ -75,7 +73,6 @@ func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
 		node, cluster, node)
 }
 
-// unconfirmedMemberProblem reports that a peer's claim to be a member has not been confirmed yet.
 func (ma *Manager) unconfirmedMemberProblem(node string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityMemberNotYetConfirmed)
 	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership",
@@ -98,7 +95,6 @@ func formatMemberNames(members []*lockstepv1.HandshakeMember) string {
 	return strings.Join(all, ", ")
 }
 
-// foreignClusterProblem reports that the two disks belong to different clusters.
 func (ma *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityRejectedForeignCluster)
 	return notJoinedProblem("%s and %s belong to two clusters that are both called %q (%s and %s): "+

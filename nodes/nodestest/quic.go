@@ -42,7 +42,6 @@ func (c *Cluster) addHost(name string, id simnet.Identity) *simnet.Host {
 	return c.net.AddHostWithSpec(machine)
 }
 
-// newHostNetwork returns the transport for a new process on the given host.
 func (c *Cluster) newHostNetwork(host *simnet.Host, id simnet.Identity) transport.Network {
 	if c.cfg.Transport == "" {
 		return host

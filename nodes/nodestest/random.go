@@ -124,7 +124,6 @@ func (r *RequestGenerator) fillFields(m protoreflect.Message, depth int) {
 	}
 }
 
-// maxMessageDepth limits the nesting of recursive messages.
 const maxMessageDepth = 4
 
 func (r *RequestGenerator) setField(m protoreflect.Message, field protoreflect.FieldDescriptor, depth int) {

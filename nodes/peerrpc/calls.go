@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	// sendQueueBytes is the size of the send queue for each peer.
 	sendQueueBytes = 256 << 10
 	// largeReplyQueueLimit is the queue length above which large replies are rejected, to leave space for quorum
 	// checks on the same stream.
@@ -219,7 +218,6 @@ func (s *peerStream) openAndReadReplies() error {
 	}
 }
 
-// serveStream handles an inbound request stream.
 func (e *Endpoint) serveStream(ctx context.Context, in *peers.InboundStream) {
 	defer in.Stream.Reset()
 	writer := transport.NewFrameWriter(in.Stream, sendQueueBytes)
@@ -243,7 +241,6 @@ func (e *Endpoint) serveStream(ctx context.Context, in *peers.InboundStream) {
 	}
 }
 
-// replySender sends the reply to one request.
 type replySender struct {
 	stream    transport.Stream
 	writer    *transport.FrameWriter

@@ -21,7 +21,6 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// testNode both sends and serves peer requests.
 type testNode struct {
 	peers       *peers.Manager
 	endpoint    *peerrpc.Endpoint
@@ -113,7 +112,6 @@ func newHistoryRequest() *lockstepv1.PeerRequest {
 	return &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: &lockstepv1.ListHistory{}}}
 }
 
-// sendRequest sends a request and returns the channel that receives its reply.
 func sendRequest(a *testNode, to string, q *lockstepv1.PeerRequest) <-chan *lockstepv1.PeerReply {
 	replies := make(chan *lockstepv1.PeerReply, 2)
 	a.endpoint.SendRequest(to, q, func(r *lockstepv1.PeerReply) { replies <- r })

@@ -100,7 +100,6 @@ func (a *streamAcceptor) chargeNewStream(now time.Time) time.Duration {
 	return max(shortLivedStreamRateLimit.RefillTime(-left), a.usageAccount.ChargeOverheadBytes(streamOverheadBytes, now))
 }
 
-// releaseStream frees a stream's resources.
 func (a *streamAcceptor) releaseStream(in *InboundStream, startedAt time.Time) {
 	if in.UsageAccount != nil && in.FrameReader != nil {
 		in.FrameReader.ReleaseBuffer()

@@ -7,7 +7,6 @@ import (
 	"lockstep/transport"
 )
 
-// maxSeenCredentials is the maximum number of entries in each of the two seenCredentials maps.
 const maxSeenCredentials = 4096
 
 // Credential identifies a certificate or password, using fields from transport.Peer.

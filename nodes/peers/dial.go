@@ -12,7 +12,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// runDialLoop keeps the link connected until ctx is canceled.
 func (l *peerLink) runDialLoop(ctx context.Context) {
 	backoff := time.Duration(0)
 	for ctx.Err() == nil {

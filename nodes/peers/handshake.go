@@ -48,7 +48,6 @@ func (l *peerLink) performHandshake(ctx context.Context, conn transport.Conn) er
 	return nil
 }
 
-// exchangeHandshakes sends a handshake and reads the response.
 func (m *Manager) exchangeHandshakes(
 	ctx context.Context, conn transport.Conn, node string, handshake *lockstepv1.PeerHandshake,
 ) (*lockstepv1.Welcome, error) {
@@ -272,7 +271,6 @@ func (m *Manager) ProbeNodesWithTimeout(
 	return responses
 }
 
-// withTimeout returns a context that is canceled after d on the node's clock.
 func (m *Manager) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return clocks.WithTimeout(ctx, m.deps.Clocks.Mono, d, context.Canceled)
 }

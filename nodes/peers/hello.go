@@ -37,7 +37,6 @@ func writeMessage(stream transport.Stream, m proto.Message) error {
 	return err
 }
 
-// newHello builds the Hello for an outgoing stream.
 func (m *Manager) newHello(node string, kind lockstepv1.Hello_Kind, hello *lockstepv1.Hello) *lockstepv1.Hello {
 	full := new(lockstepv1.Hello)
 	if hello != nil {
@@ -53,7 +52,6 @@ func (m *Manager) newHello(node string, kind lockstepv1.Hello_Kind, hello *locks
 	return full
 }
 
-// versionMismatchAdvice returns a hint for resolving a protocol version mismatch.
 func versionMismatchAdvice(hello *lockstepv1.Hello) string {
 	switch {
 	case hello.GetKind() == lockstepv1.Hello_KIND_CLIENT && hello.GetVersion() < ProtocolVersion:
@@ -65,7 +63,6 @@ func versionMismatchAdvice(hello *lockstepv1.Hello) string {
 	}
 }
 
-// checkHello validates a Hello and returns a problem if the stream must be rejected.
 func (m *Manager) checkHello(peer transport.Peer, hello *lockstepv1.Hello, purpose transport.StreamPurpose) *lockstepv1.Problem {
 	if hello.GetVersion() != ProtocolVersion {
 		return newProblem(lockstepv1.Code_CODE_INCOMPATIBLE_VERSION,

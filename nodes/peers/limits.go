@@ -22,15 +22,13 @@ const (
 	// maxRejectedDrainBytes is the maximum number of bytes to drain from a rejected stream while the peer reads
 	// the rejection.
 	maxRejectedDrainBytes = 64 << 10
-	// helloTimeout is how long to wait for the Hello on a new stream.
-	helloTimeout = 5 * time.Second
+	helloTimeout          = 5 * time.Second
 	// maxNonMemberStreams and nonMemberConnTimeout are the maximum number of streams and the maximum lifetime of a
 	// connection from a revoked or non-member node.
 	maxNonMemberStreams, nonMemberConnTimeout = 8, 2 * helloTimeout
 	// MaxRedialInterval is the longest time between two attempts to connect to a member.
 	MaxRedialInterval = dialTimeout + maxBackoff
-	// dialTimeout is the timeout for one connection attempt.
-	dialTimeout = 2 * time.Second
+	dialTimeout       = 2 * time.Second
 	// minBackoff and maxBackoff bound the pause between attempts. The pause doubles with each
 	// failure, and jitter shortens it by up to half.
 	minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
@@ -38,11 +36,9 @@ const (
 	partialFrameTimeout = 30 * time.Second
 	// streamRejectionDelay is how long to stop accepting streams after a client exceeds its stream limit.
 	streamRejectionDelay = 100 * time.Millisecond
-	// rejectionLogInterval is the minimum interval between two log lines about rejections.
 	rejectionLogInterval = time.Second
 )
 
-// maxFrameBytes returns the incoming frame size limit for a stream.
 func maxFrameBytes(kind lockstepv1.Hello_Kind, purpose transport.StreamPurpose) int {
 	if kind == lockstepv1.Hello_KIND_PEER && (purpose == transport.PurposeRaft || purpose == transport.PurposeBulk) {
 		return transport.MaxFrameSize

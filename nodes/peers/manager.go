@@ -33,8 +33,7 @@ type Manager struct {
 	// responses.
 	readerPool, writerPool transport.WorkerPool
 
-	mu sync.Mutex
-	// peerEpochsByCluster maps cluster IDs to the highest epoch reported by peers.
+	mu                  sync.Mutex
 	peerEpochsByCluster map[string]uint64
 	// peersBeingVerified is the set of peers whose member lists are currently being confirmed with other voters.
 	peersBeingVerified map[string]bool
@@ -119,7 +118,6 @@ func (m *Manager) Serve(ctx context.Context, l transport.Listener) error {
 	}
 }
 
-// acceptConn starts serving an incoming connection.
 func (m *Manager) acceptConn(conn transport.Conn) {
 	var account *fairshare.Account
 	if peer := conn.Peer(); peer.Node == "" { // nodes are exempt from connection limits

@@ -22,7 +22,6 @@ import (
 // monoClock runs in virtual time inside a synctest bubble.
 var monoClock = clockwork.NewRealClock()
 
-// testNetwork is a set of Managers on a simulated network.
 type testNetwork struct {
 	t          *testing.T
 	net        *simnet.Net
@@ -130,7 +129,6 @@ func (i *fakeIdentity) RecordRejectionByPeer(reason *lockstepv1.Problem) {
 	i.receivedRejections = append(i.receivedRejections, reason.GetDetail())
 }
 
-// setAllMembers gives each manager the addresses of all others.
 func (n *testNetwork) setAllMembers() {
 	members := make(map[string]string)
 	for name := range n.managers {
@@ -159,7 +157,6 @@ func echoHandler(_ context.Context, in *InboundStream) {
 	}
 }
 
-// roundTrip sends text and returns the response.
 func roundTrip(out *OutboundStream, text string) (string, error) {
 	if _, err := out.Stream.Write(transport.AppendFrame(nil, []byte(text))); err != nil {
 		return "", err

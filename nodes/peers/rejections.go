@@ -57,7 +57,6 @@ const (
 	maxReportedNonMembers   = 1000
 )
 
-// reportNonMember reports a peer that presented a revoked or unknown node certificate.
 func (m *Manager) reportNonMember(peer transport.Peer, rejected *lockstepv1.Problem) {
 	if m.deps.OnNonMemberRejected != nil && m.rejectionTracker.shouldReport(peer.Principal+" at "+peerHost(peer)) {
 		m.deps.OnNonMemberRejected(peer, rejected.GetDetail())

@@ -31,7 +31,6 @@ const allMinutes, allHours fieldBitset = 1<<60 - 1, 1<<24 - 1
 func (b fieldBitset) has(value int) bool      { return b&(1<<value) != 0 }
 func (b fieldBitset) hasMultipleValues() bool { return b&(b-1) != 0 }
 
-// cronSchedule is a parsed expression.
 type cronSchedule struct {
 	minutes, hours, days, months, weekdays fieldBitset
 	// firesInRepeatedHour is set if the schedule keeps firing during an hour repeated by DST, like

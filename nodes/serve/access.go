@@ -37,7 +37,6 @@ func (s *Server) updateACLCache(e *engine.Engine) {
 	}
 }
 
-// cachedACL is an access control list with its version.
 type cachedACL struct {
 	authz.ACL
 	revocationIndex authz.RevocationIndex
@@ -96,7 +95,6 @@ type cachedAccess struct {
 	revocationErr error
 }
 
-// currentAccess returns the current permissions and the quota of the client's principal.
 func (c *clientConn) currentAccess(s *Server) cachedAccess {
 	list := s.ACL()
 	if list == nil {
@@ -120,7 +118,6 @@ func effectiveQuota(list *authz.ACL, principal string) authz.Quota {
 	return quota
 }
 
-// permissions returns the current permissions of the client's principal.
 func (c *clientConn) permissions(s *Server) *authz.PrincipalAccess {
 	return c.currentAccess(s).permissions
 }

@@ -21,7 +21,6 @@ func (re *request) tryLockStats(path string) *lockstepv1.Attempts {
 	return &lockstepv1.Attempts{Granted: c.Granted, Rejected: c.Rejected, RejectedSinceNs: uint64(c.RejectionStreakStart)}
 }
 
-// countTryLocks counts the grants and failed try-lock requests in a log entry.
 func (s *Server) countTryLocks(e *engine.Engine, a *replica.AppliedEntry) {
 	s.tryLockTracker.RecordEvents(a.Outcome.Events)
 	for i, result := range a.Outcome.Results {
@@ -55,13 +54,11 @@ func findContestedLock(first engine.LockRequest, others []engine.LockRequest, ho
 	return first
 }
 
-// keyBitmap is a bitmap indexed by a key's position in the request.
 type keyBitmap [engine.MaxKeysPerRequest / 8]byte
 
 func (b *keyBitmap) set(i int)      { b[i/8] |= 1 << (i % 8) }
 func (b *keyBitmap) has(i int) bool { return b[i/8]&(1<<(i%8)) != 0 }
 
-// attemptedKeys returns the set of keys that the request is trying to acquire.
 func attemptedKeys(m *lockstepv1.ChangeKeys) (bits keyBitmap) {
 	for i, k := range m.GetKeys() {
 		if k.GetIsAcquireAttempt() && i < engine.MaxKeysPerRequest { // the request may be invalid

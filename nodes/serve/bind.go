@@ -106,7 +106,6 @@ func (re *request) bindAndSubscribe(e *engine.Engine, id engine.SessionID, respo
 	re.sendInOrder(response)
 }
 
-// positionAfterEntry returns the position after all events of an entry.
 func positionAfterEntry(index uint64) engine.Position {
 	return engine.Position{Index: index, Ordinal: ^uint32(0)}
 }

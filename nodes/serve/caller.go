@@ -36,7 +36,6 @@ type Caller struct {
 	// pendingThrottleDelay is how long pauseIfOverLimit sleeps. It is set when the client exceeds a
 	// limit.
 	pendingThrottleDelay time.Duration
-	// limitViolationStreak counts consecutive over-limit requests from a relayed client.
 	limitViolationStreak int
 	// pendingReadSem is a semaphore for pending reads and heartbeat batches. largeReplyMu is held while a
 	// large reply is prepared.

@@ -56,7 +56,6 @@ func checkTextField(name, text string, limit int) error {
 	return nil
 }
 
-// checkRandomIDLength checks that text is long enough to be a unique ID.
 func checkRandomIDLength(name, text string) error {
 	if len(text) < minSecretBytes || len(text) > maxLeaseSecretBytes {
 		return fmt.Errorf("invalid %s length %d: must be %d to %d random bytes", name, len(text), minSecretBytes, maxLeaseSecretBytes)

@@ -14,7 +14,6 @@ import (
 	"lockstep/engine"
 )
 
-// fullyPopulatedRequests returns a valid request of each type with all string fields set.
 func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 	h := &lockstepv1.RequestHeader{Session: 1, Sequence: 1}
 	secret, whatever := make([]byte, minSecretBytes), int64(-1)
@@ -202,7 +201,6 @@ func isStringOrBytesField(field protoreflect.FieldDescriptor) bool {
 	return field.Kind() == protoreflect.StringKind || field.Kind() == protoreflect.BytesKind
 }
 
-// collectTextFields returns the names of all string fields in a message.
 func collectTextFields(m protoreflect.MessageDescriptor, all map[protoreflect.FullName]bool) map[protoreflect.FullName]bool {
 	for i := range m.Fields().Len() {
 		switch field := m.Fields().Get(i); {
@@ -216,7 +214,6 @@ func collectTextFields(m protoreflect.MessageDescriptor, all map[protoreflect.Fu
 	return all
 }
 
-// forEachTextField calls f for each populated string field in a message.
 func forEachTextField(m protoreflect.Message, f func(field protoreflect.FieldDescriptor, old string, set func(string))) {
 	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {

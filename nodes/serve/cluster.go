@@ -74,7 +74,6 @@ func (s *Server) refreshStatusCache() {
 	cache.refreshDoneCh = nil
 }
 
-// fetchMemberStatuses fetches the status of all members, waiting up to peerStatusTimeout.
 func (s *Server) fetchMemberStatuses() *lockstepv1.Cluster {
 	timeoutCh := make(chan struct{})
 	timer := s.clocks.Mono.AfterFunc(s.peerStatusTimeout(), func() { close(timeoutCh) })

@@ -29,23 +29,20 @@ type connKey struct {
 // Only the leader verifies secrets and stores bindings, and they are discarded when it loses
 // leadership. A relaying node does not track them.
 type clientConn struct {
-	key       connKey
-	localID   uint64 // connection ID sent to the leader when relaying requests
-	isRelayed bool
-	// usageAccount tracks the principal's resource usage.
+	key          connKey
+	localID      uint64 // connection ID sent to the leader when relaying requests
+	isRelayed    bool
 	usageAccount *fairshare.Account
-	// peer holds the client's address and certificate details.
-	peer transport.Peer
+	peer         transport.Peer
 
 	mu sync.Mutex
 	// leadershipAtBind identifies the leader term for which the bindings are valid.
 	leadershipAtBind *leadership.Leadership
 	boundSessions    map[engine.SessionID]*sessionBinding
-	// pruneThreshold is the number of bindings that triggers the next sweep for closed sessions.
-	pruneThreshold int
-	removed        bool
-	requestRate    movingRate
-	streamCount    int // guarded by connRegistry.mu
+	pruneThreshold   int
+	removed          bool
+	requestRate      movingRate
+	streamCount      int // guarded by connRegistry.mu
 
 	cleanupOnce sync.Once
 	accessCache atomic.Pointer[cachedAccess]
@@ -88,7 +85,6 @@ func (c *clientConn) bindSession(e *engine.Engine, current *leadership.Leadershi
 	}
 }
 
-// isSessionBound reports whether the client has bound the session during the given leadership term.
 func (c *clientConn) isSessionBound(current *leadership.Leadership, id engine.SessionID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,7 +112,6 @@ func (c *clientConn) sessionRequestRate(id engine.SessionID, now time.Time) floa
 	return 0
 }
 
-// connRegistry holds the client connections with open streams.
 type connRegistry struct {
 	mu         sync.Mutex
 	openConns  map[connKey]*clientConn
@@ -151,7 +146,6 @@ func (r *connRegistry) unrefConn(c *clientConn) {
 	}
 }
 
-// removeIfUnused removes a client connection that has closed.
 func (r *connRegistry) removeIfUnused(c *clientConn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -100,7 +100,6 @@ func (s *Server) OnLeaderChange() {
 	}
 }
 
-// registerRelay registers a relay to be closed when the leader changes.
 func (s *Server) registerRelay(r *leaderRelay) {
 	s.mu.Lock()
 	s.leaderRelays[r] = struct{}{}

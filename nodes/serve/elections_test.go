@@ -12,7 +12,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// fakeLeaderRaft is a fake Raft whose leader can be changed by the test.
 type fakeLeaderRaft struct {
 	Raft
 	leader string
@@ -29,7 +28,6 @@ func (r *fakeLeaderRaft) Leader() (node, address string) {
 	return leader, ""
 }
 
-// joinedClusterStub is a node that has joined its cluster.
 type joinedClusterStub struct{ ClusterInfo }
 
 func (joinedClusterStub) NotReadyReason() error { return nil }

@@ -48,14 +48,11 @@ var (
 	errQueueTimeout = &ProblemError{&lockstepv1.Problem{
 		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "the request timed out in the queue and was not executed; send fewer requests",
 	}}
-	// errSlowReader disconnects a client that sends requests faster than it reads responses.
-	errSlowReader = errors.New("client is reading responses too slowly")
-	// errTooManyLimitViolations disconnects a relayed client that keeps exceeding its limits.
+	errSlowReader             = errors.New("client is reading responses too slowly")
 	errTooManyLimitViolations = errors.New("client repeatedly exceeded its limits without backing off")
 	errRelayClosed            = errors.New("lost connection to the leader")
 	errReadIndexTooSlow       = errors.New("checking with the leader took longer than the staleness limit")
-	// errLeadershipLost fails reads and closes callers when this node loses leadership.
-	errLeadershipLost = errors.New("this node is no longer the leader")
+	errLeadershipLost         = errors.New("this node is no longer the leader")
 )
 
 // errSendBufferFull wraps errSlowReader. It means that the caller's send buffer is full, as opposed to the

@@ -68,7 +68,6 @@ func explainLock(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Explanation{Explanation: out}})
 }
 
-// collectLockDetails gathers the input for describe.Lock.
 func (re *request) collectLockDetails(
 	x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks,
 ) describe.LockDetails {

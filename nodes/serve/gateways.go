@@ -13,7 +13,6 @@ import (
 
 // The methods in this file let a gateway charge a Caller for the memory and CPU time used outside HandleRequest.
 
-// encodeCostPerByte estimates the CPU time to encode one byte of JSON.
 const encodeCostPerByte = 20 * time.Nanosecond
 
 // PreAuthorize lets a gateway reject a request before reading its body. name is the ClientFrame field name,

@@ -20,13 +20,11 @@ const (
 
 const minRTTProbeInterval = time.Second
 
-// statusMeasurements caches the values that a node measures for its status.
 type statusMeasurements struct {
 	mu                sync.Mutex
 	rttProbeStartedAt time.Time
 	rttProbeDoneCh    chan struct{}
-	// rttByVoter holds the latest round-trip time to each reachable voter.
-	rttByVoter map[string]time.Duration
+	rttByVoter        map[string]time.Duration
 	// auditRecordsLost is the count at the last check, and lastAuditLossAt is when it last changed.
 	auditRecordsLost uint64
 	lastAuditLossAt  time.Time
@@ -133,8 +131,6 @@ func (m *statusMeasurements) recordRoundTrip(node string, took time.Duration) {
 	m.rttByVoter[node] = took
 }
 
-// addHealthToStatus adds problems, split brains, the free disk space, lost audit records and
-// round-trip times to a status.
 func (s *Server) addHealthToStatus(st *lockstepv1.Status) {
 	for _, f := range s.splitBrainMonitor.Findings() {
 		st.SplitBrain = append(st.SplitBrain, &lockstepv1.SplitBrain{Kind: string(f.Kind), Node: f.Node, Detail: f.Detail})

@@ -39,7 +39,6 @@ func (re *request) isPing() bool {
 	return re.spec.costClass == costHeartbeat && len(re.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
-// handleHeartbeats processes a batch of heartbeats and replies once all of them have a result.
 func handleHeartbeats(q *request) {
 	if q.isPing() {
 		q.reply(heartbeatReplyFrame(&lockstepv1.HeartbeatReply{}))
@@ -73,7 +72,6 @@ func heartbeatReplyFrame(reply *lockstepv1.HeartbeatReply) *lockstepv1.NodeFrame
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: reply}}
 }
 
-// heartbeatBatch collects the results of the heartbeats in one request.
 type heartbeatBatch struct {
 	*request
 	results []*lockstepv1.HeartbeatResult

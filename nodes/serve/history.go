@@ -21,7 +21,6 @@ import (
 // historySearchTimeout is the time limit for searching other nodes' audit logs. Clients can request a shorter one.
 const historySearchTimeout = 4 * time.Second
 
-// writeAuditRecord writes a node-local audit record.
 func (s *Server) writeAuditRecord(r audit.Record) {
 	if s.auditLog != nil {
 		s.auditLog.AddRecord(r)
@@ -36,7 +35,6 @@ func (s *Server) AuditRecordsLost() uint64 {
 	return s.auditLog.LostRecords()
 }
 
-// auditIfForbidden audits rejections caused by wrong credentials or missing permissions.
 func (re *request) auditIfForbidden(rejected *engine.Rejected) {
 	if rejected.Reason != engine.ReasonWrongCredential && rejected.Reason != engine.ReasonForbidden {
 		return
@@ -88,7 +86,6 @@ func (s *Server) checkACLLoaded() *lockstepv1.Problem {
 		"because it has not reached a leader since it started; try another node, or read the audit log files directly")
 }
 
-// auditSearchResult is one node's response.
 type auditSearchResult struct {
 	node       string
 	matches    audit.SearchResult
@@ -219,7 +216,6 @@ func (s *Server) SearchHistory(ctx context.Context, m *lockstepv1.ListHistory, d
 	}()
 }
 
-// formatMemberChange formats a membership change for the audit log.
 func formatMemberChange(c *lockstepv1.ChangeMember) string {
 	change := strings.ToLower(strings.TrimPrefix(c.GetChange().String(), "CHANGE_"))
 	if from := cmp.Or(c.GetReplacedNode(), c.GetExpectedLeader()); from != "" {

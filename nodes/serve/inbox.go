@@ -26,7 +26,6 @@ type gatewayInbox struct {
 	eventArrivedCh chan struct{}
 	// onQueueResize is called with the change in bytes whenever the event queue grows or shrinks.
 	onQueueResize func(change int)
-	// ignoresEvents is set by Caller.IgnoreEvents.
 	ignoresEvents bool
 	// queueTimeout is how long a request can wait to be submitted before it is rejected. Zero means no limit.
 	queueTimeout time.Duration
@@ -143,7 +142,6 @@ func (in *gatewayInbox) popEvent() *lockstepv1.NodeFrame {
 	return events
 }
 
-// discardEvents discards the queued events after the caller is closed.
 func (in *gatewayInbox) discardEvents() {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -30,7 +30,6 @@ type keyWaitQueueTable struct {
 	byPath map[string]*keyWaitQueue
 }
 
-// keyWaitQueue holds the attempts waiting for one key.
 type keyWaitQueue struct {
 	// inFlightChange is the latest proposed change of the key, or nil once its outcome is known.
 	// Other changes wait on its doneCh.
@@ -96,7 +95,6 @@ func (qs *keyWaitQueueTable) finishChange(c *keyChangeRequest, result engine.Res
 	return successors
 }
 
-// handOffIfReleased dequeues the first attempt and appends it to successors, if the change frees the key.
 func (queue *keyWaitQueue) handOffIfReleased(k *engine.KeyChange, successors []*keyChangeRequest) []*keyChangeRequest {
 	if k.Action != engine.KeyDelete || len(queue.waitingAttempts) == 0 {
 		return successors

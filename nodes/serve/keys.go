@@ -28,7 +28,6 @@ func checkChangeKeys(f *lockstepv1.ClientFrame) error {
 	return nil
 }
 
-// keyChangeRequest is an in-flight ChangeKeys request.
 type keyChangeRequest struct {
 	*request
 	keysCommand *engine.ChangeKeys

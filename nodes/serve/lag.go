@@ -11,8 +11,7 @@ import (
 const (
 	// applyTimeResolution is the precision of applyTimeHistory. It bounds the number of samples.
 	applyTimeResolution = 100 * time.Millisecond
-	// lagPollInterval is the pause between a lagging node's checks with the leader.
-	lagPollInterval = 500 * time.Millisecond
+	lagPollInterval     = 500 * time.Millisecond
 	// lagRefreshTimeout is how long RefreshLag waits for the leader. It is well below the usual
 	// probe timeout of 1 s.
 	lagRefreshTimeout = 250 * time.Millisecond
@@ -97,7 +96,6 @@ func (a *applyTimeHistory) pruneSamples(now time.Time) {
 	}
 }
 
-// replicationLagTracker holds what the leader's read indexes have shown about this node.
 type replicationLagTracker struct {
 	mu sync.Mutex
 	// leaderCommitIndex is the highest read index that a leader has reported, whether this node has
@@ -138,14 +136,12 @@ func (l *replicationLagTracker) highestLeaderCommit() uint64 {
 	return l.leaderCommitIndex
 }
 
-// currentLag reports whether the node is lagging, and by how many entries.
 func (l *replicationLagTracker) currentLag() (entries uint64, isLagging bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.entriesBehind, l.isLagging
 }
 
-// updateLag processes a read index from the leader.
 func (s *Server) updateLag(leader *lockstepv1.ReadIndexReply) {
 	s.lagTracker.recordReadIndex(leader, s.replica.AppliedIndex(), s.clocks.Mono.Now())
 	s.lagTracker.mu.Lock()

@@ -15,7 +15,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// fakeCommitRaft is a fake Raft with a configurable commit index.
 type fakeCommitRaft struct {
 	Raft
 	commitIndex uint64

@@ -22,18 +22,14 @@ const (
 	// rateLimitPause is how long the node stops reading from a stream after a request exceeds a
 	// rate limit. memoryLimitPause is the equivalent for the memory limit. Both are multiplied by the
 	// number of streams that are paused for the principal, up to maxOverLimitPause.
-	rateLimitPause    = 10 * time.Millisecond
-	memoryLimitPause  = time.Second
-	maxOverLimitPause = 10 * time.Second
-	// maxLimitViolationStreak is the number of consecutive limit rejections after which a relayed stream is closed.
+	rateLimitPause          = 10 * time.Millisecond
+	memoryLimitPause        = time.Second
+	maxOverLimitPause       = 10 * time.Second
 	maxLimitViolationStreak = 1000
 	// writeTimeout is how long a client may take to read the next writeChunkBytes.
-	writeTimeout    = 15 * time.Second
-	writeChunkBytes = 256 << 10
-	// maxPendingReads is the number of pending reads at which the node stops reading from a stream.
-	maxPendingReads = 256
-	// largeSessionThreshold is the number of grants and waiters above which a session's state is
-	// treated as a large reply.
+	writeTimeout          = 15 * time.Second
+	writeChunkBytes       = 256 << 10
+	maxPendingReads       = 256
 	largeSessionThreshold = 1000
 )
 
@@ -139,7 +135,6 @@ func (re *request) refundCPUTime(prepaid time.Duration) {
 	re.conn.usageAccount.SettleCPUTime(0, prepaid, re.server.clocks.Mono.Now())
 }
 
-// newResponseBytesTracker returns a callback that charges buffered response bytes to an account.
 func newResponseBytesTracker(a *fairshare.Account) func(change int) {
 	return func(change int) { a.AdjustUsage(fairshare.ResourceResponseBytes, int64(change)) }
 }

@@ -21,8 +21,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// newReplicaWithMaxHolders returns a replica with one lock that has the longest path and the maximum number of
-// holders.
 func newReplicaWithMaxHolders(t *testing.T) (r *replica.Replica, path string, holders int) {
 	t.Helper()
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
@@ -61,12 +59,10 @@ func (everyoneIsOperator) IsOperator(string) bool { return true }
 
 func neverOperator(string) bool { return false }
 
-// writerSink is a sink backed by a FrameWriter instead of a stream.
 type writerSink struct{ *transport.FrameWriter }
 
 func (s writerSink) disconnect(cause error) { s.Fail(cause) }
 
-// newTestRequest builds a valid request from the given caller.
 func newTestRequest(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
 	t.Helper()
 	q, err := parseFrame(f, "")

@@ -28,7 +28,6 @@ const (
 	maxWaitersPerLease = 4
 )
 
-// leaseSecret extracts the secret from a lease request.
 func leaseSecret(f *lockstepv1.ClientFrame) []byte {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.ClientFrame_AcquireLease:

@@ -9,7 +9,6 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// changeMember applies a membership change and replies with the new member list.
 func changeMember(q *request) {
 	q.runAsync(func() {
 		change := q.frame.GetChangeMember()
@@ -65,7 +64,6 @@ func listMembers(q *request) {
 // each other.
 const redactedDiskID = "hidden"
 
-// membershipProblem translates the error of a failed membership change.
 func (s *Server) membershipProblem(err error) *lockstepv1.Problem {
 	switch {
 	case errors.Is(err, raftwire.ErrNotLeader):

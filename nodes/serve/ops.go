@@ -19,7 +19,6 @@ import (
 // overflows. Even if it only reads some of them, it has fewer requests to retry.
 const overflowDrainTimeout = 5 * time.Second
 
-// streamSink is a sink that writes frames to a transport stream.
 type streamSink struct {
 	*transport.FrameWriter
 	stream transport.Stream
@@ -103,7 +102,6 @@ func (s *streamSink) closeAfterReadError(ctx context.Context, err error) {
 	s.disconnect(err)
 }
 
-// refConnForStream returns the client connection that a stream belongs to.
 func (s *Server) refConnForStream(ctx context.Context, in *peers.InboundStream) *clientConn {
 	if h := in.Hello; h.GetKind() == lockstepv1.Hello_KIND_RELAY {
 		client := transport.Peer{

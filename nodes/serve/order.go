@@ -25,7 +25,6 @@ type responseSequencer struct {
 	sessionStateMutex chan struct{}
 }
 
-// requestKey identifies a session request across retries.
 type requestKey struct {
 	session  engine.SessionID
 	sequence uint64

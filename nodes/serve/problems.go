@@ -11,10 +11,8 @@ import (
 	"lockstep/nodes/group/quorum"
 )
 
-// resourceExhaustedRetryDelay is the retry delay sent with RESOURCE_EXHAUSTED.
 const resourceExhaustedRetryDelay = 100 * time.Millisecond
 
-// problemFromError converts an internal error to a client-facing Problem.
 func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 	switch {
 	case errors.Is(err, propose.ErrUnknownOutcome):
@@ -38,7 +36,6 @@ func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 	}
 }
 
-// resourceExhaustedProblem returns the problem for a principal that has reached a limit.
 func resourceExhaustedProblem(err error) *lockstepv1.Problem {
 	return &lockstepv1.Problem{
 		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(resourceExhaustedRetryDelay), Detail: err.Error(),

@@ -20,7 +20,6 @@ type sessionEventPusher struct {
 	subscribersToFlush []*sessionSubscriber
 }
 
-// sessionSubscriber is the destination for a session's events.
 type sessionSubscriber struct {
 	*Caller
 	// unsentEvents is nil if the current entry has had no events for the session.
@@ -118,7 +117,6 @@ func (p *sessionEventPusher) pushAppliedEntry(a *replica.AppliedEntry) {
 	p.subscribersToFlush = p.subscribersToFlush[:0]
 }
 
-// bufferEvent adds an event to the next frame of its session.
 func (p *sessionEventPusher) bufferEvent(ev *engine.Event) {
 	if !eventNeedsPush(ev) {
 		return

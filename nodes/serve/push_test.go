@@ -20,7 +20,6 @@ import (
 	"lockstep/transport"
 )
 
-// recordingSink is a sink that records a description of each frame.
 type recordingSink struct {
 	frameSink
 	frames []string

@@ -51,7 +51,6 @@ const (
 // if the average rate is far below the quota.
 const rejectionReportWindow = 30 * time.Second
 
-// bucketPruneThreshold is the number of buckets at which idle ones are dropped.
 const bucketPruneThreshold = 1024
 
 // takeTokens removes the given number of tokens from a principal's bucket, which may leave a negative

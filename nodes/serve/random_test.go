@@ -82,7 +82,6 @@ func runRandomEngineRequests(t *testing.T, seed uint64) {
 	require.NoError(t, e.CheckInvariants())
 }
 
-// readRequestedPaths reads the paths that a request refers to.
 func readRequestedPaths(v *engine.FilteredView, f *lockstepv1.ClientFrame) {
 	path, after := serve.ParseReadPath(f), f.GetListLocks().GetAfterPath()+f.GetListWaiters().GetAfterPath()
 	_ = slices.Collect(v.Locks(path, after))

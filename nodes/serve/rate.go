@@ -60,5 +60,4 @@ func (l *principalLoad) busiestHost(now time.Time) string {
 	return l.busiestHostCandidate
 }
 
-// rateIncrementPerEvent is the amount that one event adds to the average rate.
 const rateIncrementPerEvent = float64(time.Second) / float64(movingRateWindow)

@@ -148,7 +148,6 @@ func countGrantsAndWaiters(view *engine.View, session engine.SessionID) int {
 	return count
 }
 
-// awaitConsistency waits until this node's state meets the read's consistency level.
 func (re *request) awaitConsistency() (problem *lockstepv1.Problem) {
 	s := re.server
 	switch {
@@ -182,7 +181,6 @@ func (re *request) awaitLinearizable() *lockstepv1.Problem {
 	return nil
 }
 
-// respondToRead authorizes a read and serves it from the current state.
 func (re *request) respondToRead() {
 	defer re.recoverPanic()
 	if re.coalescedSearch != nil {
@@ -230,7 +228,6 @@ func getSessionState(q *request) {
 	q.reply(q.sessionStateFrame(view))
 }
 
-// sessionStateFrame builds a response containing the session's state in view, or a rejection.
 func (re *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
 	now, session := re.leadership.Now(), re.sessionID
 	info, found := view.Session(session)

@@ -14,12 +14,10 @@ import (
 	"lockstep/transport"
 )
 
-// relayOpenTimeout is the time limit for opening a stream to the leader.
 const relayOpenTimeout = 750 * time.Millisecond
 
 const relaySendBufferBytes = 8 << 20
 
-// newRelayBytesTracker returns a callback that charges buffered relay bytes to an account.
 func newRelayBytesTracker(a *fairshare.Account) func(change int) {
 	return func(change int) { a.AdjustUsage(fairshare.ResourceRequestBytes, int64(change)) }
 }
@@ -33,7 +31,6 @@ type leaderRelay struct {
 	writer     *transport.FrameWriter
 }
 
-// openRelay opens a stream to the leader on behalf of a client.
 func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport.StreamPurpose) (*leaderRelay, *lockstepv1.Problem) {
 	node, _ := s.raft.Leader()
 	switch node {

@@ -17,7 +17,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// unreachablePeers is a network on which no stream can be opened.
 type unreachablePeers struct{ PeerManager }
 
 func (unreachablePeers) OpenStream(
@@ -34,7 +33,6 @@ func TestFailedRelayIsNotCharged(t *testing.T) {
 	assert.Zero(t, shares.Usage(fairshare.ResourceRelayStreams).Used)
 }
 
-// resetRecordingStream is a fake stream that records whether Reset was called.
 type resetRecordingStream struct {
 	transport.Stream
 	wasReset bool

@@ -15,7 +15,6 @@ import (
 	"lockstep/transport"
 )
 
-// request holds the state of an in-flight request.
 type request struct {
 	// Caller is the client's request stream. It provides the server, the connection (conn), the response
 	// queue (sink) and the state that outlives a request, such as the relay to the leader.
@@ -134,7 +133,6 @@ func (re *request) respondWithError(err error) {
 	}
 }
 
-// countRequest adds a request to the statistics.
 func (c *Caller) countRequest(now time.Time) {
 	c.conn.countRequest(0 /* no session */, now)
 	if !c.conn.isRelayed { // otherwise, the relaying node has counted it
@@ -201,7 +199,6 @@ func (re *request) parseReadPath() error {
 	return lockpath.Validate(re.readPath)
 }
 
-// consistencyGetter is implemented by read requests that let the client choose a consistency level.
 type consistencyGetter interface {
 	GetConsistency() *lockstepv1.Consistency
 }
@@ -217,7 +214,6 @@ func (re *request) parseMaxStaleness() error {
 	return nil
 }
 
-// needsLeader reports whether only the leader can serve the request.
 func (re *request) needsLeader() bool {
 	return !re.spec.execMode.isLocal() && re.maxStalenessNs == nil && !re.isPing()
 }
@@ -231,7 +227,6 @@ func (re *request) awaitLeadership() *leadership.Leadership {
 	return re.server.awaitElection(re.ctx)
 }
 
-// startTraceSpan starts tracing a command on the leader.
 func (re *request) startTraceSpan() {
 	if re.command != nil {
 		re.traceSpan = re.server.tracer.StartRequest(re.frame, re.command,
@@ -273,7 +268,6 @@ func (re *request) startHandler() {
 	re.runAsync(re.serveRead)
 }
 
-// reply sends the response.
 func (re *request) reply(response *lockstepv1.NodeFrame) {
 	response.Id = re.id
 	re.sendFrame(response)

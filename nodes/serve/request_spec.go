@@ -30,14 +30,12 @@ type accessPolicy uint8
 const (
 	// accessAnyClient requires no permission. The response only includes data that the principal may see.
 	accessAnyClient accessPolicy = iota + 1
-	// accessAnyPermission requires a permission on at least one path.
 	accessAnyPermission
 	// accessBySecret requires the session or lease secret in the request.
 	accessBySecret
 	// accessSecretAndPermission combines accessBySecret and accessAnyPermission. The permission is waived for the
 	// principal's existing leases.
 	accessSecretAndPermission
-	// accessBoundSession requires the session to be bound on the connection.
 	accessBoundSession
 	// accessEachBoundSession is like accessBoundSession, but applies to each session in a batch. An
 	// unbound session does not fail the whole request.
@@ -47,13 +45,9 @@ const (
 	accessPrivileged
 	// accessPrivilegedNoSession combines accessPrivileged and accessAnyPermission, for requests without a session.
 	accessPrivilegedNoSession
-	// accessOperatorOnly requires operator access.
 	accessOperatorOnly
-	// accessReadPrefix requires read permission on at least one path under the prefix.
 	accessReadPrefix
-	// accessReadLock requires read permission on the lock.
 	accessReadLock
-	// accessReadHistory requires read permission on the entire prefix.
 	accessReadHistory
 )
 
@@ -118,10 +112,8 @@ const (
 	costAuditSearch
 )
 
-// requestBodyOneof describes the oneof that lists all request types.
 var requestBodyOneof = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body")
 
-// unknownRequestSpec rejects every request of an unrecognized type.
 var unknownRequestSpec = &requestSpec{costClass: costNormal, validate: func(*lockstepv1.ClientFrame) error {
 	return errors.New("unknown request type; the client may be newer than the server")
 }}

@@ -25,7 +25,6 @@ const (
 	maxExpectedJobStartDelay = 5 * time.Minute
 )
 
-// jobRunSelector is a request that identifies a run by ID or by schedule.
 type jobRunSelector interface {
 	GetId() string
 	GetSchedule() string

@@ -14,7 +14,6 @@ import (
 // single response. This does not weaken consistency, because a request can only join a group after
 // passing its own freshness check and before the search reads the state.
 
-// maxCoalescedRequests is the maximum number of requests that can share a search.
 const maxCoalescedRequests = 16
 
 // searchCoalescer holds the groups that are still open to new requests. The zero value is ready to use.

@@ -19,15 +19,13 @@ import (
 
 const (
 	// maxSearchOffset is the maximum search offset. It limits memory use.
-	maxSearchOffset = 10_000
-	// maxHoldersPerSearchResult is the maximum number of holders listed per lock.
+	maxSearchOffset           = 10_000
 	maxHoldersPerSearchResult = 100
 	// maxSearchPageBytes is the page size limit for searches. It is larger than maxPageBytes because every
 	// page requires a full scan.
 	maxSearchPageBytes = 1 << 20
 )
 
-// commonSearchFields holds the fields common to lock and session searches.
 type commonSearchFields interface {
 	GetClient() string
 	GetHost() string

@@ -164,11 +164,10 @@ type Server struct {
 	tracer *spans.Tracer
 
 	// requestCount counts the requests of clients that are connected to this node.
-	requestCount       atomic.Uint64
-	gatewayCallerCount atomic.Uint64
-	panicCount         atomic.Uint64
-	onPanic            func(what string)
-	// failedGrantValidations counts Validate requests for grants that were no longer held.
+	requestCount           atomic.Uint64
+	gatewayCallerCount     atomic.Uint64
+	panicCount             atomic.Uint64
+	onPanic                func(what string)
 	failedGrantValidations atomic.Uint64
 	// largeReplySem limits how many large replies are prepared at once, and is fair among principals.
 	largeReplySem    *fairshare.FairSemaphore
@@ -177,10 +176,8 @@ type Server struct {
 	applyTimeHistory applyTimeHistory
 	statusCache      clusterStatusCache
 	capacityCache    capacityCache
-	// searchCoalescer deduplicates identical searches.
-	searchCoalescer searchCoalescer
-	// backupMutex is held while the node writes a backup.
-	backupMutex chan struct{}
+	searchCoalescer  searchCoalescer
+	backupMutex      chan struct{}
 	// writeBugReport and requestMeter may be nil.
 	writeBugReport     func(io.Writer) error
 	isSendingBugReport atomic.Bool
@@ -188,8 +185,7 @@ type Server struct {
 	// backupStatus is the state of the node's scheduled backups. nil means that there are none.
 	backupStatus atomic.Pointer[lockstepv1.ScheduledBackups]
 
-	mu sync.Mutex
-	// leaderRelays holds the open relays to leaders.
+	mu           sync.Mutex
 	leaderRelays map[*leaderRelay]struct{}
 	// leaderChangedCh is closed and replaced whenever the leader may have changed. leaderlessSince is
 	// when a request first found no leader, or zero if there is one.

@@ -10,7 +10,6 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// probeQuorum checks whether a quorum is currently reachable.
 func (s *Server) probeQuorum() {
 	measured := s.measureRoundTrips()
 	_ = s.syncWithLeader()
@@ -19,14 +18,12 @@ func (s *Server) probeQuorum() {
 	}
 }
 
-// getStatus replies with this node's status.
 func getStatus(q *request) {
 	st := q.server.Status()
 	q.newVisibilityFilter().filterStatus(st)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
 }
 
-// redactClusterCounts clears the fields that require read permission on "/".
 func redactClusterCounts(st *lockstepv1.Status) {
 	st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
 	st.Digest, st.DigestIndex = "", 0

@@ -199,7 +199,6 @@ func checkListHistory(f *lockstepv1.ClientFrame) error {
 // maxAddressBytes is the maximum length of an address. It is enough for the longest host name plus a port.
 const maxAddressBytes = 300
 
-// maxDiskIDBytes is the maximum length of a disk ID in a request.
 const maxDiskIDBytes = 64
 
 // checkChangeMember checks the field lengths in a membership change. Package nodes validates the change itself.

@@ -79,7 +79,6 @@ func TestServiceMethodsMatchRequestSpecs(t *testing.T) {
 		"only Caller.NextEvent, Node.Watch and Caller.Backup have no row")
 }
 
-// forEachRequestType calls f with an empty request of each kind.
 func forEachRequestType(t *testing.T, f func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message)) {
 	t.Helper()
 	for i := range requestBodyOneof.Fields().Len() {

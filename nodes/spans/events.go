@@ -13,7 +13,6 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// maxTrackedWaiters is the maximum number of waiters whose initial blockers are tracked.
 const maxTrackedWaiters = 10_000
 
 var _ replica.ApplySink = (*Tracer)(nil)
@@ -90,7 +89,6 @@ func (t *Tracer) emitWaitSpan(ev *engine.Event, outcome string) {
 	delete(t.blockerSpanLinks, ev.Waiter)
 }
 
-// emitSpan emits a span that ends at ev.
 func (t *Tracer) emitSpan(name string, ev *engine.Event, outcome string, more trace.SpanStartOption) {
 	now := t.clocks.Wall()
 	attributes := trace.WithAttributes(attrKeyPath.String(ev.Path), attribute.Stringer("lockstep.mode", ev.Mode),

@@ -27,7 +27,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// testRecorder collects the spans from all nodes and clients.
 type testRecorder struct {
 	*tracetest.SpanRecorder
 	provider trace.TracerProvider
@@ -158,7 +157,6 @@ func TestSpanBudgetIsPerPrincipal(t *testing.T) {
 	})
 }
 
-// callDisabledTracer makes the tracing calls for one request with tracing disabled.
 func callDisabledTracer(f *lockstepv1.ClientFrame, c engine.Command) {
 	span := (*spans.Tracer)(nil).StartRequest(f, c, spans.Caller{})
 	span.BatchInfo()

@@ -20,8 +20,7 @@ const (
 	// budget are not traced.
 	MaxSpansPerSecond = 1000
 	// clientTraceSpanReserve is the part of the budget set aside for traces started by clients.
-	clientTraceSpanReserve = MaxSpansPerSecond / 2
-	// spanBudgetSweepInterval is how often the budgets of idle principals are dropped.
+	clientTraceSpanReserve  = MaxSpansPerSecond / 2
 	spanBudgetSweepInterval = time.Minute
 )
 

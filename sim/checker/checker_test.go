@@ -265,7 +265,6 @@ var historyMutations = map[string]func(log *history.Log){
 	},
 }
 
-// tookDurationRegexp matches an oracle's duration, which varies.
 var tookDurationRegexp = regexp.MustCompile(`, took \S+`)
 
 func TestTextReports(t *testing.T) {

@@ -70,7 +70,6 @@ func Simulate(ctx context.Context, simulator Simulator, p plan.Plan, opts Option
 	}
 }
 
-// splitGuestOutput splits the guest output into the history and the final result line.
 func splitGuestOutput(printed []byte) (historyText, resultLine []byte) {
 	end := bytes.LastIndex(printed, []byte("\n"+runner.ResultLinePrefix+" "))
 	if end < 0 {

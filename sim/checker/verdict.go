@@ -50,7 +50,6 @@ func CompareSeverity(a, b Verdict) int {
 	return slices.Index(verdictsBySeverity, a) - slices.Index(verdictsBySeverity, b)
 }
 
-// worstVerdict returns the verdict for the most severe finding.
 func worstVerdict(findings []history.Finding) Verdict {
 	worst := OK
 	for _, f := range findings {

@@ -99,7 +99,6 @@ func TestTimerStopAndReset(t *testing.T) {
 	})
 }
 
-// deadlineRecorder is a fake stream that records its deadlines.
 type deadlineRecorder struct {
 	transport.Stream
 	readDeadline, writeDeadline time.Time
@@ -108,7 +107,6 @@ type deadlineRecorder struct {
 func (d *deadlineRecorder) SetReadDeadline(t time.Time) error  { d.readDeadline = t; return nil }
 func (d *deadlineRecorder) SetWriteDeadline(t time.Time) error { d.writeDeadline = t; return nil }
 
-// singleStreamNetwork is a fake network that always returns the same stream.
 type singleStreamNetwork struct {
 	transport.Network
 	transport.Conn

@@ -33,9 +33,8 @@ type Host struct {
 
 	mu sync.Mutex
 	// params.Rate is 0 while the machine is suspended. Otherwise it equals ratePPM.
-	params  clockParams
-	ratePPM int64
-	// suspendedAt is when the machine was suspended.
+	params      clockParams
+	ratePPM     int64
 	suspendedAt time.Duration
 	suspended   bool
 	// onPreempt, if not nil, is called before a process measures time on the monotonic clock.

@@ -8,7 +8,6 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// monotonicClock is the monotonic clock as seen by one process.
 type monotonicClock struct {
 	host    *Host
 	sandbox *sandbox.Sandbox
@@ -82,7 +81,6 @@ func (m *monotonicClock) bootTime() time.Duration {
 	return s.monoElapsed(now) + s.BootClockOffset
 }
 
-// wallTime reads the wall clock.
 func (m *monotonicClock) wallTime() time.Time {
 	now, s := m.trueTimeAndParams()
 	return time.Unix(0, int64(s.WallAtStart+s.monoElapsed(now)+s.BootClockOffset))

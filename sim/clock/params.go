@@ -15,8 +15,7 @@ type clockParams struct {
 	// clock reading at that time. The clock has run at Rate ever since.
 	RateChangedAt, MonoAtRateChange time.Duration
 	Rate                            int64
-	// BootClockOffset is the boot clock's offset from the monotonic clock.
-	BootClockOffset time.Duration
+	BootClockOffset                 time.Duration
 	// WallAtStart is the Unix time on the wall clock at the start of the run.
 	WallAtStart time.Duration
 }
@@ -29,7 +28,6 @@ func (p clockParams) withRate(now time.Duration, rate int64) clockParams {
 	return p
 }
 
-// monoTime converts a true time to a monotonic clock reading.
 func (p clockParams) monoTime(now time.Duration) time.Time {
 	return monoClockStart.Add(p.monoElapsed(now))
 }
@@ -48,7 +46,6 @@ func (p clockParams) trueTimeUntil(now time.Duration, deadline time.Time) time.D
 	}
 }
 
-// monoElapsed returns how far the monotonic clock has advanced at a true time.
 func (p clockParams) monoElapsed(now time.Duration) time.Duration {
 	return p.MonoAtRateChange + ScaleDuration(now-p.RateChangedAt, p.Rate, NominalRatePPM)
 }

@@ -91,7 +91,6 @@ func (t *timer) stopLocked() bool {
 	return wasPending
 }
 
-// armTrueTimer schedules trueTimer for when the monotonic clock reaches the deadline.
 func (t *timer) armTrueTimer() {
 	wait := t.host.params.trueTimeUntil(t.host.trueClock.Now(), t.deadline)
 	if t.trueTimer == nil {

@@ -192,7 +192,6 @@ func openWrappedWAL(t *testing.T, b *diskFixture) raft.LogStore {
 	return b.open().Stores().Log
 }
 
-// openUnwrappedWAL opens raft-wal without the nodes/disk/stores wrapper.
 func openUnwrappedWAL(t *testing.T, b *diskFixture) raft.LogStore {
 	t.Helper()
 	m := b.storage

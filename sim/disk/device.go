@@ -15,9 +15,8 @@ type device struct {
 	cfg   Config
 	clock clockwork.Clock
 
-	mu  sync.Mutex
-	rng *rand.Rand
-	// extraSyncLatency is added to the duration of each sync.
+	mu               sync.Mutex
+	rng              *rand.Rand
 	extraSyncLatency time.Duration
 	shouldFailSyncs  bool
 	// A maxBytes of 0 means unlimited.
@@ -41,7 +40,6 @@ type Stats struct {
 	CorruptedBytes                                   uint64
 }
 
-// waitWhileStalled blocks until the disk is no longer stalled.
 func (d *device) waitWhileStalled(h *ProcessHandle) error {
 	for counted := false; ; counted = true {
 		if h.hasExited() {

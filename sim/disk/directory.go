@@ -15,7 +15,6 @@ type dirTable struct {
 	pendingChanges                 []*dirChange
 }
 
-// fileLocation is a file name and its directory.
 type fileLocation struct{ dir, name string }
 
 // dirChange is an atomic change of directory entries.
@@ -63,7 +62,6 @@ func (c *dirChange) apply(entries map[fileLocation]*inode) {
 	}
 }
 
-// unsyncedChanges returns a directory's pending changes.
 func (t *dirTable) unsyncedChanges(dir string) []*dirChange {
 	return slices.DeleteFunc(slices.Clone(t.pendingChanges), func(r *dirChange) bool { return r.dir != dir })
 }
@@ -80,7 +78,6 @@ func (t *dirTable) persistChanges(changes []*dirChange, rng *rand.Rand, failed b
 	}
 }
 
-// discardUnsynced discards all pending directory changes.
 func (t *dirTable) discardUnsynced() {
 	t.visibleEntries, t.pendingChanges = maps.Clone(t.durableEntries), nil
 }

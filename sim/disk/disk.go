@@ -21,7 +21,6 @@ type Disk struct {
 	openHandle *ProcessHandle
 }
 
-// openedStores holds a process's open stores and the function that closes them.
 type openedStores struct {
 	raftwire.Stores
 	closeFunc func() error

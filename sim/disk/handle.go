@@ -12,9 +12,8 @@ import (
 type ProcessHandle struct {
 	disk            *Disk
 	waitWhilePaused func()
-	// exitedCh is closed when the process exits or crashes.
-	exitedCh chan struct{}
-	exitOnce sync.Once
+	exitedCh        chan struct{}
+	exitOnce        sync.Once
 
 	mu     sync.Mutex
 	stores openedStores
@@ -51,7 +50,6 @@ func (h *ProcessHandle) setStores(opened openedStores) {
 	}
 }
 
-// markExited invalidates the handle and wakes any blocked calls.
 func (h *ProcessHandle) markExited() {
 	h.exitOnce.Do(func() {
 		close(h.exitedCh)

@@ -28,7 +28,6 @@ type unsyncedWriteBatch struct {
 
 type byteRange struct{ start, end int64 }
 
-// write writes p at an offset.
 func (i *inode) write(p []byte, offset int64) {
 	if end := offset + int64(len(p)); end > int64(len(i.visibleData)) {
 		i.visibleData = append(i.visibleData, make([]byte, end-int64(len(i.visibleData)))...)
@@ -111,7 +110,6 @@ func (i *inode) writtenLength() int {
 	return len(bytes.TrimRight(i.visibleData, "\x00"))
 }
 
-// flipRandomBit inverts a random bit of a byte.
 func (i *inode) flipRandomBit(offset int, rng *rand.Rand) {
 	bit := byte(1) << rng.IntN(8)
 	i.visibleData[offset] ^= bit

@@ -35,7 +35,6 @@ func (c metaContents) clone() metaContents {
 	return c
 }
 
-// metaFileSize is the constant size of the file.
 const metaFileSize = 32 << 10
 
 func (m *metaFile) size() int64 { return metaFileSize }
@@ -75,7 +74,6 @@ func (m *metaFile) corruptByte(rng *rand.Rand) string {
 
 var _ types.MetaStore = (*metaStore)(nil)
 
-// metaStore is the meta file as seen by one process.
 type metaStore struct {
 	*fileStorage
 	handle *ProcessHandle

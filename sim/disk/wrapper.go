@@ -17,7 +17,6 @@ var (
 	_ raft.SnapshotSink      = (*snapshotSinkWrapper)(nil)
 )
 
-// logStore is the interface that logStoreWrapper requires of the underlying store.
 type logStore interface {
 	raft.LogStore
 	raft.MonotonicLogStore

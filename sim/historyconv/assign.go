@@ -63,14 +63,12 @@ func assignSlice(dst, src reflect.Value) {
 	}
 }
 
-// structMapping is the field mapping between two struct types.
 type structMapping struct {
 	// commandOrResultKind is the command or result kind to store in the first field, or 0 for other types.
 	commandOrResultKind uint8
 	fields              []fieldMapping
 }
 
-// fieldMapping holds the indexes of two fields with the same name.
 type fieldMapping struct{ dstIndex, srcIndex []int }
 
 // structMappingCache holds a *structMapping per type pair, because looking up fields by name is slow.

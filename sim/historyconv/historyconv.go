@@ -27,7 +27,6 @@ func Convert[T any](src any) (dst T) {
 	return dst
 }
 
-// engineToHistoryNames maps engine field names to their history equivalents.
 var engineToHistoryNames = map[string]string{
 	"Rejected.Holder": "Grant",
 	"Waiter.ID":       "Waiter",

@@ -70,7 +70,6 @@ func TestOnlyListedFieldsAreDropped(t *testing.T) {
 	require.ElementsMatch(t, strings.Fields(droppedFields), slices.Collect(maps.Keys(dropped)))
 }
 
-// droppedFields lists the engine fields that histories intentionally omit.
 const droppedFields = `
 	ACL.Passwords Acquire.Source AcquireLease.ClientKind AcquireLease.Source Deadlock.Labels Deadlock.Time Event.Client Event.Command
 	Event.IsAdditionalLock Event.Revoker Event.Routes Event.Source Event.StartedAt Grant.Source OpenSession.ClientKind

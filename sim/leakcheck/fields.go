@@ -43,10 +43,9 @@ func MeasureFields(skip func(name string) bool, roots, orphans []any) Counts {
 }
 
 type fieldWalker struct {
-	shouldSkip func(name string) bool
-	counts     Counts
-	visited    map[visitedObjectKey]bool
-	// fieldsByStruct caches the fields to measure for each struct.
+	shouldSkip     func(name string) bool
+	counts         Counts
+	visited        map[visitedObjectKey]bool
 	fieldsByStruct map[namedType][]structField
 }
 

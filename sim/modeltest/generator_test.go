@@ -96,7 +96,6 @@ func (g *logGenerator) oneIn(n int) bool { return g.rng.IntN(n) == 0 }
 
 func pickOne[T any](g *logGenerator, list ...T) T { return list[g.rng.IntN(len(list))] }
 
-// nextEntry generates the next log entry.
 func (g *logGenerator) nextEntry(index uint64) engine.Entry {
 	if g.oneIn(25) {
 		g.term++
@@ -383,7 +382,6 @@ func (g *logGenerator) mostlyCurrentTerm() uint64 {
 	return g.term
 }
 
-// recordResults updates each client's state with the results of its commands.
 func (g *logGenerator) recordResults(commands []engine.Command, results []engine.Result) {
 	for i, r := range results {
 		switch r := r.(type) {

@@ -8,7 +8,6 @@ import (
 	"lockstep/engine/mode"
 )
 
-// invalidCommand generates commands that a correct client never sends.
 func (g *logGenerator) invalidCommand(client *testClient) engine.Command {
 	r := g.nextRequestHeader(client)
 	if g.aclOneIn > 0 && g.oneIn(5) {

@@ -12,7 +12,6 @@ import (
 	"lockstep/engine"
 )
 
-// leaseClient is a client that requests a single lease.
 type leaseClient struct {
 	engine.AcquireLease
 	// token is 0 until the lease is granted.
@@ -91,7 +90,6 @@ func (g *logGenerator) corruptLeaseRequest(c *engine.AcquireLease) {
 	)()
 }
 
-// recordLeaseToken records a lease response on the caller that requested it.
 func (g *logGenerator) recordLeaseToken(c engine.Command, r *engine.Leased) {
 	if req, ok := c.(*engine.AcquireLease); ok {
 		i := slices.IndexFunc(g.leaseClients, func(c *leaseClient) bool { return c.SecretHash == req.SecretHash })

@@ -76,7 +76,6 @@ func (g *logGenerator) setACL(r engine.Request) engine.Command {
 	return c
 }
 
-// malformedACL returns an invalid ACL.
 func (g *logGenerator) malformedACL(r engine.Request) engine.Command {
 	c := &engine.SetACL{Request: r, Version: g.aclVersion, AllowLockout: true}
 	rule := authz.Rule{Principal: "p", Path: "/a", Permissions: authz.Read}

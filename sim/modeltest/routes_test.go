@@ -16,7 +16,7 @@ import (
 	"lockstep/sim/historyconv"
 )
 
-// enableFederation sets up the world as cluster a in a federation with b and c.
+// enableFederation makes the generator act as cluster a in a federation with b and c.
 func (g *logGenerator) enableFederation(oneIn int) {
 	g.rangeMoveOneIn = oneIn
 	g.paths = append(g.paths, "/s/1", "/s/x{1}", "/s/1/y", "/s/2", "/s/{}3")

@@ -28,7 +28,6 @@ var auditActionsByEndReason = map[history.EndReason]audit.Action{
 // auditTracker implements the audit-log oracle. Each node's audit log must record every change accurately,
 // once and in order, or report a gap.
 type auditTracker struct {
-	// expectedRecords holds the changes that must be recorded, in order.
 	expectedRecords []expectedAuditRecord
 	// principalsBySession also covers leases.
 	principalsBySession map[uint64]string
@@ -85,7 +84,6 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 	}
 }
 
-// keyDeletersByToken maps the token of each key deleted or overwritten in e to the responsible principal.
 func keyDeletersByToken(e history.Entry) map[uint64]*string {
 	deleters := map[uint64]*string{}
 	for n := range e.Commands {

@@ -25,7 +25,6 @@ const (
 	maxDialRejections, dialRejectionWindow = 40, 4 * time.Second
 )
 
-// pendingWorkAges tracks how long a process's pending work has been outstanding.
 type pendingWorkAges struct {
 	pendingWriteAges []*time.Duration
 	// settledConfigIndex is a configuration that the node applied at least configChangeTimeout ago,
@@ -85,7 +84,6 @@ func (ch *Checker) checkRemovedPeersClosed(n *raftNode) {
 	}
 }
 
-// checkDialAddress checks that a node dialed a member's current address.
 func (ch *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
 	if peer := end.PeerIdentity.Node; end.DialAddress != "" && n.cluster.lastConfigIndexByNode[peer] >= n.settledConfigIndex {
 		ch.require(ruleConnectionsMatchMembership, n.cluster.lastConfigIndexByAddress[end.DialAddress] >= n.settledConfigIndex,
@@ -93,7 +91,6 @@ func (ch *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
 	}
 }
 
-// checkDialBackoff checks that a node backs off after a rejected handshake.
 func (ch *Checker) checkDialBackoff(n *raftNode, peer string) {
 	now := ch.now()
 	recent := slices.DeleteFunc(n.dialRejectionTimes[peer], func(at time.Duration) bool { return now-at > dialRejectionWindow })

@@ -103,7 +103,6 @@ func (ch *Checker) checkDataIsSynced(n *raftNode, unsynced string) {
 	ch.require(ruleStoredDataIsSynced, unsynced == "", "%s relies on %s, which is not durable", n.name, unsynced)
 }
 
-// observeStableWrite records a durable write to the stable store.
 func (ch *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
 	const termSize, trailerSize = 8, 5
 	if len(sealed) < termSize+trailerSize {

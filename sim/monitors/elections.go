@@ -21,7 +21,6 @@ type termStartState struct {
 	config    *raftConfig
 }
 
-// electionState tracks a process's election state.
 type electionState struct {
 	termStartStates map[uint64]termStartState
 	// votesCast maps each persisted vote to the voter's last log position when it voted.

@@ -30,7 +30,6 @@ var (
 // the maximum simulated clock drift.
 const allVotersWaitTimeout = 1950 * time.Millisecond
 
-// diskRecord is the persisted metadata for a local or peer disk.
 type diskRecord struct {
 	Disk, Cluster string
 	StartCount    uint64 `json:"start_count"`
@@ -43,7 +42,6 @@ func (r diskRecord) isAtLeastAsRecentAs(earlier diskRecord) bool {
 	return r.Disk == earlier.Disk && r.StartCount >= earlier.StartCount && r.Term >= earlier.Term && r.Index >= earlier.Index
 }
 
-// peerAdmissionState tracks the identity information that a process has exchanged with its peers.
 type peerAdmissionState struct {
 	// ownDisk and peerDisks are the persisted disk records. maxStartCountByDisk holds the highest start
 	// count ever stored for each disk.
@@ -137,7 +135,6 @@ func (ch *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 	}
 }
 
-// checkSentDiskRecord checks the disk record that a node sends to a peer.
 func (ch *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if loaded, ok := n.peerDisksAtStartup[peer]; ok {
 		sent := diskRecord{Disk: m.GetDiskId(), StartCount: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
@@ -234,7 +231,6 @@ func (ch *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 	}
 }
 
-// everHadMember reports whether node appears in any configuration in n's log or snapshot.
 func (n *raftNode) everHadMember(node string) bool {
 	snapshot := n.cluster.allEntries[n.snapshotLastEntry]
 	return n.latestConfig().everHadMember(node) || snapshot != nil && snapshot.config.everHadMember(node)

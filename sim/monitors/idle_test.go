@@ -13,7 +13,6 @@ import (
 	"lockstep/transport"
 )
 
-// idleConn is an open connection without streams.
 type idleConn struct {
 	transport.Conn
 	expiresAt time.Time

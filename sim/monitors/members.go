@@ -39,7 +39,6 @@ func (ch *Checker) RecordRemovalRequest(node string) {
 	}
 }
 
-// checkConfigChange checks a configuration that a leader has appended.
 func (ch *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
 	next.storedAtResponseSeq = ch.raft.peerResponseSeq
 	for _, m := range next.servers {

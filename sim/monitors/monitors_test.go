@@ -223,7 +223,6 @@ func TestReplicaStateDetectsDivergence(t *testing.T) {
 	assert.Equal(t, uint64(4), r.CheckCountByOracle["replica-state"], "three comparisons, and a look at what was restored")
 }
 
-// pausingLogStore is a log whose process is paused while it reads an entry.
 type pausingLogStore struct {
 	raft.LogStore
 	enteredCh, resumeCh chan struct{}

@@ -7,7 +7,6 @@ import (
 	"lockstep/transport"
 )
 
-// peerStreamMonitor checks the Raft and identity rules at one end of a peer stream.
 type peerStreamMonitor struct {
 	checker   *Checker
 	node      *raftNode
@@ -20,7 +19,6 @@ type peerStreamMonitor struct {
 	inSnapshotTransfer bool
 }
 
-// peerStreamMonitors returns the monitors for a peer stream on one of the cluster's nodes.
 func (ch *Checker) peerStreamMonitors(end StreamEnd) []streamMonitor {
 	n := ch.raft.nodes[end.LocalHost]
 	if n == nil || end.PeerIdentity.Node == "" {

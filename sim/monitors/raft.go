@@ -71,7 +71,6 @@ func (c *raftCluster) commitUpTo(last *raftEntry) {
 	c.commitIndex = last.index
 }
 
-// checkIsCommitted checks that an index is actually committed when a node treats it as committed.
 func (ch *Checker) checkIsCommitted(n *raftNode, action string, index uint64) bool {
 	return ch.require(ruleCommittedEntriesAreDurable, index <= n.cluster.commitIndex,
 		"%s %s index %d, but only %d is synced on the leader and acknowledged by a majority", n.name, action, index, n.cluster.commitIndex)

@@ -22,7 +22,8 @@ type raftMessage struct {
 	term uint64
 	// lastEntry is the last entry in the append request, snapshot or candidate's log.
 	lastEntry entryID
-	// prevEntry is the entry preceding an append. lastNonCommandEntry is the last such entry in it.
+	// prevEntry is the entry preceding an append. lastNonCommandEntry is the append's last entry that
+	// is not a command.
 	prevEntry, lastNonCommandEntry entryID
 	commitIndex                    uint64
 	success                        bool

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftState holds the state shared by the Raft, durability and membership monitors.
 type raftState struct {
 	// nodes holds the last process to open each node's current disk.
 	nodes map[string]*raftNode
@@ -42,7 +41,6 @@ func (r *raftState) getOrCreateCluster(id string) *raftCluster {
 	return r.clustersByID[id]
 }
 
-// entryID identifies an entry.
 type entryID struct{ index, term uint64 }
 
 func (i entryID) String() string { return fmt.Sprintf("entry %d of term %d", i.index, i.term) }
@@ -54,7 +52,6 @@ func (i entryID) isOlderThan(q entryID) bool {
 
 // raftCluster is the history that the nodes of one cluster share.
 type raftCluster struct {
-	// allEntries holds every entry ever stored on any node.
 	allEntries map[entryID]*raftEntry
 	// committedEntries holds the entries that satisfy Raft's commit rule, keyed by index.
 	committedEntries map[uint64]*raftEntry
@@ -86,7 +83,6 @@ type raftEntry struct {
 	commandsChecksum uint64
 }
 
-// leaderTerm tracks a term in which a leader was elected.
 type leaderTerm struct {
 	leader *raftNode
 	// lastSyncedEntry is the last entry that the leader has synced in this term, or nil.
@@ -101,7 +97,6 @@ type leaderTerm struct {
 	isServing bool
 }
 
-// raftConfig is a membership configuration.
 type raftConfig struct {
 	logIndex uint64
 	servers  []raftMember
@@ -165,7 +160,6 @@ func (c *raftConfig) majoritySatisfies(matches func(node string) bool) bool {
 	return 2*matching > total
 }
 
-// raftNode tracks a node process and its durable state.
 type raftNode struct {
 	name    string
 	cluster *raftCluster

@@ -11,7 +11,6 @@ var (
 	ruleAppendAfterSnapshotSucceeds = newRule("AppendAfterSnapshotSucceeds")
 )
 
-// pendingRaftCall is a pending Raft request.
 type pendingRaftCall struct {
 	raftMessage
 	// hasStaleTerm is true if the receiver was already in a later term. followsSnapshot is true if the

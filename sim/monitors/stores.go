@@ -36,7 +36,6 @@ func (ch *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) 
 	}
 }
 
-// storeMonitor holds the state shared by a process's store wrappers.
 type storeMonitor struct {
 	checker *Checker
 	node    *raftNode

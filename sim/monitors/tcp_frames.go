@@ -196,7 +196,6 @@ type frameHeader struct {
 	lengthOrCredit int
 }
 
-// updateCounters updates the counters in both directions for a frame.
 func (h frameHeader) updateCounters(own, opposite *flowDirection) {
 	switch h.kind {
 	case frameOpen:
@@ -215,10 +214,8 @@ func (h frameHeader) updateCounters(own, opposite *flowDirection) {
 	}
 }
 
-// frameParser finds the frames in one direction of a connection.
 type frameParser struct {
-	header [frameHeaderSize]byte
-	// parsedBytes is the number of bytes of the current frame that have been parsed so far.
+	header      [frameHeaderSize]byte
 	parsedBytes int
 }
 

@@ -94,7 +94,7 @@ type mutantTrial struct {
 	plan plan.Plan
 	// replayFlags holds the `lockstep-sim run` flags that replay this plan.
 	replayFlags string
-	// seedNumber is the 1-based position of this attempt's seed in Config.Seeds.
+	// seedNumber is the 1-based position of this trial's seed in Config.Seeds.
 	seedNumber int
 	// runBaseline runs the plan without mutants, at most once.
 	runBaseline func() (*checker.Result, error)

@@ -14,7 +14,7 @@ var stackOnlyObjects = []struct{ file, object string }{
 	{"nodes/serve/caller.go", "Caller"},
 }
 
-// instrumentObjectTracking wraps the struct literal for each untracked object in a call to
+// instrumentObjectTracking wraps the struct literal for each of stackOnlyObjects in a call to
 // tunable.TrackForLeakCheck.
 func instrumentObjectTracking(o Overlay, root string, write func(file string, text []byte) error) error {
 	for _, u := range stackOnlyObjects {

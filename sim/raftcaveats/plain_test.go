@@ -46,7 +46,6 @@ type plainCluster struct {
 	conns           []net.Conn
 }
 
-// plainRequest is a request in flight.
 type plainRequest struct {
 	from, to string
 	request  any
@@ -64,7 +63,6 @@ func (r plainRequest) isAppend() bool {
 
 // deliveryAction controls the delivery of a request. The zero value delivers it normally.
 type deliveryAction struct {
-	// drop drops the request.
 	drop bool
 	// holdUntil, if set, delays the request until the channel is closed, while the sender waits.
 	holdUntil <-chan struct{}
@@ -205,7 +203,6 @@ func (n *plainNode) startWithLogWrapper(wrapLog bool) {
 	n.startWithStores(stores)
 }
 
-// restart starts the node again on the same disk.
 func (n *plainNode) restart() {
 	n.cluster.t.Helper()
 	n.stop()
@@ -260,12 +257,10 @@ func (c *plainCluster) waitForLeaderAmong(nodes ...*plainNode) (found *plainNode
 	return found
 }
 
-// isolateNode returns a rule that isolates a node.
 func isolateNode(node string) func(m plainRequest) deliveryAction {
 	return func(m plainRequest) deliveryAction { return deliveryAction{drop: m.from == node || m.to == node} }
 }
 
-// apply proposes data at the node.
 func (n *plainNode) apply(data string) error { return n.raft.Apply([]byte(data), 0).Error() }
 
 // faultyTransport is the sending side of the network.
@@ -444,7 +439,6 @@ type pipeAddr string
 func (a pipeAddr) Network() string { return "pipe" }
 func (a pipeAddr) String() string  { return string(a) }
 
-// recordingFSM is a state machine that records the applied entries.
 type recordingFSM struct {
 	mu           sync.Mutex
 	applied      []appliedEntry

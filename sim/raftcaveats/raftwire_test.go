@@ -299,7 +299,6 @@ func (n *raftwireNode) propose(data string) error {
 	return err
 }
 
-// delayingPeers wraps each stream in a delayingStream.
 type delayingPeers struct {
 	raftwire.Peers
 	node *raftwireNode
@@ -368,7 +367,6 @@ func (s *delayingStream) parseFrame(frame []byte) raftwireRequest {
 	return r
 }
 
-// raftwireFSM is a state machine that records the applied entries.
 type raftwireFSM struct {
 	mu    sync.Mutex
 	state fsmState
@@ -425,7 +423,6 @@ func (f *raftwireFSM) hasApplied(data string) bool {
 	return slices.ContainsFunc(f.appliedEntries(), func(a appliedEntry) bool { return a.Data == data })
 }
 
-// appliedUpTo returns the applied entries up to the entry that contains data.
 func (f *raftwireFSM) appliedUpTo(data string) []appliedEntry {
 	all := f.appliedEntries()
 	return all[:1+slices.IndexFunc(all, func(a appliedEntry) bool { return a.Data == data })]

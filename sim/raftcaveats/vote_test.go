@@ -39,7 +39,6 @@ func (n *fakeNode) rpcHeader() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.name), Addr: []byte(n.name)}
 }
 
-// requestVote asks n3 for its vote.
 func (n *fakeNode) requestVote(term, lastIndex, lastTerm uint64) (granted bool, err error) {
 	response := new(raft.RequestVoteResponse)
 	err = n.transport.RequestVote("n3", "n3", &raft.RequestVoteRequest{
@@ -48,7 +47,6 @@ func (n *fakeNode) requestVote(term, lastIndex, lastTerm uint64) (granted bool, 
 	return response.Granted, err
 }
 
-// appendEntries sends n3 an AppendEntries request as the leader of a term.
 func (n *fakeNode) appendEntries(t *testing.T, a raft.AppendEntriesRequest) bool {
 	t.Helper()
 	a.RPCHeader = n.rpcHeader()

@@ -79,7 +79,6 @@ func (p Plan) CheckRequiredMarks(ctx context.Context, simulate swarm.SimulateFun
 	return r, nil
 }
 
-// describeUnreachedMarks describes the marks that have not been reached often enough.
 func (p Plan) describeUnreachedMarks(reached map[string]int, b AttemptBudget) (problems []string) {
 	for _, m := range p.RequiredMarks {
 		if reached[m] < b.MinSuccesses {

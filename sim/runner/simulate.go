@@ -14,7 +14,6 @@ import (
 
 var errTimeLimitExceeded = errors.New("runner: the run did not finish")
 
-// planRunner executes a plan.
 type planRunner interface {
 	Run(ctx context.Context) (nemesis.Outcome, error)
 }

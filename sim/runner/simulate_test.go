@@ -13,7 +13,6 @@ import (
 	"lockstep/chaos/nemesis"
 )
 
-// runnerFunc adapts a function to the planRunner interface.
 type runnerFunc func(ctx context.Context) (nemesis.Outcome, error)
 
 func (f runnerFunc) Run(ctx context.Context) (nemesis.Outcome, error) { return f(ctx) }

@@ -14,7 +14,6 @@ type GatedNetwork struct {
 	inner   transport.Network
 }
 
-// sandboxWithIOHooks is a Sandbox with a hook that runs before each write and after each read.
 type sandboxWithIOHooks struct {
 	*Sandbox
 	injectDelay func()

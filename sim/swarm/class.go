@@ -53,7 +53,6 @@ func crashSignature(text string) string {
 	return fmt.Sprintf("%.60s", strings.Join(strings.FieldsFunc(first, unicode.IsDigit), ""))
 }
 
-// matches reports whether a run failed with this class.
 func (c FailureClass) matches(res *checker.Result) bool {
 	if res.Verdict != c.Verdict {
 		return false

@@ -160,7 +160,6 @@ func shrinkWithProgress(ctx context.Context, deps Deps, cfg Config, c FailingCas
 	return shrunk
 }
 
-// shrinkProgressInterval is the interval between two progress reports while shrinking.
 const shrinkProgressInterval = 5 * time.Second
 
 // String describes the failure.

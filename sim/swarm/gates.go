@@ -43,7 +43,6 @@ func (r *Report) missingCoverage(cfg Config) []string {
 	return gaps
 }
 
-// checkEventCounts reports event counts that are too low when summed over all runs.
 func (r *Report) checkEventCounts(cfg Config, addGap func(format string, args ...any)) {
 	if len(r.Runs) >= minRunsForEventCounts && cfg.usesAllScenes() {
 		for _, c := range []struct {
@@ -71,7 +70,6 @@ func (r *Report) checkEventCounts(cfg Config, addGap func(format string, args ..
 	}
 }
 
-// checkFaultCoverage reports fault kinds that were injected too rarely.
 func (r *Report) checkFaultCoverage(cfg Config, addGap func(format string, args ...any)) {
 	if cfg.RequireFullCoverage && len(r.FaultKinds) == 0 {
 		addGap("no kind of fault was possible in any run")
@@ -98,12 +96,10 @@ func (r *Report) UnreachedMarks() []string {
 	return names
 }
 
-// uncheckedRules returns the rules whose monitors had nothing to check.
 func (r *Report) uncheckedRules() []string {
 	return slices.DeleteFunc(monitors.RuleNames(), func(rule string) bool { return r.RuleCheckCounts[rule] > 0 })
 }
 
-// oraclesWithoutChecks returns the enabled oracles that performed no checks.
 func (r *Report) oraclesWithoutChecks(cfg Config) []string {
 	return slices.DeleteFunc(history.OracleNames(), func(name string) bool {
 		return slices.Contains(cfg.DisabledOracles, name) || name == history.OraclePathOwnership && r.federatedRunCount == 0 ||

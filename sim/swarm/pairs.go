@@ -7,13 +7,11 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// candidateSeedCount is the number of seeds among which a SeedBalancer chooses.
 const candidateSeedCount = 8
 
 // FeatureFaultCounts counts runs by feature and fault kind. See plan.Plan.Features.
 type FeatureFaultCounts map[string]map[string]int
 
-// add increments the count for every combination of the given features and fault kinds.
 func (c FeatureFaultCounts) add(features, kinds []string) {
 	for _, feature := range features {
 		if c[feature] == nil {

@@ -14,7 +14,6 @@ const maxFindingsShown = 3
 // progressInterval is how often progress is printed when Config.BriefOutput is set.
 const progressInterval = time.Minute
 
-// runsPerCoverageGapReport is the number of extra runs between two reports of the remaining coverage gaps.
 const runsPerCoverageGapReport = 50
 
 // printProgress prints the result of a run. The caller holds mu.
@@ -56,7 +55,6 @@ func formatRunLine(run RunSummary) string {
 		formatNumber(run.Counts.Operations), run.Counts.Faults, formatDuration(run.VirtualTime), formatDuration(run.WallTime), twice)
 }
 
-// formatFindings formats the first few findings, one per line.
 func formatFindings(findings []checker.Finding) string {
 	var b strings.Builder
 	for i, f := range findings {
@@ -87,7 +85,6 @@ func formatDuration(d time.Duration) string {
 	return d.String()
 }
 
-// formatNumber formats n with thousands separators.
 func formatNumber[T ~int | ~uint64 | ~int64](n T) string {
 	text := fmt.Sprint(n)
 	for i := len(text) - 3; i > 0; i -= 3 {

@@ -201,7 +201,6 @@ func (r *Report) addInjectedFaults(tallies []nemesis.FaultTally) {
 	}
 }
 
-// couldGenerateFault reports whether plan p could have included fault kind k.
 func (c PlanConfig) couldGenerateFault(k fault.Kind, p plan.Plan) bool {
 	l := c.Limits
 	chosen := len(l.FaultKinds) == 0 || k.MatchesAnyName(l.FaultKinds)

@@ -23,7 +23,6 @@ const (
 	maxNativeAttempts = 60
 )
 
-// errReproduced stops the other runs once one has failed.
 var errReproduced = errors.New("swarm: reproduced")
 
 // reproduceFailure tries to reproduce a failure, first with Deps.SimulateDeterministic under

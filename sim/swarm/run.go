@@ -36,13 +36,11 @@ func (d Digest) String() string {
 	return hex.EncodeToString(d[:])
 }
 
-// shortString returns the start of the digest.
 func (d Digest) shortString() string { return fmt.Sprintf("%.12s", d) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (d Digest) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// isUnrepeatableFailure reports whether the run failed and cannot be repeated exactly.
 func (r RunSummary) isUnrepeatableFailure() bool {
 	return r.Digest == (Digest{}) && r.Verdict.IsShrinkable()
 }

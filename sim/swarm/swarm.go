@@ -20,7 +20,6 @@ import (
 	"lockstep/sim/checker"
 )
 
-// swarmRunner holds the state of one RunAll call.
 type swarmRunner struct {
 	cfg  Config
 	deps Deps

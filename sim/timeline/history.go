@@ -11,7 +11,6 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// indexedHistory is a history with indexes for looking up related events.
 type indexedHistory struct {
 	history.Log
 	endTime          time.Duration
@@ -61,7 +60,6 @@ func (h *indexedHistory) lineBySeq(seq uint64) *history.Line {
 	return &h.Lines[seq-1]
 }
 
-// describeSession describes a session and its clients.
 func (h *indexedHistory) describeSession(cluster string, id uint64) string {
 	clients := h.clientsBySession[sessionKey{cluster, id}]
 	if len(clients) == 0 {

@@ -151,10 +151,8 @@ func replayCommand(res *checker.Result, r *indexedHistory) string {
 	return command
 }
 
-// eventRefRegexp matches event references in a finding.
 var eventRefRegexp = regexp.MustCompile(`\bevents? \d+( and \d+)?`)
 
-// addEventTimestamps adds timestamps to the event references in a finding.
 func (h *indexedHistory) addEventTimestamps(text string) string {
 	return eventRefRegexp.ReplaceAllStringFunc(text, func(s string) string {
 		words := strings.Fields(s)

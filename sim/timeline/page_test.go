@@ -58,7 +58,6 @@ func textOf(n *html.Node) string {
 	return strings.Join(strings.Fields(b.String()), " ")
 }
 
-// porcupinePages returns the Porcupine visualizations embedded in the page.
 func (p parsedPage) porcupinePages() (pages []string) {
 	p.t.Helper()
 	require.NoError(p.t, json.Unmarshal([]byte(p.elementsByTag("script")[0].FirstChild.Data), &pages))

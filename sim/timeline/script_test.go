@@ -84,7 +84,6 @@ func parseEventObject(t testing.TB, words []string) map[string]any {
 	return event
 }
 
-// wordsBeforeNested returns the words before the next nested object.
 func wordsBeforeNested(words []string) []string {
 	for i, w := range words {
 		if w == ">" || w == "=" || w == "|" {
@@ -135,7 +134,6 @@ func parseFields(t testing.TB, kind string, words []string) map[string]any {
 	return out
 }
 
-// resultFromScript builds a checker result from a script and a single finding.
 func resultFromScript(t testing.TB, script, oracle, message string) *checker.Result {
 	t.Helper()
 	log, marked, after := parseHistoryScript(t, script)

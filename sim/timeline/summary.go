@@ -31,14 +31,12 @@ func SummaryLines(res *checker.Result) []string {
 	return lines
 }
 
-// displayEvent is an event formatted for display.
 type displayEvent struct {
 	Seq         uint64
 	Timestamp   string
 	TimeMillis  float64
 	Description string
-	// InFinding is true if the finding refers to this event.
-	InFinding bool
+	InFinding   bool
 }
 
 func (h *indexedHistory) newDisplayEvent(seq uint64, text string, f checker.Finding) displayEvent {
@@ -64,7 +62,6 @@ func entityNamesIn(text string) []string {
 // volatileDetailRegexp matches the details to ignore when deduplicating events.
 var volatileDetailRegexp = regexp.MustCompile(`\d+(\.\d+)?(ns|µs|ms|s)\b|(at entry|at|sequence|applied entry|digest) [\w./]+`)
 
-// summaryCandidate is an event that may become part of the summary.
 type summaryCandidate struct {
 	displayEvent
 
@@ -152,7 +149,6 @@ func scoreCandidates(all []summaryCandidate, mentioned []string) {
 	}
 }
 
-// lastRelevantSeq returns the sequence number of the last event that could be relevant to a finding.
 func (h *indexedHistory) lastRelevantSeq(f checker.Finding) uint64 {
 	end := uint64(len(h.Lines))
 	switch {

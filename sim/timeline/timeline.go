@@ -38,9 +38,8 @@ type timelineLane struct {
 
 // laneGroup is a set of lanes under one title.
 type laneGroup struct {
-	Title string
-	Lanes []*timelineLane
-	// Expanded is true if the group is initially expanded.
+	Title    string
+	Lanes    []*timelineLane
 	Expanded bool
 }
 
@@ -54,7 +53,6 @@ func (g *laneGroup) sortRank() int {
 	return rank
 }
 
-// timelineBuilder draws a run.
 type timelineBuilder struct {
 	*indexedHistory
 
@@ -143,7 +141,6 @@ func (t *timelineBuilder) endBar(key string, event fmt.Stringer) {
 	}
 }
 
-// drawPointEvent draws the current event as a single moment.
 func (t *timelineBuilder) drawPointEvent(title, label, class string, event fmt.Stringer) *timelineBar {
 	b := t.beginBar("mark", title, label, class, "", event)
 	t.endBar("mark", event)

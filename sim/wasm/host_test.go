@@ -109,7 +109,6 @@ func TestQUICReplaysExactly(t *testing.T) {
 	require.NotEqual(t, first, run(2))
 }
 
-// cancelOnWrite is an io.Writer that calls a function on each write.
 type cancelOnWrite func()
 
 func (c cancelOnWrite) Write(p []byte) (int, error) {

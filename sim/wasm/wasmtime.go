@@ -24,7 +24,6 @@ import (
 //go:embed clock.wat
 var clockWATSource string
 
-// compiledGuest is a guest compiled by Wasmtime.
 type compiledGuest struct {
 	engine *wasmtime.Engine
 	module *wasmtime.Module

@@ -153,7 +153,6 @@ func (n *nodeMachine) voters() (names []string) {
 	return names
 }
 
-// clusterID returns the cluster ID of the current process.
 func (n *nodeMachine) clusterID() string {
 	process := n.currentProcess()
 	if process == nil {

@@ -34,7 +34,6 @@ type clientMachine struct {
 	workloadDone         bool
 }
 
-// maxQueuedFaultCommands is the maximum number of fault injection commands queued for a client process.
 const maxQueuedFaultCommands = 64
 
 // errStopped is the cancellation cause of a client process that was stopped.
@@ -69,7 +68,6 @@ func (w *World) StartClient(name string) error {
 	return nil
 }
 
-// runProcess executes one client process.
 func (c *clientMachine) runProcess(
 	ctx context.Context, sb *sandbox.Sandbox, host transport.Network, cfg workload.Config, commandCh <-chan fault.ClientCommand,
 ) {

@@ -22,7 +22,6 @@ type ioDelayInjector struct {
 	rng *rand.Rand
 }
 
-// maybeSleep sleeps for a short random time, with the configured probability.
 func (d *ioDelayInjector) maybeSleep() { d.sleepWithProbability(d.probabilityPPM, d.maxDelay) }
 
 // sleepWithProbability sleeps for a random duration below limit, with probability ppm/1,000,000.
@@ -45,8 +44,7 @@ func (d *ioDelayInjector) sleepWithProbability(ppm int, limit time.Duration) {
 type mutexDelayState struct {
 	rng                   *rand.Rand
 	cooldownEndByCallSite map[uint32]time.Duration
-	// sleepingCount counts the delayed goroutines.
-	sleepingCount atomic.Int32
+	sleepingCount         atomic.Int32
 }
 
 // delayAtMutex implements tunable.MutexDelayHook. The seed determines which delay points are active. Each delay is

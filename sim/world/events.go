@@ -164,7 +164,6 @@ func (w *World) markReplacedNodes(e *raft.Log, before []raftwire.Server) {
 	}
 }
 
-// clientActivityReporter reports client activity to the nemesis.
 type clientActivityReporter struct {
 	history.Recorder
 	client *clientMachine

@@ -72,7 +72,6 @@ func (n *nodeMachine) acceptGatewayConns(sb *sandbox.Sandbox, port string, serve
 	}()
 }
 
-// dialGateway connects a client process to a gateway of a node.
 func (c *clientMachine) dialGateway(ctx context.Context, sb *sandbox.Sandbox, node, gatewayPort string) (net.Conn, error) {
 	w := c.world
 	sb.WaitIfPaused()

@@ -16,7 +16,6 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// stallCheckInterval is how often the transport monitors check for stalled work.
 const stallCheckInterval = 131 * time.Millisecond
 
 // waitUntilAllBlocked sleeps for about d and returns once all other goroutines are blocked. A timer is not
@@ -85,7 +84,6 @@ func (h *networkHost) setPaused(paused bool) {
 	h.lastDisruptionAt = h.world.Now()
 }
 
-// recordLinkFault records that a link fault started or healed.
 func (w *World) recordLinkFault(link directedLink) {
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()

@@ -16,7 +16,6 @@ import (
 	"lockstep/sim/monitors"
 )
 
-// errNoLeader means that there is no leader to ask.
 var errNoLeader = errors.New("world: no leader")
 
 // AddNonvoter implements fault.MembershipControl.
@@ -125,7 +124,6 @@ func (w *World) TransferViaAdminAPI(ctx context.Context, to string) error {
 	return err
 }
 
-// nodesWithPendingChange returns the healed nodes with a pending promotion or replacement.
 func (w *World) nodesWithPendingChange(healed []string) (names []string) {
 	leader, err := w.findNode(w.Leader())
 	if err != nil || !slices.Contains(healed, leader.name) {

@@ -151,7 +151,6 @@ func withFederationOperator(
 	return work(ctx, o)
 }
 
-// startRangeMover assigns a machine to a mover.
 func (w *World) startRangeMover(m *rangeMover) (client.Deps, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -104,7 +104,6 @@ func (w *World) setLinkCut(link directedLink, cut bool, apply func(links simnet.
 	return nil
 }
 
-// isPartitioned reports whether two machines cannot communicate.
 func (w *World) isPartitioned(a, b string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

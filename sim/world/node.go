@@ -43,8 +43,7 @@ type nodeMachine struct {
 	// node's key.
 	isIntruder, hasStolenKey bool
 	// index seeds the node's random number generators.
-	index uint64
-	// applyDelay is the delay added to each applied entry.
+	index      uint64
 	applyDelay atomic.Int64
 
 	// Guarded by world.mu. originalDisk holds the contents from before a disk swap. diskCopy holds the
@@ -198,7 +197,6 @@ func (n *nodeMachine) initCluster(ctx context.Context, sb *sandbox.Sandbox, proc
 	}
 }
 
-// maxInitRetryDelay is the longest time between the operator's attempts to create a cluster.
 const maxInitRetryDelay = 2 * time.Second
 
 func (n *nodeMachine) newProcess(

@@ -97,7 +97,6 @@ func (w *World) requestMemberChange(ctx context.Context, change monitors.MemberC
 	return members, err
 }
 
-// checkIsVoter returns an error if the node is not a voter.
 func checkIsVoter(members []admin.MemberInfo, name string) error {
 	if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 		return nil

@@ -39,7 +39,6 @@ func (w *World) Crash(name string, unsynced fault.UnsyncedWrites) error {
 	return nil
 }
 
-// crashKindByUnsyncedWrites maps fault options to disk crash kinds.
 var crashKindByUnsyncedWrites = map[fault.UnsyncedWrites]disk.CrashKind{
 	fault.UnsyncedWritesKept: disk.CrashKeepsWrites, fault.UnsyncedWritesLost: disk.CrashLosesWrites,
 	fault.UnsyncedWritesTorn: disk.CrashTearsWrites,

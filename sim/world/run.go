@@ -12,10 +12,8 @@ import (
 
 const (
 	// startupTimeout is the timeout for electing the first leader.
-	startupTimeout = 2 * time.Minute
-	// settlePollInterval is how often to check whether the run has settled.
-	settlePollInterval = 100 * time.Millisecond
-	// appliedIndexSampleInterval is how often to record each node's applied index.
+	startupTimeout             = 2 * time.Minute
+	settlePollInterval         = 100 * time.Millisecond
 	appliedIndexSampleInterval = 500 * time.Millisecond
 	maxDurationMargin          = time.Minute
 )
@@ -174,7 +172,6 @@ func (w *World) sampleAppliedIndexes(ctx context.Context) {
 	}
 }
 
-// recordAppliedIndexes records the applied index of each running node.
 func (w *World) recordAppliedIndexes() {
 	for _, n := range w.Nodes() {
 		if n.Running && !n.Paused {

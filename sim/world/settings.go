@@ -111,7 +111,6 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	return cfg
 }
 
-// nodeAddresses maps nodes to their addresses.
 func (w *World) nodeAddresses(nodes []string) map[string]string {
 	addresses := make(map[string]string, len(nodes))
 	for _, name := range nodes {

@@ -19,7 +19,6 @@ const (
 
 var errStillRunning = errors.New("it still runs")
 
-// shutdownState is a graceful shutdown in progress.
 type shutdownState struct {
 	startedAt time.Duration
 	// leaderTerm is the node's term if it was the leader when shutdown started, or 0.
@@ -85,7 +84,6 @@ func (w *World) latestTerm() (term uint64) {
 	return term
 }
 
-// setImpairment sets or clears one of the node's fault flags.
 func (n *nodeMachine) setImpairment(what string, flag *bool, impaired bool) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()

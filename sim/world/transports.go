@@ -32,8 +32,7 @@ type networkHost struct {
 	// Guarded by world.mu. credentials is used for new processes and is nil with plan.TransportPlain.
 	credentials      *certs.Credentials
 	currentTransport io.Closer
-	// monitor checks the current process's network.
-	monitor *monitors.TransportMonitor
+	monitor          *monitors.TransportMonitor
 	// lastResumeAt is on the process's clock.
 	isPaused     bool
 	lastResumeAt time.Time
@@ -101,7 +100,6 @@ func (h *networkHost) newTCPTransport(security tcp.Handshaker) transport.Network
 	return net
 }
 
-// closeProcessNetwork shuts down the current process's transport.
 func (h *networkHost) closeProcessNetwork() {
 	if h.currentTransport != nil {
 		go h.currentTransport.Close() //nolint:errcheck // the process is gone, and its sockets with it
@@ -123,7 +121,6 @@ func certValidity() certs.Validity {
 // fakeCertIssueTime returns the issue time of client identities without TLS. It is later than the revocations in a run.
 func fakeCertIssueTime() time.Time { return time.Date(1999, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
-// trueWallTime returns the accurate wall-clock time.
 func trueWallTime() time.Time {
 	return time.Now() //nolint:forbidigo // runs in virtual time
 }

@@ -62,7 +62,8 @@ func (w *World) Clients() []fault.ClientState {
 	return states
 }
 
-// refreshNodeState updates n.lastState if the node's status is available. The caller holds world.mu.
+// refreshNodeState updates n.lastNodeState if the node's status is available. The caller holds
+// world.mu.
 func (n *nodeMachine) refreshNodeState() {
 	n.lastNodeState.Name, n.lastNodeState.AppliedIndex = n.name, n.appliedIndex // the applied index resets on restart
 	n.lastNodeState.Running, n.lastNodeState.HasJoined = n.sandbox != nil, n.sandbox != nil && n.hasJoined

@@ -39,7 +39,6 @@ type Deps struct {
 	Logger *slog.Logger
 }
 
-// sharedState holds the state shared by all clusters in a run.
 type sharedState struct {
 	plan plan.Plan
 	net  simNetwork
@@ -75,13 +74,11 @@ type sharedState struct {
 	mu      sync.Mutex
 	clients []*clientMachine
 	// operator changes the members and the access control list.
-	operator *operatorMachine
-	// rangeMoverMachines holds the machines that run range moves in a federation.
+	operator           *operatorMachine
 	rangeMoverMachines []*machine
 	// mutexDelays delays goroutines between critical sections.
 	mutexDelays mutexDelayState
-	// cutLinks records which link directions are currently partitioned.
-	cutLinks map[directedLink]bool
+	cutLinks    map[directedLink]bool
 	// lastTokenEpochAt is when a federated cluster last derived its tokens from the wall clock.
 	lastTokenEpochAt time.Duration
 }
@@ -96,8 +93,7 @@ type World struct {
 	deps         Deps
 
 	// mu guards the fields below.
-	nodes []*nodeMachine
-	// intruders are nodes outside the cluster.
+	nodes     []*nodeMachine
 	intruders []*nodeMachine
 	// isVoterByMember is the latest membership seen by any running node.
 	isVoterByMember map[string]bool // includes non-voters
@@ -158,7 +154,6 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	return c.clusters[0], c.clusters[0].addExternalMachines()
 }
 
-// addCluster creates the nodes of the next cluster.
 func (s *sharedState) addCluster(deps Deps) error {
 	w := &World{sharedState: s, clusterIndex: len(s.clusters), clusterName: clusterName, deps: deps, isVoterByMember: make(map[string]bool)}
 	w.deps.Recorder = s.recorder
@@ -207,7 +202,6 @@ func (w *World) addExternalMachines() (err error) {
 	return errors.Join(err, w.addRangeMoverMachines())
 }
 
-// allNodes returns the nodes of all clusters.
 func (s *sharedState) allNodes() (all []*nodeMachine) {
 	for _, w := range s.clusters {
 		all = append(all, w.nodes...)
@@ -261,7 +255,6 @@ func (w *World) findClient(name string) (*clientMachine, error) {
 	return w.clients[i], nil
 }
 
-// machineNames returns the names of all machines.
 func (w *World) machineNames() []string {
 	var names []string
 	for _, n := range slices.Concat(w.allNodes(), w.intruders) {
@@ -273,7 +266,6 @@ func (w *World) machineNames() []string {
 	return names
 }
 
-// recordProcessEvent records that a process started or ended.
 func (w *World) recordProcessEvent(name string, fate history.ProcessTransition, reason string) {
 	w.deps.Recorder.Record(history.Process{Name: name, Transition: fate, Reason: reason})
 }

@@ -8,12 +8,10 @@ import (
 	"time"
 )
 
-// benchRunner runs experiments and collects their results.
 type benchRunner struct {
 	options
-	startTime time.Time
-	results   runResults
-	// servicesByName holds the current experiment's services by name.
+	startTime      time.Time
+	results        runResults
 	servicesByName map[string]service
 }
 

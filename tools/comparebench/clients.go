@@ -20,10 +20,8 @@ const maxConcurrentDials = 16
 // drainTimeout is the maximum time to wait for in-flight requests, in case a server stops responding.
 const drainTimeout = 30 * time.Second
 
-// clientTopology specifies the number of clients, connections and locks in a measurement.
 type clientTopology struct{ clientCount, connCount, lockCount int }
 
-// clientSet holds the clients for one measurement.
 type clientSet struct {
 	service     service
 	connections []serviceConn

@@ -19,19 +19,15 @@ const (
 )
 
 const (
-	// contenderCount is how many clients contend for one lock.
-	contenderCount = 16
-	// idleSettleDelay is how long to wait before measuring an idle server.
-	idleSettleDelay = 7 * time.Second
-	// idleSampleDuration is the duration of each measurement of an idle cluster.
+	contenderCount     = 16
+	idleSettleDelay    = 7 * time.Second
 	idleSampleDuration = 2 * time.Second
 )
 
 type experiment struct {
-	name     string
-	services []string
-	run      func(*benchRunner, context.Context) error
-	// roundTripDelay is the delay to add between nodes, if any.
+	name           string
+	services       []string
+	run            func(*benchRunner, context.Context) error
 	roundTripDelay time.Duration
 }
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 )
 
-// comparedConfigs lists the configurations that the acquire/release experiment compares.
 var comparedConfigs = []serviceConfig{configLockstepShared, configLockstepPerClient, configRedisPerClient, configEtcdShared}
 
 type markdownReport struct {
@@ -94,7 +93,6 @@ func (r *markdownReport) addOverloadRatios() {
 	}
 }
 
-// addRatioRow adds a row with the throughput ratio of two cases.
 func (r *markdownReport) addRatioRow(label string, one, other benchCase) {
 	ours, theirs := r.seriesFor(one, metricCycleRate), r.seriesFor(other, metricCycleRate)
 	r.addSummaryRow(label, ours.divideBy(theirs), formatNumber(ours.median())+" against "+formatNumber(theirs.median())+" a second")

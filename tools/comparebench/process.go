@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/localcluster"
 )
 
-// startTimeout is the maximum time to wait for a cluster's first response.
 const startTimeout = time.Minute
 
 type childProcesses []*exec.Cmd

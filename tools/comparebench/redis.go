@@ -21,7 +21,6 @@ type redisServer struct {
 	usagePattern lockUsagePattern
 }
 
-// setLockPattern sets the locking pattern for new clients.
 func (s *redisServer) setLockPattern(h lockUsagePattern) { s.usagePattern = h }
 
 func checkRedisInstalled() error {

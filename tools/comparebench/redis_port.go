@@ -36,7 +36,6 @@ func (p *lockstepRedisPort) checkReady(ctx context.Context) error {
 	return p.redisServer.checkReady(ctx)
 }
 
-// lockUsagePattern describes how a Redis client uses its lock.
 type lockUsagePattern struct {
 	// If delayAfterRelease, the delay after a release, is zero, the same client usually reacquires the lock.
 	retryDelay, holdTime, delayAfterRelease time.Duration
@@ -93,7 +92,6 @@ func (r *markdownReport) addRedisPortRatios() {
 	}
 }
 
-// addFairnessTable adds the fairness table for polling clients.
 func (r *markdownReport) addFairnessTable() {
 	polling := slices.DeleteFunc(slices.Clone(redisWorkloads),
 		func(l redisWorkload) bool { return l.lockCount > 1 || !r.hasExperiment(l.name) })

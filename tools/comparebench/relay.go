@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/localcluster"
 )
 
-// clusterSize is the number of nodes in the Lockstep and etcd clusters.
 const clusterSize = 3
 
 // startRelay starts a proxy for the traffic between nodes, which adds half of roundTripDelay in each

@@ -40,7 +40,6 @@ func (s metricSample) String() string {
 	return strings.Join(parts, " ")
 }
 
-// benchCase identifies a benchmark configuration.
 type benchCase struct {
 	Scenario    string `json:"scenario"`
 	ClientCount int    `json:"clients"`
@@ -69,7 +68,6 @@ func (rr runResults) seriesFor(c benchCase, q metric) (s metricSeries) {
 	return s
 }
 
-// sumForService adds up a quantity over all measurements of a service.
 func (rr runResults) sumForService(service string, q metric) (sum float64) {
 	for _, r := range rr {
 		if r.Service == service {

@@ -12,7 +12,6 @@ import (
 )
 
 const (
-	// roundTripClientCount is the number of clients in a round-trip experiment.
 	roundTripClientCount = 32
 	// writesPerSecond is the mean arrival rate at which write latency is measured.
 	writesPerSecond = 80

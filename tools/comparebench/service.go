@@ -17,17 +17,13 @@ const (
 // lockTTL is the lock TTL for all systems. It matches Lockstep's default.
 const lockTTL = 10 * time.Second
 
-// service is a running lock service.
 type service interface {
-	// checkReady returns nil once the service is ready to accept requests.
 	checkReady(ctx context.Context) error
 	dial(ctx context.Context) (serviceConn, error)
-	// serverCPUTime returns the total CPU time used by the servers.
 	serverCPUTime() time.Duration
 	stop()
 }
 
-// serviceConn is one connection to a service.
 type serviceConn interface {
 	// newLocker returns a client for the lock at path, with a dedicated session.
 	newLocker(ctx context.Context, path string) (locker, error)
@@ -42,23 +38,19 @@ type locker interface {
 	endSession(ctx context.Context) error
 }
 
-// serviceSetup describes how to start a service.
 type serviceSetup struct {
 	dir, lockstepdPath string
 	// roundTripDelay is the delay to add between nodes. If it is zero, they connect directly.
 	roundTripDelay time.Duration
 }
 
-// serviceStarters maps service names to start functions.
 var serviceStarters = map[string]func(serviceSetup) (service, error){
 	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderRedisPortName: startRedisPort,
 }
 
-// serviceConfig identifies a service and connection mode.
 type serviceConfig struct {
-	Service string `json:"service"`
-	// SharedConnections is true if clients share connections.
-	SharedConnections bool `json:"shared_connections"`
+	Service           string `json:"service"`
+	SharedConnections bool   `json:"shared_connections"`
 }
 
 var (

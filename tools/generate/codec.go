@@ -21,7 +21,6 @@ func hasGeneratedCodec(f protoreflect.FieldDescriptor) bool {
 		(f.Message() == nil || slices.Contains(hotPathMessages, f.Message().Name()))
 }
 
-// generateCodecs generates the codecs for package lockstepv1.
 func (g *generator) generateCodecs() *sourceBuffer {
 	s := new(sourceBuffer)
 	for _, name := range hotPathMessages {
@@ -92,7 +91,6 @@ func (s *sourceBuffer) writeEncodeMethod(m protoreflect.MessageDescriptor, field
 	s.writeLine("}\n")
 }
 
-// formatDecodeStatements returns the Go statements that decode field f.
 func (g *generator) formatDecodeStatements(f protoreflect.FieldDescriptor) string {
 	switch name, kind, oneof := apiFieldName(f), f.Kind(), f.ContainingOneof(); {
 	case oneof != nil && (oneof.Name() != "body" || f.Message() == nil):

@@ -9,7 +9,6 @@ import (
 	"strings"
 )
 
-// typeConverter is a conversion function between two types.
 type typeConverter struct {
 	name                   string
 	sourceType, targetType types.Type

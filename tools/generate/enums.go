@@ -42,7 +42,6 @@ func (p *goPackage) generateEnums() {
 	}
 }
 
-// protoComments returns the comment lines that precede a proto declaration.
 func protoComments(proto []byte, declaration string) string {
 	found := regexp.MustCompile(`(?m)((?:^ *//.*\n)*)^ *` + declaration + ` `).FindSubmatch(proto)
 	return string(found[1])

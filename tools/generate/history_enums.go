@@ -61,7 +61,6 @@ func (v *%[1]s) UnmarshalText(text []byte) error { return %[2]sNames.unmarshal((
 	g.historyCode.writeLine(text, name, unexportedName(name))
 }
 
-// writeEventKinds generates the event kinds and maps each to its struct.
 func (g *generator) writeEventKinds() {
 	g.historyCode.writeLine("// Kind identifies an event type. Each kind is documented on the struct of the same name.")
 	g.writeEnumConstants("Kind", "Kind", historyEventKinds)

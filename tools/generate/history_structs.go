@@ -31,7 +31,6 @@ type unionSpec struct {
 	extraFields []fieldSpec
 }
 
-// fieldSpec describes a generated struct field.
 type fieldSpec struct {
 	// goType is the type in package history.
 	jsonKey, goType string

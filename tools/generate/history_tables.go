@@ -47,7 +47,6 @@ var resultUnion = unionSpec{
 	},
 }
 
-// historyMessages lists the other messages recorded in histories.
 var historyMessages = []messageSpec{
 	{protoName: "Grant"},
 	{protoName: "Waiter"},
@@ -79,7 +78,6 @@ var historyMessages = []messageSpec{
 	{protoName: "Deadlock.Link", skipTrafficLog: true},
 }
 
-// historyEnums lists the protobuf enums recorded in histories.
 var historyEnums = []enumSpec{
 	{protoName: "Mode"},
 	{protoName: "Policy", storeAsNumbers: true},
@@ -108,7 +106,6 @@ var handwrittenEnums = []string{
 	"Operation", "Outcome", "HeartbeatKind", "WatchStep", "PhaseName", "FaultEdge", "ProcessTransition", "DiskContents", "ParticipationKind",
 }
 
-// omittedFields lists the fields that are not recorded in histories.
 var omittedFields = []string{
 	// These fields contain secrets.
 	"OpenSession.secret", "BindSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",

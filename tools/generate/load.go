@@ -19,9 +19,7 @@ type goPackage struct {
 	typesPackage *types.Package
 	files        []*ast.File
 
-	// output is the generated code.
-	output sourceBuffer
-	// imports holds the import declarations that output needs.
+	output  sourceBuffer
 	imports map[string]bool
 	// converters holds the package's conversion functions, both handwritten and generated.
 	converters []*typeConverter
@@ -80,7 +78,6 @@ type directive struct {
 	annotatedType types.Object
 }
 
-// findDirectives returns the package's directives that use the given verb.
 func (p *goPackage) findDirectives(verb string) (all []directive) {
 	for _, f := range p.files {
 		documented := map[*ast.CommentGroup]types.Object{}
@@ -105,7 +102,6 @@ func (p *goPackage) findDirectives(verb string) (all []directive) {
 // lookup returns the named package-level object, or nil.
 func (p *goPackage) lookup(name string) types.Object { return p.typesPackage.Scope().Lookup(name) }
 
-// formatType formats a type for use in the generated file.
 func (p *goPackage) formatType(t types.Type) string {
 	return types.TypeString(t, func(other *types.Package) string {
 		if other == p.typesPackage {

@@ -42,7 +42,6 @@ func main() {
 	}
 }
 
-// generator collects the text of the generated files.
 type generator struct {
 	moduleRoot string
 	fileSet    *token.FileSet
@@ -61,7 +60,6 @@ func (g *generator) recordError(format string, args ...any) {
 	g.err = cmp.Or(g.err, fmt.Errorf(format, args...))
 }
 
-// sourceBuffer is the text of a Go file.
 type sourceBuffer struct{ bytes.Buffer }
 
 // writeLine appends formatted text and a newline.
@@ -110,7 +108,6 @@ func generate(root string) (map[string][]byte, error) {
 	return files, g.err
 }
 
-// generateHistoryTypes generates the code for packages history and trafficlog.
 func (g *generator) generateHistoryTypes() {
 	g.writeHistoryUnion(commandUnion)
 	g.writeHistoryUnion(resultUnion)

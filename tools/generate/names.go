@@ -13,7 +13,6 @@ import (
 
 const protoPackagePrefix, apiImportPath = "lockstep.v1.", "lockstep/api/lockstep/v1"
 
-// mustFindDescriptor returns the named protobuf message or enum. It panics if the name is not found.
 func mustFindDescriptor[D protoreflect.Descriptor](name string) D {
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(protoPackagePrefix + name))
 	if err != nil {
@@ -22,7 +21,6 @@ func mustFindDescriptor[D protoreflect.Descriptor](name string) D {
 	return d.(D)
 }
 
-// frameBodyFields returns the fields in a frame's oneof.
 func frameBodyFields(frame string) (bodies []protoreflect.FieldDescriptor) {
 	all := mustFindDescriptor[protoreflect.OneofDescriptor](frame + ".body").Fields()
 	for i := range all.Len() {
@@ -36,7 +34,6 @@ func qualifiedProtoName(d protoreflect.Descriptor) string {
 	return strings.TrimPrefix(string(d.FullName()), protoPackagePrefix)
 }
 
-// historyNameFromProto returns the history name for a protobuf descriptor.
 func historyNameFromProto(d protoreflect.Descriptor) string {
 	return cmp.Or(historyNameOverrides[qualifiedProtoName(d)], historyNameOverrides[string(d.Name())], string(d.Name()))
 }
@@ -57,7 +54,6 @@ func toCamelCase(name string, except map[string]string) (joined string) {
 	return joined
 }
 
-// unexportedName converts an exported type name to its unexported form.
 func unexportedName(name string) string {
 	if name == strings.ToUpper(name) {
 		return strings.ToLower(name)

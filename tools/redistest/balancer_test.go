@@ -77,7 +77,6 @@ func (b *loadBalancer) hasBackend(address string) bool {
 	return slices.ContainsFunc(b.backends, func(to balancerBackend) bool { return to.address == address })
 }
 
-// rotateBackends returns the backends in round-robin order.
 func (b *loadBalancer) rotateBackends() []balancerBackend {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -18,7 +18,6 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// libraryResult holds one library's results for a run.
 type libraryResult struct {
 	service, fault, library                                   string
 	failoverCount, incrementCount, lostIncrements, errorCount int

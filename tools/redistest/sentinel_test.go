@@ -45,7 +45,6 @@ func TestMutualExclusionWithSentinelDiscovery(t *testing.T) {
 	}
 }
 
-// sentinelConnConfig holds the connection settings for the principal "shop".
 type sentinelConnConfig struct {
 	addresses        []string
 	caFile, password string

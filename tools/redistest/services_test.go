@@ -22,12 +22,10 @@ import (
 // failureDetectionTimeout is the failure detection timeout for both systems. Sentinel's default is 30 s.
 const failureDetectionTimeout = time.Second
 
-// sentinelRelayName is the relay name shared by all Sentinels.
 const sentinelRelayName = "sentinels"
 
 type lockService struct {
-	name string
-	// mustNotLoseWrites is set if a lost increment fails the test.
+	name              string
 	mustNotLoseWrites bool
 	start             func(*testing.T) *serviceCluster
 }

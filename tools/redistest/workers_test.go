@@ -15,8 +15,7 @@ import (
 const (
 	// lockTTLMargin is added to the work duration to get the lock TTL.
 	lockTTLMargin = 2 * time.Second
-	// retryDelay is the delay after a failed attempt.
-	retryDelay = 100 * time.Millisecond
+	retryDelay    = 100 * time.Millisecond
 )
 
 // workDurations returns how long an increment takes for each counter. Short increments ensure that commands
@@ -71,7 +70,6 @@ func (c *lockedCounter) increment(ctx context.Context, requestedAt time.Time) {
 	}
 }
 
-// workerGroup holds the workers for all libraries.
 type workerGroup struct {
 	counters []*lockedCounter
 	wg       sync.WaitGroup
@@ -109,7 +107,6 @@ func (w *workerGroup) awaitProgress(t *testing.T, when string) {
 	}
 }
 
-// stopAndCollectResults returns the counts of each library.
 func (w *workerGroup) stopAndCollectResults() (results []libraryResult) {
 	w.stop()
 	w.wg.Wait()

@@ -312,7 +312,6 @@ func TestCLIDoesNotLinkTheServer(t *testing.T) {
 	}
 }
 
-// forEachImport calls visit for each import of each production file.
 func forEachImport(t *testing.T, visit func(file, imported string)) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {

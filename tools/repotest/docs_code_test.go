@@ -164,7 +164,6 @@ func exportDataLookup(t *testing.T, packages []string) importer.Lookup {
 	return func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }
 }
 
-// exportedClientTypes returns the types exported by package client.
 func exportedClientTypes(t *testing.T) map[string]bool {
 	t.Helper()
 	const path = "lockstep/client"

@@ -137,5 +137,4 @@ func TestNoBannedIdentifiers(t *testing.T) {
 	require.Greater(t, names, 10_000, "the test looks at the wrong place")
 }
 
-// camelCaseWordPattern matches one word in a camel-case identifier.
 var camelCaseWordPattern = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)

@@ -30,7 +30,6 @@ func parseSkips(text string) (allowedSkips, error) {
 	return s, nil
 }
 
-// shortModeSkipPrefix is the skip reason prefix for tests disabled by -short.
 const shortModeSkipPrefix = "not with -short: "
 
 // missingDepPattern matches a skip caused by a missing dependency and captures the dependency name.

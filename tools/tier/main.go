@@ -39,7 +39,6 @@ const (
 	statusInterrupted targetStatus = "interrupted"
 )
 
-// makeTargetResult is one make target and its result.
 type makeTargetResult struct {
 	target           string
 	timeout, elapsed time.Duration

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// handshakeFixture starts handshakes from arbitrary addresses.
 type handshakeFixture struct {
 	*handshakeLimiter
 	auth  *Authenticator

@@ -113,8 +113,8 @@ func (ha *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
 	return nil
 }
 
-// acquireCPUSlot tries to acquire the cpuSemaphore semaphore for up to maxCPUWait, and reports whether
-// it succeeded. The caller must not hold mu.
+// acquireCPUSlot waits up to maxCPUWait for a slot in cpuSemaphore, and reports whether it got one. The
+// caller must not hold mu.
 func (h *handshakeLimiter) acquireCPUSlot(cancelCh <-chan struct{}) bool {
 	select {
 	case h.cpuSemaphore <- struct{}{}:

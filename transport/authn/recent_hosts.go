@@ -31,7 +31,6 @@ func (h *recentHosts) add(host netip.Prefix, now time.Time) {
 	h.currentHosts[host] = struct{}{}
 }
 
-// contains reports whether host was added recently.
 func (h *recentHosts) contains(host netip.Prefix, now time.Time) bool {
 	_, inCurrent := h.currentHosts[host]
 	_, inPrevious := h.previousHosts[host]

@@ -9,7 +9,6 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// rejectionLogInterval is the minimum interval between log messages about rejected connections.
 const rejectionLogInterval = time.Second
 
 // rejectionLogger is rate-limited because anyone who can reach the port can trigger it.
@@ -17,9 +16,8 @@ type rejectionLogger struct {
 	logger *slog.Logger
 	clock  clockwork.Clock
 
-	mu           sync.Mutex
-	lastLoggedAt time.Time
-	// unloggedCount is the number of rejections since the last log message.
+	mu            sync.Mutex
+	lastLoggedAt  time.Time
 	unloggedCount int
 }
 

@@ -21,7 +21,6 @@ import (
 
 const pollInterval = 5 * time.Second
 
-// fakeProcess has certificate files.
 type fakeProcess struct {
 	t        *testing.T
 	clock    *clockwork.FakeClock
@@ -103,7 +102,6 @@ func (p *fakeProcess) withLock(f func()) {
 	f()
 }
 
-// takeLog returns and clears the captured log.
 func (p *fakeProcess) takeLog() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,7 +144,6 @@ func (p *fakeProcess) pollOnce(t *testing.T) {
 	require.Eventually(t, func() bool { return reads() > before }, 10*time.Second, time.Millisecond)
 }
 
-// awaitLog waits for a log line with the given level and text.
 func (p *fakeProcess) awaitLog(t *testing.T, level, text string) {
 	t.Helper()
 	seen := ""
@@ -223,7 +220,6 @@ func TestWatchWaitsForStableFiles(t *testing.T) {
 	require.Len(t, m.reloader.Current().CAs(), 2)
 }
 
-// fakeConn records being closed.
 type fakeConn struct {
 	transport.Conn
 	closeReasonCh chan string

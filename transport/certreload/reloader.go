@@ -32,8 +32,7 @@ type Deps struct {
 
 const (
 	// keyMismatchTimeout is how long New retries while the key and certificate do not match.
-	keyMismatchTimeout = time.Second
-	// keyMismatchRetryDelay is how long New waits before rereading a mismatched key and certificate.
+	keyMismatchTimeout    = time.Second
 	keyMismatchRetryDelay = 50 * time.Millisecond
 	// If the certificate expires in less than urgentReloadBeforeExpiry, the files are reread on every handshake,
 	// because polling may be too slow.
@@ -50,12 +49,10 @@ type Reloader struct {
 	// wakeCh triggers an immediate check in Watch.
 	wakeCh chan struct{}
 
-	mu sync.Mutex
-	// lastLoadFiles holds the file contents from the last load attempt.
+	mu            sync.Mutex
 	lastLoadFiles CredentialFiles
 	lastReadErr   string
 	lastLoadErr   error
-	// lastPollFiles holds the file contents from the previous poll.
 	lastPollFiles CredentialFiles
 	lastPollErr   string
 }

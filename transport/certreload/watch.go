@@ -11,8 +11,7 @@ import (
 const (
 	// DrainTimeout is the maximum time taken to disconnect peers that are no longer trusted. Disconnects
 	// are spread out to avoid a reconnection storm.
-	DrainTimeout = time.Minute
-	// maxDisconnectDelay is the maximum delay between two disconnects.
+	DrainTimeout       = time.Minute
 	maxDisconnectDelay = 100 * time.Millisecond
 	// ExpiryWarningPeriod is how far in advance to warn about an expiring certificate.
 	ExpiryWarningPeriod   = 30 * 24 * time.Hour
@@ -28,7 +27,6 @@ type StaleConnSource interface {
 	Dial(ctx context.Context, address string) (transport.Conn, error)
 }
 
-// fileWatcher is the state of Watch.
 type fileWatcher struct {
 	*Reloader
 	connSource       StaleConnSource
@@ -96,7 +94,6 @@ func (f *fileWatcher) closeOutdatedConns(ctx context.Context) {
 	}
 }
 
-// closeDistrustedConns closes the connections to peers that are no longer trusted.
 func (f *fileWatcher) closeDistrustedConns(ctx context.Context) {
 	distrusted := f.connSource.DistrustedConns()
 	for i, c := range distrusted {

@@ -30,7 +30,6 @@ var (
 	testWallClock   = func() time.Time { return testNow }
 )
 
-// testCA issues credentials for tests.
 type testCA struct {
 	issuer *certs.CA
 	caPair certs.KeyPair
@@ -66,7 +65,6 @@ func (c testCA) loadCredentials(tb testing.TB, pair certs.KeyPair) *certs.Creden
 	return credentials
 }
 
-// runHandshake runs a TLS handshake and returns each side's error.
 func runHandshake(tb testing.TB, server, client *tls.Config) (serverErr, clientErr error) {
 	tb.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -16,12 +16,10 @@ type certChain []*x509.Certificate
 
 func (ch certChain) root() *x509.Certificate { return ch[len(ch)-1] }
 
-// notAfter returns the earliest expiry time in the chain.
 func (ch certChain) notAfter() time.Time {
 	return slices.MinFunc(ch, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
 
-// isIssuerOf reports whether cert was issued by the first certificate in the chain.
 func (ch certChain) isIssuerOf(cert *x509.Certificate) bool {
 	return bytes.Equal(cert.RawIssuer, ch[0].RawSubject) && cert.CheckSignatureFrom(ch[0]) == nil
 }

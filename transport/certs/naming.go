@@ -36,7 +36,6 @@ func DefaultNamingRules() NamingRules {
 	}
 }
 
-// withDefaults fills in the rules that are not set.
 func (n NamingRules) withDefaults() NamingRules {
 	if n.NodePatterns == nil {
 		n.NodePatterns = DefaultNamingRules().NodePatterns
@@ -93,7 +92,6 @@ func (n NamingRules) identify(cert *x509.Certificate, claimed string) (principal
 	return nodePrincipalPrefix + claimed, claimed, nil
 }
 
-// matchNodeIDs returns the node IDs found by matching certificate names against the node patterns.
 func (n NamingRules) matchNodeIDs(names []string) []string {
 	var nodes []string
 	for _, pattern := range n.NodePatterns {
@@ -161,5 +159,4 @@ func checkServerName(cert *x509.Certificate, name string) error {
 		"server-name to one of %s", ErrWrongCertType, subjectName(cert), name, formatNames(cert.DNSNames))
 }
 
-// formatNames formats the first few names for an error message.
 func formatNames(names []string) string { return fmt.Sprintf("%.100q", names[:min(len(names), 8)]) }

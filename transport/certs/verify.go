@@ -11,7 +11,6 @@ import (
 	"time"
 )
 
-// caIDBytes is the number of key ID bytes used in a CA ID.
 const caIDBytes = 4
 
 // ChainTrust describes a verified certificate chain.
@@ -96,7 +95,6 @@ func (c *Credentials) verifyChain(file string, presented []*x509.Certificate, us
 	return slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return certChain(a).notAfter().Compare(certChain(b).notAfter()) }), nil
 }
 
-// translateVerifyError converts x509 errors to this package's errors.
 func (c *Credentials) translateVerifyError(file string, presented []*x509.Certificate, usage x509.ExtKeyUsage, err error) error {
 	leaf, signed := describeCertFile(file, presented[0]), c.findChain(presented)
 	if signed == nil {
@@ -166,7 +164,6 @@ func describeCA(ca *x509.Certificate) string {
 	return fmt.Sprintf("%q (%s)", ca.Subject.CommonName, CAID(ca))
 }
 
-// describeCert formats a certificate's subject, issuer and validity period.
 func describeCert(cert *x509.Certificate) string {
 	// Truncate the name, because an untrusted certificate can make it arbitrarily long.
 	issuer := fmt.Sprintf("%.64q", cert.Issuer.CommonName)

@@ -17,7 +17,6 @@ const (
 	refreshInterval = 30 * time.Second
 )
 
-// addressFamilies lists the address families to resolve for each name.
 var addressFamilies = []string{"ip4", "ip6"}
 
 // DNSCache is a Resolver that serves stale addresses when DNS is slow or failing (RFC 8767). This matters during

@@ -43,13 +43,11 @@ type dialRace struct {
 	lookupErrs, dialErrs                 []error
 }
 
-// lookupResult is the result of looking up the addresses of one family.
 type lookupResult struct {
 	ips []netip.Addr
 	err error
 }
 
-// dialResult is the result of dialing one address.
 type dialResult struct {
 	conn transport.Conn
 	err  error

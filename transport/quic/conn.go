@@ -28,7 +28,6 @@ type conn struct {
 
 var _ transport.Conn = (*conn)(nil)
 
-// newConn wraps a connection whose peer is verified.
 func (n *Network) newConn(quicConn *quicgo.Conn, peer *authn.VerifiedPeer) (*conn, error) {
 	c := &conn{
 		quicConn: quicConn, incomingStreams: make(chan *stream), acceptQueueSlots: make(chan struct{}, maxUnacceptedStreams),
@@ -141,7 +140,6 @@ func (c *conn) readPurposeAndEnqueue(quicStream *quicgo.Stream) {
 	}
 }
 
-// purposeReadTimeout is how long to wait for a new stream's purpose byte.
 const purposeReadTimeout = 10 * time.Second
 
 // translateError translates a failed call's error, preferring the context's cause or the

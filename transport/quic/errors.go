@@ -24,10 +24,8 @@ const (
 // out in the queue.
 const codeHandshakeQueueTimeout = 0x100 + quicgo.TransportErrorCode(80)
 
-// codeStreamReset is the error code of every stream reset.
 const codeStreamReset quicgo.StreamErrorCode = 1
 
-// translateConnError converts a quic-go connection error to a transport error.
 func translateConnError(err error) error {
 	if closed, ok := errors.AsType[*quicgo.ApplicationError](err); ok {
 		return &transport.CloseError{Reason: closed.ErrorMessage, Remote: closed.Remote}
@@ -44,7 +42,6 @@ func translateConnError(err error) error {
 	return fmt.Errorf("%w: %w", transport.ErrConnLost, err)
 }
 
-// translateStreamError converts a quic-go stream error to a transport error.
 func translateStreamError(operation string, err error) error {
 	var reset *quicgo.StreamError
 	switch {

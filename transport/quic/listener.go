@@ -62,7 +62,6 @@ func (l *listener) Close() error {
 	return err
 }
 
-// acceptLoop accepts connections until the listener is closed.
 func (l *listener) acceptLoop() {
 	for {
 		quicConn, err := l.quicListener.Accept(context.Background())

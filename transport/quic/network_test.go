@@ -197,7 +197,6 @@ func TestConnsWithFullAcceptQueuesAreLimited(t *testing.T) {
 		"nodes carry the streams of their clients")
 }
 
-// fixedSocket returns a function that always returns the given connection.
 func fixedSocket(packets net.PacketConn) quic.ListenPacketFunc {
 	return func(string) (net.PacketConn, error) { return packets, nil }
 }

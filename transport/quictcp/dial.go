@@ -62,8 +62,7 @@ type fallbackDialer struct {
 	preferredTransport, fallbackTransport transport.Name
 	postConnectFallbackDelay              time.Duration
 
-	mu sync.Mutex
-	// fallbackTimeByAddr records when each address last needed the fallback transport.
+	mu                 sync.Mutex
 	fallbackTimeByAddr map[string]time.Time
 }
 
@@ -124,7 +123,6 @@ func (d *fallbackDialer) recordFallback(address string, fellBack bool) {
 	}
 }
 
-// dialResult is the result of dialing with one transport.
 type dialResult struct {
 	transportName transport.Name
 	conn          transport.Conn

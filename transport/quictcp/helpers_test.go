@@ -30,7 +30,6 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// forEachTransport runs test over both QUIC and TCP.
 func forEachTransport(t *testing.T, test func(*testing.T, transport.Name)) {
 	for _, via := range []transport.Name{transport.QUIC, transport.TCP} {
 		t.Run(string(via), func(t *testing.T) {

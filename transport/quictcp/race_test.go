@@ -20,7 +20,6 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// fakeResolver resolves a single host.
 type fakeResolver struct {
 	ip4, ip6           atomic.Pointer[[]string]
 	unresponsiveFamily string

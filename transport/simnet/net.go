@@ -30,7 +30,6 @@ type Net struct {
 	eventCounts    EventCounts
 }
 
-// linkKey identifies a link by its source and destination hosts.
 type linkKey struct{ from, to string }
 
 // New returns an empty network with no source of randomness. It only uses c.Mono, and panics if cfg is invalid.
@@ -89,7 +88,6 @@ func (n *Net) getOrCreateLink(from, to string) *link {
 	return w
 }
 
-// recordEvent counts and traces a segment event.
 func (n *Net) recordEvent(kind EventKind, p *segment) {
 	n.eventCounts[kind]++
 	if n.deps.OnEvent != nil {

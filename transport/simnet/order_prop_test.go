@@ -28,7 +28,6 @@ func generateQuality(t *rapid.T) simnet.LinkQuality {
 	}
 }
 
-// scriptStep is one action in a generated test scenario.
 type scriptStep struct {
 	action         string
 	streamIndex    int
@@ -114,7 +113,6 @@ func (h *hostPair) runStep(s scriptStep, recorders []*streamRecorder) {
 	}
 }
 
-// streamRecorder records what was written to a stream and what was read from it.
 type streamRecorder struct {
 	name              string
 	writer, reader    transport.Stream

@@ -8,8 +8,7 @@ import (
 
 const (
 	packetHeaderSize = 40
-	// maxFreeSegments is the maximum number of segments kept for reuse.
-	maxFreeSegments = 256
+	maxFreeSegments  = 256
 )
 
 // segment is a simulated TCP segment. It may span several packets, but is delivered or delayed as a unit.
@@ -43,7 +42,6 @@ const (
 // wireSize returns the segment's size on the wire, including packet headers.
 func (s *segment) wireSize() int { return len(s.data) + s.packetCount()*packetHeaderSize }
 
-// packetCount returns the number of packets needed to carry the segment.
 func (s *segment) packetCount() int { return max(1, (len(s.data)+PacketSize-1)/PacketSize) }
 
 // send sends a segment with a copy of data.
@@ -79,7 +77,6 @@ func (s *socket) send(kind segmentKind, data []byte) {
 	}
 }
 
-// handleArrival handles a segment that has reached its destination host.
 func (n *Net) handleArrival(p *segment) {
 	s, w := p.sender, p.sender.outLink
 	switch {
@@ -103,7 +100,6 @@ func (n *Net) handleArrival(p *segment) {
 	}
 }
 
-// deliverSegment passes a segment to the destination socket.
 func (n *Net) deliverSegment(p *segment) {
 	defer n.freeSegment(p)
 	s := p.sender.peer

@@ -192,7 +192,6 @@ func (s *socket) resetBothEnds() {
 	s.peer.closeSilently(syscall.ECONNRESET)
 }
 
-// closeSilently closes the socket without notifying the peer.
 func (s *socket) closeSilently(err error) {
 	s.closedSilently = true
 	s.closeWithError(err)

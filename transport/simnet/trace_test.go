@@ -20,7 +20,6 @@ func TestTrace_Deterministic(t *testing.T) {
 	require.NotEqual(t, first, other)
 }
 
-// runTracedScenario runs a scenario with many kinds of events and returns its trace.
 func runTracedScenario(t *testing.T, seed uint64) []string {
 	t.Helper()
 	var trace []string

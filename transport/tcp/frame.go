@@ -45,7 +45,6 @@ const (
 	controlStreamID = 0
 )
 
-// frameHeader is the fixed-size part of a frame.
 type frameHeader struct {
 	kind            frameKind
 	streamID, value uint32

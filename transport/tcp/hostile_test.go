@@ -70,7 +70,6 @@ func TestOverheadBudgetIsPerPrincipalAndRefills(t *testing.T) {
 	})
 }
 
-// fakeAddrConn has a fake remote address.
 type fakeAddrConn struct {
 	net.Conn
 	host byte
@@ -80,7 +79,6 @@ func (c fakeAddrConn) RemoteAddr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv4(10, 0, 0, c.host), Port: 1}
 }
 
-// stalledHandshaker never completes a handshake.
 type stalledHandshaker struct{ Handshaker }
 
 func (stalledHandshaker) Server(_ context.Context, socket net.Conn) (HandshakeResult, error) {

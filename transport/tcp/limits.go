@@ -10,7 +10,6 @@ const (
 	// maxFlowCredit caps outstanding credit to prevent integer overflow.
 	maxFlowCredit = 1 << 30
 
-	// initialClientWindow is the initial receive window for client streams.
 	initialClientWindow = 2 << 10
 	// windowGrowthFactor is the factor by which a window grows after it has blocked its writer.
 	windowGrowthFactor = 4

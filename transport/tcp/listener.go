@@ -83,7 +83,6 @@ func (l *listener) Close() error {
 	return nil
 }
 
-// acceptLoop accepts sockets until the listener is closed.
 func (l *listener) acceptLoop() {
 	defer l.cancel()
 	for raw := range acceptedConns(l.ctx, l.netListener, l.network.deps.Clock) {

@@ -102,7 +102,6 @@ func (p *gatewayPort) admitSocket(ctx context.Context, s *socket) {
 	}
 }
 
-// peekFirstByte waits for the client's first byte without consuming it.
 func (p *gatewayPort) peekFirstByte(s *socket) (byte, error) {
 	timer := authn.StartSlowClientTimer(p.Clock, s, authn.AuthTimeout, func() { _ = s.Close() })
 	defer timer.Stop()

@@ -10,7 +10,6 @@ import (
 	"slices"
 )
 
-// maxProxyHeaderSize is the maximum PROXY header size, including extensions.
 const maxProxyHeaderSize = 2 << 10
 
 // errInvalidProxyHeader is reported when a trusted proxy does not send a valid header.

@@ -8,7 +8,6 @@ import (
 
 // All methods in this file except handleSocketDrained require conn.mu to be held.
 
-// bufferFrame buffers a frame to be sent with the next write.
 func (c *conn) bufferFrame(h frameHeader) { c.bufferedFrames = h.appendTo(c.bufferedFrames) }
 
 // sendFrame writes a frame after any buffered ones. It never blocks, and closes the connection on error.

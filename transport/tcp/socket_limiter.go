@@ -119,7 +119,6 @@ func (sl *socketLimiter) measureCapacity(r capacity.UsageReport, l *capacity.Lim
 	r.ObserveFairShare(l, top, sl.authenticatedByHost.Total, 2*sl.maxSocketsPerHost(false /* isNode */), 1)
 }
 
-// releaseSocket frees a closed socket's slot.
 func (sl *socketLimiter) releaseSocket(s *socket) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()

@@ -21,10 +21,8 @@ type stream struct {
 	// endSent and endReceived record which sides have called CloseWrite. isReleased is set once the
 	// stream is removed from the connection.
 	endSent, endReceived, isReleased bool
-	// isPeerAwaitingCredit is set while the peer is waiting for credit.
-	isPeerAwaitingCredit bool
-	// resetErr is the error to return after either side has reset the stream.
-	resetErr error
+	isPeerAwaitingCredit             bool
+	resetErr                         error
 
 	readCond, writeCond deadlineCond
 	parkCallback        parkCallback
@@ -184,7 +182,6 @@ func (s *stream) Reset() {
 	s.release()
 }
 
-// releaseIfFinished releases the stream once both directions are finished.
 func (s *stream) releaseIfFinished() {
 	if s.endReceived && s.recvBuf.Len() == 0 && (s.endSent || s.resetErr != nil) {
 		s.release()

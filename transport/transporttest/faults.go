@@ -81,7 +81,6 @@ func testLongPause(t *testing.T, p *connectedFixture) {
 	require.Equal(t, "!", mustRead(t, server, 1))
 }
 
-// readWhileAdvancingClock reads size bytes while advancing the clock.
 func (f *connectedFixture) readWhileAdvancingClock(t *testing.T, s transport.Stream, size int) string {
 	t.Helper()
 	var got string

@@ -118,7 +118,6 @@ func (f Fixture) eventually(t *testing.T, condition func() bool, description str
 	}, waitTimeout, 5*time.Millisecond, description)
 }
 
-// awaitClose waits for conn to close and returns the cause.
 func (f Fixture) awaitClose(t *testing.T, conn transport.Conn) error {
 	t.Helper()
 	f.eventually(t, func() bool { return conn.Context().Err() != nil }, "the connection ends")

@@ -359,7 +359,6 @@ func testConcurrentOpen(t *testing.T, p *connectedFixture) {
 	group.Wait()
 }
 
-// smallStreamLimit is the stream limit used by testStreamLimit.
 const smallStreamLimit = 3
 
 func testStreamLimit(t *testing.T, p *connectedFixture) {

@@ -29,7 +29,6 @@ func (a *agent) dialRedis(ctx context.Context, node string) (net.Conn, error) {
 	return secure.DialContext(ctx, "tcp", a.cfg.RedisAddrs[node])
 }
 
-// dialHTTP connects to a node's HTTP API.
 func (a *agent) dialHTTP(ctx context.Context, node, protocol string) (net.Conn, error) {
 	localAddr, err := net.ResolveTCPAddr("tcp", a.cfg.SourceAddr)
 	if err != nil {

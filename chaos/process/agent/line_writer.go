@@ -66,7 +66,6 @@ func (w *lineWriter) writeEventLocked(at time.Duration, e history.Event) {
 	w.flushLine()
 }
 
-// sendRequest sends a request to the parent.
 func (w *lineWriter) sendRequest(req Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -26,7 +26,6 @@ func newParentProxy(output *lineWriter) *parentProxy {
 	return &parentProxy{output: output, responseChByID: map[uint64]chan Response{}}
 }
 
-// roundTrip sends a request and waits for the response.
 func (p *parentProxy) roundTrip(ctx context.Context, req Request) (Response, error) {
 	responseCh := make(chan Response, 1)
 	p.mu.Lock()
@@ -43,7 +42,6 @@ func (p *parentProxy) roundTrip(ctx context.Context, req Request) (Response, err
 	}
 }
 
-// deliverResponse delivers a response to the waiting caller.
 func (p *parentProxy) deliverResponse(resp Response) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

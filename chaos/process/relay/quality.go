@@ -24,7 +24,6 @@ const (
 	defaultLossStall = 200 * time.Millisecond
 )
 
-// directedLink is one direction between two processes.
 type directedLink struct {
 	isCut   bool
 	quality LinkQuality

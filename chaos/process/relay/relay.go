@@ -60,7 +60,6 @@ type udpFlow struct {
 	socket *net.UDPConn
 }
 
-// flowState is the state common to flows and streams.
 type flowState struct {
 	peerName string
 	// guarded by relay.mu
@@ -68,8 +67,7 @@ type flowState struct {
 }
 
 const (
-	maxPacketBytes = 64 << 10
-	// socketBufferBytes is the size of the kernel's buffer for each socket.
+	maxPacketBytes    = 64 << 10
 	socketBufferBytes = 4 << 20
 )
 
@@ -222,7 +220,6 @@ func (r *Relay) Close() {
 	r.wg.Wait()
 }
 
-// relayPacket schedules a packet for delivery.
 func (r *Relay) relayPacket(flow *udpFlow, from, to string, size int, deliver func()) {
 	r.mu.Lock()
 	now := r.clock.Now()
@@ -255,7 +252,6 @@ func readPackets(socket *net.UDPConn, handle func(data []byte, from netip.AddrPo
 	}
 }
 
-// forwardPacket relays a UDP packet from peer to the proxied process.
 func (p *serverProxy) forwardPacket(data []byte, peer netip.AddrPort) {
 	if flow := p.findOrCreateFlow(netip.AddrPortFrom(peer.Addr().Unmap(), peer.Port())); flow != nil {
 		// dropped if the process is down

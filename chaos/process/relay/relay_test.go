@@ -13,7 +13,6 @@ import (
 
 const testTimeout = 5 * time.Second
 
-// relayFixture holds a client and a server that are connected through the relay.
 type relayFixture struct {
 	t              *testing.T
 	relay          *Relay
@@ -78,7 +77,6 @@ func (f *relayFixture) readPacket(c *net.UDPConn, wait time.Duration) (string, *
 	return string(buffer[:n]), from
 }
 
-// packetCount returns the number of packets sent in one direction.
 func (f *relayFixture) packetCount(from, to string) int {
 	f.relay.mu.Lock()
 	defer f.relay.mu.Unlock()

@@ -12,8 +12,7 @@ import (
 
 const (
 	// The limit is per direction, and applies backpressure to the sender.
-	maxSegmentsInFlight = 256
-	// maxSegmentBytes is the maximum number of bytes to read at a time.
+	maxSegmentsInFlight     = 256
 	maxSegmentBytes         = 16 << 10
 	blockedFlowPollInterval = 10 * time.Millisecond
 )

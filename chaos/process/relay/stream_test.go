@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// connectTCP returns both ends of a connection through the relay.
 func (f *relayFixture) connectTCP() (peer, server net.Conn) {
 	f.t.Helper()
 	f.relay.RegisterProcess("c1", netip.MustParseAddr("127.9.9.9"))

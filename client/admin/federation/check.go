@@ -52,7 +52,6 @@ func (m *moveRunner) checkPreconditions(ctx context.Context) error {
 	return nil
 }
 
-// moveClusterState holds the range state and settings of a move's source or target.
 type moveClusterState struct {
 	admin.RangeState
 	clusterSettings

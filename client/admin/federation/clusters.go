@@ -241,7 +241,6 @@ func (s *Status) activeClusterNames() (names []string) {
 	return names
 }
 
-// planEvacuation returns the moves needed to empty a cluster.
 func planEvacuation(all routes.Routes, name, successor string, successors []string) (moves []routes.Route) {
 	for _, prefix := range routes.Routes(all.OwnedBy(name)).Prefixes() {
 		if all.IsSpread(prefix) {

@@ -139,7 +139,6 @@ func (p *addressProber) findUnlistedClusters(s *Status) (others []probeResult) {
 	return others
 }
 
-// routeOverlap is a pair of overlapping routes served by different clusters.
 type routeOverlap struct{ first, second routes.Route }
 
 func (s *Status) findRouteOverlaps(unlistedTables []*routes.Table) (all []routeOverlap) {

@@ -119,7 +119,6 @@ func (o *Operator) recopyRange(ctx context.Context, r routes.Route, targetIntact
 	return o.connsByName[r.Cluster].copyRange(ctx, o.connsByName[r.SourceCluster], r.Range, r.Version, anyPage, func() error { return nil })
 }
 
-// readSourceRangeState summarizes the data remaining on a pending route's source.
 func (o *Operator) readSourceRangeState(ctx context.Context, r routes.Route) (admin.RangeState, error) {
 	if entry, _ := o.knownClusters.Find(r.SourceCluster); entry.State() == routes.StateRemoved {
 		return admin.RangeState{Digest: ^r.Digest}, nil // a restore brought back an old handoff

@@ -24,7 +24,6 @@ const (
 	moveFinishTimeout = 15 * time.Second
 )
 
-// moveRunner carries out one Step.
 type moveRunner struct {
 	Step
 	operator       *Operator

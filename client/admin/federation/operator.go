@@ -135,7 +135,6 @@ func (c *clusterConn) checkNotReplaced(entry routes.Cluster) error {
 			"restore it with an --above-token that exceeds %d and every token that a resource has seen", c.name, entry.Addresses, entry.Epoch)
 }
 
-// wrapError annotates an error with the cluster name.
 func (c *clusterConn) wrapError(err error) error {
 	if err == nil {
 		return nil
@@ -164,7 +163,6 @@ func (c *clusterConn) fetchTable(ctx context.Context, federation string) error {
 	return nil
 }
 
-// mergeClusterList merges the cluster list from c's table into o.knownClusters.
 func (o *Operator) mergeClusterList(c *clusterConn) {
 	o.federationName = c.table.Federation
 	entries := slices.Clone(c.table.Clusters)
@@ -176,7 +174,6 @@ func (o *Operator) mergeClusterList(c *clusterConn) {
 	o.knownClusters = o.knownClusters.Merge(entries...)
 }
 
-// fetchTables fetches the routing tables of the named clusters.
 func (o *Operator) fetchTables(ctx context.Context, names ...string) ([]*clusterConn, error) {
 	var all []*clusterConn
 	for _, name := range names {

@@ -21,10 +21,8 @@ const (
 	oldAddressProbeTimeout = time.Second
 )
 
-// probeTarget is a candidate address for the named cluster.
 type probeTarget struct{ clusterName, address string }
 
-// probeResult is one node's response to a probe.
 type probeResult struct {
 	probeTarget
 	clusterID, federationName string

@@ -57,7 +57,6 @@ func sameRules(a, b client.Rules) bool {
 	return a == b
 }
 
-// diff returns the names of the settings that differ.
 func (s clusterSettings) diff(other clusterSettings) (differing []string) {
 	compare := func(setting string, same bool) {
 		if !same {

@@ -55,7 +55,6 @@ func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptio
 	return o.runMoves(ctx, moves, opts)
 }
 
-// planBalance returns the moves needed to distribute a namespace's slots evenly across the given clusters.
 func planBalance(slots routes.Routes, clusters []string) (moves []routes.Route) {
 	surplus := map[string]int{}
 	for _, r := range slots {

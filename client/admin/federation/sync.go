@@ -12,7 +12,6 @@ import (
 	"lockstep/client/admin"
 )
 
-// maxConflictRetries limits the number of retries after concurrent changes.
 const maxConflictRetries = 8
 
 // syncClusterList sends the merged cluster list to the named active clusters and returns them with
@@ -54,7 +53,6 @@ func mergeTables(all []*clusterConn) *routes.Table {
 	return &merged
 }
 
-// syncRoutes syncs routes between the named active clusters.
 func (o *Operator) syncRoutes(ctx context.Context, names ...string) error {
 	// A cluster updates a route's version (Route.Version) when it receives the range, so another round
 	// may be needed to propagate the update.
@@ -114,7 +112,6 @@ func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 	return joinedErr
 }
 
-// syncActiveClusters brings the active clusters up to date with each other.
 func (o *Operator) syncActiveClusters(ctx context.Context, s *Status, opts SyncOptions) error {
 	joinedErr := s.queryErrors()
 	if opts.SourceCluster != "" {
@@ -129,7 +126,6 @@ func (o *Operator) syncActiveClusters(ctx context.Context, s *Status, opts SyncO
 	return errors.Join(joinedErr, o.syncAndCleanRanges(ctx, s, ""))
 }
 
-// queryErrors joins the errors from all clusters that could not be queried.
 func (s *Status) queryErrors() error {
 	var errs []error
 	for _, m := range s.Clusters {

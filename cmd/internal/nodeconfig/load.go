@@ -116,7 +116,6 @@ func (co *Config) parseOptionGroup(prefix string, node *yaml.Node) error {
 	return errors.Join(problems...)
 }
 
-// parseOptionOrGroup reads one option or group.
 func (co *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) error {
 	key := prefix + name.Value
 	if first, isDuplicate := co.lineNumbersByKey[key]; isDuplicate {

@@ -91,7 +91,6 @@ func (s *Settings) LoopbackListenWarning() string {
 		": set listen to 0.0.0.0:" + port
 }
 
-// isLoopbackAddress reports whether only processes on this machine can reach the address.
 func isLoopbackAddress(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	return host == "localhost" || net.ParseIP(host).IsLoopback()

@@ -104,7 +104,6 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 	return f
 }
 
-// keyForFlag returns the configuration file key for a flag.
 func keyForFlag(f *pflag.Flag) string { return strings.Replace(f.Name, "-", ".", 1) }
 
 // flagForKey returns the flag for a key, or nil if there is no such option.

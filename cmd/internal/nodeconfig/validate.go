@@ -68,7 +68,6 @@ type configValidator struct {
 	errs   []error
 }
 
-// require records a validation error for key unless ok is true.
 func (c *configValidator) require(key string, ok bool, format string, args ...any) {
 	if ok {
 		return
@@ -100,7 +99,6 @@ func (c *configValidator) checkNames() {
 	}
 }
 
-// addressesConflict reports whether two listen addresses conflict.
 func addressesConflict(a, b string) bool {
 	hostA, portA, _ := net.SplitHostPort(a)
 	hostB, portB, _ := net.SplitHostPort(b)

@@ -8,7 +8,6 @@ import (
 	"lockstep/internal/prose"
 )
 
-// formatElapsed formats the time elapsed since the given log timestamp.
 func formatElapsed(x *inspect.Explanation, since client.LogTime) string {
 	return formatDuration(x.ReadInfo.WallTimeBetween(since, x.Lock.Now))
 }

@@ -47,7 +47,6 @@ func AddSortFlag(cmd *cobra.Command, names ...string) func() int {
 	return func() int { return slices.Index(names, *chosen) }
 }
 
-// enumFlag is a flag that accepts one of a fixed set of values.
 type enumFlag[T ~string] struct {
 	value                         *T
 	helpPlaceholder, nameInErrors string
@@ -114,7 +113,6 @@ func writeJSONOrYAML(w io.Writer, f Format, yamlPrefix string, data []byte) (err
 	return err
 }
 
-// insertWallTimes inserts a wall-clock field before each log time in indented JSON.
 func insertWallTimes(data []byte, toWallTime func(client.LogTime) time.Time) []byte {
 	out := make([]byte, 0, len(data)*3/2)
 	for line := range bytes.Lines(data) {

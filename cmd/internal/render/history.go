@@ -77,7 +77,6 @@ func IncompleteSearchReason(h *admin.History) string {
 	return ""
 }
 
-// formatAuditClient formats a record's client label and lease ID.
 func formatAuditClient(r *admin.HistoryRecord) string {
 	if r.Lease {
 		return formatSessionName(r.Session, r.Lease, r.Client)
@@ -130,7 +129,6 @@ func (o HistoryOptions) formatFootnotes(h *admin.History) string {
 	return textIf(len(notes) > 0, "\n"+strings.Join(notes, "\n")+"\n")
 }
 
-// formatHistoryGap describes the number and kind of records missing in a gap.
 func formatHistoryGap(gap admin.HistoryGap) string {
 	text := "Some records"
 	if gap.LostRecords > 0 {
@@ -144,7 +142,6 @@ func FormatRevocationNotice(path string, order *client.Revoker) string {
 	return prose.EscapeControl("an operator is revoking " + path + ": " + order.String())
 }
 
-// formatPastRevocation describes a past revocation from the audit log.
 func formatPastRevocation(r *admin.HistoryRecord, now time.Time) string {
 	from, actionFormat := cmp.Or(formatAuditClient(r), r.Principal, "a former holder"), "revoked %[4]s from %[3]s"
 	if r.Action == "revoking" {

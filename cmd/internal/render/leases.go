@@ -9,7 +9,6 @@ import (
 	"lockstep/internal/prose"
 )
 
-// sessionKindName returns "lease" or "session".
 func sessionKindName(lease bool) string { return cmp.Or(textIf(lease, "lease"), "session") }
 
 // formatSessionName formats a session or lease, such as "lease 12 (curl/8.5)".
@@ -30,7 +29,6 @@ func formatLeaseCountSuffix(separator string, n uint64) string {
 	return textIf(n > 0, separator+formatCount(n, "lease"))
 }
 
-// noTTLExpiryText is shown as the expiry of a lease without a TTL.
 const noTTLExpiryText = "when released"
 
 // formatGrantExpiry formats a grant's expiry. It returns "" if the grant lasts as long as its session.

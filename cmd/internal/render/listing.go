@@ -203,7 +203,6 @@ func mergeSections(sections []*ClusterSection) (jsonObject, error) {
 	return joined, nil
 }
 
-// mergeClusterLists appends each of a cluster's lists to the combined list with the same key.
 func mergeClusterLists(to, from jsonObject, cluster string) {
 	for name, value := range from {
 		items, isList := value.([]any)

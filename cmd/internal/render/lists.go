@@ -183,7 +183,6 @@ func newSessionLabels(sessions []client.SessionInfo) sessionLabels {
 	return l
 }
 
-// sessionName returns the display name for a session.
 func (l sessionLabels) sessionName(id client.SessionID) string {
 	if id == 0 {
 		return "an ended session" // only persistent grants outlive their session
@@ -318,7 +317,6 @@ func formatAdditionalLocks(locks []client.LockRequest) string {
 	return strings.Join(names, ", ") + textIf(len(locks) > limit, fmt.Sprintf(", %d more", len(locks)-limit))
 }
 
-// formatTimeUntil formats a log time relative to now.
 func formatTimeUntil(t, now client.LogTime) string {
 	switch {
 	case t == 0:

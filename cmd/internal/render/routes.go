@@ -238,7 +238,6 @@ func formatLimiterAndJobCounts(s *admin.RangeState) string {
 	return textIf(s.Limiters > 0, ", "+formatCount(s.Limiters, "rate limiter")) + textIf(s.Runs > 0, ", "+formatCount(s.Runs, "run record"))
 }
 
-// printMoveBlockers prints the locks that are blocking a step.
 func (b *textBuffer) printMoveBlockers(s *MoveStep) {
 	t, labels := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "EXPIRES", "WAITERS>"), newSessionLabels(s.BlockingSessions)
 	for _, l := range s.State.Locks {

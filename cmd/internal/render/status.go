@@ -101,7 +101,6 @@ func (c *ClusterStatus) HighestLogPosition() (furthest client.Position) {
 	return furthest
 }
 
-// logIndex returns a node's current log index.
 func logIndex(s *admin.Status) uint64 { return logpos.Position(s.Position).Index() }
 
 // WriteStatus prints the status of the cluster.

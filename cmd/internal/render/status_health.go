@@ -25,7 +25,6 @@ func (c *ClusterStatus) Diagnose(extra ...health.Problem) {
 	c.Health, c.Summary = c.Problems.ClusterState(), diagnosis.HealthSummary(m, c.Problems)
 }
 
-// printHealthSummary prints the overall health and summary, followed by any problems.
 func (b *textBuffer) printHealthSummary(state health.State, summary string, all health.Problems) {
 	b.printf("%s: %s\n", string(state), summary)
 	if len(all) > 0 && all[0].Message == summary {
@@ -85,7 +84,6 @@ func statusToProto(s *admin.Status) *lockstepv1.Status {
 	return m
 }
 
-// formatBackupStatus describes a node's scheduled backups.
 func formatBackupStatus(node string, b *admin.ScheduledBackups, now time.Time) string {
 	last := "none yet"
 	if b.LastTime != nil {

@@ -14,7 +14,6 @@ import (
 
 const emptyCellText = "-"
 
-// columnGap separates the columns of a table.
 const columnGap = "  "
 
 // table is a text table. A column is right-aligned if its title ends in ">".

@@ -30,7 +30,6 @@ func WriteWaitGraph(w io.Writer, f Format, g inspect.WaitGraph, prefix string) e
 	return p.flushTo(w)
 }
 
-// treeNode is a line in a tree, along with its children.
 type treeNode struct {
 	text     string
 	children []treeNode

@@ -20,7 +20,6 @@ import (
 // `step` option consumes one per value.
 const releaseChCapacity = 1 << 20
 
-// testRequest holds the state of one request from the test.
 type testRequest struct {
 	id, op    string
 	lockPaths []string

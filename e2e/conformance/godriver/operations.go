@@ -111,7 +111,6 @@ func (c *testRequest) runOnClient(ctx context.Context, cl *client.Client) (any, 
 	return c.runRecipe(ctx, cl)
 }
 
-// requestedOptions returns the options that are set in the request.
 func requestedOptions[Option any](c *testRequest, byName map[string]Option) (options []Option) {
 	for name, option := range byName {
 		if c.hasArg(name) {

@@ -88,7 +88,6 @@ func (p *parser) parseSimpleExpr() operand {
 	return p.parseSuffixedExpr()
 }
 
-// parseSuffixedExpr parses a name or parenthesized expression, followed by any field accesses and calls.
 func (p *parser) parseSuffixedExpr() (o operand) {
 	switch {
 	case p.tokenKind == nameToken:

@@ -12,7 +12,6 @@ var librariesByName = map[string]value{
 	"cjson": cjsonLibrary,
 }
 
-// unsupportedGlobals lists the Redis globals that are not implemented.
 var unsupportedGlobals = strings.Fields(`_G bit cmsgpack collectgarbage coroutine gcinfo getmetatable load loadstring os
 	rawequal rawget rawset setmetatable struct xpcall`)
 

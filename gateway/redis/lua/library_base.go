@@ -133,7 +133,6 @@ func (m *vm) parseInBase(s string, base int) (float64, bool) {
 	return float64(n), err == nil || errors.Is(err, strconv.ErrRange)
 }
 
-// toDisplayString implements tostring.
 func (m *vm) toDisplayString(v value) string {
 	switch s, ok := m.toString(v); {
 	case ok:

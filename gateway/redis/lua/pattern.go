@@ -142,7 +142,6 @@ func (m *patternMatcher) charClassLength(p string) int {
 	return 0
 }
 
-// matchesClassAt reports whether the byte at the given position belongs to class.
 func (m *patternMatcher) matchesClassAt(pos int, profile string) bool {
 	m.vm.chargeSteps(1 + len(profile)/4)
 	switch c := byteAt(m.subject, pos); {

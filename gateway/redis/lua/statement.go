@@ -5,7 +5,6 @@ import "slices"
 // A compiledStmt leaves the stack unchanged, except that return pushes its results.
 type compiledStmt func(*vm) controlFlow
 
-// controlFlow indicates where execution continues after a statement.
 type controlFlow uint8
 
 const (

@@ -56,7 +56,6 @@ func (v value) typeName() string {
 	return v.obj.typeName
 }
 
-// toNumber converts a number or a numeric string.
 func (m *vm) toNumber(v value) (float64, bool) {
 	if !v.isString() {
 		return v.num, v.isNumber()
@@ -102,7 +101,6 @@ func parseNumber(s string) (float64, bool) {
 // that ParseFloat would be slow to reject.
 var numberPattern = regexp.MustCompile(`^[-+]?((\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?|0x[\da-f.]+(p[-+]?\d+)?|inf|infinity|nan)$`)
 
-// parseLeadingDigits parses up to limit decimal digits.
 func parseLeadingDigits(s string, limit int) (n int64, digits int) {
 	for ; digits < min(len(s), limit) && isDigit(s[digits]); digits++ {
 		n = n*10 + int64(s[digits]-'0')

@@ -24,7 +24,6 @@ const (
 	smallAccountDivisor = 64
 )
 
-// errLogClosing means that the log is being closed.
 var errLogClosing = errors.New("the log is being closed")
 
 // fileSummary describes a compressed file. It is stored in the first block's header, so it can be read without
@@ -32,7 +31,6 @@ var errLogClosing = errors.New("the log is being closed")
 type fileSummary struct {
 	Format int `json:"format"`
 	recordBounds
-	// StartTime is the time of the first record.
 	StartTime time.Time `json:"start_time"`
 	// UncompressedBytes is the uncompressed size, and BytesByAccount breaks it down by account.
 	UncompressedBytes int               `json:"bytes"`
@@ -76,7 +74,6 @@ func (s *fileSummary) encodeExtraField(all map[audit.QuotaAccount]int) ([]byte, 
 	return appendGzipExtraField(nil, summaryExtraFieldID, metadata), err
 }
 
-// summaryExtraFieldID is the ID of the gzip extra field that holds the summary.
 const summaryExtraFieldID = "LS"
 
 // fileCompressor holds the buffers for compressing a file. It works on one block at a time to stay
@@ -108,7 +105,8 @@ func (c *fileCompressor) readNextBlock() ([]byte, error) {
 	return text, err
 }
 
-// compress writes the first block to c.compressedFirst and the remaining blocks to c.compressedRest.
+// compress writes the first block to c.compressedFirstBlock and the remaining blocks to
+// c.compressedLaterBlocks.
 func (c *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error {
 	c.lineReader.Reset(lines)
 	c.compressedFirstBlock.Reset()

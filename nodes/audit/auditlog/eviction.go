@@ -21,7 +21,6 @@ const (
 	minBytesAfterEviction = 1 << 10
 )
 
-// accountFileUsage is the amount of data that one account has in one file.
 type accountFileUsage struct{ fileIndex, bytes int }
 
 // planEvictions plans the evictions needed to shrink files (oldest first) to limit bytes. For each file, it
@@ -77,7 +76,6 @@ func largestAccount(used map[accountID]float64) (id accountID) {
 	return id
 }
 
-// enforceSizeLimit evicts records until the log is within its size limit.
 func (f *fileStore) enforceSizeLimit() error {
 	for {
 		old, err := f.listRotatedFiles()
@@ -142,7 +140,6 @@ func (f *fileStore) evictAndMergeFiles(old []rotatedFile, keepBytes []map[accoun
 	return nil
 }
 
-// evictionFilter accumulates the lines that survive eviction.
 type evictionFilter struct {
 	survivingLines []byte
 	// lastRecord is the newest record in the input.
@@ -205,7 +202,6 @@ func (f *evictionFilter) countEvicted(id accountID, account audit.QuotaAccount, 
 	f.gapsByAccount[id] = missing
 }
 
-// survivingLinesWithGaps returns the surviving lines followed by the gap records.
 func (f *evictionFilter) survivingLinesWithGaps() []byte {
 	for _, id := range slices.Sorted(maps.Keys(f.gapsByAccount)) {
 		gap := f.gapsByAccount[id]

@@ -21,11 +21,9 @@ const (
 	activeFileName = "audit.log"
 	// positionFileName stores the epoch and index of the last log entry that the node has seen.
 	positionFileName = "position"
-	// maxFileAge is the age at which the active file is rotated.
-	maxFileAge = 24 * time.Hour
+	maxFileAge       = 24 * time.Hour
 )
 
-// errLowDiskSpace means that the disk is too full for the audit log.
 var errLowDiskSpace = errors.New("the disk is nearly full")
 
 // fileStore manages the audit log directory. It supports a single writer concurrently with searches.
@@ -137,7 +135,6 @@ func readPosition(file io.ReaderAt) audit.Position {
 	return p
 }
 
-// savePosition saves the position of the last applied entry.
 func (f *fileStore) savePosition(through audit.Position) {
 	if through != f.savedPosition && through.Index > 0 { // a wiped node must not overwrite its previous cluster's position
 		// Ignore errors, because a stale position only causes a spurious gap record.

@@ -20,7 +20,6 @@ import (
 // A compressed file is a sequence of blocks. Each block is a gzip member, so the file is readable with zcat. The
 // gzip headers index the contents, which lets a search skip most blocks without a separate index file.
 const (
-	// maxBlockBytes is the maximum uncompressed size of a block.
 	maxBlockBytes = 512 << 10
 	// blockExtraFieldID is the ID of the gzip extra field that holds the block's length and JSON metadata.
 	blockExtraFieldID = "LB"
@@ -33,7 +32,6 @@ const (
 	maxClockSkew = time.Hour
 )
 
-// recordBounds summarizes a file or a block.
 type recordBounds struct {
 	// FirstPosition is the position of the first record. EndTime is the latest timestamp of any record.
 	FirstPosition audit.Position `json:"first_position"`
@@ -72,7 +70,6 @@ func (b *recordBounds) extend(next recordBounds) {
 	}
 }
 
-// mayMatch reports whether any record or gap within the bounds could match q.
 func (b *recordBounds) mayMatch(q *audit.Query) bool {
 	return (q.BeforePosition == audit.Position{} || b.FirstPosition.Compare(q.BeforePosition) < 0) &&
 		(b.EndTime.IsZero() || !b.EndTime.Before(q.Since)) &&
@@ -87,10 +84,9 @@ type logBlock struct {
 
 	// contents is set while the block is being compressed. Otherwise file, offset and size locate it on
 	// disk.
-	contents     []byte
-	file         *os.File
-	offset, size int64
-	// needsIndexing is set if the block should be added to the blockIndexCache.
+	contents      []byte
+	file          *os.File
+	offset, size  int64
 	needsIndexing bool
 }
 
@@ -143,7 +139,6 @@ func (f *fileStore) listBlocks(file *os.File) (all []logBlock) {
 	return all
 }
 
-// readGzipExtraFields returns the extra fields of the gzip member at the given offset.
 func readGzipExtraFields(file io.ReaderAt, offset int64) map[string][]byte {
 	var head [12]byte // the 10-byte gzip header, followed by the length of the extra fields
 	if _, err := file.ReadAt(head[:], offset); err != nil || head[0] != 0x1f || head[1] != 0x8b || head[3]&4 == 0 {

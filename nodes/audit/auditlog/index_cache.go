@@ -11,7 +11,8 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// maxCachedBlocks is the capacity of an blockIndexCache: twice the maximum number of uncompressed blocks.
+// maxCachedBlocks is the capacity of a blockIndexCache: twice the maximum number of uncompressed
+// blocks.
 const maxCachedBlocks = 2 * (maxUncompressedFiles + 1) * maxRotationBytes / maxBlockBytes
 
 // blockIndexCache caches block indexes for uncompressed files, so that searches do not have to reread

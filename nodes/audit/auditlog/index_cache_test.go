@@ -15,7 +15,6 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// openWithActiveFile opens a log whose active file contains grants for many different locks.
 func openWithActiveFile(tb testing.TB, records int) *Log {
 	tb.Helper()
 	cfg := Config{Node: "n1", Epoch: 1, Directory: tb.TempDir(), MaxTotalBytes: 1 << 30, Retention: time.Hour}

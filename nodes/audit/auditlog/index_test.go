@@ -17,7 +17,6 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// rareBrokenRecord is the rare record that the searches look for.
 var rareBrokenRecord = audit.Record{
 	Action: audit.ActionLockBroken, Path: "/deploy", Principal: "ci", Client: "ci@build-7[4711] make",
 	Actor: "alice", Reason: "the deployment is stuck",

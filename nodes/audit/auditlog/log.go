@@ -32,7 +32,6 @@ type Config struct {
 
 const maxRotationBytes = 16 << 20
 
-// rotationBytes returns the size at which the active file is rotated.
 func (c *Config) rotationBytes() uint64 { return min(maxRotationBytes, c.MaxTotalBytes/32) }
 
 const (
@@ -42,9 +41,8 @@ const (
 	housekeepingInterval = time.Second
 	// searchTimeout limits how long a search waits to start, and how long it then scans. maxPendingSearches limits
 	// the number of running and waiting searches.
-	searchTimeout      = time.Second
-	maxPendingSearches = 16
-	// writeWarningInterval is the minimum interval between write failure warnings.
+	searchTimeout        = time.Second
+	maxPendingSearches   = 16
 	writeWarningInterval = time.Minute
 )
 
@@ -82,7 +80,6 @@ type Log struct {
 	recordsLostSinceWrite uint64
 	lastLostPosition      audit.Position
 	lastWarnAt            time.Time
-	// totalUnwrittenRecords is the total number of records lost to write errors.
 	totalUnwrittenRecords atomic.Uint64
 }
 
@@ -119,7 +116,6 @@ func (l *Log) Close() error {
 	return l.store.close()
 }
 
-// runWriter writes batches until the log is closed.
 func (l *Log) runWriter() {
 	ticker := time.NewTicker(housekeepingInterval)
 	defer ticker.Stop()

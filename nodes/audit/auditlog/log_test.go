@@ -59,7 +59,6 @@ func searchNumberedRecords(t *testing.T, l *Log) (numbers []string, missing []au
 	}
 }
 
-// waitForRecord waits until the record with this number is in the log.
 func waitForRecord(t *testing.T, l *Log, number string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -182,7 +181,6 @@ func TestReplacedFilesAreIgnoredAfterCrash(t *testing.T) {
 	assert.Equal(t, []string{"audit.000001-000003.log.gz", "audit.000004.log.gz"}, names)
 }
 
-// logCapture captures log output.
 type logCapture chan string
 
 func (c logCapture) Write(p []byte) (int, error) {

@@ -25,8 +25,7 @@ const (
 	// minUptimeForFileExpiry is the minimum uptime before expired files are deleted, because a machine may boot with
 	// the wrong time.
 	minUptimeForFileExpiry = time.Hour
-	// maxUncompressedFiles is the maximum number of rotated files awaiting compression.
-	maxUncompressedFiles = 2
+	maxUncompressedFiles   = 2
 )
 
 // rotatedNameRegexp matches rotated file names. They use sequence numbers so that ordering does not depend
@@ -216,7 +215,6 @@ func (f *fileStore) logUnsupportedFiles(logger *slog.Logger) {
 	}
 }
 
-// deleteOldestFiles deletes the oldest files until the total size is within limit.
 func (f *fileStore) deleteOldestFiles(limit uint64) {
 	old, err := f.listRotatedFiles()
 	if err != nil {

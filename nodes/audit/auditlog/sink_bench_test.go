@@ -38,7 +38,6 @@ func BenchmarkApplyOverhead(b *testing.B) {
 	b.ReportMetric(float64(with)/float64(without), "ratio")
 }
 
-// benchWorkload simulates a workload with many clients.
 type benchWorkload struct {
 	replica      *replica.Replica
 	lastIndex    uint64

@@ -9,8 +9,7 @@ import (
 const (
 	// compressionTimeSlice is how long compression runs between pauses, and thus how long it can delay a request.
 	compressionTimeSlice = 500 * time.Microsecond
-	// bytesPerYieldCheck is the number of bytes processed between clock reads.
-	bytesPerYieldCheck = 16 << 10
+	bytesPerYieldCheck   = 16 << 10
 )
 
 // byteThrottle adapts a ratelimit.CPUThrottle to work that is measured in bytes, and that stops

@@ -31,7 +31,6 @@ func testRecoveryConfig(now time.Time) recovery.Config {
 	}
 }
 
-// newTestState returns a state with one value.
 func newTestState() recovery.SavedState {
 	e := engine.New(engine.DefaultConfig(1))
 	e.Apply(engine.Entry{Index: 3, Term: 2, Batch: engine.Batch{Commands: []engine.Command{

@@ -133,7 +133,6 @@ func (s *walStore) StoreLogs(entries []*raft.Log) error {
 	return fmt.Errorf("disk: %w", err)
 }
 
-// errorRecordingVFS wraps the VFS to record the last file creation error.
 type errorRecordingVFS struct {
 	types.VFS
 	lastCreateErr atomic.Pointer[error]

@@ -17,7 +17,6 @@ type rotationTracker struct {
 	closed        bool
 }
 
-// markPending notes that the segment is full and a rotation is pending.
 func (r *rotationTracker) markPending() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -48,11 +48,9 @@ func writeFooter(w io.Writer, meta raft.SnapshotMeta, sum func() (uint32, error)
 	return err
 }
 
-// snapshotFile is a snapshot file that is open for reading.
 type snapshotFile struct {
 	*io.SectionReader
 	io.Closer
-	// path appears in error messages.
 	path string
 }
 
@@ -103,7 +101,6 @@ func (f *snapshotFile) readMeta() (*raft.SnapshotMeta, error) {
 	return meta, nil
 }
 
-// verifyChecksum reads the whole snapshot and compares its checksum.
 func (f *snapshotFile) verifyChecksum() error {
 	covered := f.Size() - int64(4+len(snapshotMagic))
 	if covered < 0 {

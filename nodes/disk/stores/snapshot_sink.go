@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// snapshotSink is a snapshot being written.
 type snapshotSink struct {
 	store    *snapshotStore
 	meta     raft.SnapshotMeta

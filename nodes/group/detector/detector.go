@@ -24,7 +24,6 @@ type Config struct {
 	MissThreshold int
 }
 
-// slowestResponseHalfLifeTicks is the number of ticks after which Detector.slowestResponseTicks is halved.
 const slowestResponseHalfLifeTicks = 100
 
 // appendDelayMaxMissFactor is the multiple of Config.MissThreshold after which LeaderView stops

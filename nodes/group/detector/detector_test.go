@@ -139,7 +139,6 @@ func runWithCluster(t *testing.T, f func(t *testing.T, c *fakeCluster)) {
 	})
 }
 
-// expectCampaigns checks how many elections n2 and n3 have started.
 func (c *fakeCluster) expectCampaigns(t *testing.T, n2, n3 int, msg string) {
 	t.Helper()
 	synctest.Wait()

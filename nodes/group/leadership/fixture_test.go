@@ -157,7 +157,6 @@ type outcomeWaiter chan commandOutcome
 func (w outcomeWaiter) OnResult(r engine.Result) { w <- commandOutcome{result: r} }
 func (w outcomeWaiter) OnFailure(err error)      { w <- commandOutcome{err: err} }
 
-// openSession opens a session on the current leader.
 func (r *fakeRaft) openSession(secret byte) engine.SessionID {
 	r.t.Helper()
 	w := make(outcomeWaiter, 1)

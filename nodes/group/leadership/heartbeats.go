@@ -110,7 +110,6 @@ func (l *Leadership) finishAliveCommand(id engine.SessionID) {
 	}
 }
 
-// aliveCommandCompletion completes a heartbeat once its Alive command has been applied.
 type aliveCommandCompletion struct {
 	leadership *Leadership
 	sessionID  engine.SessionID

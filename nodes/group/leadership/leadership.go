@@ -35,14 +35,12 @@ type Leadership struct {
 
 	closed atomic.Bool
 	wakeCh chan struct{} // signaled when the next deadline may have moved earlier
-	// ctx is canceled when leadership is lost.
 	ctx    context.Context
 	cancel context.CancelFunc
 
 	// mu is held while an expiry decision is made and queued, so that decisions reach the log in order.
-	mu          sync.Mutex
-	expiryTable *expiry.DeadlineTable
-	// pendingAliveCommands counts the pending Alive commands for each session.
+	mu                   sync.Mutex
+	expiryTable          *expiry.DeadlineTable
 	pendingAliveCommands map[engine.SessionID]int
 	// rejectedExpiries holds the session expiries that Raft rejected. proposalRetryAt is the earliest time at which a
 	// rejected expiry or Tick command may be retried.
@@ -53,8 +51,7 @@ type Leadership struct {
 	hasEngineDeadline bool
 	lastEntryTime     engine.LogTime
 	isTickPending     bool
-	// nextWakeAt is when the runDeadlineLoop timer fires.
-	nextWakeAt expiry.Instant
+	nextWakeAt        expiry.Instant
 }
 
 // Term returns the Raft term in which this node was elected.
@@ -130,7 +127,6 @@ func (l *Leadership) close() {
 	l.logger.Info("stepped down as leader", "term", l.term)
 }
 
-// updateDeadlines updates the expiry table from the events of an applied entry.
 func (l *Leadership) updateDeadlines(e *engine.Engine, events []engine.Event) {
 	now := l.timeAsLeader()
 	l.mu.Lock()

@@ -26,7 +26,6 @@ const (
 	targetEntriesPerRoundTrip = 32
 )
 
-// inFlightEntry is a batch that has been proposed to Raft and has not completed yet.
 type inFlightEntry struct {
 	batch                []queuedCommand
 	sizeBytes            int
@@ -56,7 +55,6 @@ func (p *Proposer) run() {
 	}
 }
 
-// canPropose reports whether another entry may be proposed now.
 func (p *Proposer) canPropose() bool {
 	return len(p.inFlight) == 0 ||
 		p.hasInFlightCapacity() && p.clock.Since(p.lastProposedAt) >= p.entrySpacing() && p.raft.IsWaitingForNetwork()

@@ -13,7 +13,6 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// replyFunc simulates a client that runs a function as soon as it receives its response.
 type replyFunc func()
 
 func (f replyFunc) OnResult(engine.Result) { f() }

@@ -311,7 +311,6 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-// countingCompletion is a Completion that counts completed commands and ignores their results.
 type countingCompletion struct{ wg *sync.WaitGroup }
 
 func (c countingCompletion) OnResult(engine.Result) { c.wg.Done() }

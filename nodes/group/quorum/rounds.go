@@ -68,7 +68,6 @@ type Checker struct {
 	roundTimer       clockwork.Timer
 }
 
-// quorumCheckRequest is a pending ConfirmLeadership call.
 type quorumCheckRequest struct {
 	seq       uint64
 	arrivedAt time.Time
@@ -193,7 +192,6 @@ func (c *Checker) closeLocked() []func() {
 	return failureCallbacks(waiting, ErrLeadershipLost)
 }
 
-// startRoundLocked starts a round for all waiting requests.
 func (c *Checker) startRoundLocked() []func() {
 	if c.voterClient.Term() != c.term {
 		return c.closeLocked()
@@ -264,7 +262,6 @@ func (c *Checker) completeRequestsLocked(lastSeq, readIndex uint64) []func() {
 	return append(callbacks, c.startRoundIfDueLocked()...)
 }
 
-// startRoundIfDueLocked starts a round if one is due, and sets the timer.
 func (c *Checker) startRoundIfDueLocked() []func() {
 	if len(c.waitingRequests) > 0 && !c.clock.Now().Before(c.nextRoundTimeLocked()) {
 		return c.startRoundLocked()
@@ -359,7 +356,6 @@ func runCallbacks(callbacks []func()) {
 	}
 }
 
-// urgentQueueLimit is the queue length at which urgent requests are rejected.
 func (c *Checker) urgentQueueLimit() int { return (c.cfg.MaxQueuedRequests + 1) / 2 }
 
 // MeasureCapacity reports the usage of the queue.

@@ -20,14 +20,12 @@ const (
 	streamClassControl   streamClass = 3
 )
 
-// rpcSpec describes the destination and the timeout of a request.
 type rpcSpec struct {
 	node    string
 	class   streamClass
 	timeout time.Duration
 }
 
-// streamPoolKey is the key under which idle streams are pooled.
 type streamPoolKey struct {
 	node  string
 	class streamClass
@@ -109,7 +107,6 @@ func readFrame(out *peers.OutboundStream, deadline time.Time) ([]byte, error) {
 	return out.Read()
 }
 
-// acquire returns an idle stream, or opens a new one.
 func (p *streamPool) acquire(c rpcSpec) (*rpcStream, error) {
 	if s, err := p.acquireIdle(c); s != nil || err != nil {
 		return s, err
@@ -182,12 +179,10 @@ func (p *streamPool) close() {
 	}
 }
 
-// contextWithTimeout returns a context that is canceled after d or when the transport closes.
 func (t *Transport) contextWithTimeout(d time.Duration) (context.Context, context.CancelFunc) {
 	return clocks.WithTimeout(t.ctx, t.clock, d, responseTimeoutError(d))
 }
 
-// responseTimeoutError reports that a peer did not respond within the given time.
 type responseTimeoutError time.Duration
 
 func (e responseTimeoutError) Error() string {

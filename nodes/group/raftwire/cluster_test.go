@@ -142,7 +142,6 @@ func newTestLogger() *slog.Logger {
 	return slog.New(slog.DiscardHandler)
 }
 
-// start starts a new process for the node.
 func (n *testNode) start() {
 	t := n.cluster.t
 	t.Helper()
@@ -285,7 +284,6 @@ func (c *testCluster) requireConverged(index uint64) {
 	}
 }
 
-// isolate disconnects a node from all others.
 func (c *testCluster) isolate(isolated *testNode) {
 	for name := range c.nodes {
 		if name != isolated.name {
@@ -294,14 +292,12 @@ func (c *testCluster) isolate(isolated *testNode) {
 	}
 }
 
-// recordingMachine records every applied entry.
 type recordingMachine struct {
 	mu           sync.Mutex
 	current      machineState
 	restoreCount int
 	// unblockApplyCh is closed by the test to unblock Apply.
 	unblockApplyCh chan struct{}
-	// nextProposedAt is the proposal time of the next entry to be applied.
 	nextProposedAt int64
 }
 

@@ -34,7 +34,6 @@ func encodeFailure(dst []byte, err error) []byte {
 	return appendLengthPrefixed(append(dst, byte(msgFailure)), []byte(text[:min(len(text), maxFailureTextBytes)]))
 }
 
-// remoteError is an error that the other node returned.
 type remoteError struct{ text string }
 
 // Error implements error.

@@ -117,7 +117,6 @@ func TestProp_RepliesRoundTrip(t *testing.T) {
 	})
 }
 
-// decodeReplyCheckingTerm decodes a reply, and checks that decodeReply returns its term.
 func decodeReplyCheckingTerm(frame []byte, response any) error {
 	term, err := decodeReply(frame, response)
 	if field := reflect.ValueOf(response).Elem().FieldByName("Term"); err == nil && field.IsValid() && field.Uint() != term {

@@ -37,7 +37,6 @@ func (c *configTracker) recordEntry(e *raft.Log, before raft.Configuration) raft
 	return raft.DecodeConfiguration(e.Data)
 }
 
-// recordAppendedEntries records membership changes in newly appended entries.
 func (c *configTracker) recordAppendedEntries(entries []*raft.Log) {
 	running := c.raft.Load()
 	if running == nil || !slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration }) {
@@ -49,7 +48,6 @@ func (c *configTracker) recordAppendedEntries(entries []*raft.Log) {
 	}
 }
 
-// recordStartupEntry records membership changes in the entries that Raft scans at startup.
 func (c *configTracker) recordStartupEntry(e *raft.Log) {
 	if e.Type == raft.LogConfiguration && c.raft.Load() == nil {
 		c.startupScanConfig = c.recordEntry(e, c.startupScanConfig)

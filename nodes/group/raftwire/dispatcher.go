@@ -37,8 +37,7 @@ type rpcDispatcher struct {
 
 	// snapshotInstallMu is read-locked by an ordinary request from the moment it is handed to Raft until Raft
 	// has responded. An installation write-locks it.
-	snapshotInstallMu sync.RWMutex
-	// pendingSnapshotInstalls counts the snapshot installs that are holding or waiting for snapshotInstallMu.
+	snapshotInstallMu       sync.RWMutex
 	pendingSnapshotInstalls atomic.Int64
 	snapshotLoopDetector    snapshotLoopDetector
 }

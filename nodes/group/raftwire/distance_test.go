@@ -59,7 +59,6 @@ func TestU19_FormerLeaderDropsConflictsInFewRoundTrips(t *testing.T) {
 	})
 }
 
-// countingStableStore counts the writes of terms and votes.
 type countingStableStore struct {
 	*memstore.Store
 	writes, votes atomic.Int64

@@ -57,7 +57,6 @@ func mustHalt(t *testing.T, h *haltRecorder, text string, f func()) {
 	require.Contains(t, h.firstReason(), text)
 }
 
-// mustNotHalt requires that f returns.
 func mustNotHalt(t *testing.T, h *haltRecorder, f func()) {
 	t.Helper()
 	returned := false
@@ -83,7 +82,6 @@ const (
 	pollInterval = 2 * time.Millisecond
 )
 
-// errDisk is returned by the broken stores.
 var errDisk = errors.New("input/output error")
 
 // faultyLogStore has hooks that make calls fail or block. Calls with a nil hook are passed through.
@@ -136,7 +134,6 @@ func (s *faultyLogStore) DeleteRange(first, last uint64) error {
 	return s.LogStore.DeleteRange(first, last)
 }
 
-// faultyStableStore fails on demand and records the keys that are used.
 type faultyStableStore struct {
 	raft.StableStore
 	onSet       func(key string) error
@@ -153,7 +150,6 @@ func (s *faultyStableStore) Set(key, value []byte) error {
 	return s.StableStore.Set(key, value)
 }
 
-// faultySnapshotStore fails on demand.
 type faultySnapshotStore struct {
 	raft.SnapshotStore
 	onCreate, onWrite, onClose, onList, onOpen func() error

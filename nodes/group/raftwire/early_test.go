@@ -61,7 +61,6 @@ func (n *testNode) slowLog() *slowLogStore {
 	return stores.Log.(*slowLogStore)
 }
 
-// lastDurableIndex returns the index of the last entry on the node's disk.
 func (n *testNode) lastDurableIndex() uint64 {
 	last, _ := n.slowLog().LastIndex()
 	return last

@@ -19,7 +19,6 @@ import (
 	"lockstep/transport"
 )
 
-// faultyStore is a disk that breaks on demand.
 type faultyStore struct {
 	*memstore.Store
 	writeErr atomic.Pointer[error]
@@ -206,7 +205,6 @@ func TestMalformedFrameClosesOnlyItsStream(t *testing.T) {
 	})
 }
 
-// useRealDisks makes all nodes store their data on disk instead of in memory.
 func (c *testCluster) useRealDisks() {
 	for _, n := range c.nodes {
 		directory := c.t.TempDir()

@@ -16,7 +16,6 @@ var (
 	_ raft.FSMSnapshot        = fsmSnapshot{}
 )
 
-// fsm adapts StateMachine to Raft's interface.
 type fsm struct {
 	stateMachine      StateMachine
 	storeGuard        *storeFailureGuard
@@ -27,7 +26,6 @@ type fsm struct {
 	onConfigCommit func(index uint64)
 }
 
-// applyResult pairs the state machine's result with the entry's term.
 type applyResult struct {
 	term     uint64
 	response any

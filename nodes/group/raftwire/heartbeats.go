@@ -33,7 +33,6 @@ func (s *heartbeatSchedule) reserveNextSendTime(node string, now time.Time, peri
 	return wait
 }
 
-// awaitHeartbeatDue blocks until the next heartbeat to node is due.
 func (t *Transport) awaitHeartbeatDue(node string) {
 	period := t.cfg.HeartbeatTimeout / heartbeatsPerTimeout
 	if period > t.cfg.LeaderLease/minHeartbeatsPerLease {

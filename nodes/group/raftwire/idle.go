@@ -13,7 +13,6 @@ import (
 // by sending a request.
 const maxPipelineIdleTime = 10 * time.Second
 
-// changeNotifier broadcasts a change to all waiting goroutines.
 type changeNotifier struct {
 	mu sync.Mutex
 	// waitCh is nil when there are no waiters, which avoids allocations on a busy node.

@@ -92,7 +92,6 @@ func (t *Transport) readRequests(ctx context.Context, in *peers.InboundStream, q
 	}
 }
 
-// serveSnapshotStream serves one snapshot installation.
 func (t *Transport) serveSnapshotStream(ctx context.Context, in *peers.InboundStream) error {
 	received, err := in.FrameReader.Read()
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"lockstep/transport"
 )
 
-// noDeadlineStream is a stream that ignores its read deadline.
 type noDeadlineStream struct{ transport.Stream }
 
 func (noDeadlineStream) SetReadDeadline(time.Time) error { return nil }

@@ -14,7 +14,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// snapshotOften configures frequent snapshots and short logs.
 func snapshotOften(cfg *raftwire.Config) {
 	cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 20, time.Second, 5
 }
@@ -205,7 +204,6 @@ func TestU16_HeartbeatsDoNotWaitForASnapshot(t *testing.T) {
 	})
 }
 
-// newestSnapshot reads a node's newest snapshot from its disk.
 func newestSnapshot(t *testing.T, n *testNode) (*raft.SnapshotMeta, []byte) {
 	t.Helper()
 	stores, closeStores := n.openStores()

@@ -4,8 +4,7 @@ import "time"
 
 const (
 	// minRaftTimeout is the smallest value that Raft accepts for its timeouts.
-	minRaftTimeout = 5 * time.Millisecond
-	// maxEntriesPerAppend is the hard limit for the number of entries in one request.
+	minRaftTimeout      = 5 * time.Millisecond
 	maxEntriesPerAppend = 1024
 	// libraryMaxAppendEntries is the most entries that Raft itself puts into a request, whatever their size.
 	// addEntriesToAppend adds more until the request has targetAppendBytes. After a failure, that size is halved
@@ -18,15 +17,11 @@ const (
 	// entriesSkippedOnConflict is how many entries a leader skips when its log conflicts with a follower's.
 	entriesSkippedOnConflict = 64
 	// entryOverheadBytes is an upper bound on the per-entry encoding overhead, in bytes.
-	entryOverheadBytes = 64
-	// snapshotChunkBytes is the size of a snapshot chunk on the wire.
-	snapshotChunkBytes = 256 << 10
-	// maxConfigurationBytes is the maximum size of the encoded configuration in a snapshot.
+	entryOverheadBytes    = 64
+	snapshotChunkBytes    = 256 << 10
 	maxConfigurationBytes = 1 << 20
-	// maxFailureTextBytes is the maximum length of an error message sent to another node.
-	maxFailureTextBytes = 512
-	// maxIdleStreams is the maximum number of idle streams per node and class.
-	maxIdleStreams = 2
+	maxFailureTextBytes   = 512
+	maxIdleStreams        = 2
 	// pipelineDepth is the maximum number of in-flight appends per node. It covers the entries that a
 	// busy leader writes during a slow follower's sync. Flow control limits their total size.
 	pipelineDepth = 1024
@@ -37,13 +32,11 @@ const (
 	// are not cached.
 	entryCacheSize      = 256
 	maxCachedEntryBytes = 256 << 10
-	// campaignTimeout is how long Campaign waits for Raft to accept the request.
-	campaignTimeout = 100 * time.Millisecond
+	campaignTimeout     = 100 * time.Millisecond
 	// If two proposals are rejected more than leaderTransferGapThreshold apart, they are assumed to
 	// have been rejected by different leadership transfers.
 	leaderTransferGapThreshold = 5 * time.Second
 	// repeatedLogInterval is the minimum interval between identical Raft log messages.
-	repeatedLogInterval = 10 * time.Second
-	// raftObserverChanSize is the capacity of the channel on which Raft reports state changes.
+	repeatedLogInterval  = 10 * time.Second
 	raftObserverChanSize = 64
 )

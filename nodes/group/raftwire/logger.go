@@ -21,7 +21,6 @@ type raftLogger struct {
 	limiter *logRateLimiter
 }
 
-// logRateLimiter records when each message was last logged.
 type logRateLimiter struct {
 	clock        clockwork.Clock
 	mu           sync.Mutex
@@ -92,7 +91,6 @@ func (l *raftLogger) With(args ...any) hclog.Logger {
 // Named returns the logger unchanged, because the slog attributes already identify the component.
 func (l *raftLogger) Named(string) hclog.Logger { return l }
 
-// formatLazyArgs converts hclog's lazily formatted values to text.
 func formatLazyArgs(args []any) []any {
 	for i, arg := range args {
 		if f, ok := arg.(hclog.Format); ok && len(f) > 0 {

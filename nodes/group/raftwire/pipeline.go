@@ -150,7 +150,6 @@ func (p *appendPipeline) Close() error {
 	return nil
 }
 
-// appendFuture tracks an in-flight append request.
 type appendFuture struct {
 	sentAt   time.Time
 	request  *raft.AppendEntriesRequest

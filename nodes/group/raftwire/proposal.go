@@ -75,7 +75,6 @@ func setFutureShutdownCh(future raft.Future, ended chan struct{}) {
 	}
 }
 
-// awaitProposal completes p when the future resolves.
 func (r *Raft) awaitProposal(p *Proposal, future raft.ApplyFuture) {
 	err := future.Error()
 	result, responded := future.Response().(applyResult)

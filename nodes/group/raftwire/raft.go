@@ -112,7 +112,6 @@ func (d Deps) validate() error {
 	return nil
 }
 
-// libraryConfig returns the configuration for hashicorp/raft.
 func (c Config) libraryConfig(deps Deps) *raft.Config {
 	return &raft.Config{
 		ProtocolVersion:    raft.ProtocolVersionMax,
@@ -130,7 +129,6 @@ func (c Config) libraryConfig(deps Deps) *raft.Config {
 	}
 }
 
-// observeStateChanges logs Raft state changes and notifies subscribers.
 func (r *Raft) observeStateChanges() {
 	observations := make(chan raft.Observation, raftObserverChanSize)
 	r.raft.RegisterObserver(raft.NewObserver(observations, false /* blocking */, func(o *raft.Observation) bool {
@@ -175,14 +173,12 @@ func (r *Raft) observeStateChanges() {
 	}()
 }
 
-// notifyLeaderChange signals that IsLeader or Leader has changed.
 func (r *Raft) notifyLeaderChange() {
 	trySignal(r.leaderChangeCh)
 	trySignal(r.transport.dispatcher.leaderActivityCh)
 	r.log.changeNotifier.notify()
 }
 
-// trySignal does a non-blocking send on c.
 func trySignal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -31,7 +31,6 @@ func (t *replayCostTracker) recordApplyTime(took time.Duration) {
 	}
 }
 
-// snapshotWhenDue takes a snapshot whenever replayCostTracker signals one, until Raft stops.
 func (r *Raft) snapshotWhenDue() {
 	for {
 		select {

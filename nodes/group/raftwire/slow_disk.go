@@ -13,7 +13,6 @@ import (
 // or discover a new leader. This file handles all three outside the main loop (rule U16).
 
 const (
-	// slowWriteThreshold is the threshold for recording a write as slow.
 	slowWriteThreshold = 250 * time.Millisecond
 	// Consecutive writes that each take at least slowWriteStreakThreshold are treated as one long write.
 	slowWriteStreakThreshold = 100 * time.Millisecond
@@ -24,8 +23,7 @@ type writeTimeTracker struct {
 	mu sync.Mutex
 	// writeStartedAt is when the current write started, or zero if no write is in progress.
 	writeStartedAt time.Time
-	// lastDuration is the duration of the last finished write.
-	lastDuration time.Duration
+	lastDuration   time.Duration
 	// lastSlowDuration is the duration of the last slow write, and lastSlowAt is when it finished.
 	lastSlowDuration time.Duration
 	lastSlowAt       time.Time
@@ -159,7 +157,6 @@ func newHeartbeatAck(term uint64) raft.RPCResponse {
 	return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: term, Success: true}}
 }
 
-// unpersistedLeader records a leader whose term Raft has not persisted yet.
 type unpersistedLeader struct {
 	id     raft.ServerID
 	term   uint64

@@ -21,7 +21,6 @@ import (
 // mistaken for a response, because no message begins with a zero byte.
 var voteInProgressPayload = []byte{0}
 
-// pausedElectionTimeout is Raft's election timeout while the timer is paused.
 const pausedElectionTimeout = time.Hour
 
 // electionTimer controls Raft's election timer. It is safe for concurrent use.
@@ -31,15 +30,12 @@ type electionTimer struct {
 	stableStore *stableStore
 	raft        atomic.Pointer[raft.Raft] // nil until Raft runs
 
-	mu       sync.Mutex
-	isPaused bool
-	// lastPendingVoteAt is when a voter last reported a pending vote.
+	mu                sync.Mutex
+	isPaused          bool
 	lastPendingVoteAt time.Time
-	// inFlightPreVotes holds the pre-vote request that is in flight to each node.
-	inFlightPreVotes map[string]*raft.RequestPreVoteRequest
+	inFlightPreVotes  map[string]*raft.RequestPreVoteRequest
 }
 
-// trackPreVote records that a pre-vote request to node is in flight, until done is called.
 func (e *electionTimer) trackPreVote(node string, request *raft.RequestPreVoteRequest) (done func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -149,7 +145,6 @@ func (e *electionTimer) isSlowElectionActive() bool {
 
 func isVoteInProgressFrame(payload []byte) bool { return bytes.Equal(payload, voteInProgressPayload) }
 
-// maxVoteWait returns how long a voter keeps a candidate waiting.
 func (c Config) maxVoteWait() time.Duration { return max(c.DiskWriteTimeout/2, c.CallTimeout) }
 
 // reportPendingVote sends pending-vote frames until stop is called, if request is a vote request. It

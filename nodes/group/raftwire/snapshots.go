@@ -15,7 +15,6 @@ var (
 	_ raft.SnapshotSink  = (*snapshotSink)(nil)
 )
 
-// logPosition identifies the last entry that a snapshot or a log contains.
 type logPosition struct{ index, term uint64 }
 
 // isOlderThan reports whether a log that ends at p is older than one that ends at q.
@@ -31,8 +30,7 @@ type snapshotStore struct {
 	// publishMu serializes snapshot completion.
 	publishMu      sync.Mutex
 	newestPosition atomic.Pointer[logPosition]
-	// membersIndex is the index of the last membership change in the newest snapshot.
-	membersIndex atomic.Uint64
+	membersIndex   atomic.Uint64
 }
 
 func openSnapshotStore(inner raft.SnapshotStore, g *storeFailureGuard) (*snapshotStore, error) {
@@ -95,12 +93,10 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return nil, nil, fmt.Errorf("raftwire: snapshot %s was replaced by a newer one: %w", id, err)
 }
 
-// snapshotSink is a snapshot being written.
 type snapshotSink struct {
-	store    *snapshotStore
-	inner    raft.SnapshotSink
-	position logPosition
-	// membersIndex is the index of the last membership change in the snapshot.
+	store        *snapshotStore
+	inner        raft.SnapshotSink
+	position     logPosition
 	membersIndex uint64
 	// closed is set by the first call to Close or Cancel, so that Raft's later calls have no effect.
 	closed   bool

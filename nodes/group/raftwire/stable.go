@@ -19,8 +19,7 @@ const (
 	// keyVoteRecord stores a vote as a single record: the term (8 bytes, big endian) followed by the
 	// candidate. Raft does not access this key directly. The current term is the higher of that term
 	// and keyCurrentTerm.
-	keyVoteRecord = "lockstep.vote"
-	// localKeyPrefix is the prefix of keys written by SaveLocalValue.
+	keyVoteRecord  = "lockstep.vote"
 	localKeyPrefix = "lockstep.own."
 )
 
@@ -73,7 +72,6 @@ func (s *stableStore) resetIncompleteBootstrap() {
 	}
 }
 
-// openStableStore reads the term and the vote.
 func openStableStore(inner raft.StableStore, g *storeFailureGuard) (*stableStore, error) {
 	s := &stableStore{inner: inner, storeGuard: g, mutexCh: make(chan struct{}, 1)}
 	term, err := s.load(keyCurrentTerm, 8)

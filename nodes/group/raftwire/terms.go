@@ -12,7 +12,6 @@ import (
 // the maximum term would make further elections impossible.
 const MaxTermsAhead = 1 << 32
 
-// checkTermPlausible returns an error if a peer's term is implausibly high.
 func (t *Transport) checkTermPlausible(node string, term uint64) error {
 	running := t.dispatcher.voteFilter.raft.Load()
 	if running == nil || term <= running.CurrentTerm()+MaxTermsAhead {

@@ -24,7 +24,6 @@ const (
 
 var crc32cTable = crc32.MakeTable(crc32.Castagnoli)
 
-// appendEntryWithTrailer appends e's data and trailer to dst and returns the extended slice.
 func appendEntryWithTrailer(dst []byte, e *raft.Log) []byte {
 	begin := len(dst)
 	dst = append(dst, e.Data...)

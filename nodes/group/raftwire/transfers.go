@@ -22,7 +22,6 @@ type leaderTransferWatchdog struct {
 	firstRejectedAt, lastRejectedAt time.Time
 }
 
-// recordProposal records whether a leadership transfer caused Raft to reject a proposal.
 func (t *leaderTransferWatchdog) recordProposal(rejected bool) {
 	if t.recordAndCheckStuck(rejected) {
 		t.storeGuard.haltf("%w has blocked all proposals for %v; restart the node to clear it", ErrLeaderTransferStuck, t.maxTransferTime)

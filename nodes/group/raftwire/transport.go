@@ -38,16 +38,14 @@ type Transport struct {
 	streamPool        streamPool
 	heartbeatSchedule heartbeatSchedule
 	appendSizeLimiter appendSizeLimiter
-	// onHeartbeat is called before each heartbeat is sent.
-	onHeartbeat func(term uint64)
+	onHeartbeat       func(term uint64)
 	// activeLeaderTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go
 	// idle while it is nonzero.
 	activeLeaderTransfers atomic.Int64
 	// resignedTerm is the last term for which Raft.Resign was called, or 0.
 	resignedTerm atomic.Uint64
-	// ctx is canceled by Close.
-	ctx    context.Context
-	cancel context.CancelFunc
+	ctx          context.Context
+	cancel       context.CancelFunc
 
 	counters struct{ snapshotsReceived, snapshotsDiscarded, malformedStreams atomic.Uint64 }
 }

@@ -32,7 +32,6 @@ func restoreEngine(t require.TestingT, v *engine.View) *engine.Engine {
 	return e
 }
 
-// stateWithTokens returns the state of an epoch that has issued some tokens.
 func stateWithTokens(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) SavedState {
 	e := engine.New(engine.DefaultConfig(1))
 	if epoch > 1 {

@@ -7,7 +7,6 @@ type indexWaiter struct {
 	onApplied func()
 }
 
-// indexWaiterHeap is a heap of waiters, ordered by the log index that they are waiting for.
 type indexWaiterHeap []indexWaiter
 
 func (h indexWaiterHeap) Len() int           { return len(h) }
@@ -26,7 +25,6 @@ func (h *indexWaiterHeap) Pop() any {
 	return w
 }
 
-// popCallbacksUpTo removes all waiters up to and including index, and returns their callbacks.
 func (h *indexWaiterHeap) popCallbacksUpTo(index uint64) []func() {
 	var callbacks []func()
 	for len(*h) > 0 && (*h)[0].index <= index {

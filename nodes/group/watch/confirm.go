@@ -37,9 +37,7 @@ type freshnessCheckState uint8
 
 const (
 	freshnessIdle freshnessCheckState = iota
-	// freshnessNodeCatchingUp means that the node is catching up with the leader.
 	freshnessNodeCatchingUp
-	// freshnessStreamCatchingUp means that the stream is catching up with the node.
 	freshnessStreamCatchingUp
 )
 

@@ -10,13 +10,10 @@ import (
 // reader is too slow.
 var ErrEventsDropped = errors.New("watch: the requested events are no longer available")
 
-// errStreamReplaced is the reason for closing a stream when its client opens another with the same ID.
 var errStreamReplaced = errors.New("watch: replaced by a newer stream with the same streamId")
 
-// errInternal is the reason for closing a stream when a request handler panics.
 var errInternal = errors.New("watch: internal error")
 
-// errConnClosed is the reason for closing a stream when its connection closes.
 var errConnClosed = errors.New("watch: connection closed")
 
 // errNodeHasNoData means that the node has not replicated the cluster state yet, or has not found a leader

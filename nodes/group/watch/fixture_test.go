@@ -20,7 +20,6 @@ import (
 	"lockstep/transport"
 )
 
-// fakeClient is the client's end of a watch stream.
 type fakeClient struct {
 	t      *testing.T
 	toNode *io.PipeWriter
@@ -74,7 +73,6 @@ func (c *fakeClient) Reset() {
 
 func (c *fakeClient) SetWriteDeadline(time.Time) error { return nil }
 
-// fakeReplica provides initial snapshots for watches.
 type fakeReplica struct {
 	mu     sync.Mutex
 	engine *engine.Engine
@@ -99,7 +97,6 @@ func (r *fakeReplica) apply(commands ...engine.Command) engine.ApplyResult {
 	return applied.Outcome
 }
 
-// lastSessionID returns the ID of the most recently opened session.
 func (r *fakeReplica) lastSessionID() (id engine.SessionID) {
 	r.WithLock(func(e *engine.Engine) {
 		for info := range e.Sessions(0) {
@@ -168,7 +165,6 @@ func (c *fakeClient) requireStarted(id uint64) engine.Position {
 	return engine.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
-// readEventPaths reads n events for the given watch.
 func (c *fakeClient) readEventPaths(id uint64, n int) []string {
 	c.t.Helper()
 	var got []string

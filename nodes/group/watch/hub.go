@@ -50,10 +50,8 @@ type Hub struct {
 	changedCh          chan struct{}
 	stats              Stats
 	watchesByPrincipal map[string]int
-	// watchCounters holds the usage of each stream that has watches.
-	watchCounters map[*streamWatchCounter]struct{}
-	// namedStreams holds the streams that have a WatchSet.stream_id.
-	namedStreams map[streamKey]*namedStream
+	watchCounters      map[*streamWatchCounter]struct{}
+	namedStreams       map[streamKey]*namedStream
 
 	// workerSlots limits how many streams can run concurrently, to leave CPU time for requests. A stream
 	// holds a worker slot for one time slice, and releases it before waiting or writing.
@@ -77,7 +75,6 @@ type Stats struct {
 
 var _ replica.ApplySink = (*Hub)(nil)
 
-// eventsPerChunk is the number of events per ring buffer allocation.
 const eventsPerChunk = 64
 
 // New returns a Hub for a replica that has applied nothing yet. The caller must subscribe it before
@@ -138,7 +135,6 @@ func (h *Hub) OnRestore(e *engine.Engine) {
 	h.routes = e.Routes()
 }
 
-// entryEndPosition returns the position after all events of an entry.
 func entryEndPosition(index uint64) engine.Position {
 	return engine.Position{Index: index, Ordinal: math.MaxUint32}
 }
@@ -271,7 +267,6 @@ func (h *Hub) NotifyOnEvent(next uint64) <-chan struct{} {
 	return h.changedCh
 }
 
-// nextEventSeq returns the sequence number that will be assigned to the next event.
 func (h *Hub) nextEventSeq() uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

@@ -25,8 +25,7 @@ const (
 	cpuTimeBurst = 100 * time.Millisecond
 	// maxConcurrentListings limits how many initial snapshots a principal can receive concurrently. Each snapshot
 	// pins an old version of the state in memory while the client is reading it, which could take hours.
-	maxConcurrentListings = 4
-	// principalPruneThreshold is the number of tracked principals above which idle ones are pruned.
+	maxConcurrentListings   = 4
 	principalPruneThreshold = 1024
 )
 
@@ -38,7 +37,6 @@ type cpuLimiter struct {
 	throttledPrincipals  map[*principalThrottle]struct{}
 }
 
-// principalThrottle tracks the CPU usage of one principal's watches.
 type principalThrottle struct {
 	// activeStreamMutex is a mutex that lets only one of the principal's streams run at a time. A stream also
 	// holds it while being throttled.
@@ -57,7 +55,7 @@ func newCPULimiter() *cpuLimiter {
 	return &cpuLimiter{throttlesByPrincipal: map[string]*principalThrottle{}, throttledPrincipals: map[*principalThrottle]struct{}{}}
 }
 
-// registerStream returns the principal's load. The caller must call unregisterStream.
+// registerStream returns the principal's throttle. The caller must call unregisterStream.
 func (l *cpuLimiter) registerStream(principal string) *principalThrottle {
 	l.mu.Lock()
 	defer l.mu.Unlock()

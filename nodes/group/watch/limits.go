@@ -12,8 +12,7 @@ const (
 	valueOverheadBytes = 64
 	// routeEntryBytes is the approximate in-memory size of a route or cluster in a routing table.
 	routeEntryBytes = 80
-	// eventsPerRead is the number of events copied from the history per read.
-	eventsPerRead = 512
+	eventsPerRead   = 512
 	// maxDeliveriesPerWrite is the maximum number of events delivered in one write. It keeps a stream's time
 	// slice under a millisecond even when many watches match the same events.
 	maxDeliveriesPerWrite = 8192
@@ -22,16 +21,13 @@ const (
 	maxQueuedRequests = 16
 	// watchStartsPerTimeSlice is the number of watches from a WatchSet to start per time slice.
 	watchStartsPerTimeSlice = 64
-	// maxStreamIDBytes is the maximum length of WatchSet.stream_id in bytes.
-	maxStreamIDBytes = 64
+	maxStreamIDBytes        = 64
 	// listingFrameBytes is the target frame size for a watch's initial snapshot.
 	listingFrameBytes = 256 << 10
 	// maxHoldersPerListedLock is the maximum number of holders in one record of an initial snapshot. A lock with
 	// more holders is split across records.
-	maxHoldersPerListedLock = 256
-	// flushThresholdBytes is the buffer size that triggers a flush.
-	flushThresholdBytes = 64 << 10
-	// maxRetainedEventBufferCap is the largest event buffer that a watch retains for reuse.
+	maxHoldersPerListedLock   = 256
+	flushThresholdBytes       = 64 << 10
 	maxRetainedEventBufferCap = 8
 	// maxRetainedBufferBytes is the largest write buffer that a stream keeps for reuse. It is small because a node
 	// may have many streams.

@@ -25,7 +25,6 @@ func (p *eventPump) refreshPermissions() {
 	}
 }
 
-// canReadAnyWatchedPath reports whether the watcher has read permission on at least one of the watched paths.
 func (p *eventPump) canReadAnyWatchedPath(prefix string, exact bool) bool {
 	if exact {
 		return p.permissions.Allows(authz.Read, prefix)

@@ -74,7 +74,6 @@ func (p *eventPump) rejectUnservedWatch(w *activeWatch) {
 	p.sendWatchMoved(w)
 }
 
-// sendWatchMoved notifies the watcher that a watch was closed or rejected because of routing.
 func (p *eventPump) sendWatchMoved(w *activeWatch) {
 	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, OldestPosition: protoconv.Position(p.hub.OldestPosition())}
 	switch {

@@ -90,7 +90,6 @@ func (h *Hub) registerNamedStream(key streamKey, s *namedStream) (unregister fun
 	}
 }
 
-// sendFuncStream adapts a SendFunc to the Stream interface.
 type sendFuncStream struct {
 	ctx           context.Context
 	cancel        context.CancelCauseFunc

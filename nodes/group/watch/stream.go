@@ -109,7 +109,6 @@ type eventPump struct {
 	// before the stop request is queued, so that it can interrupt a watch that is catching up.
 	stoppingWatchID atomic.Uint64
 
-	// initialWatches holds the watches that start before any event is sent.
 	initialWatches []*lockstepv1.StartWatch
 	watchesByID    map[uint64]*activeWatch
 	watchCounter   streamWatchCounter
@@ -127,9 +126,8 @@ type eventPump struct {
 	// scratch holds the buffers borrowed for the current time slice. It is nil while the stream is not running.
 	scratch *scratchBuffers
 	// permissions caches the watcher's permissions, and acl is the list that they were computed from.
-	permissions *authz.PrincipalAccess
-	acl         *authz.ACL
-	// err is the first error that made the stream unusable.
+	permissions      *authz.PrincipalAccess
+	acl              *authz.ACL
 	err              error
 	throttle         *principalThrottle
 	sliceStartedAt   time.Time
@@ -139,7 +137,6 @@ type eventPump struct {
 	freshnessCheck   freshnessCheck
 }
 
-// scratchBuffers holds buffers that a stream borrows from the Hub for one time slice.
 type scratchBuffers struct {
 	events []engine.Event
 	// lastMessage and lastMessageBytes cache the last message and its encoding, since many watches
@@ -148,16 +145,14 @@ type scratchBuffers struct {
 	lastMessageBytes, frameBuf []byte
 }
 
-// activeWatch holds the state of a single watch on a stream.
 type activeWatch struct {
 	id      uint64
 	prefix  string
 	isExact bool
 	// startAfterPosition is the log position after which the watch starts. startSeq is the corresponding
 	// event sequence number.
-	startAfterPosition engine.Position
-	startSeq           uint64
-	// lastReportedPosition is the last position reported to the watcher.
+	startAfterPosition   engine.Position
+	startSeq             uint64
 	lastReportedPosition engine.Position
 	unsentEvents         []*lockstepv1.Event
 	// routes is the routing table as of the last event examined, or nil.
@@ -257,7 +252,6 @@ var closedChannel = func() chan struct{} {
 	return c
 }()
 
-// deliverEvents reads the next events from the history and sends them to the watches.
 func (p *eventPump) deliverEvents() error {
 	if len(p.watchesByID) == 0 {
 		return nil
@@ -285,7 +279,6 @@ func (p *eventPump) deliverEvents() error {
 	return p.flush()
 }
 
-// skipUnmatchedEvents calls Hub.SkipUnmatchedEvents with the stream's watched prefixes.
 func (p *eventPump) skipUnmatchedEvents() (next uint64, through engine.Position, ok bool) {
 	if len(p.prefixWatches[lockpath.Root]) > 0 {
 		return 0, engine.Position{}, false

@@ -37,7 +37,6 @@ func TestWatchesReceiveMatchingEvents(t *testing.T) {
 	assert.Equal(t, []string{"/a"}, c.readEventPaths(2, 1))
 }
 
-// countingSource is a StateSource that counts how many initial snapshots have been started.
 type countingSource struct {
 	*fakeReplica
 	listingCount atomic.Int64

@@ -365,7 +365,6 @@ func (p *eventPump) endWatch(id uint64, reason lockstepv1.WatchEnded_Reason, det
 	p.sendWatchEnded(id, reason, detail)
 }
 
-// removeWatch removes a watch, if it exists.
 func (p *eventPump) removeWatch(id uint64) {
 	if w := p.watchesByID[id]; w != nil {
 		delete(p.watchesByID, id)

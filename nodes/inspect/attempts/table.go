@@ -19,8 +19,8 @@ const (
 	// polledPathRetention replaces countWindowDuration as the retention time if the lock has not been
 	// granted since the last rejection. It is long enough to track a job that retries hourly.
 	polledPathRetention = 65 * time.Minute
-	// pollingGracePeriod determines when a client is considered to have stopped polling. This happens if it makes
-	// no attempt for twice its longest retry interval plus patience.
+	// pollingGracePeriod determines when a client is considered to have stopped polling. This happens
+	// if it makes no attempt for twice its longest retry interval plus pollingGracePeriod.
 	pollingGracePeriod = 10 * time.Second
 	// The total number of tracked paths is limited to twice maxPathsPerPrincipal.
 	maxPathsPerPrincipal = 4096
@@ -58,7 +58,6 @@ type pathStats struct {
 
 type windowCounts struct{ granted, rejected uint64 }
 
-// advanceWindow rolls the counts over to a new window if the current window has ended.
 func (s *pathStats) advanceWindow(now engine.LogTime) {
 	switch elapsed := now.Sub(s.windowStart); {
 	case elapsed >= 2*countWindowDuration:

@@ -118,12 +118,10 @@ func formatRemainingTime(remaining time.Duration) string {
 	return "in " + prose.FormatDuration(remaining)
 }
 
-// enumCLIName returns the CLI spelling of an enum value.
 func enumCLIName(value fmt.Stringer, prefix string) string {
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(value.String(), prefix)), "_", "-")
 }
 
-// modeGetter is implemented by grants, requests and lock delays.
 type modeGetter interface {
 	GetMode() lockstepv1.Mode
 	GetPermits() uint32

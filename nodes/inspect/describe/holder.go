@@ -15,7 +15,6 @@ type holderKind uint8
 const (
 	// holderKindLive is a healthy session.
 	holderKindLive holderKind = iota + 1
-	// holderKindUnresponsive is a session that has missed heartbeats.
 	holderKindUnresponsive
 	// holderKindDisconnected is a session that has just lost its connection.
 	holderKindDisconnected
@@ -86,7 +85,6 @@ func (h *holderDescriber) describeSessionExpiry() string {
 	return formatRemainingTime(ttl - h.sinceLastHeartbeat())
 }
 
-// describeGrantExpiry describes when a lease or timed hold expires.
 func (h *holderDescriber) describeGrantExpiry() string {
 	return h.formatTimeUntil(h.grant.GetExpiresAtNs())
 }

@@ -90,7 +90,6 @@ func (d *lockDescriber) describeBlockingPath(path string) string {
 	}
 }
 
-// describeWaiterAhead explains why another request is served first.
 func (d *lockDescriber) describeWaiterAhead(w, ahead *lockstepv1.Waiter) string {
 	reason := "it arrived first"
 	earlier := ahead.GetDeadlineNs() != 0 && (w.GetDeadlineNs() == 0 || ahead.GetDeadlineNs() < w.GetDeadlineNs())

@@ -49,7 +49,6 @@ func (d *lockDescriber) describeLockDelay(delay *lockstepv1.LockDelay) string {
 		nonExclusiveModeSuffix(delay), d.formatTimeUntil(delay.GetExpiresAtNs()), delay.GetToken())
 }
 
-// describeHierarchyBlockers explains which ancestors or descendants block a lock that has no holder.
 func (d *lockDescriber) describeHierarchyBlockers() string {
 	var reasons []string
 	add := func(paths []string, state string) {
@@ -91,7 +90,6 @@ func (d *lockDescriber) describeQueue() string {
 	return s
 }
 
-// describePollers describes recent try-lock attempts.
 func (d *lockDescriber) describePollers() string {
 	a := d.lock.GetAttempts()
 	if a.GetRejected() == 0 {
@@ -102,7 +100,6 @@ func (d *lockDescriber) describePollers() string {
 	return s + prose.TextIf(a.GetRejectedSinceNs() != 0, ", and none has succeeded for "+d.formatAge(a.GetRejectedSinceNs())) + "."
 }
 
-// describeQueueOrder describes the order in which requests are served.
 func describeQueueOrder(r *lockstepv1.Rules) string {
 	var first string
 	switch r.GetPolicy() {

@@ -2,7 +2,6 @@ package search
 
 import "slices"
 
-// pageRange selects a page of the sorted matches.
 type pageRange struct{ skip, limit int }
 
 // ResultPage is the result of a search.

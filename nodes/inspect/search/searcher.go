@@ -33,7 +33,6 @@ type LeaderSessionInfo interface {
 	ConnectionInfo(id engine.SessionID, principal string) (address string, rate float64)
 }
 
-// clientFilter selects sessions by their clients and hosts.
 type clientFilter struct {
 	clientPattern, hostPattern *substringPattern
 	leaderInfo                 LeaderSessionInfo

@@ -10,7 +10,6 @@ import (
 	"lockstep/engine"
 )
 
-// nearExpiryThreshold is the maximum time that a lease can have left and still be reported as expiring soon.
 const nearExpiryThreshold = time.Minute
 
 // noExpiry is the remaining time of a lease that is queued or has no TTL.

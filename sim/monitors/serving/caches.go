@@ -11,7 +11,6 @@ import (
 // request that the server confirmed. A cache.Guard may only serve hits while it holds a lease.
 var ruleCacheHitsAreFresh = newRule("CacheHitsAreFresh")
 
-// cacheTracker tracks the freshness of a client's caches.
 type cacheTracker struct {
 	// pendingReads holds the in-flight reads, keyed by operation number.
 	pendingReads map[uint64]cachedRead
@@ -19,8 +18,7 @@ type cacheTracker struct {
 	// the last successful read of each path.
 	watchConfirmedAt bootTime
 	loadedAtByPath   map[string]bootTime
-	// leasesBySecret holds the client's shared leases.
-	leasesBySecret map[string]*sharedLease
+	leasesBySecret   map[string]*sharedLease
 }
 
 type cachedRead struct {
@@ -40,7 +38,6 @@ func newCacheTracker() cacheTracker {
 	}
 }
 
-// newWatchObserver tracks confirmations on a client's watch stream.
 func (c *clientMonitor) newWatchObserver() *streamObserver {
 	var pending []bootTime
 	request := func(q *lockstepv1.WatchRequest) {

@@ -22,7 +22,6 @@ var (
 // queued before an interruption.
 const maxRoundTripsAfterInterrupt = 2
 
-// clientMonitor is a client process.
 type clientMonitor struct {
 	monitoredProcess
 	// firstOpenAtBySecret ignores retries, which do not renew a session.
@@ -45,7 +44,6 @@ func (c *clientMonitor) newStreamObserver(purpose transport.StreamPurpose) *stre
 	return &streamObserver{decodeAndObserve(s.observeRequest), decodeAndObserve(s.observeNodeFrame)}
 }
 
-// clientStream is the client side of a request stream.
 type clientStream struct {
 	*clientMonitor
 	pendingByID       map[uint64]*requestAttempt

@@ -25,7 +25,6 @@ var (
 // retry of an abandoned one.
 const maxEarlyRetries = 2
 
-// clientSession tracks a client's traffic for one session.
 type clientSession struct {
 	*clientMonitor
 	sessionID uint64
@@ -107,7 +106,6 @@ func (cs *clientSession) firstInDoubtAttempt(sequence uint64) *requestAttempt {
 	return nil
 }
 
-// recordOutcome records the response to a request.
 func (cs *clientSession) recordOutcome(sequence uint64, f *lockstepv1.NodeFrame) {
 	cs.completedSequences[sequence] = true
 	a := cs.firstInDoubtAttempt(sequence)
@@ -140,7 +138,6 @@ func (cs *clientSession) recordSessionState(state *lockstepv1.SessionState, sent
 	}
 }
 
-// holdsOrWaitsAt reports whether the session holds or is waiting for a lock at the given position.
 func (cs *clientSession) holdsOrWaitsAt(pos engine.Position) bool {
 	s := cs.log.getOrCreateSession(cs.sessionID).stateAt(pos.Index)
 	count := int(s.grantCount + s.waiterCount)

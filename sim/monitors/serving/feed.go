@@ -13,7 +13,6 @@ var (
 	ruleUnackedResponsesAreRetained = newRule("UnackedResponsesAreRetained")
 )
 
-// sessionFeed tracks a session's events and responses on one stream.
 type sessionFeed struct {
 	sessionID      uint64
 	sessionHistory *sessionHistory

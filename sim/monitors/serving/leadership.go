@@ -20,7 +20,6 @@ const (
 	entryTrailerBytes = 22
 )
 
-// leaderTerm tracks one term in which a process was the leader.
 type leaderTerm struct {
 	*nodeMonitor
 	term uint64
@@ -31,8 +30,7 @@ type leaderTerm struct {
 	proposedAtByIndex map[uint64]bootTime
 	// lastCommitProposedAt is when the leader started writing the most recently applied entry.
 	lastCommitProposedAt bootTime
-	// ackedSendTimeByPeer holds the send time of the last request that each peer acknowledged in this term.
-	ackedSendTimeByPeer map[string]bootTime
+	ackedSendTimeByPeer  map[string]bootTime
 	// logClockStart is an upper bound on the monotonic time at which the log clock was 0. It is unset until
 	// the first timestamp.
 	logClockStart    time.Time
@@ -126,7 +124,6 @@ func (l *leaderTerm) hasQuorumAckSince(since bootTime) bool {
 	})
 }
 
-// isLeaderConfirmedSince reports whether a majority has confirmed the node's leadership at or after the given time.
 func (n *nodeMonitor) isLeaderConfirmedSince(since bootTime) bool {
 	return slices.ContainsFunc(n.leaderTerms, func(l *leaderTerm) bool { return l.hasQuorumAckSince(since) })
 }

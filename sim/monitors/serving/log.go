@@ -49,7 +49,6 @@ type sessionHistory struct {
 	feedItems []feedItem
 }
 
-// sessionState is a session's state as of a log index.
 type sessionState struct {
 	logIndex                           uint64
 	exists, isAlive                    bool
@@ -89,7 +88,6 @@ func (s *sessionHistory) statesSince(index uint64) []sessionState {
 
 func (s *sessionHistory) stateAt(index uint64) sessionState { return s.statesSince(index)[0] }
 
-// feedItemCountThrough returns the number of events and responses at or before the given log index.
 func (s *sessionHistory) feedItemCountThrough(index uint64) int {
 	return sort.Search(len(s.feedItems), func(i int) bool { return s.feedItems[i].position.Index > index })
 }

@@ -35,8 +35,7 @@ type Monitor struct {
 	clients map[string]*clientMonitor
 	// termsWithLeader only covers the current epoch.
 	termsWithLeader map[uint64]bool
-	// clientSessions holds the sessions opened over the native protocol, keyed by session ID.
-	clientSessions map[uint64]*clientSession
+	clientSessions  map[uint64]*clientSession
 	// faultsByMachine lists the active local faults on each machine.
 	faultsByMachine map[string][]string
 }

@@ -12,7 +12,6 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// nodeMonitor tracks one node process.
 type nodeMonitor struct {
 	monitoredProcess
 	appliedIndex, lastLogTerm uint64

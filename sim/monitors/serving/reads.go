@@ -25,13 +25,11 @@ var (
 	ruleRemainingTimeIsCurrent = newRule("RemainingTimeIsCurrent")
 )
 
-// readIndexResult records a read index that a follower obtained from the leader.
 type readIndexResult struct {
 	requestedAt, receivedAt bootTime
 	index                   uint64
 }
 
-// newPeerClientObserver returns an observer of the quorum check and read index responses from a peer.
 func (n *nodeMonitor) newPeerClientObserver(peer string) *streamObserver {
 	type call struct {
 		sentAt bootTime
@@ -60,8 +58,6 @@ func (n *nodeMonitor) newPeerClientObserver(peer string) *streamObserver {
 	return &streamObserver{decodeAndObserve(request), decodeAndObserve(reply)}
 }
 
-// newPeerServerObserver returns an observer of the quorum check and read index responses sent to a
-// peer.
 func (n *nodeMonitor) newPeerServerObserver() *streamObserver {
 	pending := map[uint64]requestArrival{}
 	request := func(q *lockstepv1.PeerRequest) { pending[q.GetId()] = n.newRequestArrival() }

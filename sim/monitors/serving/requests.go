@@ -27,7 +27,6 @@ type requestKey struct {
 	session, sequence uint64
 }
 
-// pendingRequest is a request that a node has read.
 type pendingRequest struct {
 	requestArrival
 	frame *lockstepv1.ClientFrame
@@ -37,7 +36,6 @@ type pendingRequest struct {
 	secondsPending int
 }
 
-// serverStream is the server side of a request stream from a client or a forwarding node.
 type serverStream struct {
 	*nodeMonitor
 	pendingRequests []*pendingRequest
@@ -149,7 +147,6 @@ func (n *nodeMonitor) resolveRequestAttempt(key requestKey, action string) {
 		n.name, action, key.sequence, key.session)
 }
 
-// newLeaderRelayObserver is for a stream on which the node relays requests to a leader.
 func (n *nodeMonitor) newLeaderRelayObserver() *streamObserver {
 	secrets := map[uint64]string{}
 	request := func(f *lockstepv1.ClientFrame) {

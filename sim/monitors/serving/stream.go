@@ -50,7 +50,6 @@ func (s *StreamMonitor) ObserveResponse(payload []byte) {
 	s.sawWelcome = true
 }
 
-// streamObserver passes the messages of a stream to their monitors.
 type streamObserver struct{ onRequest, onResponse func(payload []byte) }
 
 // decodeAndObserve returns a function that unmarshals a payload and passes the message to observe. Malformed

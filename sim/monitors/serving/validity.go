@@ -23,8 +23,7 @@ var (
 
 // validityTracker tracks the responses that extend a client's grants and the requests that release them.
 type validityTracker struct {
-	renewals []sessionRenewal
-	// holdDeadlines stores the deadline of each grant that has a hold limit.
+	renewals      []sessionRenewal
 	holdDeadlines map[*loggedGrant]bootTime
 	// These record when the client first released a grant, responded to a revocation, or closed the
 	// session.
@@ -67,7 +66,6 @@ func (cs *clientSession) recordHoldDeadline(reported *lockstepv1.Grant, sentAt b
 	}
 }
 
-// recordReleases records the grants that a request releases.
 func (cs *clientSession) recordReleases(a *requestAttempt) {
 	switch body := frameBody(a.frame).(type) {
 	case *lockstepv1.Release:

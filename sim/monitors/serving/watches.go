@@ -14,7 +14,6 @@ import (
 // A node delivers all earlier events to a watch before it sends an event, a progress report or a confirmation.
 var ruleWatchEventsHaveNoGaps = newRule("WatchEventsHaveNoGaps")
 
-// watchStream is the server side of a watch stream.
 type watchStream struct {
 	*nodeMonitor
 	requestedWatches     map[uint64]*lockstepv1.StartWatch

@@ -38,13 +38,11 @@ type Mutant struct {
 	newFiles    []newFile
 }
 
-// funcPatch holds the hunks that apply to one function body.
 type funcPatch struct {
 	file, function string
 	hunks          []hunk
 }
 
-// hunk replaces oldLines with newLines.
 type hunk struct{ oldLines, newLines string }
 
 type newFile struct{ path, text string }

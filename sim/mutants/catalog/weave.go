@@ -76,7 +76,6 @@ type textInsertion struct {
 	text   string
 }
 
-// weaveFile returns the source with the mutated function bodies inserted.
 func weaveFile(file string, source []byte, changes []mutantFuncPatch) ([]byte, error) {
 	fset := token.NewFileSet()
 	parsed, err := parser.ParseFile(fset, file, source, parser.SkipObjectResolution)
@@ -126,7 +125,6 @@ func weaveFile(file string, source []byte, changes []mutantFuncPatch) ([]byte, e
 	return woven, nil
 }
 
-// applyHunks applies the hunks to a function's source code and returns the result.
 func (p *funcPatch) applyHunks(function string) (string, error) {
 	for _, h := range p.hunks {
 		switch n := strings.Count("\n"+function, "\n"+h.oldLines); {

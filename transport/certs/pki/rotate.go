@@ -182,7 +182,6 @@ func DropCA(dir, id string) (dropped []string, err error) {
 	return dropped, removeUnusedKeys(dir, kept)
 }
 
-// removeUnusedKeys deletes the keys of CAs that are no longer in the bundle.
 func removeUnusedKeys(dir string, trusted []*x509.Certificate) error {
 	keys, err := filepath.Glob(filepath.Join(dir, inactiveKeyGlob))
 	if err != nil {

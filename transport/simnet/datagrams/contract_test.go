@@ -88,7 +88,6 @@ func newContractFixture(t *testing.T, settings transporttest.FixtureSettings, q 
 
 func newSeededRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
 
-// testCA issues credentials for tests.
 type testCA struct {
 	*certs.CA
 	cert []byte

@@ -11,10 +11,8 @@ import (
 // if that is longer.
 const minReorderDelay = 2 * time.Millisecond
 
-// maxFreePackets is the maximum number of packets kept for reuse.
 const maxFreePackets = 1 << 10
 
-// packet is a packet in transit from a socket to an address.
 type packet struct {
 	link    *link
 	srcAddr *net.UDPAddr
@@ -37,7 +35,6 @@ type link struct {
 	resetConnIDs [][connIDLength]byte
 }
 
-// send sends a copy of a packet over the link.
 func (l *link) send(from *net.UDPAddr, to uint16, data []byte) {
 	n, q := l.net, &l.quality
 	n.recordEvent(simnet.EventSent, l, len(data))
@@ -109,7 +106,6 @@ func (l *link) scheduleArrival(departs time.Duration, from *net.UDPAddr, to uint
 	n.eventQueue.Add(due, n.clonePacket(packet{link: l, srcAddr: from, dstPort: to, data: data}))
 }
 
-// handleArrival handles a packet that has reached its destination host.
 func (n *Net) handleArrival(p *packet) {
 	defer n.freePacket(p)
 	w := p.link

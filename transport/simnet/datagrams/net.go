@@ -9,7 +9,6 @@ import (
 	"lockstep/transport/simnet/eventqueue"
 )
 
-// maxHosts is the number of available addresses.
 const maxHosts = 1<<16 - 2
 
 // Net is a network of hosts. It is safe for concurrent use.
@@ -27,7 +26,6 @@ type Net struct {
 	eventCounts simnet.EventCounts
 }
 
-// linkKey identifies a link by its source and destination hosts.
 type linkKey struct{ from, to string }
 
 // New returns an empty network. It panics if cfg is invalid. Deps.Clock must be the clock used for
@@ -85,7 +83,6 @@ func (n *Net) getOrCreateLink(from, to string) *link {
 	return w
 }
 
-// recordEvent counts and traces a packet event.
 func (n *Net) recordEvent(kind simnet.EventKind, w *link, size int) {
 	n.eventCounts[kind]++
 	if n.deps.OnEvent != nil {

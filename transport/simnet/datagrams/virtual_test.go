@@ -53,7 +53,6 @@ func (p *hostPair) openSocket(h *datagrams.Host, address string) net.PacketConn 
 	return s
 }
 
-// send sends a packet from a to b.
 func (p *hostPair) send(text string) {
 	p.t.Helper()
 	n, err := p.socketA.WriteTo([]byte(text), p.socketB.LocalAddr())
@@ -77,7 +76,6 @@ func (p *hostPair) drain() (texts []string) {
 	}
 }
 
-// receive reads one packet.
 func (p *hostPair) receive() string {
 	p.t.Helper()
 	buf := make([]byte, 2000)

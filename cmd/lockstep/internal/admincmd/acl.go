@@ -80,7 +80,6 @@ func configureACLListCommand(conn *cli.Connector, out cli.Output, cmd *cobra.Com
 	})
 }
 
-// aclFlags holds the flags shared by the commands that modify the ACL.
 type aclFlags struct {
 	format            *render.Format
 	dryRun, assumeYes bool

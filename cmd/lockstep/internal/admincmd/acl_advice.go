@@ -61,7 +61,6 @@ func remainingWaitersAdvice(caller, principal string, waiters uint32) string {
 		"Add --before TIME to keep the newer ones."
 }
 
-// revokesPrincipal reports whether r revokes some of a principal's credentials.
 func revokesPrincipal(r admin.RevokedCertificate, principal string) bool {
 	if r.IssuedBefore.IsZero() { // the label of a serial number may use any case
 		r.Principal, principal = strings.ToLower(r.Principal), strings.ToLower(principal)

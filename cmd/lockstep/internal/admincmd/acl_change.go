@@ -149,7 +149,6 @@ func summarizeACLChanges(out cli.Output, changes []aclChange) render.ACLChange {
 	return result
 }
 
-// computePlannedACL computes the change without applying it.
 func (a *aclChange) computePlannedACL(ctx context.Context, c *client.Cluster) error {
 	current, err := fetchACLAsOperator(ctx, c, "change permissions")
 	if err != nil {

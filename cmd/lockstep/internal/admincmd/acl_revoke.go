@@ -19,7 +19,6 @@ import (
 	"lockstep/engine/authz"
 )
 
-// revocationPollInterval is how often to poll nodes while waiting for them to apply a revocation.
 const revocationPollInterval = 200 * time.Millisecond
 
 func aclRevokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -81,7 +80,6 @@ using remain valid, so renew them first. If a node key has leaked, you must also
 	return cmd
 }
 
-// revocationBatch resolves a set of revocations across all clusters and verifies that they take effect.
 type revocationBatch struct {
 	*clusterFanout
 	resolver acledit.RevocationResolver
@@ -118,7 +116,6 @@ func (r *revocationBatch) findCredentials(ctx context.Context, wanted admin.Revo
 	return slices.Concat(found...)
 }
 
-// resolveAndAdd resolves a revocation entered by the operator and adds it to the batch.
 func (r *revocationBatch) resolveAndAdd(ctx context.Context, entered admin.RevokedCertificate) error {
 	entries, known, err := r.resolver.Resolve(entered)
 	if err != nil {
@@ -182,7 +179,6 @@ func (r *revocationBatch) coversCredential(c admin.Credential) bool {
 	return slices.ContainsFunc(r.revocations, func(entry admin.RevokedCertificate) bool { return acledit.IsRevokedBy(entry, c) })
 }
 
-// revokesMemberCert reports whether any member of the cluster is using a revoked certificate.
 func (r *revocationBatch) revokesMemberCert(cluster int) bool {
 	return slices.ContainsFunc(r.credentialsByCluster[cluster], func(n admin.NodeCredentials) bool {
 		return slices.ContainsFunc(n.Credentials, func(c admin.Credential) bool { return c.IsNodeCertificate && r.coversCredential(c) })

@@ -109,7 +109,6 @@ Backups contain all lock values, so store them securely.`,
 	return cmd
 }
 
-// progressWriter is a writer that periodically prints how many bytes have been written.
 type progressWriter struct {
 	dst           io.Writer
 	out           cli.Output

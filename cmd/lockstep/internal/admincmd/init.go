@@ -94,7 +94,6 @@ look empty, so it would create a second cluster that grants locks already held i
 	return cmd
 }
 
-// createCluster creates the cluster and waits for its first leader.
 func createCluster(ctx context.Context, operator *admin.Client) (initOutput, error) {
 	err := operator.InitCluster(ctx)
 	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrOutcomeUnknown) {

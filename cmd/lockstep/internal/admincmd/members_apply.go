@@ -19,7 +19,6 @@ import (
 	"lockstep/internal/prose"
 )
 
-// diskProbeTimeout is the timeout for checking whether a disconnected member has an empty disk.
 const diskProbeTimeout = 3 * time.Second
 
 const minFaultTolerantVoters = 3
@@ -192,7 +191,6 @@ func (r *voterReconciler) hasLostDisk(ctx context.Context, m admin.MemberInfo) b
 	return err == nil && status.Node == m.Node && status.ClusterID == "" && status.JoinWaitReason != ""
 }
 
-// removeUndesiredVoters removes the unlisted voters and prints the result.
 func (r *voterReconciler) removeUndesiredVoters(ctx context.Context, members []admin.MemberInfo) error {
 	down := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return !m.Connected && r.isDesiredVoter(m.Node) })
 	leaving := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Connected && m.Voter && !r.isDesiredVoter(m.Node) })

@@ -44,7 +44,8 @@ func addNoWaitFlag(cmd *cobra.Command) *bool {
 	return cmd.Flags().Bool("no-wait", false, "do not wait until the change is complete")
 }
 
-// changeMemberAndWait makes a change, prints the next step for the user, and waits until the node meets the goal.
+// changeMemberAndWait makes a change, prints the next step for the user, and waits until the node meets
+// condition g.
 func changeMemberAndWait(
 	ctx context.Context, conn *cli.Connector, out cli.Output, node string, g memberWaitCondition, noWait bool,
 	change func(context.Context, *client.Client) (members []admin.MemberInfo, next string, err error),
@@ -71,7 +72,6 @@ func changeMemberAndWait(
 	return err
 }
 
-// awaitMemberCondition waits until a node meets the goal, and prints its progress.
 func awaitMemberCondition(
 	ctx context.Context, out cli.Output, c *client.Client, node string, g memberWaitCondition, members []admin.MemberInfo,
 ) error {

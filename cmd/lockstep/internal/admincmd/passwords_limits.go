@@ -12,7 +12,6 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// passwordLimitFlags holds the --expires and --from flags.
 type passwordLimitFlags struct {
 	cmd            *cobra.Command
 	expires        string

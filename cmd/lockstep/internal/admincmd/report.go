@@ -34,7 +34,6 @@ type reportOutput struct {
 	Nodes     []nodeReport `json:"nodes"`
 }
 
-// nodeReport holds one node's files, or the error from fetching them.
 type nodeReport struct {
 	Node         string `json:"node"`
 	FetchProblem string `json:"problem,omitempty"`

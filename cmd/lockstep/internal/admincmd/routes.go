@@ -60,7 +60,6 @@ or / for all other paths. Changes require operator access and are safe to interr
 	return cmd
 }
 
-// routesRunner holds the state shared by "lockstep routes" and its subcommands.
 type routesRunner struct {
 	client   *client.Client
 	operator *federation.Operator
@@ -87,7 +86,6 @@ func configureRoutesCommand(
 	}
 }
 
-// showRoutes prints the routes at and below a prefix.
 func (r *routesRunner) showRoutes(ctx context.Context, prefix string) error {
 	v, err := describeRoutes(ctx, r.operator, prefix)
 	if err != nil {

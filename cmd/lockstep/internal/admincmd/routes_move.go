@@ -177,7 +177,6 @@ func (r *routesRunner) lookUpBlockingSessions(ctx context.Context, step *render.
 	}
 }
 
-// rangeMoveProgress prints move progress and records the completed steps.
 type rangeMoveProgress struct {
 	*routesRunner
 	result render.RangeMoveReport

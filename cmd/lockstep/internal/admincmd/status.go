@@ -116,7 +116,6 @@ Exit Codes:
 	return cmd
 }
 
-// hasSplitBrain reports whether a split brain was detected within a cluster or between clusters.
 func hasSplitBrain(home render.ClusterStatus) bool {
 	return home.Federation != nil && home.Federation.Problems.HasCode(health.SplitBrain) ||
 		slices.ContainsFunc(home.AllClusters(), func(c render.ClusterStatus) bool { return c.Problems.HasCode(health.SplitBrain) })

@@ -25,7 +25,6 @@ type Measurement struct {
 	ReleaseP99 time.Duration `json:"release_p99_ns"`
 }
 
-// computeRunResult returns the throughput and latency percentiles for one run.
 func computeRunResult(workers []*worker, d time.Duration) Measurement {
 	var acquires, releases []time.Duration
 	for _, w := range workers {

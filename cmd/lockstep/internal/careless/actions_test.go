@@ -90,7 +90,6 @@ func (w *testWorld) addRandomCluster() {
 		pickRandom(w, w.currentSiteByCluster[w.randomClusterName()], w.randomSite()).preferredAddress()))
 }
 
-// rerunEarlierCommand reruns an earlier command, possibly against a different cluster.
 func (w *testWorld) rerunEarlierCommand() {
 	c := pickRandom(w, w.commandHistory[len(w.commandHistory)-1], pickRandom(w, w.commandHistory...))
 	if c.targetSite.retired || w.oneChanceIn(2) {

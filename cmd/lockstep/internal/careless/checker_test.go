@@ -27,8 +27,7 @@ type clusterIncarnation struct {
 	retired      bool
 	appliedIndex uint64
 	activeDrain  engine.ActiveDrain
-	// lastToken is the most recently granted token.
-	lastToken client.Token
+	lastToken    client.Token
 	// revokedCredentials holds the credentials that the incarnation must reject while it is a member.
 	revokedCredentials map[credential]bool
 }
@@ -51,7 +50,6 @@ func (in *clusterIncarnation) isDrainingPath(path string) bool {
 	return in.activeDrain.DrainNumber != 0 && in.routingTable.Load().Routes.RangeContains(in.activeDrain.Range, path)
 }
 
-// lockState is the observed state of a path.
 type lockState struct {
 	// lastOwner is the last incarnation that served the path.
 	lastOwner *clusterIncarnation

@@ -79,7 +79,6 @@ type lockingJob struct {
 	inCriticalSection atomic.Bool
 }
 
-// startJobs starts a holder and some waiters.
 func (w *testWorld) startJobs() {
 	path, count := pickRandom(w, lockPaths...), 1+w.rand.IntN(3)
 	w.logf("start %d jobs on %s", count, path)

@@ -19,7 +19,6 @@ import (
 	"lockstep/transport"
 )
 
-// operatorCommand is a command line, and the site that it connects to.
 type operatorCommand struct {
 	targetSite *clusterSite
 	args       []string

@@ -72,8 +72,7 @@ type testWorld struct {
 	tempDir                string
 	configListsAllClusters bool
 
-	sites []*clusterSite
-	// currentSiteByCluster maps each cluster name to the site of its newest incarnation.
+	sites                []*clusterSite
 	currentSiteByCluster map[string]*clusterSite
 	// lastTargetCluster is the cluster targeted by the last step. The next step is likely to target it again.
 	lastTargetCluster string

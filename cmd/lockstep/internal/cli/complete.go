@@ -13,10 +13,8 @@ import (
 )
 
 const (
-	// completionTimeout is how long shell completion waits for the cluster.
 	completionTimeout = time.Second
-	// maxCompletions is the maximum number of paths to suggest.
-	maxCompletions = 200
+	maxCompletions    = 200
 )
 
 // CompletePath completes the first argument with lock paths.

@@ -65,7 +65,6 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// exitCodeRule maps an error to an exit code and a hint.
 type exitCodeRule struct {
 	err  error
 	code int

@@ -19,7 +19,6 @@ const RootPath = "/demo-shop"
 
 const sessionTTL = 20 * time.Second
 
-// cleanupTimeout is the timeout for each cleanup request.
 const cleanupTimeout = 3 * time.Second
 
 // Demo is a simulated workload.

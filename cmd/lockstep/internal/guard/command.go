@@ -45,7 +45,6 @@ func startProcess(path string, args []string, attr *syscall.ProcAttr) (pid int, 
 	return pid, err
 }
 
-// reapChild waits for a child process to exit.
 func reapChild(pid int) (ws syscall.WaitStatus, err error) {
 	for {
 		_, err = syscall.Wait4(pid, &ws, 0, nil)

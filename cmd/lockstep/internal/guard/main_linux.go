@@ -261,7 +261,6 @@ func (s *supervisor) run() int {
 	}
 }
 
-// handleRequest executes a request from lockstep.
 func (s *supervisor) handleRequest(req guardRequest) {
 	switch {
 	case req.pidToTrack != 0:

@@ -100,7 +100,6 @@ func (p *Process) startGuard(spec CommandSpec, guardRequests, guardReports *os.F
 	return nil
 }
 
-// awaitCommandStart waits for the guard to report whether the command has started.
 func (p *Process) awaitCommandStart(spec CommandSpec) error {
 	first, err := receiveReport(p.reportPipe)
 	switch {

@@ -19,7 +19,6 @@ func hasProcessTable() bool {
 // CanKillDaemons reports whether CommandSpec.KillDaemons is supported.
 func CanKillDaemons() bool { return hasProcessTable() }
 
-// readProcessTable lists all processes by scanning /proc.
 func readProcessTable() ([]processEntry, error) {
 	if !hasProcessTable() {
 		return nil, errNoProcessTable
@@ -77,7 +76,6 @@ func hasSignalHandler(pid int, sig syscall.Signal) bool {
 	return err == nil && mask&(1<<(uint(sig)-1)) != 0
 }
 
-// statFieldsAfterName returns the /proc/PID/stat fields that follow the process name.
 func statFieldsAfterName(stat []byte) (fields []string) {
 	fieldStart := -1
 	for i := len(stat) - 1; i >= 0 && stat[i] != ')'; i-- {

@@ -10,8 +10,7 @@ import (
 
 type processEntry struct {
 	pid, parentPID, unixSessionID int
-	// isZombie is set if the process has exited but has not been reaped.
-	isZombie bool
+	isZombie                      bool
 }
 
 // selectPIDs returns the processes in table that belong to the command: the main process and its

@@ -83,7 +83,6 @@ func receiveRequest(r io.Reader) (guardRequest, error) {
 	}, err
 }
 
-// reportKind identifies a message from the guard.
 type reportKind uint32
 
 const (

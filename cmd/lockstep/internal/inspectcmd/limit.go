@@ -11,7 +11,6 @@ import (
 
 const defaultTerminalRowLimit = 100
 
-// limitFlag implements --limit.
 type limitFlag struct {
 	cmd   *cobra.Command
 	out   cli.Output

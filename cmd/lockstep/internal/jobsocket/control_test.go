@@ -115,7 +115,6 @@ func TestDisconnectCancelsRequest(t *testing.T) {
 	}
 }
 
-// sendRaw sends raw bytes and reads the response.
 func sendRaw(t *testing.T, s *jobsocket.Server, data []byte) (jobsocket.Response, error) {
 	t.Helper()
 	conn, err := net.Dial("unix", s.Path())

@@ -282,7 +282,6 @@ func (s *Server) validateGrants(ctx context.Context, req Request) (err error) {
 	return err
 }
 
-// findGrant returns the grant that a request refers to.
 func (s *Server) findGrant(path string) (Grant, error) {
 	for _, g := range s.grants {
 		if g.Path() == path || path == "" && len(s.grants) == 1 {

@@ -11,10 +11,8 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// maxBlockerCandidates is the maximum number of locks that isBlockedByLiveSession examines.
 const maxBlockerCandidates = 256
 
-// contentionError wraps an error caused only by contention with other holders or waiters.
 type contentionError struct{ error }
 
 func (c contentionError) Unwrap() error { return c.error }
@@ -50,7 +48,6 @@ func explainAcquireError(ctx context.Context, out cli.Output, c *client.Cluster,
 	}
 }
 
-// isContention reports whether a request failed only because of contention.
 func isContention(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Reason == "" && (errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrTimeout))
@@ -95,7 +92,6 @@ func isBlockedByLiveSession(ctx context.Context, c *client.Cluster, paths []stri
 	return true, ""
 }
 
-// isBlockedWithoutSession reports whether a lock is unavailable even though no session holds it.
 func isBlockedWithoutSession(l client.LockInfo) bool {
 	return len(l.Holders)+len(l.LockDelays) > 0 && !slices.ContainsFunc(l.Holders, func(g client.GrantInfo) bool { return g.Session != 0 })
 }
@@ -130,7 +126,6 @@ func findBlockerCandidates(ctx context.Context, c *client.Cluster, paths []strin
 	return candidates, nil
 }
 
-// applySkipAndExitCodeFlags applies --skip and --conflict-exit-code to an acquire error.
 func applySkipAndExitCodeFlags(out cli.Output, err error, f lockFlags) error {
 	switch {
 	case !errors.As(err, new(contentionError)), !f.skipIfHeld && f.conflictExitCode == cli.ExitNotAcquired:

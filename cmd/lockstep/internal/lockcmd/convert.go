@@ -93,7 +93,6 @@ as shell assignments. Run this from a command started by "lockstep lock".`,
 	return cmd
 }
 
-// callJobSocketAndPrint sends a request to the process that holds the lock and prints the state of the grants.
 func callJobSocketAndPrint(ctx context.Context, out cli.Output, req jobsocket.Request, format render.Format) error {
 	response, err := jobsocket.Call(ctx, req)
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 // LOCKSTEP_MODE, which scripts set from the output of "lockstep convert".
 var lockEnvVarPattern = regexp.MustCompile(`^LOCKSTEP_(CONTROL|SESSION|(PATH|TOKEN|FLOOR|PERMIT|MODE)(_[0-9]+)?)=`)
 
-// sessionEnvVar is the environment variable that passes the lock holder's session ID to the command.
 const sessionEnvVar = "LOCKSTEP_SESSION"
 
 // quicWarningEnvVar is a variable that package transport/quic sets for quic-go. Commands must not inherit it.

@@ -11,7 +11,6 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// followValue prints a lock's value and every subsequent change until ctx is canceled.
 func followValue(ctx context.Context, conn *cli.Connector, out cli.Output, path string, flags *cli.ReadFlags) error {
 	ctx, stop := cli.CancelOnPipeClose(ctx, out.Stdout)
 	defer stop()

@@ -23,10 +23,8 @@ const (
 	// memberNameReleaseMargin is how long beyond its TTL a crashed member may hold its name, for
 	// example during a failover.
 	memberNameReleaseMargin = 10 * time.Second
-	// unpublishTimeout is the timeout for unpublishing a member's address before its command is stopped.
-	unpublishTimeout = 3 * time.Second
-	// outageReportInterval is the minimum time between two reports of the same outage.
-	outageReportInterval = time.Minute
+	unpublishTimeout        = 3 * time.Second
+	outageReportInterval    = time.Minute
 )
 
 func joinCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -164,7 +162,6 @@ func (j *lockJob) joinGroupInStrictMode(ctx context.Context) (err error) {
 	return err
 }
 
-// joinWithProgress calls join with options derived from the flags, and prints progress while it waits.
 func (f lockFlags) joinWithProgress(
 	ctx context.Context, out cli.Output, memberPath string, join func(...members.Option) (*members.Membership, error),
 ) (*members.Membership, error) {
@@ -198,7 +195,6 @@ func newRejoinReporter(out cli.Output, memberPath string) func(error) {
 	}
 }
 
-// unpublishAddress unpublishes the member's address before its command is stopped.
 func unpublishAddress(out cli.Output, member *members.Membership) {
 	ctx, cancel := context.WithTimeout(context.Background(), unpublishTimeout)
 	defer cancel()

@@ -14,7 +14,6 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// supersedePollInterval is how often a --latest request checks for newer requests.
 const supersedePollInterval = 2 * time.Second
 
 // supersedableSessionTag returns the session tag that identifies --latest requests.
@@ -25,7 +24,6 @@ func (f lockFlags) supersedableSessionTag() string {
 	return ""
 }
 
-// cancelIfSuperseded cancels the wait when a newer request appears.
 func (w *waitMonitor) cancelIfSuperseded(ctx context.Context) {
 	for cli.Sleep(ctx, supersedePollInterval) {
 		if _, err := w.checkCompetingRequests(ctx); err != nil {

@@ -53,21 +53,19 @@ type lockFlags struct {
 	note, linkURL             string
 	// mayBeHeldByOuterCommand is set if we cannot determine whether an enclosing command holds the lock.
 	mayBeHeldByOuterCommand bool
-	// conflictExitCode is the exit code to use if another client holds the lock.
-	conflictExitCode       int
-	mode                   string
-	maxWait, maxHold, ttl  time.Duration
-	permits                string
-	priority               uint32
-	lockDelay, revokeGrace time.Duration
-	persistent             bool
-	killDaemons            bool
+	conflictExitCode        int
+	mode                    string
+	maxWait, maxHold, ttl   time.Duration
+	permits                 string
+	priority                uint32
+	lockDelay, revokeGrace  time.Duration
+	persistent              bool
+	killDaemons             bool
 	// minHoldTime is the minimum time to hold the lock, even if CMD exits sooner.
 	minHoldTime            time.Duration
 	hasMaxWait, hasMaxHold bool
 	// commandPath identifies the command in usage errors, such as "lockstep elect".
-	commandPath string
-	// waitStartedAt is the time from which --wait is measured.
+	commandPath   string
 	waitStartedAt time.Time
 	// lockValue is stored while CMD runs; nil leaves the value unchanged.
 	lockValue []byte
@@ -264,7 +262,6 @@ func (f lockFlags) connectContext(ctx context.Context) (context.Context, context
 	return context.WithCancel(ctx)
 }
 
-// isNonBlocking reports whether the request must not be queued.
 func (f lockFlags) isNonBlocking() bool {
 	return f.tryOnly || f.mayBeHeldByOuterCommand || f.skipIfHeld && !f.hasMaxWait || f.hasMaxWait && f.maxWait == 0
 }

@@ -12,7 +12,6 @@ import (
 	"lockstep/internal/prose"
 )
 
-// printRevokingOperator prints which operator revoked a lock, if any.
 func printRevokingOperator(out cli.Output, g *client.Grant) {
 	if revoker := g.Revoker(); revoker != nil {
 		out.Notef("%s", render.FormatRevocationNotice(g.Path(), revoker))

@@ -26,7 +26,6 @@ const (
 	outageRetryInterval = time.Second
 )
 
-// runOnceFlags holds the run-once flags.
 type runOnceFlags struct {
 	runID, schedule, timeZone   string
 	retryFailed, rerunSucceeded bool

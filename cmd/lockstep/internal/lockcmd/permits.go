@@ -20,7 +20,6 @@ const (
 	permitNumberBackoff = 20 * time.Millisecond
 )
 
-// errPermitNumbersInUse is returned if no permit number becomes available in time.
 var errPermitNumbersInUse error = &cli.Error{
 	Message:  "the permit numbers are still in use",
 	ExitCode: cli.ExitNotAcquired,

@@ -10,7 +10,6 @@ import (
 	"lockstep/cmd/lockstep/internal/subtree"
 )
 
-// recursiveFlags holds --recursive and its related flags.
 type recursiveFlags struct{ enabled, dryRun, assumeYes bool }
 
 func (f *recursiveFlags) registerFlags(cmd *cobra.Command, usage string) {

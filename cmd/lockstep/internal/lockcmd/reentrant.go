@@ -75,7 +75,6 @@ func borrowOuterLocks(ctx context.Context, conn *cli.Connector, locks []client.L
 	return borrowed, nil
 }
 
-// queryOuterLocks returns the locks held by enclosing lockstep processes.
 func queryOuterLocks(ctx context.Context, req jobsocket.Request) (jobsocket.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, jobSocketTimeout)
 	defer cancel()
@@ -83,7 +82,6 @@ func queryOuterLocks(ctx context.Context, req jobsocket.Request) (jobsocket.Resp
 	return jobsocket.Call(ctx, req)
 }
 
-// checkCanBorrowOuterLock returns an error if the flags are incompatible with reusing an outer command's lock.
 func (f lockFlags) checkCanBorrowOuterLock(held jobsocket.HeldLock, wanted client.LockRequest) error {
 	switch {
 	case f.hasMaxHold || f.persistent || f.minHoldTime > 0 || f.lockDelay > 0 || f.killDaemons:
@@ -96,7 +94,6 @@ func (f lockFlags) checkCanBorrowOuterLock(held jobsocket.HeldLock, wanted clien
 	return nil
 }
 
-// withDefaultMode fills in the request's mode or permits from the flags.
 func (f lockFlags) withDefaultMode(r client.LockRequest) client.LockRequest {
 	if r.Mode != 0 || r.Permits != 0 {
 		return r

@@ -38,7 +38,6 @@ const (
 )
 
 var (
-	// errSuperseded is returned when a --latest request is superseded.
 	errSuperseded error = &cli.Error{Message: "superseded by a newer request", ExitCode: cli.ExitNotAcquired}
 	// errOlderRequestQueued is returned if an older --latest request is not canceled in time.
 	errOlderRequestQueued error = &cli.Error{
@@ -55,7 +54,6 @@ var (
 	}
 )
 
-// newSelfDeadlockError wraps errSelfDeadlock with the path of the blocking lock.
 func newSelfDeadlockError(path string) error {
 	return fmt.Errorf("this command is running under %s and %w", path, errSelfDeadlock)
 }
@@ -72,7 +70,6 @@ type waitMonitor struct {
 	sessionID atomic.Uint64
 	// paths lists the requested locks, sorted in the order that the server uses.
 	paths []string
-	// quiet suppresses progress messages.
 	quiet bool
 	// isSupersedable cancels the wait when a newer request arrives.
 	isSupersedable bool
@@ -108,7 +105,6 @@ func (w *waitMonitor) maxUnresponsiveTime() time.Duration {
 	return w.requestTimeout
 }
 
-// cancelIfUnresponsive cancels the wait if the cluster is unresponsive for too long.
 func (w *waitMonitor) cancelIfUnresponsive(ctx context.Context) {
 	if w.session == nil || w.timeToJeopardy() > w.maxUnresponsiveTime() {
 		w.pollForOutage(ctx)
@@ -146,7 +142,6 @@ func (w *waitMonitor) unresponsiveError() error {
 	return cli.ErrNoResponse
 }
 
-// timeToJeopardy returns how long the session can go without a response before it enters jeopardy.
 func (w *waitMonitor) timeToJeopardy() time.Duration { return w.session.TTL() - w.session.Grace() }
 
 // pollForOutage polls the cluster and cancels the wait if it stops responding. It is used for leases,

@@ -186,7 +186,6 @@ func Run(command Command, validity GrantValidity, cfg Config) (Outcome, error) {
 	return outcome, nil
 }
 
-// explainStartError converts a failure to start the command into a user-facing error.
 func explainStartError(path string, err error) error {
 	var start *os.PathError // distinguishes command errors from guard errors
 	switch {

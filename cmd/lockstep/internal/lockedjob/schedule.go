@@ -31,7 +31,6 @@ func (s stopSchedule) guardKillDeadline(until time.Time) time.Time {
 	return until.Add(-s.sigkillMargin / 2)
 }
 
-// stopAction is the result of a validity check.
 type stopAction uint8
 
 const (

@@ -32,7 +32,6 @@ var errMovedDuringListing error = &cli.Error{
 // printPageSize is the number of items to buffer before printing them.
 const printPageSize = 1000
 
-// pager groups the items of a listing into pages.
 type pager[T any] struct {
 	render.PageInfo
 	// limit, if nonzero, truncates the listing to a single page of this size. Remaining items are only counted.

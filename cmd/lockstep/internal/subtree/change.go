@@ -16,8 +16,7 @@ const (
 	maxConcurrentRequests = 32
 	// interruptGracePeriod is how long to wait for in-flight requests after an interrupt.
 	interruptGracePeriod = time.Second
-	// progressInterval is the time between progress messages.
-	progressInterval = time.Second
+	progressInterval     = time.Second
 )
 
 // Outcome is the result of changing one grant or value.
@@ -79,7 +78,6 @@ func (c *BulkChange) scanLocks(ctx context.Context, visit func(client.LockInfo))
 	return nil
 }
 
-// itemRequestFunc changes one item.
 type itemRequestFunc func(context.Context, *Item) (Outcome, error)
 
 // applyToRemainingItems sends a request for each untouched item. It continues past rejections, but
@@ -126,7 +124,6 @@ func (c *BulkChange) applyToItem(ctx context.Context, item *Item, send itemReque
 	return err
 }
 
-// startProgressReports calls report every progressInterval until stop is called.
 func startProgressReports(report func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	stopped := make(chan struct{})

@@ -15,7 +15,6 @@ import (
 // for the remaining requests after a node's status request times out.
 const clusterSampleTimeout = multiread.NodeStatusTimeout + 3*time.Second
 
-// sampleFederation samples every cluster in the federation and merges the results.
 func (s *Sampler) sampleFederation(ctx context.Context) (render.TopSample, error) {
 	clusters, err := s.Client.Clusters(ctx)
 	if err != nil {

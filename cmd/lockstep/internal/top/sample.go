@@ -22,9 +22,8 @@ type Sampler struct {
 	// Prefix restricts the results to locks under this path.
 	Prefix string
 
-	lastStatus   render.ClusterStatus
-	lastSampleAt time.Time
-	// samplersByCluster holds a Sampler for each cluster in a federation.
+	lastStatus        render.ClusterStatus
+	lastSampleAt      time.Time
 	samplersByCluster map[string]*Sampler
 }
 

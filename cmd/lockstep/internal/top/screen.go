@@ -15,7 +15,6 @@ import (
 	"lockstep/cmd/internal/render"
 )
 
-// sampleTimeout is the timeout for taking one sample.
 const sampleTimeout = 10 * time.Second
 
 // Config configures the display.
@@ -41,7 +40,6 @@ func Run(ctx context.Context, cfg Config, terminal io.Writer) error {
 	return err
 }
 
-// screenModel is the state of the display.
 type screenModel struct {
 	ctx           context.Context //nolint:containedctx // bubbletea callbacks do not receive a context
 	cfg           Config

@@ -52,7 +52,6 @@ func connContext(ctx context.Context, accepted net.Conn) context.Context {
 	return ctx
 }
 
-// markAuthenticated records that a request on the connection had valid credentials.
 func markAuthenticated(ctx context.Context) {
 	c := ctx.Value(connContextKey{}).(*trackedConn)
 	l := c.listener

@@ -50,7 +50,6 @@ func writeTempFile(t *testing.T, text string, mode os.FileMode) (path string) {
 	return path
 }
 
-// testCA issues certificates for tests.
 type testCA struct {
 	*certs.CA
 	pair certs.KeyPair
@@ -67,7 +66,6 @@ func newTestCA(t *testing.T) testCA {
 	return testCA{a, ca}
 }
 
-// issueNodeCredentials returns a provider for node credentials.
 func (tc testCA) issueNodeCredentials(t *testing.T) func() *certs.Credentials {
 	t.Helper()
 	pair, err := tc.IssueNode("n1", nil, oneHourValidity)

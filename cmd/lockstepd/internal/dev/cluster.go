@@ -25,10 +25,8 @@ import (
 
 const (
 	// stopTimeout is how long to wait for a graceful shutdown before killing the nodes.
-	stopTimeout = 15 * time.Second
-	// healthPollInterval is the polling interval for health checks during startup.
-	healthPollInterval = 200 * time.Millisecond
-	// unhealthyWarningDelay is how long to wait for a healthy cluster before printing a warning.
+	stopTimeout           = 15 * time.Second
+	healthPollInterval    = 200 * time.Millisecond
 	unhealthyWarningDelay = 30 * time.Second
 )
 
@@ -289,7 +287,6 @@ func (su *supervisor) allMembers() (all []localcluster.Member) {
 	return all
 }
 
-// formatBanner lists the nodes and suggests some commands to try.
 func (su *supervisor) formatBanner(h Health, took time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nThe cluster is healthy (started in %.1fs):\n", took.Seconds())

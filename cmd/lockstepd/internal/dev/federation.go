@@ -21,14 +21,11 @@ import (
 
 const (
 	// MaxClusters is the upper limit for Config.ClusterCount.
-	MaxClusters = 8
-	// federationName is the name of every development federation.
-	federationName = "dev"
-	// clusterPortOffset is the offset between the port ranges of consecutive clusters.
+	MaxClusters       = 8
+	federationName    = "dev"
 	clusterPortOffset = 100
 )
 
-// clusterSpec pairs a cluster's topology with its directory layout.
 type clusterSpec struct {
 	dirLayout localcluster.DirLayout
 	topology  *localcluster.Topology

@@ -19,21 +19,18 @@ const NodeEnvVar = "LOCKSTEP_DEV_NODE"
 const (
 	// minRestartBackoff and maxRestartBackoff limit the delay before a child is restarted. The
 	// delay doubles with each restart.
-	minRestartBackoff = 250 * time.Millisecond
-	maxRestartBackoff = 10 * time.Second
-	// uptimeToResetBackoff is how long a child must run before its restart delay is reset.
+	minRestartBackoff    = 250 * time.Millisecond
+	maxRestartBackoff    = 10 * time.Second
 	uptimeToResetBackoff = 30 * time.Second
 )
 
-// nodeProcess is a supervised node process.
 type nodeProcess struct {
 	nodeID     string
 	dirLayout  localcluster.DirLayout
 	binaryPath string
 	args       []string
 	output     *linePrefixer
-	// printf prints a message for the user.
-	printf func(format string, args ...any)
+	printf     func(format string, args ...any)
 
 	mu      sync.Mutex
 	process *localcluster.Process
@@ -102,7 +99,6 @@ func (p *nodeProcess) runOnce(ctx context.Context) (exitcode.Code, error) {
 	return exitcode.Code(process.ExitCode()), nil
 }
 
-// signal sends sig to the child if it is running.
 func (p *nodeProcess) signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,7 +20,6 @@ import (
 	"lockstep/transport/quictcp"
 )
 
-// probeTimeout limits how long Find waits for responses.
 const probeTimeout = 5 * time.Second
 
 // RunningNode describes a running node that has the cluster's data.

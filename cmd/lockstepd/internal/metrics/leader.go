@@ -136,7 +136,6 @@ func (m *Metrics) RecordFailedTryLock(path string) {
 	m.leaderMetrics.tryLocksRejected.WithLabelValues(m.leaderMetrics.namespaceLabels.labelFor(lockpath.Namespace(path))).Inc()
 }
 
-// recordCommand counts a command and its result.
 func (l *leaderMetrics) recordCommand(c engine.Command, result engine.Result) {
 	t := reflect.TypeOf(c)
 	l.commandsApplied.get(t).Inc()
@@ -215,7 +214,6 @@ func commandLabel(command reflect.Type) string {
 	return b.String()
 }
 
-// reasonLabel formats a reason as a label value.
 func reasonLabel[R fmt.Stringer](reason R) string {
 	return strings.NewReplacer(" ", "_", "-", "").Replace(reason.String())
 }

@@ -16,7 +16,6 @@ import (
 	"lockstep/nodes/splitbrain"
 )
 
-// scrapeData holds the data collected for one scrape.
 type scrapeData struct {
 	deps           Deps
 	stats          nodes.Stats
@@ -34,10 +33,8 @@ type scrapeData struct {
 	certificates  []Certificate
 }
 
-// emitSampleFunc emits a sample with the given label values.
 type emitSampleFunc func(value float64, labels ...string)
 
-// declareMetricFunc defines a metric and returns a function that emits its samples.
 type declareMetricFunc func(name string, kind Kind, help string, labels ...string) emitSampleFunc
 
 // reportAll declares the scrape-time metrics and emits their values.

@@ -13,7 +13,6 @@ import (
 // read or silently ignores.
 type envLookup func(name string) string
 
-// normalizedValue returns the normalized value of a case-insensitive variable.
 func (e envLookup) normalizedValue(name string) string {
 	return strings.ToLower(strings.TrimSpace(e(name)))
 }
@@ -51,7 +50,6 @@ func (e envLookup) exporterProtocol() (string, error) {
 	return protocol, nil
 }
 
-// ignoredVariableWarnings returns a warning for each variable that is set but has no effect.
 func (e envLookup) ignoredVariableWarnings() (all []string) {
 	if e.isSDKDisabled() {
 		return nil

@@ -52,7 +52,6 @@ func (f *bundleFile) collect(s secretScrubber) []byte {
 	}
 }
 
-// formatIncompleteNotice returns a JSON line that explains why a file is incomplete.
 func formatIncompleteNotice(reason string) []byte {
 	return fmt.Appendf(nil, "{\"incomplete\":%q}\n", reason)
 }

@@ -25,7 +25,6 @@ type timedEvent struct {
 	event engine.Event
 }
 
-// ringBuffer is a ring buffer of the most recent items.
 type ringBuffer[T any] struct {
 	items       []T
 	oldestIndex int

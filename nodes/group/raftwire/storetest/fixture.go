@@ -50,7 +50,6 @@ func Run(t *testing.T, makeFixture func(t *testing.T) Fixture) {
 	}
 }
 
-// openedFixture is a Fixture together with its currently open stores.
 type openedFixture struct {
 	Fixture
 	raftwire.Stores

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// logModel is a reference model of the log.
 type logModel struct {
 	firstIndex uint64
 	terms      []uint64
