@@ -142,15 +142,15 @@ func (l *Lock) checkCrossClusterWait(ctx context.Context, call *lockCall, o *loc
 // checkSelfDeadlock returns ErrInvalid if the request would wait for a grant held by an enclosing Do. The
 // wait could never succeed, because releasing that grant cancels ctx.
 func (l *Lock) checkSelfDeadlock(ctx context.Context, call *lockCall, o *lockOptions) error {
-	owners := outerGrantsFromContext(ctx)
+	outerGrants := outerGrantsFromContext(ctx)
 	// Skip requests that do not wait, and contexts that were detached from Do for work that outlives the
 	// grant. We can only detect a detached context if it cannot be canceled.
-	if len(owners) == 0 || o.waitLimit == 0 || ctx.Done() == nil {
+	if len(outerGrants) == 0 || o.waitLimit == 0 || ctx.Done() == nil {
 		return nil
 	}
 	permits := uint64(l.options.permits)
-	for i, g := range owners {
-		reentered := slices.ContainsFunc(owners[:i], func(before *Grant) bool { return before.grantRecord == g.grantRecord })
+	for i, g := range outerGrants {
+		reentered := slices.ContainsFunc(outerGrants[:i], func(before *Grant) bool { return before.grantRecord == g.grantRecord })
 		if reentered || g.session.cluster != l.session.cluster || g.lockCall.chain == call.chain {
 			continue
 		}

@@ -35,7 +35,7 @@ func TestRevokedGrantIsValidUntilReleased(t *testing.T) {
 		g := mustAcquireLock(t, holder.Lock("/a"))
 		ctx := g.Context()
 		waiting := acquireInBackground(t.Context(), s.connect(t, "bb").openSession(t).Lock("/a"))
-		responses := s.countRevocationAcks(t, g)
+		acks := s.countRevocationAcks(t, g)
 
 		s.revokeGrant("/a", g.Token())
 		synctest.Wait()
@@ -43,7 +43,7 @@ func TestRevokedGrantIsValidUntilReleased(t *testing.T) {
 		require.ErrorIs(t, context.Cause(ctx), ReasonRevoked)
 		require.ErrorIs(t, context.Cause(ctx), ErrLost)
 		require.ErrorIs(t, g.Release(t.Context()), ReasonNotHeld)
-		assert.Equal(t, 1, *responses)
+		assert.Equal(t, 1, *acks)
 		assert.Equal(t, StateAlive, holder.State(), "the session goes on")
 	})
 }
@@ -53,14 +53,14 @@ func TestStateFetchRevealsRevocation(t *testing.T) {
 		s := newFakeService(t, "n1")
 		g := mustAcquireLock(t, s.connect(t, "a").openSession(t).Lock("/a"))
 		s.withMutex(func() { s.dropEvents = true })
-		responses := s.countRevocationAcks(t, g)
+		acks := s.countRevocationAcks(t, g)
 		s.revokeGrant("/a", g.Token())
 		sleep(3 * time.Second)
 		assert.False(t, g.Held())
 		sleep(g.Session().Grace())
 		assert.Equal(t, 0, s.holderCount("/a"))
 		sleep(10 * time.Second)
-		assert.Equal(t, 1, *responses, "exactly one response")
+		assert.Equal(t, 1, *acks, "exactly one response")
 	})
 }
 

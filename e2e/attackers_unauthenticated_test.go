@@ -36,13 +36,13 @@ func (a *attackClient) impersonatePeer() error {
 			return err
 		}
 		first := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion}
-		node, err := exchangeHello(asClient, transport.PurposeOps, first)
+		welcome, err := exchangeHello(asClient, transport.PurposeOps, first)
 		if err != nil {
 			return err
 		}
 		for range 5 {
 			go func() {
-				for !tryRelayAsOperator(asNode, address, node) {
+				for !tryRelayAsOperator(asNode, address, welcome) {
 					continue
 				}
 				admitted <- errors.New("a node has accepted a relay from " + nonMemberNode)
@@ -54,19 +54,20 @@ func (a *attackClient) impersonatePeer() error {
 
 // tryRelayAsOperator tries to open a relay stream on behalf of the operator, until the node accepts it or closes
 // the connection. The node argument is the Welcome message that the node sent to a regular client.
-func tryRelayAsOperator(asNode transport.Network, address string, node *lockstepv1.Welcome) (accepted bool) {
+func tryRelayAsOperator(asNode transport.Network, address string, welcome *lockstepv1.Welcome) (accepted bool) {
 	conn, err := asNode.Dial(context.Background(), address)
 	if err != nil {
 		return false
 	}
 	defer conn.Close("done")
 	hello := func(h *lockstepv1.Hello) *lockstepv1.Hello {
-		h.Version, h.Cluster, h.Epoch, h.FromNode, h.ToNode = node.GetVersion(), node.GetCluster(), node.GetEpoch(), nonMemberNode, node.GetNode()
+		h.Version, h.Cluster = welcome.GetVersion(), welcome.GetCluster()
+		h.Epoch, h.FromNode, h.ToNode = welcome.GetEpoch(), nonMemberNode, welcome.GetNode()
 		return h
 	}
 	for conn.Context().Err() == nil {
 		handshake := &lockstepv1.PeerHandshake{
-			DiskId: fmt.Sprintf("%032x", rand.Uint64()), ClusterId: node.GetClusterId(), StartCount: 1, ProcessId: rand.Uint64(),
+			DiskId: fmt.Sprintf("%032x", rand.Uint64()), ClusterId: welcome.GetClusterId(), StartCount: 1, ProcessId: rand.Uint64(),
 			Term: 1, LastTerm: 1, LastIndex: 1,
 		}
 		// Continue regardless of the response.

@@ -42,8 +42,8 @@ func testExpiredCertRejected(t *testing.T, c *harness.Cluster) {
 	code, out := c.RunCLI(t, "locks", "--ca", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem"))
 	assert.Equal(t, 77, code, out)
 	ended := expired.IssuedAt.Add(expired.Lifetime).UTC().Format(time.RFC3339)
-	for _, output := range []string{certs.ErrExpired.Error(), file("client.pem"), `"forgotten"`, ended, "lockstep: renew the expired"} {
-		assert.Contains(t, out, output)
+	for _, wantText := range []string{certs.ErrExpired.Error(), file("client.pem"), `"forgotten"`, ended, "lockstep: renew the expired"} {
+		assert.Contains(t, out, wantText)
 	}
 	harness.Eventually(t, "a node logs why it rejected", func() bool {
 		return slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool {

@@ -87,16 +87,16 @@ func TestJoinDeregistersBeforeCommandDrains(t *testing.T) {
 		trap 'echo "drain: $("$0" get /web/a 2>/dev/null)."' TERM QUIT
 		echo working; until [ -e "$1" ]; do sleep 0.1; done`
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
-	for mode, stop := range map[string]syscall.Signal{
+	for flag, stop := range map[string]syscall.Signal{
 		"--strict=false": syscall.SIGTERM, "--strict": syscall.SIGTERM, "--ttl=1m": syscall.SIGQUIT,
 	} {
 		drained := filepath.Join(t.TempDir(), "drained")
-		p := c.StartCLI(t, "join", "/web", "a", mode, "--as", "address", "--", "sh", "-c", script, harness.BinaryPath(t, "lockstep"), drained)
+		p := c.StartCLI(t, "join", "/web", "a", flag, "--as", "address", "--", "sh", "-c", script, harness.BinaryPath(t, "lockstep"), drained)
 		p.WaitLineWithPrefix(t, "working")
 		p.Signal(t, syscall.SIGHUP)
-		assert.Equal(t, "address.", p.WaitLineWithPrefix(t, "reload: "), mode)
+		assert.Equal(t, "address.", p.WaitLineWithPrefix(t, "reload: "), flag)
 		p.Signal(t, stop)
-		assert.Equal(t, ".", p.WaitLineWithPrefix(t, "drain: "), mode)
+		assert.Equal(t, ".", p.WaitLineWithPrefix(t, "drain: "), flag)
 		assertCLIExit(t, c, 75, "the name is in use by another process", "join", "/web", "a", "--wait", "0s", "--", "true")
 		require.NoError(t, os.WriteFile(drained, nil, 0o600))
 		assert.Zero(t, p.Wait(t), p.Output())

@@ -17,11 +17,11 @@ import (
 	"lockstep/internal/testenv"
 )
 
-func assertCLIExit(t *testing.T, c *harness.Cluster, code int, output string, args ...string) {
+func assertCLIExit(t *testing.T, c *harness.Cluster, code int, wantPattern string, args ...string) {
 	t.Helper()
 	got, out := c.RunCLI(t, args...)
 	assert.Equal(t, code, got, "%v: %s", args, out)
-	assert.Regexp(t, output, out, args)
+	assert.Regexp(t, wantPattern, out, args)
 }
 
 // dailyScheduleFromNow returns a daily cron schedule that fires at the current minute, and the ID of today's run.
@@ -124,11 +124,11 @@ func TestRunsListDeleteAndPrune(t *testing.T) {
 func TestOncePerWarnsWhenSkippingOldRun(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
-	for delay, output := range map[time.Duration]string{0: "^$", time.Hour: "warning: skipping run .* time zone UTC"} {
+	for delay, wantPattern := range map[time.Duration]string{0: "^$", time.Hour: "warning: skipping run .* time zone UTC"} {
 		schedule := time.Now().UTC().Add(-delay).Format("4 15 * * *")
 		args := []string{"lock", "/job/" + delay.String(), "--once-per", schedule, "--time-zone", "UTC", "--", "echo", "working"}
 		assertCLIExit(t, c, 0, "^working$", args...)
-		assertCLIExit(t, c, 0, output, args...)
+		assertCLIExit(t, c, 0, wantPattern, args...)
 	}
 }
 

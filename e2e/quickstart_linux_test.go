@@ -31,13 +31,13 @@ func TestQuickStart(t *testing.T) {
 	defer func() { t.Logf("terminal 2:\n%s\nterminal 3:\n%s", holder.Output(), waiter.Output()) }()
 	terminals := map[string]*harness.Process{"2": holder, "3": waiter}
 	for _, step := range steps {
-		terminal, command, output := terminals[step[1]], step[2], step[3]
+		terminal, command, wantOutput := terminals[step[1]], step[2], step[3]
 		if command != "" {
 			require.NotContains(t, waiter.Output(), "B has token", "B must wait until A is killed")
 			terminal.SendLine(command)
 		}
-		harness.Eventually(t, output, func() bool {
-			return strings.Contains(maskVariableOutput(terminal.Output()+"\n"), maskVariableOutput(output))
+		harness.Eventually(t, wantOutput, func() bool {
+			return strings.Contains(maskVariableOutput(terminal.Output()+"\n"), maskVariableOutput(wantOutput))
 		})
 	}
 	// Both tokens have 16 digits, so they can be compared as strings.

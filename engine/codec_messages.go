@@ -200,13 +200,13 @@ func (x codec) grant(g *Grant) codec {
 }
 
 func (x codec) optionalGrant(g **Grant) codec {
-	var exists Grant
+	var value Grant
 	if *g != nil {
-		exists = **g
+		value = **g
 	}
-	x = x.grant(&exists)
-	if !x.isEncoding() && exists.Path != "" {
-		*g = &exists
+	x = x.grant(&value)
+	if !x.isEncoding() && value.Path != "" {
+		*g = &value
 	}
 	return x
 }

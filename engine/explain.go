@@ -91,7 +91,7 @@ func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) Expl
 				continue
 			}
 		}
-		holder := func(o blocker) bool {
+		reportHolder := func(o blocker) bool {
 			if o.grant == expired {
 				return true // already listed
 			}
@@ -99,7 +99,7 @@ func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) Expl
 			// not a blocker if enough permits are free
 			return o.isPermitHolder && l.usedPermits+want.Permits <= want.TotalPermits || report(lr.describeHolder(o, p.mode))
 		}
-		if !lr.yieldBlockingHolders(l, w, p.mode, holder) {
+		if !lr.yieldBlockingHolders(l, w, p.mode, reportHolder) {
 			return x
 		}
 		if first := firstWaiterAhead(l, w, lr.blockingModesAhead(l, s, w, p.mode)); first != nil {

@@ -404,9 +404,9 @@ func (lg *logGenerator) randomLeaseCommand(t *rapid.T) Command {
 
 // randomSetACL generates an ACL change. Most are permissive, because restrictive lists reduce coverage.
 func (lg *logGenerator) randomSetACL(t *rapid.T) Command {
-	all, exists := authz.Rule{Principal: "*", Path: "/", Permissions: authz.Admin},
+	all, narrow := authz.Rule{Principal: "*", Path: "/", Permissions: authz.Admin},
 		authz.Rule{Principal: "p", Path: "/a", Permissions: authz.Acquire}
-	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Permissions: authz.Admin}, exists}, {exists}}
+	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Permissions: authz.Admin}, narrow}, {narrow}}
 	_, version := lg.engine.ACL()
 	c := &SetACL{Request: lg.randomHeader(t), Version: version, AllowLockout: randomInt(t, 4, "sure") > 0}
 	c.ACL.Rules = lists[randomInt(t, len(lists), "list")]

@@ -51,8 +51,8 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 			sleep(c, 2*time.Second)
 			require.Equal(t, heartbeatAlive, g.sendHeartbeat())
 		}
-		denied := reader.MustCall(listLocksFrame(maxStaleness(time.Second), "/", "", 0)).GetProblem()
-		assert.Equal(t, lockstepv1.Code_CODE_TOO_STALE, denied.GetCode(), "%v", denied)
+		problem := reader.MustCall(listLocksFrame(maxStaleness(time.Second), "/", "", 0)).GetProblem()
+		assert.Equal(t, lockstepv1.Code_CODE_TOO_STALE, problem.GetCode(), "%v", problem)
 		old := reader.MustCall(listLocksFrame(maxStaleness(-1), "/", "", 0)).GetLockList()
 		require.NotNil(t, old)
 		assert.Len(t, old.GetLocks(), 1)
@@ -105,10 +105,10 @@ func TestLeaderlessNodeDoesNotReportFreeLocks(t *testing.T) {
 		c.Await("the node runs", func() bool { return c.Node(first).CheckLiveness() == nil })
 		network, _ := c.NewClientHost("reader")
 		reader := nodestest.NewRawClient(t, c.Connect(network, first))
-		denied := reader.MustCall(listLocksFrame(maxStaleness(-1), "/", "", 0)).GetProblem()
-		require.NotNil(t, denied)
-		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, denied.GetCode(), "clients ask another node")
-		assert.Contains(t, denied.GetDetail(), first+" cannot serve reads because it has not reached a leader")
+		problem := reader.MustCall(listLocksFrame(maxStaleness(-1), "/", "", 0)).GetProblem()
+		require.NotNil(t, problem)
+		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, problem.GetCode(), "clients ask another node")
+		assert.Contains(t, problem.GetDetail(), first+" cannot serve reads because it has not reached a leader")
 
 		c.StartNode(second)
 		c.Await("the node knows the lock again", func() bool {

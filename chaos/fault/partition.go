@@ -78,15 +78,15 @@ var partitionShapes = []Kind{
 }
 
 // partitionFaultKinds returns one kind per shape, so that shapes are generated and counted separately.
-func partitionFaultKinds() (nodes []Kind) {
+func partitionFaultKinds() (kinds []Kind) {
 	for _, k := range partitionShapes {
 		k.Name = "partition shape=" + k.Name
 		k.Family = familyNetwork
 		k.HealDescription = "the links work again"
 		k.RequiredCaps, k.MinDuration = k.RequiredCaps|CanCutLinks, max(k.MinDuration, 200*time.Millisecond)
-		nodes = append(nodes, k)
+		kinds = append(kinds, k)
 	}
-	return nodes
+	return kinds
 }
 
 const familyNetwork = "network"

@@ -146,10 +146,10 @@ func (w *worker) waitUntilMemberListed(ctx context.Context, member *members.Memb
 }
 
 // findMember returns a group member's data and token, or the zero Value if it is not in the group.
-func (w *worker) findMember(ctx context.Context, member string) (history.Value, error) {
-	all, err := members.List(ctx, w.client, path.Dir(member))
+func (w *worker) findMember(ctx context.Context, memberPath string) (history.Value, error) {
+	all, err := members.List(ctx, w.client, path.Dir(memberPath))
 	for _, m := range all {
-		if m.Name == path.Base(member) {
+		if m.Name == path.Base(memberPath) {
 			return history.Value{Data: string(m.Data), GrantToken: uint64(m.Token)}, nil
 		}
 	}

@@ -89,8 +89,8 @@ func (t testTarget) SetLinkQuality(from, to string, q fault.LinkQuality) error {
 	return nil
 }
 
-func (t testTarget) ResetConnections(write, b string) error {
-	t.cluster.Net().ResetConnections(t.networkHost(write), t.networkHost(b))
+func (t testTarget) ResetConnections(a, b string) error {
+	t.cluster.Net().ResetConnections(t.networkHost(a), t.networkHost(b))
 	return nil
 }
 

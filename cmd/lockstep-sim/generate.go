@@ -20,14 +20,14 @@ You can edit the output and run it with lockstep-sim run --plan. Omitted fields 
   lockstep-sim generate --seed 7 --kinds pause-leader,zombie`,
 		Args: rejectArguments,
 	}
-	planConfig := addPlanConfigFlags(cmd)
+	configFlags := addPlanConfigFlags(cmd)
 	var seed uint64
 	cmd.Flags().Uint64Var(&seed, "seed", 0, "generate the plan from this seed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !cmd.Flags().Changed("seed") {
 			return usageErrorf("%s: no plan to print: specify a --seed", cmd.CommandPath())
 		}
-		r, err := planConfig.buildPlanConfig(cmd)
+		r, err := configFlags.buildPlanConfig(cmd)
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ The command also fails if the runs had too little activity, unless you set --no-
   lockstep-sim swarm --with-mutant readers-pass-writer --seeds 5`,
 		Args: rejectArguments,
 	}
-	planConfig := addPlanConfigFlags(cmd)
+	configFlags := addPlanConfigFlags(cmd)
 	format := render.AddOutputFlag(cmd)
 	cfg := swarm.DefaultConfig(1)
 	var seeds struct {
@@ -74,7 +74,7 @@ The command also fails if the runs had too little activity, unless you set --no-
 		if err != nil {
 			return err
 		}
-		cfg.PlanConfig, err = planConfig.buildPlanConfig(cmd)
+		cfg.PlanConfig, err = configFlags.buildPlanConfig(cmd)
 		if err != nil {
 			return err
 		}

@@ -17,10 +17,10 @@ func TestMinHeapGoalIsEnforced(t *testing.T) {
 	if !runInSubprocess(t, "GOGC=", "GOMEMLIMIT=") {
 		return
 	}
-	var nodeCfg atomic.Bool
-	tuneGC(func() bool { return !nodeCfg.Load() })
+	var loaded atomic.Bool
+	tuneGC(func() bool { return !loaded.Load() })
 	require.Negative(t, int64(readRuntimeMetric("/gc/gogc:percent")))
-	nodeCfg.Store(true)
+	loaded.Store(true)
 	require.EqualValues(t, min(softHeapLimit(), maxHeapBytes), readRuntimeMetric("/gc/gomemlimit:bytes"))
 	for _, mib := range []struct{ live, goal uint64 }{{0, 64}, {16, 64}, {100, 150}, {0, 64}} {
 		live := make([]byte, mib.live<<20)

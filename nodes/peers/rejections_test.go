@@ -112,9 +112,9 @@ func TestHelloValidationRejectsStreams(t *testing.T) {
 				if c.code == 0 && c.hello.GetKind() != lockstepv1.Hello_KIND_CLIENT {
 					hello := good()
 					hello.Handshake = &lockstepv1.PeerHandshake{DiskId: "disk of x", ProcessId: 9}
-					handshake, err := transport.AppendMessage(nil, hello)
+					encodedHello, err := transport.AppendMessage(nil, hello)
 					require.NoError(t, err)
-					_, _, err = sendRawHello(t, conn, transport.PurposeHeartbeat, handshake)
+					_, _, err = sendRawHello(t, conn, transport.PurposeHeartbeat, encodedHello)
 					require.NoError(t, err)
 				}
 				welcome, stream, err := sendRawHello(t, conn, c.purpose, first)

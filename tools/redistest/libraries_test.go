@@ -75,7 +75,7 @@ func startRedsync(t *testing.T, address string) lockFactory {
 		m := redsync.New(goredis.NewPool(newGoRedisClient(t, address))).NewMutex(key, redsync.WithExpiry(ttl), redsync.WithTimeoutFactor(0.5))
 		tryAcquire := func() (bool, error) {
 			err := m.TryLock()
-			if _, acquired := errors.AsType[*redsync.ErrTaken](err); acquired {
+			if _, heldByOther := errors.AsType[*redsync.ErrTaken](err); heldByOther {
 				return false, nil
 			}
 			return err == nil, err

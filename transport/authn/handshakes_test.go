@@ -177,8 +177,8 @@ func TestSuccessMarksHostKnown(t *testing.T) {
 func TestAbortedHandshakeIsNotSuspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHandshakeFixture(t)
-		_, cancelCh := f.exhaustLimit("192.0.2.1:1")
-		cancelCh()
+		_, failHandshakes := f.exhaustLimit("192.0.2.1:1")
+		failHandshakes()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		f.connect("192.0.2.1:1")
 		left, _, err := f.beginHandshake("192.0.2.1:1")

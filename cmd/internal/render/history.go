@@ -138,8 +138,8 @@ func formatHistoryGap(gap admin.HistoryGap) string {
 }
 
 // FormatRevocationNotice describes a revocation, including the operator and the reason.
-func FormatRevocationNotice(path string, order *client.Revoker) string {
-	return prose.EscapeControl("an operator is revoking " + path + ": " + order.String())
+func FormatRevocationNotice(path string, revoker *client.Revoker) string {
+	return prose.EscapeControl("an operator is revoking " + path + ": " + revoker.String())
 }
 
 func formatPastRevocation(r *admin.HistoryRecord, now time.Time) string {
@@ -147,7 +147,7 @@ func formatPastRevocation(r *admin.HistoryRecord, now time.Time) string {
 	if r.Action == "revoking" {
 		actionFormat = "asked %[3]s to release %[4]s"
 	}
-	order := client.Revoker{Principal: r.Actor, Label: r.ActorClient}
-	words := fmt.Sprintf("%s ago, %v "+actionFormat, formatDuration(now.Sub(r.Time)), order, from, r.Path)
+	revoker := client.Revoker{Principal: r.Actor, Label: r.ActorClient}
+	words := fmt.Sprintf("%s ago, %v "+actionFormat, formatDuration(now.Sub(r.Time)), revoker, from, r.Path)
 	return prose.EscapeControl(words + textIf(r.Reason != "", ": "+r.Reason))
 }

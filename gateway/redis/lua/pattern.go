@@ -59,25 +59,25 @@ func (m *patternMatcher) matchItem(pos int, p string) (end int, rest string) {
 	case p[0] == '%' && (second == 'b' || second == 'f' || isDigit(second)):
 		m.vm.throwUnsupported("the pattern " + p[:2])
 	}
-	profile := p[:m.charClassLength(p)]
-	rest = p[len(profile):]
+	class := p[:m.charClassLength(p)]
+	rest = p[len(class):]
 	if rest != "" && strings.Contains("?*+-", rest[:1]) {
-		return m.matchRepetition(pos, profile, rest[0], rest[1:]), ""
+		return m.matchRepetition(pos, class, rest[0], rest[1:]), ""
 	}
-	if m.matchesClassAt(pos, profile) {
+	if m.matchesClassAt(pos, class) {
 		return pos + 1, rest
 	}
 	return noMatch, ""
 }
 
-func (m *patternMatcher) matchRepetition(pos int, profile string, quantifier byte, rest string) int {
+func (m *patternMatcher) matchRepetition(pos int, class string, quantifier byte, rest string) int {
 	for ; quantifier == '-'; pos++ {
-		if end := m.match(pos, rest); end != noMatch || !m.matchesClassAt(pos, profile) {
+		if end := m.match(pos, rest); end != noMatch || !m.matchesClassAt(pos, class) {
 			return end
 		}
 	}
 	count := 0
-	for (quantifier != '?' || count == 0) && m.matchesClassAt(pos+count, profile) {
+	for (quantifier != '?' || count == 0) && m.matchesClassAt(pos+count, class) {
 		count++
 	}
 	for ; count > 0 || count == 0 && quantifier != '+'; count-- {
@@ -142,18 +142,18 @@ func (m *patternMatcher) charClassLength(p string) int {
 	return 0
 }
 
-func (m *patternMatcher) matchesClassAt(pos int, profile string) bool {
-	m.vm.chargeSteps(1 + len(profile)/4)
+func (m *patternMatcher) matchesClassAt(pos int, class string) bool {
+	m.vm.chargeSteps(1 + len(class)/4)
 	switch c := byteAt(m.subject, pos); {
 	case pos >= len(m.subject):
 		return false
-	case profile[0] == '%':
-		return inCharClass(c, profile[1])
-	case profile[0] == '[':
-		set, negated := strings.CutPrefix(profile[1:len(profile)-1], "^")
+	case class[0] == '%':
+		return inCharClass(c, class[1])
+	case class[0] == '[':
+		set, negated := strings.CutPrefix(class[1:len(class)-1], "^")
 		return inCharSet(c, set) != negated
 	default:
-		return profile == "." || profile[0] == c
+		return class == "." || class[0] == c
 	}
 }
 

@@ -117,9 +117,9 @@ func BenchmarkSearchRareRecordAmongMillions(b *testing.B) {
 	const records = 3_000_000
 	writeCompressedFiles(b, cfg, records, 80_000, func(i int, r *audit.Record) {
 		if i == records/3 {
-			offset := *r
+			original := *r
 			*r = rareBrokenRecord
-			r.Time, r.Position = offset.Time, offset.Position
+			r.Time, r.Position = original.Time, original.Position
 		}
 	})
 	l := mustOpen(b, cfg)

@@ -154,16 +154,16 @@ func TestU5_ShortStallIsSurvived(t *testing.T) {
 func TestU8_CorruptEntryHaltsOnRead(t *testing.T) {
 	withFaultyDisks(t, func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore) {
 		behind := c.anyFollower()
-		corruptIndex := c.propose("rotten")
-		c.requireConverged(corruptIndex)
+		convergedIndex := c.propose("rotten")
+		c.requireConverged(convergedIndex)
 		behind.crash()
 		c.proposeMany("more than memory keeps", raftwire.EntryCacheSize+10)
 		leader := c.waitForLeader()
 		for _, n := range c.runningNodes() {
-			require.True(t, disks[n].CorruptEntry(corruptIndex+1, func(e *raft.Log) { e.Data[0] ^= 0x40 }))
+			require.True(t, disks[n].CorruptEntry(convergedIndex+1, func(e *raft.Log) { e.Data[0] ^= 0x40 }))
 		}
 		behind.start()
-		require.Contains(t, <-leader.haltReasons, fmt.Sprintf("entry %d is damaged", corruptIndex+1))
+		require.Contains(t, <-leader.haltReasons, fmt.Sprintf("entry %d is damaged", convergedIndex+1))
 	})
 }
 

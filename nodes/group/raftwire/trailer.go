@@ -33,8 +33,8 @@ func appendEntryWithTrailer(dst []byte, e *raft.Log) []byte {
 	return binary.BigEndian.AppendUint32(dst, entryChecksum(dst[begin:], e.Extensions))
 }
 
-func entryChecksum(withTrailer, extensions []byte) uint32 {
-	return crc32.Update(crc32.Checksum(withTrailer, crc32cTable), crc32cTable, extensions)
+func entryChecksum(checksummed, extensions []byte) uint32 {
+	return crc32.Update(crc32.Checksum(checksummed, crc32cTable), crc32cTable, extensions)
 }
 
 // verifyAndStripEntryTrailer checks that e is the entry that was stored at index, and removes the trailer.
@@ -64,12 +64,12 @@ func verifyAndStripEntryTrailer(e *raft.Log, index uint64) error {
 }
 
 func addValueTrailer(key string, data []byte) []byte {
-	withTrailer := append(append(make([]byte, 0, len(data)+valueTrailerBytes), data...), checksumTrailerVersion)
-	return binary.BigEndian.AppendUint32(withTrailer, valueChecksum(key, withTrailer))
+	checksummed := append(append(make([]byte, 0, len(data)+valueTrailerBytes), data...), checksumTrailerVersion)
+	return binary.BigEndian.AppendUint32(checksummed, valueChecksum(key, checksummed))
 }
 
-func valueChecksum(key string, withTrailer []byte) uint32 {
-	return crc32.Update(crc32.Checksum([]byte(key), crc32cTable), crc32cTable, withTrailer)
+func valueChecksum(key string, checksummed []byte) uint32 {
+	return crc32.Update(crc32.Checksum([]byte(key), crc32cTable), crc32cTable, checksummed)
 }
 
 func verifyAndStripValueTrailer(key string, withTrailer []byte) ([]byte, error) {
