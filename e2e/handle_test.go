@@ -57,7 +57,7 @@ func testLeaseHandles(t *testing.T, c *harness.Cluster) {
 	releasing := c.StartCLI(t, "release", "/cli/left", "--force", "--timeout", "1m")
 	harness.Eventually(t, "the request to release", func() bool {
 		_, out := c.RunCLI(t, "locks", "/cli/left", "-o", "json")
-		return strings.Contains(out, `"revocation"`)
+		return strings.Contains(out, `"revocation_number"`)
 	})
 	releasing.Signal(t, syscall.SIGINT)
 	assert.Equal(t, 128+2, releasing.Wait(t))
