@@ -3,7 +3,6 @@ package serve
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -37,10 +36,10 @@ type Caller struct {
 	// limit.
 	pendingThrottleDelay time.Duration
 	limitViolationStreak int
-	// pendingReadSem is a semaphore for pending reads and heartbeat batches. largeReplyMu is held while a
-	// large reply is prepared.
+	// pendingReadSem is a semaphore for pending reads and heartbeat batches. callerReplySem admits one
+	// large reply at a time. It is not a mutex, because its holder may sleep.
 	pendingReadSem chan struct{}
-	largeReplyMu   sync.Mutex
+	callerReplySem chan struct{}
 	// subscribedSessions holds the sessions whose events are sent to this caller. It and closed are
 	// guarded by sessionEventPusher.mu.
 	subscribedSessions map[engine.SessionID]struct{}
@@ -65,6 +64,7 @@ type frameSink interface {
 func (s *Server) newCaller(c *clientConn, out frameSink) *Caller {
 	return &Caller{
 		server: s, conn: c, frameSink: out, streamPurpose: transport.PurposeOps, pendingReadSem: make(chan struct{}, maxPendingReads),
+		callerReplySem:     make(chan struct{}, 1),
 		subscribedSessions: map[engine.SessionID]struct{}{},
 		responseSequencer:  responseSequencer{inFlightCommands: map[requestKey]*request{}, sessionStateMutex: make(chan struct{}, 1)},
 	}

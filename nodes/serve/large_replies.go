@@ -69,12 +69,12 @@ func (re *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
 }
 
 // respondToLargeRead sends a reply that may be large. The node prepares one such reply at a time per
-// caller, and maxConcurrentLargeReplies in total,
-// round-robin among principals. prepaid is the estimate from reserveCPUTime.
+// caller, and maxConcurrentLargeReplies in total, round-robin among principals. prepaid is the
+// estimate from reserveCPUTime.
 func (re *request) respondToLargeRead(prepaid time.Duration) {
 	s := re.server
-	re.largeReplyMu.Lock()
-	defer re.largeReplyMu.Unlock()
+	re.callerReplySem <- struct{}{}
+	defer func() { <-re.callerReplySem }()
 	if !re.acquireLargeReplySlot() {
 		re.refundCPUTime(prepaid)
 		return
