@@ -26,7 +26,7 @@ import (
 // testdata/data holds the data directories of a small cluster for each supported format. Before
 // releasing a format change, generate an archive for the new format:
 //
-//	go test ./nodes -run TestDataDirsOfEveryFormatLoad -write-data testdata/data/11.tar.gz
+//	go test ./nodes -run TestDataDirsOfEveryFormatLoad -write-data testdata/data/12.tar.gz
 var writeDataFlag = flag.String("write-data", "", "write the data directories of a new cluster to this file")
 
 func TestDataDirsOfEveryFormatLoad(t *testing.T) {
