@@ -121,7 +121,7 @@ func TestEveryLimitHasACapacityEntry(t *testing.T) {
 }
 
 // entryReceiver matches how the parts of the engine reach the rejection methods.
-var entryReceiver = regexp.MustCompile(`^\w+\.entry\.`)
+var entryReceiver = regexp.MustCompile(`^\w+\.applyCtx\.`)
 
 // engineLimitName returns the name of the limit if node is a call to one of the engine's rejection
 // methods, and "" otherwise.
