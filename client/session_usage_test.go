@@ -78,7 +78,7 @@ func TestClientOpensDuringOutage(t *testing.T) {
 func TestStatusReportsLatencies(t *testing.T) {
 	for _, latency := range []time.Duration{50 * time.Millisecond, 400 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			c := clienttest.Start(t, nodestest.Config{Latency: latency})
+			c := clienttest.StartAsync(t, nodestest.Config{Latency: latency})
 			cl, _ := c.Connect(t)
 			status, err := admin.New(cl).Status(t.Context(), "")
 			// Nodes measure latency on demand, and may drop clients while still joining.

@@ -20,8 +20,19 @@ type Cluster struct {
 	clientCount *atomic.Uint64
 }
 
-// Start starts a cluster that stops at the end of the test.
+// Start starts a cluster that stops at the end of the test. Unless cfg.SkipInit is set, it waits for
+// the first election, whose random duration would otherwise count against the first session's validity.
 func Start(tb testing.TB, cfg nodestest.Config) *Cluster {
+	tb.Helper()
+	c := StartAsync(tb, cfg)
+	if !cfg.SkipInit {
+		c.AwaitLeader()
+	}
+	return c
+}
+
+// StartAsync is like Start, but does not wait for a leader.
+func StartAsync(tb testing.TB, cfg nodestest.Config) *Cluster {
 	tb.Helper()
 	return &Cluster{Cluster: nodestest.Start(tb, cfg), clientCount: new(atomic.Uint64)}
 }
