@@ -10,8 +10,9 @@
 (*                                                                         *)
 (* Grants can end at any time without the client noticing. Any current or  *)
 (* former holder can send a write, or a write barrier that only installs   *)
-(* its floor. Messages can be delayed, reordered or duplicated, and the    *)
-(* resource's guard can crash between messages.                            *)
+(* its floor. Messages can be delayed, reordered or duplicated. The        *)
+(* resource's guard stores its floor durably, so a restart between         *)
+(* messages is a stuttering step.                                          *)
 (*                                                                         *)
 (* Not modeled: queues, validity and the reasons that grants end. The      *)
 (* check and the write are atomic, as the guard requires.                  *)
@@ -20,108 +21,103 @@
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 
-CONSTANTS MaxToken, MaxEvents, Mutant
+CONSTANTS MaxToken, MaxEvents
 
 VARIABLES
-    token,   \* the global token counter
-    made,    \* all grants, in order
-    last,    \* the lock's record: the last token of each mode, and the counter when the record was
-             \* created
-    flying,  \* messages to the resource; they never disappear
-    guard,   \* the highest floor that the guard has stored
-    log      \* the guard's decisions, in order, with the grant and the kind of message
+    token,        \* the global token counter
+    grants,       \* all grants, in order
+    lockRecord,   \* the last token of each mode, and the counter when the record was created
+    messages,     \* messages to the resource; they are never removed
+    storedFloor,  \* the highest floor that the guard has stored
+    log           \* the guard's decisions, in order
 
-vars == << token, made, last, flying, guard, log >>
+vars == << token, grants, lockRecord, messages, storedFloor, log >>
 
 Modes == {"S", "X"}
+MessageKinds == {"write", "install"}
+Tokens == 0..MaxToken
+GrantIds == 1..Len(grants)
+
+TypeOK ==
+    /\ token \in Tokens
+    /\ grants \in Seq([mode : Modes, token : Tokens \ {0}, floor : Tokens, ended : BOOLEAN])
+    /\ lockRecord \in [S : Tokens, X : Tokens, base : Tokens]
+    /\ messages \subseteq [grant : GrantIds, kind : MessageKinds]
+    /\ storedFloor \in Tokens
+    /\ log \in Seq([grant : GrantIds, kind : MessageKinds, accepted : BOOLEAN])
+
 Compatible(m, n) == m = "S" /\ n = "S"
 Max(a, b) == IF a >= b THEN a ELSE b
-Grants == 1..Len(made)
-Standing(i) == ~made[i].over
+IsHeld(i) == ~grants[i].ended
 
 Init ==
     /\ token = 0
-    /\ made = << >>
-    /\ last = [S |-> 0, X |-> 0, base |-> 0]
-    /\ flying = {}
-    /\ guard = 0
+    /\ grants = << >>
+    /\ lockRecord = [S |-> 0, X |-> 0, base |-> 0]
+    /\ messages = {}
+    /\ storedFloor = 0
     /\ log = << >>
 
 ----------------------------------------------------------------------------
 (* The server *)
 
-Floor(m) ==
-    CASE Mutant = "noFloor" -> 0
-      [] m = "S" \/ Mutant = "readersLeftOut" -> Max(last.base, last.X)
-      [] OTHER -> Max(last.base, Max(last.S, last.X))
-
-\* The counter is shared, so grants on other locks also advance it.
-NextToken == IF Mutant = "tokenOnTheLock" THEN 1 + Max(last.S, last.X) ELSE token + 1
+LastConflictingToken(m) == IF m = "S" THEN lockRecord.X ELSE Max(lockRecord.S, lockRecord.X)
+Floor(m) == Max(lockRecord.base, LastConflictingToken(m))
+NextToken == token + 1
 
 Grant(m) ==
     /\ token < MaxToken
-    /\ \A i \in Grants : Standing(i) =>
-           (Compatible(made[i].mode, m) \/ Mutant = "grantsTwice")
-    /\ made' = Append(made, [mode |-> m, token |-> NextToken, floor |-> Floor(m), over |-> FALSE])
-    /\ last' = [last EXCEPT ![m] = NextToken]
+    /\ \A i \in GrantIds : IsHeld(i) => Compatible(grants[i].mode, m)
+    /\ grants' = Append(grants, [mode |-> m, token |-> NextToken, floor |-> Floor(m), ended |-> FALSE])
+    /\ lockRecord' = [lockRecord EXCEPT ![m] = NextToken]
     /\ token' = token + 1
-    /\ UNCHANGED << flying, guard, log >>
+    /\ UNCHANGED << messages, storedFloor, log >>
 
+\* The counter is shared, so grants on other locks also advance it.
 GrantElsewhere ==
     /\ token < MaxToken
     /\ token' = token + 1
-    /\ UNCHANGED << made, last, flying, guard, log >>
+    /\ UNCHANGED << grants, lockRecord, messages, storedFloor, log >>
 
-End(i) ==
-    /\ Standing(i)
-    /\ made' = [made EXCEPT ![i].over = TRUE]
-    /\ UNCHANGED << token, last, flying, guard, log >>
+EndGrant(i) ==
+    /\ IsHeld(i)
+    /\ grants' = [grants EXCEPT ![i].ended = TRUE]
+    /\ UNCHANGED << token, lockRecord, messages, storedFloor, log >>
 
-\* Deletes the record for a free lock. The next grant creates a new one.
-Collect ==
-    /\ \A i \in Grants : ~Standing(i)
-    /\ last # [S |-> 0, X |-> 0, base |-> IF Mutant = "baseZero" THEN 0 ELSE token]
-    /\ last' = [S |-> 0, X |-> 0, base |-> IF Mutant = "baseZero" THEN 0 ELSE token]
-    /\ UNCHANGED << token, made, flying, guard, log >>
+\* Deletes the record of a free lock. The next grant creates a new one.
+PruneLock ==
+    /\ \A i \in GrantIds : ~IsHeld(i)
+    /\ lockRecord' = [S |-> 0, X |-> 0, base |-> token]
+    /\ UNCHANGED << token, grants, messages, storedFloor, log >>
 
 ----------------------------------------------------------------------------
 (* Current and former holders *)
 
-Send(i, what) ==
-    /\ [grant |-> i, what |-> what] \notin flying
-    /\ flying' = flying \cup {[grant |-> i, what |-> what]}
-    /\ UNCHANGED << token, made, last, guard, log >>
+Send(i, kind) ==
+    /\ [grant |-> i, kind |-> kind] \notin messages
+    /\ messages' = messages \cup {[grant |-> i, kind |-> kind]}
+    /\ UNCHANGED << token, grants, lockRecord, storedFloor, log >>
 
 ----------------------------------------------------------------------------
 (* The resource *)
 
 \* Tokens at or below the floor are stale.
-Passes(g) == CASE Mutant = "acceptsTheFloor" -> g.token >= Max(guard, g.floor)
-               [] Mutant = "highestToken" -> g.token >= guard
-               [] OTHER -> g.token > Max(guard, g.floor)
-Stored(g) == IF Mutant = "highestToken" THEN Max(guard, g.token) ELSE Max(guard, g.floor)
-
-Arrive(m) ==
-    /\ Len(log) < MaxEvents
-    /\ log' = Append(log, [grant |-> m.grant, what |-> m.what, accepted |-> Passes(made[m.grant])])
-    /\ guard' = IF ~Passes(made[m.grant]) \/ (Mutant = "barrierStoresNothing" /\ m.what = "install")
-                THEN guard ELSE Stored(made[m.grant])
-    /\ UNCHANGED << token, made, last, flying >>
-
-\* The guard keeps its state in a store, so a restart changes nothing.
-Restart ==
-    /\ guard # 0
-    /\ guard' = IF Mutant = "forgets" THEN 0 ELSE guard
-    /\ UNCHANGED << token, made, last, flying, log >>
+Receive(m) ==
+    LET g == grants[m.grant]
+        floor == Max(storedFloor, g.floor)
+        accepted == g.token > floor
+    IN  /\ Len(log) < MaxEvents
+        /\ log' = Append(log, [grant |-> m.grant, kind |-> m.kind, accepted |-> accepted])
+        /\ storedFloor' = IF accepted THEN floor ELSE storedFloor
+        /\ UNCHANGED << token, grants, lockRecord, messages >>
 
 Next ==
     \/ \E m \in Modes : Grant(m)
     \/ GrantElsewhere
-    \/ \E i \in Grants : End(i)
-    \/ Collect
-    \/ \E i \in Grants : \E what \in {"write", "install"} : Send(i, what)
-    \/ \E m \in flying : Arrive(m)
-    \/ Restart
+    \/ \E i \in GrantIds : EndGrant(i)
+    \/ PruneLock
+    \/ \E i \in GrantIds, kind \in MessageKinds : Send(i, kind)
+    \/ \E m \in messages : Receive(m)
 
 Spec == Init /\ [][Next]_vars
 
@@ -129,33 +125,33 @@ Spec == Init /\ [][Next]_vars
 (* Invariants *)
 
 HoldersCompatible ==
-    \A i \in Grants : \A j \in Grants :
-        (i < j /\ Standing(i) /\ Standing(j)) => Compatible(made[i].mode, made[j].mode)
+    \A i, j \in GrantIds :
+        (i < j /\ IsHeld(i) /\ IsHeld(j)) => Compatible(grants[i].mode, grants[j].mode)
 
 TokensStrictlyIncrease ==
-    \A i \in Grants : \A j \in Grants : i < j => made[i].token < made[j].token
+    \A i, j \in GrantIds : i < j => grants[i].token < grants[j].token
 
 FloorsCoverConflictingGrants ==
-    \A j \in Grants :
-        /\ made[j].floor < made[j].token
+    \A j \in GrantIds :
+        /\ grants[j].floor < grants[j].token
         /\ \A i \in 1..j - 1 :
-              ~Compatible(made[i].mode, made[j].mode) => made[i].token <= made[j].floor
+              ~Compatible(grants[i].mode, grants[j].mode) => grants[i].token <= grants[j].floor
 
 \* After accepting a message from a holder, the resource rejects writes from earlier conflicting
 \* holders.
 NoStaleWrite ==
     \A a \in 1..Len(log) : \A b \in a + 1..Len(log) :
-        (log[a].accepted /\ log[b].accepted /\ log[b].what = "write" /\ log[b].grant < log[a].grant)
-            => Compatible(made[log[a].grant].mode, made[log[b].grant].mode)
+        (log[a].accepted /\ log[b].accepted /\ log[b].kind = "write" /\ log[b].grant < log[a].grant)
+            => Compatible(grants[log[a].grant].mode, grants[log[b].grant].mode)
 
 \* A write barrier has the same effect, even before the first write.
 BarrierHolds ==
     \A a \in 1..Len(log) : \A b \in a + 1..Len(log) :
-        (/\ log[a].what = "install" /\ log[a].accepted
+        (/\ log[a].kind = "install" /\ log[a].accepted
          /\ log[b].accepted /\ log[b].grant < log[a].grant)
-            => Compatible(made[log[a].grant].mode, made[log[b].grant].mode)
+            => Compatible(grants[log[a].grant].mode, grants[log[b].grant].mode)
 
 \* A current holder may always write: compatible holders do not block each other.
-HoldersNotRejected == \A a \in 1..Len(log) : log[a].accepted \/ made[log[a].grant].over
+HoldersNotRejected == \A a \in 1..Len(log) : log[a].accepted \/ grants[log[a].grant].ended
 
 =============================================================================

@@ -1,60 +1,29 @@
-// node run.mjs [--only MODULE] [--workers N] [--large yes]
+// Checks the specifications with our checker. See jobs.mjs for the options.
 //
-// Checks all specifications:
 //   - Every module must satisfy its invariants in each of its configurations.
-//   - Each mutant must violate the invariant that mutants.json names for it. Only this invariant is
-//     checked.
-//   - In the small configurations of small.json, a second checker must find as many states.
+//   - Each mutant must violate the invariant that it names. Only this invariant is checked.
+//   - In a small configuration, a second checker must find as many states.
 //   - SessionExpiry must refine SessionView.
+//   - Every action must change the state in some configuration.
 //
 // The program ends with a table. The exit code is 1 if a check failed, and 64 for wrong usage.
 
-import { Worker } from 'node:worker_threads';
-import { join } from 'node:path';
-import { actionsOf, configurations, specDir, invariantsOf, moduleOf, modules, read, readModule, viewOf } from './specs.mjs';
+import { actionsOf } from './checker/compile.mjs';
+import { loadModule } from './checker/explore.mjs';
+import { exitWithUsageError, parseOptions, runInWorker, selectJobs } from './jobs.mjs';
+import { crossCheckConstants, isLiveness, readModule, viewOf } from './specs.mjs';
 import { formatTable } from './table.mjs';
 
-function exitWithUsageError(why) {
-  console.error(why);
-  process.exit(64);
-}
-
-function parseOptions(args) {
-  const chosen = { only: null, workers: 2, large: null };
-  for (let i = 0; i < args.length; i += 2) {
-    const name = args[i].slice(2);
-    if (!args[i].startsWith('--') || !(name in chosen) || args[i + 1] === undefined) {
-      console.error('usage: node run.mjs [--only MODULE] [--workers N] [--large yes]');
-      process.exit(64);
-    }
-    chosen[name] = name === 'workers' ? Number(args[i + 1]) : args[i + 1];
-  }
-  if (!(chosen.workers >= 1)) exitWithUsageError('--workers: at least one must work');
-  if (chosen.only && !modules().includes(chosen.only)) exitWithUsageError(`no module is called ${chosen.only}: there are ${modules().join(', ')}`);
-  return chosen;
-}
-
-// buildJobs returns all checks, the largest first. It throws if an invariant has no mutant.
-function buildJobs(only, large) {
-  const mutants = JSON.parse(read('mutants.json'));
-  const small = JSON.parse(read('small.json'));
-  const isSelected = (name) => !only || moduleOf(name) === only;
-  const invariantJobs = configurations(large).filter(isSelected).map((cfg) => ({ module: moduleOf(cfg), cfg, mutant: 'none' }));
-  if (invariantJobs.length === 0) throw new Error(`${only ?? 'no module'} has no such configuration`);
-  if (large) return invariantJobs;
-  const crossCheckJobs = Object.keys(small).filter(isSelected).flatMap((cfg) => [false, true].map((second) => (
-    { module: moduleOf(cfg), cfg, mutant: 'none', with: small[cfg], small: true, second })));
+// buildJobs returns the selected checks, the largest first.
+function buildJobs(options) {
+  const selected = selectJobs(options).filter(({ cfg }) => !isLiveness(cfg));
+  if (options.large || options.mutant) return selected;
+  const invariantJobs = selected.filter((job) => !job.violates);
   const refinementJobs = invariantJobs.filter(({ module }) => viewOf[module]).map((job) => ({ ...job, against: viewOf[job.module] }));
-  const mutantJobs = Object.keys(mutants).filter(isSelected).flatMap((module) => mutants[module].map(
-    ({ name, cfg = module, violates, with: others }) => ({
-      module, cfg, mutant: name, violates, with: others, against: violates === viewOf[module] ? violates : undefined })));
-  for (const { module, cfg } of invariantJobs) {
-    for (const name of [...invariantsOf(read(`${cfg}.cfg`)), ...(viewOf[module] ? [viewOf[module]] : [])]) {
-      if (!mutantJobs.some((m) => m.module === module && m.violates === name)) throw new Error(`${module}: no mutant violates ${name}`);
-    }
-    if (!small[module]) throw new Error(`${module}: small.json says nothing of it`);
-  }
-  return [...invariantJobs, ...refinementJobs, ...crossCheckJobs, ...mutantJobs];
+  const crossCheckJobs = invariantJobs.filter(({ module, cfg }) => cfg === module).flatMap((job) => [false, true].map((second) => (
+    { ...job, with: { ...crossCheckConstants(job.module), ...job.with }, small: true, second })));
+  if (options['cross-check']) return crossCheckJobs;
+  return [...invariantJobs, ...refinementJobs, ...(options.config ? [] : crossCheckJobs), ...selected.filter((job) => job.violates)];
 }
 
 // findProblem returns the problem with a result, or null.
@@ -75,18 +44,8 @@ function buildRow(job, result) {
   };
 }
 
-// runInWorker runs a job in a separate worker so that its memory is freed afterward.
-function runInWorker(job, onProgress) {
-  return new Promise((resolve) => {
-    const worker = new Worker(join(specDir, 'worker.mjs'), { workerData: job, resourceLimits: { maxOldGenerationSizeMb: 8000 } });
-    const end = (result) => worker.terminate().then(() => resolve(result));
-    worker.on('error', (e) => end({ error: e.message }));
-    worker.on('message', (m) => (m.result ? end(m.result) : onProgress(m.states)));
-  });
-}
-
 // runJobs distributes the jobs to the workers, and prints the progress every ten seconds.
-async function runJobs(list, workers) {
+async function runJobs(list, { workers, mutant }) {
   const rows = [];
   const running = new Map();
   const progress = setInterval(() => {
@@ -102,18 +61,19 @@ async function runJobs(list, workers) {
       const r = buildRow(job, result);
       rows.push(r);
       console.log(`[${rows.length}/${list.length}] ${r.cfg} ${r.mutant}: ${r.distinct} states, ${r.seconds} s, ${r.result}`);
-      if (r.wrong && result.trace) console.log(`--- how it gets there:\n${result.trace}`);
+      if ((r.wrong || mutant) && result.trace) console.log(`--- how it gets there:\n${result.trace}`);
     }
   }));
   clearInterval(progress);
   return rows.sort((a, b) => list.findIndex((j) => j.cfg === a.cfg && j.mutant === a.mutant) - list.findIndex((j) => j.cfg === b.cfg && j.mutant === b.mutant));
 }
 
-// findUntakenActions reports actions that are never taken in any configuration.
+// findUntakenActions reports actions that never change the state. Mutants and cross-checks do not count.
 function findUntakenActions(rows) {
   return [...new Set(rows.map((r) => r.module))].flatMap((module) => {
-    const taken = new Set(rows.filter((r) => r.module === module && r.mutant === 'none').flatMap((r) => Object.keys(r.taken ?? {})));
-    const never = actionsOf(readModule(module)).filter((a) => !taken.has(a));
+    const taken = new Set(rows.filter((r) => r.module === module && r.mutant === 'none' && !r.small && !r.against)
+      .flatMap((r) => Object.keys(r.taken ?? {})));
+    const never = actionsOf(loadModule(module, readModule)).filter((a) => !taken.has(a));
     return never.length ? [`WRONG: ${module} never takes ${never.join(', ')}`] : [];
   });
 }
@@ -125,13 +85,15 @@ const findStateCountMismatches = (rows) => rows.filter((r) => r.second).flatMap(
   return first.distinct === r.distinct ? [] : [`WRONG: ${r.cfg}: ${first.distinct} states here, ${r.distinct} by tla-checker`];
 });
 
-const options = parseOptions(process.argv.slice(2));
+const options = parseOptions(2 /* workers */);
 const startedAt = performance.now();
-const jobs = buildJobs(options.only, options.large === 'yes');
-const rows = await runJobs(jobs, Math.min(options.workers, jobs.length));
+const jobs = buildJobs(options);
+if (jobs.length === 0) exitWithUsageError('nothing matches these options; use tlc.mjs for liveness');
+const rows = await runJobs(jobs, options);
 const columns = ['cfg', 'mutant', 'checker', 'states', 'distinct', 'depth', 'seconds', 'result'];
 console.log(`\n${formatTable(columns, rows)}\n`);
-const problems = [...findUntakenActions(rows), ...findStateCountMismatches(rows)];
+const isPartial = options.large || options.config || options.mutant || options['cross-check'];
+const problems = [...(isPartial ? [] : findUntakenActions(rows)), ...findStateCountMismatches(rows)];
 for (const line of problems) console.log(line);
 const failureCount = problems.length + rows.filter((r) => r.wrong).length + (jobs.length - rows.length);
 const distinct = rows.filter((r) => r.mutant === 'none' && !r.small && !r.against).reduce((n, r) => n + r.distinct, 0);

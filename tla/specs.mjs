@@ -1,4 +1,4 @@
-// Loads modules and configurations, and extracts their actions, invariants and constants.
+// Loads modules and configurations, and extracts their invariants, properties and constants.
 
 import { readFileSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -6,13 +6,17 @@ import { dirname, join } from 'node:path';
 
 export const specDir = dirname(fileURLToPath(import.meta.url));
 export const read = (file) => readFileSync(join(specDir, file), 'utf8');
-export const readModule = (name) => read(`${name}.tla`);
 
-// configurations returns the names of the files Module.cfg and Module_what.cfg, without ".cfg". Those
-// that end with _large are for TLC.
-export const configurations = (large = false) => readdirSync(specDir).filter((f) => /^[A-Z]\w*\.cfg$/.test(f))
-  .map((f) => f.replace('.cfg', '')).filter((name) => name.endsWith('_large') === large).sort();
+// withoutLiveness removes a module's last section, whose temporal formulas only TLC can parse.
+export const withoutLiveness = (text) => text.replace(/^\(\* Liveness \*\)$[^]*/m, '====\n');
+export const readModule = (name) => withoutLiveness(read(`${name}.tla`));
 
+// configurations returns the names of the files Module.cfg and Module_variant.cfg, without ".cfg".
+export const configurations = () => readdirSync(specDir).filter((f) => /^[A-Z]\w*\.cfg$/.test(f))
+  .map((f) => f.replace('.cfg', '')).sort();
+
+export const isLarge = (configuration) => configuration.endsWith('_large');
+export const isLiveness = (configuration) => /_liveness(_|$)/.test(configuration);
 export const moduleOf = (configuration) => configuration.replace(/_.*/, '');
 
 // viewOf maps a module to the module that describes its visible behavior, which it must refine.
@@ -32,26 +36,31 @@ export function withConstants(cfg, constants) {
   return cfg;
 }
 
-// onlyInvariant removes all invariants except one from a configuration.
-export const onlyInvariant = (cfg, name) => cfg.replace(/^INVARIANTS?\s*$[^]*/m, `INVARIANT\n    ${name}\n`);
+// parseConstants parses overrides such as `MaxTime = 2; Node = {1, 2}`.
+export const parseConstants = (text = '') => Object.fromEntries(text.split(';').filter((part) => part.trim()).map((part) => {
+  const [, name, value] = /^\s*(\w+) (?:=|<-) (\S.*?)\s*$/.exec(part) ?? [];
+  if (!name) throw new Error(`expected "Name = value", found "${part.trim()}"`);
+  return [name, value];
+}));
 
-// invariantsOf returns a configuration's invariants in order.
-export function invariantsOf(cfg) {
-  const [, list = ''] = cfg.split(/^INVARIANTS?\s*$/m);
-  return list.split('\n').map((l) => l.replace(/\\\*.*/, '').trim()).filter(Boolean);
+// crossCheckConstants returns the overrides that make a module small enough for tla-checker.
+export function crossCheckConstants(module) {
+  const [, text] = /^\\\* Cross-check: (.+)$/m.exec(read(`${module}.cfg`)) ?? [];
+  if (!text) throw new Error(`${module}.cfg has no comment "\\* Cross-check: Name = value; ..."`);
+  return parseConstants(text);
 }
 
-// actionsOf returns the actions of a module: the last name in each disjunct of Next. If that name is
-// itself defined as a disjunction, its disjuncts count instead.
-export function actionsOf(module) {
-  const disjuncts = (name) => {
-    const body = module.split(new RegExp(`^${name}(?:\\([^)]*\\))? ==\\n`, 'm'))[1]?.split('\n\n')[0] ?? '';
-    if (!/^\s+\\\//.test(body)) return [];
-    return body.split(/\\\/ /).slice(1).map((part) => /(?:^|\W)([A-Z]\w*)(?:\([^()]*\))?\s*$/.exec(part)?.[1]).filter(Boolean);
-  };
-  const expand = (name) => {
-    const parts = disjuncts(name);
-    return parts.length ? parts.flatMap(expand) : [name];
-  };
-  return [...new Set(expand('Next'))];
-}
+// A section of a configuration is a keyword on a line of its own, followed by indented lines.
+const withoutComments = (cfg) => cfg.replace(/^ *\\\*.*\n| *\\\*.*/gm, '');
+const sectionPattern = (keyword) => new RegExp(`^${keyword}\\n((?: .*\\n)*)`, 'm');
+const sectionOf = (cfg, keyword) => (sectionPattern(keyword).exec(withoutComments(cfg))?.[1] ?? '')
+  .split('\n').map((line) => line.trim()).filter(Boolean);
+
+export const constantsOf = (cfg) => sectionOf(cfg, 'CONSTANTS');
+export const invariantsOf = (cfg) => sectionOf(cfg, 'INVARIANTS');
+export const propertiesOf = (cfg) => sectionOf(cfg, 'PROPERTIES');
+
+// withChecks replaces all invariants and properties of a configuration with one section.
+export const withChecks = (cfg, keyword, names) =>
+  `${withoutComments(cfg).replace(sectionPattern('INVARIANTS'), '').replace(sectionPattern('PROPERTIES'), '')}${keyword}\n${
+    names.map((name) => `    ${name}\n`).join('')}`;

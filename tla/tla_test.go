@@ -131,35 +131,35 @@ func TestEveryActionIsInTheTable(t *testing.T) {
 	}
 }
 
-// Every invariant in a TLC configuration must be defined and have a mutant.
-func TestEveryInvariantHasAMutant(t *testing.T) {
-	mutants := readFile(t, "mutants.json")
+// Every invariant and property in a TLC configuration must be defined. specs.test.mjs checks that
+// each has a mutant.
+func TestConfiguredInvariantsAreDefined(t *testing.T) {
 	modules := loadConfiguredModules(t)
 	configurations, err := filepath.Glob("*.cfg")
 	require.NoError(t, err)
 	for _, c := range configurations {
 		module, _, _ := strings.Cut(strings.TrimSuffix(c, ".cfg"), "_")
-		_, list, found := strings.Cut(readFile(t, c), "\nINVARIANTS\n")
-		require.True(t, found, c)
-		_, mutated, found := strings.Cut(mutants, `"`+module+`": [`)
-		require.True(t, found, module)
-		mutated, _, _ = strings.Cut(mutated, "\n  ]")
-		for _, name := range invariantNamePattern.FindAllStringSubmatch(list, -1) {
+		names := invariantNamePattern.FindAllStringSubmatch(readFile(t, c), -1)
+		require.NotEmpty(t, names, c)
+		for _, name := range names {
 			assert.True(t, definesOperator(modules[module], name[1]), "%s lists %s, which %s does not define", c, name[1], module)
-			assert.True(t, strings.Contains(mutated, `"violates": "`+name[1]+`"`), "%s: no mutant in tla/mutants.json violates %s", c, name[1])
 		}
 	}
 }
 
 // Every TLC configuration must list all of its module's invariants, except those that are used by
-// another definition.
+// another definition. Liveness configurations are exempt.
 func TestEveryConfigurationListsAllInvariants(t *testing.T) {
 	configurations, err := filepath.Glob("*.cfg")
 	require.NoError(t, err)
 	for _, c := range configurations {
-		module, _, _ := strings.Cut(strings.TrimSuffix(c, ".cfg"), "_")
+		module, variant, _ := strings.Cut(strings.TrimSuffix(c, ".cfg"), "_")
+		if strings.HasPrefix(variant, "liveness") {
+			continue
+		}
 		_, rules, found := strings.Cut(readFile(t, module+".tla"), "(* Invariants *)")
 		require.True(t, found, module)
+		rules, _, _ = strings.Cut(rules, "(* Liveness *)")
 		listed := 0
 		for _, d := range regexp.MustCompile(`(?m)^(\w+) ==`).FindAllStringSubmatch(rules, -1) {
 			if len(regexp.MustCompile(`\b`+d[1]+`\b`).FindAllString(rules, -1)) > 1 {

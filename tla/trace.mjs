@@ -12,11 +12,13 @@
 //   64  wrong usage
 //   65  a file is not a history, or contains something that tla/projection.mjs does not know
 
+import { actionsOf } from './checker/compile.mjs';
+import { loadModule } from './checker/explore.mjs';
 import { firstEpoch, readHistory } from './history.mjs';
 import * as locks from './locktrace.mjs';
 import * as sessions from './sessiontrace.mjs';
 import { ReplayError } from './projection.mjs';
-import { actionsOf, readModule } from './specs.mjs';
+import { readModule } from './specs.mjs';
 import { newReplayer } from './validate.mjs';
 import { formatTable } from './table.mjs';
 
@@ -75,7 +77,7 @@ for (const [i, file] of options.files.entries()) {
 
 console.log();
 for (const { base, own = [], taken } of traceKinds) {
-  const all = [...actionsOf(readModule(base)), ...own];
+  const all = [...actionsOf(loadModule(base, readModule)), ...own];
   console.log(formatTable(['module', 'action', 'taken'], all.map((action) => ({ module: base, action, taken: taken[action] ?? 0 }))));
   const never = all.filter((a) => !taken[a]);
   console.log(never.length ? `${base}: no trace took ${never.join(', ')}\n` : `${base}: every action was taken\n`);

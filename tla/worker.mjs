@@ -1,18 +1,20 @@
-// Checks one configuration in a worker of run.mjs.
+// Checks one job of jobs.mjs in a worker thread.
 
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort, workerData as job } from 'node:worker_threads';
+import { actionsOf } from './checker/compile.mjs';
 import { Explorer, compileConfigured, loadModule } from './checker/explore.mjs';
+import { prepareJob } from './jobs.mjs';
 import { composeWithView } from './refinement.mjs';
-import { actionsOf, onlyInvariant, read, readModule, withConstants } from './specs.mjs';
+import { withoutLiveness } from './specs.mjs';
 
-const { module, cfg: name, mutant, violates, against, second, with: others = {} } = workerData;
+const { module, against, second } = job;
 const startedAt = performance.now();
-let cfg = withConstants(read(`${name}.cfg`), { ...others, Mutant: `"${mutant}"` });
-if (violates && !against) cfg = onlyInvariant(cfg, violates);
+const { cfg, sources } = prepareJob(job);
+const readModule = (name) => withoutLiveness(sources.get(name));
 
 function explore() {
   const parsed = loadModule(module, readModule);
-  const made = compileConfigured(parsed, cfg, actionsOf(readModule(module)));
+  const made = compileConfigured(parsed, cfg, actionsOf(parsed));
   const { variables, code } = against ? composeWithView(parsed, made) : { variables: parsed.variables, code: made.code };
   return new Explorer(variables, code).explore((states) => parentPort.postMessage({ states }));
 }

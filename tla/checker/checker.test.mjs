@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { evaluate } from './compile.mjs';
+import { actionsOf, evaluate } from './compile.mjs';
 import { Explorer, compileConfigured, loadModule } from './explore.mjs';
 import { parseExpression } from './parse.mjs';
 import { setOf, formatValue } from './values.mjs';
@@ -67,4 +67,71 @@ test('rejects input that TLC would reject', () => {
   for (const [why, body] of Object.entries(invalidModules)) {
     assert.throws(() => explore(moduleText(`${body}Small == x < 4`)), Error, why);
   }
+});
+
+const evaluateText = (text) => evaluate(parseExpression(` ${text}`));
+
+// For each set, some members and some other values.
+const memberships = {
+  Nat: [['0', '5000'], ['-1']],
+  Int: [['-1'], []],
+  STRING: [['"a"'], []],
+  BOOLEAN: [['FALSE'], []],
+  'Nat \\ {0}': [['1'], ['0']],
+  'Int \\cap 1..2': [['2'], ['3']],
+  '{n \\in Nat : n > 1}': [['2'], ['1']],
+  '[1..2 -> Nat]': [['<<0, 1>>'], ['<<0>>', '<<0, -1>>']],
+  '[a : Nat, b : STRING]': [['[b |-> "x", a |-> 1]'], ['[a |-> 1]', '[a |-> -1, b |-> "x"]', '<< >>']],
+  '[a : Nat] \\cup [b : Nat]': [['[a |-> 1]', '[b |-> 1]'], ['[c |-> 1]']],
+  'SUBSET Nat': [['{}', '{1, 2}'], ['{1, -1}']],
+  'Seq(SUBSET Nat)': [['<< >>', '<<{1}, {}>>'], ['<<{-1}>>', '[i \\in {2} |-> {}]']],
+  'Nat \\X Nat \\X STRING': [['<<1, 2, "a">>'], ['<<1, 2>>', '<<1, 2, "a", 3>>', '<<1, -2, "a">>']],
+  '(Nat \\X Nat) \\X Nat': [['<<<<1, 2>>, 3>>'], []],
+};
+test('tests membership without enumerating the set', () => {
+  for (const [set, [members, others]] of Object.entries(memberships)) {
+    for (const v of [...members, ...others]) {
+      for (const text of [`${v} \\in ${set}`, `~(${v} \\notin ${set})`, `{${v}} \\subseteq ${set}`]) {
+        assert.equal(evaluateText(text), members.includes(v), text);
+      }
+    }
+  }
+  const types = 'Pair(n) == [a : Nat, b : 0..n]\nPairs == Seq(Pair(1))\nSmall == <<[a |-> x, b |-> x]>> \\in Pairs';
+  assert.equal(explore(moduleText(spec + types, 'EXTENDS Naturals, Sequences')).states, 3);
+});
+
+test('enumerates finite sets of records and tuples', () => {
+  assert.ok(evaluateText('[a : {1, 2}, b : {3}] = {[a |-> 1, b |-> 3], [a |-> 2, b |-> 3]}'));
+  assert.ok(evaluateText('{1, 2} \\X {3} = {<<1, 3>>, <<2, 3>>}'));
+  assert.throws(() => evaluateText('\\E n \\in Nat : n = 1'), /infinite/);
+});
+
+// TLC gives the same results for these expressions.
+const typeErrors = [
+  '1 = "a"', 'TRUE = 1', '"a" = [a |-> 1]', '{} = << >>', '[a |-> 1] = <<1, 2>>', '[a |-> 1] = [a |-> "x"]', '{1} = {"a"}',
+  '{1, "a"}', '{1} \\ {"a"}', '1 \\in {"a"}', '"a" \\in 1..3', '"a" \\in Nat', '1 \\in STRING', '1 \\in BOOLEAN', '<<1>> \\in [a : Nat]',
+  '[a |-> 1] \\in Seq(Nat)', '1 \\in SUBSET Nat', '1 \\in [{1} -> Nat]', '[a |-> 1] \\in [a : Nat] \\cup {"none"}',
+];
+const falseComparisons = [
+  '[a |-> 1] = << >>', '[a |-> 1] = [b |-> "x"]', '{1, 2} = {"a"}', '<<1, 1>> = <<2, "a">>', '"a" \\in 1..0', '1 \\in {}',
+];
+test('rejects comparisons between different types', () => {
+  for (const text of typeErrors) assert.throws(() => evaluateText(text), /cannot|is no set/, text);
+  for (const text of falseComparisons) assert.equal(evaluateText(text), false, text);
+});
+
+test('counts only the outermost action, and only if it changes the state', () => {
+  const load = (next) => loadModule('T', () => moduleText(`Init == x = 0
+Increment == x < 1 /\\ x' = x + 1
+Nested == x = 0 /\\ Increment
+Stutter == x' = x
+Branch == (x = 1 /\\ x' = 2) \\/ (x = 2 /\\ x' = 0)
+Group == Stutter \\/ Branch
+Next == ${next}
+Spec == Init /\\ [][Next]_x`));
+  const parsed = load('Nested \\/ (x > 5 /\\ Increment) \\/ \\E i \\in {1} : Group');
+  assert.deepEqual(actionsOf(parsed), ['Nested', 'Increment', 'Stutter', 'Branch']);
+  const { taken } = new Explorer(parsed.variables, compileConfigured(parsed, '', actionsOf(parsed)).code).explore();
+  assert.deepEqual(taken, { Nested: 1, Branch: 2 });
+  assert.throws(() => actionsOf(load("Nested \\/ x' = 0")), /named action/);
 });

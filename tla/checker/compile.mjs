@@ -7,15 +7,14 @@ import { library } from './library.mjs';
 import { setOf } from './values.mjs';
 
 const nativeOperators = {
-  '+': '+', '-': '-', '*': '*', '<': '<', '>': '>', '<=': '<=', '=<': '<=', '>=': '>=', '=': '===', '#': '!==', '<=>': '===',
+  '+': '+', '-': '-', '*': '*', '<': '<', '>': '>', '<=': '<=', '=<': '<=', '>=': '>=', '<=>': '===',
 };
 const libraryOperators = {
   '..': (a, b) => `V.range(${a}, ${b})`,
   '%': (a, b) => `V.modulo(${a}, ${b})`,
   '\\div': (a, b) => `Math.floor(${a} / ${b})`,
-  '\\in': (a, b) => `V.has(${b}, ${a})`,
-  '\\notin': (a, b) => `!V.has(${b}, ${a})`,
-  '\\subseteq': (a, b) => `V.items(${a}).every((x) => V.has(${b}, x))`,
+  '=': (a, b) => `V.equal(${a}, ${b})`,
+  '#': (a, b) => `!V.equal(${a}, ${b})`,
   '\\cup': (a, b) => `V.union(${a}, ${b})`,
   '\\cap': (a, b) => `V.filterByMembership(${a}, ${b}, true)`,
   '\\': (a, b) => `V.filterByMembership(${a}, ${b}, false)`,
@@ -29,9 +28,10 @@ const builtInFunctions = {
   Tail: (s) => `V.sequence(V.elements(${s}).slice(1))`,
   Append: (s, v) => `V.sequence([...V.elements(${s}), ${v}])`,
 };
+const infiniteSets = new Set(['Nat', 'Int', 'STRING', 'Seq']);
 
 // The kinds of expressions whose constant values are built only once, and those that enumerate sets.
-const cacheableKinds = new Set(['set', 'sequence', 'record', 'function', 'functions', 'map', 'filter']);
+const cacheableKinds = new Set(['set', 'sequence', 'record', 'records', 'product', 'function', 'functions', 'map', 'filter']);
 const enumeratingKinds = new Set(['all', 'some', 'choose', 'map', 'filter', 'function']);
 
 // Levels: an expression of level 0 is constant, 1 depends on a state, 2 on a step.
@@ -120,8 +120,7 @@ class Compiler {
       case 'prime': return `V.known(p${this.variables.get(a.a.name) ?? this.fail(a)}, ${JSON.stringify(a.a.name)})`;
       case 'and': return `(${a.parts.map(e).join(' && ')})`;
       case 'or': return `(${a.parts.map(e).join(' || ')})`;
-      case 'binary': return nativeOperators[a.op] ? `(${e(a.a)} ${nativeOperators[a.op]} ${e(a.b)})`
-        : libraryOperators[a.op](e(a.a), e(a.b));
+      case 'binary': return this.compileBinary(a, env);
       case 'prefix': return this.compilePrefix(a, env);
       case 'if': return `(${e(a.a)} ? ${e(a.b)} : ${e(a.c)})`;
       case 'case': return `(${a.parts.map((p) => `${e(p.when)} ? ${e(p.then)} : `).join('')}${a.other ? e(a.other) : 'V.fail("no case holds")'})`;
@@ -133,7 +132,9 @@ class Compiler {
       case 'set': return `V.setOf([${a.parts.map(e).join(', ')}])`;
       case 'sequence': return `V.sequence([${a.parts.map(e).join(', ')}])`;
       case 'apply': return a.args.reduce((f, x) => `V.apply(${f}, ${e(x)})`, e(a.f));
-      case 'record': return this.compileRecord(a, env);
+      case 'record': return `V.functionOf(${this.compileFields(a, e)})`;
+      case 'records': return `V.productOf(${this.compileFields(a, e)})`;
+      case 'product': return `V.productOf(V.range(1, ${a.parts.length}), [${a.parts.map(e).join(', ')}])`;
       case 'function': return this.compileBounds(a.bounds, env, (set, x, body, more) => (more ? this.fail(a) : `V.mapToFunction(${set}, (${x}) => ${body})`), (inner) => this.compileExpr(a.a, inner));
       case 'functions': return `V.functionsOf(${e(a.a)}, ${e(a.b)})`;
       case 'except': return this.compileExcept(a, env);
@@ -149,6 +150,72 @@ class Compiler {
     throw new Error(`not understood here: ${JSON.stringify(a).slice(0, 200)}`);
   }
 
+  compileBinary(a, env) {
+    const left = this.compileExpr(a.a, env);
+    if (a.op === '\\in') return this.compileMembership(left, a.b, env);
+    if (a.op === '\\notin') return `!${this.compileMembership(left, a.b, env)}`;
+    if (a.op === '\\subseteq') return `V.items(${left}).every(${this.compileMemberTest(a.b, env)})`;
+    const right = this.compileExpr(a.b, env);
+    return nativeOperators[a.op] ? `(${left} ${nativeOperators[a.op]} ${right})` : libraryOperators[a.op](left, right);
+  }
+
+  // isSymbolic reports whether membership in a set is tested without building the set.
+  isSymbolic(a) {
+    switch (a.type) {
+      case 'functions': case 'records': case 'product': return true;
+      case 'prefix': return a.op === 'SUBSET';
+      case 'filter': return this.isSymbolic(a.bounds[0].set);
+      case 'binary': return a.op === '..' || (['\\cup', '\\cap', '\\'].includes(a.op) && (this.isSymbolic(a.a) || this.isSymbolic(a.b)));
+      case 'name': return this.definitions.has(a.name) ? this.isSymbolic(this.definitions.get(a.name).a) : infiniteSets.has(a.name);
+      default: return false;
+    }
+  }
+
+  // compileMemberTest compiles a set to a predicate for its elements.
+  compileMemberTest(set, env) {
+    const x = this.freshName('x');
+    return `((${x}) => ${this.compileMembership(x, set, env)})`;
+  }
+
+  // compileMembership compiles x \in set, where x is already compiled.
+  compileMembership(x, set, env) {
+    const e = (a) => this.compileExpr(a, env);
+    const test = (a) => this.compileMemberTest(a, env);
+    if (!this.isSymbolic(set) || env.has(set.name)) return `V.has(${e(set)}, ${x})`;
+    switch (set.op ?? set.type) {
+      case 'functions': return `V.isFunctionOn(${x}, ${e(set.a)}, ${test(set.b)})`;
+      case 'records': return `V.isRecordOf(${x}, ${this.compileFields(set, test)})`;
+      case 'product': return `V.isTupleOf(${x}, [${set.parts.map(test).join(', ')}])`;
+      case 'SUBSET': return `V.items(${x}).every(${test(set.a)})`;
+      case '..': return `V.isInRange(${x}, ${e(set.a)}, ${e(set.b)})`;
+      case '\\cup': { // TLC tests an explicit set first, which matters if the types differ
+        const parts = this.isSymbolic(set.b) ? [set.a, set.b] : [set.b, set.a];
+        return `(${parts.map((part) => this.compileMembership(x, part, env)).join(' || ')})`;
+      }
+      case '\\cap': return `(${this.compileMembership(x, set.a, env)} && ${this.compileMembership(x, set.b, env)})`;
+      case '\\': return `(${this.compileMembership(x, set.a, env)} && !${this.compileMembership(x, set.b, env)})`;
+      case 'filter': return this.compileFilterMembership(x, set, env);
+      default: return this.compileNamedMembership(x, set, env);
+    }
+  }
+
+  compileFilterMembership(x, { bounds: [{ name, set }], a }, env) {
+    const [js, inner] = this.bind(env, name);
+    return `((${js}) => ${this.compileMembership(js, set, env)} && ${this.compileExpr(a, inner)})(${x})`;
+  }
+
+  compileNamedMembership(x, { name, args }, env) {
+    const d = this.definitions.get(name);
+    if (!d && name === 'Seq') return `V.isSequenceOf(${x}, ${this.compileMemberTest(args[0], env)})`;
+    if (!d) return name === 'STRING' ? `V.isString(${x})` : `V.isInRange(${x}, ${name === 'Nat' ? 0 : -Infinity}, Infinity)`;
+    const key = `member ${name}`;
+    if (!this.compiledByName.has(key)) {
+      const [params, inner] = this.bindParams(d);
+      this.compiledByName.set(key, `const M_${name} = (${['x', ...params]}) => ${this.compileMembership('x', d.a, inner)};`);
+    }
+    return `M_${name}(${[x, ...args.map((a) => this.compileExpr(a, env))].join(', ')})`;
+  }
+
   compilePrefix(a, env) {
     const x = a.op === 'UNCHANGED' ? null : this.compileExpr(a.a, env);
     switch (a.op) {
@@ -161,11 +228,12 @@ class Compiler {
     }
   }
 
-  compileRecord(a, env) {
+  // compileFields compiles two arguments: the set of a record's field names, and an array of its fields.
+  compileFields(a, compileField) {
     const names = setOf(a.fields.map((f) => f.name));
     const at = this.freshName('names');
     this.prelude.push(`const ${at} = V.setOf(${JSON.stringify(names.items)});`);
-    return `V.functionOf(${at}, [${names.items.map((n) => this.compileExpr(a.fields.find((f) => f.name === n).a, env)).join(', ')}])`;
+    return `${at}, [${names.items.map((n) => compileField(a.fields.find((f) => f.name === n).a)).join(', ')}]`;
   }
 
   compileExcept(a, env) {
@@ -182,6 +250,7 @@ class Compiler {
     if (this.constants.has(name)) return `C_${name}`;
     const args = a.args.map((x) => this.compileExpr(x, env));
     const d = this.definitions.get(name);
+    if (!d && infiniteSets.has(name)) throw new Error(`${name} is infinite and can only be used to test membership`);
     if (!d) return builtInFunctions[name] ? builtInFunctions[name](...args) : this.fail(a);
     if (!this.compiledByName.has(name)) {
       this.compiledByName.set(name, '');
@@ -256,7 +325,7 @@ class Compiler {
     return `if (${this.compileExpr(a, env)}) { ${then()} }`;
   }
 
-  // compileActionCall compiles a call of another action. The code records which named action was taken.
+  // compileActionCall compiles a call of another action. The code records the outermost named action.
   compileActionCall(a, env, then) {
     const d = this.definitions.get(a.name) ?? this.fail(a);
     const key = `step ${a.name}`;
@@ -267,7 +336,9 @@ class Compiler {
       this.compiledByName.set(key, `const A_${a.name} = (${[...params, 'then'].join(', ')}) => { ${body} };`);
     }
     const call = `A_${a.name}(${[...a.args.map((x) => this.compileExpr(x, env)), `() => { ${then()} }`].join(', ')});`;
-    return this.actions.has(a.name) ? `taken = ${JSON.stringify(a.name)}; ${call}` : call;
+    if (!this.actions.has(a.name)) return call;
+    const outer = this.freshName('outer');
+    return `const ${outer} = taken; taken ??= ${JSON.stringify(a.name)}; ${call} taken = ${outer};`;
   }
 }
 
@@ -279,6 +350,27 @@ function initAsAction(a, module) {
   if (a.type === 'name' && module.variables.includes(a.name)) return { type: 'prime', a };
   const d = a.type === 'name' && a.args.length === 0 && module.definitions.get(a.name);
   return d ? initAsAction(d.a, module) : Object.fromEntries(Object.entries(a).map(([k, v]) => [k, initAsAction(v, module)]));
+}
+
+// actionsOf returns the names of the actions in Next. A disjunction of named actions counts as those
+// actions. It throws if Next allows a step that belongs to no named action.
+export function actionsOf(module) {
+  const c = new Compiler(module, []);
+  const collect = (a) => {
+    if (a.type === 'some') return collect(a.a);
+    if (a.type === 'or') return a.parts.flatMap(collect);
+    if (a.type === 'and') {
+      const steps = a.parts.filter((part) => c.levelOf(part) === 2);
+      return steps.length === 1 ? collect(steps[0]) : [null];
+    }
+    if (a.type !== 'name' || c.levelOf(a) < 2) return [null];
+    const body = module.definitions.get(a.name).a;
+    const parts = body.type === 'or' ? collect(body) : [null];
+    return parts.includes(null) ? [a.name] : parts;
+  };
+  const actions = collect(module.definitions.get('Next').a);
+  if (actions.includes(null)) throw new Error('each disjunct of Next must call exactly one named action');
+  return [...new Set(actions)];
 }
 
 // evaluate returns the value of an expression without names.
@@ -296,13 +388,13 @@ export function compile(module, { invariants, init, next, actions }) {
   const count = module.variables.length;
   const joinPerVariable = (of) => Array.from({ length: count }, (_, i) => of(i)).join(', ');
   const none = new Map();
-  const out = () => `out([${joinPerVariable((i) => `p${i}`)}], taken);`;
+  const out = () => `out([${joinPerVariable((i) => `p${i}`)}], taken ?? 'Init');`;
   const given = module.constants.map((name) => `const C_${name} = given.get(${JSON.stringify(name)});`);
   const begin = c.compileAction(initAsAction(module.definitions.get(init).a, module), none, out);
   const step = c.compileAction({ type: 'name', name: next, args: [] }, none, out);
   const checks = invariants.map((name) => `if (!${c.compileExpr({ type: 'name', name, args: [] }, none)}) return ${JSON.stringify(name)};`);
   const make = new Function('V', 'given', `'use strict';
-    let ${joinPerVariable((i) => `u${i}`)}; let ${joinPerVariable((i) => `p${i}`)}; let taken = 'Init'; let out;
+    let ${joinPerVariable((i) => `u${i}`)}; let ${joinPerVariable((i) => `p${i}`)}; let taken = null; let out;
     ${[...c.prelude, ...given, ...c.compiledByName.values()].join('\n')}
     const be = (state) => { [${joinPerVariable((i) => `u${i}`)}] = state; };
     return {

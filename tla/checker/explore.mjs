@@ -52,7 +52,7 @@ export class Explorer {
     this.parentIndexes = []; // the state from which each one was found first
     this.parentActions = [];
     this.depths = [];
-    this.taken = {};
+    this.taken = {}; // for each action, the number of steps that changed the state
     this.transitions = 0;
   }
 
@@ -62,7 +62,7 @@ export class Explorer {
     let index = -1;
     const out = (state, action) => {
       this.transitions++;
-      if (index >= 0) this.taken[action] = (this.taken[action] ?? 0) + 1;
+      if (index >= 0 && state.some((v, i) => v !== this.states[index][i])) this.taken[action] = (this.taken[action] ?? 0) + 1;
       const missing = state.indexOf(undefined);
       if (missing >= 0) throw new Error(`${action} says nothing of ${this.variables[missing]}'`);
       const slot = this.visited.findSlot(state, 0);

@@ -8,11 +8,11 @@ import { tokenize } from './tokens.mjs';
 const binaryPrecedence = {
   '=>': 1, '<=>': 2, '\\/': 3, '/\\': 3,
   '=': 5, '#': 5, '<': 5, '>': 5, '<=': 5, '=<': 5, '>=': 5, '\\in': 5, '\\notin': 5, '\\subseteq': 5,
-  '\\cup': 8, '\\cap': 8, '\\': 8, '..': 9, '+': 10, '-': 11, '%': 11, '\\div': 13, '*': 13, '\\o': 13,
+  '\\cup': 8, '\\cap': 8, '\\': 8, '..': 9, '+': 10, '\\X': 10, '-': 11, '%': 11, '\\div': 13, '*': 13, '\\o': 13,
 };
 // Operators that may be repeated without parentheses. To mix operators of the same precedence needs
 // parentheses.
-const chainableOperators = new Set(['/\\', '\\/', '\\cup', '\\cap', '+', '-', '*', '\\o']);
+const chainableOperators = new Set(['/\\', '\\/', '\\cup', '\\cap', '+', '-', '*', '\\o', '\\X']);
 const prefixPrecedence = { '~': 4, UNCHANGED: 8, DOMAIN: 9, SUBSET: 8, UNION: 8, '-': 12 };
 const endToken = { kind: 'end', text: 'the end', column: 0, line: 0 };
 
@@ -82,11 +82,12 @@ class Parser {
       const level = Object.hasOwn(binaryPrecedence, op) ? binaryPrecedence[op] : -1;
       if (level < 0 || level < minPrecedence) return a;
       if (binaryPrecedence[last] === level && !(last === op && chainableOperators.has(op))) this.fail('a parenthesis');
-      last = op;
       this.position++;
       const b = this.parseExpr(level + 1);
       if (op === '/\\' || op === '\\/') a = { type: op === '/\\' ? 'and' : 'or', parts: [a, b] };
+      else if (op === '\\X') a = { type: 'product', parts: last === op ? [...a.parts, b] : [a, b] };
       else a = { type: 'binary', op, a, b };
+      last = op;
     }
   }
 
@@ -134,6 +135,7 @@ class Parser {
     if (kind === 'string') return { type: 'value', value: text.slice(1, -1) };
     switch (text) {
       case 'TRUE': case 'FALSE': return { type: 'value', value: text === 'TRUE' };
+      case 'BOOLEAN': return { type: 'set', parts: [false, true].map((value) => ({ type: 'value', value })) };
       case '@': return { type: 'old' };
       case '(': return this.closeWith(this.parseExpr(0), ')');
       case '<<': return { type: 'sequence', parts: this.parseList(() => this.parseExpr(0), '>>') };
@@ -204,16 +206,16 @@ class Parser {
       : [this.closeWith(first, '}')] };
   }
 
-  // [a |-> e], [x \in S |-> e], [S -> T], [f EXCEPT !.a = e] and, in Spec, [Next]_vars
+  // [a |-> e], [a : S], [x \in S |-> e], [S -> T], [f EXCEPT !.a = e] and, in Spec, [Next]_vars
   parseBracket() {
     const second = this.tokens[this.position + 1]?.text;
-    if (this.next.kind === 'word' && second === '|->') {
+    if (this.next.kind === 'word' && (second === '|->' || second === ':')) {
       const fields = this.parseList(() => {
         const name = this.expectKind('word');
-        this.expect('|->');
+        this.expect(second);
         return { name, a: this.parseExpr(0) };
       }, ']');
-      return { type: 'record', fields };
+      return { type: second === ':' ? 'records' : 'record', fields };
     }
     if (this.next.kind === 'word' && (second === '\\in' || second === ',')) {
       const bounds = this.parseBounds();

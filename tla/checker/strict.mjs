@@ -3,14 +3,14 @@
 // defined in a module that is not extended.
 
 const standardOperators = {
-  Naturals: [], Integers: [], FiniteSets: ['Cardinality'], Sequences: ['Len', 'Append', 'Head', 'Tail'],
+  Naturals: ['Nat'], Integers: ['Nat', 'Int'], FiniteSets: ['Cardinality'], Sequences: ['Seq', 'Len', 'Append', 'Head', 'Tail'],
 };
-const arities = { Cardinality: 1, Len: 1, Head: 1, Tail: 1, Append: 2 };
+const arities = { Nat: 0, Int: 0, Seq: 1, Cardinality: 1, Len: 1, Head: 1, Tail: 1, Append: 2 };
 
 // checkWellFormed throws if a parsed module is not well formed. outer has the definitions, constants and
 // variables of the modules that it extends.
 export function checkWellFormed(module, outer) {
-  const known = new Map(outer);
+  const known = new Map([['STRING', 0], ...outer]);
   const fail = (where, what) => { throw new Error(`${where}: ${what}`); };
   const define = (where, scope, name, params) => {
     if (scope.has(name)) fail(where, `${name} has a meaning already`);

@@ -1,6 +1,6 @@
 // The values of TLA+. Numbers, strings and booleans are those of JavaScript. Equal sets are the same
 // object, and so are equal functions, so === compares all values. As in TLA+, records and sequences
-// are functions.
+// are functions. As in TLC, it is an error to compare values of different types.
 
 // sortCode returns a unique number for each value, which determines the order of sets. Integers have even
 // numbers, all other values odd ones.
@@ -95,7 +95,9 @@ const internedFunctions = new HashTable();
 // internSorted returns the set of items that are in the order of their codes and have no duplicates.
 function internSorted(items) {
   const at = internedSets.findSlot(items, 0);
-  return at >= 0 ? internedSets.slots[at].value : internedSets.put(at, items, 0, new SetValue(items));
+  if (at >= 0) return internedSets.slots[at].value;
+  for (let i = 1; i < items.length; i++) checkComparable(items[i - 1], items[i]);
+  return internedSets.put(at, items, 0, new SetValue(items));
 }
 
 export function setOf(items) {
@@ -130,6 +132,34 @@ export function record(fields) {
 
 const fail = (what) => { throw new Error(what); };
 
+// checkComparable throws if two unequal values have different types. Like TLC, it compares sets and
+// functions of the same size only up to their first difference.
+function checkComparable(a, b) {
+  if (typeof a !== typeof b || (typeof a === 'object' && a.constructor !== b.constructor)) {
+    fail(`cannot compare ${formatValue(a)} with ${formatValue(b)}`);
+  }
+  if (typeof a !== 'object') return;
+  if (a instanceof SetValue) {
+    if (a.items.length === b.items.length) checkFirstDifference(a.items, b.items);
+  } else if (a.domain === b.domain) {
+    checkFirstDifference(a.values, b.values);
+  } else if (a.values.length > 0 && b.values.length > 0 && typeof a.domain.items[0] !== typeof b.domain.items[0]) {
+    fail(`cannot compare ${formatValue(a)} with ${formatValue(b)}`);
+  }
+}
+
+function checkFirstDifference(a, b) {
+  let i = 0;
+  while (a[i] === b[i]) i++;
+  checkComparable(a[i], b[i]);
+}
+
+export function equal(a, b) {
+  if (a === b) return true;
+  checkComparable(a, b);
+  return false;
+}
+
 export function apply(f, x) {
   if (!(f instanceof FunctionValue)) fail(`${formatValue(f)} is no function`);
   const i = f.domain.isOneToN ? x - 1 : f.domain.indexOf(x);
@@ -149,7 +179,29 @@ export function except(f, path, change, from = 0) {
 
 export const length = (s) => (s instanceof FunctionValue && (s.domain.isOneToN || s.domain === range(1, s.values.length)) ? s.values.length : fail(`${formatValue(s)} is no sequence`));
 export const items = (s) => (s instanceof SetValue ? s.items : fail(`${formatValue(s)} is no set`));
-export const has = (s, v) => (s instanceof SetValue ? s.has(v) : fail(`${formatValue(s)} is no set`));
+
+export function has(s, v) {
+  if (items(s).length === 0) return false;
+  if (s.has(v)) return true;
+  checkComparable(v, s.items[0]);
+  return false;
+}
+
+// The following functions test membership in a set without building it. A test is a predicate for the
+// elements of another set.
+const failMembership = (v, set) => fail(`cannot check whether ${formatValue(v)} is in ${set}`);
+const hasKeys = (v, type) => v instanceof FunctionValue && (v.values.length === 0 || typeof v.domain.items[0] === type);
+
+export const isString = (v) => typeof v === 'string' || failMembership(v, 'STRING');
+export const isInRange = (v, min, max) => min <= max &&
+  (typeof v === 'number' ? min <= v && v <= max : failMembership(v, 'a set of integers'));
+export const isFunctionOn = (v, domain, test) =>
+  (v instanceof FunctionValue ? v.domain === domain && v.values.every(test) : failMembership(v, 'a set of functions'));
+export const isRecordOf = (v, names, tests) =>
+  (hasKeys(v, 'string') ? v.domain === names && v.values.every((x, i) => tests[i](x)) : failMembership(v, 'a set of records'));
+export const isSequenceOf = (v, test) =>
+  (hasKeys(v, 'number') ? v.domain.items.every((x, i) => x === i + 1) && v.values.every(test) : failMembership(v, 'a set of sequences'));
+export const isTupleOf = (v, tests) => isSequenceOf(v, (x, i) => i < tests.length && tests[i](x)) && v.values.length === tests.length;
 
 export function union(a, b) {
   const more = items(b).filter((v) => !has(a, v));
@@ -167,12 +219,15 @@ export function subsets(s) {
   return setOf(all.map(internSorted));
 }
 
-// functionsOf returns the set of all functions from one set to another.
-export function functionsOf(from, to) {
+// productOf returns the set of all functions that map each item of the domain into the corresponding set.
+export function productOf(domain, sets) {
   let all = [[]];
-  for (const _ of items(from)) all = all.flatMap((part) => items(to).map((v) => [...part, v]));
-  return setOf(all.map((values) => functionOf(from, values)));
+  for (const set of sets) all = all.flatMap((part) => items(set).map((v) => [...part, v]));
+  return setOf(all.map((values) => functionOf(domain, values)));
 }
+
+// functionsOf returns the set of all functions from one set to another.
+export const functionsOf = (from, to) => productOf(from, items(from).map(() => to));
 
 // fromJS converts a JavaScript value: arrays to sequences, sets to sets, objects to records.
 export function fromJS(v) {
