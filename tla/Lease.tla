@@ -220,7 +220,7 @@ Extend(r, s) ==
     LET lease == [book.of[s] EXCEPT !.until = Max(@, time + Hold), !.asked = Max(@, r.sent)] IN
     /\ Names(r, s)
     /\ Stands(s) \/ (Mutant = "extendsAfterTheEnd" /\ Is(s, "holds"))
-    /\ lease.claimDeadline = None \/ Mutant = "extendsTheUnclaimed"
+    /\ lease.claimBy = None \/ Mutant = "extendsTheUnclaimed"
     /\ book' = Note([book EXCEPT !.of[s] = lease], Passed(book.of[s].until), "revived")
     /\ Tell(r, lease)
     /\ UNCHANGED << now, leader, time, requests >>
