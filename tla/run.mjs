@@ -4,7 +4,7 @@
 //   - Each mutant must violate the invariant that it names. Only this invariant is checked.
 //   - In a small configuration, a second checker must find as many states.
 //   - SessionExpiry must refine SessionView.
-//   - Every action must change the state in some configuration.
+//   - Every action must be taken in some configuration.
 //
 // The program ends with a table. The exit code is 1 if a check failed, and 64 for wrong usage.
 
@@ -36,7 +36,7 @@ function findProblem(job, result) {
 function buildRow(job, result) {
   const wrong = findProblem(job, result);
   return {
-    ...job, taken: result.taken, wrong,
+    ...job, taken: result.taken, stuttered: result.stuttered, wrong,
     checker: job.second ? 'tla-checker' : 'ours',
     states: result.transitions ?? '', distinct: result.states ?? 0, depth: result.depth ?? '',
     seconds: (result.seconds ?? 0).toFixed(1),
@@ -68,12 +68,18 @@ async function runJobs(list, { workers, mutant }) {
   return rows.sort((a, b) => list.findIndex((j) => j.cfg === a.cfg && j.mutant === a.mutant) - list.findIndex((j) => j.cfg === b.cfg && j.mutant === b.mutant));
 }
 
-// findUntakenActions reports actions that never change the state. Mutants and cross-checks do not count.
+// isDeclaredStuttering reports whether an action has the conjunct UNCHANGED vars.
+const isDeclaredStuttering = (a) => (a.type === 'let' ? isDeclaredStuttering(a.a)
+  : a.type === 'and' ? a.parts.some(isDeclaredStuttering) : a.op === 'UNCHANGED' && a.a.name === 'vars');
+
+// findUntakenActions reports actions that are never taken in a regular configuration. A step that does
+// not change the state only counts for an action that declares this, such as a rejection.
 function findUntakenActions(rows) {
   return [...new Set(rows.map((r) => r.module))].flatMap((module) => {
-    const taken = new Set(rows.filter((r) => r.module === module && r.mutant === 'none' && !r.small && !r.against)
-      .flatMap((r) => Object.keys(r.taken ?? {})));
-    const never = actionsOf(loadModule(module, readModule)).filter((a) => !taken.has(a));
+    const parsed = loadModule(module, readModule);
+    const regular = rows.filter((r) => r.module === module && r.mutant === 'none' && !r.small && !r.against);
+    const never = actionsOf(parsed).filter((name) => !regular.some((r) =>
+      r.taken?.[name] || (r.stuttered?.[name] && isDeclaredStuttering(parsed.definitions.get(name).a))));
     return never.length ? [`WRONG: ${module} never takes ${never.join(', ')}`] : [];
   });
 }

@@ -53,6 +53,7 @@ export class Explorer {
     this.parentActions = [];
     this.depths = [];
     this.taken = {}; // for each action, the number of steps that changed the state
+    this.stuttered = {}; // and the number of those that did not
     this.transitions = 0;
   }
 
@@ -62,7 +63,10 @@ export class Explorer {
     let index = -1;
     const out = (state, action) => {
       this.transitions++;
-      if (index >= 0 && state.some((v, i) => v !== this.states[index][i])) this.taken[action] = (this.taken[action] ?? 0) + 1;
+      if (index >= 0) {
+        const counts = state.some((v, i) => v !== this.states[index][i]) ? this.taken : this.stuttered;
+        counts[action] = (counts[action] ?? 0) + 1;
+      }
       const missing = state.indexOf(undefined);
       if (missing >= 0) throw new Error(`${action} says nothing of ${this.variables[missing]}'`);
       const slot = this.visited.findSlot(state, 0);
@@ -88,7 +92,7 @@ export class Explorer {
 
   buildResult(violated, index) {
     return {
-      states: this.states.length, transitions: this.transitions, taken: this.taken,
+      states: this.states.length, transitions: this.transitions, taken: this.taken, stuttered: this.stuttered,
       depth: this.depths.at(-1) ?? 0, violated, trace: violated ? this.formatPathTo(index) : null,
     };
   }
