@@ -25,6 +25,7 @@ func TestVersionNumbersMatchRelease(t *testing.T) {
 	for file, pattern := range map[string]string{
 		"CHANGELOG.md":                        `(?s)\A.*?\n## (\d\S+)`,
 		"README.md":                           `\*\*Version (\S+)`,
+		"client/java/pom.xml":                 `lockstep-client</artifactId>\s+<version>(.+)<`,
 		"client/python/pyproject.toml":        `(?m)^version = "(.+)"`,
 		"client/typescript/package.json":      `"version": "(.+)"`,
 		"client/typescript/package-lock.json": `"lockstep-client",\s+"version": "(.+)"`,

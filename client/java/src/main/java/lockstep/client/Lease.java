@@ -1,0 +1,276 @@
+package lockstep.client;
+
+import com.google.gson.JsonObject;
+import java.lang.ref.WeakReference;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Tracks one lease from its first request to its release. A lost lease is still renewed, because the
+ * application may still be running its critical section. It is thread-safe.
+ */
+final class Lease {
+    /** A loss is reported {@code stopMargin} before the lease can expire. */
+    record Terms(Duration ttl, Duration stopMargin, boolean isRenewed) {}
+
+    private record Loss(String detail, String reason) {}
+
+    private static final Logger LOG = LoggerFactory.getLogger(Lease.class);
+    /** A revocation is only discovered by a renewal, so even a long TTL is renewed this often. */
+    private static final Duration MAX_RENEWAL_INTERVAL = Duration.ofSeconds(5);
+    private static final Duration RELEASE_WAIT = Duration.ofSeconds(5);
+    /** Makes a release happen before the next grant in this JVM, as the Java memory model expects of a lock. */
+    private static final AtomicLong HANDOFF_COUNT = new AtomicLong();
+
+    final String path;
+    final String secret = Wire.randomId();
+    final Route route;
+    /** Completes when the lease needs no more requests. */
+    final CompletableFuture<Void> finished = new CompletableFuture<>();
+    private final LockstepClient client;
+    private final Terms terms;
+    private final Thread acquiringThread = Thread.currentThread();
+    private final CompletableFuture<Loss> firstLoss = new CompletableFuture<>();
+
+    // Guarded by this.
+    private JsonObject grantMessage = new JsonObject();
+    private Countdown validity = Countdown.start(Duration.ZERO);
+    private Countdown nextRenewal = validity;
+    private CompletableFuture<?> renewal = CompletableFuture.completedFuture(null);
+    private Future<?> timer = renewal;
+    private String renewalFailure = "";
+    private WeakReference<Grant> grantReference;
+    private Throwable acquireSite;
+    private boolean isRevoked;
+    private boolean hasEnded;
+    private boolean isReleased;
+
+    Lease(LockstepClient client, String path, Terms terms) {
+        this.client = client;
+        this.path = path;
+        this.terms = terms;
+        this.route = new Route(client, path);
+    }
+
+    static boolean isEndReason(String reason) {
+        return Set.of("lease_ended", "lease_unknown", "not_holder", "revoked").contains(reason);
+    }
+
+    /** The token keeps a lease that a delayed duplicate has created from passing for the original. */
+    synchronized JsonObject credentials() {
+        return Wire.message("secret", secret, "token", Wire.number(grantMessage, "token"));
+    }
+
+    /** Records the response to an Acquire or Extend request. */
+    synchronized void recordGrant(Transport.Response response) {
+        grantMessage = response.body();
+        validity = response.sentAt().withLength(Duration.ofMillis(Wire.number(grantMessage, "validForMs")));
+        Duration waited = Duration.ofMillis(Wire.number(grantMessage, "waitedMs"));
+        nextRenewal = response.sentAt().withLength(waited.plus(renewalInterval()));
+        renewalFailure = "";
+    }
+
+    /** The TTL starts at the grant, which may be long before a waiter learns of it. */
+    synchronized boolean needsRenewalBeforeUse() {
+        return validity.remainingOnBothClocks().compareTo(terms.ttl().multipliedBy(3).dividedBy(4)) < 0;
+    }
+
+    /** Hands the lease to the application and starts renewing it. */
+    synchronized Grant startHolding() {
+        client.checkOpen();
+        if (timeUntilLoss().isZero()) {
+            throw newLostError(new Loss("it expired before it could be used", "not_extended"));
+        }
+        HANDOFF_COUNT.get();
+        var grant = new Grant(this, grantMessage);
+        grantReference = new WeakReference<>(grant);
+        acquireSite = new Throwable("the grant was acquired here");
+        tick();
+        return grant;
+    }
+
+    /** Returns why the lease is not safe to use, or null. */
+    synchronized LockLostException invalidReason() {
+        detectLoss();
+        Loss loss = firstLoss.getNow(isReleased ? new Loss("it was released", "released") : null);
+        return loss == null ? null : newLostError(loss);
+    }
+
+    synchronized Duration remaining() {
+        return invalidReason() == null ? timeUntilLoss() : Duration.ZERO;
+    }
+
+    void addLossListener(Consumer<LockLostException> listener) {
+        firstLoss.thenAcceptAsync(loss -> {
+            try {
+                listener.accept(newLostError(loss));
+            } catch (RuntimeException error) {
+                LOG.error("the loss listener for {} failed", path, error);
+            }
+        }, client.background.workers);
+    }
+
+    synchronized boolean isHeldByCurrentThread() {
+        return !isReleased && acquiringThread == Thread.currentThread();
+    }
+
+    /** Records that the server no longer has the lease. */
+    synchronized void markEnded() {
+        hasEnded = true;
+    }
+
+    /** Releases the lease in the background after a failed acquire, which may have been granted all the same. */
+    void abandon() {
+        startRelease("LeaseService/Release", this::credentials);
+    }
+
+    /** Releases the lease, and returns the loss if there was one. Only the first call has an effect. */
+    Optional<LockLostException> release() {
+        return releaseAndWait("LeaseService/Release", this::credentials);
+    }
+
+    /** Like {@link #release}, but the server keeps the lock until {@code hold} expires, even if this process exits. */
+    Optional<LockLostException> releaseAfter(Countdown hold) {
+        if (hold.isExpired()) {
+            return release();
+        }
+        String adopter = Wire.randomId(); // only an adoption can shorten a lease
+        return releaseAndWait("LeaseService/Extend",
+                () -> Wire.with(credentials(), "adopter", adopter, "ttlMs", Math.max(1, Wire.toMillis(hold.remaining()))));
+    }
+
+    /** Extends a lease that is not renewed automatically, and returns false if it was lost. */
+    boolean extend(Duration ttl) throws InterruptedException {
+        JsonObject request = Wire.with(credentials(), "ttlMs", Wire.toMillis(ttl));
+        try {
+            recordRenewal(route.await("LeaseService/Extend", () -> request, Countdown.start(Duration.ZERO), client.timeout), null);
+        } catch (RejectedException rejected) {
+            if (!isEndReason(rejected.reason())) {
+                throw rejected;
+            }
+            recordRenewal(null, rejected);
+        }
+        return invalidReason() == null;
+    }
+
+    /** Records a loss if the lease is about to expire or the client is closed. */
+    synchronized void detectLoss() {
+        if (grantReference == null || isReleased || firstLoss.isDone()) {
+            return;
+        }
+        if (timeUntilLoss().isZero()) {
+            String cause = renewalFailure.isEmpty() ? "the process was paused or the cluster is unreachable" : renewalFailure;
+            recordLoss(new Loss(terms.isRenewed() ? "it was not renewed in time (" + cause + ")" : "its TTL has expired", "not_extended"));
+        } else if (client.isClosed()) {
+            recordLoss(new Loss("the client is closed", "closed"));
+        }
+    }
+
+    private synchronized void tick() {
+        detectLoss();
+        boolean isRenewable = terms.isRenewed() && !isRevoked && !hasEnded;
+        if (isReleased || firstLoss.isDone() && !isRenewable) {
+            return;
+        }
+        if (isRenewable && renewal.isDone() && nextRenewal.remainingOnBothClocks().isZero()) {
+            nextRenewal = Countdown.start(renewalInterval());
+            var call = route.call("LeaseService/Extend", this::credentials);
+            renewal = call;
+            call.whenComplete(this::recordRenewal);
+        }
+        if (acquireSite != null && terms.isRenewed() && grantReference.refersTo(null)) {
+            Throwable site = acquireSite;
+            acquireSite = null;
+            client.background.workers.execute(() -> LOG.warn("{} stays locked, because its grant was never closed", path, site));
+        }
+        Duration delay = Countdown.min(renewalInterval().dividedBy(4), Duration.ofSeconds(1));
+        timer = client.background.schedule(firstLoss.isDone() ? delay : Countdown.min(delay, timeUntilLoss()), this::tick);
+    }
+
+    private synchronized void recordRenewal(Transport.Response response, Throwable error) {
+        detectLoss(); // a late response must not hide a period in which the lease was invalid
+        if (isReleased) {
+            return;
+        }
+        if (error == null) {
+            recordGrant(response);
+        } else if (error instanceof RejectedException rejected && isEndReason(rejected.reason())) {
+            isRevoked = rejected.reason().equals("revoked");
+            hasEnded = !isRevoked;
+            recordLoss(new Loss(rejected.getMessage(), isRevoked ? "revoked" : "lease_ended"));
+        } else {
+            renewalFailure = error.getMessage();
+        }
+    }
+
+    private void recordLoss(Loss loss) {
+        if (firstLoss.complete(loss) && !loss.reason().equals("closed")) {
+            client.background.workers.execute(() -> LOG.warn("lost the lock {}: {}", path, loss.detail()));
+        }
+    }
+
+    private Optional<LockLostException> releaseAndWait(String method, Supplier<JsonObject> body) {
+        if (!startRelease(method, body)) {
+            return Optional.empty();
+        }
+        if (!client.background.awaitUninterruptibly(finished, RELEASE_WAIT)) {
+            LOG.warn("the release of {} is continuing in the background, and the lock expires if it fails", path);
+        }
+        return Optional.ofNullable(firstLoss.getNow(null)).map(this::newLostError);
+    }
+
+    /** Returns false if the release has already started. */
+    private boolean startRelease(String method, Supplier<JsonObject> body) {
+        boolean needsRequest;
+        synchronized (this) {
+            if (isReleased) {
+                return false;
+            }
+            detectLoss();
+            isReleased = true;
+            timer.cancel(false);
+            renewal.cancel(false);
+            needsRequest = !hasEnded && route.hasSent();
+        }
+        HANDOFF_COUNT.incrementAndGet();
+        if (needsRequest) {
+            // The TTL does not count down while the cluster has no leader, so keep trying for a while longer.
+            Duration limit = Countdown.min(terms.ttl(), Duration.ofMinutes(10)).plus(client.timeout);
+            route.callWithin(limit, method, body).whenComplete((response, error) -> finishRelease(error));
+        } else {
+            finished.complete(null);
+        }
+        return true;
+    }
+
+    private void finishRelease(Throwable error) {
+        synchronized (this) {
+            // A lease that ended before it could expire was force-released during the critical section.
+            if (error instanceof RejectedException rejected && isEndReason(rejected.reason())
+                    && grantReference != null && !validity.remainingOnBothClocks().isZero()) {
+                recordLoss(new Loss(rejected.getMessage(), "lease_ended"));
+            }
+        }
+        finished.complete(null);
+    }
+
+    private Duration renewalInterval() {
+        return Countdown.min(terms.ttl().dividedBy(6), MAX_RENEWAL_INTERVAL);
+    }
+
+    private Duration timeUntilLoss() {
+        return validity.withLength(validity.length().minus(terms.stopMargin())).remainingOnBothClocks();
+    }
+
+    private LockLostException newLostError(Loss loss) {
+        return new LockLostException("lock " + path + " is no longer safe to use, so stop the work: " + loss.detail(), loss.reason());
+    }
+}

@@ -1,0 +1,160 @@
+package lockstep.client;
+
+import com.google.gson.JsonObject;
+import java.time.Duration;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Supplier;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Sends related requests, such as those of one lease, and retries them unchanged. Each request must
+ * be idempotent. A route changes its cluster only when that cluster redirects it, because only the
+ * cluster that executed a request can deduplicate a retry. It is thread-safe.
+ */
+final class Route {
+    private static final Logger LOG = LoggerFactory.getLogger(Route.class);
+    /** How long a call may run past its wait limit. This is enough to replace an unresponsive node. */
+    static final Duration RESPONSE_ALLOWANCE = Duration.ofSeconds(5);
+    private static final long CHECK_INTERVAL_MILLIS = 100;
+    private static final long MAX_BACKOFF_MILLIS = 300;
+
+    private final LockstepClient client;
+    private final String path;
+    private volatile ClusterLink link;
+    private volatile boolean hasSent;
+    private volatile LockstepException lastFailure;
+
+    Route(LockstepClient client, String path) {
+        this.client = client;
+        this.path = path;
+        this.link = client.homeLink;
+    }
+
+    /** If this is false after a call was canceled, no node has received it. */
+    boolean hasSent() {
+        return hasSent;
+    }
+
+    /** Retries a request until it succeeds, is rejected or is canceled. */
+    CompletableFuture<Transport.Response> call(String method, Supplier<JsonObject> body) {
+        var result = new CompletableFuture<Transport.Response>();
+        sendAttempt(result, method, body, 0);
+        return result;
+    }
+
+    /** Like {@link #call}, but gives up after a time. */
+    CompletableFuture<Transport.Response> callWithin(Duration timeout, String method, Supplier<JsonObject> body) {
+        return client.background.failAfter(timeout, call(method, body), this::newOutageError);
+    }
+
+    /** Sends a request once. A failure has no effect on the choice of node. */
+    CompletableFuture<Transport.Response> longPoll(String method, JsonObject body, Duration limit) {
+        return link.selectNode().thenCompose(address -> client.transport.longPoll(address, method, body, limit));
+    }
+
+    /**
+     * Makes a call on behalf of an application thread. It fails shortly after {@code wait} expires, or
+     * after {@code outageLimit} without a response.
+     */
+    Transport.Response await(String method, Supplier<JsonObject> body, Countdown wait, Duration outageLimit) throws InterruptedException {
+        Countdown deadline = Countdown.start(wait.remaining().plus(RESPONSE_ALLOWANCE));
+        Countdown[] outage = {Countdown.start(outageLimit)};
+        Runnable checkLimits = () -> {
+            client.checkOpen();
+            LockstepException failure = lastFailure;
+            boolean isMoving = failure != null && failure.reason().equals("moving");
+            if (isMoving) { // time spent on a range move counts as waiting
+                outage[0] = Countdown.start(outageLimit);
+            }
+            if (isMoving && !wait.length().isZero() && wait.isExpired()) {
+                throw new NotAcquiredException(failure.getMessage(), "moving");
+            }
+            if (deadline.isExpired() || outage[0].isExpired()) {
+                throw newOutageError();
+            }
+        };
+        client.checkOpen();
+        return await(call(method, body), checkLimits);
+    }
+
+    /** Waits for a future, and cancels it if the thread is interrupted or {@code check} throws. */
+    <T> T await(CompletableFuture<T> future, Runnable check) throws InterruptedException {
+        try {
+            while (true) {
+                try {
+                    return future.get(CHECK_INTERVAL_MILLIS, TimeUnit.MILLISECONDS);
+                } catch (TimeoutException stillPending) {
+                    check.run();
+                } catch (ExecutionException failed) {
+                    if (failed.getCause() instanceof LockstepException error) {
+                        error.fillInStackTrace(); // the background thread's stack is of no use to the application
+                        throw error;
+                    }
+                    throw new IllegalStateException("unexpected failure in the Lockstep client", failed.getCause());
+                }
+            }
+        } finally {
+            future.cancel(false);
+        }
+    }
+
+    UnavailableException newOutageError() {
+        LockstepException failure = lastFailure;
+        String cause = failure == null ? "request timed out" : failure.getMessage();
+        String message = path + ": the cluster is unavailable; check the endpoints and run `lockstep status`: " + cause;
+        return new UnavailableException(message, failure == null ? "" : failure.reason());
+    }
+
+    private void sendAttempt(CompletableFuture<Transport.Response> result, String method, Supplier<JsonObject> body, int failureCount) {
+        if (result.isDone()) {
+            return;
+        }
+        ClusterLink target = link;
+        target.selectNode().thenCompose(address -> {
+            hasSent = true; // before the check, so that a concurrent cancellation sees it
+            return result.isDone() ? result : postAndReport(target, address, method, body.get());
+        }).whenComplete((response, error) -> {
+            if (result.isDone()) {
+                return;
+            }
+            if (error == null) {
+                lastFailure = null;
+                result.complete(response);
+            } else if (error.getCause() instanceof UnavailableException failure) {
+                lastFailure = failure;
+                followRedirect(failure);
+                client.background.schedule(backoff(failureCount), () -> sendAttempt(result, method, body, failureCount + 1));
+            } else {
+                result.completeExceptionally(error.getCause());
+            }
+        });
+    }
+
+    private CompletableFuture<Transport.Response> postAndReport(ClusterLink target, String address, String method, JsonObject body) {
+        return client.transport.post(address, method, body).whenComplete((response, error) -> {
+            boolean isNodeFailure = error instanceof ConfigException
+                    || error instanceof UnavailableException failure && !Set.of("busy", "moved", "moving").contains(failure.reason());
+            if (isNodeFailure) {
+                target.reportFailure(address);
+            }
+        });
+    }
+
+    private void followRedirect(UnavailableException failure) {
+        if (failure instanceof MovedException moved && moved.addresses.stream().allMatch(ClientConfig::isAddress)) {
+            link = client.linkTo(moved.addresses);
+            client.background.workers.execute(() -> LOG.debug("{} has moved to {}", path, moved.addresses));
+        }
+    }
+
+    private static Duration backoff(int failureCount) {
+        long limit = Math.min(10L * failureCount * failureCount, MAX_BACKOFF_MILLIS);
+        return Duration.ofMillis(ThreadLocalRandom.current().nextLong(limit / 2, limit + 1));
+    }
+}

@@ -1,0 +1,8 @@
+package lockstep.client;
+
+/** The cluster did not respond in time. A later call may succeed. */
+public class UnavailableException extends LockstepException {
+    UnavailableException(String message, String reason) {
+        super(message, reason);
+    }
+}
