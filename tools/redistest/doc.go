@@ -10,4 +10,7 @@
 //
 // A second test uses Lockstep's Sentinel discovery instead of a load balancer, with TLS and password
 // authentication.
+//
+// The Java tests check how ShedLock and Spring's RedisLockRegistry behave, including the unsafe cases
+// that the migration guide warns about. They need Maven.
 package redistest

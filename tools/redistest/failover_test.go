@@ -56,7 +56,7 @@ func runFaultMatrix(t *testing.T, services []lockService, faults []serverFault) 
 func runWithFault(t *testing.T, s lockService, f serverFault) (results []libraryResult) {
 	c := s.start(t)
 	b := startBalancer(t, c.writableAddresses)
-	w := startWorkers(t, librariesForAddress(b.address))
+	w := startWorkers(t, append(librariesForAddress(b.address), javaLibraries(t, b.address)...))
 	w.awaitProgress(t, "before the fault")
 
 	leader := c.leaderIndex()

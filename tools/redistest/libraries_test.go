@@ -88,21 +88,15 @@ func startRedsync(t *testing.T, address string) lockFactory {
 // connection. It responds to "take KEY MILLISECONDS" and "free" with "yes", "no" or an error.
 func subprocessLibrary(interpreter string, args ...string) func(*testing.T) lockFactory {
 	return func(t *testing.T) lockFactory {
-		command := harness.Command{Path: mustFindBinary(t, interpreter), Args: args}
-		port := harness.StartProcess(t, command).WaitLineWithPrefix(t, "port ")
+		port := startDriver(t, interpreter, args...)
 		return func(key string, ttl time.Duration) libraryLock {
-			conn, err := net.Dial("tcp", "127.0.0.1:"+port)
-			require.NoError(t, err)
-			t.Cleanup(func() { conn.Close() })
-			responses := bufio.NewReader(conn)
+			conn := dialDriver(t, port)
 			send := func(words ...any) (bool, error) {
-				fmt.Fprintln(conn, words...) // if this fails, so does the read
-				response, err := responses.ReadString('\n')
-				response = strings.TrimSpace(response)
-				if err == nil && response != "yes" && response != "no" {
-					err = errors.New(response)
+				response := conn.send(words...)
+				if response != "yes" && response != "no" {
+					return false, errors.New(response)
 				}
-				return response == "yes", err
+				return response == "yes", nil
 			}
 			return libraryLock{
 				tryAcquire: func() (bool, error) { return send("take", key, ttl.Milliseconds()) },
@@ -110,6 +104,36 @@ func subprocessLibrary(interpreter string, args ...string) func(*testing.T) lock
 			}
 		}
 	}
+}
+
+func startDriver(t *testing.T, interpreter string, args ...string) (port string) {
+	t.Helper()
+	command := harness.Command{Path: mustFindBinary(t, interpreter), Args: args}
+	return harness.StartProcess(t, command).WaitLineWithPrefix(t, "port ")
+}
+
+// driverConn controls one lock in a subprocess.
+type driverConn struct {
+	conn      net.Conn
+	responses *bufio.Reader
+}
+
+func dialDriver(t *testing.T, port string) driverConn {
+	t.Helper()
+	conn, err := net.Dial("tcp", "127.0.0.1:"+port)
+	require.NoError(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return driverConn{conn: conn, responses: bufio.NewReader(conn)}
+}
+
+// send returns "yes", "no" or an error message.
+func (c driverConn) send(words ...any) string {
+	fmt.Fprintln(c.conn, words...) // if this fails, so does the read
+	response, err := c.responses.ReadString('\n')
+	if err != nil {
+		return err.Error()
+	}
+	return strings.TrimSpace(response)
 }
 
 func mustFindBinary(t *testing.T, name string) string {
