@@ -13,12 +13,12 @@ import java.nio.charset.StandardCharsets;
 import java.security.cert.CertificateException;
 import java.time.Duration;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** Sends single requests to nodes, over HTTP/2 where possible. It is thread-safe and never waits for the network. */
 final class Transport {
@@ -36,7 +36,8 @@ final class Transport {
     private Countdown nextReload = Countdown.start(RELOAD_INTERVAL);
     /** Long polls have their own connections, so that they cannot use up a proxy's streams and block renewals. */
     private final Map<Boolean, HttpClient> clientsByIsLongPoll = new HashMap<>();
-    private final Set<String> connectedAddresses = new HashSet<>();
+    /** The addresses that have responded to the current clients. It is replaced together with them. */
+    private Set<String> connectedAddresses = ConcurrentHashMap.newKeySet();
 
     Transport(ClientConfig config, Background background) {
         this.password = config.password();
@@ -46,15 +47,13 @@ final class Transport {
 
     /** Sends a request. The future fails with a {@link LockstepException}. */
     CompletableFuture<Response> post(String address, String method, JsonObject body) {
-        HttpClient http = httpClient(/* isLongPoll= */ false);
-        return send(http, address, newRequest(address, method, body), Wire.text(body, "path"), REQUEST_TIMEOUT);
+        return send(/* isLongPoll= */ false, address, newRequest(address, method, body), Wire.text(body, "path"), REQUEST_TIMEOUT);
     }
 
     /** Sends a request that the node abandons after {@code limit}, even if this process is paused. */
     CompletableFuture<Response> longPoll(String address, String method, JsonObject body, Duration limit) {
-        HttpClient http = httpClient(/* isLongPoll= */ true);
         HttpRequest.Builder request = newRequest(address, method, body).header("Connect-Timeout-Ms", "" + (limit.toMillis() + 1));
-        return send(http, address, request, Wire.text(body, "path"), limit.plus(LONG_POLL_ALLOWANCE));
+        return send(/* isLongPoll= */ true, address, request, Wire.text(body, "path"), limit.plus(LONG_POLL_ALLOWANCE));
     }
 
     /** Closes the connections. Before Java 21 this is left to the garbage collector. */
@@ -76,13 +75,20 @@ final class Transport {
         return password.isEmpty() ? request : request.header("Authorization", "Bearer " + password);
     }
 
-    private CompletableFuture<Response> send(HttpClient http, String address, HttpRequest.Builder request, String path, Duration timeout) {
+    private CompletableFuture<Response> send(
+            boolean isLongPoll, String address, HttpRequest.Builder request, String path, Duration timeout) {
+        HttpClient http; // if a callback referred to this, its own connections would keep it from being collected
+        Set<String> connected;
+        synchronized (this) {
+            http = httpClient(isLongPoll);
+            connected = connectedAddresses;
+        }
         var result = new CompletableFuture<Response>();
         Countdown sentAt = Countdown.start(Duration.ZERO);
         // The future from sendAsync completes on the common pool, which the application may have
         // exhausted. The body handler runs on our own threads, so it delivers the response.
         BodyHandler<Boolean> handler = head -> BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8), text -> {
-            recordConnection(http, address);
+            connected.add(address);
             try {
                 return result.complete(new Response(parseResponse(head, text, path), sentAt));
             } catch (LockstepException error) {
@@ -97,7 +103,7 @@ final class Transport {
         });
         // The JDK's request timeout does not cover the response body.
         return background.failAfter(timeout, result, () -> {
-            dropDeadConnection(http, address);
+            dropDeadConnection(connected, address);
             background.workers.execute(() -> exchange.cancel(true));
             return new UnavailableException("request timed out", "");
         });
@@ -144,7 +150,7 @@ final class Transport {
         return new UnavailableException(failure.toString(), "");
     }
 
-    private synchronized HttpClient httpClient(boolean isLongPoll) {
+    private HttpClient httpClient(boolean isLongPoll) {
         if (nextReload.isExpired()) {
             nextReload = Countdown.start(RELOAD_INTERVAL);
             if (certificates.reloadIfChanged()) {
@@ -156,15 +162,9 @@ final class Transport {
                 .proxy(HttpClient.Builder.NO_PROXY).connectTimeout(REQUEST_TIMEOUT).build());
     }
 
-    private synchronized void recordConnection(HttpClient http, String address) {
-        if (clientsByIsLongPoll.containsValue(http)) {
-            connectedAddresses.add(address);
-        }
-    }
-
     /** The JDK keeps using an HTTP/2 connection that has stopped responding, and offers no way to close just one. */
-    private synchronized void dropDeadConnection(HttpClient http, String address) {
-        if (clientsByIsLongPoll.containsValue(http) && connectedAddresses.contains(address)) {
+    private synchronized void dropDeadConnection(Set<String> connected, String address) {
+        if (connected == connectedAddresses && connected.contains(address)) {
             dropConnections();
         }
     }
@@ -172,6 +172,6 @@ final class Transport {
     /** Requests that are in flight finish on their old connections. */
     private void dropConnections() {
         clientsByIsLongPoll.clear();
-        connectedAddresses.clear();
+        connectedAddresses = ConcurrentHashMap.newKeySet();
     }
 }
