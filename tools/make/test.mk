@@ -24,7 +24,8 @@ E2E_PACKAGES = $(call nonempty,e2e packages,$(shell $(GO) list ./e2e/... | grep 
 PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
 
 .PHONY: unit-short unit-tools smoke selected unit properties hunt-properties race race-all cover fuzz alerts
-.PHONY: e2e e2e-short e2e-ci conformance conformance-ci mutants-clients languages redis-clients redis-failover kubernetes browser screenshots
+.PHONY: e2e e2e-short e2e-ci conformance conformance-ci mutants-clients languages
+.PHONY: java-ci java-test redis-clients redis-failover kubernetes browser screenshots
 
 unit-short: ## the product's quick unit tests, and one simulated run
 	@$(GO_TEST) -short -timeout 10m $(PRODUCT_PACKAGES) | $(REPORT)
@@ -101,6 +102,11 @@ conformance-ci: service ## the quick client scenarios, and 75 random programs pe
 mutants-clients: service ## check that the conformance suite catches known client bugs
 	@$(GO) test -vet=off -c -o $(BIN)/conformance.test ./e2e/conformance
 	@$(SCRIPTS)/mutants-clients.sh '$(RUN)'
+
+java-ci: JAVA_TESTS := -DexcludedGroups=slow ## the Java client's quick tests; needs Maven
+java-test: ## all tests of the Java client and its adapters
+java-ci java-test: service
+	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' mvn -B --no-transfer-progress -f client/java test $(JAVA_TESTS)
 
 languages: service ## run every example in docs/clients/other-languages.md; needs cargo and dotnet
 	@LOCKSTEP_E2E_ALL_LANGUAGES=1 $(E2E) -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)
