@@ -51,6 +51,7 @@ nav:
       - guides/migrate-from-redis.md
   - Clients:
       - clients/go.md
+      - clients/java.md
       - clients/python.md
       - clients/typescript.md
       - clients/http.md

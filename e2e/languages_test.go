@@ -37,14 +37,8 @@ var docLanguages = map[string]struct {
 	},
 	"TypeScript": {sourceFile: "pay.ts", checkCommand: "command -v npm", buildCommand: "sh typescript.sh", runCommand: "node pay.mjs"},
 	"curl":       {sourceFile: "pay.sh", checkCommand: "command -v curl && command -v jq && command -v psql", runCommand: "sh pay.sh"},
-	"Java": {
-		sourceFile: "Pay.java", checkCommand: "command -v javac && ls /usr/share/java/gson.jar /usr/share/java/postgresql.jar",
-		buildCommand: "javac -J-XX:TieredStopAtLevel=1 -cp /usr/share/java/gson.jar Pay.java",
-		runCommand: `DATABASE="jdbc:postgresql://$PGHOST:$PGPORT/postgres?user=postgres" ` +
-			"java -XX:TieredStopAtLevel=1 -cp .:/usr/share/java/gson.jar:/usr/share/java/postgresql.jar Pay",
-	},
-	"Ruby": {sourceFile: "pay.rb", checkCommand: "ruby -r pg -e ''", runCommand: "ruby pay.rb"},
-	"PHP":  {sourceFile: "pay.php", checkCommand: "php --ri pdo_pgsql", runCommand: "php pay.php"},
+	"Ruby":       {sourceFile: "pay.rb", checkCommand: "ruby -r pg -e ''", runCommand: "ruby pay.rb"},
+	"PHP":        {sourceFile: "pay.php", checkCommand: "php --ri pdo_pgsql", runCommand: "php pay.php"},
 	"Rust": {
 		sourceFile: "pay.rs", checkCommand: "command -v cargo", isSlow: true, buildCommand: "cargo build --target-dir target",
 		runCommand: `DATABASE="postgres://postgres@$PGHOST:$PGPORT" target/debug/pay`,

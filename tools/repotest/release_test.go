@@ -29,6 +29,7 @@ func TestVersionNumbersMatchRelease(t *testing.T) {
 		"client/python/pyproject.toml":        `(?m)^version = "(.+)"`,
 		"client/typescript/package.json":      `"version": "(.+)"`,
 		"client/typescript/package-lock.json": `"lockstep-client",\s+"version": "(.+)"`,
+		"docs/clients/java.md":                `lockstep-client</artifactId>\s+<version>(.+)<`,
 		"packaging/helm/lockstep/Chart.yaml":  `(?m)^(?:version|appVersion): "?([^"\s]+)`,
 	} {
 		for _, m := range find(file, pattern) {
