@@ -1,6 +1,6 @@
 ##@ Benchmarks (COUNT=3 repetitions)
 
-.PHONY: bench bench-outage bench-http bench-federation bench-peers bench-go sim-bench
+.PHONY: bench bench-outage bench-http bench-federation bench-peers bench-java bench-go sim-bench
 
 bench-outage bench-http bench-federation: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
 
@@ -21,6 +21,12 @@ bench-federation: service ## scaling to 2 and 4 clusters, and the pause during a
 bench-peers: release ## compare with etcd and Redis; needs redis-server (PEERS_ARGS=--help)
 	cd tools/comparebench && $(GO) build -o $(abspath $(BIN))/peers .
 	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
+
+JAVA_BENCH := tools/javabench/bench/target
+bench-java: service ## compare the Java client with Curator on ZooKeeper; needs Maven (ROUNDS=5, ROUND_SECONDS=3)
+	mvn -B -q -f tools/javabench compile
+	java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$(JAVA_BENCH)/classes:$$(cat $(JAVA_BENCH)/classpath)" \
+	  lockstep.bench.Main $(BIN)/lockstepd $(or $(ROUNDS),5) $(or $(ROUND_SECONDS),3)
 
 bench-go: ## Go microbenchmarks (RUN=regexp)
 	$(GO) test -run '^$$' -bench '$(or $(RUN),.)' -benchmem -timeout 30m ./engine/... ./transport/... ./nodes/... ./client/...
