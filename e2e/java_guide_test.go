@@ -40,7 +40,8 @@ func TestJavaGuide(t *testing.T) {
 	isBuilt := t.Run("examples", func(t *testing.T) {
 		data, _ := startDevCluster(t)
 		path := filepath.Dir(harness.BinaryPath(t, "lockstep")) + ":" + os.Getenv("PATH")
-		mustRunIn(t, dir, "env", "LOCKSTEP_DATA="+data, "PATH="+path, "JAVA_TOOL_OPTIONS="+quickJITFlag, mvn, "-B", "-q", "package")
+		mustRunIn(t, dir, "env", "LOCKSTEP_DATA="+data, "PATH="+path, "JAVA_TOOL_OPTIONS="+quickJITFlag,
+			mvn, "-B", "-q", "package", "-DfailIfNoTests=false") // the client is copied without tests
 		require.FileExists(t, filepath.Join(dir, "app/target/surefire-reports/example.LostLockTest.txt"))
 
 		output := mustRunIn(t, dir, "env", "LOCKSTEP_DATA="+data, java, quickJITFlag, "-cp", extractClientClassPath(t, jar), "First.java")

@@ -10,6 +10,7 @@
   <description>Distributed locks with fencing tokens, with adapters for Spring Integration and ShedLock</description>
 
   <properties>
+    <failIfNoTests>true</failIfNoTests>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
@@ -94,7 +95,6 @@
         <configuration>
           <!-- On two cores, the JDK would otherwise bypass the common pool that a test exhausts. -->
           <argLine>-XX:TieredStopAtLevel=1 -Djava.util.concurrent.ForkJoinPool.common.parallelism=2</argLine>
-          <failIfNoTests>true</failIfNoTests>
         </configuration>
       </plugin>
       <plugin>
