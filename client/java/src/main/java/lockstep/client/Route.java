@@ -4,6 +4,7 @@ import com.google.gson.JsonObject;
 import java.time.Duration;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
@@ -26,6 +27,7 @@ final class Route {
 
     private final LockstepClient client;
     private final String path;
+    private final Set<ClusterLink> formerLinks = ConcurrentHashMap.newKeySet();
     private volatile ClusterLink link;
     private volatile boolean hasSent;
     private volatile LockstepException lastFailure;
@@ -127,8 +129,7 @@ final class Route {
                 lastFailure = null;
                 result.complete(response);
             } else if (error.getCause() instanceof UnavailableException failure) {
-                lastFailure = failure;
-                followRedirect(failure);
+                lastFailure = followRedirect(failure);
                 client.background.schedule(backoff(failureCount), () -> sendAttempt(result, method, body, failureCount + 1));
             } else {
                 result.completeExceptionally(error.getCause());
@@ -146,11 +147,17 @@ final class Route {
         });
     }
 
-    private void followRedirect(UnavailableException failure) {
+    /** Returns the failure to report. Two clusters redirect to each other until a move between them has finished. */
+    private UnavailableException followRedirect(UnavailableException failure) {
         if (failure instanceof MovedException moved && moved.addresses.stream().allMatch(ClientConfig::isAddress)) {
+            formerLinks.add(link);
             link = client.linkTo(moved.addresses);
             client.background.workers.execute(() -> LOG.debug("{} has moved to {}", path, moved.addresses));
+            if (formerLinks.contains(link)) {
+                return new UnavailableException(path + ": the path is moving to another cluster: try again in a moment", "moving");
+            }
         }
+        return failure;
     }
 
     private static Duration backoff(int failureCount) {
