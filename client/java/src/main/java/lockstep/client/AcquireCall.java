@@ -13,7 +13,7 @@ final class AcquireCall {
     /** The server drops a waiter after 10 seconds without a request. This leaves time to fail over. */
     private static final Duration LONG_POLL_LIMIT = Duration.ofMillis(3500);
     private static final Duration MIN_POLL_INTERVAL = Duration.ofMillis(250);
-    private static final Duration WARN_AFTER = Duration.ofSeconds(30);
+    private static final Duration WARN_AFTER = Duration.ofSeconds(10);
 
     private final LockstepClient client;
     private final String path;
@@ -94,7 +94,9 @@ final class AcquireCall {
             if (!rejected.reason().equals("moving")) {
                 lease.markEnded(); // every copy of the request gets this rejection, so there is nothing to release
             }
-            throw rejected.reason().equals("timed_out") ? newTimeoutError() : rejected;
+            // If a short wait expires before the request is sent, the server treats the request as a single try.
+            boolean isTimeout = rejected.reason().equals("timed_out") || rejected.reason().equals("held") && !wait.length().isZero();
+            throw isTimeout ? newTimeoutError() : rejected;
         }
     }
 
@@ -121,7 +123,16 @@ final class AcquireCall {
     private void warnIfSlow() {
         if (nextWarning.isExpired() && !request.has("value")) { // election candidates are expected to wait
             nextWarning = nextWarning.withLength(nextWarning.length().multipliedBy(2));
-            LOG.warn("still waiting for {}: run `lockstep locks {}` to see its holder. Deadlocks are not detected", path, path);
+            String format = "still waiting for {}{}: run `lockstep locks {}` for details. Deadlocks are not detected";
+            JsonObject query = Wire.message("path", path, "limit", 1, "describe", true);
+            new Route(client, path).callWithin(Route.RESPONSE_ALLOWANCE, "LockService/Explain", () -> query)
+                    .thenApply(AcquireCall::describeHolder).exceptionally(error -> "")
+                    .thenAcceptAsync(holder -> LOG.warn(format, path, holder, path), client.background.workers);
         }
+    }
+
+    private static String describeHolder(Transport.Response response) {
+        return Wire.children(Wire.child(Wire.child(response.body(), "explanation"), "description"), "holders").stream()
+                .findFirst().map(holder -> " (holder: " + Wire.text(holder, "summary") + ")").orElse("");
     }
 }
