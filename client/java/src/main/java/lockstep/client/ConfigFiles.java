@@ -11,6 +11,7 @@ import java.util.Optional;
 import java.util.TreeMap;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
+import org.yaml.snakeyaml.DumperOptions.ScalarStyle;
 import org.yaml.snakeyaml.Yaml;
 import org.yaml.snakeyaml.error.MarkedYAMLException;
 import org.yaml.snakeyaml.error.YAMLException;
@@ -33,7 +34,12 @@ final class ConfigFiles {
         }
 
         Entry newChild(Node position, Node value) {
-            return new Entry(file, position.getStartMark().getLine() + 1, value);
+            var child = new Entry(file, position.getStartMark().getLine() + 1, value);
+            boolean isBlock = value instanceof ScalarNode scalar && BLOCK_STYLES.contains(scalar.getScalarStyle());
+            if (isBlock || value.getAnchor() != null || !value.getTag().startsWith(Tag.PREFIX)) {
+                throw child.newError("YAML anchors, tags and block scalars are not supported: write a plain or quoted value");
+            }
+            return child;
         }
 
         String scalar() {
@@ -64,6 +70,7 @@ final class ConfigFiles {
     }
 
     private static final Path SYSTEM_FILE = Path.of("/etc/lockstep/client.yaml");
+    private static final List<ScalarStyle> BLOCK_STYLES = List.of(ScalarStyle.LITERAL, ScalarStyle.FOLDED);
 
     private final List<String> loadedFiles = new ArrayList<>();
     private final Map<String, Cluster> clusters = new TreeMap<>();
@@ -118,7 +125,8 @@ final class ConfigFiles {
     private void loadFile(Path file) {
         Node root;
         try {
-            root = new Yaml().compose(new StringReader(ClientConfig.readFile(file)));
+            // YAML allows tabs between tokens, but SnakeYAML does not.
+            root = new Yaml().compose(new StringReader(ClientConfig.readFile(file).replaceAll("(?<=\\S) *\t[ \t]*", " ")));
         } catch (MarkedYAMLException invalid) {
             throw new Entry(file, invalid.getProblemMark().getLine() + 1, null).newError("invalid YAML: " + invalid.getProblem());
         } catch (YAMLException invalid) {

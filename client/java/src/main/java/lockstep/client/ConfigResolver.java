@@ -144,7 +144,7 @@ final class ConfigResolver {
         if (Pattern.compile("[A-Za-z0-9+/]{64}").matcher(value).find() && !value.contains(".") && !Files.exists(workDir.resolve(value))) {
             throw new ConfigException("invalid certificate or key: expected a path or PEM text starting with -----BEGIN");
         }
-        return workDir.resolve(value).toAbsolutePath().toString();
+        return workDir.resolve(value).toAbsolutePath().normalize().toString();
     }
 
     private String option(Option option) {
