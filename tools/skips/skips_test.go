@@ -104,3 +104,13 @@ func TestSkipsNeedReasons(t *testing.T) {
 	_, err := parseSkips("lockstep/engine TestApply\n")
 	require.ErrorContains(t, err, "needs a package, a test and a reason")
 }
+
+func TestStrictRunAllowsUnsupportedFeatures(t *testing.T) {
+	skipped := map[testID]string{
+		{"p", "TestNesting/java"}: "a_test.go:1: unsupported feature: nesting",
+		{"p", "TestLock/java"}:    "a_test.go:2: needs mvn",
+	}
+	problems := allowedSkips{}.findMismatches(skipped, nil, true /* strict */)
+	require.Len(t, problems, 1)
+	require.Contains(t, problems[0], "needs mvn")
+}
