@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/e2e/conformance"
 	"lockstep/e2e/harness"
 	"lockstep/internal/clientconfig"
 )
@@ -130,6 +131,19 @@ func (i configLookupInput) lookUpWithGoClient(t *testing.T) configLookupResult {
 	}
 }
 
+// lookUpWithJavaClient returns one line of JSON for each input.
+func lookUpWithJavaClient(t *testing.T, inputs []configLookupInput) (lines []string) {
+	t.Helper()
+	c, file := conformance.Java.StartDriver(t).WithoutClient(t), t.TempDir()+"/case.json"
+	for _, input := range inputs {
+		encoded, err := json.Marshal(input)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(file, encoded, 0o600))
+		lines = append(lines, c.MustCall("config %s", file))
+	}
+	return lines
+}
+
 func testClientConfigMatchesGo(t *testing.T, all []installedClient) {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
@@ -160,6 +174,7 @@ func testClientConfigMatchesGo(t *testing.T, all []installedClient) {
 		require.Zero(t, p.Wait(t), p.Output())
 		lines[l.language] = p.Lines()
 	}
+	t.Run("java", func(t *testing.T) { lines["java"] = lookUpWithJavaClient(t, settings) })
 	usable := 0
 	for i, s := range settings {
 		want := s.lookUpWithGoClient(t)
@@ -174,5 +189,5 @@ func testClientConfigMatchesGo(t *testing.T, all []installedClient) {
 			usable++
 		}
 	}
-	require.Greater(t, usable, len(all)*len(settings)/3)
+	require.Greater(t, usable, len(lines)*len(settings)/3)
 }

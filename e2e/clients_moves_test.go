@@ -8,6 +8,7 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -96,7 +97,10 @@ func TestClientsLoseNoIncrementsDuringRangeMoves(t *testing.T) {
 	defer counters.Wait()
 	defer stop()
 	paths := []string{"/counters/1", "/counters/2"}
-	for _, l := range conformance.Languages {
+	languages := slices.DeleteFunc(slices.Clone(conformance.Languages), func(l *conformance.Language) bool {
+		return !l.Has(conformance.FeatureValueWrites)
+	})
+	for _, l := range languages {
 		c := l.StartDriver(t, "LOCKSTEP_DATA="+f["a"].DataDir).OpenClient(t, "")
 		for _, path := range paths {
 			counters.Go(func() {
@@ -107,7 +111,7 @@ func TestClientsLoseNoIncrementsDuringRangeMoves(t *testing.T) {
 			})
 		}
 	}
-	writers := strconv.Itoa(len(conformance.Languages) * len(paths))
+	writers := strconv.Itoa(len(languages) * len(paths))
 	awaitWrites := func() {
 		last := db.queryValue(t, "SELECT coalesce(max(id), 0) FROM writes")
 		harness.Eventually(t, "a write of each counter", func() bool {

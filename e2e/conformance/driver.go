@@ -121,9 +121,15 @@ type Client struct {
 // never expire during a test.
 func (d *Driver) OpenClient(t *testing.T, options string) Client {
 	t.Helper()
-	open := Client{Driver: d, t: t}.StartCall("open ttl=600 %s", options)
+	open := d.WithoutClient(t).StartCall("open ttl=600 %s", options)
 	open.Expect("ok")
 	return Client{Driver: d, t: t, id: open.id}
+}
+
+// WithoutClient returns a Client for the operations that need no client object.
+func (d *Driver) WithoutClient(t *testing.T) Client {
+	t.Helper()
+	return Client{Driver: d, t: t}
 }
 
 // WithTest returns the same client, reporting failures to another test.

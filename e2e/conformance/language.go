@@ -17,8 +17,11 @@ import (
 // Language describes how to build and run the driver of one client library.
 type Language struct {
 	Name string
-	// requiredBinary is a required binary. The language is skipped if it is not installed.
-	requiredBinary string
+	// The language is skipped unless all requiredBinaries are installed.
+	requiredBinaries []string
+	missingFeatures  []Feature
+	// startsSlowly is set if a new driver needs seconds of CPU time for its first request.
+	startsSlowly bool
 	// buildCommand and runCommand are shell commands. They run in the build directory, with the checkout in $root.
 	buildCommand, runCommand string
 
@@ -30,18 +33,18 @@ type Language struct {
 // Languages lists the clients under test.
 var Languages = []*Language{
 	{
-		Name: "go", requiredBinary: "go",
+		Name: "go", requiredBinaries: []string{"go"},
 		buildCommand: `go build -C "$root" -ldflags=-s -o "$PWD/driver" ./e2e/conformance/godriver`,
 		runCommand:   `./driver`,
 	},
 	{
-		Name: "python", requiredBinary: "python3",
+		Name: "python", requiredBinaries: []string{"python3"},
 		buildCommand: `cp -R "$root"/client/python/{lockstep,tests/driver.py} .
 			"${LOCKSTEP_E2E_PYTHON:-python3}" -m compileall -q lockstep`,
 		runCommand: `"${LOCKSTEP_E2E_PYTHON:-python3}" driver.py`,
 	},
 	{
-		Name: "typescript", requiredBinary: "npm",
+		Name: "typescript", requiredBinaries: []string{"npm"},
 		buildCommand: `test -d "$root"/client/typescript/node_modules || make -C "$root" client/typescript/node_modules/.package-lock.json
 			cp -R "$root"/client/typescript/{src,*.json,build.mjs,test/driver.ts} .
 			ln -s "$root"/client/typescript/node_modules .
@@ -49,11 +52,32 @@ var Languages = []*Language{
 			node_modules/.bin/esbuild driver.ts --outfile=driver.mjs`,
 		runCommand: `"${LOCKSTEP_E2E_NODE:-node}" --expose-gc driver.mjs`,
 	},
+	Java,
+}
+
+// Java is the Java client, which is built on leases instead of sessions.
+var Java = &Language{
+	Name: "java", requiredBinaries: []string{"javac", "mvn"}, startsSlowly: true,
+	missingFeatures: []Feature{
+		FeatureAdoption, FeatureBareGrants, FeatureCallOrder, FeatureCircuitBreaker, FeatureCombinedLimits, FeatureHoldLimits,
+		FeatureLimiterQueue, FeatureNesting, FeaturePartialRevocation, FeaturePings, FeatureRevocationReasons, FeatureRoutingTable,
+		FeatureSessions, FeatureValueWrites, FeatureWatches,
+	},
+	// javac compiles only the classes that the driver uses, which leaves out the adapters and their frameworks.
+	buildCommand: `cp "$root"/client/java/pom.xml .
+		MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn --batch-mode --quiet dependency:copy-dependencies \
+			-DoutputDirectory=lib -DincludeArtifactIds=gson,snakeyaml,slf4j-api,slf4j-simple
+		javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -encoding UTF-8 -d classes -classpath 'lib/*' \
+			-sourcepath "$root"/client/java/src/main/java "$root"/client/java/src/test/java/lockstep/client/ConformanceDriver.java`,
+	runCommand: `env LC_ALL=C.UTF-8 java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Xshare:auto -Xss512k \
+		-classpath 'classes:lib/*' lockstep.client.ConformanceDriver`,
 }
 
 func (l *Language) buildDriver(t *testing.T) string {
 	t.Helper()
-	testenv.FindBinaryOrSkip(t, l.requiredBinary)
+	for _, binary := range l.requiredBinaries {
+		testenv.FindBinaryOrSkip(t, binary)
+	}
 	l.buildOnce.Do(func() { l.buildDir, l.buildErr = runBuildScript(l.buildCommand) })
 	require.NoError(t, l.buildErr, "building the %s driver", l.Name)
 	return l.buildDir

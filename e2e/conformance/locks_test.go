@@ -63,11 +63,11 @@ func TestMultiLockIsAtomic(t *testing.T) {
 func TestInvalidRequestsAreRejected(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		for _, request := range []string{
-			"/a//b", "/a wait=-1", "/a hold=0", "/a permits=4 total_permits=3",
-			"/a shared permits=1 total_permits=3",
-		} {
+		for _, request := range []string{"/a//b", "/a wait=-1", "/a permits=4 total_permits=3", "/a shared permits=1 total_permits=3"} {
 			c.StartCall("lock %s", request).Expect("error Rejected")
+		}
+		if s.has(FeatureHoldLimits) {
+			c.StartCall("lock /a hold=0").Expect("error Rejected")
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestGarbageCollectedGrantStaysHeld(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
 		c.MustCall("drop /a")
-		site := regexp.MustCompile(`/a\b.*driver[/\w]*\.\w+:\d+|driver[/\w]*\.\w+:\d+.*/a\b`)
+		site := regexp.MustCompile(`/a\b.*driver[/\w]*\.\w+:\d+|driver[/\w]*\.\w+:\d+.*/a\b|/a\b(?s:.*)Driver\.java:\d+`)
 		harness.Eventually(s.T, "a warning with the acquisition site", func() bool {
 			c.MustCall("gc")
 			return site.MatchString(c.LogOutput())
@@ -161,7 +161,7 @@ func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
 		next.WaitHeld()
 		hot.Release()
 		first.WaitHeld()
-	})
+	}, FeatureSessions)
 }
 
 func TestRequestsQueueInCallOrder(t *testing.T) {
@@ -195,7 +195,7 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 			tokens = append(tokens, call.WaitHeld().Token)
 		}
 		require.IsIncreasing(s, tokens)
-	})
+	}, FeatureCallOrder)
 }
 
 func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
@@ -238,7 +238,7 @@ func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
 				call.Release()
 			}
 		}
-	})
+	}, FeatureCallOrder)
 }
 
 func TestOneSessionAndFewConnections(t *testing.T) {
@@ -274,5 +274,5 @@ func TestOneSessionAndFewConnections(t *testing.T) {
 		for _, h := range holders {
 			require.Equal(s, holders[0].Session, h.Session)
 		}
-	})
+	}, FeatureSessions)
 }

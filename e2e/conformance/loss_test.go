@@ -12,6 +12,17 @@ import (
 	"lockstep/internal/testenv"
 )
 
+// checkLostBareGrant requires that a lost grant from `acquire` is released. If the client has no
+// bare grants, it is a block and must stay held.
+func (s *scenario) checkLostBareGrant(path string) {
+	s.Helper()
+	if s.has(FeatureBareGrants) {
+		s.awaitReleased(path)
+	} else {
+		s.requireStaysHeld(path)
+	}
+}
+
 func TestCloseWaitsForCriticalSections(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
@@ -37,7 +48,7 @@ func TestCloseKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("ttl=10")
 		blocks := []*DriverCall{c.MustAcquire("lock /open/a"), c.MustAcquire("lock /open/b /open/c"), c.MustAcquire("once /open/job run=1")}
-		if s.language.Name != "go" { // in Go, the application extends an adopted lease
+		if s.has(FeatureAdoption) && s.language.Name != "go" { // in Go, the application extends an adopted lease
 			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.MustCall("lease /open/lease ttl=600")))
 		}
 		bare, finished, before := c.MustAcquire("acquire /other/bare"), c.MustAcquire("lock /other/finished"), s.listHolders("/open")
@@ -45,7 +56,8 @@ func TestCloseKeepsLocksOfRunningCriticalSections(t *testing.T) {
 		finished.WaitLost()
 		finished.ReleaseExpectingLoss()
 		closing.Expect("ok")
-		s.awaitReleased("/other")
+		s.awaitReleased("/other/finished")
+		s.checkLostBareGrant("/other")
 		bare.ReleaseExpectingLoss()
 		time.Sleep(12 * time.Second)
 		require.Len(s, s.listHolders("/open"), len(before), "a block was released prematurely")
@@ -74,7 +86,7 @@ func TestOutageKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c, node := s.openClient("ttl=10"), s.cluster.Nodes[0]
 		blocks := []*DriverCall{c.MustAcquire("lock /open/a")}
-		if s.language.Name != "go" {
+		if s.has(FeatureAdoption) && s.language.Name != "go" {
 			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.MustCall("lease /open/lease ttl=600")))
 		}
 		bare := c.MustAcquire("acquire /bare")
@@ -84,7 +96,7 @@ func TestOutageKeepsLocksOfRunningCriticalSections(t *testing.T) {
 		s.cluster.WaitLeader(s.T)
 		time.Sleep(14 * time.Second)
 		require.Len(s, s.listHolders("/open"), len(blocks), "a block was released prematurely")
-		s.awaitReleased("/bare")
+		s.checkLostBareGrant("/bare")
 		c.MustAcquire("lock /later").Release()
 		for _, call := range append(blocks, bare) {
 			call.WaitLost()
@@ -98,7 +110,9 @@ func TestRevocationWaitsForCriticalSection(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		holder := s.openClient("").MustAcquire("lock /a")
 		s.revokeGrant("/a", holder)
-		require.Contains(s, holder.WaitLost(), "maintenance")
+		if message := holder.WaitLost(); s.has(FeatureRevocationReasons) {
+			require.Contains(s, message, "maintenance")
+		}
 		holder.StartFollowUpCall("check").Expect("error LockLost")
 		s.requireStaysHeld("/a")
 		holder.ReleaseExpectingLoss()
@@ -139,7 +153,7 @@ func TestRevokingOneOfSeveralLocksKeepsTheOthers(t *testing.T) {
 		s.requireStaysHeld("/b")
 		holder.ReleaseExpectingLoss()
 		s.awaitReleased("/")
-	})
+	}, FeaturePartialRevocation)
 }
 
 func TestBlockedEventLoopDoesNotDelayRevocation(t *testing.T) {
@@ -178,7 +192,7 @@ func TestHoldExpiryIsSignaledOneStopMarginEarly(t *testing.T) {
 		s.awaitReleased("/a")
 		holder.ReleaseExpectingLoss()
 		extended.Release()
-	})
+	}, FeatureHoldLimits)
 }
 
 // A lost lock must stay lost, even if the session recovers and the application never calls release.
@@ -194,7 +208,7 @@ func TestLostLockStaysLostAfterSessionRecovers(t *testing.T) {
 		s.requireStaysHeld("/a")
 		c.MustAcquire("lock /b")
 		holder.StartFollowUpCall("check").Expect("error LockLost")
-		s.awaitReleased("/a")
+		s.checkLostBareGrant("/a")
 		holder.ReleaseExpectingLoss()
 	})
 }
@@ -227,8 +241,10 @@ func TestPausedWaitersBlockOthersForOnlyOneTTL(t *testing.T) {
 		c.Signal(syscall.SIGSTOP)
 		first.Release()
 		paused := s.listHolders("/hot")[0].Token
-		second := rival.MustAcquire("lock /hot")
-		require.EqualValues(s, paused+1, second.Token, "only one paused waiter gets the lock")
+		second := rival.MustAcquire("lock /hot") // one TTL for each waiter would count as a hang
+		if s.has(FeatureSessions) { // waiting leases are dropped one by one, 10 s after their last poll
+			require.EqualValues(s, paused+1, second.Token, "only one paused waiter gets the lock")
+		}
 		check := holder.StartFollowUpCall("check")
 		c.Signal(syscall.SIGCONT)
 		check.Expect("error LockLost")

@@ -25,19 +25,21 @@ func TestFailoverIsTransparent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runScenarioOnNodes(t, 3, func(s *scenario) {
 				leader := s.cluster.WaitLeader(s.T)
-				c := s.openClient("ttl=10", "LOCKSTEP_ENDPOINTS="+leader.Address)
-				first, second, leaders := c.MustAcquire("elect /a name=a"), c.StartCall("elect /a name=b"), c.StartCall("observe /a")
-				leaders.Expect("leader a")
+				ttl := 10 * time.Second
+				if !s.has(FeaturePings) { // the client only leaves a frozen node after a request has timed out
+					ttl = 20 * time.Second
+				}
+				c := s.openClient(fmt.Sprint("ttl=", ttl.Seconds()), "LOCKSTEP_ENDPOINTS="+leader.Address)
+				first, second, leaders := c.MustAcquire("elect /a name=a"), c.StartCall("elect /a name=b"), s.observeLeaders(c, "/a")
+				leaders.expectChanges("a")
 				s.awaitWaiters("/a", 1)
 				queue := s.listWaiters("/a")
 				leader.Process.Signal(s.T, signal)
-				time.Sleep(14 * time.Second)
+				time.Sleep(ttl + 4*time.Second)
 				require.Equal(s, queue, s.listWaiters("/a"))
 				first.Release()
 				second.WaitHeld().Release()
-				for _, name := range []string{"none", "b", "none"} {
-					leaders.Expect("leader " + name)
-				}
+				leaders.expectChanges("none", "b", "none")
 			})
 		})
 	}
@@ -47,15 +49,20 @@ func TestQuorumLoss(t *testing.T) {
 	testenv.SkipIfShort(t, "needs an outage")
 	runScenarioOnNodes(t, 3, func(s *scenario) {
 		c := s.openClient("timeout=30")
-		kept, released, watch := c.MustAcquire("lock /kept"), c.MustAcquire("lock /released"), c.StartCall("watch /idle confirm")
-		watch.SkipToEvent("confirmed")
+		kept, released := c.MustAcquire("lock /kept"), c.MustAcquire("lock /released")
+		awaitWatchEvent := func(string) {}
+		if s.has(FeatureWatches) {
+			awaitWatchEvent = c.StartCall("watch /idle confirm").SkipToEvent
+		}
+		awaitWatchEvent("confirmed")
 		followers := s.cluster.Followers(s.cluster.WaitLeader(s.T))
 		for _, n := range followers {
 			n.Kill(s.T)
 		}
-		watch.SkipToEvent("unconfirmed")
+		awaitWatchEvent("unconfirmed")
 		harness.Eventually(s.T, "an open circuit breaker", func() bool {
-			return strings.HasPrefix(c.StartCall("lock /tried wait=0").Expect("error Unavailable"), "circuit_open")
+			reason := c.StartCall("lock /tried wait=0").Expect("error Unavailable")
+			return strings.HasPrefix(reason, "circuit_open") || !s.has(FeatureCircuitBreaker)
 		})
 		c.OpenClient(s.T, "timeout=1.2").StartCall("lock /a").Expect("error Unavailable")
 
@@ -66,7 +73,7 @@ func TestQuorumLoss(t *testing.T) {
 		unlimited.WaitHeld()
 		long.WaitHeld()
 		kept.Release()
-		watch.SkipToEvent("confirmed")
+		awaitWatchEvent("confirmed")
 		s.awaitReleased("/tried")
 		c.MustAcquire("lock /tried wait=5")
 	})
@@ -79,8 +86,8 @@ func TestRestoreEndsAllSessions(t *testing.T) {
 		saved := s.openClient("").MustAcquire("lock /saved")
 		s.mustRunCLI("backup save " + file)
 		leader, c := s.openClient("").MustAcquire("elect /later name=a"), s.openClient("")
-		successor, leaders := c.StartCall("elect /later name=b"), c.StartCall("observe /later")
-		leaders.Expect("leader a")
+		successor, leaders := c.StartCall("elect /later name=b"), s.observeLeaders(c, "/later")
+		leaders.expectChanges("a")
 		s.awaitWaiters("/later", 1)
 
 		node.Kill(s.T)
@@ -90,7 +97,7 @@ func TestRestoreEndsAllSessions(t *testing.T) {
 		saved.WaitLost()
 		leader.WaitLost()
 		require.Greater(s, successor.WaitHeld().Token, leader.Token)
-		leaders.SkipToEvent("leader b")
+		leaders.skipToLeader("b")
 	})
 }
 

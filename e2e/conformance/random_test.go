@@ -54,6 +54,7 @@ type programBatch struct {
 	// locks.
 	faultyTTL  time.Duration
 	faultTime  firstEventTime
+	hasOutage  bool
 	grantCount atomic.Int64
 }
 
@@ -67,9 +68,9 @@ func (f *firstEventTime) isOlderThan(d time.Duration) bool {
 }
 
 func runBatch(s *scenario, rng *rand.Rand, fault string) {
-	b, net := &programBatch{faultyTTL: batchSessionTTL}, s.newFaultyNetwork()
-	g := programGenerator{Rand: rng, stuckHoldTime: time.Second}
-	if fault == "outage" {
+	b, net := &programBatch{faultyTTL: batchSessionTTL, hasOutage: fault == "outage"}, s.newFaultyNetwork()
+	g := programGenerator{Rand: rng, stuckHoldTime: time.Second, hasNesting: s.has(FeatureNesting)}
+	if b.hasOutage {
 		b.faultyTTL, g.stuckHoldTime = 4*time.Second, 4*time.Second
 		b.faultTime.recordNow() // with this TTL, load alone can expire a session
 	}
@@ -85,7 +86,10 @@ func runBatch(s *scenario, rng *rand.Rand, fault string) {
 		programs.Go(func() {
 			time.Sleep(delay)
 			s.Run(root[1:], func(t *testing.T) {
-				p := &programRun{scenario: scenario{T: t, observerClient: s.observerClient}, programBatch: b, openSections: map[*criticalSection]bool{}}
+				p := &programRun{
+					scenario:     scenario{T: t, language: s.language, observerClient: s.observerClient},
+					programBatch: b, openSections: map[*criticalSection]bool{},
+				}
 				p.run(root, workers)
 			})
 		})
@@ -146,7 +150,7 @@ func (p *programRun) run(root string, workers []programWorker) {
 	var running, watching sync.WaitGroup
 	defer watching.Wait()
 	defer stop()
-	watching.Go(func() { p.checkNoEarlyRelease(ctx, root) })
+	watching.Go(func() { p.checkLockEvents(ctx, root) })
 	for _, w := range workers {
 		running.Go(func() {
 			for _, s := range w.steps {
@@ -203,15 +207,22 @@ func (p *programRun) runStep(step lockStep, parent *criticalSection, faulty bool
 	p.leaveSection(s)
 }
 
-// checkNoEarlyRelease fails the test if a client gives up the lock of an open block that was not revoked.
-func (p *programRun) checkNoEarlyRelease(ctx context.Context, root string) {
+// checkLockEvents fails the test if a client gives up the lock of an open block that was not revoked,
+// or leaks a lease. Such a leak would otherwise go unnoticed, because the server removes it in time.
+func (p *programRun) checkLockEvents(ctx context.Context, root string) {
 	for e, err := range p.observerClient.Watch(ctx, root) {
+		// A stall of a few seconds also abandons a wait, so the quick run on a busy machine allows that.
+		isLeak := e.Reason == client.EndHoldExpired || e.Reason == client.EndAbandoned && !testing.Short()
+		if isLeak && !p.hasOutage {
+			p.Errorf("leak: the client never released a lease on %s (%v)", e.Path, e.Reason)
+		}
 		if err != nil || e.Kind != client.EventGrantEnded || e.Reason != client.EndReleased && e.Reason != client.EndSessionEnded {
 			continue
 		}
 		p.mu.Lock()
 		for s := range p.openSections {
-			if s.operation == "lock" && s.token == e.Token && !s.revokedAt.isOlderThan(0) {
+			isBlock := s.operation == "lock" || !p.has(FeatureBareGrants)
+			if isBlock && s.token == e.Token && !s.revokedAt.isOlderThan(0) {
 				p.Errorf("overlap: the client released %q while its block was open", s.call.request)
 			}
 		}
@@ -237,8 +248,9 @@ func (p *programRun) isPastStopMargin(s *criticalSection) bool {
 
 // allowedErrorPattern returns a pattern matching the errors that this call is allowed to return.
 func (p *programRun) allowedErrorPattern(s *criticalSection) string {
-	allowed := "Deadlock"
+	var allowed []string
 	for pattern, possible := range map[string]bool{
+		"Deadlock":                    p.has(FeatureNesting),
 		"NotAcquired|Unavailable":     s.waitOption != "",
 		"Canceled":                    s.cancelAfter > 0,
 		"Rejected second_child":       s.outer != nil && s.outer.nestedInParallel,
@@ -246,10 +258,13 @@ func (p *programRun) allowedErrorPattern(s *criticalSection) string {
 		"LockLost|Closed|Unavailable": p.wasInterrupted(s, 0),
 	} {
 		if possible {
-			allowed += "|" + pattern
+			allowed = append(allowed, pattern)
 		}
 	}
-	return "^error (" + allowed + ")"
+	if len(allowed) == 0 {
+		return "^held"
+	}
+	return "^error (" + strings.Join(allowed, "|") + ")"
 }
 
 // enterSection records the start of a critical section and checks that no conflicting section is running.

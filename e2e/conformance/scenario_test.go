@@ -41,11 +41,17 @@ type scenario struct {
 	observerClient *client.Client
 }
 
-func forEachLanguage(t *testing.T, body func(*scenario)) {
+// forEachLanguage runs a scenario in each language that has the required features.
+func forEachLanguage(t *testing.T, body func(*scenario), required ...Feature) {
 	t.Helper()
 	t.Parallel()
 	for _, l := range Languages {
 		t.Run(l.Name, func(t *testing.T) {
+			for _, f := range required {
+				if !l.Has(f) {
+					t.Skip("unsupported feature: " + f)
+				}
+			}
 			t.Parallel()
 			l.buildDriver(t)
 			body(&scenario{T: t, language: l})
@@ -54,18 +60,20 @@ func forEachLanguage(t *testing.T, body func(*scenario)) {
 }
 
 // runScenario runs a scenario in each language, on a new single-node cluster.
-func runScenario(t *testing.T, body func(*scenario)) {
+func runScenario(t *testing.T, body func(*scenario), required ...Feature) {
 	t.Helper()
-	runScenarioOnNodes(t, 1, body)
+	runScenarioOnNodes(t, 1, body, required...)
 }
 
-func runScenarioOnNodes(t *testing.T, nodes int, body func(*scenario)) {
+func runScenarioOnNodes(t *testing.T, nodes int, body func(*scenario), required ...Feature) {
 	t.Helper()
 	forEachLanguage(t, func(s *scenario) {
 		s.useCluster(harness.StartCluster(s.T, harness.Options{NodeCount: nodes}))
 		body(s)
-	})
+	}, required...)
 }
+
+func (s *scenario) has(f Feature) bool { return s.language.Has(f) }
 
 func (s *scenario) useCluster(c *harness.Cluster) { s.cluster, s.observerClient = c, c.NewClient(s.T) }
 
@@ -73,14 +81,23 @@ func (s *scenario) useCluster(c *harness.Cluster) { s.cluster, s.observerClient 
 // against wait limits.
 func (s *scenario) openClient(options string, env ...string) Client {
 	s.Helper()
-	c := s.openColdClient(options, env...)
+	d := s.startDriver(env...)
+	if s.language.startsSlowly && strings.Contains(options, "timeout=") {
+		d.OpenClient(s.T, "").MustCall("get /connected")
+	}
+	c := d.OpenClient(s.T, options)
 	c.MustCall("get /connected")
 	return c
 }
 
 func (s *scenario) openColdClient(options string, env ...string) Client {
 	s.Helper()
-	return s.language.StartDriver(s.T, append([]string{"LOCKSTEP_DATA=" + s.cluster.DataDir}, env...)...).OpenClient(s.T, options)
+	return s.startDriver(env...).OpenClient(s.T, options)
+}
+
+func (s *scenario) startDriver(env ...string) *Driver {
+	s.Helper()
+	return s.language.StartDriver(s.T, append([]string{"LOCKSTEP_DATA=" + s.cluster.DataDir}, env...)...)
 }
 
 func (s *scenario) mustRunCLI(command string) string {
@@ -136,6 +153,43 @@ func (s *scenario) setValue(path string, value any) {
 	s.Helper()
 	_, err := s.observerClient.SetValue(s.Context(), path, fmt.Append(nil, value))
 	require.NoError(s, err)
+}
+
+// leaderObserver follows an election through the client under test. Without watches, it polls.
+type leaderObserver struct {
+	client Client
+	path   string
+	watch  *DriverCall
+}
+
+func (s *scenario) observeLeaders(c Client, path string) leaderObserver {
+	o := leaderObserver{client: c, path: path}
+	if s.has(FeatureWatches) {
+		o.watch = c.StartCall("observe %s", path)
+	}
+	return o
+}
+
+// expectChanges requires that these are the next leaders. Polling only sees the last one.
+func (o leaderObserver) expectChanges(names ...string) {
+	o.client.t.Helper()
+	if o.watch == nil {
+		require.Equal(o.client.t, names[len(names)-1], o.client.MustCall("leader %s", o.path))
+		return
+	}
+	for _, name := range names {
+		o.watch.Expect("leader " + name)
+	}
+}
+
+// skipToLeader is like expectChanges, but allows earlier changes.
+func (o leaderObserver) skipToLeader(name string) {
+	o.client.t.Helper()
+	if o.watch == nil {
+		o.expectChanges(name)
+		return
+	}
+	o.watch.SkipToEvent("leader " + name)
 }
 
 // faultyNetwork connects drivers to the first node. Its faults do not affect the observer.
