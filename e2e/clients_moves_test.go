@@ -8,7 +8,6 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -67,16 +66,20 @@ CREATE FUNCTION store(text, bigint, bigint, int, text) RETURNS int LANGUAGE sql 
   UPDATE counters SET n = $4 WHERE path = $1 RETURNING n;
 $$`
 
-// incrementCounterRow adds 1 to a row under its lock, and keeps a copy in the lock's value.
-func incrementCounterRow(t *testing.T, c conformance.Client, db *sql.DB, path string) {
+// incrementCounterRow adds 1 to a row under its lock, and keeps a copy in the lock's value if the
+// client can write values. lastCopy is the latest copy.
+func incrementCounterRow(t *testing.T, l *conformance.Language, c conformance.Client, db *sql.DB, path string, lastCopy *atomic.Int64) {
 	t.Helper()
 	holder := c.MustAcquire("lock %s", path)
 	var n int
 	require.NoError(t, db.QueryRow("SELECT n FROM counters WHERE path = $1", path).Scan(&n))
-	require.Equal(t, strconv.Itoa(n), cmp.Or(c.MustCall("get %s", path), "0"))
+	require.Equal(t, fmt.Sprint(lastCopy.Load()), cmp.Or(c.MustCall("get %s", path), "0"))
 	_, err := db.Exec("SELECT store($1, $2, $3, $4, $5)", path, holder.Token, holder.Floor, n+1, c.Language)
 	require.NoError(t, err)
-	holder.StartFollowUpCall(fmt.Sprint("write value=", n+1)).Expect("ok")
+	if l.Has(conformance.FeatureValueWrites) {
+		holder.StartFollowUpCall(fmt.Sprint("write value=", n+1)).Expect("ok")
+		lastCopy.Store(int64(n + 1))
+	}
 	holder.Release()
 }
 
@@ -97,21 +100,19 @@ func TestClientsLoseNoIncrementsDuringRangeMoves(t *testing.T) {
 	defer counters.Wait()
 	defer stop()
 	paths := []string{"/counters/1", "/counters/2"}
-	languages := slices.DeleteFunc(slices.Clone(conformance.Languages), func(l *conformance.Language) bool {
-		return !l.Has(conformance.FeatureValueWrites)
-	})
-	for _, l := range languages {
+	lastCopies := make([]atomic.Int64, len(paths))
+	for _, l := range conformance.Languages {
 		c := l.StartDriver(t, "LOCKSTEP_DATA="+f["a"].DataDir).OpenClient(t, "")
-		for _, path := range paths {
+		for i, path := range paths {
 			counters.Go(func() {
 				for ; counting.Err() == nil; time.Sleep(20 * time.Millisecond) {
-					incrementCounterRow(t, c, pool, path)
+					incrementCounterRow(t, l, c, pool, path, &lastCopies[i])
 					total.Add(1)
 				}
 			})
 		}
 	}
-	writers := strconv.Itoa(len(languages) * len(paths))
+	writers := strconv.Itoa(len(conformance.Languages) * len(paths))
 	awaitWrites := func() {
 		last := db.queryValue(t, "SELECT coalesce(max(id), 0) FROM writes")
 		harness.Eventually(t, "a write of each counter", func() bool {
