@@ -22,7 +22,8 @@ func TestDocListsSkippedScenariosByFeature(t *testing.T) {
 		source, err := os.ReadFile(file)
 		require.NoError(t, err)
 		for _, test := range regexp.MustCompile(`(?s)\nfunc (Test\w+)\(.*?\n}`).FindAllStringSubmatch(string(source), -1) {
-			for _, match := range regexp.MustCompile(`Feature(\w+)`).FindAllStringSubmatch(requiredFeaturesPattern.FindString(test[0]), -1) {
+			required := requiredFeaturesPattern.FindString(test[0])
+			for _, match := range regexp.MustCompile(`Feature(\w+)`).FindAllStringSubmatch(required, -1) {
 				name := strings.ToLower(match[1])
 				skipped[name] = append(skipped[name], test[1])
 			}

@@ -242,7 +242,7 @@ func TestPausedWaitersBlockOthersForOnlyOneTTL(t *testing.T) {
 		first.Release()
 		paused := s.listHolders("/hot")[0].Token
 		second := rival.MustAcquire("lock /hot") // one TTL for each waiter would count as a hang
-		if s.has(FeatureSessions) { // waiting leases are dropped one by one, 10 s after their last poll
+		if s.has(FeatureSessions) {              // waiting leases are dropped one by one, 10 s after their last poll
 			require.EqualValues(s, paused+1, second.Token, "only one paused waiter gets the lock")
 		}
 		check := holder.StartFollowUpCall("check")
