@@ -3,6 +3,7 @@ package lockstep.client;
 import com.google.gson.JsonObject;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -13,6 +14,7 @@ final class AcquireCall {
     /** The server drops a waiter after 10 seconds without a request. This leaves time to fail over. */
     private static final Duration LONG_POLL_LIMIT = Duration.ofMillis(3500);
     private static final Duration MIN_POLL_INTERVAL = Duration.ofMillis(250);
+    private static final Duration MAX_POLL_INTERVAL = Duration.ofSeconds(1);
     private static final Duration WARN_AFTER = Duration.ofSeconds(10);
 
     private final LockstepClient client;
@@ -71,19 +73,35 @@ final class AcquireCall {
 
     private Grant acquireLease(Lease lease) throws InterruptedException {
         Transport.Response response = pollServer(lease);
-        while (Wire.isTrue(response.body(), "queued")) {
-            if (wait.isExpired()) {
-                throw newTimeoutError();
-            }
-            warnIfSlow();
-            Optional<Transport.Response> granted = awaitGrant(lease);
-            response = granted.isPresent() ? granted.get() : pollServer(lease);
+        if (Wire.isTrue(response.body(), "queued")) {
+            response = waitInQueue(lease);
         }
         lease.recordGrant(response);
         if (lease.needsRenewalBeforeUse()) {
             lease.recordGrant(lease.route.await("LeaseService/Extend", lease::credentials, wait, outageLimit));
         }
         return lease.startHolding();
+    }
+
+    /** The longest waiters use long polls, since they are the next to be granted. The others poll at intervals. */
+    private Transport.Response waitInQueue(Lease lease) throws InterruptedException {
+        RequestSlots slots = lease.route.longPollSlots();
+        CompletableFuture<Void> slot = slots.acquire();
+        try {
+            while (!wait.isExpired()) {
+                warnIfSlow();
+                Duration pause = Countdown.min(wait.remaining(), Countdown.min(terms.ttl().dividedBy(4), MAX_POLL_INTERVAL));
+                Background.await(client.background.whenDoneOrAfter(slot, pause), client::checkOpen);
+                Optional<Transport.Response> granted = slot.isDone() ? awaitGrant(lease) : Optional.empty();
+                Transport.Response response = granted.isPresent() ? granted.get() : pollServer(lease);
+                if (!Wire.isTrue(response.body(), "queued")) {
+                    return response;
+                }
+            }
+            throw newTimeoutError();
+        } finally {
+            slots.release(slot);
+        }
     }
 
     /** Sends a request that returns at once. It joins the queue, keeps its place there, or returns the grant. */
@@ -105,7 +123,7 @@ final class AcquireCall {
         Duration limit = Countdown.min(wait.remaining(), LONG_POLL_LIMIT);
         Countdown pause = Countdown.start(Countdown.min(limit, MIN_POLL_INTERVAL));
         var longPoll = lease.route.longPoll("LeaseService/Acquire", buildRequest(lease, /* isPoll= */ false), limit);
-        Transport.Response response = lease.route.await(longPoll.exceptionally(error -> null), client::checkOpen);
+        Transport.Response response = Background.await(longPoll.exceptionally(error -> null), client::checkOpen);
         if (response == null) {
             TimeUnit.NANOSECONDS.sleep(pause.remaining().toNanos());
         }

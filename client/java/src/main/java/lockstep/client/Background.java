@@ -2,8 +2,10 @@ package lockstep.client;
 
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
@@ -17,6 +19,7 @@ import java.util.function.Supplier;
  */
 final class Background {
     private static final AtomicInteger THREAD_COUNT = new AtomicInteger();
+    private static final long CHECK_INTERVAL_MILLIS = 100;
 
     // Idle threads exit by themselves. The executors are never shut down, because a grant can outlive its client.
     final ThreadPoolExecutor workers =
@@ -40,16 +43,54 @@ final class Background {
         return future;
     }
 
-    /** Waits for a future even if the thread is interrupted, and returns whether it has completed. */
-    boolean awaitUninterruptibly(CompletableFuture<?> future, Duration timeout) {
-        failAfter(timeout, future.copy(), () -> new UnavailableException("timed out", "")).exceptionally(error -> null).join();
-        return future.isDone();
+    /** Returns a future that completes after a delay, or as soon as {@code event} does. It never fails. */
+    CompletableFuture<?> whenDoneOrAfter(CompletableFuture<?> event, Duration delay) {
+        return failAfter(delay, event.copy(), () -> new UnavailableException("timed out", "")).exceptionally(error -> null);
+    }
+
+    /**
+     * Waits for a future, and cancels it if the thread is interrupted or {@code check} throws. Unlike
+     * the future's own methods, this does not make a ForkJoinPool add threads until it fails.
+     */
+    static <T> T await(CompletableFuture<T> future, Runnable check) throws InterruptedException {
+        Semaphore done = signalWhenDone(future);
+        try {
+            while (!done.tryAcquire(CHECK_INTERVAL_MILLIS, TimeUnit.MILLISECONDS)) {
+                check.run();
+            }
+        } finally {
+            future.cancel(false);
+        }
+        return resultOf(future);
+    }
+
+    static <T> T awaitUninterruptibly(CompletableFuture<T> future) {
+        signalWhenDone(future).acquireUninterruptibly();
+        return resultOf(future);
     }
 
     /** Makes threads exit as soon as they are idle. */
     void stopIdleThreads() {
         workers.setKeepAliveTime(1, TimeUnit.MILLISECONDS);
         timer.setKeepAliveTime(20, TimeUnit.MILLISECONDS);
+    }
+
+    private static Semaphore signalWhenDone(CompletableFuture<?> future) {
+        var done = new Semaphore(0);
+        future.whenComplete((value, error) -> done.release());
+        return done;
+    }
+
+    private static <T> T resultOf(CompletableFuture<T> completed) {
+        try {
+            return completed.join();
+        } catch (CompletionException failed) {
+            if (failed.getCause() instanceof LockstepException error) {
+                error.fillInStackTrace(); // the background thread's stack is of no use to the application
+                throw error;
+            }
+            throw failed;
+        }
     }
 
     private static ThreadFactory threadFactory(String role) {

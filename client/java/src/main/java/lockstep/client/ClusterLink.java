@@ -24,6 +24,10 @@ final class ClusterLink {
     /** From worst to best. Any node forwards requests to the leader. */
     private enum NodeRank { NONE, RECENTLY_FAILED, NO_QUORUM, FOLLOWER, LEADER }
 
+    // A proxy may allow only 100 streams per connection. Long polls use one connection, and the rest share another.
+    final RequestSlots longPollSlots;
+    private final RequestSlots renewalSlots;
+    private final RequestSlots otherSlots;
     private final Transport transport;
     private final Background background;
     private final List<String> endpoints;
@@ -44,6 +48,14 @@ final class ClusterLink {
         this.endpoints = endpoints;
         this.clusterName = clusterName;
         this.discoversMembers = discoversMembers;
+        this.longPollSlots = new RequestSlots(96, background.workers);
+        this.renewalSlots = new RequestSlots(48, background.workers);
+        this.otherSlots = new RequestSlots(48, background.workers);
+    }
+
+    /** Renewals and releases have their own slots, so that other calls cannot delay them. */
+    RequestSlots slotsFor(String method) {
+        return method.equals("LeaseService/Extend") || method.equals("LeaseService/Release") ? renewalSlots : otherSlots;
     }
 
     /** Returns the address to use. The future fails with a {@link LockstepException} if no node is usable. */

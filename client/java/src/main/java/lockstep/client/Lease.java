@@ -23,6 +23,7 @@ final class Lease {
 
     private record Loss(String detail, String reason) {}
 
+    static final Duration MAX_TTL = Duration.ofDays(30);
     private static final Logger LOG = LoggerFactory.getLogger(Lease.class);
     /** A revocation is only discovered by a renewal, so even a long TTL is renewed this often. */
     private static final Duration MAX_RENEWAL_INTERVAL = Duration.ofSeconds(5);
@@ -147,18 +148,22 @@ final class Lease {
                 () -> Wire.with(credentials(), "adopter", adopter, "ttlMs", Math.max(1, Wire.toMillis(hold.remaining()))));
     }
 
-    /** Extends a lease that is not renewed automatically, and returns false if it was lost. */
-    boolean extend(Duration ttl) throws InterruptedException {
-        JsonObject request = Wire.with(credentials(), "ttlMs", Wire.toMillis(ttl));
-        try {
-            recordRenewal(route.await("LeaseService/Extend", () -> request, Countdown.start(Duration.ZERO), client.timeout), null);
-        } catch (RejectedException rejected) {
-            if (!isEndReason(rejected.reason())) {
-                throw rejected;
-            }
-            recordRenewal(null, rejected);
+    /** Extends a lease that is not renewed automatically. It retries until the lease is lost, and returns whether it succeeded. */
+    boolean extend(Duration ttl) {
+        if (invalidReason() != null) {
+            return false;
         }
-        return invalidReason() == null;
+        JsonObject request = Wire.with(credentials(), "ttlMs", Wire.toMillis(ttl));
+        var call = route.callWithin(remaining(), "LeaseService/Extend", () -> request).whenComplete(this::recordRenewal);
+        return Background.awaitUninterruptibly(call.handle((response, error) -> error == null)) && invalidReason() == null;
+    }
+
+    /** Asks the server about a forced release, which the renewals would only discover later. An outage is not a loss. */
+    void checkNotForceReleased() {
+        var call = route.callWithin(RELEASE_WAIT, "LeaseService/Extend", this::credentials);
+        if (Background.awaitUninterruptibly(call.handle((response, error) -> detectForcedRelease(error)))) {
+            throw invalidReason();
+        }
     }
 
     /** Records a loss if the lease is about to expire or the client is closed. */
@@ -169,7 +174,7 @@ final class Lease {
         if (timeUntilLoss().isZero()) {
             String cause = renewalFailure.isEmpty() ? "the process was paused or the cluster is unreachable" : renewalFailure;
             recordLoss(new Loss(terms.isRenewed() ? "it was not renewed in time (" + cause + ")" : "its TTL has expired", "not_extended"));
-        } else if (client.isClosed()) {
+        } else if (client.isClosed() && terms.isRenewed()) {
             recordLoss(new Loss("the client is closed", "closed"));
         }
     }
@@ -177,7 +182,13 @@ final class Lease {
     private synchronized void tick() {
         detectLoss();
         boolean isRenewable = terms.isRenewed() && !isRevoked && !hasEnded;
-        if (isReleased || firstLoss.isDone() && !isRenewable) {
+        if (isReleased) {
+            return;
+        }
+        if (firstLoss.isDone() && !isRenewable) {
+            if (!terms.isRenewed()) { // its holder may rely on the expiry, and never release it
+                finished.complete(null);
+            }
             return;
         }
         if (isRenewable && renewal.isDone() && nextRenewal.remainingOnBothClocks().isZero()) {
@@ -221,7 +232,8 @@ final class Lease {
         if (!startRelease(method, body)) {
             return Optional.empty();
         }
-        if (!client.background.awaitUninterruptibly(finished, RELEASE_WAIT)) {
+        Background.awaitUninterruptibly(client.background.whenDoneOrAfter(finished, RELEASE_WAIT));
+        if (!finished.isDone()) {
             LOG.warn("the release of {} is continuing in the background, and the lock expires if it fails", path);
         }
         return Optional.ofNullable(firstLoss.getNow(null)).map(this::newLostError);
@@ -243,23 +255,29 @@ final class Lease {
         HANDOFF_COUNT.incrementAndGet();
         if (needsRequest) {
             // The TTL does not count down while the cluster has no leader, so keep trying for a while longer.
-            Duration limit = Countdown.min(terms.ttl(), Duration.ofMinutes(10)).plus(client.timeout);
-            route.callWithin(limit, method, body).whenComplete((response, error) -> finishRelease(error));
+            route.callWithin(terms.ttl().plus(client.timeout), method, body).whenComplete((response, error) -> finishRelease(error));
         } else {
             finished.complete(null);
         }
         return true;
     }
 
-    private void finishRelease(Throwable error) {
-        synchronized (this) {
-            // A lease that ended before it could expire was force-released during the critical section.
-            if (error instanceof RejectedException rejected && isEndReason(rejected.reason())
-                    && grantReference != null && !validity.remainingOnBothClocks().isZero()) {
-                recordLoss(new Loss(rejected.getMessage(), "lease_ended"));
-            }
+    private synchronized void finishRelease(Throwable error) {
+        detectForcedRelease(error);
+        if (grantReference != null && error != null && !(error instanceof RejectedException rejected && isEndReason(rejected.reason()))) {
+            client.background.workers.execute(() -> LOG.warn("{} stays locked until it expires: {}", path, error.getMessage()));
         }
         finished.complete(null);
+    }
+
+    /** Records a loss and returns true if the error shows that the lease ended before it could expire. */
+    private synchronized boolean detectForcedRelease(Throwable error) {
+        boolean isForced = error instanceof RejectedException rejected && isEndReason(rejected.reason())
+                && !rejected.reason().equals("revoked") && grantReference != null && !validity.remainingOnBothClocks().isZero();
+        if (isForced) {
+            recordLoss(new Loss(error.getMessage(), "lease_ended"));
+        }
+        return isForced;
     }
 
     private Duration renewalInterval() {

@@ -52,7 +52,7 @@ public final class LockstepClient implements AutoCloseable {
 
     private LockstepClient(Builder builder) {
         Duration margin = Objects.requireNonNullElse(builder.stopMargin, builder.ttl.dividedBy(6));
-        if (builder.ttl.compareTo(Duration.ofSeconds(1)) < 0 || builder.ttl.compareTo(Duration.ofDays(30)) > 0) {
+        if (builder.ttl.compareTo(Duration.ofSeconds(1)) < 0 || builder.ttl.compareTo(Lease.MAX_TTL) > 0) {
             throw new ConfigException("the TTL must be between 1 second and 30 days, got " + builder.ttl);
         }
         if (margin.isNegative() || margin.compareTo(builder.ttl.dividedBy(2)) > 0) {
@@ -159,7 +159,8 @@ public final class LockstepClient implements AutoCloseable {
         }
         leases.forEach(Lease::detectLoss);
         var releases = leases.stream().filter(lease -> !lease.isHeldByCurrentThread()).map(lease -> lease.finished);
-        background.awaitUninterruptibly(CompletableFuture.allOf(releases.toArray(CompletableFuture[]::new)), leaseTerms.stopMargin());
+        var allReleased = CompletableFuture.allOf(releases.toArray(CompletableFuture[]::new));
+        Background.awaitUninterruptibly(background.whenDoneOrAfter(allReleased, leaseTerms.stopMargin()));
         forgetLease(null);
     }
 
@@ -272,7 +273,10 @@ public final class LockstepClient implements AutoCloseable {
             return setOption(ConfigResolver.Option.CONFIG, file.toString());
         }
 
-        /** Sets how long locks stay held after this process dies, from 1 second to 30 days. The default is 30 seconds. */
+        /**
+         * Sets how long locks stay held after this process dies, from 1 second to 30 days. The default is
+         * 30 seconds. Below 10 seconds, locks may not survive an unresponsive node.
+         */
         public Builder ttl(Duration ttl) {
             this.ttl = Objects.requireNonNull(ttl);
             return this;

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.Objects;
 import java.util.Optional;
 import net.javacrumbs.shedlock.core.AbstractSimpleLock;
+import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -28,7 +29,7 @@ public final class LockstepLockProvider implements ExtensibleLockProvider {
     @Override
     public Optional<SimpleLock> lock(LockConfiguration config) {
         LockRequest request = LockRequest.exclusive(LockNames.toPath(prefix, config.getName()));
-        var terms = new Lease.Terms(config.getLockAtMostFor(), Duration.ZERO, /* isRenewed= */ false);
+        var terms = new Lease.Terms(ttlOf(config), Duration.ZERO, /* isRenewed= */ false);
         boolean wasInterrupted = Thread.interrupted();
         try {
             Grant grant = new AcquireCall(client, request, terms, Countdown.start(Duration.ZERO)).run();
@@ -43,6 +44,13 @@ public final class LockstepLockProvider implements ExtensibleLockProvider {
         }
     }
 
+    private static Duration ttlOf(LockConfiguration config) {
+        if (config.getLockAtMostFor().compareTo(Lease.MAX_TTL) > 0) {
+            throw new InvalidRequestException(config.getName() + ": lockAtMostFor must be at most 30 days");
+        }
+        return config.getLockAtMostFor();
+    }
+
     private static final class JobLock extends AbstractSimpleLock {
         private final Lease lease;
         private final Countdown minimumHold;
@@ -50,7 +58,7 @@ public final class LockstepLockProvider implements ExtensibleLockProvider {
         JobLock(LockConfiguration config, Lease lease) {
             super(config);
             this.lease = lease;
-            this.minimumHold = Countdown.start(config.getLockAtLeastFor());
+            this.minimumHold = Countdown.start(Duration.between(ClockProvider.now(), config.getLockAtLeastUntil()));
         }
 
         /** ShedLock has no way to report a loss, so the lease only logs it. */
@@ -59,19 +67,10 @@ public final class LockstepLockProvider implements ExtensibleLockProvider {
             lease.releaseAfter(minimumHold);
         }
 
+        /** Unlike in other providers, an extension never shortens the lock. */
         @Override
         protected Optional<SimpleLock> doExtend(LockConfiguration config) {
-            try {
-                if (lease.extend(config.getLockAtMostFor())) {
-                    return Optional.of(new JobLock(config, lease));
-                }
-            } catch (InterruptedException interrupted) {
-                Thread.currentThread().interrupt();
-                throw new LockException("interrupted while extending " + config.getName(), interrupted);
-            }
-            lease.markEnded(); // ShedLock will not unlock it, but the job may still be running, so let it expire
-            lease.abandon();
-            return Optional.empty();
+            return lease.extend(ttlOf(config)) ? Optional.of(new JobLock(config, lease)) : Optional.empty();
         }
     }
 }

@@ -2,10 +2,7 @@ package lockstep.client;
 
 import com.google.gson.JsonObject;
 import java.nio.charset.StandardCharsets;
-import java.security.MessageDigest;
-import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
-import java.util.HexFormat;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
@@ -44,15 +41,9 @@ public final class RateLimiter {
     /** Returns a limiter with the same settings and a separate bucket. The key can be any string, such as a user name. */
     public RateLimiter forKey(String key) {
         byte[] bytes = key.getBytes(StandardCharsets.UTF_8);
-        if (bytes.length <= MAX_UNHASHED_KEY_BYTES && !key.startsWith(HASH_PREFIX)) {
-            return new RateLimiter(client, Wire.with(limit, "key", new String(bytes, StandardCharsets.UTF_8)));
-        }
-        try {
-            String hash = HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(bytes));
-            return new RateLimiter(client, Wire.with(limit, "key", HASH_PREFIX + hash));
-        } catch (NoSuchAlgorithmException impossible) {
-            throw new IllegalStateException("every JVM supports SHA-256", impossible);
-        }
+        boolean needsHash = bytes.length > MAX_UNHASHED_KEY_BYTES || key.startsWith(HASH_PREFIX);
+        String wireKey = needsHash ? HASH_PREFIX + Wire.sha256(bytes) : new String(bytes, StandardCharsets.UTF_8);
+        return new RateLimiter(client, Wire.with(limit, "key", wireKey));
     }
 
     /** Consumes one permit if it is available now. */
@@ -78,9 +69,8 @@ public final class RateLimiter {
                 if (!Wire.isTrue(response, "queued")) {
                     return decision;
                 }
-                var pause = new CompletableFuture<Void>();
-                client.background.schedule(Countdown.min(decision.retryAfter(), waitLeft.remaining()), () -> pause.complete(null));
-                route.await(pause, client::checkOpen);
+                Duration pause = Countdown.min(decision.retryAfter(), waitLeft.remaining());
+                Background.await(client.background.whenDoneOrAfter(new CompletableFuture<>(), pause), client::checkOpen);
             }
         } catch (InterruptedException interrupted) {
             route.callWithin(Route.RESPONSE_ALLOWANCE, TAKE_METHOD, () -> Wire.with(request, "withdraw", true));

@@ -5,10 +5,7 @@ import java.time.Duration;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -22,7 +19,6 @@ final class Route {
     private static final Logger LOG = LoggerFactory.getLogger(Route.class);
     /** How long a call may run past its wait limit. This is enough to replace an unresponsive node. */
     static final Duration RESPONSE_ALLOWANCE = Duration.ofSeconds(5);
-    private static final long CHECK_INTERVAL_MILLIS = 100;
     private static final long MAX_BACKOFF_MILLIS = 300;
 
     private final LockstepClient client;
@@ -55,6 +51,10 @@ final class Route {
         return client.background.failAfter(timeout, call(method, body), this::newOutageError);
     }
 
+    RequestSlots longPollSlots() {
+        return link.longPollSlots;
+    }
+
     /** Sends a request once. A failure has no effect on the choice of node. */
     CompletableFuture<Transport.Response> longPoll(String method, JsonObject body, Duration limit) {
         return link.selectNode().thenCompose(address -> client.transport.longPoll(address, method, body, limit));
@@ -82,31 +82,10 @@ final class Route {
             }
         };
         client.checkOpen();
-        return await(call(method, body), checkLimits);
+        return Background.await(call(method, body), checkLimits);
     }
 
-    /** Waits for a future, and cancels it if the thread is interrupted or {@code check} throws. */
-    <T> T await(CompletableFuture<T> future, Runnable check) throws InterruptedException {
-        try {
-            while (true) {
-                try {
-                    return future.get(CHECK_INTERVAL_MILLIS, TimeUnit.MILLISECONDS);
-                } catch (TimeoutException stillPending) {
-                    check.run();
-                } catch (ExecutionException failed) {
-                    if (failed.getCause() instanceof LockstepException error) {
-                        error.fillInStackTrace(); // the background thread's stack is of no use to the application
-                        throw error;
-                    }
-                    throw new IllegalStateException("unexpected failure in the Lockstep client", failed.getCause());
-                }
-            }
-        } finally {
-            future.cancel(false);
-        }
-    }
-
-    UnavailableException newOutageError() {
+    private UnavailableException newOutageError() {
         LockstepException failure = lastFailure;
         String cause = failure == null ? "request timed out" : failure.getMessage();
         String message = path + ": the cluster is unavailable; check the endpoints and run `lockstep status`: " + cause;
@@ -118,10 +97,13 @@ final class Route {
             return;
         }
         ClusterLink target = link;
-        target.selectNode().thenCompose(address -> {
+        RequestSlots slots = target.slotsFor(method);
+        CompletableFuture<Void> slot = slots.acquire();
+        slot.thenCompose(unused -> target.selectNode()).thenCompose(address -> {
             hasSent = true; // before the check, so that a concurrent cancellation sees it
             return result.isDone() ? result : postAndReport(target, address, method, body.get());
         }).whenComplete((response, error) -> {
+            slots.release(slot);
             if (result.isDone()) {
                 return;
             }

@@ -4,7 +4,6 @@ import com.google.gson.JsonObject;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Objects;
-import java.util.concurrent.CompletionException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -87,9 +86,14 @@ final class RunOnceCall {
         }
         JsonObject request = Wire.with(attempt, "token", grant.token(), "host", client.hostName);
         spec.startOptions.asMap().forEach(request::add);
-        Route route = grant.lease.route;
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
         try {
-            route.await(route.call("RunService/StartRun", () -> request), grant::check);
+            // Giving up on an interrupt could use up the run ID without starting the job.
+            var call = grant.lease.route.call("RunService/StartRun", () -> request);
+            grant.onLost(call::completeExceptionally);
+            Background.awaitUninterruptibly(call);
             grant.check(); // if the start was slow, the next holder may already be running
             return true;
         } catch (RejectedException rejected) {
@@ -125,11 +129,13 @@ final class RunOnceCall {
     /** Ignores interrupts, because the job has already ended. */
     private void finishRun(Grant grant, JsonObject attempt, String outcome) {
         grant.check(); // a job that has lost its lock may have returned early
+        grant.lease.checkNotForceReleased();
+        JsonObject request = Wire.with(attempt, "outcome", outcome);
         try {
-            grant.lease.route.callWithin(client.timeout, "RunService/FinishRun", () -> Wire.with(attempt, "outcome", outcome)).join();
-        } catch (CompletionException failed) {
+            Background.awaitUninterruptibly(grant.lease.route.callWithin(client.timeout, "RunService/FinishRun", () -> request));
+        } catch (UnavailableException outage) {
             String message = "run " + runId + " of " + path + " has ended, but its outcome may not be recorded: ";
-            throw new UnavailableException(message + failed.getCause().getMessage(), "unknown_outcome");
+            throw new UnavailableException(message + outage.getMessage(), "unknown_outcome");
         }
     }
 

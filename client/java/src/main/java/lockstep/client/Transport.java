@@ -80,7 +80,11 @@ final class Transport {
         HttpClient http; // if a callback referred to this, its own connections would keep it from being collected
         Set<String> connected;
         synchronized (this) {
-            http = httpClient(isLongPoll);
+            try {
+                http = httpClient(isLongPoll);
+            } catch (RuntimeException | InternalError noFileDescriptors) {
+                return CompletableFuture.failedFuture(toNetworkError(noFileDescriptors));
+            }
             connected = connectedAddresses;
         }
         var result = new CompletableFuture<Response>();

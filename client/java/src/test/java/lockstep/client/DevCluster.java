@@ -40,7 +40,8 @@ final class DevCluster implements BeforeAllCallback, AfterEachCallback, AfterAll
 
     @Override
     public void afterAll(ExtensionContext context) throws Exception {
-        node.destroyForcibly().waitFor();
+        node.destroy();
+        node.waitFor();
         run("rm -rf " + directory);
     }
 
@@ -59,6 +60,12 @@ final class DevCluster implements BeforeAllCallback, AfterEachCallback, AfterAll
 
     LockstepClient connect() throws InterruptedException {
         return connect(builder());
+    }
+
+    void signalNode(String signal) throws Exception {
+        for (ProcessHandle child : node.descendants().toList()) {
+            run("sh -c 'kill -" + signal + " " + child.pid() + "'");
+        }
     }
 
     String file(String name) {

@@ -8,6 +8,7 @@ import java.time.Instant;
 import java.util.Optional;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -64,6 +65,28 @@ class LockstepLockProviderTest {
         SimpleLock extended = tryLock(client, "extended", LONG, Duration.ZERO).orElseThrow().extend(LONG, Duration.ZERO).orElseThrow();
         CLUSTER.run("lockstep release /shedlock/extended --force --now");
         assertTrue(extended.extend(LONG, Duration.ZERO).isEmpty());
+    }
+
+    @Test
+    void lockAtLeastForCountsFromTheScheduledStart() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        var config = new LockConfiguration(Instant.now().minus(LONG), "slow", LONG.multipliedBy(2), LONG);
+        new LockstepLockProvider(client, "/shedlock").lock(config).orElseThrow().unlock();
+        awaitLock(client, "slow");
+    }
+
+    /** KeepAliveLockProvider never tries again after a failed extension. */
+    @Test
+    @Tag("slow")
+    void extensionOutlastsACloseAndAnOutage() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        SimpleLock lock = tryLock(client, "kept", LONG, Duration.ZERO).orElseThrow();
+        client.close();
+        CLUSTER.signalNode("STOP");
+        var extension = DevCluster.startThread(() -> lock.extend(LONG, Duration.ZERO));
+        Thread.sleep(Route.RESPONSE_ALLOWANCE.plusSeconds(2).toMillis());
+        CLUSTER.signalNode("CONT");
+        extension.get().orElseThrow().unlock();
     }
 
     @Test

@@ -76,12 +76,12 @@ class LockstepLockTest {
     void keysAreIndependentSegments() throws Exception {
         var registry = new LockstepLockRegistry(CLUSTER.connect(), "/keys");
         var paths = new HashSet<String>();
-        for (String key : List.of("a", "a/b", "a%2Fb", ".", "..", "%2E", "{tag}", "\n", "\u00fc", "a b", "a+b")) {
+        for (String key : List.of("a", "a/b", "a%2Fb", ".", "..", "%2E", "{tag}", "\n", "\u00fc", "a b", "\u9501".repeat(200))) {
             LockstepLock lock = registry.obtain(key);
             assertTrue(lock.tryLock(), key);
             assertTrue(paths.add(lock.grant().path()) && lock.grant().path().matches("/keys/[^/{]+"), lock.grant().path());
         }
-        for (Object key : List.of("", "\ud800", new Object(), "x".repeat(600))) {
+        for (Object key : List.of("", "\ud800", new Object())) {
             assertThrows(InvalidRequestException.class, () -> registry.obtain(key).tryLock());
         }
     }

@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -36,6 +37,17 @@ class ThreadsTest {
             System.gc(); // Java 17 has no other way to stop an HttpClient
             return others.containsAll(clientThreads());
         });
+    }
+
+    @Test
+    void waitingDoesNotGrowAForkJoinPool() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        var pool = new ForkJoinPool(1, ForkJoinPool.defaultForkJoinWorkerThreadFactory, null, false, 1, 1, 1, null, 1, TimeUnit.SECONDS);
+        pool.submit(() -> {
+            client.acquire("/pool").close();
+            return null;
+        }).get();
+        pool.shutdown();
     }
 
     @Test
