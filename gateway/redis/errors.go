@@ -97,7 +97,7 @@ const (
 		"replace python-redis-lock with redis-py's Lock"
 	hintPubSubUnsupported = "Libraries that use pub/sub to wake waiters cannot release their locks: replace redis-lock-py with " +
 		"redis-py's Lock, simple-redis-mutex with redis-semaphore's Mutex, and Spring's PUB_SUB_LOCK with SPIN_LOCK"
-	hintHashesUnsupported     = "Hashes are not supported: replace Redisson locks with ShedLock or HTTP API leases"
+	hintHashesUnsupported     = "Hashes are not supported: replace Redisson locks with the Lockstep client for Java"
 	hintSortedSetsUnsupported = "Sorted sets are not supported: replace Symfony Lock with HTTP API leases, " +
 		"and redis-semaphore's Semaphore with the Lockstep client"
 	hintClusterUnsupported = "Redis Cluster is not supported: use a Sentinel client"
