@@ -83,7 +83,7 @@ final class AcquireCall {
         return lease.startHolding();
     }
 
-    /** The longest waiters use long polls, since they are the next to be granted. The others poll at intervals. */
+    /** The client's oldest waiters use long polls, and the others poll at intervals. */
     private Transport.Response waitInQueue(Lease lease) throws InterruptedException {
         RequestSlots slots = lease.route.longPollSlots();
         CompletableFuture<Void> slot = slots.acquire();
@@ -110,7 +110,7 @@ final class AcquireCall {
             return lease.route.await("LeaseService/Acquire", () -> buildRequest(lease, /* isPoll= */ true), wait, outageLimit);
         } catch (NotAcquiredException | InvalidRequestException rejected) {
             if (!rejected.reason().equals("moving")) {
-                lease.markEnded(); // every copy of the request gets this rejection, so there is nothing to release
+                lease.markRejected(); // every copy of the request gets this rejection
             }
             // If a short wait expires before the request is sent, the server treats the request as a single try.
             boolean isTimeout = rejected.reason().equals("timed_out") || rejected.reason().equals("held") && !wait.length().isZero();

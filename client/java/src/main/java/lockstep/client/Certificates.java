@@ -34,7 +34,7 @@ import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509ExtendedTrustManager;
 import javax.net.ssl.X509TrustManager;
 
-/** Builds a TLS context from PEM files or text. Errors never include the PEM contents. It is not thread-safe. */
+/** Builds a TLS context from PEM files or text. Errors never include the PEM contents. */
 final class Certificates {
     private static final String DEFAULT_SERVER_NAME = "node.lockstep.internal";
     private static final Pattern PEM_BLOCK = Pattern.compile("-----BEGIN ([A-Z ]+)-----([A-Za-z0-9+/=\\s]+)-----END");
@@ -42,7 +42,7 @@ final class Certificates {
 
     private final ClientConfig config;
     private List<String> loadedTexts;
-    private SSLContext context;
+    private volatile SSLContext context;
 
     Certificates(ClientConfig config) {
         this.config = config;
@@ -53,7 +53,10 @@ final class Certificates {
         return context;
     }
 
-    /** Returns whether there is a new context. Files that do not load may be mid-rotation, and are ignored. */
+    /**
+     * Returns whether there is a new context. Files that do not load may be mid-rotation, and are
+     * ignored. Only one thread at a time may call it.
+     */
     boolean reloadIfChanged() {
         try {
             List<String> texts = readTexts();

@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.slf4j.Logger;
@@ -24,7 +25,8 @@ final class ClusterLink {
     /** From worst to best. Any node forwards requests to the leader. */
     private enum NodeRank { NONE, RECENTLY_FAILED, NO_QUORUM, FOLLOWER, LEADER }
 
-    // A proxy may allow only 100 streams per connection. Long polls use one connection, and the rest share another.
+    // A proxy may allow only 100 streams per connection. Long polls have one connection, and all
+    // other requests share a second.
     final RequestSlots longPollSlots;
     private final RequestSlots renewalSlots;
     private final RequestSlots otherSlots;
@@ -48,9 +50,10 @@ final class ClusterLink {
         this.endpoints = endpoints;
         this.clusterName = clusterName;
         this.discoversMembers = discoversMembers;
-        this.longPollSlots = new RequestSlots(96, background.workers);
-        this.renewalSlots = new RequestSlots(48, background.workers);
-        this.otherSlots = new RequestSlots(48, background.workers);
+        Executor timer = task -> background.schedule(Duration.ZERO, task);
+        this.longPollSlots = new RequestSlots(96, timer);
+        this.renewalSlots = new RequestSlots(48, timer);
+        this.otherSlots = new RequestSlots(48, timer);
     }
 
     /** Renewals and releases have their own slots, so that other calls cannot delay them. */
@@ -59,17 +62,21 @@ final class ClusterLink {
     }
 
     /** Returns the address to use. The future fails with a {@link LockstepException} if no node is usable. */
-    synchronized CompletableFuture<String> selectNode() {
-        Duration interval = currentAddress == null ? MIN_SEARCH_INTERVAL : REFRESH_INTERVAL;
-        if (search == null || search.isFinished && searchStart.withLength(interval).isExpired()) {
-            search = new NodeSearch();
-            searchStart = Countdown.start(Duration.ZERO);
-            search.probeNewAddresses();
+    CompletableFuture<String> selectNode() {
+        NodeSearch latest;
+        synchronized (this) {
+            Duration interval = currentAddress == null ? MIN_SEARCH_INTERVAL : REFRESH_INTERVAL;
+            if (search == null || search.isFinished && searchStart.withLength(interval).isExpired()) {
+                search = new NodeSearch();
+                searchStart = Countdown.start(Duration.ZERO);
+                search.probeNewAddresses();
+            }
+            if (currentAddress != null) {
+                return CompletableFuture.completedFuture(currentAddress);
+            }
+            latest = search;
         }
-        if (currentAddress != null) {
-            return CompletableFuture.completedFuture(currentAddress);
-        }
-        return search.finished.thenApply(NodeSearch::selectedAddress);
+        return latest.finished.thenApply(NodeSearch::selectedAddress);
     }
 
     synchronized void reportFailure(String address) {

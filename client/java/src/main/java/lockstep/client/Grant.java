@@ -70,13 +70,16 @@ public final class Grant implements AutoCloseable {
     }
 
     /**
-     * Releases the locks. It waits up to 5 seconds for the cluster, even if the thread is interrupted,
-     * and then continues in the background. Later calls do nothing.
+     * Releases the locks. It waits up to 5 seconds for the cluster (10 for several locks), even if the
+     * thread is interrupted, and then continues in the background. Later calls do nothing.
      *
      * @throws LockLostException if the locks were lost, so that the work may have overlapped with another holder's
      */
     @Override
     public void close() {
+        if (grantsByPath.size() > 1 && isValid()) {
+            lease.queryForcedRelease(Route.RESPONSE_ALLOWANCE); // a release succeeds as long as any lock is left
+        }
         lease.release().ifPresent(loss -> {
             throw loss;
         });

@@ -27,6 +27,7 @@ final class Lease {
     private static final Logger LOG = LoggerFactory.getLogger(Lease.class);
     /** A revocation is only discovered by a renewal, so even a long TTL is renewed this often. */
     private static final Duration MAX_RENEWAL_INTERVAL = Duration.ofSeconds(5);
+    private static final String RELEASE_METHOD = "LeaseService/Release";
     private static final Duration RELEASE_WAIT = Duration.ofSeconds(5);
     /** Makes a release happen before the next grant in this JVM, as the Java memory model expects of a lock. */
     private static final AtomicLong HANDOFF_COUNT = new AtomicLong();
@@ -50,8 +51,8 @@ final class Lease {
     private String renewalFailure = "";
     private WeakReference<Grant> grantReference;
     private Throwable acquireSite;
-    private boolean isRevoked;
-    private boolean hasEnded;
+    private boolean isRenewalRejected;
+    private boolean isAcquireRejected;
     private boolean isReleased;
 
     Lease(LockstepClient client, String path, Terms terms) {
@@ -65,7 +66,7 @@ final class Lease {
         return Set.of("lease_ended", "lease_unknown", "not_holder", "revoked").contains(reason);
     }
 
-    /** The token keeps a lease that a delayed duplicate has created from passing for the original. */
+    /** The token distinguishes this lease from one created by a delayed duplicate request. */
     synchronized JsonObject credentials() {
         return Wire.message("secret", secret, "token", Wire.number(grantMessage, "token"));
     }
@@ -94,7 +95,7 @@ final class Lease {
         var grant = new Grant(this, grantMessage);
         grantReference = new WeakReference<>(grant);
         acquireSite = new Throwable("the grant was acquired here");
-        tick();
+        renewAndCheck();
         return grant;
     }
 
@@ -123,19 +124,19 @@ final class Lease {
         return !isReleased && acquiringThread == Thread.currentThread();
     }
 
-    /** Records that the server no longer has the lease. */
-    synchronized void markEnded() {
-        hasEnded = true;
+    /** Records that the server has rejected the request, so there is nothing to release. */
+    synchronized void markRejected() {
+        isAcquireRejected = true;
     }
 
-    /** Releases the lease in the background after a failed acquire, which may have been granted all the same. */
+    /** Releases the lease in the background after a failed acquire, which may have been granted anyway. */
     void abandon() {
-        startRelease("LeaseService/Release", this::credentials);
+        startRelease(RELEASE_METHOD, this::releaseRequest);
     }
 
     /** Releases the lease, and returns the loss if there was one. Only the first call has an effect. */
     Optional<LockLostException> release() {
-        return releaseAndWait("LeaseService/Release", this::credentials);
+        return releaseAndWait(RELEASE_METHOD, this::releaseRequest);
     }
 
     /** Like {@link #release}, but the server keeps the lock until {@code hold} expires, even if this process exits. */
@@ -148,7 +149,10 @@ final class Lease {
                 () -> Wire.with(credentials(), "adopter", adopter, "ttlMs", Math.max(1, Wire.toMillis(hold.remaining()))));
     }
 
-    /** Extends a lease that is not renewed automatically. It retries until the lease is lost, and returns whether it succeeded. */
+    /**
+     * Extends a lease that is not renewed automatically. It retries until the lease is lost, ignoring
+     * interrupts, and returns whether it succeeded.
+     */
     boolean extend(Duration ttl) {
         if (invalidReason() != null) {
             return false;
@@ -158,12 +162,14 @@ final class Lease {
         return Background.awaitUninterruptibly(call.handle((response, error) -> error == null)) && invalidReason() == null;
     }
 
-    /** Asks the server about a forced release, which the renewals would only discover later. An outage is not a loss. */
-    void checkNotForceReleased() {
-        var call = route.callWithin(RELEASE_WAIT, "LeaseService/Extend", this::credentials);
-        if (Background.awaitUninterruptibly(call.handle((response, error) -> detectForcedRelease(error)))) {
-            throw invalidReason();
-        }
+    /**
+     * Asks the server about a forced release, which the renewals would only discover later. Returns the
+     * loss, an {@link UnavailableException} if there is no response in time, or null.
+     */
+    LockstepException queryForcedRelease(Duration timeout) {
+        var call = route.callWithin(timeout, "LeaseService/Extend", this::credentials);
+        return Background.awaitUninterruptibly(call.handle((response, error) ->
+                detectForcedRelease(error) ? invalidReason() : error instanceof UnavailableException outage ? outage : null));
     }
 
     /** Records a loss if the lease is about to expire or the client is closed. */
@@ -179,9 +185,9 @@ final class Lease {
         }
     }
 
-    private synchronized void tick() {
+    private synchronized void renewAndCheck() {
         detectLoss();
-        boolean isRenewable = terms.isRenewed() && !isRevoked && !hasEnded;
+        boolean isRenewable = terms.isRenewed() && !isRenewalRejected;
         if (isReleased) {
             return;
         }
@@ -203,7 +209,7 @@ final class Lease {
             client.background.workers.execute(() -> LOG.warn("{} stays locked, because its grant was never closed", path, site));
         }
         Duration delay = Countdown.min(renewalInterval().dividedBy(4), Duration.ofSeconds(1));
-        timer = client.background.schedule(firstLoss.isDone() ? delay : Countdown.min(delay, timeUntilLoss()), this::tick);
+        timer = client.background.schedule(firstLoss.isDone() ? delay : Countdown.min(delay, timeUntilLoss()), this::renewAndCheck);
     }
 
     private synchronized void recordRenewal(Transport.Response response, Throwable error) {
@@ -214,9 +220,8 @@ final class Lease {
         if (error == null) {
             recordGrant(response);
         } else if (error instanceof RejectedException rejected && isEndReason(rejected.reason())) {
-            isRevoked = rejected.reason().equals("revoked");
-            hasEnded = !isRevoked;
-            recordLoss(new Loss(rejected.getMessage(), isRevoked ? "revoked" : "lease_ended"));
+            isRenewalRejected = true;
+            recordLoss(new Loss(rejected.getMessage(), rejected.reason().equals("revoked") ? "revoked" : "lease_ended"));
         } else {
             renewalFailure = error.getMessage();
         }
@@ -250,20 +255,25 @@ final class Lease {
             isReleased = true;
             timer.cancel(false);
             renewal.cancel(false);
-            needsRequest = !hasEnded && route.hasSent();
+            needsRequest = !isAcquireRejected && route.hasSent();
         }
         HANDOFF_COUNT.incrementAndGet();
         if (needsRequest) {
             // The TTL does not count down while the cluster has no leader, so keep trying for a while longer.
-            route.callWithin(terms.ttl().plus(client.timeout), method, body).whenComplete((response, error) -> finishRelease(error));
+            // A late retry, or one that follows an adoption, may find that its first attempt has ended the lease.
+            Countdown conclusive = Countdown.start(method.equals(RELEASE_METHOD) ? RELEASE_WAIT : Duration.ZERO);
+            route.callWithin(terms.ttl().plus(client.timeout), method, body)
+                    .whenComplete((response, error) -> finishRelease(error, !conclusive.isExpired()));
         } else {
             finished.complete(null);
         }
         return true;
     }
 
-    private synchronized void finishRelease(Throwable error) {
-        detectForcedRelease(error);
+    private synchronized void finishRelease(Throwable error, boolean isConclusive) {
+        if (isConclusive) {
+            detectForcedRelease(error);
+        }
         if (grantReference != null && error != null && !(error instanceof RejectedException rejected && isEndReason(rejected.reason()))) {
             client.background.workers.execute(() -> LOG.warn("{} stays locked until it expires: {}", path, error.getMessage()));
         }
@@ -272,12 +282,17 @@ final class Lease {
 
     /** Records a loss and returns true if the error shows that the lease ended before it could expire. */
     private synchronized boolean detectForcedRelease(Throwable error) {
-        boolean isForced = error instanceof RejectedException rejected && isEndReason(rejected.reason())
+        boolean isForceReleased = error instanceof RejectedException rejected && isEndReason(rejected.reason())
                 && !rejected.reason().equals("revoked") && grantReference != null && !validity.remainingOnBothClocks().isZero();
-        if (isForced) {
+        if (isForceReleased) {
             recordLoss(new Loss(error.getMessage(), "lease_ended"));
         }
-        return isForced;
+        return isForceReleased;
+    }
+
+    /** Omits the token, because the lease may have lost its first lock and still hold others. */
+    private JsonObject releaseRequest() {
+        return Wire.message("secret", secret);
     }
 
     private Duration renewalInterval() {

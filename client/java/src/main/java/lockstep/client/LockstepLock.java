@@ -81,7 +81,7 @@ public final class LockstepLock implements Lock {
     /**
      * Releases one hold.
      *
-     * @throws LockLostException if the lock was lost. The hold is released all the same.
+     * @throws LockLostException if the lock was lost. The hold is released anyway.
      * @throws IllegalMonitorStateException if the current thread has not locked it
      */
     @Override

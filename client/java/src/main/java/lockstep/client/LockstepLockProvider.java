@@ -67,7 +67,7 @@ public final class LockstepLockProvider implements ExtensibleLockProvider {
             lease.releaseAfter(minimumHold);
         }
 
-        /** Unlike in other providers, an extension never shortens the lock. */
+        /** An extension never shortens the lock. In an outage, it blocks until the lock expires. */
         @Override
         protected Optional<SimpleLock> doExtend(LockConfiguration config) {
             return lease.extend(ttlOf(config)) ? Optional.of(new JobLock(config, lease)) : Optional.empty();

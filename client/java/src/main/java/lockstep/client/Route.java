@@ -120,12 +120,13 @@ final class Route {
     }
 
     private CompletableFuture<Transport.Response> postAndReport(ClusterLink target, String address, String method, JsonObject body) {
-        return client.transport.post(address, method, body).whenComplete((response, error) -> {
-            boolean isNodeFailure = error instanceof ConfigException
-                    || error instanceof UnavailableException failure && !Set.of("busy", "moved", "moving").contains(failure.reason());
-            if (isNodeFailure) {
+        return client.transport.post(address, method, body).exceptionally(error -> {
+            // One node's certificate may be wrong. If all of them are, the next search reports that.
+            var failure = error instanceof ConfigException ? new UnavailableException(error.getMessage(), "") : (LockstepException) error;
+            if (failure instanceof UnavailableException && !Set.of("busy", "moved", "moving").contains(failure.reason())) {
                 target.reportFailure(address);
             }
+            throw failure;
         });
     }
 

@@ -90,8 +90,8 @@ final class RunOnceCall {
             throw new InterruptedException();
         }
         try {
-            // Giving up on an interrupt could use up the run ID without starting the job.
-            var call = grant.lease.route.call("RunService/StartRun", () -> request);
+            // Giving up on an interrupt could consume the run ID without starting the job.
+            var call = grant.lease.route.callWithin(client.timeout, "RunService/StartRun", () -> request);
             grant.onLost(call::completeExceptionally);
             Background.awaitUninterruptibly(call);
             grant.check(); // if the start was slow, the next holder may already be running
@@ -129,9 +129,12 @@ final class RunOnceCall {
     /** Ignores interrupts, because the job has already ended. */
     private void finishRun(Grant grant, JsonObject attempt, String outcome) {
         grant.check(); // a job that has lost its lock may have returned early
-        grant.lease.checkNotForceReleased();
         JsonObject request = Wire.with(attempt, "outcome", outcome);
         try {
+            LockstepException lossOrOutage = grant.lease.queryForcedRelease(client.timeout);
+            if (lossOrOutage != null) {
+                throw lossOrOutage;
+            }
             Background.awaitUninterruptibly(grant.lease.route.callWithin(client.timeout, "RunService/FinishRun", () -> request));
         } catch (UnavailableException outage) {
             String message = "run " + runId + " of " + path + " has ended, but its outcome may not be recorded: ";

@@ -82,8 +82,8 @@ final class Transport {
         synchronized (this) {
             try {
                 http = httpClient(isLongPoll);
-            } catch (RuntimeException | InternalError noFileDescriptors) {
-                return CompletableFuture.failedFuture(toNetworkError(noFileDescriptors));
+            } catch (RuntimeException | InternalError creationError) { // for example, no file descriptors
+                return CompletableFuture.failedFuture(toNetworkError(creationError));
             }
             connected = connectedAddresses;
         }
@@ -156,14 +156,23 @@ final class Transport {
 
     private HttpClient httpClient(boolean isLongPoll) {
         if (nextReload.isExpired()) {
-            nextReload = Countdown.start(RELOAD_INTERVAL);
-            if (certificates.reloadIfChanged()) {
-                dropConnections();
-            }
+            nextReload = Countdown.start(Countdown.FOREVER);
+            background.workers.execute(this::reloadCertificates);
         }
         return clientsByIsLongPoll.computeIfAbsent(isLongPoll, unused -> HttpClient.newBuilder()
                 .sslContext(certificates.context()).executor(background.workers)
                 .proxy(HttpClient.Builder.NO_PROXY).connectTimeout(REQUEST_TIMEOUT).build());
+    }
+
+    /** Reads the files without the monitor, so that a stalled disk cannot block requests. */
+    private void reloadCertificates() {
+        boolean hasChanged = certificates.reloadIfChanged();
+        synchronized (this) {
+            nextReload = Countdown.start(RELOAD_INTERVAL);
+            if (hasChanged) {
+                dropConnections();
+            }
+        }
     }
 
     /** The JDK keeps using an HTTP/2 connection that has stopped responding, and offers no way to close just one. */

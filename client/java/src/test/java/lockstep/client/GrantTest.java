@@ -1,0 +1,25 @@
+package lockstep.client;
+
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.extension.RegisterExtension;
+
+@Timeout(120)
+class GrantTest {
+    @RegisterExtension
+    static final DevCluster CLUSTER = new DevCluster();
+
+    @Test
+    void closeReportsTheLossOfAnyLockAndReleasesTheOthers() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        for (String lost : List.of("/b", "/a")) {
+            Grant grant = client.acquire(LockRequest.exclusive("/a").and(LockRequest.exclusive("/b")));
+            CLUSTER.run("lockstep release " + lost + " --force --now");
+            assertThrows(LockLostException.class, grant::close, lost);
+            DevCluster.eventually("the release", () -> !DevCluster.isHeld(client, "/a") && !DevCluster.isHeld(client, "/b"));
+        }
+    }
+}
