@@ -17,7 +17,7 @@ var (
 		"SET key value NX PX ms", "SET key value NX PX ms", "SET key value NX PX ms", "SET key value EX s NX", "SET key value NX GET PX ms",
 		"SET key value PX ms", "SET key value GET PX ms", "SET key value XX PX ms", "SET key value XX KEEPTTL",
 		"SET key value IFEQ value PX ms", "SET key value IFEQ value KEEPTTL", "SET key value IFNE value PX ms",
-		"SETEX key s value", "PSETEX key ms value", "SET key value PX 0",
+		"SETEX key s value", "PSETEX key ms value", "SET key value PX 0", "SET key 7 PX ms",
 		"PEXPIRE key ms", "PEXPIRE key ms", "EXPIRE key s", "PEXPIRE key ms NX", "PEXPIRE key ms XX", "PEXPIRE key 0", "EXPIRE key -1",
 		"PEXPIRE key 1 GT", "PEXPIRE key 9000 LT",
 		"DEL key", "DEL key other", "UNLINK key", "GETDEL key", "DELEX key IFEQ value", "DELEX key IFNE value", "DELIFEQ key value",
@@ -26,6 +26,7 @@ var (
 	// then add a TTL so that the keys expire.
 	redisNoTTLWriteTemplates = []string{
 		"SET key value", "SETNX key value", "GETSET key value", "PERSIST key", "MSET key value other value", "MSETNX key value other value",
+		"INCR key", "DECR key", "INCRBY key 0",
 	}
 	redisTTLProbeTemplates = []string{
 		"PTTL key", "PTTL key", "PEXPIRE key ms XX", "PEXPIRE key ms NX", "PEXPIRE key 1 GT", "PEXPIRE key 9000 LT",

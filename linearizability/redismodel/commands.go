@@ -35,6 +35,10 @@ var commandHandlers = map[string]func(commandCall) ReplyPattern{
 	"SETNX":  commandCall.msetnx,
 	"MSETNX": commandCall.msetnx,
 
+	"INCR":   func(c commandCall) ReplyPattern { return c.increment("1") },
+	"DECR":   func(c commandCall) ReplyPattern { return c.increment("-1") },
+	"INCRBY": func(c commandCall) ReplyPattern { return c.increment(c.args[1]) },
+
 	"EXPIRE":  func(c commandCall) ReplyPattern { return c.expire(time.Second) },
 	"PEXPIRE": func(c commandCall) ReplyPattern { return c.expire(time.Millisecond) },
 	"PERSIST": commandCall.persist,
@@ -134,6 +138,18 @@ func (c commandCall) set(value string, options ...string) ReplyPattern {
 		return old
 	}
 	return reply
+}
+
+func (c commandCall) increment(amount string) ReplyPattern {
+	k := c.argKey(0)
+	k.wasValueRead = true
+	old, err := strconv.Atoi(k.value)
+	if k.exists && err != nil {
+		return errorReply
+	}
+	n, _ := strconv.Atoi(amount) // the workload only sends small integers
+	k.set(strconv.Itoa(old+n), k.ttl)
+	return integerReply(old + n)
 }
 
 func (c commandCall) mset() ReplyPattern {
