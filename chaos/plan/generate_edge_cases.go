@@ -91,7 +91,7 @@ func (g *generator) addFollowerReads(r *rand.Rand) {
 // addCacheInvalidationRace updates a value while a cache is loading it. It then stops writing, so that a later
 // invalidation cannot hide a stale entry.
 func (g *generator) addCacheInvalidationRace(r *rand.Rand) {
-	const path = "/cached"
+	const path = "/cached/value"
 	write := withDefaults(new(Acquire))
 	write.Path, write.ValueKind = path, ValuePersistent
 	steps := []Step{{ThinkTime: 700 * time.Millisecond, Action: write}, {

@@ -49,11 +49,13 @@ func (w *worker) readViaCache(ctx context.Context, step *plan.ReadValue) (client
 	if !step.ViaCacheList {
 		return c.Value(ctx, step.Path)
 	}
-	locks, err := c.List(ctx, step.Path)
-	if len(locks) == 0 || locks[0].Path != step.Path || locks[0].Value == nil {
-		return client.Value{}, err
+	locks, err := c.List(ctx, plan.NamespaceOf(step.Path))
+	for _, l := range locks {
+		if l.Path == step.Path && l.Value != nil {
+			return *l.Value, nil
+		}
 	}
-	return *locks[0].Value, nil
+	return client.Value{}, err
 }
 
 func (w *worker) readViaGuardedCache(ctx context.Context, step *plan.ReadValue) (client.Value, error) {

@@ -3,6 +3,7 @@ package serving
 import (
 	"time"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/linearizability/history"
 )
@@ -15,7 +16,7 @@ type cacheTracker struct {
 	// pendingReads holds the in-flight reads, keyed by operation number.
 	pendingReads map[uint64]cachedRead
 	// watchConfirmedAt is the send time of the last confirmed request. loadedAtByPath is the send time of
-	// the last successful read of each path.
+	// the last successful read of each path. For a listing, the key is the prefix followed by a slash.
 	watchConfirmedAt bootTime
 	loadedAtByPath   map[string]bootTime
 	leasesBySecret   map[string]*sharedLease
@@ -61,7 +62,7 @@ func (c *clientMonitor) newWatchObserver() *streamObserver {
 }
 
 func (c *cacheTracker) recordResponse(a *requestAttempt, f *lockstepv1.NodeFrame) {
-	if path := a.frame.GetListLocks().GetPrefix(); f.GetLockList().GetReadInfo().GetLinearizable() {
+	if path := a.frame.GetListLocks().GetPrefix() + "/"; f.GetLockList().GetReadInfo().GetLinearizable() {
 		c.loadedAtByPath[path] = max(c.loadedAtByPath[path], a.sentAt)
 	}
 	if path := a.frame.GetGetLock().GetPath(); f.GetLockInfo().GetReadInfo().GetLinearizable() {
@@ -88,7 +89,8 @@ func (c *clientMonitor) checkCachedRead(e history.Return) {
 	if !cached || e.Outcome != history.OutcomeOK {
 		return
 	}
-	validUntil := max(c.caches.loadedAtByPath[r.path], c.caches.watchConfirmedAt+subtractDriftMargin(r.maxStaleness))
+	loadedAt := max(c.caches.loadedAtByPath[r.path], c.caches.loadedAtByPath[lockpath.Namespace(r.path)+"/"])
+	validUntil := max(loadedAt, c.caches.watchConfirmedAt+subtractDriftMargin(r.maxStaleness))
 	for _, l := range c.caches.leasesBySecret {
 		if l.path == r.path && r.maxStaleness == 0 {
 			validUntil = max(validUntil, l.validUntil)
