@@ -38,6 +38,13 @@ var aclFaultKinds = []Kind{{
 		func(v *paramValues) planfield.Field {
 			return planfield.Enum("revoke", &v.acl.revokedPrincipal, revokedPrincipalNames, 0)
 		},
+		func(v *paramValues) planfield.Field {
+			return planfield.OptionalInt("limiters", &v.acl.maxLimiters, 1000, 3)
+		},
+		func(v *paramValues) planfield.Field { return quotaField("runs", &v.acl.maxRuns) },
+		func(v *paramValues) planfield.Field {
+			return planfield.OptionalInt("priority", &v.acl.priorityBelow, 1000, 9)
+		},
 	},
 	inject: injectACL,
 }}
@@ -64,8 +71,9 @@ type AccessRule struct{ Principal, Path, Permission string }
 
 // AccessQuota limits the resources per matching principal, or the locks per namespace. Zero means unlimited.
 type AccessQuota struct {
-	Principal, Namespace              string
-	MaxSessions, MaxLocks, MaxWaiters uint32
+	Principal, Namespace                string
+	MaxSessions, MaxLocks, MaxWaiters   uint32
+	MaxLimiters, MaxRuns, PriorityBelow uint32
 }
 
 // PrincipalOf returns a client's principal. Clients are assigned to principals round-robin.
@@ -85,6 +93,7 @@ type aclParams struct {
 	principal, pathPermission, globalPermission, lookalikePathPermission, revokedPrincipal uint8
 	path                                                                                   string
 	maxSessions, maxLocks, maxWaiters, maxNamespaceLocks                                   int
+	maxLimiters, maxRuns, priorityBelow                                                    int
 }
 
 var (
@@ -128,9 +137,10 @@ func (p *aclParams) accessList() AccessList {
 		addRule(principalNames[p.principal], sibling, p.lookalikePathPermission)
 	}
 	addRule(allClientsPattern, "/", p.globalPermission)
-	if p.maxSessions+p.maxLocks+p.maxWaiters > 0 {
+	if p.maxSessions+p.maxLocks+p.maxWaiters+p.maxLimiters+p.maxRuns+p.priorityBelow > 0 {
 		l.Quotas = append(l.Quotas, AccessQuota{
 			Principal: allClientsPattern, MaxSessions: uint32(p.maxSessions), MaxLocks: uint32(p.maxLocks), MaxWaiters: uint32(p.maxWaiters),
+			MaxLimiters: uint32(p.maxLimiters), MaxRuns: uint32(p.maxRuns), PriorityBelow: uint32(p.priorityBelow),
 		})
 	}
 	if p.maxNamespaceLocks > 0 {

@@ -34,6 +34,7 @@ func SetACL(ctx context.Context, c *client.Client, list fault.AccessList) error 
 	for _, q := range list.Quotas {
 		acl.Quotas = append(acl.Quotas, admin.Quota{
 			Principal: q.Principal, Namespace: q.Namespace, Sessions: q.MaxSessions, Locks: q.MaxLocks, Waiters: q.MaxWaiters,
+			Limiters: q.MaxLimiters, Runs: q.MaxRuns, PriorityBelow: q.PriorityBelow,
 		})
 	}
 	slices.SortFunc(acl.Quotas, func(a, b admin.Quota) int { return cmp.Compare(a.Principal, b.Principal) })
