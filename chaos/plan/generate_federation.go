@@ -34,7 +34,7 @@ func (g *generator) buildFederationScene() {
 	s.MaxSessions = defaults.MaxSessions
 	s.MaxLocks = defaults.MaxLocks
 
-	m := &rangeMoveGenerator{generator: g, clusterByPath: map[string]int{}, mayLoseData: random.OneIn(r, 2)}
+	m := &rangeMoveGenerator{generator: g, clusterByPath: map[string]int{}, mayLoseData: !random.OneIn(r, 3)}
 	if len(g.opts.FaultKinds) > 0 {
 		m.mayLoseData = m.allowsFaultKind("old-backup") || m.allowsFaultKind("wiped-cluster")
 	}
@@ -42,6 +42,7 @@ func (g *generator) buildFederationScene() {
 		g.opts.Capabilities &^= fault.CanJumpWallClock
 	}
 	s.PrincipalCount = random.Between(r, 1, 3)
+	s.HasAdminSettings = random.OneIn(r, 2) || m.mayLoseData
 	if s.Voters > 1 && !m.mayLoseData && g.opts.Capabilities.Has(fault.CanChangeMembers) {
 		s.Spares = 1
 	}
@@ -52,6 +53,11 @@ func (g *generator) buildFederationScene() {
 	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, rngClocks))
 	m.scheduleMoves(random.New(g.seed, random.StreamGenFaults, rngFaults))
 	m.scheduleAdminChanges(random.New(g.seed, random.StreamGenFaults, rngAdminChanges))
+	if slices.ContainsFunc(g.plan.Faults, func(f Fault) bool { return f.KindName() == "wiped-cluster" }) {
+		for _, w := range ActionsOfType[*Watch](g.plan) {
+			w.Resume = false // applications must discard their positions after a wipe; see client.Position
+		}
+	}
 }
 
 // addFederationWorkers generates three workers per client: one with explicit sessions, one that uses

@@ -31,6 +31,9 @@ type Settings struct {
 	// Clusters is the number of clusters, named "a", "b" and "c". Multiple clusters form a federation in which "a"
 	// initially owns all paths. Node numbering continues across clusters. Only the simulator supports federations.
 	Clusters int
+	// HasAdminSettings gives a federation an ACL, passwords and rules, and changes them before the clients
+	// start. Wiped clusters and the oldest backups then have outdated settings.
+	HasAdminSettings bool
 	// OldVersionVoters is the number of voters that run an older release, which does not support the latest
 	// cluster version. Each one is upgraded when it restarts after the time UpgradeAt.
 	OldVersionVoters int

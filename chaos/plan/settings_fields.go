@@ -41,6 +41,7 @@ func (s *Settings) commonFields() []planfield.Field {
 		planfield.Duration("restart-after", &s.RestartDelay, 10*ms, minute, sec),
 
 		planfield.Int("clusters", &s.Clusters, 1, len(clusterNames), 1),
+		planfield.Bool("admin-settings", &s.HasAdminSettings),
 		planfield.Int("voters", &s.Voters, 1, 5, 3),
 		planfield.Int("nonvoters", &s.Nonvoters, 0, 2, 0),
 		planfield.Int("spares", &s.Spares, 0, 3, 0),

@@ -179,7 +179,7 @@ func collectLocksAndRegisters(log *history.Log) []porcupineObject {
 		}
 	}
 	var objects []porcupineObject
-	mayHideValues := hasSetACLRequest(log)
+	mayHideValues := hasRestrictiveACLRequest(log)
 	lost, losses := findLostGrants(log), collectDataLosses(log)
 	for _, path := range slices.Sorted(maps.Keys(opsByPath)) {
 		objects = append(objects, buildLockObjects(path, dropLostGrantOps(opsByPath[path], lost))...)

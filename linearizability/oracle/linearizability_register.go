@@ -141,10 +141,11 @@ func buildRegisterObject(path string, ops []clientOperation, mayHideValues bool)
 	return o
 }
 
-// hasSetACLRequest reports whether any client tried to set an ACL, which could hide values from readers.
-func hasSetACLRequest(log *history.Log) bool {
+// hasRestrictiveACLRequest reports whether any client tried to set an ACL that could hide values from readers.
+func hasRestrictiveACLRequest(log *history.Log) bool {
 	return slices.ContainsFunc(log.Lines, func(l history.Line) bool {
 		e, ok := l.Event.(history.Request)
-		return ok && e.Command.Kind == history.CommandSetACL
+		return ok && e.Command.Kind == history.CommandSetACL &&
+			!slices.ContainsFunc(e.Command.ACL.Rules.Items(), func(r history.AccessRule) bool { return r.Principal == "*" && r.Path == rootPath })
 	})
 }

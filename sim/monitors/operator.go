@@ -2,6 +2,7 @@ package monitors
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"lockstep/nodes/backup"
@@ -16,6 +17,8 @@ var (
 	ruleRequestedSnapshotIsCurrent = newRule("RequestedSnapshotIsCurrent")
 	// A backup is readable, matches the state at its index, and includes every entry committed before it started.
 	ruleBackupIsComplete = newRule("BackupIsComplete")
+	// A cluster has the federation's permissions, quotas, revocations, passwords and rules when it is activated.
+	ruleActivationCopiesSettings = newRule("ActivationCopiesSettings")
 )
 
 // CheckShutdown checks the result of a graceful shutdown on a healthy machine.
@@ -23,6 +26,15 @@ func (ch *Checker) CheckShutdown(node string, elapsed time.Duration, err error) 
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	ch.require(ruleShutdownIsClean, err == nil, "%s was asked to stop %v ago: %v", node, elapsed, err)
+}
+
+// CheckActivation checks one setting of a cluster that has just been activated. peerValues lists the values
+// that active clusters have had while this one was inactive.
+func (ch *Checker) CheckActivation(cluster, setting, value string, peerValues []string) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.require(ruleActivationCopiesSettings, slices.Contains(peerValues, value),
+		"cluster %s was activated with the %s %q, but the active clusters had %q", cluster, setting, value, peerValues)
 }
 
 // CheckBackup checks a successful backup. committed is an index that was committed before the request.

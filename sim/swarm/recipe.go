@@ -34,7 +34,7 @@ func transportForSeed(seed uint64) plan.Transport {
 
 // Seeds with these values modulo seedsPerTransportCycle generate a federation or a degraded cluster,
 // unless the PlanConfig restricts plan generation.
-const federatedSeedOffset, degradedSeedOffset = 9, 13
+const federatedSeedOffset, secondFederatedSeedOffset, degradedSeedOffset = 9, 15, 13
 
 // restrictsGeneration reports whether the limits restrict anything besides duration and transport.
 func (c PlanConfig) restrictsGeneration() bool {
@@ -49,11 +49,12 @@ func (c PlanConfig) GeneratePlan(seed uint64) plan.Plan {
 	if limits.Transport == 0 && c.usesAllScenes() {
 		limits.Transport = transportForSeed(seed)
 	}
-	if seed%seedsPerTransportCycle == federatedSeedOffset && !c.restrictsGeneration() {
+	offset := seed % seedsPerTransportCycle
+	if (offset == federatedSeedOffset || offset == secondFederatedSeedOffset) && !c.restrictsGeneration() {
 		limits.Scene = plan.SceneFederation
 	}
 	// the scene sets its own duration
-	if seed%seedsPerTransportCycle == degradedSeedOffset && !c.restrictsGeneration() && limits.Duration == 0 {
+	if offset == degradedSeedOffset && !c.restrictsGeneration() && limits.Duration == 0 {
 		limits.Scene = plan.SceneDegraded
 	}
 	limits.Capabilities = cmp.Or(limits.Capabilities, limits.Transport.Capabilities())

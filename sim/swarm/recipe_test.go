@@ -85,9 +85,9 @@ func TestFormatDurationAndNumber(t *testing.T) {
 	assert.Equal(t, "123", formatNumber(123))
 }
 
-func TestOneSeedPerCycleGeneratesFederation(t *testing.T) {
+func TestTwoSeedsPerCycleGenerateFederations(t *testing.T) {
 	for seed := range uint64(2 * seedsPerTransportCycle) {
-		assert.Equal(t, seed == 9 || seed == 25, PlanConfig{}.GeneratePlan(seed).Settings.Federated(), "seed %d", seed)
+		assert.Equal(t, seed%16 == 9 || seed%16 == 15, PlanConfig{}.GeneratePlan(seed).Settings.Federated(), "seed %d", seed)
 	}
 	assert.False(t, PlanConfig{Limits: plan.GenerateOptions{FaultKinds: []string{"crash"}}}.GeneratePlan(9).Settings.Federated())
 }

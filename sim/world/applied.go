@@ -56,7 +56,9 @@ func (o *applyObserver) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 		return // recorded by another node, or by this one before a restart
 	}
 	w.lastRecordedLogIndex = index
+	wasActive := w.routeTable.Active
 	entry := w.toHistoryEntry(e, a)
+	w.trackAdminSettings(e, entry, wasActive)
 	w.saveBackupIfDue(o.node, e, entry)
 	w.deps.Recorder.Record(entry)
 	checker.RecordLogEntry(e.Epoch(), entry)

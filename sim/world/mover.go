@@ -58,12 +58,21 @@ func (w *World) formFederation(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startupTimeout)
 	defer cancel()
-	for {
-		err := w.runInRangeMover(ctx, new(rangeMover), w.addClustersToFederation)
-		if err == nil || w.WaitUntil(ctx, w.Now()+time.Second) != nil {
-			return err
+	steps := []func() error{func() error { return w.runInRangeMover(ctx, new(rangeMover), w.addClustersToFederation) }}
+	if w.plan.Settings.HasAdminSettings {
+		steps = slices.Insert(steps, 0, func() error { return w.createAdminSettings(ctx) })
+		for _, cluster := range w.clusters {
+			steps = append(steps, func() error { return cluster.changeAdminSettings(ctx) })
 		}
 	}
+	for _, step := range steps {
+		for err := step(); err != nil; err = step() {
+			if w.WaitUntil(ctx, w.Now()+time.Second) != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (w *World) addClustersToFederation(ctx context.Context, o *federation.Operator) error {

@@ -125,14 +125,25 @@ func (w *World) SetACL(ctx context.Context, list fault.AccessList) (err error) {
 	if len(w.clusters) > 1 {
 		list.RevokedPrincipal = "" // revocation times would differ between clusters, which prevents moves and activations
 	}
-	for _, cluster := range w.clusters {
-		err = errors.Join(err, cluster.setClusterACL(ctx, list))
+	if len(list.Rules) == 0 && w.plan.Settings.HasAdminSettings {
+		list.Rules = []fault.AccessRule{allowAllRule} // a backup with rules cannot be activated while the others have none
 	}
+	w.setACLChangePending(true)
+	for _, cluster := range w.clusters {
+		err = errors.Join(err, cluster.runAsOperator(ctx, func(c *client.Client) error { return workload.SetACL(ctx, c, list) }))
+	}
+	w.setACLChangePending(err != nil)
 	return err
 }
 
-// setClusterACL sets the ACL on one cluster. Each call appears in the history as a separate process.
-func (w *World) setClusterACL(ctx context.Context, list fault.AccessList) error {
+func (w *World) setACLChangePending(isPending bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isACLChangePending = isPending
+}
+
+// runAsOperator calls work with a client of this cluster. Each call appears in the history as a separate process.
+func (w *World) runAsOperator(ctx context.Context, work func(*client.Client) error) error {
 	name, record := w.operator.name, w.deps.Recorder.Record
 	record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: name})
 	defer func() { record(history.Process{Name: name, Transition: history.ProcessStopped}) }()
@@ -140,7 +151,7 @@ func (w *World) setClusterACL(ctx context.Context, list fault.AccessList) error 
 	if err != nil {
 		return err
 	}
-	err = workload.SetACL(ctx, c, list)
+	err = work(c)
 	op := w.lastOpID.Add(1)
 	record(history.Call{Op: op, Client: name, Worker: name + "/w1", Operation: history.OpCloseClient})
 	disconnect()

@@ -42,6 +42,7 @@ func (w *World) Restore(r fault.RestoreSpec) error {
 		return err
 	}
 	w.routeTable = history.RouteTable{}
+	w.updatePeerSettings()
 	w.lastTokenEpochAt = w.Now()
 	w.isVoterByMember, w.membershipTerm = make(map[string]bool, len(r.Members)), 0
 	for _, name := range r.Members {

@@ -81,6 +81,8 @@ type sharedState struct {
 	cutLinks    map[directedLink]bool
 	// lastTokenEpochAt is when a federated cluster last derived its tokens from the wall clock.
 	lastTokenEpochAt time.Duration
+	// isACLChangePending is set while the operator's latest ACL may have reached only some clusters.
+	isACLChangePending bool
 }
 
 // World simulates one cluster and the machines that connect to it. It implements fault.Target and is
@@ -102,6 +104,7 @@ type World struct {
 	routeTable    history.RouteTable
 	backups       []stateBackup
 	dataLossCount int
+	adminSettings adminSettingsTracker
 	// restoreSourceDisk is the disk from which the current epoch was restored. restoreSourceTime is the
 	// backup's timestamp.
 	restoreSourceDisk disk.Contents

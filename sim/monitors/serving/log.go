@@ -18,7 +18,8 @@ type committedLog struct {
 	sessionsByID map[uint64]*sessionHistory
 	// grantsByToken includes past tokens.
 	grantsByToken map[uint64]*loggedGrant
-	aclWasEverSet bool
+	// mayHideEvents is set once an ACL has been set that does not let everyone read all paths.
+	mayHideEvents bool
 }
 
 func newCommittedLog() committedLog {
@@ -106,7 +107,8 @@ func (l *committedLog) addEntry(e *engine.Engine, a *replica.AppliedEntry) {
 		case *engine.Alive:
 			l.addSessionState(e, c.Session)
 		case *engine.SetACL:
-			l.aclWasEverSet = true
+			rules := c.ACL.Rules // sorted by path and principal
+			l.mayHideEvents = l.mayHideEvents || len(rules) > 0 && (rules[0].Principal != "*" || rules[0].Path != "/")
 		}
 		request, number := engine.RequestOf(command), uint32(i+1)
 		if request == nil {

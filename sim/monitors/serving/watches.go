@@ -80,7 +80,7 @@ func (s *watchStream) observeWatchFrame(f *lockstepv1.WatchFrame) {
 func (s *watchStream) advanceWatch(w *activeWatch, to engine.Position, wasSent bool) {
 	events := s.log.watchEvents
 	i := sort.Search(len(events), func(i int) bool { return events[i].position.Compare(w.deliveredThrough) > 0 })
-	for ; i < len(events) && events[i].position.Compare(to) <= 0 && !s.log.aclWasEverSet; i++ {
+	for ; i < len(events) && events[i].position.Compare(to) <= 0 && !s.log.mayHideEvents; i++ {
 		if c := &events[i]; w.matchesPath(c.path) {
 			s.require(ruleWatchEventsHaveNoGaps, wasSent && c.position == to,
 				"%s advanced a watch on %s to %v, skipping the event at %v", s.name, w.GetPrefix(), to, c.position)
