@@ -96,7 +96,7 @@ var linkFaultKinds = []Kind{
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "connections between random pairs of processes break repeatedly",
 		HealDescription: "connections no longer break",
-		params:          []paramDef{intervalParam(5*time.Millisecond, 300*time.Millisecond)},
+		params:          []paramDef{intervalParam(5*time.Millisecond, 300*time.Millisecond), clientsOnlyParam},
 		inject:          injectDropConnections,
 	},
 	{
@@ -182,11 +182,15 @@ func injectLateSnapshots(in *Injection, v paramValues) error {
 }
 
 func injectDropConnections(in *Injection, v paramValues) error {
-	if len(in.allProcesses()) < 2 {
+	others := in.allProcesses
+	if v.clientsOnly {
+		others = in.clients
+	}
+	if len(in.allProcesses()) < 2 || len(others()) == 0 {
 		return errNoVictim
 	}
 	in.runNowAndEvery(v.interval, func() {
-		node, other := random.Pick(in.rng, in.members()...), random.Pick(in.rng, in.allProcesses()...)
+		node, other := random.Pick(in.rng, in.members()...), random.Pick(in.rng, others()...)
 		if node != other {
 			in.resetConnections(node, other)
 		}

@@ -26,6 +26,8 @@ type paramValues struct {
 	rangeMove                                                                 RangeMove
 	// cutClientLinks means that a partition also separates clients from nodes. Otherwise they reach every node.
 	cutClientLinks bool
+	// clientsOnly spares the connections between nodes.
+	clientsOnly bool
 	// If skipNodeReplacement is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
 	skipNodeReplacement bool
 	// skipDiskErase means that the operator forgets to erase a disk.
@@ -74,6 +76,10 @@ func skipNodeReplacementParam(v *paramValues) planfield.Field {
 func tornWritesParam(v *paramValues) planfield.Field { return planfield.Bool("torn", &v.tornWrites) }
 func cutClientLinksParam(v *paramValues) planfield.Field {
 	return planfield.Bool("clients", &v.cutClientLinks)
+}
+
+func clientsOnlyParam(v *paramValues) planfield.Field {
+	return planfield.Bool("clients-only", &v.clientsOnly)
 }
 
 func bandwidthParam(v *paramValues) planfield.Field {

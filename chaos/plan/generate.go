@@ -122,6 +122,7 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 		g.prependDeposeLeaderPhase(random.New(seed, random.StreamGenFaults, rngDeposeLeaderPhase))
 		g.addCanaryClient(random.New(seed, random.StreamGenDirected, rngCanaryClient))
 	}
+	g.addLaggingReadsPhase(random.New(seed, random.StreamGenFaults, rngLaggingReadsPhase), isDirected)
 	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, rngMildFaults))
 	g.postponeFaults(g.estimateSetupTime() - time.Second)
 	g.plan.Settings.raiseWatchBuffer() // must follow addDirectedPlan, which can change the latency

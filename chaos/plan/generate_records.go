@@ -46,6 +46,7 @@ func (g *generator) addRateLimitWorkers(r *rand.Rand, path string) {
 				maybeSet(r, 3, &a.Period, time.Second)
 				a.ResetLimiter = random.OneIn(r, 5)
 			}
+			a.Peek = random.OneIn(r, 6)
 			steps = append(steps, &a)
 		}
 		g.addLoopingWorker(r, numberedName("w", 151+i), 600*time.Millisecond, steps...)
@@ -74,5 +75,10 @@ func (g *generator) addRunOnceWorkers(r *rand.Rand, path string) {
 		rerun.ForceRerun = true
 		remove.DeleteRunRecord = true
 		g.addLoopingWorker(r, "w158", 5*time.Second, &rerun, &remove, &Revoke{Path: path, Immediate: random.OneIn(r, 2)})
+	}
+	if !random.OneIn(r, 3) {
+		prune := base
+		prune.Prune = true
+		g.addLoopingWorker(r, "w159", 8*time.Second, &prune)
 	}
 }

@@ -42,6 +42,7 @@ const (
 	rngFaults            = 0
 	rngMildFaults        = 1
 	rngDeposeLeaderPhase = 2
+	rngLaggingReadsPhase = 50
 	rngAdminChanges      = 70
 	rngTargetedFaults    = 81
 

@@ -22,6 +22,8 @@ type TakeRatePermits struct {
 	MaxWait, Timeout time.Duration
 	// ResetLimiter makes the step reset the limiter instead of requesting permits.
 	ResetLimiter bool
+	// Peek makes the step read the limiter before it requests permits.
+	Peek bool
 }
 
 // RunJobOnce runs the job at Path unless a run with the same ID has already started.
@@ -42,6 +44,8 @@ type RunJobOnce struct {
 	// DeleteRunRecord makes the step delete the run record and list the remaining records instead
 	// of running the job.
 	DeleteRunRecord bool
+	// Prune makes the step prune the job's scheduled runs instead of running the job.
+	Prune bool
 }
 
 func (p *TakeRatePermits) fields() []planfield.Field {
@@ -53,7 +57,7 @@ func (p *TakeRatePermits) fields() []planfield.Field {
 		planfield.Int("cost", &p.Cost, 1, maxPermits, 1),
 		planfield.Int("total", &p.GlobalRate, 0, maxPermits, 0),
 		durationOrForeverField("wait", &p.MaxWait, 0), planfield.Duration("timeout", &p.Timeout, 0, maxDurationFieldValue, 0),
-		planfield.Bool("reset", &p.ResetLimiter),
+		planfield.Bool("reset", &p.ResetLimiter), planfield.Bool("peek", &p.Peek),
 	}
 }
 
@@ -65,5 +69,6 @@ func (o *RunJobOnce) fields() []planfield.Field {
 		planfield.Duration("keep", &o.JobDuration, 0, maxDurationFieldValue, 0), planfield.Bool("fails", &o.JobFails),
 		planfield.Bool("retry", &o.RetryFailedRun), planfield.Bool("rerun", &o.ForceRerun),
 		planfield.Duration("retention", &o.Retention, 0, maxDurationFieldValue, 0), planfield.Bool("delete", &o.DeleteRunRecord),
+		planfield.Bool("prune", &o.Prune),
 	}
 }

@@ -129,8 +129,8 @@ type ReadValue struct {
 	// MaxStaleness is the maximum staleness of the read. See List.MaxStaleness.
 	MaxStaleness time.Duration
 	// If CacheStaleness is nonzero, the read goes through a cache with that staleness limit. If
-	// SyncCache is set, the cache is synced first. If ViaCacheList is set, the value is read with
-	// the cache's List method.
+	// SyncCache is set, the cache is synced first. If ViaCacheList is set, the value is read by
+	// listing its namespace through the cache.
 	CacheStaleness          time.Duration
 	SyncCache, ViaCacheList bool
 	// GuardTTL, if nonzero, makes the read use a guarded cache and sets the TTL of the cache's lease.
@@ -213,6 +213,8 @@ var actionTypes = []struct {
 	{"barrier", new(EnterBarrier)},
 	{"gate", new(UseGate)},
 	{"join", new(JoinGroup)},
+	{"observe", new(Observe)},
+	{"recipe", new(UseLockRecipe)},
 	{"steal", new(HijackSession)},
 	{"lease", new(AcquireLease)},
 	{"inherit", new(AdoptLease)},

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -11,6 +12,8 @@ import (
 	"lockstep/client/barrier"
 	"lockstep/client/election"
 	"lockstep/client/members"
+	"lockstep/client/rwlock"
+	"lockstep/client/semaphore"
 	"lockstep/linearizability/history"
 )
 
@@ -114,13 +117,19 @@ func (w *worker) runJoinGroup(ctx context.Context, step *plan.JoinGroup) bool {
 	if err != nil {
 		return false
 	}
-	firstGrant := member.Grant()
 	if step.StrictMembership {
-		defer w.trackRecipeGrant(firstGrant)()
+		defer w.trackRecipeGrant(member.Grant())()
+	}
+	data := w.name
+	if step.UpdateData {
+		data += "+"
+		if _, err := member.Grant().SetValue(ctx, []byte(data), client.UntilReleased()); err != nil {
+			return member.Leave(ctx) == nil // the member's data is now unknown
+		}
 	}
 	readMember := func() (history.Value, error) { return w.findMember(ctx, step.Path) }
 	w.sleepOrWake(ctx, step.HoldFor, w.deps.HealedCh, member.Context().Done())
-	w.readBackRecipeData(firstGrant, w.name, readMember)
+	w.readBackRecipeData(member.Grant(), data, readMember)
 	if !step.StrictMembership {
 		w.recordRecipeCall(history.Call{Operation: history.OpAwaitMemberListed, Path: step.Path},
 			func() (client.Token, error) { return w.waitUntilMemberListed(ctx, member) })
@@ -154,4 +163,42 @@ func (w *worker) findMember(ctx context.Context, memberPath string) (history.Val
 		}
 	}
 	return history.Value{}, err
+}
+
+func (w *worker) runUseLockRecipe(ctx context.Context, step *plan.UseLockRecipe) bool {
+	ctx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
+	defer cancel()
+	// expect returns a function that records the lock under which it must run, and then holds it.
+	expect := func(c history.Call) func(context.Context, *client.Grant) error {
+		c.Operation, c.Path = history.OpRunUnderRecipeLock, cmp.Or(c.Path, step.Path)
+		return func(ctx context.Context, g *client.Grant) error {
+			w.recordRecipeCall(c, func() (client.Token, error) { return g.Token(), nil })
+			defer w.trackRecipeGrant(g)()
+			w.sleepUnlessHealed(ctx, step.HoldFor)
+			return nil
+		}
+	}
+	rw := rwlock.New(w.client, step.Path)
+	var err error
+	switch step.Recipe {
+	case plan.RecipeRead:
+		err = rw.Read(ctx, expect(history.Call{Mode: history.Shared}))
+	case plan.RecipeWrite:
+		err = rw.Write(ctx, expect(history.Call{Mode: history.Exclusive}))
+	case plan.RecipeUpdate:
+		write := history.Call{Mode: history.Exclusive}
+		err = rw.Update(ctx, func(ctx context.Context, g *client.Grant) (bool, error) {
+			write.Token = uint64(g.Token())
+			w.sleepUnlessHealed(ctx, step.HoldFor) // lets another update start reading
+			return true, nil
+		}, func(ctx context.Context, g *client.Grant) error { return expect(write)(ctx, g) })
+	case plan.RecipeSemaphore:
+		n := uint32(max(step.Permits, 1))
+		err = semaphore.New(w.client, step.Path, plan.RecipeSemaphoreSize).Do(ctx, n, expect(history.Call{Mode: history.Permit, Permits: n}))
+	case plan.RecipeFreeze:
+		hold := expect(history.Call{Path: step.Path + "/.gate", Mode: history.Exclusive})
+		err = members.Freeze(ctx, w.client, step.Path,
+			func(ctx context.Context, g *client.Grant, _ []members.Member) error { return hold(ctx, g) })
+	}
+	return err == nil
 }

@@ -35,6 +35,11 @@ func (w *worker) runTakeRatePermits(ctx context.Context, step *plan.TakeRatePerm
 		op := w.recordCall(history.Call{Worker: w.name, Operation: history.OpResetLimiter, Path: step.Path, Limits: history.ListOf(limits...)})
 		return w.recordOutcome(op, history.OpResetLimiter, limiter.Reset(ctx))
 	}
+	if step.Peek {
+		op := w.recordCall(history.Call{Worker: w.name, Operation: history.OpPeekLimiter, Path: step.Path, Limits: history.ListOf(limits...)})
+		_, err := limiter.Peek(ctx) // the traffic log records the result
+		w.recordOutcome(op, history.OpPeekLimiter, err)
+	}
 	if step.GlobalRate > 0 {
 		charges = append(charges, ratelimit.New(w.client, step.Path, step.GlobalRate, time.Second).Cost(1))
 		limits = append(limits, history.RateLimit{
@@ -71,6 +76,10 @@ func (w *worker) runJobOnce(ctx context.Context, step *plan.RunJobOnce) bool {
 	}
 	if step.DeleteRunRecord {
 		return w.deleteJobRun(ctx, call)
+	}
+	if step.Prune { // not recorded as a deletion, because pruned runs must never run again
+		_, err := once.Prune(ctx, w.client, step.Path, once.PruneOptions{})
+		return err == nil
 	}
 	options := []once.Option{once.WithRetention(step.Retention)}
 	if step.RetryFailedRun {

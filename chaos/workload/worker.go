@@ -149,6 +149,10 @@ func (w *worker) runStep(ctx context.Context, action plan.Action) bool {
 		return w.runUseGate(ctx, step)
 	case *plan.JoinGroup:
 		return w.runJoinGroup(ctx, step)
+	case *plan.Observe:
+		return w.runObserve(ctx, step)
+	case *plan.UseLockRecipe:
+		return w.runUseLockRecipe(ctx, step)
 	case *plan.HijackSession:
 		return w.runHijackSession(ctx, step)
 	case *plan.SendBadRequests:

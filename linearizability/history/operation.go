@@ -149,6 +149,11 @@ const (
 	// OpAwaitMemberListed waits for the member at Path to appear in the member list, and fails if the member
 	// has stopped. It returns Token in either case.
 	OpAwaitMemberListed Operation = 18
+	// OpRunUnderRecipeLock marks the start of a function that a recipe must run while holding the lock at Path
+	// with Mode and Permits. It returns Token. For the write of an update, Call.Token is the token of its read.
+	OpRunUnderRecipeLock Operation = 19
+	// OpPeekLimiter reads the rate limiters in Limits without consuming permits.
+	OpPeekLimiter Operation = 20
 	// OpSetValue writes the value at Path. It uses Session, Token, Data, CheckVersion, IfVersion
 	// and Ephemeral, and returns Value.
 	OpSetValue Operation = 29
@@ -204,43 +209,45 @@ const (
 )
 
 var operationNames = enumNames{
-	OpOpenSession:       "open-session",
-	OpEndSession:        "end-session",
-	OpAbandonSession:    "abandon-session",
-	OpAcquire:           "acquire",
-	OpTryAcquire:        "try",
-	OpRelease:           "release",
-	OpValidate:          "validate",
-	OpListLocks:         "list-locks",
-	OpListSessions:      "list-sessions",
-	OpListWaiters:       "list-waiters",
-	OpStatus:            "status",
-	OpCloseClient:       "close",
-	OpConvert:           "convert",
-	OpReadAfterPublish:  "look-up",
-	OpEnterBarrier:      "enter-barrier",
-	OpLeaveBarrier:      "leave-barrier",
-	OpAwaitGateOpen:     "pass-gate",
-	OpAwaitMemberListed: "await-listed",
-	OpSetValue:          "set-value",
-	OpReadValue:         "read-value",
-	OpSetRules:          "set-rules",
-	OpStealSession:      "steal",
-	OpAcquireLease:      "acquire-lease",
-	OpExtendLease:       "extend-lease",
-	OpReleaseLease:      "release-lease",
-	OpAcquireKeys:       "take-keys",
-	OpReadKeyToken:      "read-token",
-	OpSetKeyTTL:         "hold-keys",
-	OpDeleteKeys:        "delete-keys",
-	OpRedisProgram:      "program",
-	OpFollowSession:     "follow",
-	OpUseReleasedGrant:  "use-released",
-	OpTakePermits:       "take-permits",
-	OpResetLimiter:      "reset-limiter",
-	OpRunOnce:           "run-once",
-	OpExecuteJob:        "job",
-	OpDeleteRun:         "delete-run",
+	OpOpenSession:        "open-session",
+	OpEndSession:         "end-session",
+	OpAbandonSession:     "abandon-session",
+	OpAcquire:            "acquire",
+	OpTryAcquire:         "try",
+	OpRelease:            "release",
+	OpValidate:           "validate",
+	OpListLocks:          "list-locks",
+	OpListSessions:       "list-sessions",
+	OpListWaiters:        "list-waiters",
+	OpStatus:             "status",
+	OpCloseClient:        "close",
+	OpConvert:            "convert",
+	OpReadAfterPublish:   "look-up",
+	OpEnterBarrier:       "enter-barrier",
+	OpLeaveBarrier:       "leave-barrier",
+	OpAwaitGateOpen:      "pass-gate",
+	OpAwaitMemberListed:  "await-listed",
+	OpRunUnderRecipeLock: "run-under-lock",
+	OpPeekLimiter:        "peek-limiter",
+	OpSetValue:           "set-value",
+	OpReadValue:          "read-value",
+	OpSetRules:           "set-rules",
+	OpStealSession:       "steal",
+	OpAcquireLease:       "acquire-lease",
+	OpExtendLease:        "extend-lease",
+	OpReleaseLease:       "release-lease",
+	OpAcquireKeys:        "take-keys",
+	OpReadKeyToken:       "read-token",
+	OpSetKeyTTL:          "hold-keys",
+	OpDeleteKeys:         "delete-keys",
+	OpRedisProgram:       "program",
+	OpFollowSession:      "follow",
+	OpUseReleasedGrant:   "use-released",
+	OpTakePermits:        "take-permits",
+	OpResetLimiter:       "reset-limiter",
+	OpRunOnce:            "run-once",
+	OpExecuteJob:         "job",
+	OpDeleteRun:          "delete-run",
 }
 
 // Outcome classifies an operation's result as seen by the caller.

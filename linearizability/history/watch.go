@@ -6,8 +6,8 @@ type Watch struct {
 	Watcher string    `json:"watcher"`
 	Client  string    `json:"client"`
 	Step    WatchStep `json:"step"`
-	// Prefix is the watched path prefix. It is only set for WatchBegin. The prefix "/" matches
-	// everything, including session and leader events.
+	// Prefix is the watched path prefix. It is only set for WatchBegin and WatchView. The prefix
+	// "/" matches everything, including session and leader events.
 	Prefix string `json:"prefix,omitzero"`
 	// Exact is set on a WatchBegin event if the watch excludes the path's descendants.
 	Exact bool `json:"exact,omitzero"`
@@ -38,8 +38,12 @@ const (
 	WatchHistoryCompacted WatchStep = 4
 	// WatchEnd marks the end of a watch.
 	WatchEnd WatchStep = 5
+	// WatchView delivers the view of election.Observe or members.Watch. These watches have no other steps.
+	// Prefix is the election or group, Exact is set for an election, and Locks holds the published values.
+	WatchView WatchStep = 6
 )
 
 var watchStepNames = enumNames{
 	WatchBegin: "begin", WatchChange: "change", WatchSnapshot: "listing", WatchHistoryCompacted: "history-gone", WatchEnd: "end",
+	WatchView: "view",
 }

@@ -48,7 +48,7 @@ func checkLimiter(log *history.Log, calls []limiterCall, losses []clusterDataLos
 		switch {
 		case c.call.Operation == history.OpResetLimiter && c.result.Outcome != history.OutcomeRejected:
 			resets = append(resets, c)
-		case c.succeeded():
+		case c.call.Operation == history.OpTakePermits && c.succeeded():
 			allowed = append(allowed, c)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// recipeChecker checks election, barrier and group results against the log.
+// recipeChecker checks the results of recipes against the log.
 type recipeChecker struct {
 	*Assessment
 	callsByOp   map[uint64]history.Line
@@ -28,6 +28,8 @@ type recipeLock struct {
 	// participant to those that were present when the barrier first opened for it.
 	barrierSize               int
 	barrierPeersByParticipant map[uint64][]uint64
+	// grants lists the lock's grants and conversions in log order.
+	grants []history.Change
 }
 
 func (l *recipeLock) isHeldBy(token uint64) bool { return slices.Contains(l.heldTokens, token) }
@@ -62,7 +64,10 @@ func checkRecipes(log *history.Log, result *Assessment) {
 func (rc *recipeChecker) applyChange(seq uint64, c history.Change) {
 	lock := getOrCreate(rc.locksByPath, c.Path)
 	switch c.Kind { //nolint:exhaustive // recipes do not depend on the other changes
+	case history.ChangeConverted:
+		lock.grants = append(lock.grants, c)
 	case history.ChangeGranted:
+		lock.grants = append(lock.grants, c)
 		lock.heldTokens = append(lock.heldTokens, c.Token)
 		if c.Mode == history.Exclusive {
 			lock.exclusiveToken = c.Token
@@ -80,8 +85,9 @@ func (rc *recipeChecker) applyChange(seq uint64, c history.Change) {
 			lock.revokedTokens = append(lock.revokedTokens, c.Token)
 		}
 	case history.ChangeValueSet:
+		isJoin := c.Value.GrantToken != lock.publisherToken // a member may update its data at any time
 		lock.valueSetSeq, lock.publisherToken = seq, c.Value.GrantToken
-		if gate := rc.locksByPath[path.Dir(c.Path)+"/.gate"]; gate != nil {
+		if gate := rc.locksByPath[path.Dir(c.Path)+"/.gate"]; gate != nil && isJoin {
 			rc.assertf(!gate.isHeldBy(gate.exclusiveToken), []uint64{seq}, "%s joins while its group is frozen", c.Path)
 		}
 	case history.ChangeValueCleared:
@@ -109,6 +115,13 @@ func (rc *recipeChecker) checkReturn(seqs []uint64, c history.Call, r history.Re
 			c.Worker, c.Path, lock.barrierPeersByParticipant[r.Token], lock.heldTokens)
 	case c.Operation == history.OpAwaitGateOpen:
 		rc.assertf(lock.valueSetSeq == 0 || lock.valueSetSeq > seqs[0], seqs, "%s passes gate %s, which was closed throughout", c.Worker, c.Path)
+	case c.Operation == history.OpRunUnderRecipeLock:
+		rc.assertf(slices.ContainsFunc(lock.grants, func(g history.Change) bool {
+			return g.Token == r.Token && g.Mode == c.Mode && g.Permits == c.Permits
+		}), seqs, "%s runs with token %d of %s, which is not a %v grant with %d permits", c.Worker, r.Token, c.Path, c.Mode, c.Permits)
+		rc.assertf(c.Token == 0 || !slices.ContainsFunc(lock.grants, func(g history.Change) bool {
+			return g.Mode == history.Exclusive && c.Token < g.Token && g.Token < r.Token
+		}), seqs, "%s reads %s with token %d and writes with token %d, but another writer ran in between", c.Worker, c.Path, c.Token, r.Token)
 	}
 }
 

@@ -27,6 +27,9 @@ func checkWatches(log *history.Log) Assessment {
 			w.handlePhase(log, l, e)
 		}
 	}
+	if hasAppliedEntries(log) {
+		checkViews(log, &w.Assessment)
+	}
 	return w.Assessment
 }
 
@@ -99,6 +102,7 @@ func (w *watchChecker) checkWatchEvent(seq uint64, e history.Watch) {
 		w.checkDeliveredChange(seq, e, watch)
 	case history.WatchEnd:
 		watch.hasEnded = true
+	case history.WatchView: // see checkViews
 	}
 }
 

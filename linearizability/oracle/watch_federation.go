@@ -44,10 +44,11 @@ func checkFederatedWatches(log *history.Log) (result Assessment) {
 				if watch.nextChangeIndexByPath != nil && !ignored[e.Change] {
 					watch.checkDeliveredChange(&result, l.Seq, e, changesByPath[e.Change.Path], acls)
 				}
-			case history.WatchEnd:
+			case history.WatchEnd, history.WatchView:
 			}
 		}
 	}
+	checkViews(log, &result)
 	return result
 }
 
