@@ -2,15 +2,19 @@
 (***************************************************************************)
 (* Shows that a session never expires while its client considers it valid, *)
 (* even though leaders track heartbeats in memory and messages can be      *)
-(* delayed indefinitely.                                                   *)
+(* delayed indefinitely. It also shows that a dead client's session        *)
+(* expires.                                                                *)
 (*                                                                         *)
 (* The model has one session, opened at time 0 and acknowledged by node 1  *)
 (* in term 1. Raft is assumed correct. A deposed leader may never find out *)
-(* that it was replaced, and a queued decision may commit in a later term  *)
-(* on the same node. A leader only acknowledges a heartbeat after a quorum *)
-(* check that started after the heartbeat arrived. The time for which a    *)
-(* session has been unresponsive, called its silence, is logged in fixed   *)
-(* increments.                                                             *)
+(* that it was replaced, and a proposal may commit in a later term on the  *)
+(* same node.                                                              *)
+(*                                                                         *)
+(* A leader logs how long the session has been unresponsive, and the next  *)
+(* leader deducts that time from the TTL. The leader acknowledges a        *)
+(* heartbeat for a healthy session after a quorum check that started after *)
+(* the heartbeat arrived. For an unresponsive session, it proposes Alive   *)
+(* instead, and the commit proves that it still had a quorum.              *)
 (*                                                                         *)
 (* The variable now is true time in ticks. Each clock advances by rate[p]  *)
 (* per tick, and a perfect clock advances by Unit. With Unit = 4, the      *)
@@ -19,326 +23,367 @@
 (* keeps the model small.                                                  *)
 (*                                                                         *)
 (* Not modeled: locks (see LockEngine), revocation (see Revocation), log   *)
-(* time (see SessionView and Lease), hold limits, per-node logs, and       *)
-(* client suspension, which only shortens validity.                        *)
+(* time (see SessionView and Lease), closing a session, hold limits and    *)
+(* per-node logs. A commit can also complete other heartbeats' quorum      *)
+(* checks (see ReadIndex). Batching, timeouts and rate limits only delay   *)
+(* or drop steps, and client suspension only shortens validity.            *)
 (*                                                                         *)
 (* Code: nodes/group/leadership, nodes/group/expiry, nodes/group/quorum,   *)
 (* client/validity; engine: session_lifecycle.go.                          *)
 (***************************************************************************)
-EXTENDS Naturals, Sequences, FiniteSets
+EXTENDS Naturals, Sequences
 
 CONSTANTS
-    Leaders,    \* the nodes that may be elected, numbered from 1
-    Voters,     \* all nodes
-    Majorities, \* minimal majorities; larger ones add no behaviors
-    MaxTerm,    \* the maximum number of terms
-    MaxTime,    \* the number of ticks in the model
-    Unit,       \* units per tick on a perfect clock
+    Leaders,         \* the nodes that may be elected, numbered from 1
+    Voters,          \* all nodes
+    Majorities,      \* minimal majorities; larger ones add no behaviors
+    Unit,            \* units per tick on a perfect clock
     ClientRates, LeaderRates, \* possible units per tick on real clocks
-    Ttl, Grace, \* in ticks
-    Step,       \* the increment in which silence is logged, in ticks
-    MaxBeats,   \* the maximum number of heartbeats
-    MaxQueue,   \* the maximum number of uncommitted decisions per node
-    Mutant      \* "none", or a deliberate bug that the checker must find
+    Ttl, Grace,      \* in ticks
+    ReportInterval,  \* the minimum time between Unresponsive commands, in ticks
+    MaxTime, MaxTerm, MaxHeartbeats, MaxStalls,
+    MaxProposals     \* the maximum number of uncommitted proposals per node
 
 VARIABLES
-    now,      \* true time
-    rate,     \* clock rates; 0 is the client
-    term,     \* each node's durable term
-    led,      \* by term: the elected node and the time of its election
-    queue,    \* by node: its uncommitted decisions
-    leadership,   \* by node: its leadership, with term 0 if there is none
-    session,  \* replicated: whether the session is alive, and its recorded silence
-    beats,    \* heartbeats in flight, identified by send time
-    sent,     \* the number of heartbeats sent
-    rounds,   \* by node: the number of quorum checks begun in its term
-    answered, \* by node and voter: the latest quorum check that the voter has answered
-    waiting,  \* by node: heartbeats that wait for a quorum check
-    acks      \* acknowledgments: send time, term and start of validity
+    now,             \* true time
+    rate,            \* the clock rates of the client and the leaders
+    term,            \* each node's durable term
+    leaderOf,        \* by term: the elected node
+    session,         \* the session's replicated state
+    proposals,       \* by leader: its uncommitted commands, in order
+    timer,           \* by leader: its in-memory timer for the session
+    checks,          \* by leader: its quorum checks and the heartbeats that wait for them
+    stallCount,      \* the number of leader stalls so far
+    inFlight,        \* the send times of the heartbeats in flight
+    heartbeatCount,  \* the number of heartbeats sent
+    acks             \* the acknowledgments that the client has received
 
-vars == << now, rate, term, led, queue, leadership, session, beats, sent,
-           rounds, answered, waiting, acks >>
+raftVars == << term, leaderOf >>
+clientVars == << inFlight, heartbeatCount >>
+vars == << now, rate, term, leaderOf, session, proposals, timer, checks, stallCount, inFlight,
+           heartbeatCount, acks >>
 
 Client == 0
+Terms == 1..MaxTerm
+Rounds == 0..MaxHeartbeats
+TtlUnits == Ttl * Unit
+
+\* A heartbeat that a leader has received. sentAt is in true time and receivedAt is on the leader's
+\* clock. latestTerm is the highest term of any node at its arrival; only an invariant reads it.
+Heartbeats == [sentAt : 0..now, receivedAt : Nat, latestTerm : Terms]
+
+Commands ==
+    [kind : {"BecomeLeader", "ExpireSession"}, term : Terms]
+        \cup [kind : {"Unresponsive"}, term : Terms, heartbeatAge : 1..TtlUnits]
+        \cup [kind : {"Alive"}, term : Terms, heartbeat : Heartbeats, reportCount : Nat]
+
+TypeOK ==
+    /\ now \in Nat
+    /\ rate \in [Leaders \cup {Client} -> ClientRates \cup LeaderRates]
+    /\ term \in [Voters -> Terms]
+    /\ leaderOf \in Seq(Leaders)
+    /\ session \in [isExpired : BOOLEAN, unresponsiveFor : 0..TtlUnits]
+    /\ proposals \in [Leaders -> Seq(Commands)]
+    /\ timer \in [Leaders -> [isActive : BOOLEAN, deadline : Nat, lastHeartbeatOrReportAt : Nat,
+                              isUnresponsive : BOOLEAN, reportCount : Nat, isExpiring : BOOLEAN]]
+    /\ checks \in [Leaders -> [lastRound : Rounds, lastResponse : [Voters -> Rounds],
+                               waiting : SUBSET [heartbeat : Heartbeats, round : Rounds]]]
+    /\ stallCount \in 0..MaxStalls
+    /\ inFlight \subseteq 1..now
+    /\ heartbeatCount \in 0..MaxHeartbeats
+    /\ acks \subseteq [sentAt : 0..now, term : Terms, latestTerm : Terms]
+
 Max(a, b) == IF a >= b THEN a ELSE b
 Min(a, b) == IF a <= b THEN a ELSE b
-Monus(a, b) == IF a >= b THEN a - b ELSE 0
-TtlUnits == Ttl * Unit
-Fastest == CHOOSE r \in LeaderRates : \A s \in LeaderRates : r >= s
 
-Local(n) == now * rate[n]
-NoLeadership == [term |-> 0, deadline |-> 0, counted |-> 0,
-             silent |-> FALSE, silences |-> 0, expiring |-> FALSE]
+Clock(n) == now * rate[n]
+LatestTerm == Len(leaderOf)
 
-\* The node acts as leader because it has not seen a later term.
-InLeadership(n) == /\ leadership[n].term > 0
-                   /\ leadership[n].term = term[n]
-                   /\ led[term[n]].who = n
-
-\* Validity is measured from when the heartbeat was sent. Acknowledgments arrive immediately in the
-\* model, which is the worst case because a delay only shortens validity.
-Valid ==
-    \E a \in acks : (now - a.from) * rate[Client] <
-                    (IF Mutant = "noGrace" THEN Ttl ELSE Ttl - Grace) * Unit
+NoTimer == [isActive |-> FALSE, deadline |-> 0, lastHeartbeatOrReportAt |-> 0,
+            isUnresponsive |-> FALSE, reportCount |-> 0, isExpiring |-> FALSE]
+NoChecks == [lastRound |-> 0, lastResponse |-> [v \in Voters |-> 0], waiting |-> {}]
 
 Init ==
     /\ now = 0
     /\ rate \in {r \in [Leaders \cup {Client} -> ClientRates \cup LeaderRates] :
                     r[Client] \in ClientRates /\ \A n \in Leaders : r[n] \in LeaderRates}
-    /\ term = [n \in Voters |-> 1]
-    /\ led = << [who |-> 1, at |-> 0] >>
-    /\ queue = [n \in Leaders |-> << >>]
-    /\ leadership = [n \in Leaders |-> IF n = 1
-                    THEN [NoLeadership EXCEPT !.term = 1, !.deadline = TtlUnits]
-                    ELSE NoLeadership]
-    /\ session = [alive |-> TRUE, silence |-> 0]
-    /\ beats = {}
-    /\ sent = 0
-    /\ rounds = [n \in Leaders |-> 0]
-    /\ answered = [n \in Leaders |-> [v \in Voters |-> 0]]
-    /\ waiting = [n \in Leaders |-> {}]
-    /\ acks = {[sent |-> 0, term |-> 1, from |-> 0]}
+    /\ term = [v \in Voters |-> 1]
+    /\ leaderOf = << 1 >>
+    /\ session = [isExpired |-> FALSE, unresponsiveFor |-> 0]
+    /\ proposals = [n \in Leaders |-> << >>]
+    /\ timer = [n \in Leaders |->
+                   IF n = 1 THEN [NoTimer EXCEPT !.isActive = TRUE, !.deadline = TtlUnits] ELSE NoTimer]
+    /\ checks = [n \in Leaders |-> NoChecks]
+    /\ stallCount = 0
+    /\ inFlight = {}
+    /\ heartbeatCount = 0
+    /\ acks = {[sentAt |-> 0, term |-> 1, latestTerm |-> 1]}
 
 ----------------------------------------------------------------------------
-(* Time and the client *)
+(* Time, the client and elections *)
 
-TimePasses ==
-    /\ now < MaxTime
+AdvanceClocks ==
     /\ now' = now + 1
-    /\ UNCHANGED << rate, term, led, queue, leadership, session, beats, sent,
-                    rounds, answered, waiting, acks >>
+    /\ UNCHANGED << rate, raftVars, session, proposals, timer, checks, stallCount, clientVars, acks >>
+
+TimePasses == now < MaxTime /\ AdvanceClocks
 
 SendHeartbeat ==
-    /\ sent < MaxBeats
-    /\ now > 0
-    /\ now \notin beats
-    /\ sent' = sent + 1
-    /\ beats' = beats \cup {now}
-    /\ UNCHANGED << now, rate, term, led, queue, leadership, session,
-                    rounds, answered, waiting, acks >>
+    /\ heartbeatCount < MaxHeartbeats
+    /\ now > 0 /\ now \notin inFlight
+    /\ inFlight' = inFlight \cup {now}
+    /\ heartbeatCount' = heartbeatCount + 1
+    /\ UNCHANGED << now, rate, raftVars, session, proposals, timer, checks, stallCount, acks >>
 
-----------------------------------------------------------------------------
-(* Raft *)
-
-\* Majority Q elects n in the next term. Q overlaps the previous leader's majority, so it knows the
-\* previous term. BecomeLeader is queued after n's pending decisions. Losing those decisions is
-\* equivalent to never committing them, so it needs no separate step.
+\* Majority Q elects n in the next term, and its members discard their leader state. BecomeLeader is
+\* queued after n's proposals from earlier terms.
 Elect(n, Q) ==
-    /\ Len(led) < MaxTerm
+    /\ LatestTerm < MaxTerm
     /\ n \in Q
-    /\ term' = [v \in Voters |-> IF v \in Q THEN 1 + Len(led) ELSE term[v]]
-    /\ led' = Append(led, [who |-> n, at |-> now])
-    /\ queue' = [queue EXCEPT ![n] = Append(@, [kind |-> "take", term |-> 1 + Len(led)])]
-    /\ leadership' = [leadership EXCEPT ![n] = NoLeadership]
-    /\ rounds' = [rounds EXCEPT ![n] = 0]
-    /\ waiting' = [waiting EXCEPT ![n] = {}]
-    /\ answered' = [answered EXCEPT ![n] = [v \in Voters |-> 0]]
-    /\ UNCHANGED << now, rate, session, beats, sent, acks >>
+    /\ term' = [v \in Voters |-> IF v \in Q THEN LatestTerm + 1 ELSE term[v]]
+    /\ leaderOf' = Append(leaderOf, n)
+    /\ proposals' = [proposals EXCEPT ![n] = Append(@, [kind |-> "BecomeLeader", term |-> LatestTerm + 1])]
+    /\ timer' = [m \in Leaders |-> IF m \in Q THEN NoTimer ELSE timer[m]]
+    /\ checks' = [m \in Leaders |-> IF m \in Q THEN NoChecks ELSE checks[m]]
+    /\ UNCHANGED << now, rate, session, stallCount, clientVars, acks >>
 
 ----------------------------------------------------------------------------
-(* Heartbeats and rounds *)
+(* Heartbeats *)
 
-\* A heartbeat starts a quorum check unless the session is already expiring. The check starts
-\* immediately, which is the worst case because a later check is stronger evidence of leadership.
-ReceiveHeartbeat(n, s) ==
-    /\ session.alive
-    /\ ~leadership[n].expiring
-    /\ beats' = beats \ {s}
-    /\ rounds' = [rounds EXCEPT ![n] = @ + 1]
-    /\ waiting' = [waiting EXCEPT ![n] = @ \cup
-          {[sent |-> s, receipt |-> now, round |-> rounds[n] + 1]}]
-    /\ UNCHANGED << now, rate, term, led, queue, leadership, session, sent,
-                    answered, acks >>
+\* n considers itself the leader, although it may have been deposed, and the session can be renewed.
+IsTracking(n) == timer[n].isActive /\ ~timer[n].isExpiring
 
-\* A majority including n has responded to quorum check k or a later one.
-Won(n, k) == \E Q \in Majorities : n \in Q /\ \A v \in Q \ {n} : answered[n][v] >= k
+Propose(n, command) ==
+    /\ Len(proposals[n]) < MaxProposals
+    /\ proposals' = [proposals EXCEPT ![n] = Append(@, command)]
 
-\* Voter v responds to n's latest request with its term, which n's entries have already brought up
-\* to date. Responses with a higher term are not counted. n may process the response several quorum
-\* checks later, and ignores it if it already has a majority.
-AnswerRound(v, n) ==
-    /\ v # n
-    /\ answered[n][v] < rounds[n]
-    /\ ~Won(n, rounds[n])
-    /\ term[v] <= term[n]
-    /\ term' = [term EXCEPT ![v] = term[n]]
-    /\ answered' = [answered EXCEPT ![n][v] = rounds[n]]
-    /\ UNCHANGED << now, rate, led, queue, leadership, session, beats, sent, rounds,
-                    waiting, acks >>
+ProposeAlive(n, h) ==
+    Propose(n, [kind |-> "Alive", term |-> term[n], heartbeat |-> h, reportCount |-> timer[n].reportCount])
 
-\* A majority has responded to a quorum check that started after the heartbeat arrived. The
-\* verifyLeader mutant also counts responses to earlier requests.
-Confirmed(n, w) == \/ Mutant = "noRound"
-                   \/ Won(n, IF Mutant = "verifyLeader" THEN 1 ELSE w.round)
+Received(n, sentAt) == [sentAt |-> sentAt, receivedAt |-> Clock(n), latestTerm |-> LatestTerm]
 
-Heard(row, receipt) == [row EXCEPT !.deadline = Max(@, receipt + TtlUnits),
-                                   !.counted = Max(@, receipt)]
+Renewed(t, h) == [t EXCEPT !.deadline = Max(@, h.receivedAt + TtlUnits),
+                           !.lastHeartbeatOrReportAt = Max(@, h.receivedAt),
+                           !.isUnresponsive = FALSE]
 
-Acknowledged(n, s) == [sent |-> s, term |-> term[n],
-                       from |-> IF Mutant = "fromReply" THEN now ELSE s]
+\* The acknowledgment arrives immediately. This is the worst case, because the client measures
+\* validity from when it sent the heartbeat.
+Ack(n, h) == [sentAt |-> h.sentAt, term |-> term[n], latestTerm |-> h.latestTerm]
 
-\* The session may have become silent or expiring during the quorum check.
-AcknowledgeFine(n, w) ==
-    /\ ~leadership[n].expiring
-    /\ ~leadership[n].silent \/ Mutant = "ackSilent"
-    /\ Confirmed(n, w)
-    /\ waiting' = [waiting EXCEPT ![n] = @ \ {w}]
-    /\ leadership' = [leadership EXCEPT ![n] = Heard(@, w.receipt * rate[n])]
-    /\ acks' = acks \cup {Acknowledged(n, w.sent)}
-    /\ UNCHANGED << now, rate, term, led, queue, session, beats, sent, rounds,
-                    answered >>
+\* The quorum check starts immediately, which is the worst case because a later check is stronger
+\* evidence of leadership.
+ReceiveHeartbeatWhileHealthy(n, sentAt) ==
+    /\ IsTracking(n) /\ ~timer[n].isUnresponsive
+    /\ inFlight' = inFlight \ {sentAt}
+    /\ checks' = [checks EXCEPT
+           ![n].lastRound = @ + 1,
+           ![n].waiting = @ \cup {[heartbeat |-> Received(n, sentAt), round |-> checks[n].lastRound + 1]}]
+    /\ UNCHANGED << now, rate, raftVars, session, proposals, timer, stallCount, heartbeatCount, acks >>
 
-AcknowledgeSilent(n, w) ==
-    /\ ~leadership[n].expiring
-    /\ leadership[n].silent /\ Mutant # "ackSilent"
-    /\ Confirmed(n, w)
-    /\ Len(queue[n]) < MaxQueue
-    /\ waiting' = [waiting EXCEPT ![n] = @ \ {w}]
-    /\ queue' = [queue EXCEPT ![n] = Append(@,
-          [kind |-> "alive", term |-> term[n], silences |-> leadership[n].silences,
-           sent |-> w.sent, receipt |-> w.receipt * rate[n]])]
-    /\ UNCHANGED << now, rate, term, led, leadership, session, beats, sent, rounds,
-                    answered, acks >>
+\* There is no quorum check here. See CommitAlive.
+ReceiveHeartbeatWhileUnresponsive(n, sentAt) ==
+    /\ IsTracking(n) /\ timer[n].isUnresponsive
+    /\ inFlight' = inFlight \ {sentAt}
+    /\ ProposeAlive(n, Received(n, sentAt))
+    /\ UNCHANGED << now, rate, raftVars, session, timer, checks, stallCount, heartbeatCount, acks >>
 
-----------------------------------------------------------------------------
-(* Expiry decisions *)
+\* A majority that includes n has responded to the given round or a later one.
+HasQuorum(n, round) ==
+    \E Q \in Majorities : n \in Q /\ \A v \in Q \ {n} : checks[n].lastResponse[v] >= round
 
-DecideSilent(n) ==
-    /\ ~leadership[n].expiring
-    /\ Local(n) < leadership[n].deadline
-    /\ Local(n) - leadership[n].counted >= Step * Unit
-    /\ Len(queue[n]) < MaxQueue
-    /\ queue' = [queue EXCEPT ![n] = Append(@,
-          [kind |-> "silent", term |-> term[n], observed |-> Local(n) - leadership[n].counted])]
-    /\ leadership' = [leadership EXCEPT ![n].counted = Local(n), ![n].silent = TRUE,
-                                ![n].silences = @ + 1]
-    /\ UNCHANGED << now, rate, term, led, session, beats, sent, rounds, answered,
-                    waiting, acks >>
+\* Voter v responds to n's latest round, unless it knows a later term. n may act on the response
+\* much later, and ignores it if it already has a majority.
+RespondToQuorumCheck(v, n) ==
+    /\ v # n /\ term[v] <= term[n]
+    /\ ~HasQuorum(n, checks[n].lastRound)
+    /\ checks' = [checks EXCEPT ![n].lastResponse[v] = checks[n].lastRound]
+    /\ UNCHANGED << now, rate, raftVars, session, proposals, timer, stallCount, clientVars, acks >>
 
-DecideExpire(n) ==
-    /\ ~leadership[n].expiring
-    /\ Local(n) >= leadership[n].deadline
-    /\ Len(queue[n]) < MaxQueue
-    /\ leadership' = [leadership EXCEPT ![n].expiring = TRUE]
-    /\ queue' = [queue EXCEPT ![n] = Append(@, [kind |-> "expire", term |-> term[n]])]
-    /\ UNCHANGED << now, rate, term, led, session, beats, sent, rounds, answered,
-                    waiting, acks >>
+CompleteQuorumCheck(n, w) ==
+    /\ HasQuorum(n, w.round)
+    /\ checks' = [checks EXCEPT ![n].waiting = @ \ {w}]
+
+AcknowledgeHeartbeat(n, w) ==
+    /\ IsTracking(n) /\ ~timer[n].isUnresponsive
+    /\ CompleteQuorumCheck(n, w)
+    /\ timer' = [timer EXCEPT ![n] = Renewed(@, w.heartbeat)]
+    /\ acks' = acks \cup {Ack(n, w.heartbeat)}
+    /\ UNCHANGED << now, rate, raftVars, session, proposals, stallCount, clientVars >>
+
+\* The session became unresponsive during the quorum check.
+ProposeAliveAfterQuorumCheck(n, w) ==
+    /\ IsTracking(n) /\ timer[n].isUnresponsive
+    /\ CompleteQuorumCheck(n, w)
+    /\ ProposeAlive(n, w.heartbeat)
+    /\ UNCHANGED << now, rate, raftVars, session, timer, stallCount, clientVars, acks >>
 
 ----------------------------------------------------------------------------
-(* Commit. An entry has the term in which it is committed. A decision from another term is
-   rejected. *)
+(* The leader's timer *)
 
-\* n's queue is not empty, and a majority supports n: no node was elected later, since that
-\* also needs a majority.
-MayCommit(n) ==
-    /\ queue[n] # << >>
-    /\ led[Len(led)].who = n
+UnreportedTime(n) == Clock(n) - timer[n].lastHeartbeatOrReportAt
 
-Commits(n, kind) == queue[n][1].kind = kind
+ProposeUnresponsive(n) ==
+    /\ IsTracking(n)
+    /\ Clock(n) < timer[n].deadline
+    /\ UnreportedTime(n) >= ReportInterval * Unit
+    /\ Propose(n, [kind |-> "Unresponsive", term |-> term[n], heartbeatAge |-> UnreportedTime(n)])
+    /\ timer' = [timer EXCEPT ![n].lastHeartbeatOrReportAt = Clock(n), ![n].isUnresponsive = TRUE,
+                              ![n].reportCount = @ + 1]
+    /\ UNCHANGED << now, rate, raftVars, session, checks, stallCount, clientVars, acks >>
 
-Committed(n) ==
-    /\ queue' = [queue EXCEPT ![n] = Tail(@)]
-    /\ UNCHANGED << now, rate, term, led, beats, sent, rounds, answered, waiting >>
+ProposeExpiry(n) ==
+    /\ IsTracking(n)
+    /\ Clock(n) >= timer[n].deadline
+    /\ Propose(n, [kind |-> "ExpireSession", term |-> term[n]])
+    /\ timer' = [timer EXCEPT ![n].isExpiring = TRUE]
+    /\ UNCHANGED << now, rate, raftVars, session, checks, stallCount, clientVars, acks >>
 
-Fresh(n) == queue[n][1].term = term[n] \/ Mutant = "noTermCheck"
+\* n notices that it has stalled and could not receive heartbeats, so it does not count that time
+\* against the session. The model allows any duration, even if the deadline has already passed.
+CompensateForStall(n, ticks) ==
+    LET lost == Min(ticks * rate[n], UnreportedTime(n))
+    IN  /\ stallCount < MaxStalls
+        /\ IsTracking(n) /\ lost > 0
+        /\ timer' = [timer EXCEPT ![n].deadline = @ + lost, ![n].lastHeartbeatOrReportAt = @ + lost]
+        /\ stallCount' = stallCount + 1
+        /\ UNCHANGED << now, rate, raftVars, session, proposals, checks, clientVars, acks >>
 
-\* The decision is ignored because it is from a different term or the session has ended.
+----------------------------------------------------------------------------
+(* The log *)
+
+Oldest(n) == Head(proposals[n])
+
+\* Only the node that was elected last has the support of a majority, so only it can commit.
+CanCommit(n) == leaderOf[LatestTerm] = n /\ proposals[n] # << >>
+
+Dequeue(n) ==
+    /\ proposals' = [proposals EXCEPT ![n] = Tail(@)]
+    /\ UNCHANGED << now, rate, raftVars, checks, stallCount, clientVars >>
+
+\* Raft rejects proposals during a leadership transfer, which may then fail. The leader retries
+\* BecomeLeader and ExpireSession, so those stay in the queue.
+DropProposal(n) ==
+    /\ CanCommit(n) /\ Oldest(n).kind \in {"Unresponsive", "Alive"}
+    /\ Dequeue(n)
+    /\ UNCHANGED << session, timer, acks >>
+
+\* An entry has the term in which it is committed, and the engine compares that with the term in
+\* which the command was proposed.
+IsAccepted(n) ==
+    /\ Oldest(n).term = term[n]
+    /\ Oldest(n).kind = "BecomeLeader" \/ ~session.isExpired
+
+CommitAccepted(n, kind) == CanCommit(n) /\ IsAccepted(n) /\ Oldest(n).kind = kind /\ Dequeue(n)
+
 CommitRejected(n) ==
-    /\ \/ ~Fresh(n)
-       \/ ~session.alive /\ queue[n][1].kind # "take"
-    /\ Committed(n)
-    /\ UNCHANGED << session, leadership, acks >>
+    /\ CanCommit(n) /\ ~IsAccepted(n)
+    /\ Dequeue(n)
+    /\ UNCHANGED << session, timer, acks >>
 
-\* A new leader gives the session its TTL minus the logged silence.
-CommitTakeLeadership(n) ==
-    /\ Commits(n, "take")
-    /\ Fresh(n)
-    /\ leadership' = [leadership EXCEPT ![n] = [NoLeadership EXCEPT
-           !.term = term[n], !.counted = Local(n),
-           !.deadline = Local(n) + Monus(TtlUnits, session.silence +
-               (IF Mutant = "fromTheOpening" THEN Local(n) ELSE 0)),
-           !.silent = session.silence > 0]]
-    /\ Committed(n)
+\* A new leader gives the session its TTL minus the logged unresponsive time.
+CommitBecomeLeader(n) ==
+    /\ CommitAccepted(n, "BecomeLeader")
+    /\ timer' = [timer EXCEPT ![n] = IF session.isExpired THEN NoTimer ELSE
+           [NoTimer EXCEPT !.isActive = TRUE,
+                           !.deadline = Clock(n) + (TtlUnits - session.unresponsiveFor),
+                           !.lastHeartbeatOrReportAt = Clock(n),
+                           !.isUnresponsive = session.unresponsiveFor > 0]]
     /\ UNCHANGED << session, acks >>
 
-CommitSilent(n) ==
-    /\ Commits(n, "silent")
-    /\ Fresh(n)
-    /\ session.alive
-    /\ session' = [session EXCEPT !.silence = Min(@ + queue[n][1].observed, TtlUnits)]
-    /\ Committed(n)
-    /\ UNCHANGED << leadership, acks >>
+CommitUnresponsive(n) ==
+    /\ CommitAccepted(n, "Unresponsive")
+    /\ session' = [session EXCEPT !.unresponsiveFor = Min(@ + Oldest(n).heartbeatAge, TtlUnits)]
+    /\ UNCHANGED << timer, acks >>
 
-\* The heartbeat that triggered this entry is acknowledged, unless the leader has since queued
-\* another silence entry, which would follow Alive in the log.
-Counts(n) == /\ InLeadership(n)
-             /\ ~leadership[n].expiring
-             /\ (leadership[n].silences = queue[n][1].silences \/ Mutant = "aliveUndoesLater")
-
+\* The command was proposed after the heartbeat arrived and committed in the same term, so no later
+\* leader existed at its arrival. The heartbeat is acknowledged unless n has since proposed
+\* ExpireSession or another Unresponsive, which would follow Alive in the log.
 CommitAlive(n) ==
-    /\ Commits(n, "alive")
-    /\ Fresh(n)
-    /\ session.alive
-    /\ session' = [session EXCEPT !.silence = 0]
-    /\ leadership' = IF Counts(n)
-          THEN [leadership EXCEPT ![n] = [Heard(@, queue[n][1].receipt) EXCEPT !.silent = FALSE]]
-          ELSE leadership
-    /\ acks' = IF Counts(n)
-             THEN acks \cup {Acknowledged(n, queue[n][1].sent)}
-             ELSE acks
-    /\ Committed(n)
+    /\ CommitAccepted(n, "Alive")
+    /\ session' = [session EXCEPT !.unresponsiveFor = 0]
+    /\ IF IsTracking(n) /\ timer[n].reportCount = Oldest(n).reportCount
+       THEN /\ timer' = [timer EXCEPT ![n] = Renewed(@, Oldest(n).heartbeat)]
+            /\ acks' = acks \cup {Ack(n, Oldest(n).heartbeat)}
+       ELSE UNCHANGED << timer, acks >>
 
-CommitExpire(n) ==
-    /\ Commits(n, "expire")
-    /\ Fresh(n)
-    /\ session.alive
-    /\ session' = [session EXCEPT !.alive = FALSE]
-    /\ Committed(n)
-    /\ UNCHANGED << leadership, acks >>
-
-InLeadershipDoes(n) ==
-    \/ \E s \in beats : ReceiveHeartbeat(n, s)
-    \/ \E v \in Voters : AnswerRound(v, n)
-    \/ \E w \in waiting[n] : AcknowledgeFine(n, w)
-    \/ \E w \in waiting[n] : AcknowledgeSilent(n, w)
-    \/ DecideSilent(n)
-    \/ DecideExpire(n)
+CommitExpiry(n) ==
+    /\ CommitAccepted(n, "ExpireSession")
+    /\ session' = [session EXCEPT !.isExpired = TRUE]
+    /\ UNCHANGED << timer, acks >>
 
 Commit(n) ==
     \/ CommitRejected(n)
-    \/ CommitTakeLeadership(n)
-    \/ CommitSilent(n)
+    \/ CommitBecomeLeader(n)
+    \/ CommitUnresponsive(n)
     \/ CommitAlive(n)
-    \/ CommitExpire(n)
+    \/ CommitExpiry(n)
 
 Next ==
     \/ TimePasses
     \/ SendHeartbeat
     \/ \E n \in Leaders :
-        \/ InLeadership(n) /\ InLeadershipDoes(n)
-        \/ MayCommit(n) /\ Commit(n)
         \/ \E Q \in Majorities : Elect(n, Q)
+        \/ \E sentAt \in inFlight : ReceiveHeartbeatWhileHealthy(n, sentAt)
+        \/ \E sentAt \in inFlight : ReceiveHeartbeatWhileUnresponsive(n, sentAt)
+        \/ \E v \in Voters : RespondToQuorumCheck(v, n)
+        \/ \E w \in checks[n].waiting : AcknowledgeHeartbeat(n, w)
+        \/ \E w \in checks[n].waiting : ProposeAliveAfterQuorumCheck(n, w)
+        \/ ProposeUnresponsive(n)
+        \/ ProposeExpiry(n)
+        \/ \E ticks \in 1..now : CompensateForStall(n, ticks)
+        \/ DropProposal(n)
+        \/ Commit(n)
 
 Spec == Init /\ [][Next]_vars
 
 ----------------------------------------------------------------------------
 (* Invariants *)
 
+FastestRate == CHOOSE r \in LeaderRates : \A s \in LeaderRates : r >= s
+
+\* The client considers its session valid for TTL - grace after sending an acknowledged heartbeat.
+IsValid == \E a \in acks : (now - a.sentAt) * rate[Client] < (Ttl - Grace) * Unit
+
 \* An expired session must not be valid, because other clients may hold its locks.
-ExclusionByValidity == ~session.alive => ~Valid
+ExclusionByValidity == session.isExpired => ~IsValid
 
 \* A session lasts at least one TTL, on the fastest clock, after any acknowledged heartbeat was
 \* sent.
 NoExpiryBeforeTTL ==
-    ~session.alive => \A a \in acks : (now - a.sent) * Fastest >= TtlUnits
+    session.isExpired => \A a \in acks : (now - a.sentAt) * FastestRate >= TtlUnits
 
-\* An acknowledgment proves that no later leader had been elected when the heartbeat was
-\* sent.
-CurrentLeaderAcksHeartbeats ==
-    \A a \in acks : \A t \in 1..Len(led) : t > a.term => led[t].at >= a.sent
+\* An acknowledgment proves that no later leader had been elected when the heartbeat arrived.
+CurrentLeaderAcksHeartbeats == \A a \in acks : a.term = a.latestTerm
 
-\* The logged silence never exceeds the time since the last acknowledged heartbeat was sent.
+\* The logged unresponsive time never exceeds the time since an acknowledged heartbeat was sent.
 UnresponsiveTimeIsAccurate ==
-    session.alive => \A a \in acks : session.silence <= (now - a.sent) * Fastest
+    ~session.isExpired => \A a \in acks : session.unresponsiveFor <= (now - a.sentAt) * FastestRate
+
+----------------------------------------------------------------------------
+(* Liveness *)
+
+\* Here MaxTime does not stop the clocks while any leader's deadline is in the future. They only
+\* stop when no deadline is left to reach, so the bound can neither prevent an expiry nor cause one.
+\* The model remains finite because only heartbeats, elections and stalls set a deadline.
+TimePassesUntilDeadline ==
+    /\ \E n \in Leaders : IsTracking(n) /\ Clock(n) < timer[n].deadline
+    /\ AdvanceClocks
+
+\* Elections and stalls eventually stop, because MaxTerm and MaxStalls limit their number, but they
+\* can happen at any time. Nothing is assumed about heartbeats, quorum checks, Unresponsive
+\* proposals or deposed leaders.
+Fairness ==
+    \* Time does not stop before a deadline.
+    /\ WF_vars(TimePassesUntilDeadline)
+    \* The current leader's deadline loop keeps running.
+    /\ \A n \in Leaders : WF_vars(leaderOf[LatestTerm] = n /\ ProposeExpiry(n))
+    \* The current leader can reach a majority, so a command that it keeps retrying commits.
+    /\ \A n \in Leaders : WF_vars(Commit(n))
+
+LiveSpec == Init /\ [][Next \/ TimePassesUntilDeadline]_vars /\ Fairness
+
+\* If the client stops sending heartbeats, its session expires. MaxHeartbeats makes the client stop
+\* in every behavior.
+DeadSessionExpires == <>[][~SendHeartbeat]_vars => <>session.isExpired
 
 =============================================================================

@@ -17,21 +17,21 @@ TraceInit ==
     /\ leadership = First.leadership
     /\ logTime = First.logTime
     /\ state = First.state
-    /\ since = First.since
-    /\ last = First.last
-    /\ silence = First.silence
-    /\ over = First.over
+    /\ timerStartedAt = First.timerStartedAt
+    /\ lastHeartbeatAt = First.lastHeartbeatAt
+    /\ unresponsiveFor = First.unresponsiveFor
+    /\ endedAt = First.endedAt
 
 Match(e) ==
     \/ e.action = "TimePasses" /\ TimePasses(e.time)
     \/ e.action = "Commit" /\ Commit(e.time)
-    \/ e.action = "CommitTakeLeadership" /\ CommitTakeLeadership(e.term)
-    \/ e.action = "CommitSilent" /\ CommitSilent(e.term, e.observed)
+    \/ e.action = "CommitBecomeLeader" /\ CommitBecomeLeader(e.term)
+    \/ e.action = "CommitUnresponsive" /\ CommitUnresponsive(e.term, e.heartbeatAge)
     \/ e.action = "CommitAlive" /\ CommitAlive(e.term)
-    \/ e.action = "CommitExpire" /\ CommitExpire(e.term)
-    \/ e.action = "CommitRejected" /\ CommitRejected(e.term, e.at)
-    \/ e.action = "Acknowledge" /\ Acknowledge(e.sent)
-    \/ e.action = "CommitEnd" /\ CommitEnd
+    \/ e.action = "CommitExpiry" /\ CommitExpiry(e.term)
+    \/ e.action = "CommitRejected" /\ CommitRejected(e.term, e.entryTerm)
+    \/ e.action = "Acknowledge" /\ Acknowledge(e.sentAt)
+    \/ e.action = "CommitClose" /\ CommitClose
 
 TraceNext ==
     /\ at < Len(Trace)

@@ -6,22 +6,19 @@ import { loadModule } from './checker/explore.mjs';
 import { apply, has, items, fromJS } from './checker/values.mjs';
 import { readModule } from './specs.mjs';
 
-// Commands that originate from the leader.
-const leaderCommands = new Set(['silent', 'alive', 'expire']);
-
 // toTraceEvents converts a step to SessionTrace events. unit is the length of a tick on a perfect clock.
 function toTraceEvents(action, before, after, unit) {
   const acknowledged = items(after('acks')).filter((a) => !has(before('acks'), a))
-    .map((a) => ({ action: 'Acknowledge', sent: apply(a, 'sent') * unit }));
+    .map((a) => ({ action: 'Acknowledge', sentAt: apply(a, 'sentAt') * unit }));
   if (action === 'TimePasses') return [{ action, time: after('now') * unit }];
   if (!action.startsWith('Commit')) return acknowledged;
 
-  const node = items(before('queue').domain).find((n) => apply(before('queue'), n) !== apply(after('queue'), n));
-  const entry = apply(apply(before('queue'), node), 1);
+  const node = items(before('proposals').domain).find((n) => apply(before('proposals'), n) !== apply(after('proposals'), n));
+  const entry = apply(apply(before('proposals'), node), 1);
   const term = apply(entry, 'term');
   switch (action) {
-    case 'CommitRejected': return leaderCommands.has(apply(entry, 'kind')) ? [{ action, term, at: apply(before('term'), node) }] : [];
-    case 'CommitSilent': return [{ action, term, observed: apply(entry, 'observed') }];
+    case 'CommitRejected': return apply(entry, 'kind') === 'BecomeLeader' ? [] : [{ action, term, entryTerm: apply(before('term'), node) }];
+    case 'CommitUnresponsive': return [{ action, term, heartbeatAge: apply(entry, 'heartbeatAge') }];
     default: return [{ action, term }, ...acknowledged];
   }
 }
@@ -32,20 +29,20 @@ function newViewStepper(constants, unit) {
   const code = compile(module, { invariants: [], init: module.init, next: module.next, actions: [] });
   const of = (name) => constants.get(name) * unit;
   const given = {
-    Ttl: of('Ttl'), Grace: of('Grace'), Rate: unit, Drift: 1, Grain: 0, MaxTime: 0, MaxTerm: 0, Mutant: 'none',
+    Ttl: of('Ttl'), Grace: of('Grace'), Rate: unit, Drift: 1, Tolerance: 0, MaxTime: 0, MaxTerm: 0,
     First: {
-      now: 0, leadership: { term: 1, began: 0, time: 0, silence: 0 }, logTime: 0, state: 'alive', since: 0, last: 0,
-      silence: 0, over: 0,
+      now: 0, leadership: { term: 1, startedAt: 0, startLogTime: 0, unresponsiveFor: 0 }, logTime: 0, state: 'alive',
+      timerStartedAt: 0, lastHeartbeatAt: 0, unresponsiveFor: 0, endedAt: 0,
     },
   };
   const compileFor = (trace) => code(new Map(Object.entries({ ...given, Trace: trace }).map(([k, v]) => [k, fromJS(v)])));
   const known = new Map();
-  const [at, over] = ['at', 'state'].map((name) => module.variables.indexOf(name));
+  const [at, sessionState] = ['at', 'state'].map((name) => module.variables.indexOf(name));
   return {
     variables: module.variables,
     begin: compileFor([]).begin,
     // After a session has ended, only these events matter.
-    hears: (state, event) => state[over] === 'alive' || ['TimePasses', 'Acknowledge', 'CommitRejected'].includes(event.action),
+    isRelevant: (state, event) => state[sessionState] === 'alive' || ['TimePasses', 'Acknowledge', 'CommitRejected'].includes(event.action),
     // after returns the state after an event, or null if the event is not a step.
     after(state, event) {
       const key = JSON.stringify(event);
@@ -66,7 +63,7 @@ export function composeWithView({ variables }, { code, constants }) {
   const reader = (state) => (name) => state[names.get(name)];
   const follow = (state, events) => {
     for (const event of events) {
-      if (!view.hears(state, event)) continue;
+      if (!view.isRelevant(state, event)) continue;
       const next = view.after(state, event);
       if (next === null) return [...state, JSON.stringify(event)];
       state = next;

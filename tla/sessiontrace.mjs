@@ -4,27 +4,27 @@ import { nonSessionChanges, mustLookUp } from './projection.mjs';
 
 export const name = 'SessionTrace';
 export const base = 'SessionView';
-export const invariants = ['ExclusionByValidity', 'NoExpiryBeforeTTL', 'UnresponsiveTimeIsAccurate', 'LogTimeIsTrue'];
+export const invariants = ['ExclusionByValidity', 'NoExpiryBeforeTTL', 'UnresponsiveTimeIsAccurate', 'LogTimeWithinDriftLimit'];
 
 // perMille is the unit of clock rates.
 const perMille = 1000;
 
-// stepOf returns the step for a session command committed in term at, or null.
-function stepOf(command, result, session, at) {
+// stepOf returns the step for a session command committed in entryTerm, or null.
+function stepOf(command, result, session, entryTerm) {
   if (command.session !== session) return null;
   const rejected = result.kind === 'rejected';
   switch (command.kind) {
-    case 'unresponsive': return rejected ? { action: 'CommitRejected', term: command.term, at }
-      : { action: 'CommitSilent', term: command.term, observed: command.heartbeat_age_ns ?? 0 };
-    case 'alive': return { action: rejected ? 'CommitRejected' : 'CommitAlive', term: command.term, at };
-    case 'expire-session': return { action: rejected ? 'CommitRejected' : 'CommitExpire', term: command.term, at };
+    case 'unresponsive': return rejected ? { action: 'CommitRejected', term: command.term, entryTerm }
+      : { action: 'CommitUnresponsive', term: command.term, heartbeatAge: command.heartbeat_age_ns ?? 0 };
+    case 'alive': return { action: rejected ? 'CommitRejected' : 'CommitAlive', term: command.term, entryTerm };
+    case 'expire-session': return { action: rejected ? 'CommitRejected' : 'CommitExpiry', term: command.term, entryTerm };
     default: return null; // see stepOfChange
   }
 }
 
 // stepOfChange returns the step for a session change, or null.
 function stepOfChange(change) {
-  if (change.kind === 'session-ended') return { action: 'CommitEnd' };
+  if (change.kind === 'session-ended') return { action: 'CommitClose' };
   return mustLookUp(nonSessionChanges, change.kind, 'the change') && null;
 }
 
@@ -42,7 +42,7 @@ function eventsOf(lines, session, opened) {
     if (line.kind === 'heartbeat-ack' && line.session === session) {
       if (!hasOpened) continue; // this is the request that opened the session
       advanceTime(line);
-      events.push({ action: 'Acknowledge', sent: line.sent_at_ns });
+      events.push({ action: 'Acknowledge', sentAt: line.sent_at_ns });
     }
     if (line.kind !== 'entry') continue;
     if (line.index < opened.index) continue;
@@ -52,7 +52,7 @@ function eventsOf(lines, session, opened) {
     (line.commands ?? []).forEach((command, i) => {
       const result = line.results[i];
       if (command.kind === 'become-leader' && result.kind === 'became-leader' && !first) {
-        if (!hasEnded) steps.push({ action: 'CommitTakeLeadership', term: command.term });
+        if (!hasEnded) steps.push({ action: 'CommitBecomeLeader', term: command.term });
         return;
       }
       const step = stepOf(command, result, session, line.term);
@@ -68,7 +68,7 @@ function eventsOf(lines, session, opened) {
     advanceTime(line);
     if (line.clock > time && !hasEnded) events.push({ action: 'Commit', time: time = line.clock });
     events.push(...steps);
-    hasEnded ||= steps.some((s) => s.action === 'CommitExpire' || s.action === 'CommitEnd');
+    hasEnded ||= steps.some((s) => s.action === 'CommitExpiry' || s.action === 'CommitClose');
   }
   return events;
 }
@@ -99,7 +99,7 @@ export function tracesOf(recorded) {
     (line.commands ?? []).forEach((command, i) => {
       const result = line.results[i];
       if (command.kind === 'become-leader' && result.kind === 'became-leader') {
-        leadership = { term: command.term, began: line.at, time: line.clock, silence: 0 };
+        leadership = { term: command.term, startedAt: line.at, startLogTime: line.clock, unresponsiveFor: 0 };
       }
       if (command.kind !== 'open-session' || result.kind !== 'opened') return;
       const opened = (line.changes ?? []).some((c) => c.kind === 'session-opened' && c.session === result.session);
@@ -111,11 +111,10 @@ export function tracesOf(recorded) {
     name: `session ${session}`,
     events: eventsOf(lines, session, opened),
     constants: {
-      Ttl: ttl, Grace: grace, Rate: perMille, Drift: drift, Grain: 1,
-      MaxTime: 0, MaxTerm: 0, Mutant: 'none',
+      Ttl: ttl, Grace: grace, Rate: perMille, Drift: drift, Tolerance: 1, MaxTime: 0, MaxTerm: 0,
       First: {
-        now: opened.at, leadership: t, logTime: opened.clock, state: 'alive', since: opened.at, last: openedAt(lines, session, opened),
-        silence: 0, over: 0,
+        now: opened.at, leadership: t, logTime: opened.clock, state: 'alive', timerStartedAt: opened.at,
+        lastHeartbeatAt: openedAt(lines, session, opened), unresponsiveFor: 0, endedAt: 0,
       },
     },
   }));
