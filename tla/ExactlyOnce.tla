@@ -6,194 +6,166 @@
 (* The model has one session. The client numbers its requests, keeps       *)
 (* several in flight, and acknowledges responses cumulatively. The engine  *)
 (* caches each response until it is acknowledged. Canceling a request that *)
-(* has not arrived yet stores a response in its place.                     *)
+(* has not arrived yet caches a response in its place.                     *)
 (*                                                                         *)
-(* Requests can be delayed or duplicated, and responses can be lost. At    *)
-(* any time, the leader can change, a node can restore a snapshot, or the  *)
-(* session can end.                                                        *)
+(* Requests can be delayed or duplicated, responses can be lost, and the   *)
+(* session can end at any time. The cache is replicated state, so leader   *)
+(* changes and snapshot restores are stuttering steps.                     *)
 (*                                                                         *)
-(* Not modeled: request contents (effects are only counted) and detection  *)
-(* of reused sequence numbers.                                             *)
+(* Not modeled: request contents (effects are only counted), canceling a   *)
+(* queued request (see SessionEvents), and the rejection of clients that   *)
+(* reuse a sequence number or exceed the window. The client does reuse the *)
+(* number of a request that no node can have executed, which is equivalent *)
+(* to not having sent it.                                                  *)
 (*                                                                         *)
 (* Code: engine: request.go, session.go, wait.go; client:                  *)
-(* session_request.go, conn_link.go.                                       *)
+(* session_request.go, session_cancel.go, conn_link.go.                    *)
 (***************************************************************************)
-EXTENDS Naturals, FiniteSets
+EXTENDS Naturals
 
 CONSTANTS
-    MaxSequence, \* the maximum number of requests
-    Window,      \* the maximum number of cached responses
-    Targets,     \* requests that cancel the preceding request
-    Mutant
+    MaxSequence,     \* the maximum number of requests
+    Window,          \* the maximum number of unacknowledged requests
+    Cancellations    \* the requests that cancel the preceding request; a subset of 2..MaxSequence
 
 VARIABLES
-    used,    \* client: the last sequence number used
-    acked,   \* client: all responses up to this number have arrived
-    heard,   \* client: the responses received
-    sent,    \* requests in flight, with their acknowledgments
-    through, \* engine: the highest acknowledged sequence number
-    kept,    \* engine: cached responses
-    effects, \* how often each request took effect
-    over,    \* whether the session has ended
-    replies, \* responses in flight
-    snapshot \* a snapshot on some node; it equals the engine's current state, except in mutants
+    lastSequence,    \* client: the last sequence number allocated
+    received,        \* client: the responses received
+    requests,        \* requests in flight; they are never removed
+    responses,       \* responses in flight; they are never removed
+    ackedThrough,    \* engine: the highest acknowledged sequence number
+    cache,           \* engine: the cached responses
+    executionCount,  \* engine: how often each request took effect
+    hasEnded         \* engine: whether the session has ended
 
-vars == << used, acked, heard, sent, through, kept, effects, over, replies, snapshot >>
+clientVars == << lastSequence, received, requests >>
+engineVars == << ackedThrough, cache, executionCount, hasEnded >>
+vars == << lastSequence, received, requests, responses, ackedThrough, cache, executionCount, hasEnded >>
 
-Sequences == 1..MaxSequence
+SequenceNumbers == 1..MaxSequence
+
+\* These rejections are not cached, and are not the outcome of the request.
+Rejections == {"session ended", "already acknowledged"}
+Outcomes == {"done", "canceled", "never executed", "too late"}
+
+\* Each execution produces a distinct response, just as it would produce a distinct token.
+Responses == [sequence : 1..lastSequence, result : Outcomes \cup Rejections, execution : Nat]
+
+TypeOK ==
+    /\ lastSequence \in 0..MaxSequence
+    /\ received \subseteq Responses
+    /\ requests \subseteq [sequence : 1..lastSequence, ackedThrough : 0..lastSequence - 1]
+    /\ responses \subseteq Responses
+    /\ ackedThrough \in 0..lastSequence
+    /\ cache \subseteq {r \in Responses : r.result \in Outcomes}
+    /\ executionCount \in [SequenceNumbers -> Nat]
+    /\ hasEnded \in BOOLEAN
+
+Max(a, b) == IF a >= b THEN a ELSE b
+Response(s, result) == [sequence |-> s, result |-> result, execution |-> 0]
+HasResponse(R, s) == \E r \in R : r.sequence = s
 
 Init ==
-    /\ used = 0
-    /\ acked = 0
-    /\ heard = {}
-    /\ sent = {}
-    /\ through = 0
-    /\ kept = {}
-    /\ effects = [s \in Sequences |-> 0]
-    /\ over = FALSE
-    /\ replies = {}
-    /\ snapshot = {}
+    /\ lastSequence = 0
+    /\ received = {}
+    /\ requests = {}
+    /\ responses = {}
+    /\ ackedThrough = 0
+    /\ cache = {}
+    /\ executionCount = [s \in SequenceNumbers |-> 0]
+    /\ hasEnded = FALSE
 
 ----------------------------------------------------------------------------
 (* The client *)
 
-Take ==
-    /\ used < MaxSequence
-    /\ used - acked < Window
-    /\ used' = used + 1
-    /\ UNCHANGED << acked, heard, sent, through, kept, effects, over, replies, snapshot >>
+\* The client has the responses to all requests up to this number.
+ReceivedThrough ==
+    CHOOSE n \in 0..MaxSequence : ~HasResponse(received, n + 1) /\ \A s \in 1..n : HasResponse(received, s)
 
-Send(s) ==
-    /\ s <= used
-    /\ ~\E h \in heard : h.sequence = s
-    /\ [sequence |-> s, acked |-> acked] \notin sent
-    /\ sent' = sent \cup {[sequence |-> s, acked |-> acked]}
-    /\ UNCHANGED << used, acked, heard, through, kept, effects, over, replies, snapshot >>
+AllocateSequence ==
+    /\ lastSequence < MaxSequence
+    /\ lastSequence - ReceivedThrough < Window
+    /\ lastSequence' = lastSequence + 1
+    /\ UNCHANGED << received, requests, responses, engineVars >>
 
-Has(H, s) == \E h \in H : h.sequence = s
+\* The first attempt or a retry.
+SendRequest(s) ==
+    /\ ~HasResponse(received, s)
+    /\ requests' = requests \cup {[sequence |-> s, ackedThrough |-> ReceivedThrough]}
+    /\ UNCHANGED << lastSequence, received, responses, engineVars >>
 
-\* The number up to which H contains all responses. "acknowledged" is not a response.
-Complete(H) == CHOOSE n \in 0..MaxSequence :
-                   (\A s \in 1..n : Has(H, s)) /\ (n = MaxSequence \/ ~Has(H, n + 1))
-Latest(H) == CHOOSE n \in 0..MaxSequence : (n = 0 \/ Has(H, n)) /\ \A h \in H : h.sequence <= n
-
-Hear(r) ==
-    /\ ~Has(heard, r.sequence)
-    /\ heard' = heard \cup {r}
-    /\ acked' = IF Mutant = "acknowledgesAll" THEN Latest(heard \cup {r}) ELSE Complete(heard \cup {r})
-    /\ UNCHANGED << used, sent, through, kept, effects, over, replies, snapshot >>
+\* A successful cancellation also completes its target.
+ReceiveResponse(r) ==
+    /\ r.result # "already acknowledged"
+    /\ ~HasResponse(received, r.sequence)
+    /\ received' = received \cup {r} \cup
+           (IF r.result = "never executed" THEN {Response(r.sequence - 1, "canceled")} ELSE {})
+    /\ UNCHANGED << lastSequence, requests, responses, engineVars >>
 
 ----------------------------------------------------------------------------
-(* The engine, which may commit a sent request at any time *)
+(* The engine, which may apply a request at any time *)
 
-Above(K, n) == {k \in K : k.sequence > n + (IF Mutant = "forgetsOneMore" THEN 1 ELSE 0)}
-Of(K, s) == {k \in K : k.sequence = s}
+NewAckedThrough(m) == Max(ackedThrough, m.ackedThrough)
+IsAcknowledged(m, s) == s <= NewAckedThrough(m)
 
-Reply(s, what) == replies' = replies \cup {[sequence |-> s, answer |-> what]}
-Moved(m) == IF m.acked > through THEN m.acked ELSE through
+\* The engine has no record of request s when it applies m.
+IsUnseen(m, s) == ~IsAcknowledged(m, s) /\ ~HasResponse(cache, s)
 
-Reject(m, why) ==
-    /\ through' = Moved(m)
-    /\ kept' = IF Moved(m) = through THEN kept ELSE Above(kept, Moved(m))
-    /\ Reply(m.sequence, why)
-    /\ UNCHANGED << used, acked, heard, sent, effects, over, snapshot >>
+\* Processes m's acknowledgment, caches the new responses and sends the given ones.
+Respond(m, toCache, toSend) ==
+    /\ ~hasEnded
+    /\ ackedThrough' = NewAckedThrough(m)
+    /\ cache' = {r \in cache : r.sequence > NewAckedThrough(m)} \cup toCache
+    /\ responses' = responses \cup toSend
+    /\ UNCHANGED << clientVars, hasEnded >>
 
-RejectEnded(m) ==
-    /\ over
-    /\ replies' = replies \cup {[sequence |-> m.sequence, answer |-> "ended"]}
-    /\ UNCHANGED << used, acked, heard, sent, through, kept, effects, over, snapshot >>
+RejectEndedSession(m) ==
+    /\ hasEnded
+    /\ responses' = responses \cup {Response(m.sequence, "session ended")}
+    /\ UNCHANGED << clientVars, engineVars >>
 
 RejectAcknowledged(m) ==
-    /\ ~over
-    /\ m.sequence <= Moved(m)
-    /\ Mutant # "noLowerEdge"
-    /\ Reject(m, "acknowledged")
+    /\ IsAcknowledged(m, m.sequence)
+    /\ Respond(m, {}, {Response(m.sequence, "already acknowledged")})
+    /\ UNCHANGED executionCount
 
-AnswerAgain(m) ==
-    /\ ~over
-    /\ m.sequence > Moved(m)
-    /\ Of(kept, m.sequence) # {}
-    /\ through' = Moved(m)
-    /\ kept' = IF Moved(m) = through THEN kept ELSE Above(kept, Moved(m))
-    /\ replies' = replies \cup Of(kept, m.sequence)
-    /\ UNCHANGED << used, acked, heard, sent, effects, over, snapshot >>
-
-\* If the target has not arrived or been acknowledged, a cancellation caches a response for it so
-\* that it never executes.
-Cancels(s) == s \in Targets /\ s > 1
-InTime(s, n, K) == s - 1 > n /\ Of(K, s - 1) = {}
-
-\* Each execution produces a distinct response, just as it would produce a distinct token.
-Answered(s) == [sequence |-> s, answer |-> IF effects[s] = 0 THEN "done" ELSE "done again"]
+ReplayResponse(m) ==
+    /\ ~IsAcknowledged(m, m.sequence) /\ HasResponse(cache, m.sequence)
+    /\ Respond(m, {}, {r \in cache : r.sequence = m.sequence})
+    /\ UNCHANGED executionCount
 
 Execute(m) ==
-    /\ ~over
-    /\ m.sequence > Moved(m) \/ Mutant = "noLowerEdge"
-    /\ Of(kept, m.sequence) = {}
-    /\ ~Cancels(m.sequence)
-    /\ effects' = [effects EXCEPT ![m.sequence] = @ + 1]
-    /\ effects[m.sequence] < 2
-    /\ through' = Moved(m)
-    /\ kept' = Above(kept, Moved(m)) \cup (IF Mutant = "keepsNothing" THEN {} ELSE {Answered(m.sequence)})
-    /\ replies' = replies \cup {Answered(m.sequence)}
-    /\ UNCHANGED << used, acked, heard, sent, over, snapshot >>
+    LET done == [sequence |-> m.sequence, result |-> "done", execution |-> executionCount[m.sequence] + 1]
+    IN  /\ IsUnseen(m, m.sequence) /\ m.sequence \notin Cancellations
+        /\ executionCount' = [executionCount EXCEPT ![m.sequence] = @ + 1]
+        /\ Respond(m, {done}, {done})
 
+\* If the target has not arrived, a cancellation caches a response for it so that it never executes.
 Cancel(m) ==
-    /\ ~over
-    /\ m.sequence > Moved(m)
-    /\ Of(kept, m.sequence) = {}
-    /\ Cancels(m.sequence)
-    /\ through' = Moved(m)
-    /\ kept' = Above(kept, Moved(m)) \cup
-           (IF InTime(m.sequence, Moved(m), kept)
-            THEN {[sequence |-> m.sequence, answer |-> "never executed"]} \cup
-                 (IF Mutant = "cancelledMayRun" THEN {} ELSE
-                  {[sequence |-> m.sequence - 1, answer |-> "cancelled"]})
-            ELSE {[sequence |-> m.sequence, answer |-> "too late"]})
-    /\ Reply(m.sequence, IF InTime(m.sequence, Moved(m), kept) THEN "never executed" ELSE "too late")
-    /\ UNCHANGED << used, acked, heard, sent, effects, over, snapshot >>
+    LET target == m.sequence - 1
+        response == Response(m.sequence, IF IsUnseen(m, target) THEN "never executed" ELSE "too late")
+        placeholder == IF IsUnseen(m, target) THEN {Response(target, "canceled")} ELSE {}
+    IN  /\ IsUnseen(m, m.sequence) /\ m.sequence \in Cancellations
+        /\ Respond(m, {response} \cup placeholder, {response})
+        /\ UNCHANGED executionCount
 
 EndSession ==
-    /\ ~over
-    /\ over' = TRUE
-    /\ kept' = {}
-    /\ UNCHANGED << used, acked, heard, sent, through, effects, replies, snapshot >>
-
-\* Cached responses survive leader changes and snapshot restores.
-ChangeOfLeader ==
-    /\ kept # {}
-    /\ kept' = IF Mutant = "inMemory" THEN {} ELSE kept
-    /\ UNCHANGED << used, acked, heard, sent, through, effects, over, replies, snapshot >>
-
-Snapshot ==
-    /\ snapshot = {}
-    /\ kept # {}
-    /\ snapshot' = {[through |-> through, kept |-> IF Mutant = "notInSnapshot" THEN {} ELSE kept,
-                     effects |-> effects, over |-> over]}
-    /\ UNCHANGED << used, acked, heard, sent, through, kept, effects, over, replies >>
-
-\* A node that restores a snapshot executes the rest of the log again. Here the rest is
-\* empty.
-Restore ==
-    /\ \E s \in snapshot : /\ s.through = through /\ s.effects = effects /\ s.over = over
-                           /\ kept' = s.kept
-                           /\ Mutant = "notInSnapshot" \/ s.kept = kept
-    /\ snapshot' = {}
-    /\ UNCHANGED << used, acked, heard, sent, through, effects, over, replies >>
+    /\ ~hasEnded
+    /\ hasEnded' = TRUE
+    /\ cache' = {}
+    /\ UNCHANGED << clientVars, responses, ackedThrough, executionCount >>
 
 Next ==
-    \/ Take
-    \/ \E s \in 1..used : Send(s)
-    \/ \E r \in {q \in replies : q.answer # "acknowledged"} : Hear(r)
-    \/ \E m \in sent : RejectEnded(m)
-    \/ \E m \in sent : RejectAcknowledged(m)
-    \/ \E m \in sent : AnswerAgain(m)
-    \/ \E m \in sent : Execute(m)
-    \/ \E m \in sent : Cancel(m)
+    \/ AllocateSequence
+    \/ \E s \in 1..lastSequence : SendRequest(s)
+    \/ \E r \in responses : ReceiveResponse(r)
+    \/ \E m \in requests :
+        \/ RejectEndedSession(m)
+        \/ RejectAcknowledged(m)
+        \/ ReplayResponse(m)
+        \/ Execute(m)
+        \/ Cancel(m)
     \/ EndSession
-    \/ ChangeOfLeader
-    \/ Snapshot
-    \/ Restore
 
 Spec == Init /\ [][Next]_vars
 
@@ -201,29 +173,29 @@ Spec == Init /\ [][Next]_vars
 (* Invariants *)
 
 \* A request has at most one effect.
-EffectOnce == \A s \in Sequences : effects[s] <= 1
+EffectOnce == \A s \in SequenceNumbers : executionCount[s] <= 1
 
-\* A request has one response, apart from "ended" and "acknowledged".
+\* A request has one response, apart from rejections.
 OneResponsePerRequest ==
-    \A q \in replies : \A r \in replies :
-        (q.sequence = r.sequence /\ {q.answer, r.answer} \cap {"ended", "acknowledged"} = {})
-            => q.answer = r.answer
+    \A q, r \in responses : (q.sequence = r.sequence /\ {q.result, r.result} \subseteq Outcomes) => q = r
 
 \* The responses that the client received agree with the effects.
 ResponsesMatchEffects ==
-    /\ \A h \in heard : h.answer = "done" => effects[h.sequence] > 0
-    /\ \A h \in heard : h.answer = "never executed" => effects[h.sequence - 1] = 0
-    /\ \A h \in heard : h.answer = "cancelled" => effects[h.sequence] = 0
+    \A r \in received :
+        /\ r.result = "done" => executionCount[r.sequence] > 0
+        /\ r.result = "canceled" => executionCount[r.sequence] = 0
+        /\ r.result = "never executed" => executionCount[r.sequence - 1] = 0
 
 \* Cached responses stay within the window.
-SequencesStayInWindow == \A k \in kept : k.sequence > through /\ k.sequence <= through + Window
+SequencesStayInWindow == \A r \in cache : r.sequence \in ackedThrough + 1..ackedThrough + Window
 
 \* While the session is alive, the engine retains each response until the client has received it.
 UnackedResponsesAreRetained ==
-    \A s \in Sequences : (effects[s] > 0 /\ ~over /\ ~Has(heard, s)) => Of(kept, s) # {}
+    \A s \in SequenceNumbers :
+        (executionCount[s] > 0 /\ ~hasEnded /\ ~HasResponse(received, s)) => HasResponse(cache, s)
 
 \* A request is only rejected as acknowledged if the client has received its response.
-NothingRejectedNeedlessly ==
-    \A r \in replies : r.answer = "acknowledged" => Has(heard, r.sequence)
+AckedResponsesWereReceived ==
+    \A r \in responses : r.result = "already acknowledged" => HasResponse(received, r.sequence)
 
 =============================================================================
