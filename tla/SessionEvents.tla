@@ -7,199 +7,238 @@
 (* granted, queued, timed out or canceled. A grant can end in the same     *)
 (* entry that created it. The client can lose its stream and all frames in *)
 (* flight. It then binds the session to a new stream, fetches the state    *)
-(* and retries. Requests and binds from old streams can take effect at any *)
-(* later time.                                                             *)
+(* unless it is idle, and retries. Requests and binds from old streams can *)
+(* take effect at any later time.                                          *)
 (*                                                                         *)
 (* Not modeled: time and validity (see SessionExpiry), releases and        *)
 (* revocations (see Revocation), and response cache eviction (see          *)
-(* ExactlyOnce). Duplicate requests have no effect and are omitted.        *)
+(* ExactlyOnce). Duplicate requests have no effect and are omitted. There  *)
+(* is one server, so there are no duplicate events from a lagging former   *)
+(* leader, which the client skips by their position.                       *)
 (*                                                                         *)
 (* Code: nodes/serve: push.go, order.go, bind.go, reads.go; client:        *)
 (* session_events.go, session_cancel.go.                                   *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences
 
-CONSTANTS MaxStreams, MaxBindings, Mutant
+CONSTANTS MaxStreams, MaxBinds
 
 VARIABLES
-    log,      \* engine: log position, grant start and end positions (or 0), and cached results:
-              \* the response to the acquire, the outcome of its wait, and the response to the cancellation
-    receiver, \* node: the stream that gets the session's events
-    sent,     \* requests in transit, with their streams; they never disappear
-    bindings, \* streams with a bind request in flight
-    frames,   \* frames in flight on the client's current stream
-    link,     \* client: its stream, bind count and expected response
-    view      \* client: the position that it has seen, whether it holds the lock there, whether it has
-              \* canceled the acquire, and the outcome for its caller
+    engine,        \* the session's replicated state; see EngineStates
+    subscriber,    \* server: the stream that receives the session's events
+    requests,      \* requests in flight, with their streams; they are never removed
+    bindRequests,  \* the streams with a bind request in flight
+    frames,        \* the frames in flight on the client's current stream
+    link,          \* client: its stream, how often it has sent a bind, and its synchronization phase
+    view           \* client: the last position that it has applied, whether it holds the lock there,
+                   \* whether it has canceled the acquire, and the outcome for its caller
 
-vars == << log, receiver, sent, bindings, frames, link, view >>
+vars == << engine, subscriber, requests, bindRequests, frames, link, view >>
+
+Streams == 1..MaxStreams
+
+\* The log has at most four changes: the acquire, the end of its wait, the end of the grant and the
+\* cancellation. Position 0 means that a change has not happened.
+Positions == 0..4
+
+EngineStates ==
+    [position : Positions, grantedAt : Positions, endedAt : Positions,
+     acquireResponse : {"none", "granted", "queued"},
+     waitOutcome : {"none", "granted", "timeout", "withdrawn"},
+     cancelResponse : {"none", "withdrawn", "too late"}]
+
+\* The events and responses that report a change.
+ChangeKinds == {"granted", "queued", "timeout", "ended", "withdrawn", "too late"}
+
+TypeOK ==
+    /\ engine \in EngineStates
+    /\ subscriber \in Streams
+    /\ requests \subseteq [kind : {"acquire", "cancel"}, stream : Streams]
+    /\ bindRequests \subseteq Streams
+    /\ frames \in Seq([kind : ChangeKinds \cup {"bound", "interrupted"}, position : Positions]
+                          \cup [kind : {"state"}, state : EngineStates])
+    /\ link \in [stream : Streams, bindCount : 0..MaxBinds,
+                 phase : {"binding", "state requested", "state sent", "streaming"}]
+    /\ view \in [appliedThrough : Positions, holdsLock : BOOLEAN, hasCanceled : BOOLEAN,
+                 outcome : {"pending", "granted", "lost", "timeout"}]
+
+Max(a, b) == IF a >= b THEN a ELSE b
+IsHeldAt(e, p) == e.grantedAt # 0 /\ e.grantedAt <= p /\ (e.endedAt = 0 \/ p < e.endedAt)
+Frame(kind, position) == [kind |-> kind, position |-> position]
+NextFrame == Head(frames)
 
 Init ==
-    /\ log = [at |-> 0, began |-> 0, ended |-> 0, first |-> "none", wait |-> "none", second |-> "none"]
-    /\ receiver = 1
-    /\ sent = {}
-    /\ bindings = {}
+    /\ engine = [position |-> 0, grantedAt |-> 0, endedAt |-> 0,
+                 acquireResponse |-> "none", waitOutcome |-> "none", cancelResponse |-> "none"]
+    /\ subscriber = 1
+    /\ requests = {}
+    /\ bindRequests = {}
     /\ frames = << >>
-    /\ link = [stream |-> 1, asked |-> 0, awaits |-> "events"]
-    /\ view = [seen |-> 0, holds |-> FALSE, cancelled |-> FALSE, outcome |-> "open"]
-
-HeldAt(l, p) == l.began # 0 /\ l.began <= p /\ (l.ended = 0 \/ p < l.ended)
-First == Head(frames)
-Frame(kind, l) == [kind |-> kind, log |-> l]
+    /\ link = [stream |-> 1, bindCount |-> 0, phase |-> "streaming"]
+    /\ view = [appliedThrough |-> 0, holdsLock |-> FALSE, hasCanceled |-> FALSE, outcome |-> "pending"]
 
 ----------------------------------------------------------------------------
 (* The server *)
 
-\* Frames are sent to the most recently bound stream, after any pending state response.
-Tell(new) ==
-    frames' = IF receiver # link.stream THEN frames
-              ELSE IF Mutant = "stateOvertaken" /\ Len(frames) = 1 /\ First.kind = "state" THEN new \o frames
-              ELSE frames \o new
+\* Events and responses go to the most recently bound stream, regardless of where the request
+\* arrived. They follow any state that was sent before.
+Push(new) ==
+    /\ frames' = IF subscriber = link.stream THEN frames \o new ELSE frames
+    /\ UNCHANGED << subscriber, requests, bindRequests, link, view >>
 
-\* Responses also go to that stream, regardless of where the request arrived.
-Answer(m, new) == IF Mutant = "onlyToTheAsker" /\ m.stream # link.stream THEN UNCHANGED frames ELSE Tell(new)
+NextPosition == engine.position + 1
+IsNewAcquire(m) == m.kind = "acquire" /\ engine.acquireResponse = "none" /\ engine.cancelResponse = "none"
+IsWaiting == engine.acquireResponse = "queued" /\ engine.waitOutcome = "none"
 
-Acquirable(m) == m.kind = "acquire" /\ log.first = "none" /\ log.second = "none"
-Granted == [log EXCEPT !.at = log.at + 1, !.began = log.at + 1, !.first = "granted"]
-Ended(l) == [l EXCEPT !.at = l.at + 1, !.ended = l.at + 1]
-Waits == log.first = "queued" /\ log.wait = "none"
-
-GrantAtOnce(m) ==
-    /\ Acquirable(m)
-    /\ log' = Granted
-    /\ Answer(m, << Frame("granted", Granted) >>)
-    /\ UNCHANGED << receiver, sent, bindings, link, view >>
+GrantImmediately(m) ==
+    /\ IsNewAcquire(m)
+    /\ engine' = [engine EXCEPT !.position = NextPosition, !.grantedAt = NextPosition,
+                                !.acquireResponse = "granted"]
+    /\ Push(<< Frame("granted", NextPosition) >>)
 
 \* A later command in the same entry ends the grant. The response is sent first.
-GrantAndBreak(m) ==
-    /\ Acquirable(m)
-    /\ log' = Ended(Granted)
-    /\ Tell(IF Mutant = "answersLast" THEN << Frame("ended", Ended(Granted)), Frame("granted", Granted) >>
-            ELSE << Frame("granted", Granted), Frame("ended", Ended(Granted)) >>)
-    /\ UNCHANGED << receiver, sent, bindings, link, view >>
+GrantAndEnd(m) ==
+    /\ IsNewAcquire(m)
+    /\ engine' = [engine EXCEPT !.position = NextPosition + 1, !.grantedAt = NextPosition,
+                                !.endedAt = NextPosition + 1, !.acquireResponse = "granted"]
+    /\ Push(<< Frame("granted", NextPosition), Frame("ended", NextPosition + 1) >>)
 
-Queue(m) ==
-    /\ Acquirable(m)
-    /\ LET l == [log EXCEPT !.at = log.at + 1, !.first = "queued"]
-       IN log' = l /\ Answer(m, << Frame("queued", l) >>)
-    /\ UNCHANGED << receiver, sent, bindings, link, view >>
+Enqueue(m) ==
+    /\ IsNewAcquire(m)
+    /\ engine' = [engine EXCEPT !.position = NextPosition, !.acquireResponse = "queued"]
+    /\ Push(<< Frame("queued", NextPosition) >>)
 
-EndWait(how) ==
-    /\ Waits
-    /\ LET l == [log EXCEPT !.at = log.at + 1, !.wait = how, !.began = IF how = "granted" THEN log.at + 1 ELSE 0]
-       IN log' = l /\ Tell(<< Frame(how, l) >>)
-    /\ UNCHANGED << receiver, sent, bindings, link, view >>
+EndWait(outcome) ==
+    /\ IsWaiting
+    /\ engine' = [engine EXCEPT !.position = NextPosition, !.waitOutcome = outcome,
+                                !.grantedAt = IF outcome = "granted" THEN NextPosition ELSE 0]
+    /\ Push(<< Frame(outcome, NextPosition) >>)
 
 EndGrant ==
-    /\ HeldAt(log, log.at)
-    /\ log' = Ended(log)
-    /\ Tell(<< Frame("ended", Ended(log)) >>)
-    /\ UNCHANGED << receiver, sent, bindings, link, view >>
+    /\ IsHeldAt(engine, engine.position)
+    /\ engine' = [engine EXCEPT !.position = NextPosition, !.endedAt = NextPosition]
+    /\ Push(<< Frame("ended", NextPosition) >>)
 
 Cancel(m) ==
-    /\ m.kind = "cancel" /\ log.second = "none"
-    /\ LET how == IF log.first = "none" \/ Waits THEN "withdrawn" ELSE "too late"
-           l == [log EXCEPT !.at = log.at + 1, !.second = how, !.wait = IF Waits THEN "withdrawn" ELSE log.wait]
-       IN log' = l /\ Answer(m, << Frame(how, l) >>)
-    /\ UNCHANGED << receiver, sent, bindings, link, view >>
+    LET response == IF engine.acquireResponse = "none" \/ IsWaiting THEN "withdrawn" ELSE "too late"
+    IN  /\ m.kind = "cancel" /\ engine.cancelResponse = "none"
+        /\ engine' = [engine EXCEPT !.position = NextPosition, !.cancelResponse = response,
+                                    !.waitOutcome = IF IsWaiting THEN "withdrawn" ELSE @]
+        /\ Push(<< Frame(response, NextPosition) >>)
 
 \* The previously bound stream is notified of the interruption.
 Bind(s) ==
-    /\ bindings' = bindings \ {s}
-    /\ receiver' = s
-    /\ frames' = IF s = link.stream THEN Append(frames, Frame("bound", log))
-                 ELSE IF receiver = link.stream /\ Mutant # "movesSilently" THEN Append(frames, Frame("interrupted", log))
-                 ELSE frames
-    /\ UNCHANGED << log, sent, link, view >>
+    /\ bindRequests' = bindRequests \ {s}
+    /\ subscriber' = s
+    /\ frames' = CASE s = link.stream -> Append(frames, Frame("bound", engine.position))
+                   [] s # link.stream /\ subscriber = link.stream -> Append(frames, Frame("interrupted", 0))
+                   [] OTHER -> frames
+    /\ UNCHANGED << engine, requests, link, view >>
 
-TellState ==
-    /\ link.awaits = "fetch"
-    /\ link' = [link EXCEPT !.awaits = "state"]
-    /\ frames' = Append(frames, Frame("state", IF Mutant = "stateWithoutAnswers" THEN [log EXCEPT !.first = "none"] ELSE log))
-    /\ UNCHANGED << log, receiver, sent, bindings, view >>
+SendState ==
+    /\ link.phase = "state requested"
+    /\ link' = [link EXCEPT !.phase = "state sent"]
+    /\ frames' = Append(frames, [kind |-> "state", state |-> engine])
+    /\ UNCHANGED << engine, subscriber, requests, bindRequests, view >>
 
 ----------------------------------------------------------------------------
 (* The client *)
 
-Send(kind) ==
-    /\ link.awaits # "bound" /\ view.outcome = "open"
-    /\ IF kind = "cancel" THEN sent # {} ELSE ~view.cancelled
-    /\ [kind |-> kind, stream |-> link.stream] \notin sent
-    /\ sent' = sent \cup {[kind |-> kind, stream |-> link.stream]}
-    /\ view' = [view EXCEPT !.cancelled = kind = "cancel"]
-    /\ UNCHANGED << log, receiver, bindings, frames, link >>
+\* The first attempt, or a retry on a new stream.
+SendRequest(kind) ==
+    /\ link.phase # "binding" /\ view.outcome = "pending"
+    /\ IF kind = "cancel" THEN requests # {} ELSE ~view.hasCanceled
+    /\ requests' = requests \cup {[kind |-> kind, stream |-> link.stream]}
+    /\ view' = [view EXCEPT !.hasCanceled = (kind = "cancel")]
+    /\ UNCHANGED << engine, subscriber, bindRequests, frames, link >>
 
-AskToBind(s) ==
-    /\ link.asked < MaxBindings
-    /\ link' = [stream |-> s, asked |-> link.asked + 1, awaits |-> "bound"]
-    /\ bindings' = bindings \cup {s}
+SendBind(s) ==
+    /\ link.bindCount < MaxBinds
+    /\ link' = [stream |-> s, bindCount |-> link.bindCount + 1, phase |-> "binding"]
+    /\ bindRequests' = bindRequests \cup {s}
 
 Reconnect ==
     /\ link.stream < MaxStreams
-    /\ AskToBind(link.stream + 1)
+    /\ SendBind(link.stream + 1)
     /\ frames' = << >>
-    /\ UNCHANGED << log, receiver, sent, view >>
+    /\ UNCHANGED << engine, subscriber, requests, view >>
 
-Hears(kinds) == frames # << >> /\ First.kind \in kinds /\ frames' = Tail(frames)
-Decide(outcome) == IF view.outcome = "open" THEN outcome ELSE view.outcome
+Receive(kinds) == frames # << >> /\ NextFrame.kind \in kinds /\ frames' = Tail(frames)
 
-HearBound ==
-    /\ Hears({"bound"})
-    /\ link' = [link EXCEPT !.awaits = "fetch"]
-    /\ UNCHANGED << log, receiver, sent, bindings, view >>
+\* The caller only gets one outcome.
+FirstOutcome(outcome) == IF view.outcome = "pending" THEN outcome ELSE view.outcome
 
-HearInterrupted ==
-    /\ Hears({"interrupted"})
-    /\ AskToBind(link.stream)
-    /\ UNCHANGED << log, receiver, sent, view >>
+\* The client may have missed events, so it requests the state.
+ReceiveBound ==
+    /\ Receive({"bound"})
+    /\ link' = [link EXCEPT !.phase = "state requested"]
+    /\ UNCHANGED << engine, subscriber, requests, bindRequests, view >>
 
-\* The state determines which grants exist. Cached results only match them to requests.
-FromState(l) ==
-    CASE l.first = "granted" \/ l.wait = "granted" -> IF HeldAt(l, l.at) THEN "granted" ELSE "lost"
-      [] l.wait # "none" \/ l.second = "withdrawn" -> "timeout"
-      [] OTHER -> "open"
+\* A client without grants or open requests cannot have missed anything, and may skip the state.
+ReceiveBoundWhileIdle ==
+    /\ Receive({"bound"})
+    /\ ~view.holdsLock
+    /\ requests = {} \/ view.outcome # "pending"
+    /\ link' = [link EXCEPT !.phase = "streaming"]
+    /\ view' = [view EXCEPT !.appliedThrough = Max(@, NextFrame.position)]
+    /\ UNCHANGED << engine, subscriber, requests, bindRequests >>
 
-HearState ==
-    /\ Hears({"state"})
-    /\ LET l == First.log
-           awaited == link.awaits = "state"
-       IN /\ view' = IF awaited THEN [view EXCEPT !.seen = l.at, !.holds = HeldAt(l, l.at), !.outcome = Decide(FromState(l))] ELSE view
-          /\ link' = IF awaited THEN [link EXCEPT !.awaits = "events"] ELSE link
-    /\ UNCHANGED << log, receiver, sent, bindings >>
+ReceiveInterrupted ==
+    /\ Receive({"interrupted"})
+    /\ SendBind(link.stream)
+    /\ UNCHANGED << engine, subscriber, requests, view >>
 
-\* A canceled request remains pending. If the cancellation is too late, the request's events
+\* The state determines which grants exist. Cached responses only match them to requests.
+OutcomeInState(e) ==
+    IF e.acquireResponse = "granted" \/ e.waitOutcome = "granted"
+    THEN IF IsHeldAt(e, e.position) THEN "granted" ELSE "lost"
+    ELSE IF e.waitOutcome # "none" \/ e.cancelResponse = "withdrawn" THEN "timeout" ELSE "pending"
+
+\* The client ignores the response to a superseded request.
+ReceiveState ==
+    /\ Receive({"state"})
+    /\ IF link.phase = "state sent"
+       THEN LET e == NextFrame.state
+            IN  /\ view' = [view EXCEPT !.appliedThrough = e.position,
+                                        !.holdsLock = IsHeldAt(e, e.position),
+                                        !.outcome = FirstOutcome(OutcomeInState(e))]
+                /\ link' = [link EXCEPT !.phase = "streaming"]
+       ELSE UNCHANGED << view, link >>
+    /\ UNCHANGED << engine, subscriber, requests, bindRequests >>
+
+\* A canceled request remains pending. If the cancellation is too late, the request's own events
 \* determine the outcome.
-FromEvent(kind) ==
-    CASE Mutant = "cancelledIsOver" /\ view.cancelled -> IF kind \in {"withdrawn", "too late"} THEN "timeout" ELSE "open"
-      [] kind = "granted" -> "granted"
+OutcomeOfChange(kind) ==
+    CASE kind = "granted" -> "granted"
       [] kind \in {"timeout", "withdrawn"} -> "timeout"
-      [] OTHER -> "open"
+      [] OTHER -> "pending"
 
-\* The client skips the events before the state.
-HearEvent ==
-    /\ Hears({"granted", "queued", "timeout", "ended", "withdrawn", "too late"})
-    /\ LET f == First
-       IN view' = IF link.awaits # "events" /\ Mutant # "eventsBeforeState" THEN view
-                  ELSE [view EXCEPT !.seen = IF f.log.at > view.seen THEN f.log.at ELSE view.seen,
-                                    !.holds = (f.kind = "granted") \/ (view.holds /\ f.kind # "ended"),
-                                    !.outcome = Decide(FromEvent(f.kind))]
-    /\ UNCHANGED << log, receiver, sent, bindings, link >>
+\* The client skips the changes that precede the state, because the state includes them.
+ReceiveChange ==
+    /\ Receive(ChangeKinds)
+    /\ view' = IF link.phase # "streaming" THEN view ELSE
+           [view EXCEPT !.appliedThrough = Max(@, NextFrame.position),
+                        !.holdsLock = (NextFrame.kind = "granted" \/ (@ /\ NextFrame.kind # "ended")),
+                        !.outcome = FirstOutcome(OutcomeOfChange(NextFrame.kind))]
+    /\ UNCHANGED << engine, subscriber, requests, bindRequests, link >>
 
 Next ==
-    \/ \E m \in sent : GrantAtOnce(m)
-    \/ \E m \in sent : GrantAndBreak(m)
-    \/ \E m \in sent : Queue(m)
-    \/ \E how \in {"granted", "timeout"} : EndWait(how)
+    \/ \E m \in requests :
+        \/ GrantImmediately(m)
+        \/ GrantAndEnd(m)
+        \/ Enqueue(m)
+        \/ Cancel(m)
+    \/ \E outcome \in {"granted", "timeout"} : EndWait(outcome)
     \/ EndGrant
-    \/ \E m \in sent : Cancel(m)
-    \/ \E s \in bindings : Bind(s)
-    \/ TellState
-    \/ \E kind \in {"acquire", "cancel"} : Send(kind)
+    \/ \E s \in bindRequests : Bind(s)
+    \/ SendState
+    \/ \E kind \in {"acquire", "cancel"} : SendRequest(kind)
     \/ Reconnect
-    \/ HearBound
-    \/ HearInterrupted
-    \/ HearState
-    \/ HearEvent
+    \/ ReceiveBound
+    \/ ReceiveBoundWhileIdle
+    \/ ReceiveInterrupted
+    \/ ReceiveState
+    \/ ReceiveChange
 
 Spec == Init /\ [][Next]_vars
 
@@ -207,18 +246,22 @@ Spec == Init /\ [][Next]_vars
 (* Invariants *)
 
 \* The client's grants match the log at the client's position.
-ClientGrantsMatchLog == view.holds = HeldAt(log, view.seen)
+ClientGrantsMatchLog == view.holdsLock = IsHeldAt(engine, view.appliedThrough)
 
 \* A request that is reported as timed out has not been granted and never will be.
 TimeoutChangedNothing ==
-    (view.outcome = "timeout") => (log.began = 0 /\ ~Waits /\ (log.first # "none" \/ log.second # "none"))
+    view.outcome = "timeout" =>
+        /\ engine.grantedAt = 0 /\ ~IsWaiting
+        /\ engine.acquireResponse # "none" \/ engine.cancelResponse # "none"
 
-CaughtUp == link.awaits = "events" /\ frames = << >>
+IsCaughtUp == link.phase = "streaming" /\ frames = << >>
 
 \* A client that has drained its stream has not missed any events.
-SessionEventsHaveNoGaps == CaughtUp => (view.seen = log.at)
+SessionEventsHaveNoGaps == IsCaughtUp => view.appliedThrough = engine.position
 
 \* It also knows the outcome of any request that has completed in the log.
-OutcomesArrive == (CaughtUp /\ (log.began # 0 \/ log.wait # "none" \/ log.second # "none")) => (view.outcome # "open")
+OutcomesArrive ==
+    (IsCaughtUp /\ (engine.grantedAt # 0 \/ engine.waitOutcome # "none" \/ engine.cancelResponse # "none"))
+        => view.outcome # "pending"
 
 =============================================================================
