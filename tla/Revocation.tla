@@ -4,181 +4,209 @@
 (* grants.                                                                 *)
 (*                                                                         *)
 (* The model has one lock and one client that acquires it repeatedly. The  *)
-(* server logs a numbered revocation and notifies the client, which        *)
-(* invalidates its grant and then confirms. The confirmation releases the  *)
-(* lock. Session expiration also releases it, but never while the client   *)
-(* considers the session valid (see SessionExpiry).                        *)
+(* server logs a numbered revocation and notifies the client. The client   *)
+(* invalidates its grant, either immediately or after a yield callback,    *)
+(* and then confirms. The confirmation releases the lock. Session          *)
+(* expiration also releases it, but never while the client considers the   *)
+(* session valid (see SessionExpiry).                                      *)
 (*                                                                         *)
 (* All messages, including the state that a client fetches after           *)
 (* reconnecting, can be delayed, reordered or duplicated. The client       *)
-(* tracks the latest log position it has seen and ignores older messages,  *)
-(* so revocation is safe even without the ordering in SessionEvents.       *)
+(* tracks the latest log position it has applied and ignores older         *)
+(* messages, so revocation is safe even without the ordering in            *)
+(* SessionEvents.                                                          *)
 (*                                                                         *)
-(* Not modeled: time, the revoking client, and the time that a holder is   *)
-(* given to stop its work.                                                 *)
+(* Not modeled: time, the revoking client, conversions (a revocation       *)
+(* cancels a pending one), and the stop margin, which only delays the      *)
+(* confirmation. An immediate forced release is a documented exception to  *)
+(* exclusion.                                                              *)
 (*                                                                         *)
 (* Code: client: lock_grant.go, lock_revoke.go, session_events.go; engine: *)
 (* grant.go; nodes/serve: push.go, reads.go.                               *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 
-CONSTANTS MaxToken, MaxRevocations, MaxMessages, Mutant
+CONSTANTS MaxToken, MaxRevocations, MaxMessages
 
 VARIABLES
-    position, \* position in the log of the last change to the session's grants
-    token,    \* the last token
-    held,     \* the token of the session's grant, or 0
-    revocations, \* pending revocations
-    count,    \* the number of revocations so far
-    alive,    \* whether the session is alive
-    events,   \* messages to the client: grants and states; they never disappear
-    requests, \* messages to the server: "seen" and "release"
-    valid, \* the token of the grant that the client considers valid, or 0
-    heard,    \* the latest position that the client has seen
-    seen,     \* the revocations that the client has seen
-    trusts    \* whether the client considers its session valid
+    position,         \* server: the log position at which a grant last started or ended
+    lastToken,        \* server: the token counter
+    heldToken,        \* server: the token of the session's grant, or 0
+    revocations,      \* server: the pending revocations
+    lastRevocation,   \* server: the last revocation number
+    isExpired,        \* server: whether the session has expired
+    events,           \* messages to the client; they are never removed
+    requests,         \* messages to the server; they are never removed
+    validToken,       \* client: the token of the grant that it considers valid, or 0
+    yieldingToken,    \* client: the token of the grant whose yield callback is running, or 0
+    appliedThrough,   \* client: the latest position that it has applied
+    seenRevocations,  \* client: the revocations that it has received
+    isSessionValid    \* client: whether it considers its session valid
 
-vars == << position, token, held, revocations, count, alive, events, requests, valid, heard,
-           seen, trusts >>
+serverVars == << position, lastToken, heldToken, revocations, lastRevocation, isExpired >>
+clientVars == << validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+vars == << position, lastToken, heldToken, revocations, lastRevocation, isExpired, events, requests,
+           validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+
+Tokens == 1..lastToken
+Revocations == [number : 1..lastRevocation, token : Tokens]
+
+TypeOK ==
+    /\ position \in 0..2 * MaxToken
+    /\ lastToken \in 0..MaxToken
+    /\ heldToken \in Tokens \cup {0}
+    /\ revocations \subseteq Revocations
+    /\ lastRevocation \in 0..MaxRevocations
+    /\ isExpired \in BOOLEAN
+    /\ events \subseteq
+           [kind : {"granted"}, token : Tokens, position : 1..position] \cup
+           [kind : {"state"}, token : Tokens \cup {0}, position : 0..position, revocations : SUBSET Revocations]
+    /\ requests \subseteq [kind : {"confirm"}, revocation : Revocations] \cup [kind : {"release"}, token : Tokens]
+    /\ validToken \in Tokens \cup {0}
+    /\ yieldingToken \in Tokens \cup {0}
+    /\ appliedThrough \in 0..position
+    /\ seenRevocations \subseteq Revocations
+    /\ isSessionValid \in BOOLEAN
 
 Init ==
     /\ position = 0
-    /\ token = 0
-    /\ held = 0
+    /\ lastToken = 0
+    /\ heldToken = 0
     /\ revocations = {}
-    /\ count = 0
-    /\ alive = TRUE
+    /\ lastRevocation = 0
+    /\ isExpired = FALSE
     /\ events = {}
     /\ requests = {}
-    /\ valid = 0
-    /\ heard = 0
-    /\ seen = {}
-    /\ trusts = TRUE
+    /\ validToken = 0
+    /\ yieldingToken = 0
+    /\ appliedThrough = 0
+    /\ seenRevocations = {}
+    /\ isSessionValid = TRUE
 
-Tell(what) == events' = events \cup {what}
-Room == Cardinality(events) + Cardinality(requests) < MaxMessages
+CanSend == Cardinality(events) + Cardinality(requests) < MaxMessages
+SendEvent(e) == CanSend /\ events' = events \cup {e}
+SendRequest(r) == CanSend /\ requests' = requests \cup {r}
 
 ----------------------------------------------------------------------------
 (* The server *)
 
 Grant ==
-    /\ alive /\ held = 0
-    /\ token < MaxToken
-    /\ Room
-    /\ token' = token + 1
-    /\ held' = token + 1
+    /\ ~isExpired /\ heldToken = 0
+    /\ lastToken < MaxToken
+    /\ lastToken' = lastToken + 1
+    /\ heldToken' = lastToken + 1
     /\ position' = position + 1
-    /\ Tell([kind |-> "granted", token |-> token + 1, position |-> position + 1])
-    /\ UNCHANGED << revocations, count, alive, requests, valid, heard, seen, trusts >>
+    /\ SendEvent([kind |-> "granted", token |-> lastToken + 1, position |-> position + 1])
+    /\ UNCHANGED << revocations, lastRevocation, isExpired, requests, clientVars >>
 
-BeginRevocation ==
-    /\ held # 0
-    /\ count < MaxRevocations
-    /\ count' = count + 1
-    /\ revocations' = IF Mutant = "onePhase" THEN revocations ELSE revocations \cup {[number |-> count + 1, token |-> held]}
-    /\ held' = IF Mutant = "onePhase" THEN 0 ELSE held
-    /\ UNCHANGED << position, token, alive, events, requests, valid, heard, seen, trusts >>
+\* A grant has at most one revocation.
+StartRevocation ==
+    /\ heldToken # 0 /\ \A v \in revocations : v.token # heldToken
+    /\ lastRevocation < MaxRevocations
+    /\ lastRevocation' = lastRevocation + 1
+    /\ revocations' = revocations \cup {[number |-> lastRevocation + 1, token |-> heldToken]}
+    /\ UNCHANGED << position, lastToken, heldToken, isExpired, events, requests, clientVars >>
 
-Free(t) ==
-    /\ held' = IF held = t THEN 0 ELSE held
-    /\ position' = IF held = t THEN position + 1 ELSE position
-    /\ revocations' = IF Mutant = "revocationsStay" THEN revocations ELSE {m \in revocations : m.token # t}
+EndGrant ==
+    /\ heldToken' = 0
+    /\ position' = position + 1
+    /\ revocations' = {v \in revocations : v.token # heldToken}
+    /\ UNCHANGED << lastToken, lastRevocation, isExpired, events, requests, clientVars >>
 
 \* A delayed request can only affect the grant that it refers to.
-CommitSeen(r) ==
-    /\ r.kind = "seen"
-    /\ alive
-    /\ \E m \in revocations : m.number = r.number /\ Free(m.token)
-    /\ UNCHANGED << token, count, alive, events, requests, valid, heard, seen, trusts >>
+CommitConfirmation(r) ==
+    /\ r.kind = "confirm"
+    /\ \E v \in revocations : v.number = r.revocation.number
+    /\ EndGrant
 
 CommitRelease(r) ==
     /\ r.kind = "release"
-    /\ alive /\ held # 0
-    /\ held = r.token \/ Mutant = "releaseNamesNothing"
-    /\ Free(held)
-    /\ UNCHANGED << token, count, alive, events, requests, valid, heard, seen, trusts >>
+    /\ r.token = heldToken
+    /\ EndGrant
 
-\* The session ends, but never while its client considers it valid.
-Expire ==
-    /\ alive
-    /\ ~trusts \/ Mutant = "expiresEarly"
-    /\ alive' = FALSE
-    /\ held' = 0
+\* The session never expires while its client considers it valid.
+ExpireSession ==
+    /\ ~isExpired /\ ~isSessionValid
+    /\ isExpired' = TRUE
+    /\ heldToken' = 0
     /\ revocations' = {}
-    /\ UNCHANGED << position, token, count, events, requests, valid, heard, seen, trusts >>
+    /\ UNCHANGED << position, lastToken, lastRevocation, events, requests, clientVars >>
 
 \* Sends the session's grant and revocations at a log position, either as an event or in response to
 \* a reconnect.
-TellState ==
-    /\ alive
-    /\ Room
-    /\ Tell([kind |-> "state", token |-> held, position |-> position, revocations |-> revocations])
-    /\ UNCHANGED << position, token, held, revocations, count, alive, requests, valid, heard, seen, trusts >>
+SendState ==
+    /\ ~isExpired
+    /\ SendEvent([kind |-> "state", token |-> heldToken, position |-> position, revocations |-> revocations])
+    /\ UNCHANGED << serverVars, requests, clientVars >>
 
 ----------------------------------------------------------------------------
 (* The client *)
 
 \* The client ignores grants at or before its current position, because it may already have released
 \* them.
-HearGrant(e) ==
-    /\ e.kind = "granted"
-    /\ trusts
-    /\ e.position > heard \/ Mutant = "lateEvents"
-    /\ valid' = e.token
-    /\ heard' = e.position
-    /\ UNCHANGED << position, token, held, revocations, count, alive, events, requests, seen, trusts >>
+IsNewer(e) == e.position > appliedThrough
 
-RevocationsOn(e, t) == {m \in e.revocations : m.token = t}
+ReceiveGrant(e) ==
+    /\ e.kind = "granted" /\ isSessionValid
+    /\ IsNewer(e)
+    /\ validToken' = e.token
+    /\ appliedThrough' = e.position
+    /\ UNCHANGED << serverVars, events, requests, yieldingToken, seenRevocations, isSessionValid >>
 
-\* A newer state replaces the client's view. A revocation invalidates the grant immediately,
-\* although the confirmation can be delayed.
-HearState(e) ==
-    /\ e.kind = "state"
-    /\ trusts
-    /\ e.position >= heard \/ Mutant = "lateEvents"
-    /\ heard' = e.position
-    /\ seen' = seen \cup e.revocations
-    /\ valid' = CASE e.revocations # {} /\ Mutant \notin {"deaf", "seenFirst"} -> 0
-                     [] e.position > heard \/ Mutant = "lateEvents" -> e.token
-                     [] OTHER -> valid
-    /\ UNCHANGED << position, token, held, revocations, count, alive, events, requests, trusts >>
+\* A newer state replaces the client's view. A revocation invalidates the grant immediately, unless
+\* the holder has a yield callback.
+ReceiveState(e, hasYieldCallback) ==
+    /\ e.kind = "state" /\ isSessionValid
+    /\ IsNewer(e) \/ e.position = appliedThrough
+    /\ LET token == IF IsNewer(e) THEN e.token ELSE validToken
+           isRevoked == \E v \in e.revocations \ seenRevocations : v.token = token
+       IN  /\ validToken' = IF isRevoked /\ ~hasYieldCallback THEN 0 ELSE token
+           /\ yieldingToken' = IF isRevoked /\ hasYieldCallback THEN token ELSE yieldingToken
+    /\ appliedThrough' = e.position
+    /\ seenRevocations' = seenRevocations \cup e.revocations
+    /\ UNCHANGED << serverVars, events, requests, isSessionValid >>
 
-\* The client only confirms a revocation after invalidating the grant.
-SaySeen(m) ==
-    /\ trusts
-    /\ valid # m.token \/ Mutant = "seenFirst"
-    /\ Room
-    /\ [kind |-> "seen", number |-> m.number, token |-> m.token] \notin requests
-    /\ requests' = requests \cup {[kind |-> "seen", number |-> m.number, token |-> m.token]}
-    /\ UNCHANGED << position, token, held, revocations, count, alive, events, valid, heard, seen, trusts >>
+\* The callback returns or times out.
+FinishYield ==
+    /\ yieldingToken # 0
+    /\ yieldingToken' = 0
+    /\ validToken' = IF validToken = yieldingToken THEN 0 ELSE validToken
+    /\ UNCHANGED << serverVars, events, requests, appliedThrough, seenRevocations, isSessionValid >>
+
+\* The client confirms a revocation once its yield callback, if any, has finished.
+ConfirmRevocation(v) ==
+    /\ isSessionValid /\ yieldingToken # v.token
+    /\ SendRequest([kind |-> "confirm", revocation |-> v])
+    /\ UNCHANGED << serverVars, events, clientVars >>
 
 \* Validity ends before the request is sent.
 Release ==
-    /\ valid # 0
-    /\ Room
-    /\ valid' = IF Mutant = "releasesFirst" THEN valid ELSE 0
-    /\ requests' = requests \cup {[kind |-> "release", number |-> 0, token |-> valid]}
-    /\ UNCHANGED << position, token, held, revocations, count, alive, events, heard, seen, trusts >>
+    /\ validToken # 0
+    /\ validToken' = 0
+    /\ SendRequest([kind |-> "release", token |-> validToken])
+    /\ UNCHANGED << serverVars, events, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
 
 \* The client no longer considers its session valid, so it ignores all messages.
-LoseTrust ==
-    /\ trusts
-    /\ trusts' = FALSE
-    /\ valid' = 0
-    /\ UNCHANGED << position, token, held, revocations, count, alive, events, requests, heard, seen >>
+InvalidateSession ==
+    /\ isSessionValid
+    /\ isSessionValid' = FALSE
+    /\ validToken' = 0
+    /\ yieldingToken' = 0
+    /\ UNCHANGED << serverVars, events, requests, appliedThrough, seenRevocations >>
 
 Next ==
     \/ Grant
-    \/ BeginRevocation
-    \/ \E r \in requests : CommitSeen(r)
+    \/ StartRevocation
+    \/ \E r \in requests : CommitConfirmation(r)
     \/ \E r \in requests : CommitRelease(r)
-    \/ Expire
-    \/ TellState
-    \/ \E e \in events : HearGrant(e)
-    \/ \E e \in events : HearState(e)
-    \/ \E m \in seen : SaySeen(m)
+    \/ ExpireSession
+    \/ SendState
+    \/ \E e \in events : ReceiveGrant(e)
+    \/ \E e \in events, hasYieldCallback \in BOOLEAN : ReceiveState(e, hasYieldCallback)
+    \/ FinishYield
+    \/ \E v \in seenRevocations : ConfirmRevocation(v)
     \/ Release
-    \/ LoseTrust
+    \/ InvalidateSession
 
 Spec == Init /\ [][Next]_vars
 
@@ -187,15 +215,16 @@ Spec == Init /\ [][Next]_vars
 
 \* If the client considers a grant valid, the session holds it. Other clients are granted
 \* the lock only when it is free.
-ExclusionByValidity == valid # 0 => held = valid
+ExclusionByValidity == validToken # 0 => heldToken = validToken
 
-\* A client that has reported a revocation does not consider that grant valid.
-GrantInvalidatedBeforeRelease == \A r \in requests : r.kind = "seen" => valid # r.token
+\* A client that has released a grant or confirmed its revocation does not consider it valid.
+GrantInvalidatedBeforeRelease ==
+    \A r \in requests : validToken # (IF r.kind = "confirm" THEN r.revocation.token ELSE r.token)
 
-\* A client that has seen a pending revocation has invalidated its grant and is able to confirm.
-RevocationsAreHeeded == \A m \in revocations : m \in seen => valid # m.token
+\* After the client has received a revocation, the grant is only valid during its yield callback.
+RevokedGrantsAreInvalidated == \A v \in seenRevocations : validToken = v.token => yieldingToken = v.token
 
 \* Every revocation refers to a current grant.
-RevocationsNameGrants == \A m \in revocations : m.token = held
+RevocationsNameGrants == \A v \in revocations : v.token = heldToken
 
 =============================================================================
