@@ -28,7 +28,8 @@ record ClientConfig(
         String address = text.startsWith(":") ? "localhost" + text : text;
         if (!isAddress(address)) {
             String shown = text.contains("@") ? "an address with credentials" : "\"" + text + "\"";
-            throw new ConfigException(source + ": " + shown + " is not valid: use host:port without underscores, such as 10.0.0.1:7411");
+            String hint = text.contains("_") ? "Java does not allow underscores in host names" : "use host:port, such as 10.0.0.1:7411";
+            throw new ConfigException(source + ": " + shown + " is not valid: " + hint);
         }
         return address;
     }

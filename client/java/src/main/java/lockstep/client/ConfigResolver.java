@@ -80,7 +80,7 @@ final class ConfigResolver {
 
     private void loadDevCluster() {
         if (!endpoints.isEmpty() && !Files.exists(workDir.resolve("data/client/ca.pem"))) {
-            throw new ConfigException("no certificates: set LOCKSTEP_CA with LOCKSTEP_CERT and LOCKSTEP_KEY, or with LOCKSTEP_PASSWORD");
+            throw new ConfigException("no CA certificate: call ca() or set LOCKSTEP_CA, along with a client certificate or a password");
         }
         applyDataDir("data");
     }
@@ -126,8 +126,8 @@ final class ConfigResolver {
             applyEndpoints(ClientConfig.readFile(file), file.toString());
         }
         if (endpoints.isEmpty()) {
-            throw new ConfigException("no cluster configured (no endpoints in " + file + "): add one with `lockstep config add`, "
-                    + "or start one with `lockstepd dev` and pass its data directory (LOCKSTEP_DATA)");
+            throw new ConfigException("no cluster configured (no endpoints in " + file.toAbsolutePath() + "): add one with "
+                    + "`lockstep config add`, or start one with `lockstepd dev` and pass its data directory (LOCKSTEP_DATA)");
         }
     }
 

@@ -6,6 +6,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -19,6 +20,7 @@ final class Route {
     private static final Logger LOG = LoggerFactory.getLogger(Route.class);
     /** How long a call may run past its wait limit. This is enough to replace an unresponsive node. */
     static final Duration RESPONSE_ALLOWANCE = Duration.ofSeconds(5);
+    private static final Duration WARN_AFTER = Duration.ofSeconds(10);
     private static final long MAX_BACKOFF_MILLIS = 300;
 
     private final LockstepClient client;
@@ -67,6 +69,7 @@ final class Route {
     Transport.Response await(String method, Supplier<JsonObject> body, Countdown wait, Duration outageLimit) throws InterruptedException {
         Countdown deadline = Countdown.start(wait.remaining().plus(RESPONSE_ALLOWANCE));
         Countdown[] outage = {Countdown.start(outageLimit)};
+        var hasWarned = new AtomicBoolean();
         Runnable checkLimits = () -> {
             client.checkOpen();
             LockstepException failure = lastFailure;
@@ -79,6 +82,9 @@ final class Route {
             }
             if (deadline.isExpired() || outage[0].isExpired()) {
                 throw newOutageError();
+            }
+            if (outage[0].withLength(WARN_AFTER).isExpired() && !hasWarned.getAndSet(true)) {
+                LOG.warn("still retrying {}", newOutageError().getMessage());
             }
         };
         client.checkOpen();

@@ -2,6 +2,7 @@ package lockstep.client;
 
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
+import java.net.ConnectException;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
@@ -19,6 +20,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
+import javax.net.ssl.SSLException;
 
 /** Sends single requests to nodes, over HTTP/2 where possible. It is thread-safe and never waits for the network. */
 final class Transport {
@@ -151,7 +153,9 @@ final class Transport {
                 return new ConfigException(cause.getMessage());
             }
         }
-        return new UnavailableException(failure.toString(), "");
+        String hint = failure instanceof ConnectException ? "cannot connect; "
+                : failure instanceof SSLException ? "check that this is a node's client port, such as 7411; " : "";
+        return new UnavailableException(hint + failure, "");
     }
 
     private HttpClient httpClient(boolean isLongPoll) {
