@@ -2,17 +2,20 @@
 // engine code.
 
 import { SkippedNamespaces } from './gaps.mjs';
-import { LeaseTracker, claimWithin } from './leasetrace.mjs';
+import { LeaseTracker, claimTimeout } from './leasetrace.mjs';
 import { unmodeledFeatures, nonLockChanges, grantEndActions, contentionReasons, mustLookUp, ignoredRejections, unmodeledReason,
   waitEndActions } from './projection.mjs';
 
 export const name = 'LockTrace';
 export const base = 'LockEngine';
 // own lists the steps that LockTrace adds to LockEngine.
-export const own = ['LeaseWaits', 'LeaseClaimed', 'LeaseExtended', 'LeaseReleased', 'LeaseAbandoned', 'KeyHeld'];
+export const own = [
+  'LeaseWaits', 'LeaseClaimed', 'LeaseExtended', 'LeaseAdopted', 'LeaseRejectedAsAdopted', 'LeaseReleased', 'LeaseAbandoned', 'SetKeyExpiry',
+];
 export const invariants = [
   'HoldersCompatible', 'TokensStrictlyIncrease', 'FloorsCoverConflictingGrants', 'OneGrantPerOwner', 'NoOvertaking',
-  'NoGrantableWaiter', 'ConversionsHaveGrants', 'RequestsHaveLiveSessions', 'NothingToTheDead', 'NothingEndsEarly', 'DelaysAreKept',
+  'NoGrantableWaiter', 'ConversionsHaveGrants', 'RequestsHaveLiveSessions', 'NoGrantsToEndedSessions', 'NoEarlyExpiry',
+  'LockDelaysAreStarted',
 ];
 
 const modes = {
@@ -31,11 +34,11 @@ const namespaceOf = (path) => ancestorsOf(path)[0] ?? path;
 
 const pathsOf = (c) => [c.path, ...(c.additional_locks ?? []).map((w) => w.path)];
 const requesterOf = (c) => ({ session: c.session ?? 0, owner: c.owner ?? 0, lock: lockOf(c.path), mode: modeOf(c.mode) });
-const lockOptionsOf = (c) => ({ hold: c.hold_ns ?? 0, delay: c.lock_delay_ns ?? 0, stays: c.persistent ?? false });
+const lockOptionsOf = (c) => ({ hold: c.hold_ns ?? 0, lockDelay: c.lock_delay_ns ?? 0, persistent: c.persistent ?? false });
 
 // grantOf returns the grant that a change describes.
-const grantOf = (c) => ({ ...requesterOf(c), token: Number(c.token), floor: Number(c.floor ?? 0), until: c.expires_at_ns ?? 0,
-  count: c.hold_count });
+const grantOf = (c) => ({ ...requesterOf(c), token: Number(c.token), floor: Number(c.floor ?? 0), expiresAt: c.expires_at_ns ?? 0,
+  holdCount: c.hold_count });
 
 const indexOf = (position) => Number(`${position}`.split('.')[0]);
 const ordinalOf = (position) => Number(`${position}`.split('.')[1]);
@@ -55,7 +58,7 @@ function indexCommands(entry, leases, now) {
   const responseSteps = [];
   (entry.commands ?? []).forEach((command, i) => {
     const result = entry.results[i];
-    if (command.kind === 'acquire-lease' || command.kind === 'extend-lease') {
+    if (['acquire-lease', 'extend-lease', 'release-lease'].includes(command.kind)) {
       const step = leases.responseStep(command, result, now);
       if (step) responseSteps.push({ ...step, at: ordinalOf(result.position) });
     }
@@ -131,10 +134,10 @@ function entrySteps(entry, skipped, leases, now) {
     }
     // Grants immediately follow the change that enabled them.
     const more = () => {
-      const shown = { granted: new Set(), closed: new Set() };
+      const shown = { granted: new Set(), lockDelays: new Set() };
       for (; n < changes.length; n++) {
         const next = changes[n];
-        if (next.kind === 'delay-started') shown.closed.add(next.expires_at_ns);
+        if (next.kind === 'delay-started') shown.lockDelays.add(next.expires_at_ns);
         else if (next.waiter && (next.kind === 'granted' || next.kind === 'converted')) shown.granted.add(grantOf(next));
         else if (next.kind !== 'value-cleared') break; // a value that ends with its grant
       }
@@ -144,12 +147,12 @@ function entrySteps(entry, skipped, leases, now) {
     if (cause) add(c, cause.action, cause.more);
     switch (c.kind) {
       case 'granted':
-        add(c, 'AcquireGranted', { terms: lockOptionsOf(findKeyChange(entry, c, 'put') ?? commandFor(c)), granted: new Set([grantOf(c)]) });
+        add(c, 'AcquireGranted', { options: lockOptionsOf(findKeyChange(entry, c, 'put') ?? commandFor(c)), granted: new Set([grantOf(c)]) });
         break;
       case 'queued': {
         const wait = commandFor(c).wait_ns ?? 0;
         if (c.token) add(c, 'ConvertQueued', { token: Number(c.token), wait, deadline: c.expires_at_ns ?? 0 });
-        else add(c, 'AcquireQueued', { terms: lockOptionsOf(commandFor(c)), wait, deadline: c.expires_at_ns ?? 0 });
+        else add(c, 'AcquireQueued', { options: lockOptionsOf(commandFor(c)), wait, deadline: c.expires_at_ns ?? 0 });
         break;
       }
       case 'converted': {
@@ -158,22 +161,25 @@ function entrySteps(entry, skipped, leases, now) {
         break;
       }
       case 'reentered':
-        add(c, 'Reenter', { token: Number(c.token), count: c.hold_count });
+        add(c, 'Reenter', { token: Number(c.token), holdCount: c.hold_count });
         break;
       case 'extended': {
         const key = findKeyChange(entry, c, 'set-expiry');
-        if (key) add(c, 'KeyHeld', { token: Number(c.token), expected: key.expected_expiry_ns ?? 0, hold: key.hold_ns ?? 0, until: c.expires_at_ns ?? 0 });
-        else add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(commandFor(c), c.session), until: c.expires_at_ns });
+        if (key) add(c, 'SetKeyExpiry', { token: Number(c.token), expected: key.expected_expiry_ns ?? 0, hold: key.hold_ns ?? 0, expiresAt: c.expires_at_ns ?? 0 });
+        else {
+          const { isAdoption, hold } = leases.extensionOf(commandFor(c));
+          add(c, isAdoption ? 'Adopt' : 'Extend', { token: Number(c.token), hold, expiresAt: c.expires_at_ns });
+        }
         break;
       }
       case 'reentry-released':
-        add(c, 'LeaveOnce', { token: Number(c.token), count: c.hold_count });
+        add(c, 'ReleaseReentry', { token: Number(c.token), holdCount: c.hold_count });
         break;
       case 'revoking':
-        add(c, 'BeginRevocation', { token: Number(c.token) });
+        add(c, 'StartRevocation', { token: Number(c.token) });
         break;
       case 'orphaned':
-        add(c, 'LeaveBehind', { token: Number(c.token) });
+        add(c, 'OrphanGrant', { token: Number(c.token) });
         break;
       case 'grant-ended':
         add(c, mustLookUp(grantEndActions, c.reason, 'the end'), { token: Number(c.token), force: c.reason === 'broken', ...more() });
@@ -182,14 +188,14 @@ function entrySteps(entry, skipped, leases, now) {
         if (c.reason !== 'grant-gone') add(c, mustLookUp(waitEndActions, c.reason, 'the end'), more());
         break;
       case 'delay-ended':
-        list.push({ namespace: namespaceOf(c.path), action: 'Reopen', token: Number(c.token), ...more() });
+        list.push({ namespace: namespaceOf(c.path), action: 'EndLockDelay', token: Number(c.token), ...more() });
         break;
       case 'session-expired':
       case 'session-ended':
-        list.push({ namespace: null, action: 'EndSession', session: c.session, how: c.kind.slice('session-'.length) });
+        list.push({ namespace: null, action: 'EndSession', session: c.session, state: c.kind.slice('session-'.length) });
         break;
       case 'session-deleted':
-        list.push({ namespace: null, action: 'Forget', session: c.session });
+        list.push({ namespace: null, action: 'DeleteSession', session: c.session });
         break;
       case 'value-set': // the value is cleared with its grant, so only the counter is affected
         list.push({ granted: new Set([{ token: Number(c.value.version) }]) });
@@ -263,7 +269,7 @@ function buildTrace(flow, namespace, sessions) {
 // Replays do not need the model size limits.
 const unbounded = 1e15;
 const traceConstants = (sessions, locks) => ({
-  Locks: locks, Sessions: sessions, Owners: new Set(), Asked: new Set(), Waits: new Set(), Holds: new Set(), Delays: new Set(),
-  Stays: new Set(), Priorities: new Set(), MaxTime: unbounded, MaxToken: unbounded, MaxCount: unbounded, MaxWaiters: unbounded, Mutant: 'none',
-  ClaimWithin: claimWithin,
+  Locks: locks, Sessions: sessions, Owners: new Set(), RequestModes: new Set(), WaitTimeouts: new Set(), HoldTimes: new Set(),
+  LockDelays: new Set(), Persistence: new Set(), Priorities: new Set(), MaxTime: unbounded, MaxToken: unbounded, MaxHoldCount: unbounded,
+  MaxWaiters: unbounded, ClaimTimeout: claimTimeout,
 });

@@ -52,6 +52,9 @@ export const nonSessionChanges = {
 // A rejection because of other holders or waiters is a step of LockEngine.
 export const contentionReasons = new Set(['held', 'upgrade-conflict']);
 
+// A rejection because another caller has adopted the lease is a step of LockTrace.
+export const adoptionReasons = new Set(['adopted']);
+
 // Other rejections have no effect and are covered by other specifications.
 const coveredByExactlyOnce = 'ExactlyOnce has it';
 const sessionUnusable = 'the session has ended, or belongs to another process';
@@ -73,7 +76,6 @@ export const ignoredRejections = {
   'permits-mismatch': violatesPolicy, 'namespace-in-use': violatesPolicy, 'namespace-only-rule': violatesPolicy,
   forbidden: checkedByPermissionsOracle, lockout: checkedByPermissionsOracle, quota: checkedByPermissionsOracle,
   'lease-unknown': coveredByLease, 'lease-ended': coveredByLease, 'timed-out': coveredByLease, 'secret-reused': coveredByLease,
-  adopted: 'adoption is not modeled',
   moved: coveredByMove, moving: coveredByMove, 'cross-shard': coveredByMove, 'spread-root': coveredByMove, 'route-conflict': coveredByMove,
   'already-run': checkedByRunOracles, 'run-too-old': checkedByRunOracles, 'run-active': checkedByRunOracles,
   'run-unknown': checkedByRunOracles,
@@ -99,8 +101,8 @@ export const unmodeledFeatures = {
 
 // Maps the reason that a grant ended to an action.
 export const grantEndActions = {
-  released: 'Release', abandoned: 'Release', 'hold-expired': 'HoldEnds',
-  'session-expired': 'FreeGrant', 'session-ended': 'FreeGrant',
+  released: 'Release', abandoned: 'Release', 'hold-expired': 'ExpireHold',
+  'session-expired': 'CleanUpGrant', 'session-ended': 'CleanUpGrant',
   revoked: 'Revoke', broken: 'Revoke', wounded: 'Revoke',
 };
 
@@ -108,8 +110,8 @@ export const grantEndActions = {
 // conversion ends in the same step as its grant.
 export const waitEndActions = {
   'wait-timed-out': 'WaitTimesOut', cancelled: 'Cancel', abandoned: 'Cancel',
-  'session-expired': 'FreeWaiter', 'session-ended': 'FreeWaiter',
-  revoked: 'LoseWait', deadlock: 'LoseWait', wounded: 'LoseWait', forbidden: 'LoseWait', moved: 'LoseWait',
+  'session-expired': 'CleanUpWaiter', 'session-ended': 'CleanUpWaiter',
+  revoked: 'AbortWait', deadlock: 'AbortWait', wounded: 'AbortWait', forbidden: 'AbortWait', moved: 'AbortWait',
 };
 
 // unmodeledReason returns the reason why a request is not modeled, or null.

@@ -27,7 +27,7 @@ const keyWith = (hold, until) => [header, entry({
 
 const cases = {
   'a shortened key TTL': [keyWith(2, 3), 14, /TOO LITTLE/],
-  'a key with the wrong expiry': [keyWith(2, 2), 10, /KeyHeld/],
+  'a key with the wrong expiry': [keyWith(2, 2), 10, /SetKeyExpiry/],
   'an empty file': [[], 65, /not a history/],
   'a run without events': [[header], 14, /TOO LITTLE/],
   'an unknown event': [[header, { kind: 'mystery' }], 65, /mystery/],
@@ -141,6 +141,10 @@ const withLeases = (...steps) => [header, ...[
 const abandon = (at, what = { kind: 'wait-ended', session: 2, waiter: 1 }) => step(at, { kind: 'tick' }, { kind: 'done' }, { ...what, reason: 'abandoned' });
 const extend = (at, secret) => step(at, { kind: 'extend-lease', secret_hash: secret }, leased(20), { kind: 'extended', token: 1, expires_at_ns: (at + 20) * second });
 const release = (at, secret) => step(at, { kind: 'release-lease', secret_hash: secret }, { kind: 'done' }, { kind: 'grant-ended', reason: 'released', token: 1 });
+// extendAs extends or adopts lease 1, which then has ttl seconds left.
+const extendAs = (at, adopter, ttl, more = { hold_ns: ttl * second }) => step(at, { kind: 'extend-lease', secret_hash: 'a', adopter, ...more },
+  leased(ttl), { kind: 'extended', token: 1, expires_at_ns: (at + ttl) * second });
+const rejectAsAdopted = (at, adopter) => step(at, { kind: 'release-lease', secret_hash: 'a', adopter }, { kind: 'rejected', reason: 'adopted' });
 const held = (at) => step(at, acquire('c'), { kind: 'rejected', reason: 'held' });
 // A reader holds the lock, and a second reader is queued behind a writer. Both waiters then lose
 // their permissions.
@@ -169,6 +173,14 @@ Object.assign(cases, {
   'two waiters that lose their permissions at once': [withLeases(...permissionLossSteps), 14, /TOO LITTLE/],
   'a violation after two waiters lose their permissions': [withLeases(...permissionLossSteps,
     step(14, { ...acquire('f'), mode: 'shared' }, { kind: 'rejected', reason: 'held' })), 10, /"AcquireRejected"/],
+  'a valid adoption': [withLeases(extendAs(1, '7', 2), rejectAsAdopted(1, '8'), extendAs(2, '7', 2, {})), 14, /TOO LITTLE/],
+  'a lease shortened without an adoption': [withLeases(extendAs(1, undefined, 2)), 10, /"Extend"/],
+  'a lease shortened twice': [withLeases(extendAs(1, '7', 5), extendAs(2, '7', 1)), 10, /"Extend"/],
+  'an adoption that keeps the old TTL': [withLeases(
+    step(1, { kind: 'extend-lease', secret_hash: 'a', adopter: '7', hold_ns: second }, leased(19))), 10, /"LeaseAdopted"/],
+  'a second adopter': [withLeases(extendAs(1, '7', 2), extendAs(2, '8', 2)), 10, /"LeaseExtended"/],
+  'a rejection of the adopter': [withLeases(extendAs(1, '7', 2), rejectAsAdopted(1, '7')), 10, /"LeaseRejectedAsAdopted"/],
+  'a release by the sender after an adoption': [withLeases(abandon(10), extendAs(11, '7', 2), release(12, 'a')), 10, /"LeaseReleased"/],
   'a retry that reports too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
 });
 
