@@ -4,13 +4,18 @@
 (* and that retried requests take effect once. A lease is identified by a  *)
 (* secret, has no heartbeats and expires in log time.                      *)
 (*                                                                         *)
-(* The model has one exclusive lock and one caller per secret. Requests    *)
-(* can be lost, delayed, reordered or duplicated, which also covers        *)
-(* retries by a node. A lease that is granted after waiting must be        *)
-(* claimed by a retry, or the engine abandons it. Ended and rejected       *)
-(* leases leave a temporary receipt. Deadlines can fire late. Responses    *)
-(* arrive immediately, which is the worst case because a delay only        *)
-(* shortens validity.                                                      *)
+(* The model has one exclusive lock, and one caller that acquires each     *)
+(* lease. Requests can be lost, delayed, reordered or duplicated, which    *)
+(* also covers retries by a node. A lease that is granted after waiting    *)
+(* must be claimed by a retry, or the engine abandons it. Ended and        *)
+(* rejected leases leave a temporary receipt. Deadlines can fire late.     *)
+(* Responses arrive immediately, which is the worst case because a delay   *)
+(* only shortens validity.                                                 *)
+(*                                                                         *)
+(* The acquirer can stop using the lease and pass its secret to several    *)
+(* workers, which try to adopt it. The first adoption replaces the         *)
+(* remaining time, even if that shortens it. After that, the engine        *)
+(* rejects all other callers.                                              *)
 (*                                                                         *)
 (* The variable now is true time in ticks. A perfect clock advances by     *)
 (* Unit per tick and a real clock can be off by one, so the maximum drift  *)
@@ -20,287 +25,337 @@
 (*                                                                         *)
 (* Not modeled: modes, floors, lock delays and wait timeouts (see          *)
 (* LockEngine), multiple locks (see MultiLock), revocation, values,        *)
-(* conditions, permissions, limits and restores. There are no nonces, so   *)
-(* duplicate extensions each move the deadline. A Hold beyond MaxTime      *)
-(* represents a lease without a TTL.                                       *)
+(* conditions such as the token of an extension, permissions, limits,      *)
+(* moves and restores. There are no nonces, so duplicate extensions each   *)
+(* move the deadline. A TTL beyond MaxTime represents a lease without a    *)
+(* TTL.                                                                    *)
 (*                                                                         *)
-(* Code: engine: lease.go, deadlines.go and the three commands;            *)
-(* nodes/group/leadership; client/validity; and the validity that the HTTP *)
-(* API reports.                                                            *)
+(* Code: engine: lease.go, lease_commands.go, deadlines.go;                *)
+(* nodes/group/leadership; client: lease.go; client/validity; and the      *)
+(* validity that the HTTP API reports.                                     *)
 (***************************************************************************)
 EXTENDS Integers, Sequences, FiniteSets
 
 CONSTANTS
-    Secrets,      \* numbered from 1
-    Kinds,        \* follow-up request types: "acquire", "extend", "release"
-    MaxFurther,   \* the maximum number of follow-up requests
+    Secrets,       \* numbered from 1
+    Adopters,      \* the IDs of workers that may adopt a lease; positive numbers
+    FollowUpKinds, \* a subset of {"acquire", "extend", "release"}
+    MaxFollowUps,  \* the maximum number of requests, not counting each caller's first
     MaxTime, MaxTerm, MaxToken,
-    Unit,         \* units per tick on a perfect clock
-    CallerRate,   \* units per tick on caller clocks; slowest is the worst case
-    LeaderRates,  \* possible units per tick on leader clocks
-    Hold, ClaimWithin, ReceiptsKept, \* in units of log time
-    Mutant
+    Unit,          \* units per tick on a perfect clock
+    CallerRate,    \* units per tick on caller clocks; slowest is the worst case
+    LeaderRates,   \* possible units per tick on leader clocks
+    TTL,           \* of acquires and extensions; this and the following are in units of log time
+    AdoptionTTL, ClaimTimeout, ReceiptRetention
 
 VARIABLES
     now,      \* true time
     leader,   \* its term, its clock's rate, and the true time and the log time at which it began
     time,     \* replicated: log time
-    book,     \* replicated: the record of each secret, the queue and the last token
+    table,    \* replicated: the record of each secret, the queue and the last token
     requests, \* all sent requests, with the log time when each was first queued
-    caller    \* by secret: the received token and the local validity deadline
+    handles   \* by secret and caller: the received token and the local validity deadline
 
-vars == << now, leader, time, book, requests, caller >>
+vars == << now, leader, time, table, requests, handles >>
 
 None == -1
-Max(a, b) == IF a >= b THEN a ELSE b
-Passed(deadline) == deadline # None /\ deadline <= time
+Acquirer == 0 \* the acquirer sends no adopter ID
+Callers == {Acquirer} \cup Adopters
+OptionalTime == Nat \cup {None}
 
-\* A record's state is "unknown", "waits", "holds" or "receipt". claimBy is None once the grant has
-\* been returned in a response. asked is only used by invariants, and is the true send time of the
-\* last request that created or extended the lease.
-Unknown == [state |-> "unknown", token |-> 0, until |-> None, claimBy |-> None, ended |-> None, asked |-> 0]
-Holders(b) == {s \in Secrets : b.of[s].state = "holds"}
-Is(s, state) == book.of[s].state = state
-Stands(s) == Is(s, "holds") /\ ~Passed(book.of[s].until)
+\* claimDeadline is None once the grant has been returned in a response. Only invariants use
+\* earliestExpiry and earliestAbandon, which are readings of FastestClock.
+LeaseType ==
+    [state : {"unknown", "waiting", "held", "receipt"}, token : 0..MaxToken, adopter : Callers,
+     expiresAt : OptionalTime, claimDeadline : OptionalTime, endedAt : OptionalTime,
+     earliestExpiry : Nat, earliestAbandon : Nat]
 
-\* Records a violation for the invariants to check.
-Note(b, wrong, what) == IF wrong THEN [b EXCEPT !.broken = @ \cup {what}] ELSE b
+TypeOK ==
+    /\ now \in 0..MaxTime
+    /\ leader \in [term : 1..MaxTerm, rate : LeaderRates, electedAt : 0..MaxTime, initialLogTime : Nat]
+    /\ time \in Nat
+    /\ table \in [leases : [Secrets -> LeaseType], queue : Seq(Secrets), token : 0..MaxToken,
+                  violations : SUBSET {"old token", "reused secret", "early expiry", "late extension"}]
+    /\ requests \subseteq [secret : Secrets, caller : Callers, kind : {"acquire", "extend", "release"},
+                           ttl : {TTL, AdoptionTTL}, sentAt : 0..MaxTime, queuedAt : OptionalTime]
+    /\ handles \in [Secrets -> [Callers -> [token : 0..MaxToken, validUntil : Nat, stopped : BOOLEAN]]]
 
-Request(s, kind, sent) == [secret |-> s, kind |-> kind, sent |-> sent, first |-> None]
+Unknown ==
+    [state |-> "unknown", token |-> 0, adopter |-> Acquirer, expiresAt |-> None, claimDeadline |-> None,
+     endedAt |-> None, earliestExpiry |-> 0, earliestAbandon |-> 0]
+
+Request(s, c, kind, ttl, sentAt) ==
+    [secret |-> s, caller |-> c, kind |-> kind, ttl |-> ttl, sentAt |-> sentAt, queuedAt |-> None]
 
 Init ==
     /\ now = 0
-    /\ leader \in {[term |-> 1, rate |-> r, since |-> 0, began |-> 0] : r \in LeaderRates}
+    /\ leader \in {[term |-> 1, rate |-> r, electedAt |-> 0, initialLogTime |-> 0] : r \in LeaderRates}
     /\ time = 0
-    /\ book = [of |-> [s \in Secrets |-> Unknown], queue |-> << >>, token |-> 0, broken |-> {}]
-    /\ requests = {Request(1, "acquire", 0)}
-    /\ caller = [s \in Secrets |-> [token |-> 0, until |-> 0]]
+    /\ table = [leases |-> [s \in Secrets |-> Unknown], queue |-> << >>, token |-> 0, violations |-> {}]
+    /\ requests = {Request(1, Acquirer, "acquire", TTL, 0)}
+    /\ handles = [s \in Secrets |-> [c \in Callers |-> [token |-> 0, validUntil |-> 0, stopped |-> FALSE]]]
+
+Max(a, b) == IF a >= b THEN a ELSE b
+HasPassed(deadline) == deadline # None /\ deadline <= time
+StateOf(s) == table.leases[s].state
+Holders(tbl) == {s \in Secrets : tbl.leases[s].state = "held"}
+IsStillHeld(s) == StateOf(s) = "held" /\ ~HasPassed(table.leases[s].expiresAt)
+
+\* Records a failed check on a step in the history field violations, which only invariants read.
+Check(tbl, condition, violation) ==
+    IF condition THEN tbl ELSE [tbl EXCEPT !.violations = @ \cup {violation}]
 
 ----------------------------------------------------------------------------
 (* Time *)
 
+CallerClock(t) == t * CallerRate
+FastestClock(t) == t * (Unit + 1)
+LogClock(t) == leader.initialLogTime + (t - leader.electedAt) * leader.rate
+
 \* Expired validity deadlines are cleared to reduce the state space.
+ClearIfExpired(validUntil, t) == IF validUntil > CallerClock(t) THEN validUntil ELSE 0
+
 TimePasses ==
     /\ now < MaxTime
     /\ now' = now + 1
-    /\ caller' = [s \in Secrets |-> IF caller[s].until > (now + 1) * CallerRate THEN caller[s]
-                                    ELSE [caller[s] EXCEPT !.until = 0]]
-    /\ UNCHANGED << leader, time, book, requests >>
+    /\ handles' = [s \in Secrets |-> [c \in Callers |-> [handles[s][c] EXCEPT !.validUntil = ClearIfExpired(@, now + 1)]]]
+    /\ UNCHANGED << leader, time, table, requests >>
 
-LogClock(t) == leader.began + (t - leader.since) * leader.rate
+\* Applies an entry that was timestamped at true time t.
+AdvanceLogTime(t) ==
+    /\ LogClock(t) > time
+    /\ time' = LogClock(t)
+    /\ UNCHANGED << now, leader, table, requests, handles >>
 
-\* Applies an entry that was timestamped at true time t. The lateStamp mutant accepts a timestamp
-\* from the first term in a later term.
-Stamp(t) ==
-    /\ \E stamp \in {LogClock(t)} \cup (IF Mutant = "lateStamp" THEN {leader.since * leader.rate} ELSE {}) :
-           stamp > time /\ time' = stamp
-    /\ UNCHANGED << now, leader, book, requests, caller >>
-
-\* Mutant earlyAfterElection: the new leader adds a tick for the election.
 Elect(rate) ==
     /\ leader.term < MaxTerm
-    /\ leader' = [term |-> leader.term + 1, rate |-> rate, since |-> now,
-                  began |-> IF Mutant = "earlyAfterElection" THEN time + rate ELSE time]
-    /\ UNCHANGED << now, time, book, requests, caller >>
+    /\ leader' = [term |-> leader.term + 1, rate |-> rate, electedAt |-> now, initialLogTime |-> time]
+    /\ UNCHANGED << now, time, table, requests, handles >>
 
 \* Requests that were sent before the current entry's timestamp. Requests from before the election
 \* need no timestamp, because the engine ignores timestamps from earlier terms.
-Arrived(kind) ==
-    {r \in requests : r.kind = kind /\ (r.sent <= leader.since \/ LogClock(r.sent) <= time \/ Mutant = "stampsFirst")}
+Arrived(kind) == {r \in requests : r.kind = kind /\ (r.sentAt <= leader.electedAt \/ LogClock(r.sentAt) <= time)}
 
 ----------------------------------------------------------------------------
 (* Callers *)
 
-Begun == {r.secret : r \in requests}
-LetGo(s) == \E r \in requests : r.secret = s /\ r.kind = "release"
-Valid(s) == now * CallerRate < caller[s].until
+UsedSecrets == {r.secret : r \in requests}
+HasSent(s, c) == \E r \in requests : r.secret = s /\ r.caller = c
+FollowUpCount == Cardinality(requests) - Cardinality({<< r.secret, r.caller >> : r \in requests})
+StopUsing(s, c) == [handles EXCEPT ![s][c] = [@ EXCEPT !.validUntil = 0, !.stopped = TRUE]]
 
-SendFirst(s) ==
-    /\ s = Cardinality(Begun) + 1
-    /\ requests' = requests \cup {Request(s, "acquire", now)}
-    /\ UNCHANGED << now, leader, time, book, caller >>
+SendAcquire(s) ==
+    /\ s = Cardinality(UsedSecrets) + 1
+    /\ requests' = requests \cup {Request(s, Acquirer, "acquire", TTL, now)}
+    /\ UNCHANGED << now, leader, time, table, handles >>
 
-\* A caller stops using the lease before releasing it. The send time of a release is irrelevant, so
-\* it is not recorded.
-SendFurther(s, kind) ==
-    /\ Cardinality(requests) < Cardinality(Begun) + MaxFurther
-    /\ ~LetGo(s)
-    /\ requests' = requests \cup {Request(s, kind, IF kind = "release" THEN 0 ELSE now)}
-    /\ caller' = IF kind = "release" THEN [caller EXCEPT ![s].until = 0] ELSE caller
-    /\ UNCHANGED << now, leader, time, book >>
+\* A worker only has a handle once its adoption has succeeded. A caller stops using the lease before
+\* releasing it. The send time of a release is irrelevant, so it is not recorded.
+SendFollowUp(s, c, kind) ==
+    /\ FollowUpCount < MaxFollowUps
+    /\ ~handles[s][c].stopped
+    /\ c = Acquirer \/ (handles[s][c].token # 0 /\ kind # "acquire")
+    /\ requests' = requests \cup {Request(s, c, kind, TTL, IF kind = "release" THEN 0 ELSE now)}
+    /\ handles' = IF kind = "release" THEN StopUsing(s, c) ELSE handles
+    /\ UNCHANGED << now, leader, time, table >>
 
-\* The minimum time that passes on any clock during this much log time: length * (1 - 2r).
-Surely(length) == IF Mutant = "noRateError" THEN length ELSE (length * (Unit - 2)) \div Unit
+\* Worker c receives the secret. The acquirer is not notified of an adoption, so it must have stopped
+\* using the lease by then. Its earlier requests may still be in flight.
+SendAdoption(s, c) ==
+    /\ ~HasSent(s, c)
+    /\ requests' = requests \cup {Request(s, c, "extend", AdoptionTTL, now)}
+    /\ handles' = StopUsing(s, Acquirer)
+    /\ UNCHANGED << now, leader, time, table >>
 
-\* The waitOfTheLease mutant credits a retry with the time that an earlier request waited.
-Waited(r) ==
-    LET firsts == {q.first : q \in {p \in requests : p = r \/ (Mutant = "waitOfTheLease" /\ p.secret = r.secret)}} \ {None}
-    IN IF firsts = {} THEN 0 ELSE time - (CHOOSE f \in firsts : \A g \in firsts : f <= g)
+\* The minimum time that passes on any clock during this much log time: duration * (1 - 2r).
+AdjustForDrift(duration) == (duration * (Unit - 2)) \div Unit
+
+TimeWaited(r) == IF r.queuedAt = None THEN 0 ELSE time - r.queuedAt
 
 \* Responds to r with a grant, whose validity is measured from when r was sent.
-Tell(r, lease) ==
-    LET from == IF Mutant = "fromTheAnswer" THEN now ELSE r.sent
-        remaining == IF Mutant = "wholeHoldAgain" THEN Hold ELSE lease.until - time
-        until == Max(caller[r.secret].until, from * CallerRate + Surely(Waited(r) + remaining))
-    IN caller' = [caller EXCEPT ![r.secret] =
-           [token |-> lease.token, until |-> IF LetGo(r.secret) \/ until <= now * CallerRate THEN 0 ELSE until]]
+RespondGranted(r, lease) ==
+    LET handle == handles[r.secret][r.caller]
+        remaining == lease.expiresAt - time
+        validUntil == Max(handle.validUntil, CallerClock(r.sentAt) + AdjustForDrift(TimeWaited(r) + remaining))
+    IN handles' = [handles EXCEPT ![r.secret][r.caller] =
+           [@ EXCEPT !.token = lease.token, !.validUntil = IF handle.stopped THEN 0 ELSE ClearIfExpired(validUntil, now)]]
 
-\* Responds to r that the lease is queued.
-TellToWait(r) == requests' = IF r.first = None THEN (requests \ {r}) \cup {[r EXCEPT !.first = time]} ELSE requests
+RespondQueued(r) ==
+    requests' = IF r.queuedAt = None THEN (requests \ {r}) \cup {[r EXCEPT !.queuedAt = time]} ELSE requests
 
 ----------------------------------------------------------------------------
 (* The engine. Requests that match no action are rejected without effect. *)
 
-Give(b, s, token) ==
-    Note([b EXCEPT !.token = token, !.of[s] = [@ EXCEPT !.state = "holds", !.token = token, !.until = time + Hold]],
-         token <= b.token, "old token")
+IssueGrant(tbl, s, token) ==
+    Check([tbl EXCEPT !.token = token,
+                      !.leases[s] = [@ EXCEPT !.state = "held", !.token = token, !.expiresAt = time + TTL]],
+          token > tbl.token, "old token")
 
-\* Grants a free lock to the first waiter. The hold starts before the caller is notified.
-Settled(b) ==
-    IF Holders(b) # {} \/ Len(b.queue) = 0 THEN b
-    ELSE LET s == Head(b.queue)
-             given == Give([b EXCEPT !.queue = Tail(@)], s, IF Mutant = "inheritsTheToken" THEN b.token ELSE b.token + 1)
-         IN IF Mutant = "claimedAtTheGrant" THEN [given EXCEPT !.of[s].claimBy = None] ELSE given
+\* Grants a free lock to the first waiter. The TTL starts before the caller is notified.
+GrantWaiter(tbl) ==
+    IF Holders(tbl) # {} \/ Len(tbl.queue) = 0 THEN tbl
+    ELSE IssueGrant([tbl EXCEPT !.queue = Tail(@)], Head(tbl.queue), tbl.token + 1)
 
 RECURSIVE Without(_, _)
 Without(queue, s) ==
     IF Len(queue) = 0 THEN queue
     ELSE IF Head(queue) = s THEN Tail(queue) ELSE << Head(queue) >> \o Without(Tail(queue), s)
 
-Ended(b, s) ==
-    LET forgets == Mutant = "noReceipts" \/ (Mutant = "receiptsOnlyOfLeases" /\ b.of[s].state = "unknown")
-    IN Settled([b EXCEPT !.queue = Without(@, s),
-                         !.of[s] = [Unknown EXCEPT !.state = IF forgets THEN "unknown" ELSE "receipt", !.ended = time]])
+EndLease(tbl, s) ==
+    GrantWaiter([tbl EXCEPT !.queue = Without(@, s), !.leases[s] = [Unknown EXCEPT !.state = "receipt", !.endedAt = time]])
 
-MayBegin(r) == Is(r.secret, "unknown") /\ book.token + Len(book.queue) < MaxToken
-Lately(s) == book.of[s].ended # None /\ time < book.of[s].ended + ReceiptsKept
-Fresh(r) == Note([book EXCEPT !.of[r.secret] = [Unknown EXCEPT !.asked = r.sent]], Lately(r.secret), "begun again")
+IsNewSecret(r) == StateOf(r.secret) = "unknown" /\ table.token + Len(table.queue) < MaxToken
+EndedRecently(s) == table.leases[s].endedAt # None /\ time < table.leases[s].endedAt + ReceiptRetention
+
+CreateLease(r) ==
+    Check([table EXCEPT !.leases[r.secret] = [Unknown EXCEPT !.earliestExpiry = FastestClock(r.sentAt) + TTL,
+                                                             !.earliestAbandon = FastestClock(r.sentAt) + ClaimTimeout]],
+          ~EndedRecently(r.secret), "reused secret")
+
+\* Once a lease is adopted, it only accepts requests from its adopter.
+AcceptsCaller(s, c) == table.leases[s].adopter \in {Acquirer, c}
 
 AcquireGranted(r) ==
-    LET b == Give(Fresh(r), r.secret, book.token + 1) IN
-    /\ MayBegin(r)
-    /\ Holders(book) = {} \/ Mutant = "ignoresHolders"
-    /\ book' = b
-    /\ Tell(r, b.of[r.secret])
+    /\ IsNewSecret(r) /\ Holders(table) = {}
+    /\ table' = IssueGrant(CreateLease(r), r.secret, table.token + 1)
+    /\ RespondGranted(r, table'.leases[r.secret])
     /\ UNCHANGED << now, leader, time, requests >>
 
 AcquireQueued(r) ==
-    /\ MayBegin(r)
-    /\ Holders(book) # {}
-    /\ book' = [Fresh(r) EXCEPT !.queue = Append(@, r.secret), !.of[r.secret].state = "waits",
-                                !.of[r.secret].claimBy = time + ClaimWithin]
-    /\ TellToWait(r)
-    /\ UNCHANGED << now, leader, time, caller >>
+    /\ IsNewSecret(r) /\ Holders(table) # {}
+    /\ table' = [CreateLease(r) EXCEPT !.queue = Append(@, r.secret), !.leases[r.secret].state = "waiting",
+                                       !.leases[r.secret].claimDeadline = time + ClaimTimeout]
+    /\ RespondQueued(r)
+    /\ UNCHANGED << now, leader, time, handles >>
 
 \* The request does not wait.
 AcquireRejected(r) ==
-    /\ MayBegin(r)
-    /\ Holders(book) # {}
-    /\ book' = Ended(book, r.secret)
-    /\ UNCHANGED << now, leader, time, requests, caller >>
+    /\ IsNewSecret(r) /\ Holders(table) # {}
+    /\ table' = EndLease(table, r.secret)
+    /\ UNCHANGED << now, leader, time, requests, handles >>
 
-KeepPlace(r) ==
-    /\ Is(r.secret, "waits")
-    /\ book' = [book EXCEPT !.of[r.secret].claimBy = time + ClaimWithin]
-    /\ TellToWait(r)
-    /\ UNCHANGED << now, leader, time, caller >>
+RetryWhileWaiting(r) ==
+    /\ StateOf(r.secret) = "waiting"
+    /\ table' = [table EXCEPT !.leases[r.secret].claimDeadline = time + ClaimTimeout]
+    /\ RespondQueued(r)
+    /\ UNCHANGED << now, leader, time, handles >>
 
 \* The first retry after the grant claims the lease. Later retries return the same grant.
 Claim(r) ==
-    /\ Stands(r.secret)
-    /\ book' = IF Mutant = "abandonsTheClaimed" THEN book ELSE [book EXCEPT !.of[r.secret].claimBy = None]
-    /\ Tell(r, book.of[r.secret])
+    /\ IsStillHeld(r.secret) /\ AcceptsCaller(r.secret, r.caller)
+    /\ table' = [table EXCEPT !.leases[r.secret].claimDeadline = None]
+    /\ RespondGranted(r, table.leases[r.secret])
     /\ UNCHANGED << now, leader, time, requests >>
 
-\* Request r refers to lease s. In the earlierSecret mutant, an old secret matches the current
-\* holder.
-Names(r, s) == s = r.secret \/ (Mutant = "earlierSecret" /\ Is(r.secret, "receipt") /\ Is(s, "holds"))
+IsExtendable(s) == IsStillHeld(s) /\ table.leases[s].claimDeadline = None
 
-Extend(r, s) ==
-    LET lease == [book.of[s] EXCEPT !.until = Max(@, time + Hold), !.asked = Max(@, r.sent)] IN
-    /\ Names(r, s)
-    /\ Stands(s) \/ (Mutant = "extendsAfterTheEnd" /\ Is(s, "holds"))
-    /\ lease.claimBy = None \/ Mutant = "extendsTheUnclaimed"
-    /\ book' = Note([book EXCEPT !.of[s] = lease], Passed(book.of[s].until), "revived")
-    /\ Tell(r, lease)
-    /\ UNCHANGED << now, leader, time, requests >>
+UpdateLease(s, lease) ==
+    Check([table EXCEPT !.leases[s] = lease], ~HasPassed(table.leases[s].expiresAt), "late extension")
+
+\* An extension never shortens the lease. A duplicate of the first adoption is also an extension.
+Extend(r) ==
+    LET s == r.secret
+        extended == [table.leases[s] EXCEPT !.expiresAt = Max(@, time + r.ttl),
+                                            !.earliestExpiry = Max(@, FastestClock(r.sentAt) + r.ttl)]
+    IN  /\ IsExtendable(s) /\ table.leases[s].adopter = r.caller
+        /\ table' = UpdateLease(s, extended)
+        /\ RespondGranted(r, extended)
+        /\ UNCHANGED << now, leader, time, requests >>
+
+\* The first extension with an adopter ID sets the expiry time exactly.
+Adopt(r) ==
+    LET adopted == [table.leases[r.secret] EXCEPT !.adopter = r.caller, !.expiresAt = time + r.ttl,
+                                                  !.earliestExpiry = FastestClock(r.sentAt) + r.ttl]
+    IN  /\ IsExtendable(r.secret) /\ r.caller \in Adopters
+        /\ table.leases[r.secret].adopter = Acquirer
+        /\ table' = UpdateLease(r.secret, adopted)
+        /\ RespondGranted(r, adopted)
+        /\ UNCHANGED << now, leader, time, requests >>
 
 \* A release that arrives before its acquire also leaves a receipt.
-Release(r, s) ==
-    /\ Names(r, s)
-    /\ Stands(s) \/ Is(s, "waits") \/ Is(s, "unknown")
-    /\ book' = Ended(book, s)
-    /\ UNCHANGED << now, leader, time, requests, caller >>
+Release(r) ==
+    LET s == r.secret IN
+    /\ IsStillHeld(s) \/ StateOf(s) \in {"waiting", "unknown"}
+    /\ AcceptsCaller(s, r.caller)
+    /\ table' = EndLease(table, s)
+    /\ UNCHANGED << now, leader, time, requests, handles >>
 
-\* Less than length has elapsed since the request, even on the fastest clock.
-Early(s, length) == (now - book.of[s].asked) * (Unit + 1) < length
-Known(s) == Is(s, "holds") /\ caller[s].token = book.of[s].token
+CheckNotBefore(earliest) == Check(table, FastestClock(now) >= earliest, "early expiry")
+IsKnownToCaller(s) == StateOf(s) = "held" /\ \E c \in Callers : handles[s][c].token = table.leases[s].token
 
 \* This step also runs when a retry finds that its unclaimed lease has expired.
-HoldEnds(s) ==
-    /\ Passed(book.of[s].until)
-    /\ book' = Ended(Note(book, Early(s, Hold), "ended early"), s)
-    /\ UNCHANGED << now, leader, time, requests, caller >>
+Expire(s) ==
+    /\ HasPassed(table.leases[s].expiresAt)
+    /\ table' = EndLease(CheckNotBefore(table.leases[s].earliestExpiry), s)
+    /\ UNCHANGED << now, leader, time, requests, handles >>
 
 Abandon(s) ==
-    /\ Passed(book.of[s].claimBy)
-    /\ book' = Ended(Note(book, Early(s, IF Known(s) THEN Hold ELSE ClaimWithin), "ended early"), s)
-    /\ UNCHANGED << now, leader, time, requests, caller >>
+    LET lease == table.leases[s] IN
+    /\ HasPassed(lease.claimDeadline)
+    /\ table' = EndLease(CheckNotBefore(IF IsKnownToCaller(s) THEN lease.earliestExpiry ELSE lease.earliestAbandon), s)
+    /\ UNCHANGED << now, leader, time, requests, handles >>
 
 WaitTimesOut(s) ==
-    /\ Is(s, "waits")
-    /\ book' = Ended(book, s)
-    /\ UNCHANGED << now, leader, time, requests, caller >>
+    /\ StateOf(s) = "waiting"
+    /\ table' = EndLease(table, s)
+    /\ UNCHANGED << now, leader, time, requests, handles >>
 
 \* After this step, a delayed duplicate creates a new lease. Exclusion must still hold.
-ForgetReceipt(s) ==
-    /\ Is(s, "receipt")
-    /\ ~Lately(s)
-    /\ book' = [book EXCEPT !.of[s] = Unknown]
-    /\ UNCHANGED << now, leader, time, requests, caller >>
+ExpireReceipt(s) ==
+    /\ StateOf(s) = "receipt" /\ ~EndedRecently(s)
+    /\ table' = [table EXCEPT !.leases[s] = Unknown]
+    /\ UNCHANGED << now, leader, time, requests, handles >>
 
 ----------------------------------------------------------------------------
 
 Next ==
     \/ TimePasses
-    \/ \E t \in leader.since .. now : Stamp(t)
+    \/ \E t \in leader.electedAt..now : AdvanceLogTime(t)
     \/ \E rate \in LeaderRates : Elect(rate)
-    \/ \E s \in Secrets : SendFirst(s)
-    \/ \E s \in Begun, kind \in Kinds : SendFurther(s, kind)
+    \/ \E s \in Secrets : SendAcquire(s)
+    \/ \E s \in UsedSecrets, c \in Callers, kind \in FollowUpKinds : SendFollowUp(s, c, kind)
+    \/ \E s \in UsedSecrets, c \in Adopters : SendAdoption(s, c)
     \/ \E r \in Arrived("acquire") : AcquireGranted(r)
     \/ \E r \in Arrived("acquire") : AcquireQueued(r)
     \/ \E r \in Arrived("acquire") : AcquireRejected(r)
-    \/ \E r \in Arrived("acquire") : KeepPlace(r)
+    \/ \E r \in Arrived("acquire") : RetryWhileWaiting(r)
     \/ \E r \in Arrived("acquire") : Claim(r)
-    \/ \E r \in Arrived("extend"), s \in Secrets : Extend(r, s)
-    \/ \E r \in Arrived("release"), s \in Secrets : Release(r, s)
-    \/ \E s \in Secrets : HoldEnds(s)
+    \/ \E r \in Arrived("extend") : Extend(r)
+    \/ \E r \in Arrived("extend") : Adopt(r)
+    \/ \E r \in Arrived("release") : Release(r)
+    \/ \E s \in Secrets : Expire(s)
     \/ \E s \in Secrets : Abandon(s)
     \/ \E s \in Secrets : WaitTimesOut(s)
-    \/ \E s \in Secrets : ForgetReceipt(s)
+    \/ \E s \in Secrets : ExpireReceipt(s)
 
 Spec == Init /\ [][Next]_vars
 
 ----------------------------------------------------------------------------
 (* Invariants *)
 
-\* A caller with a valid lease is the only holder and has the current token, so validity periods
-\* never overlap.
-ExclusionByValidity == \A s \in Secrets : Valid(s) => (Holders(book) = {s} /\ Known(s))
+IsValid(s, c) == CallerClock(now) < handles[s][c].validUntil
+
+\* A valid handle has the current token of the only holder, and no other handle is valid.
+ExclusionByValidity ==
+    \A s \in Secrets, c \in Callers : IsValid(s, c) =>
+        /\ Holders(table) = {s}
+        /\ handles[s][c].token = table.leases[s].token
+        /\ \A d \in Callers \ {c} : ~IsValid(s, d)
 
 \* Each grant has a higher token than all earlier ones.
-TokensStrictlyIncrease == "old token" \notin book.broken
+TokensStrictlyIncrease == "old token" \notin table.violations
 
-\* A secret cannot create another lease within ReceiptsKept of a rejection, release or expiration.
-SecretsActOnce == "begun again" \notin book.broken
+\* A secret cannot create another lease within ReceiptRetention of a rejection, release or expiration.
+SecretsActOnce == "reused secret" \notin table.violations
 
-\* Hold and claim deadlines never fire early in true time.
-NothingEndsEarly == "ended early" \notin book.broken
+\* Expiry and claim deadlines never fire early in true time.
+NoEarlyExpiry == "early expiry" \notin table.violations
 
-\* An expired lease cannot be extended, even if the engine has not processed the deadline yet.
-NothingIsRevived == "revived" \notin book.broken
+\* An expired lease cannot be extended or adopted, even if the engine has not processed the deadline yet.
+NoExtensionAfterExpiry == "late extension" \notin table.violations
 
 \* A lease keeps its claim deadline until the grant has been returned in a response.
-UnknownLeasesAreDue == \A s \in Secrets : (Is(s, "waits") \/ Is(s, "holds")) => (Known(s) \/ book.of[s].claimBy # None)
+UnclaimedLeasesHaveDeadlines ==
+    \A s \in Secrets : StateOf(s) \in {"waiting", "held"} => (IsKnownToCaller(s) \/ table.leases[s].claimDeadline # None)
 
 =============================================================================
