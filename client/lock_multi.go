@@ -25,8 +25,9 @@ type LockRequest struct {
 // Locks is a handle for several locks that are acquired atomically.
 //
 // A waiting request holds none of its locks, so multi-lock requests cannot deadlock with each other regardless
-// of the order of their paths. The request waits in every lock's queue, so single-lock requests cannot starve
-// it. Locks is safe for concurrent use, and concurrent calls exclude each other.
+// of the order of their paths, unless an owner already holds other locks. The request waits in every lock's
+// queue, so single-lock requests cannot starve it. Locks is safe for concurrent use, and concurrent calls
+// exclude each other.
 type Locks struct {
 	session *Session
 	// locks is ordered by path.

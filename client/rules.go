@@ -56,8 +56,8 @@ const (
 	// DeadlocksWoundWait lets older owners preempt younger ones. Younger holders are asked to release
 	// the lock (see WithYield), and younger waiters ahead in the queue are rejected.
 	DeadlocksWoundWait DeadlockScheme = 4
-	// DeadlocksOrdered requires each owner to acquire locks in path order. Upgrades can still cause
-	// deadlocks, so waiting requests are also checked as in DeadlocksDetect.
+	// DeadlocksOrdered requires each owner to acquire locks in path order. Upgrades and multi-lock
+	// requests can still cause deadlocks, so waiting requests are also checked as in DeadlocksDetect.
 	DeadlocksOrdered DeadlockScheme = 5
 )
 

@@ -37,8 +37,8 @@ const (
 	// SchemeWoundWait preempts younger owners that block an older one by revoking their grants. As with
 	// SchemeWaitDie, deadlock detection also runs.
 	SchemeWoundWait DeadlockScheme = 4
-	// SchemeOrdered requires each owner to acquire locks in path order. Upgrades can still form a cycle, so
-	// deadlock detection also runs.
+	// SchemeOrdered requires each owner to acquire locks in path order. Upgrades and multi-lock requests
+	// can still form a cycle, so deadlock detection also runs.
 	SchemeOrdered DeadlockScheme = 5
 )
 

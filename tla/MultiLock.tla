@@ -1,202 +1,307 @@
 ------------------------------ MODULE MultiLock ------------------------------
 (***************************************************************************)
-(* Specifies multi-lock requests and deadlock handling.                    *)
+(* Specifies multi-lock requests, conversions and deadlock handling.       *)
 (*                                                                         *)
-(* Owners request sets of locks, possibly while holding others. A request  *)
-(* is queued on all of its locks under one priority-based key and is       *)
-(* granted atomically.                                                     *)
+(* An owner requests a set of locks, possibly while holding others, or     *)
+(* converts a lock that it holds. It has at most one waiting request.      *)
+(* Requests have the same order in every lock's queue, so the model has a  *)
+(* single queue. A request is granted atomically when no holder and no     *)
+(* request ahead of it conflicts with it. An upgrade that would deadlock   *)
+(* with another upgrade of the same lock is rejected.                      *)
 (*                                                                         *)
-(* The "detect" scheme builds a wait-for graph with edges from each waiter *)
-(* to conflicting holders and conflicting requests ahead of it. If a new   *)
-(* request creates a cycle, the youngest owner in the cycle is rejected.   *)
-(* In the "wait-die" scheme, an owner never waits for an older owner. Age  *)
-(* is measured from an owner's first request since it was last idle, and   *)
-(* is preserved when a victim retries.                                     *)
+(* Scheme is the namespace's deadlock policy:                              *)
+(* - "detect" searches the wait-for graph whenever a request is queued,    *)
+(*   and rejects the youngest owner that is part of every new cycle.       *)
+(* - "wait-die" rejects a request that would wait for an older owner.      *)
+(* - "ordered" rejects a request if its owner holds a later lock.          *)
+(* - "timeout" leaves a deadlock in place until a wait is canceled.        *)
 (*                                                                         *)
-(* Not modeled: tokens, time, sessions, conversions (see LockEngine),      *)
-(* semaphores, wound-wait (see Revocation for its second phase) and        *)
-(* ordered acquisition, which cannot deadlock.                             *)
+(* Neither "wait-die" nor "ordered" prevents every deadlock, so both also  *)
+(* run detection. An upgrade waits for a lock that may be earlier than     *)
+(* others that its owner holds. A multi-lock request blocks a later lock   *)
+(* while it waits for an earlier one. Upgrades and priorities let an older *)
+(* owner overtake a younger waiter.                                        *)
 (*                                                                         *)
-(* Code: engine: acquire.go, grant.go, grant_waiters.go, blocker.go,       *)
-(* deadlock.go, deadlock_graph.go, and engine/queue.                       *)
+(* The model has no bound on the number of requests.                       *)
+(*                                                                         *)
+(* Not modeled: tokens, time, sessions and the lock hierarchy (see         *)
+(* LockEngine), semaphores, wound-wait (see Revocation for its second      *)
+(* phase), nested sessions, different principals, policy changes, and the  *)
+(* search budget, which can defer a search or reject a request that is not *)
+(* deadlocked.                                                             *)
+(*                                                                         *)
+(* Code: engine: acquire.go, convert.go, grant.go, grant_waiters.go,       *)
+(* blocker.go, deadlock.go, deadlock_graph.go, and engine/queue,           *)
+(* engine/waitfor.                                                         *)
 (***************************************************************************)
-EXTENDS Naturals, FiniteSets
+EXTENDS Naturals, Sequences, FiniteSets
 
 CONSTANTS
-    Owners, Locks, Asked, Priorities,
-    Most,     \* the maximum number of locks in a request
-    Scheme,   \* "detect" or "wait-die"
-    MaxAsked, \* the maximum number of requests
-    Mutant
+    Owners,
+    Retrying,     \* the owners that retry after a rejection; the others return as new owners
+    Locks,        \* numbers, in path order
+    RequestModes, \* the modes that are requested; all locks in a request have the same mode
+    Priorities,   \* {0} means FIFO order
+    MaxLocksPerRequest,
+    Scheme
 
 VARIABLES
-    holdings, \* sets of owner, lock and mode
-    waiting,  \* queued requests
-    asked,    \* the number of requests so far
-    age,      \* by owner: the number of its first request, or 0
-    rejected   \* the owners rejected in the last step, with facts for the invariants
+    grants,    \* the locks that are held
+    queue,     \* the waiting requests, in the order in which they are served
+    seniority, \* the owners that have an age, oldest first
+    victims,   \* rejected owners, which keep their age until they next acquire a lock
+    violations \* the checks that a step has failed; only invariants read it
 
-vars == << holdings, waiting, asked, age, rejected >>
+vars == << grants, queue, seniority, victims, violations >>
 
-\* The possible requests: some locks, all in one mode.
-Requests == {{[lock |-> l, mode |-> m] : l \in L} :
-                 L \in {K \in SUBSET Locks : K # {} /\ Cardinality(K) <= Most}, m \in Asked}
+LockSets == {L \in SUBSET Locks : L # {} /\ Cardinality(L) <= MaxLocksPerRequest}
 
-GetsOn(m, n) == m = "S" /\ n = "S"
-Clash(needs, h) == \E x \in needs : x.lock = h.lock /\ ~GetsOn(x.mode, h.mode)
-Clashes(a, b) == \E x \in a : \E y \in b : x.lock = y.lock /\ ~GetsOn(x.mode, y.mode)
+TypeOK ==
+    /\ grants \subseteq [owner : Owners, lock : Locks, mode : RequestModes]
+    /\ queue \in Seq([owner : Owners, locks : LockSets, mode : RequestModes, priority : Priorities \cup {0},
+                      isConversion : BOOLEAN])
+    /\ seniority \in Seq(Owners)
+    /\ victims \subseteq Retrying
+    /\ violations \subseteq {"false deadlock", "wrong victim", "simple deadlock"}
 
 Init ==
-    /\ holdings = {}
-    /\ waiting = {}
-    /\ asked = 0
-    /\ age = [o \in Owners |-> 0]
-    /\ rejected = {}
-
-AsHeld(w) == {[owner |-> w.owner, lock |-> x.lock, mode |-> x.mode] : x \in w.needs}
-
-\* The owners that block w, given holdings H and waiters W: conflicting holders and conflicting
-\* requests ahead of w.
-Holding(w, H) == IF Mutant = "ignoresHolders" THEN {} ELSE
-    {h.owner : h \in {k \in H : k.owner # w.owner /\ Clash(w.needs, k)}}
-Before(w, W) == {v.owner : v \in {u \in W : u.key < w.key /\ Clashes(w.needs, u.needs)}}
-Blockers(w, H, W) == Holding(w, H) \cup Before(w, W)
-Grantable(H, W) == {w \in W : Blockers(w, H, W) = {}}
-
-\* The mutant grants the free locks of a request that cannot be granted completely.
-Partly(H, W) == IF Mutant # "partly" THEN {} ELSE
-    UNION {{h \in AsHeld(w) : \A k \in H : k.lock = h.lock => GetsOn(k.mode, h.mode)} : w \in W}
-
-Settled(H, W, R) ==
-    /\ waiting' = W \ R
-    /\ holdings' = H \cup (UNION {AsHeld(w) : w \in R}) \cup Partly(H, W \ R)
-Settle(H, W) == Settled(H, W, IF Mutant = "forgetsWhoWaits" THEN {} ELSE Grantable(H, W))
+    /\ grants = {}
+    /\ queue = << >>
+    /\ seniority = << >>
+    /\ victims = {}
+    /\ violations = {}
 
 ----------------------------------------------------------------------------
-(* Scheme "detect" *)
+(* Helpers. G is a set of grants, Q is a queue, and ages is an order of seniority. *)
 
-Edges(w, H, W) == IF Mutant = "holdersOnly" THEN Holding(w, H) ELSE Blockers(w, H, W)
-\* The owners that S is waiting for, directly and transitively.
-Wanted(S, H, W) == UNION {Edges(w, H, W) : w \in {v \in W : v.owner \in S}}
-RECURSIVE Grown(_, _, _)
-Grown(S, H, W) == LET more == S \cup Wanted(S, H, W) IN IF more = S THEN S ELSE Grown(more, H, W)
-Reached(o, H, W) == Grown(Wanted({o}, H, W), H, W)
-InCycle(H, W) == {o \in Owners : o \in Reached(o, H, W)}
+\* The same matrix as in LockEngine.
+CompatibleModes(m) ==
+    CASE m = "IS" -> {"IS", "IX", "S", "SIX"}
+      [] m = "IX" -> {"IS", "IX"}
+      [] m = "S" -> {"IS", "S"}
+      [] m = "SIX" -> {"IS"}
+      [] m = "X" -> {}
+Compatible(m, n) == n \in CompatibleModes(m)
+Covers(m, n) == CompatibleModes(m) \subseteq CompatibleModes(n)
 
-\* Every new cycle contains the new request. The mutant follows only the edges from the new
-\* request, and ignores those from the requests that it overtook.
-Found(w, H, W) ==
-    CASE Mutant = "newcomerOnly" -> IF \E v \in W : v.key > w.key THEN {} ELSE InCycle(H, W)
-      [] Mutant = "invents" -> IF Holding(w, H) = {} THEN {} ELSE {w.owner} \cup Holding(w, H)
-      [] OTHER -> InCycle(H, W)
+Range(seq) == {seq[i] : i \in 1..Len(seq)}
+IndexOf(seq, x) == CHOOSE i \in 1..Len(seq) : seq[i] = x
 
-Youngest(S, a) == CHOOSE o \in S : \A p \in S : a[p] <= a[o]
-Oldest(S, a) == CHOOSE o \in S : \A p \in S : a[p] >= a[o]
-VictimOf(S, W, a) == {v \in W : v.owner = IF Mutant = "oldest" THEN Oldest(S, a) ELSE Youngest(S, a)}
-Victim(w, H, W, a) == IF Found(w, H, W) = {} THEN {} ELSE VictimOf(Found(w, H, W), W, a)
+RECURSIVE Without(_, _)
+Without(seq, S) ==
+    IF Len(seq) = 0 THEN seq
+    ELSE IF Head(seq) \in S THEN Without(Tail(seq), S) ELSE << Head(seq) >> \o Without(Tail(seq), S)
 
-\* If the new request closes several cycles, there are several victims.
-RECURSIVE Detected(_, _, _, _)
-Detected(w, H, W, a) ==
-    LET victim == Victim(w, H, W, a)
-    IN IF victim = {} THEN {} ELSE victim \cup (IF w \in victim THEN {} ELSE Detected(w, H, W \ victim, a))
+\* Conversions go first, then higher priorities. Ties are served in order of arrival.
+Overtakes(w, v) == ~v.isConversion /\ (w.isConversion \/ w.priority > v.priority)
 
-(* Scheme "wait-die" *)
+RECURSIVE Enqueue(_, _)
+Enqueue(Q, w) ==
+    IF Len(Q) = 0 THEN << w >>
+    ELSE IF Overtakes(w, Head(Q)) THEN << w >> \o Q ELSE << Head(Q) >> \o Enqueue(Tail(Q), w)
 
-Dying(H, W, a) ==
-    {w \in W : \E b \in (IF Mutant = "dieForHolders" THEN Holding(w, H) ELSE Blockers(w, H, W)) :
-        a[b] < a[w.owner]}
+WaitingOwners(Q) == {w.owner : w \in Range(Q)}
+RequestOf(Q, o) == CHOOSE w \in Range(Q) : w.owner = o
+IsOlder(ages, o, p) == IndexOf(ages, o) < IndexOf(ages, p)
 
-Victims(w, H, W, a) == IF Scheme = "detect" THEN Detected(w, H, W, a) ELSE Dying(H, W, a)
+\* The owners that block request w, which is in Q.
+BlockingHolders(G, w) ==
+    {g.owner : g \in {h \in G : h.owner # w.owner /\ h.lock \in w.locks /\ ~Compatible(w.mode, h.mode)}}
+BlockingWaiters(Q, w) ==
+    {Q[i].owner : i \in {j \in 1..IndexOf(Q, w) - 1 : Q[j].locks \cap w.locks # {} /\ ~Compatible(w.mode, Q[j].mode)}}
+Blockers(G, Q, w) == BlockingHolders(G, w) \cup BlockingWaiters(Q, w)
 
-\* The definition of a deadlock, which does not use the graph: a set of waiters is
-\* deadlocked if none of them could be granted even if all other owners released
-\* everything.
-Stuck(w, D, H, W) ==
-    \/ \E h \in H : h.owner # w.owner /\ h.owner \in D /\ Clash(w.needs, h)
-    \/ \E v \in W : v.owner \in D /\ v.key < w.key /\ Clashes(w.needs, v.needs)
-Deadlocked(D, H, W) == D # {} /\ \A o \in D : \E w \in W : w.owner = o /\ Stuck(w, D, H, W)
-AnyDeadlocked(H, W) == \E D \in SUBSET Owners : Deadlocked(D, H, W)
+\* The definition of a deadlock, which does not use the graph search: every owner in D is blocked by
+\* an owner in D, so none can be granted even if all other owners release everything.
+IsDeadlock(G, Q, D) == D # {} /\ \A o \in D : Blockers(G, Q, RequestOf(Q, o)) \cap D # {}
+Deadlocks(G, Q) == {D \in SUBSET WaitingOwners(Q) : IsDeadlock(G, Q, D)}
 
 ----------------------------------------------------------------------------
+(* Granting *)
 
-Idle(o, H, W) == (\A h \in H : h.owner # o) /\ \A w \in W : w.owner # o
-NewAge(o) == [age EXCEPT ![o] = IF @ = 0 \/ Mutant = "newAge" THEN asked + 1 ELSE @]
+GrantableWaiters(G, Q) == {w \in Range(Q) : Blockers(G, Q, w) = {}}
 
-\* Smaller keys go first. Requests of equal priority are in order of arrival.
-New(o, needs, p) == [owner |-> o, needs |-> needs, key |-> asked + 1 + (IF p = 0 THEN 100 ELSE 0)]
+\* A conversion replaces its owner's grant.
+IssueGrants(G, w) ==
+    {g \in G : ~(g.owner = w.owner /\ g.lock \in w.locks)}
+        \cup {[owner |-> w.owner, lock |-> l, mode |-> w.mode] : l \in w.locks}
 
-Asks(o, needs) ==
-    /\ asked < MaxAsked
-    /\ \A w \in waiting : w.owner # o
-    /\ \A h \in holdings : h.owner = o => \A x \in needs : x.lock # h.lock
+\* Grants requests one by one, in queue order. V is the set of victims.
+RECURSIVE GrantWaiters(_, _, _)
+GrantWaiters(G, Q, V) ==
+    LET grantable == GrantableWaiters(G, Q) IN
+    IF grantable = {} THEN [grants |-> G, queue |-> Q, victims |-> V]
+    ELSE LET w == CHOOSE u \in grantable : \A v \in grantable : IndexOf(Q, u) <= IndexOf(Q, v)
+         IN GrantWaiters(IssueGrants(G, w), Without(Q, {w}), IF w.isConversion THEN V ELSE V \ {w.owner})
 
-\* Facts about a victim. Younger victims were rejected before it.
-Left(v, V, W, a) == W \ {u \in V : a[u.owner] > a[v.owner]}
-Note(V, H, W, a) == {[who |-> v.owner, before |-> age[v.owner], now |-> a[v.owner],
-    real |-> \E D \in SUBSET Owners : v.owner \in D /\ Deadlocked(D, H, Left(v, V, W, a)),
-    youngest |-> \A o \in InCycle(H, Left(v, V, W, a)) : a[o] <= a[v.owner]] : v \in V}
+\* Finishes a step by granting every unblocked request. Idle owners lose their age, except for victims.
+Finish(G, Q, ages, V) ==
+    LET next == GrantWaiters(G, Q, V)
+        active == {g.owner : g \in next.grants} \cup WaitingOwners(next.queue)
+    IN  /\ grants' = next.grants
+        /\ queue' = next.queue
+        /\ victims' = next.victims
+        /\ seniority' = Without(ages, Owners \ (active \cup next.victims))
 
-\* Victims leave the queue, but keep their locks and their age. Then all requests that have
-\* become grantable are granted.
-Decide(w, H, W, a, V) ==
-    /\ Settle(H, W \ V)
-    /\ asked' = asked + 1
-    /\ age' = a
-    /\ rejected' = Note(V, H, W, a)
+----------------------------------------------------------------------------
+(* Deadlock detection *)
 
-AcquireGranted(o, needs, p) ==
-    /\ Asks(o, needs)
-    /\ Blockers(New(o, needs, p), holdings, waiting) = {}
-    /\ Decide(New(o, needs, p), holdings, waiting \cup {New(o, needs, p)}, NewAge(o), {})
+\* The edges of the wait-for graph that start at an owner in S.
+Successors(G, Q, S) == UNION {Blockers(G, Q, w) : w \in {v \in Range(Q) : v.owner \in S}}
 
-Block(w, H, W) == Blockers(w, H, W) # {}
-Wait(w, H, W, a, V, some) == (V # {}) = some /\ Decide(w, H, W, a, V)
-Join(w, H, W, a, some) == Block(w, H, W) /\ Wait(w, H, W, a, Victims(w, H, W, a), some)
+RECURSIVE Reachable(_, _, _)
+Reachable(G, Q, S) ==
+    LET more == S \cup Successors(G, Q, S) IN IF more = S THEN S ELSE Reachable(G, Q, more)
 
-AcquireQueued(o, needs, p) ==
-    Asks(o, needs) /\ Join(New(o, needs, p), holdings, waiting \cup {New(o, needs, p)}, NewAge(o), FALSE)
+IsOnCycle(G, Q, o) == o \in Reachable(G, Q, Successors(G, Q, {o}))
 
-Deadlock(o, needs, p) ==
-    Asks(o, needs) /\ Join(New(o, needs, p), holdings, waiting \cup {New(o, needs, p)}, NewAge(o), TRUE)
+\* Every new cycle contains the new request w, so the search starts there.
+FindsDeadlock(Q, w) == Scheme # "timeout" /\ IsOnCycle(grants, Q, w.owner)
 
-\* In this model, an owner releases nothing while it waits.
-Release(o) ==
-    /\ \E h \in holdings : h.owner = o
-    /\ \A w \in waiting : w.owner # o
-    /\ Settle({h \in holdings : h.owner # o}, waiting)
-    /\ age' = [age EXCEPT ![o] = 0]
-    /\ rejected' = {}
-    /\ UNCHANGED asked
+ChooseVictim(Q, w, ages) ==
+    LET onEveryCycle == {v \in Range(Q) : v = w \/ ~IsOnCycle(grants, Without(Q, {v}), w.owner)}
+    IN CHOOSE v \in onEveryCycle : \A u \in onEveryCycle : ~IsOlder(ages, v.owner, u.owner)
+
+\* Compares the result of the search with the definition of a deadlock.
+VictimViolations(Q, victim, ages) ==
+    LET deadlocks == Deadlocks(grants, Q)
+        hasYoungerChoice == \E v \in Range(Q) : IsOlder(ages, victim.owner, v.owner) /\ Deadlocks(grants, Without(Q, {v})) = {}
+        isSimple == \E D \in deadlocks : \A o \in D : ~RequestOf(Q, o).isConversion /\ Cardinality(RequestOf(Q, o).locks) = 1
+    IN (IF victim.owner \in UNION deadlocks THEN {} ELSE {"false deadlock"})
+        \cup (IF hasYoungerChoice THEN {"wrong victim"} ELSE {})
+        \cup (IF Scheme = "ordered" /\ isSimple THEN {"simple deadlock"} ELSE {})
+
+----------------------------------------------------------------------------
+(* Requests *)
+
+UnblockedOwners == Owners \ WaitingOwners(queue)
+HeldLocks(o) == {g.lock : g \in {h \in grants : h.owner = o}}
+HeldMode(o, l) == (CHOOSE g \in grants : g.owner = o /\ g.lock = l).mode
+
+\* The requests that the owners can send next.
+Acquires ==
+    {w \in [owner : UnblockedOwners, locks : LockSets, mode : RequestModes, priority : Priorities, isConversion : {FALSE}] :
+        w.locks \cap HeldLocks(w.owner) = {}}
+Conversion(g, m) == [owner |-> g.owner, locks |-> {g.lock}, mode |-> m, priority |-> 0, isConversion |-> TRUE]
+Convertible == {g \in grants : g.owner \in UnblockedOwners}
+Upgrades == UNION {{Conversion(g, m) : m \in {n \in RequestModes : ~Covers(g.mode, n)}} : g \in Convertible}
+Requests == Acquires \cup Upgrades
+
+\* An owner that has no age becomes the youngest.
+AgesWith(o) == IF o \in Range(seniority) THEN seniority ELSE Append(seniority, o)
+
+AddVictim(o) == victims \cup ({o} \cap Retrying)
+
+BlockersIfQueued(w) == Blockers(grants, Enqueue(queue, w), w)
+
+\* This check applies even if the locks are free. Conversions are exempt.
+ViolatesLockOrder(w) ==
+    Scheme = "ordered" /\ ~w.isConversion /\ \E l \in w.locks, held \in HeldLocks(w.owner) : held > l
+
+\* A waiting upgrade v is blocked by the grant that w would convert, and v's grant blocks w. Without
+\* detection, the first condition is enough, because waiting behind v could also close a cycle.
+HasUpgradeConflict(w) ==
+    w.isConversion /\ \E v \in Range(queue) : \E l \in v.locks \cap w.locks :
+        /\ v.isConversion /\ ~Compatible(v.mode, HeldMode(w.owner, l))
+        /\ Scheme = "timeout" \/ ~Compatible(w.mode, HeldMode(v.owner, l))
+
+MustWait(w) == ~ViolatesLockOrder(w) /\ BlockersIfQueued(w) # {} /\ ~HasUpgradeConflict(w)
+
+MustDie(w) == Scheme = "wait-die" /\ \E o \in BlockersIfQueued(w) : IsOlder(AgesWith(w.owner), o, w.owner)
+
+RejectLockOrder(w) == ViolatesLockOrder(w) /\ UNCHANGED vars
+
+GrantImmediately(w) ==
+    /\ ~ViolatesLockOrder(w) /\ BlockersIfQueued(w) = {}
+    /\ Finish(grants, Enqueue(queue, w), AgesWith(w.owner), victims)
+    /\ UNCHANGED violations
+
+RejectUpgradeConflict(w) == HasUpgradeConflict(w) /\ BlockersIfQueued(w) # {} /\ UNCHANGED vars
+
+RejectWaitDie(w) ==
+    /\ MustDie(w) /\ MustWait(w)
+    /\ Finish(grants, queue, AgesWith(w.owner), AddVictim(w.owner))
+    /\ UNCHANGED violations
+
+StartWait(w) ==
+    /\ MustWait(w) /\ ~MustDie(w)
+    /\ ~FindsDeadlock(Enqueue(queue, w), w)
+    /\ Finish(grants, Enqueue(queue, w), AgesWith(w.owner), victims)
+    /\ UNCHANGED violations
+
+\* The victim, which may be w itself, leaves the queue but keeps its locks.
+BreakDeadlock(w) ==
+    /\ MustWait(w) /\ ~MustDie(w)
+    /\ FindsDeadlock(Enqueue(queue, w), w)
+    /\ LET Q == Enqueue(queue, w)
+           ages == AgesWith(w.owner)
+           victim == ChooseVictim(Q, w, ages)
+       IN /\ Finish(grants, Without(Q, {victim}), ages, AddVictim(victim.owner))
+          /\ violations' = violations \cup VictimViolations(Q, victim, ages)
+
+Downgrade(g, m) ==
+    /\ m # g.mode /\ Covers(g.mode, m)
+    /\ Finish(IssueGrants(grants, Conversion(g, m)), queue, seniority, victims)
+    /\ UNCHANGED violations
+
+\* An owner can release a lock while it waits. This cancels a conversion of that lock.
+Release(g) ==
+    LET conversions == {w \in Range(queue) : w.owner = g.owner /\ g.lock \in w.locks} IN
+    /\ Finish(grants \ {g}, Without(queue, conversions), seniority, victims)
+    /\ UNCHANGED violations
+
+\* The request is canceled or times out.
+Cancel(w) ==
+    /\ Finish(grants, Without(queue, {w}), seniority, victims)
+    /\ UNCHANGED violations
 
 Next ==
-    \/ \E o \in Owners, r \in Requests, p \in Priorities : AcquireGranted(o, r, p)
-    \/ \E o \in Owners, r \in Requests, p \in Priorities : AcquireQueued(o, r, p)
-    \/ \E o \in Owners, r \in Requests, p \in Priorities : Deadlock(o, r, p)
-    \/ \E o \in Owners : Release(o)
+    \/ \E w \in Requests :
+        \/ RejectLockOrder(w)
+        \/ GrantImmediately(w)
+        \/ RejectUpgradeConflict(w)
+        \/ RejectWaitDie(w)
+        \/ StartWait(w)
+        \/ BreakDeadlock(w)
+    \/ \E g \in Convertible, m \in RequestModes : Downgrade(g, m)
+    \/ \E g \in grants : Release(g)
+    \/ \E w \in Range(queue) : Cancel(w)
 
 Spec == Init /\ [][Next]_vars
 
 ----------------------------------------------------------------------------
 (* Invariants *)
 
-HoldersCompatible ==
-    \A h \in holdings : \A k \in holdings : (h.lock = k.lock /\ h.owner # k.owner) => GetsOn(h.mode, k.mode)
+HoldersCompatible == \A g, h \in grants : (g # h /\ g.lock = h.lock) => Compatible(g.mode, h.mode)
 
-\* A waiting request holds none of its locks.
-AllOrNothing == \A w \in waiting : \A h \in holdings : h.owner = w.owner => \A x \in w.needs : x.lock # h.lock
+\* A waiting request holds none of its locks, unless it is a conversion.
+AllOrNothing == \A w \in Range(queue) : w.isConversion \/ w.locks \cap HeldLocks(w.owner) = {}
 
-NoGrantableWaiter == Grantable(holdings, waiting) = {}
+NoGrantableWaiter == GrantableWaiters(grants, queue) = {}
 
-\* Every deadlock is detected: no owner waits forever, whatever the others do.
-NoDeadlock == ~AnyDeadlocked(holdings, waiting)
+\* Every deadlock is prevented, or broken in the step that creates it.
+NoDeadlock == Scheme # "timeout" => Deadlocks(grants, queue) = {}
 
-\* The "detect" scheme has no false positives: every rejected owner was deadlocked.
-NoDeadlockInvented == \A r \in rejected : Scheme = "detect" => r.real
+\* Upgrades of one lock never deadlock with each other, even without detection.
+NoUpgradeDeadlock ==
+    \A D \in Deadlocks(grants, queue), l \in Locks :
+        \E o \in D : ~RequestOf(queue, o).isConversion \/ RequestOf(queue, o).locks # {l}
 
-VictimIsTheYoungest == \A r \in rejected : Scheme = "detect" => r.youngest
+\* Under "ordered", every deadlock that is detected involves an upgrade or a multi-lock request.
+LockOrderPreventsSimpleDeadlocks == "simple deadlock" \notin violations
 
-\* A rejected owner that retries keeps its age.
-AgeIsKept == \A r \in rejected : r.before # 0 => r.now = r.before
+\* Under "wait-die" without upgrades and priorities, owners only wait for younger ones, so there is no cycle.
+WaitDieWaitsForYounger ==
+    (Scheme = "wait-die" /\ Cardinality(RequestModes) = 1 /\ Cardinality(Priorities) = 1) =>
+        \A w \in Range(queue) : \A o \in Blockers(grants, queue, w) : IsOlder(seniority, w.owner, o)
+
+\* Every victim of detection was deadlocked.
+NoFalseDeadlocks == "false deadlock" \notin violations
+
+\* Rejecting a younger owner instead would have left a deadlock.
+VictimIsYoungest == "wrong victim" \notin violations
+
+\* A victim keeps its age even after releasing its locks, so that a retry is not the youngest again.
+VictimsKeepTheirAge == victims \subseteq Range(seniority)
 
 =============================================================================

@@ -35,8 +35,8 @@ const MaxMode = 6
 //     client/lock_do.go, and the modes in the help and the errors of `lockstep lock` and `convert`
 //   - the oracles: linearizability/history/mode.go, which must not import this package
 //   - the simulated workload: Mode in chaos/plan, with the same number, and the workload generator
-//   - the specification: Modes, With, Covered and Intent in tla/LockEngine.tla, and modes in
-//     tla/locktrace.mjs
+//   - the specification: Modes, CompatibleModes and Intent in tla/LockEngine.tla, CompatibleModes in
+//     tla/MultiLock.tla, and modes in tla/locktrace.mjs
 //   - the matrix in docs/reference/semantics.md
 var compatibleModes = [MaxMode + 1]Set{
 	IntentShared:          SetOf(IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Permit),
