@@ -5,148 +5,194 @@
 (* most requests without writing to the log.                               *)
 (*                                                                         *)
 (* The model has one key and one SET NX per client. If the gateway expects *)
-(* the key to be free, it sends a conditional write. Otherwise it sends a  *)
-(* read, and tries again if the key turns out to be free. The gateway can  *)
-(* time out at any point and either retry or give up, while earlier        *)
-(* attempts remain in flight. The key can expire at any time.              *)
+(* the key to be absent, it sends a conditional write. Otherwise it sends  *)
+(* a read, and sends a write if the key turns out to be absent. The        *)
+(* gateway can time out at any point and either retry or give up, while    *)
+(* earlier attempts remain in flight. The key can expire at any time.      *)
 (*                                                                         *)
-(* Not modeled: multiple keys, other commands, time (see Lease) and        *)
-(* receipt expiration. Linearizable reads are atomic (see ReadIndex).      *)
+(* Not modeled: multiple keys, other commands, time (see Lease), receipt   *)
+(* expiration, permissions, limits, moves, the leader's queue for polling  *)
+(* clients, which only delays attempts, and the deletion of a key whose    *)
+(* client has disconnected. Linearizable reads are atomic (see ReadIndex). *)
 (*                                                                         *)
 (* Code: nodes/serve: keys.go; engine: key.go; transactions in             *)
 (* gateway/redis.                                                          *)
 (***************************************************************************)
 EXTENDS Naturals
 
-CONSTANTS Clients, MaxRequests, MaxCopies, Mutant
+CONSTANTS
+    Clients,    \* positive numbers
+    MaxWrites,  \* conditional writes per command; each has its own request ID
+    MaxAttempts \* attempts per write
 
 VARIABLES
-    key,      \* the client that created the key, or Free
-    receipts, \* logged requests, and whether each created the key
-    call,     \* by client: its reply and the pending attempt
-    flying,   \* attempts in flight to the leader
-    proposed, \* attempts that are proposed but not committed
-    effects,  \* how many times each client created the key
-    sawTaken, \* clients whose call overlapped with the key's lifetime
-    replaced  \* whether an existing key was overwritten
+    key,         \* the client that created the key, or Absent
+    receipts,    \* logged writes, and whether each created the key
+    calls,       \* by client: the reply, or the attempt that the gateway is waiting for
+    inFlight,    \* attempts on their way to the leader
+    proposed,    \* attempts that are proposed but not committed
+    effects,     \* history: how many times each client created the key
+    overlapped,  \* history: clients whose call overlapped with the key's lifetime
+    overwritten  \* history: whether an existing key was overwritten
 
-vars == << key, receipts, call, flying, proposed, effects, sawTaken, replaced >>
+vars == << key, receipts, calls, inFlight, proposed, effects, overlapped, overwritten >>
 
-Free == 0
+Absent == 0
+ReadRequest == 0 \* writes are numbered from 1
+
+Attempts == [client : Clients, request : 0..MaxWrites, attempt : 1..MaxAttempts]
+
+TypeOK ==
+    /\ key \in Clients \cup {Absent}
+    /\ receipts \subseteq [client : Clients, request : 1..MaxWrites, changed : BOOLEAN]
+    /\ calls \in [Clients -> [status : {"idle", "pending", "ok", "exists", "not executed", "in doubt"},
+                              request : 0..MaxWrites, attempt : 0..MaxAttempts]]
+    /\ inFlight \subseteq Attempts
+    /\ proposed \subseteq Attempts
+    /\ effects \in [Clients -> Nat]
+    /\ overlapped \subseteq Clients
+    /\ overwritten \in BOOLEAN
 
 Init ==
-    /\ key = Free /\ receipts = {} /\ flying = {} /\ proposed = {}
-    /\ call = [c \in Clients |-> [reply |-> "idle", request |-> 0, copy |-> 0]]
-    /\ effects = [c \in Clients |-> 0] /\ sawTaken = {} /\ replaced = FALSE
+    /\ key = Absent
+    /\ receipts = {}
+    /\ calls = [c \in Clients |-> [status |-> "idle", request |-> 0, attempt |-> 0]]
+    /\ inFlight = {}
+    /\ proposed = {}
+    /\ effects = [c \in Clients |-> 0]
+    /\ overlapped = {}
+    /\ overwritten = FALSE
 
-\* Request 0 only reads.
-Copy(c, request, copy) == [client |-> c, request |-> request, copy |-> copy]
-Again(m) == m.copy > 1 /\ Mutant # "repetitionUnmarked"
-Awaited(m) == call[m.client] = [reply |-> "none", request |-> m.request, copy |-> m.copy]
+----------------------------------------------------------------------------
+(* The gateway. The parameter remaining is the set of attempts that stay in flight. *)
 
-Send(m, others) ==
-    /\ call' = [call EXCEPT ![m.client] = [reply |-> "none", request |-> m.request, copy |-> m.copy]]
-    /\ flying' = others \cup {m}
+Attempt(c, request, attempt) == [client |-> c, request |-> request, attempt |-> attempt]
+PendingCall(m) == [status |-> "pending", request |-> m.request, attempt |-> m.attempt]
+IsAwaited(m) == calls[m.client] = PendingCall(m)
+HasPendingWrite(c) == calls[c].status = "pending" /\ calls[c].request # ReadRequest
 
-Reply(c, reply, others) ==
-    /\ call' = [call EXCEPT ![c] = [reply |-> reply, request |-> 0, copy |-> 0]]
-    /\ flying' = others
+Send(m, remaining) ==
+    /\ calls' = [calls EXCEPT ![m.client] = PendingCall(m)]
+    /\ inFlight' = remaining \cup {m}
+
+Reply(c, status, remaining) ==
+    /\ calls' = [calls EXCEPT ![c] = [status |-> status, request |-> 0, attempt |-> 0]]
+    /\ inFlight' = remaining
 
 \* The gateway runs the command again on the state in the response.
-Answer(m, changed, taken) ==
-    IF ~Awaited(m) THEN call' = call /\ flying' = flying \ {m}
-    ELSE IF changed THEN Reply(m.client, "ok", flying \ {m})
-    ELSE IF taken THEN Reply(m.client, "taken", flying \ {m})
-    ELSE IF m.request = MaxRequests THEN Reply(m.client, "not executed", flying \ {m})
-    ELSE Send(Copy(m.client, m.request + 1, 1), flying \ {m})
+HandleResponse(m, changed, exists) ==
+    LET remaining == inFlight \ {m} IN
+    IF ~IsAwaited(m) THEN calls' = calls /\ inFlight' = remaining
+    ELSE IF changed THEN Reply(m.client, "ok", remaining)
+    ELSE IF exists THEN Reply(m.client, "exists", remaining)
+    ELSE IF m.request = MaxWrites THEN Reply(m.client, "not executed", remaining)
+    ELSE Send(Attempt(m.client, m.request + 1, 1), remaining)
 
-Guess(c, request) ==
-    /\ call[c].reply = "idle"
-    /\ IF request = 0 /\ Mutant = "replyFromAGuess" THEN Reply(c, "taken", flying) ELSE Send(Copy(c, request, 1), flying)
-    /\ sawTaken' = IF key = Free THEN sawTaken ELSE sawTaken \cup {c}
-    /\ UNCHANGED << key, receipts, proposed, effects, replaced >>
+\* The gateway guesses whether the key exists, and starts with a read or a write accordingly.
+StartCommand(c, request) ==
+    /\ calls[c].status = "idle"
+    /\ Send(Attempt(c, request, 1), inFlight)
+    /\ overlapped' = IF key = Absent THEN overlapped ELSE overlapped \cup {c}
+    /\ UNCHANGED << key, receipts, proposed, effects, overwritten >>
 
-Repeat(c) ==
-    /\ call[c].request > 0 /\ call[c].copy < MaxCopies
-    /\ Send(Copy(c, call[c].request, call[c].copy + 1), flying)
-    /\ UNCHANGED << key, receipts, proposed, effects, sawTaken, replaced >>
+Retry(c) ==
+    /\ HasPendingWrite(c) /\ calls[c].attempt < MaxAttempts
+    /\ Send(Attempt(c, calls[c].request, calls[c].attempt + 1), inFlight)
+    /\ UNCHANGED << key, receipts, proposed, effects, overlapped, overwritten >>
 
 GiveUp(c) ==
-    /\ call[c].request > 0
-    /\ Reply(c, "in doubt", flying)
-    /\ UNCHANGED << key, receipts, proposed, effects, sawTaken, replaced >>
+    /\ HasPendingWrite(c)
+    /\ Reply(c, "in doubt", inFlight)
+    /\ UNCHANGED << key, receipts, proposed, effects, overlapped, overwritten >>
 
 \* A node without a leader rejects this attempt, but earlier attempts may still have executed.
 Reject(m) ==
-    /\ Awaited(m)
-    /\ Reply(m.client, IF m.copy = 1 \/ Mutant = "doubtForgotten" THEN "not executed" ELSE "in doubt", flying \ {m})
-    /\ UNCHANGED << key, receipts, proposed, effects, sawTaken, replaced >>
+    /\ IsAwaited(m)
+    /\ Reply(m.client, IF m.attempt = 1 THEN "not executed" ELSE "in doubt", inFlight \ {m})
+    /\ UNCHANGED << key, receipts, proposed, effects, overlapped, overwritten >>
+
+----------------------------------------------------------------------------
+(* The leader *)
+
+IsRetry(m) == m.attempt > 1
+
+\* A write that would fail needs no log entry, unless an earlier attempt might still succeed.
+NeedsLog(m, exists) == m.request # ReadRequest /\ (~exists \/ IsRetry(m))
 
 Read(m) ==
-    LET taken == key # Free \/ (Mutant = "noQuorumCheck" /\ \E c \in Clients : effects[c] > 0) IN
-    /\ m.request = 0 \/ (taken /\ ~Again(m))
-    /\ Answer(m, FALSE, taken)
-    /\ UNCHANGED << key, receipts, proposed, effects, sawTaken, replaced >>
+    LET exists == key # Absent IN
+    /\ ~NeedsLog(m, exists)
+    /\ HandleResponse(m, FALSE, exists)
+    /\ UNCHANGED << key, receipts, proposed, effects, overlapped, overwritten >>
 
 Propose(m) ==
-    /\ m.request > 0 /\ (key = Free \/ Again(m))
-    /\ flying' = flying \ {m} /\ proposed' = proposed \cup {m}
-    /\ UNCHANGED << key, receipts, call, effects, sawTaken, replaced >>
+    /\ NeedsLog(m, key # Absent)
+    /\ inFlight' = inFlight \ {m}
+    /\ proposed' = proposed \cup {m}
+    /\ UNCHANGED << key, receipts, calls, effects, overlapped, overwritten >>
+
+----------------------------------------------------------------------------
+(* The engine *)
 
 Receipt(m, changed) == [client |-> m.client, request |-> m.request, changed |-> changed]
-Repeated(m) == Mutant # "noReceipts" /\ (Receipt(m, TRUE) \in receipts \/ Receipt(m, FALSE) \in receipts)
+HasReceipt(m) == Receipt(m, TRUE) \in receipts \/ Receipt(m, FALSE) \in receipts
 
 Put(m) ==
-    /\ ~Repeated(m) /\ (key = Free \/ Mutant = "conditionIgnored")
-    /\ key' = m.client /\ replaced' = (replaced \/ key # Free)
+    /\ ~HasReceipt(m) /\ key = Absent
+    /\ key' = m.client
+    /\ receipts' = receipts \cup {Receipt(m, TRUE)}
+    /\ proposed' = proposed \ {m}
+    /\ HandleResponse(m, TRUE, TRUE)
     /\ effects' = [effects EXCEPT ![m.client] = @ + 1]
-    /\ sawTaken' = sawTaken \cup {c \in Clients : call[c].reply = "none"}
-    /\ receipts' = receipts \cup {Receipt(m, TRUE)} /\ proposed' = proposed \ {m}
-    /\ Answer(m, TRUE, TRUE)
+    /\ overlapped' = overlapped \cup {c \in Clients : calls[c].status = "pending"}
+    /\ overwritten' = (overwritten \/ key # Absent)
 
-Fail(m) ==
-    /\ ~Repeated(m) /\ key # Free
-    /\ receipts' = IF Mutant = "receiptsOnlyOfChanges" THEN receipts ELSE receipts \cup {Receipt(m, FALSE)}
+FailCondition(m) ==
+    /\ ~HasReceipt(m) /\ key # Absent
+    /\ receipts' = receipts \cup {Receipt(m, FALSE)}
     /\ proposed' = proposed \ {m}
-    /\ Answer(m, FALSE, TRUE)
-    /\ UNCHANGED << key, effects, sawTaken, replaced >>
+    /\ HandleResponse(m, FALSE, TRUE)
+    /\ UNCHANGED << key, effects, overlapped, overwritten >>
 
-AnswerAgain(m) ==
-    /\ Repeated(m)
+RespondFromReceipt(m) ==
+    /\ HasReceipt(m)
     /\ proposed' = proposed \ {m}
-    /\ Answer(m, Receipt(m, TRUE) \in receipts \/ Mutant = "everyReceiptIsOk", key # Free)
-    /\ UNCHANGED << key, receipts, effects, sawTaken, replaced >>
+    /\ HandleResponse(m, Receipt(m, TRUE) \in receipts, key # Absent)
+    /\ UNCHANGED << key, receipts, effects, overlapped, overwritten >>
 
-KeyEnds ==
-    /\ key # Free /\ key' = Free
-    /\ UNCHANGED << receipts, call, flying, proposed, effects, sawTaken, replaced >>
+\* The key expires or is deleted.
+RemoveKey ==
+    /\ key # Absent
+    /\ key' = Absent
+    /\ UNCHANGED << receipts, calls, inFlight, proposed, effects, overlapped, overwritten >>
 
 Next ==
-    \/ \E c \in Clients, request \in {0, 1} : Guess(c, request)
-    \/ \E c \in Clients : Repeat(c)
+    \/ \E c \in Clients, request \in {ReadRequest, 1} : StartCommand(c, request)
+    \/ \E c \in Clients : Retry(c)
     \/ \E c \in Clients : GiveUp(c)
-    \/ \E m \in flying : Reject(m)
-    \/ \E m \in flying : Read(m)
-    \/ \E m \in flying : Propose(m)
+    \/ \E m \in inFlight : Reject(m)
+    \/ \E m \in inFlight : Read(m)
+    \/ \E m \in inFlight : Propose(m)
     \/ \E m \in proposed : Put(m)
-    \/ \E m \in proposed : Fail(m)
-    \/ \E m \in proposed : AnswerAgain(m)
-    \/ KeyEnds
+    \/ \E m \in proposed : FailCondition(m)
+    \/ \E m \in proposed : RespondFromReceipt(m)
+    \/ RemoveKey
 
 Spec == Init /\ [][Next]_vars
 
 ----------------------------------------------------------------------------
 (* Invariants *)
 
-OkOnlyIfMade == \A c \in Clients : call[c].reply = "ok" => effects[c] > 0
+OkOnlyIfCreated == \A c \in Clients : calls[c].status = "ok" => effects[c] > 0
 
 \* This must remain true when delayed attempts arrive.
-RejectedOnlyIfNotMade == \A c \in Clients : call[c].reply \in {"taken", "not executed"} => effects[c] = 0
+RejectedOnlyIfNotCreated == \A c \in Clients : calls[c].status \in {"exists", "not executed"} => effects[c] = 0
 
 AtMostOneEffect == \A c \in Clients : effects[c] <= 1
 
-TakenOnlyIfHeld == \A c \in Clients : call[c].reply = "taken" => c \in sawTaken
+\* If the reply says that the key exists, it existed at some point during the call.
+ExistsReplyIsLinearizable == \A c \in Clients : calls[c].status = "exists" => c \in overlapped
 
-NoKeyIsReplaced == ~replaced
+NoKeyIsOverwritten == ~overwritten
 
 =============================================================================
