@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"lockstep/linearizability/history"
@@ -74,7 +75,8 @@ func (r *sentRequest) matchesCommand(logged *history.Command) bool {
 		sent.StartTime = logged.StartTime // this field is set by the leader
 		return sent == *logged
 	case history.CommandOpenSession:
-		return r.command.Kind == logged.Kind && r.command.TTL == logged.TTL && r.command.Grace == logged.Grace && r.command.Label == logged.Label
+		return r.command.Kind == logged.Kind && r.command.TTL == logged.TTL && r.command.Grace == logged.Grace &&
+			r.command.Label == logged.Label && r.command.EnclosingOwners == logged.EnclosingOwners
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease:
 		sent := r.command
 		sent.Principal = cmp.Or(r.principal, logged.Principal)
@@ -135,10 +137,9 @@ func (mc *refModelChecker) checkResponse(line history.Line, resp history.Respons
 		}
 		// Any error code except an unknown outcome promises that the attempt was not executed. Check
 		// CodeNoLeader now, because once the client retries, the retry could explain an execution in the
-		// log. For session requests, checkFailedRequestsNotLogged covers the other codes.
-		if key := logKeyOf(&req.command); resp.Result.Code == history.CodeNoLeader &&
-			req.allAttemptsNotExecuted() && (key.sequence != 0 || key.hash != "") {
-			mc.checkRequestNotLogged(key, req, mc.requestsByLogKey[key])
+		// log. checkFailedRequestsNotLogged covers the other codes.
+		if resp.Result.Code == history.CodeNoLeader {
+			mc.checkNotLoggedIfFailed(req)
 		}
 	case req.command.Kind >= history.FirstReadCommandKind:
 		if resp.Result.Kind == history.ResultRejected {
@@ -250,23 +251,23 @@ func (mc *refModelChecker) checkUnloggedRejection(line history.Line, client stri
 	}
 }
 
-// checkFailedRequestsNotLogged runs after the replay. It checks that the log contains no session
-// request whose attempts were all reported as definitely not executed.
+// checkFailedRequestsNotLogged runs after the replay, and checks the requests in the order in which they were sent.
 func (mc *refModelChecker) checkFailedRequestsNotLogged() {
-	for key, requests := range mc.requestsByLogKey {
-		for _, req := range requests {
-			if req.allAttemptsNotExecuted() && key.sequence != 0 {
-				mc.checkRequestNotLogged(key, req, requests)
-			}
-		}
+	bySendOrder := func(a, b *sentRequest) int { return cmp.Compare(a.firstSentSeq, b.firstSentSeq) }
+	for _, req := range slices.SortedFunc(maps.Values(mc.requestsByClientID), bySendOrder) {
+		mc.checkNotLoggedIfFailed(req)
 	}
 }
 
-// checkRequestNotLogged checks that the log has no execution of req. sameKey lists all requests with
-// its log key.
-func (mc *refModelChecker) checkRequestNotLogged(key requestLogKey, req *sentRequest, sameKey []*sentRequest) {
-	if slices.ContainsFunc(sameKey, func(other *sentRequest) bool { return other != req && other.command == req.command }) {
-		return // the sequence number was reused, so the log may contain the later request
+// checkNotLoggedIfFailed checks that the log has no execution of req if all of its attempts were
+// reported as definitely not executed.
+func (mc *refModelChecker) checkNotLoggedIfFailed(req *sentRequest) {
+	key := logKeyOf(&req.command)
+	if !req.allAttemptsNotExecuted() || key.sequence == 0 && key.hash == "" {
+		return
+	}
+	if slices.ContainsFunc(mc.requestsByLogKey[key], func(other *sentRequest) bool { return other != req && other.command == req.command }) {
+		return // the log may contain the identical request, such as one that reused the sequence number
 	}
 	mc.countCheck()
 	for _, execution := range mc.executionsByLogKey[key] {

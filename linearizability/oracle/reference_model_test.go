@@ -1,6 +1,7 @@
 package oracle_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -147,6 +148,15 @@ func TestReferenceModelDetectsViolations(t *testing.T) {
 			c := w.withHeader(acquireCommand(1, "/z", history.Shared, -1))
 			call := w.sendRequest(c)
 			w.recordResponse(call, history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader})
+			w.commit(c)
+		}, "as not executed, but appears"},
+		"a definite failure of a lease request that is logged later": {func(r *historyBuilder) {
+			w := r.startClient("c3")
+			c := history.Command{
+				Kind: history.CommandAcquireLease, SecretHash: strings.Repeat("a", 64), Path: "/z", Mode: history.Shared, Hold: time.Second,
+			}
+			w.recordResponse(w.sendRequest(c), history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader})
+			c.Principal = w.name
 			w.commit(c)
 		}, "as not executed, but appears"},
 		"an acquire both definitely rejected and granted": {func(r *historyBuilder) {
