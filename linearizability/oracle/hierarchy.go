@@ -19,6 +19,8 @@ type hierarchySettingTracker struct {
 type hierarchyChange struct {
 	seq     uint64
 	enabled bool
+	// isRemoval is set if the path's rules were removed, so that it inherits the setting again.
+	isRemoval bool
 }
 
 func newHierarchySettings() *hierarchySettingTracker {
@@ -49,16 +51,20 @@ func (h *hierarchySettingTracker) applyEntry(seq uint64, e history.Entry) {
 		if c.Hierarchy == 0 { // the command leaves the setting unchanged, so keep the current value
 			enabled = h.isEnabledAt(c.Path, seq)
 		}
-		h.changesByPath[c.Path] = append(h.changesByPath[c.Path], hierarchyChange{seq, enabled})
+		h.changesByPath[c.Path] = append(h.changesByPath[c.Path], hierarchyChange{seq, enabled, c.Hierarchy == history.SwitchUnset})
 	}
 }
 
 func (h *hierarchySettingTracker) isEnabledAt(path string, seq uint64) bool {
 	for _, rulesPath := range []string{namespaceOf(path), rootPath} {
 		for _, change := range slices.Backward(h.changesByPath[rulesPath]) {
-			if change.seq <= seq {
-				return change.enabled
+			if change.seq > seq {
+				continue
 			}
+			if change.isRemoval {
+				break
+			}
+			return change.enabled
 		}
 	}
 	return true

@@ -62,6 +62,24 @@ func TestOraclesAcceptHierarchicalLocks(t *testing.T) {
 	r.requirePasses(oracle.ReferenceModel)
 }
 
+func TestRemovingRulesRestoresHierarchy(t *testing.T) {
+	r := newHistoryBuilder(t)
+	a := r.startClient("c1")
+	require.False(t, a.setRules(history.Command{Path: "/t", Hierarchy: history.SwitchOff}))
+	require.False(t, a.setRules(history.Command{Path: "/t", Hierarchy: history.SwitchUnset}))
+	a.release(a.acquire(1, "/t/a", history.Exclusive))
+	a.acquire(2, "/t", history.Exclusive)
+	r.requirePasses(oracle.Fencing)
+	mutateEvent(r, 0, func(e *history.Entry) bool {
+		if len(e.Changes) == 0 || e.Changes[0].Kind != history.ChangeGranted || e.Changes[0].Path != "/t" {
+			return false
+		}
+		e.Changes[0].Floor = 0
+		return true
+	})
+	r.requireViolation(oracle.Fencing, "floor")
+}
+
 func TestReferenceModelDetectsHierarchyViolations(t *testing.T) {
 	cases := map[string]struct {
 		corrupt func(r *historyBuilder, a, b *testClient)
