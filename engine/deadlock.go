@@ -101,10 +101,10 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, kind deadlockSearchKind, bud
 	w, _ = cow.Get(&dd.waitersByID, w.id) // reload w, since grantUnblockedWaiters may have replaced it with a parked copy
 	switch kind {
 	case deadlockSearchInline:
-		if dd.limits.DeferDeadlockSearch {
-			return deadlockSearchResult{}
-		}
 		budget /= inlineSearchesPerEntry
+		if dd.limits.DeferDeadlockSearch {
+			budget = 1
+		}
 	case deadlockSearchAfterRuleChange:
 		budget /= 2 * inlineSearchesPerEntry
 	case deadlockSearchFull:

@@ -376,10 +376,13 @@ func (e *Engine) HasExpiredReceipts(now LogTime) bool {
 	return e.requestReceipts.Len() > 0 && now.Sub(e.requestReceipts.Oldest().createdAt) >= ReceiptRetention
 }
 
-// expireReceipts deletes expired receipts, at most MaxBatchCommands per log entry. Receipt expiry does
-// not trigger a Tick, so an idle cluster retains them.
+// maxReceiptsExpiredPerEntry matches the number of receipts that one entry can create.
+const maxReceiptsExpiredPerEntry = MaxBatchCommands
+
+// expireReceipts deletes expired receipts. Receipt expiry does not trigger a Tick, so an idle cluster
+// retains them.
 func (rs *requestReceiptStore) expireReceipts() {
-	for range min(rs.requestReceipts.Len(), MaxBatchCommands) {
+	for range min(rs.requestReceipts.Len(), maxReceiptsExpiredPerEntry) {
 		r := rs.requestReceipts.Oldest()
 		if rs.logTime.Sub(r.createdAt) < ReceiptRetention {
 			return

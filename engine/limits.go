@@ -138,8 +138,8 @@ type Limits struct {
 
 	// WorkPerEntry overrides WorkPerEntry if it is nonzero. The minimum is 8.
 	WorkPerEntry uint32
-	// DeferDeadlockSearch defers all deadlock searches to later entries, as if earlier requests had
-	// used up the budget.
+	// DeferDeadlockSearch reduces the budget of inline deadlock searches to one step, so that every
+	// search runs out of steps and is deferred to a later entry.
 	DeferDeadlockSearch bool
 }
 

@@ -186,9 +186,9 @@ func (rl *rateLimiter) storeRateReceipt(r rateReceipt) {
 	rl.digest.fingerprintSum += rl.rateReceiptFingerprint(&r)
 }
 
-// expireRateReceipts deletes expired receipts, at most MaxBatchCommands per log entry.
+// expireRateReceipts deletes expired receipts, at most maxReceiptsExpiredPerEntry of them.
 func (rl *rateLimiter) expireRateReceipts() {
-	for range min(rl.rateReceipts.Len(), MaxBatchCommands) {
+	for range min(rl.rateReceipts.Len(), maxReceiptsExpiredPerEntry) {
 		r := rl.rateReceipts.Oldest()
 		if rl.logTime.Sub(r.createdAt) < ReceiptRetention {
 			return

@@ -98,7 +98,7 @@ type Settings struct {
 	WaitsPerSession, DeadlinesPerEntry, ReleasesPerEntry, MaxValueBytes int
 	// WorkPerEntry limits the engine's queue processing per log entry. Zero uses the production value.
 	WorkPerEntry int
-	// DeferDeadlockSearch defers all deadlock detection to later log entries.
+	// DeferDeadlockSearch gives inline deadlock searches a budget of one step, which defers them to later log entries.
 	DeferDeadlockSearch bool
 
 	// ClientConnections and the following settings configure the clients.

@@ -114,4 +114,11 @@ var All = [...]Limit{
 	{Package: "engine", Name: "MaxRateWaiters", Min: 1, Max: 2},
 	{Package: "engine", Name: "immediateRequeueBudget", Min: 1, Max: 8},
 	{Package: "engine", Name: "intervalRequeueBudget", Min: 1, Max: 16},
+	{Package: "engine", Name: "maxReceiptsExpiredPerEntry", Min: 1, Max: 2},
+	{Package: "engine", Name: "MaxQueueSlots", Min: 7, Max: 14, OnlyInFiles: "acquire.go"},
+	// The reference model does not depend on these.
+	{Package: "engine", Name: "searchStepsPerWaitingHolder", Min: 1, Max: 1},
+	{Package: "nodes/group/leadership", Name: "maxPendingAliveCommands", Min: 1, Max: 2},
+	{Package: "nodes/group/propose", Name: "maxInternalCommandsPerEntry", Min: 4, Max: 16},
+	{Package: "nodes/serve", Name: "maxWaitersPerLease", Min: 1, Max: 2},
 }

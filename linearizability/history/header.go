@@ -89,6 +89,8 @@ type Limits struct {
 	MaxRateWaiters   int `json:"max_rate_waiters,omitzero"`
 	RequeuedAtOnce   int `json:"requeued_at_once,omitzero"`
 	RequeuedLater    int `json:"requeued_later,omitzero"`
+	ReceiptsPerEntry int `json:"receipts_per_entry,omitzero"`
+	MaxQueueSlots    int `json:"max_queue_slots,omitzero"`
 }
 
 // Phase records the start of a test phase.

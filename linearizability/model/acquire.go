@@ -45,7 +45,7 @@ func (s *Service) acquire(sess *session, c *history.Command) history.Result {
 	}
 	w.ownerAge = s.ownerAgeFor(sess, c)
 	w.pathModes = s.pathModesFor(w.requestedLocks...)
-	if len(w.pathModes) > maxPathsWithAncestors {
+	if len(w.pathModes) > s.limits.MaxQueueSlots {
 		return s.rejectOverLimit(history.ReasonResourceExhausted, limitNameLocksPerRequest, 0) // retrying cannot help, so omit the retry delay
 	}
 	w.queueKey = s.queueKeyFor(w, s.lastWaiterID+1)

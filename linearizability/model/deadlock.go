@@ -138,9 +138,14 @@ func (s *Service) waitsBlockingRelease(g *grant) (waits []*waiter) {
 	return waits
 }
 
-// cannotBlockOthers reports whether w and its owner's grants are certain not to block other requests.
+// cannotBlockOthers reports whether w is last in all of its queues, and neither its owner nor an
+// enclosing owner holds a lock.
 func (s *Service) cannotBlockOthers(w *waiter) bool {
-	return len(w.session.enclosingOwners) == 0 && !slices.ContainsFunc(w.session.grants, w.hasSameOwnerAs) &&
+	holdsLock := func(outer history.EnclosingOwner) bool {
+		sess := s.sessions[outer.Session]
+		return sess != nil && slices.ContainsFunc(sess.grants, func(g *grant) bool { return g.ownerID == outer.Owner })
+	}
+	return !slices.ContainsFunc(w.session.enclosingOwners, holdsLock) && !slices.ContainsFunc(w.session.grants, w.hasSameOwnerAs) &&
 		!slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
 			queue := s.locks[p.path].queue
 			return queue[len(queue)-1] != w

@@ -126,5 +126,7 @@ func withDefaultLimits(l history.Limits) history.Limits {
 	l.MaxRateWaiters = cmp.Or(l.MaxRateWaiters, maxRateWaiters)
 	l.RequeuedAtOnce = cmp.Or(l.RequeuedAtOnce, initialRequeueBudget)
 	l.RequeuedLater = cmp.Or(l.RequeuedLater, periodicRequeueBudget)
+	l.ReceiptsPerEntry = cmp.Or(l.ReceiptsPerEntry, maxReceiptsExpiredPerEntry)
+	l.MaxQueueSlots = cmp.Or(l.MaxQueueSlots, maxPathsWithAncestors)
 	return l
 }

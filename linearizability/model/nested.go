@@ -40,10 +40,10 @@ func (s *Service) deferDeadlockCheck(sess *session, owner, id uint64) {
 	}
 }
 
-// checkOrDeferDeadlock checks whether w caused a deadlock. If DeferDeadlockSearch is set, the check is deferred to
-// runDeadlockChecks.
+// checkOrDeferDeadlock checks whether w caused a deadlock. If DeferDeadlockSearch is set, any check that
+// needs a search is deferred to runDeadlockChecks.
 func (s *Service) checkOrDeferDeadlock(w *waiter) (links history.List[history.Link], stillWaiting bool) {
-	if !s.limits.DeferDeadlockSearch {
+	if !s.limits.DeferDeadlockSearch || s.cannotBlockOthers(w) {
 		return s.breakDeadlock(w)
 	}
 	s.deferDeadlockCheck(w.session, w.ownerID, w.id)

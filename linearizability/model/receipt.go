@@ -48,7 +48,7 @@ func (s *Service) storeSecretReceipt(hash, principal string, rejection history.R
 }
 
 func (s *Service) expireSecretReceipts() {
-	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.secretReceipts) > 0 && s.secretReceipts[0].createdAt+receiptRetention <= s.now; n++ {
+	for n := 0; n < s.limits.ReceiptsPerEntry && len(s.secretReceipts) > 0 && s.secretReceipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.secretReceipts = s.secretReceipts[1:]
 	}
 }

@@ -106,7 +106,7 @@ func (s *Service) roundedUpDeadline(d time.Duration) time.Duration {
 }
 
 func (s *Service) expireLimitersAndRuns() {
-	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.rateReceipts) > 0 && s.rateReceipts[0].createdAt+receiptRetention <= s.now; n++ {
+	for n := 0; n < s.limits.ReceiptsPerEntry && len(s.rateReceipts) > 0 && s.rateReceipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.rateReceipts = s.rateReceipts[1:]
 	}
 	due := filter(s.limiterAndRunRecords, func(r *limiterOrRunRecord) bool { return r.expiryCheckAt != 0 && r.expiryCheckAt <= s.now })

@@ -196,5 +196,7 @@ func HistoryHeader(p plan.Plan, mutants []string) history.Header {
 	limits.MaxRateWaiters = tiny.ValueOr("engine.MaxRateWaiters", 0)
 	limits.RequeuedAtOnce = tiny.ValueOr("engine.immediateRequeueBudget", 0)
 	limits.RequeuedLater = tiny.ValueOr("engine.intervalRequeueBudget", 0)
+	limits.ReceiptsPerEntry = tiny.ValueOr("engine.maxReceiptsExpiredPerEntry", 0)
+	limits.MaxQueueSlots = tiny.ValueOr("engine.MaxQueueSlots", 0)
 	return nemesis.HistoryHeader(p, history.TargetSim, limits, mutants)
 }
