@@ -112,6 +112,9 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	g.addReadOnlyClient(random.New(seed, random.StreamGenWorkload, rngReadOnlyClient))
 	g.addConcurrentCacheReads(random.New(seed, random.StreamGenWorkload, rngConcurrentCacheReads))
 	g.addRecipeWorkers(random.New(seed, random.StreamGenWorkload, rngRecipes), opts)
+	g.addTransactionWorkers(random.New(seed, random.StreamGenWorkload, rngTransactions))
+	g.addLeaseOptions(random.New(seed, random.StreamGenWorkload, rngLeaseOptions))
+	g.addPartitionedHolder(random.New(seed, random.StreamGenWorkload, rngPartitionedHolder))
 	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, rngDirectedPlan))
 	g.raiseLockLimit() // must follow every step that adds a writer
 	g.raiseLimitsForRecipes()

@@ -60,6 +60,21 @@ func (g *generator) addReadOnlyClient(r *rand.Rand) {
 	}
 }
 
+// addPartitionedHolder partitions a client that holds a lock until its session has expired. Most other
+// holders release their locks long before that.
+func (g *generator) addPartitionedHolder(r *rand.Rand) {
+	if !g.opts.allowsExtraWorkers() || g.plan.Settings.MaxLocks < minLocksForTransactions || !random.OneIn(r, 4) {
+		return
+	}
+	ttl := g.plan.Settings.TTL
+	hold := withDefaults(new(Acquire))
+	hold.Path, hold.HoldFor, hold.WriteInterval = "/partitioned", 4*ttl, ttl/8
+	g.addLoopingWorker(r, "w313", 100*time.Millisecond, hold)
+	if len(g.plan.Faults) > 0 && len(g.opts.FaultKinds) == 0 {
+		g.addFault(minFaultStartTime, 2*ttl, "client-cut-off client="+g.plan.Workers[len(g.plan.Workers)-1].Client)
+	}
+}
+
 // addLoopingWorker adds a looping worker to a random client. It pauses for up to think before each action.
 func (g *generator) addLoopingWorker(r *rand.Rand, name string, think time.Duration, actions ...Action) {
 	w := Worker{Client: random.Pick(r, g.plan.Clients()...), Name: name}

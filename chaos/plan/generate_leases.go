@@ -14,6 +14,7 @@ const (
 	// At most maxLeaseWorkers processes run a worker that acquires leases.
 	leaseWorkerName = "w90"
 	maxLeaseWorkers = 3
+	longLeaseTTL    = 20 * time.Second
 )
 
 // addLeaseWorkers adds lease workers that compete with the sessions. Half of them use HTTP.
@@ -40,8 +41,8 @@ func (g *generator) addLeaseWorkers(r *rand.Rand) {
 		}
 		// An uncontended lock guarantees some grants. The long TTL keeps request latency from masking a
 		// missing clock drift margin.
-		const longTTL = 20 * time.Second
-		add(&AcquireLease{Locks: []LockRequest{{Path: "/leased-" + client, Mode: ModeExclusive}}, TTL: longTTL, ExtendTo: longTTL, UseHTTP: http})
+		own := []LockRequest{{Path: "/leased-" + client, Mode: ModeExclusive}}
+		add(&AcquireLease{Locks: own, TTL: longLeaseTTL, ExtendTo: longLeaseTTL, UseHTTP: http})
 		for range random.Between(r, 3, 8) {
 			a := g.randomLeaseStep(r, locks)
 			a.UseHTTP = http
@@ -86,4 +87,31 @@ func (g *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *AcquireL
 		maybeSet(r, 24, &a.CrashWhilePendingAfter, logUniformTime(r, 200*time.Millisecond, 2*time.Second))
 	}
 	return a
+}
+
+// addLeaseOptions varies the options of the plan's leases. In half of the plans with leases, it also
+// adds a steady series of handoffs, because most others find the lease expired.
+func (g *generator) addLeaseOptions(r *rand.Rand) {
+	leases := ActionsOfType[*AcquireLease](g.plan)
+	for _, a := range leases {
+		a.Poll = a.UseHTTP && random.OneIn(r, 3)
+		if a.TTL == longLeaseTTL && random.OneIn(r, 2) {
+			a.TTL, a.ExtendTo = DefaultHTTPLeaseTTL, DefaultHTTPLeaseTTL
+		}
+	}
+	if len(leases) == 0 || !g.opts.allowsExtraWorkers() || random.OneIn(r, 2) {
+		return
+	}
+	const ttl = time.Second
+	g.addRandomWorker(r, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w311"}, ttl, func() Action {
+		return &AdoptLease{
+			TTL: random.Pick(r, 0, ttl/4, 2*ttl), HoldFor: random.Pick(r, 0, ttl/8, ttl), UseHTTP: random.OneIn(r, 2),
+			SendLaterRequests: !random.OneIn(r, 4),
+		}
+	})
+	handoff := &AcquireLease{
+		Locks: []LockRequest{{Path: "/handoff/a", Mode: ModeExclusive}, {Path: "/handoff/b", Mode: ModeShared}}[:random.Between(r, 1, 2)],
+		TTL:   ttl, MaxWait: 2 * ttl, UseHTTP: random.OneIn(r, 2), HandOffTo: g.plan.Workers[len(g.plan.Workers)-1].FullName(),
+	}
+	g.addLoopingWorker(r, "w312", ttl, handoff)
 }

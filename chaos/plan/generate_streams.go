@@ -31,6 +31,9 @@ const (
 	rngReadOnlyClient       = 15
 	rngEdgeCaseWorkers      = 20
 	rngContentionProfile    = 30
+	rngTransactions         = 31
+	rngLeaseOptions         = 32
+	rngPartitionedHolder    = 33
 	rngRateLimitsAndJobs    = 40
 	rngRecipes              = 50
 	rngMisbehavingWorkers   = 70

@@ -34,7 +34,12 @@ type AcquireLease struct {
 	// If ResendRequests is set, each completed HTTP request is sent again. If the step uses the Go client
 	// instead, it extends and releases the lease concurrently.
 	ResendRequests bool
+	// Poll makes an HTTP caller with a secret resend its request while it is queued, instead of blocking.
+	Poll bool
 }
+
+// DefaultHTTPLeaseTTL is the TTL of an HTTP lease request that has none. Callers omit a TTL with this value.
+const DefaultHTTPLeaseTTL = 30 * time.Second
 
 // AdoptLease adopts a lease handed over by another worker, uses it for HoldFor, and releases it. It
 // also attempts a second adoption to simulate duplicate job delivery. A lease without a TTL is
@@ -44,6 +49,9 @@ type AdoptLease struct {
 	TTL     time.Duration
 	HoldFor time.Duration
 	UseHTTP bool
+	// If SendLaterRequests is set, the previous holder tries to extend and release the adopted lease, and
+	// the adopter then extends it by its default TTL.
+	SendLaterRequests bool
 }
 
 // ReuseLeaseSecret sends requests with the secret of the worker's previous lease, whose locks may have new
@@ -67,14 +75,14 @@ func (l *AcquireLease) fields() []planfield.Field {
 		planfield.WordSpec{Ptr: &l.HandOffTo, Validate: checkWorkerFullName, SampleWords: []string{"c1/w1", "c2/w1"}}.ToField("to"),
 		planfield.Bool("http", &l.UseHTTP), planfield.Bool("idempotency-keys", &l.UseIdempotencyKey),
 		planfield.Bool("repeats", &l.ResendRequests),
-		planfield.Bool("no-secret", &l.OmitSecret),
+		planfield.Bool("no-secret", &l.OmitSecret), planfield.Bool("poll", &l.Poll),
 	}
 }
 
 func (a *AdoptLease) fields() []planfield.Field {
 	return []planfield.Field{
 		planfield.Duration("ttl", &a.TTL, 0, maxDurationFieldValue, 0), planfield.Duration("keep", &a.HoldFor, 0, maxDurationFieldValue, 0),
-		planfield.Bool("http", &a.UseHTTP),
+		planfield.Bool("http", &a.UseHTTP), planfield.Bool("later-requests", &a.SendLaterRequests),
 	}
 }
 

@@ -47,6 +47,8 @@ const (
 	ToggleOn Toggle = 1
 	// ToggleOff disables the setting.
 	ToggleOff Toggle = 2
+	// ToggleRemoveRules, as the hierarchy setting, removes all of the path's rules.
+	ToggleRemoveRules Toggle = 3
 )
 
 // QueuePolicy is a queueing policy. Its values match client.Policy.
@@ -56,7 +58,7 @@ type QueuePolicy uint8
 type DeadlockPolicy uint8
 
 var (
-	toggleNames         = []string{ToggleUnchanged: "as-it-is", ToggleOn: "on", ToggleOff: "off"}
+	toggleNames         = []string{ToggleUnchanged: "as-it-is", ToggleOn: "on", ToggleOff: "off", ToggleRemoveRules: "remove-rules"}
 	queuePolicyNames    = []string{"as-it-is", "fifo", "priority", "hybrid", "deadline", "random"}
 	deadlockPolicyNames = []string{"as-it-is", "timeout", "detect", "wait-die", "wound-wait", "ordered"}
 )
@@ -110,9 +112,9 @@ func (p Plan) IsAlwaysHierarchical(path string) bool {
 // MayBeHierarchical reports whether hierarchical locking may be enabled in path's namespace at any point in
 // the run. It is enabled by default.
 func (p Plan) MayBeHierarchical(path string) bool {
-	return slices.Contains(p.hierarchySettings(path), ToggleOn) || !slices.ContainsFunc(p.Namespaces, func(ns NamespaceRules) bool {
-		return ns.Hierarchy == ToggleOff && ns.appliesTo(path)
-	})
+	settings := p.hierarchySettings(path)
+	return slices.Contains(settings, ToggleOn) || slices.Contains(settings, ToggleRemoveRules) ||
+		!slices.ContainsFunc(p.Namespaces, func(ns NamespaceRules) bool { return ns.Hierarchy == ToggleOff && ns.appliesTo(path) })
 }
 
 // ResolvesDeadlocks reports whether the server always resolves deadlocks in the namespace of path, by
@@ -129,8 +131,8 @@ func (p Plan) ResolvesDeadlocks(path string) bool {
 	}
 	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() &&
 		!slices.ContainsFunc(ActionsOfType[*SetNamespaceRules](p), func(a *SetNamespaceRules) bool {
-			return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.DeadlockPolicy != 0 &&
-				!a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks()
+			return (NamespaceRules{Path: a.Path}).appliesTo(path) &&
+				(a.Hierarchy == ToggleRemoveRules || a.WaitPolicy.DeadlockPolicy != 0 && !a.WaitPolicy.DeadlockPolicy.resolvesDeadlocks())
 		})
 }
 

@@ -29,6 +29,8 @@ type OpenSession struct {
 	// Fields that are zero default to the plan's settings.
 	TTL   time.Duration
 	Grace GracePercent
+	// EnclosingWorker optionally nests the session in TransactionOwner of that worker's current session.
+	EnclosingWorker string
 }
 
 // Acquire acquires a lock, writes to its resource while it holds the lock, and releases it.
@@ -194,6 +196,7 @@ var actionTypes = []struct {
 	{"open", new(OpenSession)},
 	{"acquire", new(Acquire)},
 	{"burst", new(AcquireBurst)},
+	{"update", new(UpdateGrant)},
 	{"release", new(Release)},
 	{"validate", new(ValidateGrant)},
 	{"list", new(List)},
@@ -236,7 +239,10 @@ func (s *Step) fields() []planfield.Field {
 }
 
 func (s *OpenSession) fields() []planfield.Field {
-	return []planfield.Field{ttlField("ttl", &s.TTL, 0), graceField("grace", &s.Grace)}
+	return []planfield.Field{
+		ttlField("ttl", &s.TTL, 0), graceField("grace", &s.Grace),
+		planfield.WordSpec{Ptr: &s.EnclosingWorker, Validate: checkWorkerFullName, SampleWords: []string{"c1/w1"}}.ToField("within"),
+	}
 }
 
 func (a *Acquire) fields() []planfield.Field {

@@ -269,6 +269,22 @@ func (w *worker) runMidHoldActions(ctx context.Context, req acquireRequest, trac
 	}
 }
 
+func (w *worker) runUpdateGrant(ctx context.Context, step *plan.UpdateGrant) bool {
+	if len(w.grantsToReleaseLater) == 0 {
+		return false
+	}
+	tracked := w.grantsToReleaseLater[step.GrantIndex%len(w.grantsToReleaseLater)]
+	actions := plan.Acquire{
+		Path: tracked.grant.Path(), ConvertTo: step.ConvertTo, MaxConvertWait: step.MaxConvertWait,
+		ExtendTo: step.ExtendTo, Timeout: step.Timeout,
+	}
+	if step.WriteValue {
+		actions.ValueKind = plan.ValueEphemeral
+	}
+	w.runMidHoldActions(ctx, acquireRequest{Acquire: &actions}, tracked)
+	return true
+}
+
 // extendGrant extends a grant's hold limit. It ignores errors, because the oracles check the
 // recorded traffic and the resulting validity.
 func (w *worker) extendGrant(ctx context.Context, req acquireRequest, tracked *trackedGrant) {

@@ -16,6 +16,7 @@ func (p *clientProcess) runFinalAPICheck(ctx context.Context) {
 	if !p.cfg.Plan.Settings.FinalAPICheck || p.deps.RunsFinalAPICheck == nil || ctx.Err() != nil || !p.deps.RunsFinalAPICheck() {
 		return
 	}
+	p.withTempWorker(ctx, func(w *worker) { w.checkLeaseWithoutTTL(ctx) })
 	deps := p.deps
 	deps.HealedCh, deps.Commands, deps.OnClientIdle = nil, nil, nil // the check must not be interrupted
 	deps.Rand = rand.New(rand.NewPCG(p.cfg.Plan.Seed, 0))
@@ -79,6 +80,23 @@ func acquireStepPerAPI(pickPath func() string, wait, keepFor time.Duration) []pl
 
 func exclusiveLock(path string) []plan.LockRequest {
 	return []plan.LockRequest{{Path: path, Mode: plan.ModeExclusive}}
+}
+
+// checkLeaseWithoutTTL uses a lease that never expires. This is only possible after healing, when the
+// client is certain to be able to release it.
+func (w *worker) checkLeaseWithoutTTL(ctx context.Context) {
+	lease := w.newWorkerLease(&plan.AcquireLease{Locks: exclusiveLock("/until-released"), UseHTTP: w.randIntN(2) == 0})
+	if w.acquireLease(ctx, &lease, 0 /* timeout */) {
+		w.holdLeaseAndWrite(ctx, lease, 0, 0)
+		w.extendLease(ctx, lease, time.Millisecond) // must not give it a TTL
+		w.sleep(ctx, time.Second)
+		w.holdLeaseAndWrite(ctx, lease, 0, 0)
+	}
+	for attempts := 0; !w.releaseLease(ctx, lease); attempts++ {
+		if !w.sleep(ctx, w.backoffDelay(attempts)) {
+			return
+		}
+	}
 }
 
 // checkWithdrawOnDisconnect disconnects a queued caller that has no secret and checks that the lock

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -49,21 +50,65 @@ func (p *clientProcess) deriveLeaseSecret(key string) (secret, secretHash string
 	return secret, trafficlog.SecretHash(fmt.Appendf(nil, "own:%q%s", p.deps.Principal, secret)), binary.BigEndian.Uint64(sum[:]) | 1
 }
 
+// leasePollInterval is longer than some TTLs, so a lease can expire before its caller learns of the grant.
+const leasePollInterval = 100 * time.Millisecond
+
 // acquire sends the Acquire request. On cancellation, it disconnects without withdrawing the request.
 func (l *httpLease) acquire(ctx context.Context) error {
 	call := l.lease.AcquireCall
+	// The call's additional locks are sorted, but the API accepts any order.
+	locks := call.AdditionalLocks.Items()
+	slices.Reverse(locks)
+	request := l.newAcquireRequest(locks)
+	for {
+		response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceAcquireResponse](ctx, l,
+			"Acquire", l.lease.idempotencyKey, request, history.Command{
+				Kind: history.CommandAcquireLease, Path: call.Path, Mode: call.Mode, Permits: call.Permits, TotalPermits: call.TotalPermits,
+				AdditionalLocks: history.ListOf(locks...), Label: request.GetLabel(),
+				Data: call.Data, Wait: call.Wait, Hold: call.Hold, LockDelay: call.LockDelay, Priority: call.Priority,
+				CheckVersion: call.CheckVersion, IfVersion: call.IfVersion,
+			})
+		if err != nil {
+			return err
+		}
+		if !response.GetQueued() {
+			l.lease.Secret = response.GetSecret()
+			l.lease.AcquireCall.SecretHash = cmp.Or(call.SecretHash, trafficlog.SecretHash([]byte(l.lease.Secret)))
+			l.applyResponse(response, sentAt, response.ValidForMs)
+			l.reportedWait = time.Duration(response.GetWaitedMs()) * time.Millisecond
+			return nil
+		}
+		if !l.sleep(ctx, leasePollInterval) {
+			return &client.Error{Err: client.ErrOutcomeUnknown, Detail: "the request is still queued"}
+		}
+	}
+}
+
+// lockRequestWithoutDefaults omits the mode and permits if the server infers them.
+func lockRequestWithoutDefaults(lock history.LockRequest) *lockstepv1.LockRequest {
+	request := &lockstepv1.LockRequest{Path: lock.Path, TotalPermits: lock.TotalPermits}
+	if lock.Mode != history.Exclusive && lock.Mode != history.Permit {
+		request.Mode = lockstepv1.Mode(lock.Mode)
+	}
+	if lock.Permits > 1 {
+		request.Permits = lock.Permits
+	}
+	return request
+}
+
+func (l *httpLease) newAcquireRequest(additionalLocks []history.LockRequest) *lockstepv1.LeaseServiceAcquireRequest {
+	call := l.lease.AcquireCall
+	first := lockRequestWithoutDefaults(history.LockRequest{Mode: call.Mode, Permits: call.Permits})
 	request := &lockstepv1.LeaseServiceAcquireRequest{
-		Path: call.Path, Permits: call.Permits, TotalPermits: call.TotalPermits, Label: call.Worker, Value: call.Data,
-		TtlMs: optionalTTLMs(call.Hold), UntilReleased: call.Hold == 0,
+		Path: call.Path, Mode: first.GetMode(), Permits: first.GetPermits(), TotalPermits: call.TotalPermits,
+		Label: call.Worker, Value: call.Data, UntilReleased: call.Hold == 0, Poll: l.lease.polls && l.lease.Secret != "",
 		WaitMs: int32(call.Wait.Milliseconds()), LockDelayMs: uint32(call.LockDelay.Milliseconds()), Priority: call.Priority,
 	}
-	for _, lock := range call.AdditionalLocks.Items() {
-		request.AdditionalLocks = append(request.AdditionalLocks, &lockstepv1.LockRequest{
-			Path: lock.Path, Mode: lockstepv1.Mode(lock.Mode), Permits: lock.Permits, TotalPermits: lock.TotalPermits,
-		})
+	for _, lock := range additionalLocks {
+		request.AdditionalLocks = append(request.AdditionalLocks, lockRequestWithoutDefaults(lock))
 	}
-	if call.Mode != history.Exclusive && call.Mode != history.Permit { // the server infers these modes if none is given
-		request.Mode = lockstepv1.Mode(call.Mode)
+	if call.Hold != plan.DefaultHTTPLeaseTTL {
+		request.TtlMs = optionalTTLMs(call.Hold)
 	}
 	if call.Wait == plan.Forever {
 		request.WaitMs = -1
@@ -77,21 +122,7 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	if l.lease.Secret == "" { // the oracles find the request in the log by its label
 		request.Label = fmt.Sprint(call.Worker, " ", call.Op)
 	}
-	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceAcquireResponse](ctx, l,
-		"Acquire", l.lease.idempotencyKey, request, history.Command{
-			Kind: history.CommandAcquireLease, Path: call.Path, Mode: call.Mode, Permits: call.Permits, TotalPermits: call.TotalPermits,
-			AdditionalLocks: call.AdditionalLocks, Label: request.GetLabel(),
-			Data: call.Data, Wait: call.Wait, Hold: call.Hold, LockDelay: call.LockDelay, Priority: call.Priority,
-			CheckVersion: call.CheckVersion, IfVersion: call.IfVersion,
-		})
-	if err != nil {
-		return err
-	}
-	l.lease.Secret = response.GetSecret()
-	l.lease.AcquireCall.SecretHash = cmp.Or(call.SecretHash, trafficlog.SecretHash([]byte(l.lease.Secret)))
-	l.applyResponse(response, sentAt, response.ValidForMs)
-	l.reportedWait = time.Duration(response.GetWaitedMs()) * time.Millisecond
-	return nil
+	return request
 }
 
 func (l *httpLease) adopt(ctx context.Context, ttl time.Duration) error {
@@ -113,8 +144,11 @@ func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
 		key = fmt.Sprint("the key of extension ", l.deps.NextOpID())
 		_, _, command.Nonce = l.deriveLeaseSecret(key)
 	}
+	if l.randIntN(2) == 0 {
+		command.Path = l.lease.AcquireCall.Path
+	}
 	request := &lockstepv1.LeaseServiceExtendRequest{
-		Secret: l.lease.Secret, Token: command.Token, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName,
+		Secret: l.lease.Secret, Path: command.Path, Token: command.Token, TtlMs: optionalTTLMs(ttl), Adopter: l.adopterName,
 	}
 	response, sentAt, err := sendLeaseRequest[lockstepv1.LeaseServiceExtendResponse](ctx, l, "Extend", key, request, command)
 	if err == nil {

@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/chaos/trafficlog"
+	"lockstep/client"
 	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 )
@@ -23,8 +25,8 @@ type workerLease struct {
 	AcquireCall history.Call
 	handle      LeaseHandle
 	// idempotencyKey is what the secret is derived from, if anything.
-	idempotencyKey string
-	resendRequests bool
+	idempotencyKey        string
+	resendRequests, polls bool
 }
 
 func (w *worker) runAcquireLease(ctx context.Context, step *plan.AcquireLease) bool {
@@ -113,7 +115,7 @@ func (w *worker) newWorkerLease(step *plan.AcquireLease) workerLease {
 	if step.CheckVersion {
 		c.IfVersion = uint64(w.versionsByPath[c.Path])
 	}
-	lease := workerLease{Secret: secret, AcquireCall: c, resendRequests: step.ResendRequests}
+	lease := workerLease{Secret: secret, AcquireCall: c, resendRequests: step.ResendRequests, polls: step.Poll}
 	if step.UseIdempotencyKey && step.UseHTTP && step.HandOffTo == "" && w.httpClients != nil {
 		lease.idempotencyKey = "the idempotency key of " + name
 		lease.Secret, lease.AcquireCall.SecretHash, _ = w.deriveLeaseSecret(lease.idempotencyKey)
@@ -146,6 +148,11 @@ func (w *worker) runAdoptLease(ctx context.Context, step *plan.AdoptLease) bool 
 		w.extendLease(ctx, lease, 0)
 	} else if w.adoptLease(ctx, &lease, roundUpToMs(step.TTL)) {
 		w.adoptLease(ctx, &duplicate, roundUpToMs(step.TTL)) // the reference model expects a rejection
+		if step.SendLaterRequests {
+			w.extendLease(ctx, duplicate, 0)
+			w.releaseLease(ctx, duplicate)
+			w.extendLease(ctx, lease, 0)
+		}
 	}
 	w.holdLeaseAndWrite(ctx, lease, step.HoldFor, 0)
 	w.releaseLease(ctx, lease)
@@ -222,11 +229,13 @@ func (w *worker) extendLease(ctx context.Context, lease workerLease, ttl time.Du
 	w.recordReturn(op, lease.toHistoryReturn())
 }
 
-func (w *worker) releaseLease(ctx context.Context, lease workerLease) {
+// releaseLease reports whether the lease is known to be gone.
+func (w *worker) releaseLease(ctx context.Context, lease workerLease) bool {
 	ctx, cancel := w.withRandomTimeout(ctx, leaseTimeout)
 	defer cancel()
 	op := w.recordCall(lease.toHistoryCall(history.OpReleaseLease))
-	w.recordOutcome(op, history.OpReleaseLease, lease.handle.Release(ctx))
+	err := lease.handle.Release(ctx)
+	return w.recordOutcome(op, history.OpReleaseLease, err) || errors.Is(err, client.ErrLost)
 }
 
 func (s workerLease) toHistoryCall(operation history.Operation) history.Call {

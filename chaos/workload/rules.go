@@ -64,6 +64,9 @@ func (p *clientProcess) setNamespaceRules(ctx context.Context, ws *workerSession
 }
 
 func toAdminRules(ns plan.NamespaceRules) (rules []admin.Rule) {
+	if ns.Hierarchy == plan.ToggleRemoveRules {
+		return []admin.Rule{admin.RuleRemoveAll()}
+	}
 	policy := ns.WaitPolicy
 	if ns.Hierarchy != plan.ToggleUnchanged {
 		rules = append(rules, admin.RuleHierarchy(ns.Hierarchy == plan.ToggleOn))

@@ -116,6 +116,8 @@ func (w *worker) runStep(ctx context.Context, action plan.Action) bool {
 		return w.runAcquireAll(ctx, step)
 	case *plan.AcquireBurst:
 		return w.runAcquireBurst(ctx, step)
+	case *plan.UpdateGrant:
+		return w.runUpdateGrant(ctx, step)
 	case *plan.Release:
 		return w.runRelease(ctx, step)
 	case *plan.ValidateGrant:
@@ -188,5 +190,12 @@ func (w *worker) runOpenSession(ctx context.Context, step *plan.OpenSession) boo
 		return false
 	}
 	defer w.workerSession.unlockLifecycle()
-	return w.workerSession.openSessionLocked(ctx, w.name, step.TTL, step.Grace) != nil
+	var options []client.SessionOption
+	if step.EnclosingWorker != "" {
+		if outer, found := w.deps.Credentials.Find(step.EnclosingWorker); found {
+			owner := client.EnclosingOwner{Session: client.SessionID(outer.Session), Owner: plan.TransactionOwner}
+			options = append(options, client.WithEnclosingOwners(owner))
+		}
+	}
+	return w.workerSession.openSessionLocked(ctx, w.name, step.TTL, step.Grace, options...) != nil
 }

@@ -97,11 +97,13 @@ func (s *workerSession) ensureSession(ctx context.Context, worker string) *clien
 }
 
 // openSessionLocked ends the current session and opens a new one.
-func (s *workerSession) openSessionLocked(ctx context.Context, worker string, ttl time.Duration, grace plan.GracePercent) *client.Session {
+func (s *workerSession) openSessionLocked(
+	ctx context.Context, worker string, ttl time.Duration, grace plan.GracePercent, options ...client.SessionOption,
+) *client.Session {
 	s.endSessionLocked(ctx, worker)
 	settings := s.process.cfg.Plan.Settings.ForClient(s.process.cfg.ClientName)
 	ttl, grace = cmp.Or(ttl, settings.TTL), cmp.Or(grace, settings.Grace)
-	options := []client.SessionOption{client.WithTTL(ttl), client.WithLabel(worker)}
+	options = append(options, client.WithTTL(ttl), client.WithLabel(worker))
 	gracePeriod := graceDuration(ttl, grace)
 	if gracePeriod > 0 {
 		options = append(options, client.WithGrace(gracePeriod))
