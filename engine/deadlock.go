@@ -215,6 +215,11 @@ func (e *Engine) waitOutcomeToResponse(w *waiter, links []DeadlockLink) Result {
 	outcome := s.waitOutcomes[i]
 	s.waitOutcomes = slices.Delete(s.waitOutcomes, i, i+1)
 	e.chargeResponseBytes(s, -waitOutcomeBytes)
+	if outcome.Reason == 0 && w.convertingToken != 0 { // the grant keeps its earlier hold limit
+		l, _ := e.findLock(w.firstPath())
+		g, _ := l.holders.get(outcome.Token)
+		return e.grantResponse(l, g)
+	}
 	if outcome.Reason == 0 {
 		return e.newGrantsResponse(w, outcome.Token)
 	}
