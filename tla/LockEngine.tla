@@ -197,7 +197,7 @@ HoldsSlot(tbl, w, p) ==
 
 \* The owner of w already blocks waiter v on an ancestor, so w may skip v in slot p.
 MaySkip(tbl, w, v, p) ==
-    \E g \in tbl.grants : SameOwner(g, w) /\ g.lock # p.lock /\ \E q \in v.slots :
+    \E g \in tbl.grants : SameOwner(g, w) /\ g.lock \in Ancestors(p.lock) /\ \E q \in v.slots :
         q.lock = g.lock /\ q.lock # v.lock /\ ~Compatible(q.mode, g.mode)
 
 IsSlotBlocked(tbl, w, p) ==
