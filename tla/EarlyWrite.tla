@@ -12,121 +12,136 @@
 (* raftwire's DESIGN.md.                                                   *)
 (*                                                                         *)
 (* Not modeled: failed elections, delayed requests (responses can be       *)
-(* delayed), snapshots, lost disks and adding voters.                      *)
+(* delayed), snapshots, lost disks, non-voters and adding voters. A write  *)
+(* or an append request has one entry, while the code batches entries and  *)
+(* merges consecutive requests.                                            *)
 (*                                                                         *)
 (* Code: nodes/group/raftwire (early.go, logstore.go, transport.go).       *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 
-CONSTANTS Node, Leaders, MaxTerm, MaxLog, FewestVoters, Mutant
+CONSTANTS
+    Node,        \* the initial voters; node 1 is the first leader
+    Candidates,  \* the nodes that can win an election
+    MinVoters,   \* voters are only removed down to this number
+    MaxTerm, MaxLog
 
 VARIABLES
-    term,      \* each node's durable term
-    leading,   \* the nodes that consider themselves leader
-    log,       \* each node's log as Raft sees it; entries hold a term and the voter set
-    synced,    \* by node: how many entries of its log are durable
-    confirmed, \* by leader and follower: the last index that the follower has confirmed
-    committed  \* the index, term and voters for each commit
+    term,        \* each node's durable term
+    leaders,     \* the nodes that consider themselves leader
+    log,         \* each node's log as Raft sees it, including an entry that is still being written
+    syncedIndex, \* each node's last durable index
+    ackedIndex,  \* by leader and follower: the last index that the follower has acknowledged
+    commits      \* history: the last commit of each term, and the voters at that time
 
-vars == << term, leading, log, synced, confirmed, committed >>
+vars == << term, leaders, log, syncedIndex, ackedIndex, commits >>
 
-Nobody == [f \in Node |-> 0]
+Terms == 1..MaxTerm
+
+TypeOK ==
+    /\ term \in [Node -> Terms]
+    /\ leaders \subseteq Node
+    /\ log \in [Node -> Seq([term : Terms, voters : SUBSET Node])]
+    /\ syncedIndex \in [Node -> 0..MaxLog]
+    /\ ackedIndex \in [Node -> [Node -> 0..MaxLog]]
+    /\ commits \subseteq [index : 1..MaxLog, term : Terms, voters : SUBSET Node]
+
+NoAcks == [f \in Node |-> 0]
 Voters(n) == IF Len(log[n]) = 0 THEN Node ELSE log[n][Len(log[n])].voters
 LastTerm(n) == IF Len(log[n]) = 0 THEN 0 ELSE log[n][Len(log[n])].term
-Majority(Q, V) == 2 * Cardinality(Q \cap V) > Cardinality(V)
-Has(n, i, t) == Len(log[n]) >= i /\ log[n][i].term = t
-Prefix(n, i) == [k \in 1..i |-> log[n][k]]
-Writing(n) == synced[n] < Len(log[n])
-AsNew(n, v) == LastTerm(n) > LastTerm(v) \/ (LastTerm(n) = LastTerm(v) /\ Len(log[n]) >= Len(log[v]))
+IsMajority(Q, V) == 2 * Cardinality(Q \cap V) > Cardinality(V)
+HasEntry(n, i, t) == Len(log[n]) >= i /\ log[n][i].term = t
+LogPrefix(n, i) == [k \in 1..i |-> log[n][k]]
+HasPendingWrite(n) == syncedIndex[n] < Len(log[n])
+IsUpToDate(n, v) == LastTerm(n) > LastTerm(v) \/ (LastTerm(n) = LastTerm(v) /\ Len(log[n]) >= Len(log[v]))
 
 \* E5: a node enters a later term only when its log is durable.
-MayEnter(n, t) == term[n] = t \/ (term[n] < t /\ (~Writing(n) \/ Mutant = "deposedUnsynced"))
+MayEnterTerm(n, t) == term[n] = t \/ (term[n] < t /\ ~HasPendingWrite(n))
 
-\* E6: writes are serialized, so that a finished write cannot mask an earlier one in progress.
-MayWrite(n) == ~Writing(n) \/ Mutant = "writesOverlap"
-
-\* Models StoreLogs. The log becomes new, and its last entry is the one being written.
-Store(n, new, early) ==
-    /\ MayWrite(n)
-    /\ log' = [log EXCEPT ![n] = new]
-    /\ synced' = [synced EXCEPT ![n] = IF Writing(n) THEN synced[n] ELSE IF early THEN Len(new) - 1 ELSE Len(new)]
+\* Replaces n's log with newLog, whose last entry is the one being written. E6: writes are
+\* serialized, so that a finished write cannot mask an earlier one in progress.
+StoreLogs(n, newLog, inBackground) ==
+    /\ ~HasPendingWrite(n)
+    /\ log' = [log EXCEPT ![n] = newLog]
+    /\ syncedIndex' = [syncedIndex EXCEPT ![n] = IF inBackground THEN Len(newLog) - 1 ELSE Len(newLog)]
 
 Init ==
     /\ term = [n \in Node |-> 1]
-    /\ leading = {1}
+    /\ leaders = {1}
     /\ log = [n \in Node |-> << >>]
-    /\ synced = [n \in Node |-> 0]
-    /\ confirmed = [n \in Node |-> Nobody]
-    /\ committed = {}
+    /\ syncedIndex = [n \in Node |-> 0]
+    /\ ackedIndex = [n \in Node |-> NoAcks]
+    /\ commits = {}
 
 ----------------------------------------------------------------------------
+(* Actions *)
 
+\* The voters in Q elect n.
 Elect(n, Q) ==
     /\ term[n] < MaxTerm
-    /\ n \in Q /\ Q \subseteq Voters(n) /\ Majority(Q, Voters(n))
-    /\ \A v \in Q : term[v] <= term[n] /\ MayEnter(v, term[n] + 1) /\ AsNew(n, v)
+    /\ n \in Q /\ Q \subseteq Voters(n) /\ IsMajority(Q, Voters(n))
+    /\ \A v \in Q : term[v] <= term[n] /\ MayEnterTerm(v, term[n] + 1) /\ IsUpToDate(n, v)
     /\ term' = [v \in Node |-> IF v \in Q THEN term[n] + 1 ELSE term[v]]
-    /\ leading' = (leading \ Q) \cup {n}
-    /\ confirmed' = [v \in Node |-> IF v \in Q THEN Nobody ELSE confirmed[v]]
-    /\ UNCHANGED << log, synced, committed >>
+    /\ leaders' = (leaders \ Q) \cup {n}
+    /\ ackedIndex' = [v \in Node |-> IF v \in Q THEN NoAcks ELSE ackedIndex[v]]
+    /\ UNCHANGED << log, syncedIndex, commits >>
 
-\* E2: a sole voter always waits for the sync.
+\* The leader appends a command. E2: a sole voter always waits for the sync.
 Propose(n) ==
     /\ Len(log[n]) < MaxLog
-    /\ Store(n, Append(log[n], [term |-> term[n], voters |-> Voters(n)]),
-             Cardinality(Voters(n)) > 1 \/ Mutant = "onlyVoterEarly")
-    /\ UNCHANGED << term, leading, confirmed, committed >>
+    /\ StoreLogs(n, Append(log[n], [term |-> term[n], voters |-> Voters(n)]), Cardinality(Voters(n)) > 1)
+    /\ UNCHANGED << term, leaders, ackedIndex, commits >>
 
 \* E3: configuration changes always wait for the sync. Raft only starts one after committing an
 \* entry in the current configuration.
 RemoveVoter(n, v) ==
     /\ Len(log[n]) < MaxLog
-    /\ v \in Voters(n) \ {n} /\ Cardinality(Voters(n)) > FewestVoters
-    /\ \E c \in committed : c.term = term[n] /\ log[n][c.index].voters = Voters(n)
-    /\ Store(n, Append(log[n], [term |-> term[n], voters |-> Voters(n) \ {v}]), Mutant = "membersEarly")
-    /\ UNCHANGED << term, leading, confirmed, committed >>
+    /\ v \in Voters(n) \ {n} /\ Cardinality(Voters(n)) > MinVoters
+    /\ \E c \in commits : c.term = term[n] /\ log[n][c.index].voters = Voters(n)
+    /\ StoreLogs(n, Append(log[n], [term |-> term[n], voters |-> Voters(n) \ {v}]), FALSE)
+    /\ UNCHANGED << term, leaders, ackedIndex, commits >>
 
 Sync(n) ==
-    /\ Writing(n)
-    /\ synced' = [synced EXCEPT ![n] = Len(log[n])]
-    /\ UNCHANGED << term, leading, log, confirmed, committed >>
+    /\ HasPendingWrite(n)
+    /\ syncedIndex' = [syncedIndex EXCEPT ![n] = Len(log[n])]
+    /\ UNCHANGED << term, leaders, log, ackedIndex, commits >>
 
-\* The leader sends its next entry, synced or not. E4: the follower does not return early.
+\* The leader sends its next entry, synced or not. E4: the follower syncs before it responds.
 Replicate(n, f) ==
-    LET i == confirmed[n][f] + 1 IN
-    /\ f # n /\ i <= Len(log[n]) /\ MayEnter(f, term[n])
-    /\ IF Has(f, i, log[n][i].term)
-       THEN UNCHANGED << log, synced >>
-       ELSE Store(f, Prefix(n, i), Mutant = "followerEarly")
-    /\ term' = [term EXCEPT ![f] = term[n]]
-    /\ leading' = leading \ {f}
-    /\ confirmed' = [confirmed EXCEPT ![n][f] = i, ![f] = Nobody]
-    /\ UNCHANGED committed
+    LET i == ackedIndex[n][f] + 1
+    IN  /\ f # n /\ i <= Len(log[n]) /\ MayEnterTerm(f, term[n])
+        /\ IF HasEntry(f, i, log[n][i].term)
+           THEN UNCHANGED << log, syncedIndex >>
+           ELSE StoreLogs(f, LogPrefix(n, i), FALSE)
+        /\ term' = [term EXCEPT ![f] = term[n]]
+        /\ leaders' = leaders \ {f}
+        /\ ackedIndex' = [ackedIndex EXCEPT ![n][f] = i, ![f] = NoAcks]
+        /\ UNCHANGED commits
 
-\* E1: Raft sees a response only when the leader has synced the entry.
-Seen(n, i) == {f \in Node : confirmed[n][f] >= i /\ (synced[n] >= i \/ Mutant = "responsesAtOnce")}
+\* E1: the transport passes an acknowledgment to Raft only after the leader has synced the entry.
+DeliveredAcks(n, i) == {f \in Node : ackedIndex[n][f] >= i /\ syncedIndex[n] >= i}
 
 \* Raft counts the leader whether or not it has synced the entry.
 Commit(n, i) ==
-    /\ Has(n, i, term[n]) /\ Majority({n} \cup Seen(n, i), Voters(n))
-    /\ \A c \in committed : c.term = term[n] => c.index < i
-    /\ committed' = {c \in committed : c.term # term[n]} \cup {[index |-> i, term |-> term[n], voters |-> Voters(n)]}
-    /\ UNCHANGED << term, leading, log, synced, confirmed >>
+    /\ HasEntry(n, i, term[n]) /\ IsMajority({n} \cup DeliveredAcks(n, i), Voters(n))
+    /\ \A c \in commits : c.term = term[n] => c.index < i
+    /\ commits' = {c \in commits : c.term # term[n]} \cup {[index |-> i, term |-> term[n], voters |-> Voters(n)]}
+    /\ UNCHANGED << term, leaders, log, syncedIndex, ackedIndex >>
 
 \* A crash that keeps the entry is Sync followed by this action.
 LosePower(n) ==
-    /\ log' = [log EXCEPT ![n] = Prefix(n, synced[n])]
-    /\ leading' = leading \ {n}
-    /\ confirmed' = [confirmed EXCEPT ![n] = Nobody]
-    /\ UNCHANGED << term, synced, committed >>
+    /\ log' = [log EXCEPT ![n] = LogPrefix(n, syncedIndex[n])]
+    /\ leaders' = leaders \ {n}
+    /\ ackedIndex' = [ackedIndex EXCEPT ![n] = NoAcks]
+    /\ UNCHANGED << term, syncedIndex, commits >>
 
 Next ==
-    \/ \E n \in Leaders : \E Q \in SUBSET Node : Elect(n, Q)
-    \/ \E n \in leading : Propose(n)
-    \/ \E n \in leading : \E v \in Node : RemoveVoter(n, v)
+    \/ \E n \in Candidates, Q \in SUBSET Node : Elect(n, Q)
+    \/ \E n \in leaders : Propose(n)
+    \/ \E n \in leaders, v \in Node : RemoveVoter(n, v)
     \/ \E n \in Node : Sync(n)
-    \/ \E n \in leading : \E f \in Node : Replicate(n, f)
-    \/ \E n \in leading : \E i \in 1..MaxLog : Commit(n, i)
+    \/ \E n \in leaders, f \in Node : Replicate(n, f)
+    \/ \E n \in leaders, i \in 1..MaxLog : Commit(n, i)
     \/ \E n \in Node : LosePower(n)
 
 Spec == Init /\ [][Next]_vars
@@ -136,12 +151,12 @@ Spec == Init /\ [][Next]_vars
 
 \* Every committed entry is durable on a majority of voters.
 CommittedEntriesAreDurable ==
-    \A c \in committed : Majority({n \in Node : synced[n] >= c.index /\ Has(n, c.index, c.term)}, c.voters)
+    \A c \in commits : IsMajority({n \in Node : syncedIndex[n] >= c.index /\ HasEntry(n, c.index, c.term)}, c.voters)
 
 \* A follower has synced every entry that it acknowledged to its current leader.
-AckedEntriesAreDurable == \A n \in leading : \A f \in Node : term[f] = term[n] => synced[f] >= confirmed[n][f]
+AckedEntriesAreDurable == \A n \in leaders, f \in Node : term[f] = term[n] => syncedIndex[f] >= ackedIndex[n][f]
 
 \* Every later leader has each committed entry.
-CommittedEntriesSurvive == \A c \in committed : \A n \in leading : term[n] >= c.term => Has(n, c.index, c.term)
+CommittedEntriesSurvive == \A c \in commits, n \in leaders : term[n] >= c.term => HasEntry(n, c.index, c.term)
 
 =============================================================================
