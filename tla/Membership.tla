@@ -25,10 +25,11 @@
 (* majority, and a node that missed a change is never left with only an    *)
 (* unknown peer.                                                           *)
 (*                                                                         *)
-(* Not modeled: disks (see Formation), partial replication and failed      *)
-(* elections. Unresponsive nodes never return. A crash is equivalent to a  *)
-(* pause followed by an election, and one entry represents all of a term's *)
-(* ordinary entries.                                                       *)
+(* Not modeled: disks (see Formation), addresses, partial replication,     *)
+(* pre-votes, failed elections and retried requests. Failed nodes never    *)
+(* return, and the leader knows which nodes have failed. A crash is        *)
+(* equivalent to a pause followed by an election, and so is a leadership   *)
+(* transfer. One entry represents all of a term's ordinary entries.        *)
 (*                                                                         *)
 (* Code: nodes (members.go, members_reconcile.go, members_checks.go),      *)
 (* nodes/group/raftwire (demoted_campaign.go, voters.go), nodes/identity   *)
@@ -37,259 +38,274 @@
 EXTENDS Naturals, Sequences, FiniteSets
 
 CONSTANTS
-    Node,     \* all nodes: 1 to their number
-    First,    \* the first voters; node 1 leads them
-    Requests, \* operator requests: any of "add", "replace", "promote", "demote", "remove"
-    Losses,   \* how many machines are lost
-    MaxTerm, MaxLog, Mutant
+    Node,           \* all nodes, numbered from 1
+    InitialVoters,  \* node 1 is their leader
+    Requests,       \* operator requests: any of "add", "replace", "promote", "demote", "remove"
+    MaxFailures, MaxTerm, MaxLog
 
 VARIABLES
-    log,      \* by node: its log
-    term,     \* by node: its term
-    leaders,  \* nodes that are leader in their current term
-    kept,     \* the committed log
-    lost,     \* the nodes whose machine is lost
-    weakened  \* whether a replacement has made the cluster tolerate fewer losses
+    log,              \* each node's log; every entry holds the configuration
+    term,             \* each node's term
+    leaders,          \* the nodes that are leader in their current term
+    failed,           \* the nodes that were permanently lost, with their disks
+    committedLog,     \* the longest committed log
+    toleranceReduced  \* history: whether a reconciliation step has reduced fault tolerance
 
-vars == << log, term, leaders, kept, lost, weakened >>
+vars == << log, term, leaders, failed, committedLog, toleranceReduced >>
 
-Nobody == 0
+NoNode == 0
 
 \* A member is a voter, a joining node awaiting promotion, or a replica. It may be replacing another
 \* member.
-Voter == [votes |-> TRUE, joins |-> FALSE, old |-> Nobody]
-Joins(old) == [votes |-> FALSE, joins |-> TRUE, old |-> old]
-Replica == [votes |-> FALSE, joins |-> FALSE, old |-> Nobody]
+Voter == [isVoter |-> TRUE, isJoining |-> FALSE, replaces |-> NoNode]
+Joining(old) == [isVoter |-> FALSE, isJoining |-> TRUE, replaces |-> old]
+Replica == [isVoter |-> FALSE, isJoining |-> FALSE, replaces |-> NoNode]
 
-FirstLog == << [term |-> 1, members |-> [n \in First |-> Voter]] >>
+MemberStates ==
+    {Replica} \cup {Joining(old) : old \in Node \cup {NoNode}}
+              \cup {[Voter EXCEPT !.replaces = old] : old \in Node \cup {NoNode}}
+Configs == UNION {[members -> MemberStates] : members \in SUBSET Node}
+Logs == Seq([term : 1..MaxTerm, config : Configs])
+
+TypeOK ==
+    /\ log \in [Node -> Logs]
+    /\ term \in [Node -> 0..MaxTerm]
+    /\ failed \subseteq Node
+    /\ leaders \subseteq Node \ failed
+    /\ committedLog \in Logs
+    /\ toleranceReduced \in BOOLEAN
+
+InitialLog == << [term |-> 1, config |-> [n \in InitialVoters |-> Voter]] >>
 
 Init ==
-    /\ log = [n \in Node |-> IF n \in First THEN FirstLog ELSE << >>]
-    /\ term = [n \in Node |-> IF n \in First THEN 1 ELSE 0]
+    /\ log = [n \in Node |-> IF n \in InitialVoters THEN InitialLog ELSE << >>]
+    /\ term = [n \in Node |-> IF n \in InitialVoters THEN 1 ELSE 0]
     /\ leaders = {1}
-    /\ kept = FirstLog
-    /\ lost = {}
-    /\ weakened = FALSE
+    /\ failed = {}
+    /\ committedLog = InitialLog
+    /\ toleranceReduced = FALSE
 
 ----------------------------------------------------------------------------
-(* Logs and members *)
+(* Logs and configurations *)
 
 LastTerm(l) == IF l = << >> THEN 0 ELSE l[Len(l)].term
-Before(a, b) == LastTerm(a) < LastTerm(b) \/ (LastTerm(a) = LastTerm(b) /\ Len(a) < Len(b))
-Prefix(a, b) == Len(a) <= Len(b) /\ \A i \in 1..Len(a) : a[i] = b[i]
+IsOlder(a, b) == LastTerm(a) < LastTerm(b) \/ (LastTerm(a) = LastTerm(b) /\ Len(a) < Len(b))
+IsPrefix(a, b) == Len(a) <= Len(b) /\ \A i \in 1..Len(a) : a[i] = b[i]
 
-Members(l) == IF l = << >> THEN << >> ELSE l[Len(l)].members
-Latest(n) == Members(log[n])
-Voters(members) == {n \in DOMAIN members : members[n].votes}
-Majority(nodes, members) == 2 * Cardinality(nodes \cap Voters(members)) > Cardinality(Voters(members))
-Without(members, n) == [m \in DOMAIN members \ {n} |-> members[m]]
-Old(members, n) == IF n \in DOMAIN members THEN members[n].old ELSE Nobody
-With(members, n, member) == [m \in DOMAIN members \cup {n} |-> IF m = n THEN member ELSE members[m]]
+LastConfig(l) == IF l = << >> THEN << >> ELSE l[Len(l)].config
+Config(n) == LastConfig(log[n])
+CommittedConfig == LastConfig(committedLog)
+Voters(config) == {n \in DOMAIN config : config[n].isVoter}
+IsMajority(nodes, voters) == 2 * Cardinality(nodes \cap voters) > Cardinality(voters)
+With(config, n, member) == [m \in DOMAIN config \cup {n} |-> IF m = n THEN member ELSE config[m]]
+Without(config, n) == [m \in DOMAIN config \ {n} |-> config[m]]
+Alive == Node \ failed
 
 ----------------------------------------------------------------------------
 (* Peer admission *)
 
 \* The index of the latest membership change.
-Change(l) == CHOOSE i \in 1..Len(l) :
-    /\ \A j \in i..Len(l) : l[j].members = Members(l)
-    /\ i = 1 \/ l[i - 1].members # Members(l)
+ConfigIndex(l) == CHOOSE i \in 1..Len(l) :
+    /\ \A j \in i..Len(l) : l[j].config = LastConfig(l)
+    /\ i = 1 \/ l[i - 1].config # LastConfig(l)
 
 \* Removed members may still need to vote until their removal is committed.
-Known(n) ==
+KnownMembers(n) ==
     IF log[n] = << >> THEN {}
-    ELSE LET i == Change(log[n])
-             committed == i <= Len(kept) /\ kept[i] = log[n][i]
-         IN DOMAIN Latest(n) \cup (IF i = 1 \/ committed THEN {} ELSE DOMAIN log[n][i - 1].members)
+    ELSE LET i == ConfigIndex(log[n])
+             isCommitted == i <= Len(committedLog) /\ committedLog[i] = log[n][i]
+         IN  DOMAIN Config(n) \cup (IF i = 1 \/ isCommitted THEN {} ELSE DOMAIN log[n][i - 1].config)
 
-\* n trusts an unknown member if enough voters confirm it. An empty node may trust a cluster's sole
-\* voter.
-Enough(n, voices, voters) ==
-    /\ 2 * Cardinality(voices \cup ({n} \cap voters)) > Cardinality(voters)
-    /\ \/ Cardinality(voices) >= 2
+\* The voters whose logs are newer than n's and list the peer.
+Witnesses(n, peer, voters) ==
+    {v \in (voters \cap Alive) \ {n} : peer \in DOMAIN Config(v) /\ IsOlder(log[n], log[v])}
+
+\* The peer chooses these voters, so one witness is not enough. Only an empty node may trust a
+\* cluster's sole voter.
+HasEnoughWitnesses(n, witnesses, voters) ==
+    /\ IsMajority(witnesses \cup {n}, voters)
+    /\ \/ Cardinality(witnesses) >= 2
        \/ log[n] = << >> /\ Cardinality(voters) = 1
-       \/ Mutant = "trustsOne"
 
-\* The voters whose newer logs include the other node.
-Naming(n, other, voters) == {v \in voters \ (lost \cup {n}) :
-    /\ other \in DOMAIN Latest(v) /\ Before(log[n], log[v])
-    /\ Mutant = "wantsTheSame" => Latest(v) = Latest(other)}
+IsConfirmedByPeerVoters(n, peer) ==
+    LET voters == Voters(Config(peer))
+    IN  HasEnoughWitnesses(n, Witnesses(n, peer, voters), voters)
 
-\* Voters known to n confirm the other node's membership. They cannot vouch for themselves, because
-\* they may have been removed.
-Vouched(n, other) ==
-    LET voters == IF log[n] = << >> THEN {} ELSE Voters(Latest(n))
-        voices == Naming(n, other, voters)
-    IN other \notin DOMAIN Latest(n) /\ voices # {} /\ 2 * Cardinality(voices \cup ({n} \cap voters)) > Cardinality(voters)
+\* A node in n's configuration cannot confirm its own membership, because it may have been removed.
+IsConfirmedByOwnVoters(n, peer) ==
+    LET voters == Voters(Config(n))
+        witnesses == Witnesses(n, peer, voters)
+    IN  peer \notin DOMAIN Config(n) /\ witnesses # {} /\ IsMajority(witnesses \cup {n}, voters)
 
-Confirmed(n, other) ==
-    LET voters == Voters(Latest(other))
-    IN /\ {n, other} \subseteq DOMAIN Latest(other)
-       /\ Vouched(n, other) \/ Enough(n, Naming(n, other, voters), voters)
-       /\ log[n] = << >> \/ Mutant # "trustsNobody"
+Accepts(n, peer) ==
+    \/ peer \in KnownMembers(n)
+    \/ /\ {n, peer} \subseteq DOMAIN Config(peer)
+       /\ IsConfirmedByOwnVoters(n, peer) \/ IsConfirmedByPeerVoters(n, peer)
 
-Accepts(n, other) ==
-    \/ other \in Known(n) /\ (Mutant = "forgetsTooEarly" => other \in DOMAIN Latest(n))
-    \/ Confirmed(n, other)
-Meet(a, b) == a = b \/ (Accepts(a, b) /\ Accepts(b, a))
+CanConnect(a, b) == a = b \/ (Accepts(a, b) /\ Accepts(b, a))
 
 ----------------------------------------------------------------------------
 (* Raft *)
 
-\* The nodes that would vote for c.
-Supporters(c) == {q \in Voters(Latest(c)) \ lost : ~Before(log[c], log[q]) /\ Meet(c, q)}
+\* The nodes that would vote for c. They compare logs, and do not require c to be a voter (U12).
+Supporters(c) == {q \in Voters(Config(c)) \cap Alive : ~IsOlder(log[c], log[q]) /\ CanConnect(c, q)}
 
 \* A non-voter becomes a candidate after denying its vote to a node with a shorter log that still
-\* considers it a voter.
-Candidate(c) ==
-    /\ c \notin lost
-    /\ \/ c \in Voters(Latest(c))
-       \/ Mutant # "votersOnly" /\ \E d \in Node \ lost : c \in Voters(Latest(d)) /\ Before(log[d], log[c])
+\* considers it a voter (U14).
+MayCampaign(c) ==
+    /\ c \in Alive
+    /\ \/ c \in Voters(Config(c))
+       \/ \E n \in Alive : c \in Voters(Config(n)) /\ IsOlder(log[n], log[c])
+
+QuorumSize(config) == 1 + (Cardinality(Voters(config)) \div 2)
 
 \* The smallest majorities that can elect c. A voter votes for itself.
-Needed(members) == 1 + (Cardinality(Voters(members)) \div 2)
-Itself(c) == {c} \cap Voters(Latest(c))
 Quorums(c) ==
-    IF Candidate(c) THEN {Q \in SUBSET Supporters(c) : Cardinality(Q) = Needed(Latest(c)) /\ Itself(c) \subseteq Q} ELSE {}
+    IF MayCampaign(c)
+    THEN {Q \in SUBSET Supporters(c) : Cardinality(Q) = QuorumSize(Config(c)) /\ (c \in Voters(Config(c)) => c \in Q)}
+    ELSE {}
 
 \* Q elects c in a term that is new to all of them. A leader's first entry represents all the entries
 \* of its term that do not change the members.
 Elect(c, Q) ==
     LET t == 1 + (CHOOSE u \in {term[n] : n \in Q \cup {c}} : \A n \in Q \cup {c} : term[n] <= u)
-    IN /\ t <= MaxTerm /\ Len(log[c]) < MaxLog
-       /\ term' = [n \in Node |-> IF n \in Q \cup {c} THEN t ELSE term[n]]
-       /\ leaders' = (leaders \ Q) \cup {c}
-       /\ log' = [log EXCEPT ![c] = Append(@, [term |-> t, members |-> Latest(c)])]
-       /\ kept' = IF Majority({c}, Latest(c)) THEN log'[c] ELSE kept
-       /\ UNCHANGED << lost, weakened >>
+    IN  /\ t <= MaxTerm /\ Len(log[c]) < MaxLog
+        /\ term' = [n \in Node |-> IF n \in Q \cup {c} THEN t ELSE term[n]]
+        /\ leaders' = (leaders \ Q) \cup {c}
+        /\ log' = [log EXCEPT ![c] = Append(@, [term |-> t, config |-> Config(c)])]
+        /\ committedLog' = IF Voters(Config(c)) = {c} THEN log'[c] ELSE committedLog
+        /\ UNCHANGED << failed, toleranceReduced >>
 
+\* q receives the leader's whole log.
 Replicate(l, q) ==
-    LET have == {q} \cup {n \in Node : Prefix(log[l], log[n])}
-    IN /\ l \in leaders /\ q \in DOMAIN Latest(l) \ lost
-       /\ term[q] <= term[l] /\ log[q] # log[l] /\ Meet(l, q)
-       /\ log' = [log EXCEPT ![q] = log[l]]
-       /\ term' = [term EXCEPT ![q] = term[l]]
-       /\ leaders' = leaders \ {q}
-       /\ kept' = IF LastTerm(log[l]) = term[l] /\ Majority(have, Latest(l)) /\ ~Prefix(log[l], kept) THEN log[l] ELSE kept
-       /\ UNCHANGED << lost, weakened >>
+    LET storedOn == {q} \cup {n \in Node : IsPrefix(log[l], log[n])}
+        commits == /\ LastTerm(log[l]) = term[l] /\ IsMajority(storedOn, Voters(Config(l)))
+                   /\ ~IsPrefix(log[l], committedLog)
+    IN  /\ q \in (DOMAIN Config(l)) \cap Alive
+        /\ term[q] <= term[l] /\ log[q] # log[l] /\ CanConnect(l, q)
+        /\ log' = [log EXCEPT ![q] = log[l]]
+        /\ term' = [term EXCEPT ![q] = term[l]]
+        /\ leaders' = leaders \ {q}
+        /\ committedLog' = IF commits THEN log[l] ELSE committedLog
+        /\ UNCHANGED << failed, toleranceReduced >>
 
-\* Used to ensure that, after n fails, each node has two peers that can confirm unknown members.
-Alone(n) == \E m, s \in Node \ (lost \cup {n}) :
-    /\ m \in Voters(Latest(s)) /\ s \notin Known(m)
-    /\ Cardinality(Voters(Latest(s)) \ (lost \cup {n, m})) < 2
+\* Without n, a voter would have fewer than two witnesses for a peer that it does not know.
+IsNeededAsWitness(n) == \E v, peer \in Alive \ {n} :
+    /\ v \in Voters(Config(peer)) /\ peer \notin KnownMembers(v)
+    /\ Cardinality((Voters(Config(peer)) \cap Alive) \ {n, v}) < 2
 
-\* The configurations that may be in effect are the committed one and all later ones.
-Lose(n) ==
-    /\ n \notin lost /\ Cardinality(lost) < Losses
-    /\ \A m \in Node \ lost : ~Before(log[m], kept) => Majority(Node \ (lost \cup {n}), Latest(m))
-    /\ Majority(Node \ (lost \cup {n}), Members(kept))
-    /\ ~Alone(n)
-    /\ lost' = lost \cup {n}
+\* The guards are the assumptions in the header. The configurations that may be in effect are the
+\* committed one and all later ones.
+Fail(n) ==
+    /\ n \in Alive /\ Cardinality(failed) < MaxFailures
+    /\ IsMajority(Alive \ {n}, Voters(CommittedConfig))
+    /\ \A m \in Alive : ~IsOlder(log[m], committedLog) => IsMajority(Alive \ {n}, Voters(Config(m)))
+    /\ ~IsNeededAsWitness(n)
+    /\ failed' = failed \cup {n}
     /\ leaders' = leaders \ {n}
     /\ log' = [log EXCEPT ![n] = << >>]
     /\ term' = [term EXCEPT ![n] = 0]
-    /\ UNCHANGED << kept, weakened >>
-
-----------------------------------------------------------------------------
-(* Changes *)
-
-Write(l, members) ==
-    /\ Len(log[l]) < MaxLog
-    /\ log' = [log EXCEPT ![l] = Append(@, [term |-> term[l], members |-> members])]
-    /\ kept' = IF Majority({l}, members) THEN log'[l] ELSE kept
-    /\ UNCHANGED << term, leaders, lost >>
+    /\ UNCHANGED << committedLog, toleranceReduced >>
 
 \* A leader only changes the membership when its log is fully committed and ends in its own term. A
 \* demoted leader has stepped down by then.
-MayChange(l) ==
-    /\ l \in leaders /\ l \in Voters(Latest(l))
-    /\ \/ kept = log[l] /\ LastTerm(kept) = term[l]
-       \/ Mutant = "freshLeader" /\ Prefix(kept, log[l]) /\ Members(kept) = Latest(l)
-       \/ Mutant = "severalAtOnce"
-
-Request(l, what, members) == what \in Requests /\ MayChange(l) /\ Write(l, members) /\ UNCHANGED weakened
-
-\* No other join or replacement is in progress.
-Idle(members, n) == \A m \in DOMAIN members \ {n} : ~members[m].joins /\ members[m].old = Nobody
-
-\* n is being replaced.
-Replaced(members, n) == Mutant # "addsTheReplaced" /\ \E m \in DOMAIN members : members[m].old = n
-
-\* The cluster has a quorum without n.
-Spare(members, n) ==
-    \/ Majority(Node \ lost, Without(members, n)) /\ (n \in lost \/ Idle(members, n))
-    \/ Mutant = "noGuard" /\ Voters(members) # {n}
-
-Add(l, n) ==
-    /\ n \notin DOMAIN Latest(l) \cup lost
-    /\ ~Replaced(Latest(l), n)
-    /\ Request(l, "add", With(Latest(l), n, Joins(Nobody)))
-
-Replace(l, old, n) ==
-    /\ old \in Voters(Latest(l)) /\ n \notin Voters(Latest(l)) \cup lost
-    /\ Idle(Latest(l), n)
-    /\ Request(l, "replace", With(Latest(l), n, Joins(old)))
-
-Promote(l, n) ==
-    /\ n \in DOMAIN Latest(l) /\ Latest(l)[n] = Replica /\ ~Replaced(Latest(l), n)
-    /\ Request(l, "promote", With(Latest(l), n, Joins(Nobody)))
-
-\* A leader transfers leadership before being demoted.
-Demote(l, n) ==
-    /\ n \in DOMAIN Latest(l) \ {l} /\ Latest(l)[n] = Voter /\ Spare(Latest(l), n)
-    /\ Request(l, "demote", With(Latest(l), n, Replica))
-
-Remove(l, n) ==
-    /\ n \in DOMAIN Latest(l) \ {l}
-    /\ Latest(l)[n].votes => Spare(Latest(l), n)
-    /\ Request(l, "remove", Without(Latest(l), n))
+ChangeConfig(l, config) ==
+    /\ l \in Voters(Config(l))
+    /\ committedLog = log[l] /\ LastTerm(committedLog) = term[l]
+    /\ Len(log[l]) < MaxLog
+    /\ log' = [log EXCEPT ![l] = Append(@, [term |-> term[l], config |-> config])]
+    /\ committedLog' = IF Voters(config) = {l} THEN log'[l] ELSE committedLog
+    /\ UNCHANGED << term, leaders, failed >>
 
 ----------------------------------------------------------------------------
-(* Reconciliation *)
+(* Operator requests to leader l *)
 
-HasTheLog(n) == n \notin lost /\ Prefix(kept, log[n])
+ExecuteRequest(l, kind, config) == kind \in Requests /\ ChangeConfig(l, config) /\ UNCHANGED toleranceReduced
+
+IsOtherChangePending(config, n) == \E m \in DOMAIN config \ {n} : config[m].isJoining \/ config[m].replaces # NoNode
+IsBeingReplaced(config, n) == \E m \in DOMAIN config : config[m].replaces = n
+HasQuorumWithout(config, n) == IsMajority(Alive, Voters(config) \ {n})
+IsVoterRemovable(config, n) == HasQuorumWithout(config, n) /\ (n \in failed \/ ~IsOtherChangePending(config, n))
+
+\* Adding a replica has the same result as this action followed by Demote.
+Add(l, n) ==
+    /\ n \in Alive \ DOMAIN Config(l)
+    /\ ~IsBeingReplaced(Config(l), n)
+    /\ ExecuteRequest(l, "add", With(Config(l), n, Joining(NoNode)))
+
+Replace(l, old, n) ==
+    /\ old \in Voters(Config(l)) /\ n \in Alive \ Voters(Config(l))
+    /\ ~IsOtherChangePending(Config(l), n)
+    /\ ExecuteRequest(l, "replace", With(Config(l), n, Joining(old)))
+
+Promote(l, n) ==
+    /\ n \in DOMAIN Config(l) /\ Config(l)[n] = Replica
+    /\ ~IsBeingReplaced(Config(l), n)
+    /\ ExecuteRequest(l, "promote", With(Config(l), n, Joining(NoNode)))
+
+\* Demoting a joining member cancels its promotion. A leader transfers leadership before it is
+\* demoted or removed.
+Demote(l, n) ==
+    /\ n \in DOMAIN Config(l) \ {l}
+    /\ \/ Config(l)[n] = Voter /\ IsVoterRemovable(Config(l), n)
+       \/ Config(l)[n].isJoining
+    /\ ExecuteRequest(l, "demote", With(Config(l), n, Replica))
+
+Remove(l, n) ==
+    /\ n \in DOMAIN Config(l) \ {l}
+    /\ Config(l)[n].isVoter => IsVoterRemovable(Config(l), n)
+    /\ ExecuteRequest(l, "remove", Without(Config(l), n))
+
+----------------------------------------------------------------------------
+(* Reconciliation: leader l completes a request *)
+
+IsCaughtUp(n) == n \in Alive /\ IsPrefix(committedLog, log[n])
 
 \* The number of up-to-date voters that the cluster can afford to lose.
-Tolerates(members) == {k \in Node : Cardinality({n \in Voters(members) : HasTheLog(n)}) > k + (Cardinality(Voters(members)) \div 2)}
+FaultTolerance(config) ==
+    LET caughtUp == Cardinality({n \in Voters(config) : IsCaughtUp(n)})
+    IN  IF caughtUp > QuorumSize(config) THEN caughtUp - QuorumSize(config) ELSE 0
 
-\* before is the configuration without this replacement.
-Follow(l, before, members) ==
-    /\ MayChange(l) /\ Write(l, members)
-    /\ weakened' = (weakened \/ ~(Tolerates(before) \subseteq Tolerates(members)))
+\* Changes the configuration, and compares its fault tolerance with that of baseline.
+Reconcile(l, baseline, config) ==
+    /\ ChangeConfig(l, config)
+    /\ toleranceReduced' = (toleranceReduced \/ FaultTolerance(config) < FaultTolerance(baseline))
 
-GiveVote(l, n) ==
-    LET members == Latest(l)
-    IN /\ n \in DOMAIN members \ lost /\ members[n].joins
-       /\ HasTheLog(n) \/ Mutant = "emptyVoter"
-       /\ members[n].old \in Voters(members) => members[n].old \notin lost /\ Mutant # "removesFirst"
-       /\ Follow(l, members, With(members, n, [members[n] EXCEPT !.votes = TRUE, !.joins = FALSE]))
+ReplacesFailedVoter(config, n) == config[n].replaces \in Voters(config) \cap failed
 
-TakePlace(l, n) ==
-    LET members == Latest(l)
-        old == Old(members, n)
-    IN /\ n \in DOMAIN members \ lost
-       /\ old \in DOMAIN members \ {l}
-       /\ HasTheLog(n) \/ Mutant = "lagsBehind"
-       /\ \/ members[n].votes /\ Majority(Node \ lost, Without(members, old))
-          \/ members[n].joins /\ old \in Voters(members) /\ (old \in lost \/ Mutant = "removesFirst")
-       /\ Follow(l, With(members, n, Joins(old)), Without(members, old))
+PromoteJoiningMember(l, n) ==
+    LET config == Config(l)
+    IN  /\ n \in (DOMAIN config) \cap Alive
+        /\ config[n].isJoining /\ IsCaughtUp(n)
+        /\ ~ReplacesFailedVoter(config, n)
+        /\ Reconcile(l, config, With(config, n, [config[n] EXCEPT !.isVoter = TRUE, !.isJoining = FALSE]))
 
-\* The replacement is complete.
-Settle(l, n) ==
-    /\ n \in Voters(Latest(l)) /\ Latest(l)[n].old \notin DOMAIN Latest(l) \cup {Nobody}
-    /\ Follow(l, Latest(l), With(Latest(l), n, Voter))
+\* Removes the member that n replaces. The baseline is the configuration before n's promotion.
+RemoveReplacedVoter(l, n) ==
+    /\ n \in (DOMAIN Config(l)) \cap Alive
+    /\ LET config == Config(l)
+           old == config[n].replaces
+       IN  /\ old \in DOMAIN config \ {l}
+           /\ IsCaughtUp(n) /\ HasQuorumWithout(config, old)
+           /\ config[n].isVoter \/ ReplacesFailedVoter(config, n)
+           /\ Reconcile(l, With(config, n, Joining(old)), Without(config, old))
+
+FinishReplacement(l, n) ==
+    /\ n \in Voters(Config(l)) /\ Config(l)[n].replaces \in Node \ DOMAIN Config(l)
+    /\ Reconcile(l, Config(l), With(Config(l), n, Voter))
 
 Next ==
     \/ \E c \in Node : \E Q \in Quorums(c) : Elect(c, Q)
-    \/ \E l, q \in Node : Replicate(l, q)
-    \/ \E n \in Node : Lose(n)
-    \/ \E l, n \in Node : Add(l, n)
-    \/ \E l, old, n \in Node : Replace(l, old, n)
-    \/ \E l, n \in Node : Promote(l, n)
-    \/ \E l, n \in Node : Demote(l, n)
-    \/ \E l, n \in Node : Remove(l, n)
-    \/ \E l, n \in Node : GiveVote(l, n)
-    \/ \E l, n \in Node : TakePlace(l, n)
-    \/ \E l, n \in Node : Settle(l, n)
+    \/ \E l \in leaders, q \in Node : Replicate(l, q)
+    \/ \E n \in Node : Fail(n)
+    \/ \E l \in leaders, n \in Node : Add(l, n)
+    \/ \E l \in leaders, old \in Node, n \in Node : Replace(l, old, n)
+    \/ \E l \in leaders, n \in Node : Promote(l, n)
+    \/ \E l \in leaders, n \in Node : Demote(l, n)
+    \/ \E l \in leaders, n \in Node : Remove(l, n)
+    \/ \E l \in leaders, n \in Node : PromoteJoiningMember(l, n)
+    \/ \E l \in leaders, n \in Node : RemoveReplacedVoter(l, n)
+    \/ \E l \in leaders, n \in Node : FinishReplacement(l, n)
 
 Spec == Init /\ [][Next]_vars
 
@@ -300,30 +316,34 @@ Spec == Init /\ [][Next]_vars
 MajoritiesIntersect == \A c, d \in Node : c < d => \A Q \in Quorums(c) : \A R \in Quorums(d) : Q \cap R # {}
 
 \* The newest leader has all committed entries, at their indexes.
-CommittedEntriesSurvive == \A l \in leaders : term[l] >= LastTerm(kept) => Prefix(kept, log[l])
+CommittedEntriesSurvive == \A l \in leaders : term[l] >= LastTerm(committedLog) => IsPrefix(committedLog, log[l])
 
 \* A removed node can only be a voting leader if a later change added it back.
 RemovedNodesAreExcluded == \A l \in leaders :
-    term[l] > LastTerm(kept) /\ l \in Voters(Latest(l)) => l \in Voters(Members(kept)) \/ Prefix(kept, log[l])
+    (term[l] > LastTerm(committedLog) /\ l \in Voters(Config(l)))
+        => (l \in Voters(CommittedConfig) \/ IsPrefix(committedLog, log[l]))
 
 \* A leader can still be elected after any change or permitted failure.
 QuorumRemainsAvailable == \E c \in Node : Quorums(c) # {}
 
-\* An impostor with a non-member's key is never trusted, because no other node confirms its
-\* configuration.
-Liar == 0
-LiarsStayOut == \A n \in Node : log[n] # << >> => ~Enough(n, {Liar}, {Liar, n})
+\* A peer with a non-member's key can claim that it and n are the only voters, and be its own
+\* witness. A node that has data never accepts this claim.
+Impostor == Cardinality(Node) + 1
+ImpostorsAreRejected == \A n \in Node : log[n] # << >> => ~HasEnoughWitnesses(n, {Impostor}, {Impostor, n})
 
 \* A node that missed membership changes still accepts the new leader.
-LeadersAreAccepted == \A l \in leaders : \A n \in DOMAIN Members(kept) \ lost :
-    LET others == {v \in Voters(Members(kept)) \ {n} : log[v] = kept}
-    IN log[l] = kept /\ log[n] # << >> /\ Cardinality(others) >= 2 /\ Majority(others \cup {n}, Members(kept)) => Accepts(n, l)
+LeadersAreAccepted == \A l \in leaders, n \in (DOMAIN CommittedConfig) \cap Alive :
+    LET upToDate == {v \in Voters(CommittedConfig) \ {n} : log[v] = committedLog}
+    IN  (/\ log[l] = committedLog /\ log[n] # << >>
+         /\ Cardinality(upToDate) >= 2 /\ IsMajority(upToDate \cup {n}, Voters(CommittedConfig)))
+            => Accepts(n, l)
 
-\* A replacement never reduces the number of up-to-date voters.
-ReplacementKeepsFaultTolerance == ~weakened
+\* A replacement never reduces the number of failures that the cluster tolerates.
+ReplacementKeepsFaultTolerance == ~toleranceReduced
 
 \* A replacement never removes a node that was added after the replacement was requested.
-ReplacedNodeIsNotReadded == \A l \in Node : \A n \in DOMAIN Latest(l) :
-    Latest(l)[n].old \in DOMAIN Latest(l) => ~Latest(l)[Latest(l)[n].old].joins
+ReplacedNodeIsNotReadded == \A l \in Node : \A n \in DOMAIN Config(l) :
+    LET old == Config(l)[n].replaces
+    IN  old \in DOMAIN Config(l) => ~Config(l)[old].isJoining
 
 =============================================================================
