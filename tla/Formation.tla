@@ -5,21 +5,22 @@
 (*                                                                         *)
 (* All disks exist in the initial state. A replacement is a different disk *)
 (* for the same node, while a clone or restored copy is a different disk   *)
-(* with the same ID. Processes can crash at any step and have stale        *)
-(* information about each other. Member lists can overlap and change.      *)
+(* with the same ID. Each disk has one process, which can crash at any     *)
+(* step and have stale information about others. Member lists can overlap  *)
+(* and change.                                                             *)
 (*                                                                         *)
 (* Creation: on an operator's request, a node that has found every listed  *)
-(* member empty writes a charter that lists all their disks. The others    *)
-(* copy it. A node joins the cluster once every member has the same        *)
-(* charter.                                                                *)
+(* member empty writes a charter, which lists the IDs of all their disks.  *)
+(* The others copy it. A node bootstraps Raft once every member has the    *)
+(* same charter.                                                           *)
 (*                                                                         *)
 (* Restart: a process queries the voters before starting Raft. It abstains *)
 (* in the highest term they report, and neither grants nor requests votes  *)
 (* for logs that are behind theirs. This keeps the cluster safe if its     *)
 (* disk has lost votes or entries.                                         *)
 (*                                                                         *)
-(* Move: a process at an address that the log does not have must also be   *)
-(* accepted by half of the voters, at their stored addresses.              *)
+(* Address change: a process at an address that the log does not have must *)
+(* also be accepted by half of the voters, at their stored addresses.      *)
 (*                                                                         *)
 (* Replacement: the leader demotes the node, admits an empty disk after    *)
 (* that change commits, and promotes the node once it has caught up.       *)
@@ -29,358 +30,419 @@
 (*                                                                         *)
 (* Assumptions: only a minority of disks are copied under their old        *)
 (* addresses, and a process whose disk ID is in use elsewhere reaches all  *)
-(* other voters before starting.                                           *)
-(* The implementation waits for them and for the newest log, but           *)
-(* eventually times out so that two of three nodes can make progress.      *)
-(* Any number of disks can be copied to new addresses, but a copy that     *)
-(* reaches any original node also reaches its own original. Without that,  *)
-(* copies of two nodes could each pair up with the other original.         *)
+(* other voters before starting. The implementation waits for them and for *)
+(* the newest log, but eventually times out so that two of three nodes can *)
+(* make progress. Any number of disks can be copied to new addresses, but  *)
+(* a copy that reaches any original node also reaches its own original.    *)
+(* Without that, copies of two nodes could each pair up with the other     *)
+(* original.                                                               *)
+(*                                                                         *)
+(* Known difference: bootstrapRaft starts Raft without querying the        *)
+(* voters. This is unsafe for a copy that has a charter but no log, as the *)
+(* mutant bootstrapSkipsRejoin shows.                                      *)
 (*                                                                         *)
 (* Not modeled: time, failed elections, snapshots, storing a new address,  *)
-(* recovery and single-node clusters. Real nodes also track each other's   *)
-(* progress and halt on a stale disk, but the invariants do not rely on    *)
-(* that.                                                                   *)
+(* concurrent replacements, recovery and single-node clusters. The         *)
+(* invariants do not rely on these additional checks in the code: nodes    *)
+(* track each other's terms and acknowledgments and halt on a stale disk,  *)
+(* a node abandons creation if any peer has data, and an empty disk needs  *)
+(* a majority to confirm its invitation.                                   *)
 (*                                                                         *)
 (* Code: nodes/identity, nodes/group/raftwire (members.go, voters.go),     *)
-(* nodes (members.go, members_reconcile.go).                               *)
+(* nodes (init_cluster.go, members.go, members_reconcile.go).              *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 
 CONSTANTS
-    Node,    \* by disk: its node; node n begins with disk n
-    Lists,   \* possible initial member lists; {} means joining an existing cluster
-    Formed,  \* whether the first disks form a cluster from the start
-    Copies,  \* whether disks are copied
-    Moved,   \* the disks that run at an address that the log does not have
-    Starts,  \* by disk: the maximum number of process starts
-    MaxTerm, MaxLog, Mutant
+    NodeOf,       \* each disk's node; node n begins with disk n
+    MemberLists,  \* the member lists that a process can start with; {} means joining a cluster
+    StartFormed,  \* whether the initial disks already form a cluster
+    AllowCopies,  \* whether disks are copied
+    MovedDisks,   \* the disks that run at an address that the log does not have
+    MaxStarts,    \* by disk: the maximum number of process starts
+    MaxTerm, MaxLog
 
 VARIABLES
-    disk,    \* the contents of each disk
-    process, \* the state of each disk's process
-    led,     \* all leaders so far
-    kept,    \* the committed log
-    requested, \* the charters that an operator has asked for
-    misled   \* disks whose vote or acknowledgment counted although another disk had replaced them
+    disk,          \* the contents of each disk
+    process,       \* the in-memory state of each disk's process
+    \* History:
+    elections,     \* the winner of each election
+    committedLog,  \* the longest committed log
+    staleVoters,   \* the stale disks whose vote or acknowledgment has counted
+    initRequests   \* the charters that an operator has requested
 
-vars == << disk, process, led, kept, misled, requested >>
+vars == << disk, process, elections, committedLog, staleVoters, initRequests >>
 
-Disks == DOMAIN Node
-First == {d \in Disks : Node[d] = d}
-Unknown == 0
-Nowhere == [term |-> 0, length |-> 0]
+\* A disk's ID is its number, unless it is a copy. A charter maps nodes to disk IDs.
+Disks == DOMAIN NodeOf
+Nodes == {NodeOf[d] : d \in Disks}
+NoDisk == 0
+NoCharter == << >>
+Charters == UNION {[members -> Disks] : members \in SUBSET Nodes}
 
-\* The model uses the charter itself as the cluster ID, where the code uses its hash. answered maps
-\* each disk ID to the latest process that this node has responded to.
-New(d) == [id |-> d, charter |-> << >>, belongs |-> FALSE, starts |-> 0, term |-> 0, voted |-> 0,
-           log |-> << >>, answered |-> [id \in Disks |-> 0]]
-Stopped == [state |-> "stopped", list |-> {}, heard |-> {}, newest |-> Nowhere]
-Number(d, starts) == 10 * starts + d
+\* The code identifies a process by a random number, which tells a disk from its copy.
+ProcessId(d, startCount) == [disk |-> d, startCount |-> startCount]
+NoProcess == ProcessId(NoDisk, 0)
+ProcessIds == [disk : Disks \cup {NoDisk}, startCount : Nat]
 
-\* Each entry holds the configuration, which maps nodes to their disk and voting status. The first
-\* entry also represents the first leader's initial entry.
-FirstLog(charter) ==
-    << [term |-> 1, members |-> [n \in DOMAIN charter |-> [disk |-> charter[n], votes |-> TRUE]]] >>
+\* Each entry holds the configuration, which maps nodes to their disk ID and voting status.
+Member(id, isVoter) == [id |-> id, isVoter |-> isVoter]
+Configs == UNION {[members -> [id : Disks \cup {NoDisk}, isVoter : BOOLEAN]] : members \in SUBSET Nodes}
+Terms == 0..MaxTerm
+Logs == Seq([term : Terms \ {0}, config : Configs])
+NoEntry == [term |-> 0, index |-> 0]
+
+Handshakes == [node : Nodes, id : Disks, charter : Charters, inCluster : BOOLEAN, moved : BOOLEAN]
+
+DiskStates ==
+    [id : Disks,
+     charter : Charters,
+     inCluster : BOOLEAN,           \* whether it has bootstrapped or joined a cluster
+     startCount : Nat,
+     term : Terms,
+     votedTerm : Terms,             \* the last term in which it has voted or must abstain
+     log : Logs,
+     peers : [Disks -> ProcessIds]] \* by disk ID: the last process that it has accepted
+
+ProcessStates ==
+    [state : {"stopped", "waiting", "running"},          \* Raft only runs in the last state
+     memberList : SUBSET Nodes,
+     handshakes : SUBSET Handshakes,                     \* the last one from each peer
+     requiredEntry : [term : Terms, index : 0..MaxLog]]  \* it only votes for logs at least this new
+
+TypeOK ==
+    /\ disk \in [Disks -> DiskStates]
+    /\ process \in [Disks -> ProcessStates]
+    /\ elections \subseteq [leader : ProcessIds, charter : Charters, term : Terms \ {0}]
+    /\ committedLog \in Logs
+    /\ staleVoters \subseteq Disks
+    /\ initRequests \subseteq Charters
+
+EmptyDisk(d) ==
+    [id |-> d, charter |-> NoCharter, inCluster |-> FALSE, startCount |-> 0, term |-> 0, votedTerm |-> 0,
+     log |-> << >>, peers |-> [id \in Disks |-> NoProcess]]
+Stopped == [state |-> "stopped", memberList |-> {}, handshakes |-> {}, requiredEntry |-> NoEntry]
+
+\* The first entry also represents the first leader's initial entry.
+InitialLog(charter) == << [term |-> 1, config |-> [n \in DOMAIN charter |-> Member(charter[n], TRUE)]] >>
 
 \* An already formed cluster is led by node 2, which has the vote of node 1.
-FirstCharter == [n \in First |-> n]
-Belonging(d) == [New(d) EXCEPT !.charter = FirstCharter, !.belongs = TRUE, !.starts = 1, !.log = FirstLog(FirstCharter),
-                    !.term = IF d <= 2 THEN 1 ELSE 0, !.voted = IF d <= 2 THEN 1 ELSE 0]
+InitialCharter == [n \in Nodes |-> n]
+FormedDisk(d) ==
+    [EmptyDisk(d) EXCEPT !.charter = InitialCharter, !.inCluster = TRUE, !.startCount = 1,
+                         !.log = InitialLog(InitialCharter),
+                         !.term = IF d <= 2 THEN 1 ELSE 0, !.votedTerm = IF d <= 2 THEN 1 ELSE 0]
 
 Init ==
-    /\ disk = [d \in Disks |-> IF Formed /\ d \in First THEN Belonging(d) ELSE New(d)]
-    /\ process = [d \in Disks |-> IF Formed /\ d \in First THEN [Stopped EXCEPT !.state = "runs"] ELSE Stopped]
-    /\ led = IF Formed THEN {[disk |-> 2, number |-> Number(2, 1), charter |-> FirstCharter, term |-> 1]} ELSE {}
-    /\ kept = IF Formed THEN FirstLog(FirstCharter) ELSE << >>
-    /\ misled = {}
-    /\ requested = IF Formed THEN {FirstCharter} ELSE {}
+    /\ disk = [d \in Disks |-> IF StartFormed /\ d \in Nodes THEN FormedDisk(d) ELSE EmptyDisk(d)]
+    /\ process = [d \in Disks |-> IF StartFormed /\ d \in Nodes THEN [Stopped EXCEPT !.state = "running"] ELSE Stopped]
+    /\ elections = IF StartFormed THEN {[leader |-> ProcessId(2, 1), charter |-> InitialCharter, term |-> 1]} ELSE {}
+    /\ committedLog = IF StartFormed THEN InitialLog(InitialCharter) ELSE << >>
+    /\ staleVoters = {}
+    /\ initRequests = IF StartFormed THEN {InitialCharter} ELSE {}
 
 ----------------------------------------------------------------------------
-(* Logs and members *)
+(* Logs and configurations *)
 
-End(log) == IF log = << >> THEN Nowhere ELSE [term |-> log[Len(log)].term, length |-> Len(log)]
-Before(a, b) == a.term < b.term \/ (a.term = b.term /\ a.length < b.length)
-Behind(d, e) == Before(End(disk[d].log), End(disk[e].log))
-Prefix(a, b) == Len(a) <= Len(b) /\ \A i \in 1..Len(a) : a[i] = b[i]
+LastEntry(log) == IF log = << >> THEN NoEntry ELSE [term |-> log[Len(log)].term, index |-> Len(log)]
+IsOlder(a, b) == a.term < b.term \/ (a.term = b.term /\ a.index < b.index)
+IsBehind(d, e) == IsOlder(LastEntry(disk[d].log), LastEntry(disk[e].log))
+IsPrefix(a, b) == Len(a) <= Len(b) /\ \A i \in 1..Len(a) : a[i] = b[i]
 
-Members(log) == IF log = << >> THEN << >> ELSE log[Len(log)].members
-Latest(d) == Members(disk[d].log)
-Voters(members) == {n \in DOMAIN members : members[n].votes}
-Majority(nodes, members) == 2 * Cardinality(nodes \cap Voters(members)) > Cardinality(Voters(members))
+LastConfig(log) == IF log = << >> THEN << >> ELSE log[Len(log)].config
+Config(d) == LastConfig(disk[d].log)
+CommittedConfig == LastConfig(committedLog)
+Lists(config, n, member) == n \in DOMAIN config /\ config[n] = member
+Voters(config) == {n \in DOMAIN config : config[n].isVoter}
+IsMajority(nodes, config) == 2 * Cardinality(nodes \cap Voters(config)) > Cardinality(Voters(config))
 
 ----------------------------------------------------------------------------
-(* Handshakes *)
+(* Processes and handshakes *)
 
-Up(d) == process[d].state # "stopped"
-Asks(d) == process[d].state = "asks"
-Runs(d) == process[d].state = "runs"
-Leads(d) == Runs(d) /\ \E l \in led : l.disk = d /\ l.number = Number(d, disk[d].starts) /\ l.term = disk[d].term
+ProcessOf(d) == ProcessId(d, disk[d].startCount)
+IsUp(d) == process[d].state # "stopped"
+IsRunning(d) == process[d].state = "running"
+IsLeader(d) == IsRunning(d) /\ \E x \in elections : x.leader = ProcessOf(d) /\ x.term = disk[d].term
 
-Same(a, b) == IF Mutant = "ignoresDisks" THEN DOMAIN a = DOMAIN b ELSE a = b
+\* The code's cluster ID is a hash of the charter.
+SameCluster(charterA, charterB) == charterA = charterB
 
-\* e has responded to a later process on this disk, or a different one with the same start count.
-Superseded(d, e) ==
-    LET last == disk[e].answered[disk[d].id]
-    IN \/ last \div 10 > disk[d].starts
-       \/ last \div 10 = disk[d].starts /\ last > 0 /\ (last # Number(d, disk[d].starts) \/ Mutant = "onlyOnce")
+\* e has accepted a later process with d's disk ID, or a different one with the same start count.
+IsSuperseded(d, e) ==
+    LET last == disk[e].peers[disk[d].id]
+    IN  last.startCount >= disk[d].startCount /\ last # ProcessOf(d)
 
-\* e's configuration admits an empty disk for this node.
-Welcome(d, e) ==
-    /\ Node[d] \in DOMAIN Latest(e)
-    /\ \/ Latest(e)[Node[d]].disk = disk[d].id
-       \/ Latest(e)[Node[d]] = [disk |-> Unknown, votes |-> FALSE]
+\* e's configuration admits the empty disk d. A voter without a disk ID may have voted with another disk.
+EmptyDiskMayJoin(d, e) ==
+    /\ NodeOf[d] \in DOMAIN Config(e)
+    /\ Config(e)[NodeOf[d]].id = disk[d].id \/ Config(e)[NodeOf[d]] = Member(NoDisk, FALSE)
+
+HasOtherDisk(config, d) == NodeOf[d] \in DOMAIN config /\ config[NodeOf[d]].id \notin {disk[d].id, NoDisk}
 
 \* If d has data, the newer configuration decides whether another disk has replaced it.
 Rejects(e, d) ==
-    \/ ~Same(disk[d].charter, disk[e].charter)
-    \/ Superseded(d, e)
-    \/ /\ Mutant # "anyDisk"
-       /\ IF disk[d].log = << >> THEN ~Welcome(d, e)
-          ELSE /\ Mutant # "neverAgain"
-               /\ Behind(d, e) /\ Node[d] \in DOMAIN Latest(e)
-               /\ Latest(e)[Node[d]].disk \notin {disk[d].id, Unknown}
+    \/ ~SameCluster(disk[d].charter, disk[e].charter)
+    \/ IsSuperseded(d, e)
+    \/ disk[d].log = << >> /\ ~EmptyDiskMayJoin(d, e)
+    \/ disk[d].log # << >> /\ IsBehind(d, e) /\ HasOtherDisk(Config(e), d)
 
-Statement(d) == [node |-> Node[d], id |-> disk[d].id, charter |-> disk[d].charter, belongs |-> disk[d].belongs,
-                 moved |-> d \in Moved]
-Heard(d, e) == {s \in process[d].heard : s.node # Node[e]} \cup {Statement(e)}
+AcceptEachOther(a, b) == NodeOf[a] # NodeOf[b] /\ ~Rejects(a, b) /\ ~Rejects(b, a)
 
-\* A process starts after the previous one has crashed. A charter takes precedence over the
-\* list.
-Start(d, L) ==
-    LET charter == IF Mutant = "inMemory" /\ ~disk[d].belongs THEN << >> ELSE disk[d].charter
-        list == CASE disk[d].belongs -> {}
-                  [] charter # << >> -> DOMAIN charter
-                  [] OTHER -> L
-        state == IF disk[d].belongs /\ Mutant = "asksNobody" THEN "runs" ELSE "asks"
-    IN /\ disk[d].starts < Starts[d]
-       /\ L = {} \/ Node[d] \in L
-       /\ disk' = [disk EXCEPT ![d].starts = @ + 1, ![d].charter = charter,
-              ![d].answered = IF Mutant = "answersInMemory" THEN [id \in Disks |-> 0] ELSE @]
-       /\ process' = [process EXCEPT ![d] = [Stopped EXCEPT !.state = state, !.list = list]]
-       /\ UNCHANGED << led, kept, misled, requested >>
+Handshake(d) ==
+    [node |-> NodeOf[d], id |-> disk[d].id, charter |-> disk[d].charter, inCluster |-> disk[d].inCluster,
+     moved |-> d \in MovedDisks]
+Senders(handshakes) == {h.node : h \in handshakes}
+
+\* The handshakes that d has after it receives one from e.
+HandshakesWith(d, e) == {h \in process[d].handshakes : h.node # NodeOf[e]} \cup {Handshake(e)}
+
+\* A process starts, after any previous one has crashed. A charter takes precedence over the list.
+Start(d, list) ==
+    LET charter == disk[d].charter
+        memberList == CASE disk[d].inCluster -> {}
+                        [] ~disk[d].inCluster /\ charter # NoCharter -> DOMAIN charter
+                        [] OTHER -> list
+    IN  /\ disk[d].startCount < MaxStarts[d]
+        /\ list = {} \/ NodeOf[d] \in list
+        /\ disk' = [disk EXCEPT ![d].startCount = @ + 1]
+        /\ process' = [process EXCEPT ![d] = [Stopped EXCEPT !.state = "waiting", !.memberList = memberList]]
+        /\ UNCHANGED << elections, committedLog, staleVoters, initRequests >>
 
 ----------------------------------------------------------------------------
-(* Formation *)
+(* Creating and joining a cluster: d is a waiting process *)
 
-\* d hears from e, which has the same list, or a charter for it.
-Hear(d, e) ==
-    LET L == process[d].list
-    IN /\ Asks(d) /\ ~disk[d].belongs
-       /\ Up(e) /\ Node[e] \in L \ {Node[d]}
-       /\ IF disk[e].charter = << >> THEN process[e].list = L /\ disk[d].charter = << >>
-          ELSE DOMAIN disk[e].charter = L
-       /\ process' = [process EXCEPT ![d].heard = Heard(d, e)]
-       /\ UNCHANGED << disk, led, kept, misled, requested >>
+OtherMembers(d) == process[d].memberList \ {NodeOf[d]}
 
-All(d, statements) == {s.node : s \in statements} = process[d].list \ {Node[d]}
-Stated(d) == [n \in process[d].list |->
-    IF n = Node[d] THEN disk[d].id ELSE (CHOOSE s \in process[d].heard : s.node = n).id]
+\* d receives a handshake from e, which has the same member list, or a charter for it.
+ReceiveHandshake(d, e) ==
+    /\ ~disk[d].inCluster
+    /\ IsUp(e) /\ NodeOf[e] \in OtherMembers(d)
+    /\ IF disk[e].charter = NoCharter
+       THEN process[e].memberList = process[d].memberList /\ disk[d].charter = NoCharter
+       ELSE DOMAIN disk[e].charter = process[d].memberList
+    /\ process' = [process EXCEPT ![d].handshakes = HandshakesWith(d, e)]
+    /\ UNCHANGED << disk, elections, committedLog, staleVoters, initRequests >>
+
+ProposedCharter(d) ==
+    [n \in process[d].memberList |->
+        IF n = NodeOf[d] THEN disk[d].id ELSE (CHOOSE h \in process[d].handshakes : h.node = n).id]
 
 \* An established member has already seen the charter on d. If d no longer has it, the disk is stale
 \* and must not join.
 WriteCharter(d) ==
-    /\ Asks(d) /\ disk[d].charter = << >> /\ process[d].list # {}
-    /\ All(d, process[d].heard)
-    /\ \A s \in process[d].heard : ~s.belongs /\ (s.charter = << >> \/ Same(s.charter, Stated(d)))
-    /\ disk' = [disk EXCEPT ![d].charter = Stated(d)]
-    /\ process' = [process EXCEPT ![d].heard = {s \in @ : s.charter # << >>}]
-    /\ UNCHANGED << led, kept, misled >>
+    /\ disk[d].charter = NoCharter /\ process[d].memberList # {}
+    /\ Senders(process[d].handshakes) = OtherMembers(d)
+    /\ \A h \in process[d].handshakes :
+          ~h.inCluster /\ (h.charter = NoCharter \/ SameCluster(h.charter, ProposedCharter(d)))
+    /\ disk' = [disk EXCEPT ![d].charter = ProposedCharter(d)]
+    /\ process' = [process EXCEPT ![d].handshakes = {h \in @ : h.charter # NoCharter}]
+    /\ UNCHANGED << elections, committedLog, staleVoters >>
 
 \* An operator runs `lockstep init`, which may happen at any time and on any number of nodes.
 InitCluster(d) ==
     /\ WriteCharter(d)
-    /\ requested' = requested \cup {Stated(d)}
+    /\ initRequests' = initRequests \cup {ProposedCharter(d)}
 
 \* Without an operator, d only writes a charter that another member has.
 CopyCharter(d) ==
-    /\ (\E s \in process[d].heard : s.charter # << >>) \/ Mutant = "withoutOperator"
+    /\ \E h \in process[d].handshakes : h.charter # NoCharter
     /\ WriteCharter(d)
-    /\ UNCHANGED requested
+    /\ UNCHANGED initRequests
 
 \* Confirmation from one established member is enough, because it has checked all the others. Some
 \* of them may have failed since.
-Found(d) ==
-    LET same == {s \in process[d].heard : Same(s.charter, disk[d].charter)}
-    IN /\ Asks(d) /\ disk[d].charter # << >> /\ ~disk[d].belongs
-       /\ \/ All(d, same)
-          \/ \E s \in same : s.belongs
-          \/ Mutant = "majority" /\ 2 * (1 + Cardinality(same)) > Cardinality(process[d].list)
-       /\ disk' = [disk EXCEPT ![d].belongs = TRUE, ![d].log = FirstLog(disk[d].charter)]
-       /\ process' = [process EXCEPT ![d].heard = {}, ![d].list = {}]
-       /\ UNCHANGED << led, kept, misled, requested >>
+Bootstrap(d) ==
+    LET agreeing == {h \in process[d].handshakes : SameCluster(h.charter, disk[d].charter)}
+    IN  /\ disk[d].charter # NoCharter /\ ~disk[d].inCluster
+        /\ \/ Senders(agreeing) = OtherMembers(d)
+           \/ \E h \in agreeing : h.inCluster
+        /\ disk' = [disk EXCEPT ![d].inCluster = TRUE, ![d].log = InitialLog(disk[d].charter)]
+        /\ process' = [process EXCEPT ![d].handshakes = {}, ![d].memberList = {}]
+        /\ UNCHANGED << elections, committedLog, staleVoters, initRequests >>
 
 \* An empty disk joins a cluster that has committed a change which admits it.
 Join(d, e) ==
-    /\ Asks(d) /\ disk[d].charter = << >>
-    /\ Runs(e) /\ (Welcome(d, e) \/ Mutant = "anyDisk")
-    /\ Prefix(disk[e].log, kept) \/ Mutant = "uncommitted"
-    /\ disk' = [disk EXCEPT ![d].belongs = TRUE, ![d].charter = disk[e].charter]
-    /\ process' = [process EXCEPT ![d].heard = {}, ![d].list = {}]
-    /\ UNCHANGED << led, kept, misled, requested >>
+    /\ disk[d].charter = NoCharter
+    /\ IsRunning(e) /\ EmptyDiskMayJoin(d, e)
+    /\ IsPrefix(disk[e].log, committedLog)
+    /\ disk' = [disk EXCEPT ![d].inCluster = TRUE, ![d].charter = disk[e].charter]
+    /\ process' = [process EXCEPT ![d].handshakes = {}, ![d].memberList = {}]
+    /\ UNCHANGED << elections, committedLog, staleVoters, initRequests >>
 
 ----------------------------------------------------------------------------
-(* Restart *)
+(* Restarting: d is a waiting process *)
 
-\* d has reached a majority of its latest known voters, including itself. A copied disk must reach
-\* all voters (see the assumptions above).
-Copied(d) == \E e \in Disks \ {d} : disk[e].id = disk[d].id /\ Up(e)
-HeardAll(d, e) == \A n \in Voters(Members(kept)) \ {Node[d]} :
-    \E s \in Heard(d, e) : s.node = n /\ s.id = Members(kept)[n].disk
-MoveConfirmed(d, e) ==
-    LET unmoved == {s.node : s \in {t \in Heard(d, e) : ~t.moved}}
-    IN 2 * Cardinality(unmoved \cap Voters(Latest(d))) >= Cardinality(Voters(Latest(d)))
-Enough(d, e) ==
-    \/ /\ disk[d].log = << >> \/ Majority({Node[d]} \cup {s.node : s \in Heard(d, e)}, IF Behind(d, e) THEN Latest(e) ELSE Latest(d))
-       /\ (Copied(d) /\ d \notin Moved /\ Mutant # "firstAnswers" => HeardAll(d, e))
-       /\ (d \in Moved /\ Mutant # "unconfirmedMove" => MoveConfirmed(d, e))
-    \/ Mutant = "leaderSuffices" /\ Leads(e)
+HasDuplicate(d) == \E e \in Disks \ {d} : disk[e].id = disk[d].id /\ IsUp(e)
 
-\* e responds to d, which starts Raft once enough voters have responded.
-Return(d, e) ==
-    LET enough == Enough(d, e)
-        newest == IF Before(process[d].newest, End(disk[e].log)) THEN End(disk[e].log) ELSE process[d].newest
+CoversAllVoters(d, handshakes) ==
+    \A n \in Voters(CommittedConfig) \ {NodeOf[d]} : \E h \in handshakes : h.node = n /\ h.id = CommittedConfig[n].id
+
+ConfirmsAddress(d, handshakes) ==
+    LET unmoved == Senders({h \in handshakes : ~h.moved})
+    IN  2 * Cardinality(unmoved \cap Voters(Config(d))) >= Cardinality(Voters(Config(d)))
+
+\* With e's handshake, d has reached a majority of the latest known voters, including itself. The
+\* second conjunct is an assumption (see the header).
+MayStartRaft(d, e) ==
+    LET handshakes == HandshakesWith(d, e)
+        config == IF IsBehind(d, e) THEN Config(e) ELSE Config(d)
+    IN  /\ disk[d].log = << >> \/ IsMajority({NodeOf[d]} \cup Senders(handshakes), config)
+        /\ (HasDuplicate(d) /\ d \notin MovedDisks) => CoversAllVoters(d, handshakes)
+        /\ d \in MovedDisks => ConfirmsAddress(d, handshakes)
+
+\* e accepts d's process and reports its term and last entry. d starts Raft once it has enough reports.
+Rejoin(d, e) ==
+    LET reported == LastEntry(disk[e].log)
+        newest == IF IsOlder(process[d].requiredEntry, reported) THEN reported ELSE process[d].requiredEntry
         term == IF disk[d].term < disk[e].term THEN disk[e].term ELSE disk[d].term
-    IN /\ Asks(d) /\ disk[d].belongs
-       /\ Up(e) /\ Node[e] # Node[d]
-       /\ ~Rejects(e, d) /\ ~Rejects(d, e)
-       /\ (d \in Moved /\ e \notin Moved => ~Copied(d)) \* d would find its original, and halt
-       /\ Statement(e) \notin process[d].heard
-       /\ disk' = [disk EXCEPT ![e].answered[disk[d].id] = Number(d, disk[d].starts),
-              ![d].term = term, ![d].voted = IF Mutant = "votesAgain" THEN @ ELSE term]
-       /\ process' = [process EXCEPT ![d] = [state |-> IF enough THEN "runs" ELSE "asks", list |-> {},
-              heard |-> IF enough THEN {} ELSE Heard(d, e),
-              newest |-> IF Before(End(disk[d].log), newest) /\ Mutant # "votesForTheOld" THEN newest ELSE Nowhere]]
-       /\ UNCHANGED << led, kept, misled, requested >>
+    IN  /\ disk[d].inCluster
+        /\ IsUp(e) /\ AcceptEachOther(d, e)
+        /\ (d \in MovedDisks /\ e \notin MovedDisks) => ~HasDuplicate(d)  \* d would find its original, and halt
+        /\ Handshake(e) \notin process[d].handshakes
+        /\ disk' = [disk EXCEPT ![e].peers[disk[d].id] = ProcessOf(d), ![d].term = term, ![d].votedTerm = term]
+        /\ process' = [process EXCEPT
+              ![d].state = IF MayStartRaft(d, e) THEN "running" ELSE "waiting",
+              ![d].handshakes = IF MayStartRaft(d, e) THEN {} ELSE HandshakesWith(d, e),
+              ![d].requiredEntry = IF IsOlder(LastEntry(disk[d].log), newest) THEN newest ELSE NoEntry]
+        /\ UNCHANGED << elections, committedLog, staleVoters, initRequests >>
 
 ----------------------------------------------------------------------------
 (* Raft *)
 
-Meet(d, e) == Runs(d) /\ Runs(e) /\ Node[d] # Node[e] /\ ~Rejects(d, e) /\ ~Rejects(e, d)
+CanConnect(d, e) == IsRunning(d) /\ IsRunning(e) /\ AcceptEachOther(d, e)
 
-\* Another disk has replaced d, or a newer process runs with the ID of d.
-Misplaced(members, d) ==
-    \/ members[Node[d]].disk \notin {disk[d].id, Unknown}
-    \/ \E e \in Disks \ {d} : disk[e].id = disk[d].id /\ Runs(e) /\ disk[e].starts > disk[d].starts
-
-VoterSets == {Q \in SUBSET Disks : Q # {}}
+\* Another disk has replaced d, or a newer process runs with d's disk ID.
+IsStale(config, d) ==
+    \/ HasOtherDisk(config, d)
+    \/ \E e \in Disks \ {d} : disk[e].id = disk[d].id /\ IsRunning(e) /\ disk[e].startCount > disk[d].startCount
 
 \* The first term in which all members of Q can vote for c.
-Term(c, Q) ==
-    LET open == {disk[c].term + 1} \cup {disk[q].term : q \in Q} \cup {disk[q].voted + 1 : q \in Q}
-    IN CHOOSE t \in open : \A u \in open : u <= t
+ElectionTerm(c, Q) ==
+    LET lowerBounds == {disk[c].term + 1} \cup {disk[q].term : q \in Q} \cup {disk[q].votedTerm + 1 : q \in Q}
+    IN  CHOOSE t \in lowerBounds : \A u \in lowerBounds : u <= t
 
 \* Q elects c, which is a member of Q.
 Elect(c, Q) ==
-    /\ c \in Q /\ Runs(c)
-    /\ Cardinality(Q) = 1 + (Cardinality(Voters(Latest(c))) \div 2)
-    /\ \A q \in Q : /\ Node[q] \in Voters(Latest(c))
-                    /\ q = c \/ (Meet(c, q) /\ ~Behind(c, q))
-                    /\ ~Before(End(disk[c].log), process[q].newest)
-    /\ Term(c, Q) <= MaxTerm
-    /\ disk' = [d \in Disks |-> IF d \notin Q THEN disk[d]
-                                ELSE [disk[d] EXCEPT !.term = Term(c, Q), !.voted = Term(c, Q)]]
-    /\ led' = led \cup {[disk |-> c, number |-> Number(c, disk[c].starts), charter |-> disk[c].charter, term |-> Term(c, Q)]}
-    /\ misled' = misled \cup {q \in Q : Misplaced(Latest(c), q)}
-    /\ UNCHANGED << process, kept, requested >>
+    /\ c \in Q /\ IsRunning(c)
+    /\ Cardinality(Q) = 1 + (Cardinality(Voters(Config(c))) \div 2)
+    /\ \A q \in Q : /\ NodeOf[q] \in Voters(Config(c))
+                    /\ q # c => (CanConnect(c, q) /\ ~IsBehind(c, q))
+                    /\ ~IsOlder(LastEntry(disk[c].log), process[q].requiredEntry)
+    /\ LET t == ElectionTerm(c, Q)
+       IN  /\ t <= MaxTerm
+           /\ disk' = [d \in Disks |-> IF d \in Q THEN [disk[d] EXCEPT !.term = t, !.votedTerm = t] ELSE disk[d]]
+           /\ elections' = elections \cup {[leader |-> ProcessOf(c), charter |-> disk[c].charter, term |-> t]}
+    /\ staleVoters' = staleVoters \cup {q \in Q : IsStale(Config(c), q)}
+    /\ UNCHANGED << process, committedLog, initRequests >>
 
-Write(l, members) ==
-    /\ Leads(l) /\ Len(disk[l].log) < MaxLog
-    /\ disk' = [disk EXCEPT ![l].log = Append(@, [term |-> disk[l].term, members |-> members])]
-    /\ UNCHANGED << process, led, kept, misled, requested >>
+AppendEntry(l, config) ==
+    /\ Len(disk[l].log) < MaxLog
+    /\ disk' = [disk EXCEPT ![l].log = Append(@, [term |-> disk[l].term, config |-> config])]
+    /\ UNCHANGED << process, elections, committedLog, staleVoters, initRequests >>
 
 \* The first entry of a term represents all its other entries.
-Propose(l) == End(disk[l].log).term < disk[l].term /\ Write(l, Latest(l))
+Propose(l) == LastEntry(disk[l].log).term < disk[l].term /\ AppendEntry(l, Config(l))
 
-\* q receives the leader's log up to an entry.
-Replicate(l, q, end) ==
-    LET log == [i \in 1..end |-> disk[l].log[i]]
-        have == {Node[d] : d \in {e \in Disks : e = q \/ Prefix(log, disk[e].log)}}
-        commits == log[end].term = disk[l].term /\ Majority(have, Latest(l)) /\ ~Prefix(log, kept)
-    IN /\ Leads(l) /\ Meet(l, q) /\ Node[q] \in DOMAIN Latest(l)
-       /\ disk[q].term <= disk[l].term /\ ~Prefix(log, disk[q].log)
-       /\ disk' = [disk EXCEPT ![q].log = log, ![q].term = disk[l].term]
-       /\ process' = [process EXCEPT ![q].newest = IF Before(End(log), @) THEN @ ELSE Nowhere]
-       /\ kept' = IF commits THEN log ELSE kept
-       /\ misled' = misled \cup {d \in {q} : commits /\ Latest(l)[Node[d]].votes /\ Misplaced(Latest(l), d)}
-       /\ UNCHANGED << led, requested >>
+\* q receives the leader's log up to an index.
+Replicate(l, q, index) ==
+    LET log == [i \in 1..index |-> disk[l].log[i]]
+        storedOn == {NodeOf[q]} \cup {NodeOf[d] : d \in {e \in Disks : IsPrefix(log, disk[e].log)}}
+        commits == log[index].term = disk[l].term /\ IsMajority(storedOn, Config(l)) /\ ~IsPrefix(log, committedLog)
+    IN  /\ CanConnect(l, q) /\ NodeOf[q] \in DOMAIN Config(l)
+        /\ disk[q].term <= disk[l].term /\ ~IsPrefix(log, disk[q].log)
+        /\ disk' = [disk EXCEPT ![q].log = log, ![q].term = disk[l].term]
+        /\ process' = [process EXCEPT ![q].requiredEntry = IF IsOlder(LastEntry(log), @) THEN @ ELSE NoEntry]
+        /\ committedLog' = IF commits THEN log ELSE committedLog
+        /\ staleVoters' = IF commits /\ NodeOf[q] \in Voters(Config(l)) /\ IsStale(Config(l), q)
+                          THEN staleVoters \cup {q} ELSE staleVoters
+        /\ UNCHANGED << elections, initRequests >>
 
 ----------------------------------------------------------------------------
-(* Replacement *)
+(* Replacing a disk: l is a leader *)
 
 \* A leader only changes the membership when its log is fully committed and ends in its own term.
-Change(l, n, member) ==
-    /\ kept = disk[l].log /\ End(kept).term = disk[l].term
-    /\ Write(l, [Latest(l) EXCEPT ![n] = member])
+PutMember(l, n, member) ==
+    /\ committedLog = disk[l].log /\ LastEntry(committedLog).term = disk[l].term
+    /\ AppendEntry(l, [Config(l) EXCEPT ![n] = member])
 
-\* Nodes are replaced one at a time. First the node's disk becomes unknown, then the node
-\* loses its vote.
+\* An operator's request clears the node's disk ID. The leader performs the remaining steps.
 Replace(l, n) ==
-    /\ n \in DOMAIN Latest(l) \ {Node[l]}
-    /\ \A m \in DOMAIN Latest(l) : Latest(l)[m].votes /\ Latest(l)[m].disk # Unknown
-    /\ Change(l, n, [disk |-> Unknown, votes |-> TRUE])
+    /\ n \in DOMAIN Config(l) \ {NodeOf[l]}
+    /\ \A m \in DOMAIN Config(l) : Config(l)[m].isVoter /\ Config(l)[m].id # NoDisk
+    /\ PutMember(l, n, Member(NoDisk, TRUE))
+
+\* The disk that was being replaced has won an election, so it must have its data.
+KeepAsVoter(l) ==
+    /\ Lists(Config(l), NodeOf[l], Member(NoDisk, TRUE))
+    /\ PutMember(l, NodeOf[l], Member(disk[l].id, TRUE))
 
 Demote(l, n) ==
-    /\ n \in DOMAIN Latest(l) \ {Node[l]}
-    /\ Latest(l)[n] = [disk |-> Unknown, votes |-> TRUE]
-    /\ Change(l, n, [disk |-> Unknown, votes |-> FALSE])
+    /\ n # NodeOf[l] /\ Lists(Config(l), n, Member(NoDisk, TRUE))
+    /\ PutMember(l, n, Member(NoDisk, FALSE))
 
-NameDisk(l, d) ==
-    /\ Meet(l, d) /\ Node[d] \in DOMAIN Latest(l)
-    /\ Latest(l)[Node[d]] = [disk |-> Unknown, votes |-> FALSE]
-    /\ Change(l, Node[d], [disk |-> disk[d].id, votes |-> FALSE])
+RegisterDisk(l, d) ==
+    /\ Lists(Config(l), NodeOf[d], Member(NoDisk, FALSE)) /\ CanConnect(l, d)
+    /\ PutMember(l, NodeOf[d], Member(disk[d].id, FALSE))
 
 Promote(l, d) ==
-    /\ Meet(l, d) /\ Node[d] \in DOMAIN Latest(l)
-    /\ Latest(l)[Node[d]] = [disk |-> disk[d].id, votes |-> FALSE]
+    /\ Lists(Config(l), NodeOf[d], Member(disk[d].id, FALSE)) /\ CanConnect(l, d)
     /\ disk[d].log = disk[l].log
-    /\ Change(l, Node[d], [disk |-> disk[d].id, votes |-> TRUE])
+    /\ PutMember(l, NodeOf[d], Member(disk[d].id, TRUE))
 
-\* A copy has the current contents of the disk, or those from before the disk belonged to
-\* the cluster. Only a disk with a log can have moved.
-Twins == {d \in Disks : disk[d].id # d}
+----------------------------------------------------------------------------
+(* Copying and moving a disk *)
+
+Copies == {d \in Disks : disk[d].id # d}
+
+\* A copy has the current contents of the disk, or those from before the disk belonged to the
+\* cluster. Only a disk with a log can have moved.
 Copy(d, e) ==
-    /\ Copies /\ Node[d] = Node[e]
-    /\ Up(d) /\ disk[e] = New(e)
-    /\ 2 * Cardinality({Node[c] : c \in (Twins \cup {e}) \ Moved}) < Cardinality(First)
-    /\ \E content \in {disk[d], New(d), [New(d) EXCEPT !.charter = disk[d].charter]} :
-           /\ (e \in Moved => content = disk[d])
-           /\ disk' = [disk EXCEPT ![e] = content]
-    /\ UNCHANGED << process, led, kept, misled, requested >>
+    /\ AllowCopies /\ NodeOf[d] = NodeOf[e]
+    /\ IsUp(d) /\ disk[e] = EmptyDisk(e)
+    /\ 2 * Cardinality({NodeOf[c] : c \in (Copies \cup {e}) \ MovedDisks}) < Cardinality(Nodes)
+    /\ \E contents \in {disk[d], EmptyDisk(d), [EmptyDisk(d) EXCEPT !.charter = disk[d].charter]} :
+          /\ e \in MovedDisks => contents = disk[d]
+          /\ disk' = [disk EXCEPT ![e] = contents]
+    /\ UNCHANGED << process, elections, committedLog, staleVoters, initRequests >>
 
 \* A node is stopped so that a copy of its disk, which may be stale, can run at a new address.
 Stop(d) ==
-    /\ Up(d) /\ d \notin Moved /\ disk[d].id \in {disk[e].id : e \in Moved}
+    /\ IsUp(d) /\ d \notin MovedDisks /\ disk[d].id \in {disk[e].id : e \in MovedDisks}
     /\ process' = [process EXCEPT ![d] = Stopped]
-    /\ UNCHANGED << disk, led, kept, misled, requested >>
+    /\ UNCHANGED << disk, elections, committedLog, staleVoters, initRequests >>
+
+Leaders == {d \in Disks : IsLeader(d)}
+Waiting == {d \in Disks : process[d].state = "waiting"}
 
 Next ==
-    \/ \E d \in Disks : \E L \in Lists : Start(d, L)
-    \/ \E d, e \in Disks : Hear(d, e)
-    \/ \E d \in Disks : InitCluster(d)
-    \/ \E d \in Disks : CopyCharter(d)
-    \/ \E d \in Disks : Found(d)
-    \/ \E d, e \in Disks : Join(d, e)
-    \/ \E d, e \in Disks : Return(d, e)
-    \/ \E c \in Disks : \E Q \in VoterSets : Elect(c, Q)
-    \/ \E l \in Disks : Propose(l)
-    \/ \E l, q \in Disks : \E end \in 1..Len(disk[l].log) : Replicate(l, q, end)
-    \/ \E l \in Disks : \E n \in First : Replace(l, n)
-    \/ \E l \in Disks : \E n \in First : Demote(l, n)
-    \/ \E l, d \in Disks : NameDisk(l, d)
-    \/ \E l, d \in Disks : Promote(l, d)
+    \/ \E d \in Disks, list \in MemberLists : Start(d, list)
+    \/ \E d \in Waiting, e \in Disks : ReceiveHandshake(d, e)
+    \/ \E d \in Waiting : InitCluster(d)
+    \/ \E d \in Waiting : CopyCharter(d)
+    \/ \E d \in Waiting : Bootstrap(d)
+    \/ \E d \in Waiting, e \in Disks : Join(d, e)
+    \/ \E d \in Waiting, e \in Disks : Rejoin(d, e)
+    \/ \E c \in Disks, Q \in SUBSET Disks : Elect(c, Q)
+    \/ \E l \in Leaders : Propose(l)
+    \/ \E l \in Leaders, q \in Disks : \E index \in 1..Len(disk[l].log) : Replicate(l, q, index)
+    \/ \E l \in Leaders, n \in Nodes : Replace(l, n)
+    \/ \E l \in Leaders : KeepAsVoter(l)
+    \/ \E l \in Leaders, n \in Nodes : Demote(l, n)
+    \/ \E l \in Leaders, d \in Disks : RegisterDisk(l, d)
+    \/ \E l \in Leaders, d \in Disks : Promote(l, d)
     \/ \E d, e \in Disks : Copy(d, e)
     \/ \E d \in Disks : Stop(d)
 
 Spec == Init /\ [][Next]_vars
 
 ----------------------------------------------------------------------------
-(* Values for Node and Starts: a configuration cannot contain a sequence *)
+(* Values for NodeOf and MaxStarts: a configuration cannot contain a sequence *)
 
-Node12 == <<1, 2>>
-Node122 == <<1, 2, 2>>
-Node1231 == <<1, 2, 3, 1>>
-Node12312 == <<1, 2, 3, 1, 2>>
-Node1234 == <<1, 2, 3, 4>>
+Nodes12 == <<1, 2>>
+Nodes122 == <<1, 2, 2>>
+Nodes1231 == <<1, 2, 3, 1>>
+Nodes12312 == <<1, 2, 3, 1, 2>>
+Nodes1234 == <<1, 2, 3, 4>>
 Starts111 == <<1, 1, 1>>
 Starts1111 == <<1, 1, 1, 1>>
 Starts11122 == <<1, 1, 1, 2, 2>>
@@ -395,30 +457,32 @@ Starts22222 == <<2, 2, 2, 2, 2>>
 (* Invariants *)
 
 \* Every cluster consists of exactly the disks that an operator's request covered.
-CreatedByOperator == \A d \in Disks : disk[d].belongs => \E c \in requested : Same(c, disk[d].charter)
+CreatedByOperator == \A d \in Disks : disk[d].inCluster => \E c \in initRequests : SameCluster(c, disk[d].charter)
 
 \* Two different running clusters have no disk in common.
-FormedOf(d) == {disk[d].charter[n] : n \in DOMAIN disk[d].charter}
-DiskBelongsToOneCluster ==
-    \A d, e \in Disks : Runs(d) /\ Runs(e) /\ ~Same(disk[d].charter, disk[e].charter) =>
-        FormedOf(d) \cap FormedOf(e) = {}
+CharterDisks(d) == {disk[d].charter[n] : n \in DOMAIN disk[d].charter}
+DiskBelongsToOneCluster == \A d, e \in Disks :
+    (IsRunning(d) /\ IsRunning(e) /\ ~SameCluster(disk[d].charter, disk[e].charter))
+        => CharterDisks(d) \cap CharterDisks(e) = {}
 
-\* All logs of a cluster begin with the same members.
-OneBeginning ==
-    \A d, e \in Disks : Runs(d) /\ Runs(e) /\ Same(disk[d].charter, disk[e].charter) =>
-        disk[d].log = << >> \/ disk[e].log = << >> \/ disk[d].log[1] = disk[e].log[1]
+\* All logs of a cluster begin with the same configuration.
+InitialMembersAgree == \A d, e \in Disks :
+    (IsRunning(d) /\ IsRunning(e) /\ SameCluster(disk[d].charter, disk[e].charter))
+        => (disk[d].log = << >> \/ disk[e].log = << >> \/ disk[d].log[1] = disk[e].log[1])
 
-OneLeaderPerTerm == \A a, b \in led : a.charter = b.charter /\ a.term = b.term => a = b
+OneLeaderPerTerm == \A a, b \in elections : (a.charter = b.charter /\ a.term = b.term) => a = b
 
 \* Every leader has all previously committed entries, at their indexes.
-CommittedEntriesSurvive == \A d \in Disks : Leads(d) /\ disk[d].term >= End(kept).term => Prefix(kept, disk[d].log)
+CommittedEntriesSurvive ==
+    \A l \in Leaders : disk[l].term >= LastEntry(committedLog).term => IsPrefix(committedLog, disk[l].log)
 
-\* The vote or acknowledgment of a replaced disk never counts.
-StaleDisksAreRejected == misled = {}
+\* The vote or acknowledgment of a replaced or superseded disk never counts.
+StaleDisksAreRejected == staleVoters = {}
 
 \* Voters whose disks were never copied do not reject each other.
-Intact(d) == /\ Up(d) /\ disk[d].belongs /\ ~Copied(d)
-             /\ Node[d] \in DOMAIN Members(kept) /\ Members(kept)[Node[d]] = [disk |-> disk[d].id, votes |-> TRUE]
-IntactDisksAreWelcome == \A d, e \in Disks : Intact(d) /\ Intact(e) => ~Rejects(e, d)
+IsIntact(d) ==
+    /\ IsUp(d) /\ disk[d].inCluster /\ ~HasDuplicate(d)
+    /\ Lists(CommittedConfig, NodeOf[d], Member(disk[d].id, TRUE))
+IntactDisksAreAccepted == \A d, e \in Disks : (IsIntact(d) /\ IsIntact(e)) => ~Rejects(e, d)
 
 =============================================================================
