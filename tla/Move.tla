@@ -1,12 +1,12 @@
 -------------------------------- MODULE Move --------------------------------
 (***************************************************************************)
 (* Specifies how a range of paths moves between clusters. Clusters never   *)
-(* communicate directly. An external mover drives the protocol and can     *)
-(* stall or crash at any step.                                             *)
+(* communicate directly. The mover, which is a CLI process, drives the     *)
+(* protocol and can stall or crash at any step.                            *)
 (*                                                                         *)
 (* Each cluster has a routing table that maps paths to an owner and a      *)
-(* route number taken from a token counter. The source drains the range by *)
-(* parking waiters and granting only nested requests. The mover then       *)
+(* route version taken from a token counter. The source drains the range   *)
+(* by parking waiters and granting only nested requests. The mover then    *)
 (* freezes the idle range and copies its values, and the source records a  *)
 (* pending route with a digest. The target accepts the route if its copy   *)
 (* matches, after which the source's copy can be deleted. Ranges can be    *)
@@ -22,437 +22,466 @@
 (* clusters.                                                               *)
 (*                                                                         *)
 (* To limit the state space, each configuration selects its Features:      *)
-(* "waiters" adds queues, "predecessor" keeps the old nodes running after  *)
-(* a restore, "join" adds a previously used cluster, and "removal" removes *)
-(* one.                                                                    *)
+(* "waiters" adds queues and a drain's writable phase, "predecessor" keeps *)
+(* the old nodes running after a restore, "join" adds a previously used    *)
+(* cluster, and "removal" removes one.                                     *)
 (*                                                                         *)
 (* Assumptions: operator assertions are true, token counters never run     *)
 (* ahead of the wall clock, and digests do not collide.                    *)
 (*                                                                         *)
 (* Not modeled: ordering within a cluster (see Fencing), locks that span   *)
-(* ranges, clients, retries, watches, queue order and grants lost in a     *)
-(* restore. AcceptRange is atomic because the engine rejects it if a page  *)
-(* arrives after the digest is computed.                                   *)
+(* ranges, clients, retries, watches, queue order, grants in a backup,     *)
+(* rate limiters, creating a federation, spreading a namespace, and        *)
+(* reassigning ranges that no surviving table has an owner for.            *)
+(* AcceptRange is atomic because the engine rejects it if a page arrives   *)
+(* after the digest is computed. Unlike the engine, the model keeps a copy *)
+(* fence after a route version has made it redundant.                      *)
 (*                                                                         *)
-(* Code: api/routes, client/admin/federation and the related engine        *)
-(* commands. The engine rejects a competing drain until the first one      *)
-(* expires.                                                                *)
+(* Code: api/routes, client/admin/federation, engine (drain.go,            *)
+(* copy_values.go, set_routes.go, federation.go).                          *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 
-CONSTANTS Cluster, Path, Range, Features, MaxUses, MaxDrains, MaxRestores, Mutant
+CONSTANTS
+    Cluster,       \* numbered from 1; cluster 1 initially owns all paths
+    Path,
+    Range,         \* the sets of paths that can be moved
+    Features,
+    MaxClientOps,  \* the total number of grants and writes
+    MaxDrains, MaxRestores
 
 VARIABLES
     \* For each cluster:
-    table,    \* its routes, cluster list, token counter and active flag
-    busy,     \* the paths that have a grant or a lock delay
-    waiting,  \* the paths that have a waiter
-    value,    \* the version of each path's value
-    drain,    \* the draining range, with its target and its number
-    copied,   \* by range: the highest page number received
-    old,      \* the paths that its predecessor still serves, and the predecessor's counter
+    table,        \* its routes, cluster list, token counter and active flag
+    busy,         \* the paths that have a grant or a lock delay
+    waiting,      \* the paths that have a waiter
+    value,        \* the version of each path's value
+    drain,        \* the drain in progress
+    copyFence,    \* by range: the highest fencing number that a page has had
+    predecessor,  \* the paths that its old nodes still serve after a restore, and their counter
     \* Data that movers may have read:
-    tables,   \* every table, as it was when its routes or clusters changed
-    pages,    \* values in flight to a cluster
-    checked,  \* the drains whose values were found at their targets, with their digests
+    tables,       \* every table, as it was when its routes or clusters changed
+    pages,        \* values in flight to a cluster
+    transfers,    \* the TransferRange requests that have passed validation
     \* Only for invariants and bounds:
-    issued,   \* the last token or version that each cluster has issued for each path
-    latest,   \* the version that each path must have
-    lost,     \* paths whose latest state was lost in a restore and that are not yet served again
-    count     \* the number of uses, drains and restores
+    lastIssued,   \* the last token or version that each cluster has issued for each path
+    expected,     \* the version that each path's value must have
+    lostPaths,    \* paths whose latest value was lost in a restore and that are not yet served again
+    count         \* the number of client operations, drains and restores
 
-vars == << table, busy, waiting, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
+vars == << table, busy, waiting, value, drain, copyFence, predecessor, tables, pages, transfers,
+           lastIssued, expected, lostPaths, count >>
+lockVars == << busy, waiting >>
+dataVars == << value, copyFence, pages >>
+drainVars == << drain, transfers >>
+tableVars == << table, tables >>
+valueHistoryVars == << expected, lostPaths >>
 
-Highest(S) == CHOOSE n \in S : \A m \in S : n >= m
-Newest(routes) == CHOOSE r \in routes : \A s \in routes : r.number >= s.number
-
+NoCluster == 0
 NoValue == 0
-Saved == 99  \* the value in the backup
-Route(cluster, n) == [owner |-> cluster, number |-> n, source |-> 0, digest |-> NoValue]
-NoRoutes == [p \in Path |-> Route(0, 0)]
-NoDrain == [range |-> {}, from |-> 0, to |-> 0, number |-> 0, frozen |-> FALSE]
+BackupValue == 99  \* differs from every version that the model issues
 
-Leaver == 1  \* a table's stage describes this cluster
-Joiner == IF "join" \in Features THEN Highest(Cluster) ELSE 0
-JoinerCounter == 3  \* the last token that it issued as a standalone cluster
+\* A route with a source is pending. Its digest is the value that the source had.
+Routes == [owner : Cluster \cup {NoCluster}, version : Nat, source : Cluster \cup {NoCluster}, digest : Nat]
+Route(owner, version) == [owner |-> owner, version |-> version, source |-> NoCluster, digest |-> NoValue]
+NoRoutes == [p \in Path |-> Route(NoCluster, 0)]
 
-Pending(route) == route.source # 0
-ServedBy(route, c) == route.owner = c /\ (Mutant = "servesPendingRoute" \/ ~Pending(route))
-Serves(c, p) == table[c].active /\ ServedBy(table[c].routes[p], c)
-Awaits(c, p) == table[c].active /\ table[c].routes[p].owner = c /\ Pending(table[c].routes[p])
-Admits(c, p) == Serves(c, p) /\ p \notin drain[c].range
-Idle(c) == busy[c] \cap drain[c].range = {}
-Removed(c) == c = Leaver /\ table[c].stage = "removed"
+\* Only one cluster is ever removed, so a table only needs that cluster's state.
+LeavingCluster == 1
+Tables ==
+    [cluster : Cluster, active : BOOLEAN, counter : Nat, routes : [Path -> Routes],
+     epochs : [Cluster -> 0..MaxRestores], state : {"member", "leaving", "removed"}]
+
+Drains == [range : Range, source : Cluster, target : Cluster, number : Nat, frozen : BOOLEAN]
+NoDrain == [range |-> {}, source |-> NoCluster, target |-> NoCluster, number |-> 0, frozen |-> FALSE]
+
+TypeOK ==
+    /\ table \in [Cluster -> Tables]
+    /\ busy \in [Cluster -> SUBSET Path]
+    /\ waiting \in [Cluster -> SUBSET Path]
+    /\ value \in [Cluster -> [Path -> Nat]]
+    /\ drain \in [Cluster -> Drains \cup {NoDrain}]
+    /\ copyFence \in [Cluster -> [Range -> Nat]]
+    /\ predecessor \in [Cluster -> [paths : SUBSET Path, counter : Nat]]
+    /\ tables \subseteq Tables
+    /\ pages \subseteq [range : Range, to : Cluster, number : Nat, path : Path, value : Nat]
+    /\ transfers \subseteq [drain : Drains, digest : [Path -> Nat]]
+    /\ lastIssued \in [Cluster -> [Path -> Nat]]
+    /\ expected \in [Path -> Nat]
+    /\ lostPaths \subseteq Path
+    /\ count \in [clientOps : 0..MaxClientOps, drains : 0..MaxDrains, restores : 0..MaxRestores]
+
+Max(S) == CHOOSE n \in S : \A m \in S : n >= m
+Newest(routes) == CHOOSE r \in routes : \A s \in routes : r.version >= s.version
+
+JoiningCluster == IF "join" \in Features THEN Max(Cluster) ELSE NoCluster
+StandaloneCounter == 3  \* the last token that the joining cluster issued on its own
+
+IsPending(route) == route.source # NoCluster
+IsServedBy(route, c) == route.owner = c /\ ~IsPending(route)
+Serves(c, p) == table[c].active /\ IsServedBy(table[c].routes[p], c)
+IsMoveTarget(c, p) == table[c].active /\ table[c].routes[p].owner = c /\ IsPending(table[c].routes[p])
+IsDraining(c, p) == p \in drain[c].range
+IsDrainIdle(c) == busy[c] \cap drain[c].range = {}
+IsRemoved(c) == c = LeavingCluster /\ table[c].state = "removed"
 Epoch(c) == table[c].epochs[c]
 NewestRoute(p) == Newest({t.routes[p] : t \in tables})
-NextNumber(c) == table[c].counter + 1
-DrawNumber(c) == table' = [table EXCEPT ![c].counter = NextNumber(c)]
 
-Publish(c, t) ==
+\* Tokens, value versions, drain numbers and route versions all come from the cluster's counter.
+NextToken(c) == table[c].counter + 1
+IncrementCounter(c) == table' = [table EXCEPT ![c].counter = NextToken(c)] /\ UNCHANGED tables
+
+StoreTable(c, t) ==
     /\ table' = [table EXCEPT ![c] = t]
     /\ tables' = tables \cup {t}
 
-\* TransferRange refers to a specific drain, so checks for earlier drains can be discarded.
-ReplaceDrain(c, d) ==
-    /\ drain' = [drain EXCEPT ![c] = d]
-    /\ checked' = {k \in checked : k.drain.from # c \/ Mutant = "givesAfterTheDrain"}
+\* TransferRange refers to a specific drain, so requests for an ended drain can be discarded.
+EndDrain(c) ==
+    /\ drain' = [drain EXCEPT ![c] = NoDrain]
+    /\ transfers' = {x \in transfers : x.drain.source # c}
 
 EmptyTable(c) ==
-    [of |-> c, active |-> FALSE, counter |-> 1, epochs |-> [x \in Cluster |-> 0], stage |-> "member", routes |-> NoRoutes]
-FirstTable(c) ==
-    IF c = Joiner THEN [EmptyTable(c) EXCEPT !.counter = JoinerCounter]
+    [cluster |-> c, active |-> FALSE, counter |-> 1, routes |-> NoRoutes, epochs |-> [x \in Cluster |-> 0], state |-> "member"]
+InitialTable(c) ==
+    IF c = JoiningCluster THEN [EmptyTable(c) EXCEPT !.counter = StandaloneCounter]
     ELSE [EmptyTable(c) EXCEPT !.active = TRUE, !.routes = [p \in Path |-> Route(1, 1)]]
 
 Init ==
-    /\ table = [c \in Cluster |-> FirstTable(c)]
+    /\ table = [c \in Cluster |-> InitialTable(c)]
     /\ busy = [c \in Cluster |-> {}]
     /\ waiting = [c \in Cluster |-> {}]
     /\ value = [c \in Cluster |-> [p \in Path |-> IF c = 1 THEN 1 ELSE NoValue]]
     /\ drain = [c \in Cluster |-> NoDrain]
-    /\ copied = [c \in Cluster |-> [r \in Range |-> 0]]
-    /\ old = [c \in Cluster |-> [paths |-> {}, counter |-> 0]]
-    /\ tables = {FirstTable(c) : c \in Cluster}
+    /\ copyFence = [c \in Cluster |-> [r \in Range |-> 0]]
+    /\ predecessor = [c \in Cluster |-> [paths |-> {}, counter |-> 0]]
+    /\ tables = {InitialTable(c) : c \in Cluster}
     /\ pages = {}
-    /\ checked = {}
-    /\ issued = [c \in Cluster |-> [p \in Path |-> 0]]
-    /\ latest = [p \in Path |-> 1]
-    /\ lost = {}
-    /\ count = [uses |-> 0, drains |-> 0, restores |-> 0]
+    /\ transfers = {}
+    /\ lastIssued = [c \in Cluster |-> [p \in Path |-> 0]]
+    /\ expected = [p \in Path |-> 1]
+    /\ lostPaths = {}
+    /\ count = [clientOps |-> 0, drains |-> 0, restores |-> 0]
 
 ----------------------------------------------------------------------------
 (* Clients *)
 
-Issue(c, p, number) ==
-    /\ count.uses < MaxUses
-    /\ count' = [count EXCEPT !.uses = @ + 1]
-    /\ issued' = [issued EXCEPT ![c][p] = number]
+RecordIssued(c, p, token) ==
+    /\ count.clientOps < MaxClientOps
+    /\ count' = [count EXCEPT !.clientOps = @ + 1]
+    /\ lastIssued' = [lastIssued EXCEPT ![c][p] = token]
 
-\* Any request may be nested in an active grant in the draining range.
-MayBeNested(c) == IF Mutant = "nestedInAnotherRange" THEN busy[c] # {} ELSE ~Idle(c)
-
-\* Grants a new or queued request. Waiters blocked by a drain remain parked.
+\* Grants a new or queued request. During a drain, the request must be nested in another grant in
+\* the range, which is possible unless the range is idle. Other waiters remain parked.
 Grant(c, p) ==
-    /\ Serves(c, p) \/ (Mutant = "grantsMovedWaiter" /\ p \in waiting[c])
-    /\ \/ p \notin drain[c].range
-       \/ MayBeNested(c)
-       \/ Mutant = "grantsWhileDraining"
-       \/ (Mutant = "grantsParkedWaiter" /\ p \in waiting[c])
-    /\ Issue(c, p, NextNumber(c))
-    /\ DrawNumber(c)
+    /\ Serves(c, p)
+    /\ IsDraining(c, p) => ~IsDrainIdle(c)
+    /\ RecordIssued(c, p, NextToken(c))
+    /\ IncrementCounter(c)
     /\ busy' = [busy EXCEPT ![c] = @ \cup {p}]
-    /\ UNCHANGED << waiting, value, drain, copied, old, tables, pages, checked, latest, lost >>
+    /\ UNCHANGED << waiting, dataVars, drainVars, predecessor, valueHistoryVars >>
 
 Enqueue(c, p) ==
     /\ "waiters" \in Features
     /\ p \in busy[c]
     /\ waiting' = [waiting EXCEPT ![c] = @ \cup {p}]
-    /\ UNCHANGED << table, busy, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
+    /\ UNCHANGED << tableVars, busy, dataVars, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
 \* Redirecting a long queue can take several entries after the commit point.
 RedirectWaiters(c, p) ==
     /\ p \in waiting[c]
     /\ ~Serves(c, p)
     /\ waiting' = [waiting EXCEPT ![c] = @ \ {p}]
-    /\ UNCHANGED << table, busy, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
+    /\ UNCHANGED << tableVars, busy, dataVars, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
 \* In a frozen range, only holders write.
 Write(c, p) ==
     /\ Serves(c, p)
-    /\ Admits(c, p) \/ ~drain[c].frozen \/ p \in busy[c] \/ Mutant = "writesWhileFrozen"
-    /\ Issue(c, p, NextNumber(c))
-    /\ DrawNumber(c)
-    /\ value' = [value EXCEPT ![c][p] = NextNumber(c)]
-    /\ latest' = [latest EXCEPT ![p] = NextNumber(c)]
-    /\ UNCHANGED << busy, waiting, drain, copied, old, tables, pages, checked, lost >>
+    /\ (IsDraining(c, p) /\ drain[c].frozen) => p \in busy[c]
+    /\ RecordIssued(c, p, NextToken(c))
+    /\ IncrementCounter(c)
+    /\ value' = [value EXCEPT ![c][p] = NextToken(c)]
+    /\ expected' = [expected EXCEPT ![p] = NextToken(c)]
+    /\ UNCHANGED << lockVars, copyFence, pages, drainVars, predecessor, lostPaths >>
 
 BecomeIdle(c, p) ==
     /\ p \in busy[c]
     /\ busy' = [busy EXCEPT ![c] = @ \ {p}]
-    /\ UNCHANGED << table, waiting, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
+    /\ UNCHANGED << tableVars, waiting, dataVars, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
 ----------------------------------------------------------------------------
-(* A move *)
+(* Moving a range *)
 
-\* A cluster has at most one drain, which another mover can replace. Only one configuration explores
-\* the writable phase.
-Drain(c, r, to) ==
+\* A cluster runs one drain at a time. Renewing it is a stuttering step.
+StartDrain(c, r, target) ==
     /\ count.drains < MaxDrains
-    /\ to # c
-    /\ to # Leaver \/ table[c].stage = "member" \/ Mutant = "drainsToTheLeaver"
-    /\ IF Mutant = "givesTheInnerRange" THEN \E p \in r : Serves(c, p) ELSE \A p \in r : Serves(c, p)
+    /\ drain[c] = NoDrain
+    /\ target # c
+    /\ target = LeavingCluster => table[c].state = "member"
+    /\ \A p \in r : Serves(c, p)
     /\ count' = [count EXCEPT !.drains = @ + 1]
-    /\ DrawNumber(c)
-    /\ ReplaceDrain(c, [range |-> r, from |-> c, to |-> to, number |-> NextNumber(c), frozen |-> ("waiters" \notin Features)])
-    /\ UNCHANGED << busy, waiting, value, copied, old, tables, pages, issued, latest, lost >>
+    /\ IncrementCounter(c)
+    /\ drain' = [drain EXCEPT ![c] = [range |-> r, source |-> c, target |-> target, number |-> NextToken(c),
+                                      frozen |-> ("waiters" \notin Features)]]
+    /\ UNCHANGED << lockVars, dataVars, transfers, predecessor, lastIssued, valueHistoryVars >>
 
 Freeze(c) ==
     /\ drain[c] # NoDrain
     /\ drain' = [drain EXCEPT ![c].frozen = TRUE]
-    /\ UNCHANGED << table, busy, waiting, value, copied, old, tables, pages, checked, issued, latest, lost, count >>
+    /\ UNCHANGED << tableVars, lockVars, dataVars, transfers, predecessor, lastIssued, valueHistoryVars, count >>
 
-Lapse(c) ==
+\* Aborts the move. A mover that cancels its drain has the same effect.
+ExpireDrain(c) ==
     /\ drain[c] # NoDrain
-    /\ ReplaceDrain(c, NoDrain)
-    /\ UNCHANGED << table, busy, waiting, value, copied, old, tables, pages, issued, latest, lost, count >>
+    /\ EndDrain(c)
+    /\ UNCHANGED << tableVars, lockVars, dataVars, predecessor, lastIssued, valueHistoryVars, count >>
 
 Pages(r, to, number, values) ==
     {[range |-> r, to |-> to, number |-> number, path |-> p, value |-> values[p]] : p \in r}
 
-Frozen(c) == drain[c].frozen \/ (Mutant = "skipsTheFreeze" /\ drain[c] # NoDrain)
+IsFrozenAndIdle(c) == drain[c].frozen /\ IsDrainIdle(c)
 
 \* The mover reads only while the range is frozen and idle. So all pages with one number agree, and
 \* their order does not matter.
 ReadValues(c) ==
-    /\ Frozen(c)
-    /\ Idle(c) \/ Mutant \in {"readsWhileBusy", "givesWhileBusy"}
-    /\ pages' = pages \cup Pages(drain[c].range, drain[c].to, drain[c].number, value[c])
-    /\ UNCHANGED << table, busy, waiting, value, drain, copied, old, tables, checked, issued, latest, lost, count >>
+    /\ IsFrozenAndIdle(c)
+    /\ pages' = pages \cup Pages(drain[c].range, drain[c].target, drain[c].number, value[c])
+    /\ UNCHANGED << tableVars, lockVars, value, copyFence, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
-Outdated(m) ==
-    CASE Awaits(m.to, m.path) -> m.number # table[m.to].routes[m.path].number
-      [] Mutant = "lateCopy" -> FALSE
-      [] Mutant = "lateCopyOfAnotherRange" -> copied[m.to][m.range] > m.number
-      [] OTHER -> \E r \in Range : m.path \in r /\ copied[m.to][r] > m.number
+\* While a route is pending, its target only accepts pages that have the route's version.
+IsOutdated(page) ==
+    IF IsMoveTarget(page.to, page.path) THEN page.number # table[page.to].routes[page.path].version
+    ELSE \E r \in Range : page.path \in r /\ copyFence[page.to][r] > page.number
 
 \* An inactive cluster does not know yet which values are its own.
-CopyValues(m) ==
-    /\ table[m.to].active \/ Mutant = "copiesToTheInactive"
-    /\ ~Removed(m.to)
-    /\ ~Serves(m.to, m.path) \/ Mutant = "copiesToTheOwner"
-    /\ table[m.to].routes[m.path].source # m.to \/ Mutant = "deletesBeforeAcceptance"
-    /\ ~Outdated(m)
-    /\ value' = [value EXCEPT ![m.to][m.path] = m.value]
-    /\ copied' = [copied EXCEPT ![m.to][m.range] = m.number]
-    /\ UNCHANGED << table, busy, waiting, drain, old, tables, pages, checked, issued, latest, lost, count >>
+CopyValues(page) ==
+    LET c == page.to
+    IN  /\ table[c].active /\ ~IsRemoved(c)
+        /\ ~Serves(c, page.path)
+        /\ table[c].routes[page.path].source # c
+        /\ ~IsOutdated(page)
+        /\ value' = [value EXCEPT ![c][page.path] = page.value]
+        /\ copyFence' = [copyFence EXCEPT ![c][page.range] = page.number]
+        /\ UNCHANGED << tableVars, lockVars, pages, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
-\* Equal values are not enough: until the target has seen this drain's number, it accepts older pages.
-CompareValues(c) ==
+\* The mover reads the target's digest, and the source's leader compares it with its own. Equal values
+\* are not enough: until the target has seen this drain's number, it accepts older pages.
+CheckTransferRange(c) ==
     LET d == drain[c]
-        digest == [p \in Path |-> IF p \in d.range THEN value[d.to][p] ELSE NoValue]
-    IN
-    /\ Frozen(c)
-    /\ Idle(c) \/ Mutant = "givesWhileBusy"
-    /\ copied[d.to][d.range] = d.number \/ Mutant = "skipsTheCopy"
-    /\ \A p \in d.range : digest[p] = value[c][p] \/ Mutant = "noDigest"
-    /\ checked' = checked \cup {[drain |-> d, digest |-> digest]}
-    /\ UNCHANGED << table, busy, waiting, value, drain, copied, old, tables, pages, issued, latest, lost, count >>
+        digest == [p \in Path |-> IF p \in d.range THEN value[d.target][p] ELSE NoValue]
+    IN  /\ IsFrozenAndIdle(c)
+        /\ copyFence[d.target][d.range] = d.number
+        /\ \A p \in d.range : digest[p] = value[c][p]
+        /\ transfers' = transfers \cup {[drain |-> d, digest |-> digest]}
+        /\ UNCHANGED << tableVars, lockVars, dataVars, drain, predecessor, lastIssued, valueHistoryVars, count >>
 
 \* The commit point. From now on, movers may try to delete the source's values with empty pages.
-TransferRange(k) ==
-    LET d == k.drain
-        c == d.from
+TransferRange(request) ==
+    LET d == request.drain
+        c == d.source
         routes == [p \in Path |->
-            IF p \in d.range THEN [owner |-> d.to, number |-> NextNumber(c), source |-> c, digest |-> k.digest[p]]
+            IF p \in d.range THEN [owner |-> d.target, version |-> NextToken(c), source |-> c, digest |-> request.digest[p]]
             ELSE table[c].routes[p]]
-    IN
-    /\ drain[c] = d \/ (Mutant = "givesAfterTheDrain" /\ \A p \in d.range : Serves(c, p))
-    /\ Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = NextNumber(c)])
-    /\ ReplaceDrain(c, NoDrain)
-    /\ pages' = pages \cup Pages(d.range, c, NextNumber(c), [p \in Path |-> NoValue])
-    /\ UNCHANGED << busy, waiting, value, copied, old, issued, latest, lost, count >>
+    IN  /\ drain[c] = d
+        /\ StoreTable(c, [table[c] EXCEPT !.routes = routes, !.counter = NextToken(c)])
+        /\ EndDrain(c)
+        /\ pages' = pages \cup Pages(d.range, c, NextToken(c), [p \in Path |-> NoValue])
+        /\ UNCHANGED << lockVars, value, copyFence, predecessor, lastIssued, valueHistoryVars, count >>
 
 \* A cluster starts serving these paths. Paths that lost data resume from the given values.
-Resume(paths, values) ==
-    /\ lost' = lost \ paths
-    /\ latest' = [p \in Path |-> IF p \in lost \cap paths THEN values[p] ELSE latest[p]]
+RecordServed(paths, values) ==
+    /\ lostPaths' = lostPaths \ paths
+    /\ expected' = [p \in Path |-> IF p \in lostPaths \cap paths THEN values[p] ELSE expected[p]]
 
-\* Tables are merged path by path. The higher number wins, not the narrower range.
-Merged(c, ts) ==
-    [p \in Path |-> Newest({t.routes[p] : t \in IF Mutant = "lateTable" THEN ts ELSE ts \cup {table[c]}})]
-Gained(c, ts) == {p \in Path : ServedBy(Merged(c, ts)[p], c) /\ ~Serves(c, p)}
+\* Merges the tables ts path by path. The higher version wins, not the narrower range.
+MergedRoutes(c, ts) == [p \in Path |-> Newest({t.routes[p] : t \in ts \cup {table[c]}})]
+GainedPaths(c, ts) == {p \in Path : IsServedBy(MergedRoutes(c, ts)[p], c) /\ ~Serves(c, p)}
 
-\* A cluster gains only paths that it had accepted before a restore. They get a new number.
-Merge(c, ts, clock) ==
-    LET merged == Merged(c, ts)
-        renumbered == IF Mutant = "restoredKeepsTheNumber" THEN {} ELSE Gained(c, ts)
-        seen == IF Mutant = "counterNotRaised" THEN {table[c]} ELSE ts \cup {table[c]}
-        counter == Highest({t.counter : t \in seen} \cup {clock}) + (IF renumbered = {} THEN 0 ELSE 1)
-        routes == [p \in Path |-> IF p \in renumbered THEN Route(c, counter) ELSE merged[p]]
-    IN
-    Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = counter, !.active = TRUE])
+\* A cluster gains only paths that it had accepted before a restore. They get a new version.
+MergeTables(c, ts, minCounter) ==
+    LET merged == MergedRoutes(c, ts)
+        gained == GainedPaths(c, ts)
+        counter == Max({t.counter : t \in ts} \cup {table[c].counter, minCounter}) + (IF gained = {} THEN 0 ELSE 1)
+        routes == [p \in Path |-> IF p \in gained THEN Route(c, counter) ELSE merged[p]]
+    IN  StoreTable(c, [table[c] EXCEPT !.routes = routes, !.counter = counter, !.active = TRUE])
 
-Agrees(c, t) == t.epochs = table[c].epochs /\ t.stage = table[c].stage
+HasSameClusters(c, t) == t.epochs = table[c].epochs /\ t.state = table[c].state
 
 \* An inactive cluster's table may contain a move that an earlier restore undid, while the range now
 \* belongs to a third cluster. This requires three clusters and two restores, which no configuration
 \* covers.
 SetRoutes(c, t) ==
-    /\ table[c].active
-    /\ t.active
-    /\ ~Removed(c) \/ Mutant = "removalNotFinal"
-    /\ Agrees(c, t) \/ Mutant = "epochsIgnored"
-    /\ Merged(c, {t}) # table[c].routes
-    /\ Merge(c, {t}, 0)
-    /\ Resume(Gained(c, {t}), value[c])
-    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, count >>
+    /\ table[c].active /\ t.active
+    /\ ~IsRemoved(c) /\ HasSameClusters(c, t)
+    /\ MergedRoutes(c, {t}) # table[c].routes
+    /\ MergeTables(c, {t}, 0)
+    /\ RecordServed(GainedPaths(c, {t}), value[c])
+    /\ UNCHANGED << lockVars, dataVars, drainVars, predecessor, lastIssued, count >>
 
-\* The paths that share the target's pending route for p, and whether cluster x has an intact copy.
-Handoff(c, p) == {q \in Path : Awaits(c, q) /\ table[c].routes[q].number = table[c].routes[p].number}
-Intact(x, c, p) == \A q \in Handoff(c, p) : value[x][q] = table[c].routes[q].digest
+\* The paths that share target c's pending route for p, and whether cluster x has an intact copy.
+PendingRange(c, p) == {q \in Path : IsMoveTarget(c, q) /\ table[c].routes[q].version = table[c].routes[p].version}
+HasIntactCopy(x, c, p) == \A q \in PendingRange(c, p) : value[x][q] = table[c].routes[q].digest
 
 \* These pages may be wrong, because the source may have been restored or cleaned.
 Recopy(c, p) ==
-    LET route == table[c].routes[p] IN
-    /\ Awaits(c, p)
-    /\ ~Intact(c, c, p)
-    /\ value[c][p] # value[route.source][p]
-    /\ Handoff(c, p) \in Range
-    /\ pages' = pages \cup Pages(Handoff(c, p), c, route.number, value[route.source])
-    /\ UNCHANGED << table, busy, waiting, value, drain, copied, old, tables, checked, issued, latest, lost, count >>
+    LET route == table[c].routes[p]
+    IN  /\ IsMoveTarget(c, p)
+        /\ ~HasIntactCopy(c, c, p)
+        /\ value[c][p] # value[route.source][p]
+        /\ PendingRange(c, p) \in Range
+        /\ pages' = pages \cup Pages(PendingRange(c, p), c, route.version, value[route.source])
+        /\ UNCHANGED << tableVars, lockVars, value, copyFence, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
-\* If the source's copy is gone too, the operator accepts the loss. The source's number is not enough: a
-\* second restore may bring back a move that the first had undone, with tokens issued in between.
+\* If the source's copy is gone too, the operator accepts the loss. The route gets a new version,
+\* because a second restore may bring back a move that the first had undone, with tokens issued in
+\* between.
 AcceptRange(c, p) ==
     LET route == table[c].routes[p]
-        number == IF Mutant = "targetKeepsTheNumber" THEN route.number ELSE NextNumber(c)
-        routes == [q \in Path |-> IF q \in Handoff(c, p) THEN Route(c, number) ELSE table[c].routes[q]]
-    IN
-    /\ Awaits(c, p)
-    /\ Intact(c, c, p) \/ ~Intact(route.source, c, p) \/ Mutant = "acceptsWithoutDigest"
-    /\ Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = NextNumber(c)])
-    /\ Resume(Handoff(c, p), value[c])
-    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, count >>
+        routes == [q \in Path |-> IF q \in PendingRange(c, p) THEN Route(c, NextToken(c)) ELSE table[c].routes[q]]
+    IN  /\ IsMoveTarget(c, p)
+        /\ HasIntactCopy(c, c, p) \/ ~HasIntactCopy(route.source, c, p)
+        /\ StoreTable(c, [table[c] EXCEPT !.routes = routes, !.counter = NextToken(c)])
+        /\ RecordServed(PendingRange(c, p), value[c])
+        /\ UNCHANGED << lockVars, dataVars, drainVars, predecessor, lastIssued, count >>
 
 ----------------------------------------------------------------------------
 (* Restoring, activating and joining *)
 
-Backups(c) == {t \in tables : t.of = c} \cup {EmptyTable(c)}
+Backups(c) == {t \in tables : t.cluster = c} \cup {EmptyTable(c)}
 
 \* Only a restore of this cluster may lose the path's value. The oracles use the same rule.
-Keeper(p) == IF Pending(NewestRoute(p)) THEN NewestRoute(p).source ELSE NewestRoute(p).owner
+ValueOwner(p) == IF IsPending(NewestRoute(p)) THEN NewestRoute(p).source ELSE NewestRoute(p).owner
 
 \* From this step on, movers reach the new nodes, while clients may still reach the old ones.
 Restore(c, backup) ==
     /\ count.restores < MaxRestores
-    /\ old[c].paths = {}
+    /\ predecessor[c].paths = {}
     /\ count' = [count EXCEPT !.restores = @ + 1]
-    /\ Publish(c, [backup EXCEPT !.active = (Mutant = "restoredServes"), !.counter = table[c].counter,
-                                 !.epochs = [backup.epochs EXCEPT ![c] = Epoch(c) + 1]])
-    /\ old' = IF "predecessor" \in Features /\ table[c].active
-              THEN [old EXCEPT ![c] = [paths |-> {p \in Path : Serves(c, p)}, counter |-> table[c].counter]]
-              ELSE old
+    /\ StoreTable(c, [backup EXCEPT !.active = FALSE, !.counter = table[c].counter,
+                                    !.epochs = [backup.epochs EXCEPT ![c] = Epoch(c) + 1]])
+    /\ predecessor' =
+          IF "predecessor" \in Features /\ table[c].active
+          THEN [predecessor EXCEPT ![c] = [paths |-> {p \in Path : Serves(c, p)}, counter |-> table[c].counter]]
+          ELSE predecessor
     /\ busy' = [busy EXCEPT ![c] = {}]
     /\ waiting' = [waiting EXCEPT ![c] = {}]
-    /\ value' = [value EXCEPT ![c] = [p \in Path |-> Saved]]
-    /\ ReplaceDrain(c, NoDrain)
-    /\ copied' = [copied EXCEPT ![c] = [r \in Range |-> 0]]
-    /\ lost' = lost \cup {p \in Path : Keeper(p) = c}
-    /\ UNCHANGED << pages, issued, latest >>
+    /\ value' = [value EXCEPT ![c] = [p \in Path |-> BackupValue]]
+    /\ EndDrain(c)
+    /\ copyFence' = [copyFence EXCEPT ![c] = [r \in Range |-> 0]]
+    /\ lostPaths' = lostPaths \cup {p \in Path : ValueOwner(p) = c}
+    /\ UNCHANGED << pages, lastIssued, expected >>
 
 PredecessorGrants(c, p) ==
-    /\ p \in old[c].paths
-    /\ Issue(c, p, old[c].counter + 1)
-    /\ old' = [old EXCEPT ![c].counter = @ + 1]
-    /\ UNCHANGED << table, busy, waiting, value, drain, copied, tables, pages, checked, latest, lost >>
+    /\ p \in predecessor[c].paths
+    /\ RecordIssued(c, p, predecessor[c].counter + 1)
+    /\ predecessor' = [predecessor EXCEPT ![c].counter = @ + 1]
+    /\ UNCHANGED << tableVars, lockVars, dataVars, drainVars, valueHistoryVars >>
 
 \* The old cluster is stopped by the operator or discovers that it has been replaced.
 PredecessorStops(c) ==
-    /\ old[c].paths # {}
-    /\ old' = [old EXCEPT ![c].paths = {}]
-    /\ UNCHANGED << table, busy, waiting, value, drain, copied, tables, pages, checked, issued, latest, lost, count >>
+    /\ predecessor[c].paths # {}
+    /\ predecessor' = [predecessor EXCEPT ![c].paths = {}]
+    /\ UNCHANGED << tableVars, lockVars, dataVars, drainVars, lastIssued, valueHistoryVars, count >>
 
 \* From now on, the cluster rejects tables that were read before. Its drain ends, because the target may
 \* be leaving.
-SetClusters(c, epochs, stage) ==
-    /\ ~Removed(c)
-    /\ Publish(c, [table[c] EXCEPT !.epochs = epochs, !.stage = stage])
-    /\ IF Mutant = "drainOutlivesTheTarget" THEN UNCHANGED << drain, checked >> ELSE ReplaceDrain(c, NoDrain)
-    /\ UNCHANGED << busy, waiting, value, copied, old, pages, issued, latest, lost, count >>
+SetClusters(c, epochs, state) ==
+    /\ ~IsRemoved(c)
+    /\ StoreTable(c, [table[c] EXCEPT !.epochs = epochs, !.state = state])
+    /\ EndDrain(c)
+    /\ UNCHANGED << lockVars, dataVars, predecessor, lastIssued, valueHistoryVars, count >>
 
 \* The reported epochs may already be stale.
-SetEpochs(c, epochs) ==
-    /\ epochs # table[c].epochs
-    /\ \A x \in Cluster : table[c].epochs[x] <= epochs[x] /\ epochs[x] <= Epoch(x)
-    /\ SetClusters(c, epochs, table[c].stage)
+SetEpochs(c) ==
+    \E epochs \in [Cluster -> 0..count.restores] :
+        /\ epochs # table[c].epochs
+        /\ \A x \in Cluster : table[c].epochs[x] <= epochs[x] /\ epochs[x] <= Epoch(x)
+        /\ SetClusters(c, epochs, table[c].state)
 
-Responses(c) == {t \in tables : t.of # c /\ (Agrees(c, t) \/ Mutant = "readsBeforeTheEpochs")}
-Complete(c, ts) == {t.of : t \in ts} = Cluster \ {c} \/ Mutant = "activatesWithoutACluster"
+\* The tables that a mover can read from other clusters after they have recorded c's cluster list.
+PeerTables(c) == {t \in tables : t.cluster # c /\ HasSameClusters(c, t)}
+CoversAllPeers(c, ts) == {t.cluster : t \in ts} = Cluster \ {c}
 Inactive == {c \in Cluster : ~table[c].active}
 
 \* The lowest time that a correct wall clock can show, in tokens.
-Clock == Highest({table[c].counter : c \in Cluster} \cup {old[c].counter : c \in Cluster})
+Clock == Max({table[c].counter : c \in Cluster} \cup {predecessor[c].counter : c \in Cluster})
 
-\* A cluster that has no routes yet starts redirecting its former clients to the others.
-OthersAreAhead(c) ==
-    c # Joiner \/ Mutant = "joinsWithoutRaising" \/ \A x \in Cluster : table[x].counter >= JoinerCounter
+\* A cluster that has no routes yet starts redirecting its former clients to the others, so their
+\* counters must first reach its own.
+CountersAreRaisedFor(c) == c = JoiningCluster => \A x \in Cluster : table[x].counter >= StandaloneCounter
 
 RaiseCounter(c) ==
-    /\ Joiner \in Inactive
-    /\ table[c].counter < JoinerCounter
-    /\ table' = [table EXCEPT ![c].counter = JoinerCounter]
-    /\ UNCHANGED << busy, waiting, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
+    /\ JoiningCluster \in Inactive
+    /\ table[c].counter < StandaloneCounter
+    /\ table' = [table EXCEPT ![c].counter = StandaloneCounter]
+    /\ UNCHANGED << tables, lockVars, dataVars, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
-\* Activation requires a table from every other cluster, read after that cluster recorded the same
-\* epochs. The operator's assertion covers all inactive clusters.
+\* The operator asserts that the old nodes of all inactive clusters have stopped.
 Activate(c, ts) ==
-    /\ Complete(c, ts)
-    /\ OthersAreAhead(c)
-    /\ \A x \in Inactive : \/ old[x].paths = {}
-                           \/ Mutant = "activatesBesideThePredecessor"
-                           \/ (Mutant = "assertionCoversOneCluster" /\ x # c)
-    /\ Merge(c, ts, IF Mutant = "activatesWithoutTheClock" THEN 0 ELSE Clock)
-    /\ Resume(Gained(c, ts), [p \in Path |-> Saved])
-    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, count >>
+    /\ CoversAllPeers(c, ts)
+    /\ CountersAreRaisedFor(c)
+    /\ \A x \in Inactive : predecessor[x].paths = {}
+    /\ MergeTables(c, ts, Clock)
+    /\ RecordServed(GainedPaths(c, ts), [p \in Path |-> BackupValue])
+    /\ UNCHANGED << lockVars, dataVars, drainVars, predecessor, lastIssued, count >>
 
 \* Without an assertion, only an empty cluster that owns nothing can become active.
 Join(c, ts) ==
     /\ "join" \in Features
     /\ table[c].routes = NoRoutes
-    /\ Complete(c, ts)
+    /\ CoversAllPeers(c, ts)
     /\ \A t \in ts : t.active
-    /\ OthersAreAhead(c)
-    /\ \A p \in Path : Merged(c, ts)[p].owner # c \/ Mutant = "joinsAsAReplacement"
-    /\ Merge(c, ts, 0)
-    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, latest, lost, count >>
+    /\ CountersAreRaisedFor(c)
+    /\ \A p \in Path : MergedRoutes(c, ts)[p].owner # c
+    /\ MergeTables(c, ts, 0)
+    /\ UNCHANGED << lockVars, dataVars, drainVars, predecessor, lastIssued, valueHistoryVars, count >>
 
 ----------------------------------------------------------------------------
 (* Removing a cluster *)
 
 MarkLeaving(c) ==
     /\ "removal" \in Features
-    /\ table[c].stage = "member"
+    /\ table[c].state = "member"
     /\ SetClusters(c, table[c].epochs, "leaving")
 
 \* The departing cluster records its removal first. The engine checks the local table, and the
 \* operator checks the others.
 Remove(c) ==
-    /\ table[c].stage = "leaving"
-    /\ IF c = Leaver
-       THEN /\ \A x \in Cluster \ {c} : \E t \in Responses(c) : t.of = x /\ \A p \in Path : t.routes[p].owner # c
-            /\ \A p \in Path : table[c].routes[p].owner # c
-            /\ \A p \in Path : table[c].routes[p].source # c \/ Mutant = "removesTheSource"
-       ELSE Removed(Leaver) \/ Mutant = "othersRemoveFirst"
+    /\ table[c].state = "leaving"
+    /\ IF c = LeavingCluster
+       THEN /\ \A x \in Cluster \ {c} : \E t \in PeerTables(c) : t.cluster = x /\ \A p \in Path : t.routes[p].owner # c
+            /\ \A p \in Path : c \notin {table[c].routes[p].owner, table[c].routes[p].source}
+       ELSE IsRemoved(LeavingCluster)
     /\ SetClusters(c, table[c].epochs, "removed")
 
 \* A removed cluster gets no more revocations, so a revoked operator can send it any table.
-Forged(c) ==
-    IF c = Leaver /\ \E x \in Cluster : table[x].stage = "removed"
-    THEN {[table[c] EXCEPT !.routes = [p \in Path |-> Route(c, NextNumber(c))]]}
+ForgedTables(c) ==
+    IF c = LeavingCluster /\ \E x \in Cluster : table[x].state = "removed"
+    THEN {[table[c] EXCEPT !.routes = [p \in Path |-> Route(c, NextToken(c))]]}
     ELSE {}
 
 Next ==
-    \/ \E c \in Cluster : \E p \in Path : Grant(c, p)
-    \/ \E c \in Cluster : \E p \in Path : Enqueue(c, p)
-    \/ \E c \in Cluster : \E p \in Path : RedirectWaiters(c, p)
-    \/ \E c \in Cluster : \E p \in Path : Write(c, p)
-    \/ \E c \in Cluster : \E p \in Path : BecomeIdle(c, p)
-    \/ \E c \in Cluster : \E r \in Range : \E to \in Cluster : Drain(c, r, to)
+    \/ \E c \in Cluster, p \in Path : Grant(c, p)
+    \/ \E c \in Cluster, p \in Path : Enqueue(c, p)
+    \/ \E c \in Cluster, p \in Path : RedirectWaiters(c, p)
+    \/ \E c \in Cluster, p \in Path : Write(c, p)
+    \/ \E c \in Cluster, p \in Path : BecomeIdle(c, p)
+    \/ \E c \in Cluster, r \in Range, target \in Cluster : StartDrain(c, r, target)
     \/ \E c \in Cluster : Freeze(c)
-    \/ \E c \in Cluster : Lapse(c)
+    \/ \E c \in Cluster : ExpireDrain(c)
     \/ \E c \in Cluster : ReadValues(c)
-    \/ \E m \in pages : CopyValues(m)
-    \/ \E c \in Cluster : CompareValues(c)
-    \/ \E k \in checked : TransferRange(k)
-    \/ \E c \in Cluster : \E t \in tables \cup Forged(c) : SetRoutes(c, t)
-    \/ \E c \in Cluster : \E p \in Path : Recopy(c, p)
-    \/ \E c \in Cluster : \E p \in Path : AcceptRange(c, p)
+    \/ \E page \in pages : CopyValues(page)
+    \/ \E c \in Cluster : CheckTransferRange(c)
+    \/ \E request \in transfers : TransferRange(request)
+    \/ \E c \in Cluster : \E t \in tables \cup ForgedTables(c) : SetRoutes(c, t)
+    \/ \E c \in Cluster, p \in Path : Recopy(c, p)
+    \/ \E c \in Cluster, p \in Path : AcceptRange(c, p)
     \/ \E c \in Cluster : \E backup \in Backups(c) : Restore(c, backup)
-    \/ \E c \in Cluster : \E p \in Path : PredecessorGrants(c, p)
+    \/ \E c \in Cluster, p \in Path : PredecessorGrants(c, p)
     \/ \E c \in Cluster : PredecessorStops(c)
-    \/ \E c \in Cluster : \E epochs \in [Cluster -> 0..count.restores] : SetEpochs(c, epochs)
+    \/ \E c \in Cluster : SetEpochs(c)
     \/ \E c \in Cluster : RaiseCounter(c)
-    \/ \E c \in Inactive : \E ts \in SUBSET Responses(c) : Activate(c, ts)
-    \/ \E c \in Inactive : \E ts \in SUBSET Responses(c) : Join(c, ts)
+    \/ \E c \in Inactive : \E ts \in SUBSET PeerTables(c) : Activate(c, ts)
+    \/ \E c \in Inactive : \E ts \in SUBSET PeerTables(c) : Join(c, ts)
     \/ \E c \in Cluster : MarkLeaving(c)
     \/ \E c \in Cluster : Remove(c)
 
@@ -463,7 +492,7 @@ Spec == Init /\ [][Next]_vars
 
 Owners(p) == {c \in Cluster : Serves(c, p)}
 
-Predecessors(p) == {c \in Cluster : p \in old[c].paths}
+Predecessors(p) == {c \in Cluster : p \in predecessor[c].paths}
 
 OneOwner == \A p \in Path : Cardinality(Owners(p)) + Cardinality(Predecessors(p)) <= 1
 
@@ -473,29 +502,87 @@ HeldLocksStay == \A c \in Cluster : \A p \in busy[c] : Serves(c, p)
 \* tables.
 OwnerHasTheNewestRoute ==
     \A p \in Path : \A c \in Owners(p) : \A t \in tables :
-        t.routes[p] = table[c].routes[p] \/ t.routes[p].number < table[c].routes[p].number
+        t.routes[p] = table[c].routes[p] \/ t.routes[p].version < table[c].routes[p].version
 
+\* The owner's next token exceeds all earlier ones, so one grant is enough to violate this.
 TokensStrictlyIncrease ==
     \A p \in Path : \A c \in Owners(p) : \A x \in Cluster :
-        /\ issued[x][p] < NextNumber(c)
-        /\ (x = Joiner /\ table[x].active) => JoinerCounter < NextNumber(c)
+        /\ lastIssued[x][p] < NextToken(c)
+        /\ (x = JoiningCluster /\ table[x].active) => StandaloneCounter < NextToken(c)
 
 \* The lowest floor that an exclusive grant may get. A new record inherits from the one above it, which
 \* may be older than the move, so the counter does not raise it.
-Floor(c, p) ==
-    IF Mutant = "floorWithoutTheRoute" THEN issued[c][p] ELSE Highest({issued[c][p], table[c].routes[p].number})
+Floor(c, p) == Max({lastIssued[c][p], table[c].routes[p].version})
 
 FloorsCoverConflictingGrants ==
-    \A p \in Path : \A c \in Owners(p) : \A x \in Cluster : issued[x][p] <= Floor(c, p)
+    \A p \in Path : \A c \in Owners(p) : \A x \in Cluster : lastIssued[x][p] <= Floor(c, p)
 
-\* A path keeps its value unless its Keeper is restored.
-ValuesSurvive == \A p \in Path : \A c \in Owners(p) : value[c][p] = latest[p]
+\* A path keeps its value unless its ValueOwner is restored.
+ValuesSurvive == \A p \in Path : \A c \in Owners(p) : value[c][p] = expected[p]
 
 \* Data only needs to be recopied after a restore. Rate limiters rely on this because they are not
 \* in the digest.
-CopiesArriveIntact == count.restores = 0 => \A c \in Cluster : \A p \in Path : Awaits(c, p) => Intact(c, c, p)
+CopiesArriveIntact ==
+    count.restores = 0 => \A c \in Cluster, p \in Path : IsMoveTarget(c, p) => HasIntactCopy(c, c, p)
 
 RemovedClusterIsUnused ==
-    Removed(Leaver) => \A p \in Path : Leaver \notin {NewestRoute(p).owner, NewestRoute(p).source}
+    IsRemoved(LeavingCluster) => \A p \in Path : LeavingCluster \notin {NewestRoute(p).owner, NewestRoute(p).source}
+
+----------------------------------------------------------------------------
+(* Liveness *)
+
+\* What happens after the mover dies depends on how far it got:
+\*
+\* - Before TransferRange, the drain expires and the source serves the range again.
+\* - Between TransferRange and AcceptRange, no cluster serves the range, and no timeout ends this
+\*   state. An operator must run `lockstep routes sync` or retry the move.
+\* - After AcceptRange, the target serves the range.
+\*
+\* No move is guaranteed to commit, because holders may never release their locks.
+\*
+\* The model has no clock, and no bound disables a fair action. MaxDrains cannot make a property
+\* true, because a new drain only starts once the previous one has ended and the range is served.
+\* MaxRestores is an assumption: clusters are not restored forever.
+
+\* The leader proposes an entry at the drain's deadline, provided that the source has a quorum. A
+\* mover stops renewing the drain when it dies, reaches MaxPause or has copied the range. Movers and
+\* clients have no fairness, so they can stop in any state.
+Fairness == \A c \in Cluster : WF_vars(ExpireDrain(c))
+
+LiveSpec == Spec /\ Fairness
+
+\* Delivers a page that has the source's current value to the target of a pending route.
+DeliverSourceValue(c, p) ==
+    /\ IsMoveTarget(c, p)
+    /\ \E page \in pages :
+          /\ page.to = c /\ page.path = p /\ page.value = value[table[c].routes[p].source][p]
+          /\ CopyValues(page)
+
+\* An operator retries `lockstep routes sync` until it succeeds, and all clusters are eventually
+\* reachable.
+SyncFairness ==
+    /\ \A c \in Cluster : WF_vars(\E t \in tables : SetRoutes(c, t))
+    /\ \A c \in Cluster, p \in Path :
+          WF_vars(Recopy(c, p)) /\ WF_vars(DeliverSourceValue(c, p)) /\ WF_vars(AcceptRange(c, p))
+
+\* After a restore, the operator stops the old nodes and retries `lockstep routes activate`.
+ActivationFairness ==
+    \A c \in Cluster :
+        /\ WF_vars(PredecessorStops(c)) /\ WF_vars(SetEpochs(c)) /\ WF_vars(RaiseCounter(c))
+        /\ WF_vars(c \in Inactive /\ \E ts \in SUBSET PeerTables(c) : Activate(c, ts))
+
+LiveSpecWithOperator == LiveSpec /\ SyncFairness /\ ActivationFairness
+
+\* Holds in LiveSpec, without help from any mover or operator.
+MoveCommitsOrAborts ==
+    \A c \in Cluster, p \in Path :
+        IsDraining(c, p) ~> \/ table[c].routes[p].source = c      \* committed
+                            \/ Serves(c, p) /\ ~IsDraining(c, p)  \* aborted
+                            \/ c \in Inactive                     \* the source was restored
+
+\* Only holds in LiveSpecWithOperator. It covers committed moves, even if the source or the target
+\* is restored. After several restores, it can fail because no table has a route for the path, which
+\* the code handles in reassignOwnerlessRanges.
+UnservedPathsAreServedAgain == \A p \in Path : (Owners(p) = {}) ~> (Owners(p) # {})
 
 =============================================================================
