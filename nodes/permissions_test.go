@@ -162,7 +162,7 @@ func TestRestartedNodeReportsTheClusterWithoutCounts(t *testing.T) {
 			request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
 			return outsider.MustCall(request).GetCluster().GetNodes()[4]
 		}
-		assert.Contains(t, survivor().GetProblem(), "running, but not connected to n1: n1 has restarted")
+		assert.Contains(t, survivor().GetProblem(), "running, but not connected to n1: n1 has started")
 
 		c.StartNode("n2")
 		c.Await("n1 has heard a majority", func() bool { return c.Node("n1").Status().GetJoinWaitReason() == "" })

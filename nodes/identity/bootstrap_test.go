@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -45,4 +46,26 @@ func TestBootstrapAbandonedIfClusterExists(t *testing.T) {
 		assert.ErrorIs(t, err, ErrDiskDisabled, n.nodeID)
 		assert.ErrorContains(t, err, "already exists on n4", n.nodeID)
 	}
+}
+
+// A disk image from the middle of `lockstep init` has the charter but no log. Its node may have voted since.
+func TestRollbackToCharterDoesNotVoteTwice(t *testing.T) {
+	n1, n2, n3 := mustStartNode(t, "n1", nil), mustStartNode(t, "n2", nil), mustStartNode(t, "n3", nil)
+	require.Nil(t, n1.initClusterWith(n2, n3))
+	n1.NewHandshake("n2")
+	image := n1.disk.clone()
+	for range 3 {
+		exchangeHandshakes(n1, n2)
+		exchangeHandshakes(n1, n3)
+		exchangeHandshakes(n2, n3)
+	}
+	n3.disk.Status.Term = 2 // n3 is a candidate in a term in which n1 has voted for n2
+
+	stale := mustStartNode(t, "n1", image)
+	exchangeHandshakes(stale, n3)
+	exchangeHandshakes(stale, n3)
+	require.False(t, stale.HasJoined(), "n1 must wait for n2, like any restarted node")
+	exchangeHandshakes(stale, n2)
+	require.True(t, stale.HasJoined())
+	require.EqualValues(t, 2, image.abstainedHistory.MaxTerm)
 }

@@ -250,7 +250,7 @@ func compareLogs(a, b *lockstepv1.PeerHandshake) int {
 	return cmp.Or(cmp.Compare(a.GetLastTerm(), b.GetLastTerm()), cmp.Compare(a.GetLastIndex(), b.GetLastIndex()))
 }
 
-// tryRejoin marks a restarted node as ready once enough members have responded. Until then, it returns
+// tryRejoin marks a restarted or newly bootstrapped node as ready once enough members have responded. Until then, it returns
 // a problem that lists the missing members. ma.mu must be held.
 func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 	if ma.diskIdentity.DisabledReason != "" {
@@ -267,7 +267,7 @@ func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 	unresponsive = append(unresponsive, others...)
 	if !enough || !enoughInNewest || len(unresponsive) > 0 && ma.deps.Clock.Since(ma.startedAt) < awaitAllVotersTimeout {
 		slices.Sort(unresponsive)
-		return transientProblem("%s has restarted and is waiting for other members to respond: %s",
+		return transientProblem("%s has started and is waiting for other members to respond: %s",
 			ma.cfg.Node, strings.Join(slices.Compact(unresponsive), ", "))
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
@@ -421,6 +421,7 @@ func toHandshakeMembers(servers []raftwire.Server) []*lockstepv1.HandshakeMember
 }
 
 // bootstrapRaft writes the initial Raft configuration, using the members in diskIdentity.InitialMembers.
+// The node then joins as it would after a restart, because its disk may be an old copy that has lost votes.
 func (ma *Manager) bootstrapRaft() *lockstepv1.Problem {
 	if ma.diskIdentity.DisabledReason != "" {
 		return ma.diskIdentity.diskDisabledProblem()
@@ -431,7 +432,7 @@ func (ma *Manager) bootstrapRaft() *lockstepv1.Problem {
 	}
 	ma.deps.Logger.Info("bootstrapped new cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID,
 		"members", len(ma.diskIdentity.InitialMembers))
-	ma.hasJoined, ma.joinWaitReason = true, nil
 	ma.deps.OnIdentityChange()
+	ma.tryRejoin() // a single node joins at once, and others try again after each handshake
 	return nil
 }
