@@ -38,13 +38,7 @@ export function parseMutants(module, text) {
   });
 }
 
-// usesMutantConstant reports whether a module selects its mutants with a constant, as listed in mutants.json.
-export const usesMutantConstant = (module) => !existsSync(join(specDir, `mutants/${module}.txt`));
-
-export function mutantsOf(module) {
-  if (usesMutantConstant(module)) return JSON.parse(read('mutants.json'))[module].map((m) => ({ cfg: module, ...m }));
-  return parseMutants(module, read(`mutants/${module}.txt`));
-}
+export const mutantsOf = (module) => parseMutants(module, read(`mutants/${module}.txt`));
 
 // readSources returns the text of a module and of the local modules that it extends or instantiates.
 export function readSources(module, sources = new Map()) {

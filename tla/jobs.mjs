@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { applyEdits, mutantsOf, readSources, usesMutantConstant } from './edits.mjs';
+import { applyEdits, mutantsOf, readSources } from './edits.mjs';
 import {
   configurations, isLarge, moduleOf, modules, parseConstants, propertiesOf, read, specDir, viewOf, withChecks, withConstants,
 } from './specs.mjs';
@@ -58,7 +58,6 @@ export function selectJobs({ only, config, mutant, large = false, with: constant
 // is only checked against the invariant or property that it must violate.
 export function prepareJob({ module, cfg: name, mutant, violates, against, edits = [], with: constants = {} }) {
   let cfg = withConstants(read(`${name}.cfg`), constants);
-  if (usesMutantConstant(module)) cfg = withConstants(cfg, { Mutant: `"${mutant}"` });
   if (violates && !against) cfg = withChecks(cfg, propertiesOf(cfg).includes(violates) ? 'PROPERTIES' : 'INVARIANTS', [violates]);
   return { cfg, sources: applyEdits(readSources(module), mutant, edits) };
 }

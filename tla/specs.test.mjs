@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { actionsOf } from './checker/compile.mjs';
 import { compileConfigured, loadModule } from './checker/explore.mjs';
-import { applyEdits, parseMutants, readSources, usesMutantConstant } from './edits.mjs';
+import { applyEdits, parseMutants, readSources } from './edits.mjs';
 import { jobsOf, prepareJob } from './jobs.mjs';
 import { crossCheckConstants, invariantsOf, isLiveness, modules, propertiesOf, read, viewOf, withoutLiveness } from './specs.mjs';
 
@@ -28,7 +28,7 @@ for (const module of modules()) {
       const text = read(`${cfg}.cfg`);
       const checks = [...invariantsOf(text), ...propertiesOf(text), ...(viewOf[module] ? [viewOf[module]] : [])];
       if (violates) assert.ok(checks.includes(violates), `${cfg}.cfg does not list ${violates}`);
-      if (!usesMutantConstant(module)) assert.equal(invariantsOf(text)[0], 'TypeOK', `${cfg}.cfg must list TypeOK first`);
+      assert.equal(invariantsOf(text)[0], 'TypeOK', `${cfg}.cfg must list TypeOK first`);
       assert.equal(propertiesOf(text).length > 0, isLiveness(cfg), `${cfg}.cfg: exactly the liveness configurations must have PROPERTIES`);
       for (const name of checks) assert.ok(name === 'TypeOK' || jobs.some((job) => job.violates === name), `no mutant violates ${name}`);
     }

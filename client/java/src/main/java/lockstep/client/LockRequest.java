@@ -35,7 +35,7 @@ public final class LockRequest {
         return new LockRequest(List.of(Wire.message("path", path, "permits", permits, "totalPermits", totalPermits)));
     }
 
-    /** Returns a request for both sets of locks. Unlike separate requests, it cannot deadlock. */
+    /** Returns a request for both sets of locks. A caller that holds no other lock cannot deadlock on it. */
     public LockRequest and(LockRequest other) {
         return new LockRequest(Stream.concat(locks.stream(), other.locks.stream()).toList());
     }
