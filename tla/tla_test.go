@@ -65,7 +65,8 @@ func readPackageSource(t *testing.T, dir string) string {
 
 // Every row in the README's action table must refer to a TLA+ action and Go functions that exist.
 func TestActionTableIsCurrent(t *testing.T) {
-	rows := actionRowPattern.FindAllStringSubmatch(readFile(t, "README.md"), -1)
+	actionTable, _, _ := strings.Cut(readFile(t, "README.md"), "\n## Results\n")
+	rows := actionRowPattern.FindAllStringSubmatch(actionTable, -1)
 	require.Greater(t, len(rows), 50, "the test looks at the wrong place")
 	for _, r := range rows {
 		module, action := r[1], r[2]
