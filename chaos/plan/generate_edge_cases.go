@@ -104,13 +104,13 @@ func (g *generator) addFollowerReads(r *rand.Rand) {
 }
 
 // addCacheInvalidationRace updates a value while a cache is loading it. It then stops writing, so that a later
-// invalidation cannot hide a stale entry.
+// invalidation cannot hide a stale entry. It does not acquire the lock, because the release would be such an invalidation.
 func (g *generator) addCacheInvalidationRace(r *rand.Rand) {
 	const path = "/cached/value"
-	write := withDefaults(new(Acquire))
-	write.Path, write.ValueKind = path, ValuePersistent
+	write := withDefaults(new(WriteValue))
+	write.Path = path
 	steps := []Step{{ThinkTime: 700 * time.Millisecond, Action: write}, {
-		ThinkTime: logUniformTime(r, 30*time.Millisecond, 100*time.Millisecond), Action: write,
+		ThinkTime: logUniformTime(r, 5*time.Millisecond, 50*time.Millisecond), Action: write,
 	}}
 	g.plan.Workers = append(g.plan.Workers, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w68", Steps: steps})
 	for i, name := range []string{"w58", "w59"} {
