@@ -75,6 +75,27 @@ func (g *generator) addPartitionedHolder(r *rand.Rand) {
 	}
 }
 
+// addResumingWatcher adds a worker that keeps resuming a watch behind another watch on the same
+// stream, and an ACL that lets clients read only one subtree. The node must then filter the events
+// that the resumed watch missed. The worker's session events are among those that the ACL hides.
+func (g *generator) addResumingWatcher(r *rand.Rand) {
+	const readablePath, aclDuration = "/a", 2 * time.Second
+	if !g.opts.allowsExtraWorkers() || !random.OneIn(r, 4) {
+		return
+	}
+	steps := []Step{
+		{ThinkTime: 50 * time.Millisecond, Action: &Watch{Prefix: readablePath, ExactPath: true}},
+		{ThinkTime: 50 * time.Millisecond, Action: &Watch{WatchID: 1, Prefix: "/", Resume: true}},
+		{ThinkTime: 200 * time.Millisecond, Action: &Unwatch{WatchID: 1}},
+		{Action: withDefaults(new(OpenSession))},
+		{ThinkTime: 200 * time.Millisecond, Action: new(EndSession)},
+	}
+	g.plan.Workers = append(g.plan.Workers, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w314", Steps: steps})
+	if len(g.plan.Faults) > 0 && len(g.opts.FaultKinds) == 0 {
+		g.addFault(minFaultStartTime, aclDuration, "permissions who=client* may=force all=nothing at="+readablePath)
+	}
+}
+
 // addLoopingWorker adds a looping worker to a random client. It pauses for up to think before each action.
 func (g *generator) addLoopingWorker(r *rand.Rand, name string, think time.Duration, actions ...Action) {
 	w := Worker{Client: random.Pick(r, g.plan.Clients()...), Name: name}

@@ -34,6 +34,7 @@ const (
 	rngTransactions         = 31
 	rngLeaseOptions         = 32
 	rngPartitionedHolder    = 33
+	rngResumingWatcher      = 34
 	rngRateLimitsAndJobs    = 40
 	rngRecipes              = 50
 	rngMisbehavingWorkers   = 70
