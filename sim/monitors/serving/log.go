@@ -38,10 +38,16 @@ type loggedGrant struct {
 	hasHoldLimit, wasReentered bool
 	// firstRevocationID is the number of the grant's first revocation, or 0.
 	firstRevocationID uint64
+	// revocationPosition is the log position of that revocation.
+	revocationPosition engine.Position
 }
 
 func (g *loggedGrant) hasEndedAsOf(pos engine.Position) bool {
 	return g.endPosition.Index != 0 && g.endPosition.Compare(pos) <= 0
+}
+
+func (g *loggedGrant) isRevokedAsOf(pos engine.Position) bool {
+	return g.firstRevocationID != 0 && g.revocationPosition.Compare(pos) <= 0
 }
 
 type sessionHistory struct {
@@ -166,7 +172,7 @@ func (l *committedLog) updateLoggedGrant(ev *engine.Event) {
 	case ev.Kind == engine.EventGrantEnded, ev.Kind == engine.EventOrphaned:
 		g.endPosition = ev.Position
 	case ev.Kind == engine.EventRevoking && g.firstRevocationID == 0:
-		g.firstRevocationID = ev.RevocationNumber
+		g.firstRevocationID, g.revocationPosition = ev.RevocationNumber, ev.Position
 	case ev.HoldCount > 1:
 		g.wasReentered = true
 	}

@@ -38,6 +38,14 @@ type Monitor struct {
 	clientSessions  map[uint64]*clientSession
 	// faultsByMachine lists the active local faults on each machine.
 	faultsByMachine map[string][]string
+	// yieldingLocks holds the locks that were ever requested with a yield callback.
+	yieldingLocks map[sessionLock]bool
+}
+
+// sessionLock identifies a lock in a session. The session is 0 if the client library chose it.
+type sessionLock struct {
+	session uint64
+	path    string
 }
 
 // New returns an empty Monitor.
@@ -45,6 +53,7 @@ func New(require RequireFunc) *Monitor {
 	return &Monitor{
 		require: require, log: newCommittedLog(), nodes: map[string]*nodeMonitor{}, clients: map[string]*clientMonitor{},
 		termsWithLeader: map[uint64]bool{}, clientSessions: map[uint64]*clientSession{}, faultsByMachine: map[string][]string{},
+		yieldingLocks: map[sessionLock]bool{},
 	}
 }
 
@@ -71,6 +80,11 @@ func (m *Monitor) ObserveEvent(event history.Event) {
 			t.checkValidityClaim(e)
 		}
 	case history.Call:
+		if e.YieldDelay > 0 {
+			for _, lock := range e.SplitByLock() {
+				m.yieldingLocks[sessionLock{e.Session, lock.Path}] = true
+			}
+		}
 		if c := m.clients[e.Client]; c != nil && e.Cached {
 			c.caches.pendingReads[e.Op] = cachedRead{path: e.Path, maxStaleness: e.MaxStaleness, startedAt: c.now()}
 		}

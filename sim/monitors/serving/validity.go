@@ -12,7 +12,7 @@ import (
 var (
 	// A grant is valid for at most the TTL minus the grace period after an acknowledged heartbeat was
 	// sent. The client must have received all events through the position in the response, and the grant
-	// must still exist at that position.
+	// must still exist at that position. It must not be revoked there, unless its holder may yield.
 	ruleValidityRequiresHeartbeat = newRule("ValidityRequiresHeartbeat")
 	// A grant with a hold limit is valid for at most 98% of its reported remaining time, measured from when the request was first sent.
 	ruleHoldLimitCountsFromRequest = newRule("HoldLimitCountsFromRequest")
@@ -90,17 +90,20 @@ func (cs *clientSession) checkValidityClaim(v history.ValidityCheck) {
 	}
 	// Events with the same timestamp may have happened in either order.
 	isPast := func(when bootTime) bool { return when != 0 && when < now }
+	// Without a yield callback, a grant is lost as soon as the client learns of its revocation.
+	mayYield := cs.yieldingLocks[sessionLock{v.Session, v.Path}] || cs.yieldingLocks[sessionLock{0, v.Path}]
+	isLostAsOf := func(pos engine.Position) bool { return g.hasEndedAsOf(pos) || !mayYield && g.isRevokedAsOf(pos) }
 	cs.require(ruleClientGrantsMatchLog, g.issuePosition.Compare(cs.grantUpdatePosition) <= 0,
 		"%s relies on token %d from %v, but received events only through %v",
 		cs.name, v.Token, g.issuePosition, cs.grantUpdatePosition)
 	cs.require(ruleClientGrantsMatchLog, !isPast(cs.seenPositionUpdatedAt) ||
-		!g.hasEndedAsOf(cs.maxSeenPosition), "%s relies on token %d, which ended at %v, and has seen %v",
-		cs.name, v.Token, g.endPosition, cs.maxSeenPosition)
+		!isLostAsOf(cs.maxSeenPosition), "%s relies on token %d, which ended or was revoked at %v, and has seen %v",
+		cs.name, v.Token, cmp.Or(g.endPosition, g.revocationPosition), cs.maxSeenPosition)
 
 	checkedAt := cmp.Or(v.BootTime, now)
 	var validUntil bootTime
 	for _, r := range cs.renewals {
-		if r.grantsChangedAt.Compare(cs.grantUpdatePosition) <= 0 && !g.hasEndedAsOf(r.grantsChangedAt) {
+		if r.grantsChangedAt.Compare(cs.grantUpdatePosition) <= 0 && !isLostAsOf(r.grantsChangedAt) {
 			validUntil = max(validUntil, r.sentAt+r.validFor)
 		}
 	}
