@@ -116,6 +116,7 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	g.addLeaseOptions(random.New(seed, random.StreamGenWorkload, rngLeaseOptions))
 	g.addPartitionedHolder(random.New(seed, random.StreamGenWorkload, rngPartitionedHolder))
 	g.addResumingWatcher(random.New(seed, random.StreamGenWorkload, rngResumingWatcher))
+	g.addRevokedHolder(random.New(seed, random.StreamGenWorkload, rngRevokedHolder))
 	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, rngDirectedPlan))
 	g.raiseLockLimit() // must follow every step that adds a writer
 	g.raiseLimitsForRecipes()

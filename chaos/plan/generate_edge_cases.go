@@ -96,6 +96,19 @@ func (g *generator) addResumingWatcher(r *rand.Rand) {
 	}
 }
 
+// addRevokedHolder keeps revoking a lock from a holder that has no yield callback, so that some
+// revocations happen while its client is reconnecting.
+func (g *generator) addRevokedHolder(r *rand.Rand) {
+	const path = "/revoked"
+	if !g.opts.allowsExtraWorkers() || g.plan.Settings.MaxLocks < minLocksForTransactions || !random.OneIn(r, 4) {
+		return
+	}
+	hold := withDefaults(new(Acquire))
+	hold.Path, hold.HoldFor, hold.WriteInterval = path, g.plan.Settings.TTL, 150*time.Millisecond
+	g.addLoopingWorker(r, "w315", 100*time.Millisecond, hold)
+	g.addLoopingWorker(r, "w316", 2*time.Second, &Revoke{Path: path})
+}
+
 // addLoopingWorker adds a looping worker to a random client. It pauses for up to think before each action.
 func (g *generator) addLoopingWorker(r *rand.Rand, name string, think time.Duration, actions ...Action) {
 	w := Worker{Client: random.Pick(r, g.plan.Clients()...), Name: name}

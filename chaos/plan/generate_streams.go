@@ -35,6 +35,7 @@ const (
 	rngLeaseOptions         = 32
 	rngPartitionedHolder    = 33
 	rngResumingWatcher      = 34
+	rngRevokedHolder        = 35
 	rngRateLimitsAndJobs    = 40
 	rngRecipes              = 50
 	rngMisbehavingWorkers   = 70
