@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime"
+	"sync/atomic"
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
@@ -25,6 +26,8 @@ type clientMachine struct {
 	index uint64
 	// principal is the name in the client's certificate.
 	principal string
+	// burstCount is the number of gateway bursts that the client has started.
+	burstCount atomic.Int64
 
 	// Guarded by world.mu.
 	cancel         context.CancelCauseFunc

@@ -99,7 +99,7 @@ func (w *World) isServingAfterHeal(node string) bool {
 }
 
 // reportRequestBurst reports a request burst to the nemesis. It returns false if the requests could
-// not reach a leader.
+// not reach a leader. Every second burst must go to the leader itself.
 func (c *clientMachine) reportRequestBurst(node string) bool {
 	w := c.world
 	states := map[string]fault.NodeState{}
@@ -112,6 +112,12 @@ func (c *clientMachine) reportRequestBurst(node string) bool {
 	if !isServing || leader == "" || w.isPartitioned(node, leader) || w.isPartitioned(c.name, node) {
 		return false
 	}
+	// A partitioned follower waits for its relay until the request times out. A partitioned leader
+	// steps down, so its gateways retry requests that may already have been replicated.
+	if c.burstCount.Load()%2 == 1 && node != leader {
+		return false
+	}
+	c.burstCount.Add(1)
 	w.nemesis.ReportEvent(fault.EventGatewayBurst, node)
 	return true
 }
