@@ -35,7 +35,7 @@
 (* make progress. Any number of disks can be copied to new addresses, but  *)
 (* a copy that reaches any original node also reaches its own original.    *)
 (* Without that, copies of two nodes could each pair up with the other     *)
-(* original.                                                               *)
+(* original. A disk is only copied to a new address once it has a log.     *)
 (*                                                                         *)
 (* Not modeled: time, failed elections, snapshots, storing a new address,  *)
 (* concurrent replacements, recovery and single-node clusters. The         *)

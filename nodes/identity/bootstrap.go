@@ -15,7 +15,8 @@ import (
 //  1. On an operator's request, one node checks that all members have an empty disk and the same
 //     member list. It persists the charter, an immutable list of members, addresses and disk IDs.
 //  2. Each other member persists the charter once a peer reports it.
-//  3. Once all members have reported the charter, each writes the initial Raft configuration.
+//  3. Once all members have reported the charter, each writes the initial Raft configuration
+//     and joins like a restarted node.
 //
 // The charter names the disks, so the operator's request never applies to a disk that is wiped later.
 // A disk belongs to at most one charter, and a cluster only starts once every disk in the charter has

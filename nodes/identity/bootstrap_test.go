@@ -69,3 +69,23 @@ func TestRollbackToCharterDoesNotVoteTwice(t *testing.T) {
 	require.True(t, stale.HasJoined())
 	require.EqualValues(t, 2, image.abstainedHistory.MaxTerm)
 }
+
+// A copy that was not atomic can combine the empty log from `lockstep init` with a later term.
+func TestCharterWithLostLogHalts(t *testing.T) {
+	n1, n2, n3 := mustStartNode(t, "n1", nil), mustStartNode(t, "n2", nil), mustStartNode(t, "n3", nil)
+	require.Nil(t, n1.initClusterWith(n2, n3))
+	image := n1.disk.clone()
+	image.Status.Term = 2
+	for range 3 {
+		exchangeHandshakes(n1, n2)
+		exchangeHandshakes(n1, n3)
+		exchangeHandshakes(n2, n3)
+	}
+
+	stale := mustStartNode(t, "n1", image)
+	exchangeHandshakes(stale, n2)
+	stale.clock.Advance(staleDiskHaltDelay)
+	stale.Tick()
+	require.False(t, stale.HasJoined())
+	require.Contains(t, stale.haltReason, "it reached term 2, but its log is empty")
+}

@@ -19,7 +19,7 @@ import (
 	"lockstep/nodes/splitbrain"
 )
 
-// awaitAllVotersTimeout is how long a restarted node waits for all voters to respond before it proceeds with only
+// awaitAllVotersTimeout is how long a starting node waits for all voters to respond before it proceeds with only
 // a majority. If it proceeds, it can miss a disk rollback that only an unreachable voter knows about.
 const awaitAllVotersTimeout = 2 * time.Second
 
@@ -423,6 +423,10 @@ func toHandshakeMembers(servers []raftwire.Server) []*lockstepv1.HandshakeMember
 // bootstrapRaft writes the initial Raft configuration, using the members in diskIdentity.InitialMembers.
 // The node then joins as it would after a restart, because its disk may be an old copy that has lost votes.
 func (ma *Manager) bootstrapRaft() *lockstepv1.Problem {
+	term := ma.deps.Raft.Term()
+	if term > 1 && ma.diskIdentity.DisabledReason == "" { // only a node with a log can leave the first term
+		ma.disableStaleDisk(fmt.Sprintf("it reached term %d, but its log is empty", term))
+	}
 	if ma.diskIdentity.DisabledReason != "" {
 		return ma.diskIdentity.diskDisabledProblem()
 	}
@@ -433,6 +437,6 @@ func (ma *Manager) bootstrapRaft() *lockstepv1.Problem {
 	ma.deps.Logger.Info("bootstrapped new cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID,
 		"members", len(ma.diskIdentity.InitialMembers))
 	ma.deps.OnIdentityChange()
-	ma.tryRejoin() // a single node joins at once, and others try again after each handshake
+	ma.setJoinWaitReason(ma.tryRejoin()) // a single node joins at once, and others try again after each handshake
 	return nil
 }

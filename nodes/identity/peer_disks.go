@@ -38,7 +38,12 @@ func (ma *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
 		return
 	}
 	testprobe.Reached(testprobe.IdentityDetectedDiskRollback)
-	ma.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s reports that %s", staleDiskMessage(ma.cfg.Node), node, lost)
+	ma.disableStaleDisk(fmt.Sprintf("%s reports that %s", node, lost))
+}
+
+// disableStaleDisk records that this disk has lost data and halts the node. ma.mu must be held.
+func (ma *Manager) disableStaleDisk(evidence string) {
+	ma.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s", staleDiskMessage(ma.cfg.Node), evidence)
 	ma.diskIdentity.RolledBack = true
 	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
 	if ma.hasJoined {
