@@ -88,6 +88,8 @@ final class Route {
             }
         };
         client.checkOpen();
+        // The certificate may have expired while the client was idle. Renewals never wait for the disk.
+        Background.await(client.transport.reloadCertificatesIfDue(), client::checkOpen);
         return Background.await(call(method, body), checkLimits);
     }
 

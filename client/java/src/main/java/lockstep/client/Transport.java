@@ -27,15 +27,16 @@ final class Transport {
     /** A successful response. {@code sentAt} was read before the request was sent. */
     record Response(JsonObject body, Countdown sentAt) {}
 
+    static final Duration RELOAD_INTERVAL = Duration.ofSeconds(1);
     /** Exceeds the 2 seconds for which a node itself looks for a leader. */
     private static final Duration REQUEST_TIMEOUT = Duration.ofSeconds(3);
     private static final Duration LONG_POLL_ALLOWANCE = Duration.ofSeconds(1);
-    private static final Duration RELOAD_INTERVAL = Duration.ofSeconds(1);
 
     private final String password;
     private final Background background;
     private final Certificates certificates;
     private Countdown nextReload = Countdown.start(RELOAD_INTERVAL);
+    private CompletableFuture<?> latestReload = CompletableFuture.completedFuture(null);
     /** Long polls have their own connections, so that they cannot use up a proxy's streams and block renewals. */
     private final Map<Boolean, HttpClient> clientsByIsLongPoll = new HashMap<>();
     /** The addresses that have responded to the current clients. It is replaced together with them. */
@@ -56,6 +57,16 @@ final class Transport {
     CompletableFuture<Response> longPoll(String address, String method, JsonObject body, Duration limit) {
         HttpRequest.Builder request = newRequest(address, method, body).header("Connect-Timeout-Ms", "" + (limit.toMillis() + 1));
         return send(/* isLongPoll= */ true, address, request, Wire.text(body, "path"), limit.plus(LONG_POLL_ALLOWANCE));
+    }
+
+    /** Starts reloading the certificate files if that is due. The future completes when it has finished or stalled. */
+    synchronized CompletableFuture<?> reloadCertificatesIfDue() {
+        if (nextReload.isExpired()) {
+            nextReload = Countdown.start(Countdown.FOREVER);
+            var reload = CompletableFuture.runAsync(this::reloadCertificates, background.workers);
+            latestReload = background.whenDoneOrAfter(reload, REQUEST_TIMEOUT);
+        }
+        return latestReload.copy();
     }
 
     /** Closes the connections. Before Java 21 this is left to the garbage collector. */
@@ -159,10 +170,7 @@ final class Transport {
     }
 
     private HttpClient httpClient(boolean isLongPoll) {
-        if (nextReload.isExpired()) {
-            nextReload = Countdown.start(Countdown.FOREVER);
-            background.workers.execute(this::reloadCertificates);
-        }
+        reloadCertificatesIfDue();
         return clientsByIsLongPoll.computeIfAbsent(isLongPoll, unused -> HttpClient.newBuilder()
                 .sslContext(certificates.context()).executor(background.workers)
                 .proxy(HttpClient.Builder.NO_PROXY).connectTimeout(REQUEST_TIMEOUT).build());

@@ -95,6 +95,17 @@ class CredentialsTest {
         }
     }
 
+    @Test
+    void firstCallAfterAnIdlePeriodUsesTheNewCertificate() throws Exception {
+        CLUSTER.run("cp -R other idle");
+        try (LockstepClient client = withFiles("idle/ca.pem", "idle/client.pem", "idle/client-key.pem").build()) {
+            assertThrows(ConfigException.class, () -> client.leader("/idle"));
+            Thread.sleep(Transport.RELOAD_INTERVAL.multipliedBy(2).toMillis());
+            CLUSTER.run("cp data/client/ca.pem data/client/client.pem data/client/client-key.pem idle");
+            assertTrue(client.leader("/idle").isEmpty());
+        }
+    }
+
     /** Random edits of valid input must be accepted or cause a ConfigException that reveals no key. */
     @Test
     void fuzzConfigurationAndPem() throws Exception {
