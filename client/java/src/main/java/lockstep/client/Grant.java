@@ -71,7 +71,8 @@ public final class Grant implements AutoCloseable {
 
     /**
      * Releases the locks. It waits up to 5 seconds for the cluster (10 for several locks), even if the
-     * thread is interrupted, and then continues in the background. Later calls do nothing.
+     * thread is interrupted, and then continues in the background. Later calls do nothing. During an
+     * outage, it cannot detect a forced release that happened after the last renewal.
      *
      * @throws LockLostException if the locks were lost, so that the work may have overlapped with another holder's
      */
