@@ -316,6 +316,8 @@ func TestCoverageRequirements(t *testing.T) {
 	first := testprobe.AllMarks()[0].String()
 	minCoverage, coverage := Config{RequireMinCoverage: true}, Config{RequireFullCoverage: true}
 	budget := Config{RequireFullCoverage: true, MinRuns: 20}
+	// Only runs of the mixed scene count toward the thresholds, and up to a quarter of the seeds use other scenes.
+	const faultSeeds, markSeeds = minRunsForFaultCoverage * 4 / 3, minRunsForMarkCoverage * 4 / 3
 	for _, c := range []struct {
 		name     string
 		cfg      Config
@@ -323,12 +325,15 @@ func TestCoverageRequirements(t *testing.T) {
 		override func(res *checker.Result, _ int)
 		want     string
 	}{
-		{"a fault that never fires", minCoverage, 230, never("pause-leader"), "the fault pause-leader never fired"},
-		{"a shape that never fires", minCoverage, 230, never("partition shape=blackout"), "the fault partition shape=blackout never fired"},
+		{"a fault that never fires", minCoverage, faultSeeds, never("pause-leader"), "the fault pause-leader never fired"},
+		{
+			"a shape that never fires", minCoverage, faultSeeds, never("partition shape=blackout"),
+			"the fault partition shape=blackout never fired",
+		},
 		{"few seeds prove nothing", minCoverage, 20, never("pause-leader"), ""},
 		{"no expiries", minCoverage, 10, func(res *checker.Result, _ int) { res.Counts.ExpiredSessions = 0 }, "no session expired"},
 		{"few grants", minCoverage, 10, func(res *checker.Result, _ int) { res.Counts.Grants = 2 }, "20 grants in total"},
-		{"a mark that is never reached", minCoverage, 344, unmarked, "1 marks were not reached in 344 runs: " + first}, // 302 are mixed
+		{"a mark that is never reached", minCoverage, markSeeds, unmarked, fmt.Sprintf("not reached in %d runs: %s", markSeeds, first)},
 		{"few seeds miss marks", minCoverage, 20, unmarked, ""},
 		{"an oracle that compares nothing", minCoverage, 10, idle, "watches performed no checks in 10 runs"},
 		{"everything is covered", budget, 2000, nil, ""},
