@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -30,6 +31,8 @@ type fakeClient struct {
 	// bytesWritten counts the bytes written by the node. If discardsWrites is set, they are discarded.
 	bytesWritten   atomic.Int64
 	discardsWrites atomic.Bool
+	// failsNextWrite makes one write time out.
+	failsNextWrite atomic.Bool
 	// unblockWritesCh, if not nil, blocks the node's writes until it is closed.
 	unblockWritesCh chan struct{}
 
@@ -43,6 +46,9 @@ func (c *fakeClient) Write(p []byte) (int, error) {
 	}
 	c.writeStallMu.Lock()
 	defer c.writeStallMu.Unlock()
+	if c.failsNextWrite.Swap(false) {
+		return 0, os.ErrDeadlineExceeded
+	}
 	c.bytesWritten.Add(int64(len(p)))
 	if c.discardsWrites.Load() {
 		return len(p), nil

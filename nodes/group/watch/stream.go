@@ -203,7 +203,9 @@ func (p *eventPump) startInitialWatches() {
 			}
 			p.handleRequest(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
 		}
-		p.err = p.flush()
+		if p.flush() != nil {
+			return
+		}
 	}
 }
 
@@ -326,7 +328,8 @@ func (p *eventPump) bufferFrame(frame *lockstepv1.WatchFrame) {
 	p.writeBuf, p.err = out, cmp.Or(p.err, err)
 }
 
-// flush writes the buffered frames, blocking for at most WriteTimeout.
+// flush writes the buffered frames, blocking for at most WriteTimeout. A failure is recorded in p.err and
+// ends the stream, because later frames would follow a gap.
 func (p *eventPump) flush() error {
 	if p.err != nil || len(p.writeBuf) == 0 {
 		return p.err
@@ -334,15 +337,16 @@ func (p *eventPump) flush() error {
 	p.endTimeSlice()
 	defer p.beginTimeSlice()
 	p.unchargedCPU += time.Duration(len(p.writeBuf)) * cpuCostPerByte
-	if err := p.stream.SetWriteDeadline(p.deps.Clock.Now().Add(p.hub.cfg.WriteTimeout)); err != nil {
-		return err
+	p.err = p.stream.SetWriteDeadline(p.deps.Clock.Now().Add(p.hub.cfg.WriteTimeout))
+	if p.err != nil {
+		return p.err
 	}
-	_, err := p.stream.Write(p.writeBuf)
+	_, p.err = p.stream.Write(p.writeBuf)
 	p.writeBuf = p.writeBuf[:0]
 	if cap(p.writeBuf) > maxRetainedBufferBytes {
 		p.writeBuf = nil
 	}
-	return err
+	return p.err
 }
 
 // beginTimeSlice starts a time slice, after waiting for the principal's CPU budget and a worker slot. If

@@ -37,6 +37,30 @@ func TestWatchesReceiveMatchingEvents(t *testing.T) {
 	assert.Equal(t, []string{"/a"}, c.readEventPaths(2, 1))
 }
 
+// The client cannot tell which frames it has missed, so a stream must not continue after a failed write.
+func TestFailedWriteResetsTheStream(t *testing.T) {
+	for name, start := range map[string]*lockstepv1.StartWatch{
+		"listing":  {Watch: 2, Prefix: "/", WithListing: true},
+		"catch-up": {Watch: 2, Prefix: "/", AfterPosition: &lockstepv1.Position{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				hub := newHub(t, smallConfig())
+				source := newFakeReplica(hub)
+				source.apply(&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"})
+				c := connect(t, hub, source, clockwork.NewRealClock())
+				c.startWatch(&lockstepv1.StartWatch{Watch: 1, Prefix: "/"})
+				c.requireStarted(1)
+				synctest.Wait()
+				c.failsNextWrite.Store(true)
+				c.startWatch(start)
+				synctest.Wait()
+				assert.True(t, c.wasReset)
+			})
+		})
+	}
+}
+
 type countingSource struct {
 	*fakeReplica
 	listingCount atomic.Int64

@@ -295,8 +295,7 @@ func (p *eventPump) sendUnsentEvents(through engine.Position) {
 			if len(p.writeBuf) < flushThresholdBytes {
 				continue
 			}
-			p.err = p.flush()
-			if p.err != nil {
+			if p.flush() != nil {
 				return // the next flush returns the error
 			}
 		}
