@@ -3,6 +3,8 @@ package disk
 import (
 	"io"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/disk/stores"
 )
 
 // realClock is the system clock, which synctest virtualizes.
@@ -91,6 +95,36 @@ func TestSecondOpenFailsWithErrInUse(t *testing.T) {
 	require.ErrorIs(t, err, ErrInUse)
 	require.NoError(t, h.Close())
 	b.open()
+}
+
+func TestSnapshotWithUnsyncedNameIsNotUsed(t *testing.T) {
+	for seed := range uint64(10) {
+		synctest.Test(t, func(t *testing.T) {
+			b := newSeededFixture(t, Config{SyncTime: time.Second}, seed)
+			sink, err := b.open().Stores().Snapshots.Create(1, 10, 2, raft.Configuration{}, 1, nil)
+			require.NoError(t, err)
+			closed := runAsync(sink.Close)
+			for !slices.ContainsFunc(b.listSnapshotFiles(), func(name string) bool { return strings.HasSuffix(name, stores.SnapshotSuffix) }) {
+				realClock.Sleep(100 * time.Millisecond)
+			}
+			b.FailSyncs()
+			require.ErrorIs(t, <-closed, ErrSync)
+			b.ClearFaults()
+			b.SetCrashKind(CrashKeepsWrites)
+			b.Crash()
+
+			kept, err := b.open().Stores().Snapshots.List()
+			require.NoError(t, err)
+			require.Empty(t, kept, "a later sync does not make the name durable")
+			b.Crash()
+		})
+	}
+}
+
+func (b *diskFixture) listSnapshotFiles() []string {
+	b.storage.mu.Lock()
+	defer b.storage.mu.Unlock()
+	return b.storage.dirTable.list(snapshotDir)
 }
 
 func TestSnapshotIsListedWhenItIsDurable(t *testing.T) {

@@ -49,7 +49,8 @@ func (s *snapshotSink) Close() error {
 		return errors.Join(fmt.Errorf("disk: %w", err), s.store.files.Delete(s.store.dir, s.tempName))
 	}
 	if err := s.store.files.SyncDir(s.store.dir); err != nil {
-		return fmt.Errorf("disk: %w", err)
+		// Syncing again may not make the name durable, so the next process must not rely on this file.
+		return errors.Join(fmt.Errorf("disk: %w", err), s.store.files.Delete(s.store.dir, s.meta.ID+SnapshotSuffix))
 	}
 	return s.store.deleteOldSnapshots()
 }
