@@ -121,10 +121,10 @@ func TestSnapshotWithUnsyncedNameIsNotUsed(t *testing.T) {
 	}
 }
 
-func (b *diskFixture) listSnapshotFiles() []string {
-	b.storage.mu.Lock()
-	defer b.storage.mu.Unlock()
-	return b.storage.dirTable.list(snapshotDir)
+func (f *diskFixture) listSnapshotFiles() []string {
+	f.storage.mu.Lock()
+	defer f.storage.mu.Unlock()
+	return f.storage.dirTable.list(snapshotDir)
 }
 
 func TestSnapshotIsListedWhenItIsDurable(t *testing.T) {
