@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -239,7 +240,9 @@ func TestLinesEscapeControlCharacters(t *testing.T) {
 	r := audit.Record{Action: audit.ActionGranted, Time: baseWallTime, Path: "/ä", Client: "\x1b[2J \x7f \u009b \u202e 日本 \xff"}
 	line := audit.AppendLine(nil, &r)
 	assert.Contains(t, string(line), `"path":"/ä"`)
-	assert.Contains(t, string(line), `"client":"\u001b[2J \u007f \u009b \u202e 日本 \ufffd"`)
+	assert.Contains(t, string(line), `"client":"\u001b[2J \u007f \u009b \u202e 日本 `)
+	// Go 1.26 escapes the replacement for an invalid byte, and Go 1.27 does not. Both decode alike.
+	assert.True(t, utf8.Valid(line))
 	read, err := audit.ParseLine(line)
 	require.NoError(t, err)
 	assert.Equal(t, "\x1b[2J \x7f \u009b \u202e 日本 \ufffd", read.Client)
