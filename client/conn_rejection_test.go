@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,36 +32,42 @@ func TestRevokedCertificateFailsFast(t *testing.T) {
 		require.NoError(t, err)
 		grant, err := session.Lock("/shared", client.WithMode(client.ModeShared)).Acquire(t.Context())
 		require.NoError(t, err)
-		waits := map[string]func() error{
-			"for a lock": func() error {
-				_, err := session.Lock("/busy").Acquire(t.Context())
-				return err
-			},
-			"for a conversion": func() error { return grant.Upgrade(t.Context()) },
-			"for events": func() (last error) {
-				for _, err := range thief.Watch(t.Context(), "/") {
-					last = err
-				}
-				return last
-			},
+		acquire := func() error {
+			_, err := session.Lock("/busy").Acquire(t.Context())
+			return err
 		}
-		ended := make(chan string, len(waits))
-		for what, wait := range waits {
+		ended := make(chan string, 4)
+		start := func(what string, isQueued bool, call func() error) {
 			go func() {
-				err := wait()
+				err := call()
 				assert.ErrorIs(t, err, client.ErrNotPermitted, what)
-				assert.ErrorContains(t, err, "are revoked; ask an operator for a new one", what)
 				assert.False(t, client.Retryable(err), what)
+				// The revocation both removes queued requests and closes the connection, so their
+				// outcome reaches the client only if the node sends it first.
+				if isQueued && errors.Is(err, client.ReasonForbidden) {
+					assert.ErrorContains(t, err, "the principal was revoked", what)
+				} else {
+					assert.ErrorContains(t, err, "are revoked; ask an operator for a new one", what)
+				}
 				ended <- what
 			}()
 		}
+		start("a queued acquire", true /* isQueued */, acquire)
+		start("a queued conversion", true /* isQueued */, func() error { return grant.Upgrade(t.Context()) })
+		start("a watch", false /* isQueued */, func() (last error) {
+			for _, err := range thief.Watch(t.Context(), "/") {
+				last = err
+			}
+			return last
+		})
 		<-c.Clocks().Mono.After(time.Second)
 		require.Empty(t, ended)
 		revoked := admin.RevokedCertificate{Principal: "thief", IssuedBefore: c.Clocks().Wall().Add(time.Second)}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
+		start("a later acquire", false /* isQueued */, acquire)
 		c.Crash(c.Followers()[0])
 		<-c.Clocks().Mono.After(15 * time.Second)
-		assert.Len(t, ended, len(waits))
+		assert.Len(t, ended, cap(ended))
 		begun := c.Clocks().Mono.Now()
 		_, err = admin.New(thief).Status(t.Context(), "")
 		require.ErrorIs(t, err, client.ErrNotPermitted)
