@@ -1,5 +1,5 @@
 // Package host defines the input and outcome of one simulation, and runs simulations as native
-// subprocesses. Package wasm runs them deterministically. The two are separate because linking a
+// subprocesses. Package wasm runs them in WebAssembly. The two are separate because linking a
 // WebAssembly runtime adds several seconds to each binary that imports it.
 package host
 

@@ -2,22 +2,27 @@ package host
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"os/exec"
 	"strings"
 )
 
-// NativeArgsEnvVar is the environment variable that NativeRunner uses to pass arguments to its subprocess.
-const NativeArgsEnvVar = "LOCKSTEP_BUBBLE"
+// Environment variables that NativeRunner sets for its subprocess.
+const (
+	// NativeArgsEnvVar holds the arguments, separated by spaces.
+	NativeArgsEnvVar = "LOCKSTEP_BUBBLE"
+	// NativeSeedEnvVar holds the seed, in decimal, for the runtime's randomness and for cryptography.
+	NativeSeedEnvVar = "LOCKSTEP_BUBBLE_SEED"
+)
 
-// NativeRunner runs each simulation in a native subprocess. It is much faster than wasm.Host, but
-// goroutine scheduling is nondeterministic, so runs have no digest and failures may not reproduce. Use
-// NativeRunner to search for failures and wasm.Host to debug them.
+// NativeRunner runs each simulation in a native subprocess. It is much faster than wasm.Host, but a run
+// repeats exactly only with the same binary and kind of CPU.
 //
-// Build the binary with `make native`. In other builds, a paused process that holds a mutex can stop
-// virtual time forever.
+// Build the binary with `make native`, which patches the Go runtime. Other builds are not deterministic,
+// and a paused process that holds a mutex can stop their virtual time forever.
 type NativeRunner struct {
 	// BinaryPath is the path of package runner's test binary.
 	BinaryPath string
@@ -26,15 +31,21 @@ type NativeRunner struct {
 // Run runs one simulation. If it exits with a status other than 0, the error wraps ErrCrashed.
 func (n NativeRunner) Run(ctx context.Context, r RunParams) (Outcome, error) {
 	c := exec.CommandContext(ctx, n.BinaryPath, "-test.run=^TestNativeEntryPoint$")
-	c.Env = append(os.Environ(), NativeArgsEnvVar+"="+strings.Join(r.Args, " "), "GOMAXPROCS=1")
-	c.Stdin, c.Stdout, c.Stderr = r.Stdin, r.Stdout, r.Stderr
+	// Inherit nothing. Even the size of the environment moves heap addresses, and so changes the run.
+	c.Env = []string{
+		NativeArgsEnvVar + "=" + strings.Join(r.Args, " "), fmt.Sprintf("%s=%d", NativeSeedEnvVar, r.Seed), "GOMAXPROCS=1", "TZ=UTC",
+	}
+	hash := sha256.New()
+	c.Stdin, c.Stdout, c.Stderr = r.Stdin, io.MultiWriter(hash, r.Stdout), r.Stderr
 	err := c.Run()
+	var outcome Outcome
+	hash.Sum(outcome.Digest[:0])
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return Outcome{}, fmt.Errorf("%w: %w", ErrStopped, context.Cause(ctx))
+		return outcome, fmt.Errorf("%w: %w", ErrStopped, context.Cause(ctx))
 	case errors.As(err, &exit):
-		return Outcome{}, fmt.Errorf("%w: %w", ErrCrashed, err)
+		return outcome, fmt.Errorf("%w: %w", ErrCrashed, err)
 	}
-	return Outcome{}, err
+	return outcome, err
 }

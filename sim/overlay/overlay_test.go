@@ -10,17 +10,34 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRuntimePatchFindsIdleTable(t *testing.T) {
-	o := New()
-	root, err := exec.Command("go", "env", "GOROOT").Output() // runtime.GOROOT is empty with -trimpath
+func TestRuntimePatchesApply(t *testing.T) {
+	output, err := exec.Command("go", "env", "GOROOT").Output() // runtime.GOROOT is empty with -trimpath
 	require.NoError(t, err)
-	require.NoError(t, o.TreatMutexWaitsAsIdle(strings.TrimSpace(string(root)), t.TempDir()))
-	require.Len(t, o.Replace, 1)
+	goroot := strings.TrimSpace(string(output))
+	o := New()
+	require.NoError(t, o.PatchRuntime(goroot, t.TempDir(), t.TempDir()))
+	for _, p := range runtimePatches {
+		patched, err := os.ReadFile(o.Replace[filepath.Join(goroot, "src", "runtime", p.file)])
+		require.NoError(t, err)
+		require.True(t, strings.Contains(string(patched), p.to), "%s lacks %q", p.file, p.to)
+	}
 
-	other := t.TempDir()
-	require.NoError(t, os.MkdirAll(filepath.Join(other, "src", "runtime"), 0o755))
-	require.NoError(t, os.WriteFile(filepath.Join(other, "src", "runtime", "runtime2.go"), []byte("package runtime\n"), 0o600))
-	require.ErrorContains(t, o.TreatMutexWaitsAsIdle(other, t.TempDir()), "omit --native")
+	err = New().PatchRuntime(goroot, filepath.Dir(goroot), t.TempDir())
+	require.ErrorIs(t, err, ErrUnsupportedToolchain)
+	require.ErrorContains(t, err, "module cache")
+}
+
+func TestChangedRuntimeIsRejected(t *testing.T) {
+	first := runtimePatches[0]
+	for _, count := range []int{0, first.count + 1} {
+		goroot := t.TempDir()
+		dir := filepath.Join(goroot, "src", "runtime")
+		require.NoError(t, os.MkdirAll(dir, 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, first.file), []byte(strings.Repeat(first.from, count)), 0o600))
+		err := New().PatchRuntime(goroot, t.TempDir(), t.TempDir())
+		require.ErrorIs(t, err, ErrUnsupportedToolchain)
+		require.ErrorContains(t, err, first.file)
+	}
 }
 
 func TestTinyLimitsMatchTheCode(t *testing.T) {

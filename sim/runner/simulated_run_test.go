@@ -14,8 +14,8 @@ import (
 	"lockstep/sim/host"
 )
 
-// This build lacks the runtime patch of `make native`, so the plan must not pause a process. See
-// host.NativeRunner.
+// This build lacks the runtime patches of `make native`, so runs vary, and the plan must not pause a
+// process. See host.NativeRunner.
 const contentionPlan = `plan 2
 seed 1
 set duration=20s

@@ -21,7 +21,8 @@ case $kind in
     ;;
   native)
     rm -f "$out/world.test" # if the build fails, `make hunt` must not find a stale binary
-    "${weave[@]}" --runtime "$("$GO" env GOROOT)"
+    "${weave[@]}" --runtime "$("$GO" env GOROOT)" --module-cache "$("$GO" env GOMODCACHE)"
+    export CGO_ENABLED=0 # cgo starts threads, and a deterministic run has only one
     flags=(-overlay "$overlay" -tags probes,wazero)
     # `go test -c` cannot report progress, so compile the dependencies first.
     tools/scripts/compile.sh 'the native simulation' 2 "$GO" build -v "${flags[@]}" ./sim/runner

@@ -14,8 +14,8 @@ import (
 
 func main() {
 	out := flag.String("out", "bin/overlay", "directory for the changed files and overlay.json")
-	runtime := flag.String("runtime", "",
-		"GOROOT of the runtime to patch so that mutex waits count as idle (native simulator only)")
+	goroot := flag.String("runtime", "", "GOROOT of the runtime to make deterministic (native simulator only)")
+	moduleCache := flag.String("module-cache", "", "GOMODCACHE, to detect a --runtime that cannot be patched")
 	mutants := flag.Bool("mutants", false, "also apply the mutant patches")
 	operator := flag.Bool("operator-mutants", false, "also apply the mutant patches of the careless-operator test")
 	flag.Parse()
@@ -26,13 +26,13 @@ func main() {
 	if *operator {
 		selected = append(selected, catalog.OperatorMutants()...)
 	}
-	if err := run(*out, *runtime, selected); err != nil {
+	if err := run(*out, *goroot, *moduleCache, selected); err != nil {
 		fmt.Fprintln(os.Stderr, "weave:", err)
 		os.Exit(1)
 	}
 }
 
-func run(out, goroot string, mutants []catalog.Mutant) error {
+func run(out, goroot, moduleCache string, mutants []catalog.Mutant) error {
 	root, err := os.Getwd()
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func run(out, goroot string, mutants []catalog.Mutant) error {
 		return err
 	}
 	if goroot != "" {
-		if err := o.TreatMutexWaitsAsIdle(goroot, out); err != nil {
+		if err := o.PatchRuntime(goroot, moduleCache, out); err != nil {
 			return err
 		}
 	}
