@@ -15,5 +15,6 @@ if grep -qE '\[(build failed|setup failed|no tests to run)\]' "$log"; then
 fi
 ((status != 0)) || exit 0
 failed=$(grep -oE '^--- FAIL: [[:alnum:]_]+' "$log" | sed 's/.* //' | xargs)
-"$(dirname "$0")/finding.sh" "$failed failed
+echo "$failed failed
   reproduce: make hunt-properties SEED=$seed"
+exit 1

@@ -6,8 +6,8 @@
 //
 // It continues after a failure, and exits with 1 if any target failed or timed out.
 //
-// Targets that test with fresh random input do not fail when they find a bug. Instead, they append it
-// to the file named by $TIER_FINDINGS. These bugs usually predate the commit under test, so the
+// A fuzzer's failure or an inconclusive simulated run does not fail its target. Instead, the target
+// appends it to the file named by $TIER_FINDINGS. These usually predate the commit under test, so the
 // summary lists them separately from regressions.
 package main
 

@@ -21,9 +21,11 @@ const testMakefile = `
 good: ; @true
 bad: ; @false
 hung: ; @sleep 600
-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: safety"; exit 10'
+search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: undecided"; exit 15'
+unsafe-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: safety"; exit 10'
+varying-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: nondeterminism"; exit 13'
 broken-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: safety"; exit 66'
-bad-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'printf "Seed %d failed\n" 1 2 3 4 5; exit 10'
+bad-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'printf "Seed %d failed\n" 1 2 3 4 5; exit 15'
 empty-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'exit 14'
 `
 
@@ -45,7 +47,8 @@ func TestTierReportsTargetStatus(t *testing.T) {
 		{"good:1m", `good .* ok\ntotal .*\n\nmake all passed`, ""},
 		{"bad:1m good:1m", `bad .* FAILED\ngood .* ok`, "make bad"},
 		{"hung:500ms good:1m", `hung .* TIMED OUT\ngood .* ok`, "make hung"},
-		{"search:1m good:1m", `(?s)NEW FINDING\ngood .* ok\n.*Seed 7 failed: safety.*must be investigated`, ""},
+		{"search:1m good:1m", `(?s)NEW FINDING\ngood .* ok\n.*Seed 7 failed: undecided.*must be investigated`, ""},
+		{"unsafe-search:1m varying-search:1m", `FAILED`, "make unsafe-search varying-search"},
 		{"search:1m bad:1m", `(?s)FAILED.*Seed 7 failed`, "make bad"},
 		{"broken-search:1m empty-search:1m bad-search:1m", `FAILED`, "make broken-search empty-search bad-search"},
 		{"good", `^$`, "expected TARGET:LIMIT"},
