@@ -100,6 +100,7 @@ func runBenchmarks(cmd *cobra.Command, simulate swarm.SimulateFunc, runs int) (b
 				return b, err
 			}
 			if result.Verdict != checker.OK {
+				planConfig.NativeBinary = result.NativeBinary
 				fmt.Fprint(cmd.ErrOrStderr(), swarm.FormatRun(swarm.NewRunSummary(seed+1, result), planConfig.SeedReplayCommand(seed+1)))
 				return b, verdictToError(result.Verdict)
 			}

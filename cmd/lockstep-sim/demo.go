@@ -45,7 +45,7 @@ The demo needs the guest that includes mutants. "make sim-demo" builds it and ru
 	}
 	addShrinkAndSaveFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		a.useMutantBinaries = true
+		a.useMutantBinaries, cfg.NativeBinary = true, a.nativeBinaryPath
 		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error { return a.runDemo(cmd.Context(), cfg, simulate) })
 	}
 	return cmd

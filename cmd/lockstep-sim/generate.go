@@ -56,7 +56,7 @@ If interrupted, the command saves the smallest failing plan found so far.`,
 		if err != nil {
 			return err
 		}
-		cfg.Workers = a.workerCount
+		cfg.PlanConfig, cfg.Workers = o.PlanConfig, a.workerCount
 		return a.withPlanRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error {
 			opts := checker.Options{
 				Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps,

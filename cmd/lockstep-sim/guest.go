@@ -92,7 +92,7 @@ func (a *app) withPlanRunner(ctx context.Context, do func(simulate swarm.Simulat
 	return a.withWasmRunner(ctx, do)
 }
 
-// withWasmRunner calls do with a function that runs plans deterministically in the guest.
+// withWasmRunner calls do with a function that runs plans in the guest.
 func (a *app) withWasmRunner(ctx context.Context, do func(simulate swarm.SimulateFunc) error) error {
 	h, err := a.loadWasmHost(ctx)
 	if err != nil {

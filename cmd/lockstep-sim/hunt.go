@@ -20,11 +20,13 @@ func (a *app) bugHuntCommand() *cobra.Command {
 		Use:   "hunt",
 		Short: "Run new seeds for a given time and shrink the failures",
 		Long: `Runs random seeds for the duration given by --time. It uses the faster native simulator (built by
-"make native") if available, and falls back to the WebAssembly guest. Native runs are not
-deterministic, so failures are reproduced and shrunk in the guest.
+"make native") if available, and falls back to the WebAssembly guest. All failing runs and
+one in ten passing runs are repeated to check determinism.
 
-Each failure is saved in a subdirectory of --out. To turn it into a regression test, copy its plan
-to sim/testdata/plans. "make plans" then fails until the bug is fixed.
+Each failure is saved in a subdirectory of --out. A native failure replays with the same binary and
+kind of CPU. It is shrunk, and then reproduced in the guest if possible. To turn that reproduction
+into a regression test, copy its plan to sim/testdata/plans. "make plans" then fails until the bug
+is fixed.
 
 Press Ctrl-C to stop early and print the summary.`,
 		Example: `  lockstep-sim hunt --time 1h
@@ -40,7 +42,7 @@ Press Ctrl-C to stop early and print the summary.`,
 		"enable these mutants, to see how failures are handled (see lockstep-sim mutants list)")
 	cmd.Flags().BoolVar(&a.showDetails, "details", false, detailsFlagHelp)
 	cmd.Flags().IntVar(&cfg.MaxFailuresToShrink, "max-shrunk", 1,
-		"how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
+		"how many kinds of failure to shrink and reproduce; the rest are saved unshrunk")
 	cfg.ShrinkTimeout = 3 * time.Minute
 	addShrinkAndSaveFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -54,15 +56,14 @@ Press Ctrl-C to stop early and print the summary.`,
 			return err
 		}
 		cfg.Workers = a.workerCount
-		cfg.RerunEveryNthSeed = 0
 		cfg.RequireMinCoverage = false // coverage depends on the time limit, so it is reported but not required
 		cfg.BriefOutput = true
 		cfg.BalanceCoverage = true
 		seedString = cmp.Or(seedString, rand.Text())
 		cfg.Seeds = swarm.DeriveSeeds(seedString, maxBugHuntSeeds)
 		fmt.Fprintf(a.progressWriter(format), "hunting for %v with seeds derived from %q\n", cfg.TimeLimit, seedString)
-		return a.withWasmRunner(cmd.Context(), func(exact swarm.SimulateFunc) error {
-			deps, err := a.newBugHuntDeps(cmd.Context(), exact, a.progressWriter(format))
+		return a.withWasmRunner(cmd.Context(), func(guest swarm.SimulateFunc) error {
+			deps, err := a.newBugHuntDeps(cmd.Context(), &cfg, guest, a.progressWriter(format))
 			if err != nil {
 				return err
 			}

@@ -14,7 +14,7 @@ import (
 
 const oraclePlansDir = "../../sim/testdata/oracles/"
 
-// runWithMutants runs a command on the native build with mutants, and returns its exit code and output.
+// runWithMutants runs a command on the build with mutants, and returns its exit code and output.
 func runWithMutants(t *testing.T, args ...string) (int, string) {
 	t.Helper()
 	world := os.Getenv("LOCKSTEP_MUTANT_WORLD")
@@ -22,7 +22,11 @@ func runWithMutants(t *testing.T, args ...string) (int, string) {
 		t.Skip("`make mutants` builds the mutants and runs this")
 	}
 	var out bytes.Buffer
-	code := runCommandLine(append(args, "--native", world), &out, &out)
+	flag := "--native"
+	if filepath.Ext(world) == ".wasm" {
+		flag = "--guest"
+	}
+	code := runCommandLine(append(args, flag, world), &out, &out)
 	return code, out.String()
 }
 

@@ -25,31 +25,32 @@ const (
 	smokeTestTimeout = time.Minute
 )
 
-// newBugHuntDeps sets up a hunt that runs seeds natively and reproduces failures with exact, the
-// deterministic runner. If the native binary is unusable, it prints a notice and uses exact for all
-// runs. It returns an error only if ctx is done.
-func (a *app) newBugHuntDeps(ctx context.Context, exact swarm.SimulateFunc, out io.Writer) (swarm.Deps, error) {
-	deps := a.newSwarmDeps(exact, out)
-	if fast, err := a.newNativeRunner(ctx); err == nil {
-		deps.Simulate, deps.SimulateDeterministic = fast, exact
+// newBugHuntDeps sets up a hunt that runs seeds natively and reproduces failures with guest, and sets
+// cfg.NativeBinary. If the native binary is unusable, it prints a notice and uses guest for all runs. It
+// returns an error only if ctx is done.
+func (a *app) newBugHuntDeps(ctx context.Context, cfg *swarm.Config, guest swarm.SimulateFunc, out io.Writer) (swarm.Deps, error) {
+	deps := a.newSwarmDeps(guest, out)
+	if program, err := a.findWorkingNativeBinary(ctx); err == nil {
+		cfg.NativeBinary = program
+		deps.Simulate, deps.SimulateInWasm = newPlanRunner(host.NativeRunner{BinaryPath: program}), guest
 	} else if ctx.Err() == nil {
 		fmt.Fprintf(out, "running in the guest: %v; `make native` builds a much faster simulator\n", err)
 	}
 	return deps, ctx.Err()
 }
 
-// newNativeRunner returns a function that runs plans natively, or an error if the native binary is unusable.
-func (a *app) newNativeRunner(ctx context.Context) (swarm.SimulateFunc, error) {
+// findWorkingNativeBinary returns the path of the native simulator, or an error if it is unusable.
+func (a *app) findWorkingNativeBinary(ctx context.Context) (string, error) {
 	program, err := a.findBinary(a.nativeBinaryPath, nativeBinaryName)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("native simulator not found")
+		return "", errors.New("native simulator not found")
 	}
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	if info.GoVersion != runtime.Version() {
-		return nil, fmt.Errorf("%s was built by %s, but this binary was built by %s", program, info.GoVersion, runtime.Version())
+		return "", fmt.Errorf("%s was built by %s, but this binary was built by %s", program, info.GoVersion, runtime.Version())
 	}
 	simulate := newPlanRunner(host.NativeRunner{BinaryPath: program})
 	idle := plan.Plan{Seed: 1, Settings: plan.DefaultSettings()} // a cluster without clients
@@ -60,7 +61,7 @@ func (a *app) newNativeRunner(ctx context.Context) (swarm.SimulateFunc, error) {
 		err = errors.New(reason)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s does not work: %w", program, err)
+		return "", fmt.Errorf("%s does not work: %w", program, err)
 	}
-	return simulate, nil
+	return program, nil
 }

@@ -15,17 +15,18 @@ import (
 	"lockstep/sim/host"
 	"lockstep/sim/runner"
 	"lockstep/sim/simtest"
+	"lockstep/sim/swarm"
 )
 
-// fakeNativeEnvVar is set if the fake native program prints a result.
-const fakeNativeEnvVar = "LOCKSTEP_FAKE_NATIVE"
+// workingFakeName is the file name under which the fake native simulator prints a result.
+const workingFakeName = "working"
 
 // TestMain doubles as the fake native simulator for TestHuntFallsBackToGuest.
 func TestMain(m *testing.M) {
 	if _, ok := os.LookupEnv(host.NativeArgsEnvVar); !ok {
 		os.Exit(m.Run())
 	}
-	if os.Getenv(fakeNativeEnvVar) != "" {
+	if filepath.Base(os.Args[0]) == workingFakeName {
 		fmt.Fprint(os.Stdout, runner.ResultLinePrefix, " {}")
 	}
 }
@@ -38,9 +39,10 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 	require.NoError(t, err)
 	dir, version := t.TempDir(), runtime.Version()
 	other := version[:len(version)-1] + "x"
+	working := filepath.Join(dir, workingFakeName)
+	require.NoError(t, os.Symlink(self, working))
 	for name, c := range map[string]struct {
 		program    string
-		works      string
 		wantOutput string
 	}{
 		"it was not built": {program: filepath.Join(dir, "missing"), wantOutput: "native simulator not found"},
@@ -51,26 +53,27 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 		},
 		"it may not be executed":   {program: writeTestFile(t, dir, "copy", string(code)), wantOutput: "permission denied"},
 		"it ends without a result": {program: self, wantOutput: "does not work: the guest exited without a result"},
-		"it works":                 {program: self, works: "yes"},
+		"it works":                 {program: working},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Setenv(fakeNativeEnvVar, c.works)
+			var cfg swarm.Config
 			var out bytes.Buffer
 			a := &app{nativeBinaryPath: c.program}
-			deps, err := a.newBugHuntDeps(t.Context(), simtest.NewSimulateFunc(t), &out)
+			deps, err := a.newBugHuntDeps(t.Context(), &cfg, simtest.NewSimulateFunc(t), &out)
 			require.NoError(t, err)
-			if c.works != "" {
-				assert.NotNil(t, deps.SimulateDeterministic)
+			if c.program == working {
+				assert.Equal(t, working, cfg.NativeBinary)
+				assert.NotNil(t, deps.SimulateInWasm)
 				assert.Empty(t, out.String())
 				return
 			}
-			assert.Nil(t, deps.SimulateDeterministic)
+			assert.Nil(t, deps.SimulateInWasm)
 			assert.Contains(t, out.String(), "running in the guest: ")
 			assert.Contains(t, out.String(), c.wantOutput)
 			result, err := deps.Simulate(t.Context(), mustParsePlan(t, singleAcquirePlan), checker.Options{AllowPartialWorkload: true})
 			require.NoError(t, err)
 			assert.Equal(t, checker.OK, result.Verdict, "%v", result.Findings)
-			assert.NotZero(t, result.OutputDigest, "only runs in the guest have a digest")
+			assert.Empty(t, result.NativeBinary+cfg.NativeBinary)
 		})
 	}
 }

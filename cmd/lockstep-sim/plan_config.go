@@ -47,6 +47,7 @@ func addPlanConfigFlags(cmd *cobra.Command) *planConfigFlags {
 
 func (f *planConfigFlags) buildPlanConfig(cmd *cobra.Command) (swarm.PlanConfig, error) {
 	planConfig := f.baseConfig
+	planConfig.NativeBinary = cmd.Flag("native").Value.String()
 	l := &planConfig.Limits
 	for flag, c := range map[string]struct{ words, known []string }{
 		"kinds": {l.FaultKinds, faultKindNames()}, "with-mutant": {planConfig.Mutants, mutantNames()},

@@ -46,8 +46,8 @@ func (a *app) rootCommand() *cobra.Command {
 		Long: `lockstep-sim runs the real node and client code on a simulated network, disks and clocks, and
 injects faults. Independent checkers, called oracles, verify each run.
 
-Only WebAssembly runs, the default, replay exactly: the same build and seed give the same run on
-any machine. Native runs (--native, hunt) are faster, but goroutine scheduling varies.
+The same build and seed always give the same run. WebAssembly runs, the default, replay on any
+machine. Native runs (--native, hunt) are faster, and replay on the same kind of CPU.
 
   demo      plant a bug, catch it, and shrink the failure
   swarm     run many seeds and summarize them
@@ -84,7 +84,7 @@ Exit codes:
 	flags.StringVar(&a.wasmPath, "guest", "", "path to the WebAssembly guest (default $LOCKSTEP_GUEST, or guest.wasm next to this binary)")
 	flags.StringVar(&a.cacheDir, "cache", "", "directory for compiled guests (default $LOCKSTEP_SIM_CACHE, or the user's cache directory)")
 	flags.StringVar(&a.nativeBinaryPath, "native", "",
-		"path to a native simulator (built by make native), which is faster than the guest but not deterministic")
+		"path to a native simulator (built by make native), which is faster than the guest but orders events differently")
 	flags.IntVar(&a.workerCount, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
 	root.AddCommand(a.demoCommand(), a.swarmCommand(), a.bugHuntCommand(), a.runSubcommand(),
 		a.generateCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),

@@ -54,6 +54,8 @@ type Result struct {
 	Assessments map[string]oracle.Assessment
 	// OutputDigest is the hash of the guest's output.
 	OutputDigest [32]byte
+	// NativeBinary is the path of the native simulator that made the run, or empty for any other run.
+	NativeBinary string
 	// TimedOut is set if the run timed out, in which case the result and digest are incomplete.
 	TimedOut bool
 	// History is the recorded history, up to the first unreadable event.

@@ -62,6 +62,9 @@ func Simulate(ctx context.Context, simulator Simulator, p plan.Plan, opts Option
 	select {
 	case res := <-resultCh:
 		res.OutputDigest, res.TimedOut = outcome.Digest, timedOut
+		if native, ok := simulator.(host.NativeRunner); ok {
+			res.NativeBinary = native.BinaryPath
+		}
 		res.WallTime = time.Since(start) //nolint:forbidigo // as above
 		return res, nil
 	case <-ctx.Done():

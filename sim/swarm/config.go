@@ -50,7 +50,7 @@ type Config struct {
 	// MaxFailuresToShrink is the maximum number of failures to shrink, at most one of each class.
 	MaxFailuresToShrink int
 	// MaxShrinkRuns and ShrinkTimeout limit the runs and wall-clock time spent shrinking each failure. 0 means
-	// no limit. ShrinkTimeout also applies to each of the two attempts to reproduce a native failure.
+	// no limit. ShrinkTimeout also applies to the attempt to reproduce a native failure in WebAssembly.
 	MaxShrinkRuns int
 	ShrinkTimeout time.Duration
 }
@@ -93,9 +93,8 @@ type SimulateFunc func(ctx context.Context, p plan.Plan, opts checker.Options) (
 // Deps are the dependencies of a swarm. Simulate and Now are required.
 type Deps struct {
 	Simulate SimulateFunc
-	// SimulateDeterministic optionally runs a plan deterministically. It is used to reproduce
-	// failures when Simulate is nondeterministic.
-	SimulateDeterministic SimulateFunc
+	// SimulateInWasm is optional. If Simulate is native, it is used to reproduce failures in WebAssembly.
+	SimulateInWasm SimulateFunc
 	// Now returns the wall-clock time.
 	Now func() time.Time
 	// Out receives a line for each run, and the descriptions of failures. It may be nil.

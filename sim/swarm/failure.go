@@ -23,8 +23,8 @@ type Failure struct {
 	// ReplayCommand and ShrunkReplayCommand are the commands that run the original and shrunk plans.
 	ReplayCommand       string `json:"replay"`
 	ShrunkReplayCommand string `json:"shrunk_replay,omitempty"`
-	// Deterministic is set if these commands reproduce the failure every time.
-	Deterministic bool `json:"deterministic"`
+	// IsNative is set if these commands need the same native binary and kind of CPU.
+	IsNative bool `json:"native,omitzero"`
 	// Dir contains the files drawn.plan, history.jsonl, picture.html and summary.txt, and shrunk.plan
 	// if the plan could be shrunk.
 	Dir string `json:"dir,omitempty"`
@@ -35,6 +35,8 @@ type Failure struct {
 	ShrinkRuns          int `json:"runs"`
 	// Summary describes the events leading up to the failure.
 	Summary []string `json:"summary,omitempty"`
+
+	shrunkPlan plan.Plan
 }
 
 // Failure artifact file names.
@@ -56,7 +58,7 @@ type FailingCase struct {
 	Options checker.Options
 }
 
-// investigateFailures reproduces, shrinks and saves the first failure in each class.
+// investigateFailures shrinks and saves the first failure in each class.
 func (s *swarmRunner) investigateFailures(ctx context.Context) {
 	first := s.firstFailurePerClass()
 	if s.cfg.BriefOutput && s.cfg.MaxShrinkRuns > 0 && len(first) > 0 {
@@ -67,28 +69,26 @@ func (s *swarmRunner) investigateFailures(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		deps, c := s.deps, FailingCase{
+		c := FailingCase{
 			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.GeneratePlan(run.Seed), Class: ClassifyFailure(run.Verdict, run.Findings),
 			ReplayCommand: s.cfg.SeedReplayCommand(run.Seed), Options: s.cfg.CheckerOptions(),
 		}
-		if run.isUnrepeatableFailure() { // the run cannot be repeated exactly
-			if s.cfg.MaxShrinkRuns == 0 {
-				continue
-			}
-			deps.Simulate, c.Plan = s.reproduceFailure(ctx, c.Plan, c.Class)
-			if deps.Simulate == nil || ctx.Err() != nil {
-				continue
-			}
-			c.Name += "-reproduced"
-			c.ReplayCommand = s.cfg.PlanReplayCommand(filepath.Join(s.cfg.FailureDir, c.Name, GeneratedPlanFile))
+		f := s.recordInvestigation(ctx, s.deps, s.cfg, c, run.Seed)
+		if s.deps.SimulateInWasm != nil && s.cfg.MaxShrinkRuns > 0 && ctx.Err() == nil {
+			s.reproduceInWasm(ctx, c, f)
 		}
-		f, err := InvestigateFailure(ctx, deps, s.cfg, c)
-		f.Seed = run.Seed
-		if err != nil {
-			fmt.Fprintf(s.deps.Out, "    %v\n", err)
-		}
-		s.report.Failures = append(s.report.Failures, f)
 	}
+}
+
+// recordInvestigation calls InvestigateFailure and adds the result to the report.
+func (s *swarmRunner) recordInvestigation(ctx context.Context, deps Deps, cfg Config, c FailingCase, seed uint64) Failure {
+	f, err := InvestigateFailure(ctx, deps, cfg, c)
+	f.Seed = seed
+	if err != nil {
+		fmt.Fprintf(s.deps.Out, "    %v\n", err)
+	}
+	s.report.Failures = append(s.report.Failures, f)
+	return f
 }
 
 // firstFailurePerClass returns the first failed run in each failure class, up to MaxFailuresToShrink runs.
@@ -106,13 +106,13 @@ func (s *swarmRunner) firstFailurePerClass() (first []RunSummary) {
 // InvestigateFailure shrinks a failing plan, reruns it, and saves the artifacts. It returns an error if they
 // cannot be written.
 func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCase) (Failure, error) {
-	f := Failure{Class: c.Class, ReplayCommand: c.ReplayCommand, DecisionCount: len(c.Plan.TextLines())}
+	f := Failure{Class: c.Class, ReplayCommand: c.ReplayCommand, IsNative: cfg.NativeBinary != "", DecisionCount: len(c.Plan.TextLines())}
 	shrunk := c.Plan
 	if cfg.MaxShrinkRuns > 0 {
 		fmt.Fprintf(deps.Out, "\n%s (%v): %d decisions; shrinking\n", c.Name, c.Class, f.DecisionCount)
 		shrunk = shrinkWithProgress(ctx, deps, cfg, c, &f)
 	}
-	f.ShrunkDecisionCount = len(shrunk.TextLines())
+	f.shrunkPlan, f.ShrunkDecisionCount = shrunk, len(shrunk.TextLines())
 	opts := c.Options
 	opts.AllowPartialWorkload = opts.AllowPartialWorkload || f.ShrunkDecisionCount < f.DecisionCount
 	var history bytes.Buffer
@@ -121,7 +121,6 @@ func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCas
 	if err != nil {
 		return f, err
 	}
-	f.Deterministic = res.OutputDigest != Digest{}
 	if deps.SummarizeFailure != nil {
 		f.Summary = deps.SummarizeFailure(res)
 	}
@@ -129,7 +128,7 @@ func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCas
 		f.Dir = filepath.Join(cfg.FailureDir, c.Name)
 		if f.wasShrunk() {
 			f.ShrunkReplayCommand = PlanConfig{
-				Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, MaxOracleSteps: opts.MaxSearchSteps,
+				Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, MaxOracleSteps: opts.MaxSearchSteps, NativeBinary: cfg.NativeBinary,
 			}.PlanReplayCommand(filepath.Join(f.Dir, ShrunkPlanFile))
 		}
 		err = f.writeArtifacts(deps, c.Plan, shrunk, history.Bytes(), res)
@@ -182,7 +181,9 @@ func (f Failure) String() string {
 			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.ShrunkReplayCommand)
 		}
 		fmt.Fprintf(&b, "    timeline:      %s\n", f.TimelineFile())
-		fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", filepath.Join(f.Dir, smallest))
+		if !f.IsNative { // stored plans run in WebAssembly
+			fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", filepath.Join(f.Dir, smallest))
+		}
 	}
 	return b.String()
 }

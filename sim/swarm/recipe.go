@@ -20,6 +20,9 @@ type PlanConfig struct {
 	Mutants, DisabledOracles []string
 	// MaxOracleSteps is the maximum number of steps in each oracle search. 0 selects the default.
 	MaxOracleSteps int
+	// NativeBinary is the path of the native simulator that runs the plans, for replay commands. It is
+	// empty if they run in WebAssembly.
+	NativeBinary string
 }
 
 // seedsPerTransportCycle is the number of consecutive seeds after which the choice of transports repeats.
@@ -63,7 +66,7 @@ func (c PlanConfig) GeneratePlan(seed uint64) plan.Plan {
 
 // SeedReplayCommand returns the command that replays a seed.
 func (c PlanConfig) SeedReplayCommand(seed uint64) string {
-	if len(c.Mutants)+len(c.DisabledOracles)+c.MaxOracleSteps > 0 || c.restrictsGeneration() {
+	if len(c.Mutants)+len(c.DisabledOracles)+c.MaxOracleSteps > 0 || c.NativeBinary != "" || c.restrictsGeneration() {
 		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, c.formatFlags())
 	}
 	command := fmt.Sprintf("make sim SEED=%d", seed)
@@ -76,11 +79,11 @@ func (c PlanConfig) SeedReplayCommand(seed uint64) string {
 	return command
 }
 
-// PlanReplayCommand returns the command that runs a plan file with the same mutants and disabled
-// oracles.
+// PlanReplayCommand returns the command that runs a plan file with the same simulator, mutants and
+// disabled oracles.
 func (c PlanConfig) PlanReplayCommand(file string) string {
-	return "bin/lockstep-sim run --plan " + file +
-		PlanConfig{Mutants: c.Mutants, DisabledOracles: c.DisabledOracles, MaxOracleSteps: c.MaxOracleSteps}.formatFlags()
+	c.Limits = plan.GenerateOptions{}
+	return "bin/lockstep-sim run --plan " + file + c.formatFlags()
 }
 
 // formatFlags returns the equivalent lockstep-sim flags, each with a leading space.
@@ -102,5 +105,6 @@ func (c PlanConfig) formatFlags() string {
 	add(l.MaxClients != 0, "clients %d", l.MaxClients)
 	add(l.MaxOpsPerSecond != 0, "rate %d", l.MaxOpsPerSecond)
 	add(len(c.Mutants) > 0, "with-mutant %s", strings.Join(c.Mutants, ","))
+	add(c.NativeBinary != "", "native %s", c.NativeBinary)
 	return b.String()
 }

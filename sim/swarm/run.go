@@ -27,23 +27,13 @@ type RunSummary struct {
 // Digest is the hash of a guest's output.
 type Digest [32]byte
 
-// String returns the digest in hexadecimal, or "none" if the run has no digest because it cannot be
-// repeated exactly.
-func (d Digest) String() string {
-	if d == (Digest{}) {
-		return "none"
-	}
-	return hex.EncodeToString(d[:])
-}
+// String returns the digest in hexadecimal.
+func (d Digest) String() string { return hex.EncodeToString(d[:]) }
 
 func (d Digest) shortString() string { return fmt.Sprintf("%.12s", d) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (d Digest) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
-
-func (r RunSummary) isUnrepeatableFailure() bool {
-	return r.Digest == (Digest{}) && r.Verdict.IsShrinkable()
-}
 
 // FormatResultLine returns the machine-readable result line.
 func (r RunSummary) FormatResultLine() string {
@@ -59,9 +49,9 @@ func NewRunSummary(seed uint64, res *checker.Result) RunSummary {
 }
 
 // describeDifference returns an error if two runs of the same plan differ. Runs that
-// exceeded their time limit or have no digest cannot be compared.
+// exceeded their time limit cannot be compared.
 func describeDifference(a, b *checker.Result) error {
-	if a.TimedOut || b.TimedOut || a.OutputDigest == (Digest{}) || a.OutputDigest == b.OutputDigest && a.Verdict == b.Verdict {
+	if a.TimedOut || b.TimedOut || a.OutputDigest == b.OutputDigest && a.Verdict == b.Verdict {
 		return nil
 	}
 	message := fmt.Sprintf("two runs of the same plan differ: digest %s (%v), then %s (%v)",

@@ -33,12 +33,11 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	if r.TimelineFile != "" {
 		fmt.Fprintf(&b, "  Timeline  Open %s in a browser to see seed %d.\n", r.TimelineFile, r.TimelineSeed)
 	}
-	if worst.Digest == (Digest{}) {
-		b.WriteString("  Replay    These runs were native. Only WebAssembly runs replay exactly.\n\n")
-	} else {
-		fmt.Fprintf(&b, "  Replay    These runs used WebAssembly, the only mode that replays exactly:\n            %s\n\n",
-			r.planConfig.SeedReplayCommand(r.seedToReplay(worst)))
+	scope := "These runs used WebAssembly, and replay exactly on any machine"
+	if r.planConfig.NativeBinary != "" {
+		scope = "These runs were native, and replay exactly with the same binary and kind of CPU"
 	}
+	fmt.Fprintf(&b, "  Replay    %s:\n            %s\n\n", scope, r.planConfig.SeedReplayCommand(r.seedToReplay(worst)))
 	for _, gap := range r.CoverageGaps {
 		fmt.Fprintf(&b, "too little happened: %s\n", gap)
 	}
@@ -103,7 +102,7 @@ func (r *Report) formatActiveOracles() string {
 // writeFailure writes a failed run and the best way to reproduce it. tools/scripts/hunt.sh copies
 // these lines into the nightly summary.
 func (r *Report) writeFailure(b *strings.Builder, run RunSummary) {
-	best := Failure{ReplayCommand: r.planConfig.SeedReplayCommand(run.Seed), Deterministic: run.Digest != Digest{}}
+	best := Failure{ReplayCommand: r.planConfig.SeedReplayCommand(run.Seed)}
 	for _, f := range r.Failures {
 		if f.Seed == run.Seed {
 			best = f // prefer the last entry, which has the shrunk plan
@@ -113,9 +112,5 @@ func (r *Report) writeFailure(b *strings.Builder, run RunSummary) {
 	if best.Dir != "" {
 		fmt.Fprintf(b, " (plan and history in %s)", best.Dir)
 	}
-	label := "reproduce"
-	if !best.Deterministic {
-		label = "reproduce (seen only natively, so it may not recur)"
-	}
-	fmt.Fprintf(b, "\n  %s: %s\n", label, cmp.Or(best.ShrunkReplayCommand, best.ReplayCommand))
+	fmt.Fprintf(b, "\n  reproduce: %s\n", cmp.Or(best.ShrunkReplayCommand, best.ReplayCommand))
 }

@@ -143,18 +143,18 @@ func (s *swarmRunner) runSeed(ctx context.Context, i int, seed uint64) error {
 	if canRenderTimeline && (s.runForTimeline == nil || res.Counts.Faults > s.runForTimeline.Counts.Faults) {
 		s.runForTimeline, s.report.TimelineSeed = res, seed
 	}
-	if run.isUnrepeatableFailure() {
-		return s.saveFailure(run, p, history.Bytes(), res)
+	if s.cfg.NativeBinary != "" && run.Verdict.IsShrinkable() {
+		return s.saveNativeFailure(run, p, history.Bytes(), res)
 	}
 	return nil
 }
 
-// saveFailure saves a failure without shrinking it, in case it cannot be reproduced.
-func (s *swarmRunner) saveFailure(run RunSummary, p plan.Plan, history []byte, res *checker.Result) (err error) {
+// saveNativeFailure saves a failure without shrinking it, because another machine may not be able to replay it.
+func (s *swarmRunner) saveNativeFailure(run RunSummary, p plan.Plan, history []byte, res *checker.Result) (err error) {
 	n := len(p.TextLines())
 	f := Failure{
 		Seed: run.Seed, Class: ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: s.cfg.SeedReplayCommand(run.Seed),
-		DecisionCount: n, ShrunkDecisionCount: n,
+		IsNative: true, DecisionCount: n, ShrunkDecisionCount: n,
 	}
 	if s.deps.SummarizeFailure != nil {
 		f.Summary = s.deps.SummarizeFailure(res)
@@ -181,8 +181,7 @@ func RunOne(ctx context.Context, simulate SimulateFunc, seed uint64, p plan.Plan
 }
 
 // runAndCheckDeterminism runs a plan, repeats it if it fails or always is set, and reports whether
-// it was repeated. Runs without a digest are never repeated. A mismatch between the two runs
-// overrides the verdict.
+// it was repeated. A mismatch between the two runs overrides the verdict.
 func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.Plan, opts checker.Options, always bool) (*checker.Result,
 	bool, error,
 ) {
@@ -190,7 +189,7 @@ func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.P
 	if err != nil {
 		return nil, false, err
 	}
-	if res.TimedOut || res.OutputDigest == (Digest{}) || !always && res.Verdict == checker.OK {
+	if res.TimedOut || !always && res.Verdict == checker.OK {
 		return res, false, nil
 	}
 	opts.HistoryOutput, opts.LogOutput = nil, nil

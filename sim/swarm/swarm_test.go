@@ -258,16 +258,15 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 	assert.Contains(t, out, f.ShrunkReplayCommand)
 }
 
-// A run without a digest cannot be replayed exactly, so its failure is saved without shrinking.
-func TestFailureWithoutDigestSavedUnshrunk(t *testing.T) {
+// Another machine may not be able to replay a native failure, so it is saved even if it is not shrunk.
+func TestEveryNativeFailureIsSaved(t *testing.T) {
 	dir := t.TempDir()
-	w := newFakeSimulator(func(res *checker.Result, runNumber int) {
-		res.OutputDigest = [32]byte{}
-		if runNumber == 1 && res.Plan.Seed == plan.Generate(2, plan.GenerateOptions{}).Seed {
+	w := newFakeSimulator(func(res *checker.Result, _ int) {
+		if res.Plan.Seed == plan.Generate(2, plan.GenerateOptions{}).Seed {
 			addFailure(res, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
-	r, _ := runSwarm(t, Config{Seeds: ConsecutiveSeeds(1, 3), FailureDir: dir, MaxFailuresToShrink: 2, MaxShrinkRuns: 5000}, w)
+	r, _ := runSwarm(t, Config{PlanConfig: PlanConfig{NativeBinary: "bin/world.test"}, Seeds: ConsecutiveSeeds(1, 3), FailureDir: dir}, w)
 	require.Len(t, r.Failures, 1)
 	assert.Equal(t, filepath.Join(dir, "seed-2"), r.Failures[0].Dir)
 	for name, text := range map[string]string{HistoryFile: "history\n", TimelineHTMLFile: "<html>", SummaryFile: "Once upon a time.\n"} {
@@ -275,7 +274,6 @@ func TestFailureWithoutDigestSavedUnshrunk(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, text, string(got))
 	}
-	assert.Zero(t, r.DeterminismReruns)
 }
 
 func TestShrinkingPreservesFailureClass(t *testing.T) {

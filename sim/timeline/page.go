@@ -148,6 +148,9 @@ func replayCommand(res *checker.Result, r *indexedHistory) string {
 	if len(res.Mutants) > 0 {
 		command += " --with-mutant " + strings.Join(res.Mutants, ",")
 	}
+	if res.NativeBinary != "" {
+		command += " --native " + res.NativeBinary
+	}
 	return command
 }
 

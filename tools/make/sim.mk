@@ -4,22 +4,29 @@ SIM    := $(BIN)/lockstep-sim
 GUEST  := $(BIN)/guest.wasm
 NATIVE := $(BIN)/world.test
 
+# The native build does not support every toolchain, so searches fall back to WebAssembly without it.
+FALLBACK_NOTICE := the native build failed; searching in WebAssembly, which is slower
+NATIVE_FLAG = $$([ ! -e $(NATIVE) ] || echo --native $(NATIVE))
+
 # By default, `make sim` starts runs for a fixed time, and leaves out TLS, which makes a run about
 # three times slower.
 SIM_COMMAND = $(if $(SEED),run --seed $(SEED),swarm $(if $(SEEDS),--seeds $(SEEDS),--within 75s --transport plain --no-gates))
 
-.PHONY: sim-build-notice guest native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
+.PHONY: sim-build-notice guest native try-native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
 .PHONY: mutants mutants-operator mutants-tla mutants-chaos mutant-guest
 
 sim-build-notice:
 	@[ -e $(GUEST) ] || [ -e $(BIN)/mutants/guest.wasm ] || \
 	  echo 'The simulator has to be built first, which takes four to six minutes on two cores.' >&2
 
-guest: ## build the simulation for WebAssembly, where runs replay exactly
+guest: ## build the simulation for WebAssembly, where runs replay on any machine
 	@$(SCRIPTS)/build-sim.sh guest
 
-native: ## build it as native code: four times faster, but runs do not replay exactly
+native: ## build it as native code: four times faster, and runs replay on the same kind of CPU
 	@$(SCRIPTS)/build-sim.sh native
+
+try-native:
+	@$(SCRIPTS)/build-sim.sh native || echo '$(FALLBACK_NOTICE)'
 
 chaos-node:
 	@$(SCRIPTS)/build-sim.sh node
@@ -34,20 +41,20 @@ wasip1: guest ## check that the core packages compile for WebAssembly
 sim-ci: simulator guest ## run six fixed seeds, and check determinism
 	@$(SIM) swarm --seed 5,8,4,9,6,7 --no-gates --shrink-for 1m $(SIM_ARGS)
 
-sim-replay: simulator guest ## check determinism with TLS, QUIC and a federation
+sim-replay: simulator guest try-native ## check determinism with TLS, QUIC and a federation, in both builds
 	@$(SIM) swarm --seed 16,8,4,9 --time 10s --again 1 --no-gates --shrink-for 1m $(SIM_ARGS)
+	@[ ! -e $(NATIVE) ] || $(SIM) swarm --native $(NATIVE) --from 1 --seeds 16 --again 1 --no-gates --shrink-for 1m $(SIM_ARGS)
 
 plans: simulator guest ## run every stored plan once
 	@$(SIM) plans $(SIM_ARGS)
 
-hunt: simulator guest ## search fresh seeds for failures (TIME=5m)
-	@$(MAKE) native || echo 'the native build failed; searching in WebAssembly, which is slower'
+hunt: simulator guest try-native ## search fresh seeds for failures (TIME=5m)
 	@tools/scripts/hunt.sh $(SIM) hunt --time $(or $(TIME),5m) $(SIM_ARGS)
 
 # Any 16 consecutive seeds include all four transports.
-sim-coverage: simulator guest native ## check determinism on every transport, then search until every fault and mark is covered
+sim-coverage: simulator guest try-native ## check determinism on every transport, then search until every fault and mark is covered
 	@$(SIM) swarm --from 1 --seeds 16 --again 1 --no-gates $(SIM_ARGS)
-	@$(SIM) swarm --native $(NATIVE) --seeds 300 --coverage --extra-seeds 2700 --details \
+	@$(SIM) swarm $(NATIVE_FLAG) --seeds 300 --coverage --extra-seeds 2700 --details \
 	  --except-marks-of sim/testdata/plans,chaos/plan/directed $(SIM_ARGS)
 
 reaches: simulator guest ## check that stored plans reach the coverage marks that they claim
@@ -56,9 +63,9 @@ reaches: simulator guest ## check that stored plans reach the coverage marks tha
 admit: simulator guest ## check that a new plan reaches its marks in 10 of 20 schedules (FILE=my.plan)
 	@$(SIM) plans --admit $(FILE) $(SIM_ARGS)
 
-holds: simulator native ## run 100,000 holds with clock drift at the limit, and some beyond it
-	@$(SIM) swarm --native $(NATIVE) --scene rates-at-bound --from 1 --seeds 42 --no-shrink --details $(SIM_ARGS)
-	@$(SIM) swarm --native $(NATIVE) --scene rates-beyond --from 1 --seeds 4 --no-shrink --details $(SIM_ARGS)
+holds: simulator guest try-native ## run 100,000 holds with clock drift at the limit, and some beyond it
+	@$(SIM) swarm $(NATIVE_FLAG) --scene rates-at-bound --from 1 --seeds 42 --no-shrink --details $(SIM_ARGS)
+	@$(SIM) swarm $(NATIVE_FLAG) --scene rates-beyond --from 1 --seeds 4 --no-shrink --details $(SIM_ARGS)
 
 history: simulator ## check a stored history and render its timeline (FILE=run.jsonl, PAGE=run.html)
 	@$(SIM) check '$(or $(FILE),$(error usage: make history FILE=run.jsonl))' --page '$(or $(PAGE),$(basename $(FILE)).html)' $(SIM_ARGS)
@@ -74,11 +81,13 @@ chaos-plans: simulator chaos-node ## run the stored plans for real processes
 
 ##@ Mutants (no other target applies the patches)
 
-mutants: export LOCKSTEP_MUTANT_WORLD := $(abspath $(BIN))/mutants/world.test
 mutants: simulator ## check that each rule and oracle catches its mutant (RUN=regexp, SHARD=3/7)
-	@$(SCRIPTS)/build-sim.sh native --mutants
-	@$(GO_TEST) -count=1 -run '^TestWithMutants$$' ./cmd/lockstep-sim | $(REPORT)
-	@$(SIM) mutants --native "$$LOCKSTEP_MUTANT_WORLD" --run '$(RUN)' --shard $(or $(SHARD),1/1) $(SIM_ARGS)
+	@flag=--native world='$(abspath $(BIN))/mutants/world.test'; \
+	  $(SCRIPTS)/build-sim.sh native --mutants || { \
+	    echo '$(FALLBACK_NOTICE)'; $(SCRIPTS)/build-sim.sh guest --mutants; flag=--guest world=$${world%/*}/guest.wasm; }; \
+	  export LOCKSTEP_MUTANT_WORLD=$$world; \
+	  $(GO_TEST) -count=1 -run '^TestWithMutants$$' ./cmd/lockstep-sim | $(REPORT) || exit; \
+	  $(SIM) mutants $$flag "$$world" --run '$(RUN)' --shard $(or $(SHARD),1/1) $(SIM_ARGS)
 
 mutants-operator: ## check that the careless-operator test catches known federation bugs
 	@$(GO) run ./sim/overlay/weave --operator-mutants --out $(BIN)/mutants/overlay/operator
