@@ -18,10 +18,10 @@ import (
 
 var ruleNoUnexpectedHalt = newRule("NoUnexpectedHalt")
 
-// A node may halt if a leadership transfer is stuck for stuckTransferTimeout (raftwire rule U3, allowing for
-// clock drift), or if it receives the same snapshot maxSnapshotInstalls times (rule U4).
+// A node may halt if a leadership transfer is stuck for stuckTransferTimeout (CallTimeout in raftwire rule U3,
+// allowing for clock drift), or if it receives the same snapshot maxSnapshotInstalls times (rule U4).
 const (
-	stuckTransferTimeout = 14 * time.Second
+	stuckTransferTimeout = 1900 * time.Millisecond
 	maxSnapshotInstalls  = 8
 )
 

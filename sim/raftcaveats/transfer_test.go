@@ -66,11 +66,11 @@ func TestU3_PlainStuckTransferRejectsAllProposals(t *testing.T) {
 
 // TestU3_OursHaltsOnStuckTransferAndRecovers runs the same scenario against raftwire.
 func TestU3_OursHaltsOnStuckTransferAndRecovers(t *testing.T) {
+	const callTimeout = 3 * shortTimeout
 	c := newRaftwireCluster(t, 3)
 	c.tuneConfig = func(cfg *raftwire.Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = shortTimeout, shortTimeout, shortTimeout
-		cfg.CallTimeout = 3 * shortTimeout
-		cfg.MaxLeaderTransferTime = 2*cfg.ElectionTimeout + cfg.CallTimeout
+		cfg.CallTimeout = callTimeout
 	}
 	defer c.stop()
 	release, later := make(chan struct{}), make(chan struct{})
@@ -98,7 +98,7 @@ func TestU3_OursHaltsOnStuckTransferAndRecovers(t *testing.T) {
 	})
 	c.waitUntil("n1 has lost its leadership", func() bool { return !n1.raft.IsLeader() })
 	close(release)
-	realClock.Sleep(shortTimeout)
+	realClock.Sleep(callTimeout + 2*shortTimeout)
 	c.setRule(nil)
 	close(later)
 	c.waitUntil("n1 is elected again", func() bool {
@@ -109,10 +109,8 @@ func TestU3_OursHaltsOnStuckTransferAndRecovers(t *testing.T) {
 		}
 		return n1.raft.IsLeader()
 	})
-	for start := realClock.Now(); len(n1.haltReasonCh) == 0; realClock.Sleep(shortTimeout / 10) {
-		n1.raft.Propose([]byte("rejected")) // the proposal that halts the node gets no response
-		require.Less(t, realClock.Since(start), 100*shortTimeout)
-	}
+	n1.raft.Propose([]byte("rejected")) // the proposal that halts the node gets no response
+	c.waitUntil("its first proposal has halted n1", func() bool { return len(n1.haltReasonCh) > 0 })
 	require.Contains(t, <-n1.haltReasonCh, "stuck leadership transfer")
 	n1.crash()
 	n1.start()

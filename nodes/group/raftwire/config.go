@@ -43,9 +43,6 @@ type Config struct {
 	RestoreTimeout time.Duration
 	// DiskWriteTimeout is how long a disk write may take before the node halts.
 	DiskWriteTimeout time.Duration
-	// MaxLeaderTransferTime is how long a leadership transfer may cause proposals to be rejected before the
-	// node halts.
-	MaxLeaderTransferTime time.Duration
 	// MaxRepeatedSnapshots is how many times the node may receive the same snapshot without making progress
 	// before it halts.
 	MaxRepeatedSnapshots int
@@ -57,22 +54,21 @@ type Config struct {
 // DefaultConfig returns a Config with all fields set except Node and Address.
 func DefaultConfig() Config {
 	return Config{
-		HeartbeatTimeout:      750 * time.Millisecond,
-		ElectionTimeout:       750 * time.Millisecond,
-		LeaderLease:           750 * time.Millisecond,
-		CommitTimeout:         25 * time.Millisecond,
-		MaxAppendEntries:      maxEntriesPerAppend,
-		MaxEntryBytes:         1 << 20,
-		SnapshotThreshold:     16384,
-		SnapshotInterval:      30 * time.Second,
-		TrailingLogs:          8192,
-		CallTimeout:           2 * time.Second,
-		AppendTimeout:         10 * time.Second,
-		SnapshotChunkTimeout:  10 * time.Second,
-		RestoreTimeout:        time.Minute,
-		DiskWriteTimeout:      10 * time.Second,
-		MaxLeaderTransferTime: 15 * time.Second,
-		MaxRepeatedSnapshots:  8,
+		HeartbeatTimeout:     750 * time.Millisecond,
+		ElectionTimeout:      750 * time.Millisecond,
+		LeaderLease:          750 * time.Millisecond,
+		CommitTimeout:        25 * time.Millisecond,
+		MaxAppendEntries:     maxEntriesPerAppend,
+		MaxEntryBytes:        1 << 20,
+		SnapshotThreshold:    16384,
+		SnapshotInterval:     30 * time.Second,
+		TrailingLogs:         8192,
+		CallTimeout:          2 * time.Second,
+		AppendTimeout:        10 * time.Second,
+		SnapshotChunkTimeout: 10 * time.Second,
+		RestoreTimeout:       time.Minute,
+		DiskWriteTimeout:     10 * time.Second,
+		MaxRepeatedSnapshots: 8,
 	}
 }
 
@@ -105,8 +101,6 @@ func (c Config) Validate() error {
 	reject(c.SnapshotChunkTimeout <= 0, "SnapshotChunkTimeout %v must be positive", c.SnapshotChunkTimeout)
 	reject(c.RestoreTimeout <= 0, "RestoreTimeout %v must be positive", c.RestoreTimeout)
 	reject(c.DiskWriteTimeout <= 0, "DiskWriteTimeout %v must be positive", c.DiskWriteTimeout)
-	reject(c.MaxLeaderTransferTime < 2*c.ElectionTimeout+c.CallTimeout,
-		"MaxLeaderTransferTime %v must be at least 2*ElectionTimeout + CallTimeout", c.MaxLeaderTransferTime)
 	reject(c.MaxRepeatedSnapshots < 2, "MaxRepeatedSnapshots %d must be at least 2", c.MaxRepeatedSnapshots)
 	return errors.Join(problems...)
 }

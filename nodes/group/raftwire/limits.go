@@ -33,9 +33,6 @@ const (
 	entryCacheSize      = 256
 	maxCachedEntryBytes = 256 << 10
 	campaignTimeout     = 100 * time.Millisecond
-	// If two proposals are rejected more than leaderTransferGapThreshold apart, they are assumed to
-	// have been rejected by different leadership transfers.
-	leaderTransferGapThreshold = 5 * time.Second
 	// repeatedLogInterval is the minimum interval between identical Raft log messages.
 	repeatedLogInterval  = 10 * time.Second
 	raftObserverChanSize = 64

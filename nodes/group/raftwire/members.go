@@ -151,18 +151,35 @@ func (r *Raft) Campaign() error {
 func (r *Raft) TransferLeadership(ctx context.Context, node string) error {
 	r.transport.activeLeaderTransfers.Add(1)
 	defer r.transport.activeLeaderTransfers.Add(-1)
-	if r.raft.State() == raft.Leader {
+	state := r.raft.State()
+	if state == raft.Candidate {
+		// If Raft won the election before it saw the request, the paused timeout would be the time limit.
+		return translateFutureError(raft.ErrNotLeader)
+	}
+	if state == raft.Leader {
 		r.transport.dispatcher.electionTimer.endPause()
 	}
 	if node == "" {
-		return r.awaitFuture(ctx, func() raft.Future { return r.raft.LeadershipTransfer() })
+		return r.awaitTransfer(ctx, r.raft.LeadershipTransfer)
 	}
 	for _, s := range r.Voters() {
 		if s.Node == node {
-			return r.awaitFuture(ctx, func() raft.Future {
+			return r.awaitTransfer(ctx, func() raft.Future {
 				return r.raft.LeadershipTransferToServer(raft.ServerID(s.Node), s.encodeAddress())
 			})
 		}
 	}
 	return fmt.Errorf("raftwire: %s is not a voter in this cluster", node)
+}
+
+// awaitTransfer is like awaitFuture, but reports the transfer's result to the watchdog, even if ctx is
+// canceled first.
+func (r *Raft) awaitTransfer(ctx context.Context, begin func() raft.Future) error {
+	return r.awaitFuture(ctx, func() raft.Future {
+		r.transferWatchdog.beginTransfer()
+		future := begin()
+		setFutureShutdownCh(future, r.pendingProposals.raftStoppedCh)
+		r.transferWatchdog.endTransfer(future.Error())
+		return future
+	})
 }

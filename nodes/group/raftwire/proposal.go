@@ -81,7 +81,9 @@ func (r *Raft) awaitProposal(p *Proposal, future raft.ApplyFuture) {
 	if err == nil && !responded {
 		return // no response means that the process is halting in Apply
 	}
-	r.transferWatchdog.recordProposal(errors.Is(err, raft.ErrLeadershipTransferInProgress))
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		r.transferWatchdog.haltIfStuck()
+	}
 	r.pendingProposals.remove(p, r.deps.Clocks.Mono.Now())
 	if err != nil {
 		p.complete(nil, 0, 0, translateProposalError(err))

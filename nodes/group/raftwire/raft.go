@@ -49,7 +49,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 			stateMachine: deps.StateMachine, storeGuard: g, replayCostTracker: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)},
 		},
 		log:                newLogStore(deps.Stores.Log, g),
-		transferWatchdog:   &leaderTransferWatchdog{clock: deps.Clocks.Mono, maxTransferTime: cfg.MaxLeaderTransferTime, storeGuard: g},
+		transferWatchdog:   &leaderTransferWatchdog{clock: deps.Clocks.Mono, callTimeout: cfg.CallTimeout, storeGuard: g},
 		leaderChangeCh:     make(chan struct{}, 1),
 		membershipCommitCh: make(chan struct{}, 1),
 		stopCh:             make(chan struct{}),

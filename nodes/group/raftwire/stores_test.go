@@ -417,34 +417,24 @@ func TestU11_WrappersKeepOptionalInterfaces(t *testing.T) {
 }
 
 func TestU3_StuckTransferHaltsNode(t *testing.T) {
+	const callTimeout = 2 * time.Second
 	clock, h := clockwork.NewFakeClock(), newHaltRecorder()
-	fresh := func() *leaderTransferWatchdog {
-		return &leaderTransferWatchdog{
-			clock: clock, maxTransferTime: 15 * time.Second,
-			storeGuard: &storeFailureGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt},
-		}
+	w := &leaderTransferWatchdog{
+		clock: clock, callTimeout: callTimeout,
+		storeGuard: &storeFailureGuard{clock: clock, operationTimeout: time.Minute, halt: h.halt},
 	}
-	reject := func(w *leaderTransferWatchdog, times int) {
-		for range times {
-			mustNotHalt(t, h, func() { w.recordProposal(true) })
-			clock.Advance(time.Second)
-		}
+	for _, result := range []error{nil, errors.New("leadership transfer timeout")} {
+		w.beginTransfer()
+		clock.Advance(2 * callTimeout)
+		mustNotHalt(t, h, w.haltIfStuck)
+		w.endTransfer(result)
+		clock.Advance(callTimeout)
+		mustNotHalt(t, h, w.haltIfStuck)
 	}
-	t.Run("an accepted proposal is proof of life", func(t *testing.T) {
-		w := fresh()
-		reject(w, 15)
-		w.recordProposal(false)
-		reject(w, 15)
-	})
-	t.Run("after a pause it is another transfer", func(t *testing.T) {
-		w := fresh()
-		reject(w, 15)
-		clock.Advance(leaderTransferGapThreshold)
-		reject(w, 15)
-	})
-	t.Run("rejected beyond the bound", func(t *testing.T) {
-		w := fresh()
-		reject(w, 16)
-		mustHalt(t, h, "stuck leadership transfer", func() { w.recordProposal(true) })
-	})
+	for _, rejection := range []error{raft.ErrLeadershipTransferInProgress, raft.ErrNotLeader, raft.ErrEnqueueTimeout} {
+		w.beginTransfer()
+		w.endTransfer(rejection)
+	}
+	clock.Advance(time.Millisecond)
+	mustHalt(t, h, "stuck leadership transfer", w.haltIfStuck)
 }
