@@ -21,6 +21,8 @@ type Impairment struct {
 // These values of Impairment.Type receive special handling in the oracles.
 const (
 	ImpairmentLinkCut = "cut"
+	// ImpairmentBadDisk is any disk fault.
+	ImpairmentBadDisk = "bad disk"
 	// ImpairmentSlowDisk is a disk slow enough that a leader must step down.
 	ImpairmentSlowDisk = "slow disk"
 	// ImpairmentSlowSnapshot is a snapshot transfer in progress, during which the node acknowledges

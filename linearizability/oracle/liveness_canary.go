@@ -15,6 +15,10 @@ const (
 	// slowDiskCooldown is how long a follower remains ineligible to replace a slow leader after a
 	// slow write of its own.
 	slowDiskCooldown = 10 * time.Second
+	// maxTransferOverrun is how long Raft may keep rejecting writes after a leadership transfer has ended.
+	// It is raftwire's CallTimeout: by then, the transfer's last call has timed out, or the leader halts
+	// and a failover begins (rule U3).
+	maxTransferOverrun = 2 * time.Second
 )
 
 // canaryChecker checks that the canary client makes progress whenever a majority of voters is healthy, even
@@ -41,6 +45,8 @@ type canaryChecker struct {
 	sampledAt            time.Duration
 	// lastFaultAt and previousFaultAt are the times of the last two events that justify a pause.
 	lastFaultAt, previousFaultAt time.Duration
+	// transferBlocksUntil is the time until which the last leadership transfer may block writes.
+	transferBlocksUntil time.Duration
 
 	// isAwaitingCluster is set when a request is sent, and cleared once the cluster has processed that request or
 	// a later one.
@@ -93,6 +99,7 @@ func (c *canaryChecker) trackFaults(l history.Line) {
 		}
 	case history.LeaderTransfer:
 		c.resetOutageTimers(l)
+		c.transferBlocksUntil = l.At + maxTransferOverrun
 	case history.Impairment:
 		if e.LinkUsable {
 			if !e.Ended {
@@ -191,6 +198,10 @@ func (c *canaryChecker) sampleProgress(l history.Line) {
 	if c.activeFaultCount > 0 {
 		c.checkedFaultTime += elapsed
 	}
+	// The failover cannot begin yet, so MaxOutage does not apply.
+	if l.At < c.transferBlocksUntil || c.leaderHas(history.ImpairmentBadDisk) && c.isSlowDiskCooldownActive(l) {
+		c.stallStartLine = l
+	}
 	if c.isAwaitingCluster && l.At-c.stallStartLine.At > c.MaxOutage {
 		c.reportViolation([]uint64{c.stallStartLine.Seq, l.Seq}, "%s made no progress for %v, although a majority was healthy",
 			c.Client, c.MaxOutage.Round(time.Millisecond))
@@ -205,14 +216,23 @@ func (c *canaryChecker) checkLeaderDisk(l history.Line) {
 	}
 	c.countCheck()
 	switch {
-	case c.impairedUntil[impairmentKey{machine: c.leader, kind: history.ImpairmentSlowDisk}] != ongoingImpairmentEnd ||
-		c.countHealthyMajorities(l.At-slowDiskCooldown) == 0:
+	case !c.leaderHas(history.ImpairmentSlowDisk) || c.isSlowDiskCooldownActive(l):
 		c.slowDiskStartLine = l
 	case l.At-c.slowDiskStartLine.At > c.MaxOutage:
 		c.reportViolation([]uint64{c.slowDiskStartLine.Seq, l.Seq}, "%s remained leader with a slow disk for %v, although a majority was healthy",
 			c.leader, (l.At - c.slowDiskStartLine.At).Round(time.Millisecond))
 		c.slowDiskStartLine = l
 	}
+}
+
+func (c *canaryChecker) leaderHas(impairment string) bool {
+	return c.impairedUntil[impairmentKey{machine: c.leader, kind: impairment}] == ongoingImpairmentEnd
+}
+
+// isSlowDiskCooldownActive reports whether every majority has a node that may still be reporting a slow write.
+// A leader with a slow or stalled disk then stays, because it only steps down for a faster majority.
+func (c *canaryChecker) isSlowDiskCooldownActive(l history.Line) bool {
+	return c.countHealthyMajorities(l.At-slowDiskCooldown) == 0
 }
 
 func (c *canaryChecker) countHealthyMajorities(since time.Duration) (count int) {

@@ -66,3 +66,39 @@ func TestLivenessChecksCanaryProgress(t *testing.T) {
 		})
 	}
 }
+
+// The limit on a stall starts once the cluster is able to replace its leader.
+func TestLivenessWaitsUntilFailoverCanBegin(t *testing.T) {
+	const maxOutage, step = 2 * time.Second, 100 * time.Millisecond
+	type events = []history.Event
+	badDisk := func(node string, ended bool) history.Event {
+		return history.Impairment{Name: node, Type: history.ImpairmentBadDisk, Ended: ended}
+	}
+	for name, c := range map[string]struct {
+		faults    events
+		wantDelay time.Duration
+	}{
+		"a slow leader":                    {events{badDisk("n1", false)}, 0},
+		"a slow leader after a slow voter": {events{badDisk("n2", true), badDisk("n1", false)}, 10 * time.Second},
+		"a dead leader after a slow voter": {events{badDisk("n2", true), crashEvent("n1")}, time.Second},
+		"a failed transfer":                {events{history.LeaderTransfer{OldLeader: "n1", NewLeader: "n2", Ended: true}}, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const faultAt = time.Minute
+			var log history.Log
+			record := func(at time.Duration, es ...history.Event) {
+				for _, e := range es {
+					log.Lines = append(log.Lines, history.Line{Seq: uint64(len(log.Lines) + 1), At: at, Event: e})
+				}
+			}
+			canary := history.Canary{Client: "c1", MaxOutage: maxOutage, RecoveryTime: time.Second, CommandsPerEntry: 10}
+			record(0, history.Header{Canary: canary}, threeVoters, history.Role{Node: "n1"}, history.Entry{})
+			record(faultAt, c.faults...)
+			at := faultAt
+			for ; at < 2*faultAt && len(oracle.Liveness.Check(&log).Findings) == 0; at += step {
+				record(at, history.Call{Op: 1, Client: "c1", Operation: history.OpSetValue})
+			}
+			assert.InDelta(t, c.wantDelay+maxOutage, at-faultAt, float64(3*step))
+		})
+	}
+}

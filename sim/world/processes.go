@@ -149,7 +149,7 @@ func (w *World) SetDiskQuality(name string, q fault.DiskQuality) error {
 	n.hasFailingDisk = q.FailSyncs || q.NoSpace
 	n.hadFailingDisk = n.hadFailingDisk || n.hasFailingDisk
 	w.mu.Unlock()
-	n.setImpairment("bad disk", &n.hasBadDisk, q != fault.DiskQuality{})
+	n.setImpairment(history.ImpairmentBadDisk, &n.hasBadDisk, q != fault.DiskQuality{})
 	n.setImpairment(history.ImpairmentSlowDisk, &n.hasSlowDisk, q.SyncDelay >= plan.SlowSyncThreshold)
 	n.disk.ClearFaults()
 	n.disk.SlowDownSyncs(q.SyncDelay)
