@@ -117,6 +117,7 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	g.addPartitionedHolder(random.New(seed, random.StreamGenWorkload, rngPartitionedHolder))
 	g.addResumingWatcher(random.New(seed, random.StreamGenWorkload, rngResumingWatcher))
 	g.addRevokedHolder(random.New(seed, random.StreamGenWorkload, rngRevokedHolder))
+	g.addStuckBlocks(random.New(g.seed, random.StreamGenWorkload, rngStuckBlocks))
 	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, rngDirectedPlan))
 	g.raiseLockLimit() // must follow every step that adds a writer
 	g.raiseLimitsForRecipes()

@@ -109,6 +109,45 @@ func (g *generator) addRevokedHolder(r *rand.Rand) {
 	g.addLoopingWorker(r, "w316", 2*time.Second, &Revoke{Path: path})
 }
 
+// addStuckBlocks adds Do functions that ignore cancellation, usually for longer than the stop margin. One
+// runs in the default session, where a loss is permanent, and one in a session that another worker keeps
+// closing. Their client is stopped, and a clock jump makes it lose its grants while its sessions survive.
+func (g *generator) addStuckBlocks(r *rand.Rand) {
+	const defaultSessionPath, explicitSessionPath = "/stuck-default", "/stuck-explicit"
+	s := g.plan.Settings
+	if !g.opts.allowsExtraWorkers() || s.MaxLocks < minLocksForTransactions || !random.OneIn(r, 3) {
+		return
+	}
+	client := random.Pick(r, g.plan.Clients()...)
+	addHolder := func(name, path string, api ClientAPI) {
+		g.addRandomWorker(r, Worker{Client: client, Name: name}, 100*time.Millisecond, func() Action {
+			a := withDefaults(new(Acquire))
+			a.Path, a.API, a.HoldFor = path, api, logUniformTime(r, time.Second, 10*time.Second)
+			a.WriteInterval = logUniformTime(r, 100*time.Millisecond, 500*time.Millisecond) // only a validity check notices a clock jump
+			a.IgnoreCancelFor = logUniformTime(r, 3*time.Second, 15*time.Second)
+			maybeSet(r, 6, &a.LockDelay, logUniformTime(r, 50*time.Millisecond, time.Second))
+			maybeSet(r, 6, &a.HoldLimit, logUniformTime(r, time.Second, 10*time.Second))
+			maybeSet(r, 6, &a.Timeout, logUniformTime(r, time.Second, 10*time.Second))
+			maybeSet(r, 6, &a.RevokeReleaseDelay, logUniformTime(r, time.Millisecond, 500*time.Millisecond))
+			return a
+		})
+	}
+	addHolder("w317", defaultSessionPath, APIClientDo)
+	addHolder("w318", explicitSessionPath, APIDoFunc)
+	closeSession := Step{ThinkTime: logUniformTime(r, 2*time.Second, 15*time.Second), Action: new(EndSession)}
+	g.plan.Workers = append(g.plan.Workers, Worker{Client: client, Name: "w319", SessionOwner: "w318", Steps: []Step{closeSession}})
+	if random.OneIn(r, 3) {
+		g.addLoopingWorker(r, "w320", 15*time.Second, &Revoke{Path: defaultSessionPath}, &Revoke{Path: explicitSessionPath})
+	}
+	if len(g.plan.Faults) == 0 || len(g.opts.FaultKinds) > 0 {
+		return
+	}
+	for _, kind := range []string{"client-wall-forward by=1m", "client-stop"} {
+		at := minFaultStartTime + random.Between(r, 0, s.Duration/2).Truncate(time.Millisecond)
+		g.addFault(at, time.Second, kind+" client="+client)
+	}
+}
+
 // addLoopingWorker adds a looping worker to a random client. It pauses for up to think before each action.
 func (g *generator) addLoopingWorker(r *rand.Rand, name string, think time.Duration, actions ...Action) {
 	w := Worker{Client: random.Pick(r, g.plan.Clients()...), Name: name}

@@ -36,6 +36,7 @@ const (
 	rngPartitionedHolder    = 33
 	rngResumingWatcher      = 34
 	rngRevokedHolder        = 35
+	rngStuckBlocks          = 36
 	rngRateLimitsAndJobs    = 40
 	rngRecipes              = 50
 	rngMisbehavingWorkers   = 70

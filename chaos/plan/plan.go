@@ -189,7 +189,8 @@ func (p Plan) UsesDefaultSessions() bool {
 	if p.usesRecipes() || len(ActionsOfType[*RunJobOnce](p)) > 0 {
 		return true
 	}
-	return slices.ContainsFunc(ActionsOfType[*Acquire](p), func(a *Acquire) bool { return a.API == APIClientAcquire }) ||
+	usesDefaultSession := func(a *Acquire) bool { return a.API == APIClientAcquire || a.API == APIClientDo }
+	return slices.ContainsFunc(ActionsOfType[*Acquire](p), usesDefaultSession) ||
 		slices.ContainsFunc(ActionsOfType[*WriteValue](p), func(a *WriteValue) bool { return a.ViaClient })
 }
 

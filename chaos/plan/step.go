@@ -60,6 +60,9 @@ type Acquire struct {
 	ReentryCount int
 	// HoldFor is how long the grant is held, if it stays valid that long.
 	HoldFor time.Duration
+	// IgnoreCancelFor is how long a Do function keeps running after it is canceled or its grant becomes
+	// invalid, like a worker that is stuck in a slow call. It always returns when the safety phase ends.
+	IgnoreCancelFor time.Duration
 	// WriteInterval is the interval between writes to the guarded resource. Each write first checks that the grant
 	// is valid. Zero means a single write on acquisition.
 	WriteInterval time.Duration
@@ -261,6 +264,7 @@ func (a *Acquire) fields() []planfield.Field {
 		planfield.Int("owner", &a.Owner, 0, 1<<16, 0),
 		planfield.Int("again", &a.ReentryCount, 0, 16, 0),
 		planfield.Duration("keep", &a.HoldFor, 0, maxDurationFieldValue, 0),
+		planfield.Duration("ignore-cancel", &a.IgnoreCancelFor, 0, maxDurationFieldValue, 0),
 		planfield.Duration("act", &a.WriteInterval, 0, maxDurationFieldValue, 0),
 		planfield.Duration("extend", &a.ExtendTo, 0, maxDurationFieldValue, 0),
 		planfield.Bool("validate", &a.Validate),

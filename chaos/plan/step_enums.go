@@ -45,11 +45,13 @@ type ClientAPI uint8
 const (
 	// APILockHandle acquires the lock through a client.Lock.
 	APILockHandle ClientAPI = 1
-	// APIDoFunc acquires the lock with client.Do.
+	// APIDoFunc acquires the lock with client.Lock.Do.
 	APIDoFunc ClientAPI = 2
 	// APIClientAcquire acquires the lock with client.Client.Acquire, which handles routing and
 	// sessions automatically.
 	APIClientAcquire ClientAPI = 3
+	// APIClientDo acquires the lock with client.Client.Do, which also uses the default session.
+	APIClientDo ClientAPI = 4
 )
 
 // EndAction selects what a worker does when it is finished with a grant.
@@ -89,7 +91,7 @@ var (
 	}
 	optionalModeNames = append([]string{ModeNone: "none"}, modeNames[1:]...)
 	valueKindNames    = []string{ValueNone: "nothing", ValuePersistent: "to-stay", ValueEphemeral: "to-go"}
-	clientAPINames    = []string{APILockHandle: "handle", APIDoFunc: "do", APIClientAcquire: "client"}
+	clientAPINames    = []string{APILockHandle: "handle", APIDoFunc: "do", APIClientAcquire: "client", APIClientDo: "client-do"}
 	endActionNames    = []string{
 		EndActionRelease: "release", EndActionKeepGrant: "keep", EndActionAbandonGrant: "abandon", EndActionCloseSession: "end-session",
 		EndActionAbandonSession: "abandon-session", EndActionCrash: "crash",

@@ -135,6 +135,9 @@ func (w *worker) runAcquire(ctx context.Context, step *plan.Acquire) bool {
 	if step.API == plan.APIClientAcquire {
 		return w.acquireViaClient(ctx, w.newAcquireRequest(nil, step))
 	}
+	if step.API == plan.APIClientDo {
+		return w.acquireViaClientDo(ctx, w.newAcquireRequest(nil, step))
+	}
 	session := w.workerSession.sessionForPath(ctx, w.name, step.Path)
 	if session == nil {
 		return false
@@ -362,21 +365,41 @@ func (w *worker) untrackGrants(acquired []*trackedGrant) {
 	}
 }
 
+// blockFunc is a function that Do runs under a lock.
+type blockFunc = func(context.Context, *client.Grant) error
+
 func (w *worker) acquireViaLockDo(ctx context.Context, req acquireRequest) bool {
+	handle := req.session.Lock(req.Path, req.lockOptions...)
+	return w.runBlock(ctx, req, uint64(handle.Owner()), func(ctx context.Context, block blockFunc) error {
+		return handle.Do(ctx, block, w.nestedAcquireOptions(req, handle.Owner())...)
+	})
+}
+
+func (w *worker) acquireViaClientDo(ctx context.Context, req acquireRequest) bool {
+	return w.runBlock(ctx, req, placeholderOwnerBase+w.deps.NextOpID(), func(ctx context.Context, block blockFunc) error {
+		return w.client.Do(ctx, req.Path, block, slices.Concat(req.lockOptions, req.acquireOptions())...)
+	})
+}
+
+// runBlock runs a step through do, which calls one of the client's Do methods.
+func (w *worker) runBlock(ctx context.Context, req acquireRequest, owner uint64, do func(context.Context, blockFunc) error) bool {
 	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	handle := req.session.Lock(req.Path, req.lockOptions...)
-	call := req.toHistoryCall(w.name, uint64(handle.Owner()))
+	call := req.toHistoryCall(w.name, owner)
+	call.IsBlock = true
 	op := w.recordCall(call)
 	var tracked *trackedGrant
-	err := handle.Do(ctx, func(ctx context.Context, g *client.Grant) error {
+	err := do(ctx, func(ctx context.Context, g *client.Grant) error {
 		tracked = w.recordAndTrackGrant(op, req, g)
 		w.lastGrant = tracked
 		w.holdAndWrite(ctx, req, tracked)
+		if req.IgnoreCancelFor > 0 && (ctx.Err() != nil || !g.Held()) {
+			w.sleepUnlessHealed(context.WithoutCancel(ctx), req.IgnoreCancelFor)
+		}
 		call = w.prepareRelease(tracked)
 		op = w.recordCall(call)
 		return nil
-	}, w.nestedAcquireOptions(req, handle.Owner())...)
+	})
 	if tracked == nil {
 		w.recordError(op, call.Operation, err)
 		return false

@@ -36,6 +36,9 @@ type Call struct {
 	Timeout time.Duration `json:"timeout_ns,omitzero"`
 	// YieldDelay is how long the caller waits before releasing a revoked grant.
 	YieldDelay time.Duration `json:"yield_delay_ns,omitzero"`
+	// IsBlock is set if the lock is acquired by Do. Its function runs from the call's return until the
+	// worker's next OpRelease.
+	IsBlock bool `json:"is_block,omitzero"`
 	// Token is the token of the grant to release, validate or convert.
 	Token uint64 `json:"token,omitzero,string"`
 	// Data is the value to write, or empty to clear it. CheckVersion makes the write conditional on IfVersion.

@@ -12,7 +12,8 @@ import (
 // grants are valid for TTL - grace after the last acknowledged heartbeat was sent. A grant with a hold limit is
 // valid for (1-2r) times its remaining time, measured from when the request was sent, where r is the clock drift
 // bound. Only a log entry, the application or a forward clock jump can shorten these periods. A client also waits
-// for the application or the stop margin before it acknowledges a revocation.
+// for the application or the stop margin before it acknowledges a revocation, and keeps the grant and
+// session of a Do function until it returns.
 var Retention = Oracle{history.OracleRetention, "Clients never abandon a session, grant or wait prematurely.", checkRetention}
 
 func checkRetention(log *history.Log) Assessment {
@@ -64,6 +65,7 @@ type retentionChecker struct {
 	firstAttempts  map[clientRequestID]firstRequestAttempt
 	stability      stabilityTracker
 	leasesByWorker map[string]*retainedLease
+	openBlocks     []openBlock
 	// earlyTimeouts lists calls that returned early. clientCloseTimes records client shutdown times, which
 	// can explain such calls.
 	earlyTimeouts    []earlyCallTimeout
@@ -72,6 +74,8 @@ type retentionChecker struct {
 
 type serverSession struct {
 	ended bool
+	// isAbandoned is set if the workload has stopped the session's heartbeats.
+	isAbandoned bool
 	// minValidity is how long a heartbeat keeps the session valid, according to the service.
 	minValidity time.Duration
 	// workStopMargin is how long work may continue after a grant becomes invalid. It equals the grace period.
@@ -102,6 +106,9 @@ func (rc *retentionChecker) handleEvent(l history.Line) {
 	case history.ClockJump:
 		getOrCreate(rc.wallClocks, e.Name).recordJump(l.At, e.Offset)
 	case history.Process:
+		if e.Transition != history.ProcessPaused && e.Transition != history.ProcessResumed {
+			rc.dropBlocks(func(b openBlock) bool { return b.client == e.Name })
+		}
 		if e.Transition == history.ProcessStarted {
 			rc.dropClientSessions(e.Name)
 		}
@@ -140,16 +147,35 @@ func (rc *retentionChecker) dropClientSessions(client string) {
 	maps.DeleteFunc(rc.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.client == client })
 }
 
+// closeClientSession records that the application has closed a session. Its grants are no longer valid, but
+// the client must keep it alive for any open blocks.
+func (rc *retentionChecker) closeClientSession(key clientSessionKey) {
+	if s := rc.clientSessions[key]; s != nil && rc.hasOpenBlock(key) {
+		s.isReturnedToApp = false
+		return
+	}
+	delete(rc.clientSessions, key)
+}
+
 // recordCall records voluntary releases and session closes.
 func (rc *retentionChecker) recordCall(l history.Line, c history.Call) {
 	rc.callsByOp[c.Op] = l
 	switch c.Operation { //nolint:exhaustive // other operations release nothing
-	case history.OpEndSession, history.OpAbandonSession:
+	case history.OpEndSession:
+		rc.closeClientSession(clientSessionKey{c.Client, c.Session})
+	case history.OpAbandonSession:
+		rc.ensureServerSession(c.Session).isAbandoned = true
+		rc.dropBlocks(func(b openBlock) bool { return b.session == c.Session })
 		delete(rc.clientSessions, clientSessionKey{c.Client, c.Session})
 	case history.OpCloseClient:
-		rc.dropClientSessions(c.Client)
+		for key := range rc.clientSessions {
+			if key.client == c.Client {
+				rc.closeClientSession(key)
+			}
+		}
 		rc.clientCloseTimes[c.Client] = append(rc.clientCloseTimes[c.Client], l.At)
 	case history.OpRelease:
+		rc.dropBlocks(func(b openBlock) bool { return b.worker == c.Worker })
 		g := rc.ensureGrant(c.Token)
 		g.releasingWorkers[c.Worker], g.releasingWorkers[baseWorkerName(c.Worker)] = true, true
 	}
@@ -162,6 +188,7 @@ func (rc *retentionChecker) endAllSessions() {
 		rc.dropSession(id)
 	}
 	clear(rc.clientSessions)
+	rc.openBlocks = nil
 }
 
 func (rc *retentionChecker) applyEntry(l history.Line, e history.Entry) {
@@ -187,6 +214,7 @@ func (rc *retentionChecker) applyEntry(l history.Line, e history.Entry) {
 		case history.ChangeConverted:
 			rc.originalTokens[c.Token] = rc.originalToken(c.PreviousToken)
 		case history.ChangeGrantEnded, history.ChangeOrphaned:
+			rc.checkGrantEnd(l, c)
 			rc.ensureGrant(c.Token).endedAt = l.At
 		case history.ChangeRevoking:
 			g := rc.ensureGrant(c.Token)

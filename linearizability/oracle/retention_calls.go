@@ -58,6 +58,9 @@ func (rc *retentionChecker) recordSuccess(l history.Line, c history.Call, e hist
 			g := rc.ensureGrant(e.ForLock(i).Token)
 			g.workerReceivedAt[c.Worker], g.yieldDelays[c.Worker] = l.At, c.YieldDelay
 		}
+		if c.IsBlock {
+			rc.recordBlockStart(l, c, e)
+		}
 	}
 }
 

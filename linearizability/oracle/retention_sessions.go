@@ -134,10 +134,17 @@ const maxFailoverTime = 5 * time.Second
 // on the slowest network.
 const minHeartbeatValidity = time.Second
 
+// expectsHeartbeats reports whether no fault can explain a missing heartbeat, and returns how far back it looked.
+func (rc *retentionChecker) expectsHeartbeats(client string, now, ttl, grace time.Duration) (window time.Duration, isExpected bool) {
+	window = 2*ttl + maxFailoverTime
+	return window, ttl-grace >= minHeartbeatValidity && rc.stability.wasStableFor(client, now, window)
+}
+
 // checkReportedSession checks that a client does not report its session as lost or in jeopardy without cause.
 func (rc *retentionChecker) checkReportedSession(l history.Line, e history.Session) {
-	s := rc.clientSessions[clientSessionKey{e.Client, e.Session}]
-	if s == nil || !s.isReturnedToApp {
+	key := clientSessionKey{e.Client, e.Session}
+	s := rc.clientSessions[key]
+	if s == nil || !s.isReturnedToApp && !rc.hasOpenBlock(key) {
 		return
 	}
 	switch e.State {
@@ -145,16 +152,15 @@ func (rc *retentionChecker) checkReportedSession(l history.Line, e history.Sessi
 		rc.countCheck()
 		rc.reportViolation([]uint64{l.Seq}, "%s considers session %d lost, although it is alive: %s", e.Client, e.Session, e.Cause)
 	case history.SessionJeopardy:
-		if e.IsNotification {
-			return // this state may be outdated
+		if e.IsNotification || !s.isReturnedToApp {
+			return // this state may be outdated, or result from closing the session
 		}
 		rc.countCheck()
 		if period, remaining := rc.guaranteedValidity(e.Client, s.sessionValidity, l.At); remaining > rc.maxRecordingLag {
 			rc.reportViolation([]uint64{period.seq, l.Seq},
 				"%s reports session %d in jeopardy at %v with %v of validity left (acknowledged heartbeat sent at %v, valid for %v)",
 				e.Client, e.Session, l.At, remaining, period.sentAt, period.duration)
-		} else if window := 2*e.TTL + maxFailoverTime; e.TTL-e.Grace >= minHeartbeatValidity &&
-			rc.stability.wasStableFor(e.Client, l.At, window) {
+		} else if window, isExpected := rc.expectsHeartbeats(e.Client, l.At, e.TTL, e.Grace); isExpected {
 			rc.reportViolation([]uint64{l.Seq}, "%s reports session %d in jeopardy at %v after more than %v without faults: too few heartbeats",
 				e.Client, e.Session, l.At, window)
 		}

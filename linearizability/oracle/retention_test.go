@@ -250,6 +250,67 @@ func TestRetentionDetectsViolations(t *testing.T) {
 	}
 }
 
+func TestRetentionChecksOpenBlocks(t *testing.T) {
+	release := func(p *testClient, g history.Grant) {
+		p.commit(p.withHeader(history.Command{Kind: history.CommandRelease, Owner: g.Owner, Path: g.Path, Token: g.Token}))
+	}
+	for name, c := range map[string]struct {
+		record func(p *testClient, g history.Grant)
+		want   string // empty if the history is valid
+	}{
+		"released after the block": {func(p *testClient, g history.Grant) {
+			p.recordCall(history.Call{Operation: history.OpRelease, Session: p.session, Path: g.Path, Token: g.Token})
+			release(p, g)
+		}, ""},
+		"released in the block": {release, "while the Do function of c1/w1 was still running"},
+		"reentrant acquisition released": {func(p *testClient, g history.Grant) {
+			p.commit(p.withHeader(acquireCommand(g.Owner, g.Path, history.Exclusive, -1)))
+			release(p, g)
+		}, ""},
+		"session ended in the block": {func(p *testClient, _ history.Grant) {
+			p.recordCall(history.Call{Operation: history.OpEndSession, Session: p.session})
+			p.commit(p.withHeader(history.Command{Kind: history.CommandEndSession}))
+		}, "while the Do function of c1/w1 was still running"},
+		"session dropped by Close": {func(p *testClient, _ history.Grant) {
+			p.recordCall(history.Call{Operation: history.OpCloseClient})
+			p.recordSessionState(history.SessionExpired)
+		}, "although it is alive"},
+		"session abandoned": {func(p *testClient, _ history.Grant) {
+			p.recordCall(history.Call{Operation: history.OpAbandonSession, Session: p.session})
+			p.recordHeartbeatAck()
+			p.recordSessionState(history.SessionExpired)
+		}, ""},
+		"session expired after a fault": {func(p *testClient, _ history.Grant) {
+			p.record(history.Process{Name: p.name, Transition: history.ProcessPaused})
+			p.advanceTime(3 * ttl)
+			p.expireSession(p)
+		}, ""},
+		"session expired without a fault": {func(p *testClient, _ history.Grant) {
+			p.advanceTime(3 * ttl)
+			p.expireSession(p)
+		}, "let session 1 expire"},
+		"hold limit reached": {func(p *testClient, _ history.Grant) {
+			p.advanceTime(time.Minute)
+			p.tick()
+		}, ""},
+		"revocation acknowledged after the stop margin": {func(p *testClient, g history.Grant) {
+			p.advanceTime(grace)
+			p.revokeAndAcknowledge(g)
+		}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, p, g := buildHolderHistory(t, func(c *history.Command) { c.Hold = time.Minute })
+			mutateEvent(r, 0, func(c *history.Call) bool { c.IsBlock = true; return c.Operation == history.OpAcquire })
+			c.record(p, g)
+			if c.want == "" {
+				r.requirePasses(oracle.Retention)
+				return
+			}
+			r.requireViolation(oracle.Retention, c.want)
+		})
+	}
+}
+
 // A client may cancel its waits when its process is shutting down.
 func TestRetentionAllowsEarlyTimeoutOnShutdown(t *testing.T) {
 	r, p, _ := buildHolderHistory(t, nil)
