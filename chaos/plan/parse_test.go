@@ -84,7 +84,8 @@ func TestParseErrorsIncludePositionAndHint(t *testing.T) {
 		"a step's value": {
 			"plan 2\nstep c1/w1 acquire paht=/a",
 			`line 2: "paht": unknown field; expected one of path, mode, permits, of, priority, wait, hold, delay, persistent, ` +
-				`timeout, through, owner, again, keep, ignore-cancel, act, extend, validate, become, become-wait, writes, yield, late, end; did you mean "path"?`,
+				`timeout, through, owner, again, keep, ignore-cancel, act, extend, validate, become, become-wait, writes, yield, late, end; ` +
+				`did you mean "path"?`,
 		},
 		"a path":   {"plan 2\nstep c1/w1 acquire path=a", `"a" is not a path`},
 		"a worker": {"plan 2\nstep w1 idle", `line 2: "w1": expected a client process and one of its workers`},
