@@ -84,6 +84,7 @@ var (
 	}
 	guaranteeCompleteBackup      = GuaranteeRef{21, "protocol-rules", "A backup contains everything that was acknowledged before it started."}
 	guaranteeACLEnforced         = GuaranteeRef{22, "permissions", "Clients cannot exceed their permissions."}
+	guaranteeRevocationEnforced  = GuaranteeRef{22, "permissions", "No request follows the revocation of its credential in the log."}
 	guaranteeOneClusterPerPath   = GuaranteeRef{23, "path-ownership", "In a federation, at most one cluster serves a path."}
 	guaranteeHeldLocksNeverMove  = GuaranteeRef{23, "path-ownership", "a held lock never moves"}
 	guaranteeRoutesBeforeServing = GuaranteeRef{

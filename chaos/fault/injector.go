@@ -27,6 +27,8 @@ type Injector struct {
 	// preemptions holds the nodes whose threads get descheduled.
 	preemptions       *overridableSetting[string, Preemption]
 	keptDownProcesses overrideMap[string, struct{}]
+	// revokedClients holds the clients whose current certificate may have been revoked.
+	revokedClients map[string]bool
 	// Nodes in dataLossNodes and retiredNodes are never restarted. unusedSpares holds the spares that have
 	// not been added, and reservedSpares those that a fault is about to add. everRemovedNodes includes nodes
 	// that have since rejoined.
@@ -59,8 +61,8 @@ func NewInjector(cluster ClusterSpec, target Target, schedule func(d time.Durati
 		target: target, capabilities: target.Capabilities(), clusterSpec: cluster, scheduleAction: schedule,
 		backgroundTasks: newBackgroundTasks(),
 		cutLinks:        overrideMap[directedLink, struct{}]{}, pausedProcesses: overrideMap[string, PauseMode]{},
-		keptDownProcesses: overrideMap[string, struct{}]{},
-		swappedDisks:      overrideMap[string, DiskContents]{}, intruders: overrideMap[string, struct{}]{},
+		keptDownProcesses: overrideMap[string, struct{}]{}, revokedClients: map[string]bool{},
+		swappedDisks: overrideMap[string, DiskContents]{}, intruders: overrideMap[string, struct{}]{},
 		linkQuality: newOverridableSetting(func(link directedLink, values []LinkQuality) error {
 			return target.SetLinkQuality(link.from, link.to, worstLinkQuality(values))
 		}),

@@ -7,7 +7,8 @@ import (
 
 // HealProcesses clears all faults on the given nodes and clients and the links between them, and restarts any
 // that are down. Other nodes stay faulty. It also restores the link speed of every client, because
-// slow clients hold locks longer and would delay the healed clients queued behind them.
+// slow clients hold locks longer and would delay the healed clients queued behind them, and
+// replaces all revoked certificates.
 func (i *Injector) HealProcesses(nodes, clients []string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -24,6 +25,9 @@ func (i *Injector) HealProcesses(nodes, clients []string) {
 		if isHealed(link.from) && isHealed(link.to) || IsClient(link.from) || IsClient(link.to) {
 			i.recordErrLocked(i.linkQuality.clearOverrides(link))
 		}
+	}
+	for _, client := range slices.Sorted(maps.Keys(i.revokedClients)) {
+		i.replaceCertificateLocked(client)
 	}
 	for _, name := range names {
 		i.healProcessLocked(name)

@@ -3,6 +3,7 @@ package fault
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,6 +48,17 @@ var aclFaultKinds = []Kind{{
 		},
 	},
 	inject: injectACL,
+}, {
+	Name: "revoked-certificate", Family: familyClient, RequiredCaps: CanSetACL | CanCrashClients, MinDuration: 500 * time.Millisecond,
+	Guarantee:       guaranteeRevocationEnforced,
+	Description:     "an operator revokes the certificate that a client process is using",
+	HealDescription: "the process is killed, and restarts with a new certificate",
+	// A revocation that reaches only some clusters would prevent moves and activations.
+	precondition: func(c ClusterSpec) bool { return !c.Federated },
+	params:       []paramDef{clientParam},
+	inject: func(in *Injection, v paramValues) error {
+		return in.applyToVictim(v.clientSelector, in.liveClients(), in.revokeCertificate)
+	},
 }}
 
 // ACLControl manages the cluster's ACL.
@@ -54,6 +66,10 @@ type ACLControl interface {
 	// SetACL replaces the ACL and blocks until the cluster responds or ctx is done. After an error, the
 	// outcome is unknown. Needs CanSetACL.
 	SetACL(ctx context.Context, list AccessList) error
+	// RevokeCertificate is like SetACL, but only revokes the certificate with this ClientState.CertSerial.
+	RevokeCertificate(ctx context.Context, serial string) error
+	// ReplaceCertificate issues a new certificate to a client that is not running. Needs CanSetACL.
+	ReplaceCertificate(client string) error
 }
 
 // AccessList is an ACL. A list without rules allows everything. The operator always keeps its permissions.
@@ -166,6 +182,43 @@ func (in *Injection) applyACL(list AccessList) {
 		defer cancel()
 		in.retryMembershipTask(ctx, func(ctx context.Context) error { return in.target.SetACL(ctx, list) })
 	})
+}
+
+// revokeCertificate revokes a client's current certificate, and replaces it when the fault heals. The
+// revocation names the serial number, so it cannot affect the replacement even if it is delayed.
+func (in *Injection) revokeCertificate(client string) {
+	clients := in.target.Clients()
+	serial := clients[slices.IndexFunc(clients, func(c ClientState) bool { return c.Name == client })].CertSerial
+	in.spawn(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, membershipTimeout)
+		defer cancel()
+		in.retryMembershipTask(ctx, func(ctx context.Context) error { return in.target.RevokeCertificate(ctx, serial) })
+	})
+	o := in.injector
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.revokedClients[client] = true
+	in.undoActions = append(in.undoActions, func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.replaceCertificateLocked(client)
+	})
+}
+
+// replaceCertificateLocked restarts a client with a new certificate, if its current one is being revoked.
+func (i *Injector) replaceCertificateLocked(client string) {
+	if !i.revokedClients[client] {
+		return
+	}
+	delete(i.revokedClients, client)
+	if i.isRunning(client) {
+		i.recordErrLocked(i.target.Crash(client, UnsyncedWritesKept))
+		delete(i.pausedProcesses, client)
+	}
+	i.recordErrLocked(i.target.ReplaceCertificate(client))
+	if !i.keptDownProcesses.hasKey(client) {
+		i.startProcessLocked(client)
+	}
 }
 
 // ClearACL removes any ACL set by a fault, retrying until it succeeds or times out.

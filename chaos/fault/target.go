@@ -69,6 +69,8 @@ type ClientState struct {
 	Running, Paused bool
 	// Done is true if the process has finished its steps and exited.
 	Done bool
+	// CertSerial is the serial number of the client's certificate. It is only needed with CanSetACL.
+	CertSerial string
 }
 
 // NetworkControl changes the links between hosts. Each direction of a link is separate.

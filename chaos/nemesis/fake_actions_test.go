@@ -307,6 +307,18 @@ func (f *fakeTarget) SetACL(_ context.Context, list fault.AccessList) error {
 	return f.recordCall(false, "govern %+v", list)
 }
 
+func (f *fakeTarget) RevokeCertificate(_ context.Context, serial string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.recordCall(false, "revoke certificate %s", serial)
+}
+
+func (f *fakeTarget) ReplaceCertificate(client string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.recordCall(f.clients[client].Running, "replace certificate of %s", client)
+}
+
 func (f *fakeTarget) TransferLeadership(_ context.Context, to string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -77,7 +77,7 @@ func checkKindLifecycle(t *testing.T, kind fault.Kind, seed uint64) {
 	}
 	assert.Empty(t, target.activeEffects(), "it heals: %v", target.callLog)
 	if kind.MinDuration > 0 && kind.Family != "membership" &&
-		!kind.MatchesAnyName([]string{"drop-connections", "shape=swizzle", "permissions"}) {
+		!kind.MatchesAnyName([]string{"drop-connections", "shape=swizzle", "permissions", "revoked-certificate"}) {
 		assert.NotEmpty(t, effects[0], "there is something to see while it lasts")
 	}
 }

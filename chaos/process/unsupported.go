@@ -20,6 +20,11 @@ func (unsupportedFaultStubs) AddToRivalCluster(context.Context, string, string) 
 func (unsupportedFaultStubs) SetACL(context.Context, fault.AccessList) error {
 	return fault.ErrUnsupported
 }
+
+func (unsupportedFaultStubs) RevokeCertificate(context.Context, string) error {
+	return fault.ErrUnsupported
+}
+func (unsupportedFaultStubs) ReplaceCertificate(string) error           { return fault.ErrUnsupported }
 func (unsupportedFaultStubs) JumpWallClock(string, time.Duration) error { return fault.ErrUnsupported }
 func (unsupportedFaultStubs) SetPreemption(string, fault.Preemption) error {
 	return fault.ErrUnsupported

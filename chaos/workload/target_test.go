@@ -151,6 +151,8 @@ func (testTarget) ReplaceMember(context.Context, string, string) error { return 
 func (testTarget) SetAddress(context.Context, string) error            { return fault.ErrUnsupported }
 func (testTarget) Promote(context.Context, string) error               { return fault.ErrUnsupported }
 func (testTarget) RemoveMember(context.Context, string) error          { return fault.ErrUnsupported }
+func (testTarget) RevokeCertificate(context.Context, string) error     { return fault.ErrUnsupported }
+func (testTarget) ReplaceCertificate(string) error                     { return fault.ErrUnsupported }
 func (testTarget) SetACL(context.Context, fault.AccessList) error      { return fault.ErrUnsupported }
 func (testTarget) TransferLeadership(context.Context, string) error    { return fault.ErrUnsupported }
 func (testTarget) Backup(context.Context) error                        { return fault.ErrUnsupported }

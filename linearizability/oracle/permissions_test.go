@@ -207,3 +207,39 @@ func TestOraclesDetectOmittedReadableData(t *testing.T) {
 	})
 	r.requireViolation(oracle.ReferenceModel, "but the result in entry")
 }
+
+func TestPermissionsChecksRevokedCertificates(t *testing.T) {
+	const violation = "its certificate c2 was already revoked"
+	for name, c := range map[string]struct {
+		commit func(r *historyBuilder, revoke, request history.Command)
+		want   string // empty if the history is valid
+	}{
+		"request before the revocation": {func(r *historyBuilder, revoke, request history.Command) { r.commit(request, revoke) }, ""},
+		"request in the same entry":     {func(r *historyBuilder, revoke, request history.Command) { r.commit(revoke, request) }, violation},
+		"request in the next entry": {func(r *historyBuilder, revoke, request history.Command) {
+			r.commit(revoke)
+			r.commit(request)
+		}, violation},
+		"rejected revocation": {func(r *historyBuilder, revoke, request history.Command) {
+			revoke.Version++
+			r.commit(revoke, request)
+		}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newHistoryBuilder(t)
+			operator, p := r.startClient("c1"), r.startClient("c2")
+			mutateEvent(r, 0, func(e *history.Process) bool { e.CertSerial = e.Name; return e.Name == p.name })
+			revoke := operator.withHeader(history.Command{
+				Kind: history.CommandSetACL, ACL: history.ACL{Revoked: history.ListOf(history.RevokedCertificate{Serial: "c2"})},
+			})
+			request := p.withHeader(acquireCommand(1, "/p", history.Exclusive, -1))
+			p.sendRequest(request)
+			c.commit(r, revoke, request)
+			if c.want == "" {
+				require.Zero(t, oracle.Permissions.Check(&r.log).Violations)
+				return
+			}
+			r.requireViolation(oracle.Permissions, c.want)
+		})
+	}
+}

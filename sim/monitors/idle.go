@@ -61,6 +61,9 @@ func (c *LeakCheck) AllowDefaultSessions(clusters int) {
 	c.limitUnitValues["i"], c.limitUnitValues["f"] = c.limitUnitValues["c"], clusters*c.limitUnitValues["o"]
 }
 
+// AllowClientCertificates allows nodes to remember the n certificates that were issued to clients.
+func (c *LeakCheck) AllowClientCertificates(n int) { c.limitUnitValues["x"] = n }
+
 func (c *LeakCheck) isWithinLimit(name string, n int) bool {
 	text, limit := cmp.Or(c.limitsByName[name], "0"), 0
 	switch text {
@@ -70,7 +73,7 @@ func (c *LeakCheck) isWithinLimit(name string, n int) bool {
 		return n > 0 && c.limitUnitValues["o"] > 0
 	}
 	for term := range strings.SplitSeq(text, "+") {
-		digits := strings.TrimRight(term, "nucoksdief")
+		digits := strings.TrimRight(term, "nucoksdiefx")
 		factor, err := strconv.Atoi(digits)
 		if err != nil {
 			panic(fmt.Sprintf("monitors: idle.txt has the invalid limit %q", text))

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime"
+	"strconv"
 	"sync/atomic"
 
 	"lockstep/chaos/fault"
@@ -35,6 +36,10 @@ type clientMachine struct {
 	// pendingFaultCommands holds the fault injection commands that arrived while the process was paused.
 	pendingFaultCommands []fault.ClientCommand
 	workloadDone         bool
+	// certSerial identifies the certificate for the Go client. Gateway connections use a separate
+	// credential, which is never revoked. certCount is the number of certificates issued so far.
+	certSerial string
+	certCount  uint64
 }
 
 const maxQueuedFaultCommands = 64
@@ -44,7 +49,41 @@ var errStopped = errors.New("world: process stopped on request")
 
 func (w *World) newClient(name, principal string, number uint64) (*clientMachine, error) {
 	c := &clientMachine{machine: w.newMachine(name), index: number, principal: principal}
-	return c, w.attachToNetwork(name, simnet.Identity{Principal: principal, IssuedAt: fakeCertIssueTime()}, c.clocks)
+	return c, c.issueCertificate(func(identity simnet.Identity) error { return w.attachToNetwork(name, identity, c.clocks) })
+}
+
+// issueCertificate passes an identity with a new serial number to install.
+func (c *clientMachine) issueCertificate(install func(simnet.Identity) error) error {
+	c.certCount++
+	c.certSerial = strconv.FormatUint((c.index+1)<<16+c.certCount, 16)
+	if err := install(simnet.Identity{Principal: c.principal, CertSerial: c.certSerial, IssuedAt: fakeCertIssueTime()}); err != nil {
+		return err
+	}
+	if credentials := c.world.net.hostsByName[c.name].credentials; credentials != nil {
+		c.certSerial = credentials.Serial // with TLS, the CA chooses it
+	}
+	return nil
+}
+
+func (w *World) countClientCertificates() (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, c := range w.clients {
+		n += int(c.certCount)
+	}
+	return n
+}
+
+// ReplaceCertificate implements fault.ACLControl.
+func (w *World) ReplaceCertificate(name string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c, err := w.findClient(name)
+	if err != nil {
+		return err
+	}
+	w.deps.Recorder.Record(history.Impairment{Name: name, Type: impairmentRevoked, Ended: true})
+	return c.issueCertificate(w.net.hostsByName[name].setIdentity)
 }
 
 // StartClient implements fault.ClientControl.
@@ -62,7 +101,7 @@ func (w *World) StartClient(name string) error {
 	c.cancel = cancel
 	c.workloadDone = false
 	c.faultCommandCh, c.pendingFaultCommands = make(chan fault.ClientCommand, maxQueuedFaultCommands), nil
-	w.deps.Recorder.Record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: c.principal})
+	w.deps.Recorder.Record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: c.principal, CertSerial: c.certSerial})
 	for _, cluster := range w.clusters {
 		cluster.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.RegisterClient(name, c.clocks.Clocks(sandbox.New())) })
 	}
@@ -96,7 +135,7 @@ func (c *clientMachine) runProcess(
 		},
 		Clocks:        c.clocks.Clocks(sb),
 		Rand:          random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*uint64(cfg.Incarnation)),
-		Recorder:      clientActivityReporter{w.recorder, c},
+		Recorder:      clientActivityReporter{processRecorder{w.recorder, sb}, c},
 		NextOpID:      func() uint64 { return w.lastOpID.Add(1) },
 		Credentials:   &w.workloadCredentials,
 		WriteResource: w.guardedResources.NewWriteFunc(w.recorder.Record),
@@ -124,6 +163,20 @@ func (c *clientMachine) runProcess(
 	}
 	w.recordProcessEvent(c.name, history.ProcessStopped, reason)
 	c.terminateProcess()
+}
+
+// processRecorder drops the events of a crashed process. Its goroutines keep running until their next call
+// into the sandbox, so their events could otherwise be attributed to a process that has replaced it.
+type processRecorder struct {
+	next    history.Recorder
+	sandbox *sandbox.Sandbox
+}
+
+// Record implements history.Recorder.
+func (r processRecorder) Record(e history.Event) {
+	if !r.sandbox.IsClosed() {
+		r.next.Record(e)
+	}
 }
 
 // openClient creates a client. If onlyNode is set, the client connects to that node exclusively.

@@ -176,6 +176,7 @@ func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connectio
 		}
 	}
 	leakCheck := w.deps.Monitors.NewLeakCheck(len(w.allNodes())+len(w.intruders), unhealed, connections)
+	leakCheck.AllowClientCertificates(w.countClientCertificates())
 	if w.plan.UsesDefaultSessions() {
 		leakCheck.AllowDefaultSessions(len(w.clusters))
 	}

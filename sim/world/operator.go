@@ -136,6 +136,22 @@ func (w *World) SetACL(ctx context.Context, list fault.AccessList) (err error) {
 	return err
 }
 
+const impairmentRevoked = "revoked certificate"
+
+// RevokeCertificate implements fault.ACLControl.
+func (w *World) RevokeCertificate(ctx context.Context, serial string) error {
+	w.mu.Lock()
+	for _, c := range w.clients {
+		if c.certSerial == serial {
+			w.deps.Recorder.Record(history.Impairment{Name: c.name, Type: impairmentRevoked})
+		}
+	}
+	w.mu.Unlock()
+	return w.runAsOperator(ctx, func(c *client.Client) error {
+		return admin.New(c).RevokeCredentials(ctx, []admin.RevokedCertificate{{Serial: serial}}, true /* allowLockout */)
+	})
+}
+
 func (w *World) setACLChangePending(isPending bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -57,6 +57,7 @@ func (w *World) Clients() []fault.ClientState {
 	for _, c := range w.clients {
 		states = append(states, fault.ClientState{
 			Name: c.name, Running: c.sandbox != nil, Paused: c.sandbox != nil && c.sandbox.IsPaused(), Done: c.workloadDone,
+			CertSerial: c.certSerial,
 		})
 	}
 	return states
