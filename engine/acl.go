@@ -9,6 +9,7 @@ import (
 	"lockstep/engine/authz"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
+	"lockstep/engine/unicode15"
 )
 
 // SetACL replaces the access control list. Existing grants are unaffected. Waiters that lose the
@@ -126,8 +127,8 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	case !c.AllowLockout && len(c.ACL.Rules) == 0 && len(old.Rules) > 0:
 		return e.rejectLockout("removing the last rule turns off access control: confirm the change to proceed")
 	case !c.AllowLockout && !permissions.IsOperator():
-		return e.rejectLockout(fmt.Sprintf("you (%q) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
-			s.client.Principal))
+		return e.rejectLockout(fmt.Sprintf("you (%s) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
+			unicode15.Quote(s.client.Principal)))
 	}
 	next := &versionedACL{ACL: list, version: version + 1, revokedWaiters: e.updatedRevokedWaiters(old.UnlistedRevocations(c.ACL.Revoked))}
 	if len(c.ACL.Rules) > 0 || len(next.revokedWaiters) > 0 {

@@ -67,6 +67,27 @@ func TestNodeCertificatesCanBeRevoked(t *testing.T) {
 	}))
 }
 
+// Go 1.27 knows U+A7CB, the capital of U+0264, but Go 1.26 does not. Replicas must agree whichever built them.
+func TestACLChangesIgnoreNewUnicodeCharacters(t *testing.T) {
+	const upper, lower = "\ua7cb.example", "\u0264.example"
+	tr := newEngineFixture(t, nil)
+	session := tr.openSessionAs(upper)
+	cachedDetail := func(list authz.ACL) string {
+		_, version := tr.ACL()
+		result := tr.apply(&SetACL{Request: tr.nextHeader(session), Version: version, ACL: list})
+		require.IsType(t, &Rejected{}, result)
+		return result.(*Rejected).Detail
+	}
+	require.Contains(t, cachedDetail(authz.ACL{Rules: []authz.Rule{{Principal: "ops", Path: "/", Permissions: authz.Admin}}}),
+		`you ("\ua7cb.example") would lose`)
+
+	revocation := authz.Revocation{Principal: upper, IssuedBefore: 7}
+	tr.revokeCredentials(revocation)
+	require.Contains(t, cachedDetail(authz.ACL{Passwords: []authz.Password{{ID: "0123456789ab", Principal: upper, Hash: [32]byte{1}}}}),
+		`the revocation of "\ua7cb.example"`)
+	require.False(t, revocation.MatchesPrincipal(lower))
+}
+
 // revokeCredentials adds revocations to an ACL without rules.
 func (f *engineFixture) revokeCredentials(revoked ...authz.Revocation) {
 	f.Helper()

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"lockstep/engine/unicode15"
 )
 
 // These limits keep the list small enough for one snapshot record. Revocations cannot be deleted, but
@@ -74,13 +76,13 @@ func (r Revocation) MatchesPrincipal(principal string) bool {
 	}
 	// DNS names are lowercased when they are mapped to principals.
 	return MatchesPattern(r.Principal, principal) ||
-		strings.Contains(principal, ".") && MatchesPattern(strings.ToLower(r.Principal), principal)
+		strings.Contains(principal, ".") && MatchesPattern(unicode15.ToLower(r.Principal), principal)
 }
 
 // IsNearMatch is like Covers, but ignores case and issue times. It is used to find near matches for
 // operator input.
 func (r Revocation) IsNearMatch(c Credential) bool {
-	r.Principal, c.Principal = strings.ToLower(r.Principal), strings.ToLower(c.Principal)
+	r.Principal, c.Principal = unicode15.ToLower(r.Principal), unicode15.ToLower(c.Principal)
 	r.IssuedBefore = c.IssuedAt + 1
 	return r.Covers(c)
 }
@@ -92,7 +94,7 @@ type RevocationIndex map[string][]Revocation
 func NewRevocationIndex(revocations []Revocation) RevocationIndex {
 	index := make(RevocationIndex, len(revocations))
 	for _, r := range revocations {
-		key := cmp.Or(r.Serial, r.Password, strings.ToLower(r.Principal))
+		key := cmp.Or(r.Serial, r.Password, unicode15.ToLower(r.Principal))
 		if strings.HasSuffix(key, "*") {
 			key = "*"
 		}
@@ -103,7 +105,7 @@ func NewRevocationIndex(revocations []Revocation) RevocationIndex {
 
 // FindRevocation returns an entry that revokes a credential, if there is one.
 func (i RevocationIndex) FindRevocation(c Credential) (by Revocation, revoked bool) {
-	for _, key := range [...]string{cmp.Or(c.Serial, c.PasswordID), strings.ToLower(c.Principal), "*"} {
+	for _, key := range [...]string{cmp.Or(c.Serial, c.PasswordID), unicode15.ToLower(c.Principal), "*"} {
 		if by, revoked := findRevocation(i[key], c); revoked {
 			return by, true
 		}
