@@ -248,6 +248,12 @@ func TestLinesEscapeControlCharacters(t *testing.T) {
 	assert.Equal(t, "\x1b[2J \x7f \u009b \u202e 日本 \ufffd", read.Client)
 }
 
+// A search compares encoded text, so Go 1.27 must escape the characters that Go 1.26 does not know.
+func TestLinesEscapeNewUnicodeCharacters(t *testing.T) {
+	line := audit.AppendLine(nil, &audit.Record{Action: audit.ActionGranted, Time: baseWallTime, Path: "/\ua7cb/\U0001fae9"})
+	assert.Contains(t, string(line), `"path":"/\ua7cb/\ufffd"`)
+}
+
 // After a restart, a replica replays the entries since the last snapshot. They must not be audited again.
 func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
 	run := func(s *testReplica) {

@@ -8,8 +8,9 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
+
+	"lockstep/engine/unicode15"
 )
 
 // Action is the type of an audit record.
@@ -178,6 +179,7 @@ func appendJSONLine(dst []byte, v any) []byte {
 }
 
 // appendEscaped appends a JSON line, escaping the non-printable characters that encoding/json passes through.
+// Searches compare escaped text with stored lines and indexes, so the set of those characters must not change.
 func appendEscaped(dst, line []byte) []byte {
 	for len(line) > 0 {
 		n := 0
@@ -190,7 +192,7 @@ func appendEscaped(dst, line []byte) []byte {
 		}
 		r, size := utf8.DecodeRune(line)
 		switch {
-		case unicode.IsPrint(r), r == '\n':
+		case unicode15.IsPrint(r), r == '\n':
 			dst = append(dst, line[:size]...)
 		case r > 0xffff:
 			dst = append(dst, "\\ufffd"...)
