@@ -17,6 +17,12 @@ func (n *testNode) initClusterWith(reachable ...*testNode) *lockstepv1.Problem {
 	return n.InitCluster(probed)
 }
 
+// Each node derives the ID by hashing JSON, so the encoding must be the same in every release and Go version.
+func TestClusterIDIsStable(t *testing.T) {
+	members := []initialMember{{Node: "n1", Address: "[::1]:7400", DiskID: "01"}, {DiskID: "02"}}
+	assert.Equal(t, "ecd85ab86e43415c4ebc9f9ad6021ea1", deriveClusterID("<a&b> \"\\/\b\f\t\x00\x7f ä\u2028\ufffd\U0001fae9", 1<<60, members))
+}
+
 func TestInitDoesNotRelyOnEarlierHandshakes(t *testing.T) {
 	n1, n2, n3 := mustStartNode(t, "n1", nil), mustStartNode(t, "n2", nil), mustStartNode(t, "n3", nil)
 	exchangeHandshakes(n1, n3)
