@@ -35,4 +35,5 @@ jobs:
           path: |
             sim-failures
             chaos-failures
+            bin/stress.json
             **/testdata/fuzz

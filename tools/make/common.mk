@@ -26,7 +26,7 @@ TIER = exec $(BIN)/tier -make '$(MAKE)' -name $@ -skip '$(SKIP)' -findings '$(ab
 HELP := awk -F ':.*\#\# ' '/^\#\#@ / { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*\#\# / { printf "  %-17s %s\n", $$1, $$2 }'
 
 # Trade memory for speed in compilers, linters and unit tests. Node processes keep Go's default.
-unit-short unit-tools unit properties hunt-properties mutants-operator race race-all cover alerts wazero wasip1: export GOGC ?= 400
+unit-short unit-tools unit stress properties hunt-properties mutants-operator race race-all cover alerts wazero wasip1: export GOGC ?= 400
 lint generate fuzz release dist: export GOGC ?= 400
 
 # Fail on an empty list; otherwise go test would silently test the root package.
