@@ -68,6 +68,15 @@ var identityFaultKinds = []Kind{
 		inject:          injectReplacedDisk,
 	},
 	{
+		Name: "half-initialized-disk", Family: familyDisk, RequiredCaps: CanSwapDisks | CanReplaceDisks | CanRollBackToInit,
+		MinDuration: 3 * time.Second, precondition: hasAtLeastThreeVoters,
+		Guarantee:       guaranteeStaleDiskNoVote,
+		Description:     "a follower's disk is rolled back to the middle of `lockstep init`, while no other fault affects a node",
+		HealDescription: "a new disk replaces it",
+		params:          []paramDef{tornWritesParam},
+		inject:          injectHalfInitializedDisk,
+	},
+	{
 		Name: "wiped-minority", Family: familyDisk, RequiredCaps: CanSwapDisks, MinDuration: time.Second, precondition: hasAtLeastThreeVoters,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a minority of the voters lose all data and restart with the same configuration",
@@ -278,7 +287,7 @@ func injectReplacedDisk(in *Injection, v paramValues) error {
 		return err
 	}
 	in.injector.copyDisk(node)
-	in.injector.wipeDisk(in.id, node)
+	in.injector.loseDisk(in.id, node, DiskEmpty)
 	in.runAfter(in.duration/4, func() { in.acceptNewDisk(node) })
 	in.runAfter(in.duration/2, func() { in.rollBackDisk(node) })
 	return nil
@@ -312,12 +321,64 @@ func (in *Injection) rollBackDisk(node string) {
 	})
 }
 
+// leaderResponseDelay lets the followers respond to a half-initialized node first. It is well below the two
+// seconds that the node waits for all voters.
+const leaderResponseDelay = time.Second
+
+// injectHalfInitializedDisk does not restart the node first, unlike injectRolledBackDisk. Usually only the
+// leader can then tell that the disk is stale, so the node must not join before it has heard from the leader.
+// The other followers may record the new process, after which they would reject the original disk. The
+// disk is therefore lost for good.
+func injectHalfInitializedDisk(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(selectorFollower, in.votersWithIntactDisks())
+	if err != nil || !in.injector.canRollBackToInit(node) {
+		return errNoVictim
+	}
+	contents := DiskInitCopy
+	if v.tornWrites {
+		contents = DiskTornInitCopy
+	}
+	in.runWhenFollowingLeader(node, func() {
+		if !in.injector.canRollBackToInit(node) {
+			return
+		}
+		leader := in.target.Leader()
+		in.cutBothWays(node, leader)
+		in.runAfter(leaderResponseDelay, func() { in.restoreBothWays(node, leader) })
+		in.injector.loseDisk(in.id, node, contents)
+		in.injector.addPreFaultCleanup(node, func() { in.injector.swapDiskLocked(in.id, node, DiskEmpty) })
+		in.healActions = append(in.healActions, func() {
+			in.injector.runPreFaultCleanupOf(node)
+			in.acceptNewDisk(node)
+		})
+	})
+	return nil
+}
+
+// runWhenFollowingLeader calls do once the node has followed the same leader for a second, during which no
+// fault affected a node. By then, the leader has recorded an acknowledgment from the node.
+func (in *Injection) runWhenFollowingLeader(node string, do func()) {
+	var poll func(lastLeader string, since time.Duration)
+	poll = func(lastLeader string, since time.Duration) {
+		leader, now := in.target.Leader(), in.target.Now()
+		if leader != lastLeader || leader == node || !in.injector.allNodesHealthy() || !in.isCaughtUp(node) {
+			since = now
+		}
+		if now-since >= time.Second {
+			do()
+			return
+		}
+		in.runAfter(healthPollInterval, func() { poll(leader, since) })
+	}
+	poll("", in.target.Now())
+}
+
 func injectWipedMinority(in *Injection, v paramValues) error {
 	var wiped []string
 	for _, node := range in.pickRandom(in.votersWithIntactDisks(), 1<<10) {
 		if len(wiped) < v.diskCount && in.injector.keepsQuorumWithout(node, true /* losesDisk */) {
 			in.markAffected(node)
-			in.injector.wipeDisk(in.id, node)
+			in.injector.loseDisk(in.id, node, DiskEmpty)
 			wiped = append(wiped, node)
 		}
 	}

@@ -61,9 +61,16 @@ const (
 	DiskEmpty DiskContents = 2
 	// DiskOldCopy is the copy made by CopyDisk.
 	DiskOldCopy DiskContents = 3
+	// DiskInitCopy is a copy from the middle of `lockstep init`. It has the initial member list but no log.
+	DiskInitCopy DiskContents = 4
+	// DiskTornInitCopy is a copy that was not atomic. It has the empty log of DiskInitCopy, and the
+	// current term, vote and identity.
+	DiskTornInitCopy DiskContents = 5
 )
 
-var diskContentsNames = []string{DiskOriginal: "own", DiskEmpty: "none", DiskOldCopy: "old"}
+var diskContentsNames = []string{
+	DiskOriginal: "own", DiskEmpty: "none", DiskOldCopy: "old", DiskInitCopy: "init", DiskTornInitCopy: "torn-init",
+}
 
 // String returns the name of c.
 func (c DiskContents) String() string { return planfield.EnumName(c, diskContentsNames) }

@@ -45,13 +45,22 @@ func (i *Injector) hasDiskCopy(node string) bool {
 	return i.copiedDisks[node]
 }
 
-// wipeDisk permanently erases a node's disk. The node is considered lost until markDiskReplaced is
+// canRollBackToInit reports whether the cluster can lose the node's disk, and still has the members and disks
+// that it was created with. Otherwise, the copy could form a majority with former members.
+func (i *Injector) canRollBackToInit(node string) bool {
+	i.mu.Lock()
+	membershipChanged := i.membershipChanged
+	i.mu.Unlock()
+	return !membershipChanged && i.keepsQuorumWithout(node, true /* losesDisk */)
+}
+
+// loseDisk permanently overwrites a node's disk. The node is considered lost until markDiskReplaced is
 // called.
-func (i *Injector) wipeDisk(faultID int, node string) {
+func (i *Injector) loseDisk(faultID int, node string, contents DiskContents) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.wipedDisks[node] = true
-	i.swapDiskLocked(faultID, node, DiskEmpty)
+	i.swapDiskLocked(faultID, node, contents)
 }
 
 // markDiskReplaced records that a wiped node has been replaced and has caught up.
@@ -100,6 +109,16 @@ func (i *Injector) runPreFaultCleanups(affected ...string) {
 			delete(i.preFaultCleanups, name)
 			cleanup()
 		}
+	}
+}
+
+// runPreFaultCleanupOf runs the cleanup that was added for name, unless it has already run.
+func (i *Injector) runPreFaultCleanupOf(name string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if cleanup, ok := i.preFaultCleanups[name]; ok {
+		delete(i.preFaultCleanups, name)
+		cleanup()
 	}
 }
 

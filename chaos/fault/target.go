@@ -337,6 +337,8 @@ const (
 	CanFederate
 	// CanDropLargePackets enables SetLinkQuality with MaxPacketSize.
 	CanDropLargePackets
+	// CanRollBackToInit enables SwapDisk with DiskInitCopy and DiskTornInitCopy.
+	CanRollBackToInit
 
 	capabilityBitLimit
 )
@@ -349,7 +351,7 @@ var capabilityNames = [...]string{
 	"slow-disk", "stall-disk", "fail-disk", "fill-disk", "rot", "skew-nodes", "skew-clients", "jump",
 	"change-members", "transfer", "snapshot", "crash-clients", "tell", "preempt",
 	"exchange-disks", "replace-disks", "intrude", "annex", "restore", "govern", "lie", "report-events", "forget", "block", "federate",
-	"drop-large",
+	"drop-large", "roll-back-to-init",
 }
 
 // Has reports whether the set contains all of others.

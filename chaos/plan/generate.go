@@ -126,6 +126,7 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	// Directed plans depend on their fault times. They also cover idle-cluster bugs, which canary writes would mask.
 	if opts.allowsExtraFaults() && !isDirected {
 		g.prependDeposeLeaderPhase(random.New(seed, random.StreamGenFaults, rngDeposeLeaderPhase))
+		g.moveHalfInitializedDiskFirst()
 		g.addCanaryClient(random.New(seed, random.StreamGenDirected, rngCanaryClient))
 	}
 	g.addLaggingReadsPhase(random.New(seed, random.StreamGenFaults, rngLaggingReadsPhase), isDirected)

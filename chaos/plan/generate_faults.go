@@ -104,6 +104,18 @@ func (g *generator) prependDeposeLeaderPhase(r *rand.Rand) {
 	}
 }
 
+// moveHalfInitializedDiskFirst lets a half-initialized-disk fault run before the regular faults. It needs the initial
+// members and two seconds without another fault, which the rest of a run rarely offers.
+func (g *generator) moveHalfInitializedDiskFirst() {
+	i := slices.IndexFunc(g.plan.Faults, func(f Fault) bool { return f.Effect.KindName() == "half-initialized-disk" })
+	if i < 0 || g.opts.Duration > 0 {
+		return
+	}
+	f := &g.plan.Faults[i]
+	g.postponeFaults(fault.KindOf(f.Effect).MinDuration)
+	f.StartAt = minFaultStartTime
+}
+
 // addFault parses a fault description and adds the fault if it applies to the cluster.
 func (g *generator) addFault(at, length time.Duration, spec string) {
 	text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(g.plan.Faults)+1, at, length, spec)

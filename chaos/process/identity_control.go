@@ -57,6 +57,8 @@ func (cl *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
 		case fault.DiskOldCopy:
 			recorded = history.DiskStaleCopy
 			err = errors.Join(err, copyDir(n.dataDir()+diskCopyDirSuffix, n.dataDir()))
+		case fault.DiskInitCopy, fault.DiskTornInitCopy:
+			err = errors.Join(err, fault.ErrUnsupported)
 		case fault.DiskEmpty:
 		}
 		cl.parentEvents.Record(history.DiskSwap{Name: name, Contents: recorded})

@@ -1,6 +1,9 @@
 package disk
 
-import "bytes"
+import (
+	"bytes"
+	"maps"
+)
 
 // Contents is a copy of a disk's data. The zero value is an empty disk.
 type Contents struct{ storage *fileStorage }
@@ -11,6 +14,12 @@ func (d *Disk) CopyContents() Contents {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
 	return Contents{from.copyTo(&device{cfg: d.device.cfg})}
+}
+
+// CopyStableStoreFrom overwrites the stable store in c with the one in other, as a copy that was not atomic
+// might. The log and snapshots are unchanged. Neither c nor other may be the zero value.
+func (c Contents) CopyStableStoreFrom(other Contents) {
+	c.storage.metaFile.visibleContents.stableValues = maps.Clone(other.storage.metaFile.visibleContents.stableValues)
 }
 
 // ReplaceContents replaces the disk's data with a copy of c. The disk must not be open.

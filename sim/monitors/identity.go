@@ -58,8 +58,10 @@ type peerAdmissionState struct {
 	// appliedConfigIndex is the index of the last configuration that a process on this disk has applied.
 	appliedConfigIndex uint64
 
-	hadDataAtStartup bool
-	startedAt        time.Duration
+	// mustRejoin is set if the process started with a log or has bootstrapped one. In both cases, its disk
+	// may be a stale copy.
+	mustRejoin bool
+	startedAt  time.Duration
 	// hasJoined is set when the process first uses a connection. peerTerms, peerLastEntries and
 	// peerConfigs do not change afterwards.
 	hasJoined bool
@@ -91,7 +93,7 @@ type peerHandshake struct {
 
 func (a *peerAdmissionState) init(now time.Duration, hasData bool) {
 	*a = peerAdmissionState{
-		hadDataAtStartup: hasData, startedAt: now, maxStartCountByDisk: map[string]uint64{}, handshakesByConn: map[uint64]*peerHandshake{},
+		mustRejoin: hasData, startedAt: now, maxStartCountByDisk: map[string]uint64{}, handshakesByConn: map[uint64]*peerHandshake{},
 		peerTerms: map[string]uint64{}, lastResponseSeqByPeer: map[string]uint64{}, maxVersionByPeer: map[string]uint32{},
 		dialRejectionTimes: map[string][]time.Duration{}, peerLastEntries: map[string]entryID{}, membersReportedByPeers: map[string]bool{},
 	}
@@ -141,6 +143,16 @@ func (ch *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.P
 		ch.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded),
 			"%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
 	}
+}
+
+// RecordBootstrap records that a node is about to write the first log entry of a new cluster. A disk that has
+// left the first term had a log before, so it is stale.
+func (ch *Checker) RecordBootstrap(node string) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	n := ch.raft.nodes[node]
+	n.mustRejoin = true
+	ch.require(ruleStaleDisksAreRejected, n.term <= 1, "%s bootstraps a log on a disk that has reached term %d", node, n.term)
 }
 
 // checkBootstrap checks that every initial member persisted the cluster ID before the log was bootstrapped.
@@ -214,7 +226,7 @@ func (ch *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 	lastConfig := max(n.cluster.lastConfigIndexByDisk[memberDisk{peer, disk}], n.cluster.lastConfigIndexByDisk[memberDisk{peer, ""}])
 	ch.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
 		"%s accepted %s with disk %s, which is not in any configuration since entry %d", n.name, peer, disk, m.appliedConfigIndex)
-	if n.hadDataAtStartup {
+	if n.mustRejoin {
 		ch.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.membersReportedByPeers[peer],
 			"%s accepted %s, which neither its log nor a third node lists as a member", n.name, peer)
 	}
@@ -247,10 +259,10 @@ func (ch *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1
 	}
 }
 
-// checkRejoinWait checks that a restarted node contacted enough voters before rejoining. The voters may be
-// taken from its own configuration or from a peer with a newer log.
+// checkRejoinWait checks that a restarted or bootstrapped node contacted enough voters before joining. The voters
+// may be taken from its own configuration or from a peer with a newer log.
 func (ch *Checker) checkRejoinWait(n *raftNode) {
-	if !n.hadDataAtStartup {
+	if !n.mustRejoin {
 		return
 	}
 	n.peerConfigs = append(n.peerConfigs, n.latestConfig())
@@ -265,7 +277,7 @@ func (ch *Checker) checkRejoinWait(n *raftNode) {
 // checkVoteTermAfterRestart checks that a restarted process only votes in terms later than the ones its peers
 // reported when it rejoined.
 func (ch *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
-	if n.hadDataAtStartup {
+	if n.mustRejoin {
 		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.lowerTermPredicate(term)) })
 		ch.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup",
 			n.name, term, n.peerTerms)
@@ -275,7 +287,7 @@ func (ch *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
 // checkVoteLogAfterRestart checks that a node that has just restarted only votes for a candidate whose log is at
 // least as recent as every log that the voters reported.
 func (ch *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last entryID) {
-	if !n.hadDataAtStartup || ch.now()-n.startedAt >= allVotersWaitTimeout {
+	if !n.mustRejoin || ch.now()-n.startedAt >= allVotersWaitTimeout {
 		return
 	}
 	isUpToDate := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {

@@ -11,6 +11,7 @@ import (
 	"lockstep/nodes/splitbrain"
 	"lockstep/sim/disk"
 	"lockstep/sim/monitors"
+	"lockstep/sim/sandbox"
 	"lockstep/transport/simnet"
 )
 
@@ -45,10 +46,28 @@ func (w *World) SwapDisk(name string, with fault.DiskContents) error {
 		n.swapDiskContents(disk.Contents{}, history.DiskEmpty)
 	case fault.DiskOldCopy:
 		n.swapDiskContents(n.diskCopy, history.DiskStaleCopy)
+	case fault.DiskInitCopy, fault.DiskTornInitCopy:
+		initCopy := n.initDiskCopy.Load()
+		if initCopy == nil {
+			return fmt.Errorf("world: %s has not created a cluster", name)
+		}
+		if with == fault.DiskTornInitCopy {
+			initCopy.CopyStableStoreFrom(*n.originalDisk)
+		}
+		n.swapDiskContents(*initCopy, history.DiskStaleCopy)
 	default:
 		return fmt.Errorf("world: no such contents: %v", with)
 	}
 	return nil
+}
+
+// observeBootstrap is called just before a process writes the first log entry of a new cluster.
+func (n *nodeMachine) observeBootstrap(sb *sandbox.Sandbox) {
+	if sb.IsClosed() || n.isIntruder {
+		return
+	}
+	n.initDiskCopy.Store(new(n.disk.CopyContents()))
+	n.world.deps.Monitors.RecordBootstrap(n.name)
 }
 
 // swapDiskContents replaces the contents of the node's disk with c. The caller holds world.mu.

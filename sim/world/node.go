@@ -45,6 +45,8 @@ type nodeMachine struct {
 	// index seeds the node's random number generators.
 	index      uint64
 	applyDelay atomic.Int64
+	// initDiskCopy holds the disk's contents from just before the node wrote a new cluster's first log entry.
+	initDiskCopy atomic.Pointer[disk.Contents]
 
 	// Guarded by world.mu. originalDisk holds the contents from before a disk swap. diskCopy holds the
 	// result of CopyDisk.
@@ -227,6 +229,8 @@ func (n *nodeMachine) newProcess(
 		ApplySink: observer,
 		AuditLog:  n.openAuditLog(sb),
 		OnPanic:   func(what string) { panic("a node could not answer a request: " + what) },
+
+		OnCreateCluster: func() { n.observeBootstrap(sb) },
 	})
 }
 
