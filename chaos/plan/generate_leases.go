@@ -54,7 +54,9 @@ func (g *generator) addLeaseWorkers(r *rand.Rand) {
 			}
 			if random.OneIn(r, 2) {
 				// The TTL is usually shorter than the sender's, and sometimes expires during HoldFor.
-				add(&AdoptLease{TTL: a.ExtendTo / 4, HoldFor: logUniformTime(r, time.Millisecond, 200*time.Millisecond), UseHTTP: http})
+				add(&AdoptLease{
+					TTL: a.ExtendTo / 4, ExtendTo: a.HoldFor / 2, HoldFor: logUniformTime(r, time.Millisecond, 200*time.Millisecond), UseHTTP: http,
+				})
 			}
 		}
 		g.plan.Workers = append(g.plan.Workers, w)
@@ -106,7 +108,7 @@ func (g *generator) addLeaseOptions(r *rand.Rand) {
 	g.addRandomWorker(r, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w311"}, ttl, func() Action {
 		return &AdoptLease{
 			TTL: random.Pick(r, 0, ttl/4, 2*ttl), HoldFor: random.Pick(r, 0, ttl/8, ttl), UseHTTP: random.OneIn(r, 2),
-			SendLaterRequests: !random.OneIn(r, 4),
+			SendLaterRequests: !random.OneIn(r, 4), ExtendTo: random.Pick(r, 0, ttl/8, ttl/2, 3*ttl),
 		}
 	})
 	handoff := &AcquireLease{

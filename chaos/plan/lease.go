@@ -46,9 +46,11 @@ const DefaultHTTPLeaseTTL = 30 * time.Second
 // extended instead of adopted.
 type AdoptLease struct {
 	// TTL replaces the lease's remaining time. If it is zero, the lease's own TTL is used.
-	TTL     time.Duration
-	HoldFor time.Duration
-	UseHTTP bool
+	TTL time.Duration
+	// If ExtendTo is nonzero, the adopter extends the lease with that TTL, which must not shorten it.
+	ExtendTo time.Duration
+	HoldFor  time.Duration
+	UseHTTP  bool
 	// If SendLaterRequests is set, the previous holder tries to extend and release the adopted lease, and
 	// the adopter then extends it by its default TTL.
 	SendLaterRequests bool
@@ -82,6 +84,7 @@ func (l *AcquireLease) fields() []planfield.Field {
 func (a *AdoptLease) fields() []planfield.Field {
 	return []planfield.Field{
 		planfield.Duration("ttl", &a.TTL, 0, maxDurationFieldValue, 0), planfield.Duration("keep", &a.HoldFor, 0, maxDurationFieldValue, 0),
+		planfield.Duration("extend", &a.ExtendTo, 0, maxDurationFieldValue, 0),
 		planfield.Bool("http", &a.UseHTTP), planfield.Bool("later-requests", &a.SendLaterRequests),
 	}
 }

@@ -148,6 +148,10 @@ func (w *worker) runAdoptLease(ctx context.Context, step *plan.AdoptLease) bool 
 		w.extendLease(ctx, lease, 0)
 	} else if w.adoptLease(ctx, &lease, roundUpToMs(step.TTL)) {
 		w.adoptLease(ctx, &duplicate, roundUpToMs(step.TTL)) // the reference model expects a rejection
+		if step.ExtendTo > 0 {
+			w.extendLease(ctx, lease, roundUpToMs(step.ExtendTo))
+			w.checkLeaseValidity(lease)
+		}
 		if step.SendLaterRequests {
 			w.extendLease(ctx, duplicate, 0)
 			w.releaseLease(ctx, duplicate)

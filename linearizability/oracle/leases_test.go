@@ -13,7 +13,7 @@ import (
 // sendLeaseCommand sends a lease command for /x. As with real HTTP clients, no response is recorded.
 func (tc *testClient) sendLeaseCommand(operation history.Operation, secret string, c history.Command) history.Grant {
 	c.SecretHash = strings.Repeat(secret, 64)
-	op := tc.recordCall(history.Call{Operation: operation, SecretHash: c.SecretHash, Path: "/x", Mode: c.Mode, Token: c.Token})
+	op := tc.recordCall(history.Call{Operation: operation, SecretHash: c.SecretHash, Path: "/x", Mode: c.Mode, Token: c.Token, Hold: c.Hold})
 	tc.sendRequest(c)
 	c.Principal = tc.name
 	r := tc.commit(c)[0]
@@ -86,6 +86,15 @@ func TestAdoptionCancelsEarlierValidity(t *testing.T) {
 		withValidity(974 * time.Millisecond).requirePasses(o)
 	}
 	withValidity(30*time.Second).requireViolation(oracle.Exclusion, "is guaranteed for at most")
+}
+
+func TestReferenceModelChecksExtensionTTL(t *testing.T) {
+	r := buildLeaseHistory(t)
+	mutateEvent(r, 0, func(e *history.Call) bool {
+		e.Hold = time.Minute // the log has an extension by the default TTL
+		return e.Operation == history.OpExtendLease
+	})
+	r.requireViolation(oracle.ReferenceModel, "the log has no matching result")
 }
 
 func TestReferenceModelChecksHTTPLeaseDurations(t *testing.T) {

@@ -85,6 +85,8 @@ func (e *loggedExecution) explainsLeaseResult(op *clientOperation) bool {
 		return e.result.Kind == history.ResultRejected && slices.Contains(leaseReasonsByError[op.result.Error], e.result.Reason)
 	case op.call.Operation == history.OpReleaseLease:
 		return e.result.Kind == history.ResultDone
+	case op.call.Operation == history.OpExtendLease && e.command.Hold != op.call.Hold:
+		return false
 	}
 	calls, grants := op.call.SplitByLock(), e.result.Grants()
 	matches := isLeaseGranted(e.result) && e.result.Session == op.result.Session && len(calls) == len(grants)
