@@ -21,6 +21,7 @@ func (g *generator) addRateLimitsAndJobs(r *rand.Rand) {
 	}
 	if always || random.OneIn(r, 2) {
 		g.addRunOnceWorkers(r, job)
+		g.addBackfillWorker(r, job+"-backfill")
 	}
 }
 
@@ -81,4 +82,21 @@ func (g *generator) addRunOnceWorkers(r *rand.Rand, path string) {
 		prune.Prune = true
 		g.addLoopingWorker(r, "w159", 8*time.Second, &prune)
 	}
+}
+
+// addBackfillWorker adds a worker that backfills a run between a job's floor and its oldest record, which
+// moves the floor to the new record. The next call reads the floor, and its run is usually too old to start.
+// The job has its own path, because other workers would fill the gap first.
+func (g *generator) addBackfillWorker(r *rand.Rand, path string) {
+	const interval = 200 * time.Millisecond
+	runWithLag := func(lag int) Action {
+		return &RunJobOnce{Path: path, RunIDInterval: interval, RunIDLag: lag, HasCronSchedule: true}
+	}
+	prune := &RunJobOnce{Path: path, RunIDInterval: interval, Prune: true}
+	g.plan.Workers = append(g.plan.Workers, Worker{Client: random.Pick(r, g.plan.Clients()...), Name: "w154", Steps: []Step{
+		{ThinkTime: 10 * interval, Action: runWithLag(0)},
+		{Action: runWithLag(random.Between(r, 2, 8))},
+		{Action: runWithLag(random.Between(r, 8, 30))},
+		{Action: prune},
+	}})
 }

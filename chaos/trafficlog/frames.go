@@ -103,6 +103,7 @@ func readResultToHistory(f *lockstepv1.NodeFrame) history.View {
 	case *lockstepv1.NodeFrame_RunInfo:
 		v := readInfoToHistoryView(b.RunInfo.GetReadInfo(), false /* more */)
 		v.RunID = b.RunInfo.GetId()
+		v.RunFloor, v.IsRunFloorRecorded = b.RunInfo.GetFloor(), true
 		if r := b.RunInfo.GetRun(); r != nil {
 			v.Runs = []history.Run{runOf(r)}
 		}

@@ -19,6 +19,10 @@ type View struct {
 	Runs     []Run         `json:"runs,omitempty"`
 	// RunID is the normalized ID returned by get-run.
 	RunID string `json:"run_id,omitzero"`
+	// RunFloor is the job's floor as returned by get-run, or "" if it has none. It is only meaningful if
+	// IsRunFloorRecorded is set, which it is not in older histories.
+	RunFloor           string `json:"run_floor,omitzero"`
+	IsRunFloorRecorded bool   `json:"run_floor_recorded,omitzero"`
 
 	// Held is set if a validate request found that the grant still exists.
 	Held bool `json:"held,omitzero"`

@@ -257,6 +257,15 @@ func (s *Service) deleteJobRun(c *history.Command) history.Result {
 	return s.doneResult()
 }
 
+// RunFloor returns a job's floor, or "" if it has none or is not visible.
+func (v FilteredView) RunFloor(path string) string {
+	records := v.service.jobRunHistory(path)
+	if len(records) == 0 || !v.CanRead(path) || !v.service.routingTable.servesPath(path) {
+		return ""
+	}
+	return records[0].maxEvictedRunID
+}
+
 // Runs returns the runs at or below prefix that sort after the given path and ID. If limit is nonzero,
 // it returns at most that many.
 func (v FilteredView) Runs(prefix, afterPath, afterID string, limit uint32) (runs []history.Run, more bool) {

@@ -35,6 +35,10 @@ func (mc *refModelChecker) checkReadMatchesModel(r *recordedRead) {
 		rows, _ := filtered.Runs(cmd.Path, "", "", 0 /* limit */)
 		rows = slices.DeleteFunc(rows, func(run history.Run) bool { return run.Path != cmd.Path || run.ID != r.view.RunID })
 		comparePageRows(mc, r, r.view.Runs, rows, false /* more */, equal)
+		if want := filtered.RunFloor(cmd.Path); r.view.IsRunFloorRecorded && r.view.RunFloor != want {
+			mc.reportViolation([]uint64{r.responseLine.Seq}, "%s: %s shows the floor %q at %v, where the log has %q",
+				r.client, r.command, r.view.RunFloor, r.view.Position, want)
+		}
 	case history.CommandValidate:
 		g, isHeld := mc.model.ValidateGrant(cmd.Session, cmd.Owner, cmd.Path, cmd.Token)
 		mc.checkValidateRead(r, g, isHeld)

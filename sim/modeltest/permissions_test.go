@@ -120,6 +120,9 @@ func requireSameFilteredViews(t *testing.T, where string, rng *rand.Rand, v *eng
 		requireSamePage(t, where, historyconv.Convert[[]history.Waiter](collectSeq(engineView.Waiters(prefix, "", 0))), waiters, limit, more)
 		runs, more := modelView.Runs(prefix, "/a", "v0", limit)
 		requireSamePage(t, where, historyconv.Convert[[]history.Run](collectSeq(engineView.Runs(prefix, "/a", "v0"))), runs, limit, more)
+		for _, run := range runs {
+			require.Equal(t, modelView.RunFloor(run.Path), engineView.RunFloor(run.Path), "%s: the floor of %s", where, run.Path)
+		}
 		sessions, more := modelView.Sessions(0, limit)
 		requireSamePage(t, where, historyconv.Convert[[]history.SessionInfo](collectSeq(engineView.Sessions(0))), sessions, limit, more)
 	}
