@@ -42,6 +42,8 @@ func startShellWithSpec(t *testing.T, spec CommandSpec, left time.Duration, scri
 	require.NoError(t, w.Close())
 	t.Cleanup(func() {
 		p.Kill()
+		// A Process whose guard dies kills all other children of this process, so it must not outlive its test.
+		<-p.Done()
 		in.Close()
 		out.Close()
 	})
