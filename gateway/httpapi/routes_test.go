@@ -20,6 +20,7 @@ func withFederation(t *testing.T, test func(t *testing.T, f *clienttest.Federati
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { clock.Sleep(time.Minute) })
 		f := clienttest.StartFederation(t, nodestest.Config{}, "a", "b")
+		clock.Sleep(time.Second) // let the followers apply the activation, because they serve watches from their own state
 		userOf := func(name string) testClient {
 			b := &fixture{Cluster: f.Clusters[name].Cluster, t: t, servers: map[string]*Server{}}
 			node := b.Followers()[0]
