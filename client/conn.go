@@ -33,6 +33,10 @@ type conn struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
+	// lastTriedAddr is the node that the link has last left or found unsuitable. The next search dials
+	// it last. Once the connection is attached, only the running search may access it.
+	lastTriedAddr string
+
 	// Guarded by clusterLink.mu.
 	pendingCalls map[uint64]*rpcCall
 	lastWireID   uint64

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"sync/atomic"
 	"time"
@@ -108,9 +109,26 @@ func newBreakerProbe() *breakerProbe {
 	return p
 }
 
-// onResponse implements responseHandler. There is nothing to do, because dispatchResponse has
-// already closed the breaker.
-func (*breakerProbe) onResponse(*rpcCall, *lockstepv1.NodeFrame, error) {}
+// onResponse implements responseHandler. dispatchResponse has already closed the breaker.
+func (p *breakerProbe) onResponse(_ *rpcCall, _ *lockstepv1.NodeFrame, err error) {
+	if err == nil {
+		p.link.endOutageBackoffs()
+	}
+}
+
+// endOutageBackoffs retries the calls that failed during an outage. Their backoff could otherwise outlast
+// the outage by BackoffMax. Calls that exceeded a quota keep waiting.
+func (l *clusterLink) endOutageBackoffs() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.cluster.clock().Now()
+	for _, c := range l.unsentCalls {
+		if p, ok := errors.AsType[*problemError](c.lastErr); ok && p.code != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
+			c.retryAt = now
+		}
+	}
+	l.flushUnsentLocked(now)
+}
 
 // onTimeout implements responseHandler.
 func (*breakerProbe) onTimeout(*rpcCall) bool { return false }

@@ -106,6 +106,20 @@ type nodeSearch struct {
 	cause error
 }
 
+// nodeSearchPacer runs searches one at a time, with a backoff. It is guarded by clusterLink.mu.
+type nodeSearchPacer struct {
+	isRunning    bool
+	searchCount  int
+	nextSearchAt time.Time
+}
+
+func (l *clusterLink) pacerFor(g nodeSearch) *nodeSearchPacer {
+	if g.leaderAddr != "" {
+		return &l.leaderSearches
+	}
+	return &l.otherSearches
+}
+
 // hasRecoveredLocked reports whether the unresponsive node that triggered the search has since responded.
 func (s nodeSearch) hasRecoveredLocked(n *conn) bool {
 	return s.isUnresponsive && (n.lastFrameAt.After(s.lastFrameAt) || s.pingTimedOut && !n.failureDetector.isPinging())
@@ -125,7 +139,7 @@ func (l *clusterLink) handleNodeProblem(n *conn, p *lockstepv1.Problem) {
 	if leader := p.GetLeader(); l.cluster.mayDial(leader.GetAddress()) && leader.GetNode() != n.nodeID() {
 		l.cluster.recordLeader(leader)
 		l.mu.Lock()
-		missed := l.leaderDialFailed
+		missed := l.leaderDialFailed || l.leaderSearches.isRunning && l.breaker.stalledFor >= l.cluster.cfg.ResponseTimeout
 		l.mu.Unlock()
 		if !missed && !l.prefersNearest { // otherwise look for any node that can reach the leader
 			l.followLeader(n, leader)
@@ -143,11 +157,11 @@ func (l *clusterLink) handleNodeProblem(n *conn, p *lockstepv1.Problem) {
 func (l *clusterLink) startNodeSearch(n *conn, g nodeSearch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := l.cluster.clock().Now()
-	if l.ctx.Err() != nil || l.isNodeSearchRunning || l.conn != n || now.Before(l.nextNodeSearchAt) {
+	now, pacer := l.cluster.clock().Now(), l.pacerFor(g)
+	if l.ctx.Err() != nil || pacer.isRunning || l.conn != n || now.Before(pacer.nextSearchAt) {
 		return
 	}
-	l.isNodeSearchRunning, g.lastFrameAt = true, n.lastFrameAt
+	pacer.isRunning, g.lastFrameAt = true, n.lastFrameAt
 	l.cluster.goroutines.Go(func() {
 		if g.cause != nil { // log outside mu, because the logger may block
 			l.cluster.log.Warn("looking for another node", "link", l.index, "reason", g.cause)
@@ -182,7 +196,10 @@ func (l *clusterLink) findBetterConn(n *conn, g nodeSearch) *conn {
 	case g.seeksNearerNode:
 		better, err = l.connectNearest(l.ctx, "" /* avoid */, n.nodeID())
 	default:
-		better, err = l.connectToAnyNode(l.ctx, n.address)
+		better, err = l.connectToAnyNode(l.ctx, n)
+		if err == nil {
+			n.lastTriedAddr = better.address
+		}
 	}
 	if err != nil {
 		return nil
@@ -231,18 +248,20 @@ func (l *clusterLink) runNodeSearch(n *conn, g nodeSearch) {
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		better = nil
 	}
-	l.isNodeSearchRunning, l.leaderDialFailed = false, better == nil && g.leaderAddr != "" && l.conn == n
+	pacer := l.pacerFor(g)
+	pacer.isRunning = false
+	l.leaderDialFailed = better == nil && g.leaderAddr != "" && l.conn == n
 	if l.conn != n || g.seeksNearerNode || g.hasRecoveredLocked(n) {
-		l.nodeSearchCount = 0 // a false alarm must not delay the response to a real failure
+		pacer.searchCount = 0 // a false alarm must not delay the response to a real failure
 	}
-	l.nextNodeSearchAt = l.cluster.clock().Now().Add(minNodeSearchBackoff/2 +
-		jitteredBackoff(l.nodeSearchCount, minNodeSearchBackoff, maxNodeSearchBackoff, l.cluster.rng.int64N))
-	l.nodeSearchCount++
+	pacer.nextSearchAt = l.cluster.clock().Now().Add(minNodeSearchBackoff/2 +
+		jitteredBackoff(pacer.searchCount, minNodeSearchBackoff, maxNodeSearchBackoff, l.cluster.rng.int64N))
+	pacer.searchCount++
 	if n.ctx.Err() != nil {
-		l.nextNodeSearchAt = time.Time{} // the next connection may need to follow a new leader immediately
+		pacer.nextSearchAt = time.Time{} // the next connection may need to follow a new leader immediately
 	}
 	if better != nil {
-		l.nodeSearchCount = 0
+		pacer.searchCount = 0
 	}
 	l.mu.Unlock()
 	if better != nil {
@@ -283,17 +302,24 @@ type dialResult struct {
 
 // connectToAnyNode dials the candidates in order, starting the next dial when one fails or after
 // dialHedgeDelay. It returns the first connection to complete the handshake. If that node is not
-// the leader, the link switches later.
+// the leader, the link switches later. current is the connection to replace, or nil.
 //
 // A dial to a dead node can be queued for minutes, so it keeps retrying the other candidates
 // until every one has failed at least once.
-func (l *clusterLink) connectToAnyNode(ctx context.Context, avoid string) (*conn, error) {
+func (l *clusterLink) connectToAnyNode(ctx context.Context, current *conn) (*conn, error) {
+	var avoid, lastTried string
+	if current != nil {
+		avoid, lastTried = current.address, current.lastTriedAddr
+	}
 	if l.prefersNearest {
 		return l.connectNearest(ctx, avoid, "" /* current */)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	addresses := l.cluster.dialCandidates(avoid)
+	if i := slices.Index(addresses, lastTried); i >= 0 {
+		addresses = append(slices.Delete(addresses, i, i+1), lastTried)
+	}
 	results := make(chan dialResult, len(addresses))
 	hedge := l.cluster.clock().NewTicker(dialHedgeDelay)
 	defer hedge.Stop()

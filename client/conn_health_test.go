@@ -61,7 +61,7 @@ func TestSearchSkipsDialAfterNodeResponds(t *testing.T) {
 		for range 10 {
 			l.runNodeSearch(n, nodeSearch{isUnresponsive: true, lastFrameAt: began})
 		}
-		assert.Equal(t, 1, l.nodeSearchCount, "false alarms do not add up")
+		assert.Equal(t, 1, l.otherSearches.searchCount, "false alarms do not add up")
 	})
 }
 

@@ -52,11 +52,12 @@ type clusterLink struct {
 	flushTimer   clockwork.Timer
 	hasConnected bool
 
-	isNodeSearchRunning bool
-	leaderDialFailed    bool
-	nodeSearchCount     int
-	nextNodeSearchAt    time.Time
-	nextLeaderCheckAt   time.Time
+	// Searches for the leader are paced separately from the others. A dial to an unreachable leader takes
+	// DialTimeout to fail, and must not keep the client on a node that is not serving it.
+	leaderSearches, otherSearches nodeSearchPacer
+
+	leaderDialFailed  bool
+	nextLeaderCheckAt time.Time
 	// nextRTTMeasureAt is when to next reevaluate the nearest node.
 	nextRTTMeasureAt time.Time
 
@@ -84,7 +85,7 @@ func (l *clusterLink) connectLoop() {
 	defer l.stopRetryTimer()
 	busyRounds := 0
 	for tries := 0; l.ctx.Err() == nil; {
-		c, err := l.connectToAnyNode(l.ctx, "")
+		c, err := l.connectToAnyNode(l.ctx, nil /* current */)
 		switch {
 		case err != nil:
 			l.recordDialFailure(err)
@@ -122,6 +123,7 @@ func (l *clusterLink) useConn(c *conn) (hasResponded bool) {
 			return hasResponded
 		}
 		testprobe.Reached(testprobe.ClientSwitchedToBetterNode)
+		next.lastTriedAddr = c.address
 		c = next
 	}
 }

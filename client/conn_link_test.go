@@ -165,6 +165,69 @@ func TestFailoverOnUnreachableLeaderHint(t *testing.T) {
 	})
 }
 
+// The client is dialing a leader that it cannot reach when its follower stops serving it.
+func TestLeaderDialDoesNotDelayFailover(t *testing.T) {
+	for name, fail := range map[string]func(s *fakeService, node string){
+		"unresponsive": func(s *fakeService, node string) { s.unresponsiveNode = node },
+		"redirecting": func(s *fakeService, node string) {
+			s.removedNode = node
+			s.removedNodeProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Leader: s.nodes[0]}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runInVirtualTime(t, func(t *testing.T) {
+				s := newFakeService(t, "n1", "n2", "n3")
+				s.net.Partition("c", "n1")
+				c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints, cfg.DialTimeout = []string{"n2:1"}, 5*time.Second })
+				session := c.openSession(t)
+				s.withMutex(func() { fail(s, "n2") })
+				began := testClock.Now()
+				mustAcquireLock(t, session.Lock("/a"))
+				assert.Less(t, testClock.Since(began), 4*time.Second)
+				assert.Equal(t, "n3", c.connectedNode(t))
+			})
+		})
+	}
+}
+
+func TestSearchesTryDifferentNodes(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		c := newFakeService(t, "n1", "n2", "n3").connect(t, "c")
+		sleep(time.Second) // let the client find the leader
+		l, n := markSearching(c)
+		previous := ""
+		for range 20 {
+			next := l.findBetterConn(n, nodeSearch{})
+			next.close(transport.ErrClosed)
+			require.NotEqual(t, previous, next.nodeID())
+			previous = next.nodeID()
+		}
+	})
+}
+
+func TestBackoffEndsWithTheOutage(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		s.withMutex(func() {
+			s.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER}
+			s.dropRequest = func(*lockstepv1.ClientFrame) bool { return true } // makes the probe fail too
+		})
+		var all sync.WaitGroup
+		for i := range 50 {
+			all.Go(func() {
+				_, err := session.Lock(fmt.Sprintf("/%d", i)).Acquire(t.Context())
+				assert.NoError(t, err)
+			})
+		}
+		sleep(3 * time.Second)
+		s.withMutex(func() { s.injectedProblem, s.dropRequest = nil, nil })
+		began := testClock.Now()
+		all.Wait()
+		assert.Less(t, testClock.Since(began), 700*time.Millisecond)
+	})
+}
+
 // The client's only endpoint was removed from the cluster and no longer lists n3. It keeps responding
 // while n3, the leader, is unreachable.
 func TestRemovedNodeKeepsMemberList(t *testing.T) {
@@ -202,7 +265,7 @@ func markSearching(c *clientProcess) (*clusterLink, *conn) {
 	l := c.home.links[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.isNodeSearchRunning = true
+	l.leaderSearches.isRunning, l.otherSearches.isRunning = true, true
 	return l, l.conn
 }
 

@@ -24,7 +24,7 @@ func (fs *fakeStream) handleRequest(node string, f *lockstepv1.ClientFrame) {
 		fs.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Status{Status: status}})
 		return
 	}
-	if f.GetListMembers() != nil && (s.dropRequest == nil || !s.dropRequest(f)) {
+	if f.GetListMembers() != nil && node != s.removedNode && (s.dropRequest == nil || !s.dropRequest(f)) {
 		fs.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_MemberList{MemberList: &lockstepv1.MemberList{}}})
 		return
 	}
