@@ -68,6 +68,11 @@ func (p *streamPool) roundTrip(s *rpcStream, c rpcSpec, encode func([]byte) []by
 	if c.class != streamClassAppend {
 		s.frameBuf = prependPadding(s.frameBuf)
 	}
+	if c.class == streamClassControl {
+		// Without a leader, the failure detector sends no probes that would notice blocked UDP.
+		stop := s.outbound.StartStallTimer()
+		defer stop()
+	}
 	if err := writeFrame(s.outbound.Stream, s.frameBuf, deadline); err != nil {
 		return err
 	}
