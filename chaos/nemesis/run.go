@@ -88,10 +88,10 @@ func HistoryHeader(p plan.Plan, target string, limits history.Limits, mutants []
 		h.Nodes = append(h.Nodes, n.Name)
 	}
 	if s := p.Settings; target == history.TargetSim && !s.Federated() && slices.Contains(h.Clients, plan.CanaryClient) {
-		const commandBytes, minRecovery = 256, 5 * time.Second
+		const commandBytes = 256
 		h.Canary = history.Canary{
 			Client: plan.CanaryClient, WriteTime: s.MaxWriteLatency(), MaxOutage: s.MaxOutage(),
-			RecoveryTime:     max(s.IdleTimeout, s.HandshakeTimeout, minRecovery),
+			RecoveryTime:     s.RecoveryTime(),
 			CommandsPerEntry: min(s.MaxBatchCommands, s.ProposalQueueSize, s.MaxBatchBytes/commandBytes),
 		}
 	}

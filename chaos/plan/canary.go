@@ -50,11 +50,39 @@ func (s Settings) MaxWriteLatency() time.Duration {
 	return 4*(s.commitLatency()+s.MutexDelay) + s.BatchLinger + ioOpsPerWrite*s.MaxIODelay*time.Duration(s.IODelayPPM)/1_000_000
 }
 
-// MaxOutage returns how long one fault may stall the canary. It allows for Raft's randomized
-// heartbeat timeout, one split vote, and a client that has to reconnect.
+// MaxOutage returns how long one fault may stall the canary. The nodes elect a leader while the client
+// looks for a node that can serve it, and either may take longer.
 func (s Settings) MaxOutage() time.Duration {
+	return max(s.maxFailover(), s.maxNodeSearch())
+}
+
+// maxFailover returns how long it may take to replace the leader. It allows for Raft's randomized
+// heartbeat timeout, one split vote, and a client that has to reconnect.
+func (s Settings) maxFailover() time.Duration {
 	const clientRetry = 1500 * time.Millisecond
 	return 2*s.HeartbeatTimeout + 2*s.ElectionTimeout() + clientRetry + 5*s.MaxWriteLatency()
+}
+
+// maxNodeSearch returns how long a client with default settings may take to find a node that can serve it.
+// This does not depend on Raft's timeouts.
+//
+// The client may have to give up on its own node, and then on each node outside the majority, because a
+// follower that has just been partitioned from the leader still accepts requests. Each time, it waits for
+// its response timeout, and then dials the unreachable nodes first.
+func (s Settings) maxNodeSearch() time.Duration {
+	const (
+		giveUp = 1350 * time.Millisecond // ResponseTimeout, plus an idle and a busy deadline sweep
+		hedge  = 300 * time.Millisecond  // the delay before the client dials the next node
+		retry  = 1100 * time.Millisecond // a third of BreakerTimeout, plus a sweep; the probe then ends all backoffs
+	)
+	minority := time.Duration(s.Voters/2 + s.Nonvoters)
+	return (1+minority)*(giveUp+minority*hedge) + retry + 5*s.MaxWriteLatency()
+}
+
+// RecoveryTime returns how long nodes may take to replace their broken connections.
+func (s Settings) RecoveryTime() time.Duration {
+	const minRecovery = 5 * time.Second
+	return max(s.IdleTimeout, s.HandshakeTimeout, minRecovery)
 }
 
 // addCanaryClient adds the canary client and starts the run with a single long fault. Regular faults overlap or
@@ -76,6 +104,9 @@ func (g *generator) addCanaryClient(r *rand.Rand) {
 		return
 	}
 	length := min(2*s.MaxOutage(), maxLength).Round(time.Second)
+	if strings.HasPrefix(spec, "block-") { // the limit starts once the blocked connections have timed out
+		length += s.RecoveryTime().Round(time.Second)
+	}
 	g.postponeFaults(length + time.Second)
 	g.addFault(minFaultStartTime+logUniformTime(r, time.Millisecond, time.Second), length, spec)
 }

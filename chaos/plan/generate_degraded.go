@@ -31,7 +31,7 @@ func (g *generator) buildDegradedScene() {
 	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, rngClocks))
 
 	failure := random.Pick(r, "crash-leader", "pause-leader", crashFastFollowerFaultText, crashFastFollowerFaultText)
-	s.MaxGrantGap = s.maxDegradedOutage(slowSync, failure != crashFastFollowerFaultText)
+	s.MaxGrantGap = s.maxDegradedOutage(slowSync, failure)
 	s.TTL = max(s.TTL, s.MaxGrantGap) // so that no session may expire
 	slowAt := minFaultStartTime + g.estimateSetupTime()
 	failAt := slowAt + random.Between(r, 5*time.Second, 15*time.Second).Round(ms)
@@ -59,15 +59,25 @@ func (g *generator) buildDegradedScene() {
 // crashFastFollowerFaultText makes commits depend on a slow follower, if there is one.
 const crashFastFollowerFaultText = "crash who=fast-follower"
 
-// maxDegradedOutage returns how long clients may go without a grant after a minority fails, if syncs
-// take up to slowSync. With 400 ms syncs, it allows less than 10 s to replace the leader. With 200 ms
-// syncs, it allows less than 2 s for a slow follower to take over from a fast one.
-func (s Settings) maxDegradedOutage(slowSync time.Duration, needsElection bool) time.Duration {
-	if needsElection {
-		return (s.MaxOutage() + 13*slowSync).Round(time.Millisecond)
+// maxDegradedOutage returns how long clients may go without a grant after the given fault, if syncs take
+// up to slowSync. With 200 ms syncs, it allows less than 2 s for a slow follower to take over from a fast one.
+//
+// In an election, the candidate and then the voters each finish a log write (one sync) and store their
+// vote (two syncs). Raft's timer is paused meanwhile, so every round adds those syncs to its timeout.
+// maxFailover allows for two rounds, because the first may split the vote. A paused leader can spoil one
+// more: it resumes while the candidate is storing its vote, and adds an entry that the candidate lacks.
+func (s Settings) maxDegradedOutage(slowSync time.Duration, failure string) time.Duration {
+	const syncsPerRound, syncsUntilGrant = 6, 7
+	round, untilGrant := syncsPerRound*slowSync, syncsUntilGrant*slowSync
+	if failure == crashFastFollowerFaultText {
+		const minOutage = 1900 * time.Millisecond // a client of the failed follower may have to reconnect
+		return (max(500*time.Millisecond+untilGrant, minOutage) + 2*s.MaxWriteLatency()).Round(time.Millisecond)
 	}
-	const minOutage = 1900 * time.Millisecond // a client of the failed follower may have to reconnect
-	return (max(500*time.Millisecond+7*slowSync, minOutage) + 2*s.MaxWriteLatency()).Round(time.Millisecond)
+	outage := s.maxFailover() + 2*round + untilGrant
+	if failure == "pause-leader" {
+		outage += 2*s.ElectionTimeout() + round
+	}
+	return outage.Round(time.Millisecond)
 }
 
 // addSteadyLoad adds workers that acquire and release private locks, at up to 240 writes per second. That

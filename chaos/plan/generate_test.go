@@ -261,14 +261,16 @@ func TestScenes(t *testing.T) {
 	assert.ErrorContains(t, err, `did you mean "mixed"?`)
 }
 
-// The limits must imply the recovery times that the documentation promises.
-func TestDegradedOutageMeetsTargets(t *testing.T) {
+// The limits must match the examples in docs/internals/verification.md.
+func TestOutageLimitsMatchDocumentation(t *testing.T) {
+	const ms = time.Millisecond
 	s := DefaultSettings()
-	s.SyncLatency = 2 * time.Millisecond
-	assert.LessOrEqual(t, s.maxDegradedOutage(200*time.Millisecond, false /* needsElection */), 2*time.Second)
-	assert.LessOrEqual(t, s.maxDegradedOutage(400*time.Millisecond, true /* needsElection */), 10*time.Second)
-	s.Latency = 150 * time.Millisecond
-	assert.LessOrEqual(t, s.maxDegradedOutage(time.Second, true /* needsElection */), 25*time.Second)
+	assert.Equal(t, 1900*ms, s.maxDegradedOutage(200*ms, crashFastFollowerFaultText).Truncate(100*ms))
+	assert.Equal(t, 12100*ms, s.maxDegradedOutage(400*ms, "crash-leader").Truncate(100*ms))
+	assert.Equal(t, 16000*ms, s.maxDegradedOutage(400*ms, "pause-leader").Truncate(100*ms))
+	assert.Equal(t, 4500*ms, s.MaxOutage().Truncate(100*ms))
+	s.Voters = 5
+	assert.Equal(t, 7000*ms, s.MaxOutage().Truncate(100*ms))
 }
 
 func TestDegradationOutlastsRecovery(t *testing.T) {

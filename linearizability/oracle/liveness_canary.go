@@ -105,7 +105,9 @@ func (c *canaryChecker) trackFaults(l history.Line) {
 			if !e.Ended {
 				c.resetOutageTimers(l)
 			}
-			if c.impairedUntil[impairmentKey{e.Name, e.Receiver, e.Type}] != ongoingImpairmentEnd {
+			// A node may only notice that its transport is blocked when the connection's idle timeout
+			// expires. The link then needs RecoveryTime, as if a cut had just healed.
+			if !e.BlocksTransport && c.impairedUntil[impairmentKey{e.Name, e.Receiver, e.Type}] != ongoingImpairmentEnd {
 				return
 			}
 			e.Ended = true

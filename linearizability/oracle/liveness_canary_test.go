@@ -74,6 +74,9 @@ func TestLivenessWaitsUntilFailoverCanBegin(t *testing.T) {
 	badDisk := func(node string, ended bool) history.Event {
 		return history.Impairment{Name: node, Type: history.ImpairmentBadDisk, Ended: ended}
 	}
+	blockTransport := func(node string) history.Event {
+		return history.Impairment{Name: "c1", Receiver: node, LinkUsable: true, BlocksTransport: true}
+	}
 	for name, c := range map[string]struct {
 		faults    events
 		wantDelay time.Duration
@@ -81,6 +84,7 @@ func TestLivenessWaitsUntilFailoverCanBegin(t *testing.T) {
 		"a slow leader":                    {events{badDisk("n1", false)}, 0},
 		"a slow leader after a slow voter": {events{badDisk("n2", true), badDisk("n1", false)}, 10 * time.Second},
 		"a dead leader after a slow voter": {events{badDisk("n2", true), crashEvent("n1")}, time.Second},
+		"a blocked transport":              {events{blockTransport("n1"), blockTransport("n2")}, time.Second},
 		"a failed transfer":                {events{history.LeaderTransfer{OldLeader: "n1", NewLeader: "n2", Ended: true}}, 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
