@@ -359,6 +359,13 @@ CurrentLeaderAcksHeartbeats == \A a \in acks : a.term = a.latestTerm
 UnresponsiveTimeIsAccurate ==
     ~session.isExpired => \A a \in acks : session.unresponsiveFor <= (now - a.sentAt) * FastestRate
 
+\* The time that the current leader still gives the session is at most the TTL minus the logged
+\* unresponsive time, whichever leaders logged it. An election therefore only loses the time that
+\* has not been logged, and a dead session expires even if no leader lasts for a whole TTL.
+UnresponsiveTimeIsDeducted ==
+    LET n == leaderOf[LatestTerm]
+    IN  IsTracking(n) => timer[n].deadline + session.unresponsiveFor <= Clock(n) + TtlUnits
+
 ----------------------------------------------------------------------------
 (* Liveness *)
 
@@ -383,7 +390,8 @@ Fairness ==
 LiveSpec == Init /\ [][Next \/ TimePassesUntilDeadline]_vars /\ Fairness
 
 \* If the client stops sending heartbeats, its session expires. MaxHeartbeats makes the client stop
-\* in every behavior.
+\* in every behavior. The last leader has unlimited time, so this property does not depend on the
+\* logged unresponsive time. UnresponsiveTimeIsDeducted covers that.
 DeadSessionExpires == <>[][~SendHeartbeat]_vars => <>session.isExpired
 
 =============================================================================
