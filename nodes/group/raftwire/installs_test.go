@@ -296,7 +296,12 @@ func TestU4_LogConflictAfterSnapshotIsResolved(t *testing.T) {
 		for _, n := range c.runningNodes() {
 			c.waitUntil("there is a snapshot of nearly all", func() bool { return n.raft.Stats().FirstIndex > 100 })
 		}
+		// The forged entry below must not collide with one that the leader has written in the same term.
+		if err := leader.raft.Snapshot(t.Context()); err != nil {
+			require.ErrorIs(t, err, raftwire.ErrNothingToSnapshot)
+		}
 		meta, data := newestSnapshot(t, leader)
+		require.Equal(t, leader.raft.Stats().LastIndex, meta.Index)
 
 		// The follower receives the snapshot and one entry from a leader that then disappears. A node
 		// outside the configuration acts as that leader.
