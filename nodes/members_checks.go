@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"lockstep/engine"
 	"lockstep/internal/prose"
@@ -161,6 +162,9 @@ func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to 
 	if to == "" {
 		return fmt.Errorf("%w: no other voter; start or repair one, or add a node", ErrNodeUnresponsive)
 	}
+	if err := n.awaitCatchUp(ctx, r, to); err != nil {
+		return err
+	}
 	err := r.TransferLeadership(ctx, to)
 	if raftwire.IsRejection(err) {
 		return fmt.Errorf("%w: %s did not take over in time; try again, or choose another node", ErrLeaderTransferFailed, to)
@@ -169,6 +173,24 @@ func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to 
 		return err
 	}
 	return leadershipTransferredError{n.cfg.Node, to}
+}
+
+// awaitCatchUp waits up to CallTimeout for a follower to store the entries that are already committed. A
+// transfer to a lagging follower would block writes, and a second one could halt the leader (raftwire rule U3).
+func (n *Node) awaitCatchUp(ctx context.Context, r *raftwire.Raft, node string) error {
+	const interval = 10 * time.Millisecond
+	identityMgr, committed, began := n.identity.Load(), r.CommitIndex(), n.deps.Clocks.Mono.Now()
+	for r.IsLeader() && identityMgr.AckedIndex(node, identityMgr.DiskID(node)) < committed {
+		if n.deps.Clocks.Mono.Since(began) > n.cfg.CallTimeout {
+			return fmt.Errorf("%w: %s is still catching up; see `lockstep status`, or choose another node", ErrLeaderTransferFailed, node)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-n.deps.Clocks.Mono.After(interval):
+		}
+	}
+	return nil
 }
 
 type leadershipTransferredError struct{ oldLeader, newLeader string }

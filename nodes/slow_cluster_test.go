@@ -313,3 +313,17 @@ func TestFailedTransferAfterSlowVoteIsAbandoned(t *testing.T) {
 		})
 	}
 }
+
+// Raft keeps rejecting writes after a second failed transfer to a busy follower, so the leader would have to halt.
+func TestRepeatedTransferToLaggingFollowerKeepsLeader(t *testing.T) {
+	withSlowCluster(t, time.Millisecond, []time.Duration{0, 0, 8 * time.Second}, func(t *testing.T, c *slowCluster) {
+		leader, lagging := c.nodesLeaderFirst[0], c.nodesLeaderFirst[2]
+		caller := nodestest.NewRawClient(t, c.Connect(c.clientNetwork, leader))
+		require.True(t, c.acquireLease(caller))
+		for range 2 {
+			assert.ErrorContains(t, c.Node(leader).TransferChecked(t.Context(), leader, lagging), "is still catching up")
+		}
+		assert.True(t, c.acquireLease(caller))
+		assert.Equal(t, leader, c.CurrentLeader())
+	})
+}
