@@ -68,15 +68,17 @@ func (p *streamPool) roundTrip(s *rpcStream, c rpcSpec, encode func([]byte) []by
 	if c.class != streamClassAppend {
 		s.frameBuf = prependPadding(s.frameBuf)
 	}
+	stopStallTimer := func() {}
 	if c.class == streamClassControl {
 		// Without a leader, the failure detector sends no probes that would notice blocked UDP.
-		stop := s.outbound.StartStallTimer()
-		defer stop()
+		stopStallTimer = s.outbound.StartStallTimer()
+		defer stopStallTimer()
 	}
 	if err := writeFrame(s.outbound.Stream, s.frameBuf, deadline); err != nil {
 		return err
 	}
 	reply, err := readFrame(s.outbound, deadline)
+	stopStallTimer() // any frame proves that the transport works, even if the vote is slow
 	for err == nil && c.class == streamClassControl && isVoteInProgressFrame(reply) {
 		p.transport.dispatcher.electionTimer.extendForPendingVote()
 		reply, err = readFrame(s.outbound, p.transport.deadlineAfter(c.timeout))
