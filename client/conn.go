@@ -32,6 +32,9 @@ type conn struct {
 	// ctx is canceled when the connection is closed.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+	// betterConnCh receives this connection's replacement. Each connection has its own, so that a late
+	// search cannot replace the successor.
+	betterConnCh chan *conn
 
 	// lastTriedAddr is the node that the link has last left or found unsuitable. The next search dials
 	// it last. Once the connection is attached, only the running search may access it.
@@ -147,7 +150,10 @@ func (l *clusterLink) dial(ctx context.Context, address string, ignoreEpoch bool
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, classifyDialError(address, err))
 	}
-	c := &conn{link: l, transport: raw, address: address, pendingCalls: make(map[uint64]*rpcCall), heartbeatWakeCh: make(chan struct{}, 1)}
+	c := &conn{
+		link: l, transport: raw, address: address, pendingCalls: make(map[uint64]*rpcCall),
+		betterConnCh: make(chan *conn), heartbeatWakeCh: make(chan struct{}, 1),
+	}
 	c.ctx, c.cancel = context.WithCancelCause(l.ctx)
 	if err := c.handshake(ctx, ignoreEpoch); err != nil {
 		c.close(err)

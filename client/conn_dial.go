@@ -189,7 +189,7 @@ func (l *clusterLink) findBetterConn(n *conn, g nodeSearch) *conn {
 	switch {
 	case g.leaderAddr != "":
 		// Limit the search, because dials to a dead leader can queue for a long time and only one search
-		// runs at a time.
+		// for the leader runs at a time.
 		ctx, cancel := l.cluster.withTimeout(n.ctx, 2*l.cluster.cfg.DialTimeout)
 		defer cancel()
 		better, err = l.openConn(ctx, g.leaderAddr)
@@ -265,7 +265,7 @@ func (l *clusterLink) runNodeSearch(n *conn, g nodeSearch) {
 	}
 	l.mu.Unlock()
 	if better != nil {
-		l.offerBetterConn(n, better)
+		n.offerBetterConn(better)
 	}
 }
 
@@ -276,7 +276,7 @@ func (l *clusterLink) redialBeforeCertExpiry(n *conn) {
 		switch {
 		case err == nil && transport.CertExpiresLater(next.transport, n.transport):
 			l.drainHeartbeats(n)
-			l.offerBetterConn(n, next)
+			n.offerBetterConn(next)
 		case err == nil:
 			next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		case n.ctx.Err() == nil:
@@ -285,11 +285,11 @@ func (l *clusterLink) redialBeforeCertExpiry(n *conn) {
 	}
 }
 
-func (l *clusterLink) offerBetterConn(n, better *conn) {
+func (c *conn) offerBetterConn(better *conn) {
 	select {
-	case l.betterConnCh <- better:
-	case <-n.ctx.Done():
-		// The old connection has failed, so the link is already redialing.
+	case c.betterConnCh <- better:
+	case <-c.ctx.Done():
+		// The old connection has failed, or another search has replaced it.
 		better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 	}
 }

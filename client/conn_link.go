@@ -30,7 +30,6 @@ type clusterLink struct {
 	// rounds on a best-effort basis.
 	connectedCh   chan struct{}
 	dialFailureCh chan dialRoundFailure
-	betterConnCh  chan *conn
 	watchHub      *watchHub
 	// fallbackReadSem serializes calls to readFromOtherNodes.
 	fallbackReadSem chan struct{}
@@ -67,7 +66,7 @@ type clusterLink struct {
 func newClusterLink(c *Cluster, index int) *clusterLink {
 	l := &clusterLink{
 		cluster: c, index: index, ctx: c.linkCtx,
-		connectedCh: make(chan struct{}), dialFailureCh: make(chan dialRoundFailure, 1), betterConnCh: make(chan *conn),
+		connectedCh: make(chan struct{}), dialFailureCh: make(chan dialRoundFailure, 1),
 		sessions: make(map[SessionID]*Session), breaker: circuitBreaker{requestTimeout: c.cfg.RequestTimeout},
 		fallbackReadSem: make(chan struct{}, 1),
 	}
@@ -134,7 +133,7 @@ func (l *clusterLink) awaitBetterConn(c *conn) *conn {
 		select {
 		case <-c.ctx.Done():
 			return nil
-		case next := <-l.betterConnCh:
+		case next := <-c.betterConnCh:
 			if c.ctx.Err() == nil && next.address == c.address && !l.isUnresponsive(c) && !transport.CertExpiresLater(next.transport, c.transport) {
 				next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 				continue
