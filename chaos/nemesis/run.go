@@ -90,7 +90,7 @@ func HistoryHeader(p plan.Plan, target string, limits history.Limits, mutants []
 	if s := p.Settings; target == history.TargetSim && !s.Federated() && slices.Contains(h.Clients, plan.CanaryClient) {
 		const commandBytes = 256
 		h.Canary = history.Canary{
-			Client: plan.CanaryClient, WriteTime: s.MaxWriteLatency(), MaxOutage: s.MaxOutage(),
+			Client: plan.CanaryClient, WriteTime: s.MaxWriteLatency(), MaxOutage: s.MaxOutage(), MaxMinorityOutage: s.MaxMinorityOutage(),
 			RecoveryTime:     s.RecoveryTime(),
 			CommandsPerEntry: min(s.MaxBatchCommands, s.ProposalQueueSize, s.MaxBatchBytes/commandBytes),
 		}

@@ -50,10 +50,15 @@ func (s Settings) MaxWriteLatency() time.Duration {
 	return 4*(s.commitLatency()+s.MutexDelay) + s.BatchLinger + ioOpsPerWrite*s.MaxIODelay*time.Duration(s.IODelayPPM)/1_000_000
 }
 
-// MaxOutage returns how long one fault may stall the canary. The nodes elect a leader while the client
-// looks for a node that can serve it, and either may take longer.
+// MaxOutage returns how long a fault of one node or its links may stall the canary. The nodes elect a leader
+// while the client looks for a node that can serve it, and either may take longer.
 func (s Settings) MaxOutage() time.Duration {
-	return max(s.maxFailover(), s.maxNodeSearch())
+	return max(s.maxFailover(), s.maxNodeSearch(1))
+}
+
+// MaxMinorityOutage is like MaxOutage, for faults that affect all nodes outside a majority of voters.
+func (s Settings) MaxMinorityOutage() time.Duration {
+	return max(s.MaxOutage(), s.maxNodeSearch(s.Voters/2+s.Nonvoters))
 }
 
 // maxFailover returns how long it may take to replace the leader. It allows for Raft's randomized
@@ -64,19 +69,22 @@ func (s Settings) maxFailover() time.Duration {
 }
 
 // maxNodeSearch returns how long a client with default settings may take to find a node that can serve it.
-// This does not depend on Raft's timeouts.
 //
-// The client may have to give up on its own node, and then on each node outside the majority, because a
-// follower that has just been partitioned from the leader still accepts requests. Each time, it waits for
-// its response timeout, and then dials the unreachable nodes first.
-func (s Settings) maxNodeSearch() time.Duration {
+// The client may have to give up on its own node, and then on each faulty node, because a follower that has
+// just been partitioned from the leader still accepts requests. Each time, it dials the unreachable nodes first.
+//
+// Giving up on an unreachable node takes up to ResponseTimeout and two sweeps. A follower that responds to pings
+// keeps the client until it reports that it has no leader, up to three heartbeat timeouts after the fault began.
+// If that is later than the first two rounds here, maxFailover is the longer limit. After such a report, the
+// client only waits for its search backoff, which fits into the same allowance.
+func (s Settings) maxNodeSearch(faultyNodes int) time.Duration {
 	const (
 		giveUp = 1350 * time.Millisecond // ResponseTimeout, plus an idle and a busy deadline sweep
 		hedge  = 300 * time.Millisecond  // the delay before the client dials the next node
 		retry  = 1100 * time.Millisecond // a third of BreakerTimeout, plus a sweep; the probe then ends all backoffs
 	)
-	minority := time.Duration(s.Voters/2 + s.Nonvoters)
-	return (1+minority)*(giveUp+minority*hedge) + retry + 5*s.MaxWriteLatency()
+	faulty := time.Duration(faultyNodes)
+	return (1+faulty)*(giveUp+faulty*hedge) + retry + 5*s.MaxWriteLatency()
 }
 
 // RecoveryTime returns how long nodes may take to replace their broken connections.
@@ -103,8 +111,8 @@ func (g *generator) addCanaryClient(r *rand.Rand) {
 	if s.Voters < 3 || g.opts.Duration > 0 {
 		return
 	}
-	length := min(2*s.MaxOutage(), maxLength).Round(time.Second)
-	if strings.HasPrefix(spec, "block-") { // the limit starts once the blocked connections have timed out
+	length := min(2*s.MaxMinorityOutage(), maxLength).Round(time.Second)
+	if spec == "block-tcp" { // the limit starts once the blocked connections have timed out
 		length += s.RecoveryTime().Round(time.Second)
 	}
 	g.postponeFaults(length + time.Second)

@@ -270,7 +270,9 @@ func TestOutageLimitsMatchDocumentation(t *testing.T) {
 	assert.Equal(t, 16000*ms, s.maxDegradedOutage(400*ms, "pause-leader").Truncate(100*ms))
 	assert.Equal(t, 4500*ms, s.MaxOutage().Truncate(100*ms))
 	s.Voters = 5
-	assert.Equal(t, 7000*ms, s.MaxOutage().Truncate(100*ms))
+	assert.Equal(t, 4500*ms, s.MaxOutage().Truncate(100*ms))
+	assert.Equal(t, 7000*ms, s.MaxMinorityOutage().Truncate(100*ms))
+	assert.Equal(t, s.TTL, s.ForClient(CanaryClient).TTL)
 }
 
 func TestDegradationOutlastsRecovery(t *testing.T) {

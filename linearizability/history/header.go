@@ -49,9 +49,11 @@ type Header struct {
 // Canary describes a client that writes continuously and never waits for a lock.
 type Canary struct {
 	Client string `json:"client"`
-	// WriteTime is the maximum write latency without faults. MaxOutage is the maximum write latency during a fault.
-	WriteTime time.Duration `json:"write_time_ns"`
-	MaxOutage time.Duration `json:"max_outage_ns"`
+	// WriteTime is the maximum write latency without faults. MaxOutage is the maximum while faults affect one
+	// node or its links, and MaxMinorityOutage while they affect more.
+	WriteTime         time.Duration `json:"write_time_ns"`
+	MaxOutage         time.Duration `json:"max_outage_ns"`
+	MaxMinorityOutage time.Duration `json:"max_minority_outage_ns"`
 	// RecoveryTime is how long a node or link is still considered impaired after a fault heals.
 	RecoveryTime time.Duration `json:"recovery_time_ns"`
 	// CommandsPerEntry is the smallest number of commands that can fill a log entry.

@@ -16,8 +16,8 @@ type Impairment struct {
 	// LinkUsable is set if the link can still be used at full speed by sending smaller packets or switching
 	// transports.
 	LinkUsable bool `json:"link_usable,omitzero"`
-	// BlocksTransport is set if one transport is blocked, so that its connections must be replaced.
-	BlocksTransport bool `json:"blocks_transport,omitzero"`
+	// BlocksTCP is set if TCP is blocked, so that its connections must be replaced.
+	BlocksTCP bool `json:"blocks_tcp,omitzero"`
 }
 
 // These values of Impairment.Type receive special handling in the oracles.

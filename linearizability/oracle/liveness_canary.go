@@ -105,9 +105,9 @@ func (c *canaryChecker) trackFaults(l history.Line) {
 			if !e.Ended {
 				c.resetOutageTimers(l)
 			}
-			// A node may only notice that its transport is blocked when the connection's idle timeout
+			// A node may only notice that TCP is blocked when the connection's idle timeout
 			// expires. The link then needs RecoveryTime, as if a cut had just healed.
-			if !e.BlocksTransport && c.impairedUntil[impairmentKey{e.Name, e.Receiver, e.Type}] != ongoingImpairmentEnd {
+			if !e.BlocksTCP && c.impairedUntil[impairmentKey{e.Name, e.Receiver, e.Type}] != ongoingImpairmentEnd {
 				return
 			}
 			e.Ended = true
@@ -159,7 +159,8 @@ func (c *canaryChecker) trackClient(l history.Line) {
 	case history.Session:
 		inJeopardy := e.Client == c.Client && e.State == history.SessionJeopardy && !e.IsNotification && !c.isClosing
 		isSingleFault := c.previousFaultAt < l.At-(e.TTL-e.Grace)
-		if inJeopardy && isSingleFault && c.countHealthyMajorities(l.At-c.RecoveryTime) > 0 {
+		isCoveredByTTL := c.outageLimit(l.At-e.TTL) == c.MaxOutage // the canary's TTL is chosen for that limit
+		if inJeopardy && isSingleFault && isCoveredByTTL && c.countHealthyMajorities(l.At-c.RecoveryTime) > 0 {
 			c.reportViolation([]uint64{l.Seq}, "the session of %s lost its validity, although a majority was healthy", c.Client)
 		}
 	}
@@ -204,11 +205,25 @@ func (c *canaryChecker) sampleProgress(l history.Line) {
 	if l.At < c.transferBlocksUntil || c.leaderHas(history.ImpairmentBadDisk) && c.isSlowDiskCooldownActive(l) {
 		c.stallStartLine = l
 	}
-	if c.isAwaitingCluster && l.At-c.stallStartLine.At > c.MaxOutage {
+	stalled := l.At - c.stallStartLine.At
+	if c.isAwaitingCluster && stalled > c.MaxOutage && stalled > c.outageLimit(c.stallStartLine.At) {
 		c.reportViolation([]uint64{c.stallStartLine.Seq, l.Seq}, "%s made no progress for %v, although a majority was healthy",
-			c.Client, c.MaxOutage.Round(time.Millisecond))
+			c.Client, c.outageLimit(c.stallStartLine.At).Round(time.Millisecond))
 		c.stallStartLine = l
 	}
+}
+
+// outageLimit returns how long a stall that began at the given time may last. That depends on whether the
+// faults were confined to one node and its links.
+func (c *canaryChecker) outageLimit(began time.Duration) time.Duration {
+	members := c.memberNames()
+	for i := range members {
+		others := slices.Concat(members[:i], members[i+1:], []string{c.Client})
+		if c.healthySince(began-c.RecoveryTime, others...) {
+			return c.MaxOutage
+		}
+	}
+	return max(c.MaxOutage, c.MaxMinorityOutage)
 }
 
 // checkLeaderDisk checks that a leader with a slow disk does not keep slowing down every write.
@@ -232,9 +247,16 @@ func (c *canaryChecker) leaderHas(impairment string) bool {
 }
 
 // isSlowDiskCooldownActive reports whether every majority has a node that may still be reporting a slow write.
-// A leader with a slow or stalled disk then stays, because it only steps down for a faster majority.
+// A leader with a slow or stalled disk then stays, because it only steps down for a faster majority. Faults on
+// links do not count, because they cannot slow down a write.
 func (c *canaryChecker) isSlowDiskCooldownActive(l history.Line) bool {
-	return c.countHealthyMajorities(l.At-slowDiskCooldown) == 0
+	fastVoters := 0
+	for _, voter := range c.voters {
+		if c.healthySince(l.At-slowDiskCooldown, voter) {
+			fastVoters++
+		}
+	}
+	return fastVoters <= len(c.voters)/2
 }
 
 func (c *canaryChecker) countHealthyMajorities(since time.Duration) (count int) {

@@ -74,9 +74,10 @@ func TestLivenessWaitsUntilFailoverCanBegin(t *testing.T) {
 	badDisk := func(node string, ended bool) history.Event {
 		return history.Impairment{Name: node, Type: history.ImpairmentBadDisk, Ended: ended}
 	}
-	blockTransport := func(node string) history.Event {
-		return history.Impairment{Name: "c1", Receiver: node, LinkUsable: true, BlocksTransport: true}
+	blockTCP := func(node string) history.Event {
+		return history.Impairment{Name: "c1", Receiver: node, LinkUsable: true, BlocksTCP: true}
 	}
+	healedLink := history.Impairment{Name: "n2", Receiver: "n3", Type: history.ImpairmentLinkCut, Ended: true}
 	for name, c := range map[string]struct {
 		faults    events
 		wantDelay time.Duration
@@ -84,7 +85,8 @@ func TestLivenessWaitsUntilFailoverCanBegin(t *testing.T) {
 		"a slow leader":                    {events{badDisk("n1", false)}, 0},
 		"a slow leader after a slow voter": {events{badDisk("n2", true), badDisk("n1", false)}, 10 * time.Second},
 		"a dead leader after a slow voter": {events{badDisk("n2", true), crashEvent("n1")}, time.Second},
-		"a blocked transport":              {events{blockTransport("n1"), blockTransport("n2")}, time.Second},
+		"a slow leader after a partition":  {events{healedLink, badDisk("n1", false)}, time.Second},
+		"blocked TCP":                      {events{blockTCP("n1"), blockTCP("n2")}, time.Second},
 		"a failed transfer":                {events{history.LeaderTransfer{OldLeader: "n1", NewLeader: "n2", Ended: true}}, 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -103,6 +105,40 @@ func TestLivenessWaitsUntilFailoverCanBegin(t *testing.T) {
 				record(at, history.Call{Op: 1, Client: "c1", Operation: history.OpSetValue})
 			}
 			assert.InDelta(t, c.wantDelay+maxOutage, at-faultAt, float64(3*step))
+		})
+	}
+}
+
+// The longer limit, and a lost session, are only acceptable if faults affect several nodes.
+func TestLivenessLimitDependsOnFaultyNodes(t *testing.T) {
+	type events = []history.Event
+	header := history.Header{Canary: history.Canary{
+		Client: "c1", MaxOutage: 2 * time.Second, MaxMinorityOutage: 4 * time.Second, RecoveryTime: time.Second, CommandsPerEntry: 10,
+	}}
+	begin := events{header, history.Members{Voters: []string{"n1", "n2", "n3", "n4", "n5"}}, history.Role{Node: "n1"}, history.Entry{}}
+	call := history.Call{Op: 1, Client: "c1", Operation: history.OpSetValue}
+	jeopardy := history.Session{Client: "c1", State: history.SessionJeopardy, TTL: 10 * time.Second}
+	for name, c := range map[string]struct {
+		faults          events
+		wantLimit       string
+		mustKeepSession bool
+	}{
+		"one dead node":     {events{crashEvent("n1")}, "2s", true},
+		"one isolated node": {events{cutLinkEvent("n1", "n2"), cutLinkEvent("n3", "n1"), cutLinkEvent("c1", "n1")}, "2s", true},
+		"two dead nodes":    {events{crashEvent("n1"), crashEvent("n2")}, "4s", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			check := func(loop history.Event) []history.Finding {
+				var log history.Log
+				for i, e := range slices.Concat(begin, c.faults, slices.Repeat(events{loop}, 60)) {
+					log.Lines = append(log.Lines, history.Line{Seq: uint64(i + 1), At: time.Duration(i) * time.Second / 2, Event: e})
+				}
+				return oracle.Liveness.Check(&log).Findings
+			}
+			stalls := check(call)
+			require.NotEmpty(t, stalls)
+			assert.Contains(t, stalls[0].Message, "no progress for "+c.wantLimit)
+			assert.Equal(t, c.mustKeepSession, len(check(jeopardy)) > 0)
 		})
 	}
 }

@@ -123,7 +123,7 @@ func (w *World) SetLinkQuality(from, to string, degradation fault.LinkQuality) e
 	}
 	w.deps.Recorder.Record(history.Impairment{
 		Name: from, Receiver: to, Type: "bad link", Ended: degradation == fault.LinkQuality{}, LinkUsable: isUsableAtFullSpeed(degradation),
-		BlocksTransport: degradation.BlockUDP || degradation.BlockTCP,
+		BlocksTCP: degradation.BlockTCP,
 	})
 	w.applyLinkQuality(directedLink{from, to}, degradation)
 	return nil
