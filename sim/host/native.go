@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"strings"
 )
 
@@ -30,14 +31,18 @@ type NativeRunner struct {
 
 // Run runs one simulation. If it exits with a status other than 0, the error wraps ErrCrashed.
 func (n NativeRunner) Run(ctx context.Context, r RunParams) (Outcome, error) {
-	c := exec.CommandContext(ctx, n.BinaryPath, "-test.run=^TestNativeEntryPoint$")
+	path, err := filepath.Abs(n.BinaryPath) // otherwise a bare file name would be looked up in PATH
+	if err != nil {
+		return Outcome{}, err
+	}
+	c := exec.CommandContext(ctx, path, "-test.run=^TestNativeEntryPoint$")
 	// Inherit nothing. Even the size of the environment moves heap addresses, and so changes the run.
 	c.Env = []string{
 		NativeArgsEnvVar + "=" + strings.Join(r.Args, " "), fmt.Sprintf("%s=%d", NativeSeedEnvVar, r.Seed), "GOMAXPROCS=1", "TZ=UTC",
 	}
 	hash := sha256.New()
 	c.Stdin, c.Stdout, c.Stderr = r.Stdin, io.MultiWriter(hash, r.Stdout), r.Stderr
-	err := c.Run()
+	err = c.Run()
 	var outcome Outcome
 	hash.Sum(outcome.Digest[:0])
 	var exit *exec.ExitError
