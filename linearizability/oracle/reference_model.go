@@ -165,6 +165,10 @@ type replayedEntry struct {
 type sessionLifetime struct {
 	openedSeq, endedSeq uint64
 	principal           string
+	// client is the client that was last given one of the session's grants. isClosing is set once the application
+	// has started to end the session or close that client.
+	client    string
+	isClosing bool
 }
 
 func newRefModelChecker(log *history.Log) *refModelChecker {

@@ -91,6 +91,7 @@ func (mc *refModelChecker) recordCall(l history.Line, e history.Call) {
 	if g := mc.grantsByToken[e.Token]; g != nil && e.Operation == history.OpRelease {
 		g.startedReleases++
 	}
+	mc.recordSessionClose(e)
 	pending := mc.pendingOpsOfKind(e.Operation)
 	if pending == nil {
 		return
@@ -100,6 +101,17 @@ func (mc *refModelChecker) recordCall(l history.Line, e history.Call) {
 		other.hasAmbiguousRequests, op.hasAmbiguousRequests = true, true
 	}
 	pending[key] = append(pending[key], op)
+}
+
+func (mc *refModelChecker) recordSessionClose(e history.Call) {
+	if e.Operation != history.OpEndSession && e.Operation != history.OpCloseClient {
+		return
+	}
+	for id, s := range mc.sessionsByID {
+		if s.client == e.Client && (id == e.Session || e.Operation == history.OpCloseClient) {
+			s.isClosing = true
+		}
+	}
 }
 
 // pendingOpsOfKind returns the pending operations of this kind, or nil if they are not tracked.
@@ -256,6 +268,7 @@ func (mc *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c 
 	if c.Operation != history.OpConvert {
 		g.returnedAcquires++
 	}
+	getOrCreate(mc.sessionsByID, g.grantChange.Session).client = c.Client
 	switch {
 	case g.grantChange.Path != c.Path || g.grantChange.Session != cmp.Or(c.Session, e.Session) ||
 		g.grantChange.Mode != c.Mode || g.grantChange.Floor != e.Floor ||
@@ -276,9 +289,10 @@ func (mc *refModelChecker) checkReturnedGrant(l history.Line, callSeq uint64, c 
 }
 
 // checkNoEarlyRelease checks that a client releases a lock only after every reentrant acquisition
-// has been released.
+// has been released. Closing a session gives up all of its grants, and the client may release them one by one
+// if it cannot end the session yet. The retention oracle checks that open blocks keep theirs.
 func (mc *refModelChecker) checkNoEarlyRelease(l history.Line, g *grantHistory) {
-	if g.endReason != history.EndReleased || g.isRevoked {
+	if g.endReason != history.EndReleased || g.isRevoked || getOrCreate(mc.sessionsByID, g.grantChange.Session).isClosing {
 		return
 	}
 	mc.countCheck()

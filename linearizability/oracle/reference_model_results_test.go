@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
 )
@@ -136,4 +138,31 @@ func TestReferenceModelDetectsTimeoutHidingLostGrant(t *testing.T) {
 	a.recordResponse(a.sendRequest(withdrawal), a.commit(withdrawal)[0])
 	a.recordReturn(op, rejectedReturn("ErrTimeout"))
 	r.requireViolation(oracle.ReferenceModel, "granted and not released")
+}
+
+func TestReferenceModelAllowsReleaseByClosingSession(t *testing.T) {
+	for name, c := range map[string]struct {
+		closeOwn, closeOther history.Operation
+		isAllowed            bool
+	}{
+		"the session is ending":    {closeOwn: history.OpEndSession, isAllowed: true},
+		"the client is closing":    {closeOwn: history.OpCloseClient, isAllowed: true},
+		"another client is closed": {closeOther: history.OpCloseClient},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newHistoryBuilder(t)
+			a, b := r.startClient("c1"), r.startClient("c2")
+			g := a.acquire(1, "/p", history.Exclusive)
+			if c.isAllowed {
+				a.recordCall(history.Call{Operation: c.closeOwn, Session: a.session})
+			} else {
+				b.recordCall(history.Call{Operation: c.closeOther, Session: b.session})
+			}
+			release := a.withHeader(history.Command{Kind: history.CommandRelease, Owner: 1, Path: "/p", Token: g.Token})
+			a.sendRequest(release)
+			a.commit(release)
+			findings := oracle.ReferenceModel.Check(&r.log).Findings
+			assert.Equal(t, c.isAllowed, len(findings) == 0, "%v", findings)
+		})
+	}
 }
