@@ -86,7 +86,23 @@ func (d *Directory) lockAndOpenStores(cfg Config, logger *slog.Logger, vfs types
 	if err != nil {
 		return err
 	}
+	if cfg.Identity.Epoch == 0 {
+		if err := d.checkStoredEpoch(); err != nil {
+			return err
+		}
+	}
 	return d.fileTracker.trackPermanentFiles(cfg.Directory)
+}
+
+// checkStoredEpoch detects a damaged epoch in the identity file, which has no checksum. Every epoch after the
+// first starts with a snapshot, and the node then takes the epoch from there.
+func (d *Directory) checkStoredEpoch() error {
+	snapshots, err := d.RaftStores().Snapshots.List()
+	if err == nil && len(snapshots) == 0 && d.identity.Epoch > 1 {
+		return fmt.Errorf("%w: %s names epoch %d, but there is no snapshot of that epoch: %s",
+			ErrCorrupt, filepath.Join(d.path, identityFile), d.identity.Epoch, raftwire.ReplaceDiskAdvice(d.identity.Node))
+	}
+	return err
 }
 
 func checkFreeSpace(cfg Config) error {

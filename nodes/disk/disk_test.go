@@ -63,7 +63,12 @@ func TestReopenDirectory(t *testing.T) {
 		require.NoError(t, d.Close())
 	}
 	cfg.Identity.Epoch = 0
-	d := mustOpen(t, cfg)
+	requireOpenFails(t, cfg, ErrCorrupt, identityFile, "no snapshot of that epoch")
+	d := mustOpen(t, testConfigForDir(cfg.Directory))
+	sink, err := d.RaftStores().Snapshots.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(sink.Close(), d.Close()))
+	d = mustOpen(t, cfg)
 	require.EqualValues(t, 3, d.Identity().Epoch, "epoch 0 takes the directory's")
 	require.NoError(t, d.Close())
 }

@@ -2,6 +2,7 @@ package stores
 
 import (
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -27,13 +28,15 @@ var (
 // It hides deleted entries immediately. raft-wal keeps returning entries deleted from the start of its
 // last segment until it is reopened.
 //
-// Deletions wait for a pending rotation, as appends do.
+// Deletions wait for a pending rotation, as appends do, and remove their files without blocking appends.
 //
 // Close waits for in-flight calls, because raft-wal 0.4.0 panics if one outlives the log.
 type walStore struct {
 	*wal.WAL
 	segmentVFS      *errorRecordingVFS
 	rotationTracker *rotationTracker
+	deletionQueue   *deletionQueue
+	logger          *slog.Logger
 
 	// closeMu is read-locked by every call, and write-locked while the log is being closed.
 	closeMu sync.RWMutex
@@ -83,7 +86,13 @@ func (s *walStore) DeleteRange(first, last uint64) error {
 		if s.rotationTracker.waitIfPending() {
 			testprobe.Reached(testprobe.DiskDeleteWaitedForRotation)
 		}
-		return s.WAL.DeleteRange(first, last)
+		removals, err := s.deletionQueue.deferDuring(func() error { return s.WAL.DeleteRange(first, last) })
+		for _, remove := range removals {
+			if err := remove(); err != nil { // the entries are already gone
+				s.logger.Error("failed to remove an old log segment; the next start will try again", "error", err)
+			}
+		}
+		return err
 	})
 }
 

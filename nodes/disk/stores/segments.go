@@ -11,11 +11,19 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// segmentFiler wraps raft-wal's segment filer. It tracks rotations and can open sealed segments that
-// have no index, which raft-wal 0.4.0 cannot read.
+// segmentFiler wraps raft-wal's segment filer. It tracks rotations, detects lost entries, and can open sealed
+// segments that have no index, which raft-wal 0.4.0 cannot read.
 type segmentFiler struct {
 	types.SegmentFiler
+	files           Files
+	dir             string
 	rotationTracker *rotationTracker
+	deletionQueue   *deletionQueue
+}
+
+// Delete removes a segment's file, possibly later.
+func (f segmentFiler) Delete(baseIndex, id uint64) error {
+	return f.deletionQueue.runOrEnqueue(func() error { return f.SegmentFiler.Delete(baseIndex, id) })
 }
 
 // Create creates a segment.
@@ -32,7 +40,10 @@ func (f segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error
 func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
 	w, err := f.SegmentFiler.RecoverTail(info)
 	if err != nil {
-		return nil, err
+		return nil, f.annotateCorruption(info, err)
+	}
+	if err := checkRecoveredSegment(f.files, f.dir, info, w.LastIndex()); err != nil {
+		return nil, errors.Join(err, w.Close())
 	}
 	return sealDetectingWriter{w, f.rotationTracker}, nil
 }
@@ -41,10 +52,19 @@ func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 // an index and then cannot read it after a restart. In that case Open rebuilds the index by scanning the frames.
 func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	if info.IndexStart != 0 {
-		return f.SegmentFiler.Open(info)
+		r, err := f.SegmentFiler.Open(info)
+		return r, f.annotateCorruption(info, err)
 	}
 	testprobe.Reached(testprobe.DiskRebuiltSegmentIndex)
 	return f.RecoverTail(info)
+}
+
+// annotateCorruption adds the file name and advice to raft-wal's error about a damaged segment header.
+func (f segmentFiler) annotateCorruption(info types.SegmentInfo, err error) error {
+	if errors.Is(err, types.ErrCorrupt) {
+		return damagedSegmentError(f.dir, info, err.Error())
+	}
+	return err
 }
 
 // finishInterruptedSeal marks the last segment as sealed if the process crashed between filling it and updating

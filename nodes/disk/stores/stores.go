@@ -61,7 +61,10 @@ func (s *Stores) Close() error { return s.log.Close() }
 func openLog(cfg Config) (*walStore, error) {
 	files := &errorRecordingVFS{VFS: cfg.Files}
 	tracker := new(rotationTracker)
-	filer := segmentFiler{segment.NewFiler(cfg.LogDir, files), tracker}
+	filer := segmentFiler{
+		SegmentFiler: segment.NewFiler(cfg.LogDir, files), files: cfg.Files, dir: cfg.LogDir,
+		rotationTracker: tracker, deletionQueue: new(deletionQueue),
+	}
 	meta := rotationAwareMetaStore{cfg.MetaStore, tracker}
 	if err := resyncLogTail(meta, cfg.Files, cfg.LogDir); err != nil {
 		return nil, wrapOpenError(cfg.LogDir, err)
@@ -77,10 +80,13 @@ func openLog(cfg Config) (*walStore, error) {
 	if err != nil {
 		return nil, wrapOpenError(cfg.LogDir, err)
 	}
-	return &walStore{WAL: w, segmentVFS: files, rotationTracker: tracker}, nil
+	return &walStore{WAL: w, segmentVFS: files, rotationTracker: tracker, deletionQueue: filer.deletionQueue, logger: cfg.Logger}, nil
 }
 
 func wrapOpenError(path string, err error) error {
+	if errors.Is(err, ErrCorrupt) {
+		return err
+	}
 	if errors.Is(err, wal.ErrCorrupt) {
 		return fmt.Errorf("%w: the log in %s: %w", ErrCorrupt, path, err)
 	}
