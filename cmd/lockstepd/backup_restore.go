@@ -48,6 +48,11 @@ const (
 		"stop the old nodes permanently, stop their lock holders or wait for the longest TTL, and then add --" + oldClusterStoppedFlag
 )
 
+const (
+	aboveTokenFlag     = "above-token"
+	aboveTokenFlagHelp = "start issuing fencing tokens above this `token`"
+)
+
 type restoreFlags struct {
 	configFile, membersSource string
 	testRestoreDir            string
@@ -144,7 +149,7 @@ docs/operate/backup-and-restore.md for the full procedure.`,
 		cobra.FixedCompletions([]string{membersSourceBackup, membersSourceConfig}, cobra.ShellCompDirectiveNoFileComp))
 	flags.BoolVar(&f.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedFlagHelp)
 	flags.StringVar(&f.testRestoreDir, "rehearse", "", "restore to a separate test cluster in this new `directory`")
-	flags.Uint64Var(&f.knownIssuedToken, "above-token", 0, "start issuing fencing tokens above this `token`")
+	flags.Uint64Var(&f.knownIssuedToken, aboveTokenFlag, 0, aboveTokenFlagHelp)
 	f.leaseRetention = nodeconfig.AddKeepLeasesFlag(flags)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !flags.Changed("rehearse") {

@@ -36,6 +36,7 @@ var visibleRecoverFlags = []string{"node", "cluster", "data", "listen", "adverti
 
 type recoverOptions struct {
 	acceptDataLoss, oldClusterStopped bool
+	knownIssuedToken                  uint64
 	leaseRetention                    *time.Duration
 }
 
@@ -71,6 +72,7 @@ All "lockstepd serve" flags are accepted. See docs/troubleshoot/disaster-recover
 	cmd.Flags().BoolVar(&o.oldClusterStopped, oldClusterStoppedFlag, false, oldClusterStoppedFlagHelp)
 	cmd.Flags().BoolVar(&o.acceptDataLoss, "accept-loss", false,
 		"recover from this node's data, accepting possible data loss; use on one node only")
+	cmd.Flags().Uint64Var(&o.knownIssuedToken, aboveTokenFlag, 0, aboveTokenFlagHelp)
 	nodeCfg.Flags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(visibleRecoverFlags, f.Name) })
 	cmd.Flags().AddFlagSet(nodeCfg.Flags)
 	return cmd
@@ -142,10 +144,11 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	begun, old, err := offline.StartEpochInPlace(s.DataDir, recovery.Config{
 		Cluster: s.ClusterName, Node: s.NodeID, Members: map[string]string{s.NodeID: address}, Federation: s.FederationName,
 		FormerMembers: voters.expected, FormerAddresses: voters.fromRaftLog, Now: time.Now(),
-		MinLeaseRetention: *o.leaseRetention, Rand: system.Rand(),
+		KnownIssuedToken: o.knownIssuedToken, MinLeaseRetention: *o.leaseRetention, Rand: system.Rand(),
 	}, discardLogger)
 	if errors.Is(err, recovery.ErrClockBehind) {
-		return exitErrorf(exitcode.InvalidConfig, "recover: %w", err)
+		return exitErrorf(exitcode.InvalidConfig, "recover: %w; if the clock is correct now and was ahead before, use --%s with the highest "+
+			"token that any client or resource has seen (this node's last token is %d)", err, aboveTokenFlag, max(1, stored.Engine.LastToken()))
 	}
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)

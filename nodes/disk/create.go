@@ -22,6 +22,9 @@ const (
 	replacedDirPrefix = "before-epoch-"
 	// auditLogDir is the audit log subdirectory. It is preserved when the data is replaced.
 	auditLogDir = "audit"
+	// LostAndFoundDir is the subdirectory that the file system adds if the data directory is the root of a
+	// volume. Only root can read it.
+	LostAndFoundDir = "lost+found"
 )
 
 // dataDirEntries lists the entries of a data directory in the order they are moved into place. The identity
@@ -36,7 +39,7 @@ func CheckEmpty(directory string) error {
 		return fmt.Errorf("disk: %w", err)
 	}
 	for _, f := range files {
-		if name := f.Name(); !slices.Contains([]string{"lost+found", stagingDir, auditLogDir}, name) {
+		if name := f.Name(); !slices.Contains([]string{LostAndFoundDir, stagingDir, auditLogDir}, name) {
 			return fmt.Errorf("%w: %s contains %s", ErrNotEmpty, directory, name)
 		}
 	}
@@ -158,7 +161,10 @@ func copyOwnership(from, to string) error {
 	if !known || os.Geteuid() != 0 || owner.Uid == 0 {
 		return nil
 	}
-	return filepath.WalkDir(to, func(path string, _ fs.DirEntry, err error) error {
+	return filepath.WalkDir(to, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && entry.Name() == LostAndFoundDir {
+			return fs.SkipDir
+		}
 		if err == nil {
 			err = os.Lchown(path, int(owner.Uid), int(owner.Gid))
 		}

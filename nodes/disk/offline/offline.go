@@ -62,6 +62,9 @@ func Read(directory string, logger *slog.Logger) (DirectoryState, error) {
 func readModTimes(directory string) (map[string]time.Time, error) {
 	modTimes := map[string]time.Time{}
 	err := filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && entry.Name() == disk.LostAndFoundDir {
+			return fs.SkipDir
+		}
 		if err != nil || entry.IsDir() {
 			return err
 		}
