@@ -122,7 +122,7 @@ func (g *generator) addCanaryClient(r *rand.Rand) {
 // hasTinyStreamBuffers reports whether the stream buffers are so small that sending a few kilobytes takes
 // many round trips or thousands of frames.
 func (s Settings) hasTinyStreamBuffers() bool {
-	tiny := s.StreamWindow <= 16<<10 || s.TinyLimits.ValueOr("tcp.maxTLSRecord", 0)+s.TinyLimits.ValueOr("tcp.initialClientWindow", 0) > 0
+	tiny := s.StreamWindow <= 16<<10 || s.TinyLimits.ValueOr("tcp.maxStreamBacklog", 0)+s.TinyLimits.ValueOr("tcp.initialClientWindow", 0) > 0
 	return s.StreamWindow < 4<<10 || tiny && s.Transport != TransportQUIC
 }
 

@@ -92,7 +92,7 @@ var All = [...]Limit{
 	{Package: "transport", Name: "maxIdleWorkers", Min: 1, Max: 2},
 	{Package: "transport/quic", Name: "maxCoalescedWrite", Min: 1, Max: 64},
 	{Package: "transport/tcp", Name: "maxPayload", Min: 32, Max: 256, OnlyInFiles: "stream.go"},
-	{Package: "transport/tcp", Name: "maxTLSRecord", Min: 1, Max: 128, OnlyInFiles: "send.go"},
+	{Package: "transport/tcp", Name: "maxStreamBacklog", Min: 1, Max: 128},
 	{Package: "transport/tcp", Name: "initialClientWindow", Min: 16, Max: 512},
 	{Package: "transport/tcp", Name: "maxWindowGrowth", Min: 4096, Max: 65536, GoType: "int64"},
 	{Package: "transport/tcp", Name: "maxUnacceptedStreams", Min: 1, Max: 2},

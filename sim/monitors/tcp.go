@@ -52,7 +52,7 @@ func (m *tcpConnMonitor) sendQueueHasCapacity(s *monitoredStream) bool {
 	if s.Purpose() == transport.PurposeHeartbeat {
 		return m.sendQueueBytes.Int() < maxHeartbeatBacklog
 	}
-	return int(m.sendQueueBytes.Int()) < m.monitor.MaxTLSRecord
+	return int(m.sendQueueBytes.Int()) < m.monitor.MaxStreamBacklog
 }
 
 // checkStream checks a stream on an open connection. All other goroutines must be blocked.

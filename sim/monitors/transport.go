@@ -28,9 +28,9 @@ type ProcessEnv struct {
 	IsNode bool
 	// Clock is the clock that the transport uses for deadlines and timeouts.
 	Clock clockwork.Clock
-	// MaxTLSRecord and MaxUnacceptedStreams mirror constants of transport/tcp.
-	TCPConfig                          tcp.Config
-	MaxTLSRecord, MaxUnacceptedStreams int
+	// MaxStreamBacklog and MaxUnacceptedStreams mirror constants of transport/tcp.
+	TCPConfig                              tcp.Config
+	MaxStreamBacklog, MaxUnacceptedStreams int
 	// TimeSinceResume returns the time since the process was last paused.
 	TimeSinceResume func() time.Duration
 	// TimeSinceFault returns the time since a fault has last affected the process, a peer, or the

@@ -70,7 +70,7 @@ func (h *networkHost) transportMonitorEnv() monitors.ProcessEnv {
 	s, clock := h.world.plan.Settings, h.clocks.UnpausableClock()
 	return monitors.ProcessEnv{
 		Host: h.tcp.Name(), IsNode: !fault.IsClient(h.tcp.Name()), Clock: clock, TCPConfig: tcpConfig(s),
-		MaxTLSRecord:         s.TinyLimits.ValueOr("tcp.maxTLSRecord", 16<<10),
+		MaxStreamBacklog:     s.TinyLimits.ValueOr("tcp.maxStreamBacklog", 4<<10),
 		MaxUnacceptedStreams: s.TinyLimits.ValueOr("tcp.maxUnacceptedStreams", 32),
 		TimeSinceResume:      func() time.Duration { return clock.Now().Sub(h.lastResumeAt) },
 		TimeSinceFault:       h.timeSinceFault,

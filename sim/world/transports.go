@@ -129,7 +129,7 @@ func trueWallTime() time.Time {
 // queues. It still allows 250 kB/s on a healthy link.
 func socketBufferSize(s plan.Settings) int {
 	const smallWindow, minBuffer = 16 << 10, 64
-	if s.StreamWindow > smallWindow && s.TinyLimits.ValueOr("tcp.maxTLSRecord", 0) == 0 {
+	if s.StreamWindow > smallWindow && s.TinyLimits.ValueOr("tcp.maxStreamBacklog", 0) == 0 {
 		return 4 * s.StreamWindow
 	}
 	return minBuffer + int((s.Latency+s.Jitter).Microseconds()/4)

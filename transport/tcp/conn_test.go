@@ -152,19 +152,19 @@ func TestHeartbeatsOvertakeLargeResponses(t *testing.T) {
 			go w.mustOpenStream(transport.PurposeBulk).Write(make([]byte, 1<<20))
 			synctest.Wait()
 		}
-		framesBefore := func(purpose transport.StreamPurpose) (n int) {
+		bytesBefore := func(purpose transport.StreamPurpose) (n int) {
 			s := w.mustOpenStream(purpose)
 			go s.Write([]byte("!"))
 			synctest.Wait()
 			for h := w.readHeader(); h.streamID != s.id; h = w.readHeader() {
-				if h.value == maxPayload {
-					n++
+				if h.kind == frameData {
+					n += int(h.value)
 				}
 			}
 			return n
 		}
-		assert.Equal(t, 2, framesBefore(transport.PurposeHeartbeat))
-		assert.LessOrEqual(t, framesBefore(transport.PurposeOps), 2+large, "other streams take turns")
+		assert.Equal(t, congestedPayload, bytesBefore(transport.PurposeHeartbeat))
+		assert.LessOrEqual(t, bytesBefore(transport.PurposeOps), (2+large)*congestedPayload, "other streams take turns, with small frames")
 	})
 }
 

@@ -7,6 +7,11 @@ const (
 	maxTLSRecord = 16 << 10
 	// maxPayload is the maximum payload of a frame. Streams are interleaved frame by frame.
 	maxPayload = maxTLSRecord - 128
+	// congestedPayload is the maximum payload that is sent while the network is the bottleneck, because heartbeats
+	// have to wait for a frame that has begun. Full frames are sent again once the kernel has accepted
+	// congestionRecoveryBytes without a backlog.
+	congestedPayload        = 4 << 10
+	congestionRecoveryBytes = 4 * maxKernelUnsentBytes
 	// maxFlowCredit caps outstanding credit to prevent integer overflow.
 	maxFlowCredit = 1 << 30
 
@@ -24,7 +29,9 @@ const (
 
 	// maxKernelUnsentBytes limits the number of unsent bytes buffered in the kernel, because heartbeats cannot
 	// skip ahead of that data.
-	maxKernelUnsentBytes = 2 * maxTLSRecord
+	maxKernelUnsentBytes = 2 * congestedPayload
+	// maxStreamBacklog is the write backlog at which streams have to wait for their turn.
+	maxStreamBacklog = congestedPayload
 	// maxHeartbeatBacklog is the write backlog above which heartbeats lose their priority.
 	maxHeartbeatBacklog = 4 * maxTLSRecord
 	// maxClientWriteBacklog and maxNodeWriteBacklog limit the unsent bytes on a connection, which is dropped

@@ -37,13 +37,21 @@ func (c *conn) maySendOrEnqueue(s *stream) bool {
 	if s.purpose == transport.PurposeHeartbeat && backlog < maxHeartbeatBacklog {
 		return true
 	}
-	if backlog < maxTLSRecord && (len(c.sendQueue) == 0 || c.sendQueue[0] == s) {
+	if backlog < maxStreamBacklog && (len(c.sendQueue) == 0 || c.sendQueue[0] == s) {
 		return true
 	}
 	if !s.inSendQueue {
 		s.inSendQueue, c.sendQueue = true, append(c.sendQueue, s)
 	}
 	return false
+}
+
+// nextPayloadSize returns how many of the available bytes to put into the next data frame.
+func (c *conn) nextPayloadSize(available int) int {
+	if c.socket.isCongested() {
+		return min(available, congestedPayload)
+	}
+	return available
 }
 
 func (c *conn) leaveSendQueue(s *stream) {

@@ -28,6 +28,9 @@ type socket struct {
 	// plus the size of the write in progress, and never exceeds maxUnwrittenBytes.
 	writeQueue                        []byte
 	unwrittenBytes, maxUnwrittenBytes int
+	// bytesUntilUncongested is how much more data the kernel must accept at once before the socket no longer
+	// counts as congested.
+	bytesUntilUncongested int
 	// onBackgroundWrite, if not nil, is called after each background write, without mu held.
 	onBackgroundWrite func()
 	// onFlushed, if not nil, is called once all queued data has been written.
@@ -88,6 +91,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	}
 	switch {
 	case len(rest) == 0:
+		s.bytesUntilUncongested = max(s.bytesUntilUncongested-len(p), 0)
 		return len(p), nil
 	case s.unwrittenBytes+len(rest) > s.maxUnwrittenBytes:
 		return 0, errPeerNotReading
@@ -95,6 +99,7 @@ func (s *socket) Write(p []byte) (int, error) {
 		go s.drainWriteQueue()
 	}
 	s.writeQueue, s.unwrittenBytes = append(s.writeQueue, rest...), s.unwrittenBytes+len(rest)
+	s.bytesUntilUncongested = congestionRecoveryBytes
 	return len(p), nil
 }
 
@@ -148,6 +153,13 @@ func (s *socket) writeBacklog() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.unwrittenBytes
+}
+
+// isCongested reports whether the socket has had a write backlog recently.
+func (s *socket) isCongested() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytesUntilUncongested > 0
 }
 
 // closeWrite sends a FIN once all queued data is written. Unlike Close, it cannot trigger a TCP reset,

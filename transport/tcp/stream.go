@@ -128,7 +128,7 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 		case len(p) == 0:
 			return 0, nil
 		case c.hasOrRequestCredit(&s.sendCredit, s.id) && c.maySendOrEnqueue(s):
-			n := min(len(p), s.sendCredit.remaining, maxPayload)
+			n := c.nextPayloadSize(min(len(p), s.sendCredit.remaining, maxPayload))
 			s.sendCredit.remaining -= n
 			s.sendFrame(frameData, p[:n])
 			return n, c.err

@@ -29,7 +29,12 @@ func tuneSocket(conn *net.TCPConn) net.Conn {
 	t := &rawSocket{TCPConn: conn, rawConn: raw}
 	t.readCall.rawConnFunc = func(fd uintptr) bool { return t.readCall.invoke(unix.SYS_RECVFROM, fd, 0) }
 	t.writeCall.rawConnFunc = func(fd uintptr) bool {
-		t.writeCall.invoke(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL)
+		flags := uintptr(unix.MSG_NOSIGNAL)
+		if len(t.writeCall.buffer) >= congestedPayload {
+			// Linux only checks that limit before it starts a new buffer, and would otherwise fill this one to 64 KiB.
+			flags |= unix.MSG_EOR
+		}
+		t.writeCall.invoke(unix.SYS_SENDTO, fd, flags)
 		return true
 	}
 	return t
