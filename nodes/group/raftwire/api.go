@@ -61,7 +61,7 @@ type Peers interface {
 
 var _ Peers = (*peers.Manager)(nil)
 
-// Deps are the dependencies of Open. All fields except OnAppendAcked are required.
+// Deps are the dependencies of Open. All fields except OnAppendAcked and DeferSoleVoterElection are required.
 type Deps struct {
 	// Peers must not have been started yet, because Open registers stream handlers with it.
 	Peers        Peers
@@ -72,6 +72,9 @@ type Deps struct {
 	// OnAppendAcked, if not nil, is called on the leader whenever a follower acknowledges an append. It
 	// receives the term and the index of a committed entry that the follower has stored.
 	OnAppendAcked func(node string, term, index uint64)
+	// DeferSoleVoterElection keeps a node that starts as the only voter from electing itself until
+	// Raft.AllowElections is called. Its term and log do not change in the meantime.
+	DeferSoleVoterElection bool
 	// Halt terminates the process immediately and must not return. For disk failures, reason is a *StoreError.
 	Halt func(reason error)
 }

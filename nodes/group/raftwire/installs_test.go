@@ -3,6 +3,7 @@ package raftwire_test
 import (
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"lockstep/nodes/group/raftwire"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
+	"lockstep/transport/simnet"
 )
 
 func snapshotOften(cfg *raftwire.Config) {
@@ -330,5 +332,25 @@ func TestU4_LogConflictAfterSnapshotIsResolved(t *testing.T) {
 		require.True(t, lagging.machine.hasApplied("kept 59"))
 		require.False(t, lagging.machine.hasApplied("never committed"))
 		require.Empty(t, lagging.haltReasons)
+	})
+}
+
+func TestU20_FollowerCatchesUpAfterSlowSnapshot(t *testing.T) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
+		lagging := c.anyFollower()
+		lagging.crash()
+		c.proposeMany(strings.Repeat("x", 5000), 100)
+		leader := c.waitForLeader()
+		c.waitUntil("the log is compacted", func() bool { return leader.raft.Stats().FirstIndex > 100 })
+		c.net.SetLink(leader.name, lagging.name, simnet.LinkQuality{Bandwidth: 100_000}) // five seconds per snapshot
+		lagging.start()
+		var last uint64
+		for range 400 {
+			last = c.propose("small")
+			sleep(50 * time.Millisecond)
+		}
+		require.Equal(t, last, lagging.machine.lastIndex())
+		require.EqualValues(t, 1, lagging.raft.Stats().SnapshotsReceived)
+		require.Greater(t, leader.raft.Stats().FirstIndex, last-100, "compaction must resume")
 	})
 }

@@ -14,6 +14,11 @@ const (
 	maxAppendSizeHalvings   = 6
 	// maxMergedAppendBytes is the size at which a follower stops merging queued appends.
 	maxMergedAppendBytes = 4 << 20
+	// A leader keeps entries for a follower that needed a snapshot until it has written minCatchUpRetentionBytes, or
+	// catchUpRetentionRatio times the snapshot's size if that is more. The ratio is enough for any link that is a
+	// quarter faster than the writes.
+	minCatchUpRetentionBytes = 128 << 20
+	catchUpRetentionRatio    = 4
 	// entriesSkippedOnConflict is how many entries a leader skips when its log conflicts with a follower's.
 	entriesSkippedOnConflict = 64
 	// entryOverheadBytes is an upper bound on the per-entry encoding overhead, in bytes.

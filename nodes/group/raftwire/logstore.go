@@ -28,6 +28,8 @@ type logStore struct {
 	// pendingWrite is the background write in progress, or nil if all entries are durable.
 	pendingWrite atomic.Pointer[backgroundWrite]
 	writerPool   transport.WorkerPool
+	// limitDeletionFunc, if not nil, may lower the last index of a deletion.
+	limitDeletionFunc func(last uint64) uint64
 
 	writeTimes writeTimeTracker
 	// overdueWriteCh receives a value when consecutive slow writes have lasted for overdueThreshold.
@@ -157,9 +159,15 @@ func (s *logStore) writeSync(entries []*raft.Log) {
 	s.cache.put(entries)
 }
 
-// DeleteRange deletes the entries from first to last, inclusive.
+// DeleteRange deletes the entries from first to last, inclusive. A leader may keep some of them (rule U20).
 func (s *logStore) DeleteRange(first, last uint64) error {
 	s.sync() // finish any background write first (rule E6)
+	if s.limitDeletionFunc != nil {
+		last = s.limitDeletionFunc(last)
+	}
+	if last < first {
+		return nil
+	}
 	s.cache.dropRange(first, last)
 	watchdog := s.storeGuard.startWatchdog("deleting from the log store")
 	err := s.inner.DeleteRange(first, last)

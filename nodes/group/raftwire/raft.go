@@ -28,6 +28,7 @@ type Raft struct {
 	// unpersistedLeader is set when a new leader contacts this node while its disk is slow.
 	unpersistedLeader  atomic.Pointer[unpersistedLeader]
 	membershipCommitCh chan struct{}
+	isElectionDeferred atomic.Bool
 	// stopCh is closed by Shutdown to stop the background goroutines.
 	stopCh   chan struct{}
 	stopOnce sync.Once
@@ -56,7 +57,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		pendingProposals:   pendingProposals{raftStoppedCh: make(chan struct{})},
 		slowCommitDetector: newSlowCommitDetector(cfg.HeartbeatTimeout),
 	}
-	r.log.overdueThreshold = cfg.HeartbeatTimeout
+	r.log.overdueThreshold, r.log.limitDeletionFunc = cfg.HeartbeatTimeout, r.limitLeaderCompaction
 	var err error
 	r.stableStore, err = openStableStore(deps.Stores.Stable, g)
 	if err != nil {
@@ -91,7 +92,12 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		snapshotLoopDetector: snapshotLoopDetector{maxInstalls: cfg.MaxRepeatedSnapshots},
 	})
 	r.transport.onHeartbeat = r.sampleCommitLatency
-	r.raft, err = raft.NewRaft(cfg.libraryConfig(deps), r.fsm, r.log, r.stableStore, r.snapshots, r.transport)
+	libraryConfig := cfg.libraryConfig(deps)
+	if deps.DeferSoleVoterElection && r.isSoleVoterOnDisk() {
+		r.isElectionDeferred.Store(true)
+		libraryConfig.HeartbeatTimeout, libraryConfig.ElectionTimeout = deferredElectionTimeout, deferredElectionTimeout
+	}
+	r.raft, err = raft.NewRaft(libraryConfig, r.fsm, r.log, r.stableStore, r.snapshots, r.transport)
 	if err != nil {
 		r.transport.Close()
 		return nil, fmt.Errorf("raftwire: %w", err)

@@ -38,6 +38,7 @@ type Transport struct {
 	streamPool        streamPool
 	heartbeatSchedule heartbeatSchedule
 	appendSizeLimiter appendSizeLimiter
+	retention         catchUpRetention
 	onHeartbeat       func(term uint64)
 	// activeLeaderTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go
 	// idle while it is nonzero.
@@ -121,6 +122,7 @@ func (t *Transport) AppendEntries(
 func (t *Transport) handleAppendResponse(node string, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
 	if n := len(request.Entries); n > 0 && response.Success {
 		t.dispatcher.log.syncBeforeCommit(request.Entries[n-1].Index)
+		t.retention.recordAck(node, request.Entries[n-1].Index)
 	}
 	if t.onAppendAcked != nil && response.Success {
 		t.onAppendAcked(node, request.Term, min(request.PrevLogEntry+uint64(len(request.Entries)), request.LeaderCommitIndex))
@@ -181,6 +183,12 @@ func (t *Transport) InstallSnapshot(
 	if t.isLeaderTermOver(request.Term) {
 		return errStaleTerm
 	}
+	t.retention.beginCatchUp(string(id), request.Term, request.LastLogIndex, uint64(request.Size), t.dispatcher.log.bytesWritten.Load())
+	defer func() {
+		if !response.Success {
+			t.retention.abortCatchUp(string(id), request.Term)
+		}
+	}()
 	out, err := t.openStream(string(id), transport.PurposeBulk, t.cfg.CallTimeout)
 	if err != nil {
 		return err
