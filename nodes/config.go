@@ -36,9 +36,9 @@ type Config struct {
 	// be the same on all of them. It is used only while the node's log is empty. Such a node
 	// waits for InitCluster, or until a cluster adds it.
 	InitialMembers map[string]string
-	// MinUptimeForInit delays InitCluster after a start. InitialMembers could list the wiped first nodes of a
-	// cluster that has grown, whose other nodes need time to dial them.
-	MinUptimeForInit time.Duration
+	// PeerContactDelay is how long after a start the node rejects InitCluster, and does not serve if it is the only
+	// voter. It could be a wiped or reverted first node of a cluster that has grown, whose other nodes need time to dial it.
+	PeerContactDelay time.Duration
 	// FirstToken is the first fencing token of a new cluster. It must not exceed the first token of
 	// engine.MaxEpoch. If it is 0, it is derived from the wall clock.
 	FirstToken engine.Token

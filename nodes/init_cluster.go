@@ -19,7 +19,7 @@ func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
 	if !n.isRunning() {
 		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: n.cfg.Node + " is starting or stopping"}
 	}
-	if n.deps.Clocks.Mono.Since(n.startedAt) < n.cfg.MinUptimeForInit {
+	if n.deps.Clocks.Mono.Since(n.startedAt) < n.cfg.PeerContactDelay {
 		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: n.cfg.Node + " has only just started"}
 	}
 	others := maps.Clone(n.cfg.InitialMembers)

@@ -39,7 +39,7 @@ func TestEmptyNodesWaitForInit(t *testing.T) {
 
 func TestWipedFirstNodesRejectImmediateInit(t *testing.T) {
 	for _, size := range []int{1, 3} {
-		cfg := nodestest.Config{NodeCount: size, ConfigureNode: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
+		cfg := nodestest.Config{NodeCount: size, ConfigureNode: func(cfg *nodes.Config) { cfg.PeerContactDelay = peers.MaxRedialInterval }}
 		withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 			first := c.Names()
 			c.PrepareNode(nodestest.NodeSpec{Host: "n4"})

@@ -37,7 +37,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	raft, err := raftwire.Open(n.cfg.Config, raftwire.Deps{
 		Peers: n.peers, Stores: n.deps.Stores, StateMachine: n.replica,
-		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt,
+		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt, DeferSoleVoterElection: n.cfg.PeerContactDelay > 0,
 		OnAppendAcked: func(node string, term, index uint64) { n.identity.Load().RecordPeerAck(node, term, index) },
 	})
 	if err == nil {
@@ -112,7 +112,7 @@ func (n *Node) wrapRaftIfRestored(raft *raftwire.Raft) leadership.Raft {
 func (n *Node) openDiskIdentity(raft *raftwire.Raft) error {
 	identityMgr, err := identity.Open(identity.Config{
 		Node: n.cfg.Node, Address: n.cfg.Address, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch,
-		Members: n.cfg.InitialMembers,
+		Members: n.cfg.InitialMembers, SoleVoterDelay: n.cfg.PeerContactDelay,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
 		Logger: n.deps.Logger, OnIdentityChange: n.peers.RedialNow, Halt: n.deps.Halt, SplitBrainMonitor: n.splitBrainMonitor,

@@ -228,7 +228,7 @@ func nodeConfigFromSettings(s *nodeconfig.Settings) nodes.Config {
 	cfg.Version = version.UserAgent("lockstepd")
 	cfg.IsDevelopment = os.Getenv(dev.NodeEnvVar) != ""
 	if !cfg.IsDevelopment {
-		cfg.MinUptimeForInit = peers.MaxRedialInterval
+		cfg.PeerContactDelay = peers.MaxRedialInterval
 	}
 	cfg.FairShareLimits = clientLimitsForHeap(softHeapLimit())
 	cfg.ListenAddress = s.Listen

@@ -85,7 +85,9 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 	}
 	member := slices.ContainsFunc(leader.GetMembers(), func(m *lockstepv1.Member) bool { return m.GetNode() == name })
 	applied := s.GetPosition().GetIndex()
+	hasOtherLeader := s.GetLeader().GetNode() != "" && s.GetLeader().GetNode() != c.GetLeader()
 	switch {
+	case !member && (hasOtherLeader || len(s.GetSplitBrain()) > 0): // the leader's member list may be the wrong one
 	case len(leader.GetMembers()) > 0 && !member && !hasNotJoined(all): // it may never learn of its removal
 		all = all.WithoutCodes(health.NoLeader)
 		all.Add(health.NodeNotJoined, name, name+" is no longer a member of the cluster, but is still running", "stop it")

@@ -48,6 +48,7 @@ func (ma *Manager) checkPeer(node string, hs *lockstepv1.PeerHandshake) (faultyN
 	case theirs == "", theirs == mine && hs.GetLastIndex() == 0:
 		return node, ma.checkPeerWithoutData(node, hs)
 	case theirs == mine:
+		ma.reportSeparateLeaders(node, hs)
 		return ma.checkPeerWithData(node, hs)
 	default:
 		ma.haltIfSuperseded(node, hs)
@@ -61,7 +62,7 @@ func (ma *Manager) checkPeer(node string, hs *lockstepv1.PeerHandshake) (faultyN
 // checkPeerWithData checks a peer that already has data from this cluster. The peer must be a member. If the
 // two nodes disagree about a disk ID, the newer configuration wins.
 func (ma *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) (faultyNode string, _ *lockstepv1.Problem) {
-	newer, members := compareLogs(hs, ma.localLogHandshake()), ma.knownMembers()
+	newer, members, recorded := compareLogs(hs, ma.localLogHandshake()), ma.knownMembers(), ma.peerDiskStates[node]
 	switch {
 	case findMember(members, node) == nil && newer > 0 && findMember(hs.GetMembers(), node) != nil:
 		return node, ma.unconfirmedMemberProblem(node)
@@ -70,6 +71,10 @@ func (ma *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) 
 		return node, removedMemberProblem(node, ma.cfg.Cluster)
 	case newer < 0 && !isDiskAllowedByMembers(members, node, hs.GetDiskId()):
 		return node, replacedDiskProblem(node, ma.cfg.Cluster)
+	case newer >= 0 && recorded.DiskID == hs.GetDiskId() && ma.provesDiskRollback(node, recorded, hs):
+		// The peer's log only looks newer, so its member list says nothing about this node.
+		ma.deps.SplitBrainMonitor.RecordStaleDisk(node, hs.GetDiskId())
+		return node, diskProblem("%s", staleDiskMessage(node))
 	case newer >= 0 && !hs.GetQuorumUncertain() && findMember(hs.GetMembers(), ma.cfg.Node) == nil:
 		reason := removedMemberProblem(ma.cfg.Node, ma.cfg.Cluster)
 		ma.reportedRemovalReason = errorFromProblem(reason)

@@ -35,6 +35,8 @@ type Config struct {
 	// Members maps the initial voters, including this node, to their addresses. If it is empty, the node
 	// waits to be added to a cluster. It is ignored once the disk belongs to a cluster.
 	Members map[string]string
+	// SoleVoterDelay is how long the only voter of a cluster waits after a start before it joins.
+	SoleVoterDelay time.Duration
 }
 
 // Raft is the part of Raft that a Manager uses. *raftwire.Raft implements it.
@@ -50,6 +52,8 @@ type Raft interface {
 	// Leader returns the node that this node considers the leader, or "".
 	Leader() (node, address string)
 	AbstainFromVoting(past raftwire.VoteRestrictions, within time.Duration)
+	// AllowElections is called once a sole voter has waited for Config.SoleVoterDelay.
+	AllowElections()
 	Bootstrap(servers []raftwire.Server) error
 	LoadLocalValue(key string) ([]byte, error)
 	SaveLocalValue(key string, data []byte)
@@ -102,10 +106,15 @@ type Manager struct {
 	reportedRemovalReason error
 	// addressCheckState keeps a node from joining while its disk may be a copy. See address.go.
 	addressCheckState addressCheckState
-	hasJoined         bool
-	joinWaitReason    error
-	recentLogLines    map[string]bool
-	logLinesClearedAt time.Time
+	// soleVoterJoinAt and soleVoterConflict keep a sole voter from joining, until areElectionsAllowed is set.
+	// See sole_voter.go.
+	areElectionsAllowed bool
+	soleVoterJoinAt     time.Time
+	soleVoterConflict   *lockstepv1.Problem
+	hasJoined           bool
+	joinWaitReason      error
+	recentLogLines      map[string]bool
+	logLinesClearedAt   time.Time
 	// staleDiskHaltAt is the time at which to halt because the disk is a stale copy. It is normally zero.
 	staleDiskHaltAt time.Time
 	startedAt       time.Time
@@ -146,6 +155,7 @@ func Open(cfg Config, deps Deps) (*Manager, error) {
 		return nil, err
 	}
 	saveJSON(deps.Raft, diskIdentityKey, k.diskIdentity)
+	k.soleVoterJoinAt = deps.Clock.Now().Add(cfg.SoleVoterDelay) // the write may have been slow
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.belongsToCluster() {
@@ -260,6 +270,12 @@ func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 	if !ma.confirmAddress(accepted) {
 		return ma.unconfirmedAddressProblem()
 	}
+	if problem := ma.checkSoleVoterMayJoin(accepted); problem != nil {
+		return problem
+	}
+	// Do not wait for the peers first: a sole voter may have to commit the change that removed them.
+	ma.areElectionsAllowed = true
+	ma.deps.Raft.AllowElections()
 	unresponsive, enough := ma.unresponsiveVoters(ma.knownMembers(), accepted)
 	// A peer may have a newer configuration. Require a majority in both its configuration and ours, so
 	// that a peer cannot shorten the wait by reporting fewer voters.

@@ -30,6 +30,7 @@ type fakeDisk struct {
 
 var _ Raft = (*fakeDisk)(nil)
 
+func (*fakeDisk) AllowElections()               {}
 func (d *fakeDisk) Term() uint64                { return d.Status.Term }
 func (d *fakeDisk) LastIndex() uint64           { return d.lastIndex }
 func (d *fakeDisk) LastTerm() uint64            { return d.lastTerm }

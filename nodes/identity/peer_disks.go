@@ -23,22 +23,25 @@ const staleDiskHaltDelay = 100 * time.Millisecond
 // haltIfRolledBack compares this disk with a peer's record of it. If the disk is behind, it was restored from an
 // old copy and has lost votes or log entries that other nodes rely on, so the process halts. ma.mu must be held.
 func (ma *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
-	if m.GetDiskId() != ma.diskIdentity.DiskID {
-		return
+	if lost := ma.describeRollback(m); lost != "" {
+		testprobe.Reached(testprobe.IdentityDetectedDiskRollback)
+		ma.disableStaleDisk(fmt.Sprintf("%s reports that %s", node, lost))
 	}
-	var lost string
+}
+
+// describeRollback returns what this disk has lost according to a peer's record of it, or "".
+func (ma *Manager) describeRollback(m *lockstepv1.PeerDiskState) string {
 	switch term, last := ma.deps.Raft.Term(), ma.deps.Raft.LastIndex(); {
+	case m.GetDiskId() != ma.diskIdentity.DiskID:
+		return ""
 	case m.GetStartCount() > ma.diskIdentity.StartCount || m.GetStartCount() == ma.diskIdentity.StartCount && m.GetProcessId() != ma.processID:
-		lost = "the node was started after this copy was made"
+		return "the node was started after this copy was made"
 	case m.GetTerm() > term:
-		lost = fmt.Sprintf("the node reached term %d, but this copy is at term %d", m.GetTerm(), term)
+		return fmt.Sprintf("the node reached term %d, but this copy is at term %d", m.GetTerm(), term)
 	case m.GetAckedIndex() > last:
-		lost = fmt.Sprintf("the node stored log entry %d, but this copy ends at %d", m.GetAckedIndex(), last)
-	default:
-		return
+		return fmt.Sprintf("the node stored log entry %d, but this copy ends at %d", m.GetAckedIndex(), last)
 	}
-	testprobe.Reached(testprobe.IdentityDetectedDiskRollback)
-	ma.disableStaleDisk(fmt.Sprintf("%s reports that %s", node, lost))
+	return ""
 }
 
 // disableStaleDisk records that this disk has lost data and halts the node. ma.mu must be held.

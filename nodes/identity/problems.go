@@ -59,6 +59,13 @@ func staleDiskMessage(node string) string {
 		"either it is an old copy, or a clone of the node has been started: %[2]s", node, raftwire.ReplaceDiskAdvice(node))
 }
 
+// unknownMemberProblem reports that a peer contradicts a sole voter's member list.
+func unknownMemberProblem(node, peer string) *lockstepv1.Problem {
+	return diskProblem("%[1]s is the only voter in its log, but %[2]s has data from the same cluster and lists other members, "+
+		"so the disk on %[1]s may be an old copy: if %[2]s was removed from the cluster, stop it and restart %[1]s; otherwise, %[3]s",
+		node, peer, raftwire.ReplaceDiskAdvice(node))
+}
+
 // replacedDiskProblem reports that the node is using a disk that has since been replaced.
 func replacedDiskProblem(node, cluster string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityRejectedReplacedDisk)

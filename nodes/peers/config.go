@@ -94,6 +94,8 @@ type IdentityManager interface {
 	IsNonMember(node string) bool
 	// MayRelayRequests reports whether a node may forward client requests to this node.
 	MayRelayRequests(node string) bool
+	// ObserveHandshake is called with each incoming handshake before it is verified, which can take a second.
+	ObserveHandshake(node string, hs *lockstepv1.PeerHandshake)
 	// MembershipWitnesses returns the IDs and addresses of any nodes that must be consulted to validate an
 	// handshake. Their responses are passed to ConfirmMembership.
 	MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string

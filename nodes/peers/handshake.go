@@ -38,7 +38,7 @@ func (l *peerLink) performHandshake(ctx context.Context, conn transport.Conn) er
 	if own == nil {
 		l.manager.observeEpoch(welcome.GetClusterId(), welcome.GetEpoch())
 	}
-	if rejected == nil {
+	if rejected == nil || own.GetDiskRejected() { // the opinion of a stale disk would mislead the operator
 		rejected = own
 	}
 	if rejected != nil {
@@ -72,6 +72,7 @@ func (m *Manager) serveHandshake(ctx context.Context, in *InboundStream) {
 		m.sendWelcomeAndClose(in, nil, m.identity.NewHandshake(node))
 		return
 	}
+	m.identity.ObserveHandshake(node, hs)
 	m.verifyMemberList(ctx, node, hs)
 	rejected, own := m.admitHandshake(ctx, in, hs)
 	m.sendWelcomeAndClose(in, rejected, own)

@@ -147,6 +147,13 @@ func (m *Monitor) RecordStaleDisk(node, disk string) {
 	})
 }
 
+// RecordSeparateLeaders records that a peer's process and this node have separate leaders within one cluster,
+// because soleVoter, which is one of them, does not know the other.
+func (m *Monitor) RecordSeparateLeaders(node string, process uint64, soleVoter string) {
+	detail := soleVoter + " is serving as the only voter while other members have their own leader; its disk may be an old copy"
+	m.addEvidenceAndLog(candidateFinding{Finding: Finding{KindCopiedDisk, node, detail}, processID: process})
+}
+
 // RecordRivalCluster records that a process belongs to another cluster of the same name, and that
 // both clusters have a leader.
 func (m *Monitor) RecordRivalCluster(node string, hs *lockstepv1.PeerHandshake) {

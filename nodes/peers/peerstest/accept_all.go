@@ -20,6 +20,9 @@ func (a AcceptAllIdentity) NewHandshake(string) *lockstepv1.PeerHandshake {
 	return &lockstepv1.PeerHandshake{DiskId: "disk of " + string(a), ClusterId: a.ClusterID(), ProcessId: process.Sum64()}
 }
 
+// ObserveHandshake does nothing.
+func (AcceptAllIdentity) ObserveHandshake(string, *lockstepv1.PeerHandshake) {}
+
 // AdmitPeer accepts every node.
 func (AcceptAllIdentity) AdmitPeer(string, *lockstepv1.PeerHandshake) *lockstepv1.Problem { return nil }
 
