@@ -76,9 +76,9 @@ var diskFaultKinds = []Kind{
 		DoubleSelectionWeight: true,
 		precondition:          hasAtLeastThreeVoters,
 		Guarantee:             guaranteeDurability,
-		Description:           "synced data on a node's disk is corrupted, and the node is never restarted",
+		Description:           "synced data on a node's disk is corrupted, and the node is restarted once",
 		HealDescription:       "the node is shut down and replaced by a spare, if available",
-		params:                []paramDef{nodeParam},
+		params:                []paramDef{nodeParam, logHeaderParam},
 		inject:                injectDiskCorruption,
 	},
 }
@@ -105,7 +105,8 @@ func injectDiskCorruption(in *Injection, v paramValues) error {
 	if !in.injector.hasIntactDisk(node) || !in.injector.keepsQuorumWithout(node, true /* losesDisk */) {
 		return errNoVictim
 	}
-	in.injector.corruptDisk(node)
+	in.injector.corruptDisk(node, v.inLogHeader)
+	in.runAfter(in.duration/2, func() { in.injector.restartCorruptedNode(node) })
 	in.healActions = append(in.healActions, func() {
 		in.injector.retireNode(node)
 		if in.injector.capabilities.Has(CanChangeMembers) {

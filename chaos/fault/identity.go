@@ -51,7 +51,7 @@ var identityFaultKinds = []Kind{
 	},
 	{
 		Name: "rolled-back-disk", Family: familyDisk, RequiredCaps: CanSwapDisks | CanCrash,
-		MinDuration: 2 * time.Second, precondition: hasMultipleVoters,
+		MinDuration: 2 * time.Second, precondition: func(c ClusterSpec) bool { return hasMultipleVoters(c) || c.SoleVoterWaits },
 		Guarantee: guaranteeStaleDiskNoVote, DoubleSelectionWeight: true,
 		Description:     "a node is started with an old copy of its disk, while no other fault affects a node",
 		HealDescription: "the node gets its original disk back",
@@ -266,16 +266,21 @@ func (in *Injection) impersonateNode(s Intruder) {
 }
 
 // injectRolledBackDisk restarts the node between the copy and the rollback, so that the leader has seen a
-// newer disk state than the copy.
+// newer disk state than the copy. The copy of a sole voter is only used once other faults have added voters.
 func injectRolledBackDisk(in *Injection, v paramValues) error {
 	node, err := in.pickVictim(v.nodeSelector, in.votersWithIntactDisks())
-	if err != nil || len(in.voters()) < 2 {
+	if err != nil || len(in.voters()) < 2 && !in.injector.clusterSpec.SoleVoterWaits {
 		return errNoVictim
 	}
+	isSoleVoter := len(in.voters()) < 2
 	in.crash(node, UnsyncedWritesKept)
 	in.injector.copyDisk(node)
 	in.runAfter(in.duration/8, func() { in.restart(node) })
-	in.runAfter(in.duration/2, func() { in.rollBackDisk(node) })
+	in.runAfter(in.duration/2, func() {
+		if !isSoleVoter || len(in.voters()) > 1 {
+			in.rollBackDisk(node)
+		}
+	})
 	return nil
 }
 

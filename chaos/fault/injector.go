@@ -29,7 +29,7 @@ type Injector struct {
 	keptDownProcesses overrideMap[string, struct{}]
 	// revokedClients holds the clients whose current certificate may have been revoked.
 	revokedClients map[string]bool
-	// Nodes in dataLossNodes and retiredNodes are never restarted. unusedSpares holds the spares that have
+	// Nodes in dataLossNodes and retiredNodes stay down once they have exited. unusedSpares holds the spares that have
 	// not been added, and reservedSpares those that a fault is about to add. everRemovedNodes includes nodes
 	// that have since rejoined.
 	dataLossNodes, retiredNodes, unusedSpares, reservedSpares, everRemovedNodes map[string]bool
@@ -202,12 +202,22 @@ func (i *Injector) keepsQuorumWithout(node string, losesDisk bool) bool {
 }
 
 // corruptDisk corrupts a node's disk and records that its data is lost.
-func (i *Injector) corruptDisk(node string) {
+func (i *Injector) corruptDisk(node string, inLogHeader bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.runPreFaultCleanups(node)
 	i.dataLossNodes[node] = true
-	i.recordErrLocked(i.target.CorruptDisk(node))
+	i.recordErrLocked(i.target.CorruptDisk(node, inLogHeader))
+}
+
+// restartCorruptedNode makes a running node read its corrupted disk. Nothing else restarts such a node.
+func (i *Injector) restartCorruptedNode(node string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.isRunning(node) && !i.pausedProcesses.hasKey(node) && !i.keptDownProcesses.hasKey(node) && !i.retiredNodes[node] {
+		i.recordErrLocked(i.target.Crash(node, UnsyncedWritesKept))
+		i.recordErrLocked(i.target.StartNode(node))
+	}
 }
 
 // IsDownOrPaused reports whether any fault keeps a process down or paused.

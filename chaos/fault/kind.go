@@ -79,6 +79,8 @@ type ClusterSpec struct {
 	ClockRates map[string]ClockRate
 	// Federated is true if the cluster is part of a federation.
 	Federated bool
+	// SoleVoterWaits is true if a cluster's only voter gives its peers time to dial it after a start.
+	SoleVoterWaits bool
 }
 
 // AppliesTo reports whether the fault can have an effect in a cluster.

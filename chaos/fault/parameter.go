@@ -30,6 +30,8 @@ type paramValues struct {
 	clientsOnly bool
 	// If skipNodeReplacement is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
 	skipNodeReplacement bool
+	// inLogHeader directs corruption at a frame header of the log.
+	inLogHeader bool
 	// skipDiskErase means that the operator forgets to erase a disk.
 	skipDiskErase bool
 	// If cutAllVoters is set, the old leader receives no messages from voters once a new leader is
@@ -73,6 +75,7 @@ func cutAllVotersParam(v *paramValues) planfield.Field {
 func skipNodeReplacementParam(v *paramValues) planfield.Field {
 	return planfield.Bool("rejected", &v.skipNodeReplacement)
 }
+func logHeaderParam(v *paramValues) planfield.Field  { return planfield.Bool("header", &v.inLogHeader) }
 func tornWritesParam(v *paramValues) planfield.Field { return planfield.Bool("torn", &v.tornWrites) }
 func cutClientLinksParam(v *paramValues) planfield.Field {
 	return planfield.Bool("clients", &v.cutClientLinks)

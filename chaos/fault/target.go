@@ -180,10 +180,10 @@ type DiskControl interface {
 	// SetDiskQuality sets a node's disk impairments. The zero DiskQuality restores a healthy disk, but does not
 	// restart a node that has already halted.
 	SetDiskQuality(node string, q DiskQuality) error
-	// CorruptDisk permanently corrupts synced bytes on a node's disk. It avoids the last log record, where
-	// corruption would look like a torn write. The node's data is then considered lost, so the caller
-	// must not restart it and may only corrupt a minority of the voters. It requires CanCorruptDisk.
-	CorruptDisk(node string) error
+	// CorruptDisk permanently flips a bit on a node's disk, either anywhere or in a frame header of the log. The
+	// node's data is then considered lost, so the caller may only corrupt a minority of the voters. It requires
+	// CanCorruptDisk.
+	CorruptDisk(node string, inLogHeader bool) error
 }
 
 // DiskQuality describes disk impairments on top of the plan's settings.

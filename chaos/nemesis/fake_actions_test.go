@@ -65,7 +65,10 @@ func (f *fakeTarget) StartNode(node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := f.nodes[node]
-	err := f.recordCall(n.Running || f.corrupted[node] || f.spares[node], "start %s", node)
+	if f.corrupted[node] {
+		f.startsAfterCorruption[node]++
+	}
+	err := f.recordCall(n.Running || f.startsAfterCorruption[node] > 1 || f.spares[node], "start %s", node)
 	f.restartTimes[node] = f.Now()
 	n.Running = true
 	return err
@@ -113,7 +116,7 @@ func (f *fakeTarget) SetDiskQuality(node string, q fault.DiskQuality) error {
 	return f.recordCall(false, "disk %s %+v", node, q)
 }
 
-func (f *fakeTarget) CorruptDisk(node string) error {
+func (f *fakeTarget) CorruptDisk(node string, _ bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.corrupted[node] = true

@@ -24,32 +24,33 @@ type fakeTarget struct {
 
 	capabilities fault.Capabilities
 
-	mu                sync.Mutex
-	startTime         time.Time
-	leader            string
-	nodes             map[string]*fault.NodeState
-	clients           map[string]*fault.ClientState
-	cutLinks          map[directedLink]bool
-	linkQuality       map[directedLink]fault.LinkQuality
-	diskQuality       map[string]fault.DiskQuality
-	clockRates        map[string]fault.ClockRate
-	preemptions       map[string]fault.Preemption
-	wallOffsets       map[string]time.Duration
-	corrupted         map[string]bool
-	spares            map[string]bool
-	swappedDisks      map[string]fault.DiskContents
-	copiedDisks       map[string]bool
-	restartTimes      map[string]time.Duration
-	stoppedBeforeJoin map[string]bool
-	intruders         map[string]fault.Intruder
-	resetCount        int
-	hasACL            bool
-	sentCommands      []string
-	adminCallCount    int
-	callLog           []string
-	invalidCalls      []string
-	injectedErr       error
-	membershipDelay   time.Duration
+	mu                    sync.Mutex
+	startTime             time.Time
+	leader                string
+	nodes                 map[string]*fault.NodeState
+	clients               map[string]*fault.ClientState
+	cutLinks              map[directedLink]bool
+	linkQuality           map[directedLink]fault.LinkQuality
+	diskQuality           map[string]fault.DiskQuality
+	clockRates            map[string]fault.ClockRate
+	preemptions           map[string]fault.Preemption
+	wallOffsets           map[string]time.Duration
+	corrupted             map[string]bool
+	startsAfterCorruption map[string]int
+	spares                map[string]bool
+	swappedDisks          map[string]fault.DiskContents
+	copiedDisks           map[string]bool
+	restartTimes          map[string]time.Duration
+	stoppedBeforeJoin     map[string]bool
+	intruders             map[string]fault.Intruder
+	resetCount            int
+	hasACL                bool
+	sentCommands          []string
+	adminCallCount        int
+	callLog               []string
+	invalidCalls          []string
+	injectedErr           error
+	membershipDelay       time.Duration
 }
 
 var _ fault.Target = (*fakeTarget)(nil)
@@ -64,7 +65,8 @@ func newFakeTarget(s plan.Settings, clients int) *fakeTarget {
 		cutLinks: map[directedLink]bool{}, linkQuality: map[directedLink]fault.LinkQuality{}, diskQuality: map[string]fault.DiskQuality{},
 		clockRates: map[string]fault.ClockRate{}, preemptions: map[string]fault.Preemption{},
 		wallOffsets: map[string]time.Duration{}, corrupted: map[string]bool{}, spares: map[string]bool{},
-		swappedDisks: map[string]fault.DiskContents{}, copiedDisks: map[string]bool{}, intruders: map[string]fault.Intruder{},
+		startsAfterCorruption: map[string]int{},
+		swappedDisks:          map[string]fault.DiskContents{}, copiedDisks: map[string]bool{}, intruders: map[string]fault.Intruder{},
 		restartTimes: map[string]time.Duration{}, stoppedBeforeJoin: map[string]bool{},
 	}
 	for _, n := range s.Nodes() {

@@ -132,6 +132,7 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	g.addLaggingReadsPhase(random.New(seed, random.StreamGenFaults, rngLaggingReadsPhase), isDirected)
 	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, rngMildFaults))
 	g.postponeFaults(g.estimateSetupTime() - time.Second)
+	g.chooseSoleVoterWait()
 	g.plan.Settings.raiseWatchBuffer() // must follow addDirectedPlan, which can change the latency
 	g.plan.Settings.LivenessTimeout = g.livenessTimeout()
 	return g.plan

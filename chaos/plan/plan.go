@@ -120,7 +120,7 @@ func (p Plan) FirstClusterSpec() fault.ClusterSpec { return p.ClusterSpecAt(0) }
 // ClusterSpecAt describes the cluster at the given index.
 func (p Plan) ClusterSpecAt(index int) fault.ClusterSpec {
 	c := fault.ClusterSpec{Clients: p.Clients(), PrincipalCount: p.Settings.PrincipalCount, ClockRates: map[string]fault.ClockRate{}}
-	c.Federated = p.Settings.Federated()
+	c.Federated, c.SoleVoterWaits = p.Settings.Federated(), p.Settings.SoleVoterWaits
 	for _, n := range p.Settings.ClusterNodes(index) {
 		switch n.Role {
 		case RoleVoter:

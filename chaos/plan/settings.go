@@ -24,6 +24,9 @@ type Settings struct {
 	PrincipalCount int
 	// RestartDelay is the delay before restarting a process that exited on its own.
 	RestartDelay time.Duration
+	// If SoleVoterWaits is set, a cluster's only voter gives its peers time to dial it after a start, as in
+	// production. Only the simulator can turn it off.
+	SoleVoterWaits bool
 
 	// Voters form the initial configuration. Nonvoters are added once there is a leader, and spares only
 	// start when a fault adds them. Nodes are named n1, n2, ... in that order.

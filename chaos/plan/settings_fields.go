@@ -50,6 +50,7 @@ func (s *Settings) commonFields() []planfield.Field {
 
 		planfield.Enum("transport", &s.Transport, transportNames, TransportPlain),
 		planfield.Bool("nearest-reads", &s.ReadFromNearestNode),
+		planfield.Bool("sole-voter-waits", &s.SoleVoterWaits),
 		planfield.Bool("hang-up", &s.CloseConnsOnExit),
 		planfield.Bool("impatient", &s.ShortTimeouts),
 		planfield.Bool("tour", &s.FinalAPICheck),

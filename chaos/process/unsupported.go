@@ -42,7 +42,7 @@ func (unsupportedFaultStubs) SetAddress(context.Context, string) error   { retur
 func (unsupportedFaultStubs) Promote(context.Context, string) error      { return fault.ErrUnsupported }
 func (unsupportedFaultStubs) RemoveMember(context.Context, string) error { return fault.ErrUnsupported }
 func (unsupportedFaultStubs) Restore(fault.RestoreSpec) error            { return fault.ErrUnsupported }
-func (unsupportedFaultStubs) CorruptDisk(string) error                   { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) CorruptDisk(string, bool) error             { return fault.ErrUnsupported }
 func (unsupportedFaultStubs) SetDiskQuality(string, fault.DiskQuality) error {
 	return fault.ErrUnsupported
 }

@@ -41,6 +41,8 @@ const (
 	CorruptStableStore
 	// CorruptSnapshots selects the snapshots.
 	CorruptSnapshots
+	// CorruptLogHeader selects a frame header in the newest log segment. CorruptAny rarely hits one.
+	CorruptLogHeader
 )
 
 // SlowDownSyncs adds latency to all subsequent syncs.

@@ -109,6 +109,9 @@ func (s *fileStorage) occupiedBytes() int64 {
 // corruptByte corrupts one byte of the given kind of data and returns its location, or "" if there is
 // none. The caller holds mu.
 func (s *fileStorage) corruptByte(dataKind CorruptTarget) string {
+	if dataKind == CorruptLogHeader {
+		return s.corruptLogHeader()
+	}
 	type candidate struct {
 		path  string
 		bytes int

@@ -41,7 +41,9 @@ func (ch *Checker) RecordDiskCorruption(node string) {
 	ch.raft.corruptDiskNodes[node] = true
 }
 
-func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots []*raft.SnapshotMeta, entries []*raft.Log) *raftNode {
+func (ch *Checker) recordDiskAtStartup(
+	name string, disk DurableDisk, snapshots []*raft.SnapshotMeta, entries []*raft.Log, lastIndex uint64,
+) *raftNode {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	n := &raftNode{name: name, cluster: ch.raft.getOrCreateCluster(""), log: map[uint64]entryID{}, snapshotInstallCounts: map[entryID]int{}}
@@ -68,8 +70,13 @@ func (ch *Checker) recordDiskAtStartup(name string, disk DurableDisk, snapshots 
 		}
 		ch.recordStoredEntry(n, e)
 	}
-	if predecessor := ch.raft.nodes[name]; predecessor != nil && !ch.raft.corruptDiskNodes[name] {
-		ch.checkRestartPreservedData(n, predecessor)
+	if predecessor := ch.raft.nodes[name]; predecessor != nil {
+		n.lastBatchFirstIndex = predecessor.lastBatchFirstIndex
+		if ch.raft.corruptDiskNodes[name] {
+			ch.checkCorruptLogKeptLength(n, predecessor, lastIndex)
+		} else {
+			ch.checkRestartPreservedData(n, predecessor)
+		}
 	}
 	ch.raft.nodes[name] = n
 	return n
@@ -85,6 +92,19 @@ func (ch *Checker) checkRestartPreservedData(n, prev *raftNode) {
 	}
 	n.appliedConfigIndex = prev.appliedConfigIndex
 	n.startCountBeforeRestart = max(prev.startCountBeforeRestart, prev.startCountSentToPeers)
+}
+
+// checkCorruptLogKeptLength checks that a corrupt disk that could be opened has lost at most its last batch, which
+// looks like a torn write. Other entries may be unreadable, because the node halts when it reads one.
+func (ch *Checker) checkCorruptLogKeptLength(n, prev *raftNode, lastIndex uint64) {
+	var required uint64
+	for index := range prev.log {
+		if index < prev.lastBatchFirstIndex {
+			required = max(required, index)
+		}
+	}
+	ch.require(ruleRestartPreservesData, lastIndex >= required,
+		"%s starts with a corrupt log that ends at %d, but had stored entry %d before its last batch", n.name, lastIndex, required)
 }
 
 // seedFromSnapshot uses a restored cluster's snapshot as its first entry, unless it already has entries.
@@ -138,6 +158,7 @@ func (ch *Checker) checkNoLogWriteInFlight(n *raftNode, action string) {
 }
 
 func (ch *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
+	n.lastBatchFirstIndex = entries[0].Index
 	for _, e := range entries {
 		ch.checkNoForeignConfig(n.name, e)
 		_, hasPrevious := n.log[e.Index-1]

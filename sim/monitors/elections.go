@@ -112,7 +112,9 @@ func (ch *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 			"%s became leader in term %d without the committed %v", n.name, term, last.entryID)
 	}
 	n.hasBeenLeader = true
-	c.leaderTerms[term] = &leaderTerm{leader: n, configAtElection: n.latestConfig(), matchIndex: map[string]uint64{}}
+	c.leaderTerms[term] = &leaderTerm{
+		leader: n, configAtElection: n.latestConfig(), matchIndex: map[string]uint64{}, snapshotsSinceAppend: map[string]int{},
+	}
 	return c.leaderTerms[term]
 }
 

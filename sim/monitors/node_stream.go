@@ -99,7 +99,7 @@ func (s *peerStreamMonitor) observeRaftRequest(request raftMessage) {
 	}
 	s.pendingCalls = append(s.pendingCalls, pendingRaftCall{raftMessage: request})
 	s.checker.checkPeerAdmission(s.node, s.streamEnd)
-	s.checker.checkSentRaftRequest(s.node, request)
+	s.checker.checkSentRaftRequest(s.node, s.streamEnd.PeerIdentity.Node, request)
 }
 
 func (s *peerStreamMonitor) observeRaftResponse(reply raftMessage) {
@@ -114,6 +114,7 @@ func (s *peerStreamMonitor) observeRaftResponse(reply raftMessage) {
 		s.checker.checkSentRaftResponse(s.node, peer, call, reply)
 	case reply.success:
 		s.node.recordSuccessResponse(peer, call.raftMessage)
+		s.checker.checkSnapshotWasUseful(s.node, peer, call.raftMessage)
 	}
 }
 

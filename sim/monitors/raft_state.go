@@ -90,6 +90,8 @@ type leaderTerm struct {
 	lastSyncedEntry  *raftEntry
 	// matchIndex holds the highest index from this term that the leader has seen each follower acknowledge.
 	matchIndex map[string]uint64
+	// snapshotsSinceAppend counts the snapshots that each follower has installed since it was last sent an append.
+	snapshotsSinceAppend map[string]int
 	// sentCommitIndex is the highest commit index the leader has sent. minPromotionIndex is its value when
 	// the leader last added a disk ID to the configuration.
 	sentCommitIndex, minPromotionIndex uint64
@@ -169,6 +171,8 @@ type raftNode struct {
 	log               map[uint64]entryID
 	snapshotLastEntry entryID
 	termAtStartup     uint64
+	// lastBatchFirstIndex is the first index of the last completed append.
+	lastBatchFirstIndex uint64
 	// lastStoredEntry is the most recently appended entry. Like Raft's cached value, it is not updated when
 	// entries are deleted (raftwire rule U4).
 	lastStoredEntry                 entryID

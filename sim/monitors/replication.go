@@ -9,6 +9,7 @@ var (
 	ruleCommitIndexWithinAppend     = newRule("CommitIndexWithinAppend")
 	ruleAppendHasNoLaterTerm        = newRule("AppendHasNoLaterTerm")
 	ruleAppendAfterSnapshotSucceeds = newRule("AppendAfterSnapshotSucceeds")
+	ruleSnapshotIsFollowedByAppends = newRule("SnapshotIsFollowedByAppends")
 )
 
 type pendingRaftCall struct {
@@ -18,11 +19,14 @@ type pendingRaftCall struct {
 	hasStaleTerm, followsSnapshot bool
 }
 
-func (ch *Checker) checkSentRaftRequest(n *raftNode, request raftMessage) {
+func (ch *Checker) checkSentRaftRequest(n *raftNode, peer string, request raftMessage) {
 	switch request.kind {
 	case raftMsgAppend:
 		ch.checkTermIsDurable(n, request.term)
 		t := ch.checkLeaderClaim(n, request.term)
+		if request.lastEntry.index > 0 { // not a heartbeat
+			delete(t.snapshotsSinceAppend, peer)
+		}
 		t.sentCommitIndex = max(t.sentCommitIndex, request.commitIndex)
 		ch.checkIsCommitted(n, "announces the commit of", request.commitIndex)
 		ch.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
@@ -97,6 +101,17 @@ func (n *raftNode) recordSuccessResponse(peer string, request raftMessage) {
 		n.votesReceived[voteKey{request.term, peer}] = true
 	case raftMsgPreVote:
 		n.preVotesReceived[voteKey{request.term, peer}] = true
+	}
+}
+
+// checkSnapshotWasUseful checks that a leader keeps the entries that follow a snapshot while it sends it (raftwire
+// rule U20). It cannot keep those that it deleted just before the transfer began, so it may need more than one.
+func (ch *Checker) checkSnapshotWasUseful(n *raftNode, peer string, request raftMessage) {
+	const maxConsecutiveSnapshots = 3
+	if t := n.cluster.leaderTerms[request.term]; t != nil && request.kind == raftMsgInstallSnapshot {
+		t.snapshotsSinceAppend[peer]++
+		ch.require(ruleSnapshotIsFollowedByAppends, t.snapshotsSinceAppend[peer] <= maxConsecutiveSnapshots,
+			"%s sent %d snapshots in a row to %s, and never had the entries that follow one", n.name, t.snapshotsSinceAppend[peer], peer)
 	}
 }
 

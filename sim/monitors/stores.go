@@ -30,7 +30,7 @@ func (ch *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) 
 			entries = append(entries, e)
 		}
 	}
-	w := storeMonitor{ch, ch.recordDiskAtStartup(node, disk, snapshots, entries), disk}
+	w := storeMonitor{ch, ch.recordDiskAtStartup(node, disk, snapshots, entries, last), disk}
 	return raftwire.Stores{
 		Log: monitoredLogStore{s.Log, w}, Stable: monitoredStableStore{s.Stable, w}, Snapshots: monitoredSnapshotStore{s.Snapshots, w},
 	}

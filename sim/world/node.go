@@ -18,6 +18,7 @@ import (
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/peers"
 	"lockstep/sim/disk"
 	"lockstep/sim/leakcheck"
 	"lockstep/sim/monitors"
@@ -207,6 +208,9 @@ func (n *nodeMachine) newProcess(
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.InitialMembers = n.id, w.nodeAddresses(n.initialMembers)
+	if w.plan.Settings.SoleVoterWaits && incarnation > 1 { // the first start would only postpone the cluster's creation
+		cfg.PeerContactDelay = peers.MaxRedialInterval
+	}
 	for id, machine := range n.intruderClonesByNode {
 		cfg.InitialMembers[id] = w.nodeAddress(machine)
 	}

@@ -166,14 +166,18 @@ func (w *World) SetDiskQuality(name string, q fault.DiskQuality) error {
 }
 
 // CorruptDisk implements fault.DiskControl.
-func (w *World) CorruptDisk(name string) error {
+func (w *World) CorruptDisk(name string, inLogHeader bool) error {
 	n, err := w.findNode(name)
 	if err == nil {
 		w.mu.Lock()
-		w.expectSplitBrain(splitbrain.KindCopiedDisk, name) // a truncated log looks like a stale disk copy
+		w.expectSplitBrain(splitbrain.KindCopiedDisk, name) // a log without its last batch looks like a stale disk copy
 		w.mu.Unlock()
 		w.deps.Monitors.RecordDiskCorruption(name)
-		n.disk.CorruptByte(disk.CorruptAny)
+		target := disk.CorruptAny
+		if inLogHeader {
+			target = disk.CorruptLogHeader
+		}
+		n.disk.CorruptByte(target)
 	}
 	return err
 }
