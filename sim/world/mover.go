@@ -135,7 +135,16 @@ func (w *World) runInRangeMover(ctx context.Context, m *rangeMover, work func(co
 	}
 	cfg := w.clientConfig(workload.OperatorPrincipal)
 	doneCh := make(chan error, 1)
-	go func() { doneCh <- withFederationOperator(ctx, cfg, deps, work) }()
+	go func() {
+		defer func() {
+			// The goroutines of a crashed process exit one by one. This one may have seen the partial result of
+			// another before it noticed the crash, which cannot happen in a real process.
+			if m.sandbox.IsClosed() {
+				_ = recover()
+			}
+		}()
+		doneCh <- withFederationOperator(ctx, cfg, deps, work)
+	}()
 	select {
 	case err = <-doneCh:
 	case <-ctx.Done():
