@@ -8,6 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clientapi"
 )
 
 // newHello returns the first message of every stream.
@@ -54,7 +55,7 @@ func (c *Cluster) applyWelcome(w *lockstepv1.Welcome) error {
 	case !restored:
 	case w.GetEpoch() < c.epoch && c.isEpochConfirmed:
 		defer c.mu.Unlock()
-		return fmt.Errorf("node %s is in epoch %d, but the cluster has moved to epoch %d", w.GetNode(), w.GetEpoch(), c.epoch)
+		return fmt.Errorf("node %s is in epoch %d, but the cluster has moved to epoch %d: %w", w.GetNode(), w.GetEpoch(), c.epoch, clientapi.ErrOldEpoch)
 	case !isServing:
 		defer c.mu.Unlock()
 		if w.GetLeader() != nil {

@@ -194,3 +194,31 @@ func TestRestoreRevertsPasswordRevocations(t *testing.T) {
 	assert.Regexp(t, "^-ERR .*restored.*fencing counter", redis("INCR fence"), "it must not give 2 again")
 	assert.Equal(t, []string{":1", "+OK", ":101"}, []string{redis("DEL fence"), redis("SET fence 100"), redis("INCR fence")})
 }
+
+func TestNodeWithDataFromBeforeRestoreIsExplained(t *testing.T) {
+	t.Parallel()
+	testenv.SkipIfShort(t, "restarts all nodes")
+	c := harness.StartCluster(t, harness.Options{})
+	file := filepath.Join(t.TempDir(), "x.backup")
+	c.MustRunCLI(t, "backup", "save", file)
+	apply := []string{"members", "apply"}
+	for _, n := range c.Nodes {
+		n.Kill(t)
+		apply = append(apply, n.Name+"="+n.Address)
+	}
+	c.WipeNodeData(t, c.Nodes[0])
+	c.WipeNodeData(t, c.Nodes[1])
+	c.RestoreBackup(t, c.Nodes[0].Name, file, "--old-cluster-stopped")
+	for _, n := range c.Nodes {
+		n.Start(t)
+	}
+	c.WaitLeader(t)
+	advice := "stop " + c.Nodes[2].Name + ", move the contents of its data directory elsewhere"
+	harness.Eventually(t, "the status to explain the old data", func() bool {
+		_, out := c.RunCLI(t, "status")
+		return containsAll(out, "old data", advice)
+	})
+	code, out := c.RunCLI(t, apply...)
+	assert.NotZero(t, code)
+	assert.Contains(t, out, advice)
+}

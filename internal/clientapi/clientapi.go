@@ -5,7 +5,14 @@
 // only through [Of]. The API's type is a type parameter because this package cannot import client.
 package clientapi
 
-import lockstepv1 "lockstep/api/lockstep/v1"
+import (
+	"errors"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// ErrOldEpoch is wrapped by the error for a node that is running in an earlier epoch than its cluster.
+var ErrOldEpoch = errors.New("its data is from before a restore or recovery")
 
 // InternalAPIHandle holds the internal API of the struct that embeds it.
 type InternalAPIHandle[API any] struct{ api API }

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -12,6 +13,15 @@ import (
 // blockedPortsAdvice is the advice for nodes that respond to clients but cannot reach each other. This can
 // happen because clients prefer TCP while nodes prefer UDP.
 const blockedPortsAdvice = "check UDP and TCP between the nodes, and their `transport` setting"
+
+// RunningNodePrefix starts the problem of a node that returned no status, but is known to be running.
+const RunningNodePrefix = "running, but "
+
+// OldEpochProblem describes a node that came back with its data from before a restore, and how to fix it.
+func OldEpochProblem(node string) string {
+	return RunningNodePrefix + "its data is from before the cluster was restored or recovered: stop " + node +
+		", move the contents of its data directory elsewhere, and start it again"
+}
 
 // ClusterProblems returns a cluster's problems, most severe first. The caller must determine c.Leader beforehand.
 func ClusterProblems(c *lockstepv1.Cluster) (all health.Problems) {
@@ -63,6 +73,10 @@ func nodeName(n *lockstepv1.Cluster_Node) string { return n.GetMember().GetNode(
 func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Problems {
 	name, s := nodeName(n), n.GetStatus()
 	all := health.FromProto(s.GetProblems()).WithoutCodes(health.SplitBrain, health.NoBackups) // reported once per cluster
+	if s == nil && strings.HasPrefix(n.GetProblem(), RunningNodePrefix) { // the reason says what to do
+		all.Add(health.NodeUnreachable, name, name+": "+n.GetProblem(), "")
+		return all
+	}
 	if s == nil {
 		all.Add(health.NodeUnreachable, name, name+": "+n.GetProblem(), "start "+name+", or check its log and the network"+
 			prose.TextIf(c.GetLeader() != "", "; if it is permanently lost, see `lockstep members replace --help`"))

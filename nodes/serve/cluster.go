@@ -115,7 +115,7 @@ func (s *Server) fetchNodeStatus(node string, timeoutCh <-chan struct{}) (st *lo
 		return st, nil
 	}
 	if err := s.peers.RejectionReason(node); err != nil {
-		return nil, fmt.Errorf("running, but not connected to %s: %w", s.identity.Node, err)
+		return nil, fmt.Errorf("%snot connected to %s: %w", diagnosis.RunningNodePrefix, s.identity.Node, err)
 	}
 	return nil, errors.New("no response to " + s.identity.Node)
 }

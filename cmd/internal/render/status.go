@@ -23,6 +23,8 @@ type NodeStatus struct {
 	Unreachable bool `json:"-"`
 	// UsesOtherProtocol is set if the node uses a different protocol version.
 	UsesOtherProtocol bool `json:"other_protocol,omitempty"`
+	// HasOldData is set if the node is running with data from before a restore or recovery.
+	HasOldData bool `json:"old_data,omitempty"`
 	// LagEntries is the number of log entries by which the node trails the most up-to-date node.
 	LagEntries uint64 `json:"lag_entries"`
 	// IsReplica is set if the node is a non-voter according to the most up-to-date node.
@@ -124,7 +126,7 @@ func WriteStatus(w io.Writer, f Format, c ClusterStatus) error {
 	for _, n := range c.Nodes {
 		s := n.Status
 		if s == nil {
-			t.addRow(n.Node, n.Address, cmp.Or(textIf(n.UsesOtherProtocol, "other protocol"), "no response"))
+			t.addRow(n.Node, n.Address, cmp.Or(textIf(n.UsesOtherProtocol, "other protocol"), textIf(n.HasOldData, "old data"), "no response"))
 			continue
 		}
 		if n.Node == c.Leader {

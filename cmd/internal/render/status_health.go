@@ -69,6 +69,9 @@ func statusToProto(s *admin.Status) *lockstepv1.Status {
 		Position: &lockstepv1.Position{Index: logIndex(s)}, HeartbeatTimeoutNs: int64(s.HeartbeatTimeout), UnreachableVoters: s.UnreachableVoters,
 		LagThresholdIndex: s.LagThresholdIndex,
 	}
+	if s.Leader != nil {
+		m.Leader = &lockstepv1.Member{Node: s.Leader.Node}
+	}
 	for _, member := range s.Members {
 		m.Members = append(m.Members, &lockstepv1.Member{Node: member.Node})
 	}

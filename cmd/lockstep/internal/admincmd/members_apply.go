@@ -111,6 +111,9 @@ func (r *voterReconciler) run(ctx context.Context, noWait bool) error {
 		if len(joining) == 0 {
 			return r.removeUndesiredVoters(ctx, members)
 		}
+		if err := r.checkMembersCanJoin(ctx, members); err != nil {
+			return err
+		}
 		names := strings.Join(joining, ", ")
 		if noWait {
 			return render.Fprintf(r.out.Stdout, "Still joining: %s. Run this command again to finish.\n", names)
@@ -123,6 +126,19 @@ func (r *voterReconciler) run(ctx context.Context, noWait bool) error {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// checkMembersCanJoin returns an error if a joining member is running, but will never connect without an operator.
+func (r *voterReconciler) checkMembersCanJoin(ctx context.Context, members []admin.MemberInfo) error {
+	for _, m := range members {
+		if !m.Joining || m.Connected {
+			continue
+		}
+		if reason := explainJoinFailure(ctx, r.admin, m); reason != "" {
+			return newVoterListError(reason + "; then run this command again")
+		}
+	}
+	return nil
 }
 
 func (r *voterReconciler) isDesiredVoter(node string) bool {

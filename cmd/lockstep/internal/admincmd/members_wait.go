@@ -15,6 +15,8 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/diagnosis"
 )
 
 // memberWaitCondition is a member state to wait for. successFormat has a %s for the member name.
@@ -102,9 +104,7 @@ func awaitMemberCondition(
 		case m.Connected:
 			message = node + " is connected and catching up..."
 		default:
-			if trustErr := checkSameCA(ctx, c, m.Address); trustErr != nil {
-				message = fmt.Sprintf("%s is running, but cannot join: %s", node, cli.FormatError(trustErr))
-			}
+			message = cmp.Or(explainJoinFailure(ctx, admin.New(c), m), message)
 		}
 		if message != printed {
 			printed = message
@@ -126,15 +126,18 @@ func awaitMemberCondition(
 	}
 }
 
-// checkSameCA returns an error if the node at address uses a different CA. We check this directly
-// because the cluster only reports the node as disconnected.
-func checkSameCA(ctx context.Context, c *client.Client, address string) error {
+// explainJoinFailure returns why a disconnected member cannot join, if it is running with a different CA or with
+// data from before a restore. Otherwise it returns "". The cluster only reports such a node as disconnected.
+func explainJoinFailure(ctx context.Context, a *admin.Client, m admin.MemberInfo) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if _, err := admin.New(c).Status(ctx, address); errors.Is(err, client.ErrNotPermitted) {
-		return err
+	switch _, err := a.Status(ctx, m.Address); {
+	case errors.Is(err, client.ErrNotPermitted):
+		return fmt.Sprintf("%s is running, but cannot join: %s", m.Node, cli.FormatError(err))
+	case errors.Is(err, clientapi.ErrOldEpoch):
+		return m.Node + " is " + diagnosis.OldEpochProblem(m.Node)
 	}
-	return nil
+	return ""
 }
 
 // warnIfEvenVoterCount points out that an even number of voters adds no fault tolerance.
