@@ -198,3 +198,17 @@ func TestNewFilesInheritDirectoryOwner(t *testing.T) {
 }
 
 func ownerUID(info fs.FileInfo) uint32 { return info.Sys().(*syscall.Stat_t).Uid }
+
+func TestReadIgnoresLostAndFound(t *testing.T) {
+	directory, _ := createTestDirectory(t)
+	lostAndFound := filepath.Join(directory, disk.LostAndFoundDir)
+	file, future := filepath.Join(lostAndFound, "#12"), testNow.AddDate(100, 0, 0)
+	require.NoError(t, os.Mkdir(lostAndFound, 0o700))
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	require.NoError(t, os.Chtimes(file, future, future)) // root can read the directory, so check that it does not
+	require.NoError(t, os.Chmod(lostAndFound, 0))
+	defer func() { require.NoError(t, os.Chmod(lostAndFound, 0o700)) }()
+	have, err := Read(directory, discardLogger)
+	require.NoError(t, err)
+	assert.True(t, have.SavedAt.Before(future))
+}
