@@ -37,7 +37,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	raft, err := raftwire.Open(n.cfg.Config, raftwire.Deps{
 		Peers: n.peers, Stores: n.deps.Stores, StateMachine: n.replica,
-		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt, DeferSoleVoterElection: n.cfg.PeerContactDelay > 0,
+		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt, DeferSoleVoterElection: true,
 		OnAppendAcked: func(node string, term, index uint64) { n.identity.Load().RecordPeerAck(node, term, index) },
 	})
 	if err == nil {

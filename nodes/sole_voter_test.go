@@ -1,6 +1,8 @@
 package nodes_test
 
 import (
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -20,18 +22,45 @@ func withSoleVoter(t *testing.T, f func(*testing.T, *nodestest.Cluster)) {
 	}, f)
 }
 
-// growCluster adds n2 and n3 as voters, and returns a copy of the disk of n1 from before.
-func growCluster(t *testing.T, c *nodestest.Cluster) *memstore.Store {
+// growCluster adds n2 and n3 as voters. It returns a copy of the disk of n1 from before, on which
+// the given nodes are already replicas.
+func growCluster(t *testing.T, c *nodestest.Cluster, replicas ...string) *memstore.Store {
 	t.Helper()
 	c.AwaitLeader()
-	old := c.Store("n1").Clone()
 	for _, name := range []string{"n2", "n3"} {
 		c.PrepareNode(nodestest.NodeSpec{Host: name})
 		c.StartNode(name)
-		require.NoError(t, c.Node("n1").AddVoter(t.Context(), name, c.Address(name)))
+	}
+	for _, name := range replicas {
+		require.NoError(t, c.Node("n1").AddReplica(t.Context(), name, c.Address(name)))
+		waitFor(c, 2*time.Second)
+	}
+	old := c.Store("n1").Clone()
+	for _, name := range []string{"n2", "n3"} {
+		if slices.Contains(replicas, name) {
+			require.NoError(t, c.Node("n1").Promote(t.Context(), name))
+		} else {
+			require.NoError(t, c.Node("n1").AddVoter(t.Context(), name, c.Address(name)))
+		}
 		waitFor(c, 5*time.Second)
 	}
 	return old
+}
+
+// revertWhileIsolated starts n1 from an old disk several times. Each start raises the term, so that its log looks newer.
+func revertWhileIsolated(c *nodestest.Cluster, old *memstore.Store) {
+	c.Isolate("n1")
+	c.Crash("n1")
+	c.SwapDisk("n1", old)
+	for range 5 {
+		c.StartNode("n1")
+		waitFor(c, 5*time.Second)
+		c.Crash("n1")
+	}
+	c.StartNode("n1")
+	waitFor(c, 5*time.Second)
+	c.Net().HealAll()
+	waitFor(c, 20*time.Second)
 }
 
 func requireNeverServes(t *testing.T, c *nodestest.Cluster, name string, d time.Duration) {
@@ -92,19 +121,7 @@ func TestRevertedFirstNodeWaitsIfOnePeerObjects(t *testing.T) {
 
 func TestFirstNodeRevertedInPartitionIsReported(t *testing.T) {
 	withSoleVoter(t, func(t *testing.T, c *nodestest.Cluster) {
-		old := growCluster(t, c)
-		c.Isolate("n1")
-		c.Crash("n1")
-		c.SwapDisk("n1", old)
-		for range 5 { // each start raises the term, so that the log looks newer
-			c.StartNode("n1")
-			waitFor(c, 5*time.Second)
-			c.Crash("n1")
-		}
-		c.StartNode("n1")
-		waitFor(c, 5*time.Second)
-		c.Net().HealAll()
-		waitFor(c, 20*time.Second)
+		revertWhileIsolated(c, growCluster(t, c))
 		for _, name := range c.Names() {
 			assert.NotEmpty(t, c.Node(name).SplitBrainFindings(), name)
 		}
@@ -112,6 +129,58 @@ func TestFirstNodeRevertedInPartitionIsReported(t *testing.T) {
 		c.Crash("n3")
 		waitFor(c, 10*time.Second)
 		assert.NotContains(t, c.Node("n2").CheckReadiness().Error(), "is not a member")
+	})
+}
+
+func TestRevertedFirstNodeDoesNotTakeOverFormerReplicas(t *testing.T) {
+	withSoleVoter(t, func(t *testing.T, c *nodestest.Cluster) {
+		revertWhileIsolated(c, growCluster(t, c, "n2", "n3"))
+		for _, name := range []string{"n2", "n3"} {
+			assert.Contains(t, []string{"n2", "n3"}, c.Node(name).Status().GetLeader().GetNode())
+			assert.NotEmpty(t, c.Node(name).SplitBrainFindings(), name)
+		}
+	})
+}
+
+func TestRevertedFirstNodeWaitsIfFormerReplicaRejectsIt(t *testing.T) {
+	withSoleVoter(t, func(t *testing.T, c *nodestest.Cluster) {
+		old := growCluster(t, c, "n2")
+		c.Crash("n1")
+		require.NoError(t, c.Node(c.AwaitLeader()).Remove(t.Context(), "n1"))
+		waitFor(c, 5*time.Second)
+		c.SwapDisk("n1", old)
+		c.StartNode("n1")
+		requireNeverServes(t, c, "n1", 20*time.Second)
+	})
+}
+
+func TestU21_FirstNodeWithNewDiskDoesNotElectItself(t *testing.T) {
+	cfg := nodestest.Config{NodeCount: 1, Latency: 5 * time.Millisecond, ConfigureNode: func(cfg *nodes.Config) { cfg.MaxAppendEntries = 2 }}
+	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		for i := range 40 {
+			acquirePermanentLease(t, c, "/early/"+strconv.Itoa(i))
+		}
+		growCluster(t, c)
+		c.Crash("n1")
+		c.SwapDisk("n1", memstore.New())
+		c.StartNode("n1")
+		waitFor(c, 10*time.Second)
+		require.NoError(t, c.Node(c.AwaitLeader()).ReplaceDisk(t.Context(), "n1"))
+		for i := 0; i < 10_000 && c.Node("n1").Status().GetPosition().GetIndex() == 0; i++ {
+			waitFor(c, time.Millisecond)
+		}
+		c.Isolate("n1")
+		requireNeverServes(t, c, "n1", 10*time.Second)
+		c.Crash("n1")
+		c.StartNode("n1")
+		requireNeverServes(t, c, "n1", 10*time.Second)
+		require.Equal(t, []string{"n1"}, votersKnownTo(c, "n1"))
+
+		c.Net().HealAll()
+		c.Await("n1 is a voter again", func() bool { return len(votersKnownTo(c, c.AwaitLeader())) == 3 })
+		waitFor(c, time.Second)
+		c.Crash(c.AwaitLeader())
+		c.AwaitLeader()
 	})
 }
 

@@ -25,7 +25,7 @@ type Settings struct {
 	// RestartDelay is the delay before restarting a process that exited on its own.
 	RestartDelay time.Duration
 	// If SoleVoterWaits is set, a cluster's only voter gives its peers time to dial it after a start, as in
-	// production. Only the simulator can turn it off.
+	// production. Real processes always wait.
 	SoleVoterWaits bool
 
 	// Voters form the initial configuration. Nonvoters are added once there is a leader, and spares only

@@ -32,7 +32,7 @@ const (
 // gets an *AddressMismatchError for any mismatch.
 func (ma *Manager) beginAddressChange() error {
 	stored, members := ma.storedAddress(), ma.localLogHandshake().GetMembers()
-	if stored != ma.cfg.Address && isSoleVoter(members, ma.cfg.Node) {
+	if stored != ma.cfg.Address && isSoleVoter(members, ma.cfg.Node, ma.diskIdentity.DiskID) {
 		return &AddressMismatchError{Node: ma.cfg.Node, AdvertisedAddress: ma.cfg.Address, StoredAddress: stored}
 	}
 	if ma.diskIdentity.Address != ma.cfg.Address {

@@ -14,6 +14,7 @@ func (ma *Manager) AdmitPeer(node string, hs *lockstepv1.PeerHandshake) *lockste
 	if !ma.belongsToCluster() {
 		ma.lastHandshakes[node] = hs // needed for bootstrap
 	}
+	ma.checkForSoleVoterConflict(node, hs)
 	faultyNode, problem := ma.checkPeer(node, hs)
 	if problem == nil {
 		faultyNode, problem = node, ma.recordPeerDiskState(node, hs)
@@ -74,6 +75,8 @@ func (ma *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) 
 	case newer >= 0 && recorded.DiskID == hs.GetDiskId() && ma.provesDiskRollback(node, recorded, hs):
 		// The peer's log only looks newer, so its member list says nothing about this node.
 		ma.deps.SplitBrainMonitor.RecordStaleDisk(node, hs.GetDiskId())
+		return node, diskProblem("%s", staleDiskMessage(node))
+	case newer >= 0 && ma.isRivalSoleVoter(node, hs):
 		return node, diskProblem("%s", staleDiskMessage(node))
 	case newer >= 0 && !hs.GetQuorumUncertain() && findMember(hs.GetMembers(), ma.cfg.Node) == nil:
 		reason := removedMemberProblem(ma.cfg.Node, ma.cfg.Cluster)

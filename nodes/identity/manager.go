@@ -106,15 +106,15 @@ type Manager struct {
 	reportedRemovalReason error
 	// addressCheckState keeps a node from joining while its disk may be a copy. See address.go.
 	addressCheckState addressCheckState
-	// soleVoterJoinAt and soleVoterConflict keep a sole voter from joining, until areElectionsAllowed is set.
+	// soleVoterJoinAt and soleVoterConflict keep a sole voter from joining, until hasSoleVoterWaitEnded is set.
 	// See sole_voter.go.
-	areElectionsAllowed bool
-	soleVoterJoinAt     time.Time
-	soleVoterConflict   *lockstepv1.Problem
-	hasJoined           bool
-	joinWaitReason      error
-	recentLogLines      map[string]bool
-	logLinesClearedAt   time.Time
+	hasSoleVoterWaitEnded bool
+	soleVoterJoinAt       time.Time
+	soleVoterConflict     *lockstepv1.Problem
+	hasJoined             bool
+	joinWaitReason        error
+	recentLogLines        map[string]bool
+	logLinesClearedAt     time.Time
 	// staleDiskHaltAt is the time at which to halt because the disk is a stale copy. It is normally zero.
 	staleDiskHaltAt time.Time
 	startedAt       time.Time
@@ -274,8 +274,10 @@ func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 		return problem
 	}
 	// Do not wait for the peers first: a sole voter may have to commit the change that removed them.
-	ma.areElectionsAllowed = true
-	ma.deps.Raft.AllowElections()
+	ma.hasSoleVoterWaitEnded = true
+	if isSoleVoter(ma.localLogHandshake().GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID) {
+		ma.deps.Raft.AllowElections()
+	}
 	unresponsive, enough := ma.unresponsiveVoters(ma.knownMembers(), accepted)
 	// A peer may have a newer configuration. Require a majority in both its configuration and ours, so
 	// that a peer cannot shorten the wait by reporting fewer voters.

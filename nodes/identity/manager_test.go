@@ -377,6 +377,7 @@ func TestFormerSoleVoterConfirmsItsReplacement(t *testing.T) {
 	n3 := mustStartNode(t, "n3", n1.disk.clone())
 	n1.disk.appendConfig(3, member(n1, true), member(n2, false), member(n3, true))
 	n3.disk.appendConfig(4, member(n2, false), member(n3, true))
+	n2.disk.leaderless = true
 	back := mustStartNode(t, "n2", n2.disk)
 	assert.Contains(t, back.receiveHandshake("n3", n3.NewHandshake("n2")).GetDetail(), "does not recognize n3", "it may be an unknown node")
 	assert.Nil(t, back.receiveHandshake("n3", n3.NewHandshake("n2"), n1))

@@ -14,14 +14,22 @@ import lockstepv1 "lockstep/api/lockstep/v1"
 func (ma *Manager) ObserveHandshake(node string, hs *lockstepv1.PeerHandshake) {
 	ma.mu.Lock()
 	defer ma.mu.Unlock()
-	own := ma.localLogHandshake()
-	if ma.areElectionsAllowed || !isSoleVoter(own.GetMembers(), ma.cfg.Node) || findMember(own.GetMembers(), node) != nil ||
-		hs.GetClusterId() != ma.diskIdentity.ClusterID || hs.GetLastIndex() == 0 || findMember(hs.GetMembers(), ma.cfg.Node) == nil {
+	ma.checkForSoleVoterConflict(node, hs)
+}
+
+// checkForSoleVoterConflict implements ObserveHandshake. ma.mu must be held.
+func (ma *Manager) checkForSoleVoterConflict(node string, hs *lockstepv1.PeerHandshake) {
+	if ma.hasSoleVoterWaitEnded || hs.GetClusterId() != ma.diskIdentity.ClusterID || hs.GetLastIndex() == 0 {
 		return
 	}
-	wasRemoved := ma.peerDiskStates[node].DiskID == hs.GetDiskId() &&
-		compareLogs(hs, own) <= 0 && ma.describeRollback(hs.GetReceiverDiskState()) == ""
-	if !wasRemoved {
+	own := ma.localLogHandshake()
+	if !isSoleVoter(own.GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID) {
+		return
+	}
+	isNewer := compareLogs(hs, own) > 0
+	isUnknown := findMember(own.GetMembers(), node) == nil && findMember(hs.GetMembers(), ma.cfg.Node) != nil
+	wasRemoved := ma.peerDiskStates[node].DiskID == hs.GetDiskId() && ma.describeRollback(hs.GetReceiverDiskState()) == ""
+	if isNewer || isUnknown && !wasRemoved {
 		ma.soleVoterConflict = unknownMemberProblem(ma.cfg.Node, node)
 		ma.setJoinWaitReason(ma.soleVoterConflict)
 	}
@@ -31,7 +39,7 @@ func (ma *Manager) ObserveHandshake(node string, hs *lockstepv1.PeerHandshake) {
 func (ma *Manager) checkSoleVoterMayJoin(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	own := ma.localLogHandshake()
 	switch {
-	case ma.areElectionsAllowed, !isSoleVoter(own.GetMembers(), ma.cfg.Node):
+	case ma.hasSoleVoterWaitEnded, !isSoleVoter(own.GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID):
 		return nil
 	case compareLogs(ma.newestLogHandshake(accepted), own) > 0: // no other node can have written those entries
 		ma.disableStaleDisk("it is the only voter in its log, but another member has a newer log")
@@ -45,21 +53,30 @@ func (ma *Manager) checkSoleVoterMayJoin(accepted map[string]*lockstepv1.PeerHan
 	return nil
 }
 
-// reportSeparateLeaders reports a split brain if this node and a peer in the same cluster both have a leader,
-// although one of them is a sole voter that does not know the other. ma.mu must be held.
+// reportSeparateLeaders reports a split brain if this node and a peer in the same cluster have different leaders,
+// and one of them is a sole voter. ma.mu must be held.
 func (ma *Manager) reportSeparateLeaders(node string, hs *lockstepv1.PeerHandshake) {
 	if !ma.hasLeaderAndStableConfig() || hs.GetQuorumUncertain() {
 		return
 	}
-	own, theirs := ma.localLogHandshake().GetMembers(), hs.GetMembers()
 	switch {
-	case isSoleVoter(own, ma.cfg.Node) && findMember(own, node) == nil:
-		ma.deps.SplitBrainMonitor.RecordSeparateLeaders(node, hs.GetProcessId(), ma.cfg.Node)
-	case isSoleVoter(theirs, node) && findMember(theirs, ma.cfg.Node) == nil:
+	case ma.isRivalSoleVoter(node, hs):
 		ma.deps.SplitBrainMonitor.RecordSeparateLeaders(node, hs.GetProcessId(), node)
+	case isSoleVoter(ma.localLogHandshake().GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID) &&
+		findMember(ma.localLogHandshake().GetMembers(), node) == nil:
+		ma.deps.SplitBrainMonitor.RecordSeparateLeaders(node, hs.GetProcessId(), ma.cfg.Node)
 	}
 }
 
-func isSoleVoter(members []*lockstepv1.HandshakeMember, node string) bool {
-	return countVoters(members) == 1 && findMember(members, node).GetVoter()
+// isRivalSoleVoter reports whether the peer claims to be the only voter although this node has another leader. Its log
+// may look newer, but following it would discard committed entries. ma.mu must be held.
+func (ma *Manager) isRivalSoleVoter(node string, hs *lockstepv1.PeerHandshake) bool {
+	leader, _ := ma.deps.Raft.Leader()
+	return leader != node && ma.hasLeaderAndStableConfig() && isSoleVoter(hs.GetMembers(), node, hs.GetDiskId())
+}
+
+// isSoleVoter reports whether members has no other voter than node with this disk. A node that is catching up on a
+// new disk can have an old configuration that names only its previous disk.
+func isSoleVoter(members []*lockstepv1.HandshakeMember, node, disk string) bool {
+	return countVoters(members) == 1 && findMember(members, node).GetVoter() && isDiskAllowedByMembers(members, node, disk)
 }

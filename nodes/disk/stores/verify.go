@@ -34,7 +34,7 @@ const (
 // is the last entry that raft-wal has found in it.
 //
 // A batch is only written after the previous one has been synced. An intact batch therefore proves that all
-// earlier ones were complete, whereas damage to the last batch cannot be distinguished from a torn write.
+// earlier ones were complete, whereas damage that reaches the last batch cannot be distinguished from a torn write.
 func checkRecoveredSegment(files Files, dir string, info types.SegmentInfo, recoveredIndex uint64) error {
 	requiredIndex := info.MaxIndex
 	if info.SealTime.IsZero() {

@@ -24,6 +24,8 @@ type configTracker struct {
 	// the most recent configuration found by that scan.
 	raft              atomic.Pointer[raft.Raft]
 	startupScanConfig raft.Configuration
+	// onAppend is called with the latest configuration in a batch of entries, before Raft uses it.
+	onAppend func(raft.Configuration)
 }
 
 // recordEntry records e if it is a membership change, and returns the configuration in effect after e. It
@@ -46,6 +48,7 @@ func (c *configTracker) recordAppendedEntries(entries []*raft.Log) {
 	for _, e := range entries {
 		latest = c.recordEntry(e, latest)
 	}
+	c.onAppend(latest)
 }
 
 func (c *configTracker) recordStartupEntry(e *raft.Log) {

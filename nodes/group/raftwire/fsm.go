@@ -24,6 +24,8 @@ type fsm struct {
 	replayCostTracker replayCostTracker
 	// onConfigCommit is called with the index of each configuration that is committed.
 	onConfigCommit func(index uint64)
+	// onRestore is called after the newest snapshot has been restored, before Raft uses its configuration.
+	onRestore func()
 }
 
 type applyResult struct {
@@ -77,6 +79,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	if err != nil {
 		f.storeGuard.haltf("%w: %w", ErrRestoreSnapshot, err)
 	}
+	f.onRestore()
 	return nil
 }
 

@@ -136,7 +136,7 @@ func (r *Raft) RemoveMember(ctx context.Context, node string) error {
 // vote even if they still have a leader. It does nothing unless this node is a follower. It fails if
 // Raft is busy, because a delayed election could depose a new leader.
 func (r *Raft) Campaign() error {
-	if r.raft.State() != raft.Follower {
+	if r.raft.State() != raft.Follower || r.transport.dispatcher.electionTimer.isDeferred.Load() {
 		return nil
 	}
 	ctx, cancel := r.transport.contextWithTimeout(campaignTimeout)

@@ -28,7 +28,6 @@ type Raft struct {
 	// unpersistedLeader is set when a new leader contacts this node while its disk is slow.
 	unpersistedLeader  atomic.Pointer[unpersistedLeader]
 	membershipCommitCh chan struct{}
-	isElectionDeferred atomic.Bool
 	// stopCh is closed by Shutdown to stop the background goroutines.
 	stopCh   chan struct{}
 	stopOnce sync.Once
@@ -92,9 +91,10 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		snapshotLoopDetector: snapshotLoopDetector{maxInstalls: cfg.MaxRepeatedSnapshots},
 	})
 	r.transport.onHeartbeat = r.sampleCommitLatency
+	r.log.configTracker.onAppend, r.fsm.onRestore = r.recordReceivedConfig, r.recordReceivedSnapshot
 	libraryConfig := cfg.libraryConfig(deps)
 	if deps.DeferSoleVoterElection && r.isSoleVoterOnDisk() {
-		r.isElectionDeferred.Store(true)
+		r.transport.dispatcher.electionTimer.isDeferred.Store(true)
 		libraryConfig.HeartbeatTimeout, libraryConfig.ElectionTimeout = deferredElectionTimeout, deferredElectionTimeout
 	}
 	r.raft, err = raft.NewRaft(libraryConfig, r.fsm, r.log, r.stableStore, r.snapshots, r.transport)

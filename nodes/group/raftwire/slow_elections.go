@@ -29,6 +29,8 @@ type electionTimer struct {
 	clock       clockwork.Clock
 	stableStore *stableStore
 	raft        atomic.Pointer[raft.Raft] // nil until Raft runs
+	// isDeferred stops the timer of a sole voter that must not elect itself.
+	isDeferred atomic.Bool
 
 	mu                sync.Mutex
 	isPaused          bool
@@ -115,6 +117,9 @@ func (e *electionTimer) setTimeout(timeout time.Duration) {
 	reload := func(extra time.Duration) {
 		cfg := running.ReloadableConfig()
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout = e.cfg.HeartbeatTimeout+extra, max(timeout, e.cfg.ElectionTimeout)+extra
+		if e.isDeferred.Load() {
+			cfg.HeartbeatTimeout, cfg.ElectionTimeout = deferredElectionTimeout, deferredElectionTimeout
+		}
 		_ = running.ReloadConfig(cfg) // valid because e.cfg is
 	}
 	reload(0)

@@ -24,13 +24,36 @@ func (r *Raft) isSoleVoterOnDisk() bool {
 			break
 		}
 	}
-	voters := slices.DeleteFunc(decodeServers(latest), func(s Server) bool { return !s.IsVoter })
+	return r.isSoleVoterIn(latest)
+}
+
+func (r *Raft) isSoleVoterIn(config raft.Configuration) bool {
+	voters := slices.DeleteFunc(decodeServers(config), func(s Server) bool { return !s.IsVoter })
 	return len(voters) == 1 && voters[0].Node == r.cfg.Node
 }
 
+// recordReceivedConfig defers elections while a follower's log names it as the only voter (rule U21). Leaders never
+// demote themselves, so such a configuration is from the past, and the node is catching up on a new disk.
+func (r *Raft) recordReceivedConfig(config raft.Configuration) {
+	running := r.log.configTracker.raft.Load()
+	if running != nil && running.State() != raft.Leader && running.CurrentTerm() > 1 { // the first term is the bootstrap
+		r.transport.dispatcher.electionTimer.setDeferred(r.isSoleVoterIn(config))
+	}
+}
+
+func (r *Raft) recordReceivedSnapshot() {
+	if snapshots, _ := r.snapshots.List(); len(snapshots) > 0 {
+		r.recordReceivedConfig(snapshots[0].Configuration)
+	}
+}
+
 // AllowElections starts the election that Deps.DeferSoleVoterElection has postponed, if any.
-func (r *Raft) AllowElections() {
-	if r.isElectionDeferred.Swap(false) {
-		r.transport.dispatcher.electionTimer.setTimeout(r.cfg.ElectionTimeout)
+func (r *Raft) AllowElections() { r.transport.dispatcher.electionTimer.setDeferred(false) }
+
+func (e *electionTimer) setDeferred(isDeferred bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isDeferred.Swap(isDeferred) != isDeferred {
+		e.setTimeout(e.cfg.ElectionTimeout)
 	}
 }
