@@ -241,11 +241,12 @@ func (ma *Manager) RecordMisdirectedHandshake(node string, hs *lockstepv1.PeerHa
 func (ma *Manager) RecordRejectionByPeer(reason *lockstepv1.Problem) {
 	ma.mu.Lock()
 	defer ma.mu.Unlock()
-	if ma.hasJoined {
+	switch code := reason.GetCode(); {
+	case !ma.hasJoined:
+		ma.setJoinWaitReason(reason)
+	case code != transientProblemCode && code != lockstepv1.Code_CODE_STOPPING:
 		ma.reportedRemovalReason = errorFromProblem(reason)
-		return
 	}
-	ma.setJoinWaitReason(reason)
 }
 
 // localLogHandshake returns the part of this node's handshake that describes its log and its members.

@@ -450,3 +450,13 @@ func TestProbeOfOwnAddressDoesNotCountAsStart(t *testing.T) {
 	first := mustStartNode(t, "n1", n1.disk).NewHandshake("n1")
 	assert.Equal(t, first.GetStartCount(), mustStartNode(t, "n1", n1.disk).NewHandshake("n1").GetStartCount())
 }
+
+func TestTransientRejectionIsNotRemoval(t *testing.T) {
+	n1, _, _ := startCluster(t)
+	n1.disk.leaderless = true
+	n1.RecordRejectionByPeer(transientProblem("n2 is ruling out a duplicate"))
+	n1.RecordRejectionByPeer(&lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: "n3 is stopping"})
+	require.NoError(t, n1.RemovalReason())
+	n1.RecordRejectionByPeer(removedMemberProblem("n1", "orders"))
+	assert.Error(t, n1.RemovalReason())
+}
