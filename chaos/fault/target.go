@@ -54,6 +54,8 @@ type NodeState struct {
 	Running bool
 	// Paused means that the process is alive but frozen.
 	Paused bool
+	// IsLoading is true while a restarted process is still reading its disk. Only the simulator sets it.
+	IsLoading bool
 	// IsMember and IsVoter reflect the leader's latest configuration or, if there is no leader, the latest
 	// configuration seen by any node.
 	IsMember, IsVoter bool

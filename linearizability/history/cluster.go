@@ -34,6 +34,8 @@ type Applied struct {
 	Index uint64 `json:"index"`
 	// Digest is the hex-encoded hash of the node's state at Index. It is empty if no digest was requested.
 	Digest string `json:"digest,omitzero"`
+	// IsLoading is set while a restarted node is still reading its disk, before it talks to other nodes.
+	IsLoading bool `json:"loading,omitzero"`
 }
 
 // Role records a change in a node's Raft role.

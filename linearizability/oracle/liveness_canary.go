@@ -130,6 +130,9 @@ func (c *canaryChecker) trackCluster(l history.Line) {
 	case history.Applied:
 		c.catchingUpNodes[e.Node] = c.appliedIndexes[e.Node] < e.Index && e.Index+maxUnappliedEntries < c.commitIndex
 		c.appliedIndexes[e.Node] = e.Index
+		if e.IsLoading { // RecoveryTime is derived from timeouts that only start once the node has read its log
+			c.trackHealth(history.Line{At: l.At, Event: history.Process{Name: e.Node, Transition: history.ProcessStarted}})
+		}
 	case history.Entry:
 		if c.commitIndex == 0 || l.At >= c.reconfiguredAt+maxTakeoverTime && e.Term == c.members.Term {
 			c.voters = c.members.Voters

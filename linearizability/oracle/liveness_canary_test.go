@@ -40,6 +40,7 @@ func TestLivenessChecksCanaryProgress(t *testing.T) {
 		"usable links":              {events{lowerMTU("n1"), lowerMTU("n2")}, events{call}, stalled},
 		"a lagging voter":           {events{history.Entry{Index: 99}, behind, crashEvent("n1")}, events{call}, ""},
 		"a stuck voter":             {events{history.Entry{Index: 99}, crashEvent("n1")}, events{call, behind}, stalled},
+		"a voter reading its log":   {events{crashEvent("n1")}, events{call, history.Applied{Node: "n2", IsLoading: true}}, ""},
 		"an uncommitted new config": {events{history.Members{Voters: []string{"n1", "n2"}}}, events{call}, ""},
 		"a restarted majority":      {events{crashEvent("n1"), crashEvent("n2"), startEvent("n2")}, events{call}, stalled},
 		"a slow leader disk":        {events{badDisk("n1")}, events{call, done}, slow},

@@ -175,7 +175,7 @@ func (w *World) sampleAppliedIndexes(ctx context.Context) {
 func (w *World) recordAppliedIndexes() {
 	for _, n := range w.Nodes() {
 		if n.Running && !n.Paused {
-			w.deps.Recorder.Record(history.Applied{Node: n.Name, Index: n.AppliedIndex})
+			w.deps.Recorder.Record(history.Applied{Node: n.Name, Index: n.AppliedIndex, IsLoading: n.IsLoading})
 		}
 	}
 }

@@ -69,12 +69,14 @@ func (n *nodeMachine) refreshNodeState() {
 	n.lastNodeState.Name, n.lastNodeState.AppliedIndex = n.name, n.appliedIndex // the applied index resets on restart
 	n.lastNodeState.Running, n.lastNodeState.HasJoined = n.sandbox != nil, n.sandbox != nil && n.hasJoined
 	n.lastNodeState.Paused = n.sandbox != nil && n.sandbox.IsPaused()
+	n.lastNodeState.IsLoading = n.sandbox != nil && n.incarnation > 1 && !n.isIntruder
 	if n.process == nil || n.lastNodeState.Paused || n.isIntruder {
 		return
 	}
 	n.checkSplitBrainReports()
 	raft, leading := n.process.RaftStatus()
 	if raft.Term > 0 { // Raft has started
+		n.lastNodeState.IsLoading = false
 		n.world.deps.Monitors.RecordReportedTerm(n.name, raft.Term)
 	}
 	if n.hasStaleDisk {
