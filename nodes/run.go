@@ -121,6 +121,7 @@ func (n *Node) openDiskIdentity(raft *raftwire.Raft) error {
 	if err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))
 	}
+	raft.SetDiskID(identityMgr.DiskID(n.cfg.Node))
 	n.identity.Store(identityMgr)
 	n.peers.SetIdentity(identityMgr)
 	if err := n.checkNotDiskCopy(); err != nil {

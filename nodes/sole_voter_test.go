@@ -154,23 +154,71 @@ func TestRevertedFirstNodeWaitsIfFormerReplicaRejectsIt(t *testing.T) {
 	})
 }
 
-func TestU21_FirstNodeWithNewDiskDoesNotElectItself(t *testing.T) {
-	cfg := nodestest.Config{NodeCount: 1, Latency: 5 * time.Millisecond, ConfigureNode: func(cfg *nodes.Config) { cfg.MaxAppendEntries = 2 }}
+// withSlowCatchUp starts a cluster with a log that a new disk receives in many small steps.
+func withSlowCatchUp(t *testing.T, size int, f func(*testing.T, *nodestest.Cluster)) {
+	t.Helper()
+	cfg := nodestest.Config{NodeCount: size, Latency: 5 * time.Millisecond, ConfigureNode: func(cfg *nodes.Config) { cfg.MaxAppendEntries = 2 }}
 	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		for i := range 40 {
 			acquirePermanentLease(t, c, "/early/"+strconv.Itoa(i))
 		}
+		f(t, c)
+	})
+}
+
+// awaitIndex returns within a millisecond after a node has applied the entry at index.
+func awaitIndex(t *testing.T, c *nodestest.Cluster, name string, index uint64) {
+	t.Helper()
+	for waited := time.Duration(0); c.Node(name).Status().GetPosition().GetIndex() < index; waited += time.Millisecond {
+		require.Less(t, waited, time.Minute)
+		waitFor(c, time.Millisecond)
+	}
+}
+
+func TestU21_NewDisksDoNotElectEachOther(t *testing.T) {
+	withSlowCatchUp(t, 3, func(t *testing.T, c *nodestest.Cluster) {
+		for _, name := range []string{"n4", "n5"} {
+			c.PrepareNode(nodestest.NodeSpec{Host: name})
+			c.StartNode(name)
+			require.NoError(t, c.Node(c.AwaitLeader()).AddVoter(t.Context(), name, c.Address(name)))
+			waitFor(c, 5*time.Second)
+		}
+		replaced := []string{"n1", "n2"}
+		for _, name := range replaced {
+			c.Crash(name)
+			c.SwapDisk(name, memstore.New())
+		}
+		waitFor(c, 10*time.Second)
+		for _, name := range replaced {
+			require.NoError(t, c.Node(c.AwaitLeader()).ReplaceDisk(t.Context(), name))
+			waitFor(c, 2*time.Second)
+			c.StartNode(name)
+			awaitIndex(t, c, name, 10)
+			require.Equal(t, []string{"n1", "n2", "n3"}, votersKnownTo(c, name))
+			c.Crash(name)
+		}
+		for _, name := range []string{"n3", "n4", "n5"} {
+			c.Crash(name)
+		}
+		c.StartNode("n1")
+		c.StartNode("n2")
+		waitFor(c, 20*time.Second)
+		assert.Empty(t, c.CurrentLeader())
+	})
+}
+
+func TestU21_FirstNodeWithNewDiskDoesNotElectItself(t *testing.T) {
+	withSlowCatchUp(t, 1, func(t *testing.T, c *nodestest.Cluster) {
 		growCluster(t, c)
 		c.Crash("n1")
 		c.SwapDisk("n1", memstore.New())
 		c.StartNode("n1")
 		waitFor(c, 10*time.Second)
 		require.NoError(t, c.Node(c.AwaitLeader()).ReplaceDisk(t.Context(), "n1"))
-		for i := 0; i < 10_000 && c.Node("n1").Status().GetPosition().GetIndex() == 0; i++ {
-			waitFor(c, time.Millisecond)
-		}
+		awaitIndex(t, c, "n1", 1)
 		c.Isolate("n1")
 		requireNeverServes(t, c, "n1", 10*time.Second)
+		assert.Empty(t, c.Node("n1").Status().GetLeader().GetNode())
 		c.Crash("n1")
 		c.StartNode("n1")
 		requireNeverServes(t, c, "n1", 10*time.Second)

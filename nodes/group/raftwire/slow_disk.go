@@ -187,5 +187,8 @@ func (r *Raft) leaderID() raft.ServerID {
 	if r.transport.hasResigned(r.Term()) {
 		return ""
 	}
+	if r.transport.dispatcher.electionTimer.isDeferred.Load() { // without its timer, Raft never forgets a leader
+		return ""
+	}
 	return id
 }

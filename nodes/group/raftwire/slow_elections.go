@@ -195,6 +195,9 @@ func (r *Raft) predictVoteCandidate(term uint64, request *raft.RequestVoteReques
 	case state == raft.Shutdown:
 		return nil
 	case state == raft.Candidate: // any other reason to enter a term makes the node a follower first
+		if r.transport.dispatcher.electionTimer.isDeferred.Load() { // its timer was already running (rule U21)
+			r.fsm.storeGuard.haltf("raftwire: %s lost the leader while it was catching up on a new disk; restart it", r.cfg.Node)
+		}
 		return []byte(r.cfg.Node)
 	case request == nil || request.Term != term:
 		return nil

@@ -25,6 +25,7 @@ type voteFilter struct {
 	// isLeaderSuspected is set while this node considers its leader dead; see Raft.SetLeaderSuspected.
 	isLeaderSuspected atomic.Bool
 	voteRestrictions  atomic.Pointer[VoteRestrictions]
+	self              atomic.Pointer[Server] // nil until SetDiskID is called
 }
 
 // VoteRestrictions is an upper bound on this node's earlier Raft activity, as reported by its peers. It matters if
@@ -55,10 +56,33 @@ func (r *Raft) AbstainFromVoting(bounds VoteRestrictions, within time.Duration) 
 	r.transport.dispatcher.voteFilter.voteRestrictions.Store(&bounds)
 }
 
-// rejectIfAbstaining returns a rejection if AbstainFromVoting forbids an incoming or outgoing vote
+// SetDiskID prevents this node from granting or requesting votes while its configuration lists it with
+// another disk (rule U21). It must be called before peers can connect.
+func (r *Raft) SetDiskID(disk string) {
+	r.transport.dispatcher.voteFilter.self.Store(&Server{Node: r.cfg.Node, DiskID: disk})
+}
+
+// isListedWithOtherDisk reports whether the latest configuration predates the replacement of this node's disk.
+func (f *voteFilter) isListedWithOtherDisk() bool {
+	running, self := f.raft.Load(), f.self.Load()
+	return running != nil && self != nil &&
+		slices.ContainsFunc(decodeServers(running.GetConfiguration().Configuration()), func(s Server) bool {
+			return s.Node == self.Node && s.DiskID != "" && s.DiskID != self.DiskID
+		})
+}
+
+// rejectIfAbstaining returns a rejection if AbstainFromVoting or SetDiskID forbids an incoming or outgoing vote
 // request, and nil otherwise. Pre-votes are allowed in any term, because they are not binding and
 // help a lagging candidate advance its term.
 func (d *rpcDispatcher) rejectIfAbstaining(request any) any {
+	if d.voteFilter.isListedWithOtherDisk() {
+		switch r := request.(type) {
+		case *raft.RequestVoteRequest:
+			return &raft.RequestVoteResponse{Term: r.Term}
+		case *raft.RequestPreVoteRequest:
+			return &raft.RequestPreVoteResponse{Term: r.Term}
+		}
+	}
 	bounds := d.voteFilter.voteRestrictions.Load()
 	if bounds == nil {
 		return nil
