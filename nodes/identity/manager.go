@@ -109,12 +109,14 @@ type Manager struct {
 	// soleVoterJoinAt and soleVoterConflict keep a sole voter from joining, until hasSoleVoterWaitEnded is set.
 	// See sole_voter.go.
 	hasSoleVoterWaitEnded bool
-	soleVoterJoinAt       time.Time
-	soleVoterConflict     *lockstepv1.Problem
-	hasJoined             bool
-	joinWaitReason        error
-	recentLogLines        map[string]bool
-	logLinesClearedAt     time.Time
+	// isElectionDue makes the next Tick allow the election. During Open, the node is not ready to apply entries.
+	isElectionDue     bool
+	soleVoterJoinAt   time.Time
+	soleVoterConflict *lockstepv1.Problem
+	hasJoined         bool
+	joinWaitReason    error
+	recentLogLines    map[string]bool
+	logLinesClearedAt time.Time
 	// staleDiskHaltAt is the time at which to halt because the disk is a stale copy. It is normally zero.
 	staleDiskHaltAt time.Time
 	startedAt       time.Time
@@ -275,9 +277,9 @@ func (ma *Manager) tryRejoin() *lockstepv1.Problem {
 		return problem
 	}
 	// Do not wait for the peers first: a sole voter may have to commit the change that removed them.
-	ma.hasSoleVoterWaitEnded = true
-	if isSoleVoter(ma.localLogHandshake().GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID) {
-		ma.deps.Raft.AllowElections()
+	if !ma.hasSoleVoterWaitEnded {
+		ma.hasSoleVoterWaitEnded = true
+		ma.isElectionDue = isSoleVoter(ma.localLogHandshake().GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID)
 	}
 	unresponsive, enough := ma.unresponsiveVoters(ma.knownMembers(), accepted)
 	// A peer may have a newer configuration. Require a majority in both its configuration and ours, so
@@ -328,6 +330,10 @@ func (ma *Manager) Tick() {
 		ma.tryRejoin()
 	default:
 		ma.continueBootstrap()
+	}
+	if ma.isElectionDue {
+		ma.isElectionDue = false
+		ma.deps.Raft.AllowElections()
 	}
 }
 

@@ -20,6 +20,9 @@ const EntryCacheSize = entryCacheSize
 // Transport exposes the node's transport to tests.
 func (r *Raft) Transport() *Transport { return r.transport }
 
+// DeferWithTimerRunning marks elections as deferred without stopping the timer, as happens to a candidate.
+func (r *Raft) DeferWithTimerRunning() { r.transport.dispatcher.electionTimer.isDeferred.Store(true) }
+
 // WithGuardedStores calls f with the wrappers that Open gives to Raft. It returns the reason if they cannot be
 // opened or halt the node.
 func WithGuardedStores(stores Stores, f func(Stores)) (err error) {

@@ -354,3 +354,16 @@ func TestU20_FollowerCatchesUpAfterSlowSnapshot(t *testing.T) {
 		require.Greater(t, leader.raft.Stats().FirstIndex, last-100, "compaction must resume")
 	})
 }
+
+func TestU21_DeferredCandidateHalts(t *testing.T) {
+	withTunedCluster(t, 1, snapshotOften, func(t *testing.T, c *testCluster) {
+		only := c.waitForLeader()
+		only.stop()
+		only.start()
+		term := only.raft.Term()
+		only.raft.DeferWithTimerRunning()
+		sleep(10 * time.Second)
+		require.Len(t, only.haltReasons, 1)
+		require.Equal(t, term, only.raft.Term())
+	})
+}
