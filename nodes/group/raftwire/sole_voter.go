@@ -37,7 +37,7 @@ func (r *Raft) isSoleVoterIn(config raft.Configuration) bool {
 func (r *Raft) recordReceivedConfig(config raft.Configuration) {
 	running := r.log.configTracker.raft.Load()
 	if running != nil && running.State() != raft.Leader && running.CurrentTerm() > 1 { // the first term is the bootstrap
-		r.transport.dispatcher.electionTimer.setDeferred(r.isSoleVoterIn(config))
+		r.setElectionDeferred(r.isSoleVoterIn(config))
 	}
 }
 
@@ -48,12 +48,14 @@ func (r *Raft) recordReceivedSnapshot() {
 }
 
 // AllowElections starts the election that Deps.DeferSoleVoterElection has postponed, if any.
-func (r *Raft) AllowElections() { r.transport.dispatcher.electionTimer.setDeferred(false) }
+func (r *Raft) AllowElections() { r.setElectionDeferred(false) }
 
-func (e *electionTimer) setDeferred(isDeferred bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.isDeferred.Swap(isDeferred) != isDeferred {
-		e.setTimeout(e.cfg.ElectionTimeout)
+func (r *Raft) setElectionDeferred(isDeferred bool) {
+	timer := r.transport.dispatcher.electionTimer
+	timer.mu.Lock()
+	defer timer.mu.Unlock()
+	if timer.isDeferred.Swap(isDeferred) != isDeferred {
+		timer.setTimeout(r.cfg.ElectionTimeout)
+		r.notifyLeaderChange() // no leader is reported while elections are deferred
 	}
 }
