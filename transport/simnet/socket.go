@@ -18,7 +18,10 @@ import (
 
 // maxUnsentBytes limits the bytes queued for a bandwidth-limited link. It matches the TCP_NOTSENT_LOWAT
 // value in transport/tcp.
-const maxUnsentBytes = 32 << 10
+const maxUnsentBytes = 8 << 10
+
+// maxSegmentSize is the maximum size of a segment on a link without a bandwidth limit.
+const maxSegmentSize = 32 << 10
 
 // middleboxEntry is the simulated middlebox state for a connection.
 type middleboxEntry struct {
@@ -125,11 +128,11 @@ func (s *socket) write(p []byte) (written int, err error) {
 		if !s.canSend() {
 			return written, syscall.EPIPE
 		}
-		n := min(len(p)-written, s.net.cfg.SocketBuffer-s.peerUnreadBytes, maxUnsentBytes-s.unsentBytes)
+		n := min(len(p)-written, s.net.cfg.SocketBuffer-s.peerUnreadBytes, maxSegmentSize)
 		if s.outLink.quality.Bandwidth > 0 {
 			n = min(n, maxThrottledSegmentSize)
 		}
-		if n == 0 || s.localAddr.host.paused {
+		if n == 0 || s.unsentBytes >= maxUnsentBytes || s.localAddr.host.paused {
 			break
 		}
 		s.peerUnreadBytes += n
