@@ -116,11 +116,9 @@ func (g *generator) moveHalfInitializedDiskFirst() {
 	f.StartAt = minFaultStartTime
 }
 
-// chooseSoleVoterWait enables the wait in half of the plans. It leaves out those with a stolen key, because the
-// attacker can make a waiting node stay down until an operator restarts it.
+// chooseSoleVoterWait enables the wait in half of the plans.
 func (g *generator) chooseSoleVoterWait() {
-	hasStolenKey := slices.ContainsFunc(g.plan.Faults, func(f Fault) bool { return f.Effect.KindName() == "stolen-key" })
-	g.plan.Settings.SoleVoterWaits = g.opts.Scene == SceneMixed && !hasStolenKey && random.SplitMix64(g.seed^hashName("sole-voter-waits"))%2 == 0
+	g.plan.Settings.SoleVoterWaits = g.opts.Scene == SceneMixed && random.SplitMix64(g.seed^hashName("sole-voter-waits"))%2 == 0
 }
 
 // addFault parses a fault description and adds the fault if it applies to the cluster.

@@ -157,6 +157,12 @@ func (p Plan) IntruderMachines() []string {
 	return nil
 }
 
+// SoleVoterWaits reports whether Settings.SoleVoterWaits applies. It does not in plans with a stolen key, because
+// the attacker can make a waiting node stay down until an operator restarts it.
+func (p Plan) SoleVoterWaits() bool {
+	return p.Settings.SoleVoterWaits && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Effect.KindName() == "stolen-key" })
+}
+
 // CouldIncludeFaultKind reports whether the generator could have included a fault kind in this plan. Only some plans
 // use event-triggered faults.
 func (p Plan) CouldIncludeFaultKind(k fault.Kind) bool {

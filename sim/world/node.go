@@ -208,7 +208,7 @@ func (n *nodeMachine) newProcess(
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.InitialMembers = n.id, w.nodeAddresses(n.initialMembers)
-	if w.plan.Settings.SoleVoterWaits && incarnation > 1 { // the first start would only postpone the cluster's creation
+	if w.plan.SoleVoterWaits() && incarnation > 1 { // the first start would only postpone the cluster's creation
 		cfg.PeerContactDelay = peers.MaxRedialInterval
 	}
 	for id, machine := range n.intruderClonesByNode {
