@@ -6,13 +6,8 @@
 package clientapi
 
 import (
-	"errors"
-
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
-
-// ErrOldEpoch is wrapped by the error for a node that is running in an earlier epoch than its cluster.
-var ErrOldEpoch = errors.New("its data is from before a restore or recovery")
 
 // InternalAPIHandle holds the internal API of the struct that embeds it.
 type InternalAPIHandle[API any] struct{ api API }

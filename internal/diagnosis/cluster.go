@@ -73,7 +73,7 @@ func nodeName(n *lockstepv1.Cluster_Node) string { return n.GetMember().GetNode(
 func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Problems {
 	name, s := nodeName(n), n.GetStatus()
 	all := health.FromProto(s.GetProblems()).WithoutCodes(health.SplitBrain, health.NoBackups) // reported once per cluster
-	if s == nil && strings.HasPrefix(n.GetProblem(), RunningNodePrefix) { // the reason says what to do
+	if s == nil && strings.HasPrefix(n.GetProblem(), RunningNodePrefix) {                      // the reason says what to do
 		all.Add(health.NodeUnreachable, name, name+": "+n.GetProblem(), "")
 		return all
 	}

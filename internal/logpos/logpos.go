@@ -2,7 +2,13 @@
 // can convert one to a [Position], so it remains opaque to users.
 package logpos
 
-import "cmp"
+import (
+	"cmp"
+	"errors"
+)
+
+// ErrOldEpoch is wrapped by the error for a node that is running in an earlier epoch than its cluster.
+var ErrOldEpoch = errors.New("its data is from before a restore or recovery")
 
 // Position identifies an event by its log index and its 1-based number within that entry.
 type Position struct {

@@ -15,8 +15,8 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/clientapi"
 	"lockstep/internal/diagnosis"
+	"lockstep/internal/logpos"
 )
 
 // memberWaitCondition is a member state to wait for. successFormat has a %s for the member name.
@@ -134,7 +134,7 @@ func explainJoinFailure(ctx context.Context, a *admin.Client, m admin.MemberInfo
 	switch _, err := a.Status(ctx, m.Address); {
 	case errors.Is(err, client.ErrNotPermitted):
 		return fmt.Sprintf("%s is running, but cannot join: %s", m.Node, cli.FormatError(err))
-	case errors.Is(err, clientapi.ErrOldEpoch):
+	case errors.Is(err, logpos.ErrOldEpoch):
 		return m.Node + " is " + diagnosis.OldEpochProblem(m.Node)
 	}
 	return ""

@@ -14,8 +14,8 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/clientapi"
 	"lockstep/internal/diagnosis"
+	"lockstep/internal/logpos"
 )
 
 // NodeStatusTimeout is the default timeout for fetching a node's status or the member list.
@@ -102,7 +102,7 @@ func MemberStatuses(ctx context.Context, c *client.Cluster, members []client.Mem
 			defer cancel()
 			status, err := admin.New(c).Status(ctx, m.Address)
 			nodes[i].UsesOtherProtocol = errors.Is(err, client.ReasonIncompatibleVersion)
-			nodes[i].HasOldData = errors.Is(err, clientapi.ErrOldEpoch)
+			nodes[i].HasOldData = errors.Is(err, logpos.ErrOldEpoch)
 			nodes[i].Unreachable = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].UsesOtherProtocol && !nodes[i].HasOldData
 			switch {
 			case err == nil:
