@@ -55,7 +55,8 @@ func (c *Cluster) applyWelcome(w *lockstepv1.Welcome) error {
 	case !restored:
 	case w.GetEpoch() < c.epoch && c.isEpochConfirmed:
 		defer c.mu.Unlock()
-		return fmt.Errorf("node %s is in epoch %d, but the cluster has moved to epoch %d: %w", w.GetNode(), w.GetEpoch(), c.epoch, logpos.ErrOldEpoch)
+		return fmt.Errorf("node %s is in epoch %d, but the cluster has moved to epoch %d: %w",
+			w.GetNode(), w.GetEpoch(), c.epoch, logpos.ErrOldEpoch)
 	case !isServing:
 		defer c.mu.Unlock()
 		if w.GetLeader() != nil {

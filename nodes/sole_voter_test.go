@@ -157,7 +157,9 @@ func TestRevertedFirstNodeWaitsIfFormerReplicaRejectsIt(t *testing.T) {
 // withSlowCatchUp starts a cluster with a log that a new disk receives in many small steps.
 func withSlowCatchUp(t *testing.T, size int, f func(*testing.T, *nodestest.Cluster)) {
 	t.Helper()
-	cfg := nodestest.Config{NodeCount: size, Latency: 5 * time.Millisecond, ConfigureNode: func(cfg *nodes.Config) { cfg.MaxAppendEntries = 2 }}
+	cfg := nodestest.Config{
+		NodeCount: size, Latency: 5 * time.Millisecond, ConfigureNode: func(cfg *nodes.Config) { cfg.MaxAppendEntries = 2 },
+	}
 	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		for i := range 40 {
 			acquirePermanentLease(t, c, "/early/"+strconv.Itoa(i))

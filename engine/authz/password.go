@@ -110,7 +110,8 @@ func (ac *ACL) issuePassword(p *Password) error {
 	case revoked && by.Password != "":
 		return fmt.Errorf("password %s is permanently revoked: generate a new one", p.ID)
 	case revoked:
-		return fmt.Errorf("password %s predates the revocation of %s: check your clock and generate a new one", p.ID, unicode15.Quote(by.Principal))
+		return fmt.Errorf("password %s predates the revocation of %s: check your clock and generate a new one",
+			p.ID, unicode15.Quote(by.Principal))
 	case found && (ac.Passwords[i].Hash != p.Hash || ac.Passwords[i].Principal != p.Principal):
 		return fmt.Errorf("password %s already exists with a different secret or principal: generate a password with a new ID", p.ID)
 	case found:
