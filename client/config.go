@@ -166,9 +166,9 @@ type Deps struct {
 	// dialLimiter is shared by all clients that Open returns.
 	dialLimiter *dialLimiter
 
-	// grantLeakLogger receives warnings about dropped grants. Only Open sets it, because the timing of
-	// garbage collection is not deterministic.
-	grantLeakLogger *slog.Logger
+	// warningLogger receives warnings about likely application bugs. Only Open sets it, because finding
+	// dropped grants depends on garbage collection, which is not deterministic.
+	warningLogger *slog.Logger
 }
 
 func (d Deps) validate() error {

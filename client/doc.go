@@ -48,9 +48,9 @@
 // [Grant.Held] and [Grant.HeldUntil] report whether a grant is currently valid. [Grant.Context] is
 // canceled when it becomes invalid.
 //
-// A lost grant never becomes valid again. Even after a loss or [Client.Close], the client keeps the lock
-// until the function passed to Do returns. A grant from Acquire is kept until Release is called or the
-// stop margin, which is 2/5 of the TTL, has elapsed. A revoked lock is kept for at most that margin.
+// A lost grant never becomes valid again. Even after a loss, a revocation or [Client.Close], the client
+// keeps the lock until the function passed to Do returns. A grant from Acquire is kept until Release is
+// called or the stop margin (4s by default) has elapsed.
 //
 // Explicit sessions behave differently. If heartbeats are not acknowledged in time, the session enters
 // the JEOPARDY state and its grants' contexts are canceled with [ReasonJeopardy]. The session keeps

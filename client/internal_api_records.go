@@ -140,8 +140,10 @@ func (internalAPI) WaitLimit(opts []LockOption) (wait time.Duration, isSet bool)
 }
 
 // Warn logs a likely application bug. For a client from Open, it falls back to the default logger.
-func (a internalAPI) Warn(message string, args ...any) {
-	cmp.Or(a.cluster.deps.grantLeakLogger, a.cluster.log).Warn(message, args...)
+func (a internalAPI) Warn(message string, args ...any) { a.cluster.warn(message, args...) }
+
+func (c *Cluster) warn(message string, args ...any) {
+	cmp.Or(c.deps.warningLogger, c.log).Warn(message, args...)
 }
 
 // OnValueWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be

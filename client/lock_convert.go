@@ -28,8 +28,8 @@ type convertRequest struct {
 //   - [ErrTimeout]: ctx was done or the wait limit was reached. The grant was not converted.
 //   - [ErrOutcomeUnknown]: the server has not yet confirmed the cancellation.
 //   - [ErrHeld]: the wait limit is 0, or two conversions could deadlock ([ReasonUpgradeConflict]).
-//   - [ErrLost]: this grant or an enclosing grant was lost during the call, or this grant had already
-//     ended ([ReasonNotHeld]).
+//   - [ErrLost]: this grant was lost during the call, or had already ended ([ReasonNotHeld]). An upgrade
+//     also fails if an enclosing or nested grant, or one from the same request, is lost and not yet released.
 //   - [ErrInvalid] with [ReasonAlreadyWaiting]: the grant is already being converted.
 //   - [ErrInvalid]: the conversion would weaken a grant that is shared through [Reentrant].
 //   - [ErrInvalid] with [ReasonRunActive]: a run-once job is running under the grant.
@@ -54,11 +54,12 @@ func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error 
 	}
 	required := g.grantList()
 	if !c.fromMode.Covers(to) { // a downgrade never waits
-		required = append(required, g.lockCall.outerGrants()...)
+		// Deadlock detection ignores a revoked grant, so its owner must not keep waiting while it holds one.
+		required = append(required, g.lockCall.chain.allGrants()...)
 	}
 	lost, err := waitUnlessLost(ctx, required, c.await)
-	if lost != nil && lost != g {
-		return &Error{Op: "convert", Path: g.Path(), Err: ErrLost, Detail: "the outer grant of " + lost.Path() + " is no longer held"}
+	if lost != nil && lost.grantRecord != g.grantRecord {
+		return &Error{Op: "convert", Path: g.Path(), Err: ErrLost, Detail: "the owner has lost its lock on " + lost.Path()}
 	}
 	if err != nil {
 		return err

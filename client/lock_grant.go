@@ -32,7 +32,7 @@ type grantRecord struct {
 	// endsOnJeopardy is set if the grant is permanently lost as soon as it becomes invalid. Otherwise it
 	// enters jeopardy and may recover.
 	endsOnJeopardy bool
-	// stopMarginTimer starts when the grant is lost, and again when it is revoked.
+	// stopMarginTimer starts when the grant is lost.
 	stopMarginTimer    clockwork.Timer
 	pendingExtendCount int
 	// pendingReentryCount counts the running Acquire calls that will share the grant.

@@ -106,7 +106,7 @@ func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
 		c := s.connect(t, "c", func(cfg *Config) { cfg.TTL = 5 * time.Second })
-		c.home.deps.grantLeakLogger = slog.New(slog.NewTextHandler(warnings, nil))
+		c.home.deps.warningLogger = slog.New(slog.NewTextHandler(warnings, nil))
 		g, err := c.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		assert.Equal(t, 5*time.Second, g.Session().TTL())
@@ -122,4 +122,29 @@ func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
 		sleep(time.Minute)
 		assert.Equal(t, 1, s.holderCount("/a"))
 	})
+}
+
+func TestLostLockThatIsKeptWarnsOnce(t *testing.T) {
+	for name, lose := range map[string]func(*fakeService, *clientProcess, *Grant){
+		"revocation": func(s *fakeService, _ *clientProcess, g *Grant) { s.revokeGrant("/a", g.Token()) },
+		"close":      func(_ *fakeService, c *clientProcess, _ *Grant) { _ = c.Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runInVirtualTime(t, func(t *testing.T) {
+				s, warnings := newFakeService(t, "n1"), make(lineWriter, 2)
+				c := s.connect(t, "c")
+				c.home.deps.warningLogger = slog.New(slog.NewTextHandler(warnings, nil))
+				require.ErrorIs(t, c.Do(t.Context(), "/a", func(_ context.Context, g *Grant) error {
+					lose(s, c, g)
+					sleep(g.Session().Grace() - time.Second)
+					assert.Empty(t, warnings)
+					sleep(time.Hour)
+					assert.Equal(t, 1, s.holderCount("/a"))
+					return nil
+				}), ErrLost)
+				require.Len(t, warnings, 1)
+				assert.Contains(t, <-warnings, "path=/a cause=")
+			})
+		})
+	}
 }

@@ -94,7 +94,7 @@ func (gr *grantRecord) markLostLocked(cause error) {
 
 // armStopMarginTimerLocked starts the timer that gives up an invalid grant, unless it has already started.
 func (gr *grantRecord) armStopMarginTimerLocked(margin time.Duration) {
-	s, wasRevoked := gr.session, gr.revoked
+	s := gr.session
 	if len(gr.handles) == 0 || gr.stopMarginTimer != nil || errors.Is(s.endCause, ReasonClosed) {
 		return
 	}
@@ -103,9 +103,11 @@ func (gr *grantRecord) armStopMarginTimerLocked(margin time.Duration) {
 	}
 	gr.stopMarginTimer = s.cluster.clock().AfterFunc(margin, func() {
 		s.mu.Lock()
-		defer s.mu.Unlock()
-		if gr.revoked == wasRevoked { // otherwise the revocation has replaced this timer
-			gr.endStopMarginLocked()
+		gr.endStopMarginLocked()
+		isKept, cause := len(gr.handles) > 0 && s.endCause == nil && s.grants.has(gr), gr.checkValidLocked(s.cluster.readClocks())
+		s.mu.Unlock()
+		if isKept {
+			s.cluster.warn("lockstep: a lost lock is still held because its Do function has not returned", "path", gr.path, "cause", cause)
 		}
 	})
 }
@@ -173,7 +175,7 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 func (gr *grantRecord) endStopMarginLocked() {
 	for _, g := range slices.Clone(gr.handles) {
 		switch {
-		case g.releasedByDo && !gr.revoked: // Do releases it
+		case g.releasedByDo: // Do releases it
 		case (gr.endsOnJeopardy || gr.session.isEnding) && gr.needsReleaseLocked() && !g.lock.options.persistent:
 			g.releaseLocked(nil)
 		default: // the server is ending the grant, or it is persistent and must remain held
@@ -185,7 +187,7 @@ func (gr *grantRecord) endStopMarginLocked() {
 // withLeakWarning returns a copy of the handle that the session does not reference. It logs a warning if
 // the copy is garbage collected while the lock is still held.
 func (g *Grant) withLeakWarning() *Grant {
-	log := g.session.cluster.deps.grantLeakLogger
+	log := g.session.cluster.deps.warningLogger
 	if log == nil || g.releasedByDo || g.lock.options.yieldConfig.callback != nil { // a yield function still receives the grant
 		return g
 	}

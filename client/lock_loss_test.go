@@ -84,11 +84,7 @@ func TestForcedReleaseWaitsForRunningWork(t *testing.T) {
 					}
 					assert.Less(t, testClock.Since(began), stopMargin+time.Second, "the call's wait is bounded")
 					mustAcquire(t, other, "/a")
-					held := work
-					if cause == "revocation" {
-						held = min(work, stopMargin)
-					}
-					assert.InDelta(t, held.Seconds(), testClock.Since(began).Seconds(), 0.5)
+					assert.InDelta(t, work.Seconds(), testClock.Since(began).Seconds(), 0.5)
 					require.ErrorIs(t, <-done, client.ErrLost)
 				})
 			})
@@ -274,15 +270,13 @@ func TestDoKeepsItsLockUntilItReturns(t *testing.T) {
 	})
 }
 
-func TestRevocationEndsAnInterruptedDoAfterTheMargin(t *testing.T) {
+func TestRevocationWaitsForAnInterruptedDo(t *testing.T) {
 	forEachInterruption(t, func(t *testing.T, c *clienttest.Cluster, g *client.Grant) {
 		t.Helper()
 		other := c.Session(t)
 		testClock.Sleep(time.Minute)
-		began := testClock.Now()
 		require.NoError(t, errorOnly(admin.InSession(other).Revoke(t.Context(), "/a", g.Token())))
-		require.NoError(t, other.Do(t.Context(), "/a", noopWork, client.WithWait(time.Minute)))
-		assert.InDelta(t, stopMargin.Seconds(), testClock.Since(began).Seconds(), 0.5)
+		require.ErrorIs(t, other.Do(t.Context(), "/a", noopWork, client.WithWait(time.Minute)), client.ErrTimeout)
 	})
 }
 

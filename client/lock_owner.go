@@ -152,12 +152,12 @@ func (call *lockCall) isReentry(path string) bool {
 	return slices.ContainsFunc(call.enclosingGrants, func(g *Grant) bool { return g.Path() == path && g.isInUse() })
 }
 
-func (call *lockCall) outerGrants() (grants []*Grant) {
-	st := call.chain
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	for _, earlier := range st.calls[:max(slices.Index(st.calls, call), 0)] {
-		grants = append(grants, earlier.grants...)
+// allGrants returns the grants of all calls in the chain, including released ones.
+func (c *lockCallChain) allGrants() (grants []*Grant) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, call := range c.calls {
+		grants = append(grants, call.grants...)
 	}
 	return grants
 }

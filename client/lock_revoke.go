@@ -19,7 +19,8 @@ type yieldConfig struct {
 // do with a context that times out after the given duration. The grant remains valid until do returns or the
 // timeout expires. Without WithYield, the grant is lost as soon as the client is notified.
 //
-// In both cases, the next holder acquires the lock once the grant is released or its stop margin elapses.
+// In both cases, the lock is then handled like any other lost lock: Do keeps it until its function
+// returns, and a grant from Acquire is given up after the stop margin.
 func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) LockOption {
 	return newPerLockOption("WithYield", func(o *lockOptions) {
 		o.yieldConfig = (yieldConfig{within, do})
@@ -80,10 +81,6 @@ func (gr *grantRecord) runYieldCallbacks(yielding []*Grant) {
 }
 
 func (gr *grantRecord) markRevokedLocked() {
-	if !gr.revoked && gr.stopMarginTimer != nil { // a Do function outlasts the margin of an earlier loss
-		gr.stopMarginTimer.Stop()
-		gr.stopMarginTimer = nil
-	}
 	gr.revoked = true
 	gr.markLostLocked(gr.revokedError())
 	gr.confirmRevocationLocked()

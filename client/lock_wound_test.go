@@ -138,3 +138,31 @@ func sessionWithDeadlockScheme(t *testing.T, scheme client.DeadlockScheme) *clie
 	testClock.Sleep(10 * time.Second) // let the cluster settle
 	return s
 }
+
+// Deadlock detection ignores the revoked inner lock, whose Do function is waiting for the upgrade.
+func TestWoundedOwnerStopsWaitingForUpgrade(t *testing.T) {
+	for _, isWoundedFirst := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := sessionWithDeadlockScheme(t, client.DeadlocksWoundWait)
+			older, err := s.Acquire(t.Context(), "/x", client.WithMode(client.ModeShared))
+			require.NoError(t, err)
+			outer, err := s.Acquire(t.Context(), "/x", client.WithMode(client.ModeShared))
+			require.NoError(t, err)
+			wounding := make(chan error, 1)
+			err = s.Do(t.Context(), "/y", func(ctx context.Context, _ *client.Grant) error {
+				go func() {
+					testClock.Sleep(time.Second)
+					wounding <- errorOnly(s.Acquire(t.Context(), "/y", client.Within(older)))
+				}()
+				if isWoundedFirst {
+					<-ctx.Done()
+				}
+				return outer.Upgrade(t.Context(), client.WithWait(time.Hour))
+			}, client.Within(outer))
+			require.ErrorContains(t, err, "the owner has lost its lock on /y")
+			require.NoError(t, <-wounding)
+			assert.Equal(t, client.ModeShared, outer.Mode())
+			assert.True(t, outer.Held())
+		})
+	}
+}

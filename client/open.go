@@ -76,7 +76,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := New(ctx, o.buildConfig(found), Deps{
 		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
-		grantLeakLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, dialLimiter: &processDialLimiter,
+		warningLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, dialLimiter: &processDialLimiter,
 		LoadEndpoints: func() []string { return o.reloadEndpoints(found) },
 		LoadClusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
 	})

@@ -117,5 +117,6 @@ func WithRequestTimeout(d time.Duration) Option {
 }
 
 // WithLogger enables logging to l. This includes logging the current holders when a request has waited
-// 10 seconds for a lock. By default, the client only warns about leaked grants, using slog.Default.
+// 10 seconds for a lock. By default, the client only warns about leaked grants and lost locks that
+// are still held, using slog.Default.
 func WithLogger(l *slog.Logger) Option { return func(o *openOptions) { o.logger = l } }

@@ -80,7 +80,7 @@ func (s *Session) TTL() time.Duration { return s.validity.ttl }
 
 // Grace returns the grace period, the final part of the TTL during which the session is invalid but
 // can still recover. It also serves as the stop margin, which is how long the client waits for work to
-// stop before it acknowledges a revocation or releases a lost grant from Acquire.
+// stop before it gives up a lost or revoked grant from Acquire.
 func (s *Session) Grace() time.Duration { return s.validity.grace }
 
 // State returns [StateAlive] if the session is valid, [StateJeopardy] if it is invalid but may

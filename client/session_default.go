@@ -24,9 +24,9 @@ type defaultSession struct {
 // Do acquires the lock at path, calls fn, and releases the lock, even if fn panics. The context passed
 // to fn is canceled when ctx is done or the grant becomes invalid (see [Grant.Context]).
 //
-// The client keeps the lock until fn returns, even after a loss or [Client.Close]. Another holder can
-// only start earlier if the session expires, the hold limit is reached, or the lock is revoked and
-// the stop margin elapses.
+// The client keeps the lock until fn returns, even after a loss, a revocation or [Client.Close], and
+// logs a warning if that takes longer than the stop margin. Another holder can only start earlier if
+// the session expires, the hold limit is reached, or an operator releases the lock immediately.
 //
 // Do is not reentrant, and calls in the same process exclude each other. If fn uses its context to
 // request a conflicting lock (the same path, an ancestor or a descendant) from this client, the
