@@ -136,7 +136,7 @@ func (g *generator) addStuckBlocks(r *rand.Rand) {
 	addHolder("w318", explicitSessionPath, APIDoFunc)
 	closeSession := Step{ThinkTime: logUniformTime(r, 2*time.Second, 15*time.Second), Action: new(EndSession)}
 	g.plan.Workers = append(g.plan.Workers, Worker{Client: client, Name: "w319", SessionOwner: "w318", Steps: []Step{closeSession}})
-	if random.OneIn(r, 3) {
+	if random.OneIn(r, 2) {
 		g.addLoopingWorker(r, "w320", 15*time.Second, &Revoke{Path: defaultSessionPath}, &Revoke{Path: explicitSessionPath})
 	}
 	if len(g.plan.Faults) == 0 || len(g.opts.FaultKinds) > 0 {

@@ -47,6 +47,7 @@ func checkLiveness(log *history.Log) Assessment {
 		}
 	}
 	checkCanary(log, &l.Assessment)
+	checkRevokedGrantsAreReleased(log, &l.Assessment)
 	return l.Assessment
 }
 

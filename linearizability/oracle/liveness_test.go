@@ -153,3 +153,36 @@ func TestLivenessChecksThatSessionsSurvive(t *testing.T) {
 		})
 	}
 }
+
+func TestLivenessChecksThatRevokedGrantsAreReleased(t *testing.T) {
+	for name, c := range map[string]struct {
+		isBlock, hasExited bool
+		keptFor            time.Duration
+		isOverdue          bool
+	}{
+		"bare grant within the margin": {keptFor: grace + 4*time.Second},
+		"bare grant after the margin":  {keptFor: grace + 8*time.Second, isOverdue: true},
+		"open block":                   {isBlock: true, keptFor: time.Minute},
+		"block that has just exited":   {isBlock: true, hasExited: true, keptFor: 4 * time.Second},
+		"block that exited earlier":    {isBlock: true, hasExited: true, keptFor: 8 * time.Second, isOverdue: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, p, g := buildHolderHistory(t, nil)
+			mutateEvent(r, 0, func(call *history.Call) bool { call.IsBlock = c.isBlock; return call.Operation == history.OpAcquire })
+			p.commit(p.withHeader(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
+			if c.hasExited {
+				op := p.recordCall(history.Call{Operation: history.OpRelease, Session: p.session, Path: g.Path, Token: g.Token})
+				p.recordReturn(op, history.Return{Outcome: history.OutcomeUnknown})
+			}
+			for range c.keptFor / time.Second {
+				p.advanceTime(time.Second)
+				p.recordHeartbeatAck()
+			}
+			if c.isOverdue {
+				r.requireViolation(oracle.Liveness, "still holds the revoked token")
+			} else {
+				r.requirePasses(oracle.Liveness)
+			}
+		})
+	}
+}

@@ -7,7 +7,7 @@ import (
 )
 
 // openBlock is a running Do function. Its client must keep the grant and the session until the
-// function returns, even if the grant is no longer valid or the application has called Close or End.
+// function returns, even if the grant is lost or revoked, or the application has called Close or End.
 type openBlock struct {
 	clientSessionKey
 	worker string
@@ -17,12 +17,7 @@ type openBlock struct {
 }
 
 // requiresGrant reports whether the block still obliges its client to keep the grant.
-func (b openBlock) requiresGrant() bool {
-	if b.grant.revokedAt != 0 {
-		return false // exception: clients acknowledge a revocation after the stop margin, even in a block
-	}
-	return b.grant.endedAt == 0
-}
+func (b openBlock) requiresGrant() bool { return b.grant.endedAt == 0 }
 
 // recordBlockStart tracks a block, unless its session is already gone.
 func (rc *retentionChecker) recordBlockStart(l history.Line, c history.Call, e history.Return) {

@@ -296,7 +296,7 @@ func TestRetentionChecksOpenBlocks(t *testing.T) {
 		"revocation acknowledged after the stop margin": {func(p *testClient, g history.Grant) {
 			p.advanceTime(grace)
 			p.revokeAndAcknowledge(g)
-		}, ""},
+		}, "while the Do function of c1/w1 was still running"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, p, g := buildHolderHistory(t, func(c *history.Command) { c.Hold = time.Minute })

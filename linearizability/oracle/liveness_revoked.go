@@ -1,0 +1,124 @@
+package oracle
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// revocableGrant tracks what may delay the release of a grant that the Go client holds.
+type revocableGrant struct {
+	path           string
+	session, token uint64
+	// openBlocks holds the workers whose Do function is using the grant.
+	openBlocks []string
+	// isDelivered is set once a call has returned the grant, and isBare if that call was not a block.
+	isDelivered, isBare bool
+	// maxExtraDelay is the longest yield plus lock delay that those calls asked for.
+	maxExtraDelay time.Duration
+	// revokedAt is when the revocation was logged, and noticedAt is a time at which the client had seen it.
+	revokedAt, noticedAt time.Duration
+	revokedSeq           uint64
+	blockExitedAt        time.Duration
+}
+
+// revokedGrantChecker checks that a client gives up a revoked grant once its block has exited, or, for a
+// bare grant, once the stop margin has ended. Retention checks that it does not do so earlier.
+type revokedGrantChecker struct {
+	*Assessment
+	maxClockRate float64
+	stability    stabilityTracker
+	callsByOp    map[uint64]history.Call
+	// grants is keyed by token. A converted grant appears under each of its tokens.
+	grants map[uint64]*revocableGrant
+	// pending lists the revoked grants that have not ended.
+	pending []*revocableGrant
+}
+
+func checkRevokedGrantsAreReleased(log *history.Log, a *Assessment) {
+	c := revokedGrantChecker{
+		Assessment: a, maxClockRate: 1 + maxClockDrift(log.Header()),
+		callsByOp: map[uint64]history.Call{}, grants: map[uint64]*revocableGrant{},
+	}
+	for _, l := range log.Lines {
+		c.stability.handleEvent(l)
+		switch e := l.Event.(type) {
+		case history.Call:
+			c.recordCall(l, e)
+		case history.Return:
+			c.recordReturn(e)
+		case history.Entry:
+			c.applyEntry(l, e)
+		case history.Epoch:
+			c.pending = nil
+		case history.HeartbeatAck:
+			c.pending = slices.DeleteFunc(c.pending, func(g *revocableGrant) bool { return c.reportIfOverdue(l, e, g) })
+		}
+	}
+}
+
+func (c *revokedGrantChecker) recordCall(l history.Line, call history.Call) {
+	c.callsByOp[call.Op] = call
+	if g := c.grants[call.Token]; g != nil && call.Operation == history.OpRelease && slices.Contains(g.openBlocks, call.Worker) {
+		g.openBlocks = slices.DeleteFunc(g.openBlocks, func(worker string) bool { return worker == call.Worker })
+		g.blockExitedAt = l.At
+	}
+}
+
+func (c *revokedGrantChecker) recordReturn(e history.Return) {
+	call := c.callsByOp[e.Op]
+	delete(c.callsByOp, e.Op)
+	if e.Outcome != history.OutcomeOK || call.HTTP || call.Operation != history.OpAcquire && call.Operation != history.OpTryAcquire {
+		return
+	}
+	for i := range 1 + len(e.AdditionalGrants.Items()) {
+		g := getOrCreate(c.grants, e.ForLock(i).Token)
+		g.isDelivered, g.isBare = true, g.isBare || !call.IsBlock
+		g.maxExtraDelay = max(g.maxExtraDelay, call.YieldDelay+call.LockDelay)
+		if call.IsBlock {
+			g.openBlocks = append(g.openBlocks, call.Worker)
+		}
+	}
+}
+
+func (c *revokedGrantChecker) applyEntry(l history.Line, e history.Entry) {
+	for _, change := range e.Changes {
+		switch change.Kind { //nolint:exhaustive // other changes do not affect revocations
+		case history.ChangeConverted:
+			c.grants[change.Token] = getOrCreate(c.grants, change.PreviousToken)
+		case history.ChangeRevoking:
+			g := getOrCreate(c.grants, change.Token)
+			g.path, g.session, g.token, g.revokedAt, g.revokedSeq = change.Path, change.Session, change.Token, l.At, l.Seq
+			c.pending = append(c.pending, g)
+			c.Checks++
+		case history.ChangeGrantEnded:
+			c.pending = slices.DeleteFunc(c.pending, func(g *revocableGrant) bool { return g.token == change.Token })
+		}
+	}
+}
+
+// reportIfOverdue checks a revoked grant whenever its client proves that the session is alive.
+//
+// The client waits for the yield callback, then for the block or for the stop margin plus the lock delay. It
+// starts no later than the first heartbeat that finds its grants up to date. Its acknowledgment then needs
+// a leader, which takes at most maxFailoverTime without faults.
+func (c *revokedGrantChecker) reportIfOverdue(l history.Line, ack history.HeartbeatAck, g *revocableGrant) (isReported bool) {
+	if ack.Session != g.session || ack.GrantsOutdated || ack.SentAt <= g.revokedAt {
+		return false
+	}
+	g.noticedAt = cmp.Or(g.noticedAt, l.At)
+	delay := g.maxExtraDelay
+	if g.isBare {
+		delay += ack.Grace
+	}
+	limit := time.Duration(float64(delay)*c.maxClockRate) + maxFailoverTime
+	waited := l.At - max(g.noticedAt, g.blockExitedAt)
+	if !g.isDelivered || len(g.openBlocks) > 0 || waited <= limit || !c.stability.wasStableFor(ack.Client, l.At, limit) {
+		return false
+	}
+	c.reportViolation([]uint64{g.revokedSeq, l.Seq}, "%s: %s still holds the revoked token %d after %v without an open block (limit %v)",
+		g.path, ack.Client, g.token, waited.Round(time.Millisecond), limit.Round(time.Millisecond))
+	return true
+}
