@@ -1,14 +1,15 @@
 ------------------------------ MODULE Revocation ------------------------------
 (***************************************************************************)
 (* Shows that revoking a lock never results in two valid conflicting       *)
-(* grants.                                                                 *)
+(* grants, and never takes the lock from a block that is still running.    *)
 (*                                                                         *)
 (* The model has one lock and one client that acquires it repeatedly. The  *)
 (* server logs a numbered revocation and notifies the client. The client   *)
-(* invalidates its grant, either immediately or after a yield callback,    *)
-(* and then confirms. The confirmation releases the lock. Session          *)
-(* expiration also releases it, but never while the client considers the   *)
-(* session valid (see SessionExpiry).                                      *)
+(* invalidates its grant, either immediately or after a yield callback.    *)
+(* It confirms once its block (a Do function or `with` statement), if any, *)
+(* has exited. The confirmation releases the lock. Session expiration also *)
+(* releases it, but never while the client considers the session valid     *)
+(* (see SessionExpiry).                                                    *)
 (*                                                                         *)
 (* All messages, including the state that a client fetches after           *)
 (* reconnecting, can be delayed, reordered or duplicated. The client       *)
@@ -18,8 +19,8 @@
 (*                                                                         *)
 (* Not modeled: time, the revoking client, conversions (a revocation       *)
 (* cancels a pending one), and the stop margin, which only delays the      *)
-(* confirmation. An immediate forced release is a documented exception to  *)
-(* exclusion.                                                              *)
+(* confirmation for a grant without a block. An immediate forced release   *)
+(* is a documented exception to exclusion.                                 *)
 (*                                                                         *)
 (* Code: client: lock_grant.go, lock_revoke.go, session_events.go; engine: *)
 (* grant.go; nodes/serve: push.go, reads.go.                               *)
@@ -39,14 +40,15 @@ VARIABLES
     requests,         \* messages to the server; they are never removed
     validToken,       \* client: the token of the grant that it considers valid, or 0
     yieldingToken,    \* client: the token of the grant whose yield callback is running, or 0
+    blockToken,       \* client: the token of the grant whose block is running, or 0
     appliedThrough,   \* client: the latest position that it has applied
     seenRevocations,  \* client: the revocations that it has received
     isSessionValid    \* client: whether it considers its session valid
 
 serverVars == << position, lastToken, heldToken, revocations, lastRevocation, isExpired >>
-clientVars == << validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+clientVars == << validToken, yieldingToken, blockToken, appliedThrough, seenRevocations, isSessionValid >>
 vars == << position, lastToken, heldToken, revocations, lastRevocation, isExpired, events, requests,
-           validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+           validToken, yieldingToken, blockToken, appliedThrough, seenRevocations, isSessionValid >>
 
 Tokens == 1..lastToken
 Revocations == [number : 1..lastRevocation, token : Tokens]
@@ -64,6 +66,7 @@ TypeOK ==
     /\ requests \subseteq [kind : {"confirm"}, revocation : Revocations] \cup [kind : {"release"}, token : Tokens]
     /\ validToken \in Tokens \cup {0}
     /\ yieldingToken \in Tokens \cup {0}
+    /\ blockToken \in Tokens \cup {0}
     /\ appliedThrough \in 0..position
     /\ seenRevocations \subseteq Revocations
     /\ isSessionValid \in BOOLEAN
@@ -79,6 +82,7 @@ Init ==
     /\ requests = {}
     /\ validToken = 0
     /\ yieldingToken = 0
+    /\ blockToken = 0
     /\ appliedThrough = 0
     /\ seenRevocations = {}
     /\ isSessionValid = TRUE
@@ -151,7 +155,7 @@ ReceiveGrant(e) ==
     /\ IsNewer(e)
     /\ validToken' = e.token
     /\ appliedThrough' = e.position
-    /\ UNCHANGED << serverVars, events, requests, yieldingToken, seenRevocations, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, requests, yieldingToken, blockToken, seenRevocations, isSessionValid >>
 
 \* A newer state replaces the client's view. A revocation invalidates the grant immediately, unless
 \* the holder has a yield callback.
@@ -164,27 +168,39 @@ ReceiveState(e, hasYieldCallback) ==
            /\ yieldingToken' = IF isRevoked /\ hasYieldCallback THEN token ELSE yieldingToken
     /\ appliedThrough' = e.position
     /\ seenRevocations' = seenRevocations \cup e.revocations
-    /\ UNCHANGED << serverVars, events, requests, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, requests, blockToken, isSessionValid >>
 
 \* The callback returns or times out.
 FinishYield ==
     /\ yieldingToken # 0
     /\ yieldingToken' = 0
     /\ validToken' = IF validToken = yieldingToken THEN 0 ELSE validToken
-    /\ UNCHANGED << serverVars, events, requests, appliedThrough, seenRevocations, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, requests, blockToken, appliedThrough, seenRevocations, isSessionValid >>
 
-\* The client confirms a revocation once its yield callback, if any, has finished.
+\* A block starts under a valid grant, and may keep running after the grant has become invalid.
+EnterBlock ==
+    /\ validToken # 0 /\ blockToken = 0
+    /\ blockToken' = validToken
+    /\ UNCHANGED << serverVars, events, requests, validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+
+ExitBlock ==
+    /\ blockToken # 0
+    /\ blockToken' = 0
+    /\ UNCHANGED << serverVars, events, requests, validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+
+\* The client confirms a revocation once its yield callback and its block, if any, have finished.
 ConfirmRevocation(v) ==
     /\ isSessionValid /\ yieldingToken # v.token
+    /\ blockToken # v.token
     /\ SendRequest([kind |-> "confirm", revocation |-> v])
     /\ UNCHANGED << serverVars, events, clientVars >>
 
 \* Validity ends before the request is sent.
 Release ==
-    /\ validToken # 0
+    /\ validToken # 0 /\ blockToken # validToken
     /\ validToken' = 0
     /\ SendRequest([kind |-> "release", token |-> validToken])
-    /\ UNCHANGED << serverVars, events, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, yieldingToken, blockToken, appliedThrough, seenRevocations, isSessionValid >>
 
 \* The client no longer considers its session valid, so it ignores all messages.
 InvalidateSession ==
@@ -192,7 +208,7 @@ InvalidateSession ==
     /\ isSessionValid' = FALSE
     /\ validToken' = 0
     /\ yieldingToken' = 0
-    /\ UNCHANGED << serverVars, events, requests, appliedThrough, seenRevocations >>
+    /\ UNCHANGED << serverVars, events, requests, blockToken, appliedThrough, seenRevocations >>
 
 Next ==
     \/ Grant
@@ -204,6 +220,8 @@ Next ==
     \/ \E e \in events : ReceiveGrant(e)
     \/ \E e \in events, hasYieldCallback \in BOOLEAN : ReceiveState(e, hasYieldCallback)
     \/ FinishYield
+    \/ EnterBlock
+    \/ ExitBlock
     \/ \E v \in seenRevocations : ConfirmRevocation(v)
     \/ Release
     \/ InvalidateSession
@@ -216,6 +234,9 @@ Spec == Init /\ [][Next]_vars
 \* If the client considers a grant valid, the session holds it. Other clients are granted
 \* the lock only when it is free.
 ExclusionByValidity == validToken # 0 => heldToken = validToken
+
+\* A running block keeps its lock, even after a revocation, unless its session expires.
+OpenBlockKeepsLock == blockToken # 0 => heldToken = blockToken \/ isExpired
 
 \* A client that has released a grant or confirmed its revocation does not consider it valid.
 GrantInvalidatedBeforeRelease ==
