@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/clienttest"
 	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 )
@@ -39,6 +40,7 @@ func (c *testCluster) connect(t *testing.T, change ...func(*client.Config)) (*cl
 	network, host := c.NewClientHost("operator")
 	c.clientCount++
 	cfg := client.DefaultConfig(c.Addresses()...)
+	cfg.TTL = clienttest.SessionTTL
 	for _, f := range change {
 		f(&cfg)
 	}

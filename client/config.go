@@ -42,7 +42,7 @@ type Config struct {
 	// Connections is the number of connections to spread sessions across, from 1 to MaxConnections.
 	Connections int
 	// TTL applies to the default session and to explicit sessions that do not use WithTTL. It must be
-	// between 3s and 24h. If zero, 10s is used.
+	// between 3s and 24h. If zero, it is 30s with a stop margin of 4s.
 	TTL time.Duration
 	// DialTimeout limits each connection attempt and, separately, the wait for the node's first message.
 	// It must be positive.

@@ -103,8 +103,8 @@ func WithAgent(agent string) Option { return func(o *openOptions) { o.agent = ag
 func WithTransport(name string) Option { return func(o *openOptions) { o.transport = name } }
 
 // WithSessionTTL sets how long the cluster keeps the client's locks after its last heartbeat. The TTL
-// must be between 3s and 24h, and defaults to 10s. The last 2/5 of the TTL is the stop margin.
-// [WithTTL] overrides it for an explicit session.
+// must be between 3s and 24h, and its last 2/5 is the stop margin. Without this option, the TTL is 30s
+// and the margin is 4s. [WithTTL] overrides it for an explicit session.
 func WithSessionTTL(d time.Duration) Option { return func(o *openOptions) { o.sessionTTL = d } }
 
 // WithConnections spreads sessions across n connections, where n is between 1 and [MaxConnections].

@@ -14,25 +14,27 @@ type SessionOption func(*sessionOptions)
 
 type sessionOptions struct {
 	ttl, grace time.Duration
-	// graceSet is set by WithGrace. Otherwise the grace period is derived from the TTL.
-	graceSet        bool
-	label           string
-	host            string
-	clientKind      string
-	enclosingOwners []EnclosingOwner
-	isDefault       bool
+	// ttlSet and graceSet record whether WithTTL and WithGrace were used.
+	ttlSet, graceSet bool
+	label            string
+	host             string
+	clientKind       string
+	enclosingOwners  []EnclosingOwner
+	isDefault        bool
 }
 
 // WithTTL sets how long the cluster keeps the session's locks after its last heartbeat. The TTL must
-// be between 3s and 24h, and defaults to Config.TTL.
+// be between 3s and 24h, and defaults to the client's TTL (see [WithSessionTTL]).
 //
 // With a TTL below 5s, a leader change may put the session in jeopardy. For locks that should expire
 // in less than 3s, use [WithHold], which supports durations down to 1ms.
-func WithTTL(d time.Duration) SessionOption { return func(o *sessionOptions) { o.ttl = d } }
+func WithTTL(d time.Duration) SessionOption {
+	return func(o *sessionOptions) { o.ttl, o.ttlSet = d, true }
+}
 
 // WithGrace sets the grace period, the final part of the TTL during which the session is invalid but
-// can still recover. The default is 2/5 of the TTL. A shorter grace period keeps locks valid for
-// longer but leaves less time to recover. It must be long enough to cover clock drift.
+// can still recover. The default is 4s, or 2/5 of the TTL if you set one. A shorter grace period keeps
+// locks valid for longer but leaves less time to recover. It must be long enough to cover clock drift.
 func WithGrace(d time.Duration) SessionOption {
 	return func(o *sessionOptions) { o.grace, o.graceSet = d, true }
 }

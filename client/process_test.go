@@ -50,6 +50,7 @@ func (s *fakeService) connect(t *testing.T, host string, change ...func(*Config)
 	t.Helper()
 	p := &clientProcess{skew: new(skewedClocks), host: host}
 	cfg := DefaultConfig()
+	cfg.TTL = 10 * time.Second
 	for _, n := range s.nodes {
 		cfg.Endpoints = append(cfg.Endpoints, n.GetAddress())
 	}

@@ -49,6 +49,7 @@ func (f *federationFixture) openClient(home string, tune ...func(*client.Config,
 	f.clientCount++
 	cluster := f.Clusters[home]
 	cfg := client.DefaultConfig(cluster.Addresses()...)
+	cfg.TTL = clienttest.SessionTTL
 	deps := client.Deps{Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(11, f.clientCount))}
 	deps.Network, _ = cluster.NewClientHost("operator")
 	for _, change := range tune {

@@ -98,3 +98,18 @@ func TestDoReportsALostLock(t *testing.T) {
 		assert.False(t, client.Retryable(err))
 	})
 }
+
+func TestDefaultTTLAndStopMargin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, nodestest.Config{})
+		for ttl, want := range map[time.Duration][2]time.Duration{
+			0: {30 * time.Second, 4 * time.Second}, time.Minute: {time.Minute, 24 * time.Second},
+		} {
+			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.TTL = ttl })
+			require.NoError(t, cl.Do(t.Context(), "/a", func(_ context.Context, g *client.Grant) error {
+				assert.Equal(t, want, [2]time.Duration{g.Session().TTL(), g.Session().Grace()})
+				return nil
+			}))
+		}
+	})
+}

@@ -15,7 +15,10 @@ import (
 
 const (
 	sessionSecretBytes = 32
-	defaultTTL         = 10 * time.Second
+	// defaultTTL is the same in every client. It must outlast a failover on slow disks by a wide margin.
+	defaultTTL = 30 * time.Second
+	// defaultGrace goes with defaultTTL. Close waits this long, and `docker stop` waits 10s.
+	defaultGrace = 4 * time.Second
 )
 
 // openSessionRequest is a request to open a session. If it succeeds after timing out, the session gets no
@@ -46,12 +49,16 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 
 // NewSession is like [Client.NewSession], but opens the session in this cluster.
 func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Session, error) {
-	options := sessionOptions{ttl: cmp.Or(c.cfg.TTL, defaultTTL)}
+	options := sessionOptions{ttl: c.cfg.TTL}
 	for _, o := range opts {
 		o(&options)
 	}
+	grace := options.ttl / 5 * 2
+	if options.ttl == 0 && !options.ttlSet {
+		options.ttl, grace = defaultTTL, defaultGrace
+	}
 	if !options.graceSet {
-		options.grace = options.ttl / 5 * 2
+		options.grace = grace
 	}
 	if err := options.check(); err != nil {
 		return nil, err

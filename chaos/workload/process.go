@@ -349,11 +349,15 @@ func (p *clientProcess) sleepUnlessHealed(ctx context.Context, d time.Duration) 
 	return !p.isHealed() && ctx.Err() == nil && p.sleepOrWake(ctx, d, p.deps.HealedCh, nil)
 }
 
+// defaultSessionTTL is shorter than the client's default, so that default sessions expire within a run.
+const defaultSessionTTL = 10 * time.Second
+
 // ClientConfig builds a client configuration from the plan's settings.
 func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) client.Config {
 	cfg := client.DefaultConfig(endpoints...)
 	cfg.Cluster = cluster
 	cfg.Agent = agent
+	cfg.TTL = defaultSessionTTL
 	cfg.Connections = s.ClientConnections
 	cfg.NearestReads = s.ReadFromNearestNode
 	cfg.DialTimeout = s.DialTimeout

@@ -13,6 +13,10 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
+// SessionTTL is the TTL of the clients that Connect returns. It is shorter than the default, so that tests
+// of an expiry finish sooner.
+const SessionTTL = 10 * time.Second
+
 // Cluster is a Raft cluster on an in-memory network. It uses virtual time when run under synctest.
 type Cluster struct {
 	*nodestest.Cluster
@@ -48,7 +52,9 @@ func (c *Cluster) Connect(tb testing.TB) (*client.Client, string) {
 func (c *Cluster) ConnectAs(tb testing.TB, principal string) (*client.Client, string) {
 	tb.Helper()
 	network, host := c.NewClientHost(principal)
-	cl, err := client.New(context.Background(), client.DefaultConfig(c.Addresses()...), client.Deps{
+	cfg := client.DefaultConfig(c.Addresses()...)
+	cfg.TTL = SessionTTL
+	cl, err := client.New(context.Background(), cfg, client.Deps{
 		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, c.clientCount.Add(1))),
 	})
 	if err != nil {

@@ -18,7 +18,7 @@ const (
 	freezeGateLockName = ".gate"
 	// defaultNameWaitTimeout is how long to wait for a member name to become free. It allows for a
 	// session with the default TTL to expire, plus a leader change.
-	defaultNameWaitTimeout = 20 * time.Second
+	defaultNameWaitTimeout = 40 * time.Second
 	// initialGateWaitTimeout is how long a member initially waits for the group's gate lock before checking why
 	// it is blocked.
 	initialGateWaitTimeout = 2 * time.Second
@@ -132,7 +132,7 @@ func isValidMemberName(name string) bool {
 // expires. As a result, two processes can use the same name while the older one is disconnected. Use
 // [Strict] to prevent this.
 //
-// After a restart, the previous session may still hold the name. By default, Join waits up to 20 seconds for the
+// After a restart, the previous session may still hold the name. By default, Join waits up to 40 seconds for the
 // name, and waits for a frozen group until ctx is done. Canceling ctx after Join returns has no effect.
 //
 // Join returns [ErrNameInUse] or an error from [Path], [client.Client.Acquire] or [client.Grant.SetValue].

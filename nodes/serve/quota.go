@@ -41,7 +41,7 @@ const (
 	// after a leader change, and throttling them could cause sessions to expire.
 	minBindingsPerSecond = 10_000
 	// minHeartbeatsPerSecond is the minimum quota for heartbeats. Each one needs a quorum check and a
-	// session lookup. This is enough for 40,000 sessions at the default TTL.
+	// session lookup. This is enough for 40,000 sessions with a TTL of 10s.
 	minHeartbeatsPerSecond = 20_000
 	// Bindings and heartbeats use separate buckets, keyed by these prefixes plus the principal.
 	bindingBucketPrefix, heartbeatBucketPrefix = "\x00", "\x01"

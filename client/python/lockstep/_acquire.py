@@ -150,7 +150,7 @@ class SessionLockCall(LockCall):
         if self.stopped:
             return False
         session = self._session = self.core.session(link)
-        record = self.record = session.acquire(self.spec, self._owner.owner_id, self.started_at + self.spec.wait, self.margin)
+        record = self.record = session.acquire(self.spec, self._owner.owner_id, self.started_at + self.spec.wait)
         while not self.stopped and not record.settled and not record.error:
             if record.queued:
                 self.core.send_order.dequeue(self)

@@ -23,8 +23,8 @@ class Fence(NamedTuple):
 class AcquireRecord:
     """Shared by reentrant calls. Other threads may read it and set `stop_cause`."""
 
-    def __init__(self, spec: LockSpec, owner: int = 0, margin: float = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
-        self.spec, self.owner, self.margin, self.validity = spec, owner, margin, validity
+    def __init__(self, spec: LockSpec, owner: int = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
+        self.spec, self.owner, self.validity = spec, owner, validity
         self.ref_count = 1
         self.changed = Condition()
         self.sequence = 0

@@ -207,8 +207,7 @@ class LeaseAdoptCall(LockCall):
             except Error as error:
                 if error.reason == "revoked":
                     self.record.mark_revoked(str(error))
-                    await sleep(self.margin)
-                    self.stop()
+                    return  # the lease expires unless it is released first
                 elif error.reason in _LEASE_ENDED_REASONS:
                     self.record.mark_ended(str(error), error.reason)
 

@@ -69,8 +69,8 @@ class Lock:
     """A lock that can be used with `with`, `async with`, or as a decorator. Threads and tasks that share it exclude each other.
 
     Exiting the block releases the locks. If they were lost, it raises LockLost unless the block raised another
-    exception. An `async with` block is also canceled when the locks are lost. Neither a loss nor `Client.close`
-    releases the locks of an open block, except that a revocation is acknowledged after the margin.
+    exception. An `async with` block is also canceled when the locks are lost. A loss, a revocation or
+    `Client.close` never releases the locks of an open block.
     """
 
     def __init__(self, get_core: Callable[[], ClientCore], spec: LockSpec, within: Grant | None = None) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import math
 from contextvars import ContextVar
 
@@ -96,8 +97,13 @@ class LockCall(BackgroundCall[None]):
         while not self.invalid_error():
             await changed.wait(min(self.record.time_left() - self.margin, _MAX_SLEEP))
         end = now() + self.margin
-        while not self.stopped and (self.in_block or now() < end):
-            await changed.wait(_MAX_SLEEP if self.in_block else end - now())
+        while not self.stopped and now() < end:
+            await changed.wait(end - now())
+        if not self.stopped and self.in_block and not self.record.ended:
+            paths = ", ".join(self.spec.paths)
+            self.runtime.log(logging.WARNING, f"lock {paths} was lost, but is still held because its `with` block has not exited")
+        while not self.stopped and self.in_block:
+            await changed.wait(_MAX_SLEEP)
         self.stopped = True
         self.core.holder_stopped.notify()
 

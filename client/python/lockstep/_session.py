@@ -118,9 +118,9 @@ class Session:
                 return await self.send_sequenced(method, body, urgent=True)
             await self._ended.wait(1)
 
-    def acquire(self, spec: LockSpec, owner: int, wait_until: float, margin: float) -> AcquireRecord:
+    def acquire(self, spec: LockSpec, owner: int, wait_until: float) -> AcquireRecord:
         """Starts a lock request. The caller must pass the result to `release`, whatever its outcome."""
-        record = AcquireRecord(spec, owner, margin, lambda: self.validity.time_left())
+        record = AcquireRecord(spec, owner, lambda: self.validity.time_left())
         self._records[record] = None
 
         async def run() -> None:
@@ -173,15 +173,6 @@ class Session:
                     intact = False
         del self._records[record]
         return intact
-
-    async def _handle_revocation(self, record: AcquireRecord, path: str, detail: str) -> None:
-        """Reports a revocation, and acknowledges it after the margin unless the work has stopped. Other paths stay held."""
-        record.mark_revoked(detail)
-        await sleep(record.margin)
-        if self._records_by_token.pop(record.fences[path].token, None):
-            record.mark_ended(detail, "revoked")
-            with suppress(Error):  # the grant or the session has already ended
-                await self.send_until_decided("LockService/Release", record.grant_ref(path))
 
     async def end(self) -> None:
         """Closes the session and releases its locks, which must no longer be in use. Retries through outages, which pause expiry."""
@@ -351,7 +342,7 @@ class Session:
         elif kind == "wait_ended" and waiting:
             self._end_wait(waiting, event)
         elif kind == "revoking" and held:
-            self.link.loop.spawn(self._handle_revocation(held, event["path"], _describe_grant_end(event)))
+            held.mark_revoked(_describe_grant_end(event))
         elif kind == "grant_ended" and held:
             held.mark_ended(_describe_grant_end(event), parse_enum(event, "reason"))
         elif kind in ("session_expired", "session_ended", "session_deleted"):
@@ -376,7 +367,7 @@ class Session:
             if token not in grants:
                 record.mark_ended("it was lost while the client was disconnected", "not_holder")
             elif "revocationNumber" in grants[token]:
-                self.link.loop.spawn(self._handle_revocation(record, grants[token]["path"], "it is being revoked"))
+                record.mark_revoked("it is being revoked")
 
 
 def _build_acquire_request(spec: LockSpec, wait_until: float) -> Json:

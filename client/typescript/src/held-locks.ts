@@ -95,9 +95,9 @@ export class HeldLocks implements GrantHolder {
   }
 
   #validMs(): number {
-    const { ended, lease, hold, revocation } = this.granted.state;
+    const { ended, lease, hold } = this.granted.state;
     const validity = lease ?? this.channel.sessionValidities.get(this.granted.session);
-    return ended || !validity ? 0 : Math.min(timeLeft(validity), timeLeft(hold), timeLeft(revocation));
+    return ended || !validity ? 0 : Math.min(timeLeft(validity), timeLeft(hold));
   }
 
   #scheduleCheck(ms: number): void {

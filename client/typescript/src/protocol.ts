@@ -46,8 +46,6 @@ export interface GrantState {
   lease?: Countdown;
   /** The message and reason code, if the server has terminated the grant or is revoking it. */
   stopCause?: [why: string, reason: string];
-  /** The stop margin of a revocation. The worker thread acknowledges the revocation when it ends. */
-  revocation?: Countdown;
   ended?: boolean;
 }
 

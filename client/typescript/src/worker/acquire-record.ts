@@ -1,4 +1,4 @@
-import { type Countdown, startCountdown } from "../clock.js";
+import type { Countdown } from "../clock.js";
 import type { GrantState, LockSpec } from "../protocol.js";
 import type { Fence } from "../types.js";
 import type { Json } from "./http.js";
@@ -47,11 +47,8 @@ export class AcquireRecord {
     this.changed.notify();
   }
 
-  /** Tells the work to stop, and calls `acknowledge` after the margin, even if the application's event loop is blocked. */
-  markRevoked(detail: string, acknowledge: () => unknown): void {
-    const { stopCause = [detail, "revoked"], revocation = startCountdown(this.spec.marginMs) } = this.state;
-    this.update({ stopCause, revocation });
-    setTimeout(acknowledge, this.spec.marginMs + 1);
+  markRevoked(detail: string): void {
+    this.update({ stopCause: this.state.stopCause ?? [detail, "revoked"] });
   }
 
   markEnded(detail: string, reason: string): void {

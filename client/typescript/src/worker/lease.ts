@@ -176,7 +176,7 @@ export class LeaseAdoptCall extends LockCall {
       due = startCountdown(due.durationMs);
       record.update({}); // the machine may have been suspended
       await this.#sendRenewal("Extend", this.target.link, this.isWanted).catch((error) => {
-        if (error.reason === "revoked") record.markRevoked(error.message, () => this.end());
+        if (error.reason === "revoked") record.markRevoked(error.message);
         else if ([...LEASE_ENDED_REASONS, "adopted"].includes(error.reason)) record.markEnded(error.message, error.reason);
       });
     }

@@ -154,12 +154,6 @@ export class Session {
     return this.#sendUntilDecided("LockService/Release", record.grantRef(path));
   }
 
-  /** Only the revoked lock is released after the margin. An open block keeps its other locks. */
-  #handleRevocation({ path, token }: Json, detail: string): void {
-    const record = this.#recordsByToken.get(token);
-    record?.markRevoked(detail, () => this.#recordsByToken.has(token) && this.#releaseGrant(record, path));
-  }
-
   /** Closes the session and releases its locks, which must no longer be in use. Retries through outages, which pause expiry. */
   end = () => (this.#endResult ??= this.#end());
 
@@ -378,7 +372,7 @@ export class Session {
     ];
     if (kind === "granted" && waiting) this.#addGrant(waiting, event);
     else if (kind === "wait_ended" && waiting) this.#settle(waiting, WAIT_ERRORS[parseEnum(event.reason)]);
-    else if (kind === "revoking") this.#handleRevocation(event, describeGrantEnd(event));
+    else if (kind === "revoking") held?.markRevoked(describeGrantEnd(event));
     else if (kind === "grant_ended") held?.markEnded(describeGrantEnd(event), parseEnum(event.reason));
     else if (["session_expired", "session_ended", "session_deleted"].includes(kind)) this.#markEnded();
   }
@@ -399,7 +393,7 @@ export class Session {
     }
     for (const [token, record] of this.#recordsByToken) {
       if (!grants.has(token)) record.markEnded("it was lost while the client was disconnected", "not_holder");
-      else if (grants.get(token).revocationNumber) this.#handleRevocation(grants.get(token), "it is being revoked");
+      else if (grants.get(token).revocationNumber) record.markRevoked("it is being revoked");
     }
   }
 }
