@@ -1,11 +1,14 @@
 package render
 
 import (
+	"cmp"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/prose"
 )
 
@@ -14,6 +17,8 @@ type RevokedGrant struct {
 	Grant client.GrantInfo `json:"grant"`
 	// GrantedTime is the wall-clock time of the grant, if known.
 	GrantedTime time.Time `json:"granted_time,omitzero"`
+	// Holder identifies the process that held the grant, if known.
+	Holder string `json:"holder,omitempty"`
 	// HasEnded reports whether the grant has ended. If not, its holder has been asked to release it.
 	HasEnded bool `json:"ended"`
 	// Now is the log time at which Grant was read.
@@ -23,6 +28,12 @@ type RevokedGrant struct {
 // IsLeaseWithoutTTL reports whether the grant belongs to a lease without a TTL, whose holder may never notice a
 // revocation.
 func (r *RevokedGrant) IsLeaseWithoutTTL() bool { return r.Grant.IsLease && r.Grant.ExpiresAt == 0 }
+
+// FormatProcess identifies the process that opened a session.
+func FormatProcess(s *inspect.SessionInfo) string {
+	name := cmp.Or(s.Label, "of session "+formatNumber(s.Session))
+	return name + textIf(!strings.Contains(name, s.Host), " on "+s.Host) + textIf(s.Address != "", " (connected from "+s.Address+")")
+}
 
 // FormatLeaseWaitMessage returns the message shown while `lockstep release` waits for a lease to expire.
 func FormatLeaseWaitMessage(r *RevokedGrant) string {
@@ -53,13 +64,16 @@ func WriteRevokedGrants(w io.Writer, f Format, all []RevokedGrant, path string) 
 		case r.Grant.IsLease:
 			expiry = "is still held: the lease can no longer be extended and expires " + formatTimeUntil(r.Grant.ExpiresAt, r.Now)
 		default:
-			expiry = "is still held: the holder has been asked to release it, and will otherwise lose it when its session expires"
+			expiry = "is still held: the holder has been asked to release it, but keeps it until its work stops or its session expires"
 		}
 		p.printf("%s: the grant %s (%v, token %v) %s.\n", path, owner, r.Grant.Mode, r.Grant.Token, expiry)
+		if !r.HasEnded && !r.Grant.IsLease && r.Holder != "" {
+			p.printf("If its work is stuck, stop the process %s.\n", r.Holder)
+		}
 	}
 	if slices.ContainsFunc(all, func(r RevokedGrant) bool { return !r.HasEnded }) {
-		p.printf("If the holder is no longer running, release the lock immediately: "+
-			"lockstep release %s --force --now --reason \"...\"\n", prose.SafeShellArg(path, "PATH"))
+		p.printf("To release the lock immediately: lockstep release %s --force --now --reason \"...\"\n", prose.SafeShellArg(path, "PATH"))
+		p.printf("If the holder is still running, it then overlaps with the next one, and only fencing tokens protect your data.\n")
 	}
 	return p.flushTo(w)
 }

@@ -2,6 +2,7 @@ package describe
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -138,11 +139,25 @@ func (h *holderDescriber) describeReleaseLikelihood() string {
 	canExpire := h.hasExpiry() || !leased && !h.outlivesSession()
 	unextended := leased && h.hasExpiry() && h.grant.GetExpiresAtNs()-h.grant.GetGrantedAtNs() == uint64(h.session.GetTtlNs())
 	return prose.TextIf(unextended, "It has never extended the "+h.leaseKindName()+". ") +
-		prose.TextIf(h.isBeingRevoked() && !leased, "It has been asked to release the lock but has not done so yet. ") +
+		h.describePendingRevocation() +
 		prose.TextIf(h.WaitsFor != "", "It "+h.waitingForPhrase()+". ") +
 		h.describeLiveness() +
 		prose.TextIf(h.hasExpiry() && !leased, " Its hold expires "+h.describeGrantExpiry()+".") +
 		prose.TextIf(canExpire && !h.session.GetEnded(), h.lockDelayNotice())
+}
+
+// describePendingRevocation returns sentences for a session that has not acknowledged a revocation, or "".
+func (h *holderDescriber) describePendingRevocation() string {
+	if !h.isBeingRevoked() || h.session.GetIsLease() {
+		return ""
+	}
+	s := "It has been asked to release the lock but has not done so yet. "
+	if h.kind() != holderKindLive {
+		return s
+	}
+	label, host := h.sessionLabel(h.grant.GetSession()), h.session.GetHost()
+	return s + "It keeps the lock for as long as its work is running. If that work is stuck, stop the process " + label +
+		prose.TextIf(!strings.Contains(label, host), " on "+host) + ". "
 }
 
 func (h *holderDescriber) lockDelayNotice() string {

@@ -36,7 +36,8 @@ func releaseCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 LOCKSTEP_HANDLE if no file is given.
 
 Use --force to revoke the lock at PATH and wait up to --timeout for its holders to release it.
-This stops any command running under "lockstep lock". It also clears persistent locks.
+This stops any command running under "lockstep lock", and waits for an application to leave its
+open block. If the application is stuck, stop its process. --force also clears persistent locks.
 
 Use --now only if the holder has stopped, or in an emergency. A running holder may keep writing
 to resources that do not check fencing tokens.`,
@@ -161,7 +162,24 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 			Detail: fmt.Sprintf("no grant has token %d; run `lockstep locks` to see the current tokens", f.token),
 		}
 	}
+	nameHolders(ctx, owner, released)
 	return released, awaitGrantsReleased(ctx, out, c, path, released)
+}
+
+// nameHolders sets Holder for the grants that are still held. It ignores errors, because the names are only advice.
+func nameHolders(ctx context.Context, cluster *client.Cluster, released []render.RevokedGrant) {
+	var ids []client.SessionID
+	for _, r := range released {
+		if isStillHeld(r) {
+			ids = append(ids, r.Grant.Session)
+		}
+	}
+	sessions, _ := inspect.New(cluster).FindSessions(ctx, ids)
+	for i := range released {
+		if j := slices.IndexFunc(sessions, func(s inspect.SessionInfo) bool { return s.Session == released[i].Grant.Session }); j >= 0 {
+			released[i].Holder = render.FormatProcess(&sessions[j])
+		}
+	}
 }
 
 // revokeGrant revokes one grant and reports whether it was released immediately.

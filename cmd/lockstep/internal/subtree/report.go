@@ -90,7 +90,9 @@ func (c *BulkChange) printSummary(counts map[Outcome]int) {
 	}
 	c.Out.Notef("%s at and below %s: %s", c.itemNoun, c.RootPath, summary)
 	if counts[OutcomeRevoking] > 0 {
-		c.Out.Notef("some holders have not released their locks yet; if they are no longer running, add --now")
+		c.Out.Notef("some holders have not released their locks yet; if they are stuck, stop their processes (see: lockstep explain %s)",
+			prose.SafeShellArg(c.RootPath, "PATH"))
+		c.Out.Notef("--now releases the locks immediately, but only fencing tokens then protect your data from a running holder")
 	}
 	if c.skippedNewGrantCount > 0 {
 		c.Out.Notef("skipped grants created after the command started: %d; to list them, run: lockstep locks %s",

@@ -41,7 +41,7 @@ export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDia
       onClose(
         ended
           ? `Released ${lock}, which was held by ${name}.`
-          : `Revocation requested. ${lock} will be released when ${name} stops or its session or lease expires.`,
+          : `Revocation requested. ${name} keeps ${lock} until it releases the lock or its session or lease expires.`,
       );
     } catch (error) {
       setFailure(toApiError(error));
