@@ -202,6 +202,9 @@ func (re *configResolver) applyConfigFiles() error {
 func (re *configResolver) applyDevDataDir() error {
 	ca := filepath.Join(DefaultDataDir, "client", caFileName)
 	if _, err := os.Stat(ca); len(re.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
+		if err := passwordUnsupportedError(); err != nil {
+			return err
+		}
 		return fmt.Errorf("no certificates: specify them with flags, with %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
 			EnvCA, EnvCert, EnvKey, suggestedConfigFiles(), ca)
 	}
@@ -211,6 +214,16 @@ func (re *configResolver) applyDevDataDir() error {
 			ErrNoCluster, suggestedConfigFiles(), EnvDataDir)
 	}
 	return err
+}
+
+// passwordUnsupportedError explains a missing certificate to a user who has set a password instead. It returns
+// nil if no password is set.
+func passwordUnsupportedError() error {
+	if os.Getenv(envPassword) == "" {
+		return nil
+	}
+	return fmt.Errorf("%s is set, but the CLI and the Go client do not accept a password: set %s, %s and %s to use a client certificate",
+		envPassword, EnvCA, EnvCert, EnvKey)
 }
 
 // suggestedConfigFiles returns the configuration files to suggest in errors. It always includes the system
@@ -262,6 +275,9 @@ func (re *configResolver) applyCertificateFiles(ca, cert, key string) error {
 			missing := variable + " is not set"
 			if ca+cert+key != "" {
 				missing = []string{"--ca", "--cert", "--key"}[i] + " is missing, and " + missing
+			}
+			if err := passwordUnsupportedError(); err != nil {
+				return err
 			}
 			return fmt.Errorf("specify all three files, or none: %s", missing) // omit the values, which may contain a private key
 		}

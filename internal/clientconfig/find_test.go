@@ -178,6 +178,10 @@ func TestMissingConfigErrors(t *testing.T) {
 		{name: "nothing", want: "no cluster is configured: list its nodes in /etc/lockstep/client.yaml or "},
 		{name: "no certificates", request: Options{Endpoints: []string{"a:1"}}, want: "no certificates: specify them"},
 		{name: "only a certificate", variables: map[string]string{EnvCert: "x"}, want: "all three files, or none: LOCKSTEP_CA is not set"},
+		{name: "a password and a CA", variables: map[string]string{EnvCA: "x", envPassword: "y"}, want: "do not accept a password"},
+		{
+			name: "only a password", variables: map[string]string{EnvEndpoints: "a:1", envPassword: "y"}, want: "do not accept a password",
+		},
 		{name: "only a certificate, by flag", request: Options{
 			Cert: "x",
 		}, file: systemConfigYAML, want: "--ca is missing, and LOCKSTEP_CA is not set"},

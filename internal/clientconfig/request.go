@@ -16,6 +16,9 @@ const (
 	EnvOnlyEndpoints = "LOCKSTEP_ONLY_ENDPOINTS"
 )
 
+// envPassword is only supported by the clients that use the HTTP API.
+const envPassword = "LOCKSTEP_PASSWORD" //nolint:gosec // the name of a variable
+
 // DefaultDataDir is the default data directory of `lockstepd dev`.
 const DefaultDataDir = "./data"
 
