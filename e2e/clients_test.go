@@ -69,6 +69,7 @@ func TestPythonAndTypeScriptClients(t *testing.T) {
 			})
 			t.Run(l.language+" credentials", func(t *testing.T) { l.testAuthentication(t, c) })
 			t.Run(l.language+" interrupt", func(t *testing.T) { l.testCtrlCCancelsWait(t, c) })
+			t.Run(l.language+" election", func(t *testing.T) { l.testGuideLeaderStepsDown(t, c) })
 		}
 		t.Run("recipes", func(t *testing.T) { testClientsShareRunsAndRateLimits(t, c, all) })
 	})

@@ -3,12 +3,14 @@
 package conformance
 
 import (
+	"regexp"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
 )
 
@@ -120,19 +122,18 @@ func TestRevocationWaitsForCriticalSection(t *testing.T) {
 	})
 }
 
-func TestRevokedLockIsReleasedAfterStopMargin(t *testing.T) {
+func TestRevokedBlockKeepsItsLockUntilItExits(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts several margins")
 	runScenario(t, func(s *scenario) {
 		net := s.newFaultyNetwork()
 		c := s.openClient("ttl=15", net.clientEnv...)
 		healthy, lost, closed := c.MustAcquire("lock /healthy"), c.MustAcquire("lock /lost"), c.MustAcquire("lock /closed")
 		revoke := func(path string, holder *DriverCall) {
-			s.requireStaysHeld(path)
-			began := time.Now()
 			s.revokeGrant(path, holder)
-			s.awaitReleased(path)
-			require.Greater(s, time.Since(began), 5800*time.Millisecond, "%s was released prematurely", path)
+			time.Sleep(7 * time.Second) // the margin is 6 s
+			s.requireStaysHeld(path)
 			holder.ReleaseExpectingLoss()
+			s.awaitReleased(path)
 		}
 		revoke("/healthy", healthy)
 		net.partition()
@@ -141,31 +142,63 @@ func TestRevokedLockIsReleasedAfterStopMargin(t *testing.T) {
 		revoke("/lost", lost)
 		c.MustCall("close")
 		revoke("/closed", closed)
+	}, FeatureSessions)
+}
+
+// A revoked lease expires instead, which takes longer.
+func TestRevokedBareGrantIsReleasedAfterStopMargin(t *testing.T) {
+	testenv.SkipIfShort(t, "outlasts a margin")
+	runScenario(t, func(s *scenario) {
+		holder, began := s.openClient("ttl=15").MustAcquire("acquire /a"), time.Now()
+		s.revokeGrant("/a", holder)
+		s.awaitReleased("/a")
+		require.Greater(s, time.Since(began), 5800*time.Millisecond, "/a was released prematurely")
+		holder.ReleaseExpectingLoss()
 	})
 }
 
-func TestRevokingOneOfSeveralLocksKeepsTheOthers(t *testing.T) {
+func TestRevokingOneOfSeveralLocksKeepsThemAll(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a margin")
 	runScenario(t, func(s *scenario) {
 		holder := s.openClient("ttl=10").MustAcquire("lock /a /b")
 		s.revokeGrant("/a", holder)
-		s.awaitReleased("/a")
+		time.Sleep(5 * time.Second)
+		s.requireStaysHeld("/a")
 		s.requireStaysHeld("/b")
 		holder.ReleaseExpectingLoss()
 		s.awaitReleased("/")
 	}, FeaturePartialRevocation)
 }
 
-func TestBlockedEventLoopDoesNotDelayRevocation(t *testing.T) {
-	testenv.SkipIfShort(t, "outlasts a margin")
+func TestBlockedEventLoopKeepsRevokedLock(t *testing.T) {
+	testenv.SkipIfShort(t, "outlasts a TTL")
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("ttl=10")
 		holder := c.MustAcquire("lock /a")
 		c.StartCall("stall time=600")
 		s.requireStaysHeld("/a")
 		s.revokeGrant("/a", holder)
+		time.Sleep(11 * time.Second)
 		s.requireStaysHeld("/a")
-		s.awaitReleased("/a")
+	}, FeatureSessions)
+}
+
+func TestKeptLostLockIsLoggedOnce(t *testing.T) {
+	testenv.SkipIfShort(t, "outlasts two margins")
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("ttl=10")
+		stuck, prompt := c.MustAcquire("lock /stuck"), c.MustAcquire("lock /prompt")
+		s.revokeGrant("/stuck", stuck)
+		s.revokeGrant("/prompt", prompt)
+		prompt.WaitLost()
+		prompt.ReleaseExpectingLoss()
+		findWarnings := func() []string { return regexp.MustCompile(`.*still held.*`).FindAllString(c.LogOutput(), -1) }
+		harness.Eventually(s.T, "a warning", func() bool { return len(findWarnings()) > 0 })
+		c.MustCall("close")
+		time.Sleep(5 * time.Second)
+		require.Len(s, findWarnings(), 1)
+		require.Contains(s, findWarnings()[0], "/stuck")
+		stuck.ReleaseExpectingLoss()
 	})
 }
 

@@ -25,7 +25,7 @@ var firstSeed = flag.Uint64("seed", 0, "the seed of the first batch of random pr
 const (
 	// batchSize is the number of programs that run at once, sharing two clients and a fault.
 	batchSize = 25
-	// batchSessionTTL is short because a deadlock involving a revoked grant lasts until the stop margin elapses.
+	// batchSessionTTL is long enough for a busy machine, and short enough for a lost bare grant to be released in time.
 	batchSessionTTL = 25 * time.Second
 	// batchStartWindow is the period over which the programs of a batch start.
 	batchStartWindow = 2 * time.Second
@@ -207,8 +207,8 @@ func (p *programRun) runStep(step lockStep, parent *criticalSection, faulty bool
 	p.leaveSection(s)
 }
 
-// checkLockEvents fails the test if a client gives up the lock of an open block that was not revoked,
-// or leaks a lease. Such a leak would otherwise go unnoticed, because the server removes it in time.
+// checkLockEvents fails the test if a client gives up the lock of an open block, or leaks a
+// lease. Such a leak would otherwise go unnoticed, because the server removes it in time.
 func (p *programRun) checkLockEvents(ctx context.Context, root string) {
 	for e, err := range p.observerClient.Watch(ctx, root) {
 		// A stall of a few seconds also abandons a wait, so the quick run on a busy machine allows that.
@@ -216,18 +216,23 @@ func (p *programRun) checkLockEvents(ctx context.Context, root string) {
 		if isLeak && !p.hasOutage {
 			p.Errorf("leak: the client never released a lease on %s (%v)", e.Path, e.Reason)
 		}
-		if err != nil || e.Kind != client.EventGrantEnded || e.Reason != client.EndReleased && e.Reason != client.EndSessionEnded {
+		isGivenUp := e.Reason == client.EndReleased || e.Reason == client.EndSessionEnded ||
+			e.Reason == client.EndRevoked && !p.hasOutage // the expiry of a revoked grant has this reason too
+		if err != nil || e.Kind != client.EventGrantEnded || !isGivenUp {
 			continue
 		}
 		p.mu.Lock()
 		for s := range p.openSections {
-			isBlock := s.operation == "lock" || !p.has(FeatureBareGrants)
-			if isBlock && s.token == e.Token && !s.revokedAt.isOlderThan(0) {
+			if p.isBlock(s) && s.token == e.Token {
 				p.Errorf("overlap: the client released %q while its block was open", s.call.request)
 			}
 		}
 		p.mu.Unlock()
 	}
+}
+
+func (p *programRun) isBlock(s *criticalSection) bool {
+	return s.operation == "lock" || !p.has(FeatureBareGrants)
 }
 
 // wasInterrupted reports whether a fault or revocation affected the critical section at least d ago.
@@ -236,8 +241,12 @@ func (p *programRun) wasInterrupted(s *criticalSection, d time.Duration) bool {
 }
 
 // isPastStopMargin reports whether the critical section has lost its lock and may have exceeded its
-// stop margin. Only such a section may overlap with the next holder.
+// stop margin. Only such a section may overlap with the next holder, and a block only if its session may
+// have expired.
 func (p *programRun) isPastStopMargin(s *criticalSection) bool {
+	if p.isBlock(s) && (!p.hasOutage || !s.usesFaultyClient) {
+		return false
+	}
 	ttl := batchSessionTTL
 	if s.usesFaultyClient {
 		ttl = p.faultyTTL

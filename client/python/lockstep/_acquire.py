@@ -97,11 +97,7 @@ class SessionLockCall(LockCall):
             if outer not in calls:
                 raise outer.loss_error() or Rejected(f"the outer grant {outer.spec.paths[0]} was released", "invalid")
             if child := next((call for call in calls[calls.index(outer) + 1 :] if not call.stopped), None):
-                raise Rejected(
-                    f"the outer grant {outer.spec.paths[0]} already has a nested call, for {child.spec.paths[0]}: acquire both in one "
-                    "request with lock(a, b), nest this call in the inner grant with within=, or make it independent with detached=True",
-                    "second_child",
-                )
+                raise _second_child_error(outer, child)
         calls.append(self)
 
     def _try_reenter(self) -> bool:
@@ -228,6 +224,18 @@ class SessionLockCall(LockCall):
         self.core.loop.spawn(fetch_description())
         await done.wait(seconds)
         return found[0]
+
+
+def _second_child_error(outer: LockCall, child: LockCall) -> Rejected:
+    problem = f"the outer grant {outer.spec.paths[0]} already has a nested call, for {child.spec.paths[0]}"
+    if child.is_in_use():
+        advice = "acquire both in one request with lock(a, b), nest this call in the inner grant with within=, or pass detached=True"
+    else:
+        advice = (
+            f"that call was interrupted by a lost lock, and keeps its locks for up to {child.margin:g} s (its margin) "
+            "in case its threads are still running, so retry after that"
+        )
+    return Rejected(f"{problem}: {advice}", "second_child")
 
 
 def _self_deadlock_error(held: LockSpec, advice: str) -> Deadlock:

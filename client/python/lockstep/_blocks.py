@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dis
 import inspect
+import math
 import sys
 import weakref
 from collections.abc import Iterable, Iterator
@@ -134,6 +135,7 @@ def avoid_blocking_event_loop(spec: LockSpec, nested_in: Iterable[LockCall] = ()
     """Keeps a blocking call from waiting while it stalls an event loop that other locks need for their release.
 
     The locks of other tasks count even if their paths are unrelated, because this call may wait for them through another process.
+    Another thread seldom needs the loop, so a call may wait for it if the wait is limited.
     """
     loop = running_loop()
     if not (loop and spec.wait and blocking_call.get()):
@@ -142,8 +144,9 @@ def avoid_blocking_event_loop(spec: LockSpec, nested_in: Iterable[LockCall] = ()
         if not isinstance(other, LockCall) or isinstance(other, WaitingRequest) or not other.is_in_use():
             continue
         in_other_task = other.event_loop is loop and other.number not in current_caller().calls_by_number
-        if in_other_task or other.spec.overlaps(spec):  # another thread may be waiting for the loop, too
+        if in_other_task or (spec.wait == math.inf and other.spec.overlaps(spec)):  # another thread may be waiting for the loop, too
             advice = f"waiting would block the event loop while {other.spec.paths[0]} is in use: use `async with` or an _async method"
+            advice += "" if in_other_task else ", or limit the wait with wait="
             return spec._replace(wait=0, deadlock_advice=advice)
     return spec
 

@@ -323,7 +323,7 @@ class ClusterLink:
 
     async def _apply_status(self, node: _Node, status: Json) -> None:
         node.responded_at, node.leader_term = now(), int(status.get("term", 0)) if status.get("serving") else 0
-        node.failure = None if status.get("quorum") else Unavailable("the node cannot reach a quorum")
+        node.failure = None if status.get("quorum") else Unavailable(status.get("joinWaitReason") or "the node cannot reach a quorum")
         if not node.failure:
             before, self.epoch = self.epoch, f"{status.get('clusterId')}/{status.get('epoch')}"
             if self._node and before not in ("", self.epoch):  # watches may be waiting for a position of the old epoch

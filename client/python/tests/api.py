@@ -491,9 +491,10 @@ child.join()
 
     async def test_blocking_call_and_other_threads(self) -> None:
         grant = await asyncio.to_thread(lockstep.Client().lock(self.path).acquire)
-        self.assertRaisesRegex(Deadlock, "async with", enter_and_exit, lock(self.path, wait=5))
-        self.assertRaisesRegex(Deadlock, "async with", client.acquire_lease, self.path, ttl=5, wait=5)
-        grant.release()
+        self.assertRaisesRegex(Deadlock, "async with.* wait=", enter_and_exit, lock(self.path))
+        self.assertRaisesRegex(Deadlock, "async with", client.acquire_lease, self.path, ttl=5, wait=None)
+        threading.Timer(0.2, grant.release).start()
+        enter_and_exit(lock(self.path, wait=30))
         entered, loop = threading.Event(), asyncio.get_running_loop()
 
         @lock(self.path)
@@ -503,7 +504,8 @@ child.join()
 
         worker = loop.run_in_executor(None, work)
         entered.wait()
-        self.assertRaisesRegex(Deadlock, "async with", enter_and_exit, lock(self.path, wait=5))
+        self.assertRaisesRegex(Deadlock, "async with", enter_and_exit, lock(self.path))
+        self.assertRaisesRegex(NotAcquired, "timed out", enter_and_exit, lock(self.path, wait=0.2))
         await worker
 
     async def test_blocking_wait_for_another_task_raises_deadlock(self) -> None:
@@ -595,24 +597,20 @@ lockstep.lock(path, wait=0).acquire().release()
             self.assertFalse(is_free(self.path))
         self.assertTrue(is_free(self.path))
 
-    def test_revocation_keeps_other_paths_held(self) -> None:
-        with self.assertRaises(LockLost), lock(self.path + "/a", self.path + "/b", margin=0.1):
-            run_cli("release", self.path + "/a", "--force")
-            eventually(lambda: is_free(self.path + "/a"))
-            time.sleep(0.2)
-            self.assertFalse(is_free(self.path + "/b"))
+    def test_revoked_lease_is_kept_until_its_block_exits(self) -> None:
+        own, secret = lockstep.Client(ttl=12), client.acquire_lease(self.path, ttl=600).secret
+        with self.assertRaises(LockLost), self.assertLogs("lockstep") as logs, own.adopt(secret, margin=0.1):
+            self.assertRaises(subprocess.CalledProcessError, run_cli, "release", self.path, "--force", "--timeout=1s")
+            eventually(lambda: "still held" in str(logs.output))
+            self.assertFalse(is_free(self.path))
         self.assertTrue(is_free(self.path))
 
-    def test_revoked_lease_is_released_after_a_close(self) -> None:
-        own = lockstep.Client(ttl=12)
-        with self.assertRaises(LockLost), own.adopt(client.acquire_lease(self.path, ttl=600).secret, margin=0.1):
-            own.close()
-            time.sleep(0.5)
-            self.assertFalse(is_free(self.path))
-            with client.watch(self.path) as events:
-                next(event for event in events if event.kind == "current")
-                run_cli("release", self.path, "--force")
-                self.assertNotIn("expired", next(event.reason for event in events if event.kind == "grant_ended"))
+    def test_nested_call_names_its_interrupted_sibling(self) -> None:
+        with lock(self.path):
+            with self.assertRaises(LockLost), lock(self.path + "/1", hold=3, margin=1.4) as item:
+                item.lost.wait()
+                item.check()
+            self.assertRaisesRegex(lockstep.Rejected, "/1: that call was interrupted .* 1.4 s", enter_and_exit, lock(self.path + "/2"))
 
     def test_adoption_uses_the_client_ttl(self) -> None:
         with lockstep.Client(ttl=20).adopt(client.acquire_lease(self.path, ttl=600).secret) as grant:

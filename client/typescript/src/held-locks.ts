@@ -28,6 +28,7 @@ export class HeldLocks implements GrantHolder {
   /** Never grows after a loss, even if the session recovers. */
   #remainingMs = Infinity;
   #timer?: NodeJS.Timeout;
+  #hasWarnedOfOpenBlock = false;
 
   constructor(
     readonly channel: WorkerChannel,
@@ -110,6 +111,10 @@ export class HeldLocks implements GrantHolder {
     if (!this.lossError()) return this.#scheduleCheck(this.#validMs() - this.granted.marginMs);
     if (this.marginLeftMs()) return this.#scheduleCheck(this.marginLeftMs());
     for (const user of this.users) user.onMarginEnd();
+    if (this.hasOpenBlock() && !this.granted.state.ended && !this.#hasWarnedOfOpenBlock) {
+      this.#hasWarnedOfOpenBlock = true;
+      this.channel.warn(`lock ${this.paths.join(", ")} was lost, but is still held because its callback or block has not finished`);
+    }
     this.#resolveStopped();
   }
 }

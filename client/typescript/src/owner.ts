@@ -24,6 +24,8 @@ export class CallFrame implements HeldLocksUser {
   /** Set while a callback or an `await using` block has the grant. */
   inBlock = false;
   #keepsProcessAlive = false;
+  /** Set if a loss interrupted the block, which then keeps its locks for the margin. */
+  #isInterrupted = false;
   /** The first loss of any of the owner's locks during this call. */
   #firstOwnerLoss?: LockLostError;
   /** Why the grant is no longer valid, once it is released or its block has ended. */
@@ -58,7 +60,8 @@ export class CallFrame implements HeldLocksUser {
     const problem = this.invalidError();
     if (problem?.reason === "released") throw new RejectedError(`${spec.paths[0]}: the grant in \`within\` was released`, "invalid");
     if (problem) throw problem;
-    if ([...this.#stack].at(-1) !== this) throw newSecondChildError(this.held, spec);
+    const innermost = [...this.#stack].at(-1)!;
+    if (innermost !== this) throw newSecondChildError(this.held, spec, innermost.#isInterrupted ? innermost.held : undefined);
     const loss = this.#findOwnerLoss();
     if (loss) throw loss;
     const reentered = findLocksToReenter(this.ownerLocks(), spec);
@@ -88,7 +91,8 @@ export class CallFrame implements HeldLocksUser {
 
   /** Aborts when the wait or the work must stop. */
   signal(): AbortSignal {
-    if (this.isGranted && !this.invalidError()) this.keepProcessAlive(true); // the work may only be waiting for an abort event
+    // A block may only be waiting for an abort event. A bare grant may have been forgotten, so it never prevents an exit.
+    if (this.isOpenBlock && !this.invalidError()) this.keepProcessAlive(true);
     return this.#controller.signal;
   }
 
@@ -132,6 +136,7 @@ export class CallFrame implements HeldLocksUser {
     const loss = this.invalidError();
     const cause = this.#findOwnerLoss() ?? this.#firstOwnerLoss ?? lossIn(error);
     if (this.#releaseResult || !cause || cause.reason === "released" || !this.held.marginLeftMs()) return this.release();
+    this.#isInterrupted = true;
     this.keepProcessAlive(false);
     if (loss) throw loss; // its margin has already begun
     this.#markEnded(cause);
@@ -149,9 +154,13 @@ export class CallFrame implements HeldLocksUser {
   }
 }
 
-function newSecondChildError(outer: HeldLocks, spec: LockSpec): RejectedError {
+/** `interrupted` is set if the first child has exited, but keeps its locks for the rest of the margin. */
+function newSecondChildError(outer: HeldLocks, spec: LockSpec, interrupted?: HeldLocks): RejectedError {
   const problem = `${spec.paths[0]}: the grant for ${outer.paths[0]} already has a nested call`;
-  const advice = "nest in the innermost grant, request the locks together with lock([a, b]), or omit `within` for independent calls";
+  const advice = interrupted
+    ? `the call for ${interrupted.paths[0]} was interrupted by a lost lock, and keeps its locks for up to ` +
+      `${Math.ceil(interrupted.granted.marginMs)} ms (marginMs) in case its promises are still running, so retry after that`
+    : "nest in the innermost grant, request the locks together with lock([a, b]), or omit `within` for independent calls";
   return new RejectedError(`${problem}: ${advice}`, "second_child");
 }
 

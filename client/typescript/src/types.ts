@@ -83,14 +83,14 @@ export interface Fence {
 
 /**
  * A handle to held locks. `path`, `token` and `floor` refer to the first lock in the request. If the grant is
- * garbage collected, the locks remain held and a warning is logged. After a loss or `close`, a callback or an
- * `await using` block keeps its locks until it exits. Otherwise, or after a revocation, they are released within `marginMs`.
+ * garbage collected, the locks remain held and a warning is logged. After a loss, a revocation or `close`, a callback
+ * or an `await using` block keeps its locks until it exits. Otherwise, they are released after `marginMs`.
  */
 export interface Grant extends Fence, AsyncDisposable {
   readonly path: string;
   /** The fencing token and floor for each path. */
   readonly fences: ReadonlyMap<string, Fence>;
-  /** Aborts with a LockLostError when the locks are lost or released. */
+  /** Aborts with a LockLostError when the locks are lost or released. Outside a block, it does not keep the process alive. */
   readonly signal: AbortSignal;
   /**
    * Throws LockLostError unless the grant is valid for longer than the margin. The check is local, and is accurate

@@ -209,28 +209,31 @@ test("a bare grant's margin does not release a reentrant callback", async () => 
   assert(await isFree(within.path));
 });
 
-test("a revocation only releases the revoked lock, even if the event loop is blocked", async () => {
-  await using own = new Client({ logger: recordingLogger([]) });
-  const work = own.lock(["/node/revoked/a", "/node/revoked/b"], { marginMs: 500 }, async (grant) => {
-    runCLI("release", grant.path, "--force");
-    runCLI("lock", grant.path, "--wait=10s", "--", "true");
-    assert.equal(grant.remainingMs(), 0);
-    assert.throws(grant.check, { reason: "revoked" });
-    await sleep(1000);
-    assert(!(await isFree("/node/revoked/b")));
+test("a revoked lease is kept until its callback returns", async () => {
+  const warnings: string[] = [];
+  await using own = new Client({ ttlMs: 12_000, logger: recordingLogger(warnings) });
+  const { secret } = await own.acquireLease("/node/revoked/lease", { ttlMs: 600_000 });
+  const work = own.adopt(secret, { marginMs: 100 }, async (grant) => {
+    assert.throws(() => runCLI("release", grant.path, "--force", "--timeout=1s"), { status: 75 });
+    await eventually(() => warnings.some((warning) => warning.includes("still held")));
+    assert(!(await isFree(grant.path)));
   });
   await assert.rejects(work, { reason: "revoked" });
+  assert(await isFree("/node/revoked/lease"));
 });
 
-test("a revoked lease is released while the event loop is blocked", async () => {
-  await using own = new Client({ ttlMs: 12_000, logger: recordingLogger([]) });
-  const { secret } = await own.acquireLease("/node/revoked/lease", { ttlMs: 600_000 });
-  const work = own.adopt(secret, { marginMs: 100 }, (grant) => {
-    runCLI("release", grant.path, "--force");
-    runCLI("lock", grant.path, "--wait=8s", "--", "true"); // less than the TTL
-    assert.equal(grant.remainingMs(), 0);
+test("a script that reads the signal of a forgotten grant exits", async () => {
+  runScript(`const { signal } = await lock("/node/forgotten/signal"); assert(!signal.aborted);`);
+  assert(await isFree("/node/forgotten/signal"));
+});
+
+test("a nested call names the interrupted sibling that it would have to wait for", async () => {
+  await using own = new Client({ logger: recordingLogger([]) });
+  await own.lock("/node/items", async (within) => {
+    const slow = own.lock("/node/items/1", { within, holdMs: 3000, marginMs: 1400 }, ({ signal }) => sleep(1e6, undefined, { signal }));
+    await assert.rejects(slow);
+    await assert.rejects(own.lock("/node/items/2", { within }), { reason: "second_child", message: /items\/1 was interrupted .* 1400 ms/ });
   });
-  await assert.rejects(work, { reason: "revoked" });
 });
 
 test("a lease is released although its first lock was broken", async () => {

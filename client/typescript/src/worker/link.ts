@@ -323,7 +323,7 @@ export class ClusterLink {
   async #applyStatus(node: Node, status: Json): Promise<void> {
     node.respondedAt = now();
     node.leaderTerm = status.serving ? Number(status.term) : 0;
-    node.failure = status.quorum ? undefined : new UnavailableError("the node cannot reach a quorum");
+    node.failure = status.quorum ? undefined : new UnavailableError(status.joinWaitReason || "the node cannot reach a quorum");
     const before = this.epoch;
     if (status.quorum) this.epoch = `${status.clusterId}/${status.epoch}`;
     if (this.#node && before && before !== this.epoch) this.#switchToNode(node); // watches may be waiting for a position of the old epoch

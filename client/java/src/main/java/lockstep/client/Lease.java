@@ -228,8 +228,21 @@ final class Lease {
     }
 
     private void recordLoss(Loss loss) {
-        if (firstLoss.complete(loss) && !loss.reason().equals("closed")) {
+        if (!firstLoss.complete(loss)) {
+            return;
+        }
+        if (!loss.reason().equals("closed")) {
             client.background.workers.execute(() -> LOG.warn("lost the lock {}: {}", path, loss.detail()));
+        }
+        if (terms.isRenewed() && !isReleased) {
+            client.background.schedule(terms.stopMargin(), this::warnIfStillHeld);
+        }
+    }
+
+    private synchronized void warnIfStillHeld() {
+        boolean hasEnded = firstLoss.join().reason().equals("lease_ended") || isRenewalRejected && validity.isExpired();
+        if (!isReleased && !hasEnded) {
+            client.background.workers.execute(() -> LOG.warn("{} was lost, but is still held because its grant is still open", path));
         }
     }
 
