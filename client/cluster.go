@@ -43,8 +43,8 @@ type Cluster struct {
 	isLoggingLongWait atomic.Bool
 	rateLimitPollers  rateLimitPollers
 
-	cfg  Config
-	deps Deps
+	cfg  clientapi.Config
+	deps clientapi.Deps
 	rng  *lockedRand
 	log  *slog.Logger
 	// links holds Config.Connections links for sessions. If Config.NearestReads is set, it also holds
@@ -92,7 +92,7 @@ type Cluster struct {
 }
 
 // newCluster returns a standalone cluster. It does not connect until start is called.
-func newCluster(cfg Config, deps Deps) *Cluster {
+func newCluster(cfg clientapi.Config, deps clientapi.Deps) *Cluster {
 	c := &Cluster{
 		cfg: cfg, deps: deps, rng: &lockedRand{source: deps.Rand}, log: deps.Logger, name: cfg.Cluster, endpoints: cfg.Endpoints,
 		isStandalone: true, routeTableReloadSem: make(chan struct{}, 1), lastOwnerID: new(atomic.Uint64),
@@ -349,19 +349,7 @@ func (c *Cluster) leastLoadedLink() *clusterLink {
 	return best
 }
 
-// ConfiguredCluster holds connection settings for a cluster that may be in the client's federation.
-type ConfiguredCluster struct {
-	Name string
-	// Endpoints and OnlyEndpoints have the same meaning as in Config. They take precedence over the
-	// addresses in the routing table.
-	Endpoints     []string
-	OnlyEndpoints bool
-
-	// openNetwork is set if the cluster needs a different server name or transport from Deps.Network.
-	openNetwork func() (n transport.Network, release func(), err error)
-}
-
-func (c *Cluster) configuredClusters() []ConfiguredCluster {
+func (c *Cluster) configuredClusters() []clientapi.ConfiguredCluster {
 	if c.deps.LoadClusters == nil {
 		return nil
 	}
@@ -369,13 +357,13 @@ func (c *Cluster) configuredClusters() []ConfiguredCluster {
 }
 
 // findConfiguredCluster returns the named cluster's configuration, or the zero value if there is none.
-func (c *Cluster) findConfiguredCluster(name string) ConfiguredCluster {
+func (c *Cluster) findConfiguredCluster(name string) clientapi.ConfiguredCluster {
 	for _, cluster := range c.configuredClusters() {
 		if cluster.Name == name {
 			return cluster
 		}
 	}
-	return ConfiguredCluster{}
+	return clientapi.ConfiguredCluster{}
 }
 
 // dialCluster connects to another cluster in the background, using c's network and settings. An empty
@@ -393,7 +381,7 @@ func (c *Cluster) dialCluster(name string, addresses []string) (*Cluster, error)
 func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, error) {
 	cfg, deps := c.cfg, c.deps
 	cfg.Cluster = name
-	var configured ConfiguredCluster
+	var configured clientapi.ConfiguredCluster
 	if name == c.Name() {
 		cfg.Endpoints = c.appendTableAddresses(slices.Clone(c.currentEndpoints()))
 	} else {
@@ -405,15 +393,15 @@ func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, 
 	if len(cfg.Endpoints) == 0 {
 		cfg.Endpoints = addresses
 	}
-	if err := cfg.Validate(); err != nil {
+	if err := validateConfig(cfg); err != nil {
 		return nil, err
 	}
 	deps.Rand = rand.New(c.rng)
 	deps.Logger = c.log.With("cluster", name)
 	deps.OnClosed = nil
-	if configured.openNetwork != nil {
+	if configured.OpenNetwork != nil {
 		var err error
-		deps.Network, deps.OnClosed, err = configured.openNetwork()
+		deps.Network, deps.OnClosed, err = configured.OpenNetwork()
 		if err != nil {
 			return nil, err
 		}

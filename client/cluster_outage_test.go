@@ -16,6 +16,8 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )
@@ -41,7 +43,7 @@ func TestClientRefreshesEndpoints(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		network, _ := c.NewClientHost("operator")
 		asked := 0
-		cl, err := client.New(t.Context(), client.DefaultConfig("gone:1"), client.Deps{
+		cl, err := clientext.New(t.Context(), clientapi.DefaultConfig("gone:1"), clientapi.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, 1)),
 			LoadEndpoints: func() []string {
 				asked++
@@ -186,9 +188,9 @@ func TestClosingSessionIsReplaced(t *testing.T) {
 }
 
 func TestAgentLengthIsLimited(t *testing.T) {
-	cfg := client.DefaultConfig("n1:1")
+	cfg := clientapi.DefaultConfig("n1:1")
 	cfg.Agent = strings.Repeat("a", 257)
-	_, err := client.New(t.Context(), cfg, client.Deps{Rand: rand.New(rand.NewPCG(1, 2))})
+	_, err := clientext.New(t.Context(), cfg, clientapi.Deps{Rand: rand.New(rand.NewPCG(1, 2))})
 	require.ErrorContains(t, err, "Agent is too long: 257 bytes")
 }
 
@@ -212,7 +214,7 @@ func TestTimeoutsAdaptToIncreasedLatency(t *testing.T) {
 		c.AwaitLeader()
 		network, host := c.NewClientHost("operator")
 		searches := &nodeSearchCounter{Handler: slog.DiscardHandler}
-		cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
+		cl, err := clientext.New(t.Context(), clientapi.DefaultConfig(c.Addresses()...), clientapi.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(searches),
 		})
 		require.NoError(t, err)

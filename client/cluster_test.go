@@ -15,8 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/client/clienttest"
 	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -35,16 +38,16 @@ func startCluster(t *testing.T, cfg nodestest.Config) *testCluster {
 }
 
 // connect starts a client process on its own host.
-func (c *testCluster) connect(t *testing.T, change ...func(*client.Config)) (*client.Client, string) {
+func (c *testCluster) connect(t *testing.T, change ...func(*clientapi.Config)) (*client.Client, string) {
 	t.Helper()
 	network, host := c.NewClientHost("operator")
 	c.clientCount++
-	cfg := client.DefaultConfig(c.Addresses()...)
+	cfg := clientapi.DefaultConfig(c.Addresses()...)
 	cfg.TTL = clienttest.SessionTTL
 	for _, f := range change {
 		f(&cfg)
 	}
-	cl, err := client.New(t.Context(), cfg, client.Deps{
+	cl, err := clientext.New(t.Context(), cfg, clientapi.Deps{
 		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, c.clientCount)),
 	})
 	require.NoError(t, err)
@@ -108,7 +111,7 @@ func TestClusterSurvivesLeaderCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		c.AwaitLeader()
-		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Connections = 2 })
+		cl, _ := c.connect(t, func(cfg *clientapi.Config) { cfg.Connections = 2 })
 		var wg sync.WaitGroup
 		const workers, rounds = 8, 30
 		counted, inside := 0, 0
@@ -142,7 +145,7 @@ func TestClusterSurvivesLeaderCrashes(t *testing.T) {
 		}
 		wg.Wait()
 		assert.Equal(t, workers*rounds, counted)
-		for s, err := range cl.Home().ListSessions(t.Context()).All() {
+		for s, err := range inspect.New(cl).ListSessions(t.Context()).All() {
 			require.NoError(t, err)
 			assert.Equal(t, client.StateAlive, s.State, "session %d", s.Session)
 			assert.Zero(t, s.Grants)
@@ -318,7 +321,7 @@ func TestClusterExactlyOnceAcrossDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{Latency: 2 * time.Millisecond})
 		c.AwaitLeader()
-		cl, host := c.connect(t, func(cfg *client.Config) { cfg.Connections = 2 })
+		cl, host := c.connect(t, func(cfg *clientapi.Config) { cfg.Connections = 2 })
 		observer, _ := c.connect(t)
 		watching, stopWatching := context.WithCancel(t.Context())
 		grants := make(map[client.Token]int)
@@ -400,7 +403,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 		c.Await("the replica has joined", func() bool { return c.Node("n4").CheckReadiness() == nil })
 
 		for name, prefers := range map[string]bool{"prefers it": true, "prefers the leader": false} {
-			reader, _ := c.connect(t, func(cfg *client.Config) {
+			reader, _ := c.connect(t, func(cfg *clientapi.Config) {
 				cfg.Endpoints, cfg.PreferEndpoints = []string{"n4:1"}, prefers
 			})
 			ctx, cancel := context.WithCancel(t.Context())

@@ -124,7 +124,7 @@ func (s *frameStream) readWelcome() (*lockstepv1.Welcome, error) {
 // openConn dials a node and returns when its Welcome has arrived. Time spent in the dial queue
 // does not count toward the dial timeout.
 func (l *clusterLink) openConn(ctx context.Context, address string) (*conn, error) {
-	return l.cluster.deps.dialLimiter.runDial(ctx, l.cluster.clock(), address, func() (*conn, error) {
+	return l.cluster.dialLimiter().runDial(ctx, l.cluster.clock(), address, func() (*conn, error) {
 		return l.dial(ctx, address, false /* ignoreEpoch */)
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -87,7 +88,7 @@ func TestBreakerClosesAfterRecovery(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
 		read := func(opts ...client.ReadOption) error {
-			return errorOnly(cl.Value(t.Context(), "/a", append(opts, client.ReadPageTimeout(500*time.Millisecond))...))
+			return errorOnly(cl.Value(t.Context(), "/a", append(opts, clientext.ReadPageTimeout(500*time.Millisecond))...))
 		}
 		followers := c.Followers()
 		<-testClock.After(time.Second)

@@ -16,6 +16,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 )
@@ -47,7 +49,7 @@ func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
 				for seed := range uint64(6) {
 					network, _ := c.NewClientHost("operator")
 					began := testClock.Now()
-					cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
+					cl, err := clientext.New(t.Context(), clientapi.DefaultConfig(c.Addresses()...), clientapi.Deps{
 						Network: slowDialNetwork{network, leader, delay}, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, seed)),
 					})
 					require.NoError(t, err)
@@ -67,7 +69,7 @@ func TestOnlyFollowerClientsPollForLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})
 		requests := func(node string) uint64 {
-			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(node)}, true })
+			cl, _ := c.connect(t, func(cfg *clientapi.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(node)}, true })
 			mustOpenSession(t, cl)
 			before := c.Node(node).Stats().RequestCount
 			<-testClock.After(25 * time.Second)
@@ -86,9 +88,9 @@ func TestSlowHandshakeLeavesTimeForTheWelcome(t *testing.T) {
 		probe, err := network.Dial(t.Context(), c.Address("n1"))
 		require.NoError(t, err)
 		probe.Close("measured")
-		cfg := client.DefaultConfig(c.Addresses()...)
+		cfg := clientapi.DefaultConfig(c.Addresses()...)
 		slow := slowDialNetwork{network, "n1", cfg.DialTimeout - testClock.Since(began) - 50*time.Millisecond}
-		cl, err := client.New(t.Context(), cfg, client.Deps{Network: slow, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
+		cl, err := clientext.New(t.Context(), cfg, clientapi.Deps{Network: slow, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
 		require.NoError(t, err)
 		cl.Close()
 	})
@@ -133,9 +135,9 @@ func (n *failingDialNetwork) Dial(context.Context, string) (transport.Conn, erro
 func TestDialRateFallsOnlyWhileNodesAreBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, network := startCluster(t, nodestest.Config{NodeCount: 1}), new(failingDialNetwork)
-		cfg := client.DefaultConfig(c.Addresses()...)
+		cfg := clientapi.DefaultConfig(c.Addresses()...)
 		cfg.BackgroundConnect = true
-		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
+		cl, err := clientext.New(t.Context(), cfg, clientapi.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
 		require.NoError(t, err)
 		defer cl.Close()
 		dialsPerMinute := func(busy bool) int {
@@ -166,14 +168,14 @@ func TestDialQueueOfDeadNodeDoesNotBlockRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{NodeCount: 1})
 		network, _ := c.NewClientHost("operator")
-		cfg := client.DefaultConfig(c.Address("n1"), "dead:1")
+		cfg := clientapi.DefaultConfig(c.Address("n1"), "dead:1")
 		cfg.BackgroundConnect = true
 		restarting := recoveringNetwork{network, testClock.Now().Add(time.Second)}
-		deps := client.WithDialQueue(client.Deps{Network: slowDialNetwork{restarting, "dead", time.Hour}, Clocks: c.Clocks()})
+		deps := clientapi.Deps{Network: slowDialNetwork{restarting, "dead", time.Hour}, Clocks: c.Clocks(), LimitDials: true}
 		var calls sync.WaitGroup
 		for seed := range uint64(20) {
 			deps.Rand = rand.New(rand.NewPCG(1, seed))
-			cl, err := client.New(t.Context(), cfg, deps)
+			cl, err := clientext.New(t.Context(), cfg, deps)
 			require.NoError(t, err)
 			calls.Go(func() {
 				defer cl.Close()

@@ -15,6 +15,16 @@ const (
 	slowDialThreshold = time.Second
 )
 
+// processDialLimiter is shared by all clients from Open, since their handshakes compete for the same CPU.
+var processDialLimiter = dialLimiter{queuesByAddr: map[string]*dialQueue{}}
+
+func (c *Cluster) dialLimiter() *dialLimiter {
+	if !c.deps.LimitDials {
+		return nil
+	}
+	return &processDialLimiter
+}
+
 // dialLimiter limits concurrent dials across all clients in a process. Without it, thousands of
 // handshakes would compete for the CPU and all time out. Each address has a separate queue so that an
 // unreachable node does not delay the others. A nil dialLimiter imposes no limit.

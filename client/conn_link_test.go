@@ -33,7 +33,7 @@ func TestClientFindsTheLeader(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1", "n2", "n3")
 		s.leader = "n3"
-		c := s.connect(t, "c", func(c *Config) { c.Endpoints = []string{"n1:1"} })
+		c := s.connect(t, "c", func(c *clientapi.Config) { c.Endpoints = []string{"n1:1"} })
 		synctest.Wait()
 		sleep(time.Second)
 		assert.Equal(t, "n3", c.connectedNode(t))
@@ -178,7 +178,7 @@ func TestLeaderDialDoesNotDelayFailover(t *testing.T) {
 			runInVirtualTime(t, func(t *testing.T) {
 				s := newFakeService(t, "n1", "n2", "n3")
 				s.net.Partition("c", "n1")
-				c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints, cfg.DialTimeout = []string{"n2:1"}, 5*time.Second })
+				c := s.connect(t, "c", func(cfg *clientapi.Config) { cfg.Endpoints, cfg.DialTimeout = []string{"n2:1"}, 5*time.Second })
 				session := c.openSession(t)
 				s.withMutex(func() { fail(s, "n2") })
 				began := testClock.Now()
@@ -235,7 +235,7 @@ func TestRemovedNodeKeepsMemberList(t *testing.T) {
 		s := newFakeService(t, "n1", "n3")
 		all := s.nodes
 		s.withMutex(func() { s.leader = "n3" })
-		c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints = []string{all[0].GetAddress()} })
+		c := s.connect(t, "c", func(cfg *clientapi.Config) { cfg.Endpoints = []string{all[0].GetAddress()} })
 		sleep(time.Second) // let the client find the leader
 		c.openSession(t)
 		require.Equal(t, "n3", c.connectedNode(t))
@@ -250,7 +250,7 @@ func TestRemovedNodeKeepsMemberList(t *testing.T) {
 func TestJoiningNodeKeepsMemberList(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1", "n3")
-		c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints = []string{s.nodes[0].GetAddress()} })
+		c := s.connect(t, "c", func(cfg *clientapi.Config) { cfg.Endpoints = []string{s.nodes[0].GetAddress()} })
 		sleep(time.Second)
 		joining := &lockstepv1.Welcome{Cluster: c.home.name, Epoch: c.home.epoch, Leader: s.nodes[1]}
 		removed := &lockstepv1.Welcome{Cluster: c.home.name, Epoch: c.home.epoch, Members: s.nodes[:1]}
@@ -306,17 +306,17 @@ func TestDeadEndpointsAreSkipped(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
 		s.net.AddHost("dead", simnet.NodeIdentity("dead"))
-		s.connect(t, "c", func(c *Config) { c.Endpoints = []string{"dead:1", "nowhere:1", "n1:1"} })
+		s.connect(t, "c", func(c *clientapi.Config) { c.Endpoints = []string{"dead:1", "nowhere:1", "n1:1"} })
 	})
 }
 
 func TestOpenFailsFastOnPermanentErrors(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1", "n2")
-		open := func(host string, who simnet.Identity, change func(*Config)) error {
-			cfg := DefaultConfig("n1:1", "n2:1")
+		open := func(host string, who simnet.Identity, change func(*clientapi.Config)) error {
+			cfg := clientapi.DefaultConfig("n1:1", "n2:1")
 			change(&cfg)
-			c, err := New(t.Context(), cfg, Deps{
+			c, err := newClient(t.Context(), cfg, clientapi.Deps{
 				Network: s.net.AddHost(host, who), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
 			})
 			if c != nil {
@@ -325,32 +325,32 @@ func TestOpenFailsFastOnPermanentErrors(t *testing.T) {
 			return err
 		}
 		began := testClock.Now()
-		require.ErrorIs(t, open("c1", simnet.ClientIdentity("c1"), func(c *Config) { c.Cluster = "other" }), ReasonWrongCluster)
-		require.ErrorIs(t, open("c2", simnet.UntrustedIdentity("c2"), func(*Config) {}), ErrNotPermitted)
+		require.ErrorIs(t, open("c1", simnet.ClientIdentity("c1"), func(c *clientapi.Config) { c.Cluster = "other" }), ReasonWrongCluster)
+		require.ErrorIs(t, open("c2", simnet.UntrustedIdentity("c2"), func(*clientapi.Config) {}), ErrNotPermitted)
 		assert.Less(t, testClock.Since(began), time.Second)
-		err := open("c3", simnet.ClientIdentity("c3"), func(c *Config) { c.Endpoints = []string{"nowhere:1"} })
+		err := open("c3", simnet.ClientIdentity("c3"), func(c *clientapi.Config) { c.Endpoints = []string{"nowhere:1"} })
 		require.ErrorIs(t, err, ErrUnavailable)
 		assert.ErrorContains(t, err, "nowhere:1")
 	})
 }
 
 func TestConfigIsValidated(t *testing.T) {
-	require.NoError(t, DefaultConfig("n1:1").Validate())
-	for name, change := range map[string]func(*Config){
-		"no endpoints":         func(c *Config) { c.Endpoints = nil },
-		"an empty endpoint":    func(c *Config) { c.Endpoints = []string{""} },
-		"no connections":       func(c *Config) { c.Connections = 0 },
-		"many connections":     func(c *Config) { c.Connections = MaxConnections + 1 },
-		"no dial timeout":      func(c *Config) { c.DialTimeout = 0 },
-		"negative timeout":     func(c *Config) { c.RequestTimeout = -1 },
-		"no silence timeout":   func(c *Config) { c.ResponseTimeout = 0 },
-		"back-off upside down": func(c *Config) { c.BackoffMax = c.BackoffMin - 1 },
+	require.NoError(t, validateConfig(clientapi.DefaultConfig("n1:1")))
+	for name, change := range map[string]func(*clientapi.Config){
+		"no endpoints":         func(c *clientapi.Config) { c.Endpoints = nil },
+		"an empty endpoint":    func(c *clientapi.Config) { c.Endpoints = []string{""} },
+		"no connections":       func(c *clientapi.Config) { c.Connections = 0 },
+		"many connections":     func(c *clientapi.Config) { c.Connections = MaxConnections + 1 },
+		"no dial timeout":      func(c *clientapi.Config) { c.DialTimeout = 0 },
+		"negative timeout":     func(c *clientapi.Config) { c.RequestTimeout = -1 },
+		"no silence timeout":   func(c *clientapi.Config) { c.ResponseTimeout = 0 },
+		"back-off upside down": func(c *clientapi.Config) { c.BackoffMax = c.BackoffMin - 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := DefaultConfig("n1:1")
+			cfg := clientapi.DefaultConfig("n1:1")
 			change(&cfg)
-			require.ErrorIs(t, cfg.Validate(), ErrInvalid)
-			_, err := New(t.Context(), cfg, Deps{})
+			require.ErrorIs(t, validateConfig(cfg), ErrInvalid)
+			_, err := newClient(t.Context(), cfg, clientapi.Deps{})
 			require.ErrorIs(t, err, ErrInvalid)
 		})
 	}
@@ -359,7 +359,7 @@ func TestConfigIsValidated(t *testing.T) {
 func TestSessionsShareConnections(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
-		c := s.connect(t, "c", func(c *Config) { c.Connections = 4 })
+		c := s.connect(t, "c", func(c *clientapi.Config) { c.Connections = 4 })
 		var sessions []*Session
 		for range 64 {
 			sessions = append(sessions, c.openSession(t))
@@ -391,7 +391,7 @@ func TestRequestsApplyOnceAcrossDisconnects(t *testing.T) {
 		s.net.SetLatency("n1", "c", 3*time.Millisecond)
 		s.net.SetLatency("c", "n1", 2*time.Millisecond)
 		s.net.SetLatency("c", "n2", time.Millisecond)
-		c := s.connect(t, "c", func(c *Config) { c.Connections = 2 })
+		c := s.connect(t, "c", func(c *clientapi.Config) { c.Connections = 2 })
 		const workers, rounds = 12, 25
 		var wg sync.WaitGroup
 		inside, counted := 0, 0

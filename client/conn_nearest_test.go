@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 )
 
@@ -22,7 +23,7 @@ func TestReadsGoToTheNearestNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{Latency: 20 * time.Millisecond})
 		leader, near, other := c.AwaitLeader(), c.Followers()[0], c.Followers()[1]
-		cl, host := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.NearestReads = []string{c.Address(leader)}, true })
+		cl, host := c.connect(t, func(cfg *clientapi.Config) { cfg.Endpoints, cfg.NearestReads = []string{c.Address(leader)}, true })
 		c.Net().SetLatency(host, near, time.Millisecond)
 		c.Net().SetLatency(near, host, time.Millisecond)
 		c.Net().SetLatency(other, host, time.Millisecond)
@@ -55,11 +56,11 @@ func TestReadsGoToTheLeastLoadedOfEqualNodes(t *testing.T) {
 		idle := c.Followers()[0]
 		for range 20 {
 			for _, busy := range []string{c.AwaitLeader(), c.Followers()[1]} {
-				c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(busy)}, true })
+				c.connect(t, func(cfg *clientapi.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(busy)}, true })
 			}
 		}
 		for range 6 {
-			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.NearestReads = true })
+			cl, _ := c.connect(t, func(cfg *clientapi.Config) { cfg.NearestReads = true })
 			require.Equal(t, idle, readServingNode(t, cl, client.ReadStale(time.Second)))
 		}
 	})

@@ -66,8 +66,8 @@ func (o *recordingObserver) OnSessionChange(c clientapi.SessionChange) {
 func (s *fakeService) connectWithObserver(t *testing.T, host string) (*Client, *recordingObserver) {
 	t.Helper()
 	n := &recordingObserver{startedAt: testClock.Now(), requests: make(map[clientapi.RequestAttempt]bool)}
-	cfg := DefaultConfig(s.nodes[0].GetAddress())
-	c, err := New(t.Context(), cfg, Deps{
+	cfg := clientapi.DefaultConfig(s.nodes[0].GetAddress())
+	c, err := newClient(t.Context(), cfg, clientapi.Deps{
 		Network: s.net.AddHost(host, simnet.ClientIdentity(host)), Clocks: unskewedClocks(),
 		Rand: rand.New(rand.NewPCG(1, 2)), Observer: n,
 	})
@@ -162,7 +162,7 @@ func TestObserverSeesSessionStates(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
 		c, n := s.connectWithObserver(t, "c")
-		_, err := c.NewSession(t.Context())
+		_, err := c.NewSession(t.Context(), WithTTL(10*time.Second))
 		require.NoError(t, err)
 		s.net.Partition("c", "n1")
 		sleep(7 * time.Second)
@@ -198,7 +198,7 @@ func TestResponseRacesWithCancellation(t *testing.T) {
 		i := &cancelingObserver{
 			recordingObserver: &recordingObserver{startedAt: testClock.Now(), requests: make(map[clientapi.RequestAttempt]bool)},
 		}
-		c, err := New(t.Context(), DefaultConfig(s.nodes[0].GetAddress()), Deps{
+		c, err := newClient(t.Context(), clientapi.DefaultConfig(s.nodes[0].GetAddress()), clientapi.Deps{
 			Network: s.net.AddHost("c", simnet.ClientIdentity("c")), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: i,
 		})
 		require.NoError(t, err)

@@ -12,20 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clientapi"
 )
 
 // Local validation errors must also have the type *Error.
 func TestValidationErrorsHaveDetails(t *testing.T) {
 	fails := func(_ any, err error) error { return err }
 	for name, err := range map[string]error{
-		"configuration":   Config{}.Validate(),
-		"dependencies":    Deps{}.validate(),
-		"mode":            fails(ParseMode("?")),
-		"policy":          fails(ParsePolicy("?")),
-		"deadlock scheme": fails(ParseDeadlockScheme("?")),
-		"position":        fails(ParsePosition("1.x")),
-		"token":           new(Token).UnmarshalText([]byte("?")),
-		"version":         new(Version).UnmarshalText([]byte("?")),
+		"configuration": validateConfig(clientapi.Config{}),
+		"dependencies":  validateDeps(clientapi.Deps{}),
+		"mode":          fails(ParseMode("?")),
+		"position":      fails(ParsePosition("1.x")),
+		"token":         new(Token).UnmarshalText([]byte("?")),
+		"version":       new(Version).UnmarshalText([]byte("?")),
 	} {
 		var e *Error
 		if assert.ErrorAs(t, err, &e, name) {

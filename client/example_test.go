@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -26,7 +28,7 @@ func connectExampleClient() *client.Client {
 	cluster := exampleCluster()
 	network, _ := cluster.NewClientHost("operator")
 	exampleClientCount++
-	c, err := client.New(context.Background(), client.DefaultConfig(cluster.Addresses()...), client.Deps{
+	c, err := clientext.New(context.Background(), clientapi.DefaultConfig(cluster.Addresses()...), clientapi.Deps{
 		Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(99, exampleClientCount)),
 	})
 	if err != nil {

@@ -22,11 +22,5 @@ func (f FakeCluster) Intercept(drop func(*lockstepv1.ClientFrame) bool) {
 	f.service.withMutex(func() { f.service.dropRequest = drop })
 }
 
-// WithDialQueue adds a shared dial queue to deps, as Open does.
-func WithDialQueue(deps Deps) Deps {
-	deps.dialLimiter = &dialLimiter{queuesByAddr: map[string]*dialQueue{}}
-	return deps
-}
-
 // WaitUnlessLost exposes waitUnlessLost, so that tests can lose a grant after a request's initial checks.
 var WaitUnlessLost = waitUnlessLost

@@ -62,12 +62,10 @@ func (a internalAPI) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo {
 
 func (a internalAPI) LockInfo(m *lockstepv1.Lock) LockInfo { return a.cluster.logID().toLockInfo(m) }
 
-func (a internalAPI) SessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
-	return a.cluster.logID().toSessionInfo(m)
-}
-
 // FederatedClusterName returns the cluster's name, or "" if the cluster is not in a federation.
 func (a internalAPI) FederatedClusterName() string { return a.cluster.logID().Cluster }
+
+func (a internalAPI) SetPositionOrigin(p *Position) { a.cluster.logID().tagPosition(p) }
 
 func (a internalAPI) SetGrantOrigin(g *GrantInfo) { a.cluster.logID().tagGrant(g) }
 
@@ -116,11 +114,6 @@ func (internalAPI) LossError(g *Grant) error {
 		return cmp.Or[error](g.lossError(), errReleased)
 	}
 	return g.lossError()
-}
-
-// FailIfMoving makes Lock.Acquire return ReasonMoving instead of waiting for the move.
-func (internalAPI) FailIfMoving() LockOption {
-	return func(o *lockOptions) { o.failIfMoving = true }
 }
 
 func (a internalAPI) ClearValue(ctx context.Context, path string) (err error) {

@@ -6,6 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
+	"lockstep/internal/clientapi"
 )
 
 // Dial connects to a cluster in the federation, bypassing the client's routing. The caller must call
@@ -28,8 +29,8 @@ func (a internalAPI) Dial(name string, addresses []string) (c *Cluster, disconne
 func (a internalAPI) ClusterID() string { return a.cluster.newHello().GetClusterId() }
 
 // ConfiguredClusters returns the home cluster and the other configured clusters that share its CA.
-func (a internalAPI) ConfiguredClusters() []ConfiguredCluster {
-	return append([]ConfiguredCluster{{Name: a.cluster.Name(), Endpoints: a.cluster.currentEndpoints()}}, a.cluster.configuredClusters()...)
+func (a internalAPI) ConfiguredClusters() []clientapi.ConfiguredCluster {
+	return append([]clientapi.ConfiguredCluster{{Name: a.cluster.Name(), Endpoints: a.cluster.currentEndpoints()}}, a.cluster.configuredClusters()...)
 }
 
 // ProbeNode contacts a single node, accepting any cluster ID and epoch. It does not require a quorum. It

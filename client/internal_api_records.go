@@ -143,7 +143,7 @@ func (internalAPI) WaitLimit(opts []LockOption) (wait time.Duration, isSet bool)
 func (a internalAPI) Warn(message string, args ...any) { a.cluster.warn(message, args...) }
 
 func (c *Cluster) warn(message string, args ...any) {
-	cmp.Or(c.deps.warningLogger, c.log).Warn(message, args...)
+	cmp.Or(c.deps.WarningLogger, c.log).Warn(message, args...)
 }
 
 // OnValueWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be

@@ -34,7 +34,7 @@ type Lease struct {
 	// mayBeOrphaned is set if the request was rejected because its path was moving, but a delayed earlier
 	// attempt could still create the lease.
 	mayBeOrphaned bool
-	// onQueued is LeaseRequest.OnQueued.
+	// onQueued is set by clientext.OnLeaseQueued.
 	onQueued func(SessionID)
 
 	mu       sync.Mutex

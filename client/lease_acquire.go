@@ -39,16 +39,8 @@ type LeaseRequest struct {
 	// Secret is a random string of 16 to 256 bytes that must be unique to each attempt. If empty, the
 	// client generates one.
 	Secret string
-	// Label identifies the lease in listings. The default is Config.Agent.
+	// Label identifies the lease in listings. The default is the client's agent (see WithAgent).
 	Label string
-	// ClientKind is a tag that lets cooperating clients recognize each other. See [WithClientKind].
-	ClientKind string
-	// OnQueued, if not nil, is called periodically while the lease is waiting, with the ID that
-	// identifies it in listings. It must not block.
-	OnQueued func(SessionID)
-	// FailIfMoving makes the request fail immediately with ReasonMoving if the path is moving between
-	// clusters. By default the client retries, which may queue the lease behind later requests.
-	FailIfMoving bool
 }
 
 // AcquireLease creates a lease and waits in the queue until its locks are granted. It accepts
@@ -92,7 +84,7 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 // sent to a second cluster while its outcome on the first is unknown.
 func routeLeaseAcquire(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
 	q := routedRequest{
-		op: "acquire", path: r.Path, waitLimit: options.waitLimit, pinWhileOutcomeUnknown: r.Secret != "", failIfMoving: r.FailIfMoving,
+		op: "acquire", path: r.Path, waitLimit: options.waitLimit, pinWhileOutcomeUnknown: r.Secret != "", failIfMoving: options.failIfMoving,
 	}
 	paths := []string{r.Path}
 	for _, other := range r.AdditionalLocks {
@@ -115,7 +107,7 @@ func routeLeaseAcquire(ctx context.Context, t Target, r LeaseRequest, options lo
 			r.Secret = t.homeCluster().newLeaseSecret()
 		}
 		l = cluster.Lease(r.Secret)
-		l.onQueued = r.OnQueued
+		l.onQueued = options.onLeaseQueued
 		err = l.acquire(ctx, ticket, r.toProto(new(options.withWaitLimit(wait)), cluster.cfg.Host))
 		if l.mayBeOrphaned {
 			orphans = append(orphans, l)
@@ -141,7 +133,7 @@ func (c *Cluster) newLeaseSecret() string {
 
 // check rejects oversized fields and options that do not apply to leases. The server validates the rest.
 func (r *LeaseRequest) check(o *lockOptions) error {
-	err := cmp.Or(o.err, checkString("the path", r.Path), checkString("the label", r.Label), checkString("the client kind", r.ClientKind))
+	err := cmp.Or(o.err, checkString("the path", r.Path), checkString("the label", r.Label), checkString("the client kind", o.leaseClientKind))
 	for _, other := range r.AdditionalLocks {
 		err = cmp.Or(err, checkString("the path", other.Path))
 	}
@@ -152,14 +144,14 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 	case len(r.Value) > MaxValueBytes:
 		err = fmt.Errorf("the value is too long: %d bytes (maximum %d)", len(r.Value), MaxValueBytes)
 	default:
-		return CheckRequests(append([]LockRequest{{Path: r.Path}}, r.AdditionalLocks...))
+		return checkLockRequests(append([]LockRequest{{Path: r.Path}}, r.AdditionalLocks...))
 	}
 	return newInvalidError("acquire", "%v", err)
 }
 
 func (r *LeaseRequest) toProto(o *lockOptions, host string) *lockstepv1.AcquireLease {
 	m := &lockstepv1.AcquireLease{
-		Secret: []byte(r.Secret), Label: r.Label, Host: host, ClientKind: r.ClientKind,
+		Secret: []byte(r.Secret), Label: r.Label, Host: host, ClientKind: o.leaseClientKind,
 		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, TotalPermits: o.totalPermits, Link: o.linkURL,
 		WaitNs: int64(o.waitLimit), LockDelayNs: int64(o.lockDelay), Priority: o.priority,
 		Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),

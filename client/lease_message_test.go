@@ -8,8 +8,8 @@ import (
 
 func TestLeaseRequestIdentifiesClient(t *testing.T) {
 	t.Parallel()
-	r := LeaseRequest{Path: "/deploy", ClientKind: "deployer"}
-	m := r.toProto(new(lockOptions), "web-1")
+	r := LeaseRequest{Path: "/deploy"}
+	m := r.toProto(&lockOptions{leaseClientKind: "deployer"}, "web-1")
 	assert.Equal(t, "deployer", m.GetClientKind())
 	assert.Equal(t, "web-1", m.GetHost())
 }

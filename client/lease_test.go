@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 )
 
 func TestLeaseIsOwnedBySecret(t *testing.T) {
@@ -27,7 +28,7 @@ func TestLeaseIsOwnedBySecret(t *testing.T) {
 		value, err := h.client.Value(ctx, "/c")
 		require.NoError(t, err)
 		assert.Equal(t, "mine", string(value.Data))
-		sessions, err := h.client.Home().ListSessions(ctx).Collect()
+		sessions, err := inspect.New(h.client).ListSessions(ctx).Collect()
 		require.NoError(t, err)
 		assert.True(t, sessions[len(sessions)-1].IsLease)
 		_, err = h.client.AcquireLease(ctx, client.LeaseRequest{Path: "/d", Secret: l.Secret()})

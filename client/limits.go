@@ -27,7 +27,7 @@ const (
 	// MaxSessionEvents is how many state changes are buffered for a slow reader of Session.Events.
 	// When the buffer is full, the oldest is dropped.
 	MaxSessionEvents = 16
-	// MaxConnections is the maximum value of Config.Connections.
+	// MaxConnections is the maximum for [WithConnections].
 	MaxConnections = 64
 	// maxStringBytes limits the length of paths and labels so that no request exceeds the maximum frame
 	// size. The server has lower limits.

@@ -11,20 +11,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
 func TestLongWaitLogsTheHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})
-		holder, _ := c.connect(t, func(cfg *client.Config) { cfg.Agent = "importer" })
+		holder, _ := c.connect(t, func(cfg *clientapi.Config) { cfg.Agent = "importer" })
 		_, err := holder.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		var log strings.Builder
 		network, _ := c.NewClientHost("operator")
-		cfg := client.DefaultConfig(c.Addresses()...)
+		cfg := clientapi.DefaultConfig(c.Addresses()...)
 		cfg.LongWaitThreshold = 10 * time.Second
-		cl, err := client.New(t.Context(), cfg, client.Deps{
+		cl, err := clientext.New(t.Context(), cfg, clientapi.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})
 		require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"lockstep/api/lockpath"
+	"lockstep/internal/clientapi"
 )
 
 // Do acquires the lock, calls fn, and releases the lock, even if fn panics or ctx is canceled. The
@@ -184,8 +185,8 @@ func (l *Lock) checkSelfDeadlock(ctx context.Context, call *lockCall, o *lockOpt
 // cannot change while a lock in the namespace is held. If the lookup fails, it returns false so that
 // the request proceeds normally.
 func (l *Lock) isHierarchyEnabled(ctx context.Context) bool {
-	rules, err := l.session.cluster.ListRules(ctx, l.path).Collect()
-	return err == nil && len(rules) == 1 && rules[0].Hierarchy
+	rules, err := clientapi.Of(l.session.cluster).ListRules(ctx, l.path).Collect()
+	return err == nil && len(rules) == 1 && rules[0].GetHierarchy()
 }
 
 // intentMode returns the intention mode that m requires on ancestor locks.

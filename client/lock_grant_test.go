@@ -105,8 +105,8 @@ func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
 	warnings := make(lineWriter, 1) // cleanups run outside the synctest bubble
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1")
-		c := s.connect(t, "c", func(cfg *Config) { cfg.TTL = 5 * time.Second })
-		c.home.deps.warningLogger = slog.New(slog.NewTextHandler(warnings, nil))
+		c := s.connect(t, "c", func(cfg *clientapi.Config) { cfg.TTL = 5 * time.Second })
+		c.home.deps.WarningLogger = slog.New(slog.NewTextHandler(warnings, nil))
 		g, err := c.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		assert.Equal(t, 5*time.Second, g.Session().TTL())
@@ -133,7 +133,7 @@ func TestLostLockThatIsKeptWarnsOnce(t *testing.T) {
 			runInVirtualTime(t, func(t *testing.T) {
 				s, warnings := newFakeService(t, "n1"), make(lineWriter, 2)
 				c := s.connect(t, "c")
-				c.home.deps.warningLogger = slog.New(slog.NewTextHandler(warnings, nil))
+				c.home.deps.WarningLogger = slog.New(slog.NewTextHandler(warnings, nil))
 				require.ErrorIs(t, c.Do(t.Context(), "/a", func(_ context.Context, g *Grant) error {
 					lose(s, c, g)
 					sleep(g.Session().Grace() - time.Second)

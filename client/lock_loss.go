@@ -187,7 +187,7 @@ func (gr *grantRecord) endStopMarginLocked() {
 // withLeakWarning returns a copy of the handle that the session does not reference. It logs a warning if
 // the copy is garbage collected while the lock is still held.
 func (g *Grant) withLeakWarning() *Grant {
-	log := g.session.cluster.deps.warningLogger
+	log := g.session.cluster.deps.WarningLogger
 	if log == nil || g.releasedByDo || g.lock.options.yieldConfig.callback != nil { // a yield function still receives the grant
 		return g
 	}

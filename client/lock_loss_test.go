@@ -15,6 +15,8 @@ import (
 	"lockstep/client/barrier"
 	"lockstep/client/clienttest"
 	"lockstep/client/election"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 )
 
 const stopMargin = 4 * time.Second
@@ -353,7 +355,7 @@ func TestCloseWaitsOnlyForCancelableWork(t *testing.T) {
 			withPartitionableClient(t, func(t *testing.T, c *clienttest.Cluster, other *client.Client, _ func()) {
 				ctx, closed := t.Context(), make(chan struct{})
 				network, _ := c.NewClientHost("operator")
-				cl, err := client.New(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
+				cl, err := clientext.New(ctx, clientapi.DefaultConfig(c.Addresses()...), clientapi.Deps{
 					Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)), OnClosed: func() { close(closed) },
 				})
 				require.NoError(t, err)

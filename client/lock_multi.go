@@ -32,7 +32,7 @@ type Locks struct {
 	session *Session
 	// locks is ordered by path.
 	locks []*Lock
-	// requestErr is the error from CheckRequests, if any.
+	// requestErr is the error from checkLockRequests, if any.
 	requestErr error
 }
 
@@ -41,7 +41,7 @@ type Locks struct {
 // arguments are reported by Acquire.
 func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	l := &Locks{session: s}
-	l.requestErr = CheckRequests(requested)
+	l.requestErr = checkLockRequests(requested)
 	if l.requestErr != nil {
 		return l
 	}
@@ -60,9 +60,8 @@ func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	return l
 }
 
-// CheckRequests returns [ErrInvalid] if the locks cannot be acquired in one request. It performs the
-// same local check as [Locks.Acquire] and does not contact the server.
-func CheckRequests(requested []LockRequest) error {
+// checkLockRequests returns [ErrInvalid] if the locks cannot be acquired in one request.
+func checkLockRequests(requested []LockRequest) error {
 	reject := func(format string, args ...any) error {
 		return &Error{Op: "acquire", Err: ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 	}

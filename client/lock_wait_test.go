@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/internal/clientext"
 )
 
 func TestWaitIncludesTheTimeBehindEarlierCalls(t *testing.T) {
@@ -53,7 +54,7 @@ func TestWaitLimitAndOrderHoldBehindBacklog(t *testing.T) {
 	withBacklog("a lease keeps its place", func(t *testing.T, c *client.Client) {
 		queued, signal := context.WithCancel(t.Context())
 		defer signal()
-		_, err := c.AcquireLease(queued, client.LeaseRequest{Path: "/b", OnQueued: func(client.SessionID) { signal() }})
+		_, err := c.AcquireLease(queued, client.LeaseRequest{Path: "/b"}, clientext.OnLeaseQueued(func(client.SessionID) { signal() }))
 		require.ErrorIs(t, err, context.Canceled)
 		waiters, err := c.ListWaiters(t.Context(), "/b").Collect()
 		require.NoError(t, err)

@@ -31,7 +31,7 @@ func TestOlderOwnerWoundsYoungerHolder(t *testing.T) {
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
 		a, b := mustOpenSession(t, one), mustOpenSession(t, two)
-		require.NoError(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
+		require.NoError(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(admin.DeadlocksWoundWait)))
 		x, err := a.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
 		const work = 2 * time.Second
@@ -59,7 +59,7 @@ func TestWoundWaitRejectsYoungerWaiter(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
 		s := mustOpenSession(t, one)
-		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
+		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/", admin.RuleDeadlocks(admin.DeadlocksWoundWait)))
 		x, err := s.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
 		elder := client.Within(mustAcquire(t, s, "/y"))
@@ -77,7 +77,7 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 	const rounds = 5
 	t.Run("wait-die", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := sessionWithDeadlockScheme(t, client.DeadlocksWaitDie)
+			s := sessionWithDeadlockScheme(t, admin.DeadlocksWaitDie)
 			patient := s.Lock("/x")
 			rejections := 0
 			for range rounds {
@@ -98,7 +98,7 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 	})
 	t.Run("wound-wait", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := sessionWithDeadlockScheme(t, client.DeadlocksWoundWait)
+			s := sessionWithDeadlockScheme(t, admin.DeadlocksWoundWait)
 			patient := s.Lock("/x")
 			losses := 0
 			for i := range rounds {
@@ -129,7 +129,7 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 }
 
 // sessionWithDeadlockScheme opens a session on a new cluster with the given default deadlock scheme.
-func sessionWithDeadlockScheme(t *testing.T, scheme client.DeadlockScheme) *client.Session {
+func sessionWithDeadlockScheme(t *testing.T, scheme admin.DeadlockScheme) *client.Session {
 	t.Helper()
 	c := startCluster(t, nodestest.Config{})
 	one, _ := c.connect(t)
@@ -143,7 +143,7 @@ func sessionWithDeadlockScheme(t *testing.T, scheme client.DeadlockScheme) *clie
 func TestWoundedOwnerStopsWaitingForUpgrade(t *testing.T) {
 	for _, isWoundedFirst := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			s := sessionWithDeadlockScheme(t, client.DeadlocksWoundWait)
+			s := sessionWithDeadlockScheme(t, admin.DeadlocksWoundWait)
 			older, err := s.Acquire(t.Context(), "/x", client.WithMode(client.ModeShared))
 			require.NoError(t, err)
 			outer, err := s.Acquire(t.Context(), "/x", client.WithMode(client.ModeShared))

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/clientapi"
 	"lockstep/internal/clientconfig"
 	"lockstep/internal/configfile"
 	"lockstep/transport"
@@ -26,10 +27,6 @@ import (
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/quictcp"
 )
-
-// processDialLimiter limits concurrent dials across all clients in the process, since their handshakes
-// compete for the same CPU.
-var processDialLimiter = dialLimiter{queuesByAddr: map[string]*dialQueue{}}
 
 // Open connects to a cluster over TCP or QUIC using mutual TLS. It fails if no node responds before
 // ctx is done or the request timeout (10s by default) expires.
@@ -74,11 +71,11 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := New(ctx, o.buildConfig(found), Deps{
+	c, err := newClient(ctx, o.buildConfig(found), clientapi.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
-		warningLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, dialLimiter: &processDialLimiter,
+		WarningLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, LimitDials: true,
 		LoadEndpoints: func() []string { return o.reloadEndpoints(found) },
-		LoadClusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
+		LoadClusters:  func() []clientapi.ConfiguredCluster { return o.otherClusters(found) },
 	})
 	if err != nil {
 		release()
@@ -105,8 +102,8 @@ func (o *openOptions) openNetwork(found *clientconfig.ResolvedConfig) (_ transpo
 	}, nil
 }
 
-func (o *openOptions) buildConfig(found *clientconfig.ResolvedConfig) Config {
-	cfg := DefaultConfig(found.Endpoints...)
+func (o *openOptions) buildConfig(found *clientconfig.ResolvedConfig) clientapi.Config {
+	cfg := clientapi.DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, defaultAgent()), o.connections
 	cfg.Host = hostname()
 	cfg.TTL = o.sessionTTL
@@ -198,7 +195,7 @@ func withConfigSource(err error, found *clientconfig.ResolvedConfig) error {
 
 // otherClusters returns the configured clusters that share our CA and so may be in the same
 // federation. It returns nil if the configuration cannot be read.
-func (o *openOptions) otherClusters(found *clientconfig.ResolvedConfig) (others []ConfiguredCluster) {
+func (o *openOptions) otherClusters(found *clientconfig.ResolvedConfig) (others []clientapi.ConfiguredCluster) {
 	all, err := clientconfig.LoadClusters(o.toConfigOptions())
 	if err != nil {
 		return nil
@@ -212,12 +209,12 @@ func (o *openOptions) otherClusters(found *clientconfig.ResolvedConfig) (others 
 		if ca, _ := configfile.Read(c.CA); !haveCommonCertificate(own.CA, ca) {
 			continue
 		}
-		other := ConfiguredCluster{Name: c.Name, Endpoints: c.Endpoints, OnlyEndpoints: c.OnlyEndpoints == "true"}
+		other := clientapi.ConfiguredCluster{Name: c.Name, Endpoints: c.Endpoints, OnlyEndpoints: c.OnlyEndpoints == "true"}
 		settings := *found
 		settings.ServerName.Value = c.ServerName
 		settings.Transport.Value = cmp.Or(o.transport, c.Transport, found.Transport.Value)
 		if settings.ServerName != found.ServerName || settings.Transport != found.Transport {
-			other.openNetwork = func() (transport.Network, func(), error) { return o.openNetwork(&settings) }
+			other.OpenNetwork = func() (transport.Network, func(), error) { return o.openNetwork(&settings) }
 		}
 		others = append(others, other)
 	}

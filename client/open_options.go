@@ -9,9 +9,6 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-// DefaultDataDir is the default data directory of `lockstepd dev`.
-const DefaultDataDir = clientconfig.DefaultDataDir
-
 // Option configures Open.
 type Option func(*openOptions)
 
@@ -111,7 +108,7 @@ func WithSessionTTL(d time.Duration) Option { return func(o *openOptions) { o.se
 func WithConnections(n int) Option { return func(o *openOptions) { o.connections = n } }
 
 // WithRequestTimeout sets how long a request waits for a response. If d is 0, only the request's
-// context applies. See Config.RequestTimeout.
+// context applies. The default is 10s. Time spent in a lock's queue does not count.
 func WithRequestTimeout(d time.Duration) Option {
 	return func(o *openOptions) { o.requestTimeout, o.requestTimeoutSet = d, true }
 }

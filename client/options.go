@@ -40,17 +40,8 @@ func WithGrace(d time.Duration) SessionOption {
 }
 
 // WithLabel sets the label shown by `lockstep sessions`, such as the host and application name. The
-// default is Config.Agent.
+// default is the client's agent (see [WithAgent]).
 func WithLabel(s string) SessionOption { return func(o *sessionOptions) { o.label = s } }
-
-// WithHost overrides Config.Host for a session that acts on behalf of another machine.
-func WithHost(host string) SessionOption { return func(o *sessionOptions) { o.host = host } }
-
-// WithClientKind sets SessionInfo.ClientKind, a tag of up to 32 bytes that lets cooperating clients recognize
-// each other's sessions. The tag is not authenticated, so check SessionInfo.Principal as well.
-func WithClientKind(kind string) SessionOption {
-	return func(o *sessionOptions) { o.clientKind = kind }
-}
 
 // EnclosingOwner identifies an owner in another session that holds its locks until this process finishes.
 type EnclosingOwner struct {
@@ -86,6 +77,9 @@ type lockOptions struct {
 	releasedByDo          bool
 	// failIfMoving disables retries after ReasonMoving.
 	failIfMoving bool
+	// leaseClientKind and onLeaseQueued only apply to leases. See package clientext.
+	leaseClientKind string
+	onLeaseQueued   func(SessionID)
 	// isPerRequest is set while per-request options are being applied.
 	isPerRequest bool
 	err          error
@@ -266,13 +260,6 @@ func ReadPageSize(n int) ReadOption {
 		}
 	}
 }
-
-// ReadPageTimeout sets a timeout for each page, so that a long listing does not need an overall
-// deadline. By default, or if d is not positive, there is no per-page timeout.
-func ReadPageTimeout(d time.Duration) ReadOption { return func(o *readOptions) { o.pageTimeout = d } }
-
-// ReadWithoutLeases excludes leases from ListSessions.
-func ReadWithoutLeases() ReadOption { return func(o *readOptions) { o.withoutLeases = true } }
 
 // WatchOption configures a watch.
 type WatchOption func(*watchOptions)

@@ -12,6 +12,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/internal/clientapi"
 	"lockstep/transport/clocks"
 	"lockstep/transport/simnet"
 )
@@ -46,10 +47,10 @@ func runInVirtualTime(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, test)
 }
 
-func (s *fakeService) connect(t *testing.T, host string, change ...func(*Config)) *clientProcess {
+func (s *fakeService) connect(t *testing.T, host string, change ...func(*clientapi.Config)) *clientProcess {
 	t.Helper()
 	p := &clientProcess{skew: new(skewedClocks), host: host}
-	cfg := DefaultConfig()
+	cfg := clientapi.DefaultConfig()
 	cfg.TTL = 10 * time.Second
 	for _, n := range s.nodes {
 		cfg.Endpoints = append(cfg.Endpoints, n.GetAddress())
@@ -57,7 +58,7 @@ func (s *fakeService) connect(t *testing.T, host string, change ...func(*Config)
 	for _, f := range change {
 		f(&cfg)
 	}
-	c, err := New(t.Context(), cfg, Deps{
+	c, err := newClient(t.Context(), cfg, clientapi.Deps{
 		Network: s.net.AddHost(host, simnet.ClientIdentity(host)), Clocks: p.skew.clocks(),
 		Rand: rand.New(rand.NewPCG(1, uint64(len(host)))), Logger: slog.New(slog.DiscardHandler),
 	})

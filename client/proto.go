@@ -29,8 +29,6 @@ func maxPosition(a, b Position) Position {
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) WaiterInfo Cluster=-
 //lockstep:copy lockInfo(*lockstepv1.Lock) LockInfo Cluster=-
 //lockstep:copy value(*lockstepv1.Value) *Value
-//lockstep:copy rulesInfo(*lockstepv1.Rules) Rules
-//lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Cluster=-
 //lockstep:copy revoker(*lockstepv1.Revoker) *Revoker
 //lockstep:copy event(*lockstepv1.Event) Event WallTime=timeFromUnixNanos(WallTimeNs) Locks=- Cluster=-
 //lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Clusters=-
@@ -92,11 +90,6 @@ func (o logID) tagWaiter(w *WaiterInfo) {
 	o.tagPosition(&w.QueuedPosition)
 }
 
-func (o logID) tagSession(s *SessionInfo) {
-	s.Cluster = o.Cluster
-	o.tagPosition(&s.OpenedPosition)
-}
-
 func (o logID) tagReadInfo(r *ReadInfo) {
 	r.Cluster = o.Cluster
 	o.tagPosition(&r.Position)
@@ -124,12 +117,6 @@ func (o logID) toWaiterInfo(m *lockstepv1.Waiter) WaiterInfo {
 	w := waiterInfo(m)
 	o.tagWaiter(&w)
 	return w
-}
-
-func (o logID) toSessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
-	s := sessionInfo(m)
-	o.tagSession(&s)
-	return s
 }
 
 func forEach[T any](items []T, change func(*T)) {

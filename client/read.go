@@ -9,6 +9,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clientapi"
 )
 
 // invokeUnary submits q, waits for the response, and extracts its body with get.
@@ -94,7 +95,7 @@ func newReadOptions(opts []ReadOption) readOptions {
 	return options
 }
 
-// withPageTimeout returns a context that enforces the ReadPageTimeout option, if it is set.
+// withPageTimeout returns a context that enforces the page timeout, if one is set.
 func (o readOptions) withPageTimeout(ctx context.Context, c *Cluster) (context.Context, context.CancelFunc) {
 	if o.pageTimeout <= 0 {
 		return ctx, func() {}
@@ -248,19 +249,21 @@ func getLock(ctx context.Context, t Target, path string, opts []ReadOption) (Loc
 }
 
 // List is a paginated result whose pages are fetched on demand. It is not safe for concurrent use.
-type List[T any] struct {
-	items    func(yield func(T, error) bool)
-	readInfo ReadInfo
+type List[T any] clientapi.List[T, ReadInfo]
+
+// newList returns a list of items, which updates readInfo for each page.
+func newList[T any](items iter.Seq2[T, error], readInfo *ReadInfo) *List[T] {
+	return (*List[T])(clientapi.NewList(items, func() ReadInfo { return *readInfo }))
 }
 
 // All returns an iterator over the items. Iteration stops after the first error. Each use of the
 // iterator fetches the items again.
-func (l *List[T]) All() iter.Seq2[T, error] { return l.items }
+func (l *List[T]) All() iter.Seq2[T, error] { return (*clientapi.List[T, ReadInfo])(l).All() }
 
 // Collect returns all items, or the first error.
 func (l *List[T]) Collect() ([]T, error) {
 	var all []T
-	for item, err := range l.items {
+	for item, err := range l.All() {
 		if err != nil {
 			return nil, err
 		}
@@ -270,7 +273,7 @@ func (l *List[T]) Collect() ([]T, error) {
 }
 
 // ReadInfo returns the source and freshness of the page containing the most recent item.
-func (l *List[T]) ReadInfo() ReadInfo { return l.readInfo }
+func (l *List[T]) ReadInfo() ReadInfo { return (*clientapi.List[T, ReadInfo])(l).ReadInfo() }
 
 type listPage[T any] struct {
 	items    []T
@@ -281,21 +284,21 @@ type listPage[T any] struct {
 
 // newPagedList returns a List backed by fetch, which is called with the last item of the previous page, or
 // nil for the first page.
-func newPagedList[T, U any](convert func(T) U, fetch func(last T) (listPage[T], error)) *List[U] {
-	l := new(List[U])
-	l.items = func(yield func(U, error) bool) {
+func newPagedList[T any](fetch func(last T) (listPage[T], error)) *List[T] {
+	var read ReadInfo
+	return newList(func(yield func(T, error) bool) {
 		var last T
 		for {
 			p, err := fetch(last)
 			if err != nil {
-				var none U
+				var none T
 				yield(none, err)
 				return
 			}
-			l.readInfo = p.logID.toReadInfo(p.readInfo)
-			l.readInfo.More = p.hasMore
+			read = p.logID.toReadInfo(p.readInfo)
+			read.More = p.hasMore
 			for _, last = range p.items {
-				if !yield(convert(last), nil) {
+				if !yield(last, nil) {
 					return
 				}
 			}
@@ -303,8 +306,7 @@ func newPagedList[T, U any](convert func(T) U, fetch func(last T) (listPage[T], 
 				return
 			}
 		}
-	}
-	return l
+	}, &read)
 }
 
 // ListLocks lists the locks at or below prefix, sorted by path. Use "/" to list all locks. Each page
@@ -335,17 +337,27 @@ func listLocks(ctx context.Context, t Target, prefix string, opts []ReadOption) 
 	return listByPath(ctx, source, logID.toLockInfo, fetch)
 }
 
-// ListSessions lists the cluster's sessions, sorted by ID. See [Client.ListLocks] for consistency and errors.
-func (c *Cluster) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
-	options := newReadOptions(opts)
-	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.logID().toSessionInfo(m) }
-	return newPagedList(convert, func(last *lockstepv1.SessionInfo) (listPage[*lockstepv1.SessionInfo], error) {
+// ListSessions implements inspect.Client.ListSessions.
+func (a internalAPI) ListSessions(ctx context.Context, opts ...ReadOption) *List[*lockstepv1.SessionInfo] {
+	c, options := a.cluster, newReadOptions(opts)
+	return newPagedList(func(last *lockstepv1.SessionInfo) (listPage[*lockstepv1.SessionInfo], error) {
 		m := &lockstepv1.ListSessions{
 			Consistency: options.consistency(), Limit: options.pageSize, AfterSession: last.GetSession(), WithoutLeases: options.withoutLeases,
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 		l, err := routeRead(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
 		return listPage[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetReadInfo(), l.GetMore(), c.logID()}, err
+	})
+}
+
+// ListRules implements admin.Client.ListRules.
+func (a internalAPI) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[*lockstepv1.Rules] {
+	options := newReadOptions(opts)
+	return newPagedList(func(*lockstepv1.Rules) (listPage[*lockstepv1.Rules], error) {
+		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
+		l, from, err := routeReadWithCluster(ctx, a.target, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
+		return listPage[*lockstepv1.Rules]{items: l.GetRules(), readInfo: l.GetReadInfo(), logID: from.logID()}, err
 	})
 }
 

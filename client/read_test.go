@@ -10,6 +10,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -21,7 +24,7 @@ func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
 			_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: path})
 			require.NoError(t, err)
 		}
-		list := c.Home().ListSessions(t.Context(), client.ReadPageSize(1), client.ReadPageTimeout(time.Second))
+		list := inspect.New(c).ListSessions(t.Context(), client.ReadPageSize(1), clientext.ReadPageTimeout(time.Second))
 		for _, err := range list.All() {
 			require.NoError(t, err)
 			cluster.Clocks().Mono.Sleep(2 * time.Second)
@@ -38,7 +41,7 @@ func TestStaleReadIsTriedOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})
 		leader, isolated, other := c.AwaitLeader(), c.Followers()[0], c.Followers()[1]
-		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(isolated)}, true })
+		cl, _ := c.connect(t, func(cfg *clientapi.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(isolated)}, true })
 		stale := client.ReadStale(time.Second)
 		require.Equal(t, isolated, readServingNode(t, cl, stale))
 		c.Net().Partition(isolated, leader)

@@ -20,6 +20,7 @@ import (
 	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
 	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -44,18 +45,18 @@ func withFederationOfSize(t *testing.T, nodes int, test func(t *testing.T, f *fe
 }
 
 // openClient returns a client configured with only the home cluster's addresses, unless tune adds more.
-func (f *federationFixture) openClient(home string, tune ...func(*client.Config, *client.Deps)) *client.Client {
+func (f *federationFixture) openClient(home string, tune ...func(*clientapi.Config, *clientapi.Deps)) *client.Client {
 	f.t.Helper()
 	f.clientCount++
 	cluster := f.Clusters[home]
-	cfg := client.DefaultConfig(cluster.Addresses()...)
+	cfg := clientapi.DefaultConfig(cluster.Addresses()...)
 	cfg.TTL = clienttest.SessionTTL
-	deps := client.Deps{Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(11, f.clientCount))}
+	deps := clientapi.Deps{Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(11, f.clientCount))}
 	deps.Network, _ = cluster.NewClientHost("operator")
 	for _, change := range tune {
 		change(&cfg, &deps)
 	}
-	c, err := client.New(f.t.Context(), cfg, deps)
+	c, err := clientext.New(f.t.Context(), cfg, deps)
 	require.NoError(f.t, err)
 	f.t.Cleanup(func() {
 		c.Close()
@@ -173,7 +174,7 @@ func runInBackground(ctx context.Context, work func(context.Context) error) <-ch
 
 type routeCounter struct{ dialCount, tableReadCount, redirectCount atomic.Int32 }
 
-func (c *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = c }
+func (c *routeCounter) attach(_ *clientapi.Config, deps *clientapi.Deps) { deps.Observer = c }
 
 func (*routeCounter) Now() time.Duration                      { return 0 }
 func (*routeCounter) OnRequest(clientapi.RequestAttempt)      {}

@@ -166,8 +166,8 @@ func listByPath[T pathItem, U any](
 	ctx context.Context, source prefixRead[listPage[T]], convert func(logID, T) U,
 	fetch func(ctx context.Context, cluster *Cluster, last T) (listPage[T], error),
 ) *List[U] {
-	l := new(List[U])
-	l.items = func(yield func(U, error) bool) {
+	var read ReadInfo
+	return newList(func(yield func(U, error) bool) {
 		m := &mergedPages[T]{source: source}
 		m.source.fetch = func(ctx context.Context, cluster *Cluster, _ bool) (listPage[T], error) {
 			return fetch(ctx, cluster, m.lastItem)
@@ -175,12 +175,12 @@ func listByPath[T pathItem, U any](
 		err := m.fetchAllPages(ctx)
 		for err == nil {
 			i := clientapi.IndexOfSmallestHead(m.unreadItems, func(a, b T) int { return strings.Compare(a.GetPath(), b.GetPath()) })
-			l.readInfo = m.readInfos[max(i, 0)]
+			read = m.readInfos[max(i, 0)]
 			if i < 0 {
 				return
 			}
 			m.lastItem, m.unreadItems[i] = m.unreadItems[i][0], m.unreadItems[i][1:]
-			if !yield(convert(logID{Cluster: l.readInfo.Cluster, Epoch: l.readInfo.Position.logID().Epoch}, m.lastItem), nil) {
+			if !yield(convert(logID{Cluster: read.Cluster, Epoch: read.Position.logID().Epoch}, m.lastItem), nil) {
 				return
 			}
 			if len(m.unreadItems[i]) == 0 && m.pages[i].response.hasMore {
@@ -189,8 +189,7 @@ func listByPath[T pathItem, U any](
 		}
 		var none U
 		yield(none, err)
-	}
-	return l
+	}, &read)
 }
 
 // mergedPages holds each cluster's current page of a list that spans several clusters.

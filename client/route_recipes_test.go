@@ -24,6 +24,7 @@ import (
 	"lockstep/client/ratelimit"
 	"lockstep/client/rwlock"
 	"lockstep/client/semaphore"
+	"lockstep/internal/clientapi"
 )
 
 func (f *federationFixture) moveAndRevoke(to string) {
@@ -141,7 +142,7 @@ func TestRouting_NoErrorsOrRegressionsDuringMove(t *testing.T) {
 		names := []string{"a", "c", "b"}
 		var writers []<-chan error
 		for _, home := range names {
-			c := f.openClient(home, func(cfg *client.Config, _ *client.Deps) { cfg.NearestReads = true })
+			c := f.openClient(home, func(cfg *clientapi.Config, _ *clientapi.Deps) { cfg.NearestReads = true })
 			k := cache.New(c, "/")
 			defer k.Close()
 			writers = append(writers, runInBackground(t.Context(), func(ctx context.Context) error {
@@ -182,7 +183,7 @@ func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
 	withFederationOfSize(t, 3 /* nodes */, func(t *testing.T, f *federationFixture) {
 		b, writer, ctx := f.Clusters["b"], f.openClient("a"), t.Context()
 		near := b.Followers()[0]
-		k := cache.New(f.openClient("b", func(cfg *client.Config, deps *client.Deps) {
+		k := cache.New(f.openClient("b", func(cfg *clientapi.Config, deps *clientapi.Deps) {
 			network, host := b.NewClientHost("operator")
 			cfg.NearestReads, deps.Network = true, network
 			for _, far := range slices.DeleteFunc(b.Names(), func(name string) bool { return name == near }) {

@@ -16,6 +16,8 @@ import (
 	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
 	"lockstep/client/inspect"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )
@@ -186,7 +188,7 @@ func TestRouting_LeaseFailsIfMoving(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		c := f.openClient("a")
 		f.drainOrders(4 * time.Second)
-		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1", FailIfMoving: true})
+		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1"}, clientext.FailIfMoving())
 		require.ErrorIs(t, err, client.ReasonMoving)
 		require.ErrorIs(t, err, client.ErrUnavailable)
 	})
@@ -199,7 +201,7 @@ func TestRouting_UnownedRangeSuggestsSync(t *testing.T) {
 		watch := f.startWatch(c, "/")
 		f.abandonMove()
 		waiter := runInBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, "/orders/1", noopWork) })
-		require.ErrorContains(t, errorOnly(c.Value(t.Context(), "/orders/1", client.ReadPageTimeout(time.Second))), "lockstep routes sync")
+		require.ErrorContains(t, errorOnly(c.Value(t.Context(), "/orders/1", clientext.ReadPageTimeout(time.Second))), "lockstep routes sync")
 		require.ErrorContains(t, errorOnly(c.ListLocks(t.Context(), "/").Collect()), "lockstep routes sync")
 		require.Empty(t, watch())
 		f.syncRoutes("a")
@@ -228,10 +230,10 @@ func TestRouting_ConfiguredClustersProvideRoutesAndAddresses(t *testing.T) {
 		f.Move(t, "/users", "c")
 		f.pauseCluster("a")
 		for _, background := range []bool{false, true} {
-			c := f.openClient("a", func(cfg *client.Config, deps *client.Deps) {
+			c := f.openClient("a", func(cfg *clientapi.Config, deps *clientapi.Deps) {
 				cfg.Cluster, cfg.BackgroundConnect = "a", background
-				deps.LoadClusters = func() []client.ConfiguredCluster {
-					return []client.ConfiguredCluster{
+				deps.LoadClusters = func() []clientapi.ConfiguredCluster {
+					return []clientapi.ConfiguredCluster{
 						{Name: "b", Endpoints: f.Clusters["b"].Addresses()}, {Name: "c", Endpoints: []string{"proxy:1"}, OnlyEndpoints: true},
 					}
 				}

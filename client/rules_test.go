@@ -41,7 +41,7 @@ func TestDeadlockAbortsYoungest(t *testing.T) {
 		two, _ := c.connect(t)
 		a, b := mustOpenSession(t, one), mustOpenSession(t, two)
 		require.NoError(t,
-			admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksDetect), admin.RulePolicy(client.PolicyPriority)))
+			admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(admin.DeadlocksDetect), admin.RulePolicy(admin.PolicyPriority)))
 		x, err := a.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
 		held, err := b.Lock("/y").Acquire(t.Context())
@@ -67,15 +67,15 @@ func TestDeadlockAbortsYoungest(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, deadlocks, 1)
 		assert.Equal(t, []string{"/x", "/y"}, []string{deadlocks[0].Links[0].Path, deadlocks[0].Links[1].Path})
-		rules, err := two.ListRules(t.Context(), "/anything/below").Collect()
+		rules, err := admin.New(two).ListRules(t.Context(), "/anything/below").Collect()
 		require.NoError(t, err)
 		require.Len(t, rules, 1)
 		assert.Equal(t,
-			client.Rules{
-				Path: "/", Hierarchy: true, Policy: client.PolicyPriority, DeadlockScheme: client.DeadlocksDetect, AgingStep: time.Second,
+			admin.Rules{
+				Path: "/", Hierarchy: true, Policy: admin.PolicyPriority, DeadlockScheme: admin.DeadlocksDetect, AgingStep: time.Second,
 			}, rules[0])
 		require.ErrorIs(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleHierarchy(false)), client.ReasonNamespaceInUse)
-		require.ErrorIs(t, admin.InSession(a).SetRules(t.Context(), "/x/y", admin.RuleDeadlocks(client.DeadlocksTimeout)), client.ErrInvalid)
+		require.ErrorIs(t, admin.InSession(a).SetRules(t.Context(), "/x/y", admin.RuleDeadlocks(admin.DeadlocksTimeout)), client.ErrInvalid)
 	})
 }
 

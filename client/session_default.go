@@ -21,48 +21,6 @@ type defaultSession struct {
 	sequencer acquireSequencer
 }
 
-// Do acquires the lock at path, calls fn, and releases the lock, even if fn panics. The context passed
-// to fn is canceled when ctx is done or the grant becomes invalid (see [Grant.Context]).
-//
-// The client keeps the lock until fn returns, even after a loss, a revocation or [Client.Close], and
-// logs a warning if that takes longer than the stop margin. Another holder can only start earlier if
-// the session expires, the hold limit is reached, or an operator releases the lock immediately.
-//
-// Do is not reentrant, and calls in the same process exclude each other. If fn uses its context to
-// request a conflicting lock (the same path, an ancestor or a descendant) from this client, the
-// request fails with [ErrInvalid] instead of deadlocking. Pass [Within] to nested calls so that they
-// share the grant's owner and take part in deadlock detection.
-//
-// To start work that acquires the lock after fn returns, use a context that is not derived from fn's.
-// context.WithoutCancel also works, but adding a timeout to it makes the call look nested again, so
-// use [WithWait] to limit the wait.
-//
-// If the lock cannot be acquired, Do returns the same errors as [Client.Acquire] without calling fn.
-// Otherwise it returns the error from fn, joined with any release error and with [ErrLost] if the lock
-// was lost while fn was running.
-func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Context, g *Grant) error, opts ...LockOption) error {
-	g, err := routeAcquire(ctx, c, path, withReleasedByDo(opts))
-	if err != nil {
-		return err
-	}
-	return runAndRelease(ctx, g, fn)
-}
-
-// Acquire blocks until the lock at path is granted, ctx is done, or the [WithWait] limit is reached.
-// The caller must release the grant. If a grant is garbage collected without being released, the
-// client logs a warning and the lock remains held.
-//
-// Each call has a separate owner, so calls in the same process exclude each other unless they are
-// nested with [Within]. Calls for the same path are queued in the order they were made, except
-// that consecutive shared calls are sent together.
-//
-// Acquire and Do use the client's default session, which is opened on first use and replaced if it
-// expires. Acquire returns the same errors as [Lock.Acquire], except that it retries if the session
-// expires while waiting.
-func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
-	return routeAcquire(ctx, c, path, opts)
-}
-
 // routeAcquire acquires a lock in the default session of the cluster that owns its path.
 func routeAcquire(ctx context.Context, t Target, path string, opts []LockOption) (*Grant, error) {
 	options := newLockOptions(opts)

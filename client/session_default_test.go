@@ -12,6 +12,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/clienttest"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 )
 
@@ -105,7 +106,7 @@ func TestDefaultTTLAndStopMargin(t *testing.T) {
 		for ttl, want := range map[time.Duration][2]time.Duration{
 			0: {30 * time.Second, 4 * time.Second}, time.Minute: {time.Minute, 24 * time.Second},
 		} {
-			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.TTL = ttl })
+			cl, _ := c.connect(t, func(cfg *clientapi.Config) { cfg.TTL = ttl })
 			require.NoError(t, cl.Do(t.Context(), "/a", func(_ context.Context, g *client.Grant) error {
 				assert.Equal(t, want, [2]time.Duration{g.Session().TTL(), g.Session().Grace()})
 				return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clientapi"
 )
 
 func isGetSession(f *lockstepv1.ClientFrame) bool { return f.GetGetSession() != nil }
@@ -178,7 +179,7 @@ func TestRejectedCleanupIsRetried(t *testing.T) {
 			}
 		})
 		s.revokeGrant("/a", g.Token())
-		sleep(3*DefaultConfig().BackoffMax + g.Session().Grace())
+		sleep(3*clientapi.DefaultConfig().BackoffMax + g.Session().Grace())
 		assert.Zero(t, s.holderCount("/a"))
 		s.withMutex(func() { assert.Equal(t, [2]int{2, 2}, [2]int{states, reports}) })
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clientapi"
 )
 
 func (s *fakeService) failRequestsWith(code lockstepv1.Code) {
@@ -260,7 +261,7 @@ func TestMismatchedResponsesReturnErrors(t *testing.T) {
 		for _, err := range c.ListLocks(t.Context(), "/").All() {
 			require.ErrorIs(t, err, ReasonIncompatibleVersion)
 		}
-		for _, err := range c.Home().ListSessions(t.Context()).All() {
+		for _, err := range clientapi.Of(c).ListSessions(t.Context()).All() {
 			require.ErrorIs(t, err, ReasonIncompatibleVersion)
 		}
 	})
@@ -290,7 +291,7 @@ func TestWithdrawnWriteReportsOutageCause(t *testing.T) {
 		s := newFakeService(t, "n1")
 		session := s.connect(t, "c").openSession(t, WithTTL(time.Hour))
 		s.failRequestsWith(lockstepv1.Code_CODE_UNKNOWN_OUTCOME)
-		ctx, cancel := context.WithTimeout(t.Context(), DefaultConfig().RequestTimeout-50*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), clientapi.DefaultConfig().RequestTimeout-50*time.Millisecond)
 		defer cancel()
 		_, err := session.SetValue(ctx, "/a", []byte("1"))
 		require.ErrorIs(t, err, ErrOutcomeUnknown)

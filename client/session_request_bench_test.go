@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clientapi"
 	"lockstep/transport"
 )
 
@@ -19,7 +20,7 @@ import (
 func BenchmarkAcquireRelease(b *testing.B) {
 	for _, sessions := range []int{1, 64} {
 		b.Run(map[int]string{1: "1 session", 64: "64 sessions"}[sessions], func(b *testing.B) {
-			c, err := New(b.Context(), DefaultConfig("bench"), Deps{
+			c, err := newClient(b.Context(), clientapi.DefaultConfig("bench"), clientapi.Deps{
 				Network: instantGrantNetwork{}, Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
 			})
 			if err != nil {

@@ -12,6 +12,9 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -34,7 +37,7 @@ func TestSessionsReportClientUsage(t *testing.T) {
 			require.NoError(t, grant.Release(t.Context()))
 			<-c.Clocks().Mono.After(50 * time.Millisecond)
 		}
-		list := cl.Home().ListSessions(t.Context())
+		list := inspect.New(cl).ListSessions(t.Context())
 		all, err := list.Collect()
 		require.NoError(t, err)
 		require.Len(t, all, 2)
@@ -56,9 +59,9 @@ func TestClientOpensDuringOutage(t *testing.T) {
 			c.Crash(name)
 		}
 		network, _ := c.NewClientHost("operator")
-		cfg := client.DefaultConfig(c.Addresses()...)
+		cfg := clientapi.DefaultConfig(c.Addresses()...)
 		cfg.BackgroundConnect = true
-		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))})
+		cl, err := clientext.New(t.Context(), cfg, clientapi.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))})
 		require.NoError(t, err)
 		defer cl.Close()
 		_, err = cl.NewSession(t.Context())

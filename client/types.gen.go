@@ -227,42 +227,6 @@ func value(in *lockstepv1.Value) (out *Value) {
 	return out
 }
 
-// rulesInfo converts *lockstepv1.Rules to Rules.
-func rulesInfo(in *lockstepv1.Rules) (out Rules) {
-	out.Path = in.GetPath()
-	out.Hierarchy = in.GetHierarchy()
-	out.Policy = Policy(in.GetPolicy())
-	out.DeadlockScheme = DeadlockScheme(in.GetDeadlockScheme())
-	out.AgingStep = time.Duration(in.GetAgingStepNs())
-	out.Seed = in.GetSeed()
-	return out
-}
-
-// sessionInfo converts *lockstepv1.SessionInfo to SessionInfo.
-func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
-	out.Session = SessionID(in.GetSession())
-	out.State = State(in.GetState())
-	out.Ended = in.GetEnded()
-	out.Principal = in.GetPrincipal()
-	out.Label = in.GetLabel()
-	out.Host = in.GetHost()
-	out.ClientKind = in.GetClientKind()
-	out.TTL = time.Duration(in.GetTtlNs())
-	out.Grace = time.Duration(in.GetGraceNs())
-	out.Remaining = time.Duration(in.GetRemainingNs())
-	out.Unresponsive = time.Duration(in.GetUnresponsiveNs())
-	out.Grants = in.GetGrants()
-	out.Waiters = in.GetWaiters()
-	out.OpenedPosition = positionFromProto(in.GetOpenedPosition())
-	out.OpenedAt = LogTime(in.GetOpenedAtNs())
-	out.HeartbeatAge = time.Duration(in.GetHeartbeatAgeNs())
-	out.RequestsPerSecond = in.GetRequestsPerSecond()
-	out.Address = in.GetAddress()
-	out.IsLease = in.GetIsLease()
-	out.NearExpiry = in.GetNearExpiry()
-	return out
-}
-
 // revoker converts *lockstepv1.Revoker to *Revoker.
 func revoker(in *lockstepv1.Revoker) (out *Revoker) {
 	if in == nil {

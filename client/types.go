@@ -231,3 +231,11 @@ func (s LockState) String() string { return enumName(lockStateNames, "STATE", ui
 
 // MarshalText implements encoding.TextMarshaler.
 func (s LockState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// enumName returns names[n], or a placeholder of the form "other(n)" if n has no name.
+func enumName(names []string, other string, n uint8) string {
+	if int(n) < len(names) && names[n] != "" {
+		return names[n]
+	}
+	return fmt.Sprintf("%s(%d)", other, n)
+}

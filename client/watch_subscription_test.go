@@ -13,6 +13,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 )
 
@@ -102,7 +103,7 @@ func TestWatchConfirmsFreshness(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})
 		node := c.Followers()[0]
 		writer, _ := c.connect(t)
-		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.OnlyEndpoints = []string{c.Address(node)}, true })
+		cl, _ := c.connect(t, func(cfg *clientapi.Config) { cfg.Endpoints, cfg.OnlyEndpoints = []string{c.Address(node)}, true })
 		events := collectEvents(t, cl, "/a", client.WatchConfirmInterval(time.Second))
 		for range 3 {
 			require.Equal(t, client.EventConfirmed, (<-events).Kind)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/e2e/harness"
 )
 
@@ -19,7 +20,7 @@ import (
 type clusterState struct {
 	Locks     []client.LockInfo
 	Waiters   []client.WaiterInfo
-	Sessions  []client.SessionInfo
+	Sessions  []inspect.SessionInfo
 	LastToken client.Token
 }
 
@@ -39,7 +40,7 @@ func snapshotState(t *testing.T, c *client.Client) clusterState {
 		require.NoError(t, err)
 		s.Waiters = append(s.Waiters, w)
 	}
-	for i, err := range c.Home().ListSessions(ctx).All() {
+	for i, err := range inspect.New(c).ListSessions(ctx).All() {
 		require.NoError(t, err)
 		i.State, i.Unresponsive, i.HeartbeatAge, i.RequestsPerSecond, i.Address = 0, 0, 0, 0, ""
 		s.Sessions = append(s.Sessions, i)

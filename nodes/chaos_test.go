@@ -17,6 +17,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/engine"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )
@@ -112,7 +114,7 @@ func runChaos(t *testing.T, seed uint64) {
 	for i := range chaosWorkerCount {
 		network, host := c.NewClientHost("worker")
 		hosts = append(hosts, host)
-		cl, err := client.New(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
+		cl, err := clientext.New(ctx, clientapi.DefaultConfig(c.Addresses()...), clientapi.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(seed, uint64(100+i))),
 			Logger: slog.New(slog.DiscardHandler),
 		})

@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
@@ -170,9 +172,9 @@ func (c *grayFailureCluster) newClient(t *testing.T, endpoints ...string) *clien
 	t.Helper()
 	network, host := c.NewClientHost("someone")
 	c.hosts = append(c.hosts, host)
-	cfg := client.DefaultConfig(endpoints...)
+	cfg := clientapi.DefaultConfig(endpoints...)
 	cfg.PreferEndpoints = len(endpoints) == 1
-	cl, err := client.New(t.Context(), cfg, client.Deps{
+	cl, err := clientext.New(t.Context(), cfg, clientapi.Deps{
 		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, uint64(len(c.hosts)))),
 	})
 	require.NoError(t, err)

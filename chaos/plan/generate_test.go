@@ -14,6 +14,8 @@ import (
 	"lockstep/client"
 	"lockstep/client/validity"
 	"lockstep/engine"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/internal/testenv"
 	"lockstep/nodes"
 	"lockstep/nodes/fairshare"
@@ -82,11 +84,11 @@ func TestRandomSettingsAreValid(t *testing.T) {
 		cfg.FairShareLimits[fairshare.ResourceConnections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
-		cl := client.DefaultConfig("n1:1")
+		cl := clientapi.DefaultConfig("n1:1")
 		cl.Connections, cl.DialTimeout = s.ClientConnections, s.DialTimeout
 		cl.RequestTimeout, cl.ResponseTimeout = s.RequestTimeout, s.ResponseTimeout
 		cl.BackoffMin, cl.BackoffMax = s.BackoffMin, s.BackoffMax
-		require.NoError(t, cl.Validate(), "seed %d", seed)
+		require.NoError(t, clientext.ValidateConfig(cl), "seed %d", seed)
 
 		net := simnet.DefaultConfig()
 		net.Latency, net.TCP.IdleTimeout, net.TCP.HandshakeTimeout = s.Latency, s.IdleTimeout, s.HandshakeTimeout
@@ -100,7 +102,7 @@ func TestRandomSettingsAreValid(t *testing.T) {
 
 // Plan defaults must match the production defaults.
 func TestDefaultsMatchProduction(t *testing.T) {
-	s, n, c := DefaultSettings(), nodes.DefaultConfig(), client.DefaultConfig("x")
+	s, n, c := DefaultSettings(), nodes.DefaultConfig(), clientapi.DefaultConfig("x")
 	assert.Equal(t, []any{
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
 		n.DiskWriteTimeout, n.Proposer.MaxQueuedPerPrincipal, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,

@@ -51,10 +51,10 @@ const (
 	ToggleRemoveRules Toggle = 3
 )
 
-// QueuePolicy is a queueing policy. Its values match client.Policy.
+// QueuePolicy is a queueing policy. Its values match admin.Policy.
 type QueuePolicy uint8
 
-// DeadlockPolicy is a deadlock handling policy. Its values match client.DeadlockScheme.
+// DeadlockPolicy is a deadlock handling policy. Its values match admin.DeadlockScheme.
 type DeadlockPolicy uint8
 
 var (

@@ -14,6 +14,8 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 	"lockstep/transport/clocks/system"
@@ -80,9 +82,9 @@ func (cl *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error
 	if err != nil {
 		return nil, fmt.Errorf("process: %w", err)
 	}
-	cfg := client.DefaultConfig(slices.Sorted(maps.Values(cl.addressesByNode()))...)
+	cfg := clientapi.DefaultConfig(slices.Sorted(maps.Values(cl.addressesByNode()))...)
 	cfg.Cluster, cfg.Agent = clusterName, operatorName
-	c, err := client.New(ctx, cfg, client.Deps{
+	c, err := clientext.New(ctx, cfg, clientapi.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: random.New(cl.plan.Seed, random.StreamClients, rngOperator), Logger: logger,
 		OnClosed: func() { network.Close() },
 	})

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/logpos"
 	"lockstep/linearizability/history"
 )
@@ -71,7 +72,7 @@ func toHistoryLocks(infos []client.LockInfo) []history.Lock {
 	return rows
 }
 
-func toHistorySession(s client.SessionInfo) history.SessionInfo {
+func toHistorySession(s inspect.SessionInfo) history.SessionInfo {
 	return history.SessionInfo{
 		Session: uint64(s.Session), State: history.SessionState(s.State), Ended: s.Ended,
 		Principal: s.Principal, Label: s.Label, TTL: s.TTL, Grace: s.Grace, Unresponsive: s.Unresponsive,

@@ -17,6 +17,8 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/chaos/workload"
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
@@ -101,7 +103,7 @@ func (te *testEnv) startClient(name string) *runningClient {
 			Plan: te.plan, ClientName: name, Incarnation: proc.incarnation,
 		}, workload.Deps{
 			OpenClient: func(ctx context.Context, _ string) (*client.Client, error) {
-				return client.New(ctx, client.DefaultConfig(te.cluster.Addresses()...), client.Deps{
+				return clientext.New(ctx, clientapi.DefaultConfig(te.cluster.Addresses()...), clientapi.Deps{
 					Network: proc.network, Clocks: proc.clocks, Rand: rand.New(rand.NewPCG(seed, 1)), Logger: slog.New(slog.DiscardHandler),
 				})
 			},

@@ -353,8 +353,8 @@ func (p *clientProcess) sleepUnlessHealed(ctx context.Context, d time.Duration) 
 const defaultSessionTTL = 10 * time.Second
 
 // ClientConfig builds a client configuration from the plan's settings.
-func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) client.Config {
-	cfg := client.DefaultConfig(endpoints...)
+func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) clientapi.Config {
+	cfg := clientapi.DefaultConfig(endpoints...)
 	cfg.Cluster = cluster
 	cfg.Agent = agent
 	cfg.TTL = defaultSessionTTL

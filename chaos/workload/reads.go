@@ -6,6 +6,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 	"lockstep/linearizability/history"
 )
 
@@ -31,8 +32,8 @@ func (w *worker) runList(ctx context.Context, step *plan.List) bool {
 			})
 	case plan.ListKindSessions:
 		call.Operation, call.Path = history.OpListSessions, ""
-		return recordListPages(w, call, step.PageSize, w.client.Home().ListSessions(ctx, options...),
-			func(v *history.View, s client.SessionInfo) string {
+		return recordListPages(w, call, step.PageSize, inspect.New(w.client).ListSessions(ctx, options...),
+			func(v *history.View, s inspect.SessionInfo) string {
 				v.Sessions = append(v.Sessions, toHistorySession(s))
 				return itoa(int(s.Session))
 			})

@@ -72,10 +72,10 @@ func toAdminRules(ns plan.NamespaceRules) (rules []admin.Rule) {
 		rules = append(rules, admin.RuleHierarchy(ns.Hierarchy == plan.ToggleOn))
 	}
 	if policy.QueuePolicy != 0 {
-		rules = append(rules, admin.RulePolicy(client.Policy(policy.QueuePolicy)))
+		rules = append(rules, admin.RulePolicy(admin.Policy(policy.QueuePolicy)))
 	}
 	if policy.DeadlockPolicy != 0 {
-		rules = append(rules, admin.RuleDeadlocks(client.DeadlockScheme(policy.DeadlockPolicy)))
+		rules = append(rules, admin.RuleDeadlocks(admin.DeadlockScheme(policy.DeadlockPolicy)))
 	}
 	if policy.AgingInterval != 0 {
 		rules = append(rules, admin.RuleAgingStep(policy.AgingInterval))

@@ -80,9 +80,9 @@ func TestNamespaceAdminSetsOnlyItsOwnRules(t *testing.T) {
 		}}, current.Version, false))
 		session, err := team.NewSession(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, admin.InSession(session).SetRules(t.Context(), "/team", admin.RulePolicy(client.PolicyPriority)))
+		require.NoError(t, admin.InSession(session).SetRules(t.Context(), "/team", admin.RulePolicy(admin.PolicyPriority)))
 		for _, path := range []string{"/", "/other"} {
-			require.ErrorIs(t, admin.InSession(session).SetRules(t.Context(), path, admin.RulePolicy(client.PolicyPriority)), client.ReasonForbidden)
+			require.ErrorIs(t, admin.InSession(session).SetRules(t.Context(), path, admin.RulePolicy(admin.PolicyPriority)), client.ReasonForbidden)
 		}
 	})
 }

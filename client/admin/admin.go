@@ -49,6 +49,8 @@ type clientAPI interface {
 	WriteRouted(
 		ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 	) (*lockstepv1.NodeFrame, error)
+	// ListRules routes the request by path, if there is one.
+	ListRules(ctx context.Context, path string, opts ...client.ReadOption) *client.List[*lockstepv1.Rules]
 	// ClearValue clears a lock's value. It chooses a session in the same way as WriteRouted.
 	ClearValue(ctx context.Context, path string) error
 	// OwningCluster returns the cluster that owns a prefix. For "/" and a spread namespace, that is

@@ -14,6 +14,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/backup"
@@ -104,7 +105,7 @@ func TestRejectedBackupIsNotRetried(t *testing.T) {
 		require.ErrorAs(t, err, &rejected)
 		assert.Equal(t, client.ReasonForbidden, rejected.Reason)
 		assert.Equal(t, "backup", rejected.Op)
-		assert.Less(t, c.Clocks().Mono.Since(start), client.DefaultConfig().RequestTimeout)
+		assert.Less(t, c.Clocks().Mono.Since(start), clientapi.DefaultConfig().RequestTimeout)
 		records := log.TakeRecords(audit.ActionRejected)
 		require.Len(t, records, 1, "one attempt")
 		assert.Equal(t, host, records[0].Host)

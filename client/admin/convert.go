@@ -12,6 +12,7 @@ import (
 // The message conversion functions are generated from these directives. See tools/generate.
 //
 //lockstep:copy member(*lockstepv1.Member) client.Member
+//lockstep:copy rulesOf(*lockstepv1.Rules) Rules
 //lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock
 //lockstep:copy orphanedResource(*lockstepv1.OrphanedResource) OrphanedResource
 //lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=-

@@ -11,6 +11,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )
@@ -30,8 +32,8 @@ func runOnEmptyNodes(t *testing.T, cfg nodestest.Config, test func(*testing.T, *
 func initCluster(t *testing.T, c *nodestest.Cluster) error {
 	t.Helper()
 	network, _ := c.NewClientHost("alice")
-	deps := client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
-	cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), deps)
+	deps := clientapi.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
+	cl, err := clientext.New(t.Context(), clientapi.DefaultConfig(c.Addresses()...), deps)
 	require.NoError(t, err)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -62,7 +62,7 @@ func newNonzeroRule[T comparable](name string, value T, set func(*lockstepv1.Set
 func RuleHierarchy(on bool) Rule { return func(o *ruleOptions) { o.request.Hierarchy = &on } }
 
 // RulePolicy sets the queueing policy. It also applies to requests that are already waiting.
-func RulePolicy(p client.Policy) Rule {
+func RulePolicy(p Policy) Rule {
 	return newNonzeroRule("policy", p, func(m *lockstepv1.SetRules) { m.Policy = lockstepv1.Policy(p) })
 }
 
@@ -78,7 +78,7 @@ func RuleSeed(n uint64) Rule {
 }
 
 // RuleDeadlocks sets the scheme for handling deadlocks.
-func RuleDeadlocks(d client.DeadlockScheme) Rule {
+func RuleDeadlocks(d DeadlockScheme) Rule {
 	return newNonzeroRule("deadlock scheme", d, func(m *lockstepv1.SetRules) { m.DeadlockScheme = lockstepv1.DeadlockScheme(d) })
 }
 

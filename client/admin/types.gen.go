@@ -17,6 +17,17 @@ func member(in *lockstepv1.Member) (out client.Member) {
 	return out
 }
 
+// rulesOf converts *lockstepv1.Rules to Rules.
+func rulesOf(in *lockstepv1.Rules) (out Rules) {
+	out.Path = in.GetPath()
+	out.Hierarchy = in.GetHierarchy()
+	out.Policy = Policy(in.GetPolicy())
+	out.DeadlockScheme = DeadlockScheme(in.GetDeadlockScheme())
+	out.AgingStep = time.Duration(in.GetAgingStepNs())
+	out.Seed = in.GetSeed()
+	return out
+}
+
 // fromDeadlock_Link converts *lockstepv1.Deadlock_Link to DeadlockLink.
 func fromDeadlock_Link(in *lockstepv1.Deadlock_Link) (out DeadlockLink) {
 	out.Session = client.SessionID(in.GetSession())

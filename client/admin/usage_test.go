@@ -36,7 +36,7 @@ func TestListAndFreeOrphanedResources(t *testing.T) {
 		}
 		_, err = s.SetValue(t.Context(), "/team/value", []byte("12345"))
 		require.NoError(t, err)
-		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/team", admin.RulePolicy(client.PolicyPriority)))
+		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/team", admin.RulePolicy(admin.PolicyPriority)))
 		require.NoError(t, s.End(t.Context()))
 
 		usageSeenBy := func(caller *client.Client) map[string]admin.Usage {

@@ -18,6 +18,8 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/cache"
 	"lockstep/client/clienttest"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )
@@ -43,9 +45,9 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 		b.writer, _ = b.Connect(t)
 		network, host := b.NewClientHost("reader")
 		b.Net().SetLatency(host, b.watchNode, 0)
-		cfg := client.DefaultConfig(b.Address(b.AwaitLeader()))
+		cfg := clientapi.DefaultConfig(b.Address(b.AwaitLeader()))
 		cfg.NearestReads = true
-		reader, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: b.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
+		reader, err := clientext.New(t.Context(), cfg, clientapi.Deps{Network: network, Clocks: b.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = reader.Close() })
 		b.reader, b.readerHost = reader, host

@@ -204,9 +204,9 @@ func TestGuardDoesNotCacheErrors(t *testing.T) {
 // The random policy is excluded because it lets any new reader overtake a writer.
 func TestBusyGuardsDoNotStarveWriters(t *testing.T) {
 	for name, rule := range map[string]admin.Rule{
-		"fifo": admin.RulePolicy(client.PolicyFIFO), "priority": admin.RulePolicy(client.PolicyPriority),
-		"hybrid": admin.RulePolicy(client.PolicyHybrid), "deadline": admin.RulePolicy(client.PolicyDeadline),
-		"wound-wait": admin.RuleDeadlocks(client.DeadlocksWoundWait),
+		"fifo": admin.RulePolicy(admin.PolicyFIFO), "priority": admin.RulePolicy(admin.PolicyPriority),
+		"hybrid": admin.RulePolicy(admin.PolicyHybrid), "deadline": admin.RulePolicy(admin.PolicyDeadline),
+		"wound-wait": admin.RuleDeadlocks(admin.DeadlocksWoundWait),
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, b *fixture) {

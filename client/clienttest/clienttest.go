@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -52,9 +54,9 @@ func (c *Cluster) Connect(tb testing.TB) (*client.Client, string) {
 func (c *Cluster) ConnectAs(tb testing.TB, principal string) (*client.Client, string) {
 	tb.Helper()
 	network, host := c.NewClientHost(principal)
-	cfg := client.DefaultConfig(c.Addresses()...)
+	cfg := clientapi.DefaultConfig(c.Addresses()...)
 	cfg.TTL = SessionTTL
-	cl, err := client.New(context.Background(), cfg, client.Deps{
+	cl, err := clientext.New(context.Background(), cfg, clientapi.Deps{
 		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, c.clientCount.Add(1))),
 	})
 	if err != nil {

@@ -79,7 +79,7 @@ func TestRunReturnsOnCancelOrPermanentError(t *testing.T) {
 // Under wait-die and wound-wait, a candidate can be rejected in favor of an older one. Run must keep
 // its original age and retry until it is elected.
 func TestRunRetriesAfterDeadlockRejection(t *testing.T) {
-	for _, scheme := range []client.DeadlockScheme{client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
+	for _, scheme := range []admin.DeadlockScheme{admin.DeadlocksWaitDie, admin.DeadlocksWoundWait} {
 		t.Run(scheme.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := clienttest.Start(t, nodestest.Config{})
@@ -115,7 +115,7 @@ func TestRunKeepsOwnerAgeAcrossRejections(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		candidate, _ := c.Connect(t)
 		s := c.Session(t)
-		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(client.DeadlocksWaitDie)))
+		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(admin.DeadlocksWaitDie)))
 		older, err := s.Lock(electionPath, client.WithMode(client.ModeShared)).Acquire(t.Context())
 		require.NoError(t, err)
 		ctx, stop := context.WithCancel(t.Context())

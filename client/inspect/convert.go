@@ -11,6 +11,7 @@ import (
 //
 //lockstep:copy grantInfo(*lockstepv1.Grant) client.GrantInfo
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) client.WaiterInfo Cluster=-
+//lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Cluster=-
 //lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Lock=- Sessions=- ReadInfo=-
 //lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter
 //lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-

@@ -5,6 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/clientapi"
 )
 
@@ -15,11 +16,11 @@ const MaxExplainedWaiters = 100
 type Explanation struct {
 	// Lock is the lock's current state, which is LockFree if it is not in use.
 	Lock  client.LockInfo `json:"lock"`
-	Rules client.Rules    `json:"rules"`
+	Rules admin.Rules     `json:"rules"`
 	// Waiters lists the first waiters in the order in which they will be served.
 	Waiters []ExplainedWaiter `json:"waiters"`
 	// Sessions lists the sessions that the explanation mentions.
-	Sessions []client.SessionInfo `json:"sessions"`
+	Sessions []SessionInfo `json:"sessions"`
 	// Description is nil unless the explanation comes from Describe.
 	Description *Description `json:"-"`
 	// ReadInfo describes the source and freshness of the explanation.
@@ -81,7 +82,7 @@ func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, 
 	api := clientapi.Of(from)
 	x := explanation(response)
 	x.Lock = api.LockInfo(response.GetLock())
-	x.Sessions = convertAll(response.GetSessions(), api.SessionInfo)
+	x.Sessions = convertAll(response.GetSessions(), sessionConverter(from))
 	x.ReadInfo = api.ReadInfo(response.GetReadInfo())
 	for i := range x.Waiters {
 		api.SetWaiterOrigin(&x.Waiters[i].WaiterInfo)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/inspect"
 	"lockstep/nodes/nodestest"
@@ -34,7 +35,7 @@ func TestExplainReportsBlockers(t *testing.T) {
 			assert.Equal(t, x.Waiters[0].Waiter, x.Waiters[1].Blockers[1].WaiterAhead.Waiter)
 			assert.EqualValues(t, 2, x.Lock.Waiters)
 			require.Len(t, x.Sessions, 1)
-			assert.Equal(t, client.PolicyFIFO, x.Rules.Policy)
+			assert.Equal(t, admin.PolicyFIFO, x.Rules.Policy)
 		}
 		require.NoError(t, held.Release(t.Context()))
 		require.NoError(t, <-first)

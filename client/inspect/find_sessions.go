@@ -14,7 +14,7 @@ const maxSessionsPerRequest = 500
 
 // FindSessions returns the sessions and leases with the given IDs, sorted by ID. It omits any that
 // have ended or that the client is not allowed to see. Long lists are split across several reads.
-func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts ...client.ReadOption) ([]client.SessionInfo, error) {
+func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts ...client.ReadOption) ([]SessionInfo, error) {
 	const op = "find sessions"
 	api := clientapi.Of(c.target)
 	var remaining []uint64
@@ -24,7 +24,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts 
 		}
 	}
 	slices.Sort(remaining)
-	var found []client.SessionInfo
+	var found []SessionInfo
 	for remaining = slices.Compact(remaining); len(remaining) > 0; {
 		batch := remaining[:min(len(remaining), maxSessionsPerRequest)]
 		f, err := api.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
@@ -41,7 +41,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts 
 		for _, s := range l.GetSessions() {
 			i, ok := slices.BinarySearch(batch, s.GetSession())
 			if ok { // ignore sessions that were not requested
-				found, i = append(found, api.SessionInfo(s)), i+1
+				found, i = append(found, sessionConverter(c.target)(s)), i+1
 			}
 			if l.GetMore() {
 				responded = i

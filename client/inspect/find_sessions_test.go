@@ -44,7 +44,7 @@ func TestFindSessionsReturnsMatches(t *testing.T) {
 			require.Equal(t, want, got)
 			assert.InDelta(t, 40, found[1].Remaining.Seconds(), 1)
 		}
-		sessions, err := c.Home().ListSessions(t.Context(), client.ReadWithoutLeases()).Collect()
+		sessions, err := inspect.New(c).ListSessions(t.Context(), inspect.ReadWithoutLeases()).Collect()
 		require.NoError(t, err)
 		assert.Len(t, sessions, 1)
 	})

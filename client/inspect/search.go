@@ -51,8 +51,8 @@ type FoundLocks struct {
 	// Total is the total number of matches. ReadInfo.More is true if more follow this page.
 	Total uint64 `json:"total"`
 	// Sessions describes the listed holders and each lock's oldest waiter.
-	Sessions []client.SessionInfo `json:"sessions"`
-	ReadInfo client.ReadInfo      `json:"read_info"`
+	Sessions []SessionInfo   `json:"sessions"`
+	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
 // SearchLocks filters and sorts locks on the server and returns one page of results. The server scans
@@ -119,14 +119,14 @@ type SessionSearch struct {
 
 // FoundSessions is the result of [Client.SearchSessions].
 type FoundSessions struct {
-	Sessions []client.SessionInfo `json:"sessions"`
+	Sessions []SessionInfo `json:"sessions"`
 	// Total is the total number of matches. ReadInfo.More is true if more follow this page.
 	Total    uint64          `json:"total"`
 	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
 // SearchSessions is like [Client.SearchLocks], but searches sessions and leases. Use
-// [client.ReadWithoutLeases] to exclude leases.
+// [ReadWithoutLeases] to exclude leases.
 func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...client.ReadOption) (*FoundSessions, error) {
 	const op = "search sessions"
 	if err := c.checkSearchArgs(op, s.Skip, s.Limit, s.Client, s.Host); err != nil {
@@ -146,7 +146,7 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 		return nil, err
 	}
 	found := &FoundSessions{
-		Sessions: convertAll(l.GetSessions(), api.SessionInfo), Total: l.GetTotal(), ReadInfo: api.ReadInfo(l.GetReadInfo()),
+		Sessions: convertAll(l.GetSessions(), sessionConverter(c.target)), Total: l.GetTotal(), ReadInfo: api.ReadInfo(l.GetReadInfo()),
 	}
 	found.ReadInfo.More = l.GetMore()
 	return found, nil

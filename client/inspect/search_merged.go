@@ -66,7 +66,7 @@ func mergeLockSearches(s LockSearch, responses []clusterResponse[lockSearchRespo
 		api := clientapi.Of(p.cluster)
 		unread[i] = convertAll(p.response.GetLocks(), api.LockInfo)
 		found.Total += p.response.GetTotal()
-		found.Sessions = append(found.Sessions, convertAll(p.response.GetSessions(), api.SessionInfo)...)
+		found.Sessions = append(found.Sessions, convertAll(p.response.GetSessions(), sessionConverter(p.cluster))...)
 		found.ReadInfo.More = found.ReadInfo.More || p.response.GetMore()
 	}
 	if responses[0].response.isPaged {
@@ -135,7 +135,7 @@ func mergeWaitGraphs(responses []clusterResponse[*lockstepv1.WaitGraph], read cl
 		}
 		graph.TotalRoots += p.response.GetTotalRoots()
 		graph.TotalWaiters += p.response.GetTotalWaiters()
-		graph.Sessions = append(graph.Sessions, convertAll(p.response.GetSessions(), clientapi.Of(p.cluster).SessionInfo)...)
+		graph.Sessions = append(graph.Sessions, convertAll(p.response.GetSessions(), sessionConverter(p.cluster))...)
 	}
 	weight := func(l BlockingLock) float64 {
 		return float64(l.Waiters) * graph.ReadInfo.ForCluster(l.Cluster).Now.Sub(l.WaitingSince).Seconds()

@@ -13,6 +13,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/clienttest"
 	"lockstep/client/inspect"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 )
 
@@ -20,8 +21,8 @@ func TestSearchFindsStuckLocksWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		reader, _ := c.Connect(t)
-		holder := c.Session(t, client.WithLabel("ci@Build-7[1] make"), client.WithHost("Build-7"))
-		waiter := c.Session(t, client.WithLabel("ann@desk[2] build"), client.WithHost("desk"))
+		holder := c.Session(t, client.WithLabel("ci@Build-7[1] make"), clientext.WithHost("Build-7"))
+		waiter := c.Session(t, client.WithLabel("ann@desk[2] build"), clientext.WithHost("desk"))
 		for _, path := range []string{"/b", "/a", "/zz/Deploy"} {
 			_, err := holder.Lock(path).Acquire(t.Context())
 			require.NoError(t, err)

@@ -5,6 +5,7 @@ package inspect
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	client "lockstep/client"
+	admin "lockstep/client/admin"
 	time "time"
 )
 
@@ -65,12 +66,37 @@ func waiterInfo(in *lockstepv1.Waiter) (out client.WaiterInfo) {
 	return out
 }
 
-// fromRules converts *lockstepv1.Rules to client.Rules.
-func fromRules(in *lockstepv1.Rules) (out client.Rules) {
+// sessionInfo converts *lockstepv1.SessionInfo to SessionInfo.
+func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
+	out.Session = client.SessionID(in.GetSession())
+	out.State = client.State(in.GetState())
+	out.Ended = in.GetEnded()
+	out.Principal = in.GetPrincipal()
+	out.Label = in.GetLabel()
+	out.Host = in.GetHost()
+	out.ClientKind = in.GetClientKind()
+	out.TTL = time.Duration(in.GetTtlNs())
+	out.Grace = time.Duration(in.GetGraceNs())
+	out.Remaining = time.Duration(in.GetRemainingNs())
+	out.Unresponsive = time.Duration(in.GetUnresponsiveNs())
+	out.Grants = in.GetGrants()
+	out.Waiters = in.GetWaiters()
+	out.OpenedPosition = positionFromProto(in.GetOpenedPosition())
+	out.OpenedAt = client.LogTime(in.GetOpenedAtNs())
+	out.HeartbeatAge = time.Duration(in.GetHeartbeatAgeNs())
+	out.RequestsPerSecond = in.GetRequestsPerSecond()
+	out.Address = in.GetAddress()
+	out.IsLease = in.GetIsLease()
+	out.NearExpiry = in.GetNearExpiry()
+	return out
+}
+
+// fromRules converts *lockstepv1.Rules to admin.Rules.
+func fromRules(in *lockstepv1.Rules) (out admin.Rules) {
 	out.Path = in.GetPath()
 	out.Hierarchy = in.GetHierarchy()
-	out.Policy = client.Policy(in.GetPolicy())
-	out.DeadlockScheme = client.DeadlockScheme(in.GetDeadlockScheme())
+	out.Policy = admin.Policy(in.GetPolicy())
+	out.DeadlockScheme = admin.DeadlockScheme(in.GetDeadlockScheme())
 	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	return out

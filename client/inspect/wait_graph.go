@@ -18,8 +18,8 @@ type WaitGraph struct {
 	TotalRoots   uint32 `json:"total_roots"`
 	TotalWaiters uint32 `json:"total_waiters"`
 	// Sessions describes the sessions that appear in the trees.
-	Sessions []client.SessionInfo `json:"sessions"`
-	ReadInfo client.ReadInfo      `json:"read_info"`
+	Sessions []SessionInfo   `json:"sessions"`
+	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
 // BlockingLock is a lock and the requests that it is blocking.

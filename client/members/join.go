@@ -12,6 +12,7 @@ import (
 	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 )
 
 const (
@@ -58,12 +59,21 @@ func WithLockOptions(opts ...client.LockOption) Option {
 // block. It is never called for a strict member.
 func OnStatus(fn func(error)) Option { return func(m *Membership) { m.onStatus = fn } }
 
+// apiHandle is an alias so that embedding it adds no exported field.
+type apiHandle = clientapi.InternalAPIHandle[membershipAPI]
+
+// membershipAPI is exposed to `lockstep join` through clientapi.Of.
+type membershipAPI struct{ membership *Membership }
+
 // WatchData makes a rejoin also keep data that other processes have written with the member's token, for
-// example with `lockstep set`, provided that the member has received the change. It uses one watch.
-func WatchData() Option { return func(m *Membership) { m.watchesData = true } }
+// example with `lockstep set`, provided that the member has received the change. It uses one watch, and
+// must be called from an Option.
+func (a membershipAPI) WatchData() { a.membership.watchesData = true }
 
 // Membership represents this process's membership in a group. It is safe for concurrent use.
 type Membership struct {
+	apiHandle
+
 	client       *client.Client
 	path         string
 	isStrict     bool
@@ -102,6 +112,7 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(defaultNameWaitTimeout)},
 		onStatus: func(error) {}, rejoinSem: make(chan struct{}, 1),
 	}
+	m.apiHandle = clientapi.NewInternalAPIHandle(membershipAPI{m})
 	m.storeLatestData(data)
 	m.lifetimeCtx, m.endMembership = context.WithCancelCause(context.Background())
 	m.rejoinCtx, m.stopRejoining = context.WithCancel(m.lifetimeCtx)
@@ -310,7 +321,7 @@ func (m *Membership) isGateInUse(ctx context.Context) bool {
 // runUnderGate calls change while holding the gate, and fails immediately during a move. The gate and the
 // member's lock share a session, so a process that has lost the gate can no longer make the change.
 func (m *Membership) runUnderGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
-	gate := m.latestGrant.Load().Session().Lock(m.gatePath(), client.WithMode(client.ModeShared), clientapi.Of(m.client).FailIfMoving())
+	gate := m.latestGrant.Load().Session().Lock(m.gatePath(), client.WithMode(client.ModeShared), clientext.FailIfMoving())
 	return gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 )
 
 // Withdraw removes the member from all views but keeps its name, so that the process can finish its
@@ -92,7 +92,7 @@ func (m *Membership) runUnderGateInNestedSession(nameGrant *client.Grant, change
 		return err
 	}
 	defer func() { _ = s.End(context.Background()) }() // otherwise it expires
-	gate := s.Lock(m.gatePath(), client.WithMode(client.ModeShared), client.WithWait(0), clientapi.Of(m.client).FailIfMoving())
+	gate := s.Lock(m.gatePath(), client.WithMode(client.ModeShared), client.WithWait(0), clientext.FailIfMoving())
 	return gate.Do(m.gateWaitCtx, func(context.Context, *client.Grant) error { return change() })
 }
 

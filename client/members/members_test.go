@@ -60,7 +60,7 @@ func TestNameIsUniqueAtEachStep(t *testing.T) {
 }
 
 func TestFreezeBlocksJoinAndLeaveButNotExpiry(t *testing.T) {
-	for _, scheme := range []client.DeadlockScheme{client.DeadlocksDetect, client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
+	for _, scheme := range []admin.DeadlockScheme{admin.DeadlocksDetect, admin.DeadlocksWaitDie, admin.DeadlocksWoundWait} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster, ctx := clienttest.Start(t, nodestest.Config{}), t.Context()
 			c, _ := cluster.Connect(t)

@@ -13,6 +13,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/members"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 )
 
@@ -139,7 +140,7 @@ func TestRejoinPublishesTheLatestData(t *testing.T) {
 		f.RestoreFromDisk(backup)
 		f.Sleep(10 * time.Minute)
 		f.healAndExpect("a=new", nil)
-	}, members.WatchData())
+	}, func(m *members.Membership) { clientapi.Of(m).WatchData() })
 }
 
 func TestMembershipEndsOnPermanentLoss(t *testing.T) {

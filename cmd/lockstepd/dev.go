@@ -62,7 +62,7 @@ By default, the cluster only listens on loopback. To connect from other containe
 			return runDevCluster(cmd.Context(), cfg, level.Value.String(), stdout)
 		},
 	}
-	cmd.Flags().StringVar(&cfg.DataDir, "data", cmp.Or(os.Getenv(clientconfig.EnvDataDir), client.DefaultDataDir),
+	cmd.Flags().StringVar(&cfg.DataDir, "data", cmp.Or(os.Getenv(clientconfig.EnvDataDir), clientconfig.DefaultDataDir),
 		"`directory` for cluster data, configuration and certificates; overrides $LOCKSTEP_DATA")
 	cmd.Flags().IntVar(&cfg.NodeCount, "nodes", 0, "number of nodes in a new cluster, from 1 to 9 (default 3)")
 	cmd.Flags().IntVar(&cfg.ClusterCount, "clusters", 0, "number of clusters to shard locks across, from 1 to 8 (default 1 on first start)")

@@ -15,6 +15,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 )
@@ -55,8 +58,8 @@ func recordConnection(t *testing.T) (recorded recordedConnection) {
 		defer c.Stop()
 		id := c.Node("n1").Status().GetClusterId()
 		r := &recordingNetwork{Network: network}
-		deps := client.Deps{Network: r, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
-		cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), deps)
+		deps := clientapi.Deps{Network: r, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
+		cl, err := clientext.New(t.Context(), clientapi.DefaultConfig(c.Addresses()...), deps)
 		require.NoError(t, err)
 		defer cl.Close()
 		runRecordedWorkload(t, cl)
@@ -109,7 +112,7 @@ func runRecordedWorkload(t *testing.T, cl *client.Client) {
 	step(nil)
 	call(cl.ListLocks(ctx, "/").Collect())
 	call(cl.ListWaiters(ctx, "/").Collect())
-	call(cl.Home().ListSessions(ctx).Collect())
+	call(inspect.New(cl).ListSessions(ctx).Collect())
 	step(grant.Downgrade(ctx))
 	step(<-granted)
 	step(grant.Release(ctx))

@@ -31,9 +31,9 @@ func (w *World) createAdminSettings(ctx context.Context) error {
 				Rules:  []fault.AccessRule{allowAllRule, {Principal: "former", Path: "/removed", Permission: "read"}},
 				Quotas: []fault.AccessQuota{{Principal: "robot", MaxLocks: 1}},
 			}),
-			a.SetRules(ctx, "/a", admin.RulePolicy(client.PolicyPriority)),
-			a.SetRules(ctx, "/flat", admin.RuleHierarchy(false), admin.RuleDeadlocks(client.DeadlocksWaitDie)),
-			a.SetRules(ctx, "/flat/lock", admin.RulePolicy(client.PolicyDeadline)),
+			a.SetRules(ctx, "/a", admin.RulePolicy(admin.PolicyPriority)),
+			a.SetRules(ctx, "/flat", admin.RuleHierarchy(false), admin.RuleDeadlocks(admin.DeadlocksWaitDie)),
+			a.SetRules(ctx, "/flat/lock", admin.RulePolicy(admin.PolicyDeadline)),
 			a.SetRules(ctx, "/removed", admin.RuleHierarchy(false)))
 		for _, id := range []string{revokedPasswordID, limitedPasswordID} {
 			_, importErr := a.ImportPassword(ctx, "lockstep_"+id+"_0123456789abcdef0123456789abcdef", "robot", "" /* note */, admin.PasswordLimits{})
@@ -57,7 +57,7 @@ func (w *World) changeAdminSettings(ctx context.Context) error {
 			workload.SetACL(ctx, c, fault.AccessList{
 				Rules: []fault.AccessRule{allowAllRule}, Quotas: []fault.AccessQuota{{Principal: "robot", MaxLocks: 2}},
 			}),
-			a.SetRules(ctx, "/a", admin.RulePolicy(client.PolicyHybrid), admin.RuleAgingStep(2*time.Second)),
+			a.SetRules(ctx, "/a", admin.RulePolicy(admin.PolicyHybrid), admin.RuleAgingStep(2*time.Second)),
 			a.SetRules(ctx, "/removed", admin.RuleRemoveAll()))
 	})
 }

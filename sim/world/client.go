@@ -14,6 +14,8 @@ import (
 	"lockstep/chaos/trafficlog"
 	"lockstep/chaos/workload"
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/linearizability/history"
 	"lockstep/sim/leakcheck"
 	"lockstep/sim/monitors/serving"
@@ -189,7 +191,7 @@ func (c *clientMachine) openClient(
 		cfg.Endpoints, cfg.OnlyEndpoints = []string{w.nodeAddress(onlyNode)}, true
 		incarnation += (n.index + 1) << 10 // give each client distinct request IDs and random streams
 	}
-	return client.New(ctx, cfg, client.Deps{
+	return clientext.New(ctx, cfg, clientapi.Deps{
 		Network:  net,
 		Clocks:   c.clocks.Clocks(sb),
 		Rand:     random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*incarnation+1),

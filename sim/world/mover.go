@@ -14,8 +14,9 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/chaos/trafficlog"
 	"lockstep/chaos/workload"
-	"lockstep/client"
 	"lockstep/client/admin/federation"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
 	"lockstep/sim/sandbox"
@@ -157,9 +158,9 @@ func (w *World) runInRangeMover(ctx context.Context, m *rangeMover, work func(co
 }
 
 func withFederationOperator(
-	ctx context.Context, cfg client.Config, deps client.Deps, work func(context.Context, *federation.Operator) error,
+	ctx context.Context, cfg clientapi.Config, deps clientapi.Deps, work func(context.Context, *federation.Operator) error,
 ) error {
-	c, err := client.New(ctx, cfg, deps)
+	c, err := clientext.New(ctx, cfg, deps)
 	if err != nil {
 		return err
 	}
@@ -169,19 +170,19 @@ func withFederationOperator(
 	return work(ctx, o)
 }
 
-func (w *World) startRangeMover(m *rangeMover) (client.Deps, error) {
+func (w *World) startRangeMover(m *rangeMover) (clientapi.Deps, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := slices.IndexFunc(w.rangeMoverMachines, func(candidate *machine) bool { return candidate.sandbox == nil })
 	if i < 0 {
-		return client.Deps{}, errNoMoverMachine
+		return clientapi.Deps{}, errNoMoverMachine
 	}
 	assigned, sb := w.rangeMoverMachines[i], sandbox.New()
 	m.machine, m.sandbox = assigned, sb
 	assigned.sandbox = sb
 	assigned.incarnation++
 	w.recordProcessEvent(assigned.name, history.ProcessStarted, "")
-	return client.Deps{
+	return clientapi.Deps{
 		Network:  sb.WrapNetwork(w.net.hostsByName[assigned.name].openProcessNetwork(), w.ioDelays.maybeSleep),
 		Clocks:   assigned.clocks.Clocks(sb),
 		Rand:     random.New(w.plan.Seed, random.StreamClients, uint64(rngOperator+1+i)<<16+assigned.incarnation),

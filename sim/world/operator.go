@@ -13,6 +13,8 @@ import (
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/linearizability/history"
 	"lockstep/sim/monitors"
 	"lockstep/sim/sandbox"
@@ -53,14 +55,14 @@ func (w *World) connectAsOperator(ctx context.Context, observed bool) (*client.C
 	}
 	cfg := w.clientConfig(workload.OperatorPrincipal)
 	cfg.Agent = workload.OperatorPrincipal
-	deps := client.Deps{
+	deps := clientapi.Deps{
 		Network: network, Clocks: w.operator.clocks.Clocks(sandbox.New()), Logger: w.deps.Logger,
 		Rand: random.New(w.plan.Seed, random.StreamClients, rngOperator<<16+incarnation),
 	}
 	if observed {
 		deps.Observer = trafficlog.New(w.operator.name, incarnation, w.deps.Recorder, w.Now)
 	}
-	c, err := client.New(ctx, cfg, deps)
+	c, err := clientext.New(ctx, cfg, deps)
 	if err != nil {
 		disconnect()
 		return nil, nil, err

@@ -7,8 +7,8 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/chaos/tinylimits"
 	"lockstep/chaos/workload"
-	"lockstep/client"
 	"lockstep/engine"
+	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 	"lockstep/nodes/fairshare"
@@ -119,7 +119,7 @@ func (w *World) nodeAddresses(nodes []string) map[string]string {
 	return addresses
 }
 
-func (w *World) clientConfig(name string) client.Config {
+func (w *World) clientConfig(name string) clientapi.Config {
 	s := w.plan.Settings.ForClient(name)
 	var endpoints []string
 	for _, n := range s.ClusterNodes(w.clusterIndex) {

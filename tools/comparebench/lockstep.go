@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/internal/localcluster"
 	"lockstep/transport"
 	"lockstep/transport/clocks/system"
@@ -75,7 +77,7 @@ func (c *lockstepCluster) newClient(ctx context.Context) (*client.Client, error)
 		return nil, err
 	}
 	release := func() { _ = network.Close() }
-	opened, err := client.New(ctx, client.DefaultConfig(plan.Addresses()...), client.Deps{
+	opened, err := clientext.New(ctx, clientapi.DefaultConfig(plan.Addresses()...), clientapi.Deps{
 		Network: dialLimitedNetwork{directNetwork{network, c.listenAddresses}, c.dialSemaphore},
 		Clocks:  system.Clocks(), Rand: system.Rand(), OnClosed: release,
 	})

@@ -31,7 +31,10 @@ type importRule struct {
 // directory and everything below it.
 var importRules = []importRule{
 	{"internal", []string{}, "every layer uses these packages, so they import none"},
-	{"internal/clientapi", []string{"api/..."}, "package client and its callers share its types, so it imports neither"},
+	{"internal/clientapi", []string{
+		"api/...", "transport", "transport/clocks",
+	}, "package client and its callers share its types, so it imports neither"},
+	{"internal/clientext", []string{"client", "internal/clientapi"}, "it only exposes what package client hides from applications"},
 	{"internal/clientconfig", []string{"internal/configfile", "internal/prose", "transport"}, "it resolves a cluster, and does not connect"},
 	{"internal/diagnosis", []string{"api/...", "internal/prose"}, "nodes and commands share it, so it imports neither"},
 	{"internal/localcluster", []string{"internal/configfile", "transport/..."}, "it runs nodes as processes, and does not link them"},
@@ -127,11 +130,11 @@ var importRules = []importRule{
 	{"gateway/webui", []string{}, "the web UI uses only the public API"},
 
 	{"client", []string{
-		"api/...", "client/...", "internal/clientapi", "internal/clientconfig", "internal/configfile", "internal/logpos", "internal/prose",
-		"internal/testprobe", "internal/tracecontext", "transport/...",
+		"api/...", "client/...", "internal/clientapi", "internal/clientconfig", "internal/clientext", "internal/configfile",
+		"internal/logpos", "internal/prose", "internal/testprobe", "internal/tracecontext", "transport/...",
 	}, "a client sees the service through its protocol only"},
 	{"client/clienttest", []string{
-		"api/routes", "client/...", "engine/...", "nodes/...", "transport/...",
+		"api/routes", "client/...", "engine/...", "internal/clientapi", "internal/clientext", "nodes/...", "transport/...",
 	}, "it connects clients to real nodes, for tests"},
 
 	{"cmd", nil, ""},
@@ -162,14 +165,14 @@ var importRules = []importRule{
 	{"chaos/plan", []string{"chaos/fault", "chaos/tinylimits", "chaos/planfield", "chaos/random"}, "a plan only says what happens"},
 	{"chaos/planfield", []string{"chaos/random"}, "it prints and parses values of any meaning"},
 	{"chaos/process", []string{
-		"api/...", "chaos/...", "client/...", "internal/clientapi", "internal/localcluster", "internal/testprobe",
+		"api/...", "chaos/...", "client/...", "internal/clientapi", "internal/clientext", "internal/localcluster", "internal/testprobe",
 		"linearizability/...", "transport/...",
 	}, "it starts commands and imports none"},
 	{"chaos/random", []string{}, "a random stream depends on the seed alone"},
 
 	{"sim", []string{
-		"api/...", "chaos/...", "client/...", "engine/...", "gateway/httpapi", "gateway/redis", "internal/testprobe",
-		"linearizability/...", "nodes/...", "sim/...", "transport/...",
+		"api/...", "chaos/...", "client/...", "engine/...", "gateway/httpapi", "gateway/redis", "internal/clientapi",
+		"internal/clientext", "internal/testprobe", "linearizability/...", "nodes/...", "sim/...", "transport/...",
 	}, "the simulator needs no command"},
 
 	{"e2e", nil, ""},
@@ -216,8 +219,8 @@ var forbiddenImports = []struct{ dir, exemptPaths, importPath, reason string }{
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/configcmd", "command groups share code through cli and multiread"},
 	{".", "cmd/lockstepd", "go.opentelemetry.io/otel/sdk/trace", "only lockstepd exports spans: clients and nodes use the API alone"},
 	{
-		".", "client chaos/process/agent chaos/trafficlog chaos/workload cmd/lockstep/internal/lockcmd", "lockstep/internal/clientapi",
-		"use the public client API",
+		".", "client chaos/process chaos/trafficlog chaos/workload cmd/lockstep/internal/lockcmd internal/clientext sim/world",
+		"lockstep/internal/clientapi", "use the public client API",
 	},
 	{".", "cmd/lockstep", "charm.land/bubbletea/v2", "only lockstep draws on a terminal"},
 	{".", "sim/simtest cmd/lockstep-sim", "lockstep/sim/wasm", "Wasmtime takes several seconds to link into each binary"},

@@ -20,6 +20,8 @@ import (
 	"lockstep/chaos/trafficlog"
 	"lockstep/chaos/workload"
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/internal/localcluster"
 	"lockstep/transport/clocks/system"
 )
@@ -115,7 +117,7 @@ func (a *agent) runWorkload(ctx context.Context) error {
 	}, workload.Deps{
 		OpenClient: func(ctx context.Context, _ string) (*client.Client, error) {
 			cfg := workload.ClientConfig(a.plan.Settings, a.cfg.ClusterName, "chaos", slices.Sorted(maps.Values(a.cfg.NodeAddrs)))
-			return client.New(ctx, cfg, client.Deps{
+			return clientext.New(ctx, cfg, clientapi.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.StreamClients, rngIndex(1)),
 				Logger: a.logger, Observer: trafficlog.New(a.cfg.ClientName, incarnation, a.output, a.cfg.elapsed),
 			})

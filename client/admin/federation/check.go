@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"lockstep/api/routes"
-	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/internal/prose"
 )
@@ -66,7 +65,7 @@ func (m *moveRunner) readClusterState(ctx context.Context, c *clusterConn) (s mo
 		return moveClusterState{}, c.wrapError(err)
 	}
 	s.clusterSettings, err = readSettings(ctx, c.client)
-	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool {
+	s.rules = slices.DeleteFunc(s.rules, func(r admin.Rules) bool {
 		return r.Path != routes.Root && r.Path != m.Range.Prefix && !m.source.table.Routes.RangeContains(m.Range, r.Path)
 	})
 	return s, c.wrapError(err)

@@ -21,7 +21,7 @@ const settingsMismatchAdvice = "compare `lockstep acl`, `passwords` and `policy`
 // separately, and they must match.
 type clusterSettings struct {
 	access *admin.Access
-	rules  []client.Rules
+	rules  []admin.Rules
 }
 
 func readACL(ctx context.Context, c *client.Cluster) (*admin.Access, error) {
@@ -45,14 +45,14 @@ func readSettings(ctx context.Context, c *client.Cluster) (s clusterSettings, er
 	if err != nil {
 		return clusterSettings{}, err
 	}
-	s.rules, err = c.ListRules(ctx, "").Collect()
-	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool { return r.Path == "" })
+	s.rules, err = admin.New(c).ListRules(ctx, "").Collect()
+	s.rules = slices.DeleteFunc(s.rules, func(r admin.Rules) bool { return r.Path == "" })
 	return s, err
 }
 
 // sameRules compares rules, ignoring the seed. Any seed gives an equally random order, and a seed
 // cannot be reset to 0.
-func sameRules(a, b client.Rules) bool {
+func sameRules(a, b admin.Rules) bool {
 	a.Seed = b.Seed
 	return a == b
 }
@@ -228,9 +228,9 @@ func (c *clusterConn) copySettings(ctx context.Context, source *clusterConn, opt
 }
 
 // copyRules applies the wanted rules. They must be sorted by path, because lock rules depend on namespace rules.
-func (c *clusterConn) copyRules(ctx context.Context, have, wanted []client.Rules) error {
+func (c *clusterConn) copyRules(ctx context.Context, have, wanted []admin.Rules) error {
 	for _, r := range wanted {
-		if slices.ContainsFunc(have, func(other client.Rules) bool { return sameRules(other, r) }) {
+		if slices.ContainsFunc(have, func(other admin.Rules) bool { return sameRules(other, r) }) {
 			continue
 		}
 		rules := []admin.Rule{admin.RulePolicy(r.Policy), admin.RuleAgingStep(r.AgingStep)}
@@ -245,7 +245,7 @@ func (c *clusterConn) copyRules(ctx context.Context, have, wanted []client.Rules
 		}
 	}
 	for _, r := range have {
-		if slices.ContainsFunc(wanted, func(other client.Rules) bool { return other.Path == r.Path }) {
+		if slices.ContainsFunc(wanted, func(other admin.Rules) bool { return other.Path == r.Path }) {
 			continue
 		}
 		if err := c.admin.SetRules(ctx, r.Path, admin.RuleRemoveAll()); err != nil {

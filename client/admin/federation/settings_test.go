@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/routes"
-	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
 )
@@ -26,7 +25,7 @@ func (f *fixture) applyAllSettings(cluster, namespace string) string {
 		Revoked: []admin.RevokedCertificate{{Serial: cluster + "1"}},
 	}, 0, false))
 	require.NoError(f.t, a.SetRules(ctx, namespace, admin.RuleHierarchy(false)))
-	require.NoError(f.t, a.SetRules(ctx, namespace+"/1", admin.RulePolicy(client.PolicyRandom)))
+	require.NoError(f.t, a.SetRules(ctx, namespace+"/1", admin.RulePolicy(admin.PolicyRandom)))
 	require.NoError(f.t, a.SetRules(ctx, "/", admin.RuleSeed(5)))
 	_, p, err := a.IssuePassword(ctx, "ann", "", admin.PasswordLimits{})
 	require.NoError(f.t, err)

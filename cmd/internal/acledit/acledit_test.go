@@ -9,6 +9,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 	"lockstep/engine/authz"
 )
 
@@ -55,7 +56,7 @@ func TestFromAuthzListPreservesAllFields(t *testing.T) {
 }
 
 func TestLossesListHeldLocksAndWaiters(t *testing.T) {
-	sessions := []client.SessionInfo{{Session: 1, Principal: "a"}, {Session: 2, Principal: "b"}, {Session: 3, Principal: "ops"}}
+	sessions := []inspect.SessionInfo{{Session: 1, Principal: "a"}, {Session: 2, Principal: "b"}, {Session: 3, Principal: "ops"}}
 	locks := []client.LockInfo{
 		{Path: "/a/1", Holders: []client.GrantInfo{{Session: 1}, {Session: 1}}},
 		{Path: "/b/1", Holders: []client.GrantInfo{{Session: 3}, {Session: 0}}},

@@ -8,6 +8,7 @@ import (
 	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 	"lockstep/engine/authz"
 )
 
@@ -111,7 +112,7 @@ func (p *LossPreview) NeedsScan(prefix string, holders ...string) bool {
 
 // RecordLosses records the locks and pending requests whose owners would lose the acquire permission. sessions
 // is used to look up each owner's principal.
-func (p *LossPreview) RecordLosses(sessions []client.SessionInfo, locks []client.LockInfo, waiters []client.WaiterInfo) {
+func (p *LossPreview) RecordLosses(sessions []inspect.SessionInfo, locks []client.LockInfo, waiters []client.WaiterInfo) {
 	owners := map[client.SessionID]*principalRulesChange{}
 	for _, s := range sessions {
 		owners[s.Session] = p.changesByPrincipal[s.Principal]

@@ -44,7 +44,7 @@ func TestFormatBlockedReason(t *testing.T) {
 				WaiterInfo: client.WaiterInfo{Path: "/a/b", AdditionalLocks: c.additionalLocks}, Blockers: []inspect.Blocker{c.order},
 			}
 			x := &inspect.Explanation{
-				Lock: client.LockInfo{Path: "/a/b", Now: 100 * logTimeSecond}, Sessions: []client.SessionInfo{{Session: 7, Label: "build@host"}},
+				Lock: client.LockInfo{Path: "/a/b", Now: 100 * logTimeSecond}, Sessions: []inspect.SessionInfo{{Session: 7, Label: "build@host"}},
 			}
 			assert.Equal(t, c.want, FormatBlockedReason(x, &w))
 		})

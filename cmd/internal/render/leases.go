@@ -17,7 +17,7 @@ func formatSessionName(id client.SessionID, lease bool, label string) string {
 }
 
 // FormatClientLabel returns a session's client label, which may be empty. For a lease, it includes the lease ID.
-func FormatClientLabel(s *client.SessionInfo) string {
+func FormatClientLabel(s *inspect.SessionInfo) string {
 	if s.IsLease {
 		return formatSessionName(s.Session, s.IsLease, s.Label)
 	}
@@ -61,7 +61,7 @@ func formatLeaseExpiryClause(x *inspect.Explanation, g *client.GrantInfo) string
 func formatTTL(ttl time.Duration) string { return cmp.Or(textIf(ttl > 0, formatDuration(ttl)), "none") }
 
 // newLeaseTable builds a table of leases, skipping regular sessions.
-func newLeaseTable(sessions []client.SessionInfo) *table {
+func newLeaseTable(sessions []inspect.SessionInfo) *table {
 	t := newTable("LEASE>", "STATE", "LABEL", "PRINCIPAL", "TTL>", "LOCKS>", "EXPIRES")
 	for i := range sessions {
 		s := &sessions[i]

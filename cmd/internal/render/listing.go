@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/prose"
 )
 
@@ -40,7 +41,7 @@ type ClusterSection struct {
 
 	columnWidths []int
 	// bufferedSessions and principalTotals are printed after the last page of a session listing.
-	bufferedSessions []client.SessionInfo
+	bufferedSessions []inspect.SessionInfo
 	principalTotals  map[string]PrincipalTotals
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/prose"
 )
 
@@ -29,7 +30,7 @@ type LocksPage struct {
 	PageInfo
 	Locks []client.LockInfo
 	// Sessions describes the holders.
-	Sessions []client.SessionInfo
+	Sessions []inspect.SessionInfo
 }
 
 // listedLock is a lock in JSON or YAML output. Client details are inlined in each holder, because a
@@ -69,7 +70,7 @@ func (l *LocksPage) toListedLocks() []listedLock {
 // SessionsPage is a page of `lockstep sessions`.
 type SessionsPage struct {
 	PageInfo
-	Sessions []client.SessionInfo
+	Sessions []inspect.SessionInfo
 }
 
 // PrincipalTotals holds the totals for a principal's sessions and leases.
@@ -82,7 +83,7 @@ type PrincipalTotals struct {
 	RequestsPerSecond float64 `json:"requests_per_second"`
 }
 
-func addToPrincipalTotals(sums map[string]PrincipalTotals, sessions []client.SessionInfo) {
+func addToPrincipalTotals(sums map[string]PrincipalTotals, sessions []inspect.SessionInfo) {
 	for _, s := range sessions {
 		sum := sums[s.Principal]
 		sum.Principal = s.Principal
@@ -109,8 +110,8 @@ func sortByRequestRate(sums map[string]PrincipalTotals) []PrincipalTotals {
 type WaiterList struct {
 	Waiters []client.WaiterInfo `json:"waiters"`
 	// Sessions describes the waiting clients.
-	Sessions []client.SessionInfo `json:"sessions,omitempty"`
-	ReadInfo client.ReadInfo      `json:"read_info"`
+	Sessions []inspect.SessionInfo `json:"sessions,omitempty"`
+	ReadInfo client.ReadInfo       `json:"read_info"`
 	// Now is the log time of the response, or 0 if unknown.
 	Now client.LogTime `json:"now_ns"`
 }
@@ -175,7 +176,7 @@ func newLockTable(l LocksPage) *table {
 // sessionLabels maps sessions to their labels, such as "ci@host[17] make".
 type sessionLabels map[client.SessionID]string
 
-func newSessionLabels(sessions []client.SessionInfo) sessionLabels {
+func newSessionLabels(sessions []inspect.SessionInfo) sessionLabels {
 	l := make(sessionLabels, len(sessions))
 	for i := range sessions {
 		l[sessions[i].Session] = FormatClientLabel(&sessions[i])
@@ -244,7 +245,7 @@ func (c *ClusterSection) WriteSessions(l SessionsPage) error {
 	return text.flushTo(c)
 }
 
-func newSessionTable(sessions []client.SessionInfo) *table {
+func newSessionTable(sessions []inspect.SessionInfo) *table {
 	t := newTable("SESSION>", "STATE", "LABEL", "PRINCIPAL", "ADDRESS", "REQUESTS/S>", "TTL>", "GRACE>", "LOCKS>", "WAITING>", "HEARTBEAT>")
 	for i := range sessions {
 		s := &sessions[i]
@@ -265,7 +266,7 @@ func newPrincipalTotalsTable(sums []PrincipalTotals) *table {
 	return t
 }
 
-func formatSessionState(s *client.SessionInfo) string {
+func formatSessionState(s *inspect.SessionInfo) string {
 	if s.Ended {
 		return "ENDED"
 	}

@@ -89,7 +89,7 @@ var (
 		},
 	}
 	testSessions = SessionsPage{
-		Sessions: []client.SessionInfo{
+		Sessions: []inspect.SessionInfo{
 			{
 				Session: 7, State: client.StateAlive, Principal: "operator",
 				Label: "build@host:1234", TTL: 10 * time.Second, Grace: 4 * time.Second, Grants: 1,
@@ -112,7 +112,7 @@ var (
 				Deadline: 108 * logTimeSecond, WaitersAhead: 1,
 			},
 		},
-		Sessions: []client.SessionInfo{{Session: 11, Label: "eva@desk[99] report"}},
+		Sessions: []inspect.SessionInfo{{Session: 11, Label: "eva@desk[99] report"}},
 		ReadInfo: client.ReadInfo{Linearizable: true}, Now: 100 * logTimeSecond,
 	}
 )
@@ -424,7 +424,7 @@ func newPosition(index uint64, n uint32) client.Position {
 
 // Client labels must not inject newlines or terminal control sequences.
 func TestUntrustedTextIsEscaped(t *testing.T) {
-	sessions := []client.SessionInfo{{Session: 11, Label: "eva\n\x1b[31m"}}
+	sessions := []inspect.SessionInfo{{Session: 11, Label: "eva\n\x1b[31m"}}
 	var out bytes.Buffer
 	require.NoError(t, writeSessions(&out, FormatTable, SessionsPage{Sessions: sessions}))
 	assert.Equal(t, 2, strings.Count(out.String(), "\n"))
@@ -457,7 +457,7 @@ func TestLogTimesIncludeWallClockTime(t *testing.T) {
 }
 
 func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
-	l := SessionsPage{Sessions: []client.SessionInfo{
+	l := SessionsPage{Sessions: []inspect.SessionInfo{
 		{Principal: "a", RequestsPerSecond: 2, Grants: 1},
 		{Principal: "b", RequestsPerSecond: 40},
 		{Principal: "a", RequestsPerSecond: 1, Grants: 2},

@@ -13,6 +13,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
+	"lockstep/client/inspect"
 	"lockstep/internal/prose"
 )
 
@@ -187,7 +188,7 @@ type RangeMoveReport struct {
 // MoveStep describes one step of a move, including the sessions that hold locks in its range.
 type MoveStep struct {
 	federation.Step
-	BlockingSessions []client.SessionInfo `json:"sessions,omitempty"`
+	BlockingSessions []inspect.SessionInfo `json:"sessions,omitempty"`
 }
 
 const moveClientImpactText = `

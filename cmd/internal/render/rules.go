@@ -12,7 +12,7 @@ import (
 
 // PolicyList is the output of `lockstep policy`.
 type PolicyList struct {
-	Rules    []client.Rules  `json:"rules"`
+	Rules    []admin.Rules   `json:"rules"`
 	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
@@ -28,7 +28,7 @@ func WritePolicies(w io.Writer, f Format, l PolicyList) error {
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
 	for _, r := range l.Rules {
-		step := textIf(r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline, formatDuration(r.AgingStep))
+		step := textIf(r.Policy == admin.PolicyHybrid || r.Policy == admin.PolicyDeadline, formatDuration(r.AgingStep))
 		t.addRow(cmp.Or(r.Path, "(default)"), r.Policy.String(), formatOnOff(r.Hierarchy), r.DeadlockScheme.String(), step)
 	}
 	return printTableWithStaleness(w, t, l.ReadInfo)

@@ -180,7 +180,7 @@ func (t *TopSample) AddLocks(found *inspect.FoundLocks) {
 }
 
 // AddSessions adds active sessions, skipping duplicates.
-func (t *TopSample) AddSessions(sessions []client.SessionInfo) {
+func (t *TopSample) AddSessions(sessions []inspect.SessionInfo) {
 	t.Sessions = emptyIfNil(t.Sessions)
 	for _, s := range sessions {
 		if slices.ContainsFunc(t.Sessions, func(known TopSession) bool { return known.Session == s.Session }) {

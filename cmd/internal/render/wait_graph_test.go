@@ -23,7 +23,7 @@ func TestWaitGraphIsATree(t *testing.T) {
 	inner.Requests = waits(1, "/b", inspect.BlockingLock{Path: "/a", AlreadyListed: true})
 	g := inspect.WaitGraph{
 		ReadInfo: client.ReadInfo{Now: 5 * minute},
-		Sessions: []client.SessionInfo{{Session: 1, Label: "ci-7"}, {Session: 2, Label: "evil\n\x1b[2J"}},
+		Sessions: []inspect.SessionInfo{{Session: 1, Label: "ci-7"}, {Session: 2, Label: "evil\n\x1b[2J"}},
 		Roots: []inspect.BlockingLock{
 			{Path: "/a", InDeadlock: true, Holders: heldBy(1), Waiters: 5, OmittedRequests: 3, Requests: waits(2, "/a", inner)},
 			{Path: "/key", Holders: heldBy(0), Attempts: client.Attempts{Rejected: 91, RejectedSince: 3 * minute}},

@@ -87,7 +87,7 @@ func untruncatedUsage(ctx context.Context, c *client.Cluster, reported []admin.U
 		return reported, nil
 	}
 	all := map[string]admin.Usage{}
-	for s, err := range c.ListSessions(ctx).All() {
+	for s, err := range inspect.New(c).ListSessions(ctx).All() {
 		if err != nil {
 			return nil, err
 		}

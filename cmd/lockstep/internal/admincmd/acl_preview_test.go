@@ -18,6 +18,7 @@ import (
 	"lockstep/client/clienttest"
 	"lockstep/cmd/internal/acledit"
 	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
 )
@@ -73,8 +74,8 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 
 		var received downloadCounter
 		network, _ := cluster.NewClientHost("operator")
-		c, err := client.New(t.Context(), client.DefaultConfig(cluster.Addresses()...),
-			client.Deps{Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: &received})
+		c, err := clientext.New(t.Context(), clientapi.DefaultConfig(cluster.Addresses()...),
+			clientapi.Deps{Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: &received})
 		require.NoError(t, err)
 		defer c.Close()
 		current, err := fetchACLAsOperator(t.Context(), c, "test")

@@ -75,7 +75,7 @@ Deadlock Handling:
 		}
 		show := func(ctx context.Context, c *client.Client) (err error) {
 			var l render.PolicyList
-			l.Rules, err = multiread.CollectWithReadInfo(c.ListRules(ctx, path, read.Options()...), &l.ReadInfo)
+			l.Rules, err = multiread.CollectWithReadInfo(admin.New(c).ListRules(ctx, path, read.Options()...), &l.ReadInfo)
 			if err != nil {
 				return err
 			}
@@ -129,14 +129,14 @@ func (f *policyFlags) toPolicyRules() (rules []admin.Rule, err error) {
 		return nil, cli.Usagef("lockstep policy: invalid --hierarchy %s: must be on or off", f.hierarchyMode)
 	}
 	if f.queuePolicy != "" {
-		policy, err := client.ParsePolicy(f.queuePolicy)
+		policy, err := admin.ParsePolicy(f.queuePolicy)
 		if err != nil {
 			return nil, cli.Usagef("lockstep policy: --queue: %w", err)
 		}
 		rules = append(rules, admin.RulePolicy(policy))
 	}
 	if f.deadlockScheme != "" {
-		scheme, err := client.ParseDeadlockScheme(f.deadlockScheme)
+		scheme, err := admin.ParseDeadlockScheme(f.deadlockScheme)
 		if err != nil {
 			return nil, cli.Usagef("lockstep policy: --deadlocks: %w", err)
 		}

@@ -11,6 +11,7 @@ import (
 	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientapi"
 )
 
 // probeAllSites tries all locks and revoked credentials at every running incarnation, without following
@@ -90,9 +91,9 @@ func (w *testWorld) startJobs() {
 		}
 		w.jobs = append(w.jobs, j)
 		s := w.pickCommandSite()
-		cfg := client.DefaultConfig(s.Addresses()...)
+		cfg := clientapi.DefaultConfig(s.Addresses()...)
 		w.goroutines.Go(func() {
-			if c, err := w.connect(ctx, s, cfg, client.Deps{Network: w.appNetwork}); err == nil {
+			if c, err := w.connect(ctx, s, cfg, clientapi.Deps{Network: w.appNetwork}); err == nil {
 				w.runJob(ctx, c, j)
 				_ = c.Close()
 			}

@@ -106,15 +106,15 @@ func (w *testWorld) startCommand(c operatorCommand, pauseAt func(request string)
 }
 
 func (w *testWorld) newDialFunc(target *clusterSite, p *commandProcess) func(context.Context) (*client.Client, error) {
-	cfg, deps := client.DefaultConfig(target.Addresses()...), client.Deps{Network: p, Observer: p}
+	cfg, deps := clientapi.DefaultConfig(target.Addresses()...), clientapi.Deps{Network: p, Observer: p}
 	cfg.BreakerTimeout = 0 // as in the CLI
 	if w.configListsAllClusters {
-		var all []client.ConfiguredCluster
+		var all []clientapi.ConfiguredCluster
 		for _, s := range w.currentSites() {
-			all = append(all, client.ConfiguredCluster{Name: s.Name(), Endpoints: s.Addresses()})
+			all = append(all, clientapi.ConfiguredCluster{Name: s.Name(), Endpoints: s.Addresses()})
 		}
 		cfg.Cluster = target.Name()
-		deps.LoadClusters = func() []client.ConfiguredCluster { return all }
+		deps.LoadClusters = func() []clientapi.ConfiguredCluster { return all }
 	}
 	return func(ctx context.Context) (*client.Client, error) { return w.connect(ctx, target, cfg, deps) }
 }

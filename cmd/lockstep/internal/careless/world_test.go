@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/transport"
 )
 
@@ -141,16 +143,16 @@ func (w *testWorld) writeFile(name, text string) string {
 }
 
 // connect opens a client for a site. It is safe to call from any goroutine.
-func (w *testWorld) connect(ctx context.Context, s *clusterSite, cfg client.Config, deps client.Deps) (*client.Client, error) {
+func (w *testWorld) connect(ctx context.Context, s *clusterSite, cfg clientapi.Config, deps clientapi.Deps) (*client.Client, error) {
 	deps.Clocks, deps.Rand = s.Clocks(), rand.New(rand.NewPCG(w.clientCounter.Add(1), 0))
-	return client.New(ctx, cfg, deps)
+	return clientext.New(ctx, cfg, deps)
 }
 
 // withClient connects to a site and calls use. It does nothing if the connection fails.
 func (w *testWorld) withClient(s *clusterSite, network transport.Network, use func(context.Context, *client.Client)) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Second)
 	defer cancel()
-	c, err := w.connect(ctx, s, client.DefaultConfig(s.Address(s.CurrentLeader())), client.Deps{Network: network})
+	c, err := w.connect(ctx, s, clientapi.DefaultConfig(s.Address(s.CurrentLeader())), clientapi.Deps{Network: network})
 	if err == nil {
 		use(ctx, c)
 		w.goroutines.Go(func() { _ = c.Close() })

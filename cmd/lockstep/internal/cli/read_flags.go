@@ -8,6 +8,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/internal/render"
+	"lockstep/internal/clientext"
 )
 
 // ReadFlags holds the flags shared by read-only commands.
@@ -40,5 +41,5 @@ func (r *ReadFlags) Options() []client.ReadOption {
 // PagedOptions returns the context and read options for a paginated query. The timeout applies to each page,
 // because rate limits on non-operators can make the whole query take much longer.
 func (r *ReadFlags) PagedOptions(timeout time.Duration) (context.Context, []client.ReadOption) {
-	return r.cmd.Context(), append(r.Options(), client.ReadPageTimeout(timeout))
+	return r.cmd.Context(), append(r.Options(), clientext.ReadPageTimeout(timeout))
 }

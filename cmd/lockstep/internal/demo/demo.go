@@ -12,6 +12,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientext"
 )
 
 // RootPath is the namespace used by the demo.
@@ -117,7 +118,7 @@ func holdLock(ctx context.Context, l *client.Lock, duration time.Duration) error
 func fakeProcessOptions(user, hostGroup string, number int, program string) []client.SessionOption {
 	host := fmt.Sprintf("%s-%d", hostGroup, number)
 	label := fmt.Sprintf("%s@%s[%d] %s", user, host, 1000+rand.N(9000), program)
-	return []client.SessionOption{client.WithLabel(label), client.WithHost(host), client.WithTTL(sessionTTL)}
+	return []client.SessionOption{client.WithLabel(label), clientext.WithHost(host), client.WithTTL(sessionTTL)}
 }
 
 func withFakeJobLink() client.LockOption {

@@ -86,7 +86,7 @@ for a lock under that path. Text filters are case-insensitive.`,
 	cmd.RunE = conn.WrapRunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.PagedOptions(conn.Timeout)
 		if *noLeases {
-			options = append(options, client.ReadWithoutLeases())
+			options = append(options, inspect.ReadWithoutLeases())
 		}
 		search.Order, search.Limit = inspect.SessionOrder(order()), limit.effectiveLimit(*flags.Format)
 		return multiread.StreamPerCluster(ctx, c, out, flags, cli.PrefixFromArgs(args),

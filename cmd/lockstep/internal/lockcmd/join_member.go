@@ -11,6 +11,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/members"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientapi"
 )
 
 // groupMember is a non-strict member. If the cluster is unavailable at startup, it joins in the background.
@@ -97,7 +98,8 @@ func (m *groupMember) joinInBackground(ctx context.Context) {
 }
 
 func (m *groupMember) join(ctx context.Context, opts ...members.Option) (*members.Membership, error) {
-	opts = append(opts, members.WatchData(), members.OnStatus(newRejoinReporter(m.out, m.lockPath)))
+	watchData := func(membership *members.Membership) { clientapi.Of(membership).WatchData() }
+	opts = append(opts, watchData, members.OnStatus(newRejoinReporter(m.out, m.lockPath)))
 	joined, err := members.Join(withInheritedSpan(ctx), m.client, lockpath.Parent(m.lockPath),
 		path.Base(m.lockPath), m.flags.lockValue, opts...)
 	if err == nil {

@@ -61,7 +61,7 @@ func (w *waitMonitor) awaitOlderRequestsCanceled(ctx context.Context) error {
 func (w *waitMonitor) checkCompetingRequests(ctx context.Context) (older bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, w.requestTimeout)
 	defer cancel()
-	sessions := map[client.SessionID]client.SessionInfo{}
+	sessions := map[client.SessionID]inspect.SessionInfo{}
 	waits, holds := map[client.SessionID]int{}, map[client.SessionID]int{} // lock counts by session
 	for _, path := range w.paths {
 		x, err := inspect.New(w.cluster).Explain(ctx, path, inspect.MaxExplainedWaiters)

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientext"
 )
 
 // errLeaseExpiredBeforeUse is returned if the lease is lost before "lockstep acquire" can return it. Exit code 76
@@ -66,10 +67,7 @@ func runAcquire(
 // acquireLease acquires a lease, honoring --wait and --try. It may return a lease along with an error,
 // in which case the caller must release it.
 func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockRequest, f lockFlags) (*client.Lease, error) {
-	request := client.LeaseRequest{
-		Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire"), ClientKind: f.supersedableSessionTag(), OnQueued: w.setSessionID,
-	}
-	request.FailIfMoving = f.isSupersedable // see errRangeMovedWhileQueued
+	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.sessionLabel("acquire")}
 	for _, l := range locks[1:] {
 		request.AdditionalLocks = append(request.AdditionalLocks, f.withDefaultMode(l))
 	}
@@ -78,8 +76,15 @@ func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockReques
 	if first.Permits > 0 {
 		mode = client.WithPermits(first.Permits, first.TotalPermits)
 	}
+	leaseOptions := []client.LockOption{
+		mode, client.WithLink(f.jobLink(os.Getenv)),
+		clientext.WithLeaseClientKind(f.supersedableSessionTag()), clientext.OnLeaseQueued(w.setSessionID),
+	}
+	if f.isSupersedable {
+		leaseOptions = append(leaseOptions, clientext.FailIfMoving()) // see errRangeMovedWhileQueued
+	}
 	send := func(ctx context.Context, options ...client.LockOption) (*client.Lease, error) {
-		lease, err := w.cluster.AcquireLease(ctx, request, append(options, mode, client.WithLink(f.jobLink(os.Getenv)))...)
+		lease, err := w.cluster.AcquireLease(ctx, request, append(options, leaseOptions...)...)
 		if errors.Is(err, client.ErrOutcomeUnknown) {
 			warnCancelUnconfirmed(w.out, f.ttl)
 		}

@@ -23,6 +23,7 @@ import (
 	"lockstep/cmd/lockstep/internal/lockedjob"
 	"lockstep/engine"
 	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/internal/prose"
 )
 
@@ -309,7 +310,7 @@ func runUnderLocks(
 	}
 	var j *lockJob
 	err = f.withOwningCluster(ctx, connectCtx, c, locks[0].Path, func(connectCtx context.Context, owner *client.Cluster, f lockFlags) error {
-		session, err := owner.NewSession(connectCtx, client.WithTTL(f.ttl), client.WithClientKind(f.supersedableSessionTag()),
+		session, err := owner.NewSession(connectCtx, client.WithTTL(f.ttl), clientext.WithClientKind(f.supersedableSessionTag()),
 			client.WithGrace(f.ttl/ttlToGraceDivisor), client.WithLabel(f.sessionLabel(command[0])), withOuterSessions(owner))
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
-	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 )
 
 // lockJob is a command that runs under locks. Call acquireLocks, runCommand and cleanUp in that order.
@@ -49,7 +49,7 @@ type lockJob struct {
 func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) error {
 	options := []client.LockOption{client.WithYield(j.flags.revokeGrace+revokeKillMargin, j.handleRevocation)}
 	if j.flags.isSupersedable {
-		options = append(options, clientapi.Of(j.session).FailIfMoving()) // see errRangeMovedWhileQueued
+		options = append(options, clientext.FailIfMoving()) // see errRangeMovedWhileQueued
 	}
 	j.grants, j.acquireErr = acquireInSession(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, options...)
 	if j.acquireErr != nil {

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientext"
 	"lockstep/internal/prose"
 )
 
@@ -24,7 +25,7 @@ func parseLockRequests(out cli.Output, command string, args []string) ([]client.
 		}
 		all[i] = w
 	}
-	if problem, ok := errors.AsType[*client.Error](client.CheckRequests(all)); ok {
+	if problem, ok := errors.AsType[*client.Error](clientext.CheckRequests(all)); ok {
 		return nil, cli.Usagef("%s: %s", command, problem.Detail)
 	}
 	for i, w := range all {

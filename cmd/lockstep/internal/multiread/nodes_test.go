@@ -14,6 +14,8 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/cmd/internal/render"
+	"lockstep/internal/clientapi"
+	"lockstep/internal/clientext"
 	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
 )
@@ -43,7 +45,7 @@ func TestStatusViaWipedNodeDiscoversMembers(t *testing.T) {
 
 		network, host := c.NewClientHost("operator")
 		c.Net().Partition(host, "n1")
-		operator, err := client.New(t.Context(), client.DefaultConfig(c.Address("n1"), c.Address("n4")), client.Deps{
+		operator, err := clientext.New(t.Context(), clientapi.DefaultConfig(c.Address("n1"), c.Address("n4")), clientapi.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)),
 		})
 		require.NoError(t, err)

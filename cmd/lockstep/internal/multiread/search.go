@@ -167,7 +167,7 @@ func StreamSessions(
 	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption,
 	emit func(render.SessionsPage) error,
 ) error {
-	p := &pager[client.SessionInfo]{limit: s.Limit, emitPage: func(sessions []client.SessionInfo, progress render.PageInfo) error {
+	p := &pager[inspect.SessionInfo]{limit: s.Limit, emitPage: func(sessions []inspect.SessionInfo, progress render.PageInfo) error {
 		return emit(render.SessionsPage{PageInfo: progress, Sessions: sessions})
 	}}
 	p.IsFiltered = s != inspect.SessionSearch{Order: s.Order, Limit: s.Limit}
@@ -184,7 +184,7 @@ func StreamSessions(
 	case p.IsFiltered || s.Order != inspect.SessionsByID:
 		return searchSessions(ctx, c, prefix, s, options, p)
 	case prefix == "/":
-		return p.emitAll(c.ListSessions(ctx, options...))
+		return p.emitAll(inspect.New(c).ListSessions(ctx, options...))
 	}
 	involved, read, err := sessionIDsUnderPrefix(ctx, c, prefix, options)
 	if err != nil {
@@ -224,7 +224,7 @@ func sessionIDsUnderPrefix(
 }
 
 func searchSessions(
-	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption, p *pager[client.SessionInfo],
+	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption, p *pager[inspect.SessionInfo],
 ) (err error) {
 	var involved []client.SessionID
 	if prefix != "/" {

@@ -38,7 +38,7 @@ func (s *Sampler) Sample(ctx context.Context) (render.TopSample, error) {
 func (s *Sampler) sampleCluster(ctx context.Context, c *client.Cluster) (render.TopSample, error) {
 	t := render.TopSample{Cluster: render.NewClusterStatus(s.FetchNodeStatuses(ctx, c)), RequestsPerSecond: map[string]float64{}}
 	s.computeRates(&t, time.Now())
-	options := []client.ReadOption{client.ReadWithoutLeases()} // leases would crowd out the sessions
+	options := []client.ReadOption{inspect.ReadWithoutLeases()} // leases would crowd out the sessions
 	if !t.Cluster.HasQuorum {
 		options = append(options, client.ReadStale(client.AnyAge)) // stale reads work without a quorum
 	}

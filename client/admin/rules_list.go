@@ -1,4 +1,4 @@
-package client
+package admin
 
 import (
 	"context"
@@ -6,7 +6,8 @@ import (
 	"slices"
 	"time"
 
-	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/internal/clientext"
 )
 
 // Policy is the order in which waiting requests are served.
@@ -32,12 +33,12 @@ var policyNames = []string{
 }
 
 // String returns the policy's name.
-func (p Policy) String() string { return enumName(policyNames, "unknown", uint8(p)) }
+func (p Policy) String() string { return enumName(policyNames, uint8(p)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (p Policy) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
-// ParsePolicy parses a policy's name. It returns ErrInvalid for an unknown name.
+// ParsePolicy parses a policy's name. It returns [client.ErrInvalid] for an unknown name.
 func ParsePolicy(s string) (Policy, error) {
 	n, err := parseEnumName(policyNames, "policy", s)
 	return Policy(n), err
@@ -49,12 +50,12 @@ type DeadlockScheme uint8
 const (
 	// DeadlocksTimeout disables deadlock handling. A deadlock lasts until a request times out or is canceled.
 	DeadlocksTimeout DeadlockScheme = 1
-	// DeadlocksDetect breaks a deadlock by rejecting the youngest owner in the cycle with ReasonDeadlock.
+	// DeadlocksDetect breaks a deadlock by rejecting the youngest owner in the cycle with client.ReasonDeadlock.
 	DeadlocksDetect DeadlockScheme = 2
 	// DeadlocksWaitDie rejects any request that would wait for an older owner.
 	DeadlocksWaitDie DeadlockScheme = 3
 	// DeadlocksWoundWait lets older owners preempt younger ones. Younger holders are asked to release
-	// the lock (see WithYield), and younger waiters ahead in the queue are rejected.
+	// the lock (see client.WithYield), and younger waiters ahead in the queue are rejected.
 	DeadlocksWoundWait DeadlockScheme = 4
 	// DeadlocksOrdered requires each owner to acquire locks in path order. Upgrades and multi-lock
 	// requests can still cause deadlocks, so waiting requests are also checked as in DeadlocksDetect.
@@ -67,23 +68,22 @@ var deadlockSchemeNames = []string{
 }
 
 // String returns the scheme's name.
-func (d DeadlockScheme) String() string { return enumName(deadlockSchemeNames, "unknown", uint8(d)) }
+func (d DeadlockScheme) String() string { return enumName(deadlockSchemeNames, uint8(d)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (d DeadlockScheme) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// ParseDeadlockScheme parses a scheme's name. It returns ErrInvalid for an unknown name.
+// ParseDeadlockScheme parses a scheme's name. It returns [client.ErrInvalid] for an unknown name.
 func ParseDeadlockScheme(s string) (DeadlockScheme, error) {
 	n, err := parseEnumName(deadlockSchemeNames, "deadlock scheme", s)
 	return DeadlockScheme(n), err
 }
 
-// enumName returns names[n], or a placeholder of the form "other(n)" if n has no name.
-func enumName(names []string, other string, n uint8) string {
+func enumName(names []string, n uint8) string {
 	if int(n) < len(names) && names[n] != "" {
 		return names[n]
 	}
-	return fmt.Sprintf("%s(%d)", other, n)
+	return fmt.Sprintf("unknown(%d)", n)
 }
 
 func parseEnumName(names []string, kind, s string) (uint8, error) {
@@ -91,7 +91,7 @@ func parseEnumName(names []string, kind, s string) (uint8, error) {
 		return uint8(i), nil
 	}
 	known := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == "" })
-	return 0, newInvalidError("", "unknown %s %q: must be one of %q", kind, s, known)
+	return 0, &client.Error{Err: client.ErrInvalid, Detail: fmt.Sprintf("unknown %s %q: must be one of %q", kind, s, known)}
 }
 
 // Rules holds the settings for a namespace. A namespace consists of all locks that share the first path segment.
@@ -107,22 +107,7 @@ type Rules struct {
 }
 
 // ListRules lists the rules in effect at path, or all configured rules if path is empty. It returns
-// the same errors as [Client.ListLocks].
-func (c *Client) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
-	return listRules(ctx, c, path, opts)
-}
-
-// ListRules is like [Client.ListRules], but only lists this cluster's rules.
-func (c *Cluster) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
-	return listRules(ctx, c, path, opts)
-}
-
-func listRules(ctx context.Context, t Target, path string, opts []ReadOption) *List[Rules] {
-	options := newReadOptions(opts)
-	return newPagedList(rulesInfo, func(*lockstepv1.Rules) (listPage[*lockstepv1.Rules], error) {
-		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
-		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
-		l, from, err := routeReadWithCluster(ctx, t, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
-		return listPage[*lockstepv1.Rules]{items: l.GetRules(), readInfo: l.GetReadInfo(), logID: from.logID()}, err
-	})
+// the same errors as [client.Client.ListLocks].
+func (cl *Client) ListRules(ctx context.Context, path string, opts ...client.ReadOption) *client.List[Rules] {
+	return clientext.ConvertList(cl.backend.ListRules(ctx, path, opts...), rulesOf)
 }
