@@ -229,7 +229,10 @@ class SessionLockCall(LockCall):
 def _second_child_error(outer: LockCall, child: LockCall) -> Rejected:
     problem = f"the outer grant {outer.spec.paths[0]} already has a nested call, for {child.spec.paths[0]}"
     if child.is_in_use():
-        advice = "acquire both in one request with lock(a, b), nest this call in the inner grant with within=, or pass detached=True"
+        advice = (
+            "acquire both in one request with lock(a, b), nest this call in the inner grant with within=, "
+            "or make it independent with detached=True"
+        )
     else:
         advice = (
             f"that call was interrupted by a lost lock, and keeps its locks for up to {child.margin:g} s (its margin) "

@@ -92,7 +92,7 @@ export class CallFrame implements HeldLocksUser {
   /** Aborts when the wait or the work must stop. */
   signal(): AbortSignal {
     // A block may only be waiting for an abort event. A bare grant may have been forgotten, so it never prevents an exit.
-    if (this.isOpenBlock && !this.invalidError()) this.keepProcessAlive(true);
+    if (this.isGranted && !this.invalidError() && this.isOpenBlock) this.keepProcessAlive(true);
     return this.#controller.signal;
   }
 

@@ -77,11 +77,12 @@ class DriverCall {
     this.context = new AsyncResource("work");
     if ("closing" in this.args) await this.client.close();
     this.emit(`held ${grant.token} ${grant.floor}`);
-    const reportLost = () => this.emit(`lost ${grant.signal.reason.message}`);
-    if (grant.signal.aborted) reportLost();
-    else grant.signal.onabort = reportLost;
+    const { signal } = grant; // each read checks for a loss, so a second one could abort the signal before it has a listener
+    const reportLost = () => this.emit(`lost ${signal.reason.message}`);
+    if (signal.aborted) reportLost();
+    else signal.onabort = reportLost;
     await this.waitForRelease();
-    grant.signal.onabort = null;
+    signal.onabort = null;
   };
 
   release(): void {
