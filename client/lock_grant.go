@@ -32,6 +32,8 @@ type grantRecord struct {
 	// endsOnJeopardy is set if the grant is permanently lost as soon as it becomes invalid. Otherwise it
 	// enters jeopardy and may recover.
 	endsOnJeopardy bool
+	// hasWarnedOfOpenBlock is set once the client has logged that it keeps the grant beyond its stop margin.
+	hasWarnedOfOpenBlock bool
 	// stopMarginTimer starts when the grant is lost.
 	stopMarginTimer    clockwork.Timer
 	pendingExtendCount int

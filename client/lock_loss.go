@@ -105,8 +105,10 @@ func (gr *grantRecord) armStopMarginTimerLocked(margin time.Duration) {
 		s.mu.Lock()
 		gr.endStopMarginLocked()
 		isKept, cause := len(gr.handles) > 0 && s.endCause == nil && s.grants.has(gr), gr.checkValidLocked(s.cluster.readClocks())
+		shouldWarn := isKept && !gr.hasWarnedOfOpenBlock
+		gr.hasWarnedOfOpenBlock = gr.hasWarnedOfOpenBlock || isKept
 		s.mu.Unlock()
-		if isKept {
+		if shouldWarn {
 			s.cluster.warn("lockstep: a lost lock is still held because its Do function has not returned", "path", gr.path, "cause", cause)
 		}
 	})

@@ -227,6 +227,20 @@ func TestLockDelayExtendsTheMarginOfAClosedGrant(t *testing.T) {
 	})
 }
 
+func TestRevocationSkipsTheLockDelayOfALostGrant(t *testing.T) {
+	withPartitionableClient(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		other := c.Session(t)
+		g, err := cl.Acquire(t.Context(), "/delayed", client.WithLockDelay(time.Minute))
+		require.NoError(t, err)
+		require.NoError(t, cl.Close())
+		began := testClock.Now()
+		require.NoError(t, errorOnly(admin.InSession(other).Revoke(t.Context(), g.Path(), g.Token())))
+		mustAcquire(t, other, "/delayed")
+		assert.InDelta(t, stopMargin.Seconds(), testClock.Since(began).Seconds(), 0.5)
+		testClock.Sleep(time.Second)
+	})
+}
+
 // forEachInterruption runs test inside a Do function on /a whose grant has just become invalid. It then
 // checks that the lock is released when the function returns.
 func forEachInterruption(t *testing.T, test func(t *testing.T, c *clienttest.Cluster, g *client.Grant)) {

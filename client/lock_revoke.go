@@ -81,6 +81,10 @@ func (gr *grantRecord) runYieldCallbacks(yielding []*Grant) {
 }
 
 func (gr *grantRecord) markRevokedLocked() {
+	if !gr.revoked && gr.stopMarginTimer != nil { // the timer of an earlier loss also waits for the lock delay
+		gr.stopMarginTimer.Stop()
+		gr.stopMarginTimer = nil
+	}
 	gr.revoked = true
 	gr.markLostLocked(gr.revokedError())
 	gr.confirmRevocationLocked()

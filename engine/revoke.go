@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// Revocation has two phases so that a lock is never reassigned while its holder may still be using it.
+// Revocation has two phases so that a lock is not reassigned while its holder considers the grant valid.
 // The engine first notifies the holder, and ends the grant only when the client acknowledges or its
 // session ends. In between, the grant remains held but cannot be reentered or converted.
 

@@ -216,8 +216,7 @@ func (p *programRun) checkLockEvents(ctx context.Context, root string) {
 		if isLeak && !p.hasOutage {
 			p.Errorf("leak: the client never released a lease on %s (%v)", e.Path, e.Reason)
 		}
-		isGivenUp := e.Reason == client.EndReleased || e.Reason == client.EndSessionEnded ||
-			e.Reason == client.EndRevoked && !p.hasOutage // the expiry of a revoked grant has this reason too
+		isGivenUp := e.Reason == client.EndReleased || e.Reason == client.EndSessionEnded || e.Reason == client.EndRevoked
 		if err != nil || e.Kind != client.EventGrantEnded || !isGivenUp {
 			continue
 		}

@@ -16,8 +16,8 @@ type revocableGrant struct {
 	openBlocks []string
 	// isDelivered is set once a call has returned the grant, and isBare if that call was not a block.
 	isDelivered, isBare bool
-	// maxExtraDelay is the longest yield plus lock delay that those calls asked for.
-	maxExtraDelay time.Duration
+	// maxYieldDelay is the longest yield that those calls asked for.
+	maxYieldDelay time.Duration
 	// revokedAt is when the revocation was logged, and noticedAt is a time at which the client had seen it.
 	revokedAt, noticedAt time.Duration
 	revokedSeq           uint64
@@ -76,7 +76,7 @@ func (c *revokedGrantChecker) recordReturn(e history.Return) {
 	for i := range 1 + len(e.AdditionalGrants.Items()) {
 		g := getOrCreate(c.grants, e.ForLock(i).Token)
 		g.isDelivered, g.isBare = true, g.isBare || !call.IsBlock
-		g.maxExtraDelay = max(g.maxExtraDelay, call.YieldDelay+call.LockDelay)
+		g.maxYieldDelay = max(g.maxYieldDelay, call.YieldDelay)
 		if call.IsBlock {
 			g.openBlocks = append(g.openBlocks, call.Worker)
 		}
@@ -101,15 +101,15 @@ func (c *revokedGrantChecker) applyEntry(l history.Line, e history.Entry) {
 
 // reportIfOverdue checks a revoked grant whenever its client proves that the session is alive.
 //
-// The client waits for the yield callback, then for the block or for the stop margin plus the lock delay. It
-// starts no later than the first heartbeat that finds its grants up to date. Its acknowledgment then needs
-// a leader, which takes at most maxFailoverTime without faults.
+// The client waits for the yield callback, then for the block or for the stop margin. It starts no later
+// than the first heartbeat that finds its grants up to date. Its acknowledgment then needs a leader, which
+// takes at most maxFailoverTime without faults.
 func (c *revokedGrantChecker) reportIfOverdue(l history.Line, ack history.HeartbeatAck, g *revocableGrant) (isReported bool) {
 	if ack.Session != g.session || ack.GrantsOutdated || ack.SentAt <= g.revokedAt {
 		return false
 	}
 	g.noticedAt = cmp.Or(g.noticedAt, l.At)
-	delay := g.maxExtraDelay
+	delay := g.maxYieldDelay
 	if g.isBare {
 		delay += ack.Grace
 	}
