@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from contextlib import suppress
 
 from . import _reads
@@ -35,8 +36,10 @@ class _LockOwner:
 
 
 class SessionLockCall(LockCall):
-    def __init__(self, core: ClientCore, spec: LockSpec, outer: LockCall | None) -> None:
+    def __init__(self, core: ClientCore, spec: LockSpec, outer: LockCall | None, bypassed: LockCall | None = None) -> None:
+        """`bypassed` is an enclosing block whose owner this call cannot share. Its loss still ends the wait."""
         super().__init__(core, spec, outer)
+        self.bypassed = bypassed
         self.margin = min(core.ttl, spec.hold or math.inf) / 6 if spec.margin is None else spec.margin
         self._owner: _LockOwner = outer._owner if isinstance(outer, SessionLockCall) else _LockOwner(self.number + 1, outer)
         self._session: Session | None = None
@@ -52,7 +55,7 @@ class SessionLockCall(LockCall):
 
     async def acquire(self) -> None:
         self._push_onto_owner_stack()
-        enclosing = self._enclosing_calls()
+        enclosing = {*self._enclosing_calls(), *self._surrounding_calls()}
         if loss := next(filter(None, map(LockCall.loss_error, enclosing)), None):
             raise loss
         if self._try_reenter():
@@ -75,7 +78,7 @@ class SessionLockCall(LockCall):
                 call.nested_waiters.remove(self)
 
     async def release(self) -> bool:
-        self.outer = None  # otherwise hand-over-hand locking would retain every earlier call
+        self.outer = self.bypassed = None  # otherwise hand-over-hand locking would retain every earlier call
         if self in self._owner.call_stack:
             self._owner.call_stack.remove(self)
         return await self._release_record(self._session, self.record)
@@ -90,6 +93,14 @@ class SessionLockCall(LockCall):
 
     def _enclosing_calls(self) -> list[LockCall]:
         return [call for call in self.call_chain() if call is not self and not call.stopped]
+
+    def _surrounding_calls(self) -> Iterator[LockCall]:
+        """Yields the calls that cannot finish before this one, even if they have another owner."""
+        call = self.outer or self.bypassed
+        while call:
+            if not call.stopped:
+                yield call
+            call = call.outer or call.bypassed
 
     def _push_onto_owner_stack(self) -> None:
         outer, calls = self.outer, self._owner.call_stack

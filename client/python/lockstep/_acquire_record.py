@@ -38,6 +38,11 @@ class AcquireRecord:
         self.stop_cause: tuple[str, str] | None = None
         """The message and reason code, if the server has terminated the grant or is revoking it."""
         self.ended = False
+        """At least one of the grants has ended."""
+        self.has_warned = False
+
+    def may_hold_locks(self) -> bool:
+        return not self.ended or (len(self.fences) > 1 and self.validity() > 0)
 
     def has_all_grants(self) -> bool:
         return len(self.fences) == len(self.spec.paths)

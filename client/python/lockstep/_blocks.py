@@ -135,7 +135,7 @@ def avoid_blocking_event_loop(spec: LockSpec, nested_in: Iterable[LockCall] = ()
     """Keeps a blocking call from waiting while it stalls an event loop that other locks need for their release.
 
     The locks of other tasks count even if their paths are unrelated, because this call may wait for them through another process.
-    Another thread seldom needs the loop, so a call may wait for it if the wait is limited.
+    Another thread may need the loop too, but seldom does, so a call can wait for it if the wait is limited.
     """
     loop = running_loop()
     if not (loop and spec.wait and blocking_call.get()):
@@ -143,10 +143,11 @@ def avoid_blocking_event_loop(spec: LockSpec, nested_in: Iterable[LockCall] = ()
     for other in {call for core in live_cores.copy() if not core.is_inherited() for call in core.calls.copy()}.difference(nested_in):
         if not isinstance(other, LockCall) or isinstance(other, WaitingRequest) or not other.is_in_use():
             continue
-        in_other_task = other.event_loop is loop and other.number not in current_caller().calls_by_number
-        if in_other_task or (spec.wait == math.inf and other.spec.overlaps(spec)):  # another thread may be waiting for the loop, too
+        on_this_loop = other.event_loop is loop
+        in_other_task = on_this_loop and other.number not in current_caller().calls_by_number
+        if in_other_task or (other.spec.overlaps(spec) and (on_this_loop or spec.wait == math.inf)):
             advice = f"waiting would block the event loop while {other.spec.paths[0]} is in use: use `async with` or an _async method"
-            advice += "" if in_other_task else ", or limit the wait with wait="
+            advice += "" if on_this_loop else ", or limit the wait with wait="
             return spec._replace(wait=0, deadlock_advice=advice)
     return spec
 

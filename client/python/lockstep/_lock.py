@@ -145,8 +145,9 @@ class Lock:
         statements = [other for other in origin.enclosing if other.caller is caller and not other.is_transferable]
         outer = self._find_outer_call(core, statements if block and not block.is_transferable else [])
         children = (call for call in caller.calls_by_number.copy().values() if call.outer is outer and not call.stopped)
+        bypassed = None
         if outer and not self._within and any(child.in_block or child.lost.is_set for child in children):
-            outer = None  # its only child is a block in a suspended generator, or a lost one that is waiting for its margin
+            outer, bypassed = None, outer  # its only child is a block in a suspended generator, or a lost one in its margin
         if spec.lease_secret is not None:
             return LeaseAdoptCall(core, spec, outer)
         nested_in = set(outer.call_chain() if outer else ())
@@ -158,7 +159,7 @@ class Lock:
                     break  # a check whether the lock is free, which `within` would not change
                 advice = f"the caller already holds {call.spec.paths[0]}: pass that grant as within=, or wait with detached=True"
                 return SessionLockCall(core, spec._replace(wait=0, deadlock_advice=advice), outer)
-        return SessionLockCall(core, avoid_blocking_event_loop(spec, nested_in), outer)
+        return SessionLockCall(core, avoid_blocking_event_loop(spec, nested_in), outer, bypassed)
 
     async def _acquire_async(self, spec: LockSpec, origin: _CallOrigin, grants: list[Grant], block: WithBlock | None = None) -> Grant:
         with AcquireSpan(spec) as traced:

@@ -36,6 +36,7 @@ class LockCall(BackgroundCall[None]):
     client: object = None
     """Keeps the Client alive, which would otherwise close when the application drops it."""
     margin = 0.0
+    bypassed: LockCall | None = None
     lost_inner_call: LockCall | None = None
     """The most recently lost call that has this one among its context calls."""
 
@@ -99,7 +100,8 @@ class LockCall(BackgroundCall[None]):
         end = now() + self.margin
         while not self.stopped and now() < end:
             await changed.wait(end - now())
-        if not self.stopped and self.in_block and not self.record.ended:
+        if not self.stopped and self.in_block and self.record.may_hold_locks() and not self.record.has_warned:
+            self.record.has_warned = True
             paths = ", ".join(self.spec.paths)
             self.runtime.log(logging.WARNING, f"lock {paths} was lost, but is still held because its `with` block has not exited")
         while not self.stopped and self.in_block:

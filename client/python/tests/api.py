@@ -606,11 +606,30 @@ lockstep.lock(path, wait=0).acquire().release()
         self.assertTrue(is_free(self.path))
 
     def test_nested_call_names_its_interrupted_sibling(self) -> None:
-        with lock(self.path):
+        with lock(self.path) as outer:
             with self.assertRaises(LockLost), lock(self.path + "/1", hold=3, margin=1.4) as item:
                 item.lost.wait()
                 item.check()
-            self.assertRaisesRegex(lockstep.Rejected, "/1: that call was interrupted .* 1.4 s", enter_and_exit, lock(self.path + "/2"))
+            self.assertRaisesRegex(lockstep.Rejected, "/1: that call was interrupted .* 1.4 s", lock(self.path + "/2", within=outer).acquire)
+
+    def test_revocation_interrupts_a_retry_after_a_nested_loss(self) -> None:
+        a, b = self.path + "/a", self.path + "/b"
+        with self.assertRaisesRegex(LockLost, a), lock(a):
+            with self.assertRaises(LockLost), lock(b) as inner:
+                run_cli("release", b, "--force", "--now")
+                inner.lost.wait()
+                inner.check()
+            run_cli("acquire", b, "--ttl=600s")
+            with subprocess.Popen(["sh", "-c", f"sleep 0.5; lockstep release {a} --force --timeout=1s"], stdout=subprocess.DEVNULL):
+                enter_and_exit(lock(b, wait=30))
+
+    def test_block_that_keeps_one_of_its_locks_is_logged_once(self) -> None:
+        a, b = self.path + "/a", self.path + "/b"
+        with self.assertLogs("lockstep") as logs, self.assertRaises(LockLost), lock(a, b, margin=0.1), lock(b, reentrant=True):
+            run_cli("release", a, "--force", "--now")
+            eventually(lambda: "still held" in str(logs.output))
+            time.sleep(0.3)
+        self.assertEqual(str(logs.output).count("still held"), 1)
 
     def test_adoption_uses_the_client_ttl(self) -> None:
         with lockstep.Client(ttl=20).adopt(client.acquire_lease(self.path, ttl=600).secret) as grant:

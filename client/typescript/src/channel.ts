@@ -137,10 +137,11 @@ export class WorkerChannel {
   }
 
   warn(message: string): void {
-    if (this.#mayWarn()) this.#log("warn", message);
+    if (this.#mayWarn()) this.log("warn", message);
   }
 
-  #log(level: keyof Logger, message: string): void {
+  /** Unlike `warn`, this is not rate limited. */
+  log(level: keyof Logger, message: string): void {
     try {
       Promise.resolve(this.#logger[level](message)).catch(() => {});
     } catch {
@@ -219,7 +220,7 @@ export class WorkerChannel {
       case "grant":
         return this.holders.get(message.id)?.update(message.state);
       case "log":
-        return this.#log(message.level, message.message);
+        return this.log(message.level, message.message);
       case "session":
         if (message.validity) this.sessionValidities.set(message.id, message.validity);
         else this.sessionValidities.delete(message.id);

@@ -101,6 +101,11 @@ export class HeldLocks implements GrantHolder {
     return ended || !validity ? 0 : Math.min(timeLeft(validity), timeLeft(hold));
   }
 
+  /** `ended` is set as soon as any of the grants ends. */
+  #mayHoldLocks(): boolean {
+    return !this.granted.state.ended || (this.paths.length > 1 && this.channel.sessionValidities.has(this.granted.session));
+  }
+
   #scheduleCheck(ms: number): void {
     clearTimeout(this.#timer);
     if (!this.channel.holders.has(this.id)) return;
@@ -111,9 +116,9 @@ export class HeldLocks implements GrantHolder {
     if (!this.lossError()) return this.#scheduleCheck(this.#validMs() - this.granted.marginMs);
     if (this.marginLeftMs()) return this.#scheduleCheck(this.marginLeftMs());
     for (const user of this.users) user.onMarginEnd();
-    if (this.hasOpenBlock() && !this.granted.state.ended && !this.#hasWarnedOfOpenBlock) {
+    if (this.hasOpenBlock() && this.#mayHoldLocks() && !this.#hasWarnedOfOpenBlock) {
       this.#hasWarnedOfOpenBlock = true;
-      this.channel.warn(`lock ${this.paths.join(", ")} was lost, but is still held because its callback or block has not finished`);
+      this.channel.log("warn", `lock ${this.paths.join(", ")} was lost, but is still held because its callback or block has not finished`);
     }
     this.#resolveStopped();
   }

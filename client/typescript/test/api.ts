@@ -222,6 +222,19 @@ test("a revoked lease is kept until its callback returns", async () => {
   assert(await isFree("/node/revoked/lease"));
 });
 
+test("every callback that keeps a lock after a loss is logged", async () => {
+  const warnings: string[] = [];
+  await using own = new Client({ logger: recordingLogger(warnings) });
+  const countWarnings = () => warnings.filter((warning) => warning.includes("still held")).length;
+  let started = 0;
+  const work = async () => {
+    if (++started === 20) runCLI("release", "/node/kept/lost", "--force", "--now", "--recursive", "--yes");
+    await eventually(() => countWarnings() === 20);
+  };
+  const calls = Array.from({ length: 20 }, (_, i) => own.lock([`/node/kept/lost/${i}`, `/node/kept/held/${i}`], { marginMs: 100 }, work));
+  await Promise.all(calls.map((call) => assert.rejects(call, LockLostError)));
+});
+
 test("a script that reads the signal of a forgotten grant exits", async () => {
   runScript(`const { signal } = await lock("/node/forgotten/signal"); assert(!signal.aborted);`);
   assert(await isFree("/node/forgotten/signal"));
