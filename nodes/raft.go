@@ -35,6 +35,9 @@ func (n *Node) withRaft(f func(*raftwire.Raft) error) error {
 	return f(r)
 }
 
+// IsLeader reports whether this node currently serves as leader. It never blocks.
+func (n *Node) IsLeader() bool { return n.leaderTracker.Current() != nil }
+
 // RaftStatus returns the node's Raft state and whether this node currently serves as leader. Both are
 // zero before Run has opened Raft. It takes no lock and never blocks.
 func (n *Node) RaftStatus() (raft raftwire.Status, leading bool) {
@@ -42,5 +45,5 @@ func (n *Node) RaftStatus() (raft raftwire.Status, leading bool) {
 	if r == nil {
 		return raftwire.Status{}, false
 	}
-	return r.Status(), n.leaderTracker.Current() != nil
+	return r.Status(), n.IsLeader()
 }

@@ -33,6 +33,8 @@ type conn struct {
 	server *Server
 	socket Conn
 	id     int64
+	// acceptedAt is a reading of clocks.Boot.
+	acceptedAt time.Duration
 	// readBuf holds the input that has not been executed yet. argBuf and callBuf are reused for parsing
 	// it.
 	readBuf []byte
@@ -65,6 +67,8 @@ type conn struct {
 	multiState          multiState
 	txn                 txn
 	lockPolling         lockPollingState
+	// discoveredMasterName is the name in the latest successful SENTINEL GET-MASTER-ADDR-BY-NAME.
+	discoveredMasterName string
 
 	// idempotencySecret identifies the latest request so that the engine can deduplicate retries.
 	// It is initialized randomly and incremented per request.
@@ -84,7 +88,7 @@ func newConn(s *Server, socket Conn, id int64) *conn {
 	c := &conn{server: s, socket: socket, id: id, readBuf: make([]byte, 0, bufferSize), writer: replyWriter{
 		dst: socket,
 	}, reader: backgroundReader{src: socket}}
-	c.txn.conn = c
+	c.txn.conn, c.acceptedAt = c, s.clocks.Boot()
 	c.setClientName("")
 	_, _ = rand.Read(c.idempotencySecret[:]) // it never fails
 	return c
@@ -98,6 +102,7 @@ func (c *conn) serve() {
 		c.writer.flush()
 		c.settleResourceCharges()
 		c.closing = c.closing || c.sawOutage || c.keysHaveMoved()
+		c.announceLeaderUntilInput()
 	}
 }
 

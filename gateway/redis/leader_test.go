@@ -2,6 +2,7 @@ package redis
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -132,6 +133,31 @@ func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
 		require.Equal(t, "+OK", elsewhere.do("SET k v"), "an election closes nothing")
 		b.Net().HealAll()
 		b.Await("the node to be ready", func() bool { return b.Node(node).CheckReadiness() == nil })
+		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
+	})
+}
+
+// The test moves only the boot clock, so a connection notices the pause before the readiness check does.
+func TestInputFromPauseIsNotExecuted(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		var pausedFor atomic.Int64
+		node, clocks := b.Followers()[0], b.Clocks()
+		clocks.Boot = func() time.Duration { return b.Clocks().Boot() + time.Duration(pausedFor.Load()) }
+		b.servers[node].Close()
+		b.servers[node] = New(Config{}, b.Node(node), clocks, slog.New(slog.DiscardHandler))
+		early, idle := b.dial("a", node), b.dial("a", node)
+		require.Equal(t, "+OK", early.do("SET k v"))
+		rejected := []string{"-" + errNodeUnavailable.Error(), closedReply}
+
+		pausedFor.Add(int64(readyCheckInterval / 2))
+		clock.Sleep(2 * readyCheckInterval)
+		require.Equal(t, `"v"`, early.do("GET k"), "a short pause closes nothing")
+
+		pausedFor.Add(int64(pauseThreshold + time.Millisecond))
+		require.Equal(t, rejected, early.doEach("DEL k", "PING"))
+		require.Equal(t, closedReply, idle.receive())
+		require.Equal(t, rejected, b.dial("a", node).doEach("DEL k", "PING"), "a connection from the backlog")
+		clock.Sleep(backlogDrainTime)
 		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
 	})
 }

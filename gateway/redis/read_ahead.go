@@ -1,6 +1,9 @@
 package redis
 
-import "io"
+import (
+	"io"
+	"time"
+)
 
 // backgroundReader is a reader that can read in the background while a command runs, to notice that
 // the client has disconnected. Only the connection's goroutine may call its methods.
@@ -58,6 +61,21 @@ func (r *backgroundReader) status() backgroundReadStatus {
 		return readStatusHasData
 	default:
 		return readStatusFailed
+	}
+}
+
+// awaitInput waits until the next Read would not block, and returns false if timeout fires first.
+func (r *backgroundReader) awaitInput(timeout <-chan time.Time) bool {
+	r.startRead()
+	if r.resultCh == nil {
+		return true
+	}
+	select {
+	case r.unreadData = <-r.resultCh:
+		r.resultCh = nil
+		return true
+	case <-timeout:
+		return false
 	}
 }
 

@@ -3,7 +3,10 @@ package redis
 import (
 	"errors"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -13,6 +16,11 @@ import (
 
 // sentinelMasterName is the name that SENTINEL MASTERS lists. The other subcommands accept any name.
 const sentinelMasterName = "mymaster"
+
+const (
+	switchMasterChannel    = "+switch-master"
+	leaderAnnounceInterval = time.Second
+)
 
 // cmdSentinel implements SENTINEL, with the subcommands that clients use for discovery.
 func (c *conn) cmdSentinel(args []string) {
@@ -47,8 +55,31 @@ func (c *conn) respondAsSentinel(args []string) error {
 	default:
 		host, port, _ := net.SplitHostPort(cfg.AdvertisedAddress)
 		c.writer.writeReply(arrayReply(bulkReply(host), bulkReply(port)))
+		c.discoveredMasterName = strings.Clone(args[2][:min(len(args[2]), maxClientNameBytes)])
 	}
 	return nil
+}
+
+// announceLeaderUntilInput periodically publishes +switch-master while this node is the leader.
+//
+// Jedis subscribes on every Sentinel, and leaves a failed master only when one of them publishes another
+// address. A node cannot tell which master the client is using, so the leader keeps naming itself, and Jedis
+// ignores the repeats. Other libraries reconnect on every message, and do not need one. They subscribe on a
+// separate connection, so only a connection that has also asked for the master's address gets messages.
+func (c *conn) announceLeaderUntilInput() {
+	if c.discoveredMasterName == "" || !slices.Contains(c.subscriptions, subscription{subscriptionKindChannel, switchMasterChannel}) {
+		return
+	}
+	host, port, _ := net.SplitHostPort(c.server.cfg.AdvertisedAddress)
+	message := strings.Join([]string{c.discoveredMasterName, host, port, host, port}, " ") // the old address is unknown
+	for c.isActive() && !c.reader.awaitInput(c.server.clocks.Mono.After(leaderAnnounceInterval)) {
+		if c.server.node.IsLeader() && c.checkCanServeKeys() == nil {
+			c.writer.writePush(bulkReply("message"), bulkReply(switchMasterChannel), bulkReply(message))
+			c.writer.flush()
+		}
+		c.closing = c.closing || c.keysHaveMoved()
+		c.pipelineErr = nil
+	}
 }
 
 // checkCanServeKeys performs a linearizable read to verify that this node can reach a leader with a quorum

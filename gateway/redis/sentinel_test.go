@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -51,6 +52,32 @@ func TestOnlyOwningClusterReportsMaster(t *testing.T) {
 		f.Move(t, "/redis", "b")
 		require.Regexp(t, "^-LOADING .* cluster b", a.dial("a", a.AwaitLeader()).do(masterAddrCommand))
 		require.Contains(t, b.dial("a", b.AwaitLeader()).do(masterAddrCommand), "6379")
+	})
+}
+
+func TestLeaderAnnouncesItselfOnDiscoveryConnections(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		const subscribe = "SUBSCRIBE +switch-master"
+		leader, listeners := b.AwaitLeader(), map[string]*testClient{}
+		for _, name := range b.Names() {
+			listeners[name] = b.dial("a", name)
+			listeners[name].doEach("SENTINEL get-master-addr-by-name locks", subscribe)
+		}
+		announcement := func(node string) string {
+			return fmt.Sprintf(`["message" "+switch-master" "locks %[1]s 6379 %[1]s 6379"]`, node)
+		}
+		onlySubscribed := b.dial("a", leader)
+		onlySubscribed.do(subscribe)
+		for range 3 {
+			require.Equal(t, announcement(leader), listeners[leader].receive())
+		}
+		for _, silent := range []*testClient{onlySubscribed, listeners[b.Followers()[0]]} {
+			require.Equal(t, `["pong" ""]`, silent.do("PING"))
+		}
+
+		successor := b.Followers()[0]
+		require.NoError(t, b.Node(leader).TransferLeadership(t.Context(), successor))
+		require.Equal(t, announcement(successor), listeners[successor].receive())
 	})
 }
 

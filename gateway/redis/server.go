@@ -27,6 +27,7 @@ type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	AdmitGatewayClient(peer transport.Peer) (*serve.Caller, error)
 	CheckReadiness() error
+	IsLeader() bool
 	// RequestMeter returns the metrics recorder. If it returns nil, command errors are neither counted nor logged.
 	RequestMeter() serve.RequestMeter
 }
@@ -79,6 +80,9 @@ type Server struct {
 	connsWG                    sync.WaitGroup
 	// inOutage is set once the node has been unavailable for several seconds, until it recovers.
 	inOutage atomic.Bool
+	// lastCheckAt is the time of the latest readiness check. Connections that were accepted before
+	// staleInputUntil may have input from a pause. Both are readings of clocks.Boot.
+	lastCheckAt, staleInputUntil atomic.Int64
 
 	// mu guards lastConnID and conns. It also ensures that Serve adds no connection after Close has
 	// called stopCommands.
@@ -96,6 +100,7 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	s.socketsCtx, s.closeSockets = context.WithCancel(context.Background())
 	s.commandsCtx, s.stopCommands = context.WithCancel(s.socketsCtx)
 	s.conns, s.callerPool.windowsByPrincipal = map[*conn]struct{}{}, map[string]*pipelineWindow{}
+	s.lastCheckAt.Store(int64(clocks.Boot()))
 	go s.monitorNodeReadiness()
 	return s
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Sentinel clients subscribe to failover events, and some fail if they cannot. These subscriptions are
-// accepted but never receive messages, because an unavailable node closes its connections instead.
+// Sentinel clients subscribe to failover events, and some fail if they cannot. An unavailable node closes its
+// connections instead of publishing events, so the only messages are those of announceLeaderUntilInput.
 // Other channels are rejected so that subscribers don't wait forever.
 
 // sentinelChannelPattern matches Sentinel event channels and patterns. The set is finite, which limits

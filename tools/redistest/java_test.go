@@ -201,8 +201,8 @@ func TestJavaLibraries(t *testing.T) {
 }
 
 // An unlock waits in a frozen node's socket while the client fails over and acquires the lock again.
-// RedisLockRegistry uses the same value for every acquisition, so the old unlock still matches.
-func TestJavaRegistryLosesLockToDelayedUnlock(t *testing.T) {
+// RedisLockRegistry uses the same value for every acquisition, so the old unlock would still match.
+func TestJavaRegistryKeepsLockDespiteDelayedUnlock(t *testing.T) {
 	if !hasMaven() {
 		t.Skip("needs Maven")
 	}
@@ -223,8 +223,11 @@ func TestJavaRegistryLosesLockToDelayedUnlock(t *testing.T) {
 	require.Contains(t, f.first.send("free"), "timed out")
 	backend.Store(leader)
 	harness.Eventually(t, "the second acquisition", func() bool { return f.first.send("take", f.name, hourMillis) == "yes" })
-	require.NotZero(t, f.token(t))
+	token := f.token(t)
+	require.NotZero(t, token)
 
 	follower.process.Signal(t, syscall.SIGCONT)
-	harness.Eventually(t, "the delayed unlock", func() bool { return f.token(t) == 0 })
+	resumed := newGoRedisClient(t, follower.address)
+	harness.Eventually(t, "the follower to serve again", func() bool { return resumed.Set(t.Context(), "other", 1, 0).Err() == nil })
+	require.Equal(t, token, f.token(t))
 }

@@ -27,7 +27,7 @@ func TestMutualExclusionWithSentinelDiscovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, access := startLockstepAsSentinels(t)
-			w := startWorkers(t, access.libraries())
+			w := startWorkers(t, append(access.libraries(), access.jedisLibraries(t)...))
 			w.awaitProgress(t, "before the faults")
 			for _, victim := range c.servers {
 				heal, began := inject(t, c, victim), time.Now()
@@ -85,6 +85,18 @@ func (s sentinelConnConfig) libraries() []lockLibrary {
 			return startRedislock(t, func() *redis.Client { return s.newGoRedisClient(t) })
 		}},
 	}
+}
+
+// jedisLibraries returns nothing without Maven.
+func (s sentinelConnConfig) jedisLibraries(t *testing.T) []lockLibrary {
+	if !hasMaven() {
+		return nil
+	}
+	args := javaArgs(t, "jedis",
+		"--spring.data.redis.sentinel.master=mymaster", "--spring.data.redis.sentinel.nodes="+strings.Join(s.addresses, ","),
+		"--spring.data.redis.password="+s.password, "--spring.data.redis.sentinel.password="+s.password,
+		"--spring.data.redis.ssl.bundle=lockstep", "--spring.ssl.bundle.pem.lockstep.truststore.certificate=file:"+s.caFile)
+	return []lockLibrary{{"shedlock-safe/jedis", subprocessLibrary("java", args...)}}
 }
 
 func (s sentinelConnConfig) newGoRedisClient(t *testing.T) *redis.Client {
