@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
 )
 
@@ -212,5 +213,19 @@ func TestReentrantCallCannotDowngradeItsCaller(t *testing.T) {
 		require.ErrorIs(t, err, client.ErrHeld)
 		require.ErrorIs(t, downgradeErr, client.ErrInvalid)
 		require.NoError(t, outer.Downgrade(t.Context()))
+	})
+}
+
+// The grant may no longer be a permit, and the client has no mode to send for it.
+func TestPermitCannotBeReenteredDuringAConversion(t *testing.T) {
+	withPartitionableClient(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, cut func()) {
+		s, permit := mustOpenSession(t, cl), client.WithPermits(1, 3)
+		outer := mustAcquire(t, s, "/pool", permit)
+		cut()
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		require.ErrorIs(t, outer.Convert(ctx, client.ModeShared), client.ErrOutcomeUnknown)
+		_, err := s.Lock("/pool", permit, client.Within(outer), client.Reentrant()).TryAcquire(t.Context())
+		require.ErrorIs(t, err, client.ReasonDeadlock)
 	})
 }

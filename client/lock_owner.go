@@ -224,7 +224,7 @@ func (a *acquireRequest) reenterLocked(g *Grant, o *lockOptions) error {
 	info := g.grantRecord.info
 	covers := info.Mode.Covers(o.mode)
 	if info.Mode == ModePermit || o.mode == ModePermit {
-		covers = o.totalPermits == g.lock.options.totalPermits && o.permits <= info.Permits
+		covers = info.Mode == o.mode && o.totalPermits == g.lock.options.totalPermits && o.permits <= info.Permits
 	}
 	var advice string
 	switch {
