@@ -27,6 +27,8 @@ const (
 var (
 	javaBlockPattern = regexp.MustCompile("(?s)```java\n(.*?)```")
 	javaClassPattern = regexp.MustCompile(`(?m)^(?:public )?class (\w+)`)
+
+	mavenDependencyPattern = regexp.MustCompile(`(?s)<dependency>.*?</dependency>`)
 )
 
 // Build a Spring Boot application from the code in docs/clients/java.md, and run it.
@@ -43,6 +45,7 @@ func TestJavaGuide(t *testing.T) {
 		mustRunIn(t, dir, "env", "LOCKSTEP_DATA="+data, "PATH="+path, "JAVA_TOOL_OPTIONS="+quickJITFlag,
 			mvn, "-B", "-q", "package", "-DfailIfNoTests=false") // the client is copied without tests
 		require.FileExists(t, filepath.Join(dir, "app/target/surefire-reports/example.LostLockTest.txt"))
+		require.FileExists(t, filepath.Join(dir, "app/target/surefire-reports/example.MailerTest.txt"))
 
 		output := mustRunIn(t, dir, "env", "LOCKSTEP_DATA="+data, java, quickJITFlag, "-cp", extractClientClassPath(t, jar), "First.java")
 		require.Regexp(t, `holding with token [1-9]`, output)
@@ -66,8 +69,8 @@ func writeSpringProject(t *testing.T, dir string) {
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/spring")))
 	require.NoError(t, os.CopyFS(dir+"/client/src/main", os.DirFS("../client/java/src/main")))
 	write("client/pom.xml", read("../client/java/pom.xml"))
-	dependency := docCodeBlockAfter(t, javaGuidePath, "```xml")
-	write("app/pom.xml", strings.Replace(read(dir+"/app/pom.xml"), "<dependencies>", "<dependencies>"+dependency, 1))
+	dependencies := strings.Join(mavenDependencyPattern.FindAllString(read(javaGuidePath), -1), "")
+	write("app/pom.xml", strings.Replace(read(dir+"/app/pom.xml"), "<dependencies>", "<dependencies>"+dependencies, 1))
 
 	// The only change to the guide's code: the nightly job starts every second, and has one run per minute.
 	guide := strings.NewReplacer(`"0 0 2 * * *"`, `"* * * * * *"`, `"0 2 * * *"`, `"* * * * *"`).Replace(read(javaGuidePath))

@@ -116,7 +116,8 @@ mutants-clients: service ## check that the conformance suite catches known clien
 	@$(GO) test -vet=off -c -o $(BIN)/conformance.test ./e2e/conformance
 	@$(SCRIPTS)/mutants-clients.sh '$(RUN)'
 
-java-ci: JAVA_TESTS := -DexcludedGroups=slow ## the Java client's quick tests; needs Maven
+# CI tests with the Gson that Spring Boot 3.0 pins, which is the oldest supported one.
+java-ci: JAVA_TESTS := -DexcludedGroups=slow -Dgson.version=2.9.1 ## the Java client's quick tests; needs Maven
 java-test: ## all tests of the Java client and its adapters
 java-ci java-test: service
 	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' mvn -B --no-transfer-progress -f client/java test $(JAVA_TESTS)

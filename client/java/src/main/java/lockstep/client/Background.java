@@ -38,9 +38,16 @@ final class Background {
 
     /** Fails a future unless it completes in time. The JDK's orTimeout shares its one thread with the application. */
     <T> CompletableFuture<T> failAfter(Duration timeout, CompletableFuture<T> future, Supplier<LockstepException> error) {
-        Future<?> task = schedule(timeout, () -> future.completeExceptionally(error.get()));
-        future.whenComplete((value, failure) -> task.cancel(false));
+        whenTimedOut(timeout, future, () -> future.completeExceptionally(error.get()));
         return future;
+    }
+
+    /** Runs an action unless a future completes in time. */
+    void whenTimedOut(Duration timeout, CompletableFuture<?> future, Runnable action) {
+        if (!future.isDone()) {
+            Future<?> task = schedule(timeout, action);
+            future.whenComplete((value, failure) -> task.cancel(false));
+        }
     }
 
     /** Returns a future that completes after a delay, or as soon as {@code event} does. It never fails. */

@@ -26,7 +26,7 @@ final class ClusterLink {
     private enum NodeRank { NONE, RECENTLY_FAILED, NO_QUORUM, FOLLOWER, LEADER }
 
     // A proxy may allow only 100 streams per connection. Long polls have one connection, and all
-    // other requests share a second.
+    // other requests share a second. A node allows as many long polls as a principal may have waiters.
     final RequestSlots longPollSlots;
     private final RequestSlots renewalSlots;
     private final RequestSlots otherSlots;
@@ -51,7 +51,7 @@ final class ClusterLink {
         this.clusterName = clusterName;
         this.discoversMembers = discoversMembers;
         Executor timer = task -> background.schedule(Duration.ZERO, task);
-        this.longPollSlots = new RequestSlots(96, timer);
+        this.longPollSlots = new RequestSlots(discoversMembers ? 2048 : 96, timer);
         this.renewalSlots = new RequestSlots(48, timer);
         this.otherSlots = new RequestSlots(48, timer);
     }
@@ -115,8 +115,10 @@ final class ClusterLink {
                 NodeRank rank = NodeRank.NONE;
                 try {
                     rank = error == null ? applyStatus(Wire.child(response.body(), "status")) : rankFailure(address, error);
-                } catch (RuntimeException wrongCluster) {
-                    failures.put(address, new ConfigException(wrongCluster.getMessage()));
+                } catch (ConfigException wrongCluster) {
+                    failures.put(address, wrongCluster);
+                } catch (RuntimeException | Error unexpected) { // the search would otherwise never finish
+                    failures.put(address, ConfigException.unexpected(unexpected));
                 }
                 if (rank != NodeRank.NONE && address.equals(failedAddress)) {
                     rank = NodeRank.RECENTLY_FAILED;
@@ -183,7 +185,8 @@ final class ClusterLink {
             if (failures.values().stream().allMatch(ConfigException.class::isInstance)) {
                 throw new ConfigException("check the endpoints and the CA certificate: " + details);
             }
-            throw new UnavailableException(details, "");
+            boolean isBusy = failures.values().stream().anyMatch(failure -> failure.reason().equals("busy"));
+            throw new UnavailableException(details, isBusy ? "busy" : "");
         }
     }
 }

@@ -1,15 +1,18 @@
 package lockstep.client;
 
 import com.google.gson.JsonObject;
+import java.lang.ref.Reference;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
  * The locks from one request. They are renewed until {@link #close} is called, even if they are
- * reported as lost or the client is closed. Any thread may use or close a grant.
+ * reported as lost. A closed client renews them too, until the grant is garbage collected. Any thread
+ * may use or close a grant.
  */
 public final class Grant implements AutoCloseable {
     final Lease lease;
@@ -81,9 +84,11 @@ public final class Grant implements AutoCloseable {
         if (grantsByPath.size() > 1 && isValid()) {
             lease.queryForcedRelease(Route.RESPONSE_ALLOWANCE); // a release succeeds as long as any lock is left
         }
-        lease.release().ifPresent(loss -> {
-            throw loss;
-        });
+        Optional<LockLostException> loss = lease.release();
+        Reference.reachabilityFence(this); // the JIT compiler must not let the grant be collected while its block runs
+        if (loss.isPresent()) {
+            throw loss.get();
+        }
     }
 
     @Override

@@ -54,6 +54,7 @@ final class Lease {
     private boolean isRenewalRejected;
     private boolean isAcquireRejected;
     private boolean isReleased;
+    private boolean hasWarnedOfOpenGrant;
 
     Lease(LockstepClient client, String path, Terms terms) {
         this.client = client;
@@ -185,16 +186,33 @@ final class Lease {
         }
     }
 
+    /** Logs a warning, at most once, if the lease is lost but still keeps other clients waiting. */
+    void warnIfStillHeld() {
+        Throwable site;
+        synchronized (this) {
+            Loss loss = firstLoss.getNow(null);
+            boolean hasEnded = isRenewalRejected && validity.isExpired() || loss != null && loss.reason().equals("lease_ended");
+            if (loss == null || hasEnded || isReleased || !terms.isRenewed() || hasWarnedOfOpenGrant) {
+                return;
+            }
+            hasWarnedOfOpenGrant = true;
+            site = acquireSite;
+        }
+        LOG.warn("{} was lost, but is still held because its grant is open", path, site);
+    }
+
     private synchronized void renewAndCheck() {
         detectLoss();
         boolean isRenewable = terms.isRenewed() && !isRenewalRejected;
         if (isReleased) {
             return;
         }
-        if (firstLoss.isDone() && !isRenewable) {
-            if (!terms.isRenewed()) { // its holder may rely on the expiry, and never release it
-                finished.complete(null);
-            }
+        // The holder of a lease that is not renewed may rely on its expiry. No block can have a collected grant.
+        boolean isAbandoned = grantReference.refersTo(null) && (client.isClosed() || isRenewalRejected);
+        boolean isLeftToExpire = terms.isRenewed() ? isAbandoned : firstLoss.isDone();
+        if (isLeftToExpire) {
+            renewal.cancel(false);
+            finished.complete(null);
             return;
         }
         if (isRenewable && renewal.isDone() && nextRenewal.remainingOnBothClocks().isZero()) {
@@ -231,18 +249,12 @@ final class Lease {
         if (!firstLoss.complete(loss)) {
             return;
         }
-        if (!loss.reason().equals("closed")) {
-            client.background.workers.execute(() -> LOG.warn("lost the lock {}: {}", path, loss.detail()));
+        if (loss.reason().equals("closed")) {
+            return; // close() logs the warning itself
         }
-        if (terms.isRenewed() && !isReleased) {
-            client.background.schedule(terms.stopMargin(), this::warnIfStillHeld);
-        }
-    }
-
-    private synchronized void warnIfStillHeld() {
-        boolean hasEnded = firstLoss.join().reason().equals("lease_ended") || isRenewalRejected && validity.isExpired();
-        if (!isReleased && !hasEnded) {
-            client.background.workers.execute(() -> LOG.warn("{} was lost, but is still held because its grant is still open", path));
+        client.background.workers.execute(() -> LOG.warn("lost the lock {}: {}", path, loss.detail()));
+        if (!isReleased) {
+            client.background.schedule(terms.stopMargin(), () -> client.background.workers.execute(this::warnIfStillHeld));
         }
     }
 
@@ -308,8 +320,9 @@ final class Lease {
         return Wire.message("secret", secret);
     }
 
+    /** This is a third of the TTL with the default stop margin. A longer margin leaves less time to fail over, so it is shorter then. */
     private Duration renewalInterval() {
-        return Countdown.min(terms.ttl().dividedBy(6), MAX_RENEWAL_INTERVAL);
+        return Countdown.min(terms.ttl().minus(terms.stopMargin()).multipliedBy(2).dividedBy(5), MAX_RENEWAL_INTERVAL);
     }
 
     private Duration timeUntilLoss() {

@@ -147,8 +147,8 @@ public final class LockstepClient implements AutoCloseable {
 
     /**
      * Fails waiting calls, and reports all grants as lost. It then waits up to the stop margin for other
-     * threads to close their grants. A grant that is still open keeps its locks until it is closed or
-     * the JVM exits, since its work may still be running.
+     * threads to close their grants. A grant that is still open is logged, and keeps its locks until it is
+     * closed or garbage collected, since its work may still be running.
      */
     @Override
     public void close() {
@@ -161,6 +161,7 @@ public final class LockstepClient implements AutoCloseable {
         var releases = leases.stream().filter(lease -> !lease.isHeldByCurrentThread()).map(lease -> lease.finished);
         var allReleased = CompletableFuture.allOf(releases.toArray(CompletableFuture[]::new));
         Background.awaitUninterruptibly(background.whenDoneOrAfter(allReleased, leaseTerms.stopMargin()));
+        leases.forEach(Lease::warnIfStillHeld); // an application server may stop the logger's class loader next
         forgetLease(null);
     }
 

@@ -106,7 +106,12 @@ public final class LockstepLock implements Lock {
         throw new UnsupportedOperationException("Lockstep locks do not support conditions");
     }
 
-    /** Reports whether the current thread holds the lock and has not lost it. */
+    /** Reports whether the current thread has locked it and must still call {@link #unlock}, even if the lock was lost. */
+    public boolean isHeldByCurrentThread() {
+        return findHold().isPresent();
+    }
+
+    /** Reports whether the current thread holds the lock and has not lost it. Do not use this to guard {@link #unlock}. */
     public boolean isValid() {
         return findHold().map(hold -> hold.grant.isValid()).orElse(false);
     }

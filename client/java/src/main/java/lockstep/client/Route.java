@@ -96,8 +96,11 @@ final class Route {
     private UnavailableException newOutageError() {
         LockstepException failure = lastFailure;
         String cause = failure == null ? "request timed out" : failure.getMessage();
-        String message = path + ": the cluster is unavailable; check the endpoints and run `lockstep status`: " + cause;
-        return new UnavailableException(message, failure == null ? "" : failure.reason());
+        String reason = failure == null ? "" : failure.reason();
+        String summary = reason.equals("busy")
+                ? "the cluster is limiting this client's requests, including the renewals of its locks"
+                : "the cluster is unavailable; check the endpoints and run `lockstep status`";
+        return new UnavailableException(path + ": " + summary + ": " + cause, reason);
     }
 
     private void sendAttempt(CompletableFuture<Transport.Response> result, String method, Supplier<JsonObject> body, int failureCount) {

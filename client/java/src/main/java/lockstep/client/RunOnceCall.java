@@ -85,7 +85,7 @@ final class RunOnceCall {
             throw new NotAcquiredException(prefix + "the next scheduled time has passed", "timed_out");
         }
         JsonObject request = Wire.with(attempt, "token", grant.token(), "host", client.hostName);
-        spec.startOptions.asMap().forEach(request::add);
+        spec.startOptions.entrySet().forEach(option -> request.add(option.getKey(), option.getValue()));
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }

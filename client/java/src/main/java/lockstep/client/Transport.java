@@ -2,24 +2,28 @@ package lockstep.client;
 
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
+import java.io.IOException;
 import java.net.ConnectException;
 import java.net.URI;
 import java.net.http.HttpClient;
+import java.net.http.HttpConnectTimeoutException;
 import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodySubscribers;
 import java.net.http.HttpResponse.ResponseInfo;
+import java.net.http.HttpTimeoutException;
 import java.nio.charset.StandardCharsets;
 import java.security.cert.CertificateException;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.function.Consumer;
 import javax.net.ssl.SSLException;
 
 /** Sends single requests to nodes, over HTTP/2 where possible. It is thread-safe and never waits for the network. */
@@ -27,10 +31,22 @@ final class Transport {
     /** A successful response. {@code sentAt} was read before the request was sent. */
     record Response(JsonObject body, Countdown sentAt) {}
 
+    private record ConnectionKey(String address, boolean isLongPoll) {}
+
+    /** What is known about a connection that the JDK manages. */
+    private static final class Connection {
+        /** Completes at the first response. Until then, the JDK would open another connection for each request. */
+        final CompletableFuture<Void> opened = new CompletableFuture<>();
+        /** Restarts at each response. */
+        volatile Countdown recentResponse = Countdown.start(Duration.ZERO);
+    }
+
     static final Duration RELOAD_INTERVAL = Duration.ofSeconds(1);
     /** Exceeds the 2 seconds for which a node itself looks for a leader. */
     private static final Duration REQUEST_TIMEOUT = Duration.ofSeconds(3);
     private static final Duration LONG_POLL_ALLOWANCE = Duration.ofSeconds(1);
+    /** If a request times out within this time of another's response, it was slow, but the connection works. */
+    private static final Duration RECENT_RESPONSE_AGE = REQUEST_TIMEOUT.dividedBy(2);
 
     private final String password;
     private final Background background;
@@ -39,8 +55,8 @@ final class Transport {
     private CompletableFuture<?> latestReload = CompletableFuture.completedFuture(null);
     /** Long polls have their own connections, so that they cannot use up a proxy's streams and block renewals. */
     private final Map<Boolean, HttpClient> clientsByIsLongPoll = new HashMap<>();
-    /** The addresses that have responded to the current clients. It is replaced together with them. */
-    private Set<String> connectedAddresses = ConcurrentHashMap.newKeySet();
+    /** The connections of the current clients. It is cleared together with them. */
+    private final Map<ConnectionKey, Connection> connections = new HashMap<>();
 
     Transport(ClientConfig config, Background background) {
         this.password = config.password();
@@ -50,13 +66,13 @@ final class Transport {
 
     /** Sends a request. The future fails with a {@link LockstepException}. */
     CompletableFuture<Response> post(String address, String method, JsonObject body) {
-        return send(/* isLongPoll= */ false, address, newRequest(address, method, body), Wire.text(body, "path"), REQUEST_TIMEOUT);
+        return send(new ConnectionKey(address, false), newRequest(address, method, body), Wire.text(body, "path"), REQUEST_TIMEOUT);
     }
 
     /** Sends a request that the node abandons after {@code limit}, even if this process is paused. */
     CompletableFuture<Response> longPoll(String address, String method, JsonObject body, Duration limit) {
         HttpRequest.Builder request = newRequest(address, method, body).header("Connect-Timeout-Ms", "" + (limit.toMillis() + 1));
-        return send(/* isLongPoll= */ true, address, request, Wire.text(body, "path"), limit.plus(LONG_POLL_ALLOWANCE));
+        return send(new ConnectionKey(address, true), request, Wire.text(body, "path"), limit.plus(LONG_POLL_ALLOWANCE));
     }
 
     /** Starts reloading the certificate files if that is due. The future completes when it has finished or stalled. */
@@ -88,42 +104,87 @@ final class Transport {
         return password.isEmpty() ? request : request.header("Authorization", "Bearer " + password);
     }
 
-    private CompletableFuture<Response> send(
-            boolean isLongPoll, String address, HttpRequest.Builder request, String path, Duration timeout) {
-        HttpClient http; // if a callback referred to this, its own connections would keep it from being collected
-        Set<String> connected;
+    private CompletableFuture<Response> send(ConnectionKey key, HttpRequest.Builder request, String path, Duration timeout) {
+        HttpClient http;
+        Connection connection;
+        boolean isNewConnection;
         synchronized (this) {
             try {
-                http = httpClient(isLongPoll);
+                http = httpClient(key.isLongPoll());
             } catch (RuntimeException | InternalError creationError) { // for example, no file descriptors
                 return CompletableFuture.failedFuture(toNetworkError(creationError));
             }
-            connected = connectedAddresses;
+            isNewConnection = !connections.containsKey(key);
+            connection = connections.computeIfAbsent(key, unused -> new Connection());
+        }
+        if (isNewConnection) {
+            open(http, key, connection);
         }
         var result = new CompletableFuture<Response>();
         Countdown sentAt = Countdown.start(Duration.ZERO);
-        // The future from sendAsync completes on the common pool, which the application may have
-        // exhausted. The body handler runs on our own threads, so it delivers the response.
         BodyHandler<Boolean> handler = head -> BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8), text -> {
-            connected.add(address);
+            connection.recentResponse = Countdown.start(RECENT_RESPONSE_AGE);
             try {
                 return result.complete(new Response(parseResponse(head, text, path), sentAt));
             } catch (LockstepException error) {
                 return result.completeExceptionally(error);
             }
         });
-        var exchange = http.sendAsync(request.build(), handler);
-        exchange.whenComplete((response, error) -> {
-            if (error != null) {
-                result.completeExceptionally(toNetworkError(error));
+        Consumer<Throwable> onError = error -> {
+            if (result.completeExceptionally(toNetworkError(error))) {
+                forgetConnection(key, connection);
+            }
+        };
+        CompletableFuture<Future<?>> exchange = connection.opened.thenApply(
+                unused -> result.isDone() ? result : startExchange(http, key.isLongPoll(), request.build(), handler, onError));
+        exchange.whenComplete((started, error) -> Optional.ofNullable(error).ifPresent(onError));
+        // The JDK's request timeout does not cover the response body.
+        background.whenTimedOut(timeout, result, () -> {
+            dropIfDead(key, connection);
+            result.completeExceptionally(newTimeoutError());
+            exchange.thenAcceptAsync(started -> started.cancel(true), background.workers);
+        });
+        return result;
+    }
+
+    /** Opens a connection with a ping. Any response will do, including an error. */
+    private void open(HttpClient http, ConnectionKey key, Connection connection) {
+        BodyHandler<Void> handler = head -> {
+            connection.opened.complete(null);
+            return BodySubscribers.discarding();
+        };
+        HttpRequest ping = newRequest(key.address(), "ClusterService/Ping", Wire.message()).timeout(REQUEST_TIMEOUT).build();
+        startExchange(http, /* isLongPoll= */ false, ping, handler, error -> {
+            recordOpenFailure(key, connection, error);
+            connection.opened.completeExceptionally(error);
+        });
+    }
+
+    /**
+     * Starts a request. The handler must deliver the response, because it runs on our own threads. The future
+     * from sendAsync completes on the common pool, which the application may have exhausted.
+     *
+     * <p>With two CPUs or fewer, sendAsync also starts a thread for each response, so short requests block a
+     * worker instead. They cannot block the caller, because interrupting it would close the shared connection.
+     */
+    private Future<?> startExchange(
+            HttpClient http, boolean isLongPoll, HttpRequest request, BodyHandler<?> handler, Consumer<Throwable> onError) {
+        if (isLongPoll) {
+            var exchange = http.sendAsync(request, handler);
+            exchange.whenComplete((response, error) -> Optional.ofNullable(error).ifPresent(onError));
+            return exchange;
+        }
+        return background.workers.submit(() -> {
+            try {
+                http.send(request, handler);
+            } catch (IOException | InterruptedException | RuntimeException | Error error) {
+                onError.accept(error);
             }
         });
-        // The JDK's request timeout does not cover the response body.
-        return background.failAfter(timeout, result, () -> {
-            dropDeadConnection(connected, address);
-            background.workers.execute(() -> exchange.cancel(true));
-            return new UnavailableException("request timed out", "");
-        });
+    }
+
+    private static UnavailableException newTimeoutError() {
+        return new UnavailableException("request timed out", "");
     }
 
     private static JsonObject parseResponse(ResponseInfo head, String text, String path) {
@@ -163,6 +224,12 @@ final class Transport {
             if (cause instanceof CertificateException) {
                 return new ConfigException(cause.getMessage());
             }
+            if (cause instanceof LinkageError) {
+                return ConfigException.unexpected(cause);
+            }
+        }
+        if (failure instanceof HttpTimeoutException) {
+            return newTimeoutError();
         }
         String hint = failure instanceof ConnectException ? "cannot connect; "
                 : failure instanceof SSLException ? "check that this is a node's client port, such as 7411; " : "";
@@ -188,15 +255,28 @@ final class Transport {
     }
 
     /** The JDK keeps using an HTTP/2 connection that has stopped responding, and offers no way to close just one. */
-    private synchronized void dropDeadConnection(Set<String> connected, String address) {
-        if (connected == connectedAddresses && connected.contains(address)) {
+    private synchronized void dropIfDead(ConnectionKey key, Connection connection) {
+        if (connections.get(key) == connection && connection.opened.isDone() && connection.recentResponse.isExpired()) {
             dropConnections();
         }
+    }
+
+    /** If the ping timed out after the handshake, the JDK has an unresponsive connection in its pool. */
+    private synchronized void recordOpenFailure(ConnectionKey key, Connection connection, Throwable error) {
+        boolean isUnresponsive = error instanceof HttpTimeoutException && !(error instanceof HttpConnectTimeoutException);
+        if (connections.remove(key, connection) && isUnresponsive) {
+            dropConnections();
+        }
+    }
+
+    /** Makes the next requests wait for a ping, because the JDK has probably closed the connection. */
+    private synchronized void forgetConnection(ConnectionKey key, Connection connection) {
+        connections.remove(key, connection);
     }
 
     /** Requests that are in flight finish on their old connections. */
     private void dropConnections() {
         clientsByIsLongPoll.clear();
-        connectedAddresses = ConcurrentHashMap.newKeySet();
+        connections.clear();
     }
 }

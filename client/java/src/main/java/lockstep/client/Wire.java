@@ -11,6 +11,7 @@ import java.time.Duration;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Objects;
+import java.util.stream.StreamSupport;
 
 /** Builds and reads the JSON messages of the HTTP API, which omit fields that have their default value. */
 final class Wire {
@@ -41,7 +42,8 @@ final class Wire {
     }
 
     static List<JsonObject> children(JsonObject message, String name) {
-        return message.has(name) ? message.getAsJsonArray(name).asList().stream().map(JsonElement::getAsJsonObject).toList() : List.of();
+        Iterable<JsonElement> elements = message.has(name) ? message.getAsJsonArray(name) : List.of();
+        return StreamSupport.stream(elements.spliterator(), false).map(JsonElement::getAsJsonObject).toList();
     }
 
     static String text(JsonObject message, String name) {

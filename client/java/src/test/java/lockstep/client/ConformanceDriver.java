@@ -223,11 +223,13 @@ final class ConformanceDriver {
     private String resolveConfig() throws IOException {
         JsonObject input = JsonParser.parseString(Files.readString(Path.of(path()))).getAsJsonObject();
         var environment = new HashMap<String, String>();
-        Wire.child(input, "env").asMap().forEach((name, value) -> environment.put(name, value.getAsString()));
+        Wire.child(input, "env").entrySet().forEach(variable -> environment.put(variable.getKey(), variable.getValue().getAsString()));
         var options = new HashMap<ConfigResolver.Option, String>();
-        Wire.child(input, "options").asMap().forEach((name, value) -> options.put(
-                ConfigResolver.Option.valueOf(name.toUpperCase(Locale.ROOT)),
-                value.isJsonArray() ? String.join(",", new Gson().fromJson(value, String[].class)) : value.getAsString()));
+        for (var option : Wire.child(input, "options").entrySet()) {
+            var value = option.getValue();
+            options.put(ConfigResolver.Option.valueOf(option.getKey().toUpperCase(Locale.ROOT)),
+                    value.isJsonArray() ? String.join(",", new Gson().fromJson(value, String[].class)) : value.getAsString());
+        }
         String workDir = Wire.text(input, "dir");
         try {
             return new Gson().toJson(new ConfigResolver(options, environment, Path.of(workDir)).resolve());

@@ -1,8 +1,11 @@
 package lockstep.client;
 
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.time.Duration;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -21,5 +24,23 @@ class GrantTest {
             assertThrows(LockLostException.class, grant::close, lost);
             DevCluster.eventually("the release", () -> !DevCluster.isHeld(client, "/a") && !DevCluster.isHeld(client, "/b"));
         }
+    }
+
+    @Test
+    @Tag("slow")
+    void onlyAClosedClientStopsRenewingACollectedGrant() throws Exception {
+        LockstepClient open = CLUSTER.connect(CLUSTER.builder().ttl(Duration.ofSeconds(8)));
+        LockstepClient closed = CLUSTER.connect(CLUSTER.builder().ttl(Duration.ofSeconds(8)));
+        open.acquire("/dropped/open");
+        Grant reachable = closed.acquire("/reachable");
+        closed.acquire("/dropped/closed");
+        closed.close();
+        DevCluster.eventually("the expiry", () -> {
+            System.gc();
+            return !DevCluster.isHeld(open, "/dropped/closed");
+        });
+        assertTrue(DevCluster.isHeld(open, "/dropped/open"));
+        assertTrue(DevCluster.isHeld(open, "/reachable"));
+        assertThrows(LockLostException.class, reachable::close);
     }
 }

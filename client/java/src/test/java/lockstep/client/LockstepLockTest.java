@@ -44,6 +44,8 @@ class LockstepLockTest {
         assertTrue(lock.isValid());
         client.close();
         assertFalse(lock.isValid());
+        assertTrue(lock.isHeldByCurrentThread(), "a guarded unlock must still run");
+        assertFalse(DevCluster.startThread(lock::isHeldByCurrentThread).get());
         assertThrows(LockLostException.class, lock::lock);
         assertThrows(LockLostException.class, lock::tryLock);
         assertThrows(LockLostException.class, lock::unlock);

@@ -18,7 +18,10 @@ public final class Main {
     private static final long QUEUE_DELAY_MILLIS = 25;
     private static final ExecutorService THREADS = Executors.newCachedThreadPool();
 
-    private record Round(Service service, double oneThreadRate, double manyThreadsRate, List<Double> handoffMillis) {}
+    /** The CPU time is that of this process, which runs only the clients. */
+    private record Cycles(double perSecond, double cpuMicrosEach) {}
+
+    private record Round(Service service, Cycles oneThread, Cycles manyThreads, List<Double> handoffMillis) {}
 
     public static void main(String[] args) {
         if (args.length != 3) {
@@ -51,7 +54,8 @@ public final class Main {
                         measureCycles(separateLocks(service, THREAD_COUNT), nanos), measureHandoffs(service, nanos));
                 rounds.add(round);
                 System.err.printf("round %d, %s: %.0f and %.0f cycles/s, handoff p50 %.2f ms (%d samples)%n", i, service.name(),
-                        round.oneThreadRate, round.manyThreadsRate, percentile(round.handoffMillis, 50), round.handoffMillis.size());
+                        round.oneThread.perSecond, round.manyThreads.perSecond, percentile(round.handoffMillis, 50),
+                        round.handoffMillis.size());
             }
             Collections.reverse(order); // the machine's speed drifts, so neither service always runs first
         }
@@ -62,8 +66,9 @@ public final class Main {
         return IntStream.range(0, count).<Callable<AutoCloseable>>mapToObj(i -> () -> service.first().acquire("/lock" + i)).toList();
     }
 
-    /** Acquires and releases each lock in a loop on its own thread, and returns the total cycles per second. */
-    private static double measureCycles(List<Callable<AutoCloseable>> acquireCalls, long nanos) throws Exception {
+    /** Acquires and releases each lock in a loop on its own thread. */
+    private static Cycles measureCycles(List<Callable<AutoCloseable>> acquireCalls, long nanos) throws Exception {
+        long cpuAtStart = processCpuNanos();
         long start = System.nanoTime();
         List<Future<Long>> counts = acquireCalls.stream().map(acquire -> THREADS.submit(() -> {
             long count = 0;
@@ -76,7 +81,11 @@ public final class Main {
         for (Future<Long> count : counts) {
             total += count.get();
         }
-        return total * 1e9 / (System.nanoTime() - start);
+        return new Cycles(total * 1e9 / (System.nanoTime() - start), (processCpuNanos() - cpuAtStart) / 1e3 / total);
+    }
+
+    private static long processCpuNanos() {
+        return ProcessHandle.current().info().totalCpuDuration().orElseThrow().toNanos();
     }
 
     /** Returns the times from the start of a release until the other client's acquire returns. */
@@ -103,14 +112,18 @@ public final class Main {
         System.out.println();
         printRow("", columns, column -> column.get(0).service.name());
         System.out.println("|---|---:|---:|");
-        printRow("Cycles per second, 1 thread", columns,
-                column -> "%,.0f".formatted(percentile(column.stream().map(Round::oneThreadRate).toList(), 50)));
-        printRow("Cycles per second, " + THREAD_COUNT + " threads", columns,
-                column -> "%,.0f".formatted(percentile(column.stream().map(Round::manyThreadsRate).toList(), 50)));
+        printMedians("Cycles per second, 1 thread", columns, round -> round.oneThread.perSecond);
+        printMedians("Cycles per second, " + THREAD_COUNT + " threads", columns, round -> round.manyThreads.perSecond);
+        printMedians("Client CPU per cycle, 1 thread, microseconds", columns, round -> round.oneThread.cpuMicrosEach);
+        printMedians("Client CPU per cycle, " + THREAD_COUNT + " threads", columns, round -> round.manyThreads.cpuMicrosEach);
         printRow("Handoff p50; p95, ms", columns, column -> {
             List<Double> millis = column.stream().flatMap(round -> round.handoffMillis.stream()).toList();
             return "%.2f; %.2f".formatted(percentile(millis, 50), percentile(millis, 95));
         });
+    }
+
+    private static void printMedians(String title, List<List<Round>> columns, Function<Round, Double> measurement) {
+        printRow(title, columns, column -> "%,.0f".formatted(percentile(column.stream().map(measurement).toList(), 50)));
     }
 
     private static void printRow(String title, List<List<Round>> columns, Function<List<Round>, String> formatCell) {

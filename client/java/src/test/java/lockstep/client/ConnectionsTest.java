@@ -1,0 +1,156 @@
+package lockstep.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.google.gson.JsonObject;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.extension.RegisterExtension;
+
+@Timeout(120)
+class ConnectionsTest {
+    @RegisterExtension
+    static final DevCluster CLUSTER = new DevCluster();
+
+    /** Forwards TCP connections to the node, and counts them. */
+    private static final class CountingProxy implements AutoCloseable {
+        final AtomicInteger connectionCount = new AtomicInteger();
+        private final ServerSocket listener = new ServerSocket(0, 1000, InetAddress.getLoopbackAddress());
+
+        CountingProxy() throws Exception {
+            JsonObject status = Wire.child(CLUSTER.connect().request("", "ClusterService/GetStatus", Wire.message()), "status");
+            int nodePort = Integer.parseInt(Wire.text(Wire.child(status, "leader"), "address").replaceAll(".*:", ""));
+            DevCluster.startThread(() -> {
+                while (true) {
+                    Socket client = listener.accept();
+                    connectionCount.incrementAndGet();
+                    var node = new Socket(InetAddress.getLoopbackAddress(), nodePort);
+                    forward(client, node);
+                    forward(node, client);
+                }
+            });
+        }
+
+        LockstepClient connect() throws InterruptedException {
+            return CLUSTER.connect(CLUSTER.builder().endpoints("127.0.0.1:" + listener.getLocalPort()).onlyEndpoints());
+        }
+
+        private static void forward(Socket from, Socket to) {
+            DevCluster.startThread(() -> {
+                try (to) {
+                    to.setTcpNoDelay(true);
+                    return from.getInputStream().transferTo(to.getOutputStream());
+                }
+            });
+        }
+
+        @Override
+        public void close() throws IOException {
+            listener.close();
+        }
+    }
+
+    private static <T> List<FutureTask<T>> startThreads(int count, Callable<T> task) {
+        return IntStream.range(0, count).mapToObj(i -> DevCluster.startThread(task)).toList();
+    }
+
+    private static long countWaiters(LockstepClient client, String path) throws InterruptedException {
+        return Wire.number(DevCluster.getLock(client, path), "waiters");
+    }
+
+    @Test
+    @Tag("slow")
+    void timeoutsOpenFewConnections() throws Exception {
+        try (var proxy = new CountingProxy()) {
+            LockstepClient client = proxy.connect();
+            Grant held = client.acquire("/stalled");
+            var waiters = startThreads(100, () -> client.acquire("/stalled"));
+            DevCluster.eventually("the waiters", () -> countWaiters(client, "/stalled") == waiters.size());
+            CLUSTER.signalNode("STOP");
+            var readers = startThreads(100, () -> client.leader("/stalled"));
+            Thread.sleep(5000);
+            CLUSTER.signalNode("CONT");
+            for (var reader : readers) {
+                reader.get();
+            }
+            Thread.sleep(2000); // the waiters resume their long polls
+            waiters.forEach(waiter -> waiter.cancel(true));
+            held.close();
+            assertTrue(proxy.connectionCount.get() <= 12, proxy.connectionCount + " connections");
+        }
+    }
+
+    @Test
+    void interruptedCallersKeepTheSharedConnection() throws Exception {
+        try (var proxy = new CountingProxy()) {
+            LockstepClient client = proxy.connect();
+            var isDone = new AtomicBoolean();
+            var caller = new Thread(() -> {
+                while (!isDone.get()) {
+                    try {
+                        client.leader("/interrupted");
+                    } catch (InterruptedException expected) {
+                        Thread.yield();
+                    }
+                }
+            });
+            caller.start();
+            for (int i = 0; i < 200; i++) {
+                caller.interrupt();
+                client.leader("/other");
+            }
+            isDone.set(true);
+            caller.join();
+            assertEquals(1, proxy.connectionCount.get());
+        }
+    }
+
+    @Test
+    void manyWaitersLeaveLongPollsForOtherLocks() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        try (Grant held = client.acquire("/standby")) {
+            var waiters = startThreads(100, () -> client.acquire("/standby"));
+            DevCluster.eventually("the waiters", () -> countWaiters(client, "/standby") == waiters.size());
+            var slot = client.homeLink.longPollSlots.acquire();
+            assertTrue(slot.isDone());
+            client.homeLink.longPollSlots.release(slot);
+            waiters.forEach(waiter -> waiter.cancel(true));
+        }
+    }
+
+    @Test
+    @Tag("slow")
+    void quotaIsNotReportedAsAnOutage() throws Exception {
+        CLUSTER.run("lockstep acl allow operator / admin");
+        CLUSTER.run("lockstep acl allow limited /limited acquire");
+        CLUSTER.run("lockstep acl quota limited --requests 1");
+        String password = CLUSTER.run("lockstep passwords issue limited").replaceAll("(?s).*?(lockstep_\\w+).*", "$1");
+        LockstepClient client = CLUSTER.builder().password(password).timeout(Duration.ofSeconds(2)).build();
+        var calls = startThreads(30, () -> client.leader("/limited"));
+        Throwable error = assertThrows(ExecutionException.class, () -> {
+            for (var call : calls) {
+                call.get();
+            }
+        }).getCause();
+        client.close();
+        assertEquals("busy", ((LockstepException) error).reason(), error.getMessage());
+        assertTrue(error.getMessage().contains("quota"), error.getMessage());
+        assertFalse(error.getMessage().contains("unavailable"), error.getMessage());
+    }
+}
