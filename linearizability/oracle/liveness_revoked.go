@@ -8,10 +8,17 @@ import (
 	"lockstep/linearizability/history"
 )
 
+// clusterToken identifies a grant. Tokens and session IDs are only unique within a cluster.
+type clusterToken struct {
+	cluster string
+	token   uint64
+}
+
 // revocableGrant tracks what may delay the release of a grant that the Go client holds.
 type revocableGrant struct {
-	path           string
-	session, token uint64
+	clusterToken
+	path    string
+	session uint64
 	// openBlocks holds the workers whose Do function is using the grant.
 	openBlocks []string
 	// isDelivered is set once a call has returned the grant, and isBare if that call was not a block.
@@ -31,8 +38,8 @@ type revokedGrantChecker struct {
 	maxClockRate float64
 	stability    stabilityTracker
 	callsByOp    map[uint64]history.Call
-	// grants is keyed by token. A converted grant appears under each of its tokens.
-	grants map[uint64]*revocableGrant
+	// A converted grant appears in grants under each of its tokens.
+	grants map[clusterToken]*revocableGrant
 	// pending lists the revoked grants that have not ended.
 	pending []*revocableGrant
 }
@@ -40,7 +47,7 @@ type revokedGrantChecker struct {
 func checkRevokedGrantsAreReleased(log *history.Log, a *Assessment) {
 	c := revokedGrantChecker{
 		Assessment: a, maxClockRate: 1 + maxClockDrift(log.Header()),
-		callsByOp: map[uint64]history.Call{}, grants: map[uint64]*revocableGrant{},
+		callsByOp: map[uint64]history.Call{}, grants: map[clusterToken]*revocableGrant{},
 	}
 	for _, l := range log.Lines {
 		c.stability.handleEvent(l)
@@ -48,11 +55,11 @@ func checkRevokedGrantsAreReleased(log *history.Log, a *Assessment) {
 		case history.Call:
 			c.recordCall(l, e)
 		case history.Return:
-			c.recordReturn(e)
+			c.recordReturn(l, e)
 		case history.Entry:
 			c.applyEntry(l, e)
-		case history.Epoch:
-			c.pending = nil
+		case history.Epoch, history.DataLoss:
+			c.pending = slices.DeleteFunc(c.pending, func(g *revocableGrant) bool { return g.cluster == l.Cluster })
 		case history.HeartbeatAck:
 			c.pending = slices.DeleteFunc(c.pending, func(g *revocableGrant) bool { return c.reportIfOverdue(l, e, g) })
 		}
@@ -61,20 +68,21 @@ func checkRevokedGrantsAreReleased(log *history.Log, a *Assessment) {
 
 func (c *revokedGrantChecker) recordCall(l history.Line, call history.Call) {
 	c.callsByOp[call.Op] = call
-	if g := c.grants[call.Token]; g != nil && call.Operation == history.OpRelease && slices.Contains(g.openBlocks, call.Worker) {
+	g := c.grants[clusterToken{l.Cluster, call.Token}]
+	if g != nil && call.Operation == history.OpRelease && slices.Contains(g.openBlocks, call.Worker) {
 		g.openBlocks = slices.DeleteFunc(g.openBlocks, func(worker string) bool { return worker == call.Worker })
 		g.blockExitedAt = l.At
 	}
 }
 
-func (c *revokedGrantChecker) recordReturn(e history.Return) {
+func (c *revokedGrantChecker) recordReturn(l history.Line, e history.Return) {
 	call := c.callsByOp[e.Op]
 	delete(c.callsByOp, e.Op)
 	if e.Outcome != history.OutcomeOK || call.HTTP || call.Operation != history.OpAcquire && call.Operation != history.OpTryAcquire {
 		return
 	}
 	for i := range 1 + len(e.AdditionalGrants.Items()) {
-		g := getOrCreate(c.grants, e.ForLock(i).Token)
+		g := getOrCreate(c.grants, clusterToken{l.Cluster, e.ForLock(i).Token})
 		g.isDelivered, g.isBare = true, g.isBare || !call.IsBlock
 		g.maxYieldDelay = max(g.maxYieldDelay, call.YieldDelay)
 		if call.IsBlock {
@@ -85,16 +93,17 @@ func (c *revokedGrantChecker) recordReturn(e history.Return) {
 
 func (c *revokedGrantChecker) applyEntry(l history.Line, e history.Entry) {
 	for _, change := range e.Changes {
+		key := clusterToken{l.Cluster, change.Token}
 		switch change.Kind { //nolint:exhaustive // other changes do not affect revocations
 		case history.ChangeConverted:
-			c.grants[change.Token] = getOrCreate(c.grants, change.PreviousToken)
+			c.grants[key] = getOrCreate(c.grants, clusterToken{l.Cluster, change.PreviousToken})
 		case history.ChangeRevoking:
-			g := getOrCreate(c.grants, change.Token)
-			g.path, g.session, g.token, g.revokedAt, g.revokedSeq = change.Path, change.Session, change.Token, l.At, l.Seq
+			g := getOrCreate(c.grants, key)
+			g.clusterToken, g.path, g.session, g.revokedAt, g.revokedSeq = key, change.Path, change.Session, l.At, l.Seq
 			c.pending = append(c.pending, g)
 			c.Checks++
 		case history.ChangeGrantEnded:
-			c.pending = slices.DeleteFunc(c.pending, func(g *revocableGrant) bool { return g.token == change.Token })
+			c.pending = slices.DeleteFunc(c.pending, func(g *revocableGrant) bool { return g.clusterToken == key })
 		}
 	}
 }
@@ -105,7 +114,7 @@ func (c *revokedGrantChecker) applyEntry(l history.Line, e history.Entry) {
 // than the first heartbeat that finds its grants up to date. Its acknowledgment then needs a leader, which
 // takes at most maxFailoverTime without faults.
 func (c *revokedGrantChecker) reportIfOverdue(l history.Line, ack history.HeartbeatAck, g *revocableGrant) (isReported bool) {
-	if ack.Session != g.session || ack.GrantsOutdated || ack.SentAt <= g.revokedAt {
+	if l.Cluster != g.cluster || ack.Session != g.session || ack.GrantsOutdated || ack.SentAt <= g.revokedAt {
 		return false
 	}
 	g.noticedAt = cmp.Or(g.noticedAt, l.At)

@@ -158,10 +158,12 @@ func TestLivenessChecksThatRevokedGrantsAreReleased(t *testing.T) {
 	for name, c := range map[string]struct {
 		isBlock, hasExited bool
 		keptFor            time.Duration
+		isDataLost         bool
 		isOverdue          bool
 	}{
 		"bare grant within the margin": {keptFor: grace + 4*time.Second},
 		"bare grant after the margin":  {keptFor: grace + 8*time.Second, isOverdue: true},
+		"session ID that is reused":    {keptFor: time.Minute, isDataLost: true},
 		"open block":                   {isBlock: true, keptFor: time.Minute},
 		"block that has just exited":   {isBlock: true, hasExited: true, keptFor: 4 * time.Second},
 		"block that exited earlier":    {isBlock: true, hasExited: true, keptFor: 8 * time.Second, isOverdue: true},
@@ -173,6 +175,9 @@ func TestLivenessChecksThatRevokedGrantsAreReleased(t *testing.T) {
 			if c.hasExited {
 				op := p.recordCall(history.Call{Operation: history.OpRelease, Session: p.session, Path: g.Path, Token: g.Token})
 				p.recordReturn(op, history.Return{Outcome: history.OutcomeUnknown})
+			}
+			if c.isDataLost {
+				r.record(history.DataLoss{})
 			}
 			for range c.keptFor / time.Second {
 				p.advanceTime(time.Second)
