@@ -156,8 +156,9 @@ func TestInputFromPauseIsNotExecuted(t *testing.T) {
 		pausedFor.Add(int64(pauseThreshold + time.Millisecond))
 		require.Equal(t, rejected, early.doEach("DEL k", "PING"))
 		require.Equal(t, closedReply, idle.receive())
-		require.Equal(t, rejected, b.dial("a", node).doEach("DEL k", "PING"), "a connection from the backlog")
-		clock.Sleep(backlogDrainTime)
+		pausedFor.Add(int64(backlogDrainTime + backlogDrainStep))
+		require.Equal(t, rejected, b.dial("a", node).doEach("DEL k", "PING"), "a connection from the backlog, after a second stall")
+		clock.Sleep(2*backlogDrainTime + backlogDrainStep)
 		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
 	})
 }

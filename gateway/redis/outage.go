@@ -1,6 +1,9 @@
 package redis
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Redis clients keep using an open connection even if it only returns errors. An unavailable node
 // therefore closes its connections, so that clients reconnect to another node through the load
@@ -19,8 +22,9 @@ const (
 	// Depending on when it starts, a pause up to readyCheckInterval shorter counts as well.
 	pauseThreshold = 2 * time.Second
 	// backlogDrainTime is how long after a pause new connections are rejected, because they may have
-	// been waiting in the listener's backlog.
+	// been waiting in the listener's backlog. It is counted in steps, so another stall uses up only one.
 	backlogDrainTime = time.Second
+	backlogDrainStep = 100 * time.Millisecond
 )
 
 var errNodeUnavailable = classifiedErrorf(errClassUnavailable,
@@ -36,8 +40,7 @@ func (s *Server) monitorNodeReadiness() {
 		}
 		now := s.clocks.Boot()
 		if s.isCheckOverdue(now) {
-			s.staleInputUntil.Store(int64(now + backlogDrainTime))
-			s.interruptConnections()
+			now = s.dropInputFromPause(now)
 		}
 		s.lastCheckAt.Store(int64(now))
 		failed++
@@ -49,6 +52,23 @@ func (s *Server) monitorNodeReadiness() {
 			s.interruptConnections()
 		}
 	}
+}
+
+// dropInputFromPause rejects all commands until the node has run for backlogDrainTime without another
+// pause. It returns the time at which it finished.
+func (s *Server) dropInputFromPause(now time.Duration) time.Duration {
+	s.staleInputUntil.Store(math.MaxInt64)
+	for s.isCheckOverdue(now) && s.commandsCtx.Err() == nil {
+		s.lastCheckAt.Store(int64(now))
+		for range backlogDrainTime / backlogDrainStep {
+			s.interruptConnections()
+			s.clocks.Mono.Sleep(backlogDrainStep)
+		}
+		now = s.clocks.Boot()
+	}
+	s.interruptConnections()
+	s.staleInputUntil.Store(int64(now))
+	return now
 }
 
 func (s *Server) isCheckOverdue(now time.Duration) bool {
