@@ -39,7 +39,8 @@ final class Lease {
     final CompletableFuture<Void> finished = new CompletableFuture<>();
     private final LockstepClient client;
     private final Terms terms;
-    private final Thread acquiringThread = Thread.currentThread();
+    /** The reference is weak because the thread may refer to the grant, even after it has exited. */
+    private final WeakReference<Thread> acquiringThread = new WeakReference<>(Thread.currentThread());
     private final CompletableFuture<Loss> firstLoss = new CompletableFuture<>();
 
     // Guarded by this.
@@ -122,7 +123,7 @@ final class Lease {
     }
 
     synchronized boolean isHeldByCurrentThread() {
-        return !isReleased && acquiringThread == Thread.currentThread();
+        return !isReleased && acquiringThread.refersTo(Thread.currentThread());
     }
 
     /** Records that the server has rejected the request, so there is nothing to release. */

@@ -1,6 +1,7 @@
 package lockstep.client;
 
 import com.google.gson.JsonObject;
+import java.lang.ref.Reference;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Objects;
@@ -58,6 +59,7 @@ final class RunOnceCall {
                 return true;
             } finally {
                 grant.lease.release(); // a loss after the job has ended is harmless
+                Reference.reachabilityFence(grant); // see Grant.close
             }
         }
     }

@@ -39,6 +39,10 @@ final class Transport {
         final CompletableFuture<Void> opened = new CompletableFuture<>();
         /** Restarts at each response. */
         volatile Countdown recentResponse = Countdown.start(Duration.ZERO);
+
+        boolean mayHaveBeenClosed() {
+            return opened.isDone() && recentResponse.withLength(MIN_IDLE_TIMEOUT).isExpired();
+        }
     }
 
     static final Duration RELOAD_INTERVAL = Duration.ofSeconds(1);
@@ -47,6 +51,8 @@ final class Transport {
     private static final Duration LONG_POLL_ALLOWANCE = Duration.ofSeconds(1);
     /** If a request times out within this time of another's response, it was slow, but the connection works. */
     private static final Duration RECENT_RESPONSE_AGE = REQUEST_TIMEOUT.dividedBy(2);
+    /** Nodes, proxies and the JDK all close idle connections, but not this soon. */
+    private static final Duration MIN_IDLE_TIMEOUT = Duration.ofSeconds(20);
 
     private final String password;
     private final Background background;
@@ -114,8 +120,10 @@ final class Transport {
             } catch (RuntimeException | InternalError creationError) { // for example, no file descriptors
                 return CompletableFuture.failedFuture(toNetworkError(creationError));
             }
-            isNewConnection = !connections.containsKey(key);
-            connection = connections.computeIfAbsent(key, unused -> new Connection());
+            Connection known = connections.get(key);
+            isNewConnection = known == null || known.mayHaveBeenClosed();
+            connection = isNewConnection ? new Connection() : known;
+            connections.put(key, connection);
         }
         if (isNewConnection) {
             open(http, key, connection);
@@ -150,6 +158,7 @@ final class Transport {
     /** Opens a connection with a ping. Any response will do, including an error. */
     private void open(HttpClient http, ConnectionKey key, Connection connection) {
         BodyHandler<Void> handler = head -> {
+            connection.recentResponse = Countdown.start(RECENT_RESPONSE_AGE);
             connection.opened.complete(null);
             return BodySubscribers.discarding();
         };

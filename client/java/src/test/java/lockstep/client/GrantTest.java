@@ -1,5 +1,6 @@
 package lockstep.client;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -14,6 +15,20 @@ import org.junit.jupiter.api.extension.RegisterExtension;
 class GrantTest {
     @RegisterExtension
     static final DevCluster CLUSTER = new DevCluster();
+
+    private static void acquireOnFinishedThread(LockstepClient client, String path) throws InterruptedException {
+        var thread = new Thread() {
+            Grant grant;
+
+            @Override
+            public void run() {
+                grant = assertDoesNotThrow(() -> client.acquire(path));
+            }
+        };
+        thread.start();
+        thread.join();
+        assertTrue(thread.grant.isValid());
+    }
 
     @Test
     void closeReportsTheLossOfAnyLockAndReleasesTheOthers() throws Exception {
@@ -33,7 +48,7 @@ class GrantTest {
         LockstepClient closed = CLUSTER.connect(CLUSTER.builder().ttl(Duration.ofSeconds(8)));
         open.acquire("/dropped/open");
         Grant reachable = closed.acquire("/reachable");
-        closed.acquire("/dropped/closed");
+        acquireOnFinishedThread(closed, "/dropped/closed");
         closed.close();
         DevCluster.eventually("the expiry", () -> {
             System.gc();
