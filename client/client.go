@@ -91,7 +91,7 @@ func (c *Client) awaitFirstConnection(ctx context.Context) error {
 // Do is not reentrant, and calls in the same process exclude each other. If fn uses its context to
 // request a conflicting lock (the same path, an ancestor or a descendant) from this client, the
 // request fails with [ErrInvalid] instead of deadlocking. Pass [Within] to nested calls so that they
-// share the grant's owner and take part in deadlock detection.
+// share the grant's owner and are covered by deadlock detection.
 //
 // To start work that acquires the lock after fn returns, use a context that is not derived from fn's.
 // context.WithoutCancel also works, but adding a timeout to it makes the call look nested again, so

@@ -30,7 +30,8 @@ func (a internalAPI) ClusterID() string { return a.cluster.newHello().GetCluster
 
 // ConfiguredClusters returns the home cluster and the other configured clusters that share its CA.
 func (a internalAPI) ConfiguredClusters() []clientapi.ConfiguredCluster {
-	return append([]clientapi.ConfiguredCluster{{Name: a.cluster.Name(), Endpoints: a.cluster.currentEndpoints()}}, a.cluster.configuredClusters()...)
+	own := clientapi.ConfiguredCluster{Name: a.cluster.Name(), Endpoints: a.cluster.currentEndpoints()}
+	return append([]clientapi.ConfiguredCluster{own}, a.cluster.configuredClusters()...)
 }
 
 // ProbeNode contacts a single node, accepting any cluster ID and epoch. It does not require a quorum. It

@@ -610,7 +610,8 @@ lockstep.lock(path, wait=0).acquire().release()
             with self.assertRaises(LockLost), lock(self.path + "/1", hold=3, margin=1.4) as item:
                 item.lost.wait()
                 item.check()
-            self.assertRaisesRegex(lockstep.Rejected, "/1: that call was interrupted .* 1.4 s", lock(self.path + "/2", within=outer).acquire)
+            sibling = lock(self.path + "/2", within=outer)
+            self.assertRaisesRegex(lockstep.Rejected, "/1: that call was interrupted .* 1.4 s", sibling.acquire)
 
     def test_revocation_interrupts_a_retry_after_a_nested_loss(self) -> None:
         a, b = self.path + "/a", self.path + "/b"
