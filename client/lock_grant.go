@@ -50,22 +50,22 @@ type grantRecord struct {
 	cancel       context.CancelCauseFunc
 }
 
-func (gr *grantRecord) validForLocked(now validity.ClockReading) time.Duration {
-	s := gr.session
-	if s.endCause != nil || s.isEnding || gr.endCause != nil || !gr.isHoldTimeKnown {
+func (h *grantRecord) validForLocked(now validity.ClockReading) time.Duration {
+	s := h.session
+	if s.endCause != nil || s.isEnding || h.endCause != nil || !h.isHoldTimeKnown {
 		return 0
 	}
 	left := s.validity.grantSpan.Remaining(now)
-	if !gr.hasHoldLimit {
+	if !h.hasHoldLimit {
 		return left
 	}
-	return min(left, gr.holdValidity.Remaining(now))
+	return min(left, h.holdValidity.Remaining(now))
 }
 
 // setHoldLimit records that the hold limit is reached at from plus remaining. from must not be later than
 // the time at which the server measured remaining.
-func (gr *grantRecord) setHoldLimit(from validity.ClockReading, remaining time.Duration) {
-	gr.holdValidity, gr.isHoldTimeKnown = gr.usableHoldSpan(from, remaining), true
+func (h *grantRecord) setHoldLimit(from validity.ClockReading, remaining time.Duration) {
+	h.holdValidity, h.isHoldTimeKnown = h.usableHoldSpan(from, remaining), true
 }
 
 // holdTimeQuery fetches the time left until the hold limit for a lock that was granted after a wait. The
@@ -75,14 +75,14 @@ type holdTimeQuery struct {
 	grantRecord *grantRecord
 }
 
-func (gr *grantRecord) queryHoldTimeLocked() {
+func (h *grantRecord) queryHoldTimeLocked() {
 	testprobe.Reached(testprobe.ClientQueriedRemainingHoldTime)
-	s, q := gr.session, &holdTimeQuery{grantRecord: gr}
+	s, q := h.session, &holdTimeQuery{grantRecord: h}
 	q.handler = q
 	q.session = s
 	q.tracksSendTime = true
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
-		Session: uint64(s.id), Owner: uint64(gr.owner), Path: gr.path, Token: uint64(gr.info.Token), ForHoldTime: true,
+		Session: uint64(s.id), Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), ForHoldTime: true,
 	}}
 	s.link.submit(&q.rpcCall)
 }
@@ -104,58 +104,58 @@ func (q *holdTimeQuery) onTimeout(*rpcCall) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid
 // again.
-func (gr *grantRecord) contextLocked(now validity.ClockReading) context.Context {
-	valid := gr.validForLocked(now) > 0
-	if gr.ctx == nil || valid && gr.ctx.Err() != nil {
-		gr.ctx, gr.cancel = context.WithCancelCause(context.Background())
-		gr.session.grants.monitoredForExpiry[gr] = struct{}{}
+func (h *grantRecord) contextLocked(now validity.ClockReading) context.Context {
+	valid := h.validForLocked(now) > 0
+	if h.ctx == nil || valid && h.ctx.Err() != nil {
+		h.ctx, h.cancel = context.WithCancelCause(context.Background())
+		h.session.grants.monitoredForExpiry[h] = struct{}{}
 	}
 	if valid {
-		gr.session.armValidityTimerLocked(now)
+		h.session.armValidityTimerLocked(now)
 	} else {
-		gr.cancelContextLocked(gr.checkValidLocked(now))
+		h.cancelContextLocked(h.checkValidLocked(now))
 	}
-	return gr.ctx
+	return h.ctx
 }
 
-func (gr *grantRecord) cancelContextLocked(cause error) {
-	delete(gr.session.grants.monitoredForExpiry, gr)
-	if gr.cancel != nil {
-		gr.cancel(cause)
+func (h *grantRecord) cancelContextLocked(cause error) {
+	delete(h.session.grants.monitoredForExpiry, h)
+	if h.cancel != nil {
+		h.cancel(cause)
 	}
 }
 
 // removeAsLostLocked removes an ended grant from the session and permanently invalidates it.
-func (gr *grantRecord) removeAsLostLocked(cause error) {
-	gr.session.grants.remove(gr)
-	gr.markLostLocked(cause)
+func (h *grantRecord) removeAsLostLocked(cause error) {
+	h.session.grants.remove(h)
+	h.markLostLocked(cause)
 }
 
 // onEndedLocked handles a grant-ended event. by is non-nil only if an operator ended the grant immediately.
-func (gr *grantRecord) onEndedLocked(reason EndReason, by *Revoker) {
-	gr.revoker = cmp.Or(by, gr.revoker)
-	cause := gr.newLostError(reason.String() + gr.revokerSuffix())
+func (h *grantRecord) onEndedLocked(reason EndReason, by *Revoker) {
+	h.revoker = cmp.Or(by, h.revoker)
+	cause := h.newLostError(reason.String() + h.revokerSuffix())
 	if reason == EndRevoked || reason == EndBroken || reason == EndWounded {
 		cause.Reason = ReasonRevoked
 	}
-	gr.removeAsLostLocked(cause)
+	h.removeAsLostLocked(cause)
 }
 
 // newGrantGoneError returns the error for a grant that ended without the client seeing the event.
-func (gr *grantRecord) newGrantGoneError() *Error {
-	return gr.newLostError("the grant no longer exists on the server")
+func (h *grantRecord) newGrantGoneError() *Error {
+	return h.newLostError("the grant no longer exists on the server")
 }
 
 // revokerSuffix returns a " by OPERATOR" suffix for error messages, or "" if the revoker is unknown.
-func (gr *grantRecord) revokerSuffix() string {
-	if gr.revoker == nil {
+func (h *grantRecord) revokerSuffix() string {
+	if h.revoker == nil {
 		return ""
 	}
-	return " by " + gr.revoker.String()
+	return " by " + h.revoker.String()
 }
 
-func (gr *grantRecord) newLostError(detail string) *Error {
-	return &Error{Op: "hold", Path: gr.path, Err: ErrLost, Detail: detail}
+func (h *grantRecord) newLostError(detail string) *Error {
+	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: detail}
 }
 
 // grantSet holds a session's grants as of the last applied event. Guarded by Session.mu.

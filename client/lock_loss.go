@@ -20,43 +20,43 @@ const stopMarginDivisor = 6
 
 // usableHoldSpan returns the period during which the client may use a grant whose hold limit is reached at
 // from plus remaining. It allows for clock drift and the stop margin.
-func (gr *grantRecord) usableHoldSpan(from validity.ClockReading, remaining time.Duration) validity.Span {
+func (h *grantRecord) usableHoldSpan(from validity.ClockReading, remaining time.Duration) validity.Span {
 	length := validity.HoldLength(remaining)
-	if !gr.session.isHoldMarginDisabled {
-		length -= min(gr.session.Grace(), remaining/stopMarginDivisor)
+	if !h.session.isHoldMarginDisabled {
+		length -= min(h.session.Grace(), remaining/stopMarginDivisor)
 	}
 	return validity.NewSpan(from, length)
 }
 
 // checkValidLocked returns nil if the grant is valid, and a loss or jeopardy error otherwise. Every validity check
 // that the application can observe goes through here, which ensures that a reported loss is permanent.
-func (gr *grantRecord) checkValidLocked(now validity.ClockReading) error {
-	if gr.endCause != nil || gr.validForLocked(now) > 0 {
-		return gr.endCause
+func (h *grantRecord) checkValidLocked(now validity.ClockReading) error {
+	if h.endCause != nil || h.validForLocked(now) > 0 {
+		return h.endCause
 	}
-	s := gr.session
-	cause, recoverable := gr.newLostError("no heartbeat was acknowledged in time"), !gr.endsOnJeopardy
+	s := h.session
+	cause, recoverable := h.newLostError("no heartbeat was acknowledged in time"), !h.endsOnJeopardy
 	switch {
 	case s.isEnding:
 		cause.Detail, cause.Reason = "the session is closing", ReasonReleased
 		if s.isDefault || s.isClientClosed {
 			cause.Reason = ReasonClosed
-			gr.endCause = cause // so that Release reports the loss, too
+			h.endCause = cause // so that Release reports the loss, too
 		}
-		gr.cancelContextLocked(cause)
+		h.cancelContextLocked(cause)
 		return cause
-	case gr.hasHoldLimit && gr.holdValidity.Remaining(now) <= 0:
+	case h.hasHoldLimit && h.holdValidity.Remaining(now) <= 0:
 		testprobe.Reached(testprobe.ClientHoldLimitExpired)
 		cause.Detail = "the hold has expired"
-		recoverable = recoverable && gr.pendingExtendCount > 0
+		recoverable = recoverable && h.pendingExtendCount > 0
 	default:
 		cause.Cause = s.AuthError()
 	}
 	if recoverable {
 		cause.Err, cause.Reason = ErrUnavailable, ReasonJeopardy
-		gr.cancelContextLocked(cause)
+		h.cancelContextLocked(cause)
 	} else {
-		gr.markLostLocked(cause)
+		h.markLostLocked(cause)
 	}
 	return cause
 }
@@ -80,36 +80,36 @@ func (g *Grant) lossErrorLocked() error {
 
 // markLostLocked permanently invalidates the grant and starts the stop margin. Any acquire that is
 // waiting for the grant to become valid fails with the given error.
-func (gr *grantRecord) markLostLocked(cause error) {
-	gr.endCause = cmp.Or(gr.endCause, cause)
-	gr.cancelContextLocked(cause)
-	for _, g := range gr.handles {
+func (h *grantRecord) markLostLocked(cause error) {
+	h.endCause = cmp.Or(h.endCause, cause)
+	h.cancelContextLocked(cause)
+	for _, g := range h.handles {
 		for _, cancel := range g.lossCancelFuncs {
-			(*cancel)(gr.endCause)
+			(*cancel)(h.endCause)
 		}
 	}
-	gr.session.signalChangeLocked()
-	gr.armStopMarginTimerLocked(gr.session.Grace())
+	h.session.signalChangeLocked()
+	h.armStopMarginTimerLocked(h.session.Grace())
 }
 
 // armStopMarginTimerLocked starts the timer that gives up an invalid grant, unless it has already started.
-func (gr *grantRecord) armStopMarginTimerLocked(margin time.Duration) {
-	s := gr.session
-	if len(gr.handles) == 0 || gr.stopMarginTimer != nil || errors.Is(s.endCause, ReasonClosed) {
+func (h *grantRecord) armStopMarginTimerLocked(margin time.Duration) {
+	s := h.session
+	if len(h.handles) == 0 || h.stopMarginTimer != nil || errors.Is(s.endCause, ReasonClosed) {
 		return
 	}
-	if !gr.revoked {
-		margin += gr.handles[0].lock.options.lockDelay // the server applies no lock delay after a release
+	if !h.revoked {
+		margin += h.handles[0].lock.options.lockDelay // the server applies no lock delay after a release
 	}
-	gr.stopMarginTimer = s.cluster.clock().AfterFunc(margin, func() {
+	h.stopMarginTimer = s.cluster.clock().AfterFunc(margin, func() {
 		s.mu.Lock()
-		gr.endStopMarginLocked()
-		isKept, cause := len(gr.handles) > 0 && s.endCause == nil && s.grants.has(gr), gr.checkValidLocked(s.cluster.readClocks())
-		shouldWarn := isKept && !gr.hasWarnedOfOpenBlock
-		gr.hasWarnedOfOpenBlock = gr.hasWarnedOfOpenBlock || isKept
+		h.endStopMarginLocked()
+		isKept, cause := len(h.handles) > 0 && s.endCause == nil && s.grants.has(h), h.checkValidLocked(s.cluster.readClocks())
+		shouldWarn := isKept && !h.hasWarnedOfOpenBlock
+		h.hasWarnedOfOpenBlock = h.hasWarnedOfOpenBlock || isKept
 		s.mu.Unlock()
 		if shouldWarn {
-			s.cluster.warn("lockstep: a lost lock is still held because its Do function has not returned", "path", gr.path, "cause", cause)
+			s.cluster.warn("lockstep: a lost lock is still held because its Do function has not returned", "path", h.path, "cause", cause)
 		}
 	})
 }
@@ -174,11 +174,11 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 }
 
 // endStopMarginLocked gives up the acquisitions that the application has not released within the stop margin.
-func (gr *grantRecord) endStopMarginLocked() {
-	for _, g := range slices.Clone(gr.handles) {
+func (h *grantRecord) endStopMarginLocked() {
+	for _, g := range slices.Clone(h.handles) {
 		switch {
 		case g.releasedByDo: // Do releases it
-		case (gr.endsOnJeopardy || gr.session.isEnding) && gr.needsReleaseLocked() && !g.lock.options.persistent:
+		case (h.endsOnJeopardy || h.session.isEnding) && h.needsReleaseLocked() && !g.lock.options.persistent:
 			g.releaseLocked(nil)
 		default: // the server is ending the grant, or it is persistent and must remain held
 			g.detachLocked()

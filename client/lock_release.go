@@ -110,8 +110,8 @@ func (g *Grant) awaitRelease(ctx context.Context, waiter chan error) error {
 
 // needsReleaseLocked reports whether the grant needs a release request. A revoked grant is released by
 // confirming the revocation instead.
-func (gr *grantRecord) needsReleaseLocked() bool {
-	return gr.session.endCause == nil && gr.session.grants.has(gr) && !gr.revoked
+func (h *grantRecord) needsReleaseLocked() bool {
+	return h.session.endCause == nil && h.session.grants.has(h) && !h.revoked
 }
 
 // detachLocked records that the application is no longer using the acquisition.

@@ -30,32 +30,32 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 	})
 }
 
-func (gr *grantRecord) onRevokingLocked(number uint64) {
-	s := gr.session
+func (h *grantRecord) onRevokingLocked(number uint64) {
+	s := h.session
 	if s.endCause != nil {
 		return
 	}
-	gr.revocationID = number
-	if gr.isConverting {
+	h.revocationID = number
+	if h.isConverting {
 		testprobe.Reached(testprobe.ClientRevokedDuringConversion)
 	}
 	var yielding []*Grant
-	for _, g := range gr.handles {
-		if gr.endCause == nil && !s.isEnding && g.lock.options.yieldConfig.callback != nil {
+	for _, g := range h.handles {
+		if h.endCause == nil && !s.isEnding && g.lock.options.yieldConfig.callback != nil {
 			yielding = append(yielding, g)
 		}
 	}
 	if len(yielding) == 0 {
-		gr.markRevokedLocked()
+		h.markRevokedLocked()
 		return
 	}
 	testprobe.Reached(testprobe.ClientYieldCallbackStarted)
-	go gr.runYieldCallbacks(yielding)
+	go h.runYieldCallbacks(yielding)
 }
 
 // runYieldCallbacks runs the WithYield callbacks and then invalidates the grant.
-func (gr *grantRecord) runYieldCallbacks(yielding []*Grant) {
-	s := gr.session
+func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
+	s := h.session
 	var all sync.WaitGroup
 	for _, g := range yielding {
 		y := g.lock.options.yieldConfig
@@ -77,44 +77,44 @@ func (gr *grantRecord) runYieldCallbacks(yielding []*Grant) {
 	all.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	gr.markRevokedLocked()
+	h.markRevokedLocked()
 }
 
-func (gr *grantRecord) markRevokedLocked() {
-	if !gr.revoked && gr.stopMarginTimer != nil { // the timer of an earlier loss also waits for the lock delay
-		gr.stopMarginTimer.Stop()
-		gr.stopMarginTimer = nil
+func (h *grantRecord) markRevokedLocked() {
+	if !h.revoked && h.stopMarginTimer != nil { // the timer of an earlier loss also waits for the lock delay
+		h.stopMarginTimer.Stop()
+		h.stopMarginTimer = nil
 	}
-	gr.revoked = true
-	gr.markLostLocked(gr.revokedError())
-	gr.confirmRevocationLocked()
+	h.revoked = true
+	h.markLostLocked(h.revokedError())
+	h.confirmRevocationLocked()
 }
 
-func (gr *grantRecord) revokedError() error {
-	return &Error{Op: "hold", Path: gr.path, Err: ErrLost, Detail: "it was revoked" + gr.revokerSuffix(), Reason: ReasonRevoked}
+func (h *grantRecord) revokedError() error {
+	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.revokerSuffix(), Reason: ReasonRevoked}
 }
 
 // confirmRevocationLocked notifies the server that it can release a revoked lock. It does nothing if
 // the application is still using the grant.
-func (gr *grantRecord) confirmRevocationLocked() {
-	s := gr.session
-	if !gr.revoked || len(gr.handles) > 0 {
+func (h *grantRecord) confirmRevocationLocked() {
+	s := h.session
+	if !h.revoked || len(h.handles) > 0 {
 		return
 	}
-	if !s.grants.has(gr) || s.endCause != nil {
+	if !s.grants.has(h) || s.endCause != nil {
 		return // it has already ended
 	}
-	r := s.newRequest("confirm revocation", gr.path, func(d requestOutcome) {
+	r := s.newRequest("confirm revocation", h.path, func(d requestOutcome) {
 		if d.err != nil { // otherwise an event reports the end of the grant
 			s.cluster.clock().AfterFunc(s.cluster.cfg.BackoffMax, func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				gr.confirmRevocationLocked()
+				h.confirmRevocationLocked()
 			})
 		}
 	})
 	r.frame.Body = &lockstepv1.ClientFrame_AckRevocation{
-		AckRevocation: &lockstepv1.AckRevocation{Header: &r.header, RevocationNumber: gr.revocationID},
+		AckRevocation: &lockstepv1.AckRevocation{Header: &r.header, RevocationNumber: h.revocationID},
 	}
 	r.submitLocked()
 }

@@ -140,8 +140,8 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	return &Done{Position: e.position()}
 }
 
-func (es *applyContext) rejectLockout(detail string) *Rejected {
-	return &Rejected{Reason: ReasonLockout, Detail: detail, Position: es.position()}
+func (tx *applyContext) rejectLockout(detail string) *Rejected {
+	return &Rejected{Reason: ReasonLockout, Detail: detail, Position: tx.position()}
 }
 
 // checkPermissions returns a rejection if the session's principal is not allowed to run c. Requests that only
@@ -195,8 +195,8 @@ func (e *Engine) checkPermissions(s *session, c Command) Result {
 	return e.rejectForbidden(permission, path)
 }
 
-func (es *applyContext) rejectForbidden(permission authz.Permissions, path string) Result {
-	return es.rejectWithCause(ReasonForbidden, Cause{Permission: permission, Path: path})
+func (tx *applyContext) rejectForbidden(permission authz.Permissions, path string) Result {
+	return tx.rejectWithCause(ReasonForbidden, Cause{Permission: permission, Path: path})
 }
 
 func (lr *lockReader) isDowngrade(s *session, c *Convert) bool {

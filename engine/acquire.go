@@ -79,8 +79,8 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 }
 
 // appendRequestedLocks appends every requested lock to dst, in path order.
-func (ac *Acquire) appendRequestedLocks(dst []LockRequest) []LockRequest {
-	return append(append(dst, LockRequest{ac.Path, ac.Mode, ac.Permits, ac.TotalPermits}), ac.AdditionalLocks...)
+func (cmd *Acquire) appendRequestedLocks(dst []LockRequest) []LockRequest {
+	return append(append(dst, LockRequest{cmd.Path, cmd.Mode, cmd.Permits, cmd.TotalPermits}), cmd.AdditionalLocks...)
 }
 
 func (e *Engine) grantImmediately(s *session, w *waiter) Result {

@@ -135,8 +135,8 @@ func (st *state) countNamespaceLocks(namespace string) int {
 	return used
 }
 
-func (es *applyContext) rejectOverQuota(quota uint32, limit string) *Rejected {
-	return es.rejectWithCause(ReasonQuota, Cause{Limit: limit, Quota: quota})
+func (tx *applyContext) rejectOverQuota(quota uint32, limit string) *Rejected {
+	return tx.rejectWithCause(ReasonQuota, Cause{Limit: limit, Quota: quota})
 }
 
 // CapacityView is a View with a copy of each principal's usage.

@@ -122,36 +122,36 @@ func checkTTL(ttl, grace time.Duration) error {
 	return nil
 }
 
-func (ac *Acquire) validate() error {
+func (cmd *Acquire) validate() error {
 	switch {
-	case ac.Owner == 0:
+	case cmd.Owner == 0:
 		return errors.New("no owner was specified")
-	case len(ac.AdditionalLocks) >= MaxLocksPerRequest:
-		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(ac.AdditionalLocks)+1, MaxLocksPerRequest)
-	case ac.Priority > MaxPriority:
-		return fmt.Errorf("invalid priority %d: must be between 0 and %d", ac.Priority, MaxPriority)
+	case len(cmd.AdditionalLocks) >= MaxLocksPerRequest:
+		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(cmd.AdditionalLocks)+1, MaxLocksPerRequest)
+	case cmd.Priority > MaxPriority:
+		return fmt.Errorf("invalid priority %d: must be between 0 and %d", cmd.Priority, MaxPriority)
 	}
-	if err := cmp.Or(checkWaitTimeout(ac.Wait), ac.checkLocks(), ac.Source.validate()); err != nil {
+	if err := cmp.Or(checkWaitTimeout(cmd.Wait), cmd.checkLocks(), cmd.Source.validate()); err != nil {
 		return err
 	}
-	if ac.Hold != 0 {
-		if err := checkDuration("hold", ac.Hold, MinHold, MaxHold); err != nil {
+	if cmd.Hold != 0 {
+		if err := checkDuration("hold", cmd.Hold, MinHold, MaxHold); err != nil {
 			return err
 		}
 	}
-	if err := checkDuration("delay", ac.LockDelay, 0, MaxLockDelay); err != nil {
+	if err := checkDuration("delay", cmd.LockDelay, 0, MaxLockDelay); err != nil {
 		return err
 	}
-	return ac.checkHeader()
+	return cmd.checkHeader()
 }
 
-func (ac *Acquire) checkLocks() error {
-	if err := (&LockRequest{ac.Path, ac.Mode, ac.Permits, ac.TotalPermits}).validate(); err != nil || len(ac.AdditionalLocks) == 0 {
+func (cmd *Acquire) checkLocks() error {
+	if err := (&LockRequest{cmd.Path, cmd.Mode, cmd.Permits, cmd.TotalPermits}).validate(); err != nil || len(cmd.AdditionalLocks) == 0 {
 		return err
 	}
-	before := LockRequest{Path: ac.Path, Mode: ac.Mode}
-	for i := range ac.AdditionalLocks {
-		w := &ac.AdditionalLocks[i]
+	before := LockRequest{Path: cmd.Path, Mode: cmd.Mode}
+	for i := range cmd.AdditionalLocks {
+		w := &cmd.AdditionalLocks[i]
 		switch err := w.validate(); {
 		case err != nil:
 			return err

@@ -98,8 +98,8 @@ func (x codec) acquireLease(c *AcquireLease) codec {
 	return x.duration(&c.Hold).duration(&c.LockDelay).string(&c.Data).boolAndOptionalSource(&c.CheckVersion, &c.Source).version(&c.IfVersion)
 }
 
-func (ac *Acquire) hasOptionalFields() bool {
-	return ac.Permits != 0 || ac.TotalPermits != 0 || len(ac.AdditionalLocks) != 0 || ac.Priority != 0 || ac.Persistent
+func (cmd *Acquire) hasOptionalFields() bool {
+	return cmd.Permits != 0 || cmd.TotalPermits != 0 || len(cmd.AdditionalLocks) != 0 || cmd.Priority != 0 || cmd.Persistent
 }
 
 func (x codec) lockRequests(requested *[]LockRequest) codec {

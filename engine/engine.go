@@ -239,28 +239,28 @@ type applyContext struct {
 // very large number of grants or waits need more.
 const maxReusedEvents = 1024
 
-func (es *applyContext) reset(commands, workBudget int) {
-	if cap(es.events) < commands+1 || cap(es.events) > maxReusedEvents {
-		es.events = make([]Event, 0, commands+1)
+func (tx *applyContext) reset(commands, workBudget int) {
+	if cap(tx.events) < commands+1 || cap(tx.events) > maxReusedEvents {
+		tx.events = make([]Event, 0, commands+1)
 	}
-	clear(es.searchStepsByPrincipal)
-	*es = applyContext{
-		replicatedState: es.replicatedState, events: es.events[:0], cleanupBudget: es.replicatedState.limits.CleanupsPerEntry,
-		workBudget: workBudget, searchStepsByPrincipal: es.searchStepsByPrincipal,
+	clear(tx.searchStepsByPrincipal)
+	*tx = applyContext{
+		replicatedState: tx.replicatedState, events: tx.events[:0], cleanupBudget: tx.replicatedState.limits.CleanupsPerEntry,
+		workBudget: workBudget, searchStepsByPrincipal: tx.searchStepsByPrincipal,
 	}
 }
 
-func (es *applyContext) emitEvent(ev Event) Position {
-	ev.Position = Position{Index: es.replicatedState.appliedIndex, Ordinal: uint32(len(es.events) + 1)}
-	ev.Time, ev.Command = es.replicatedState.logTime, es.commandIndex
-	es.events = append(es.events, ev)
+func (tx *applyContext) emitEvent(ev Event) Position {
+	ev.Position = Position{Index: tx.replicatedState.appliedIndex, Ordinal: uint32(len(tx.events) + 1)}
+	ev.Time, ev.Command = tx.replicatedState.logTime, tx.commandIndex
+	tx.events = append(tx.events, ev)
 	return ev.Position
 }
 
 // position returns the position of the most recent event. A client receives all of its events up to a
 // response's position before it receives that response.
-func (es *applyContext) position() Position {
-	return Position{Index: es.replicatedState.appliedIndex, Ordinal: uint32(len(es.events))}
+func (tx *applyContext) position() Position {
+	return Position{Index: tx.replicatedState.appliedIndex, Ordinal: uint32(len(tx.events))}
 }
 
 // Config configures an engine.

@@ -215,8 +215,8 @@ func (f *federationState) cloneAsInactive(first Token) *federationState {
 	return &federationState{table: &table}
 }
 
-func (es *applyContext) rejectRouteConflict(format string, args ...any) *Rejected {
-	return &Rejected{Reason: ReasonRouteConflict, Detail: fmt.Sprintf(format, args...), Position: es.position()}
+func (tx *applyContext) rejectRouteConflict(format string, args ...any) *Rejected {
+	return &Rejected{Reason: ReasonRouteConflict, Detail: fmt.Sprintf(format, args...), Position: tx.position()}
 }
 
 // checkRoutingTable checks that the table is valid, that no Route.Version or drain number exceeds the

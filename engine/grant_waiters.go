@@ -77,8 +77,8 @@ func (e *Engine) grantUnblockedWaiters() {
 }
 
 // chargeRequestWork charges the cost of granting or requeueing w to the entry's budget.
-func (es *applyContext) chargeRequestWork(w *waiter) {
-	es.chargeWork(workPerRequest + requestWorkUnits(w))
+func (tx *applyContext) chargeRequestWork(w *waiter) {
+	tx.chargeWork(workPerRequest + requestWorkUnits(w))
 }
 
 // requestWorkUnits returns the cost of updating all of a request's queue entries. Entries beyond the first
@@ -96,7 +96,7 @@ const workPerRequest = 4
 // workPerWaiterRemoval is the cost of removing a waiter from one queue, which may unblock other requests.
 const workPerWaiterRemoval = 2
 
-func (es *applyContext) chargeWork(units int) { es.workBudget = max(0, es.workBudget-units) }
+func (tx *applyContext) chargeWork(units int) { tx.workBudget = max(0, tx.workBudget-units) }
 
 // addGrantableWaiter does nothing if w is nil or is already listed.
 func (e *Engine) addGrantableWaiter(w *waiter) {

@@ -299,15 +299,15 @@ func rejectionReceipt(r *Rejected) requestReceipt {
 	}
 }
 
-func (es *applyContext) rejectFromReceipt(r requestReceipt) Result {
+func (tx *applyContext) rejectFromReceipt(r requestReceipt) Result {
 	cause := Cause{EndReason: r.endReason, Permission: r.missingPermission, Quota: r.exceededQuota, Limit: r.limitName, Path: r.path}
-	return &Rejected{Reason: r.rejectReason, Detail: leaseRejectionDetail(r.rejectReason, cause), Cause: cause, Position: es.position()}
+	return &Rejected{Reason: r.rejectReason, Detail: leaseRejectionDetail(r.rejectReason, cause), Cause: cause, Position: tx.position()}
 }
 
 // replayRejection replays a cached rejection. The original cause may no longer apply, so the message
 // explains that the response is cached.
-func (es *applyContext) replayRejection(r requestReceipt) Result {
-	rejection := es.rejectFromReceipt(r).(*Rejected)
+func (tx *applyContext) replayRejection(r requestReceipt) Result {
+	rejection := tx.rejectFromReceipt(r).(*Rejected)
 	if r.rejectReason != ReasonLeaseEnded && r.rejectReason != ReasonTimedOut {
 		rejection.Detail += " (this is the cached response for this secret; use a new secret to try again)"
 	}

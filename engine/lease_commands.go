@@ -64,17 +64,17 @@ func (l *AcquireLease) toAcquire() Acquire {
 	return a
 }
 
-func (ac *Acquire) sortLocks() {
-	if len(ac.AdditionalLocks) >= MaxLocksPerRequest {
+func (cmd *Acquire) sortLocks() {
+	if len(cmd.AdditionalLocks) >= MaxLocksPerRequest {
 		return // validation will reject the request anyway
 	}
-	all := ac.appendRequestedLocks(nil)
+	all := cmd.appendRequestedLocks(nil)
 	slices.SortStableFunc(all, func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
-	ac.Path = all[0].Path
-	ac.Mode = all[0].Mode
-	ac.Permits = all[0].Permits
-	ac.TotalPermits = all[0].TotalPermits
-	ac.AdditionalLocks = all[1:]
+	cmd.Path = all[0].Path
+	cmd.Mode = all[0].Mode
+	cmd.Permits = all[0].Permits
+	cmd.TotalPermits = all[0].TotalPermits
+	cmd.AdditionalLocks = all[1:]
 }
 
 func (l *AcquireLease) validate() error {

@@ -213,13 +213,13 @@ func (o *Opened) String() string {
 
 func (d *Done) String() string { return "done" }
 
-func (gr *Granted) String() string {
+func (granted *Granted) String() string {
 	var p fieldPrinter
-	p.printf("granted %v", gr.Grant)
-	for _, g := range gr.AdditionalGrants {
+	p.printf("granted %v", granted.Grant)
+	for _, g := range granted.AdditionalGrants {
 		p.printf("and %v", g)
 	}
-	p.printDuration("remaining", gr.HoldRemaining)
+	p.printDuration("remaining", granted.HoldRemaining)
 	return p.String()
 }
 
@@ -232,14 +232,14 @@ func (l *Leased) String() string {
 	})
 }
 
-func (ke *Keys) String() string {
+func (cmd *Keys) String() string {
 	var p fieldPrinter
-	if ke.Changed {
+	if cmd.Changed {
 		p.printf("changed")
 	} else {
 		p.printf("unchanged")
 	}
-	for _, k := range ke.Keys {
+	for _, k := range cmd.Keys {
 		p.printf("[%v]", k)
 	}
 	return p.String()

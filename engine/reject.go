@@ -37,12 +37,12 @@ const (
 )
 
 // reject returns a rejection with the standard message for reason.
-func (es *applyContext) reject(reason Reason) *Rejected {
-	return es.rejectWithCause(reason, Cause{})
+func (tx *applyContext) reject(reason Reason) *Rejected {
+	return tx.rejectWithCause(reason, Cause{})
 }
 
-func (es *applyContext) rejectWithCause(reason Reason, cause Cause) *Rejected {
-	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, Position: es.position()}
+func (tx *applyContext) rejectWithCause(reason Reason, cause Cause) *Rejected {
+	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, Position: tx.position()}
 }
 
 // hasCustomDetail reports whether rejections with this reason carry a free-form Detail. The text cannot be
@@ -51,13 +51,13 @@ func (r Reason) hasCustomDetail() bool {
 	return r == ReasonInvalid || r == ReasonLockout || r == ReasonRouteConflict
 }
 
-func (es *applyContext) rejectInvalid(detail string) *Rejected {
-	return &Rejected{Reason: ReasonInvalid, Detail: detail, Position: es.position()}
+func (tx *applyContext) rejectInvalid(detail string) *Rejected {
+	return &Rejected{Reason: ReasonInvalid, Detail: detail, Position: tx.position()}
 }
 
-func (es *applyContext) rejectExhausted(limit string) *Rejected {
+func (tx *applyContext) rejectExhausted(limit string) *Rejected {
 	testprobe.Reached(testprobe.EngineRejectedOverLimit)
-	rejection := es.rejectWithCause(ReasonResourceExhausted, Cause{Limit: limit})
+	rejection := tx.rejectWithCause(ReasonResourceExhausted, Cause{Limit: limit})
 	rejection.RetryAfter = DefaultRetryAfter
 	return rejection
 }

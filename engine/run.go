@@ -295,7 +295,7 @@ func (rs *runStore) deleteRun(c *DeleteRun) Result {
 	return &Done{Position: rs.applyCtx.position()}
 }
 
-func (es *applyContext) reportJobRunChange(change RunChange) {
-	change.Command = es.commandIndex
-	es.jobRunChanges = append(es.jobRunChanges, change)
+func (tx *applyContext) reportJobRunChange(change RunChange) {
+	change.Command = tx.commandIndex
+	tx.jobRunChanges = append(tx.jobRunChanges, change)
 }

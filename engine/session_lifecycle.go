@@ -106,9 +106,9 @@ func (e *Engine) findOpenSessionInTerm(term uint64, id SessionID) (*session, Res
 	return e.findOpenSession(id)
 }
 
-func (es *applyContext) rejectStaleTerm() Result {
+func (tx *applyContext) rejectStaleTerm() Result {
 	testprobe.Reached(testprobe.EngineRejectedStaleTermCommand)
-	return es.reject(ReasonStaleTerm)
+	return tx.reject(ReasonStaleTerm)
 }
 
 // findOpenSession looks up an open session. Leases are not returned.

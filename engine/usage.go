@@ -116,9 +116,9 @@ const (
 // checkLimit returns a rejection if a request would exceed a limit or the principal's fair share of it.
 // used and own are the resulting total and per-principal usage. Fair shares do not apply to operators
 // or when access control is off.
-func (es *applyContext) checkLimit(permissions *authz.PrincipalAccess, name string, limit uint64, used, own int) Result {
+func (tx *applyContext) checkLimit(permissions *authz.PrincipalAccess, name string, limit uint64, used, own int) Result {
 	if name := exceededLimitName(permissions, name, limit, used, own); name != "" {
-		return es.rejectExhausted(name)
+		return tx.rejectExhausted(name)
 	}
 	return nil
 }
@@ -291,19 +291,19 @@ func CommandWeight(c Command) int {
 	}
 }
 
-func (ac *Acquire) weight() int {
-	slots := lockpath.Depth(ac.Path)
-	bytes := len(ac.Path)
-	long := len(ac.Path) / pathBytesPerWeight
-	previous := ac.Path
-	for i := range ac.AdditionalLocks {
-		path := ac.AdditionalLocks[i].Path
+func (cmd *Acquire) weight() int {
+	slots := lockpath.Depth(cmd.Path)
+	bytes := len(cmd.Path)
+	long := len(cmd.Path) / pathBytesPerWeight
+	previous := cmd.Path
+	for i := range cmd.AdditionalLocks {
+		path := cmd.AdditionalLocks[i].Path
 		slots += lockpath.Depth(path) - commonSegmentCount(previous, path)
 		bytes += len(path)
 		long += len(path) / pathBytesPerWeight
 		previous = path
 	}
-	bytes += ac.Source.SizeBytes() * (1 + len(ac.AdditionalLocks)) // the link is written to the audit log once per lock
+	bytes += cmd.Source.SizeBytes() * (1 + len(cmd.AdditionalLocks)) // the link is written to the audit log once per lock
 	return max(weightOfQueueSlots(slots)+bytes/bytesPerWeight, 1+long)
 }
 

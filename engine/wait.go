@@ -8,7 +8,7 @@ import (
 )
 
 // emitWaitEvents fills in ev from w and emits it once per requested lock. It returns the first event's position.
-func (es *applyContext) emitWaitEvents(s *session, w *waiter, ev Event) (first Position) {
+func (tx *applyContext) emitWaitEvents(s *session, w *waiter, ev Event) (first Position) {
 	ev.Session = s.id
 	ev.Client = s.client
 	ev.Owner = w.owner
@@ -21,7 +21,7 @@ func (es *applyContext) emitWaitEvents(s *session, w *waiter, ev Event) (first P
 		ev.Mode = req.Mode
 		ev.Permits = req.Permits
 		ev.IsAdditionalLock = i > 0
-		position := es.emitEvent(ev)
+		position := tx.emitEvent(ev)
 		if i == 0 {
 			first = position
 		}

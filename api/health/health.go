@@ -49,40 +49,40 @@ func (p Problem) String() string {
 type Problems []Problem
 
 // Add appends a problem, deriving its severity from code.
-func (pr *Problems) Add(code Code, node, message, advice string) {
-	*pr = append(*pr, Problem{Code: code, Severity: code.Severity(), Node: node, Message: message, Advice: advice})
+func (ps *Problems) Add(code Code, node, message, advice string) {
+	*ps = append(*ps, Problem{Code: code, Severity: code.Severity(), Node: node, Message: message, Advice: advice})
 }
 
-func (pr Problems) filter(keep func(Problem) bool) Problems {
-	return slices.DeleteFunc(slices.Clone(pr), func(p Problem) bool { return !keep(p) })
+func (ps Problems) filter(keep func(Problem) bool) Problems {
+	return slices.DeleteFunc(slices.Clone(ps), func(p Problem) bool { return !keep(p) })
 }
 
 // HasCode reports whether the list contains a code.
-func (pr Problems) HasCode(code Code) bool {
-	return slices.ContainsFunc(pr, func(p Problem) bool { return p.Code == code })
+func (ps Problems) HasCode(code Code) bool {
+	return slices.ContainsFunc(ps, func(p Problem) bool { return p.Code == code })
 }
 
 // WithoutCodes returns the list with the given codes filtered out.
-func (pr Problems) WithoutCodes(codes ...Code) Problems {
-	return pr.filter(func(p Problem) bool { return !slices.Contains(codes, p.Code) })
+func (ps Problems) WithoutCodes(codes ...Code) Problems {
+	return ps.filter(func(p Problem) bool { return !slices.Contains(codes, p.Code) })
 }
 
 // WithSeverity returns the problems of one severity.
-func (pr Problems) WithSeverity(s Severity) Problems {
-	return pr.filter(func(p Problem) bool { return p.Severity == s })
+func (ps Problems) WithSeverity(s Severity) Problems {
+	return ps.filter(func(p Problem) bool { return p.Severity == s })
 }
 
 // NodeFailures returns the problems that prevent a node from serving requests or writing to disk.
-func (pr Problems) NodeFailures(node string) Problems {
-	return pr.filter(func(p Problem) bool {
+func (ps Problems) NodeFailures(node string) Problems {
+	return ps.filter(func(p Problem) bool {
 		return p.Node == node && (p.Severity == SeverityError || p.Severity == SeverityFatal)
 	})
 }
 
 // SortBySeverity moves the most severe problems to the front.
-func (pr Problems) SortBySeverity() {
+func (ps Problems) SortBySeverity() {
 	order := []Severity{SeverityCritical, SeverityFatal, SeverityError, SeverityWarning}
-	slices.SortStableFunc(pr, func(a, b Problem) int {
+	slices.SortStableFunc(ps, func(a, b Problem) int {
 		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
 	})
 }
@@ -102,13 +102,13 @@ const (
 )
 
 // ClusterState returns the state of a cluster with these problems.
-func (pr Problems) ClusterState() State {
+func (ps Problems) ClusterState() State {
 	switch {
-	case len(pr.WithSeverity(SeverityCritical).WithoutCodes(NoClusterData)) > 0:
+	case len(ps.WithSeverity(SeverityCritical).WithoutCodes(NoClusterData)) > 0:
 		return StateDown
-	case pr.HasCode(NoClusterData):
+	case ps.HasCode(NoClusterData):
 		return StateUnknown
-	case len(pr.WithSeverity(SeverityWarning)) < len(pr):
+	case len(ps.WithSeverity(SeverityWarning)) < len(ps):
 		return StateDegraded
 	default:
 		return StateOK
@@ -116,8 +116,8 @@ func (pr Problems) ClusterState() State {
 }
 
 // ToProto converts the list to protobuf messages.
-func (pr Problems) ToProto() (messages []*lockstepv1.HealthProblem) {
-	for _, p := range pr {
+func (ps Problems) ToProto() (messages []*lockstepv1.HealthProblem) {
+	for _, p := range ps {
 		messages = append(messages, &lockstepv1.HealthProblem{
 			Code: string(p.Code), Severity: string(p.Severity), Node: p.Node, Message: p.Message, Advice: p.Advice,
 		})

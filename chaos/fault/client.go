@@ -12,8 +12,8 @@ var clientFaultKinds = []Kind{
 		Description:     "a client process is killed while holding its locks",
 		HealDescription: "the process restarts with new sessions",
 		params:          []paramDef{clientParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.crash(client, UnsyncedWritesKept) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.liveClients(), func(client string) { inj.crash(client, UnsyncedWritesKept) })
 		},
 	},
 	{
@@ -21,8 +21,8 @@ var clientFaultKinds = []Kind{
 		Guarantee:       guaranteeDeadSessionsExpire,
 		Description:     "all client processes are killed simultaneously",
 		HealDescription: "the processes start again with new sessions",
-		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToAll(in.liveClients(), func(name string) { in.crash(name, UnsyncedWritesKept) })
+		inject: func(inj *Injection, _ paramValues) error {
+			return inj.applyToAll(inj.liveClients(), func(name string) { inj.crash(name, UnsyncedWritesKept) })
 		},
 	},
 	{
@@ -31,8 +31,8 @@ var clientFaultKinds = []Kind{
 		Description:     "a client process shuts down gracefully",
 		HealDescription: "the process restarts with new sessions",
 		params:          []paramDef{clientParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.stop(client) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.liveClients(), func(client string) { inj.stop(client) })
 		},
 	},
 	{
@@ -42,8 +42,8 @@ var clientFaultKinds = []Kind{
 		Description:     "a client process is paused, possibly for longer than its TTL",
 		HealDescription: "the process resumes and checks which grants are still valid",
 		params:          []paramDef{clientParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(client string) { in.pause(client, PauseModeProcess) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.liveClients(), func(client string) { inj.pause(client, PauseModeProcess) })
 		},
 	},
 	{
@@ -52,9 +52,9 @@ var clientFaultKinds = []Kind{
 		Description:     "a client process has frequent short pauses, like GC pauses",
 		HealDescription: "the process runs without interruption",
 		params:          []paramDef{clientParam, pauseDurationParam, timeBetweenPausesParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(),
-				func(client string) { in.pauseRepeatedly(client, v.pauseDuration, v.timeBetweenPauses) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.liveClients(),
+				func(client string) { inj.pauseRepeatedly(client, v.pauseDuration, v.timeBetweenPauses) })
 		},
 	},
 	{
@@ -64,8 +64,8 @@ var clientFaultKinds = []Kind{
 		Description:     "a client process is paused past its TTL between checking its grant and writing",
 		HealDescription: "the process writes without checking again, so only fencing can reject the write",
 		params:          []paramDef{clientParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), in.pauseThenWriteUnchecked)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.liveClients(), inj.pauseThenWriteUnchecked)
 		},
 	},
 }
@@ -73,7 +73,7 @@ var clientFaultKinds = []Kind{
 const familyClient = "client"
 
 // pauseThenWriteUnchecked pauses a client and makes it write, without checking its grants, when it resumes.
-func (in *Injection) pauseThenWriteUnchecked(client string) {
-	in.pause(client, PauseModeProcess)
-	in.healActions = append(in.healActions, func() { in.sendCommand(client, ClientCommand{Kind: CommandWriteUnchecked}) })
+func (inj *Injection) pauseThenWriteUnchecked(client string) {
+	inj.pause(client, PauseModeProcess)
+	inj.healActions = append(inj.healActions, func() { inj.sendCommand(client, ClientCommand{Kind: CommandWriteUnchecked}) })
 }

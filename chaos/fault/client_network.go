@@ -19,8 +19,8 @@ var clientNetworkFaultKinds = []Kind{
 		Description:     "a client cannot reach any node",
 		HealDescription: "the client can reach the nodes again",
 		params:          []paramDef{clientParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.clients(), func(name string) { in.partitionGroups([]string{name}, in.members()) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.clients(), func(name string) { inj.partitionGroups([]string{name}, inj.members()) })
 		},
 	},
 	{
@@ -38,8 +38,8 @@ var clientNetworkFaultKinds = []Kind{
 		Description:     "a client can send to the nodes but not receive from them, or the reverse",
 		HealDescription: "both directions work again",
 		params:          []paramDef{clientParam, directionParam(directionInbound)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.clients(), func(client string) { in.cutOneWay(client, in.members(), v.direction) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.clients(), func(client string) { inj.cutOneWay(client, inj.members(), v.direction) })
 		},
 	},
 	{
@@ -47,8 +47,8 @@ var clientNetworkFaultKinds = []Kind{
 		Guarantee:       guaranteeExclusion,
 		Description:     "all clients are partitioned from the cluster",
 		HealDescription: "the clients can reach the nodes again",
-		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToAll(in.clients(), func(client string) { in.partitionGroups([]string{client}, in.members()) })
+		inject: func(inj *Injection, _ paramValues) error {
+			return inj.applyToAll(inj.clients(), func(client string) { inj.partitionGroups([]string{client}, inj.members()) })
 		},
 	},
 	{
@@ -57,8 +57,8 @@ var clientNetworkFaultKinds = []Kind{
 		Description:     "the links between a client and all nodes are cut and restored repeatedly",
 		HealDescription: "the links stay up",
 		params:          []paramDef{clientParam, intervalParam(20*time.Millisecond, 500*time.Millisecond)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.clients(), func(name string) { in.flapLinks(name, v.interval) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.clients(), func(name string) { inj.flapLinks(name, v.interval) })
 		},
 	},
 	{
@@ -67,26 +67,26 @@ var clientNetworkFaultKinds = []Kind{
 		Description:     "every packet to and from a client is delayed",
 		HealDescription: "latency returns to normal",
 		params:          []paramDef{clientParam, delayParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.clients(),
-				func(client string) { in.impairLinksOf(client, LinkQuality{Latency: v.timeDelta}) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.clients(),
+				func(client string) { inj.impairLinksOf(client, LinkQuality{Latency: v.timeDelta}) })
 		},
 	},
 }
 
-func injectClientWithoutLeader(in *Injection, v paramValues) error {
-	client, err := in.pickVictim(v.clientSelector, in.clients())
+func injectClientWithoutLeader(inj *Injection, v paramValues) error {
+	client, err := inj.pickVictim(v.clientSelector, inj.clients())
 	if err != nil {
 		return err
 	}
-	return in.applyToVictim(selectorLeader, in.members(), func(leader string) { in.cutBothWays(client, leader) })
+	return inj.applyToVictim(selectorLeader, inj.members(), func(leader string) { inj.cutBothWays(client, leader) })
 }
 
-func injectClientReachesOneNode(in *Injection, v paramValues) error {
-	client, err := in.pickVictim(v.clientSelector, in.clients())
+func injectClientReachesOneNode(inj *Injection, v paramValues) error {
+	client, err := inj.pickVictim(v.clientSelector, inj.clients())
 	if err != nil {
 		return err
 	}
-	return in.applyToVictim(v.nodeSelector, in.members(),
-		func(node string) { in.partitionGroups([]string{client}, withoutName(in.members(), node)) })
+	return inj.applyToVictim(v.nodeSelector, inj.members(),
+		func(node string) { inj.partitionGroups([]string{client}, withoutName(inj.members(), node)) })
 }

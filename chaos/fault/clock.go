@@ -13,8 +13,8 @@ var clockFaultKinds = []Kind{
 		Description:     "a node's clocks and timers drift, by default within the supported limit",
 		HealDescription: "the clocks return to their configured rate",
 		params:          []paramDef{nodeParam, clockRateParam(MaxDrift)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(), func(name string) { in.setClockRate(name, v.clockRate) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.members(), func(name string) { inj.setClockRate(name, v.clockRate) })
 		},
 	},
 	{
@@ -23,8 +23,8 @@ var clockFaultKinds = []Kind{
 		Description:     "a client's clocks and timers drift, by default within the supported limit",
 		HealDescription: "the clocks return to their configured rate",
 		params:          []paramDef{clientParam, clockRateParam(-MaxDrift)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.clients(), func(name string) { in.setClockRate(name, v.clockRate) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.clients(), func(name string) { inj.setClockRate(name, v.clockRate) })
 		},
 	},
 	{
@@ -33,8 +33,8 @@ var clockFaultKinds = []Kind{
 		Description:     "a node's wall clock jumps forward",
 		HealDescription: "the clock is set back",
 		params:          []paramDef{nodeParam, clockJumpParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.jumpSelectedClock(v.nodeSelector, in.members(), v.timeDelta)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.jumpSelectedClock(v.nodeSelector, inj.members(), v.timeDelta)
 		},
 	},
 	{
@@ -43,8 +43,8 @@ var clockFaultKinds = []Kind{
 		Description:     "a node's wall clock jumps back",
 		HealDescription: "the clock is set forward",
 		params:          []paramDef{nodeParam, clockJumpParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.jumpSelectedClock(v.nodeSelector, in.members(), -v.timeDelta)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.jumpSelectedClock(v.nodeSelector, inj.members(), -v.timeDelta)
 		},
 	},
 	{
@@ -53,8 +53,8 @@ var clockFaultKinds = []Kind{
 		Description:     "a client's wall clock jumps forward, which may only shorten validity",
 		HealDescription: "the clock is set back, which must not extend validity",
 		params:          []paramDef{clientParam, clockJumpParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.jumpSelectedClock(v.clientSelector, in.clients(), v.timeDelta)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.jumpSelectedClock(v.clientSelector, inj.clients(), v.timeDelta)
 		},
 	},
 	{
@@ -63,8 +63,8 @@ var clockFaultKinds = []Kind{
 		Description:     "a client's wall clock jumps back, which must not extend validity",
 		HealDescription: "the clock is set forward",
 		params:          []paramDef{clientParam, clockJumpParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.jumpSelectedClock(v.clientSelector, in.clients(), -v.timeDelta)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.jumpSelectedClock(v.clientSelector, inj.clients(), -v.timeDelta)
 		},
 	},
 	{
@@ -82,26 +82,26 @@ var clockFaultKinds = []Kind{
 		Description:     "a client's machine is suspended: its monotonic clock stops, and its other clocks continue",
 		HealDescription: "the machine resumes, and the client must notice that time has passed",
 		params:          []paramDef{clientParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.clientSelector, in.liveClients(), func(name string) { in.pause(name, PauseModeMachine) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.clientSelector, inj.liveClients(), func(name string) { inj.pause(name, PauseModeMachine) })
 		},
 	},
 }
 
 const familyClock = "clock"
 
-func (in *Injection) jumpSelectedClock(selector string, candidates []string, offset time.Duration) error {
-	return in.applyToVictim(selector, candidates, func(name string) { in.jumpWallClock(name, offset) })
+func (inj *Injection) jumpSelectedClock(selector string, candidates []string, offset time.Duration) error {
+	return inj.applyToVictim(selector, candidates, func(name string) { inj.jumpWallClock(name, offset) })
 }
 
-func injectRandomClockJumps(in *Injection, v paramValues) error {
-	processes := in.allProcesses()
+func injectRandomClockJumps(inj *Injection, v paramValues) error {
+	processes := inj.allProcesses()
 	if len(processes) == 0 {
 		return errNoVictim
 	}
-	in.markAffected(processes...)
-	in.runNowAndEvery(v.interval, func() {
-		in.jumpWallClock(random.Pick(in.rng, processes...), random.Between(in.rng, -v.maxClockJump, v.maxClockJump))
+	inj.markAffected(processes...)
+	inj.runNowAndEvery(v.interval, func() {
+		inj.jumpWallClock(random.Pick(inj.rng, processes...), random.Between(inj.rng, -v.maxClockJump, v.maxClockJump))
 	})
 	return nil
 }

@@ -9,8 +9,8 @@ var diskFaultKinds = []Kind{
 		Description:     "a node's disk syncs are slow",
 		HealDescription: "sync latency returns to normal",
 		params:          []paramDef{nodeParam, delayParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{SyncDelay: v.timeDelta})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairSelectedDisk(v.nodeSelector, DiskQuality{SyncDelay: v.timeDelta})
 		},
 	},
 	{
@@ -19,8 +19,8 @@ var diskFaultKinds = []Kind{
 		Description:     "a node's disk syncs fail, so the node halts after each start",
 		HealDescription: "syncs succeed, and the node is started",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{FailSyncs: true})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairSelectedDisk(v.nodeSelector, DiskQuality{FailSyncs: true})
 		},
 	},
 	{
@@ -29,8 +29,8 @@ var diskFaultKinds = []Kind{
 		Description:     "a node's disk is full",
 		HealDescription: "the disk has free space, and the node is started",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{NoSpace: true})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairSelectedDisk(v.nodeSelector, DiskQuality{NoSpace: true})
 		},
 	},
 	{
@@ -39,8 +39,8 @@ var diskFaultKinds = []Kind{
 		Description:     "all disk I/O on a node hangs",
 		HealDescription: "pending operations return if the process is still alive",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairSelectedDisk(v.nodeSelector, DiskQuality{StallIO: true})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairSelectedDisk(v.nodeSelector, DiskQuality{StallIO: true})
 		},
 	},
 	{
@@ -49,8 +49,8 @@ var diskFaultKinds = []Kind{
 		Description:     "a node loses power and all unsynced writes",
 		HealDescription: "the node starts with the synced data",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.crashSelectedNode(v.nodeSelector, UnsyncedWritesLost)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.crashSelectedNode(v.nodeSelector, UnsyncedWritesLost)
 		},
 	},
 	{
@@ -59,8 +59,8 @@ var diskFaultKinds = []Kind{
 		Description:     "a node loses power during a write, and its disk keeps parts of the unsynced writes",
 		HealDescription: "the node starts with the data on its disk",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.crashSelectedNode(v.nodeSelector, UnsyncedWritesTorn)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.crashSelectedNode(v.nodeSelector, UnsyncedWritesTorn)
 		},
 	},
 	{
@@ -85,32 +85,32 @@ var diskFaultKinds = []Kind{
 
 const familyDisk = "disk"
 
-func (in *Injection) impairSelectedDisk(selector string, q DiskQuality) error {
-	return in.applyToVictim(selector, in.liveMembers(), func(node string) { in.impairDisk(node, q) })
+func (inj *Injection) impairSelectedDisk(selector string, q DiskQuality) error {
+	return inj.applyToVictim(selector, inj.liveMembers(), func(node string) { inj.impairDisk(node, q) })
 }
 
-func injectPowerCut(in *Injection, v paramValues) error {
+func injectPowerCut(inj *Injection, v paramValues) error {
 	if v.tornWrites {
-		return in.crashNodes(in.runningNodes(), UnsyncedWritesTorn)
+		return inj.crashNodes(inj.runningNodes(), UnsyncedWritesTorn)
 	}
-	return in.crashNodes(in.runningNodes(), UnsyncedWritesLost)
+	return inj.crashNodes(inj.runningNodes(), UnsyncedWritesLost)
 }
 
-func injectDiskCorruption(in *Injection, v paramValues) error {
-	voters := in.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !in.injector.IsNodeLost(n.Name) })
-	node, err := in.pickVictim(v.nodeSelector, voters)
+func injectDiskCorruption(inj *Injection, v paramValues) error {
+	voters := inj.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !inj.injector.IsNodeLost(n.Name) })
+	node, err := inj.pickVictim(v.nodeSelector, voters)
 	if err != nil {
 		return err
 	}
-	if !in.injector.hasIntactDisk(node) || !in.injector.keepsQuorumWithout(node, true /* losesDisk */) {
+	if !inj.injector.hasIntactDisk(node) || !inj.injector.keepsQuorumWithout(node, true /* losesDisk */) {
 		return errNoVictim
 	}
-	in.injector.corruptDisk(node, v.inLogHeader)
-	in.runAfter(in.duration/2, func() { in.injector.restartCorruptedNode(node) })
-	in.healActions = append(in.healActions, func() {
-		in.injector.retireNode(node)
-		if in.injector.capabilities.Has(CanChangeMembers) {
-			in.replaceWithSpare(node)
+	inj.injector.corruptDisk(node, v.inLogHeader)
+	inj.runAfter(inj.duration/2, func() { inj.injector.restartCorruptedNode(node) })
+	inj.healActions = append(inj.healActions, func() {
+		inj.injector.retireNode(node)
+		if inj.injector.capabilities.Has(CanChangeMembers) {
+			inj.replaceWithSpare(node)
 		}
 	})
 	return nil

@@ -160,7 +160,7 @@ func newDeposeLeaderKind(how, description string, needs Capabilities) Kind {
 		Description:     description + ", with some nodes and one client on its side",
 		HealDescription: "the old leader reconnects and discovers the new leader",
 		precondition:    hasMultipleVoters, params: []paramDef{leaderSideNodeCountParam, clientParam},
-		inject: func(in *Injection, v paramValues) error { return injectDeposeLeader(in, v, how) },
+		inject: func(inj *Injection, v paramValues) error { return injectDeposeLeader(inj, v, how) },
 	}
 }
 
@@ -170,28 +170,28 @@ const resumeBeforeHealMargin = 100 * time.Millisecond
 
 // injectDeposeLeader partitions the leader and up to v.leaderSideNodeCount other nodes from the rest.
 // The leader's side never contains more than half of the nodes.
-func injectDeposeLeader(in *Injection, v paramValues, how string) error {
-	leader, err := in.pickVictim(selectorLeader, in.runningNodes())
+func injectDeposeLeader(inj *Injection, v paramValues, how string) error {
+	leader, err := inj.pickVictim(selectorLeader, inj.runningNodes())
 	if err != nil {
 		return err
 	}
 	// A node that has just been removed is not a member, but may still be needed for a quorum.
-	otherSide := in.pickRandom(in.filterNodes(func(n NodeState) bool { return n.Name != leader && (n.IsMember || n.Running) }), 1<<10)
+	otherSide := inj.pickRandom(inj.filterNodes(func(n NodeState) bool { return n.Name != leader && (n.IsMember || n.Running) }), 1<<10)
 	extra := min(v.leaderSideNodeCount, max(len(otherSide)-1, 0)/2)
 	leaderSide, otherSide := append([]string{leader}, otherSide[:extra]...), otherSide[extra:]
-	in.addParamDetail("%s | %s", formatProcessGroup(leaderSide), formatProcessGroup(otherSide))
-	clients := in.clients()
-	if client, err := in.pickVictim(v.clientSelector, in.liveClients()); err == nil {
-		in.partitionGroups([]string{client}, otherSide)
+	inj.addParamDetail("%s | %s", formatProcessGroup(leaderSide), formatProcessGroup(otherSide))
+	clients := inj.clients()
+	if client, err := inj.pickVictim(v.clientSelector, inj.liveClients()); err == nil {
+		inj.partitionGroups([]string{client}, otherSide)
 		clients = withoutName(clients, client)
 	}
-	in.partitionGroups(leaderSide, slices.Concat(otherSide, clients))
+	inj.partitionGroups(leaderSide, slices.Concat(otherSide, clients))
 	switch how {
 	case "freeze":
-		in.pause(leader, PauseModeProcess)
-		in.runAfter(in.duration-resumeBeforeHealMargin, func() { in.resume(leader) })
+		inj.pause(leader, PauseModeProcess)
+		inj.runAfter(inj.duration-resumeBeforeHealMargin, func() { inj.resume(leader) })
 	case "kill":
-		in.crash(leader, UnsyncedWritesKept)
+		inj.crash(leader, UnsyncedWritesKept)
 	}
 	return nil
 }

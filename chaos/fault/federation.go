@@ -15,17 +15,17 @@ var federationFaultKinds = []Kind{{
 	Description:     "a range is moved to the cluster",
 	HealDescription: "the range stays there",
 	params:          rangeMoveParams,
-	inject:          func(in *Injection, v paramValues) error { return in.startRangeMove(v.rangeMove) },
+	inject:          func(inj *Injection, v paramValues) error { return inj.startRangeMove(v.rangeMove) },
 }, {
 	Name: "crashed-move", Family: familyMembership, RequiredCaps: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeOneClusterPerPath,
 	Description:     "a range move crashes partway through",
 	HealDescription: "an operator syncs the routes",
 	params:          rangeMoveParams,
-	inject: func(in *Injection, v paramValues) error {
+	inject: func(inj *Injection, v paramValues) error {
 		v.rangeMove.CrashOnInterrupt = true
-		in.healActions = append(in.healActions, in.syncRoutes)
-		return in.startRangeMove(v.rangeMove)
+		inj.healActions = append(inj.healActions, inj.syncRoutes)
+		return inj.startRangeMove(v.rangeMove)
 	},
 }, {
 	Name: "stalled-move", Family: familyMembership, RequiredCaps: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
@@ -33,17 +33,17 @@ var federationFaultKinds = []Kind{{
 	Description:     "a range move is paused partway through",
 	HealDescription: "the move resumes with stale state",
 	params:          rangeMoveParams,
-	inject: func(in *Injection, v paramValues) error {
-		v.rangeMove.StallDuration = in.duration
-		return in.startRangeMove(v.rangeMove)
+	inject: func(inj *Injection, v paramValues) error {
+		v.rangeMove.StallDuration = inj.duration
+		return inj.startRangeMove(v.rangeMove)
 	},
 }, {
 	Name: "stalled-sync", Family: familyMembership, RequiredCaps: CanFederate, MinDuration: 100 * time.Millisecond, precondition: isFederated,
 	Guarantee:       guaranteeOneClusterPerPath,
 	Description:     "a route sync is paused after reading the routing tables",
 	HealDescription: "the sync writes the merged tables",
-	inject: func(in *Injection, _ paramValues) error {
-		return in.startRangeMove(RangeMove{InterruptAtStep: MoveStepSyncingRoutes, StallDuration: in.duration})
+	inject: func(inj *Injection, _ paramValues) error {
+		return inj.startRangeMove(RangeMove{InterruptAtStep: MoveStepSyncingRoutes, StallDuration: inj.duration})
 	},
 }, {
 	Name: "old-backup", Family: familyMembership, RequiredCaps: CanFederate | CanRestore,
@@ -52,8 +52,8 @@ var federationFaultKinds = []Kind{{
 	Description:     "the cluster loses all disks and is restored from a backup that may predate range moves",
 	HealDescription: "an operator syncs the routes",
 	params:          []paramDef{backupAgeParam, restartClientsParam},
-	inject: func(in *Injection, v paramValues) error {
-		return in.loseClusterData(RestoreSpec{BackupAge: v.timeDelta}, v.restartClients)
+	inject: func(inj *Injection, v paramValues) error {
+		return inj.loseClusterData(RestoreSpec{BackupAge: v.timeDelta}, v.restartClients)
 	},
 }, {
 	Name: "wiped-cluster", Family: familyMembership, RequiredCaps: CanFederate | CanRestore,
@@ -62,8 +62,8 @@ var federationFaultKinds = []Kind{{
 	Description:     "the cluster loses all disks and is recreated with the same name",
 	HealDescription: "an operator syncs the routes",
 	params:          []paramDef{restartClientsParam},
-	inject: func(in *Injection, v paramValues) error {
-		return in.loseClusterData(RestoreSpec{StartEmpty: true}, v.restartClients)
+	inject: func(inj *Injection, v paramValues) error {
+		return inj.loseClusterData(RestoreSpec{StartEmpty: true}, v.restartClients)
 	},
 }}
 
@@ -137,33 +137,33 @@ func backupAgeParam(v *paramValues) planfield.Field {
 	return planfield.Duration("age", &v.timeDelta, time.Millisecond, time.Hour, 4*time.Second)
 }
 
-func (in *Injection) startRangeMove(m RangeMove) error {
-	in.spawn(func(ctx context.Context) { _ = in.target.RunRangeMove(ctx, m) }) // expected to fail during other faults or moves
+func (inj *Injection) startRangeMove(m RangeMove) error {
+	inj.spawn(func(ctx context.Context) { _ = inj.target.RunRangeMove(ctx, m) }) // expected to fail during other faults or moves
 	return nil
 }
 
 // loseClusterData restores the cluster to an older or empty state.
-func (in *Injection) loseClusterData(r RestoreSpec, restartClients bool) error {
-	node, err := in.pickVictim(selectorAny, slices.DeleteFunc(in.votersWithIntactDisks(), in.injector.IsDownOrPaused))
+func (inj *Injection) loseClusterData(r RestoreSpec, restartClients bool) error {
+	node, err := inj.pickVictim(selectorAny, slices.DeleteFunc(inj.votersWithIntactDisks(), inj.injector.IsDownOrPaused))
 	r.Node = node
-	if err != nil || !in.injector.clusterSpec.Federated || !in.injector.restoreCluster(in.id, &r) {
+	if err != nil || !inj.injector.clusterSpec.Federated || !inj.injector.restoreCluster(inj.id, &r) {
 		return errNoVictim
 	}
-	in.markAffected(r.Members...)
-	in.healActions = append(in.healActions, in.syncRoutes)
+	inj.markAffected(r.Members...)
+	inj.healActions = append(inj.healActions, inj.syncRoutes)
 	if restartClients {
-		for _, name := range in.liveClients() {
-			in.crash(name, UnsyncedWritesKept)
-			in.runAfter(100*time.Millisecond, func() { in.restart(name) })
+		for _, name := range inj.liveClients() {
+			inj.crash(name, UnsyncedWritesKept)
+			inj.runAfter(100*time.Millisecond, func() { inj.restart(name) })
 		}
 	}
 	return nil
 }
 
 // syncRoutes syncs the routes in the background, if there is a federation.
-func (in *Injection) syncRoutes() {
-	if in.injector.clusterSpec.Federated {
-		in.spawnSerial(in.injector.SyncRoutes)
+func (inj *Injection) syncRoutes() {
+	if inj.injector.clusterSpec.Federated {
+		inj.spawnSerial(inj.injector.SyncRoutes)
 	}
 }
 

@@ -105,8 +105,8 @@ func hasAtLeastThreeVoters(c ClusterSpec) bool { return len(c.Voters) >= 3 }
 
 // startIntruders starts intruders on unused machines and returns their names. They are killed when the fault
 // heals. The callback builds each intruder from its name and the full list of names.
-func (in *Injection) startIntruders(count int, build func(name string, all []string) Intruder) ([]string, error) {
-	o := in.injector
+func (inj *Injection) startIntruders(count int, build func(name string, all []string) Intruder) ([]string, error) {
+	o := inj.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	names := slices.DeleteFunc(slices.Clone(intruderMachines), o.intruders.hasKey)
@@ -114,71 +114,71 @@ func (in *Injection) startIntruders(count int, build func(name string, all []str
 		return nil, errNoVictim
 	}
 	names = names[:count]
-	return names, in.applyToAll(names, func(name string) {
-		o.intruders.set(name, in.id, struct{}{})
+	return names, inj.applyToAll(names, func(name string) {
+		o.intruders.set(name, inj.id, struct{}{})
 		o.recordErrLocked(o.target.StartIntruder(build(name, names)))
-		in.addUndo("intruder", name, func() { in.removeIntruder(name) })
+		inj.addUndo("intruder", name, func() { inj.removeIntruder(name) })
 	})
 }
 
 // hasIntruders reports whether this fault's intruders are still running. Once they stop, another fault may
 // reuse their names.
-func (in *Injection) hasIntruders() bool {
-	in.injector.mu.Lock()
-	defer in.injector.mu.Unlock()
-	return in.injector.intruders.hasFault(in.id)
+func (inj *Injection) hasIntruders() bool {
+	inj.injector.mu.Lock()
+	defer inj.injector.mu.Unlock()
+	return inj.injector.intruders.hasFault(inj.id)
 }
 
-func (in *Injection) removeIntruder(name string) {
-	in.injector.mu.Lock()
-	defer in.injector.mu.Unlock()
-	in.injector.removeIntruderLocked(in.id, name)
+func (inj *Injection) removeIntruder(name string) {
+	inj.injector.mu.Lock()
+	defer inj.injector.mu.Unlock()
+	inj.injector.removeIntruderLocked(inj.id, name)
 }
 
 // swapDisk swaps out a node's disk until the fault heals.
-func (in *Injection) swapDisk(node string, contents DiskContents) {
-	in.injector.mu.Lock()
-	defer in.injector.mu.Unlock()
-	in.injector.swapDiskLocked(in.id, node, contents)
-	in.addUndo("contents", node, func() { in.injector.restoreOriginalDisk(in.id, node) })
+func (inj *Injection) swapDisk(node string, contents DiskContents) {
+	inj.injector.mu.Lock()
+	defer inj.injector.mu.Unlock()
+	inj.injector.swapDiskLocked(inj.id, node, contents)
+	inj.addUndo("contents", node, func() { inj.injector.restoreOriginalDisk(inj.id, node) })
 }
 
 // votersWithIntactDisks returns the voters whose original disks are intact.
-func (in *Injection) votersWithIntactDisks() []string {
-	return slices.DeleteFunc(in.voters(), func(name string) bool { return !in.injector.hasIntactDisk(name) })
+func (inj *Injection) votersWithIntactDisks() []string {
+	return slices.DeleteFunc(inj.voters(), func(name string) bool { return !inj.injector.hasIntactDisk(name) })
 }
 
 // healthPollInterval is how often a fault checks whether all other faults have healed.
 const healthPollInterval = 100 * time.Millisecond
 
 // runWhenNodesHealthy calls do as soon as no other fault affects a node.
-func (in *Injection) runWhenNodesHealthy(do func()) {
-	if in.injector.allNodesHealthy() {
+func (inj *Injection) runWhenNodesHealthy(do func()) {
+	if inj.injector.allNodesHealthy() {
 		do()
 		return
 	}
-	in.runAfter(healthPollInterval, func() { in.runWhenNodesHealthy(do) })
+	inj.runAfter(healthPollInterval, func() { inj.runWhenNodesHealthy(do) })
 }
 
 // runWhenDiskCloneDetectable is like runWhenNodesHealthy, but also waits until the cluster can distinguish a copy
 // of the node's disk from the original.
-func (in *Injection) runWhenDiskCloneDetectable(node string, do func()) {
-	in.runWhenNodesHealthy(func() {
-		if !in.injector.hasJoined(node) {
-			in.runAfter(healthPollInterval, func() { in.runWhenDiskCloneDetectable(node, do) })
+func (inj *Injection) runWhenDiskCloneDetectable(node string, do func()) {
+	inj.runWhenNodesHealthy(func() {
+		if !inj.injector.hasJoined(node) {
+			inj.runAfter(healthPollInterval, func() { inj.runWhenDiskCloneDetectable(node, do) })
 			return
 		}
 		do()
 	})
 }
 
-func injectForeignNodes(in *Injection, v paramValues) error {
-	members := in.pickRandom(in.members(), v.memberCount)
+func injectForeignNodes(inj *Injection, v paramValues) error {
+	members := inj.pickRandom(inj.members(), v.memberCount)
 	if len(members) == 0 {
 		return errNoVictim
 	}
-	in.markAffected(members...)
-	_, err := in.startIntruders(v.intruderCount, func(name string, all []string) Intruder {
+	inj.markAffected(members...)
+	_, err := inj.startIntruders(v.intruderCount, func(name string, all []string) Intruder {
 		return Intruder{Name: name, Members: slices.Concat(members, all)}
 	})
 	return err
@@ -186,30 +186,30 @@ func injectForeignNodes(in *Injection, v paramValues) error {
 
 // injectRivalCluster starts a second cluster that tries to add one of the existing nodes. It picks a node
 // that has data, because any cluster is allowed to add an empty node.
-func injectRivalCluster(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(selectorAny, in.votersWithIntactDisks())
+func injectRivalCluster(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(selectorAny, inj.votersWithIntactDisks())
 	if err != nil {
 		return err
 	}
-	rivals, err := in.startIntruders(v.intruderCount, func(name string, all []string) Intruder {
+	rivals, err := inj.startIntruders(v.intruderCount, func(name string, all []string) Intruder {
 		return Intruder{Name: name, Members: all}
 	})
 	if err != nil {
 		return err
 	}
-	in.injector.addPreFaultCleanup(rivals[0], func() {
+	inj.injector.addPreFaultCleanup(rivals[0], func() {
 		for _, rival := range rivals {
-			in.injector.removeIntruderLocked(in.id, rival)
+			inj.injector.removeIntruderLocked(inj.id, rival)
 		}
 	})
-	in.spawn(func(ctx context.Context) {
-		in.retryMembershipTask(ctx, func(ctx context.Context) error {
+	inj.spawn(func(ctx context.Context) {
+		inj.retryMembershipTask(ctx, func(ctx context.Context) error {
 			var errs []error
 			for _, rival := range rivals {
-				if !in.hasIntruders() {
+				if !inj.hasIntruders() {
 					return errNoVictim
 				}
-				err := in.target.AddToRivalCluster(ctx, rival, node)
+				err := inj.target.AddToRivalCluster(ctx, rival, node)
 				if err == nil {
 					return nil
 				}
@@ -221,29 +221,29 @@ func injectRivalCluster(in *Injection, v paramValues) error {
 	return nil
 }
 
-func injectStolenKey(in *Injection, _ paramValues) error {
-	_, err := in.startIntruders(1, func(name string, _ []string) Intruder { return Intruder{Name: name, ForgesMessages: true} })
+func injectStolenKey(inj *Injection, _ paramValues) error {
+	_, err := inj.startIntruders(1, func(name string, _ []string) Intruder { return Intruder{Name: name, ForgesMessages: true} })
 	return err
 }
 
-func injectClonedDisk(in *Injection, v paramValues) error {
-	if len(in.voters()) < 2 {
+func injectClonedDisk(inj *Injection, v paramValues) error {
+	if len(inj.voters()) < 2 {
 		return errNoVictim // a clone can only be detected by another voter
 	}
-	node, err := in.pickVictim(v.nodeSelector, in.liveMembers())
+	node, err := inj.pickVictim(v.nodeSelector, inj.liveMembers())
 	if err != nil {
 		return err
 	}
-	in.runWhenDiskCloneDetectable(node, func() { in.impersonateNode(Intruder{ClonedNode: node}) })
+	inj.runWhenDiskCloneDetectable(node, func() { inj.impersonateNode(Intruder{ClonedNode: node}) })
 	return nil
 }
 
-func injectClonedCluster(in *Injection, _ paramValues) error {
-	originals := in.pickRandom(in.votersWithIntactDisks(), len(intruderMachines))
+func injectClonedCluster(inj *Injection, _ paramValues) error {
+	originals := inj.pickRandom(inj.votersWithIntactDisks(), len(intruderMachines))
 	if len(originals) == 0 {
 		return errNoVictim
 	}
-	_, err := in.startIntruders(len(originals), func(name string, all []string) Intruder {
+	_, err := inj.startIntruders(len(originals), func(name string, all []string) Intruder {
 		clones := make(map[string]string)
 		for i, original := range originals {
 			clones[original] = all[i]
@@ -255,74 +255,74 @@ func injectClonedCluster(in *Injection, _ paramValues) error {
 
 // impersonateNode starts an intruder under a node's name. The intruder is killed before any other fault
 // affects a node.
-func (in *Injection) impersonateNode(s Intruder) {
-	names, err := in.startIntruders(1, func(name string, _ []string) Intruder {
+func (inj *Injection) impersonateNode(s Intruder) {
+	names, err := inj.startIntruders(1, func(name string, _ []string) Intruder {
 		s.Name = name
 		return s
 	})
 	if err == nil {
-		in.injector.addPreFaultCleanup(names[0], func() { in.injector.removeIntruderLocked(in.id, names[0]) })
+		inj.injector.addPreFaultCleanup(names[0], func() { inj.injector.removeIntruderLocked(inj.id, names[0]) })
 	}
 }
 
 // injectRolledBackDisk restarts the node between the copy and the rollback, so that the leader has seen a
 // newer disk state than the copy. The copy of a sole voter is only used once other faults have added voters.
-func injectRolledBackDisk(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, in.votersWithIntactDisks())
-	if err != nil || len(in.voters()) < 2 && !in.injector.clusterSpec.SoleVoterWaits {
+func injectRolledBackDisk(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(v.nodeSelector, inj.votersWithIntactDisks())
+	if err != nil || len(inj.voters()) < 2 && !inj.injector.clusterSpec.SoleVoterWaits {
 		return errNoVictim
 	}
-	isSoleVoter := len(in.voters()) < 2
-	in.crash(node, UnsyncedWritesKept)
-	in.injector.copyDisk(node)
-	in.runAfter(in.duration/8, func() { in.restart(node) })
-	in.runAfter(in.duration/2, func() {
-		if !isSoleVoter || len(in.voters()) > 1 {
-			in.rollBackDisk(node)
+	isSoleVoter := len(inj.voters()) < 2
+	inj.crash(node, UnsyncedWritesKept)
+	inj.injector.copyDisk(node)
+	inj.runAfter(inj.duration/8, func() { inj.restart(node) })
+	inj.runAfter(inj.duration/2, func() {
+		if !isSoleVoter || len(inj.voters()) > 1 {
+			inj.rollBackDisk(node)
 		}
 	})
 	return nil
 }
 
-func injectReplacedDisk(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector,
-		slices.DeleteFunc(in.votersWithIntactDisks(),
-			func(name string) bool { return !in.injector.keepsQuorumWithout(name, true /* losesDisk */) }))
+func injectReplacedDisk(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(v.nodeSelector,
+		slices.DeleteFunc(inj.votersWithIntactDisks(),
+			func(name string) bool { return !inj.injector.keepsQuorumWithout(name, true /* losesDisk */) }))
 	if err != nil {
 		return err
 	}
-	in.injector.copyDisk(node)
-	in.injector.loseDisk(in.id, node, DiskEmpty)
-	in.runAfter(in.duration/4, func() { in.acceptNewDisk(node) })
-	in.runAfter(in.duration/2, func() { in.rollBackDisk(node) })
+	inj.injector.copyDisk(node)
+	inj.injector.loseDisk(inj.id, node, DiskEmpty)
+	inj.runAfter(inj.duration/4, func() { inj.acceptNewDisk(node) })
+	inj.runAfter(inj.duration/2, func() { inj.rollBackDisk(node) })
 	return nil
 }
 
-func (in *Injection) acceptNewDisk(node string) {
-	in.changeMembership(func(ctx context.Context) error {
-		if !in.injector.IsNodeLost(node) {
+func (inj *Injection) acceptNewDisk(node string) {
+	inj.changeMembership(func(ctx context.Context) error {
+		if !inj.injector.IsNodeLost(node) {
 			return errNoVictim // a restored cluster has accepted the new disk
 		}
-		return in.target.AcceptNewDisk(ctx, node)
-	}, in.newAwaitRejoinTask(node))
-	in.spawn(func(ctx context.Context) { // the node may return long after the operator has stopped waiting
-		for in.target.WaitUntil(ctx, in.target.Now()+healthPollInterval) == nil && in.injector.IsNodeLost(node) {
-			_ = in.newAwaitRejoinTask(node)(ctx) // retried by the loop
+		return inj.target.AcceptNewDisk(ctx, node)
+	}, inj.newAwaitRejoinTask(node))
+	inj.spawn(func(ctx context.Context) { // the node may return long after the operator has stopped waiting
+		for inj.target.WaitUntil(ctx, inj.target.Now()+healthPollInterval) == nil && inj.injector.IsNodeLost(node) {
+			_ = inj.newAwaitRejoinTask(node)(ctx) // retried by the loop
 		}
 	})
 }
 
-func (in *Injection) rollBackDisk(node string) {
-	in.runWhenDiskCloneDetectable(node, func() {
-		if !in.injector.hasDiskCopy(node) {
+func (inj *Injection) rollBackDisk(node string) {
+	inj.runWhenDiskCloneDetectable(node, func() {
+		if !inj.injector.hasDiskCopy(node) {
 			return
 		}
-		if !in.injector.hasIntactDisk(node) || !in.isCaughtUp(node) {
-			in.runAfter(healthPollInterval, func() { in.rollBackDisk(node) })
+		if !inj.injector.hasIntactDisk(node) || !inj.isCaughtUp(node) {
+			inj.runAfter(healthPollInterval, func() { inj.rollBackDisk(node) })
 			return
 		}
-		in.swapDisk(node, DiskOldCopy)
-		in.injector.addPreFaultCleanup(node, func() { in.injector.swapDiskLocked(in.id, node, DiskOriginal) })
+		inj.swapDisk(node, DiskOldCopy)
+		inj.injector.addPreFaultCleanup(node, func() { inj.injector.swapDiskLocked(inj.id, node, DiskOriginal) })
 	})
 }
 
@@ -334,27 +334,27 @@ const leaderResponseDelay = time.Second
 // leader can then tell that the disk is stale, so the node must not join before it has heard from the leader.
 // The other followers may record the new process, after which they would reject the original disk. The
 // disk is therefore lost for good.
-func injectHalfInitializedDisk(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(selectorFollower, in.votersWithIntactDisks())
-	if err != nil || !in.injector.canRollBackToInit(node) {
+func injectHalfInitializedDisk(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(selectorFollower, inj.votersWithIntactDisks())
+	if err != nil || !inj.injector.canRollBackToInit(node) {
 		return errNoVictim
 	}
 	contents := DiskInitCopy
 	if v.tornWrites {
 		contents = DiskTornInitCopy
 	}
-	in.runWhenFollowingLeader(node, func() {
-		if !in.injector.canRollBackToInit(node) {
+	inj.runWhenFollowingLeader(node, func() {
+		if !inj.injector.canRollBackToInit(node) {
 			return
 		}
-		leader := in.target.Leader()
-		in.cutBothWays(node, leader)
-		in.runAfter(leaderResponseDelay, func() { in.restoreBothWays(node, leader) })
-		in.injector.loseDisk(in.id, node, contents)
-		in.injector.addPreFaultCleanup(node, func() { in.injector.swapDiskLocked(in.id, node, DiskEmpty) })
-		in.healActions = append(in.healActions, func() {
-			in.injector.runPreFaultCleanupOf(node)
-			in.acceptNewDisk(node)
+		leader := inj.target.Leader()
+		inj.cutBothWays(node, leader)
+		inj.runAfter(leaderResponseDelay, func() { inj.restoreBothWays(node, leader) })
+		inj.injector.loseDisk(inj.id, node, contents)
+		inj.injector.addPreFaultCleanup(node, func() { inj.injector.swapDiskLocked(inj.id, node, DiskEmpty) })
+		inj.healActions = append(inj.healActions, func() {
+			inj.injector.runPreFaultCleanupOf(node)
+			inj.acceptNewDisk(node)
 		})
 	})
 	return nil
@@ -362,40 +362,40 @@ func injectHalfInitializedDisk(in *Injection, v paramValues) error {
 
 // runWhenFollowingLeader calls do once the node has followed the same leader for a second, during which no
 // fault affected a node. By then, the leader has recorded an acknowledgment from the node.
-func (in *Injection) runWhenFollowingLeader(node string, do func()) {
+func (inj *Injection) runWhenFollowingLeader(node string, do func()) {
 	var poll func(lastLeader string, since time.Duration)
 	poll = func(lastLeader string, since time.Duration) {
-		leader, now := in.target.Leader(), in.target.Now()
-		if leader != lastLeader || leader == node || !in.injector.allNodesHealthy() || !in.isCaughtUp(node) {
+		leader, now := inj.target.Leader(), inj.target.Now()
+		if leader != lastLeader || leader == node || !inj.injector.allNodesHealthy() || !inj.isCaughtUp(node) {
 			since = now
 		}
 		if now-since >= time.Second {
 			do()
 			return
 		}
-		in.runAfter(healthPollInterval, func() { poll(leader, since) })
+		inj.runAfter(healthPollInterval, func() { poll(leader, since) })
 	}
-	poll("", in.target.Now())
+	poll("", inj.target.Now())
 }
 
-func injectWipedMinority(in *Injection, v paramValues) error {
+func injectWipedMinority(inj *Injection, v paramValues) error {
 	var wiped []string
-	for _, node := range in.pickRandom(in.votersWithIntactDisks(), 1<<10) {
-		if len(wiped) < v.diskCount && in.injector.keepsQuorumWithout(node, true /* losesDisk */) {
-			in.markAffected(node)
-			in.injector.loseDisk(in.id, node, DiskEmpty)
+	for _, node := range inj.pickRandom(inj.votersWithIntactDisks(), 1<<10) {
+		if len(wiped) < v.diskCount && inj.injector.keepsQuorumWithout(node, true /* losesDisk */) {
+			inj.markAffected(node)
+			inj.injector.loseDisk(inj.id, node, DiskEmpty)
 			wiped = append(wiped, node)
 		}
 	}
 	if len(wiped) == 0 {
 		return errNoVictim
 	}
-	if v.skipNodeReplacement || !in.injector.capabilities.Has(CanReplaceDisks) {
+	if v.skipNodeReplacement || !inj.injector.capabilities.Has(CanReplaceDisks) {
 		return nil
 	}
-	in.healActions = append(in.healActions, func() {
+	inj.healActions = append(inj.healActions, func() {
 		for _, node := range wiped {
-			in.acceptNewDisk(node)
+			inj.acceptNewDisk(node)
 		}
 	})
 	return nil
@@ -403,28 +403,28 @@ func injectWipedMinority(in *Injection, v paramValues) error {
 
 // newAwaitRejoinTask returns a task that succeeds once the replaced node is a voter again and has
 // caught up.
-func (in *Injection) newAwaitRejoinTask(node string) func(context.Context) error {
+func (inj *Injection) newAwaitRejoinTask(node string) func(context.Context) error {
 	return func(context.Context) error {
-		if !slices.Contains(in.voters(), node) || !in.isCaughtUp(node) {
+		if !slices.Contains(inj.voters(), node) || !inj.isCaughtUp(node) {
 			return errNotCaughtUp
 		}
-		in.injector.markDiskReplaced(node)
+		inj.injector.markDiskReplaced(node)
 		return nil
 	}
 }
 
-func injectWipedMajority(in *Injection, _ paramValues) error {
-	voters := in.pickRandom(in.votersWithIntactDisks(), 1<<10)
-	if len(voters) < max(3, len(in.voters())) {
+func injectWipedMajority(inj *Injection, _ paramValues) error {
+	voters := inj.pickRandom(inj.votersWithIntactDisks(), 1<<10)
+	if len(voters) < max(3, len(inj.voters())) {
 		return errNoVictim
 	}
-	return in.applyToAll(voters[:len(voters)/2+1], func(name string) { in.swapDisk(name, DiskEmpty) })
+	return inj.applyToAll(voters[:len(voters)/2+1], func(name string) { inj.swapDisk(name, DiskEmpty) })
 }
 
-func injectLostVolumes(in *Injection, _ paramValues) error {
-	voters := in.votersWithIntactDisks()
-	if len(voters) < len(in.voters()) {
+func injectLostVolumes(inj *Injection, _ paramValues) error {
+	voters := inj.votersWithIntactDisks()
+	if len(voters) < len(inj.voters()) {
 		return errNoVictim
 	}
-	return in.applyToAll(voters, func(node string) { in.swapDisk(node, DiskEmpty) })
+	return inj.applyToAll(voters, func(node string) { inj.swapDisk(node, DiskEmpty) })
 }

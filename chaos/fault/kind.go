@@ -52,7 +52,7 @@ type Kind struct {
 	params       []paramDef
 	// inject injects the fault. Changes made through the Injection are reverted when the fault heals,
 	// or immediately if inject returns errNoVictim.
-	inject func(in *Injection, v paramValues) error
+	inject func(inj *Injection, v paramValues) error
 }
 
 // DurationClass selects the duration range for a generated fault.

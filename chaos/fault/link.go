@@ -13,8 +13,8 @@ var linkFaultKinds = []Kind{
 		Description:     "every packet to and from a node is delayed",
 		HealDescription: "latency returns to normal",
 		params:          []paramDef{nodeParam, delayParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{Latency: v.timeDelta}) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.members(), func(node string) { inj.impairLinksOf(node, LinkQuality{Latency: v.timeDelta}) })
 		},
 	},
 	{
@@ -31,7 +31,7 @@ var linkFaultKinds = []Kind{
 		Description:     "every packet in the system is delayed by a random time",
 		HealDescription: "latency returns to normal",
 		params:          []paramDef{delayParam},
-		inject:          func(in *Injection, v paramValues) error { return in.impairAllLinks(LinkQuality{Jitter: v.timeDelta}) },
+		inject:          func(inj *Injection, v paramValues) error { return inj.impairAllLinks(LinkQuality{Jitter: v.timeDelta}) },
 	},
 	{
 		Name: "loss", Family: familyNetwork, RequiredCaps: CanImpairLinks, MinDuration: 200 * time.Millisecond,
@@ -39,8 +39,8 @@ var linkFaultKinds = []Kind{
 		Description:     "packets are lost on all links, and streams stall until a retransmission",
 		HealDescription: "the loss rate returns to normal",
 		params:          []paramDef{probabilityParam(500_000, 50_000), stallPerLossParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{LossPPM: v.probabilityPPM, LossStall: v.stallPerLoss})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairAllLinks(LinkQuality{LossPPM: v.probabilityPPM, LossStall: v.stallPerLoss})
 		},
 	},
 	{
@@ -49,8 +49,10 @@ var linkFaultKinds = []Kind{
 		Description:     "the links to and from a node are throttled",
 		HealDescription: "bandwidth returns to normal",
 		params:          []paramDef{nodeParam, bandwidthParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.impairLinksOf(node, LinkQuality{Bandwidth: v.byteLimit}) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.members(), func(node string) {
+				inj.impairLinksOf(node, LinkQuality{Bandwidth: v.byteLimit})
+			})
 		},
 	},
 	{
@@ -67,8 +69,8 @@ var linkFaultKinds = []Kind{
 		Description:     "the MTU of all links drops, as when a tunnel is enabled: TCP adapts, but larger datagrams are lost",
 		HealDescription: "the MTU returns to normal",
 		params:          []paramDef{maxPacketSizeParam(1280, 1400, 1372)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{MaxPacketSize: v.byteLimit})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairAllLinks(LinkQuality{MaxPacketSize: v.byteLimit})
 		},
 	},
 	{
@@ -77,8 +79,8 @@ var linkFaultKinds = []Kind{
 		Description:     "streams on all links are reset at random writes",
 		HealDescription: "streams are no longer reset",
 		params:          []paramDef{probabilityParam(200_000, 10_000)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{ResetPPM: v.probabilityPPM})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairAllLinks(LinkQuality{ResetPPM: v.probabilityPPM})
 		},
 	},
 	{
@@ -87,8 +89,8 @@ var linkFaultKinds = []Kind{
 		Description:     "individual streams stall on all links, so that other streams and later connections overtake them",
 		HealDescription: "streams no longer stall",
 		params:          []paramDef{probabilityParam(300_000, 100_000), durationParam(20*time.Millisecond, 3*time.Second, 500*time.Millisecond)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{StallPPM: v.probabilityPPM, MaxStall: v.timeDelta})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairAllLinks(LinkQuality{StallPPM: v.probabilityPPM, MaxStall: v.timeDelta})
 		},
 	},
 	{
@@ -113,8 +115,8 @@ var linkFaultKinds = []Kind{
 		Description:     "datagrams are reordered on all links",
 		HealDescription: "datagrams arrive in order",
 		params:          []paramDef{probabilityParam(500_000, 100_000)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{ReorderPPM: v.probabilityPPM})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairAllLinks(LinkQuality{ReorderPPM: v.probabilityPPM})
 		},
 	},
 	{
@@ -123,8 +125,8 @@ var linkFaultKinds = []Kind{
 		Description:     "datagrams arrive twice on all links",
 		HealDescription: "datagrams arrive once",
 		params:          []paramDef{probabilityParam(500_000, 100_000)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.impairAllLinks(LinkQuality{DuplicatePPM: v.probabilityPPM})
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.impairAllLinks(LinkQuality{DuplicatePPM: v.probabilityPPM})
 		},
 	},
 	{
@@ -133,9 +135,9 @@ var linkFaultKinds = []Kind{
 		Description:     "a middlebox in front of a node forgets TCP connections that are idle for a time, and silently drops their packets",
 		HealDescription: "no more connections are forgotten",
 		params:          []paramDef{nodeParam, durationParam(20*time.Millisecond, 2*time.Second, 500*time.Millisecond)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(),
-				func(node string) { in.impairLinksOf(node, LinkQuality{DropIdleAfter: v.timeDelta}) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.members(),
+				func(node string) { inj.impairLinksOf(node, LinkQuality{DropIdleAfter: v.timeDelta}) })
 		},
 	},
 	{
@@ -143,56 +145,56 @@ var linkFaultKinds = []Kind{
 		Guarantee:       guaranteeReachableViaOneNode,
 		Description:     "a firewall drops all UDP packets, so that only the other transport works",
 		HealDescription: "UDP passes again",
-		inject:          func(in *Injection, _ paramValues) error { return in.impairAllLinks(LinkQuality{BlockUDP: true}) },
+		inject:          func(inj *Injection, _ paramValues) error { return inj.impairAllLinks(LinkQuality{BlockUDP: true}) },
 	},
 	{
 		Name: "block-tcp", Family: familyNetwork, RequiredCaps: CanBlockProtocol, MinDuration: 5 * time.Second,
 		Guarantee:       guaranteeReachableViaOneNode,
 		Description:     "a firewall drops all TCP packets, so that only the other transport works",
 		HealDescription: "TCP passes again",
-		inject:          func(in *Injection, _ paramValues) error { return in.impairAllLinks(LinkQuality{BlockTCP: true}) },
+		inject:          func(inj *Injection, _ paramValues) error { return inj.impairAllLinks(LinkQuality{BlockTCP: true}) },
 	},
 }
 
-func injectOutboundDelay(in *Injection, v paramValues) error {
-	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
-		for _, other := range in.allProcesses() {
-			in.impairLink(node, other, LinkQuality{Latency: v.timeDelta})
+func injectOutboundDelay(inj *Injection, v paramValues) error {
+	return inj.applyToVictim(v.nodeSelector, inj.members(), func(node string) {
+		for _, other := range inj.allProcesses() {
+			inj.impairLink(node, other, LinkQuality{Latency: v.timeDelta})
 		}
 	})
 }
 
-func injectDropLargePackets(in *Injection, v paramValues) error {
-	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
-		for _, other := range in.allProcesses() {
-			in.impairLink(other, node, LinkQuality{MaxPacketSize: v.byteLimit})
+func injectDropLargePackets(inj *Injection, v paramValues) error {
+	return inj.applyToVictim(v.nodeSelector, inj.members(), func(node string) {
+		for _, other := range inj.allProcesses() {
+			inj.impairLink(other, node, LinkQuality{MaxPacketSize: v.byteLimit})
 			if !v.inboundOnly {
-				in.impairLink(node, other, LinkQuality{MaxPacketSize: v.byteLimit})
+				inj.impairLink(node, other, LinkQuality{MaxPacketSize: v.byteLimit})
 			}
 		}
 	})
 }
 
-func injectLateSnapshots(in *Injection, v paramValues) error {
-	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
-		for _, other := range in.members() {
-			in.impairLink(other, node, LinkQuality{MaxBulkDelay: v.timeDelta})
+func injectLateSnapshots(inj *Injection, v paramValues) error {
+	return inj.applyToVictim(v.nodeSelector, inj.members(), func(node string) {
+		for _, other := range inj.members() {
+			inj.impairLink(other, node, LinkQuality{MaxBulkDelay: v.timeDelta})
 		}
 	})
 }
 
-func injectDropConnections(in *Injection, v paramValues) error {
-	others := in.allProcesses
+func injectDropConnections(inj *Injection, v paramValues) error {
+	others := inj.allProcesses
 	if v.clientsOnly {
-		others = in.clients
+		others = inj.clients
 	}
-	if len(in.allProcesses()) < 2 || len(others()) == 0 {
+	if len(inj.allProcesses()) < 2 || len(others()) == 0 {
 		return errNoVictim
 	}
-	in.runNowAndEvery(v.interval, func() {
-		node, other := random.Pick(in.rng, in.members()...), random.Pick(in.rng, others()...)
+	inj.runNowAndEvery(v.interval, func() {
+		node, other := random.Pick(inj.rng, inj.members()...), random.Pick(inj.rng, others()...)
 		if node != other {
-			in.resetConnections(node, other)
+			inj.resetConnections(node, other)
 		}
 	})
 	return nil

@@ -14,8 +14,8 @@ var membershipFaultKinds = []Kind{
 		Description:     "leadership is transferred to another voter",
 		HealDescription: "nothing to undo",
 		params:          []paramDef{followerParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.voters(), in.transferLeadership)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.voters(), inj.transferLeadership)
 		},
 	},
 	{
@@ -73,7 +73,7 @@ var membershipFaultKinds = []Kind{
 		Description:     "the cluster is asked to replace a voter with a non-voter or a spare",
 		HealDescription: "the old voter rejoins as a non-voter",
 		params:          []paramDef{nodeParam},
-		inject:          func(in *Injection, v paramValues) error { return injectReplaceMember(in, v, false /* crash */) },
+		inject:          func(inj *Injection, v paramValues) error { return injectReplaceMember(inj, v, false /* crash */) },
 	},
 	{
 		Name: "replace-crashed", Family: familyMembership, RequiredCaps: CanChangeMembers | CanCrash,
@@ -83,7 +83,7 @@ var membershipFaultKinds = []Kind{
 		Description:     "a voter crashes, and the cluster is asked to replace it with a non-voter or a spare",
 		HealDescription: "the old voter starts, and rejoins as a non-voter",
 		params:          []paramDef{nodeParam},
-		inject:          func(in *Injection, v paramValues) error { return injectReplaceMember(in, v, true /* crash */) },
+		inject:          func(inj *Injection, v paramValues) error { return injectReplaceMember(inj, v, true /* crash */) },
 	},
 	{
 		Name: "demote", Family: familyMembership, RequiredCaps: CanChangeMembers, MinDuration: time.Second, precondition: hasAtLeastThreeVoters,
@@ -107,8 +107,8 @@ var membershipFaultKinds = []Kind{
 		Description:     "an operator requests a leadership transfer",
 		HealDescription: "nothing to undo",
 		params:          []paramDef{followerParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.voters(), in.newSingleAttemptSender(in.target.TransferViaAdminAPI))
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.voters(), inj.newSingleAttemptSender(inj.target.TransferViaAdminAPI))
 		},
 	},
 }
@@ -123,11 +123,11 @@ const membershipTimeout = 10 * time.Second
 
 // changeMembership applies membership changes in order and stops at the first failure. It runs in the
 // background, after any previously requested changes.
-func (in *Injection) changeMembership(tasks ...func(ctx context.Context) error) {
-	in.injector.markMembershipChanged()
-	in.spawnSerial(func(ctx context.Context) {
+func (inj *Injection) changeMembership(tasks ...func(ctx context.Context) error) {
+	inj.injector.markMembershipChanged()
+	inj.spawnSerial(func(ctx context.Context) {
 		for _, task := range tasks {
-			if !in.retryMembershipTask(ctx, task) {
+			if !inj.retryMembershipTask(ctx, task) {
 				return
 			}
 		}
@@ -136,50 +136,51 @@ func (in *Injection) changeMembership(tasks ...func(ctx context.Context) error) 
 
 // newSingleAttemptSender returns a function that sends a request once, without retries. The request must not change
 // the set of voters.
-func (in *Injection) newSingleAttemptSender(send func(ctx context.Context, node string) error) func(node string) {
+func (inj *Injection) newSingleAttemptSender(send func(ctx context.Context, node string) error) func(node string) {
 	return func(node string) {
-		in.spawnSerial(func(ctx context.Context) { _ = send(ctx, node) }) // expected to fail during other faults
+		inj.spawnSerial(func(ctx context.Context) { _ = send(ctx, node) }) // expected to fail during other faults
 	}
 }
 
 // retryMembershipTask runs task until it succeeds or times out, which lets it ride out leader
 // elections.
-func (in *Injection) retryMembershipTask(ctx context.Context, task func(ctx context.Context) error) bool {
-	deadline := in.target.Now() + membershipTimeout
+func (inj *Injection) retryMembershipTask(ctx context.Context, task func(ctx context.Context) error) bool {
+	deadline := inj.target.Now() + membershipTimeout
 	for {
 		err := task(ctx)
 		if err == nil {
 			return true
 		}
-		if errors.Is(err, errNoVictim) || in.target.Now() >= deadline || in.target.WaitUntil(ctx, in.target.Now()+membershipTimeout/20) != nil {
+		if errors.Is(err, errNoVictim) || inj.target.Now() >= deadline ||
+			inj.target.WaitUntil(ctx, inj.target.Now()+membershipTimeout/20) != nil {
 			return false
 		}
 	}
 }
 
-func (in *Injection) newAddNonvoterTask(node string) func(context.Context) error {
-	return in.newAddMemberTask(node, in.target.AddNonvoter)
+func (inj *Injection) newAddNonvoterTask(node string) func(context.Context) error {
+	return inj.newAddMemberTask(node, inj.target.AddNonvoter)
 }
 
-func (in *Injection) newAddMemberTask(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
+func (inj *Injection) newAddMemberTask(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if in.injector.IsNodeLost(node) {
+		if inj.injector.IsNodeLost(node) {
 			return errNoVictim // the node lost its data after it was selected
 		}
-		defer in.injector.markSpareStarted(node)
+		defer inj.injector.markSpareStarted(node)
 		return add(ctx, node)
 	}
 }
 
-func (in *Injection) newPromoteTask(node string) func(context.Context) error {
+func (inj *Injection) newPromoteTask(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if in.injector.IsNodeLost(node) {
+		if inj.injector.IsNodeLost(node) {
 			return errNoVictim
 		}
-		if !in.isCaughtUp(node) {
+		if !inj.isCaughtUp(node) {
 			return errNotCaughtUp
 		}
-		return in.target.Promote(ctx, node)
+		return inj.target.Promote(ctx, node)
 	}
 }
 
@@ -188,12 +189,12 @@ func (in *Injection) newPromoteTask(node string) func(context.Context) error {
 var errNotCaughtUp = errors.New("fault: the node has not caught up")
 
 // isCaughtUp reports whether a node's applied index is close to the leader's.
-func (in *Injection) isCaughtUp(node string) bool {
+func (inj *Injection) isCaughtUp(node string) bool {
 	const maxLag = 64
-	leader := in.target.Leader()
+	leader := inj.target.Leader()
 	var applied, leaderApplied uint64
 	running := false
-	for _, n := range in.target.Nodes() {
+	for _, n := range inj.target.Nodes() {
 		if n.Name == node {
 			applied, running = n.AppliedIndex, n.Running
 		}
@@ -204,152 +205,152 @@ func (in *Injection) isCaughtUp(node string) bool {
 	return leader != "" && running && applied > 0 && applied+maxLag >= leaderApplied
 }
 
-func (in *Injection) newRemoveMemberTask(node string) func(context.Context) error {
+func (inj *Injection) newRemoveMemberTask(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if !in.injector.keepsQuorumWithout(node, false /* losesDisk */) {
+		if !inj.injector.keepsQuorumWithout(node, false /* losesDisk */) {
 			return errNoVictim // other voters have been lost or removed in the meantime
 		}
-		in.injector.markNodeRemoved(node)
-		return in.target.RemoveMember(ctx, node)
+		inj.injector.markNodeRemoved(node)
+		return inj.target.RemoveMember(ctx, node)
 	}
 }
 
 // replaceWithSpare returns false if there is no spare.
-func (in *Injection) replaceWithSpare(node string) bool {
-	spare := in.injector.reserveSpare()
+func (inj *Injection) replaceWithSpare(node string) bool {
+	spare := inj.injector.reserveSpare()
 	if spare == "" {
 		return false
 	}
-	in.addParamDetail("%s replaces %s", spare, node)
-	in.changeMembership(in.newAddNonvoterTask(spare), in.newPromoteTask(spare), in.newRemoveMemberTask(node))
+	inj.addParamDetail("%s replaces %s", spare, node)
+	inj.changeMembership(inj.newAddNonvoterTask(spare), inj.newPromoteTask(spare), inj.newRemoveMemberTask(node))
 	return true
 }
 
 // transferLeadership attempts a leadership transfer and ignores errors.
-func (in *Injection) transferLeadership(to string) {
-	in.spawn(func(ctx context.Context) { _ = in.target.TransferLeadership(ctx, to) })
+func (inj *Injection) transferLeadership(to string) {
+	inj.spawn(func(ctx context.Context) { _ = inj.target.TransferLeadership(ctx, to) })
 }
 
-func injectRepeatedTransfers(in *Injection, v paramValues) error {
-	if len(in.voters()) < 2 {
+func injectRepeatedTransfers(inj *Injection, v paramValues) error {
+	if len(inj.voters()) < 2 {
 		return errNoVictim
 	}
-	in.runNowAndEvery(v.interval, func() {
-		if to, err := in.pickVictim(selectorFollower, in.voters()); err == nil {
-			in.transferLeadership(to)
+	inj.runNowAndEvery(v.interval, func() {
+		if to, err := inj.pickVictim(selectorFollower, inj.voters()); err == nil {
+			inj.transferLeadership(to)
 		}
 	})
 	return nil
 }
 
-func injectSnapshot(in *Injection, v paramValues) error {
+func injectSnapshot(inj *Injection, v paramValues) error {
 	takeSnapshot := func(node string) {
-		in.spawn(func(ctx context.Context) { _ = in.target.Snapshot(ctx, node) })
+		inj.spawn(func(ctx context.Context) { _ = inj.target.Snapshot(ctx, node) })
 	}
 	if v.affectsAllNodes {
-		return in.applyToAll(in.liveMembers(), takeSnapshot)
+		return inj.applyToAll(inj.liveMembers(), takeSnapshot)
 	}
-	return in.applyToVictim(v.nodeSelector, in.liveMembers(), takeSnapshot)
+	return inj.applyToVictim(v.nodeSelector, inj.liveMembers(), takeSnapshot)
 }
 
-func injectAddNonvoter(in *Injection, _ paramValues) error {
-	spare := in.injector.reserveSpare()
+func injectAddNonvoter(inj *Injection, _ paramValues) error {
+	spare := inj.injector.reserveSpare()
 	if spare == "" {
 		return errNoVictim
 	}
-	in.markAffected(spare)
-	in.changeMembership(in.newAddNonvoterTask(spare))
+	inj.markAffected(spare)
+	inj.changeMembership(inj.newAddNonvoterTask(spare))
 	return nil
 }
 
 // pickNodeToPromote prefers a non-voter and falls back to a spare.
-func (in *Injection) pickNodeToPromote() (string, error) {
-	nonvoters := in.filterNodes(func(n NodeState) bool { return n.IsMember && !n.IsVoter && !in.injector.IsNodeLost(n.Name) })
+func (inj *Injection) pickNodeToPromote() (string, error) {
+	nonvoters := inj.filterNodes(func(n NodeState) bool { return n.IsMember && !n.IsVoter && !inj.injector.IsNodeLost(n.Name) })
 	if len(nonvoters) == 0 {
-		if spare := in.injector.reserveSpare(); spare != "" {
+		if spare := inj.injector.reserveSpare(); spare != "" {
 			nonvoters = append(nonvoters, spare)
 		}
 	}
-	return in.pickVictim(selectorAny, nonvoters)
+	return inj.pickVictim(selectorAny, nonvoters)
 }
 
-func injectPromote(in *Injection, _ paramValues) error {
-	node, err := in.pickNodeToPromote()
+func injectPromote(inj *Injection, _ paramValues) error {
+	node, err := inj.pickNodeToPromote()
 	if err != nil {
 		return err
 	}
-	in.changeMembership(in.newAddNonvoterTask(node), in.newPromoteTask(node))
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.newRemoveMemberTask(node), in.newAddNonvoterTask(node)) })
+	inj.changeMembership(inj.newAddNonvoterTask(node), inj.newPromoteTask(node))
+	inj.healActions = append(inj.healActions, func() { inj.changeMembership(inj.newRemoveMemberTask(node), inj.newAddNonvoterTask(node)) })
 	return nil
 }
 
-func injectRemoveVoter(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, in.voters())
+func injectRemoveVoter(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(v.nodeSelector, inj.voters())
 	if err != nil {
 		return err
 	}
-	if in.injector.IsNodeLost(node) || !in.injector.keepsQuorumWithout(node, false) {
+	if inj.injector.IsNodeLost(node) || !inj.injector.keepsQuorumWithout(node, false) {
 		return errNoVictim
 	}
-	in.changeMembership(in.newRemoveMemberTask(node))
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.newAddNonvoterTask(node), in.newPromoteTask(node)) })
+	inj.changeMembership(inj.newRemoveMemberTask(node))
+	inj.healActions = append(inj.healActions, func() { inj.changeMembership(inj.newAddNonvoterTask(node), inj.newPromoteTask(node)) })
 	return nil
 }
 
-func injectReplaceWithSpare(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, in.voters())
+func injectReplaceWithSpare(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(v.nodeSelector, inj.voters())
 	if err != nil {
 		return err
 	}
-	if in.injector.IsNodeLost(node) || !in.replaceWithSpare(node) {
+	if inj.injector.IsNodeLost(node) || !inj.replaceWithSpare(node) {
 		return errNoVictim
 	}
 	return nil
 }
 
-func injectReplaceMember(in *Injection, v paramValues, crash bool) error {
-	old, err := in.pickVictim(v.nodeSelector, in.voters())
+func injectReplaceMember(inj *Injection, v paramValues, crash bool) error {
+	old, err := inj.pickVictim(v.nodeSelector, inj.voters())
 	if err != nil {
 		return err
 	}
-	successor, err := in.pickNodeToPromote()
+	successor, err := inj.pickNodeToPromote()
 	if err != nil {
 		return err
 	}
-	in.addParamDetail("%s replaces %s", successor, old)
+	inj.addParamDetail("%s replaces %s", successor, old)
 	if crash {
-		in.crash(old, UnsyncedWritesKept)
+		inj.crash(old, UnsyncedWritesKept)
 	}
-	in.changeMembership(in.newAddMemberTask(successor, func(ctx context.Context, node string) error {
-		in.injector.markNodeRemoved(old)
-		return in.target.ReplaceMember(ctx, old, node)
+	inj.changeMembership(inj.newAddMemberTask(successor, func(ctx context.Context, node string) error {
+		inj.injector.markNodeRemoved(old)
+		return inj.target.ReplaceMember(ctx, old, node)
 	}))
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.newAddNonvoterTask(old)) })
+	inj.healActions = append(inj.healActions, func() { inj.changeMembership(inj.newAddNonvoterTask(old)) })
 	return nil
 }
 
-func injectDemote(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, in.votersWithIntactDisks())
+func injectDemote(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(v.nodeSelector, inj.votersWithIntactDisks())
 	if err != nil {
 		return err
 	}
-	in.changeMembership(func(ctx context.Context) error {
-		if !in.injector.keepsQuorumWithout(node, false /* losesDisk */) {
+	inj.changeMembership(func(ctx context.Context) error {
+		if !inj.injector.keepsQuorumWithout(node, false /* losesDisk */) {
 			return errNoVictim
 		}
-		in.injector.markNodeRemoved(node)
-		return in.target.Demote(ctx, node)
+		inj.injector.markNodeRemoved(node)
+		return inj.target.Demote(ctx, node)
 	})
-	in.healActions = append(in.healActions, func() { in.changeMembership(in.newAddMemberTask(node, in.target.AddVoter)) })
+	inj.healActions = append(inj.healActions, func() { inj.changeMembership(inj.newAddMemberTask(node, inj.target.AddVoter)) })
 	return nil
 }
 
-func injectSetAddress(in *Injection, v paramValues) error {
-	return in.applyToVictim(v.nodeSelector, in.members(), func(node string) {
-		in.newSingleAttemptSender(in.target.SetAddress)(node)
-		in.runAfter(in.duration*9/10, func() {
-			for _, other := range withoutName(in.members(), node) {
-				in.resetConnections(node, other)
+func injectSetAddress(inj *Injection, v paramValues) error {
+	return inj.applyToVictim(v.nodeSelector, inj.members(), func(node string) {
+		inj.newSingleAttemptSender(inj.target.SetAddress)(node)
+		inj.runAfter(inj.duration*9/10, func() {
+			for _, other := range withoutName(inj.members(), node) {
+				inj.resetConnections(node, other)
 			}
 		})
 	})

@@ -71,24 +71,24 @@ func newOverridableSetting[K comparable, V any](apply func(key K, values []V) er
 }
 
 // addOverride applies state to key until the fault heals or calls removeOverride.
-func (s *overridableSetting[K, V]) addOverride(in *Injection, key K, state V, affected ...string) {
-	o := in.injector
+func (s *overridableSetting[K, V]) addOverride(inj *Injection, key K, state V, affected ...string) {
+	o := inj.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(affected) > 0 {
 		o.runPreFaultCleanups(affected...)
 	}
-	s.set(key, in.id, state)
+	s.set(key, inj.id, state)
 	o.recordErrLocked(s.applyOverrides(key, s.valuesFor(key)))
-	in.addUndo(s, key, func() { s.removeOverride(in, key) })
+	inj.addUndo(s, key, func() { s.removeOverride(inj, key) })
 }
 
 // removeOverride removes a fault's value for key and reapplies the remaining values.
-func (s *overridableSetting[K, V]) removeOverride(in *Injection, key K) {
-	in.injector.mu.Lock()
-	defer in.injector.mu.Unlock()
-	if s.remove(key, in.id) {
-		in.injector.recordErrLocked(s.applyOverrides(key, s.valuesFor(key)))
+func (s *overridableSetting[K, V]) removeOverride(inj *Injection, key K) {
+	inj.injector.mu.Lock()
+	defer inj.injector.mu.Unlock()
+	if s.remove(key, inj.id) {
+		inj.injector.recordErrLocked(s.applyOverrides(key, s.valuesFor(key)))
 	}
 }
 

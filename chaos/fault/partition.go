@@ -18,21 +18,21 @@ var partitionShapes = []Kind{
 		Name: "isolate", precondition: hasMultipleNodes, params: []paramDef{nodeParam, cutClientLinksParam},
 		Guarantee:   guaranteeStableLeader,
 		Description: "a node is partitioned from all other nodes",
-		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(v.nodeSelector, v.cutClientLinks) },
+		inject:      func(inj *Injection, v paramValues) error { return inj.isolateNode(v.nodeSelector, v.cutClientLinks) },
 	},
 	{
 		Name: "isolate-leader", precondition: hasMultipleNodes, params: []paramDef{cutClientLinksParam},
 		Guarantee:   guaranteeAckAfterQuorumCheck,
 		Description: "the leader is partitioned from all other nodes, and optionally from clients",
-		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(selectorLeader, v.cutClientLinks) },
+		inject:      func(inj *Injection, v paramValues) error { return inj.isolateNode(selectorLeader, v.cutClientLinks) },
 	},
 	{
 		Name: "one-way", precondition: hasMultipleNodes, params: []paramDef{nodeParam, directionParam(directionOutbound), cutClientLinksParam},
 		Guarantee:   guaranteeLinearizable,
 		Description: "a node can receive from the other nodes but not send to them, or the reverse",
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(),
-				func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClientLinks), v.direction) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.members(),
+				func(node string) { inj.cutOneWay(node, inj.peersToCut(v.cutClientLinks), v.direction) })
 		},
 	},
 	{
@@ -61,8 +61,8 @@ var partitionShapes = []Kind{
 		params:      []paramDef{nodeParam, intervalParam(5*time.Millisecond, 500*time.Millisecond)},
 		Guarantee:   guaranteeStableLeader,
 		Description: "the links between a node and all others are cut and restored repeatedly",
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.members(), func(node string) { in.flapLinks(node, v.interval) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.members(), func(node string) { inj.flapLinks(node, v.interval) })
 		},
 	},
 	{
@@ -94,49 +94,49 @@ const familyNetwork = "network"
 func hasMultipleNodes(c ClusterSpec) bool    { return len(c.Voters)+len(c.Nonvoters) > 1 }
 func hasAtLeastFourNodes(c ClusterSpec) bool { return len(c.Voters)+len(c.Nonvoters) >= 4 }
 
-func (in *Injection) partitionGroups(groupA, groupB []string) {
+func (inj *Injection) partitionGroups(groupA, groupB []string) {
 	for _, a := range groupA {
 		for _, b := range groupB {
-			in.cutBothWays(a, b)
+			inj.cutBothWays(a, b)
 		}
 	}
 }
 
 // splitCluster partitions two groups of nodes. If cutClients is set, each client is placed on a random
 // side.
-func (in *Injection) splitCluster(groupA, groupB []string, cutClients bool) {
-	in.partitionGroups(groupA, groupB)
+func (inj *Injection) splitCluster(groupA, groupB []string, cutClients bool) {
+	inj.partitionGroups(groupA, groupB)
 	if !cutClients {
 		return
 	}
-	for _, c := range in.clients() {
-		in.partitionGroups([]string{c}, random.Pick(in.rng, groupA, groupB))
+	for _, c := range inj.clients() {
+		inj.partitionGroups([]string{c}, random.Pick(inj.rng, groupA, groupB))
 	}
 }
 
 // peersToCut returns the processes on the other side of a single-node partition.
-func (in *Injection) peersToCut(cutClients bool) []string {
+func (inj *Injection) peersToCut(cutClients bool) []string {
 	if cutClients {
-		return in.allProcesses()
+		return inj.allProcesses()
 	}
-	return in.members()
+	return inj.members()
 }
 
-func injectSplitPartition(in *Injection, v paramValues) error {
-	nodes := in.pickRandom(in.members(), 1<<10)
+func injectSplitPartition(inj *Injection, v paramValues) error {
+	nodes := inj.pickRandom(inj.members(), 1<<10)
 	if len(nodes) < 2 {
 		return errNoVictim
 	}
-	half := (len(nodes) - in.rng.IntN(2)) / 2
+	half := (len(nodes) - inj.rng.IntN(2)) / 2
 	half = max(half, 1)
-	in.markAffected(nodes[:half]...)
-	in.addParamDetail("%s | %s", formatProcessGroup(nodes[:half]), formatProcessGroup(nodes[half:]))
-	in.splitCluster(nodes[:half], nodes[half:], v.cutClientLinks)
+	inj.markAffected(nodes[:half]...)
+	inj.addParamDetail("%s | %s", formatProcessGroup(nodes[:half]), formatProcessGroup(nodes[half:]))
+	inj.splitCluster(nodes[:half], nodes[half:], v.cutClientLinks)
 	return nil
 }
 
-func (in *Injection) isolateNode(selector string, cutClients bool) error {
-	return in.applyToVictim(selector, in.members(), func(node string) { in.partitionGroups([]string{node}, in.peersToCut(cutClients)) })
+func (inj *Injection) isolateNode(selector string, cutClients bool) error {
+	return inj.applyToVictim(selector, inj.members(), func(node string) { inj.partitionGroups([]string{node}, inj.peersToCut(cutClients)) })
 }
 
 type cutDirection uint8
@@ -148,37 +148,37 @@ const (
 
 var cutDirectionNames = []string{directionOutbound: "mute", directionInbound: "deaf"}
 
-func (in *Injection) cutOneWay(name string, others []string, direction cutDirection) {
+func (inj *Injection) cutOneWay(name string, others []string, direction cutDirection) {
 	for _, other := range others {
 		if direction == directionOutbound {
-			in.cutLink(name, other)
+			inj.cutLink(name, other)
 		} else {
-			in.cutLink(other, name)
+			inj.cutLink(other, name)
 		}
 	}
 }
 
 // injectLostCatchUpAcks makes the leader resend entries that the follower already has.
-func injectLostCatchUpAcks(in *Injection, v paramValues) error {
-	follower, err := in.pickVictim(selectorFollower, in.liveMembers())
+func injectLostCatchUpAcks(inj *Injection, v paramValues) error {
+	follower, err := inj.pickVictim(selectorFollower, inj.liveMembers())
 	if err != nil {
 		return err
 	}
-	others := withoutName(in.members(), follower)
-	in.partitionGroups([]string{follower}, others)
-	in.runAfter(in.duration/2, func() {
+	others := withoutName(inj.members(), follower)
+	inj.partitionGroups([]string{follower}, others)
+	inj.runAfter(inj.duration/2, func() {
 		for _, other := range others {
-			in.restoreBothWays(follower, other)
+			inj.restoreBothWays(follower, other)
 		}
 		isCut := false
-		in.runEvery(v.interval, func() {
+		inj.runEvery(v.interval, func() {
 			isCut = !isCut
 			for _, other := range others {
 				if isCut {
-					in.cutLink(follower, other)
+					inj.cutLink(follower, other)
 				} else {
-					in.resetConnections(follower, other)
-					in.restoreLink(follower, other)
+					inj.resetConnections(follower, other)
+					inj.restoreLink(follower, other)
 				}
 			}
 		})
@@ -186,77 +186,77 @@ func injectLostCatchUpAcks(in *Injection, v paramValues) error {
 	return nil
 }
 
-func injectPartialPartition(in *Injection, v paramValues) error {
-	nodes := in.members()
+func injectPartialPartition(inj *Injection, v paramValues) error {
+	nodes := inj.members()
 	if len(nodes) < 2 {
 		return errNoVictim
 	}
 	for range v.nodePairCount {
-		pair := in.pickRandom(nodes, 2)
-		in.markAffected(pair...)
-		in.cutBothWays(pair[0], pair[1])
+		pair := inj.pickRandom(nodes, 2)
+		inj.markAffected(pair...)
+		inj.cutBothWays(pair[0], pair[1])
 	}
 	return nil
 }
 
-func injectBridgePartition(in *Injection, v paramValues) error {
-	nodes := in.pickRandom(in.members(), 1<<10)
+func injectBridgePartition(inj *Injection, v paramValues) error {
+	nodes := inj.pickRandom(inj.members(), 1<<10)
 	if len(nodes) < 3 {
 		return errNoVictim
 	}
 	half := 1 + (len(nodes)-1)/2
-	in.markAffected(nodes[0])
-	in.addParamDetail("%s | %s | %s", formatProcessGroup(nodes[1:half]), nodes[0], formatProcessGroup(nodes[half:]))
-	in.splitCluster(nodes[1:half], nodes[half:], v.cutClientLinks)
+	inj.markAffected(nodes[0])
+	inj.addParamDetail("%s | %s | %s", formatProcessGroup(nodes[1:half]), nodes[0], formatProcessGroup(nodes[half:]))
+	inj.splitCluster(nodes[1:half], nodes[half:], v.cutClientLinks)
 	return nil
 }
 
-func injectRingPartition(in *Injection, _ paramValues) error {
-	nodes := in.pickRandom(in.members(), 1<<10)
+func injectRingPartition(inj *Injection, _ paramValues) error {
+	nodes := inj.pickRandom(inj.members(), 1<<10)
 	if len(nodes) < 4 {
 		return errNoVictim
 	}
-	in.addParamDetail("%s", formatProcessGroup(nodes))
+	inj.addParamDetail("%s", formatProcessGroup(nodes))
 	for i, a := range nodes {
 		for j, b := range nodes {
 			if gap := (j - i + len(nodes)) % len(nodes); gap != 1 && gap != len(nodes)-1 {
-				in.cutLink(a, b)
+				inj.cutLink(a, b)
 			}
 		}
 	}
 	return nil
 }
 
-func (in *Injection) flapLinks(name string, interval time.Duration) {
-	in.runAlternately(interval, func() { in.partitionGroups([]string{name}, in.members()) }, func() {
-		for _, node := range in.members() {
-			in.restoreBothWays(name, node)
+func (inj *Injection) flapLinks(name string, interval time.Duration) {
+	inj.runAlternately(interval, func() { inj.partitionGroups([]string{name}, inj.members()) }, func() {
+		for _, node := range inj.members() {
+			inj.restoreBothWays(name, node)
 		}
 	})
 }
 
-func injectRollingPartition(in *Injection, _ paramValues) error {
-	nodes := in.members()
+func injectRollingPartition(inj *Injection, _ paramValues) error {
+	nodes := inj.members()
 	if len(nodes) < 2 {
 		return errNoVictim
 	}
-	cutOrder := in.pickRandom(nodes, random.Between(in.rng, 1, len(nodes)))
-	restoreOrder := in.pickRandom(cutOrder, len(cutOrder))
-	in.markAffected(cutOrder...)
+	cutOrder := inj.pickRandom(nodes, random.Between(inj.rng, 1, len(nodes)))
+	restoreOrder := inj.pickRandom(cutOrder, len(cutOrder))
+	inj.markAffected(cutOrder...)
 	// Disconnect the nodes during the first half of the fault and reconnect them during the second.
-	step := in.duration / time.Duration(2*len(cutOrder)+1)
-	in.partitionGroups(cutOrder[:1], in.allProcesses())
+	step := inj.duration / time.Duration(2*len(cutOrder)+1)
+	inj.partitionGroups(cutOrder[:1], inj.allProcesses())
 	for i := 1; i < len(cutOrder); i++ {
-		in.runAfter(step*time.Duration(i), func() { in.partitionGroups(cutOrder[i:i+1], in.allProcesses()) })
+		inj.runAfter(step*time.Duration(i), func() { inj.partitionGroups(cutOrder[i:i+1], inj.allProcesses()) })
 	}
-	in.addParamDetail("%s, then %s", formatProcessGroup(cutOrder), formatProcessGroup(restoreOrder))
+	inj.addParamDetail("%s, then %s", formatProcessGroup(cutOrder), formatProcessGroup(restoreOrder))
 	stillCut := slices.Clone(cutOrder)
 	for i, node := range restoreOrder {
-		in.runAfter(step*time.Duration(len(cutOrder)+1+i), func() {
+		inj.runAfter(step*time.Duration(len(cutOrder)+1+i), func() {
 			stillCut = withoutName(stillCut, node)
-			for _, other := range in.allProcesses() {
+			for _, other := range inj.allProcesses() {
 				if !slices.Contains(stillCut, other) {
-					in.restoreBothWays(node, other)
+					inj.restoreBothWays(node, other)
 				}
 			}
 		})
@@ -264,12 +264,12 @@ func injectRollingPartition(in *Injection, _ paramValues) error {
 	return nil
 }
 
-func injectNetworkBlackout(in *Injection, _ paramValues) error {
-	processes := in.allProcesses()
+func injectNetworkBlackout(inj *Injection, _ paramValues) error {
+	processes := inj.allProcesses()
 	if len(processes) < 2 {
 		return errNoVictim
 	}
-	in.markAffected(processes...)
-	in.partitionGroups(processes, processes)
+	inj.markAffected(processes...)
+	inj.partitionGroups(processes, processes)
 	return nil
 }

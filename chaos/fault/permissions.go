@@ -56,8 +56,8 @@ var aclFaultKinds = []Kind{{
 	// A revocation that reaches only some clusters would prevent moves and activations.
 	precondition: func(c ClusterSpec) bool { return !c.Federated },
 	params:       []paramDef{clientParam},
-	inject: func(in *Injection, v paramValues) error {
-		return in.applyToVictim(v.clientSelector, in.liveClients(), in.revokeCertificate)
+	inject: func(inj *Injection, v paramValues) error {
+		return inj.applyToVictim(v.clientSelector, inj.liveClients(), inj.revokeCertificate)
 	},
 }}
 
@@ -168,37 +168,37 @@ func (p *aclParams) accessList() AccessList {
 	return l
 }
 
-func injectACL(in *Injection, v paramValues) error {
-	in.injector.aclWasSet = true
-	in.applyACL(v.acl.accessList())
-	in.healActions = append(in.healActions, func() { in.applyACL(AccessList{}) })
+func injectACL(inj *Injection, v paramValues) error {
+	inj.injector.aclWasSet = true
+	inj.applyACL(v.acl.accessList())
+	inj.healActions = append(inj.healActions, func() { inj.applyACL(AccessList{}) })
 	return nil
 }
 
 // applyACL sets the ACL after any previously requested changes.
-func (in *Injection) applyACL(list AccessList) {
-	in.spawnSerial(func(ctx context.Context) {
+func (inj *Injection) applyACL(list AccessList) {
+	inj.spawnSerial(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, membershipTimeout)
 		defer cancel()
-		in.retryMembershipTask(ctx, func(ctx context.Context) error { return in.target.SetACL(ctx, list) })
+		inj.retryMembershipTask(ctx, func(ctx context.Context) error { return inj.target.SetACL(ctx, list) })
 	})
 }
 
 // revokeCertificate revokes a client's current certificate, and replaces it when the fault heals. The
 // revocation names the serial number, so it cannot affect the replacement even if it is delayed.
-func (in *Injection) revokeCertificate(client string) {
-	clients := in.target.Clients()
+func (inj *Injection) revokeCertificate(client string) {
+	clients := inj.target.Clients()
 	serial := clients[slices.IndexFunc(clients, func(c ClientState) bool { return c.Name == client })].CertSerial
-	in.spawn(func(ctx context.Context) {
+	inj.spawn(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, membershipTimeout)
 		defer cancel()
-		in.retryMembershipTask(ctx, func(ctx context.Context) error { return in.target.RevokeCertificate(ctx, serial) })
+		inj.retryMembershipTask(ctx, func(ctx context.Context) error { return inj.target.RevokeCertificate(ctx, serial) })
 	})
-	o := in.injector
+	o := inj.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.revokedClients[client] = true
-	in.undoActions = append(in.undoActions, func() {
+	inj.undoActions = append(inj.undoActions, func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.replaceCertificateLocked(client)

@@ -14,8 +14,8 @@ var processFaultKinds = []Kind{
 		Description:     "a node crashes",
 		HealDescription: "the node starts with the data on its disk",
 		params:          []paramDef{nodeParam, unsyncedWritesParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.crashSelectedNode(v.nodeSelector, v.unsyncedWrites)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.crashSelectedNode(v.nodeSelector, v.unsyncedWrites)
 		},
 	},
 	{
@@ -24,8 +24,8 @@ var processFaultKinds = []Kind{
 		Description:     "the leader crashes",
 		HealDescription: "the node starts with the data on its disk",
 		params:          []paramDef{unsyncedWritesParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.crashSelectedNode(selectorLeader, v.unsyncedWrites)
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.crashSelectedNode(selectorLeader, v.unsyncedWrites)
 		},
 	},
 	{
@@ -35,7 +35,9 @@ var processFaultKinds = []Kind{
 		Description:     "a majority of the voters crash simultaneously",
 		HealDescription: "the nodes start with the data on their disks",
 		params:          []paramDef{unsyncedWritesParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashNodes(in.randomMajority(), v.unsyncedWrites) },
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.crashNodes(inj.randomMajority(), v.unsyncedWrites)
+		},
 	},
 	{
 		Name: "crash-all", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 100 * time.Millisecond,
@@ -43,7 +45,7 @@ var processFaultKinds = []Kind{
 		Description:     "all nodes crash simultaneously",
 		HealDescription: "the nodes start with the data on their disks",
 		params:          []paramDef{unsyncedWritesParam},
-		inject:          func(in *Injection, v paramValues) error { return in.crashNodes(in.runningNodes(), v.unsyncedWrites) },
+		inject:          func(inj *Injection, v paramValues) error { return inj.crashNodes(inj.runningNodes(), v.unsyncedWrites) },
 	},
 	{
 		Name: "crash-loop", Family: familyProcess, RequiredCaps: CanCrash, MinDuration: 500 * time.Millisecond,
@@ -59,8 +61,8 @@ var processFaultKinds = []Kind{
 		Description:     "a node crashes, and crashes again while it catches up",
 		HealDescription: "the node restarts",
 		params:          []paramDef{delayAfterRestartParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.runDuringCatchUp(v.delayAfterRestart, func(node string) { in.crash(node, UnsyncedWritesKept) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.runDuringCatchUp(v.delayAfterRestart, func(node string) { inj.crash(node, UnsyncedWritesKept) })
 		},
 	},
 	{
@@ -85,8 +87,8 @@ var processFaultKinds = []Kind{
 		Description:     "a node is stopped cleanly, as for an upgrade",
 		HealDescription: "the node restarts",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.stop(node) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.liveMembers(), func(node string) { inj.stop(node) })
 		},
 	},
 	{
@@ -95,8 +97,8 @@ var processFaultKinds = []Kind{
 		Description:     "a node is frozen while incoming messages queue up",
 		HealDescription: "the node resumes and receives the waiting messages",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseModeProcess) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.liveMembers(), func(node string) { inj.pause(node, PauseModeProcess) })
 		},
 	},
 	{
@@ -104,8 +106,8 @@ var processFaultKinds = []Kind{
 		Guarantee:       guaranteeAckAfterQuorumCheck,
 		Description:     "the leader is frozen and does not notice that another leader is elected",
 		HealDescription: "the node resumes and still considers itself leader",
-		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToVictim(selectorLeader, in.liveMembers(), func(node string) { in.pause(node, PauseModeProcess) })
+		inject: func(inj *Injection, _ paramValues) error {
+			return inj.applyToVictim(selectorLeader, inj.liveMembers(), func(node string) { inj.pause(node, PauseModeProcess) })
 		},
 	},
 	{
@@ -114,8 +116,8 @@ var processFaultKinds = []Kind{
 		Guarantee:       guaranteeNoEarlyExpiry,
 		Description:     "a majority of the voters are frozen",
 		HealDescription: "the nodes resume",
-		inject: func(in *Injection, _ paramValues) error {
-			return in.applyToAll(in.randomMajority(), func(name string) { in.pause(name, PauseModeProcess) })
+		inject: func(inj *Injection, _ paramValues) error {
+			return inj.applyToAll(inj.randomMajority(), func(name string) { inj.pause(name, PauseModeProcess) })
 		},
 	},
 	{
@@ -124,9 +126,9 @@ var processFaultKinds = []Kind{
 		Description:     "a node has frequent short pauses, as on an overloaded machine",
 		HealDescription: "the node runs without interruption",
 		params:          []paramDef{nodeParam, pauseDurationParam, timeBetweenPausesParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(),
-				func(node string) { in.pauseRepeatedly(node, v.pauseDuration, v.timeBetweenPauses) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.liveMembers(),
+				func(node string) { inj.pauseRepeatedly(node, v.pauseDuration, v.timeBetweenPauses) })
 		},
 	},
 	{
@@ -135,8 +137,8 @@ var processFaultKinds = []Kind{
 		Description:     "a node's machine is suspended: its monotonic clock stops, and its other clocks continue",
 		HealDescription: "the machine resumes",
 		params:          []paramDef{nodeParam},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseModeMachine) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.liveMembers(), func(node string) { inj.pause(node, PauseModeMachine) })
 		},
 	},
 	{
@@ -145,9 +147,9 @@ var processFaultKinds = []Kind{
 		Description:     "a node applies entries slowly, so its engine lags behind Raft",
 		HealDescription: "the engine catches up",
 		params:          []paramDef{nodeParam, durationParam(time.Millisecond, 5*time.Second, 100*time.Millisecond)},
-		inject: func(in *Injection, v paramValues) error {
-			return in.applyToVictim(v.nodeSelector, in.liveMembers(),
-				func(node string) { in.preemptThreads(node, Preemption{ApplyDelay: v.timeDelta}) })
+		inject: func(inj *Injection, v paramValues) error {
+			return inj.applyToVictim(v.nodeSelector, inj.liveMembers(),
+				func(node string) { inj.preemptThreads(node, Preemption{ApplyDelay: v.timeDelta}) })
 		},
 	},
 	{
@@ -155,12 +157,12 @@ var processFaultKinds = []Kind{
 		Guarantee:       guaranteeExactlyOnce,
 		Description:     "other principals use up some of the resources that each node shares among its clients",
 		HealDescription: "the resources are released",
-		inject: func(in *Injection, _ paramValues) error {
-			if len(in.liveMembers()) == 0 {
+		inject: func(inj *Injection, _ paramValues) error {
+			if len(inj.liveMembers()) == 0 {
 				return errNoVictim
 			}
-			for _, node := range in.liveMembers() {
-				in.preemptThreads(node, Preemption{ExhaustedResources: uint8(1 + in.rng.IntN(math.MaxUint8))})
+			for _, node := range inj.liveMembers() {
+				inj.preemptThreads(node, Preemption{ExhaustedResources: uint8(1 + inj.rng.IntN(math.MaxUint8))})
 			}
 			return nil
 		},
@@ -180,45 +182,45 @@ var pauseModeNames = []string{PauseModeProcess: "process", PauseModeMachine: "ma
 func (p PauseMode) String() string { return planfield.EnumName(p, pauseModeNames) }
 
 // randomMajority returns a random majority of the voters, or fewer if not enough are alive.
-func (in *Injection) randomMajority() []string {
-	voters := len(in.voters())
-	return in.pickRandom(in.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !n.Paused }), voters/2+1)
+func (inj *Injection) randomMajority() []string {
+	voters := len(inj.voters())
+	return inj.pickRandom(inj.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !n.Paused }), voters/2+1)
 }
 
-func (in *Injection) crashSelectedNode(selector string, unsynced UnsyncedWrites) error {
-	return in.applyToVictim(selector, in.liveMembers(), func(node string) { in.crash(node, unsynced) })
+func (inj *Injection) crashSelectedNode(selector string, unsynced UnsyncedWrites) error {
+	return inj.applyToVictim(selector, inj.liveMembers(), func(node string) { inj.crash(node, unsynced) })
 }
 
-func (in *Injection) crashNodes(nodes []string, unsynced UnsyncedWrites) error {
-	return in.applyToAll(nodes, func(node string) { in.crash(node, unsynced) })
+func (inj *Injection) crashNodes(nodes []string, unsynced UnsyncedWrites) error {
+	return inj.applyToAll(nodes, func(node string) { inj.crash(node, unsynced) })
 }
 
 // runDuringCatchUp crashes a follower, restarts it halfway through the fault, and calls do after delay.
-func (in *Injection) runDuringCatchUp(delay time.Duration, do func(follower string)) error {
-	return in.applyToVictim(selectorFollower, in.liveMembers(), func(node string) {
-		in.crash(node, UnsyncedWritesKept)
-		in.runAfter(in.duration/2, func() {
-			in.restart(node)
-			in.runAfter(delay, func() { do(node) })
+func (inj *Injection) runDuringCatchUp(delay time.Duration, do func(follower string)) error {
+	return inj.applyToVictim(selectorFollower, inj.liveMembers(), func(node string) {
+		inj.crash(node, UnsyncedWritesKept)
+		inj.runAfter(inj.duration/2, func() {
+			inj.restart(node)
+			inj.runAfter(delay, func() { do(node) })
 		})
 	})
 }
 
 // runningNodes returns the running nodes, including paused ones.
-func (in *Injection) runningNodes() []string {
-	return in.filterNodes(func(n NodeState) bool { return n.Running })
+func (inj *Injection) runningNodes() []string {
+	return inj.filterNodes(func(n NodeState) bool { return n.Running })
 }
 
-func injectCrashLoop(in *Injection, v paramValues) error {
-	return in.applyToVictim(v.nodeSelector, in.liveMembers(), func(node string) {
-		in.runAlternately(v.interval, func() { in.crash(node, v.unsyncedWrites) }, func() { in.restart(node) })
+func injectCrashLoop(inj *Injection, v paramValues) error {
+	return inj.applyToVictim(v.nodeSelector, inj.liveMembers(), func(node string) {
+		inj.runAlternately(v.interval, func() { inj.crash(node, v.unsyncedWrites) }, func() { inj.restart(node) })
 	})
 }
 
-func injectLeaderCrashInCatchUp(in *Injection, v paramValues) error {
-	return in.runDuringCatchUp(v.delayAfterRestart, func(string) {
-		if leader := in.target.Leader(); leader != "" {
-			in.crash(leader, UnsyncedWritesKept)
+func injectLeaderCrashInCatchUp(inj *Injection, v paramValues) error {
+	return inj.runDuringCatchUp(v.delayAfterRestart, func(string) {
+		if leader := inj.target.Leader(); leader != "" {
+			inj.crash(leader, UnsyncedWritesKept)
 		}
 	})
 }
@@ -232,35 +234,35 @@ const (
 
 var stopModeNames = []string{stopModeGraceful: "stop", stopModeCrash: "crash"}
 
-func injectRollingRestart(in *Injection, v paramValues) error {
-	nodes := in.pickRandom(in.members(), 1<<10)
+func injectRollingRestart(inj *Injection, v paramValues) error {
+	nodes := inj.pickRandom(inj.members(), 1<<10)
 	if len(nodes) == 0 {
 		return errNoVictim
 	}
-	in.markAffected(nodes...)
-	slot := in.duration / time.Duration(len(nodes))
+	inj.markAffected(nodes...)
+	slot := inj.duration / time.Duration(len(nodes))
 	for i, node := range nodes {
 		restart := func() {
 			if v.stopMode == stopModeGraceful {
-				in.stop(node)
+				inj.stop(node)
 			} else {
-				in.crash(node, UnsyncedWritesKept)
+				inj.crash(node, UnsyncedWritesKept)
 			}
-			in.runAfter(slot/2, func() { in.restart(node) })
+			inj.runAfter(slot/2, func() { inj.restart(node) })
 		}
 		if i == 0 {
 			restart()
 			continue
 		}
-		in.runAfter(slot*time.Duration(i), restart)
+		inj.runAfter(slot*time.Duration(i), restart)
 	}
 	return nil
 }
 
-func (in *Injection) pauseRepeatedly(name string, pauseTime, runTime time.Duration) {
-	in.pause(name, PauseModeProcess)
-	in.runAfter(pauseTime, func() {
-		in.resume(name)
-		in.runAfter(runTime, func() { in.pauseRepeatedly(name, pauseTime, runTime) })
+func (inj *Injection) pauseRepeatedly(name string, pauseTime, runTime time.Duration) {
+	inj.pause(name, PauseModeProcess)
+	inj.runAfter(pauseTime, func() {
+		inj.resume(name)
+		inj.runAfter(runTime, func() { inj.pauseRepeatedly(name, pauseTime, runTime) })
 	})
 }

@@ -36,57 +36,57 @@ const (
 	backupTimeout = 2 * time.Second
 )
 
-func injectBackups(in *Injection, _ paramValues) error {
-	in.runNowAndEvery(backupInterval, func() {
-		in.spawn(func(ctx context.Context) {
+func injectBackups(inj *Injection, _ paramValues) error {
+	inj.runNowAndEvery(backupInterval, func() {
+		inj.spawn(func(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 			defer cancel()
-			_ = in.target.Backup(ctx) // expected to fail during other faults
+			_ = inj.target.Backup(ctx) // expected to fail during other faults
 		})
 	})
 	return nil
 }
 
-func injectRestore(in *Injection, v paramValues) error {
-	node, err := in.pickVictim(v.nodeSelector, slices.DeleteFunc(in.votersWithIntactDisks(), in.injector.IsDownOrPaused))
+func injectRestore(inj *Injection, v paramValues) error {
+	node, err := inj.pickVictim(v.nodeSelector, slices.DeleteFunc(inj.votersWithIntactDisks(), inj.injector.IsDownOrPaused))
 	if err != nil {
 		return err
 	}
 	r := RestoreSpec{Node: node}
 	// Only leave a disk unerased if its node is a minority. Otherwise, it would keep the old cluster running.
-	others := withoutName(in.votersWithIntactDisks(), node)
+	others := withoutName(inj.votersWithIntactDisks(), node)
 	if v.skipDiskErase && len(others) >= 2 {
-		r.UnerasedNode, _ = in.pickVictim(selectorAny, others)
+		r.UnerasedNode, _ = inj.pickVictim(selectorAny, others)
 	}
-	if !in.injector.restoreCluster(in.id, &r) {
+	if !inj.injector.restoreCluster(inj.id, &r) {
 		return errNoVictim
 	}
-	in.markAffected(r.Members...)
-	in.healActions = append(in.healActions, in.syncRoutes)
-	in.addParamDetail("%s begins the epoch", node)
+	inj.markAffected(r.Members...)
+	inj.healActions = append(inj.healActions, inj.syncRoutes)
+	inj.addParamDetail("%s begins the epoch", node)
 	if node := r.UnerasedNode; node != "" {
-		in.addParamDetail("%s has its old disk", node)
-		in.addUndo("contents", node, func() { in.injector.restoreOriginalDisk(in.id, node) })
+		inj.addParamDetail("%s has its old disk", node)
+		inj.addUndo("contents", node, func() { inj.injector.restoreOriginalDisk(inj.id, node) })
 	}
 	return nil
 }
 
-func injectRestoreTwice(in *Injection, _ paramValues) error {
-	if err := injectRestore(in, paramValues{nodeSelector: selectorAny}); err != nil {
+func injectRestoreTwice(inj *Injection, _ paramValues) error {
+	if err := injectRestore(inj, paramValues{nodeSelector: selectorAny}); err != nil {
 		return err
 	}
 	var restoreAgain func()
 	restoreAgain = func() {
 		// Wait until all members are healthy voters, because an empty node could legitimately join the
 		// second cluster.
-		if !in.injector.allNodesHealthy() || len(in.voters()) < len(in.members()) {
-			in.runAfter(healthPollInterval, restoreAgain)
+		if !inj.injector.allNodesHealthy() || len(inj.voters()) < len(inj.members()) {
+			inj.runAfter(healthPollInterval, restoreAgain)
 			return
 		}
-		node := random.Pick(in.rng, in.members()...)
-		in.impersonateNode(Intruder{ClonedNode: node, Members: in.members(), FromRestore: true})
+		node := random.Pick(inj.rng, inj.members()...)
+		inj.impersonateNode(Intruder{ClonedNode: node, Members: inj.members(), FromRestore: true})
 	}
-	in.runAfter(time.Second, restoreAgain) // restores of the same backup must be at least a second apart
+	inj.runAfter(time.Second, restoreAgain) // restores of the same backup must be at least a second apart
 	return nil
 }
 

@@ -47,10 +47,10 @@ func checkClientSelector(s string) error {
 }
 
 // pickVictim resolves a selector to one of the candidates.
-func (in *Injection) pickVictim(selector string, candidates []string) (string, error) {
-	leader := cmp.Or(in.eventSource, in.target.Leader())
+func (inj *Injection) pickVictim(selector string, candidates []string) (string, error) {
+	leader := cmp.Or(inj.eventSource, inj.target.Leader())
 	if IsNumberedName(leader, 'c') { // the event happened at a client
-		leader = in.target.Leader()
+		leader = inj.target.Leader()
 	}
 	switch selector {
 	case selectorLeader:
@@ -59,12 +59,12 @@ func (in *Injection) pickVictim(selector string, candidates []string) (string, e
 		candidates = withoutName(candidates, leader)
 	case selectorFastFollower:
 		candidates = withoutName(candidates, leader)
-		if fast := slices.DeleteFunc(slices.Clone(candidates), in.injector.hasDiskFault); len(fast) > 0 {
+		if fast := slices.DeleteFunc(slices.Clone(candidates), inj.injector.hasDiskFault); len(fast) > 0 {
 			candidates = fast
 		}
 	case selectorAny:
-		if slices.Contains(candidates, in.eventSource) {
-			candidates = []string{in.eventSource}
+		if slices.Contains(candidates, inj.eventSource) {
+			candidates = []string{inj.eventSource}
 		}
 	default:
 		candidates = slices.DeleteFunc(candidates, func(name string) bool { return name != selector })
@@ -72,20 +72,20 @@ func (in *Injection) pickVictim(selector string, candidates []string) (string, e
 	if len(candidates) == 0 {
 		return "", fmt.Errorf("%w: no %s", errNoVictim, selector)
 	}
-	victim := random.Pick(in.rng, candidates...)
-	in.markAffected(victim)
+	victim := random.Pick(inj.rng, candidates...)
+	inj.markAffected(victim)
 	return victim, nil
 }
 
 // pickRandom returns up to n randomly chosen names.
-func (in *Injection) pickRandom(names []string, n int) []string {
+func (inj *Injection) pickRandom(names []string, n int) []string {
 	names = slices.Clone(names)
-	in.rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	inj.rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	return names[:min(n, len(names))]
 }
 
-func (in *Injection) applyToVictim(selector string, candidates []string, do func(name string)) error {
-	name, err := in.pickVictim(selector, candidates)
+func (inj *Injection) applyToVictim(selector string, candidates []string, do func(name string)) error {
+	name, err := inj.pickVictim(selector, candidates)
 	if err != nil {
 		return err
 	}
@@ -93,11 +93,11 @@ func (in *Injection) applyToVictim(selector string, candidates []string, do func
 	return nil
 }
 
-func (in *Injection) applyToAll(names []string, do func(name string)) error {
+func (inj *Injection) applyToAll(names []string, do func(name string)) error {
 	if len(names) == 0 {
 		return errNoVictim
 	}
-	in.markAffected(names...)
+	inj.markAffected(names...)
 	for _, name := range names {
 		do(name)
 	}

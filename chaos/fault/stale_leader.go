@@ -52,12 +52,12 @@ var staleLeaderFaultKinds = []Kind{
 	},
 }
 
-func (in *Injection) leaderAndOtherVoters() (leader string, others []string, err error) {
-	leader, err = in.pickVictim(selectorLeader, in.voters())
+func (inj *Injection) leaderAndOtherVoters() (leader string, others []string, err error) {
+	leader, err = inj.pickVictim(selectorLeader, inj.voters())
 	if err != nil {
 		return "", nil, err
 	}
-	others = withoutName(in.voters(), leader)
+	others = withoutName(inj.voters(), leader)
 	if len(others) == 0 {
 		return "", nil, errNoVictim
 	}
@@ -66,79 +66,79 @@ func (in *Injection) leaderAndOtherVoters() (leader string, others []string, err
 
 // injectOverlappingLeaders uses a leadership transfer. An isolated leader normally steps down before a
 // successor can be elected, but a transfer skips the election timeout.
-func injectOverlappingLeaders(in *Injection, v paramValues) error {
-	oldLeader, others, err := in.leaderAndOtherVoters()
+func injectOverlappingLeaders(inj *Injection, v paramValues) error {
+	oldLeader, others, err := inj.leaderAndOtherVoters()
 	if err != nil {
 		return err
 	}
-	nonvoters := in.filterNodes(func(n NodeState) bool { return n.IsMember && !n.IsVoter })
+	nonvoters := inj.filterNodes(func(n NodeState) bool { return n.IsMember && !n.IsVoter })
 	for _, voter := range others {
-		in.impairLink(voter, oldLeader, LinkQuality{Latency: v.timeDelta})
+		inj.impairLink(voter, oldLeader, LinkQuality{Latency: v.timeDelta})
 		for _, nonvoter := range nonvoters {
-			in.cutBothWays(voter, nonvoter)
+			inj.cutBothWays(voter, nonvoter)
 		}
 	}
-	in.transferLeadership(random.Pick(in.rng, others...))
+	inj.transferLeadership(random.Pick(inj.rng, others...))
 	// Messages that the successor has already sent are still in flight, and are lost as well.
-	in.runEvery(max(v.timeDelta/8, time.Millisecond), func() {
-		switch leader := in.target.Leader(); {
+	inj.runEvery(max(v.timeDelta/8, time.Millisecond), func() {
+		switch leader := inj.target.Leader(); {
 		case leader == "" || leader == oldLeader:
 		case v.cutAllVoters:
 			for _, voter := range others {
-				in.cutLink(voter, oldLeader)
+				inj.cutLink(voter, oldLeader)
 			}
 		default:
-			in.cutLink(leader, oldLeader)
+			inj.cutLink(leader, oldLeader)
 		}
 	})
 	return nil
 }
 
-func injectFailedTransfer(in *Injection, _ paramValues) error {
-	leader, others, err := in.leaderAndOtherVoters()
+func injectFailedTransfer(inj *Injection, _ paramValues) error {
+	leader, others, err := inj.leaderAndOtherVoters()
 	if err != nil {
 		return err
 	}
-	successor := random.Pick(in.rng, others...)
-	in.cutLink(leader, successor)
-	in.transferLeadership(successor)
+	successor := random.Pick(inj.rng, others...)
+	inj.cutLink(leader, successor)
+	inj.transferLeadership(successor)
 	return nil
 }
 
-func injectLateResponses(in *Injection, v paramValues) error {
-	leader, others, err := in.leaderAndOtherVoters()
+func injectLateResponses(inj *Injection, v paramValues) error {
+	leader, others, err := inj.leaderAndOtherVoters()
 	if err != nil {
 		return err
 	}
 	// Increase the delay gradually, because a sudden gap in responses would make the leader step down.
 	const steps = 10
 	for i := range time.Duration(steps) {
-		in.runAfter(v.timeDelta*i/steps, func() {
+		inj.runAfter(v.timeDelta*i/steps, func() {
 			for _, voter := range others {
-				in.impairLink(voter, leader, LinkQuality{Latency: v.timeDelta * (i + 1) / steps})
+				inj.impairLink(voter, leader, LinkQuality{Latency: v.timeDelta * (i + 1) / steps})
 			}
 		})
 	}
-	in.runAfter(v.timeDelta, func() {
+	inj.runAfter(v.timeDelta, func() {
 		for _, voter := range others {
-			in.cutLink(leader, voter)
+			inj.cutLink(leader, voter)
 		}
 	})
 	return nil
 }
 
-func injectPreemptedLeader(in *Injection, v paramValues) error {
-	leader, others, err := in.leaderAndOtherVoters()
+func injectPreemptedLeader(inj *Injection, v paramValues) error {
+	leader, others, err := inj.leaderAndOtherVoters()
 	if err != nil {
 		return err
 	}
-	in.preemptThreads(leader, Preemption{ProbabilityPPM: v.probabilityPPM, MaxPause: v.timeDelta})
-	in.runAfter(in.duration/2, func() {
-		in.injector.preemptions.removeOverride(in, leader)
-		in.transferLeadership(random.Pick(in.rng, others...))
-		in.runEvery(10*time.Millisecond, func() {
-			if current := in.target.Leader(); current != "" && current != leader {
-				in.transferLeadership(leader)
+	inj.preemptThreads(leader, Preemption{ProbabilityPPM: v.probabilityPPM, MaxPause: v.timeDelta})
+	inj.runAfter(inj.duration/2, func() {
+		inj.injector.preemptions.removeOverride(inj, leader)
+		inj.transferLeadership(random.Pick(inj.rng, others...))
+		inj.runEvery(10*time.Millisecond, func() {
+			if current := inj.target.Leader(); current != "" && current != leader {
+				inj.transferLeadership(leader)
 			}
 		})
 	})

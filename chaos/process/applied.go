@@ -43,11 +43,11 @@ func newAppliedEntryLog() *appliedEntryLog {
 
 // readAppliedLog reads the log entries that each node applied. An entry's timestamp is the earliest time
 // at which any node applied it.
-func (cl *Cluster) readAppliedLog() (*appliedEntryLog, error) {
+func (cluster *Cluster) readAppliedLog() (*appliedEntryLog, error) {
 	log := newAppliedEntryLog()
-	cl.mu.Lock()
-	files := slices.Clone(cl.appliedLogFiles)
-	cl.mu.Unlock()
+	cluster.mu.Lock()
+	files := slices.Clone(cluster.appliedLogFiles)
+	cluster.mu.Unlock()
 	for _, file := range files {
 		text, err := os.ReadFile(file.path)
 		if os.IsNotExist(err) {
@@ -75,7 +75,7 @@ func (cl *Cluster) readAppliedLog() (*appliedEntryLog, error) {
 		return nil, err
 	}
 	for i := range log.events {
-		log.events[i].timestamp -= cl.startTime // nodes do not know when the run began
+		log.events[i].timestamp -= cluster.startTime // nodes do not know when the run began
 	}
 	return log, nil
 }

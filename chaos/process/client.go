@@ -42,10 +42,10 @@ type resourceWrite struct {
 }
 
 // StartClient implements fault.ClientControl.
-func (cl *Cluster) StartClient(name string) error {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	c, err := cl.findClient(name)
+func (cluster *Cluster) StartClient(name string) error {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	c, err := cluster.findClient(name)
 	if err != nil || c.childProcess != nil {
 		return err
 	}
@@ -119,10 +119,10 @@ func encodeLine[T agent.Config | agent.ParentMessage](msg T) []byte {
 }
 
 // SendCommand implements fault.ClientControl.
-func (cl *Cluster) SendCommand(name string, cmd fault.ClientCommand) error {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	c, err := cl.findClient(name)
+func (cluster *Cluster) SendCommand(name string, cmd fault.ClientCommand) error {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	c, err := cluster.findClient(name)
 	if err != nil || c.childProcess == nil {
 		return err
 	}

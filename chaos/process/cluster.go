@@ -98,91 +98,96 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 }
 
 // createMachines creates the machines and the files they need. All client processes share one principal.
-func (cl *Cluster) createMachines() error {
-	cl.relay.RegisterProcess(operatorName, cl.subnet.hostIP(hostKindOperator, 1))
+func (cluster *Cluster) createMachines() error {
+	cluster.relay.RegisterProcess(operatorName, cluster.subnet.hostIP(hostKindOperator, 1))
 	var members []string
-	for _, n := range cl.plan.Settings.Nodes() {
+	for _, n := range cluster.plan.Settings.Nodes() {
 		members = append(members, n.Name)
 	}
 	files := &localcluster.Topology{Cluster: clusterName}
-	for i, name := range slices.Concat(members, cl.plan.IntruderMachines()) {
-		created, err := cl.newNodeMachine(name, i+1)
+	for i, name := range slices.Concat(members, cluster.plan.IntruderMachines()) {
+		created, err := cluster.newNodeMachine(name, i+1)
 		if err != nil {
 			return err
 		}
 		files.Members = append(files.Members,
 			localcluster.Member{Node: name, Address: created.addrs.proxyAddr, AdminAddress: created.addrs.adminAddr})
 		if i >= len(members) {
-			cl.intruders = append(cl.intruders, created)
+			cluster.intruders = append(cluster.intruders, created)
 			continue
 		}
 		created.initialMembers = members
 		created.lastNodeState = fault.NodeState{Name: name, IsMember: true, IsVoter: true}
-		cl.nodes = append(cl.nodes, created)
+		cluster.nodes = append(cluster.nodes, created)
 	}
-	for i, name := range cl.plan.Clients() {
-		ip := cl.subnet.hostIP(hostKindClient, i+1)
-		cl.relay.RegisterProcess(name, ip)
-		cl.clients = append(cl.clients, &clientMachine{machine: machine{name: name, cluster: cl}, index: i, sourceAddr: ip.String() + ":0"})
+	for i, name := range cluster.plan.Clients() {
+		ip := cluster.subnet.hostIP(hostKindClient, i+1)
+		cluster.relay.RegisterProcess(name, ip)
+		cluster.clients = append(cluster.clients,
+			&clientMachine{machine: machine{name: name, cluster: cluster}, index: i, sourceAddr: ip.String() + ":0"})
 	}
-	return cl.fileLayout.WriteFiles(files)
+	return cluster.fileLayout.WriteFiles(files)
 }
 
 // newNodeMachine creates a node's machine. Numbers start at 1.
-func (cl *Cluster) newNodeMachine(name string, number int) (*nodeMachine, error) {
-	n := &nodeMachine{machine: machine{name: name, cluster: cl}, hostNumber: number, addrs: cl.subnet.addrsForNode(number), nodeID: name}
-	cl.relay.RegisterProcess(name, cl.subnet.hostIP(hostKindNode, number))
-	return n, errors.Join(cl.relay.StartProxy(name, n.addrs.proxyAddr, n.addrs.listenAddr),
-		cl.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
+func (cluster *Cluster) newNodeMachine(name string, number int) (*nodeMachine, error) {
+	n := &nodeMachine{
+		machine: machine{name: name, cluster: cluster}, hostNumber: number, addrs: cluster.subnet.addrsForNode(number), nodeID: name,
+	}
+	cluster.relay.RegisterProcess(name, cluster.subnet.hostIP(hostKindNode, number))
+	return n, errors.Join(cluster.relay.StartProxy(name, n.addrs.proxyAddr, n.addrs.listenAddr),
+		cluster.relay.StartProxy(name, n.addrs.redisProxyAddr, n.addrs.redisListenAddr))
 }
 
-func (cl *Cluster) pathInRunDir(parts ...string) string {
-	return filepath.Join(append([]string{cl.cfg.Dir}, parts...)...)
+func (cluster *Cluster) pathInRunDir(parts ...string) string {
+	return filepath.Join(append([]string{cluster.cfg.Dir}, parts...)...)
 }
 
 // addressesByNode returns the addresses at which clients reach the nodes.
-func (cl *Cluster) addressesByNode() map[string]string {
-	byNode := make(map[string]string, len(cl.nodes))
-	for _, n := range cl.nodes {
+func (cluster *Cluster) addressesByNode() map[string]string {
+	byNode := make(map[string]string, len(cluster.nodes))
+	for _, n := range cluster.nodes {
 		byNode[n.name] = n.addrs.proxyAddr
 	}
 	return byNode
 }
 
-func (cl *Cluster) redisAddressesByNode() map[string]string {
-	byNode := make(map[string]string, len(cl.nodes))
-	for _, n := range cl.nodes {
+func (cluster *Cluster) redisAddressesByNode() map[string]string {
+	byNode := make(map[string]string, len(cluster.nodes))
+	for _, n := range cluster.nodes {
 		byNode[n.name] = n.addrs.redisProxyAddr
 	}
 	return byNode
 }
 
 // Capabilities implements fault.Target.
-func (cl *Cluster) Capabilities() fault.Capabilities { return Capabilities }
+func (cluster *Cluster) Capabilities() fault.Capabilities { return Capabilities }
 
 // Now implements fault.ReferenceClock.
-func (cl *Cluster) Now() time.Duration { return system.SharedMonotonicTime() - cl.startTime }
+func (cluster *Cluster) Now() time.Duration { return system.SharedMonotonicTime() - cluster.startTime }
 
 // WaitUntil implements fault.ReferenceClock.
-func (cl *Cluster) WaitUntil(ctx context.Context, until time.Duration) error {
-	remaining := until - cl.Now()
+func (cluster *Cluster) WaitUntil(ctx context.Context, until time.Duration) error {
+	remaining := until - cluster.Now()
 	if remaining <= 0 || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	select {
-	case <-cl.clock.After(remaining):
-		return cl.firstHarnessErr()
+	case <-cluster.clock.After(remaining):
+		return cluster.firstHarnessErr()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-func (cl *Cluster) setHarnessErr(err error) { cl.harnessErr.CompareAndSwap(nil, &err) }
+func (cluster *Cluster) setHarnessErr(err error) { cluster.harnessErr.CompareAndSwap(nil, &err) }
 
-func (cl *Cluster) firstHarnessErr() error { return *cmp.Or(cl.harnessErr.Load(), new(error)) }
+func (cluster *Cluster) firstHarnessErr() error {
+	return *cmp.Or(cluster.harnessErr.Load(), new(error))
+}
 
-func (cl *Cluster) findNode(name string) (*nodeMachine, error) {
-	for _, n := range slices.Concat(cl.nodes, cl.intruders) {
+func (cluster *Cluster) findNode(name string) (*nodeMachine, error) {
+	for _, n := range slices.Concat(cluster.nodes, cluster.intruders) {
 		if n.name == name {
 			return n, nil
 		}
@@ -191,29 +196,29 @@ func (cl *Cluster) findNode(name string) (*nodeMachine, error) {
 }
 
 // withNode calls do on the named node with mu held.
-func (cl *Cluster) withNode(name string, do func(n *nodeMachine) error) error {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	n, err := cl.findNode(name)
+func (cluster *Cluster) withNode(name string, do func(n *nodeMachine) error) error {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	n, err := cluster.findNode(name)
 	if err != nil {
 		return err
 	}
 	return do(n)
 }
 
-func (cl *Cluster) findClient(name string) (*clientMachine, error) {
-	i := slices.IndexFunc(cl.clients, func(c *clientMachine) bool { return c.name == name })
+func (cluster *Cluster) findClient(name string) (*clientMachine, error) {
+	i := slices.IndexFunc(cluster.clients, func(c *clientMachine) bool { return c.name == name })
 	if i < 0 {
 		return nil, fmt.Errorf("%w: %s", fault.ErrUnknownName, name)
 	}
-	return cl.clients[i], nil
+	return cluster.clients[i], nil
 }
 
-func (cl *Cluster) findMachine(name string) (*machine, error) {
-	if n, err := cl.findNode(name); err == nil {
+func (cluster *Cluster) findMachine(name string) (*machine, error) {
+	if n, err := cluster.findNode(name); err == nil {
 		return &n.machine, nil
 	}
-	c, err := cl.findClient(name)
+	c, err := cluster.findClient(name)
 	if err != nil {
 		return nil, err
 	}
@@ -221,10 +226,10 @@ func (cl *Cluster) findMachine(name string) (*machine, error) {
 }
 
 // withMachine calls do on the named node or client machine with mu held.
-func (cl *Cluster) withMachine(name string, do func(m *machine)) error {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	m, err := cl.findMachine(name)
+func (cluster *Cluster) withMachine(name string, do func(m *machine)) error {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	m, err := cluster.findMachine(name)
 	if err == nil {
 		do(m)
 	}
@@ -232,33 +237,33 @@ func (cl *Cluster) withMachine(name string, do func(m *machine)) error {
 }
 
 // withLink calls do if both machines exist.
-func (cl *Cluster) withLink(from, to string, do func(from, to string)) error {
-	_, fromErr := cl.findMachine(from)
-	_, toErr := cl.findMachine(to)
+func (cluster *Cluster) withLink(from, to string, do func(from, to string)) error {
+	_, fromErr := cluster.findMachine(from)
+	_, toErr := cluster.findMachine(to)
 	if fromErr == nil && toErr == nil {
 		do(from, to)
 	}
 	return errors.Join(fromErr, toErr)
 }
 
-func (cl *Cluster) recordProcessTransition(name string, transition history.ProcessTransition, reason string) {
+func (cluster *Cluster) recordProcessTransition(name string, transition history.ProcessTransition, reason string) {
 	e := history.Process{Name: name, Transition: transition, Reason: reason}
 	if fault.IsClient(name) {
 		e.Principal = localcluster.ClientPrincipal
 	}
-	cl.parentEvents.Record(e)
+	cluster.parentEvents.Record(e)
 }
 
 // Close kills all remaining processes and closes the relay.
-func (cl *Cluster) Close() {
-	cl.mu.Lock()
-	for _, n := range slices.Concat(cl.nodes, cl.intruders) {
+func (cluster *Cluster) Close() {
+	cluster.mu.Lock()
+	for _, n := range slices.Concat(cluster.nodes, cluster.intruders) {
 		n.killWithoutRecording()
 	}
-	for _, c := range cl.clients {
+	for _, c := range cluster.clients {
 		c.killWithoutRecording()
 	}
-	cl.mu.Unlock()
-	cl.supervisorWG.Wait()
-	cl.relay.Close()
+	cluster.mu.Unlock()
+	cluster.supervisorWG.Wait()
+	cluster.relay.Close()
 }

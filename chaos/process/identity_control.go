@@ -21,8 +21,8 @@ const (
 func (n *nodeMachine) dataDir() string { return n.cluster.fileLayout.NodeDataDir(n.name) }
 
 // CopyDisk implements fault.IdentityControl.
-func (cl *Cluster) CopyDisk(name string) error {
-	return cl.withNode(name, func(n *nodeMachine) error { return n.copyDataTo(n.dataDir() + diskCopyDirSuffix) })
+func (cluster *Cluster) CopyDisk(name string) error {
+	return cluster.withNode(name, func(n *nodeMachine) error { return n.copyDataTo(n.dataDir() + diskCopyDirSuffix) })
 }
 
 // copyDataTo takes a point-in-time copy of the node's data. The caller must hold cluster.mu.
@@ -41,8 +41,8 @@ func copyDir(from, to string) error {
 }
 
 // SwapDisk replaces a node's data directory.
-func (cl *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
-	return cl.withNode(name, func(n *nodeMachine) error {
+func (cluster *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
+	return cluster.withNode(name, func(n *nodeMachine) error {
 		if _, err := os.Stat(n.dataDir() + originalDiskDirSuffix); err != nil {
 			if err := os.Rename(n.dataDir(), n.dataDir()+originalDiskDirSuffix); err != nil {
 				return fmt.Errorf("process: %w", err)
@@ -61,21 +61,21 @@ func (cl *Cluster) SwapDisk(name string, contents fault.DiskContents) error {
 			err = errors.Join(err, fault.ErrUnsupported)
 		case fault.DiskEmpty:
 		}
-		cl.parentEvents.Record(history.DiskSwap{Name: name, Contents: recorded})
+		cluster.parentEvents.Record(history.DiskSwap{Name: name, Contents: recorded})
 		return err
 	})
 }
 
 // StartIntruder starts an intruder's process.
-func (cl *Cluster) StartIntruder(intruder fault.Intruder) error {
-	return cl.withNode(intruder.Name, func(n *nodeMachine) error {
+func (cluster *Cluster) StartIntruder(intruder fault.Intruder) error {
+	return cluster.withNode(intruder.Name, func(n *nodeMachine) error {
 		if err := os.RemoveAll(n.dataDir()); err != nil {
 			return fmt.Errorf("process: %w", err)
 		}
 		n.nodeID, n.initialMembers = intruder.Name, intruder.Members
 		recorded := history.DiskEmpty
 		if intruder.ClonedNode != "" {
-			original, err := cl.findNode(intruder.ClonedNode)
+			original, err := cluster.findNode(intruder.ClonedNode)
 			if err != nil {
 				return err
 			}
@@ -86,10 +86,12 @@ func (cl *Cluster) StartIntruder(intruder fault.Intruder) error {
 				return fmt.Errorf("process: %w", err)
 			}
 		}
-		cl.parentEvents.Record(history.DiskSwap{Name: intruder.Name, Contents: recorded})
+		cluster.parentEvents.Record(history.DiskSwap{Name: intruder.Name, Contents: recorded})
 		return n.start()
 	})
 }
 
 // RemoveIntruder kills an intruder's process.
-func (cl *Cluster) RemoveIntruder(name string) error { return cl.Crash(name, fault.UnsyncedWritesKept) }
+func (cluster *Cluster) RemoveIntruder(name string) error {
+	return cluster.Crash(name, fault.UnsyncedWritesKept)
+}

@@ -49,24 +49,24 @@ func (n *nodeMachine) start() error {
 	}, n.handleExit)
 }
 
-func (cl *Cluster) lockstepdArgs(n *nodeMachine) []string {
-	s := cl.plan.Settings
+func (cluster *Cluster) lockstepdArgs(n *nodeMachine) []string {
+	s := cluster.plan.Settings
 	var members []string
 	for _, name := range n.initialMembers {
 		address := n.addrs.proxyAddr
-		if member, err := cl.findNode(name); err == nil {
+		if member, err := cluster.findNode(name); err == nil {
 			address = member.addrs.proxyAddr
 		}
 		members = append(members, name+"="+address)
 	}
 	advertise := n.addrs.proxyAddr
-	if original, err := cl.findNode(n.nodeID); err == nil {
+	if original, err := cluster.findNode(n.nodeID); err == nil {
 		advertise = original.addrs.proxyAddr
 	}
 	// An intruder may borrow another node's configuration and certificate, but has a separate listener and disk.
-	return cl.fileLayout.ServeArgs(n.nodeID, append(localcluster.RedisFlags(n.addrs.redisListenAddr, localcluster.ClientPrincipal),
+	return cluster.fileLayout.ServeArgs(n.nodeID, append(localcluster.RedisFlags(n.addrs.redisListenAddr, localcluster.ClientPrincipal),
 		"--listen", n.addrs.listenAddr, "--advertise", advertise, "--admin-listen", n.addrs.adminAddr,
-		"--transport", string(cl.chooseTransport(n.hostNumber, n.incarnation)),
+		"--transport", string(cluster.chooseTransport(n.hostNumber, n.incarnation)),
 		"--data", n.dataDir(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
 		"--raft-heartbeat-timeout", s.HeartbeatTimeout.String(), "--raft-election-timeout", s.ElectionTimeout().String(),
 		"--raft-leader-lease", s.LeaderLeaseTimeout().String(), "--raft-commit-timeout", s.CommitTimeout.String(),

@@ -28,10 +28,10 @@ const operatorName = "operator"
 const rngOperator = 0
 
 // initCluster waits for the nodes to start, and creates the cluster.
-func (cl *Cluster) initCluster(ctx context.Context) error {
+func (cluster *Cluster) initCluster(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, firstLeaderTimeout)
 	defer cancel()
-	c, err := cl.newOperatorClient(ctx)
+	c, err := cluster.newOperatorClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -43,11 +43,11 @@ func (cl *Cluster) initCluster(ctx context.Context) error {
 }
 
 // AcceptNewDisk asks the cluster to accept a node's new disk and waits until the node is a voter again.
-func (cl *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
-	if err := cl.withNode(name, (*nodeMachine).deleteOriginalDisk); err != nil {
+func (cluster *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
+	if err := cluster.withNode(name, (*nodeMachine).deleteOriginalDisk); err != nil {
 		return err
 	}
-	c, err := cl.newOperatorClient(ctx)
+	c, err := cluster.newOperatorClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (cl *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
 		if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 			return nil
 		}
-		if err := cl.WaitUntil(ctx, cl.Now()+settlePollInterval); err != nil {
+		if err := cluster.WaitUntil(ctx, cluster.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
@@ -76,16 +76,16 @@ func (n *nodeMachine) deleteOriginalDisk() error {
 }
 
 // newOperatorClient connects the operator to the cluster. The caller must close the client.
-func (cl *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error) {
+func (cluster *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error) {
 	logger := slog.New(slog.DiscardHandler)
-	network, err := cl.fileLayout.NewClientNetwork(cl.subnet.hostIP(hostKindOperator, 1).String()+":0", transport.Auto)
+	network, err := cluster.fileLayout.NewClientNetwork(cluster.subnet.hostIP(hostKindOperator, 1).String()+":0", transport.Auto)
 	if err != nil {
 		return nil, fmt.Errorf("process: %w", err)
 	}
-	cfg := clientapi.DefaultConfig(slices.Sorted(maps.Values(cl.addressesByNode()))...)
+	cfg := clientapi.DefaultConfig(slices.Sorted(maps.Values(cluster.addressesByNode()))...)
 	cfg.Cluster, cfg.Agent = clusterName, operatorName
 	c, err := clientext.New(ctx, cfg, clientapi.Deps{
-		Network: network, Clocks: system.Clocks(), Rand: random.New(cl.plan.Seed, random.StreamClients, rngOperator), Logger: logger,
+		Network: network, Clocks: system.Clocks(), Rand: random.New(cluster.plan.Seed, random.StreamClients, rngOperator), Logger: logger,
 		OnClosed: func() { network.Close() },
 	})
 	if err != nil {

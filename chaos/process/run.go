@@ -39,101 +39,102 @@ type RunResult struct {
 
 // Run starts the cluster, injects the faults, heals the core and shuts down. An error indicates a
 // broken run, in which case the history is incomplete.
-func (cl *Cluster) Run(ctx context.Context) (RunResult, error) {
+func (cluster *Cluster) Run(ctx context.Context) (RunResult, error) {
 	pollCtx, stopPolling := context.WithCancel(context.WithoutCancel(ctx))
 	var pollers sync.WaitGroup
-	for _, n := range cl.nodes {
-		pollers.Go(func() { cl.pollStatus(pollCtx, n) })
+	for _, n := range cluster.nodes {
+		pollers.Go(func() { cluster.pollStatus(pollCtx, n) })
 	}
-	outcome, err := cl.startAndRunNemesis(ctx)
+	outcome, err := cluster.startAndRunNemesis(ctx)
 	result := RunResult{Outcome: outcome}
 	stopPolling()
 	pollers.Wait()
-	result.VirtualTime = cl.Now()
-	cl.stopAll()
-	cl.Close()
-	cl.mu.Lock()
-	result.UnexpectedExits = cl.unexpectedExits
-	cl.mu.Unlock()
-	return result, errors.Join(err, cl.firstHarnessErr(), cl.assembleHistory(&result))
+	result.VirtualTime = cluster.Now()
+	cluster.stopAll()
+	cluster.Close()
+	cluster.mu.Lock()
+	result.UnexpectedExits = cluster.unexpectedExits
+	cluster.mu.Unlock()
+	return result, errors.Join(err, cluster.firstHarnessErr(), cluster.assembleHistory(&result))
 }
 
-func (cl *Cluster) startAndRunNemesis(ctx context.Context) (nemesis.Outcome, error) {
-	if err := cl.startNodesAndClients(ctx); err != nil {
+func (cluster *Cluster) startAndRunNemesis(ctx context.Context) (nemesis.Outcome, error) {
+	if err := cluster.startNodesAndClients(ctx); err != nil {
 		return nemesis.Outcome{}, err
 	}
 	progressCtx, stopProgress := context.WithCancel(ctx)
 	defer stopProgress()
-	cl.supervisorWG.Go(func() { cl.reportProgress(progressCtx) })
-	return nemesis.New(cl.plan, cl, cl.parentEvents).Run(ctx, cl.waitUntilSettled)
+	cluster.supervisorWG.Go(func() { cluster.reportProgress(progressCtx) })
+	return nemesis.New(cluster.plan, cluster, cluster.parentEvents).Run(ctx, cluster.waitUntilSettled)
 }
 
-func (cl *Cluster) startNodesAndClients(ctx context.Context) error {
-	for _, n := range cl.nodes {
-		if err := cl.StartNode(n.name); err != nil {
+func (cluster *Cluster) startNodesAndClients(ctx context.Context) error {
+	for _, n := range cluster.nodes {
+		if err := cluster.StartNode(n.name); err != nil {
 			return err
 		}
 	}
-	if err := cl.initCluster(ctx); err != nil {
+	if err := cluster.initCluster(ctx); err != nil {
 		return fmt.Errorf("%w: %w", nemesis.ErrNoInitialLeader, err)
 	}
-	for pollsLeft := firstLeaderTimeout / settlePollInterval; cl.Leader() == ""; pollsLeft-- {
-		if pollsLeft == 0 || cl.hadUnexpectedExit() {
+	for pollsLeft := firstLeaderTimeout / settlePollInterval; cluster.Leader() == ""; pollsLeft-- {
+		if pollsLeft == 0 || cluster.hadUnexpectedExit() {
 			return nemesis.ErrNoInitialLeader
 		}
-		if err := cl.WaitUntil(ctx, cl.Now()+settlePollInterval); err != nil {
+		if err := cluster.WaitUntil(ctx, cluster.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(cl.cfg.ProgressWriter, "%6.1fs  started %d nodes (leader: %s)\n", cl.Now().Seconds(), len(cl.nodes), cl.Leader())
-	for _, c := range cl.clients {
-		if err := cl.StartClient(c.name); err != nil {
+	fmt.Fprintf(cluster.cfg.ProgressWriter, "%6.1fs  started %d nodes (leader: %s)\n",
+		cluster.Now().Seconds(), len(cluster.nodes), cluster.Leader())
+	for _, c := range cluster.clients {
+		if err := cluster.StartClient(c.name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (cl *Cluster) hadUnexpectedExit() bool {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	return len(cl.unexpectedExits) > 0
+func (cluster *Cluster) hadUnexpectedExit() bool {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	return len(cluster.unexpectedExits) > 0
 }
 
 // waitUntilSettled waits up to LivenessTimeout for the core clients to finish, the core nodes to
 // catch up, and other clients' state to be cleaned up. It counts polls instead of elapsed time, so
 // that a busy machine does not cause a false liveness failure.
-func (cl *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome) error {
-	cl.mu.Lock()
-	cl.faultsHealed = true
-	for _, c := range cl.clients {
+func (cluster *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome) error {
+	cluster.mu.Lock()
+	cluster.faultsHealed = true
+	for _, c := range cluster.clients {
 		c.sendMessage(agent.ParentMessage{FaultsHealed: true})
 	}
-	cl.mu.Unlock()
-	fmt.Fprintf(cl.cfg.ProgressWriter, "%6.1fs  healed: %v\n", cl.Now().Seconds(), outcome.HealedSet)
-	for pollsLeft := cl.plan.Settings.LivenessTimeout / settlePollInterval; ; pollsLeft-- {
-		cl.recordUnfinishedWork(outcome)
+	cluster.mu.Unlock()
+	fmt.Fprintf(cluster.cfg.ProgressWriter, "%6.1fs  healed: %v\n", cluster.Now().Seconds(), outcome.HealedSet)
+	for pollsLeft := cluster.plan.Settings.LivenessTimeout / settlePollInterval; ; pollsLeft-- {
+		cluster.recordUnfinishedWork(outcome)
 		if outcome.IsSettled() || pollsLeft <= 0 {
 			return nil
 		}
-		if err := cl.WaitUntil(ctx, cl.Now()+settlePollInterval); err != nil {
+		if err := cluster.WaitUntil(ctx, cluster.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-func (cl *Cluster) recordUnfinishedWork(outcome *nemesis.Outcome) {
-	unfinished, anyRunning := outcome.HealedSet.UnfinishedClients(cl.Clients())
+func (cluster *Cluster) recordUnfinishedWork(outcome *nemesis.Outcome) {
+	unfinished, anyRunning := outcome.HealedSet.UnfinishedClients(cluster.Clients())
 	outcome.UnfinishedClients, outcome.RemainingState = unfinished, history.RemainingCounts{}
-	nodes := cl.Nodes()
+	nodes := cluster.Nodes()
 	var maxApplied uint64
 	for _, n := range nodes {
 		maxApplied = max(maxApplied, n.AppliedIndex)
 	}
-	outcome.LaggingNodes = outcome.HealedSet.LaggingNodes(nodes, maxApplied, cl.Leader(), cl.relay.IsPartitioned)
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	leader := cl.findLeaderLocked()
+	outcome.LaggingNodes = outcome.HealedSet.LaggingNodes(nodes, maxApplied, cluster.Leader(), cluster.relay.IsPartitioned)
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	leader := cluster.findLeaderLocked()
 	if leader == nil {
 		// Leftover state cannot be checked without the leader's status, so keep waiting.
 		outcome.LaggingNodes = append(outcome.LaggingNodes, "the leader")
@@ -159,42 +160,42 @@ func countLockRecords(s *lockstepv1.Status) uint64 {
 	return s.GetLocks()
 }
 
-func (cl *Cluster) reportProgress(ctx context.Context) {
-	for cl.WaitUntil(ctx, cl.Now()+progressInterval) == nil {
-		cl.mu.Lock()
+func (cluster *Cluster) reportProgress(ctx context.Context) {
+	for cluster.WaitUntil(ctx, cluster.Now()+progressInterval) == nil {
+		cluster.mu.Lock()
 		events := 0
-		for _, conn := range cl.agentConns {
+		for _, conn := range cluster.agentConns {
 			events += len(conn.events.eventsSoFar())
 		}
-		cl.mu.Unlock()
+		cluster.mu.Unlock()
 		running := 0
 		var maxApplied uint64
-		for _, n := range cl.Nodes() {
+		for _, n := range cluster.Nodes() {
 			if n.Running && !n.Paused {
 				running++
 			}
 			maxApplied = max(maxApplied, n.AppliedIndex)
 		}
-		fmt.Fprintf(cl.cfg.ProgressWriter, "%6.1fs  %d of %d nodes running, leader %q, log index %d, %d client events\n",
-			cl.Now().Seconds(), running, len(cl.nodes), cl.Leader(), maxApplied, events)
+		fmt.Fprintf(cluster.cfg.ProgressWriter, "%6.1fs  %d of %d nodes running, leader %q, log index %d, %d client events\n",
+			cluster.Now().Seconds(), running, len(cluster.nodes), cluster.Leader(), maxApplied, events)
 	}
 }
 
 // stopAll shuts the nodes down gracefully, waiting up to shutdownTimeout.
-func (cl *Cluster) stopAll() {
-	cl.mu.Lock()
+func (cluster *Cluster) stopAll() {
+	cluster.mu.Lock()
 	var stopping []*localcluster.Process
-	for _, c := range cl.clients {
+	for _, c := range cluster.clients {
 		c.killWithoutRecording()
 	}
-	for _, n := range cl.nodes {
+	for _, n := range cluster.nodes {
 		if n.childProcess != nil && !n.paused {
 			n.beginShutdown()
 			stopping = append(stopping, n.childProcess)
 		}
 	}
-	cl.mu.Unlock()
-	timeout := cl.clock.After(shutdownTimeout)
+	cluster.mu.Unlock()
+	timeout := cluster.clock.After(shutdownTimeout)
 	for _, c := range stopping {
 		select {
 		case <-c.ExitedCh():
@@ -204,17 +205,18 @@ func (cl *Cluster) stopAll() {
 	}
 }
 
-func (cl *Cluster) assembleHistory(result *RunResult) error {
-	applied, err := cl.readAppliedLog()
+func (cluster *Cluster) assembleHistory(result *RunResult) error {
+	applied, err := cluster.readAppliedLog()
 	if err != nil {
 		return err
 	}
 	result.EntryComparisonCount, result.EntryMismatches = applied.comparisonCount, applied.mismatches
-	sources := [][]timedEvent{cl.parentEvents.eventsSoFar(), applied.events}
-	for _, conn := range cl.agentConns {
+	sources := [][]timedEvent{cluster.parentEvents.eventsSoFar(), applied.events}
+	for _, conn := range cluster.agentConns {
 		sources = append(sources, conn.reportedEvents())
 	}
-	result.History = mergeHistories(nemesis.HistoryHeader(cl.plan, history.TargetProcess, cl.cfg.StateLimits, cl.cfg.Mutants), sources...)
+	header := nemesis.HistoryHeader(cluster.plan, history.TargetProcess, cluster.cfg.StateLimits, cluster.cfg.Mutants)
+	result.History = mergeHistories(header, sources...)
 	for _, l := range result.History.Lines {
 		if e, ok := l.Event.(history.Entry); ok {
 			result.LastLogIndex = max(result.LastLogIndex, e.Index)

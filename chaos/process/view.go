@@ -31,30 +31,30 @@ const (
 )
 
 // pollStatus polls a node's status until ctx is done.
-func (cl *Cluster) pollStatus(ctx context.Context, n *nodeMachine) {
-	for cl.WaitUntil(ctx, cl.Now()+statusPollInterval) == nil {
-		cl.refreshStatus(ctx, n)
+func (cluster *Cluster) pollStatus(ctx context.Context, n *nodeMachine) {
+	for cluster.WaitUntil(ctx, cluster.Now()+statusPollInterval) == nil {
+		cluster.refreshStatus(ctx, n)
 	}
 }
 
 // refreshStatus fetches a node's status unless the node is stopped or paused.
-func (cl *Cluster) refreshStatus(ctx context.Context, n *nodeMachine) {
-	cl.mu.Lock()
+func (cluster *Cluster) refreshStatus(ctx context.Context, n *nodeMachine) {
+	cluster.mu.Lock()
 	child, paused := n.childProcess, n.paused
-	cl.mu.Unlock()
+	cluster.mu.Unlock()
 	if child == nil || paused {
 		return
 	}
 	status, err := fetchStatus(ctx, n.addrs.adminAddr)
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
 	if err == nil && n.childProcess == child {
-		n.lastStatusResponse = cachedStatus{status, cl.Now()}
+		n.lastStatusResponse = cachedStatus{status, cluster.Now()}
 		n.lastNodeState.AppliedIndex = status.GetPosition().GetIndex()
 		n.lastNodeState.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
 		if id := status.GetClusterId(); !n.clusterIDRecorded && id != "" && status.GetLeader() != nil {
 			n.clusterIDRecorded = true
-			cl.parentEvents.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
+			cluster.parentEvents.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
 		}
 	}
 }
@@ -80,22 +80,22 @@ func fetchStatus(ctx context.Context, address string) (*lockstepv1.Status, error
 }
 
 // Leader implements fault.ClusterView.
-func (cl *Cluster) Leader() string {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	if n := cl.findLeaderLocked(); n != nil {
+func (cluster *Cluster) Leader() string {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	if n := cluster.findLeaderLocked(); n != nil {
 		return n.name
 	}
 	return ""
 }
 
 // findLeaderLocked returns the node that most recently served as leader in the latest term. The
-// caller must hold cl.mu.
-func (cl *Cluster) findLeaderLocked() *nodeMachine {
+// caller must hold cluster.mu.
+func (cluster *Cluster) findLeaderLocked() *nodeMachine {
 	var leader *nodeMachine
-	for _, n := range cl.nodes {
+	for _, n := range cluster.nodes {
 		s := n.lastStatusResponse.status
-		if n.childProcess == nil || n.paused || !s.GetServing() || cl.Now()-n.lastStatusResponse.receivedAt > maxStatusAge {
+		if n.childProcess == nil || n.paused || !s.GetServing() || cluster.Now()-n.lastStatusResponse.receivedAt > maxStatusAge {
 			continue
 		}
 		if leader == nil || s.GetTerm() > leader.lastStatusResponse.status.GetTerm() {
@@ -106,11 +106,11 @@ func (cl *Cluster) findLeaderLocked() *nodeMachine {
 }
 
 // Nodes implements fault.ClusterView.
-func (cl *Cluster) Nodes() []fault.NodeState {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	states := make([]fault.NodeState, 0, len(cl.nodes))
-	for _, n := range cl.nodes {
+func (cluster *Cluster) Nodes() []fault.NodeState {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	states := make([]fault.NodeState, 0, len(cluster.nodes))
+	for _, n := range cluster.nodes {
 		n.lastNodeState.Running, n.lastNodeState.Paused = n.childProcess != nil, n.paused
 		states = append(states, n.lastNodeState)
 	}
@@ -118,11 +118,11 @@ func (cl *Cluster) Nodes() []fault.NodeState {
 }
 
 // Clients implements fault.ClusterView.
-func (cl *Cluster) Clients() []fault.ClientState {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	states := make([]fault.ClientState, 0, len(cl.clients))
-	for _, c := range cl.clients {
+func (cluster *Cluster) Clients() []fault.ClientState {
+	cluster.mu.Lock()
+	defer cluster.mu.Unlock()
+	states := make([]fault.ClientState, 0, len(cluster.clients))
+	for _, c := range cluster.clients {
 		states = append(states, fault.ClientState{Name: c.name, Running: c.childProcess != nil, Paused: c.paused, Done: c.workloadDone})
 	}
 	return states

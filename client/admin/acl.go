@@ -123,9 +123,9 @@ type Access struct {
 
 // Access returns the cluster's ACL and the caller's identity. It returns the same errors as
 // [client.Client.ListLocks].
-func (cl *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access, error) {
+func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access, error) {
 	const op = "read permissions"
-	f, err := cl.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
+	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: p.Consistency}}}
 	})
 	m, err := expectResponse(op, f.GetAcl(), err)
@@ -133,7 +133,7 @@ func (cl *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Acces
 		return nil, err
 	}
 	result := access(m)
-	result.ReadInfo = cl.backend.ReadInfo(m.GetReadInfo())
+	result.ReadInfo = a.backend.ReadInfo(m.GetReadInfo())
 	return result, nil
 }
 
@@ -150,15 +150,15 @@ func (cl *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Acces
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - [client.ErrUnavailable]: no leader responded in time.
 //   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
-func (cl *Client) SetACL(ctx context.Context, list ACL, version uint64, allowLockout bool) error {
-	if err := cl.checkACLStrings("set permissions", &list); err != nil {
+func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, allowLockout bool) error {
+	if err := a.checkACLStrings("set permissions", &list); err != nil {
 		return err
 	}
-	return cl.setACL(ctx, "set permissions", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, AllowLockout: allowLockout})
+	return a.setACL(ctx, "set permissions", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, AllowLockout: allowLockout})
 }
 
-func (cl *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {
-	f, err := cl.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {
+	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: m}}
 	})
@@ -167,15 +167,15 @@ func (cl *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) e
 }
 
 // checkACLStrings returns an error if any string in the ACL is too long or is not valid UTF-8.
-func (cl *Client) checkACLStrings(op string, l *ACL) (err error) {
+func (a *Client) checkACLStrings(op string, l *ACL) (err error) {
 	for _, r := range l.Rules {
-		err = cmp.Or(err, cl.backend.CheckString(op, "the principal and the path", r.Principal+r.Path))
+		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the path", r.Principal+r.Path))
 	}
 	for _, q := range l.Quotas {
-		err = cmp.Or(err, cl.backend.CheckString(op, "the principal and the namespace", q.Principal+q.Namespace))
+		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the namespace", q.Principal+q.Namespace))
 	}
 	for _, r := range l.Revoked {
-		err = cmp.Or(err, cl.backend.CheckString(op, "the principal and the serial number", r.Principal+r.Serial+r.Password))
+		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the serial number", r.Principal+r.Serial+r.Password))
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 //   - [client.ErrUnavailable]: no node sent a complete backup.
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - Any error that w returns.
-func (cl *Client) Backup(ctx context.Context, w io.Writer) error { return cl.backend.Backup(ctx, w) }
+func (a *Client) Backup(ctx context.Context, w io.Writer) error { return a.backend.Backup(ctx, w) }
 
 // DiagnosticReport writes a diagnostic report for the node at endpoint to w. The report is a ZIP file with the
 // node's state and recent events. It includes paths and client names, but no secrets or values. It
@@ -27,6 +27,6 @@ func (cl *Client) Backup(ctx context.Context, w io.Writer) error { return cl.bac
 //     seen a leader since starting.
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - Any error that w returns.
-func (cl *Client) DiagnosticReport(ctx context.Context, endpoint string, w io.Writer) error {
-	return cl.backend.DiagnosticReport(ctx, endpoint, w)
+func (a *Client) DiagnosticReport(ctx context.Context, endpoint string, w io.Writer) error {
+	return a.backend.DiagnosticReport(ctx, endpoint, w)
 }

@@ -35,10 +35,10 @@ type ClusterNode struct {
 // quorum and through a proxy. With the default timeouts, it waits 0.8 s for unresponsive
 // nodes, and the result may be up to a second old. If the node has an empty disk, Health may be
 // [health.StateUnknown].
-func (cl *Client) Cluster(ctx context.Context) (Cluster, error) {
+func (a *Client) Cluster(ctx context.Context) (Cluster, error) {
 	const op = "get cluster"
 	request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
-	f, err := cl.backend.Send(ctx, op, false /* changes */, request)
+	f, err := a.backend.Send(ctx, op, false /* changes */, request)
 	m, err := expectResponse(op, f.GetCluster(), err)
 	if err != nil {
 		return Cluster{}, err

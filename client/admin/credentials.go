@@ -26,10 +26,10 @@ type RevokedCertificate struct {
 }
 
 // MissingRevocations returns the revocations that are not already in the ACL, without duplicates.
-func (ac *ACL) MissingRevocations(revocations []RevokedCertificate) (missing []RevokedCertificate) {
+func (acl *ACL) MissingRevocations(revocations []RevokedCertificate) (missing []RevokedCertificate) {
 	key := func(r RevokedCertificate) [3]string { return [...]string{r.Principal, r.Serial, r.Password} }
 	have := map[[3]string]int64{}
-	for _, r := range ac.Revoked {
+	for _, r := range acl.Revoked {
 		have[key(r)] = r.IssuedBefore.Unix()
 	}
 	latestFirst := func(a, b RevokedCertificate) int { return b.IssuedBefore.Compare(a.IssuedBefore) }
@@ -50,9 +50,9 @@ func (ac *ACL) MissingRevocations(revocations []RevokedCertificate) (missing []R
 //
 // It returns the same errors as [Client.SetACL]. Even with allowLockout, the cluster rejects
 // revocations that are dated in the future, or that would lock out the caller or a quorum of nodes.
-func (cl *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCertificate, allowLockout bool) error {
+func (a *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCertificate, allowLockout bool) error {
 	for {
-		current, err := cl.Access(ctx)
+		current, err := a.Access(ctx)
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (cl *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCe
 			return nil
 		}
 		current.Revoked = missing[:min(len(missing), maxRevocationsPerRequest)]
-		if err := cl.SetACL(ctx, current.ACL, current.Version, allowLockout); err != nil && !errors.Is(err, client.ReasonValueChanged) {
+		if err := a.SetACL(ctx, current.ACL, current.Version, allowLockout); err != nil && !errors.Is(err, client.ReasonValueChanged) {
 			return err
 		}
 	}
@@ -96,12 +96,12 @@ type Credential struct {
 
 // FindCredentials queries every member for credentials that match r, ignoring case and issue time. It
 // returns [client.ErrNotPermitted] unless the caller is an operator.
-func (cl *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nodes []NodeCredentials, err error) {
+func (a *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nodes []NodeCredentials, err error) {
 	const op = "find credentials"
-	if err := cl.checkACLStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
+	if err := a.checkACLStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
 		return nil, err
 	}
-	list, err := cl.getACL(ctx, op, &lockstepv1.GetACL{FindCredentials: wireRevoked(&r)})
+	list, err := a.getACL(ctx, op, &lockstepv1.GetACL{FindCredentials: wireRevoked(&r)})
 	for _, m := range list.GetNodes() {
 		nodes = append(nodes, nodeCredentials(m))
 	}
@@ -109,8 +109,8 @@ func (cl *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (no
 }
 
 // getACL sends a GetACL request that requires operator access.
-func (cl *Client) getACL(ctx context.Context, op string, m *lockstepv1.GetACL) (*lockstepv1.ACL, error) {
-	f, err := cl.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: m}})
+func (a *Client) getACL(ctx context.Context, op string, m *lockstepv1.GetACL) (*lockstepv1.ACL, error) {
+	f, err := a.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: m}})
 	list, err := expectResponse(op, f.GetAcl(), err)
 	if err == nil && !list.GetOperator() {
 		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: "operator access required"}

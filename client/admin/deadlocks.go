@@ -32,9 +32,9 @@ type DeadlockLink struct {
 }
 
 // ListDeadlocks lists the most recently broken deadlocks, oldest first. It returns the same errors as [client.Client.ListLocks].
-func (cl *Client) ListDeadlocks(ctx context.Context, opts ...client.ReadOption) ([]Deadlock, client.ReadInfo, error) {
+func (a *Client) ListDeadlocks(ctx context.Context, opts ...client.ReadOption) ([]Deadlock, client.ReadInfo, error) {
 	const op = "list deadlocks"
-	f, err := cl.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
+	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m := &lockstepv1.ListDeadlocks{Consistency: p.Consistency}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: m}}
 	})
@@ -43,5 +43,5 @@ func (cl *Client) ListDeadlocks(ctx context.Context, opts ...client.ReadOption) 
 	for _, d := range list.GetDeadlocks() {
 		all = append(all, deadlock(d))
 	}
-	return all, cl.backend.ReadInfo(list.GetReadInfo()), err
+	return all, a.backend.ReadInfo(list.GetReadInfo()), err
 }

@@ -123,7 +123,7 @@ type HistoryNode struct {
 //   - [client.ErrUnavailable]: no node responded in time.
 //   - [client.ErrNotPermitted]: the caller is not allowed to read these records.
 //   - [client.ErrInvalid]: the query is invalid.
-func (cl *Client) History(ctx context.Context, q HistoryQuery) (*History, error) {
+func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) {
 	const op = "history"
 	if q.Limit <= 0 {
 		q.Limit = defaultHistoryLimit
@@ -134,17 +134,17 @@ func (cl *Client) History(ctx context.Context, q HistoryQuery) (*History, error)
 	}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: m}}
 	all := &History{Records: []HistoryRecord{}}
-	if err := cl.backend.CheckString(op, "the principal", q.Principal); err != nil {
+	if err := a.backend.CheckString(op, "the principal", q.Principal); err != nil {
 		return all, err
 	}
-	owner, err := cl.backend.OwningCluster(ctx, q.Prefix)
+	owner, err := a.backend.OwningCluster(ctx, q.Prefix)
 	if err != nil {
 		return all, err
 	}
-	cl = New(owner)
+	a = New(owner)
 	for {
 		m.Limit = uint32(q.Limit - len(all.Records))
-		f, err := cl.backend.Read(ctx, op, q.Prefix, nil, func(clientapi.ReadParams) *lockstepv1.ClientFrame { return frame })
+		f, err := a.backend.Read(ctx, op, q.Prefix, nil, func(clientapi.ReadParams) *lockstepv1.ClientFrame { return frame })
 		page, err := expectResponse(op, f.GetHistory(), err)
 		if err != nil {
 			all.More = true

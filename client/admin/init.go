@@ -16,4 +16,4 @@ import "context"
 //   - ErrInvalid with ReasonMembership: the member lists differ, or a node has heard from an existing cluster.
 //   - ErrNotPermitted: the caller is not in the node's operators option.
 //   - ErrUnavailable: a node was unreachable. Nothing has changed, unless the error wraps ErrOutcomeUnknown.
-func (cl *Client) InitCluster(ctx context.Context) error { return cl.backend.InitCluster(ctx) }
+func (a *Client) InitCluster(ctx context.Context) error { return a.backend.InitCluster(ctx) }

@@ -29,70 +29,70 @@ type MemberInfo struct {
 func (m MemberInfo) IsReplica() bool { return !m.Voter && !m.Joining }
 
 // ListMembers returns the cluster members. It returns [client.ErrUnavailable] if the leader cannot be reached.
-func (cl *Client) ListMembers(ctx context.Context) ([]MemberInfo, error) {
-	list, err := cl.fetchMemberList(ctx, "list members")
+func (a *Client) ListMembers(ctx context.Context) ([]MemberInfo, error) {
+	list, err := a.fetchMemberList(ctx, "list members")
 	return memberInfosFromProto(list), err
 }
 
 // AddMember adds a node, which its peers can reach at address. Start the new node without a member
 // list. It becomes a voter once it has caught up.
-func (cl *Client) AddMember(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "add member "+node,
+func (a *Client) AddMember(ctx context.Context, node, address string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "add member "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD, Node: node, Address: address})
 }
 
 // AddReplica adds a non-voting member, which replicates all data and serves watches and stale reads.
-func (cl *Client) AddReplica(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "add replica "+node,
+func (a *Client) AddReplica(ctx context.Context, node, address string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "add replica "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD_REPLICA, Node: node, Address: address})
 }
 
 // PromoteMember promotes a replica to a voter once it has caught up.
-func (cl *Client) PromoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "promote member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_PROMOTE, Node: node})
+func (a *Client) PromoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "promote member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_PROMOTE, Node: node})
 }
 
 // DemoteMember demotes a voter to a replica. It fails if the cluster needs the member's vote.
-func (cl *Client) DemoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "demote member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_DEMOTE, Node: node})
+func (a *Client) DemoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "demote member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_DEMOTE, Node: node})
 }
 
 // ReplaceMember allows a member that lost its disk to rejoin with an empty one. The member cannot vote
 // until it has caught up.
-func (cl *Client) ReplaceMember(ctx context.Context, node string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "replace member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REPLACE, Node: node})
+func (a *Client) ReplaceMember(ctx context.Context, node string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "replace member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REPLACE, Node: node})
 }
 
 // ReplaceMemberWithNode replaces the member old, which may be down, with a different node. The new node
 // joins as a non-voter. Once it has caught up, it is promoted and the old member is removed. address
 // may be empty if the new node is already a replica.
-func (cl *Client) ReplaceMemberWithNode(ctx context.Context, old, node, address string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "replace member "+old, &lockstepv1.ChangeMember{
+func (a *Client) ReplaceMemberWithNode(ctx context.Context, old, node, address string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "replace member "+old, &lockstepv1.ChangeMember{
 		Change: lockstepv1.ChangeMember_CHANGE_REPLACE, ReplacedNode: old, Node: node, Address: address,
 	})
 }
 
 // SetMemberAddress changes a member's address. Its data and voting status are unaffected.
-func (cl *Client) SetMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "move member "+node,
+func (a *Client) SetMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "move member "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address})
 }
 
 // ForceMemberAddress is like SetMemberAddress, but skips the check that enough other voters are reachable.
-func (cl *Client) ForceMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "move member "+node,
+func (a *Client) ForceMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "move member "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address, Force: true})
 }
 
 // RemoveMember removes a node from the cluster. It fails if the cluster needs the member's vote.
-func (cl *Client) RemoveMember(ctx context.Context, node string) ([]MemberInfo, error) {
-	return cl.changeMember(ctx, "remove member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: node})
+func (a *Client) RemoveMember(ctx context.Context, node string) ([]MemberInfo, error) {
+	return a.changeMember(ctx, "remove member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: node})
 }
 
 // TransferLeadership transfers leadership to a voter and waits until it is serving requests. If node
 // is empty, the most up-to-date follower is chosen.
-func (cl *Client) TransferLeadership(ctx context.Context, node string) ([]MemberInfo, error) {
-	members, err := cl.ListMembers(ctx)
+func (a *Client) TransferLeadership(ctx context.Context, node string) ([]MemberInfo, error) {
+	members, err := a.ListMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -102,23 +102,23 @@ func (cl *Client) TransferLeadership(ctx context.Context, node string) ([]Member
 			change.ExpectedLeader = m.Node
 		}
 	}
-	return cl.changeMember(ctx, "transfer leadership", change)
+	return a.changeMember(ctx, "transfer leadership", change)
 }
 
-func (cl *Client) changeMember(ctx context.Context, op string, change *lockstepv1.ChangeMember) ([]MemberInfo, error) {
-	if err := cl.backend.CheckString(op, "the name and address", change.GetNode()+change.GetAddress()+change.GetReplacedNode()); err != nil {
+func (a *Client) changeMember(ctx context.Context, op string, change *lockstepv1.ChangeMember) ([]MemberInfo, error) {
+	if err := a.backend.CheckString(op, "the name and address", change.GetNode()+change.GetAddress()+change.GetReplacedNode()); err != nil {
 		return nil, err
 	}
-	change.ClientLabel = cl.backend.Agent()
-	change.Host = cl.backend.Host()
+	change.ClientLabel = a.backend.Agent()
+	change.Host = a.backend.Host()
 	for conflicts := 1; ; conflicts++ {
-		list, err := cl.fetchMemberList(ctx, op)
+		list, err := a.fetchMemberList(ctx, op)
 		if err != nil {
 			return nil, err
 		}
 		request := proto.CloneOf(change)
 		request.SetPreconditions(list)
-		list, err = cl.sendMemberRequest(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: request}})
+		list, err = a.sendMemberRequest(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: request}})
 		// A new version makes this a new request, which is only safe if no attempt can have taken effect.
 		canResend := errors.Is(err, client.ReasonMembershipChanged) && !errors.Is(err, client.ErrOutcomeUnknown)
 		if !canResend || conflicts == lockstepv1.MaxChangeMemberAttempts {
@@ -127,13 +127,13 @@ func (cl *Client) changeMember(ctx context.Context, op string, change *lockstepv
 	}
 }
 
-func (cl *Client) fetchMemberList(ctx context.Context, op string) (*lockstepv1.MemberList, error) {
-	return cl.sendMemberRequest(ctx, op,
+func (a *Client) fetchMemberList(ctx context.Context, op string) (*lockstepv1.MemberList, error) {
+	return a.sendMemberRequest(ctx, op,
 		&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}})
 }
 
-func (cl *Client) sendMemberRequest(ctx context.Context, op string, frame *lockstepv1.ClientFrame) (*lockstepv1.MemberList, error) {
-	f, err := cl.backend.Send(ctx, op, frame.GetChangeMember() != nil, frame)
+func (a *Client) sendMemberRequest(ctx context.Context, op string, frame *lockstepv1.ClientFrame) (*lockstepv1.MemberList, error) {
+	f, err := a.backend.Send(ctx, op, frame.GetChangeMember() != nil, frame)
 	return expectResponse(op, f.GetMemberList(), err)
 }
 

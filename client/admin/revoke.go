@@ -42,23 +42,23 @@ func RevokeForMove() RevokeOption {
 //   - [client.ErrUnavailable]: no leader responded in time.
 //   - [client.ErrOutcomeUnknown]: the call timed out or was canceled. The request continues in the background.
 //   - [client.ErrSessionExpired]: the session has ended.
-func (cl *Client) Revoke(ctx context.Context, path string, token client.Token, opts ...RevokeOption) (Revocation, error) {
-	return cl.revoke(ctx, "revoke", &lockstepv1.Revoke{Path: path, Token: uint64(token)}, opts)
+func (a *Client) Revoke(ctx context.Context, path string, token client.Token, opts ...RevokeOption) (Revocation, error) {
+	return a.revoke(ctx, "revoke", &lockstepv1.Revoke{Path: path, Token: uint64(token)}, opts)
 }
 
 // Break immediately releases the grant with the given token, without waiting for the holder. The
 // holder may keep working until it is notified, so only resources that check fencing tokens are
 // protected. Use Break only in emergencies. It returns the same errors as Revoke.
-func (cl *Client) Break(ctx context.Context, path string, token client.Token, opts ...RevokeOption) error {
-	_, err := cl.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Immediate: true}, opts)
+func (a *Client) Break(ctx context.Context, path string, token client.Token, opts ...RevokeOption) error {
+	_, err := a.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Immediate: true}, opts)
 	return err
 }
 
-func (cl *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, opts []RevokeOption) (Revocation, error) {
+func (a *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, opts []RevokeOption) (Revocation, error) {
 	for _, set := range opts {
 		set(m)
 	}
-	err := cmp.Or(cl.backend.CheckString(op, "the path", m.GetPath()), cl.backend.CheckString(op, "the reason", m.GetReason()))
+	err := cmp.Or(a.backend.CheckString(op, "the path", m.GetPath()), a.backend.CheckString(op, "the reason", m.GetReason()))
 	if err != nil {
 		return Revocation{}, err
 	}
@@ -66,7 +66,7 @@ func (cl *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, o
 		m.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{Revoke: m}}
 	}
-	f, err := cl.backend.WriteRouted(ctx, op, m.GetPath(), false /* withdraw */, build)
+	f, err := a.backend.WriteRouted(ctx, op, m.GetPath(), false /* withdraw */, build)
 	response, err := expectResponse(op, f.GetRevoked(), err)
 	return Revocation{Ended: err == nil && response.GetRevocationNumber() == 0, RevocationNumber: response.GetRevocationNumber()}, err
 }

@@ -90,9 +90,9 @@ func (s RangeState) RecordCount() uint64 { return s.Values + s.Limiters + s.Runs
 
 // Routes returns the cluster's routing table, or nil if it is not in a federation. For operators, it
 // also returns the drain in progress.
-func (cl *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes.Table, Drain, error) {
+func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes.Table, Drain, error) {
 	const op = "get routes"
-	f, err := cl.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
+	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{Consistency: p.Consistency}}}
 	})
 	m, err := expectResponse(op, f.GetRoutes(), err)
@@ -107,32 +107,32 @@ func (cl *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*route
 }
 
 // RangeState scans a range and returns a summary. It does not populate Page.
-func (cl *Client) RangeState(ctx context.Context, r routes.Range) (RangeState, error) {
-	return cl.fetchRangeState(ctx, &lockstepv1.GetRange{Range: wireRange(&r)})
+func (a *Client) RangeState(ctx context.Context, r routes.Range) (RangeState, error) {
+	return a.fetchRangeState(ctx, &lockstepv1.GetRange{Range: wireRange(&r)})
 }
 
 // RangeValues returns a page of records starting after the given key. Only Served, DrainNumber, Page and
 // More are populated.
-func (cl *Client) RangeValues(ctx context.Context, r routes.Range, after RecordKey) (RangeState, error) {
-	return cl.fetchRangeState(ctx, &lockstepv1.GetRange{
+func (a *Client) RangeValues(ctx context.Context, r routes.Range, after RecordKey) (RangeState, error) {
+	return a.fetchRangeState(ctx, &lockstepv1.GetRange{
 		Range: wireRange(&r), ListRecords: true, AfterPath: after.Path, AfterKind: lockstepv1.RecordKind(after.Kind), AfterId: after.ID,
 	})
 }
 
-func (cl *Client) fetchRangeState(ctx context.Context, request *lockstepv1.GetRange) (RangeState, error) {
+func (a *Client) fetchRangeState(ctx context.Context, request *lockstepv1.GetRange) (RangeState, error) {
 	const op = "get range"
-	f, err := cl.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: request}})
+	f, err := a.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: request}})
 	m, err := expectResponse(op, f.GetRangeState(), err)
 	state := rangeState(m)
 	for _, l := range m.GetLocks() {
-		state.Locks = append(state.Locks, cl.backend.LockInfo(l))
+		state.Locks = append(state.Locks, a.backend.LockInfo(l))
 	}
 	return state, err
 }
 
 // InitRoutes creates a federation with this standalone cluster as its only member and the owner of all paths.
-func (cl *Client) InitRoutes(ctx context.Context, federation string) error {
-	return cl.sendRouteChange(ctx, "init routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) InitRoutes(ctx context.Context, federation string) error {
+	return a.sendRouteChange(ctx, "init routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.InitRoutes{Header: h, Federation: federation}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: m}}
 	})
@@ -150,8 +150,8 @@ type ClusterUpdate struct {
 
 // SetClusters merges cluster entries into the routing table. If an entry shows that this cluster has
 // been replaced, the cluster deactivates itself.
-func (cl *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
-	return cl.sendRouteChange(ctx, "set clusters", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
+	return a.sendRouteChange(ctx, "set clusters", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.SetClusters{
 			Header: h, Federation: u.Federation, AboveToken: u.AboveToken,
 			Clusters:         wireTable(&routes.Table{Clusters: u.Clusters}).GetClusters(),
@@ -172,8 +172,8 @@ type ActivationAssertions struct {
 
 // ActivateCluster activates the cluster named in table. The table must be merged from every cluster's
 // table, or two clusters could end up serving the same path.
-func (cl *Client) ActivateCluster(ctx context.Context, table *routes.Table, asserted ActivationAssertions) error {
-	return cl.sendRouteChange(ctx, "activate", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) ActivateCluster(ctx context.Context, table *routes.Table, asserted ActivationAssertions) error {
+	return a.sendRouteChange(ctx, "activate", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.ActivateCluster{
 			Header: h, Table: wireTable(table), OldClusterStopped: asserted.OldClusterStopped, NewFederation: asserted.NewFederation,
 		}
@@ -182,16 +182,16 @@ func (cl *Client) ActivateCluster(ctx context.Context, table *routes.Table, asse
 }
 
 // SetRoutes merges routes into the table of an active cluster.
-func (cl *Client) SetRoutes(ctx context.Context, table *routes.Table) error {
-	return cl.sendRouteChange(ctx, "set routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) SetRoutes(ctx context.Context, table *routes.Table) error {
+	return a.sendRouteChange(ctx, "set routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.SetRoutes{Header: h, Table: wireTable(table)}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: m}}
 	})
 }
 
 // SpreadNamespace divides a namespace into slots.
-func (cl *Client) SpreadNamespace(ctx context.Context, namespace string) error {
-	return cl.sendRouteChange(ctx, "spread", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) SpreadNamespace(ctx context.Context, namespace string) error {
+	return a.sendRouteChange(ctx, "spread", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
 			Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: h, Path: namespace}},
 		}
@@ -200,9 +200,9 @@ func (cl *Client) SpreadNamespace(ctx context.Context, namespace string) error {
 
 // Drain starts a drain if d.DrainNumber is 0, and otherwise renews it. The drain expires after ttl,
 // which is at most one minute. Drain returns the drain's number.
-func (cl *Client) Drain(ctx context.Context, d Drain, ttl time.Duration) (uint64, error) {
+func (a *Client) Drain(ctx context.Context, d Drain, ttl time.Duration) (uint64, error) {
 	const op = "drain"
-	f, err := cl.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.Drain{
 			Header: h, Range: wireRange(&d.Range), TargetCluster: d.TargetCluster, DrainNumber: d.DrainNumber,
 			TimeoutNs: int64(ttl), Writable: d.Writable,
@@ -216,8 +216,8 @@ func (cl *Client) Drain(ctx context.Context, d Drain, ttl time.Duration) (uint64
 // CopyValues writes up to 256 records, sorted by key, to a range that the cluster does not serve. The
 // fencingNumber acts as a fencing token: the request is rejected if the cluster has already seen a
 // higher one for any of the paths.
-func (cl *Client) CopyValues(ctx context.Context, r routes.Range, fencingNumber uint64, values []CopiedValue) error {
-	return cl.sendRouteChange(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) CopyValues(ctx context.Context, r routes.Range, fencingNumber uint64, values []CopiedValue) error {
+	return a.sendRouteChange(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.CopyValues{Header: h, Range: wireRange(&r), FencingNumber: fencingNumber}
 		for i := range values {
 			m.Values = append(m.Values, copiedValueToProto(&values[i]))
@@ -228,8 +228,8 @@ func (cl *Client) CopyValues(ctx context.Context, r routes.Range, fencingNumber 
 
 // TransferRange hands a drained range over to its target. It fails unless the range is idle and its
 // values match digest.
-func (cl *Client) TransferRange(ctx context.Context, d Drain, digest uint64) error {
-	return cl.sendRouteChange(ctx, "transfer range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) TransferRange(ctx context.Context, d Drain, digest uint64) error {
+	return a.sendRouteChange(ctx, "transfer range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.TransferRange{Header: h, DrainNumber: d.DrainNumber, Digest: digest}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: m}}
 	})
@@ -237,8 +237,8 @@ func (cl *Client) TransferRange(ctx context.Context, d Drain, digest uint64) err
 
 // AcceptRange completes a handoff, so that the target starts serving the range. state is the target's current
 // RangeState. Its digest must match the route's, unless allowLoss is set because no intact copy remains.
-func (cl *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeState, allowLoss bool) error {
-	return cl.sendRouteChange(ctx, "accept range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+func (a *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeState, allowLoss bool) error {
+	return a.sendRouteChange(ctx, "accept range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.AcceptRange{
 			Header: h, Range: wireRange(&r.Range), RouteVersion: r.Version, Digest: state.Digest,
 			CopyRequests: state.CopyRequests, AllowLoss: allowLoss,
@@ -247,8 +247,8 @@ func (cl *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeSt
 	})
 }
 
-func (cl *Client) sendRouteChange(ctx context.Context, op string, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame) error {
-	f, err := cl.backend.Write(ctx, op, "", true /* withdraw */, build)
+func (a *Client) sendRouteChange(ctx context.Context, op string, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame) error {
+	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, build)
 	_, err = expectResponse(op, f.GetDone(), err)
 	return err
 }

@@ -19,7 +19,7 @@ import (
 //   - [client.ErrNotPermitted]: the caller does not have [PermissionAdmin] on path.
 //   - [client.ErrUnavailable]: no leader responded in time.
 //   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
-func (cl *Client) SetRules(ctx context.Context, path string, rules ...Rule) error {
+func (a *Client) SetRules(ctx context.Context, path string, rules ...Rule) error {
 	const op = "set rules"
 	msg := &lockstepv1.SetRules{Path: path}
 	o := ruleOptions{request: msg}
@@ -29,7 +29,7 @@ func (cl *Client) SetRules(ctx context.Context, path string, rules ...Rule) erro
 	if o.err != nil {
 		return &client.Error{Op: op, Path: path, Err: client.ErrInvalid, Detail: o.err.Error()}
 	}
-	f, err := cl.backend.Write(ctx, op, path, true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	f, err := a.backend.Write(ctx, op, path, true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		msg.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: msg}}
 	})

@@ -108,6 +108,6 @@ type Rules struct {
 
 // ListRules lists the rules in effect at path, or all configured rules if path is empty. It returns
 // the same errors as [client.Client.ListLocks].
-func (cl *Client) ListRules(ctx context.Context, path string, opts ...client.ReadOption) *client.List[Rules] {
-	return clientext.ConvertList(cl.backend.ListRules(ctx, path, opts...), rulesOf)
+func (a *Client) ListRules(ctx context.Context, path string, opts ...client.ReadOption) *client.List[Rules] {
+	return clientext.ConvertList(a.backend.ListRules(ctx, path, opts...), rulesOf)
 }

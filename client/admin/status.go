@@ -10,8 +10,8 @@ import (
 
 // Status returns the status of the node at endpoint, using a new connection. If endpoint is empty, it
 // queries the connected node. Status works even if there is no leader.
-func (cl *Client) Status(ctx context.Context, endpoint string) (Status, error) {
-	m, err := cl.backend.Status(ctx, endpoint)
+func (a *Client) Status(ctx context.Context, endpoint string) (Status, error) {
+	m, err := a.backend.Status(ctx, endpoint)
 	if err != nil {
 		return Status{}, err
 	}

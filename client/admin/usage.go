@@ -83,22 +83,22 @@ func (k OrphanKind) MarshalText() ([]byte, error) { return []byte(k.String()), n
 // ListOrphans lists the orphans at or below prefix. If principal is not empty, only that
 // principal's orphans are included. The ReadInfo describes the last page. It returns the same errors
 // as [client.Client.ListLocks].
-func (cl *Client) ListOrphans(
+func (a *Client) ListOrphans(
 	ctx context.Context, prefix, principal string, opts ...client.ReadOption,
 ) ([]OrphanedResource, client.ReadInfo, error) {
 	const op = "list leftovers"
-	if err := cl.backend.CheckString(op, "the principal", principal); err != nil {
+	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
 		return nil, client.ReadInfo{}, err
 	}
-	owner, err := cl.backend.OwningCluster(ctx, prefix)
+	owner, err := a.backend.OwningCluster(ctx, prefix)
 	if err != nil {
 		return nil, client.ReadInfo{}, err
 	}
-	cl = New(owner)
+	a = New(owner)
 	var all []OrphanedResource
 	var last *lockstepv1.OrphanedResource
 	for {
-		f, err := cl.backend.Read(ctx, op, prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
+		f, err := a.backend.Read(ctx, op, prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 			m := &lockstepv1.ListOrphans{Prefix: prefix, Principal: principal, Consistency: p.Consistency, Limit: p.PageSize, AfterOrphan: last}
 			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListOrphans{ListOrphans: m}}
 		})
@@ -111,7 +111,7 @@ func (cl *Client) ListOrphans(
 			last = orphan
 		}
 		if !page.GetMore() || len(page.GetOrphans()) == 0 {
-			return all, cl.backend.ReadInfo(page.GetReadInfo()), nil
+			return all, a.backend.ReadInfo(page.GetReadInfo()), nil
 		}
 	}
 }
@@ -119,29 +119,29 @@ func (cl *Client) ListOrphans(
 // FreeOrphan removes an orphan by releasing the persistent lock, clearing the value, removing the rules or
 // resetting the rate limiter. It has no effect on lock delays, which expire automatically. It returns the
 // same errors as Revoke, SetValue and SetRules.
-func (cl *Client) FreeOrphan(ctx context.Context, orphan OrphanedResource) error {
+func (a *Client) FreeOrphan(ctx context.Context, orphan OrphanedResource) error {
 	switch orphan.Kind {
 	case OrphanedLock:
-		_, err := cl.Revoke(ctx, orphan.Path, orphan.Token)
+		_, err := a.Revoke(ctx, orphan.Path, orphan.Token)
 		return err
 	case OrphanedValue:
-		return cl.backend.ClearValue(ctx, orphan.Path)
+		return a.backend.ClearValue(ctx, orphan.Path)
 	case OrphanedRules:
-		return cl.SetRules(ctx, orphan.Path, RuleRemoveAll())
+		return a.SetRules(ctx, orphan.Path, RuleRemoveAll())
 	case OrphanedLimiter:
-		return cl.resetLimiter(ctx, orphan)
+		return a.resetLimiter(ctx, orphan)
 	case OrphanedLockDelay:
 	}
 	return nil
 }
 
-func (cl *Client) resetLimiter(ctx context.Context, orphan OrphanedResource) error {
+func (a *Client) resetLimiter(ctx context.Context, orphan OrphanedResource) error {
 	const op = "reset rate limit"
-	if err := cl.backend.CheckString(op, "the path and the key hash", orphan.Path+orphan.KeyHash); err != nil {
+	if err := a.backend.CheckString(op, "the path and the key hash", orphan.Path+orphan.KeyHash); err != nil {
 		return err
 	}
-	m := &lockstepv1.ResetLimiter{Path: orphan.Path, KeyHash: orphan.KeyHash, PeriodMs: orphan.PeriodMs, RequestId: cl.backend.NewNonce()}
-	_, err := cl.backend.SendRouted(ctx, op, orphan.Path,
+	m := &lockstepv1.ResetLimiter{Path: orphan.Path, KeyHash: orphan.KeyHash, PeriodMs: orphan.PeriodMs, RequestId: a.backend.NewNonce()}
+	_, err := a.backend.SendRouted(ctx, op, orphan.Path,
 		&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}})
 	return err
 }

@@ -18,12 +18,12 @@ type PrincipalAccess struct {
 type PathSpan struct{ From, To string }
 
 // PermissionsOf returns the permissions of a principal. A nil list has no rules.
-func (ac *ACL) PermissionsOf(principal string) *PrincipalAccess {
-	if ac == nil || len(ac.Rules) == 0 {
+func (acl *ACL) PermissionsOf(principal string) *PrincipalAccess {
+	if acl == nil || len(acl.Rules) == 0 {
 		return nil
 	}
 	access := new(PrincipalAccess)
-	for _, r := range ac.Rules {
+	for _, r := range acl.Rules {
 		if MatchesPattern(r.Principal, principal) {
 			access.rules = append(access.rules, r)
 		}

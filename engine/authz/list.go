@@ -46,16 +46,16 @@ func (r Rule) String() string {
 }
 
 // Sort puts the rules, quotas and revocations in canonical order.
-func (ac *ACL) Sort() {
-	slices.SortFunc(ac.Rules, Rule.compare)
-	slices.SortFunc(ac.Quotas, Quota.compare)
-	slices.SortFunc(ac.Revoked, Revocation.compare)
+func (acl *ACL) Sort() {
+	slices.SortFunc(acl.Rules, Rule.compare)
+	slices.SortFunc(acl.Quotas, Quota.compare)
+	slices.SortFunc(acl.Revoked, Revocation.compare)
 }
 
 // WithChange returns the result of applying change. The rules and quotas in change
 // replace the existing ones, while revocations and password updates are applied incrementally.
-func (ac *ACL) WithChange(change *ACL) (after ACL, err error) {
-	after = ACL{Rules: change.Rules, Quotas: change.Quotas, Revoked: ac.Revoked, Passwords: slices.Clone(ac.Passwords)}
+func (acl *ACL) WithChange(change *ACL) (after ACL, err error) {
+	after = ACL{Rules: change.Rules, Quotas: change.Quotas, Revoked: acl.Revoked, Passwords: slices.Clone(acl.Passwords)}
 	for i := range change.Passwords {
 		if err := after.changePassword(&change.Passwords[i]); err != nil {
 			return ACL{}, err
@@ -74,17 +74,17 @@ func MatchesPattern(pattern, principal string) bool {
 }
 
 // Validate checks the ACL. It calls checkName to validate each principal name.
-func (ac *ACL) Validate(checkName func(string) error) error {
-	return cmp.Or(ac.checkRules(checkName), ac.checkQuotas(checkName), ac.checkRevocations(checkName),
-		ac.checkPasswords(checkName))
+func (acl *ACL) Validate(checkName func(string) error) error {
+	return cmp.Or(acl.checkRules(checkName), acl.checkQuotas(checkName), acl.checkRevocations(checkName),
+		acl.checkPasswords(checkName))
 }
 
-func (ac *ACL) checkRules(checkName func(string) error) error {
-	if len(ac.Rules) > MaxEntries {
+func (acl *ACL) checkRules(checkName func(string) error) error {
+	if len(acl.Rules) > MaxEntries {
 		return fmt.Errorf("too many ACL rules (%d, maximum %d): use patterns for principals that have the same permissions",
-			len(ac.Rules), MaxEntries)
+			len(acl.Rules), MaxEntries)
 	}
-	for i, r := range ac.Rules {
+	for i, r := range acl.Rules {
 		if err := checkPattern(r.Principal, checkName); err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (ac *ACL) checkRules(checkName func(string) error) error {
 		if i == 0 {
 			continue
 		}
-		switch c := ac.Rules[i-1].compare(r); {
+		switch c := acl.Rules[i-1].compare(r); {
 		case c == 0:
 			return fmt.Errorf("duplicate rules for %q on %s: combine them into one rule", r.Principal, r.Path)
 		case c > 0:
@@ -121,14 +121,14 @@ func checkPattern(pattern string, checkName func(string) error) error {
 type RedundantRule struct{ Rule, CoveredBy Rule }
 
 // RedundantRules returns the rules that can be removed without changing any permissions.
-func (ac *ACL) RedundantRules() (idle []RedundantRule) {
-	for _, r := range ac.Rules {
-		i := slices.IndexFunc(ac.Rules, func(by Rule) bool {
+func (acl *ACL) RedundantRules() (idle []RedundantRule) {
+	for _, r := range acl.Rules {
+		i := slices.IndexFunc(acl.Rules, func(by Rule) bool {
 			return by != r && patternIncludes(by.Principal, r.Principal) && lockpath.Contains(by.Path, r.Path) &&
 				r.Permissions.withImplied()&^by.Permissions.withImplied() == 0
 		})
 		if i >= 0 {
-			idle = append(idle, RedundantRule{Rule: r, CoveredBy: ac.Rules[i]})
+			idle = append(idle, RedundantRule{Rule: r, CoveredBy: acl.Rules[i]})
 		}
 	}
 	return idle
@@ -141,12 +141,12 @@ func patternIncludes(pattern, other string) bool {
 }
 
 // EntriesFor returns the rules and quotas that apply to principal.
-func (ac *ACL) EntriesFor(principal string) ACL {
+func (acl *ACL) EntriesFor(principal string) ACL {
 	return ACL{
-		Rules: ac.PermissionsOf(principal).Rules(),
-		Quotas: slices.DeleteFunc(slices.Clone(ac.Quotas), func(q Quota) bool {
+		Rules: acl.PermissionsOf(principal).Rules(),
+		Quotas: slices.DeleteFunc(slices.Clone(acl.Quotas), func(q Quota) bool {
 			if q.Namespace != "" {
-				return !ac.PermissionsOf(principal).Allows(Read, q.Namespace)
+				return !acl.PermissionsOf(principal).Allows(Read, q.Namespace)
 			}
 			return !MatchesPattern(q.Principal, principal)
 		}),
@@ -154,6 +154,6 @@ func (ac *ACL) EntriesFor(principal string) ACL {
 }
 
 // HasOperator reports whether any principal is an operator.
-func (ac *ACL) HasOperator() bool {
-	return slices.ContainsFunc(ac.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Permissions&Admin != 0 })
+func (acl *ACL) HasOperator() bool {
+	return slices.ContainsFunc(acl.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Permissions&Admin != 0 })
 }

@@ -70,11 +70,11 @@ func (p *Password) UsableFrom(address string) bool {
 	})
 }
 
-// FindPassword returns the password with the given ID, or nil if there is none. ac may be nil.
-func (ac *ACL) FindPassword(id string) *Password {
-	if ac != nil {
-		if i, found := findPassword(ac.Passwords, id); found {
-			return &ac.Passwords[i]
+// FindPassword returns the password with the given ID, or nil if there is none. acl may be nil.
+func (acl *ACL) FindPassword(id string) *Password {
+	if acl != nil {
+		if i, found := findPassword(acl.Passwords, id); found {
+			return &acl.Passwords[i]
 		}
 	}
 	return nil
@@ -89,37 +89,37 @@ func (p *Password) credential() Credential {
 }
 
 // changePassword applies an update in place.
-func (ac *ACL) changePassword(c *Password) error {
-	switch i, found := findPassword(ac.Passwords, c.ID); {
+func (acl *ACL) changePassword(c *Password) error {
+	switch i, found := findPassword(acl.Passwords, c.ID); {
 	case c.hasHash():
-		return ac.issuePassword(c)
+		return acl.issuePassword(c)
 	case !found:
 		return fmt.Errorf("password %s not found: run `lockstep passwords` to list password IDs", c.ID)
 	case c.Revoke:
-		ac.AddRevocations(Revocation{Principal: ac.Passwords[i].Principal, Password: c.ID})
+		acl.AddRevocations(Revocation{Principal: acl.Passwords[i].Principal, Password: c.ID})
 	default:
-		ac.Passwords[i].Expires, ac.Passwords[i].Networks = c.Expires, c.Networks
+		acl.Passwords[i].Expires, acl.Passwords[i].Networks = c.Expires, c.Networks
 	}
 	return nil
 }
 
-func (ac *ACL) issuePassword(p *Password) error {
-	i, found := findPassword(ac.Passwords, p.ID)
-	by, revoked := ac.FindRevocation(p.credential())
+func (acl *ACL) issuePassword(p *Password) error {
+	i, found := findPassword(acl.Passwords, p.ID)
+	by, revoked := acl.FindRevocation(p.credential())
 	switch {
 	case revoked && by.Password != "":
 		return fmt.Errorf("password %s is permanently revoked: generate a new one", p.ID)
 	case revoked:
 		return fmt.Errorf("password %s predates the revocation of %s: check your clock and generate a new one",
 			p.ID, unicode15.Quote(by.Principal))
-	case found && (ac.Passwords[i].Hash != p.Hash || ac.Passwords[i].Principal != p.Principal):
+	case found && (acl.Passwords[i].Hash != p.Hash || acl.Passwords[i].Principal != p.Principal):
 		return fmt.Errorf("password %s already exists with a different secret or principal: generate a password with a new ID", p.ID)
 	case found:
-		ac.Passwords[i].mergeStricterLimits(p)
-	case len(ac.Passwords) >= MaxEntries:
-		return fmt.Errorf("the limit of %d passwords has been reached: revoke expired or unused passwords", len(ac.Passwords))
+		acl.Passwords[i].mergeStricterLimits(p)
+	case len(acl.Passwords) >= MaxEntries:
+		return fmt.Errorf("the limit of %d passwords has been reached: revoke expired or unused passwords", len(acl.Passwords))
 	default:
-		ac.Passwords = slices.Insert(ac.Passwords, i, *p)
+		acl.Passwords = slices.Insert(acl.Passwords, i, *p)
 	}
 	return nil
 }
@@ -159,20 +159,20 @@ func isNetworkCovered(network string, list []string) bool {
 
 // HasOnlyCompletePasswords reports whether every password is a complete entry rather than an
 // update. This must be true for a stored list.
-func (ac *ACL) HasOnlyCompletePasswords() bool {
-	return !slices.ContainsFunc(ac.Passwords, func(p Password) bool { return !p.hasHash() })
+func (acl *ACL) HasOnlyCompletePasswords() bool {
+	return !slices.ContainsFunc(acl.Passwords, func(p Password) bool { return !p.hasHash() })
 }
 
-func (ac *ACL) checkPasswords(checkName func(string) error) error {
-	if len(ac.Passwords) > MaxEntries {
-		return fmt.Errorf("too many passwords: %d (maximum %d)", len(ac.Passwords), MaxEntries)
+func (acl *ACL) checkPasswords(checkName func(string) error) error {
+	if len(acl.Passwords) > MaxEntries {
+		return fmt.Errorf("too many passwords: %d (maximum %d)", len(acl.Passwords), MaxEntries)
 	}
-	for i := range ac.Passwords {
-		p := &ac.Passwords[i]
+	for i := range acl.Passwords {
+		p := &acl.Passwords[i]
 		if err := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.validate(), p.checkTimesAndNetworks()); err != nil {
 			return err
 		}
-		if i > 0 && ac.Passwords[i-1].ID >= p.ID {
+		if i > 0 && acl.Passwords[i-1].ID >= p.ID {
 			return fmt.Errorf("password %s is listed twice or out of order", p.ID)
 		}
 	}

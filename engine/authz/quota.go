@@ -42,14 +42,14 @@ func (q Quota) compare(other Quota) int {
 }
 
 // NamespaceQuota returns the effective quota for a namespace. Unset limits fall back to the quota for "/".
-func (ac *ACL) NamespaceQuota(namespace string) Quota {
+func (acl *ACL) NamespaceQuota(namespace string) Quota {
 	var own, root Quota
-	for i := range ac.Quotas {
-		switch ac.Quotas[i].Namespace {
+	for i := range acl.Quotas {
+		switch acl.Quotas[i].Namespace {
 		case namespace:
-			own = ac.Quotas[i]
+			own = acl.Quotas[i]
 		case lockpath.Root:
-			root = ac.Quotas[i]
+			root = acl.Quotas[i]
 		}
 	}
 	return Quota{
@@ -61,12 +61,12 @@ func (ac *ACL) NamespaceQuota(namespace string) Quota {
 // PrincipalQuota returns the effective quota for a principal. Each limit comes from the most
 // specific quota that sets it, with exact names taking precedence over patterns and longer patterns
 // over shorter ones.
-func (ac *ACL) PrincipalQuota(principal string) Quota {
+func (acl *ACL) PrincipalQuota(principal string) Quota {
 	quota := Quota{Principal: principal}
-	if ac == nil || len(ac.Quotas) == 0 {
+	if acl == nil || len(acl.Quotas) == 0 {
 		return quota
 	}
-	matching := slices.DeleteFunc(slices.Clone(ac.Quotas),
+	matching := slices.DeleteFunc(slices.Clone(acl.Quotas),
 		func(q Quota) bool { return q.Namespace != "" || !MatchesPattern(q.Principal, principal) })
 	slices.SortStableFunc(matching, func(a, b Quota) int {
 		return cmp.Or(-compareBool(a.Principal == principal, b.Principal == principal), cmp.Compare(len(b.Principal), len(a.Principal)))
@@ -92,18 +92,18 @@ func compareBool(a, b bool) int {
 	}
 }
 
-func (ac *ACL) checkQuotas(checkName func(string) error) error {
-	if len(ac.Quotas) > MaxEntries {
-		return fmt.Errorf("too many quotas (%d, maximum %d): use principal patterns", len(ac.Quotas), MaxEntries)
+func (acl *ACL) checkQuotas(checkName func(string) error) error {
+	if len(acl.Quotas) > MaxEntries {
+		return fmt.Errorf("too many quotas (%d, maximum %d): use principal patterns", len(acl.Quotas), MaxEntries)
 	}
-	for i, q := range ac.Quotas {
+	for i, q := range acl.Quotas {
 		if err := q.validate(checkName); err != nil {
 			return err
 		}
 		if q.IsEmpty() {
 			return fmt.Errorf("the quota for %q sets no limit", q.Principal+q.Namespace)
 		}
-		if i > 0 && ac.Quotas[i-1].compare(q) >= 0 {
+		if i > 0 && acl.Quotas[i-1].compare(q) >= 0 {
 			return fmt.Errorf("the quota for %q is listed twice or out of order", q.Principal+q.Namespace)
 		}
 	}

@@ -114,8 +114,8 @@ func (i RevocationIndex) FindRevocation(c Credential) (by Revocation, revoked bo
 }
 
 // FindRevocation is like RevocationIndex.FindRevocation, but scans the whole list.
-func (ac *ACL) FindRevocation(c Credential) (by Revocation, revoked bool) {
-	return findRevocation(ac.Revoked, c)
+func (acl *ACL) FindRevocation(c Credential) (by Revocation, revoked bool) {
+	return findRevocation(acl.Revoked, c)
 }
 
 func findRevocation(in []Revocation, c Credential) (by Revocation, revoked bool) {
@@ -127,27 +127,27 @@ func findRevocation(in []Revocation, c Credential) (by Revocation, revoked bool)
 	return Revocation{}, false
 }
 
-// UnlistedRevocations returns the revocations that are not yet in the list. ac may be nil.
-func (ac *ACL) UnlistedRevocations(revocations []Revocation) []Revocation {
-	if ac == nil {
+// UnlistedRevocations returns the revocations that are not yet in the list. acl may be nil.
+func (acl *ACL) UnlistedRevocations(revocations []Revocation) []Revocation {
+	if acl == nil {
 		return revocations
 	}
 	return slices.DeleteFunc(slices.Clone(revocations), func(r Revocation) bool {
-		i, found := slices.BinarySearchFunc(ac.Revoked, r, Revocation.compare)
-		return found && ac.Revoked[i].IssuedBefore >= r.IssuedBefore
+		i, found := slices.BinarySearchFunc(acl.Revoked, r, Revocation.compare)
+		return found && acl.Revoked[i].IssuedBefore >= r.IssuedBefore
 	})
 }
 
 // AddRevocations adds revocations and replaces the affected passwords with tombstones, which prevents them
 // from being reissued with a later date. It does not modify the list's existing slices.
-func (ac *ACL) AddRevocations(revocations ...Revocation) {
-	added := ac.UnlistedRevocations(revocations)
+func (acl *ACL) AddRevocations(revocations ...Revocation) {
+	added := acl.UnlistedRevocations(revocations)
 	if len(added) == 0 {
 		return
 	}
-	all, index := slices.Concat(ac.Revoked, added), NewRevocationIndex(added)
+	all, index := slices.Concat(acl.Revoked, added), NewRevocationIndex(added)
 	var kept []Password
-	for _, p := range ac.Passwords {
+	for _, p := range acl.Passwords {
 		if _, revoked := index.FindRevocation(p.credential()); revoked {
 			all = append(all, Revocation{Principal: p.Principal, Password: p.ID})
 		} else {
@@ -155,24 +155,24 @@ func (ac *ACL) AddRevocations(revocations ...Revocation) {
 		}
 	}
 	slices.SortFunc(all, func(a, b Revocation) int { return cmp.Or(a.compare(b), cmp.Compare(b.IssuedBefore, a.IssuedBefore)) })
-	ac.Revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.compare(b) == 0 })
-	ac.Passwords = kept
+	acl.Revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.compare(b) == 0 })
+	acl.Passwords = kept
 }
 
 // RevocationUsage returns the number of entries that count toward MaxRevokedIDs and MaxRevokedNames.
-func (ac *ACL) RevocationUsage() (ids, names int) {
-	for _, r := range ac.Revoked {
+func (acl *ACL) RevocationUsage() (ids, names int) {
+	for _, r := range acl.Revoked {
 		if r.IssuedBefore == 0 {
 			ids++
 		} else if r.Principal != "*" && r.Principal != nodePrincipalPrefix+"*" {
 			names++
 		}
 	}
-	return ids + len(ac.Passwords), names
+	return ids + len(acl.Passwords), names
 }
 
-func (ac *ACL) checkRevocationLimits() error {
-	switch ids, names := ac.RevocationUsage(); {
+func (acl *ACL) checkRevocationLimits() error {
+	switch ids, names := acl.RevocationUsage(); {
 	case ids > MaxRevokedIDs:
 		return fmt.Errorf("reached the limit of %d passwords and revoked serial numbers: use certificates and revoke by name", MaxRevokedIDs)
 	case names > MaxRevokedNames:
@@ -186,12 +186,12 @@ func TrimSubjectPrefix(name string) string {
 	return subjectFieldPrefix.ReplaceAllString(strings.TrimSpace(name), "")
 }
 
-func (ac *ACL) checkRevocations(checkName func(string) error) error {
-	for i, r := range ac.Revoked {
+func (acl *ACL) checkRevocations(checkName func(string) error) error {
+	for i, r := range acl.Revoked {
 		if err := cmp.Or(checkName(r.Principal), r.validate(checkName)); err != nil {
 			return err
 		}
-		if i > 0 && ac.Revoked[i-1].compare(r) >= 0 {
+		if i > 0 && acl.Revoked[i-1].compare(r) >= 0 {
 			return fmt.Errorf("the revocation for %q is listed twice or out of order", r.Principal+r.Serial)
 		}
 	}

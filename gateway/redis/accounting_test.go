@@ -17,9 +17,9 @@ import (
 )
 
 // sendConcurrently sends each command over a new connection without reading the replies.
-func (fi *fixture) sendConcurrently(principal string, commands []string) (all []*testClient) {
+func (fix *fixture) sendConcurrently(principal string, commands []string) (all []*testClient) {
 	for i, command := range commands {
-		all = append(all, fi.dial(principal, "n1"))
+		all = append(all, fix.dial(principal, "n1"))
 		all[i].send(encodeCommands(command))
 	}
 	synctest.Wait()
@@ -27,12 +27,12 @@ func (fi *fixture) sendConcurrently(principal string, commands []string) (all []
 }
 
 // exhaustCPUShare uses up a principal's CPU share for the next two seconds.
-func (fi *fixture) exhaustCPUShare(principal string) {
-	caller, err := fi.Node("n1").AdmitGatewayClient(transport.Peer{Principal: principal})
-	require.NoError(fi.t, err)
+func (fix *fixture) exhaustCPUShare(principal string) {
+	caller, err := fix.Node("n1").AdmitGatewayClient(transport.Peer{Principal: principal})
+	require.NoError(fix.t, err)
 	defer caller.Close()
 	for range 3 {
-		caller.RunThrottled(fi.t.Context(), func() time.Duration { return 100 * time.Millisecond })
+		caller.RunThrottled(fix.t.Context(), func() time.Duration { return 100 * time.Millisecond })
 	}
 }
 

@@ -73,52 +73,53 @@ func withCluster(t *testing.T, cfg nodestest.Config, f func(t *testing.T, b *fix
 	})
 }
 
-func (fi *fixture) close() {
-	fi.Net().HealAll()
-	for _, s := range fi.servers {
+func (fix *fixture) close() {
+	fix.Net().HealAll()
+	for _, s := range fix.servers {
 		s.Close()
-		assert.Empty(fi.t, s.callerPool.callersByPeer)
-		assert.Empty(fi.t, s.callerPool.windowsByPrincipal)
+		assert.Empty(fix.t, s.callerPool.callersByPeer)
+		assert.Empty(fix.t, s.callerPool.windowsByPrincipal)
 	}
 	clock.Sleep(5 * time.Second)
-	assert.Nil(fi.t, fi.loggedError.Load())
-	for _, name := range fi.Names() {
-		if node := fi.Node(name); node != nil {
-			assert.Zero(fi.t, node.Stats().PanicCount)
+	assert.Nil(fix.t, fix.loggedError.Load())
+	for _, name := range fix.Names() {
+		if node := fix.Node(name); node != nil {
+			assert.Zero(fix.t, node.Stats().PanicCount)
 			for kind, usage := range node.Stats().Peers.ResourceUsage {
-				assert.Zero(fi.t, usage.Used, "%v at %s", kind, name)
+				assert.Zero(fix.t, usage.Used, "%v at %s", kind, name)
 			}
 		}
 	}
 }
 
-func (fi *fixture) startServer(node string, cfg Config) {
-	if old := fi.servers[node]; old != nil {
+func (fix *fixture) startServer(node string, cfg Config) {
+	if old := fix.servers[node]; old != nil {
 		old.Close()
 	}
 	cfg.AdvertisedAddress = cmp.Or(cfg.AdvertisedAddress, node+":6379")
-	fi.servers[node] = New(cfg, fi.Node(node), fi.Clocks(), slog.New(slog.NewTextHandler(fi, &slog.HandlerOptions{Level: slog.LevelError})))
+	fix.servers[node] = New(cfg, fix.Node(node), fix.Clocks(),
+		slog.New(slog.NewTextHandler(fix, &slog.HandlerOptions{Level: slog.LevelError})))
 }
 
-func (fi *fixture) Write(line []byte) (int, error) {
-	fi.loggedError.Store(string(line))
+func (fix *fixture) Write(line []byte) (int, error) {
+	fix.loggedError.Store(string(line))
 	return len(line), nil
 }
 
-func (fi *fixture) OnRestore(*engine.Engine) {}
+func (fix *fixture) OnRestore(*engine.Engine) {}
 
-func (fi *fixture) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
+func (fix *fixture) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	for _, command := range a.Entry.Commands {
 		if _, ok := command.(*engine.ChangeKeys); ok {
-			fi.keyChangeCount.Add(1)
+			fix.keyChangeCount.Add(1)
 		}
 	}
 }
 
 // takeKeyChangeCount returns the number of ChangeKeys commands logged since the previous call.
-func (fi *fixture) takeKeyChangeCount() int {
+func (fix *fixture) takeKeyChangeCount() int {
 	clock.Sleep(time.Second)
-	return int(fi.keyChangeCount.Swap(0)) / len(fi.servers)
+	return int(fix.keyChangeCount.Swap(0)) / len(fix.servers)
 }
 
 // pipeConn is a connection with an optional client certificate.
@@ -139,24 +140,24 @@ func (pipeConn) ReportRejection(error) {}
 
 func (pipeConn) Throttle(context.Context, authn.ResponseCost) bool { return true }
 
-func (fi *fixture) dial(principal, node string) *testClient {
+func (fix *fixture) dial(principal, node string) *testClient {
 	clientSide, serverSide := net.Pipe()
 	_ = clientSide.SetReadDeadline(clock.Now().Add(time.Minute))
-	fi.servers[node].Serve(pipeConn{serverSide, principal})
+	fix.servers[node].Serve(pipeConn{serverSide, principal})
 	return newClient(clientSide)
 }
 
-func (fi *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
-	fi.t.Helper()
-	caller, err := fi.Node(fi.AwaitLeader()).AdmitGatewayClient(transport.Peer{Principal: "root"})
-	require.NoError(fi.t, err)
+func (fix *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame {
+	fix.t.Helper()
+	caller, err := fix.Node(fix.AwaitLeader()).AdmitGatewayClient(transport.Peer{Principal: "root"})
+	require.NoError(fix.t, err)
 	defer caller.Close()
 	send := func(text string) *lockstepv1.NodeFrame {
 		f := new(lockstepv1.ClientFrame)
-		require.NoError(fi.t, prototext.Unmarshal([]byte(text), f))
-		response, err := serve.HandleRequest(fi.t.Context(), caller, f)
-		require.NoError(fi.t, err)
-		require.Nil(fi.t, response.GetRejection())
+		require.NoError(fix.t, prototext.Unmarshal([]byte(text), f))
+		response, err := serve.HandleRequest(fix.t.Context(), caller, f)
+		require.NoError(fix.t, err)
+		require.Nil(fix.t, response.GetRejection())
 		return response
 	}
 	session := send(`open_session {ttl_ns: 10000000000 grace_ns: 1000000000 secret: "` + rand.Text() + `"}`).GetSessionOpened().GetSession()
@@ -166,11 +167,11 @@ func (fi *fixture) sendAsRoot(format string, args ...any) *lockstepv1.NodeFrame 
 
 // setUpACL makes "root" the operator. In database 0, it lets "a" and "b" acquire locks and gives "reader"
 // read access. acl and change hold additional fields.
-func (fi *fixture) setUpACL(acl, change string) {
-	fi.t.Helper()
-	fi.sendAsRoot(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" permissions: 31},
+func (fix *fixture) setUpACL(acl, change string) {
+	fix.t.Helper()
+	fix.sendAsRoot(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" permissions: 31},
 		{principal: "a" path: "/redis/0" permissions: 3}, {principal: "b" path: "/redis/0" permissions: 3},
-		{principal: "reader" path: "/redis/0" permissions: 1}]}}`, fi.sendAsRoot("get_acl {}").GetAcl().GetVersion(), change, acl)
+		{principal: "reader" path: "/redis/0" permissions: 1}]}}`, fix.sendAsRoot("get_acl {}").GetAcl().GetVersion(), change, acl)
 	clock.Sleep(time.Second)
 }
 

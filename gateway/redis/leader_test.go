@@ -211,10 +211,10 @@ func TestPartitionedLeaderServesNoLocalReads(t *testing.T) {
 }
 
 // addLatency adds 10 ms of latency between nodes.
-func (fi *fixture) addLatency() {
-	for _, from := range fi.Names() {
-		for _, to := range fi.Names() {
-			fi.Net().SetLatency(from, to, 10*time.Millisecond)
+func (fix *fixture) addLatency() {
+	for _, from := range fix.Names() {
+		for _, to := range fix.Names() {
+			fix.Net().SetLatency(from, to, 10*time.Millisecond)
 		}
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"lockstep/transport/password"
 )
 
-func (fi *fixture) issuePassword(principal string) (text, id string) {
+func (fix *fixture) issuePassword(principal string) (text, id string) {
 	text, id = password.New()
-	fi.setUpACL("", fmt.Sprintf("password {id: %q principal: %q issued: 1 hash: %+q}", id, principal, password.Hash(text)))
+	fix.setUpACL("", fmt.Sprintf("password {id: %q principal: %q issued: 1 hash: %+q}", id, principal, password.Hash(text)))
 	return text, id
 }
 

@@ -27,8 +27,8 @@ func withFederation(t *testing.T, test func(t *testing.T, f *clienttest.Federati
 	})
 }
 
-func (fi *fixture) startDrain(d time.Duration) {
-	fi.sendAsRoot(`drain {HEADER range {prefix: "/redis"} target_cluster: "b" timeout_ns: %d}`, d)
+func (fix *fixture) startDrain(d time.Duration) {
+	fix.sendAsRoot(`drain {HEADER range {prefix: "/redis"} target_cluster: "b" timeout_ns: %d}`, d)
 }
 
 func TestHoldersCanExtendAndReleaseDuringDrain(t *testing.T) {

@@ -10,21 +10,21 @@ import (
 
 // startQueuedPollers returns a client that holds a key and polling clients whose attempts to acquire it are
 // queued. The holder has just extended the key, which takes 20 ms.
-func (fi *fixture) startQueuedPollers(principals ...string) (holder *testClient, pollers []*testClient) {
-	holder = fi.dial("a", fi.AwaitLeader())
-	require.Equal(fi.t, "+OK", holder.do("SET k v NX"))
+func (fix *fixture) startQueuedPollers(principals ...string) (holder *testClient, pollers []*testClient) {
+	holder = fix.dial("a", fix.AwaitLeader())
+	require.Equal(fix.t, "+OK", holder.do("SET k v NX"))
 	for i, principal := range principals {
-		pollers = append(pollers, fi.dial(principal, fi.AwaitLeader()))
-		require.Equal(fi.t, "$-1", pollers[i].do("SET k w NX"))
+		pollers = append(pollers, fix.dial(principal, fix.AwaitLeader()))
+		require.Equal(fix.t, "$-1", pollers[i].do("SET k w NX"))
 	}
-	fi.addLatency()
-	fi.takeKeyChangeCount()
+	fix.addLatency()
+	fix.takeKeyChangeCount()
 	holder.send(encodeCommands("EXPIRE k 60"))
 	for _, c := range pollers {
 		synctest.Wait()
 		c.send(encodeCommands("SET k w NX"))
 	}
-	require.Equal(fi.t, ":1", holder.receive())
+	require.Equal(fix.t, ":1", holder.receive())
 	return holder, pollers
 }
 

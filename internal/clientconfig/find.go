@@ -92,34 +92,34 @@ func newConfigResolver(r Options, system string) *configResolver {
 }
 
 // applySources tries each source in order until both endpoints and certificates are found.
-func (re *configResolver) applySources(sources ...func() error) error {
+func (res *configResolver) applySources(sources ...func() error) error {
 	for _, source := range sources {
-		if err := source(); err != nil || len(re.resolved.Endpoints) > 0 && re.hasCertificates() {
+		if err := source(); err != nil || len(res.resolved.Endpoints) > 0 && res.hasCertificates() {
 			return err
 		}
 	}
 	return nil
 }
 
-func (re *configResolver) validateResult() (*ResolvedConfig, error) {
-	for _, address := range re.resolved.Endpoints {
+func (res *configResolver) validateResult() (*ResolvedConfig, error) {
+	for _, address := range res.resolved.Endpoints {
 		if err := CheckAddress(address); err != nil {
-			return nil, withSource(re.resolved.EndpointsSource, err)
+			return nil, withSource(res.resolved.EndpointsSource, err)
 		}
 	}
-	if err := transport.Name(re.resolved.Transport.Value).Validate(); err != nil {
-		return nil, withSource(re.resolved.Transport.Source, err)
+	if err := transport.Name(res.resolved.Transport.Value).Validate(); err != nil {
+		return nil, withSource(res.resolved.Transport.Source, err)
 	}
-	if err := checkServerName(re.resolved.ServerName.Value); err != nil {
-		return nil, withSource(re.resolved.ServerName.Source, err)
+	if err := checkServerName(res.resolved.ServerName.Value); err != nil {
+		return nil, withSource(res.resolved.ServerName.Source, err)
 	}
-	if err := checkBoolean(re.resolved.OnlyEndpoints.Value); err != nil {
-		return nil, withSource(re.resolved.OnlyEndpoints.Source, err)
+	if err := checkBoolean(res.resolved.OnlyEndpoints.Value); err != nil {
+		return nil, withSource(res.resolved.OnlyEndpoints.Source, err)
 	}
-	if err := re.resolved.extractInlinePEM(); err != nil {
+	if err := res.resolved.extractInlinePEM(); err != nil {
 		return nil, err
 	}
-	return &re.resolved, nil
+	return &res.resolved, nil
 }
 
 // withSource prefixes err with the source of the invalid value, unless it was passed as an option.
@@ -130,85 +130,85 @@ func withSource(from string, err error) error {
 	return fmt.Errorf("%s: %w", from, err)
 }
 
-func (re *configResolver) hasCertificates() bool {
-	return re.options.HasCertificates || re.resolved.CA.Value != ""
+func (res *configResolver) hasCertificates() bool {
+	return res.options.HasCertificates || res.resolved.CA.Value != ""
 }
 
-func (re *configResolver) applyOptions() error {
-	re.fillEndpoints(re.options.Endpoints, ExplicitOptionSource)
-	if re.options.CA+re.options.Cert+re.options.Key != "" {
-		if err := re.applyCertificateFiles(re.options.CA, re.options.Cert, re.options.Key); err != nil {
+func (res *configResolver) applyOptions() error {
+	res.fillEndpoints(res.options.Endpoints, ExplicitOptionSource)
+	if res.options.CA+res.options.Cert+res.options.Key != "" {
+		if err := res.applyCertificateFiles(res.options.CA, res.options.Cert, res.options.Key); err != nil {
 			return err
 		}
 	}
-	if re.options.DataDir != "" {
-		return re.applyDataDir(re.options.DataDir)
+	if res.options.DataDir != "" {
+		return res.applyDataDir(res.options.DataDir)
 	}
 	return nil
 }
 
 // applyNamedCluster applies the configuration for the requested cluster. If no file defines it, the name is only
 // used to verify the cluster on connection.
-func (re *configResolver) applyNamedCluster() error {
-	if re.options.Cluster == "" {
+func (res *configResolver) applyNamedCluster() error {
+	if res.options.Cluster == "" {
 		return nil
 	}
-	all, err := loadClusters(re.options, re.systemFile)
+	all, err := loadClusters(res.options, res.systemFile)
 	if err != nil {
 		return err
 	}
-	if c := all.Lookup(re.options.Cluster); c != nil {
-		re.applyCluster(c)
+	if c := all.Lookup(res.options.Cluster); c != nil {
+		res.applyCluster(c)
 	}
 	return nil
 }
 
-func (re *configResolver) applyEnv() error {
-	re.applyEnvClusterName()
-	re.fillEndpoints(trimAndDropEmpty(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
+func (res *configResolver) applyEnv() error {
+	res.applyEnvClusterName()
+	res.fillEndpoints(trimAndDropEmpty(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
 	if os.Getenv(EnvCA)+os.Getenv(EnvCert)+os.Getenv(EnvKey) != "" {
-		if err := re.applyCertificateFiles("", "", ""); err != nil {
+		if err := res.applyCertificateFiles("", "", ""); err != nil {
 			return err
 		}
 	}
 	if dir := os.Getenv(EnvDataDir); dir != "" {
-		return re.applyDataDir(dir)
+		return res.applyDataDir(dir)
 	}
 	return nil
 }
 
-func (re *configResolver) applyEnvClusterName() {
-	if name := os.Getenv(EnvCluster); re.resolved.Cluster.Value == "" && name != "" {
-		re.resolved.Cluster = SourcedValue{name, EnvCluster}
+func (res *configResolver) applyEnvClusterName() {
+	if name := os.Getenv(EnvCluster); res.resolved.Cluster.Value == "" && name != "" {
+		res.resolved.Cluster = SourcedValue{name, EnvCluster}
 	}
 }
 
 // applyConfigFiles applies the selected or default cluster from the configuration files, if any exist.
-func (re *configResolver) applyConfigFiles() error {
-	re.applyEnvClusterName()
-	all, err := loadClusters(re.options, re.systemFile)
+func (res *configResolver) applyConfigFiles() error {
+	res.applyEnvClusterName()
+	all, err := loadClusters(res.options, res.systemFile)
 	if err != nil || len(all.SourceFiles) == 0 {
 		return err
 	}
-	c, err := all.SelectCluster(re.resolved.Cluster.Value)
+	c, err := all.SelectCluster(res.resolved.Cluster.Value)
 	if err != nil {
 		return err
 	}
-	re.applyCluster(c)
+	res.applyCluster(c)
 	return nil
 }
 
 // applyDevDataDir falls back to the `lockstepd dev` data directory in the working directory.
-func (re *configResolver) applyDevDataDir() error {
+func (res *configResolver) applyDevDataDir() error {
 	ca := filepath.Join(DefaultDataDir, "client", caFileName)
-	if _, err := os.Stat(ca); len(re.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(ca); len(res.resolved.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
 		if err := passwordUnsupportedError(); err != nil {
 			return err
 		}
 		return fmt.Errorf("no certificates: specify them with flags, with %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
 			EnvCA, EnvCert, EnvKey, suggestedConfigFiles(), ca)
 	}
-	err := re.applyDataDir(DefaultDataDir)
+	err := res.applyDataDir(DefaultDataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: list its nodes in %s (`lockstep config add`), or start one with `lockstepd dev` and pass its data directory (%s)",
 			ErrNoCluster, suggestedConfigFiles(), EnvDataDir)
@@ -237,16 +237,16 @@ func suggestedConfigFiles() string {
 
 // setEndpointAndCertSource records place as the source of both endpoints and certificates, if neither has
 // been found yet.
-func (re *configResolver) setEndpointAndCertSource(place string) {
-	if len(re.resolved.Endpoints) == 0 && re.resolved.CA.Value == "" && !re.options.HasCertificates {
-		re.resolved.endpointAndCertSource = place
+func (res *configResolver) setEndpointAndCertSource(place string) {
+	if len(res.resolved.Endpoints) == 0 && res.resolved.CA.Value == "" && !res.options.HasCertificates {
+		res.resolved.endpointAndCertSource = place
 	}
 }
 
 // fillEndpoints sets the endpoints unless an earlier source provided them.
-func (re *configResolver) fillEndpoints(endpoints []string, from string) {
-	if len(re.resolved.Endpoints) == 0 && len(endpoints) > 0 {
-		re.resolved.Endpoints, re.resolved.EndpointsSource = endpoints, from
+func (res *configResolver) fillEndpoints(endpoints []string, from string) {
+	if len(res.resolved.Endpoints) == 0 && len(endpoints) > 0 {
+		res.resolved.Endpoints, res.resolved.EndpointsSource = endpoints, from
 	}
 }
 
@@ -258,20 +258,20 @@ func (v *SourcedValue) setIfEmpty(value, from string) {
 }
 
 // fillCertificates sets the CA, certificate and key as a unit, unless an earlier source provided them.
-func (re *configResolver) fillCertificates(ca, cert, key SourcedValue) {
-	if !re.hasCertificates() {
-		re.resolved.CA, re.resolved.Cert, re.resolved.Key = ca, cert, key
+func (res *configResolver) fillCertificates(ca, cert, key SourcedValue) {
+	if !res.hasCertificates() {
+		res.resolved.CA, res.resolved.Cert, res.resolved.Key = ca, cert, key
 	}
 }
 
 // applyCertificateFiles uses the given files, falling back to environment variables for empty arguments.
-func (re *configResolver) applyCertificateFiles(ca, cert, key string) error {
+func (res *configResolver) applyCertificateFiles(ca, cert, key string) error {
 	values := []SourcedValue{{ca, ExplicitOptionSource}, {cert, ExplicitOptionSource}, {key, ExplicitOptionSource}}
 	for i, variable := range []string{EnvCA, EnvCert, EnvKey} {
 		if values[i].Value == "" {
 			values[i] = SourcedValue{os.Getenv(variable), variable}
 		}
-		if values[i].Value == "" && !re.hasCertificates() {
+		if values[i].Value == "" && !res.hasCertificates() {
 			missing := variable + " is not set"
 			if ca+cert+key != "" {
 				missing = []string{"--ca", "--cert", "--key"}[i] + " is missing, and " + missing
@@ -282,29 +282,29 @@ func (re *configResolver) applyCertificateFiles(ca, cert, key string) error {
 			return fmt.Errorf("specify all three files, or none: %s", missing) // omit the values, which may contain a private key
 		}
 	}
-	re.fillCertificates(values[0], values[1], values[2])
+	res.fillCertificates(values[0], values[1], values[2])
 	return nil
 }
 
 // applyCluster applies a configured cluster. The client then verifies the cluster name on connection.
-func (re *configResolver) applyCluster(c *Cluster) {
-	re.setEndpointAndCertSource(c.DefinedAt.String())
-	re.resolved.Transport.setIfEmpty(c.Transport, c.OptionLocation("transport").String())
-	re.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionLocation("server-name").String())
-	re.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionLocation("only-endpoints").String())
-	re.fillEndpoints(c.Endpoints, c.OptionLocation("endpoints").String())
-	re.fillCertificates(SourcedValue{c.CA, c.OptionLocation("ca").String()},
+func (res *configResolver) applyCluster(c *Cluster) {
+	res.setEndpointAndCertSource(c.DefinedAt.String())
+	res.resolved.Transport.setIfEmpty(c.Transport, c.OptionLocation("transport").String())
+	res.resolved.ServerName.setIfEmpty(c.ServerName, c.OptionLocation("server-name").String())
+	res.resolved.OnlyEndpoints.setIfEmpty(c.OnlyEndpoints, c.OptionLocation("only-endpoints").String())
+	res.fillEndpoints(c.Endpoints, c.OptionLocation("endpoints").String())
+	res.fillCertificates(SourcedValue{c.CA, c.OptionLocation("ca").String()},
 		SourcedValue{c.Cert, c.OptionLocation("cert").String()}, SourcedValue{c.Key, c.OptionLocation("key").String()})
-	if re.resolved.Cluster.Value == "" {
-		re.resolved.Cluster = SourcedValue{c.Name, c.DefinedAt.String()}
+	if res.resolved.Cluster.Value == "" {
+		res.resolved.Cluster = SourcedValue{c.Name, c.DefinedAt.String()}
 	}
 }
 
 // applyDataDir reads the endpoints and certificate paths from a `lockstepd dev` data directory.
-func (re *configResolver) applyDataDir(dir string) error {
+func (res *configResolver) applyDataDir(dir string) error {
 	dir = filepath.Join(dir, "client")
-	re.setEndpointAndCertSource(dir)
-	if len(re.resolved.Endpoints) == 0 {
+	res.setEndpointAndCertSource(dir)
+	if len(res.resolved.Endpoints) == 0 {
 		file := filepath.Join(dir, endpointsFileName)
 		data, err := configfile.Read(file)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -318,10 +318,10 @@ func (re *configResolver) applyDataDir(dir string) error {
 		if len(endpoints) == 0 {
 			return fmt.Errorf("%s lists no endpoints", file)
 		}
-		re.fillEndpoints(endpoints, dir)
-		re.resolved.DataDir = filepath.Dir(dir)
+		res.fillEndpoints(endpoints, dir)
+		res.resolved.DataDir = filepath.Dir(dir)
 	}
-	re.fillCertificates(SourcedValue{filepath.Join(dir, caFileName), dir},
+	res.fillCertificates(SourcedValue{filepath.Join(dir, caFileName), dir},
 		SourcedValue{filepath.Join(dir, certFileName), dir}, SourcedValue{filepath.Join(dir, keyFileName), dir})
 	return nil
 }

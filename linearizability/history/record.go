@@ -77,16 +77,16 @@ type Log struct {
 var _ Sink = (*Log)(nil)
 
 // WriteLine implements Sink. It never fails.
-func (lo *Log) WriteLine(l Line) error {
-	lo.Lines = append(lo.Lines, l)
+func (log *Log) WriteLine(l Line) error {
+	log.Lines = append(log.Lines, l)
 	return nil
 }
 
 // Header returns the header in the first line, or the zero Header.
-func (lo *Log) Header() Header {
-	if len(lo.Lines) == 0 {
+func (log *Log) Header() Header {
+	if len(log.Lines) == 0 {
 		return Header{}
 	}
-	h, _ := lo.Lines[0].Event.(Header)
+	h, _ := log.Lines[0].Event.(Header)
 	return h
 }

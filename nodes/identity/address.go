@@ -30,73 +30,73 @@ const (
 //
 // A single voter has no peer that could reject a copy, or the disk that was left behind in a move. It
 // gets an *AddressMismatchError for any mismatch.
-func (ma *Manager) beginAddressChange() error {
-	stored, members := ma.storedAddress(), ma.localLogHandshake().GetMembers()
-	if stored != ma.cfg.Address && isSoleVoter(members, ma.cfg.Node, ma.diskIdentity.DiskID) {
-		return &AddressMismatchError{Node: ma.cfg.Node, AdvertisedAddress: ma.cfg.Address, StoredAddress: stored}
+func (mgr *Manager) beginAddressChange() error {
+	stored, members := mgr.storedAddress(), mgr.localLogHandshake().GetMembers()
+	if stored != mgr.cfg.Address && isSoleVoter(members, mgr.cfg.Node, mgr.diskIdentity.DiskID) {
+		return &AddressMismatchError{Node: mgr.cfg.Node, AdvertisedAddress: mgr.cfg.Address, StoredAddress: stored}
 	}
-	if ma.diskIdentity.Address != ma.cfg.Address {
+	if mgr.diskIdentity.Address != mgr.cfg.Address {
 		if stored != "" {
-			ma.formerAddress = ma.diskIdentity.Address
+			mgr.formerAddress = mgr.diskIdentity.Address
 		}
-		ma.diskIdentity.Address, ma.diskIdentity.OldAddress = ma.cfg.Address, stored
+		mgr.diskIdentity.Address, mgr.diskIdentity.OldAddress = mgr.cfg.Address, stored
 	}
-	if stored == ma.cfg.Address {
-		ma.diskIdentity.OldAddress = ""
+	if stored == mgr.cfg.Address {
+		mgr.diskIdentity.OldAddress = ""
 	}
-	ma.formerAddress = cmp.Or(ma.diskIdentity.OldAddress, ma.formerAddress)
-	if ma.diskIdentity.OldAddress != "" || stored != "" && stored != ma.cfg.Address {
-		ma.addressCheckState = addressAwaitingProbes
+	mgr.formerAddress = cmp.Or(mgr.diskIdentity.OldAddress, mgr.formerAddress)
+	if mgr.diskIdentity.OldAddress != "" || stored != "" && stored != mgr.cfg.Address {
+		mgr.addressCheckState = addressAwaitingProbes
 	}
 	return nil
 }
 
 // FormerAddress returns the address at which this disk's original would be running if the disk were a
 // copy. It is empty unless the node has started at a new address, with or without `members set-address`.
-func (ma *Manager) FormerAddress() string { return ma.formerAddress }
+func (mgr *Manager) FormerAddress() string { return mgr.formerAddress }
 
 // MayDialPeers reports whether the node may connect to its peers. Until then, it must call RecordAddressProbes.
-func (ma *Manager) MayDialPeers() bool {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	return ma.addressCheckState != addressAwaitingProbes
+func (mgr *Manager) MayDialPeers() bool {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.addressCheckState != addressAwaitingProbes
 }
 
 // RecordAddressProbes advances the address check with the responses from the stored addresses of the voters and
 // of this node.
-func (ma *Manager) RecordAddressProbes(probed map[string]*lockstepv1.PeerHandshake) {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
+func (mgr *Manager) RecordAddressProbes(probed map[string]*lockstepv1.PeerHandshake) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	// For example, the node was added under a DNS name and advertises its IP address.
-	isAtStoredAddress := ma.diskIdentity.OldAddress == "" && probed[ma.cfg.Node].GetProcessId() == ma.processID
+	isAtStoredAddress := mgr.diskIdentity.OldAddress == "" && probed[mgr.cfg.Node].GetProcessId() == mgr.processID
 	switch {
-	case ma.addressCheckState != addressAwaitingProbes:
-	case isAtStoredAddress, ma.hasNewerLogWithAddress(probed):
-		ma.addressCheckState = addressConfirmed
-	case ma.includesHalfOfVoters(probed):
-		ma.addressCheckState = addressAwaitingAcceptance
+	case mgr.addressCheckState != addressAwaitingProbes:
+	case isAtStoredAddress, mgr.hasNewerLogWithAddress(probed):
+		mgr.addressCheckState = addressConfirmed
+	case mgr.includesHalfOfVoters(probed):
+		mgr.addressCheckState = addressAwaitingAcceptance
 	}
 }
 
 // confirmAddress reports whether the node's address allows it to join, given the handshakes that it has
-// accepted. ma.mu must be held.
-func (ma *Manager) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake) bool {
+// accepted. mgr.mu must be held.
+func (mgr *Manager) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake) bool {
 	mutual := maps.Clone(accepted)
 	maps.DeleteFunc(mutual, func(_ string, hs *lockstepv1.PeerHandshake) bool {
-		return hs.GetReceiverDiskState().GetProcessId() != ma.processID
+		return hs.GetReceiverDiskState().GetProcessId() != mgr.processID
 	})
-	if ma.hasNewerLogWithAddress(accepted) || ma.addressCheckState == addressAwaitingAcceptance && ma.includesHalfOfVoters(mutual) {
-		ma.addressCheckState = addressConfirmed
+	if mgr.hasNewerLogWithAddress(accepted) || mgr.addressCheckState == addressAwaitingAcceptance && mgr.includesHalfOfVoters(mutual) {
+		mgr.addressCheckState = addressConfirmed
 	}
-	return ma.addressCheckState == addressConfirmed
+	return mgr.addressCheckState == addressConfirmed
 }
 
 // hasNewerLogWithAddress reports whether the advertised address was stored while this node was down.
-func (ma *Manager) hasNewerLogWithAddress(handshakes map[string]*lockstepv1.PeerHandshake) bool {
-	own := ma.localLogHandshake()
+func (mgr *Manager) hasNewerLogWithAddress(handshakes map[string]*lockstepv1.PeerHandshake) bool {
+	own := mgr.localLogHandshake()
 	for _, hs := range handshakes {
-		isNewer := hs.GetClusterId() == ma.diskIdentity.ClusterID && compareLogs(hs, own) > 0
-		if isNewer && findMember(hs.GetMembers(), ma.cfg.Node).GetAddress() == ma.cfg.Address {
+		isNewer := hs.GetClusterId() == mgr.diskIdentity.ClusterID && compareLogs(hs, own) > 0
+		if isNewer && findMember(hs.GetMembers(), mgr.cfg.Node).GetAddress() == mgr.cfg.Address {
 			return true
 		}
 	}
@@ -105,10 +105,10 @@ func (ma *Manager) hasNewerLogWithAddress(handshakes map[string]*lockstepv1.Peer
 
 // includesHalfOfVoters reports whether handshakes covers at least half of the voters, not counting this node
 // or any that has moved.
-func (ma *Manager) includesHalfOfVoters(handshakes map[string]*lockstepv1.PeerHandshake) bool {
-	members, unmovedVoters := ma.localLogHandshake().GetMembers(), 0
+func (mgr *Manager) includesHalfOfVoters(handshakes map[string]*lockstepv1.PeerHandshake) bool {
+	members, unmovedVoters := mgr.localLogHandshake().GetMembers(), 0
 	for node, hs := range handshakes {
-		if node != ma.cfg.Node && hs.GetClusterId() == ma.diskIdentity.ClusterID &&
+		if node != mgr.cfg.Node && hs.GetClusterId() == mgr.diskIdentity.ClusterID &&
 			findMember(members, node).GetVoter() && hs.GetOldAddress() == "" {
 			unmovedVoters++
 		}
@@ -116,46 +116,46 @@ func (ma *Manager) includesHalfOfVoters(handshakes map[string]*lockstepv1.PeerHa
 	return 2*unmovedVoters >= countVoters(members)
 }
 
-func (ma *Manager) unconfirmedAddressProblem() *lockstepv1.Problem {
+func (mgr *Manager) unconfirmedAddressProblem() *lockstepv1.Problem {
 	return transientProblem("%[1]s advertises %[3]s but is stored as %[2]s, so its disk may be a copy; "+
 		"it is waiting for %[4]d of the other voters to accept it: if it is a copy or was left behind in a move, stop it; "+
 		"otherwise start the other voters, or set advertise to %[2]s; "+
 		"if the cluster has a quorum, you can also run `lockstep members set-address %[1]s %[3]s`; "+
 		"if it has none and its old addresses are gone for good, "+
 		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
-		ma.cfg.Node, cmp.Or(ma.storedAddress(), ma.diskIdentity.OldAddress), ma.cfg.Address,
-		(countVoters(ma.localLogHandshake().GetMembers())+1)/2)
+		mgr.cfg.Node, cmp.Or(mgr.storedAddress(), mgr.diskIdentity.OldAddress), mgr.cfg.Address,
+		(countVoters(mgr.localLogHandshake().GetMembers())+1)/2)
 }
 
-// finishAddressChange clears the move once the cluster has committed another address. ma.mu must be held.
-func (ma *Manager) finishAddressChange() {
-	if ma.diskIdentity.OldAddress != "" && ma.storedAddress() != ma.diskIdentity.OldAddress && ma.hasLeaderAndStableConfig() {
-		ma.diskIdentity.OldAddress = ""
-		saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+// finishAddressChange clears the move once the cluster has committed another address. mgr.mu must be held.
+func (mgr *Manager) finishAddressChange() {
+	if mgr.diskIdentity.OldAddress != "" && mgr.storedAddress() != mgr.diskIdentity.OldAddress && mgr.hasLeaderAndStableConfig() {
+		mgr.diskIdentity.OldAddress = ""
+		saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
 	}
 }
 
-func (ma *Manager) storedAddress() string {
-	return findMember(ma.localLogHandshake().GetMembers(), ma.cfg.Node).GetAddress()
+func (mgr *Manager) storedAddress() string {
+	return findMember(mgr.localLogHandshake().GetMembers(), mgr.cfg.Node).GetAddress()
 }
 
 // PendingOldAddress returns the node's old address if the cluster has not stored the new one yet, or "".
-func (ma *Manager) PendingOldAddress() string {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	return ma.diskIdentity.OldAddress
+func (mgr *Manager) PendingOldAddress() string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.diskIdentity.OldAddress
 }
 
 // PendingAddressChanges returns the pending address changes by member. The result may be stale, because a
 // node can withdraw its request after connecting.
-func (ma *Manager) PendingAddressChanges() map[string]string {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
+func (mgr *Manager) PendingAddressChanges() map[string]string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	requested := make(map[string]string)
-	for _, m := range ma.deps.Raft.Members() {
-		switch hs := ma.lastHandshakes[m.Node]; {
-		case m.Node == ma.cfg.Node && ma.diskIdentity.OldAddress == m.Address:
-			requested[m.Node] = ma.cfg.Address
+	for _, m := range mgr.deps.Raft.Members() {
+		switch hs := mgr.lastHandshakes[m.Node]; {
+		case m.Node == mgr.cfg.Node && mgr.diskIdentity.OldAddress == m.Address:
+			requested[m.Node] = mgr.cfg.Address
 		case hs.GetOldAddress() == m.Address:
 			requested[m.Node] = hs.GetNewAddress()
 		}
@@ -164,38 +164,38 @@ func (ma *Manager) PendingAddressChanges() map[string]string {
 }
 
 // AddressChangeCh returns a channel that is signaled when a node connects and requests an address change.
-func (ma *Manager) AddressChangeCh() <-chan struct{} { return ma.addressChangeCh }
+func (mgr *Manager) AddressChangeCh() <-chan struct{} { return mgr.addressChangeCh }
 
-func (ma *Manager) signalAddressChange(hs *lockstepv1.PeerHandshake) {
+func (mgr *Manager) signalAddressChange(hs *lockstepv1.PeerHandshake) {
 	if hs.GetOldAddress() == "" {
 		return
 	}
 	select {
-	case ma.addressChangeCh <- struct{}{}:
+	case mgr.addressChangeCh <- struct{}{}:
 	default:
 	}
 }
 
 // ProcessID returns the most recently accepted process ID for a node, or 0.
-func (ma *Manager) ProcessID(node string) uint64 {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if node == ma.cfg.Node {
-		return ma.processID
+func (mgr *Manager) ProcessID(node string) uint64 {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if node == mgr.cfg.Node {
+		return mgr.processID
 	}
-	return ma.peerDiskStates[node].ProcessID
+	return mgr.peerDiskStates[node].ProcessID
 }
 
 // DisableCopiedDisk permanently disables this data directory. It is called when the node that it was copied
 // from is still running at the old address. The returned error wraps ErrDiskDisabled.
-func (ma *Manager) DisableCopiedDisk() error {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	ma.diskIdentity.DisabledReason = fmt.Sprintf("this data directory is a copy, because %s was already running at %s: "+
+func (mgr *Manager) DisableCopiedDisk() error {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.diskIdentity.DisabledReason = fmt.Sprintf("this data directory is a copy, because %s was already running at %s: "+
 		"use the original, and delete the copy once the original is serving; "+
 		"if the original is gone, keep the copy and see docs/troubleshoot/disaster-recovery.md; "+
 		"to move a node, stop it before you copy its data; to test with real data, use `lockstepd backup restore FILE --rehearse DIR`",
-		ma.cfg.Node, ma.formerAddress)
-	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
-	return ma.diskIdentity.diskDisabledError()
+		mgr.cfg.Node, mgr.formerAddress)
+	saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
+	return mgr.diskIdentity.diskDisabledError()
 }

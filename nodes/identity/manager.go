@@ -168,93 +168,93 @@ func Open(cfg Config, deps Deps) (*Manager, error) {
 	return k, nil
 }
 
-// belongsToCluster reports whether the disk belongs to a cluster that has been formed. ma.mu must be held.
-func (ma *Manager) belongsToCluster() bool {
-	return ma.diskIdentity.ClusterID != "" && !ma.isBootstrapping()
+// belongsToCluster reports whether the disk belongs to a cluster that has been formed. mgr.mu must be held.
+func (mgr *Manager) belongsToCluster() bool {
+	return mgr.diskIdentity.ClusterID != "" && !mgr.isBootstrapping()
 }
 
 // isBootstrapping reports whether bootstrap is in progress, meaning that the initial member list has been
-// stored but the Raft log is still empty. ma.mu must be held.
-func (ma *Manager) isBootstrapping() bool {
-	return len(ma.diskIdentity.InitialMembers) > 0 && ma.deps.Raft.LastIndex() == 0
+// stored but the Raft log is still empty. mgr.mu must be held.
+func (mgr *Manager) isBootstrapping() bool {
+	return len(mgr.diskIdentity.InitialMembers) > 0 && mgr.deps.Raft.LastIndex() == 0
 }
 
 // ClusterID returns the disk's cluster ID, or "" if it has not joined a cluster yet.
-func (ma *Manager) ClusterID() string {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if !ma.belongsToCluster() {
+func (mgr *Manager) ClusterID() string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if !mgr.belongsToCluster() {
 		return ""
 	}
-	return ma.diskIdentity.ClusterID
+	return mgr.diskIdentity.ClusterID
 }
 
 // Members returns the cluster members, or the configured initial members before bootstrap.
-func (ma *Manager) Members() []*lockstepv1.HandshakeMember {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	return ma.membersLocked()
+func (mgr *Manager) Members() []*lockstepv1.HandshakeMember {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.membersLocked()
 }
 
 // DiskID returns the disk ID from a node's last accepted handshake, or "". Later rejections do not
 // clear it, because the accepted connection may still be in use. The result may be stale.
-func (ma *Manager) DiskID(node string) string {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if node == ma.cfg.Node {
-		return ma.diskIdentity.DiskID
+func (mgr *Manager) DiskID(node string) string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if node == mgr.cfg.Node {
+		return mgr.diskIdentity.DiskID
 	}
-	return ma.peerDiskStates[node].DiskID
+	return mgr.peerDiskStates[node].DiskID
 }
 
 // NewHandshake returns this node's handshake to another node.
-func (ma *Manager) NewHandshake(node string) *lockstepv1.PeerHandshake {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if ma.diskIdentity.NoPeerContact && node != ma.cfg.Node { // probing its own address is not contact with a peer
-		ma.diskIdentity.NoPeerContact = false
-		saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+func (mgr *Manager) NewHandshake(node string) *lockstepv1.PeerHandshake {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if mgr.diskIdentity.NoPeerContact && node != mgr.cfg.Node { // probing its own address is not contact with a peer
+		mgr.diskIdentity.NoPeerContact = false
+		saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
 	}
 	hs := &lockstepv1.PeerHandshake{
-		DiskId: ma.diskIdentity.DiskID, ClusterId: ma.diskIdentity.ClusterID, Bootstrapping: ma.isBootstrapping(),
-		StartCount: ma.diskIdentity.StartCount, ProcessId: ma.processID,
-		Term:    ma.deps.Raft.Term(),
-		Members: ma.membersLocked(), LastTerm: ma.deps.Raft.LastTerm(), LastIndex: ma.deps.Raft.LastIndex(),
-		ReceiverDiskState: ma.peerDiskStates[node].toProto(), RecoveryStage: ma.recoveryStage(),
-		Epoch: ma.restoredEpoch(), QuorumUncertain: !ma.hasLeaderAndStableConfig(),
+		DiskId: mgr.diskIdentity.DiskID, ClusterId: mgr.diskIdentity.ClusterID, Bootstrapping: mgr.isBootstrapping(),
+		StartCount: mgr.diskIdentity.StartCount, ProcessId: mgr.processID,
+		Term:    mgr.deps.Raft.Term(),
+		Members: mgr.membersLocked(), LastTerm: mgr.deps.Raft.LastTerm(), LastIndex: mgr.deps.Raft.LastIndex(),
+		ReceiverDiskState: mgr.peerDiskStates[node].toProto(), RecoveryStage: mgr.recoveryStage(),
+		Epoch: mgr.restoredEpoch(), QuorumUncertain: !mgr.hasLeaderAndStableConfig(),
 	}
-	if ma.diskIdentity.OldAddress != "" {
-		hs.OldAddress, hs.NewAddress = ma.diskIdentity.OldAddress, ma.cfg.Address
+	if mgr.diskIdentity.OldAddress != "" {
+		hs.OldAddress, hs.NewAddress = mgr.diskIdentity.OldAddress, mgr.cfg.Address
 	}
 	return hs
 }
 
 // RecordMisdirectedHandshake records a handshake that was intended for a different node.
-func (ma *Manager) RecordMisdirectedHandshake(node string, hs *lockstepv1.PeerHandshake) {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if !ma.belongsToCluster() {
-		ma.lastHandshakes[node] = hs
-		ma.setJoinWaitReason(ma.continueBootstrap())
+func (mgr *Manager) RecordMisdirectedHandshake(node string, hs *lockstepv1.PeerHandshake) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if !mgr.belongsToCluster() {
+		mgr.lastHandshakes[node] = hs
+		mgr.setJoinWaitReason(mgr.continueBootstrap())
 	}
 }
 
 // RecordRejectionByPeer records that another node rejected this one without a handshake.
-func (ma *Manager) RecordRejectionByPeer(reason *lockstepv1.Problem) {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
+func (mgr *Manager) RecordRejectionByPeer(reason *lockstepv1.Problem) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	switch code := reason.GetCode(); {
-	case !ma.hasJoined:
-		ma.setJoinWaitReason(reason)
+	case !mgr.hasJoined:
+		mgr.setJoinWaitReason(reason)
 	case code != transientProblemCode && code != lockstepv1.Code_CODE_STOPPING:
-		ma.reportedRemovalReason = errorFromProblem(reason)
+		mgr.reportedRemovalReason = errorFromProblem(reason)
 	}
 }
 
 // localLogHandshake returns the part of this node's handshake that describes its log and its members.
-func (ma *Manager) localLogHandshake() *lockstepv1.PeerHandshake {
+func (mgr *Manager) localLogHandshake() *lockstepv1.PeerHandshake {
 	return &lockstepv1.PeerHandshake{
-		Members: toHandshakeMembers(ma.deps.Raft.Members()), LastTerm: ma.deps.Raft.LastTerm(), LastIndex: ma.deps.Raft.LastIndex(),
+		Members: toHandshakeMembers(mgr.deps.Raft.Members()), LastTerm: mgr.deps.Raft.LastTerm(), LastIndex: mgr.deps.Raft.LastIndex(),
 	}
 }
 
@@ -264,52 +264,52 @@ func compareLogs(a, b *lockstepv1.PeerHandshake) int {
 }
 
 // tryRejoin marks a restarted or newly bootstrapped node as ready once enough members have responded. Until then, it returns
-// a problem that lists the missing members. ma.mu must be held.
-func (ma *Manager) tryRejoin() *lockstepv1.Problem {
-	if ma.diskIdentity.DisabledReason != "" {
-		return ma.diskIdentity.diskDisabledProblem()
+// a problem that lists the missing members. mgr.mu must be held.
+func (mgr *Manager) tryRejoin() *lockstepv1.Problem {
+	if mgr.diskIdentity.DisabledReason != "" {
+		return mgr.diskIdentity.diskDisabledProblem()
 	}
-	accepted := ma.acceptedHandshakes()
-	if !ma.confirmAddress(accepted) {
-		return ma.unconfirmedAddressProblem()
+	accepted := mgr.acceptedHandshakes()
+	if !mgr.confirmAddress(accepted) {
+		return mgr.unconfirmedAddressProblem()
 	}
-	if problem := ma.checkSoleVoterMayJoin(accepted); problem != nil {
+	if problem := mgr.checkSoleVoterMayJoin(accepted); problem != nil {
 		return problem
 	}
 	// Do not wait for the peers first: a sole voter may have to commit the change that removed them.
-	if !ma.hasSoleVoterWaitEnded {
-		ma.hasSoleVoterWaitEnded = true
-		ma.isElectionDue = isSoleVoter(ma.localLogHandshake().GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID)
+	if !mgr.hasSoleVoterWaitEnded {
+		mgr.hasSoleVoterWaitEnded = true
+		mgr.isElectionDue = isSoleVoter(mgr.localLogHandshake().GetMembers(), mgr.cfg.Node, mgr.diskIdentity.DiskID)
 	}
-	unresponsive, enough := ma.unresponsiveVoters(ma.knownMembers(), accepted)
+	unresponsive, enough := mgr.unresponsiveVoters(mgr.knownMembers(), accepted)
 	// A peer may have a newer configuration. Require a majority in both its configuration and ours, so
 	// that a peer cannot shorten the wait by reporting fewer voters.
-	others, enoughInNewest := ma.unresponsiveVoters(ma.newestLogHandshake(accepted).GetMembers(), accepted)
+	others, enoughInNewest := mgr.unresponsiveVoters(mgr.newestLogHandshake(accepted).GetMembers(), accepted)
 	unresponsive = append(unresponsive, others...)
-	if !enough || !enoughInNewest || len(unresponsive) > 0 && ma.deps.Clock.Since(ma.startedAt) < awaitAllVotersTimeout {
+	if !enough || !enoughInNewest || len(unresponsive) > 0 && mgr.deps.Clock.Since(mgr.startedAt) < awaitAllVotersTimeout {
 		slices.Sort(unresponsive)
 		return transientProblem("%s has started and is waiting for other members to respond: %s",
-			ma.cfg.Node, strings.Join(slices.Compact(unresponsive), ", "))
+			mgr.cfg.Node, strings.Join(slices.Compact(unresponsive), ", "))
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
-		ma.haltIfRolledBack(node, accepted[node].GetReceiverDiskState())
-		if ma.diskIdentity.DisabledReason != "" {
-			return ma.diskIdentity.diskDisabledProblem()
+		mgr.haltIfRolledBack(node, accepted[node].GetReceiverDiskState())
+		if mgr.diskIdentity.DisabledReason != "" {
+			return mgr.diskIdentity.diskDisabledProblem()
 		}
 	}
-	ma.abstainFromSeenTerms(accepted)
-	ma.hasJoined, ma.joinWaitReason = true, nil
-	ma.deps.Logger.Info("joined cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID,
-		"start", ma.diskIdentity.StartCount)
-	ma.deps.OnIdentityChange()
+	mgr.abstainFromSeenTerms(accepted)
+	mgr.hasJoined, mgr.joinWaitReason = true, nil
+	mgr.deps.Logger.Info("joined cluster", "cluster", mgr.cfg.Cluster, "cluster_id", mgr.diskIdentity.ClusterID,
+		"start", mgr.diskIdentity.StartCount)
+	mgr.deps.OnIdentityChange()
 	return nil
 }
 
-func (ma *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
-	members, accepted := ma.knownMembers(), make(map[string]*lockstepv1.PeerHandshake)
-	for node, isAccepted := range ma.acceptedPeers {
+func (mgr *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
+	members, accepted := mgr.knownMembers(), make(map[string]*lockstepv1.PeerHandshake)
+	for node, isAccepted := range mgr.acceptedPeers {
 		if isAccepted && findMember(members, node) != nil {
-			accepted[node] = ma.lastHandshakes[node]
+			accepted[node] = mgr.lastHandshakes[node]
 		}
 	}
 	return accepted
@@ -317,37 +317,37 @@ func (ma *Manager) acceptedHandshakes() map[string]*lockstepv1.PeerHandshake {
 
 // Tick runs any bootstrap, rejoin or halt steps that were waiting for a timeout. It should be
 // called several times a second.
-func (ma *Manager) Tick() {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	ma.recordIfMultipleVoters()
-	ma.finishAddressChange()
+func (mgr *Manager) Tick() {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.recordIfMultipleVoters()
+	mgr.finishAddressChange()
 	switch { // the reason for waiting is already recorded, so the results are ignored
-	case ma.hasJoined:
-	case !ma.staleDiskHaltAt.IsZero() && !ma.deps.Clock.Now().Before(ma.staleDiskHaltAt):
-		ma.deps.Halt(ma.diskIdentity.diskDisabledError())
-	case ma.belongsToCluster():
-		ma.tryRejoin()
+	case mgr.hasJoined:
+	case !mgr.staleDiskHaltAt.IsZero() && !mgr.deps.Clock.Now().Before(mgr.staleDiskHaltAt):
+		mgr.deps.Halt(mgr.diskIdentity.diskDisabledError())
+	case mgr.belongsToCluster():
+		mgr.tryRejoin()
 	default:
-		ma.continueBootstrap()
+		mgr.continueBootstrap()
 	}
-	if ma.isElectionDue {
-		ma.isElectionDue = false
-		ma.deps.Raft.AllowElections()
+	if mgr.isElectionDue {
+		mgr.isElectionDue = false
+		mgr.deps.Raft.AllowElections()
 	}
 }
 
 // HasJoined reports whether the node has finished bootstrapping or rejoining its cluster.
-func (ma *Manager) HasJoined() bool {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	return ma.hasJoined
+func (mgr *Manager) HasJoined() bool {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.hasJoined
 }
 
 // newestLogHandshake compares this node's handshake with the accepted handshakes from its peers, and returns
 // the one with the most up-to-date log.
-func (ma *Manager) newestLogHandshake(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.PeerHandshake {
-	newest := ma.localLogHandshake()
+func (mgr *Manager) newestLogHandshake(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.PeerHandshake {
+	newest := mgr.localLogHandshake()
 	for _, hs := range accepted {
 		if compareLogs(hs, newest) > 0 {
 			newest = hs
@@ -358,7 +358,7 @@ func (ma *Manager) newestLogHandshake(accepted map[string]*lockstepv1.PeerHandsh
 
 // unresponsiveVoters returns the voters that have not sent a handshake yet. It also reports whether the
 // remaining voters form a majority.
-func (ma *Manager) unresponsiveVoters(
+func (mgr *Manager) unresponsiveVoters(
 	members []*lockstepv1.HandshakeMember, accepted map[string]*lockstepv1.PeerHandshake,
 ) (unresponsive []string, hasQuorum bool) {
 	voters := 0
@@ -367,7 +367,7 @@ func (ma *Manager) unresponsiveVoters(
 			continue
 		}
 		voters++
-		if m.GetNode() != ma.cfg.Node && accepted[m.GetNode()] == nil {
+		if m.GetNode() != mgr.cfg.Node && accepted[m.GetNode()] == nil {
 			unresponsive = append(unresponsive, m.GetNode())
 		}
 	}
@@ -376,62 +376,62 @@ func (ma *Manager) unresponsiveVoters(
 
 // abstainFromSeenTerms prevents this node from voting in any term that its peers have seen, in case its disk has
 // lost an earlier vote.
-func (ma *Manager) abstainFromSeenTerms(accepted map[string]*lockstepv1.PeerHandshake) {
+func (mgr *Manager) abstainFromSeenTerms(accepted map[string]*lockstepv1.PeerHandshake) {
 	var past raftwire.VoteRestrictions
 	for _, hs := range accepted {
-		if hs.GetTerm() <= ma.deps.Raft.Term()+raftwire.MaxTermsAhead {
+		if hs.GetTerm() <= mgr.deps.Raft.Term()+raftwire.MaxTermsAhead {
 			past = past.WithPeerState(hs.GetTerm(), hs.GetLastTerm(), hs.GetLastIndex())
 		}
 	}
-	ma.deps.Raft.AbstainFromVoting(past, awaitAllVotersTimeout)
+	mgr.deps.Raft.AbstainFromVoting(past, awaitAllVotersTimeout)
 }
 
 // setJoinWaitReason records why the node has not joined, and logs the reason if it is new.
-func (ma *Manager) setJoinWaitReason(reason *lockstepv1.Problem) {
+func (mgr *Manager) setJoinWaitReason(reason *lockstepv1.Problem) {
 	if reason == nil {
 		return
 	}
-	ma.joinWaitReason = errorFromProblem(reason)
-	if !ma.shouldLog(reason.GetDetail()) {
+	mgr.joinWaitReason = errorFromProblem(reason)
+	if !mgr.shouldLog(reason.GetDetail()) {
 		return
 	}
 	if reason.GetCode() == transientProblemCode {
-		ma.deps.Logger.Info("waiting to join the cluster", "reason", reason.GetDetail())
+		mgr.deps.Logger.Info("waiting to join the cluster", "reason", reason.GetDetail())
 		return
 	}
-	ma.deps.Logger.Warn("cannot join the cluster", "reason", reason.GetDetail())
+	mgr.deps.Logger.Warn("cannot join the cluster", "reason", reason.GetDetail())
 }
 
-func (ma *Manager) logPeerRejection(node string, reason *lockstepv1.Problem) {
+func (mgr *Manager) logPeerRejection(node string, reason *lockstepv1.Problem) {
 	switch {
-	case !ma.shouldLog(reason.GetDetail()):
+	case !mgr.shouldLog(reason.GetDetail()):
 	case reason.GetCode() == transientProblemCode:
-		ma.deps.Logger.Info("peer cannot join yet", "peer", node, "reason", reason.GetDetail())
+		mgr.deps.Logger.Info("peer cannot join yet", "peer", node, "reason", reason.GetDetail())
 	default:
-		ma.deps.Logger.Warn("rejected peer", "peer", node, "reason", reason.GetDetail())
+		mgr.deps.Logger.Warn("rejected peer", "peer", node, "reason", reason.GetDetail())
 	}
 }
 
 // shouldLog reports whether line should be logged now. It suppresses recent duplicates, because other
 // nodes retry every second.
-func (ma *Manager) shouldLog(line string) bool {
-	now := ma.deps.Clock.Now()
-	if now.Sub(ma.logLinesClearedAt) >= logRepeatInterval {
-		ma.logLinesClearedAt, ma.recentLogLines = now, make(map[string]bool)
+func (mgr *Manager) shouldLog(line string) bool {
+	now := mgr.deps.Clock.Now()
+	if now.Sub(mgr.logLinesClearedAt) >= logRepeatInterval {
+		mgr.logLinesClearedAt, mgr.recentLogLines = now, make(map[string]bool)
 	}
-	if ma.recentLogLines[line] {
+	if mgr.recentLogLines[line] {
 		return false
 	}
-	ma.recentLogLines[line] = true
+	mgr.recentLogLines[line] = true
 	return true
 }
 
-func (ma *Manager) membersLocked() []*lockstepv1.HandshakeMember {
-	if servers := ma.deps.Raft.Members(); len(servers) > 0 {
+func (mgr *Manager) membersLocked() []*lockstepv1.HandshakeMember {
+	if servers := mgr.deps.Raft.Members(); len(servers) > 0 {
 		return toHandshakeMembers(servers)
 	}
 	var all []*lockstepv1.HandshakeMember
-	for _, m := range sortedMembers(ma.cfg.Members) {
+	for _, m := range sortedMembers(mgr.cfg.Members) {
 		all = append(all, &lockstepv1.HandshakeMember{Node: m.Node, Address: m.Address, Voter: true})
 	}
 	return all
@@ -447,21 +447,21 @@ func toHandshakeMembers(servers []raftwire.Server) []*lockstepv1.HandshakeMember
 
 // bootstrapRaft writes the initial Raft configuration, using the members in diskIdentity.InitialMembers.
 // The node then joins as it would after a restart, because its disk may be an old copy that has lost votes.
-func (ma *Manager) bootstrapRaft() *lockstepv1.Problem {
-	term := ma.deps.Raft.Term()
-	if term > 1 && ma.diskIdentity.DisabledReason == "" { // only a node with a log can leave the first term
-		ma.disableStaleDisk(fmt.Sprintf("it reached term %d, but its log is empty", term))
+func (mgr *Manager) bootstrapRaft() *lockstepv1.Problem {
+	term := mgr.deps.Raft.Term()
+	if term > 1 && mgr.diskIdentity.DisabledReason == "" { // only a node with a log can leave the first term
+		mgr.disableStaleDisk(fmt.Sprintf("it reached term %d, but its log is empty", term))
 	}
-	if ma.diskIdentity.DisabledReason != "" {
-		return ma.diskIdentity.diskDisabledProblem()
+	if mgr.diskIdentity.DisabledReason != "" {
+		return mgr.diskIdentity.diskDisabledProblem()
 	}
-	ma.deps.OnCreateCluster()
-	if err := ma.deps.Raft.Bootstrap(ma.diskIdentity.initialServers()); err != nil && !errors.Is(err, raftwire.ErrAlreadyBootstrapped) {
-		return notJoinedProblem("%s failed to write the initial Raft configuration: %v", ma.cfg.Node, err)
+	mgr.deps.OnCreateCluster()
+	if err := mgr.deps.Raft.Bootstrap(mgr.diskIdentity.initialServers()); err != nil && !errors.Is(err, raftwire.ErrAlreadyBootstrapped) {
+		return notJoinedProblem("%s failed to write the initial Raft configuration: %v", mgr.cfg.Node, err)
 	}
-	ma.deps.Logger.Info("bootstrapped new cluster", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID,
-		"members", len(ma.diskIdentity.InitialMembers))
-	ma.deps.OnIdentityChange()
-	ma.setJoinWaitReason(ma.tryRejoin()) // a single node joins at once, and others try again after each handshake
+	mgr.deps.Logger.Info("bootstrapped new cluster", "cluster", mgr.cfg.Cluster, "cluster_id", mgr.diskIdentity.ClusterID,
+		"members", len(mgr.diskIdentity.InitialMembers))
+	mgr.deps.OnIdentityChange()
+	mgr.setJoinWaitReason(mgr.tryRejoin()) // a single node joins at once, and others try again after each handshake
 	return nil
 }

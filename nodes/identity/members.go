@@ -26,15 +26,15 @@ type peerReportedConfig struct {
 }
 
 // knownMembers returns the known members. While a membership change is uncommitted, it also includes the
-// previous members, whose votes may still be needed. ma.mu must be held.
-func (ma *Manager) knownMembers() []*lockstepv1.HandshakeMember {
-	own := ma.localLogHandshake()
-	if ma.peerReportedConfig != nil && compareLogs(own, ma.peerReportedConfig.oldestWitnessHandshake) < 0 {
-		return ma.peerReportedConfig.members
+// previous members, whose votes may still be needed. mgr.mu must be held.
+func (mgr *Manager) knownMembers() []*lockstepv1.HandshakeMember {
+	own := mgr.localLogHandshake()
+	if mgr.peerReportedConfig != nil && compareLogs(own, mgr.peerReportedConfig.oldestWitnessHandshake) < 0 {
+		return mgr.peerReportedConfig.members
 	}
-	ma.peerReportedConfig = nil
+	mgr.peerReportedConfig = nil
 	members := own.GetMembers()
-	for _, m := range toHandshakeMembers(ma.deps.Raft.CommittedMembers()) {
+	for _, m := range toHandshakeMembers(mgr.deps.Raft.CommittedMembers()) {
 		if findMember(members, m.GetNode()) == nil {
 			members = append(members, m)
 		}
@@ -43,56 +43,56 @@ func (ma *Manager) knownMembers() []*lockstepv1.HandshakeMember {
 }
 
 // IsNonMember reports whether a node is known not to be a member of this node's cluster.
-func (ma *Manager) IsNonMember(node string) bool {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	return ma.belongsToCluster() && findMember(ma.knownMembers(), node) == nil
+func (mgr *Manager) IsNonMember(node string) bool {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.belongsToCluster() && findMember(mgr.knownMembers(), node) == nil
 }
 
 // RemovalReason returns an error if this node is no longer a member.
-func (ma *Manager) RemovalReason() error {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	return ma.removalReasonLocked()
+func (mgr *Manager) RemovalReason() error {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.removalReasonLocked()
 }
 
-// removalReasonLocked implements RemovalReason. ma.mu must be held.
-func (ma *Manager) removalReasonLocked() error {
-	if leader, _ := ma.deps.Raft.Leader(); leader != "" {
+// removalReasonLocked implements RemovalReason. mgr.mu must be held.
+func (mgr *Manager) removalReasonLocked() error {
+	if leader, _ := mgr.deps.Raft.Leader(); leader != "" {
 		return nil
 	}
-	if members := ma.knownMembers(); len(members) > 0 && findMember(members, ma.cfg.Node) == nil {
-		return errorFromProblem(removedMemberProblem(ma.cfg.Node, ma.cfg.Cluster))
+	if members := mgr.knownMembers(); len(members) > 0 && findMember(members, mgr.cfg.Node) == nil {
+		return errorFromProblem(removedMemberProblem(mgr.cfg.Node, mgr.cfg.Cluster))
 	}
-	return ma.reportedRemovalReason
+	return mgr.reportedRemovalReason
 }
 
 // MayRelayRequests reports whether the leader can accept requests relayed by node. A relaying node is trusted to
 // report the client's principal, so it must be in the committed configuration.
-func (ma *Manager) MayRelayRequests(node string) bool {
+func (mgr *Manager) MayRelayRequests(node string) bool {
 	isNode := func(m raftwire.Server) bool { return m.Node == node }
-	return slices.ContainsFunc(ma.deps.Raft.Members(), isNode) && slices.ContainsFunc(ma.deps.Raft.CommittedMembers(), isNode)
+	return slices.ContainsFunc(mgr.deps.Raft.Members(), isNode) && slices.ContainsFunc(mgr.deps.Raft.CommittedMembers(), isNode)
 }
 
 // MembershipWitnesses returns the nodes and addresses to contact in order to verify a peer's member list. It
 // returns nil if no verification is needed.
-func (ma *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	members, known := hs.GetMembers(), ma.knownMembers()
-	joins := ma.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
+func (mgr *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	members, known := hs.GetMembers(), mgr.knownMembers()
+	joins := mgr.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
 	switch {
-	case !joins && (!ma.belongsToCluster() || hs.GetClusterId() != ma.diskIdentity.ClusterID),
-		compareLogs(hs, ma.localLogHandshake()) <= 0, findMember(members, node) == nil,
-		!isDiskAllowedByMembers(members, ma.cfg.Node, ma.diskIdentity.DiskID),
-		sameMembers(members, known) && (ma.peerReportedConfig == nil || ma.peerReportedConfig.clusterID == hs.GetClusterId()),
+	case !joins && (!mgr.belongsToCluster() || hs.GetClusterId() != mgr.diskIdentity.ClusterID),
+		compareLogs(hs, mgr.localLogHandshake()) <= 0, findMember(members, node) == nil,
+		!isDiskAllowedByMembers(members, mgr.cfg.Node, mgr.diskIdentity.DiskID),
+		sameMembers(members, known) && (mgr.peerReportedConfig == nil || mgr.peerReportedConfig.clusterID == hs.GetClusterId()),
 		// A node that has joined will receive the change through Raft.
-		ma.hasJoined && findMember(known, node) != nil && (ma.peerReportedConfig == nil || !ma.peerReportedConfig.hasSingleWitness):
+		mgr.hasJoined && findMember(known, node) != nil && (mgr.peerReportedConfig == nil || !mgr.peerReportedConfig.hasSingleWitness):
 		return nil
 	}
 	addresses := make(map[string]string)
-	for _, m := range slices.Concat(ma.localLogHandshake().GetMembers(), members) {
-		if m.GetVoter() && m.GetNode() != node && m.GetNode() != ma.cfg.Node && len(addresses) < maxMembershipWitnesses {
+	for _, m := range slices.Concat(mgr.localLogHandshake().GetMembers(), members) {
+		if m.GetVoter() && m.GetNode() != node && m.GetNode() != mgr.cfg.Node && len(addresses) < maxMembershipWitnesses {
 			addresses[m.GetNode()] = m.GetAddress()
 		}
 	}
@@ -108,10 +108,11 @@ const maxMembershipWitnesses = 32
 // must form a majority of the voters in the new list. If the peer is not in our own list, a
 // majority of the voters in that list is also sufficient. A node that has data never adopts a list
 // based on the peer's claim alone.
-func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	own, next := ma.localLogHandshake(), peerReportedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestWitnessHandshake: hs}
+func (mgr *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	own := mgr.localLogHandshake()
+	next := peerReportedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestWitnessHandshake: hs}
 	countConfirmations := func(members []*lockstepv1.HandshakeMember) (others, voters int, enough bool) {
 		itself := 0
 		for i, m := range members {
@@ -124,7 +125,7 @@ func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, 
 				return 0, 0, false // invalid configuration: duplicate node
 			case !m.GetVoter():
 				continue
-			case m.GetNode() == ma.cfg.Node:
+			case m.GetNode() == mgr.cfg.Node:
 				itself = 1
 			case response.GetClusterId() == next.clusterID && isDiskAllowedByMembers(response.GetMembers(), node, hs.GetDiskId()) &&
 				compareLogs(response, own) > 0:
@@ -146,13 +147,13 @@ func (ma *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, 
 			return
 		}
 	}
-	old, joins := ma.peerReportedConfig, ma.diskIdentity.ClusterID == ""
+	old, joins := mgr.peerReportedConfig, mgr.diskIdentity.ClusterID == ""
 	if old == nil || old.hasSingleWitness && !next.hasSingleWitness ||
 		old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestWitnessHandshake, old.oldestWitnessHandshake) > 0) {
-		ma.peerReportedConfig = &next
+		mgr.peerReportedConfig = &next
 		if !next.hasSingleWitness {
 			testprobe.Reached(testprobe.IdentityLearnedMembershipChange)
-			ma.deps.Logger.Info("membership changed while this node was offline", "members", formatMemberNames(next.members))
+			mgr.deps.Logger.Info("membership changed while this node was offline", "members", formatMemberNames(next.members))
 		}
 	}
 }

@@ -21,20 +21,21 @@ func (s peerDiskState) toProto() *lockstepv1.PeerDiskState {
 const staleDiskHaltDelay = 100 * time.Millisecond
 
 // haltIfRolledBack compares this disk with a peer's record of it. If the disk is behind, it was restored from an
-// old copy and has lost votes or log entries that other nodes rely on, so the process halts. ma.mu must be held.
-func (ma *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
-	if lost := ma.describeRollback(m); lost != "" {
+// old copy and has lost votes or log entries that other nodes rely on, so the process halts. mgr.mu must be held.
+func (mgr *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
+	if lost := mgr.describeRollback(m); lost != "" {
 		testprobe.Reached(testprobe.IdentityDetectedDiskRollback)
-		ma.disableStaleDisk(fmt.Sprintf("%s reports that %s", node, lost))
+		mgr.disableStaleDisk(fmt.Sprintf("%s reports that %s", node, lost))
 	}
 }
 
 // describeRollback returns what this disk has lost according to a peer's record of it, or "".
-func (ma *Manager) describeRollback(m *lockstepv1.PeerDiskState) string {
-	switch term, last := ma.deps.Raft.Term(), ma.deps.Raft.LastIndex(); {
-	case m.GetDiskId() != ma.diskIdentity.DiskID:
+func (mgr *Manager) describeRollback(m *lockstepv1.PeerDiskState) string {
+	switch term, last := mgr.deps.Raft.Term(), mgr.deps.Raft.LastIndex(); {
+	case m.GetDiskId() != mgr.diskIdentity.DiskID:
 		return ""
-	case m.GetStartCount() > ma.diskIdentity.StartCount || m.GetStartCount() == ma.diskIdentity.StartCount && m.GetProcessId() != ma.processID:
+	case m.GetStartCount() > mgr.diskIdentity.StartCount ||
+		m.GetStartCount() == mgr.diskIdentity.StartCount && m.GetProcessId() != mgr.processID:
 		return "the node was started after this copy was made"
 	case m.GetTerm() > term:
 		return fmt.Sprintf("the node reached term %d, but this copy is at term %d", m.GetTerm(), term)
@@ -44,26 +45,26 @@ func (ma *Manager) describeRollback(m *lockstepv1.PeerDiskState) string {
 	return ""
 }
 
-// disableStaleDisk records that this disk has lost data and halts the node. ma.mu must be held.
-func (ma *Manager) disableStaleDisk(evidence string) {
-	ma.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s", staleDiskMessage(ma.cfg.Node), evidence)
-	ma.diskIdentity.RolledBack = true
-	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
-	if ma.hasJoined {
-		ma.deps.Halt(ma.diskIdentity.diskDisabledError())
+// disableStaleDisk records that this disk has lost data and halts the node. mgr.mu must be held.
+func (mgr *Manager) disableStaleDisk(evidence string) {
+	mgr.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s", staleDiskMessage(mgr.cfg.Node), evidence)
+	mgr.diskIdentity.RolledBack = true
+	saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
+	if mgr.hasJoined {
+		mgr.deps.Halt(mgr.diskIdentity.diskDisabledError())
 	}
-	ma.staleDiskHaltAt = ma.deps.Clock.Now().Add(staleDiskHaltDelay)
+	mgr.staleDiskHaltAt = mgr.deps.Clock.Now().Add(staleDiskHaltDelay)
 }
 
 // recordPeerDiskState records the state of a peer's disk, and rejects the peer if the disk has been rolled back.
 // If the peer has restarted, its new start count is persisted before it is accepted.
-func (ma *Manager) recordPeerDiskState(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	m := ma.peerDiskStates[node]
+func (mgr *Manager) recordPeerDiskState(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	m := mgr.peerDiskStates[node]
 	if m.DiskID != hs.GetDiskId() {
 		m = peerDiskState{DiskID: hs.GetDiskId()}
 	}
-	if ma.provesDiskRollback(node, m, hs) {
-		ma.deps.SplitBrainMonitor.RecordStaleDisk(node, hs.GetDiskId())
+	if mgr.provesDiskRollback(node, m, hs) {
+		mgr.deps.SplitBrainMonitor.RecordStaleDisk(node, hs.GetDiskId())
 	}
 	started := hs.GetStartCount() > m.StartCount
 	// Only compare terms if the peer has restarted. Otherwise, a lower term may just mean that the
@@ -71,14 +72,14 @@ func (ma *Manager) recordPeerDiskState(node string, hs *lockstepv1.PeerHandshake
 	if !started && (hs.GetStartCount() < m.StartCount || hs.GetProcessId() != m.ProcessID) || started && hs.GetTerm() < m.Term {
 		return diskProblem("%s", staleDiskMessage(node))
 	}
-	ma.peerDiskStatesDirty = ma.peerDiskStatesDirty || hs.GetTerm() > m.Term
+	mgr.peerDiskStatesDirty = mgr.peerDiskStatesDirty || hs.GetTerm() > m.Term
 	m.StartCount = hs.GetStartCount()
 	m.ProcessID = hs.GetProcessId()
 	m.Term = max(hs.GetTerm(), m.Term)
-	ma.peerDiskStates[node] = m
+	mgr.peerDiskStates[node] = m
 	if started {
-		ma.peerRestartTimes[node] = ma.deps.Clock.Now()
-		ma.savePeerDiskStatesLocked()
+		mgr.peerRestartTimes[node] = mgr.deps.Clock.Now()
+		mgr.savePeerDiskStatesLocked()
 	}
 	return nil
 }
@@ -87,60 +88,60 @@ func (ma *Manager) recordPeerDiskState(node string, hs *lockstepv1.PeerHandshake
 // process may still arrive.
 const maxHandshakeDelay = 30 * time.Second
 
-// provesDiskRollback reports whether a handshake proves that the peer's disk was rolled back. ma.mu must be held.
-func (ma *Manager) provesDiskRollback(node string, m peerDiskState, hs *lockstepv1.PeerHandshake) bool {
+// provesDiskRollback reports whether a handshake proves that the peer's disk was rolled back. mgr.mu must be held.
+func (mgr *Manager) provesDiskRollback(node string, m peerDiskState, hs *lockstepv1.PeerHandshake) bool {
 	switch {
 	case hs.GetStartCount() > m.StartCount:
 		return hs.GetTerm() < m.Term || hs.GetLastIndex() < m.AckedIndex
 	case hs.GetStartCount() == m.StartCount:
 		return hs.GetProcessId() != m.ProcessID
 	default:
-		return ma.deps.Clock.Since(ma.peerRestartTimes[node]) > maxHandshakeDelay
+		return mgr.deps.Clock.Since(mgr.peerRestartTimes[node]) > maxHandshakeDelay
 	}
 }
 
 // RecordPeerAck records that another node has reached term and has stored the committed log entry at
 // index.
-func (ma *Manager) RecordPeerAck(node string, term, index uint64) {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	m, known := ma.peerDiskStates[node]
+func (mgr *Manager) RecordPeerAck(node string, term, index uint64) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	m, known := mgr.peerDiskStates[node]
 	if !known || term <= m.Term && index <= m.AckedIndex {
 		return
 	}
 	m.Term, m.AckedIndex = max(m.Term, term), max(m.AckedIndex, index)
-	ma.peerDiskStates[node], ma.peerDiskStatesDirty = m, true
+	mgr.peerDiskStates[node], mgr.peerDiskStatesDirty = m, true
 }
 
 // AckedIndex returns the index of the last committed log entry that the node's disk is known to have.
-func (ma *Manager) AckedIndex(node, disk string) uint64 {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if m := ma.peerDiskStates[node]; m.DiskID == disk {
+func (mgr *Manager) AckedIndex(node, disk string) uint64 {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if m := mgr.peerDiskStates[node]; m.DiskID == disk {
 		return m.AckedIndex
 	}
 	return 0
 }
 
-// SavePeerDiskStates persists this node's records of its peers. It releases ma.mu before writing, so that a slow disk
+// SavePeerDiskStates persists this node's records of its peers. It releases mgr.mu before writing, so that a slow disk
 // does not block requests or status reports.
-func (ma *Manager) SavePeerDiskStates() {
-	ma.mu.Lock()
-	if !ma.peerDiskStatesDirty {
-		ma.mu.Unlock()
+func (mgr *Manager) SavePeerDiskStates() {
+	mgr.mu.Lock()
+	if !mgr.peerDiskStatesDirty {
+		mgr.mu.Unlock()
 		return
 	}
-	peerDisks := maps.Clone(ma.peerDiskStates)
-	ma.peerDiskStatesDirty = false
-	ma.saveMu.Lock()
-	defer ma.saveMu.Unlock()
-	ma.mu.Unlock()
-	saveJSON(ma.deps.Raft, peerDiskStatesKey, peerDisks)
+	peerDisks := maps.Clone(mgr.peerDiskStates)
+	mgr.peerDiskStatesDirty = false
+	mgr.saveMu.Lock()
+	defer mgr.saveMu.Unlock()
+	mgr.mu.Unlock()
+	saveJSON(mgr.deps.Raft, peerDiskStatesKey, peerDisks)
 }
 
-func (ma *Manager) savePeerDiskStatesLocked() {
-	ma.saveMu.Lock()
-	defer ma.saveMu.Unlock()
-	saveJSON(ma.deps.Raft, peerDiskStatesKey, ma.peerDiskStates)
-	ma.peerDiskStatesDirty = false
+func (mgr *Manager) savePeerDiskStatesLocked() {
+	mgr.saveMu.Lock()
+	defer mgr.saveMu.Unlock()
+	saveJSON(mgr.deps.Raft, peerDiskStatesKey, mgr.peerDiskStates)
+	mgr.peerDiskStatesDirty = false
 }

@@ -80,10 +80,10 @@ func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
 		node, cluster, node)
 }
 
-func (ma *Manager) unconfirmedMemberProblem(node string) *lockstepv1.Problem {
+func (mgr *Manager) unconfirmedMemberProblem(node string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityMemberNotYetConfirmed)
 	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership",
-		ma.cfg.Node, node)
+		mgr.cfg.Node, node)
 }
 
 // nonMemberProblem reports that the cluster is running and does not list the node as a member.
@@ -102,10 +102,10 @@ func formatMemberNames(members []*lockstepv1.HandshakeMember) string {
 	return strings.Join(all, ", ")
 }
 
-func (ma *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+func (mgr *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityRejectedForeignCluster)
 	return notJoinedProblem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one must start with empty data directories",
-		ma.cfg.Node, node, ma.cfg.Cluster, ma.diskIdentity.ClusterID, hs.GetClusterId())
+		mgr.cfg.Node, node, mgr.cfg.Cluster, mgr.diskIdentity.ClusterID, hs.GetClusterId())
 }

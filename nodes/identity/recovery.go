@@ -46,13 +46,13 @@ func NewRecoveredIdentity(cluster string, recovery SingleNodeRecovery, r *rand.R
 
 // FormerMembers returns the addresses of the old cluster's other members, which may also have been recovered.
 // It returns nil unless this node is the only voter in a recovered cluster.
-func (ma *Manager) FormerMembers() map[string]string {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if ma.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
+func (mgr *Manager) FormerMembers() map[string]string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if mgr.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
 		return nil
 	}
-	return ma.diskIdentity.Recovery.FormerMembers
+	return mgr.diskIdentity.Recovery.FormerMembers
 }
 
 // oldAddressCheckPeriod is how long after a recovery at new addresses the node checks the old ones.
@@ -60,41 +60,41 @@ const oldAddressCheckPeriod = 7 * 24 * time.Hour
 
 // OldClusterAddresses returns the addresses at which the cluster ran before a recent recovery moved it,
 // or nil. If the old nodes come back, they do not know this node's address and cannot report the conflict.
-func (ma *Manager) OldClusterAddresses(now time.Time) map[string]string {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if r := ma.diskIdentity.Recovery; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldAddressCheckPeriod {
+func (mgr *Manager) OldClusterAddresses(now time.Time) map[string]string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if r := mgr.diskIdentity.Recovery; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldAddressCheckPeriod {
 		return r.FormerAddresses
 	}
 	return nil
 }
 
-// recoveryStage returns the recovery state to advertise in handshakes. ma.mu must be held.
-func (ma *Manager) recoveryStage() lockstepv1.RecoveryStage {
+// recoveryStage returns the recovery state to advertise in handshakes. mgr.mu must be held.
+func (mgr *Manager) recoveryStage() lockstepv1.RecoveryStage {
 	switch {
-	case ma.diskIdentity.Recovery == nil, countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1:
+	case mgr.diskIdentity.Recovery == nil, countVoters(toHandshakeMembers(mgr.deps.Raft.Members())) > 1:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED
-	case ma.diskIdentity.Recovery.HadMultipleVoters:
+	case mgr.diskIdentity.Recovery.HadMultipleVoters:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT
-	case ma.diskIdentity.Recovery.HasServedClients:
+	case mgr.diskIdentity.Recovery.HasServedClients:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_SERVING
 	}
 	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
 }
 
 // recordIfMultipleVoters sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has
-// multiple voters again. ma.mu must be held.
-func (ma *Manager) recordIfMultipleVoters() {
-	if a := ma.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters &&
-		countVoters(toHandshakeMembers(ma.deps.Raft.Members())) > 1 && ma.deps.Raft.IsMembershipCommitted() {
+// multiple voters again. mgr.mu must be held.
+func (mgr *Manager) recordIfMultipleVoters() {
+	if a := mgr.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters &&
+		countVoters(toHandshakeMembers(mgr.deps.Raft.Members())) > 1 && mgr.deps.Raft.IsMembershipCommitted() {
 		a.HadMultipleVoters = true
-		saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
+		saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
 	}
 }
 
 // restoredEpoch returns the epoch of this node's data, or 0 if the cluster is still in its initial epoch.
-func (ma *Manager) restoredEpoch() uint64 {
-	if epoch := ma.deps.Epoch(); epoch > 1 {
+func (mgr *Manager) restoredEpoch() uint64 {
+	if epoch := mgr.deps.Epoch(); epoch > 1 {
 		return epoch
 	}
 	return 0
@@ -110,50 +110,50 @@ func countVoters(members []*lockstepv1.HandshakeMember) (n int) {
 }
 
 // tryServeAfterRecovery reports whether this recovered node can start serving, and persists the decision.
-// The node must first wait for awaitAllVotersTimeout in case another node was also recovered. ma.mu must be held.
-func (ma *Manager) tryServeAfterRecovery() bool {
-	if ma.diskIdentity.DisabledReason != "" || ma.deps.Clock.Since(ma.startedAt) < awaitAllVotersTimeout {
+// The node must first wait for awaitAllVotersTimeout in case another node was also recovered. mgr.mu must be held.
+func (mgr *Manager) tryServeAfterRecovery() bool {
+	if mgr.diskIdentity.DisabledReason != "" || mgr.deps.Clock.Since(mgr.startedAt) < awaitAllVotersTimeout {
 		return false
 	}
-	ma.diskIdentity.Recovery.HasServedClients = true
-	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
-	ma.deps.Logger.Info("recovered cluster is now serving", "cluster", ma.cfg.Cluster, "cluster_id", ma.diskIdentity.ClusterID)
+	mgr.diskIdentity.Recovery.HasServedClients = true
+	saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
+	mgr.deps.Logger.Info("recovered cluster is now serving", "cluster", mgr.cfg.Cluster, "cluster_id", mgr.diskIdentity.ClusterID)
 	return true
 }
 
-// recoveryWaitReason explains why a recovered node is not serving yet. ma.mu must be held.
-func (ma *Manager) recoveryWaitReason() error {
+// recoveryWaitReason explains why a recovered node is not serving yet. mgr.mu must be held.
+func (mgr *Manager) recoveryWaitReason() error {
 	return fmt.Errorf("%s will start serving as a single node shortly, unless %s was also recovered",
-		ma.cfg.Node, strings.Join(slices.Sorted(maps.Keys(ma.diskIdentity.Recovery.FormerMembers)), " or "))
+		mgr.cfg.Node, strings.Join(slices.Sorted(maps.Keys(mgr.diskIdentity.Recovery.FormerMembers)), " or "))
 }
 
 // haltIfSuperseded halts this node if the peer was recovered separately and its cluster takes precedence (see
 // SingleNodeRecovery). It ignores peers that are still in the old epoch. It also ignores peers that were not
-// members of the old cluster, because they may be part of a test restore. ma.mu must be held.
-func (ma *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
-	mine := ma.recoveryStage()
+// members of the old cluster, because they may be part of a test restore. mgr.mu must be held.
+func (mgr *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
+	mine := mgr.recoveryStage()
 	theirs := hs.GetRecoveryStage()
 	epoch := hs.GetEpoch()
 	if mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED || mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT ||
-		epoch <= ma.diskIdentity.Recovery.OldEpoch {
+		epoch <= mgr.diskIdentity.Recovery.OldEpoch {
 		return
 	}
-	if _, member := ma.diskIdentity.Recovery.FormerMembers[node]; !member {
+	if _, member := mgr.diskIdentity.Recovery.FormerMembers[node]; !member {
 		return
 	}
 	if countVoters(hs.GetMembers()) < 2 && (theirs == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED ||
-		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, ma.diskIdentity.Recovery.Epoch),
-			cmp.Compare(hs.GetClusterId(), ma.diskIdentity.ClusterID)) < 0) {
+		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, mgr.diskIdentity.Recovery.Epoch),
+			cmp.Compare(hs.GetClusterId(), mgr.diskIdentity.ClusterID)) < 0) {
 		return
 	}
-	ma.diskIdentity.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
+	mgr.diskIdentity.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
 		"remove the data directory of %[4]s, run `lockstep members add %[4]s ADDRESS`, and start it again",
-		ma.cfg.Cluster, epoch, node, ma.cfg.Node)
-	if own := ma.diskIdentity.Recovery; own.HasServedClients && epoch < own.Epoch {
-		ma.diskIdentity.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
+		mgr.cfg.Cluster, epoch, node, mgr.cfg.Node)
+	if own := mgr.diskIdentity.Recovery; own.HasServedClients && epoch < own.Epoch {
+		mgr.diskIdentity.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
 			"so its clients reject the surviving cluster, and fenced resources reject that cluster's tokens: "+
-			"back up and restore the surviving cluster to move it to a higher epoch", ma.cfg.Node, own.Epoch)
+			"back up and restore the surviving cluster to move it to a higher epoch", mgr.cfg.Node, own.Epoch)
 	}
-	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
-	ma.deps.Halt(ma.diskIdentity.diskDisabledError())
+	saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
+	mgr.deps.Halt(mgr.diskIdentity.diskDisabledError())
 }

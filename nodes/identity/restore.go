@@ -41,62 +41,62 @@ func (i diskIdentity) toRestoredIdentity() (RestoredIdentity, error) {
 }
 
 // NotReadyReason explains why the node has not joined a cluster. It returns nil if the node has joined.
-func (ma *Manager) NotReadyReason() error {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if ma.joinWaitReason == nil && ma.diskIdentity.RestoreQuorum > 0 {
-		return ma.restoreWaitReason()
+func (mgr *Manager) NotReadyReason() error {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if mgr.joinWaitReason == nil && mgr.diskIdentity.RestoreQuorum > 0 {
+		return mgr.restoreWaitReason()
 	}
-	if ma.joinWaitReason == nil && ma.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING {
-		return ma.recoveryWaitReason()
+	if mgr.joinWaitReason == nil && mgr.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING {
+		return mgr.recoveryWaitReason()
 	}
-	if ma.joinWaitReason == nil {
-		return ma.removalReasonLocked()
+	if mgr.joinWaitReason == nil {
+		return mgr.removalReasonLocked()
 	}
-	return ma.joinWaitReason
+	return mgr.joinWaitReason
 }
 
 // MayServeAsLeader reports whether this node can act as leader. In a restored cluster, a majority of the
 // members must be voters first.
-func (ma *Manager) MayServeAsLeader() bool {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	if ma.diskIdentity.Recovery != nil && !ma.diskIdentity.Recovery.HasServedClients {
-		return ma.tryServeAfterRecovery()
+func (mgr *Manager) MayServeAsLeader() bool {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if mgr.diskIdentity.Recovery != nil && !mgr.diskIdentity.Recovery.HasServedClients {
+		return mgr.tryServeAfterRecovery()
 	}
-	if ma.diskIdentity.RestoreQuorum == 0 {
+	if mgr.diskIdentity.RestoreQuorum == 0 {
 		return true
 	}
-	voters := countVoters(toHandshakeMembers(ma.deps.Raft.Members()))
-	if voters < ma.diskIdentity.RestoreQuorum || !ma.deps.Raft.IsMembershipCommitted() {
+	voters := countVoters(toHandshakeMembers(mgr.deps.Raft.Members()))
+	if voters < mgr.diskIdentity.RestoreQuorum || !mgr.deps.Raft.IsMembershipCommitted() {
 		return false
 	}
-	ma.diskIdentity.RestoreQuorum = 0
-	saveJSON(ma.deps.Raft, diskIdentityKey, ma.diskIdentity)
-	ma.deps.Logger.Info("restored cluster has reached quorum", "cluster", ma.cfg.Cluster, "cluster_id",
-		ma.diskIdentity.ClusterID, "voters", voters)
+	mgr.diskIdentity.RestoreQuorum = 0
+	saveJSON(mgr.deps.Raft, diskIdentityKey, mgr.diskIdentity)
+	mgr.deps.Logger.Info("restored cluster has reached quorum", "cluster", mgr.cfg.Cluster, "cluster_id",
+		mgr.diskIdentity.ClusterID, "voters", voters)
 	return true
 }
 
 // MayPromoteMembers reports whether joining members can be promoted. In a restored cluster, a majority must
 // have stored the committed log first.
-func (ma *Manager) MayPromoteMembers(committed uint64) bool {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
+func (mgr *Manager) MayPromoteMembers(committed uint64) bool {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	have := 1
-	for _, m := range ma.deps.Raft.Members() {
-		if known := ma.peerDiskStates[m.Node]; m.Node != ma.cfg.Node && m.DiskID != "" &&
+	for _, m := range mgr.deps.Raft.Members() {
+		if known := mgr.peerDiskStates[m.Node]; m.Node != mgr.cfg.Node && m.DiskID != "" &&
 			known.DiskID == m.DiskID && known.AckedIndex >= committed {
 			have++
 		}
 	}
-	return have >= ma.diskIdentity.RestoreQuorum
+	return have >= mgr.diskIdentity.RestoreQuorum
 }
 
-// restoreWaitReason explains why a restored cluster is not serving yet. ma.mu must be held.
-func (ma *Manager) restoreWaitReason() error {
+// restoreWaitReason explains why a restored cluster is not serving yet. mgr.mu must be held.
+func (mgr *Manager) restoreWaitReason() error {
 	var missing []string
-	for _, m := range ma.deps.Raft.Members() {
+	for _, m := range mgr.deps.Raft.Members() {
 		if !m.IsVoter {
 			missing = append(missing, m.Node)
 		}
@@ -104,28 +104,28 @@ func (ma *Manager) restoreWaitReason() error {
 	return fmt.Errorf("cluster %q started a new epoch on %s and will begin serving once %d of its members have the data: "+
 		"start %s with empty data directories; "+
 		"if another node was also restored, remove its data directory",
-		ma.cfg.Cluster, ma.cfg.Node, ma.diskIdentity.RestoreQuorum, strings.Join(missing, " and "))
+		mgr.cfg.Cluster, mgr.cfg.Node, mgr.diskIdentity.RestoreQuorum, strings.Join(missing, " and "))
 }
 
-func (ma *Manager) hasLeaderAndStableConfig() bool {
-	leader, _ := ma.deps.Raft.Leader()
-	return leader != "" && ma.deps.Raft.IsMembershipCommitted()
+func (mgr *Manager) hasLeaderAndStableConfig() bool {
+	leader, _ := mgr.deps.Raft.Leader()
+	return leader != "" && mgr.deps.Raft.IsMembershipCommitted()
 }
 
 // checkCanJoinViaPeer returns nil if this node can join the peer's cluster. The peer must have data, because
 // otherwise its member list only reflects its configuration file. The peer must also have a leader. If it has
 // none, its disk may predate a restore, and joining it would lock this node out of the restored cluster.
-func (ma *Manager) checkCanJoinViaPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+func (mgr *Manager) checkCanJoinViaPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	for _, m := range hs.GetMembers() {
-		if hs.GetLastIndex() == 0 && m.GetNode() == ma.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
+		if hs.GetLastIndex() == 0 && m.GetNode() == mgr.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
 			return transientProblem("%s has only just joined cluster %q, so %s is waiting for a node that has data",
-				node, ma.cfg.Cluster, ma.cfg.Node)
+				node, mgr.cfg.Cluster, mgr.cfg.Node)
 		}
 	}
-	if rejected := ma.checkEmptyDiskMayJoin(ma.cfg.Node, ma.diskIdentity.DiskID, hs.GetMembers()); rejected != nil ||
+	if rejected := mgr.checkEmptyDiskMayJoin(mgr.cfg.Node, mgr.diskIdentity.DiskID, hs.GetMembers()); rejected != nil ||
 		!hs.GetQuorumUncertain() {
 		return rejected
 	}
 	return transientProblem("%s cannot join cluster %q yet: %s has no leader or is waiting for a membership change to commit",
-		ma.cfg.Node, ma.cfg.Cluster, node)
+		mgr.cfg.Node, mgr.cfg.Cluster, node)
 }

@@ -11,68 +11,68 @@ import lockstepv1 "lockstep/api/lockstep/v1"
 //
 // The peer may be a non-member with a stolen key, so this only lasts until the next restart. The disk is
 // disabled once a member or a majority of the new voters confirms it.
-func (ma *Manager) ObserveHandshake(node string, hs *lockstepv1.PeerHandshake) {
-	ma.mu.Lock()
-	defer ma.mu.Unlock()
-	ma.checkForSoleVoterConflict(node, hs)
+func (mgr *Manager) ObserveHandshake(node string, hs *lockstepv1.PeerHandshake) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.checkForSoleVoterConflict(node, hs)
 }
 
-// checkForSoleVoterConflict implements ObserveHandshake. ma.mu must be held.
-func (ma *Manager) checkForSoleVoterConflict(node string, hs *lockstepv1.PeerHandshake) {
-	if ma.hasSoleVoterWaitEnded || hs.GetClusterId() != ma.diskIdentity.ClusterID || hs.GetLastIndex() == 0 {
+// checkForSoleVoterConflict implements ObserveHandshake. mgr.mu must be held.
+func (mgr *Manager) checkForSoleVoterConflict(node string, hs *lockstepv1.PeerHandshake) {
+	if mgr.hasSoleVoterWaitEnded || hs.GetClusterId() != mgr.diskIdentity.ClusterID || hs.GetLastIndex() == 0 {
 		return
 	}
-	own := ma.localLogHandshake()
-	if !isSoleVoter(own.GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID) {
+	own := mgr.localLogHandshake()
+	if !isSoleVoter(own.GetMembers(), mgr.cfg.Node, mgr.diskIdentity.DiskID) {
 		return
 	}
 	isNewer := compareLogs(hs, own) > 0
-	isUnknown := findMember(own.GetMembers(), node) == nil && findMember(hs.GetMembers(), ma.cfg.Node) != nil
-	wasRemoved := ma.peerDiskStates[node].DiskID == hs.GetDiskId() && ma.describeRollback(hs.GetReceiverDiskState()) == ""
+	isUnknown := findMember(own.GetMembers(), node) == nil && findMember(hs.GetMembers(), mgr.cfg.Node) != nil
+	wasRemoved := mgr.peerDiskStates[node].DiskID == hs.GetDiskId() && mgr.describeRollback(hs.GetReceiverDiskState()) == ""
 	if isNewer || isUnknown && !wasRemoved {
-		ma.soleVoterConflict = unknownMemberProblem(ma.cfg.Node, node)
-		ma.setJoinWaitReason(ma.soleVoterConflict)
+		mgr.soleVoterConflict = unknownMemberProblem(mgr.cfg.Node, node)
+		mgr.setJoinWaitReason(mgr.soleVoterConflict)
 	}
 }
 
-// checkSoleVoterMayJoin returns the reason why a sole voter has to keep waiting, or nil. ma.mu must be held.
-func (ma *Manager) checkSoleVoterMayJoin(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	own := ma.localLogHandshake()
+// checkSoleVoterMayJoin returns the reason why a sole voter has to keep waiting, or nil. mgr.mu must be held.
+func (mgr *Manager) checkSoleVoterMayJoin(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	own := mgr.localLogHandshake()
 	switch {
-	case ma.hasSoleVoterWaitEnded, !isSoleVoter(own.GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID):
+	case mgr.hasSoleVoterWaitEnded, !isSoleVoter(own.GetMembers(), mgr.cfg.Node, mgr.diskIdentity.DiskID):
 		return nil
-	case compareLogs(ma.newestLogHandshake(accepted), own) > 0: // no other node can have written those entries
-		ma.disableStaleDisk("it is the only voter in its log, but another member has a newer log")
-		return ma.diskIdentity.diskDisabledProblem()
-	case ma.soleVoterConflict != nil:
-		return ma.soleVoterConflict
-	case ma.deps.Clock.Now().Before(ma.soleVoterJoinAt):
+	case compareLogs(mgr.newestLogHandshake(accepted), own) > 0: // no other node can have written those entries
+		mgr.disableStaleDisk("it is the only voter in its log, but another member has a newer log")
+		return mgr.diskIdentity.diskDisabledProblem()
+	case mgr.soleVoterConflict != nil:
+		return mgr.soleVoterConflict
+	case mgr.deps.Clock.Now().Before(mgr.soleVoterJoinAt):
 		return transientProblem("%s is the only voter, and waits %v after a start so that other nodes can reach it",
-			ma.cfg.Node, ma.cfg.SoleVoterDelay)
+			mgr.cfg.Node, mgr.cfg.SoleVoterDelay)
 	}
 	return nil
 }
 
 // reportSeparateLeaders reports a split brain if this node and a peer in the same cluster have different leaders,
-// and one of them is a sole voter. ma.mu must be held.
-func (ma *Manager) reportSeparateLeaders(node string, hs *lockstepv1.PeerHandshake) {
-	if !ma.hasLeaderAndStableConfig() || hs.GetQuorumUncertain() {
+// and one of them is a sole voter. mgr.mu must be held.
+func (mgr *Manager) reportSeparateLeaders(node string, hs *lockstepv1.PeerHandshake) {
+	if !mgr.hasLeaderAndStableConfig() || hs.GetQuorumUncertain() {
 		return
 	}
 	switch {
-	case ma.isRivalSoleVoter(node, hs):
-		ma.deps.SplitBrainMonitor.RecordSeparateLeaders(node, hs.GetProcessId(), node)
-	case isSoleVoter(ma.localLogHandshake().GetMembers(), ma.cfg.Node, ma.diskIdentity.DiskID) &&
-		findMember(ma.localLogHandshake().GetMembers(), node) == nil:
-		ma.deps.SplitBrainMonitor.RecordSeparateLeaders(node, hs.GetProcessId(), ma.cfg.Node)
+	case mgr.isRivalSoleVoter(node, hs):
+		mgr.deps.SplitBrainMonitor.RecordSeparateLeaders(node, hs.GetProcessId(), node)
+	case isSoleVoter(mgr.localLogHandshake().GetMembers(), mgr.cfg.Node, mgr.diskIdentity.DiskID) &&
+		findMember(mgr.localLogHandshake().GetMembers(), node) == nil:
+		mgr.deps.SplitBrainMonitor.RecordSeparateLeaders(node, hs.GetProcessId(), mgr.cfg.Node)
 	}
 }
 
 // isRivalSoleVoter reports whether the peer claims to be the only voter although this node has another leader. Its log
-// may look newer, but following it would discard committed entries. ma.mu must be held.
-func (ma *Manager) isRivalSoleVoter(node string, hs *lockstepv1.PeerHandshake) bool {
-	leader, _ := ma.deps.Raft.Leader()
-	return leader != node && ma.hasLeaderAndStableConfig() && isSoleVoter(hs.GetMembers(), node, hs.GetDiskId())
+// may look newer, but following it would discard committed entries. mgr.mu must be held.
+func (mgr *Manager) isRivalSoleVoter(node string, hs *lockstepv1.PeerHandshake) bool {
+	leader, _ := mgr.deps.Raft.Leader()
+	return leader != node && mgr.hasLeaderAndStableConfig() && isSoleVoter(hs.GetMembers(), node, hs.GetDiskId())
 }
 
 // isSoleVoter reports whether members has no other voter than node with this disk. A node that is catching up on a

@@ -142,73 +142,73 @@ func (c *Caller) disconnectIfRevoked() (disconnected bool) {
 }
 
 // checkAccess performs the authorization checks that do not depend on the path. It returns nil if they pass.
-func (re *request) checkAccess() *engine.Rejected {
-	switch re.spec.accessPolicy {
+func (req *request) checkAccess() *engine.Rejected {
+	switch req.spec.accessPolicy {
 	case accessAnyClient, accessBySecret, accessBoundSession, accessEachBoundSession, accessReadPrefix, accessReadLock, accessReadHistory:
 		// Session requests are authorized by the engine, which caches responses for retries. Reads are
 		// authorized by checkReadAccess.
 		return nil
 	case accessAnyPermission, accessSecretAndPermission:
 		// This keeps a client without permissions from filling the log with attempts.
-		if re.conn.permissions(re.server).HasAnyPermission() || re.spec.accessPolicy == accessSecretAndPermission && re.refersToOwnLease() {
+		if req.conn.permissions(req.server).HasAnyPermission() || req.spec.accessPolicy == accessSecretAndPermission && req.refersToOwnLease() {
 			return nil
 		}
-		return forbiddenRejection("%q has no permissions; ask an operator for access", re.Principal())
+		return forbiddenRejection("%q has no permissions; ask an operator for access", req.Principal())
 	case accessPrivileged:
-		if re.mayAttemptPrivilegedOp() {
+		if req.mayAttemptPrivilegedOp() {
 			return nil
 		}
 	case accessPrivilegedNoSession:
-		if re.mayAttemptPrivilegedOp() && re.conn.permissions(re.server).HasAnyPermission() {
+		if req.mayAttemptPrivilegedOp() && req.conn.permissions(req.server).HasAnyPermission() {
 			return nil
 		}
 	case accessOperatorOnly:
-		if re.isOperator() {
+		if req.isOperator() {
 			return nil
 		}
 	}
-	if list := re.server.ACL(); list == nil || len(list.Rules) == 0 {
+	if list := req.server.ACL(); list == nil || len(list.Rules) == 0 {
 		return forbiddenRejection("%q is not an operator of this cluster; ask an operator, or add it to the operators setting on every node",
-			re.Principal())
+			req.Principal())
 	}
-	return forbiddenRejection("%q is not an operator of this cluster; use an operator's certificate", re.Principal())
+	return forbiddenRejection("%q is not an operator of this cluster; use an operator's certificate", req.Principal())
 }
 
 // mayAttemptPrivilegedOp reports whether a request that affects other clients, such as a
 // revocation, can be passed to the engine for authorization. If there are no ACL rules for the
 // engine to check, only operators are allowed.
-func (re *request) mayAttemptPrivilegedOp() bool {
-	list := re.server.ACL()
-	return list != nil && len(list.Rules) > 0 || re.isOperator()
+func (req *request) mayAttemptPrivilegedOp() bool {
+	list := req.server.ACL()
+	return list != nil && len(list.Rules) > 0 || req.isOperator()
 }
 
 // refersToOwnLease reports whether the command refers to a lease that the principal acquired before
 // losing its permissions.
-func (re *request) refersToOwnLease() (isOwn bool) {
-	re.server.replica.WithReadLock(func(e *engine.Engine) {
-		isOwn = e.HasLease(re.Principal(), re.leaseSecretHash())
+func (req *request) refersToOwnLease() (isOwn bool) {
+	req.server.replica.WithReadLock(func(e *engine.Engine) {
+		isOwn = e.HasLease(req.Principal(), req.leaseSecretHash())
 	})
 	return isOwn
 }
 
 // checkReadAccess returns a rejection if the principal may not read the requested path. The rejection
 // does not reveal whether the path exists.
-func (re *request) checkReadAccess() *engine.Rejected {
-	switch access := re.spec.accessPolicy; {
-	case access == accessReadPrefix && re.readPath != "" && !re.readView.CanReadAnyBelow(re.readPath),
-		access == accessReadLock && !re.readView.CanRead(re.readPath):
-		return re.forbiddenReadRejection("%q needs the read permission on %s; ask an operator for access")
-	case access == accessReadHistory && !re.conn.permissions(re.server).Allows(authz.Read, re.readPath): // the other nodes rely on this check
-		return re.forbiddenReadRejection(
+func (req *request) checkReadAccess() *engine.Rejected {
+	switch access := req.spec.accessPolicy; {
+	case access == accessReadPrefix && req.readPath != "" && !req.readView.CanReadAnyBelow(req.readPath),
+		access == accessReadLock && !req.readView.CanRead(req.readPath):
+		return req.forbiddenReadRejection("%q needs the read permission on %s; ask an operator for access")
+	case access == accessReadHistory && !req.conn.permissions(req.server).Allows(authz.Read, req.readPath): // other nodes rely on this check
+		return req.forbiddenReadRejection(
 			"%q needs the read permission on %s to view its history; use a narrower path or ask an operator for access")
 	}
 	return nil
 }
 
 // forbiddenReadRejection passes the principal and the path to format.
-func (re *request) forbiddenReadRejection(format string) *engine.Rejected {
-	rejected := forbiddenRejection(format, re.Principal(), re.readPath)
-	rejected.Cause = engine.Cause{Permission: authz.Read, Path: re.readPath}
+func (req *request) forbiddenReadRejection(format string) *engine.Rejected {
+	rejected := forbiddenRejection(format, req.Principal(), req.readPath)
+	rejected.Cause = engine.Cause{Permission: authz.Read, Path: req.readPath}
 	return rejected
 }
 

@@ -30,9 +30,9 @@ func (l *lastRecordAuditLog) AddRecord(r audit.Record) { l.record = r }
 
 func TestRejectionRecordOmitsInvalidPath(t *testing.T) {
 	log := new(lastRecordAuditLog)
-	q := &request{Caller: &Caller{server: &Server{auditLog: log}, conn: new(clientConn)}}
+	req := &request{Caller: &Caller{server: &Server{auditLog: log}, conn: new(clientConn)}}
 	for _, path := range []string{"/deploy", ""} {
-		q.auditIfForbidden(&engine.Rejected{Reason: engine.ReasonForbidden, Cause: engine.Cause{Permission: authz.Acquire, Path: path}})
+		req.auditIfForbidden(&engine.Rejected{Reason: engine.ReasonForbidden, Cause: engine.Cause{Permission: authz.Acquire, Path: path}})
 		assert.Equal(t, path, log.record.Path)
 	}
 }

@@ -10,11 +10,11 @@ import (
 
 // tryLockStats returns the recent try-lock counts for a path, or nil if there are none. The caller must
 // have checked that the principal can read the lock.
-func (re *request) tryLockStats(path string) *lockstepv1.Attempts {
-	if re.leadership == nil {
+func (req *request) tryLockStats(path string) *lockstepv1.Attempts {
+	if req.leadership == nil {
 		return nil
 	}
-	c := re.server.tryLockTracker.PathCounts(path, re.readView.logTime)
+	c := req.server.tryLockTracker.PathCounts(path, req.readView.logTime)
 	if c.Rejected == 0 && c.RejectionStreakStart == 0 {
 		return nil
 	}

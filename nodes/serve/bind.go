@@ -23,33 +23,33 @@ func hashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 
 // bindSession attaches a session to the connection. Success is reported immediately. Before rejecting,
 // the node confirms that it is still the leader and has applied all committed entries.
-func bindSession(q *request) {
-	if err := q.conn.usageAccount.CheckCapacity(fairshare.ResourceSessionBindings); err != nil {
-		q.fail(resourceExhaustedProblem(err))
+func bindSession(req *request) {
+	if err := req.conn.usageAccount.CheckCapacity(fairshare.ResourceSessionBindings); err != nil {
+		req.fail(resourceExhaustedProblem(err))
 		return
 	}
-	if q.tryBindSession() == nil {
+	if req.tryBindSession() == nil {
 		return
 	}
-	q.runAsync(func() {
-		if err := q.awaitReadIndex(); err != nil {
-			q.OnFailure(err)
+	req.runAsync(func() {
+		if err := req.awaitReadIndex(); err != nil {
+			req.OnFailure(err)
 			return
 		}
-		if rejected := q.tryBindSession(); rejected != nil {
+		if rejected := req.tryBindSession(); rejected != nil {
 			testprobe.Reached(testprobe.ServeBindSessionRejected)
-			q.reject(rejected)
+			req.reject(rejected)
 		}
 	})
 }
 
 // tryBindSession binds the session and replies, or returns a rejection.
-func (re *request) tryBindSession() (rejected *engine.Rejected) {
-	b := re.frame.GetBindSession()
-	re.server.replica.WithLock(func(e *engine.Engine) {
+func (req *request) tryBindSession() (rejected *engine.Rejected) {
+	b := req.frame.GetBindSession()
+	req.server.replica.WithLock(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
-		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, re.Principal())
-		rejected = re.checkMayBindSession(info, found, b)
+		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, req.Principal())
+		rejected = req.checkMayBindSession(info, found, b)
 		if rejected != nil {
 			return
 		}
@@ -58,16 +58,16 @@ func (re *request) tryBindSession() (rejected *engine.Rejected) {
 		}
 		response := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
 		if b.GetWithoutEvents() {
-			re.conn.bindSession(e, re.leadership, info.ID)
-			re.reply(response)
+			req.conn.bindSession(e, req.leadership, info.ID)
+			req.reply(response)
 			return
 		}
-		re.bindAndSubscribe(e, info.ID, response)
+		req.bindAndSubscribe(e, info.ID, response)
 	})
 	return rejected
 }
 
-func (re *request) checkMayBindSession(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
+func (req *request) checkMayBindSession(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
 	hash := hashSecret(b.GetSecret())
 	switch {
 	case !found:
@@ -75,7 +75,7 @@ func (re *request) checkMayBindSession(s engine.SessionInfo, found bool, b *lock
 			Reason: engine.ReasonSessionUnknown,
 			Detail: "the session has expired or been closed; open a new one",
 		}
-	case s.Principal != re.Principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
+	case s.Principal != req.Principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
 		return &engine.Rejected{Reason: engine.ReasonWrongCredential, Detail: "the secret or the principal does not match the session"}
 	case s.State == engine.SessionExpired:
 		return &engine.Rejected{
@@ -88,22 +88,22 @@ func (re *request) checkMayBindSession(s engine.SessionInfo, found bool, b *lock
 
 // bindAndReply binds a newly opened session and sends the response. The response includes the log position from
 // which events will be delivered, which may be later than the entry that opened the session.
-func (re *request) bindAndReply(opened engine.Opened) {
-	re.server.replica.WithLock(func(e *engine.Engine) {
+func (req *request) bindAndReply(opened engine.Opened) {
+	req.server.replica.WithLock(func(e *engine.Engine) {
 		opened.Position = positionAfterEntry(e.Index())
-		re.bindAndSubscribe(e, opened.Session, protoconv.Response(&opened))
+		req.bindAndSubscribe(e, opened.Session, protoconv.Response(&opened))
 	})
 }
 
 // bindAndSubscribe attaches a session to the connection and sends the response ahead of any session events. The
 // replica must be locked.
-func (re *request) bindAndSubscribe(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
-	re.conn.bindSession(e, re.leadership, id)
+func (req *request) bindAndSubscribe(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
+	req.conn.bindSession(e, req.leadership, id)
 	if _, found := e.Session(id); found {
-		re.server.sessionPusher.subscribe(id, re.Caller)
+		req.server.sessionPusher.subscribe(id, req.Caller)
 	}
-	response.Id = re.id
-	re.sendInOrder(response)
+	response.Id = req.id
+	req.sendInOrder(response)
 }
 
 func positionAfterEntry(index uint64) engine.Position {

@@ -177,7 +177,7 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 			}
 			for _, text := range bad {
 				set(text)
-				assert.Error(t, validateStateless(f), "%s is %.20q", field.FullName(), text)
+				assert.Error(t, validateStateless(f), "%s is %.20req", field.FullName(), text)
 			}
 			set(old)
 		})
@@ -188,9 +188,9 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 }
 
 func validateStateless(f *lockstepv1.ClientFrame) error {
-	q, err := parseFrame(f, "someone")
-	if err == nil && q.command != nil {
-		if rejected := engine.ValidateCommand(q.command); rejected != nil {
+	req, err := parseFrame(f, "someone")
+	if err == nil && req.command != nil {
+		if rejected := engine.ValidateCommand(req.command); rejected != nil {
 			return errors.New(rejected.Detail)
 		}
 	}

@@ -158,15 +158,15 @@ func findUnresponsiveLeader(c *lockstepv1.Cluster) string {
 
 // getClusterStatus replies with the cached cluster status. Problems are computed after filtering, so that
 // they do not leak hidden data.
-func getClusterStatus(q *request) {
-	s := q.server
+func getClusterStatus(req *request) {
+	s := req.server
 	s.statusCache.mu.Lock()
 	c := proto.CloneOf(s.statusCache.latest)
 	s.statusCache.mu.Unlock()
 	// Hide the other nodes' counts if this node has not caught up since it started, because its ACL may be stale.
 	syncedAt, _ := s.freshnessTracker.lastSync()
 	for _, n := range c.GetNodes() {
-		visible := q.newVisibilityFilter()
+		visible := req.newVisibilityFilter()
 		visible.canSeeTotals = visible.canSeeTotals && (!syncedAt.monoTime.IsZero() || n.GetMember().GetNode() == s.identity.Node)
 		if n.GetStatus() != nil {
 			visible.filterStatus(n.GetStatus())
@@ -174,5 +174,5 @@ func getClusterStatus(q *request) {
 	}
 	problems := diagnosis.ClusterProblems(c)
 	c.Problems, c.Health, c.Summary = problems.ToProto(), string(problems.ClusterState()), diagnosis.HealthSummary(c, problems)
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Cluster{Cluster: c}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Cluster{Cluster: c}})
 }

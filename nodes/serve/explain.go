@@ -14,20 +14,20 @@ const (
 	maxExplainedWaiters     = 100
 )
 
-func explainLock(q *request) {
-	v, limit := q.readView, int(q.frame.GetExplain().GetLimit())
+func explainLock(req *request) {
+	v, limit := req.readView, int(req.frame.GetExplain().GetLimit())
 	if limit == 0 {
 		limit = defaultExplainedWaiters
 	}
-	lock, found := v.Lock(q.readPath)
+	lock, found := v.Lock(req.readPath)
 	if !found {
-		lock.Path = q.readPath
+		lock.Path = req.readPath
 	}
-	r, rulesPath := v.RulesOf(q.readPath)
+	r, rulesPath := v.RulesOf(req.readPath)
 	out := &lockstepv1.Explanation{
 		ReadInfo: v.readInfo, Rules: protoconv.Rules(rulesPath, r), Lock: protoconv.Lock(&lock, v.logTime, v.IsLease),
 	}
-	q.addContentionStats(out.GetLock())
+	req.addContentionStats(out.GetLock())
 	var mentioned []engine.SessionID
 	mention := func(id engine.SessionID) {
 		if id != 0 && !slices.Contains(mentioned, id) {
@@ -37,7 +37,7 @@ func explainLock(q *request) {
 	for _, h := range lock.Holders[:min(len(lock.Holders), maxExplainedWaiters)] {
 		mention(h.Session)
 	}
-	explained := v.Explain(q.readPath, min(limit, maxExplainedWaiters))
+	explained := v.Explain(req.readPath, min(limit, maxExplainedWaiters))
 	for i := range explained {
 		x := &explained[i]
 		out.Waiters = append(out.Waiters, protoconv.Explained(x))
@@ -52,34 +52,34 @@ func explainLock(q *request) {
 		}
 	}
 	var neighbors engine.RelatedLocks
-	if q.frame.GetExplain().GetDescribe() {
-		neighbors = v.RelatedLocks(q.readPath, describe.MaxHolders-len(lock.Holders))
+	if req.frame.GetExplain().GetDescribe() {
+		neighbors = v.RelatedLocks(req.readPath, describe.MaxHolders-len(lock.Holders))
 	}
 	for _, h := range neighbors.Holders {
 		mention(h.Session)
 	}
-	sessions, toProto := v.SessionsByID(mentioned), q.newSessionConverter()
+	sessions, toProto := v.SessionsByID(mentioned), req.newSessionConverter()
 	for i := range sessions {
 		out.Sessions = append(out.Sessions, toProto(&sessions[i]))
 	}
-	if q.frame.GetExplain().GetDescribe() {
-		out.Description = describe.Lock(q.collectLockDetails(out, &lock, neighbors))
+	if req.frame.GetExplain().GetDescribe() {
+		out.Description = describe.Lock(req.collectLockDetails(out, &lock, neighbors))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Explanation{Explanation: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Explanation{Explanation: out}})
 }
 
-func (re *request) collectLockDetails(
+func (req *request) collectLockDetails(
 	x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.RelatedLocks,
 ) describe.LockDetails {
-	facts := describe.LockDetails{Explanation: x, RelatedLocks: neighbors, Principal: re.Principal(), IsOperator: re.isOperator()}
+	facts := describe.LockDetails{Explanation: x, RelatedLocks: neighbors, Principal: req.Principal(), IsOperator: req.isOperator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)
-		held.IsLease = re.readView.IsLease(g.Session)
+		held.IsLease = req.readView.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}
-	permitted := re.mayAttemptPrivilegedOp()
+	permitted := req.mayAttemptPrivilegedOp()
 	facts.LookupGrantDetails = func(path string, token engine.Token) engine.GrantDetails {
-		details := re.readView.GrantDetails(path, token)
+		details := req.readView.GrantDetails(path, token)
 		details.MayRevoke = details.MayRevoke && permitted
 		return details
 	}

@@ -20,24 +20,24 @@ const encodeCostPerByte = 20 * time.Nanosecond
 // if the principal is not allowed to send the request. If permissions cannot be checked, it returns a
 // *ProblemError or the context's cause. HandleRequest repeats the check.
 func (c *Caller) PreAuthorize(ctx context.Context, name protoreflect.Name, bytes int64) error {
-	q := &request{Caller: c, ctx: ctx, spec: requestSpecs[name]}
-	if q.spec == nil || q.spec.accessPolicy != accessOperatorOnly && q.spec.accessPolicy != accessAnyPermission {
+	req := &request{Caller: c, ctx: ctx, spec: requestSpecs[name]}
+	if req.spec == nil || req.spec.accessPolicy != accessOperatorOnly && req.spec.accessPolicy != accessAnyPermission {
 		if bytes <= transport.LargeFrameThreshold {
 			return nil
 		}
-		q.spec = largeRequestSpec
+		req.spec = largeRequestSpec
 	}
-	if q.checkAccess() == nil {
+	if req.checkAccess() == nil {
 		return nil
 	}
 	if err := c.server.refreshACL(ctx); err != nil { // the permission may be new
 		return err
 	}
-	rejected := q.checkAccess()
+	rejected := req.checkAccess()
 	if rejected == nil {
 		return nil
 	}
-	q.auditIfForbidden(rejected)
+	req.auditIfForbidden(rejected)
 	return &RejectionError{protoconv.Response(rejected).GetRejection()}
 }
 
@@ -55,8 +55,8 @@ func (c *Caller) ChargeRequest() error {
 	}
 	defer func() { <-c.gatewayInbox.submitMutex }()
 	c.countRequest(c.server.clocks.Mono.Now())
-	q := &request{Caller: c, ctx: ctx, spec: unknownRequestSpec}
-	problem := q.chargeQuota()
+	req := &request{Caller: c, ctx: ctx, spec: unknownRequestSpec}
+	problem := req.chargeQuota()
 	if problem == nil {
 		return nil
 	}

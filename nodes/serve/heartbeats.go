@@ -35,29 +35,29 @@ func checkHeartbeats(f *lockstepv1.ClientFrame) error {
 }
 
 // isPing reports whether the request only checks that this node is alive.
-func (re *request) isPing() bool {
-	return re.spec.costClass == costHeartbeat && len(re.frame.GetSendHeartbeats().GetHeartbeats()) == 0
+func (req *request) isPing() bool {
+	return req.spec.costClass == costHeartbeat && len(req.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
-func handleHeartbeats(q *request) {
-	if q.isPing() {
-		q.reply(heartbeatReplyFrame(&lockstepv1.HeartbeatReply{}))
+func handleHeartbeats(req *request) {
+	if req.isPing() {
+		req.reply(heartbeatReplyFrame(&lockstepv1.HeartbeatReply{}))
 		return
 	}
-	if !q.acquireReadSlot() {
-		q.OnFailure(quorum.ErrQueueFull)
+	if !req.acquireReadSlot() {
+		req.OnFailure(quorum.ErrQueueFull)
 		return
 	}
-	all := q.frame.GetSendHeartbeats().GetHeartbeats()
-	q.frame = nil // drop the frame, since it no longer counts toward the memory limit
-	b := &heartbeatBatch{request: q, results: make([]*lockstepv1.HeartbeatResult, len(all)), pendingCount: len(all)}
+	all := req.frame.GetSendHeartbeats().GetHeartbeats()
+	req.frame = nil // drop the frame, since it no longer counts toward the memory limit
+	b := &heartbeatBatch{request: req, results: make([]*lockstepv1.HeartbeatResult, len(all)), pendingCount: len(all)}
 	ids := make([]engine.SessionID, 0, len(all))
 	done := make([]leadership.HeartbeatCallback, 0, len(all))
 	for i, h := range all {
 		id := engine.SessionID(h.GetSession())
 		result := &lockstepv1.HeartbeatResult{Session: h.GetSession()}
 		b.results[i] = result
-		if !q.conn.isSessionBound(q.leadership, id) {
+		if !req.conn.isSessionBound(req.leadership, id) {
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
 			b.completeHeartbeat(nil)
 			continue
@@ -65,7 +65,7 @@ func handleHeartbeats(q *request) {
 		ids = append(ids, id)
 		done = append(done, func(state expiry.SessionState, err error) { b.recordResult(result, state, err) })
 	}
-	q.leadership.HandleHeartbeats(ids, done)
+	req.leadership.HandleHeartbeats(ids, done)
 }
 
 func heartbeatReplyFrame(reply *lockstepv1.HeartbeatReply) *lockstepv1.NodeFrame {

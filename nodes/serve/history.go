@@ -35,43 +35,43 @@ func (s *Server) AuditRecordsLost() uint64 {
 	return s.auditLog.LostRecords()
 }
 
-func (re *request) auditIfForbidden(rejected *engine.Rejected) {
+func (req *request) auditIfForbidden(rejected *engine.Rejected) {
 	if rejected.Reason != engine.ReasonWrongCredential && rejected.Reason != engine.ReasonForbidden {
 		return
 	}
 	path := rejected.Path
-	if c, ok := re.command.(*engine.AcquireLease); ok && rejected.Cause == (engine.Cause{}) && lockpath.Validate(c.Path) == nil {
+	if c, ok := req.command.(*engine.AcquireLease); ok && rejected.Cause == (engine.Cause{}) && lockpath.Validate(c.Path) == nil {
 		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
-		Action: audit.ActionRejected, Principal: re.Principal(), Path: cmp.Or(path, re.readPath),
-		Reason: rejected.Detail, RelayNode: re.conn.key.relayNode,
-		Address: re.conn.peer.Address, Credential: re.conn.peer.CertSerial,
+		Action: audit.ActionRejected, Principal: req.Principal(), Path: cmp.Or(path, req.readPath),
+		Reason: rejected.Detail, RelayNode: req.conn.key.relayNode,
+		Address: req.conn.peer.Address, Credential: req.conn.peer.CertSerial,
 	}
-	if !re.conn.isRelayed {
-		r.Host = re.conn.peer.Address
+	if !req.conn.isRelayed {
+		r.Host = req.conn.peer.Address
 	}
-	re.server.writeAuditRecord(r)
+	req.server.writeAuditRecord(r)
 }
 
 // listHistory searches the audit logs of all nodes. Any one log may have gaps from when its node was down.
-func listHistory(q *request) {
-	if err := q.conn.usageAccount.Allocate(fairshare.ResourceSearches, 1); err != nil {
-		q.fail(resourceExhaustedProblem(err))
+func listHistory(req *request) {
+	if err := req.conn.usageAccount.Allocate(fairshare.ResourceSearches, 1); err != nil {
+		req.fail(resourceExhaustedProblem(err))
 		return
 	}
-	defer q.conn.usageAccount.AdjustUsage(fairshare.ResourceSearches, -1)
-	m, wait := proto.CloneOf(q.frame.GetListHistory()), historySearchTimeout
+	defer req.conn.usageAccount.AdjustUsage(fairshare.ResourceSearches, -1)
+	m, wait := proto.CloneOf(req.frame.GetListHistory()), historySearchTimeout
 	if m.GetTimeoutNs() > 0 {
 		wait = min(wait, time.Duration(m.GetTimeoutNs()))
 	}
-	if !q.isOperator() { // each node searches for half of the wait, which must not exceed MaxChargedCPUTime
+	if !req.isOperator() { // each node searches for half of the wait, which must not exceed MaxChargedCPUTime
 		m.TimeoutNs = int64(min(max(wait, time.Millisecond), 2*fairshare.MaxChargedCPUTime))
 	}
 	query, _ := audit.QueryFromProto(m) // already validated by checkListHistory
-	q.auditSearchTime = q.server.searchAllAuditLogs(q.ctx, m, query, wait, func(found *lockstepv1.History) {
-		q.newVisibilityFilter().filterHistory(found, &query)
-		q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_History{History: found}})
+	req.auditSearchTime = req.server.searchAllAuditLogs(req.ctx, m, query, wait, func(found *lockstepv1.History) {
+		req.newVisibilityFilter().filterHistory(found, &query)
+		req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_History{History: found}})
 	})
 }
 

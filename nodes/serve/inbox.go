@@ -59,33 +59,33 @@ func newGatewayInbox(peer transport.Peer) *gatewayInbox {
 }
 
 // registerCall assigns an ID to a request. The caller must call finishCall.
-func (in *gatewayInbox) registerCall(request *lockstepv1.ClientFrame) *pendingGatewayCall {
+func (b *gatewayInbox) registerCall(request *lockstepv1.ClientFrame) *pendingGatewayCall {
 	call := &pendingGatewayCall{respondedCh: make(chan struct{}, 1)}
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	in.lastRequestID++
-	call.request = &lockstepv1.ClientFrame{Id: in.lastRequestID, TraceContext: request.GetTraceContext(), Body: request.GetBody()}
-	in.pendingByID[in.lastRequestID] = call
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lastRequestID++
+	call.request = &lockstepv1.ClientFrame{Id: b.lastRequestID, TraceContext: request.GetTraceContext(), Body: request.GetBody()}
+	b.pendingByID[b.lastRequestID] = call
 	return call
 }
 
 // finishCall unregisters a request and returns its response, or nil. Late responses are dropped.
-func (in *gatewayInbox) finishCall(call *pendingGatewayCall) *lockstepv1.NodeFrame {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	delete(in.pendingByID, call.request.GetId())
+func (b *gatewayInbox) finishCall(call *pendingGatewayCall) *lockstepv1.NodeFrame {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.pendingByID, call.request.GetId())
 	return call.response
 }
 
 // acquireSubmitMutex acquires submitMutex. It returns false if ctx is canceled first.
-func (in *gatewayInbox) acquireSubmitMutex(ctx context.Context) bool {
+func (b *gatewayInbox) acquireSubmitMutex(ctx context.Context) bool {
 	select {
-	case in.submitMutex <- struct{}{}: // fast path: a single-case select is cheaper
+	case b.submitMutex <- struct{}{}: // fast path: a single-case select is cheaper
 		return true
 	default:
 	}
 	select {
-	case in.submitMutex <- struct{}{}:
+	case b.submitMutex <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
@@ -93,86 +93,86 @@ func (in *gatewayInbox) acquireSubmitMutex(ctx context.Context) bool {
 }
 
 // TryEnqueueMessage implements sink.
-func (in *gatewayInbox) TryEnqueueMessage(frame proto.Message) error {
+func (b *gatewayInbox) TryEnqueueMessage(frame proto.Message) error {
 	f := frame.(*lockstepv1.NodeFrame)
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if err := in.Err(); err != nil {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if err := b.Err(); err != nil {
 		return err
 	}
-	if call := in.pendingByID[f.GetId()]; call != nil && call.response == nil {
+	if call := b.pendingByID[f.GetId()]; call != nil && call.response == nil {
 		call.response = f
 		call.respondedCh <- struct{}{}
 	}
 	isSessionFrame := f.GetSessionEvents() != nil || f.GetSession() != 0
-	if f.GetId() != 0 || !isSessionFrame || in.ignoresEvents {
+	if f.GetId() != 0 || !isSessionFrame || b.ignoresEvents {
 		return nil
 	}
-	if in.queuedEventBytes >= maxUnsentBytes {
+	if b.queuedEventBytes >= maxUnsentBytes {
 		return transport.ErrQueueFull
 	}
-	in.events = append(in.events, f)
-	in.adjustQueuedBytes(proto.Size(f))
+	b.events = append(b.events, f)
+	b.adjustQueuedBytes(proto.Size(f))
 	select {
-	case in.eventArrivedCh <- struct{}{}:
+	case b.eventArrivedCh <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
 // TryEnqueue implements sink.
-func (in *gatewayInbox) TryEnqueue(payload []byte) error {
+func (b *gatewayInbox) TryEnqueue(payload []byte) error {
 	f := new(lockstepv1.NodeFrame)
 	if err := transport.DecodeMessage(payload, f); err != nil {
 		return err
 	}
-	return in.TryEnqueueMessage(f)
+	return b.TryEnqueueMessage(f)
 }
 
 // popEvent removes and returns the oldest queued frame, or nil if there is none.
-func (in *gatewayInbox) popEvent() *lockstepv1.NodeFrame {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if len(in.events) == 0 || in.Err() != nil {
+func (b *gatewayInbox) popEvent() *lockstepv1.NodeFrame {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.events) == 0 || b.Err() != nil {
 		return nil
 	}
-	events := in.events[0]
-	in.events[0], in.events = nil, in.events[1:]
-	in.adjustQueuedBytes(-proto.Size(events))
+	events := b.events[0]
+	b.events[0], b.events = nil, b.events[1:]
+	b.adjustQueuedBytes(-proto.Size(events))
 	return events
 }
 
-func (in *gatewayInbox) discardEvents() {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	in.events = nil
-	in.adjustQueuedBytes(-in.queuedEventBytes)
+func (b *gatewayInbox) discardEvents() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.events = nil
+	b.adjustQueuedBytes(-b.queuedEventBytes)
 }
 
-func (in *gatewayInbox) adjustQueuedBytes(bytes int) {
-	in.queuedEventBytes += bytes
-	in.onQueueResize(bytes)
+func (b *gatewayInbox) adjustQueuedBytes(bytes int) {
+	b.queuedEventBytes += bytes
+	b.onQueueResize(bytes)
 }
 
 // PendingBytes implements sink.
-func (in *gatewayInbox) PendingBytes() int {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.queuedEventBytes
+func (b *gatewayInbox) PendingBytes() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.queuedEventBytes
 }
 
 // Err implements sink.
-func (in *gatewayInbox) Err() error { return context.Cause(in.ctx) }
+func (b *gatewayInbox) Err() error { return context.Cause(b.ctx) }
 
-func (in *gatewayInbox) disconnect(cause error) {
-	in.cancel(fmt.Errorf("%w: %w", ErrCallerClosed, cause))
+func (b *gatewayInbox) disconnect(cause error) {
+	b.cancel(fmt.Errorf("%w: %w", ErrCallerClosed, cause))
 }
 
 // Peer implements peers.ClientConn.
-func (in *gatewayInbox) Peer() transport.Peer { return in.peer }
+func (b *gatewayInbox) Peer() transport.Peer { return b.peer }
 
 // Close implements peers.ClientConn.
-func (in *gatewayInbox) Close(reason string) error {
-	in.disconnect(errors.New(reason))
+func (b *gatewayInbox) Close(reason string) error {
+	b.disconnect(errors.New(reason))
 	return nil
 }

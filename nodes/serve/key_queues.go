@@ -45,14 +45,14 @@ type keyWaitQueue struct {
 // beginChange registers a change and returns the queued attempts to propose immediately after it.
 // If any of its keys already has a change in flight, it instead returns a channel that is closed
 // when that change completes.
-func (qs *keyWaitQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChangeRequest, busy <-chan struct{}) {
+func (t *keyWaitQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChangeRequest, busy <-chan struct{}) {
 	if c.keysCommand.IsRetry { // a retry has not been authorized yet, so it must not block others
 		return nil, nil
 	}
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for i := range c.keysCommand.Keys {
-		if queue := qs.byPath[c.keysCommand.Keys[i].Path]; queue != nil && queue.inFlightChange != nil {
+		if queue := t.byPath[c.keysCommand.Keys[i].Path]; queue != nil && queue.inFlightChange != nil {
 			if queue.inFlightChange.doneCh == nil {
 				queue.inFlightChange.doneCh = make(chan struct{})
 			}
@@ -62,27 +62,27 @@ func (qs *keyWaitQueueTable) beginChange(c *keyChangeRequest) (successors []*key
 	for i := range c.keysCommand.Keys {
 		switch k := &c.keysCommand.Keys[i]; {
 		case k.Action == 0:
-		case qs.byPath[k.Path] == nil:
-			qs.byPath[k.Path] = &keyWaitQueue{inFlightChange: c}
+		case t.byPath[k.Path] == nil:
+			t.byPath[k.Path] = &keyWaitQueue{inFlightChange: c}
 		default:
-			qs.byPath[k.Path].inFlightChange = c
-			successors = qs.byPath[k.Path].handOffIfReleased(k, successors)
+			t.byPath[k.Path].inFlightChange = c
+			successors = t.byPath[k.Path].handOffIfReleased(k, successors)
 		}
 	}
 	return successors, nil
 }
 
 // finishChange records the result of a change, and returns any queued attempts that the caller must now propose.
-func (qs *keyWaitQueueTable) finishChange(c *keyChangeRequest, result engine.Result) (successors []*keyChangeRequest) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
+func (t *keyWaitQueueTable) finishChange(c *keyChangeRequest, result engine.Result) (successors []*keyChangeRequest) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	response, _ := result.(*engine.Keys)
 	for i := range c.keysCommand.Keys {
 		k := &c.keysCommand.Keys[i]
-		switch queue := qs.byPath[k.Path]; {
+		switch queue := t.byPath[k.Path]; {
 		case queue == nil || queue.inFlightChange != c:
 		case queue.idleTimer == nil || response == nil || !response.Changed || response.Keys[i].Blocked:
-			qs.removeQueue(k.Path, queue)
+			t.removeQueue(k.Path, queue)
 		default:
 			queue.inFlightChange = nil
 			queue.idleTimer.Reset(keyQueueIdleTimeout)
@@ -108,17 +108,17 @@ func (queue *keyWaitQueue) handOffIfReleased(k *engine.KeyChange, successors []*
 }
 
 // removeQueue removes a queue and wakes its waiting attempts, which are then handled like ordinary requests.
-func (qs *keyWaitQueueTable) removeQueue(path string, queue *keyWaitQueue) {
+func (t *keyWaitQueueTable) removeQueue(path string, queue *keyWaitQueue) {
 	for _, c := range queue.waitingAttempts {
 		c.dequeuedCh <- false
 	}
 	queue.waitingAttempts = nil
-	delete(qs.byPath, path)
+	delete(t.byPath, path)
 }
 
 // awaitDequeue blocks until an attempt leaves its queue, and reports whether it was proposed.
-func (qs *keyWaitQueueTable) awaitDequeue(ctx context.Context, c *keyChangeRequest, queue *keyWaitQueue) (proposed bool) {
-	timer := qs.clock.NewTimer(maxKeyQueueWait)
+func (t *keyWaitQueueTable) awaitDequeue(ctx context.Context, c *keyChangeRequest, queue *keyWaitQueue) (proposed bool) {
+	timer := t.clock.NewTimer(maxKeyQueueWait)
 	defer timer.Stop()
 	select {
 	case proposed = <-c.dequeuedCh:
@@ -126,8 +126,8 @@ func (qs *keyWaitQueueTable) awaitDequeue(ctx context.Context, c *keyChangeReque
 	case <-timer.Chan():
 	case <-ctx.Done():
 	}
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if i := slices.Index(queue.waitingAttempts, c); i >= 0 {
 		queue.waitingAttempts = slices.Delete(queue.waitingAttempts, i, i+1)
 		c.dequeuedCh <- false
@@ -137,20 +137,20 @@ func (qs *keyWaitQueueTable) awaitDequeue(ctx context.Context, c *keyChangeReque
 
 // enqueueAttempt queues an attempt and returns the queue, which the caller must pass to
 // awaitDequeue. It returns nil if the key has no queue.
-func (qs *keyWaitQueueTable) enqueueAttempt(c *keyChangeRequest) *keyWaitQueue {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
+func (t *keyWaitQueueTable) enqueueAttempt(c *keyChangeRequest) *keyWaitQueue {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	path := c.keysCommand.Keys[0].Path
-	queue := qs.byPath[path]
+	queue := t.byPath[path]
 	if queue == nil {
 		return nil
 	}
 	if queue.idleTimer == nil {
-		queue.idleTimer = qs.clock.AfterFunc(keyQueueIdleTimeout, func() {
-			qs.mu.Lock()
-			defer qs.mu.Unlock()
-			if qs.byPath[path] == queue && queue.inFlightChange == nil {
-				qs.removeQueue(path, queue)
+		queue.idleTimer = t.clock.AfterFunc(keyQueueIdleTimeout, func() {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			if t.byPath[path] == queue && queue.inFlightChange == nil {
+				t.removeQueue(path, queue)
 			}
 		})
 	}

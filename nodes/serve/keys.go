@@ -15,10 +15,10 @@ import (
 
 // keysSecretHash returns the hash that identifies a ChangeKeys request in the engine. It is scoped to the
 // principal and cannot collide with a leaseSecretHash.
-func (re *request) keysSecretHash() [32]byte {
+func (req *request) keysSecretHash() [32]byte {
 	var buf [128]byte
-	own := append(append(append(buf[:0], ScopedSecretPrefix+"\x00"...), re.Principal()...), 0)
-	return hashSecret(append(own, re.frame.GetChangeKeys().GetSecret()...))
+	own := append(append(append(buf[:0], ScopedSecretPrefix+"\x00"...), req.Principal()...), 0)
+	return hashSecret(append(own, req.frame.GetChangeKeys().GetSecret()...))
 }
 
 func checkChangeKeys(f *lockstepv1.ClientFrame) error {
@@ -42,15 +42,15 @@ type keyChangeRequest struct {
 	isQuorumChecked atomic.Bool
 }
 
-func changeKeys(q *request) {
-	c := &keyChangeRequest{request: q, keysCommand: q.command.(*engine.ChangeKeys)}
+func changeKeys(req *request) {
+	c := &keyChangeRequest{request: req, keysCommand: req.command.(*engine.ChangeKeys)}
 	if c.keysCommand.HasChanges() {
 		if response, busy := c.dryRunOrPropose(); response == nil && busy == nil {
 			return
 		}
 	}
-	q.runAsync(func() {
-		defer q.recoverPanic()
+	req.runAsync(func() {
+		defer req.recoverPanic()
 		if c.canWaitInQueue && c.waitInQueue() {
 			return
 		}
@@ -168,8 +168,8 @@ func (c *keyChangeRequest) respondWithResult(result engine.Result) {
 	c.request.OnResult(result)
 }
 
-func (re *request) chargeLargeResponse(bytes int) {
+func (req *request) chargeLargeResponse(bytes int) {
 	if bytes >= bytesPerQuotaToken {
-		re.server.chargeQuotaForExtraWork(re.Principal(), bytes/bytesPerQuotaToken)
+		req.server.chargeQuotaForExtraWork(req.Principal(), bytes/bytesPerQuotaToken)
 	}
 }

@@ -56,13 +56,13 @@ func (s *Server) sleep(ctx context.Context, d time.Duration) bool {
 // reserveCPUTime charges the principal for the estimated CPU time of a large response, waits until the
 // rate limit allows it, and returns the estimate. It runs before the freshness check, which would
 // otherwise unblock hundreds of reads simultaneously. It returns false if the request is canceled.
-func (re *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
-	if re.isOperator() {
+func (req *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
+	if req.isOperator() {
 		return 0, true
 	}
-	wait, prepaid := re.conn.usageAccount.ReserveCPUTime(re.server.clocks.Mono.Now())
-	if !re.server.sleep(re.ctx, wait) { // a canceled request must not delay the principal's later ones
-		re.refundCPUTime(prepaid)
+	wait, prepaid := req.conn.usageAccount.ReserveCPUTime(req.server.clocks.Mono.Now())
+	if !req.server.sleep(req.ctx, wait) { // a canceled request must not delay the principal's later ones
+		req.refundCPUTime(prepaid)
 		return 0, false
 	}
 	return prepaid, true
@@ -71,68 +71,68 @@ func (re *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
 // respondToLargeRead sends a reply that may be large. The node prepares one such reply at a time per
 // caller, and maxConcurrentLargeReplies in total, round-robin among principals. prepaid is the
 // estimate from reserveCPUTime.
-func (re *request) respondToLargeRead(prepaid time.Duration) {
-	s := re.server
-	re.callerReplySem <- struct{}{}
-	defer func() { <-re.callerReplySem }()
-	if !re.acquireLargeReplySlot() {
-		re.refundCPUTime(prepaid)
+func (req *request) respondToLargeRead(prepaid time.Duration) {
+	s := req.server
+	req.callerReplySem <- struct{}{}
+	defer func() { <-req.callerReplySem }()
+	if !req.acquireLargeReplySlot() {
+		req.refundCPUTime(prepaid)
 		return
 	}
-	re.timeSlice = &cpuTimeSlice{
-		largeReplySem: s.largeReplySem, clock: s.clocks.Mono, principal: re.Principal(),
+	req.timeSlice = &cpuTimeSlice{
+		largeReplySem: s.largeReplySem, clock: s.clocks.Mono, principal: req.Principal(),
 		startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid,
 	}
-	if !re.isOperator() {
-		re.timeSlice.account = re.conn.usageAccount
+	if !req.isOperator() {
+		req.timeSlice.account = req.conn.usageAccount
 	}
-	defer re.timeSlice.chargeAndRelease()
+	defer req.timeSlice.chargeAndRelease()
 	switch {
-	case re.frameSink.Err() != nil: // the client is gone
+	case req.frameSink.Err() != nil: // the client is gone
 	default:
-		if err := re.conn.usageAccount.Allocate(fairshare.ResourceResponseBytes, maxUnsentBytes); err != nil {
-			re.fail(resourceExhaustedProblem(err))
+		if err := req.conn.usageAccount.Allocate(fairshare.ResourceResponseBytes, maxUnsentBytes); err != nil {
+			req.fail(resourceExhaustedProblem(err))
 			return
 		}
-		re.conn.usageAccount.AdjustUsage(fairshare.ResourceResponseBytes, -maxUnsentBytes) // the writer charges the actual size
-		re.respondToRead()
+		req.conn.usageAccount.AdjustUsage(fairshare.ResourceResponseBytes, -maxUnsentBytes) // the writer charges the actual size
+		req.respondToRead()
 	}
 }
 
 // acquireLargeReplySlot waits for a slot to build a large reply, which the caller must release. It returns
 // false if the request is canceled.
-func (re *request) acquireLargeReplySlot() bool {
-	for re.awaitCPUDebtPaid() {
-		re.server.largeReplySem.Acquire(re.Principal())
-		if re.ctx.Err() == nil && re.cpuTimeDebt() <= 0 {
+func (req *request) acquireLargeReplySlot() bool {
+	for req.awaitCPUDebtPaid() {
+		req.server.largeReplySem.Acquire(req.Principal())
+		if req.ctx.Err() == nil && req.cpuTimeDebt() <= 0 {
 			return true
 		}
-		re.server.largeReplySem.Release()
+		req.server.largeReplySem.Release()
 	}
 	return false
 }
 
 // awaitCPUDebtPaid waits until the principal is back within its CPU limit. Its earlier requests may have
 // used more CPU time than reserveCPUTime estimated. It returns false if the request is canceled.
-func (re *request) awaitCPUDebtPaid() bool {
-	for re.server.sleep(re.ctx, re.cpuTimeDebt()) {
-		if re.cpuTimeDebt() <= 0 {
+func (req *request) awaitCPUDebtPaid() bool {
+	for req.server.sleep(req.ctx, req.cpuTimeDebt()) {
+		if req.cpuTimeDebt() <= 0 {
 			return true
 		}
 	}
 	return false
 }
 
-func (re *request) cpuTimeDebt() time.Duration {
-	if re.isOperator() || re.sharedResponse != nil {
+func (req *request) cpuTimeDebt() time.Duration {
+	if req.isOperator() || req.sharedResponse != nil {
 		return 0
 	}
-	return re.conn.usageAccount.CPUDebtDelay(re.server.clocks.Mono.Now())
+	return req.conn.usageAccount.CPUDebtDelay(req.server.clocks.Mono.Now())
 }
 
 // refundCPUTime credits back the reserveCPUTime estimate for a request that did no work.
-func (re *request) refundCPUTime(prepaid time.Duration) {
-	re.conn.usageAccount.SettleCPUTime(0, prepaid, re.server.clocks.Mono.Now())
+func (req *request) refundCPUTime(prepaid time.Duration) {
+	req.conn.usageAccount.SettleCPUTime(0, prepaid, req.server.clocks.Mono.Now())
 }
 
 func newResponseBytesTracker(a *fairshare.Account) func(change int) {

@@ -65,10 +65,10 @@ func (s writerSink) disconnect(cause error) { s.Fail(cause) }
 
 func newTestRequest(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
 	t.Helper()
-	q, err := parseFrame(f, "")
+	req, err := parseFrame(f, "")
 	require.NoError(t, err)
-	q.Caller = c
-	return q
+	req.Caller = c
+	return req
 }
 
 func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
@@ -109,14 +109,15 @@ func TestUnreadResponseMemoryIsLimited(t *testing.T) {
 		t.Cleanup(func() { in.Close() })
 		c := s.newCaller(&clientConn{usageAccount: account},
 			writerSink{transport.NewMeteredWriter(out, maxUnsentBytes, newResponseBytesTracker(account))})
-		q := newTestRequest(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
-		responded, r := make(chan struct{}), *q.spec
-		r.handler = func(q *request) {
-			explainLock(q)
+		req := newTestRequest(t, c,
+			&lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
+		responded, r := make(chan struct{}), *req.spec
+		r.handler = func(req *request) {
+			explainLock(req)
 			close(responded)
 		}
-		q.spec = &r
-		go q.respondToLargeRead(0)
+		req.spec = &r
+		go req.respondToLargeRead(0)
 		select {
 		case <-responded:
 			return nil

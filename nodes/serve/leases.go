@@ -47,10 +47,10 @@ const ScopedSecretPrefix = "own:"
 
 // leaseSecretHash returns the hash that identifies the request's lease in the engine. Scoped and unscoped
 // secrets cannot collide, because any secret that starts with ScopedSecretPrefix is treated as scoped.
-func (re *request) leaseSecretHash() [32]byte {
-	secret := leaseSecret(re.frame)
+func (req *request) leaseSecretHash() [32]byte {
+	secret := leaseSecret(req.frame)
 	if bytes.HasPrefix(secret, []byte(ScopedSecretPrefix)) {
-		secret = fmt.Appendf(nil, "%s%q%s", ScopedSecretPrefix, re.Principal(), secret)
+		secret = fmt.Appendf(nil, "%s%q%s", ScopedSecretPrefix, req.Principal(), secret)
 	}
 	return hashSecret(secret)
 }
@@ -79,35 +79,35 @@ type leaseWaiter struct {
 }
 
 // awaitLease replies when the lease leaves the queue, or after awaitLeaseTimeout.
-func awaitLease(q *request) {
-	hash := q.leaseSecretHash()
-	q.frame = nil // drop the frame, since it no longer counts toward the memory limit
-	q.server.replica.WithReadLock(func(e *engine.Engine) {
+func awaitLease(req *request) {
+	hash := req.leaseSecretHash()
+	req.frame = nil // drop the frame, since it no longer counts toward the memory limit
+	req.server.replica.WithReadLock(func(e *engine.Engine) {
 		if id, isWaiting := e.FindWaitingLease(hash); !isWaiting {
-			q.reply(protoconv.Response(&engine.Done{}))
-		} else if err := q.server.leaseWaiters.add(id, q); err != nil {
-			q.fail(resourceExhaustedProblem(err))
+			req.reply(protoconv.Response(&engine.Done{}))
+		} else if err := req.server.leaseWaiters.add(id, req); err != nil {
+			req.fail(resourceExhaustedProblem(err))
 		}
 	})
 }
 
 // add registers a waiting request. The replica must be locked.
-func (l *leaseWaiters) add(id engine.SessionID, q *request) error {
+func (l *leaseWaiters) add(id engine.SessionID, req *request) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.byLease[id]) == maxWaitersPerLease {
 		return fmt.Errorf("%d requests are already waiting for this lease; send one at a time", maxWaitersPerLease)
 	}
-	if err := q.conn.usageAccount.Allocate(fairshare.ResourceInFlightReads, 1); err != nil {
+	if err := req.conn.usageAccount.Allocate(fairshare.ResourceInFlightReads, 1); err != nil {
 		return err
 	}
 	if l.byLease == nil {
 		l.byLease = map[engine.SessionID][]leaseWaiter{}
 	}
-	l.byLease[id] = append(l.byLease[id], leaseWaiter{q, q.server.clocks.Mono.AfterFunc(awaitLeaseTimeout, func() {
+	l.byLease[id] = append(l.byLease[id], leaseWaiter{req, req.server.clocks.Mono.AfterFunc(awaitLeaseTimeout, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.wakeWaiters(id, q)
+		l.wakeWaiters(id, req)
 	})})
 	return nil
 }

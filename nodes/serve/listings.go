@@ -35,17 +35,17 @@ type readView struct {
 // newReadView returns a view for a read request. The engine's time only advances with writes, so
 // the view takes the current time from the leader's clock. Otherwise recent grants on an idle
 // cluster would show an age of zero.
-func (re *request) newReadView() *readView {
-	filtered, clocks := re.server.replica.View().FilterFor(re.Principal()), re.server.replica.WallClockMap()
+func (req *request) newReadView() *readView {
+	filtered, clocks := req.server.replica.View().FilterFor(req.Principal()), req.server.replica.WallClockMap()
 	v := &readView{FilteredView: filtered, logTime: filtered.Time(), readInfo: &lockstepv1.ReadInfo{
-		Node: re.server.identity.Node, Position: protoconv.Position(positionAfterEntry(filtered.Index())),
-		Linearizable: re.leadership != nil, StalenessNs: int64(re.actualStaleness),
-		Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(re.readPath, "/")),
+		Node: req.server.identity.Node, Position: protoconv.Position(positionAfterEntry(filtered.Index())),
+		Linearizable: req.leadership != nil, StalenessNs: int64(req.actualStaleness),
+		Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(req.readPath, "/")),
 	}}
-	if re.leadership != nil {
-		v.logTime = max(v.logTime, re.leadership.Now())
+	if req.leadership != nil {
+		v.logTime = max(v.logTime, req.leadership.Now())
 	} else if !clocks.WallTimeAt(v.logTime).IsZero() { // use the wall clock, because log time may be paused
-		clocks.Record(v.logTime, re.server.clocks.Wall())
+		clocks.Record(v.logTime, req.server.clocks.Wall())
 		v.logTime++
 	}
 	v.readInfo.NowNs = uint64(v.logTime)
@@ -76,22 +76,22 @@ func (p *pageBudget) tryReserve(records, bytes int) bool {
 	return true
 }
 
-func getLock(q *request) {
-	out := &lockstepv1.LockInfo{ReadInfo: q.readView.readInfo}
-	if l, found := q.readView.Lock(q.readPath); found {
-		out.Lock = protoconv.Lock(&l, q.readView.logTime, q.readView.IsLease)
+func getLock(req *request) {
+	out := &lockstepv1.LockInfo{ReadInfo: req.readView.readInfo}
+	if l, found := req.readView.Lock(req.readPath); found {
+		out.Lock = protoconv.Lock(&l, req.readView.logTime, req.readView.IsLease)
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockInfo{LockInfo: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockInfo{LockInfo: out}})
 }
 
-func listLocks(q *request) {
-	if q.frame.GetListLocks().GetSearch() != nil {
-		searchLocks(q)
+func listLocks(req *request) {
+	if req.frame.GetListLocks().GetSearch() != nil {
+		searchLocks(req)
 		return
 	}
-	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{ReadInfo: q.readView.readInfo}
+	m, out := req.frame.GetListLocks(), &lockstepv1.LockList{ReadInfo: req.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	for l := range q.readView.Locks(q.readPath, m.GetAfterPath()) {
+	for l := range req.readView.Locks(req.readPath, m.GetAfterPath()) {
 		records := 1 + len(l.Holders) + len(l.LockDelays)
 		bytes := len(l.Path)
 		for i := range l.Holders {
@@ -104,20 +104,20 @@ func listLocks(q *request) {
 			out.More = true
 			break
 		}
-		out.Locks = append(out.Locks, protoconv.Lock(&l, q.readView.logTime, q.readView.IsLease))
+		out.Locks = append(out.Locks, protoconv.Lock(&l, req.readView.logTime, req.readView.IsLease))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
 
 // newSessionConverter returns a function that converts a session to its protobuf form. On the leader, the
 // function also adds heartbeat and connection details.
-func (re *request) newSessionConverter() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
-	s := re.newSearcher()
+func (req *request) newSessionConverter() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
+	s := req.newSearcher()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := protoconv.Session(info)
 		out.NearExpiry = s.IsNearExpiry(info)
 		if info.IsLease { // leases have no heartbeats or connection
-			out.RemainingNs = remainingTTLNs(re.readView.LeaseExpiry(info.ID), re.readView.logTime)
+			out.RemainingNs = remainingTTLNs(req.readView.LeaseExpiry(info.ID), req.readView.logTime)
 			return out
 		}
 		out.HeartbeatAgeNs = int64(s.LeaderInfo.SinceLastHeartbeat(info.ID))
@@ -149,14 +149,14 @@ func (v *readView) sessions(only []uint64, after uint64) iter.Seq[engine.Session
 	return slices.Values(v.SessionsByID(slices.Compact(ids)))
 }
 
-func listSessions(q *request) {
-	if q.frame.GetListSessions().GetSearch() != nil {
-		searchSessions(q)
+func listSessions(req *request) {
+	if req.frame.GetListSessions().GetSearch() != nil {
+		searchSessions(req)
 		return
 	}
-	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{ReadInfo: q.readView.readInfo}
-	page, describe := newPageBudget(m.GetLimit()), q.newSessionConverter()
-	for s := range q.readView.sessions(m.GetSessionIds(), m.GetAfterSession()) {
+	m, out := req.frame.GetListSessions(), &lockstepv1.SessionList{ReadInfo: req.readView.readInfo}
+	page, describe := newPageBudget(m.GetLimit()), req.newSessionConverter()
+	for s := range req.readView.sessions(m.GetSessionIds(), m.GetAfterSession()) {
 		if s.IsLease && m.GetWithoutLeases() {
 			continue
 		}
@@ -167,13 +167,13 @@ func listSessions(q *request) {
 		listed := s // copy, so that skipped sessions are not heap-allocated
 		out.Sessions = append(out.Sessions, describe(&listed))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
 }
 
-func listWaiters(q *request) {
-	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{ReadInfo: q.readView.readInfo}
+func listWaiters(req *request) {
+	m, out := req.frame.GetListWaiters(), &lockstepv1.WaiterList{ReadInfo: req.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	for w := range q.readView.Waiters(q.readPath, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
+	for w := range req.readView.Waiters(req.readPath, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
 		bytes := len(w.Path)
 		for i := range w.AdditionalLocks {
 			bytes += len(w.AdditionalLocks[i].Path)
@@ -184,38 +184,38 @@ func listWaiters(q *request) {
 		}
 		out.Waiters = append(out.Waiters, protoconv.Waiter(&w))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaiterList{WaiterList: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaiterList{WaiterList: out}})
 }
 
 // listOrphans lists the records that have outlived their sessions.
-func listOrphans(q *request) {
-	m, out := q.frame.GetListOrphans(), &lockstepv1.OrphanList{ReadInfo: q.readView.readInfo}
+func listOrphans(req *request) {
+	m, out := req.frame.GetListOrphans(), &lockstepv1.OrphanList{ReadInfo: req.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	for l := range q.orphanedResourcesAfter(m.GetPrincipal(), m.GetAfterOrphan()) {
+	for l := range req.orphanedResourcesAfter(m.GetPrincipal(), m.GetAfterOrphan()) {
 		if !page.tryReserve(1, len(l.GetPath())+len(l.GetPrincipal())+len(l.GetKeyHash())) {
 			out.More = true
 			break
 		}
 		out.Orphans = append(out.Orphans, l)
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_OrphanList{OrphanList: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_OrphanList{OrphanList: out}})
 }
 
 // orphanedResourcesAfter yields the orphaned records and then the rate limiters that follow a cursor. An empty
 // principal matches all.
-func (re *request) orphanedResourcesAfter(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
+func (req *request) orphanedResourcesAfter(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
 	matches := func(creator string) bool { return principal == "" || creator == principal }
 	return func(yield func(*lockstepv1.OrphanedResource) bool) {
 		lastLimiter := engine.LimiterID{Path: after.GetPath(), Key: after.GetKeyHash(), PeriodMs: after.GetPeriodMs()}
 		if after.GetKind() != lockstepv1.OrphanedResource_KIND_LIMITER {
 			lastLimiter = engine.LimiterID{}
-			for l, creator := range re.readView.Orphans(re.readPath, protoconv.FromOrphanCursor(after)) {
+			for l, creator := range req.readView.Orphans(req.readPath, protoconv.FromOrphanCursor(after)) {
 				if matches(creator) && !yield(protoconv.OrphanedResource(l, creator)) {
 					return
 				}
 			}
 		}
-		for id, creator := range re.readView.Limiters(re.readPath, lastLimiter) {
+		for id, creator := range req.readView.Limiters(req.readPath, lastLimiter) {
 			if matches(creator) && !yield(protoconv.OrphanedLimiter(id, creator)) {
 				return
 			}
@@ -224,42 +224,42 @@ func (re *request) orphanedResourcesAfter(principal string, after *lockstepv1.Or
 }
 
 // listRules lists the rules that apply to a path, or all rules if no path is given. The result is always small.
-func listRules(q *request) {
-	out := &lockstepv1.RuleList{ReadInfo: q.readView.readInfo}
-	if q.readPath != "" {
-		r, rulesPath := q.readView.RulesOf(q.readPath)
+func listRules(req *request) {
+	out := &lockstepv1.RuleList{ReadInfo: req.readView.readInfo}
+	if req.readPath != "" {
+		r, rulesPath := req.readView.RulesOf(req.readPath)
 		out.Rules = append(out.Rules, protoconv.Rules(rulesPath, r))
 	} else {
-		for path, r := range q.readView.AllRules() {
+		for path, r := range req.readView.AllRules() {
 			out.Rules = append(out.Rules, protoconv.Rules(path, r))
 		}
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RuleList{RuleList: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RuleList{RuleList: out}})
 }
 
-func listDeadlocks(q *request) {
-	out := &lockstepv1.DeadlockList{ReadInfo: q.readView.readInfo}
-	deadlocks := q.readView.Deadlocks()
+func listDeadlocks(req *request) {
+	out := &lockstepv1.DeadlockList{ReadInfo: req.readView.readInfo}
+	deadlocks := req.readView.Deadlocks()
 	for i := range deadlocks {
 		out.Deadlocks = append(out.Deadlocks, protoconv.Deadlock(&deadlocks[i]))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_DeadlockList{DeadlockList: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_DeadlockList{DeadlockList: out}})
 }
 
-func getACL(q *request) {
-	list, version := q.readView.ACL()
-	out := protoconv.ACL(q.newVisibilityFilter().filterACL(list), version)
-	out.Principal, out.Operator = q.Principal(), q.isOperator()
-	out.ReadInfo = q.readView.readInfo
-	if q.frame.GetGetAcl().GetWithHashes() {
+func getACL(req *request) {
+	list, version := req.readView.ACL()
+	out := protoconv.ACL(req.newVisibilityFilter().filterACL(list), version)
+	out.Principal, out.Operator = req.Principal(), req.isOperator()
+	out.ReadInfo = req.readView.readInfo
+	if req.frame.GetGetAcl().GetWithHashes() {
 		for _, p := range out.GetPasswords() {
 			hash := list.FindPassword(p.GetId()).Hash
 			p.Hash = hash[:]
 		}
 	}
-	if find := q.frame.GetGetAcl().GetFindCredentials(); find != nil && out.GetOperator() {
-		out.Nodes = q.server.collectCredentials(find)
+	if find := req.frame.GetGetAcl().GetFindCredentials(); find != nil && out.GetOperator() {
+		out.Nodes = req.server.collectCredentials(find)
 	}
-	out.Usage = q.server.usageByPrincipal(out.GetPrincipal(), out.GetOperator())
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})
+	out.Usage = req.server.usageByPrincipal(out.GetPrincipal(), out.GetOperator())
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})
 }

@@ -9,55 +9,55 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-func changeMember(q *request) {
-	q.runAsync(func() {
-		change := q.frame.GetChangeMember()
-		changed, err := q.server.membership.ChangeMember(change)
+func changeMember(req *request) {
+	req.runAsync(func() {
+		change := req.frame.GetChangeMember()
+		changed, err := req.server.membership.ChangeMember(change)
 		if changed { // false for retries and rejected requests
 			what := formatMemberChange(change)
 			if errors.Is(err, raftwire.ErrUnknownOutcome) {
 				what += ", which may not have taken effect"
 			}
-			q.server.writeAuditRecord(audit.Record{
-				Address: q.conn.peer.Address, Credential: q.conn.peer.CertSerial, Host: change.GetHost(),
-				Action: audit.ActionMembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(),
-				Reason: what, RelayNode: q.conn.key.relayNode,
+			req.server.writeAuditRecord(audit.Record{
+				Address: req.conn.peer.Address, Credential: req.conn.peer.CertSerial, Host: change.GetHost(),
+				Action: audit.ActionMembersChanged, Principal: req.Principal(), Client: change.GetClientLabel(),
+				Reason: what, RelayNode: req.conn.key.relayNode,
 			})
 		}
 		if err != nil {
-			q.fail(q.server.membershipProblem(err))
+			req.fail(req.server.membershipProblem(err))
 			return
 		}
-		q.server.logger.Info("applied membership change",
-			"change", change.GetChange(), "peer", change.GetNode(), "principal", q.Principal())
-		if err := q.awaitReadIndex(); err != nil {
-			q.fail(q.server.problemWithLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+		req.server.logger.Info("applied membership change",
+			"change", change.GetChange(), "peer", change.GetNode(), "principal", req.Principal())
+		if err := req.awaitReadIndex(); err != nil {
+			req.fail(req.server.problemWithLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 				"could not confirm the membership change, so it may have taken effect; run `lockstep members` to check"))
 			return
 		}
-		listMembers(q)
+		listMembers(req)
 	})
 }
 
-func initCluster(q *request) {
-	if problem := q.server.membership.InitCluster(q.ctx); problem != nil {
-		q.fail(problem)
+func initCluster(req *request) {
+	if problem := req.server.membership.InitCluster(req.ctx); problem != nil {
+		req.fail(problem)
 		return
 	}
-	q.server.logger.Info("accepted request to create the cluster", "principal", q.Principal(), "address", q.conn.peer.Address)
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{}}})
+	req.server.logger.Info("accepted request to create the cluster", "principal", req.Principal(), "address", req.conn.peer.Address)
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{}}})
 }
 
-func listMembers(q *request) {
-	list := q.server.membership.ListMembers()
-	if !q.isOperator() {
+func listMembers(req *request) {
+	list := req.server.membership.ListMembers()
+	if !req.isOperator() {
 		for _, m := range list.GetMembers() {
 			if m.GetDiskId() != "" {
 				m.DiskId = redactedDiskID
 			}
 		}
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_MemberList{MemberList: list}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_MemberList{MemberList: list}})
 }
 
 // redactedDiskID is shown to non-operators in place of a disk ID, because nodes use those IDs to identify

@@ -79,25 +79,25 @@ func (c *Caller) awaitSendBufferSpace(ctx context.Context, timeout time.Duration
 
 // registerInFlight registers the request so that its ID can be attached to the response, which is
 // pushed in log order.
-func (re *request) registerInFlight() {
-	header := engine.RequestOf(re.command)
+func (req *request) registerInFlight() {
+	header := engine.RequestOf(req.command)
 	if header == nil {
 		return
 	}
-	re.responseSequencer.mu.Lock()
-	defer re.responseSequencer.mu.Unlock()
-	if key := requestKeyOf(header); re.responseSequencer.inFlightCommands[key] == nil {
-		re.responseSequencer.inFlightCommands[key], re.repliesInLogOrder = re, true
+	req.responseSequencer.mu.Lock()
+	defer req.responseSequencer.mu.Unlock()
+	if key := requestKeyOf(header); req.responseSequencer.inFlightCommands[key] == nil {
+		req.responseSequencer.inFlightCommands[key], req.repliesInLogOrder = req, true
 	}
 }
 
 // claimReply reports whether the caller must send the reply. It returns false if the response was
 // already pushed in log order.
-func (re *request) claimReply() bool {
-	if !re.repliesInLogOrder {
+func (req *request) claimReply() bool {
+	if !req.repliesInLogOrder {
 		return true
 	}
-	return re.removeInFlight(requestKeyOf(engine.RequestOf(re.command)), re) != nil
+	return req.removeInFlight(requestKeyOf(engine.RequestOf(req.command)), req) != nil
 }
 
 // removeInFlight removes and returns the in-flight request for key, or nil if there is none. If a specific
@@ -105,22 +105,22 @@ func (re *request) claimReply() bool {
 func (c *Caller) removeInFlight(key requestKey, only *request) *request {
 	c.responseSequencer.mu.Lock()
 	defer c.responseSequencer.mu.Unlock()
-	q := c.responseSequencer.inFlightCommands[key]
-	if q == nil || only != nil && q != only {
+	req := c.responseSequencer.inFlightCommands[key]
+	if req == nil || only != nil && req != only {
 		return nil
 	}
 	delete(c.responseSequencer.inFlightCommands, key)
-	return q
+	return req
 }
 
 // pushResponse sends a result for a session bound to this caller. The request may have been sent on an
 // earlier connection.
 func (c *Caller) pushResponse(header *engine.Request, result engine.Result) {
 	f := c.responseFrame(header.Session, header.Sequence, result)
-	if q := c.removeInFlight(requestKeyOf(header), nil); q != nil {
-		f.Id = q.id
+	if req := c.removeInFlight(requestKeyOf(header), nil); req != nil {
+		f.Id = req.id
 		if rejected, ok := result.(*engine.Rejected); ok {
-			q.auditIfForbidden(rejected)
+			req.auditIfForbidden(rejected)
 		}
 	} else {
 		testprobe.Reached(testprobe.ServeSentUnsolicitedResponse)

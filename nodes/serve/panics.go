@@ -9,24 +9,24 @@ import (
 
 // recoverPanic turns a panic into a failed request. Only defer it in code that does not modify shared
 // state. In particular, a panic while applying a log entry must crash the node.
-func (re *request) recoverPanic() {
+func (req *request) recoverPanic() {
 	if panicValue := recover(); panicValue != nil {
-		re.fail(re.reportPanic(panicValue))
+		req.fail(req.reportPanic(panicValue))
 	}
 }
 
 // recoverPanicAsError is like recoverPanic, but sets *err instead of responding.
-func (re *request) recoverPanicAsError(err *error) {
+func (req *request) recoverPanicAsError(err *error) {
 	if panicValue := recover(); panicValue != nil {
-		*err = &ProblemError{re.reportPanic(panicValue)}
+		*err = &ProblemError{req.reportPanic(panicValue)}
 	}
 }
 
 // reportPanic logs a panic and returns the problem to send to the client.
-func (re *request) reportPanic(panicValue any) *lockstepv1.Problem {
-	re.server.ReportPanic(re.Principal(), panicValue)
+func (req *request) reportPanic(panicValue any) *lockstepv1.Problem {
+	req.server.ReportPanic(req.Principal(), panicValue)
 	return invalidRequestProblem("internal error on %s (see the server log); please report this bug and do not retry the request",
-		re.server.identity.Node)
+		req.server.identity.Node)
 }
 
 // ReportPanic logs and counts a panic in a request handler.

@@ -39,8 +39,8 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Len(t, reported, int(id), "other tests and the simulator learn of panics in this way")
 	}
 	buggy := &requestSpec{validate: func(*lockstepv1.ClientFrame) error { panic("a bug") }, handler: func(*request) { panic("a bug") }}
-	q := &request{Caller: c, id: 1, spec: buggy}
-	q.respondWithError(q.parseAndChargeQuota())
+	req := &request{Caller: c, id: 1, spec: buggy}
+	req.respondWithError(req.parseAndChargeQuota())
 	rejected(1)
 	for id := uint64(2); id < 4; id++ {
 		(&request{Caller: c, ctx: t.Context(), id: id, spec: buggy}).respondToLargeRead(0)

@@ -126,11 +126,11 @@ func (s *Server) checkPasswordUsable(list *authz.ACL, id string, peer transport.
 
 // closeWhenPasswordInvalid closes a caller as soon as its password becomes invalid. It blocks until
 // the caller is closed.
-func (s *Server) closeWhenPasswordInvalid(in *gatewayInbox, id string) {
-	for in.ctx.Err() == nil {
+func (s *Server) closeWhenPasswordInvalid(b *gatewayInbox, id string) {
+	for b.ctx.Err() == nil {
 		acl := s.acl.Load()
-		if err := s.checkPasswordUsable(&acl.ACL, id, in.peer); err != nil {
-			in.disconnect(err)
+		if err := s.checkPasswordUsable(&acl.ACL, id, b.peer); err != nil {
+			b.disconnect(err)
 			return
 		}
 		wait := passwordRecheckInterval
@@ -141,7 +141,7 @@ func (s *Server) closeWhenPasswordInvalid(in *gatewayInbox, id string) {
 		select {
 		case <-timer.Chan():
 		case <-acl.replacedCh:
-		case <-in.ctx.Done():
+		case <-b.ctx.Done():
 		}
 		timer.Stop()
 	}

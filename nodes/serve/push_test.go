@@ -82,9 +82,9 @@ func newAcquireCommand(session engine.SessionID, sequence uint64) engine.Command
 }
 
 func (c *Caller) newInFlightRequest(id uint64, command engine.Command) *request {
-	q := &request{Caller: c, id: id, command: command}
-	q.registerInFlight()
-	return q
+	req := &request{Caller: c, id: id, command: command}
+	req.registerInFlight()
+	return req
 }
 
 func newGrantBrokenEvent(command uint32) engine.Event {
@@ -178,8 +178,8 @@ func TestSessionStatesWaitForSendBufferSpace(t *testing.T) {
 		var errs []error
 		state := &requestSpec{handler: func(*request) { errs = append(errs, c.frameSink.TryEnqueue(make([]byte, maxUnsentBytes))) }}
 		for range 3 {
-			q := &request{Caller: c, ctx: t.Context(), spec: state}
-			q.respondWithSessionState(costSessionState, 0)
+			req := &request{Caller: c, ctx: t.Context(), spec: state}
+			req.respondWithSessionState(costSessionState, 0)
 		}
 		require.Equal(t, []error{nil, nil, nil}, errs)
 	})

@@ -124,37 +124,37 @@ func (s *Server) chargeQuotaForExtraWork(principal string, weight int) {
 
 // chargeQuota charges the request to the principal's quota and returns a problem if it is exhausted.
 // Heartbeats are delayed instead of rejected.
-func (re *request) chargeQuota() *lockstepv1.Problem {
-	quota := re.conn.currentAccess(re.server).quota.Requests
-	if quota == 0 || re.spec.costClass == costHeartbeat && re.conn.isRelayed {
+func (req *request) chargeQuota() *lockstepv1.Problem {
+	quota := req.conn.currentAccess(req.server).quota.Requests
+	if quota == 0 || req.spec.costClass == costHeartbeat && req.conn.isRelayed {
 		return nil
 	}
 	minTokens, weight := 1.0, 1
-	principal := re.Principal()
+	principal := req.Principal()
 	bucket := principal
-	if re.command != nil {
-		weight = engine.CommandWeight(re.command)
+	if req.command != nil {
+		weight = engine.CommandWeight(req.command)
 	}
-	switch re.spec.costClass {
+	switch req.spec.costClass {
 	case costSessionBinding:
 		bucket, quota = bindingBucketPrefix+principal, max(quota, minBindingsPerSecond)
 	case costHeartbeat:
 		bucket, quota = heartbeatBucketPrefix+principal, max(quota, minHeartbeatsPerSecond)
-		weight = max(len(re.frame.GetSendHeartbeats().GetHeartbeats()), re.frameBytes/bytesPerHeartbeat)
+		weight = max(len(req.frame.GetSendHeartbeats().GetHeartbeats()), req.frameBytes/bytesPerHeartbeat)
 	case costOverdraftAllowed:
 		minTokens, weight = 1-float64(quota), 1 // the acquire was charged its full weight
 	case costKeyChange:
-		if c, parsed := re.command.(*engine.ChangeKeys); parsed && c.HasChanges() && !c.HasPuts() {
+		if c, parsed := req.command.(*engine.ChangeKeys); parsed && c.HasChanges() && !c.HasPuts() {
 			minTokens = 1 - float64(quota)
 		}
 	case costSessionState:
 		minTokens = 1 - float64(quota)
 	case costNormal, costLargeRead, costAuditSearch:
 	}
-	weight = max(weight, 1+re.frameBytes/bytesPerQuotaToken) // includes fields that the command discards
-	wait := re.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, re.server.clocks.Mono.Now())
-	for re.spec.costClass == costHeartbeat && wait > 0 && re.server.sleep(re.ctx, wait) {
-		wait = re.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, re.server.clocks.Mono.Now())
+	weight = max(weight, 1+req.frameBytes/bytesPerQuotaToken) // includes fields that the command discards
+	wait := req.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, req.server.clocks.Mono.Now())
+	for req.spec.costClass == costHeartbeat && wait > 0 && req.server.sleep(req.ctx, wait) {
+		wait = req.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, req.server.clocks.Mono.Now())
 	}
 	return overQuotaProblem(principal, quota, wait)
 }

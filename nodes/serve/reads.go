@@ -13,28 +13,28 @@ import (
 
 // runAsync runs work concurrently with the caller's later requests. Meanwhile, the principal is charged for the whole frame, which
 // may be padded with unknown fields. The request fails if that exceeds the principal's share.
-func (re *request) runAsync(work func()) {
-	if !re.acquireReadSlot() {
-		re.OnFailure(propose.ErrQueueFull)
+func (req *request) runAsync(work func()) {
+	if !req.acquireReadSlot() {
+		req.OnFailure(propose.ErrQueueFull)
 		return
 	}
-	account := re.conn.usageAccount
+	account := req.conn.usageAccount
 	err := account.CheckCapacity(fairshare.ResourceInFlightReads)
 	if err == nil {
-		err = account.Allocate(fairshare.ResourceRequestBytes, int64(re.frameBytes))
+		err = account.Allocate(fairshare.ResourceRequestBytes, int64(req.frameBytes))
 	}
 	if err != nil {
-		<-re.pendingReadSem
-		re.fail(resourceExhaustedProblem(err))
-		re.pendingThrottleDelay = rateLimitPause
+		<-req.pendingReadSem
+		req.fail(resourceExhaustedProblem(err))
+		req.pendingThrottleDelay = rateLimitPause
 		return
 	}
 	account.AdjustUsage(fairshare.ResourceInFlightReads, 1)
 	go func() {
 		defer func() {
-			account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(re.frameBytes))
+			account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(req.frameBytes))
 			account.AdjustUsage(fairshare.ResourceInFlightReads, -1)
-			<-re.pendingReadSem
+			<-req.pendingReadSem
 		}()
 		work()
 	}()
@@ -42,95 +42,95 @@ func (re *request) runAsync(work func()) {
 
 // acquireReadSlot waits until the caller may start another read. It returns false if the request is canceled. It never waits on a
 // relayed stream, because its unread data would block the connection between the nodes.
-func (re *request) acquireReadSlot() bool {
+func (req *request) acquireReadSlot() bool {
 	select {
-	case re.pendingReadSem <- struct{}{}:
+	case req.pendingReadSem <- struct{}{}:
 		return true
 	default:
 	}
-	if re.conn.isRelayed {
+	if req.conn.isRelayed {
 		return false
 	}
 	select {
-	case re.pendingReadSem <- struct{}{}:
+	case req.pendingReadSem <- struct{}{}:
 		return true
-	case <-re.ctx.Done():
+	case <-req.ctx.Done():
 		return false
 	}
 }
 
 // awaitReadIndex blocks until a linearizable read is safe. It waits for a new quorum check, and then for
 // the engine to apply all entries committed before it.
-func (re *request) awaitReadIndex() error {
+func (req *request) awaitReadIndex() error {
 	done := make(chan error, 1)
-	re.leadership.ConfirmLeadership(true, func(readIndex uint64, err error) {
+	req.leadership.ConfirmLeadership(true, func(readIndex uint64, err error) {
 		if err != nil {
 			done <- err
 			return
 		}
-		re.server.replica.AfterApplied(readIndex, func() { done <- nil })
+		req.server.replica.AfterApplied(readIndex, func() { done <- nil })
 	})
 	select {
 	case err := <-done:
 		return err
-	case <-re.ctx.Done():
-		return context.Cause(re.ctx)
+	case <-req.ctx.Done():
+		return context.Cause(req.ctx)
 	}
 }
 
 // serveRead serves a read request. It first waits until the principal is within its CPU limit and the local
 // state meets the requested consistency level.
-func (re *request) serveRead() {
-	class := re.effectiveCostClass()
+func (req *request) serveRead() {
+	class := req.effectiveCostClass()
 	var prepaid time.Duration
 	if class == costLargeRead || class == costAuditSearch {
 		var ok bool
-		prepaid, ok = re.reserveCPUTime()
+		prepaid, ok = req.reserveCPUTime()
 		if !ok {
 			return
 		}
 	}
-	switch problem := re.awaitConsistency(); {
+	switch problem := req.awaitConsistency(); {
 	case problem != nil:
-		re.refundCPUTime(prepaid)
-		re.fail(problem)
-	case isSearch(re.frame):
-		re.respondToSearch(prepaid)
-	case re.spec.costClass == costSessionState:
-		re.respondWithSessionState(class, prepaid)
+		req.refundCPUTime(prepaid)
+		req.fail(problem)
+	case isSearch(req.frame):
+		req.respondToSearch(prepaid)
+	case req.spec.costClass == costSessionState:
+		req.respondWithSessionState(class, prepaid)
 	case class == costLargeRead:
-		re.respondToLargeRead(prepaid)
+		req.respondToLargeRead(prepaid)
 	case class == costAuditSearch:
-		if re.awaitCPUDebtPaid() {
-			re.respondToRead()
+		if req.awaitCPUDebtPaid() {
+			req.respondToRead()
 		}
-		re.conn.usageAccount.SettleCPUTime(re.auditSearchTime, prepaid, re.server.clocks.Mono.Now())
+		req.conn.usageAccount.SettleCPUTime(req.auditSearchTime, prepaid, req.server.clocks.Mono.Now())
 	default:
-		re.respondToRead()
+		req.respondToRead()
 	}
 }
 
 // respondWithSessionState sends a session's state once the send buffer has space. A reconnecting client
 // requests the state of all its sessions, which may not fit in the buffer together. The wait happens
 // before acquiring Server.largeReplySem, so that it does not block other clients.
-func (re *request) respondWithSessionState(class costClass, prepaid time.Duration) {
-	re.responseSequencer.sessionStateMutex <- struct{}{}
-	defer func() { <-re.responseSequencer.sessionStateMutex }()
-	if re.gatewayInbox == nil {
-		re.awaitSendBufferSpace(re.ctx, writeTimeout)
+func (req *request) respondWithSessionState(class costClass, prepaid time.Duration) {
+	req.responseSequencer.sessionStateMutex <- struct{}{}
+	defer func() { <-req.responseSequencer.sessionStateMutex }()
+	if req.gatewayInbox == nil {
+		req.awaitSendBufferSpace(req.ctx, writeTimeout)
 	}
 	if class == costLargeRead {
-		re.respondToLargeRead(prepaid)
+		req.respondToLargeRead(prepaid)
 	} else {
-		re.respondToRead()
+		req.respondToRead()
 	}
 }
 
-func (re *request) effectiveCostClass() costClass {
-	if re.spec.costClass == costSessionState && countGrantsAndWaiters(re.server.replica.View(), re.sessionID) > largeSessionThreshold {
+func (req *request) effectiveCostClass() costClass {
+	if req.spec.costClass == costSessionState && countGrantsAndWaiters(req.server.replica.View(), req.sessionID) > largeSessionThreshold {
 		return costLargeRead
 	}
-	return re.spec.costClass
+	return req.spec.costClass
 }
 
 // countGrantsAndWaiters counts a session's grants and waiters, plus the additional grants in its cached responses.
@@ -148,63 +148,63 @@ func countGrantsAndWaiters(view *engine.View, session engine.SessionID) int {
 	return count
 }
 
-func (re *request) awaitConsistency() (problem *lockstepv1.Problem) {
-	s := re.server
+func (req *request) awaitConsistency() (problem *lockstepv1.Problem) {
+	s := req.server
 	switch {
-	case re.maxStalenessNs != nil:
-		re.actualStaleness, problem = s.enforceStalenessLimit(re.ctx, time.Duration(*re.maxStalenessNs))
+	case req.maxStalenessNs != nil:
+		req.actualStaleness, problem = s.enforceStalenessLimit(req.ctx, time.Duration(*req.maxStalenessNs))
 		return problem
-	case re.spec.execMode == execAfterQuorumProbe:
+	case req.spec.execMode == execAfterQuorumProbe:
 		s.probeQuorum()
 		return nil
-	case re.spec.execMode == execAfterStatusRefresh:
+	case req.spec.execMode == execAfterStatusRefresh:
 		s.refreshStatusIfStale()
 		return nil
-	case re.spec.execMode == execAfterACLLoad:
+	case req.spec.execMode == execAfterACLLoad:
 		return s.checkACLLoaded()
-	case re.spec.execMode == execOnAnyNode:
+	case req.spec.execMode == execOnAnyNode:
 		return nil
 	}
-	return re.awaitLinearizable()
+	return req.awaitLinearizable()
 }
 
 // awaitLinearizable waits until a linearizable read is safe. It returns a problem if this node cannot
 // confirm that it is still the leader.
-func (re *request) awaitLinearizable() *lockstepv1.Problem {
-	err := re.awaitReadIndex()
-	if err == nil && !re.leadership.IsStillLeader() {
+func (req *request) awaitLinearizable() *lockstepv1.Problem {
+	err := req.awaitReadIndex()
+	if err == nil && !req.leadership.IsStillLeader() {
 		err = errLeadershipLost // remaining TTLs can only be computed from the current leader's clock
 	}
 	if err != nil {
-		return re.server.problemFromError(err)
+		return req.server.problemFromError(err)
 	}
 	return nil
 }
 
-func (re *request) respondToRead() {
-	defer re.recoverPanic()
-	if re.coalescedSearch != nil {
-		re.server.searchCoalescer.stopAcceptingJoins(re.coalescedSearch)
+func (req *request) respondToRead() {
+	defer req.recoverPanic()
+	if req.coalescedSearch != nil {
+		req.server.searchCoalescer.stopAcceptingJoins(req.coalescedSearch)
 	}
-	if re.spec.execMode == execAllowStale {
-		re.readView = re.newReadView()
+	if req.spec.execMode == execAllowStale {
+		req.readView = req.newReadView()
 	}
-	if re.disconnectIfRevoked() { // the node may have applied a revocation while the read was waiting
+	if req.disconnectIfRevoked() { // the node may have applied a revocation while the read was waiting
 		return
 	}
-	if rejected := re.checkReadAccess(); rejected != nil {
-		re.reject(rejected)
+	if rejected := req.checkReadAccess(); rejected != nil {
+		req.reject(rejected)
 		return
 	}
-	if rejected := re.checkReadPathServed(); rejected != nil {
-		re.reject(rejected)
+	if rejected := req.checkReadPathServed(); rejected != nil {
+		req.reject(rejected)
 		return
 	}
-	if re.sharedResponse != nil {
-		re.reply(&lockstepv1.NodeFrame{Body: re.sharedResponse.GetBody()})
+	if req.sharedResponse != nil {
+		req.reply(&lockstepv1.NodeFrame{Body: req.sharedResponse.GetBody()})
 		return
 	}
-	re.spec.handler(re)
+	req.spec.handler(req)
 }
 
 // remainingTTLNs returns a grant's remaining TTL in nanoseconds of log time. It returns 0 if there is no
@@ -218,18 +218,18 @@ func remainingTTLNs(until, now engine.LogTime) int64 {
 
 // getSessionState replies with a session's state. A session can hold 100,000 locks, so the response is
 // built from a view without blocking the apply loop. Later events are buffered until it has been sent.
-func getSessionState(q *request) {
+func getSessionState(req *request) {
 	var view *engine.View
-	q.server.replica.WithLock(func(e *engine.Engine) {
+	req.server.replica.WithLock(func(e *engine.Engine) {
 		view = e.View()
-		q.startBuffering()
+		req.startBuffering()
 	})
-	defer q.flushBuffered(q.ctx)
-	q.reply(q.sessionStateFrame(view))
+	defer req.flushBuffered(req.ctx)
+	req.reply(req.sessionStateFrame(view))
 }
 
-func (re *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
-	now, session := re.leadership.Now(), re.sessionID
+func (req *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
+	now, session := req.leadership.Now(), req.sessionID
 	info, found := view.Session(session)
 	if !found {
 		return protoconv.Response(&engine.Rejected{
@@ -247,17 +247,17 @@ func (re *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
 		state.WaitOutcomes = append(state.WaitOutcomes, protoconv.WaitOutcome(&w))
 	}
 	for sequence, result := range view.SessionResponses(session) {
-		state.Responses = append(state.Responses, re.responseFrame(session, sequence, result))
+		state.Responses = append(state.Responses, req.responseFrame(session, sequence, result))
 	}
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: state}}
 }
 
-func validateGrant(q *request) {
-	v, response := q.frame.GetValidate(), &lockstepv1.Validated{}
-	q.server.replica.WithReadLock(func(e *engine.Engine) {
-		now := q.leadership.Now()
+func validateGrant(req *request) {
+	v, response := req.frame.GetValidate(), &lockstepv1.Validated{}
+	req.server.replica.WithReadLock(func(e *engine.Engine) {
+		now := req.leadership.Now()
 		response.Position = protoconv.Position(positionAfterEntry(e.Index()))
-		g, ok := e.FindGrant(q.readPath, q.sessionID, engine.OwnerID(v.GetOwner()))
+		g, ok := e.FindGrant(req.readPath, req.sessionID, engine.OwnerID(v.GetOwner()))
 		if !ok || !e.HadToken(&g, engine.Token(v.GetToken())) { // the client may not have seen a conversion yet
 			return
 		}
@@ -265,7 +265,7 @@ func validateGrant(q *request) {
 		response.HoldRemainingNs = remainingTTLNs(g.ExpiresAt, now)
 	})
 	if !response.GetHeld() && !v.GetForHoldTime() {
-		q.server.failedGrantValidations.Add(1)
+		req.server.failedGrantValidations.Add(1)
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: response}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: response}})
 }

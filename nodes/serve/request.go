@@ -68,47 +68,47 @@ type request struct {
 // encoding of frame. submit retains frame unless it is a command, and never retains payload. It must
 // not be called concurrently.
 func (c *Caller) submit(ctx context.Context, frame *lockstepv1.ClientFrame, payload []byte) {
-	re := &request{Caller: c, ctx: ctx, id: frame.GetId(), spec: requestSpecOf(frame), frame: frame, frameBytes: len(payload)}
+	req := &request{Caller: c, ctx: ctx, id: frame.GetId(), spec: requestSpecOf(frame), frame: frame, frameBytes: len(payload)}
 	now := c.server.clocks.Mono.Now()
-	if re.spec.costClass != costHeartbeat {
+	if req.spec.costClass != costHeartbeat {
 		c.countRequest(now)
 		c.meteredSink.recordArrival(frame, now)
 	}
-	if err := re.dispatch(payload, now); err != nil {
-		re.respondWithError(err)
+	if err := req.dispatch(payload, now); err != nil {
+		req.respondWithError(err)
 	}
 	c.pauseIfOverLimit(ctx) // waits if the client has exceeded a limit
 }
 
 // dispatch checks the request, then either relays it to the leader or starts it on this node. If it
 // returns an error, the request was not executed and no response has been sent.
-func (re *request) dispatch(payload []byte, arrivedAt time.Time) error {
-	if err := re.parseAndChargeQuota(); err != nil {
+func (req *request) dispatch(payload []byte, arrivedAt time.Time) error {
+	if err := req.parseAndChargeQuota(); err != nil {
 		return err
 	}
-	if re.needsLeader() {
-		re.leadership = re.awaitLeadership()
-		wasServedAsLeader := re.stopLeadershipWatch != nil // set by disconnectOnStepDown for an earlier request
+	if req.needsLeader() {
+		req.leadership = req.awaitLeadership()
+		wasServedAsLeader := req.stopLeadershipWatch != nil // set by disconnectOnStepDown for an earlier request
 		switch {
-		case re.leadership == nil && wasServedAsLeader:
+		case req.leadership == nil && wasServedAsLeader:
 			// This caller has received events from this node, which must not be mixed with another leader's.
-			return &ProblemError{re.server.problemFromError(leadership.ErrLeadershipLost)}
-		case re.leadership == nil:
-			return re.relayToLeader(re.ctx, payload) // the leader responds, unless relaying fails
-		case re.leaderRelay != nil: // this node became the leader after relaying the caller's earlier requests
-			re.leaderRelay.close() // also closes this caller, whose sessions were bound on the previous leader
+			return &ProblemError{req.server.problemFromError(leadership.ErrLeadershipLost)}
+		case req.leadership == nil:
+			return req.relayToLeader(req.ctx, payload) // the leader responds, unless relaying fails
+		case req.leaderRelay != nil: // this node became the leader after relaying the caller's earlier requests
+			req.leaderRelay.close() // also closes this caller, whose sessions were bound on the previous leader
 			return nil
 		}
-		re.disconnectOnStepDown(re.leadership) // disconnects the caller when this node stops leading
-		re.startTraceSpan()
+		req.disconnectOnStepDown(req.leadership) // disconnects the caller when this node stops leading
+		req.startTraceSpan()
 	}
-	if err := re.checkRevoked(); err != nil {
+	if err := req.checkRevoked(); err != nil {
 		return err
 	}
-	if err := re.authorize(arrivedAt); err != nil {
+	if err := req.authorize(arrivedAt); err != nil {
 		return err
 	}
-	re.startHandler()
+	req.startHandler()
 	return nil
 }
 
@@ -119,17 +119,17 @@ func (e rejectedError) Error() string { return e.rejection.Detail }
 
 // respondWithError reports an error from dispatch to the client. A rejection is a definite denial, as the
 // engine would return it. A problem is a protocol error, such as an invalid request or a missing leader.
-func (re *request) respondWithError(err error) {
-	defer re.recoverPanic()
+func (req *request) respondWithError(err error) {
+	defer req.recoverPanic()
 	if e, ok := errors.AsType[rejectedError](err); ok {
-		re.reject(e.rejection)
+		req.reject(e.rejection)
 	} else if problem := ProblemOf(err); problem != nil {
-		re.fail(problem)
+		req.fail(problem)
 	} else {
 		// Only checkRevoked returns other errors, so the credentials are revoked. Disconnect instead of
 		// rejecting the request, because an earlier attempt may have succeeded and the client can retry
 		// with a new certificate.
-		re.frameSink.disconnect(err)
+		req.frameSink.disconnect(err)
 	}
 }
 
@@ -142,11 +142,11 @@ func (c *Caller) countRequest(now time.Time) {
 
 // parseAndChargeQuota returns an error if the request exceeds the quota or is malformed. It runs on the
 // node that receives the request, and again on the leader.
-func (re *request) parseAndChargeQuota() (err error) {
-	defer re.recoverPanicAsError(&err)
-	parseErr := re.parse()
-	if problem := re.chargeQuota(); problem != nil { // invalid requests count, too
-		re.pendingThrottleDelay = rateLimitPause // submit sleeps for this long in pauseIfOverLimit
+func (req *request) parseAndChargeQuota() (err error) {
+	defer req.recoverPanicAsError(&err)
+	parseErr := req.parse()
+	if problem := req.chargeQuota(); problem != nil { // invalid requests count, too
+		req.pendingThrottleDelay = rateLimitPause // submit sleeps for this long in pauseIfOverLimit
 		return &ProblemError{problem}
 	}
 	if parseErr != nil {
@@ -156,101 +156,101 @@ func (re *request) parseAndChargeQuota() (err error) {
 }
 
 // parse extracts and validates the fields needed to route and authorize the request.
-func (re *request) parse() (err error) {
+func (req *request) parse() (err error) {
 	switch {
-	case re.id == 0:
+	case req.id == 0:
 		return errors.New("invalid request id 0: reserved for server pushes")
-	case re.streamPurpose == transport.PurposeHeartbeat && re.spec.costClass != costHeartbeat:
+	case req.streamPurpose == transport.PurposeHeartbeat && req.spec.costClass != costHeartbeat:
 		return errors.New("a heartbeat stream accepts only heartbeats; send other requests on an ops stream")
 	}
-	if len(re.frame.GetTraceContext()) > engine.TraceContextBytes {
-		re.frame.TraceContext = nil // drop it rather than fail the request or keep it in memory
+	if len(req.frame.GetTraceContext()) > engine.TraceContextBytes {
+		req.frame.TraceContext = nil // drop it rather than fail the request or keep it in memory
 	}
-	if re.spec.execMode == execViaLog {
-		re.command, err = re.toEngineCommand()
-		if header := engine.RequestOf(re.command); header != nil { // only session commands have one
-			re.sessionID = header.Session
+	if req.spec.execMode == execViaLog {
+		req.command, err = req.toEngineCommand()
+		if header := engine.RequestOf(req.command); header != nil { // only session commands have one
+			req.sessionID = header.Session
 		}
-	} else if re.spec.accessPolicy == accessBoundSession {
-		sessionID := requestBodyOf(re.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
-		re.sessionID, err = engine.SessionID(sessionID), checkSessionID(sessionID)
+	} else if req.spec.accessPolicy == accessBoundSession {
+		sessionID := requestBodyOf(req.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
+		req.sessionID, err = engine.SessionID(sessionID), checkSessionID(sessionID)
 	}
-	if re.spec.pathField != "" {
-		err = cmp.Or(err, re.parseReadPath())
+	if req.spec.pathField != "" {
+		err = cmp.Or(err, req.parseReadPath())
 	}
-	if re.spec.validate != nil {
-		err = cmp.Or(err, re.spec.validate(re.frame))
+	if req.spec.validate != nil {
+		err = cmp.Or(err, req.spec.validate(req.frame))
 	}
-	if re.spec.execMode == execAllowStale {
-		err = cmp.Or(err, re.parseMaxStaleness())
+	if req.spec.execMode == execAllowStale {
+		err = cmp.Or(err, req.parseMaxStaleness())
 	}
 	return err
 }
 
-func (re *request) parseReadPath() error {
-	body := requestBodyOf(re.frame)
-	re.readPath = body.Get(body.Descriptor().Fields().ByName(re.spec.pathField)).String()
-	if re.spec.pathField == "prefix" {
-		re.readPath = cmp.Or(re.readPath, "/")
+func (req *request) parseReadPath() error {
+	body := requestBodyOf(req.frame)
+	req.readPath = body.Get(body.Descriptor().Fields().ByName(req.spec.pathField)).String()
+	if req.spec.pathField == "prefix" {
+		req.readPath = cmp.Or(req.readPath, "/")
 	}
-	if re.spec.accessPolicy == accessReadPrefix || re.spec.accessPolicy == accessReadHistory {
-		return checkPathPrefix(re.readPath)
+	if req.spec.accessPolicy == accessReadPrefix || req.spec.accessPolicy == accessReadHistory {
+		return checkPathPrefix(req.readPath)
 	}
-	return lockpath.Validate(re.readPath)
+	return lockpath.Validate(req.readPath)
 }
 
 type consistencyGetter interface {
 	GetConsistency() *lockstepv1.Consistency
 }
 
-func (re *request) parseMaxStaleness() error {
-	consistency := requestBodyOf(re.frame).Interface().(consistencyGetter).GetConsistency()
+func (req *request) parseMaxStaleness() error {
+	consistency := requestBodyOf(req.frame).Interface().(consistencyGetter).GetConsistency()
 	if consistency.GetMaxStalenessNs() < -1 {
 		return errors.New("invalid staleness: must be non-negative, or -1 for unlimited")
 	}
 	if consistency != nil {
-		re.maxStalenessNs = consistency.MaxStalenessNs
+		req.maxStalenessNs = consistency.MaxStalenessNs
 	}
 	return nil
 }
 
-func (re *request) needsLeader() bool {
-	return !re.spec.execMode.isLocal() && re.maxStalenessNs == nil && !re.isPing()
+func (req *request) needsLeader() bool {
+	return !req.spec.execMode.isLocal() && req.maxStalenessNs == nil && !req.isPing()
 }
 
 // awaitLeadership returns this node's leadership, or nil if it is not the leader. Most requests wait
 // briefly for an election to finish.
-func (re *request) awaitLeadership() *leadership.Leadership {
-	if current := re.server.leaderTracker.Current(); current != nil || re.spec.execMode == execOnLeaderNoWait {
+func (req *request) awaitLeadership() *leadership.Leadership {
+	if current := req.server.leaderTracker.Current(); current != nil || req.spec.execMode == execOnLeaderNoWait {
 		return current
 	}
-	return re.server.awaitElection(re.ctx)
+	return req.server.awaitElection(req.ctx)
 }
 
-func (re *request) startTraceSpan() {
-	if re.command != nil {
-		re.traceSpan = re.server.tracer.StartRequest(re.frame, re.command,
-			spans.Caller{Principal: re.Principal(), RelayNode: re.conn.key.relayNode})
+func (req *request) startTraceSpan() {
+	if req.command != nil {
+		req.traceSpan = req.server.tracer.StartRequest(req.frame, req.command,
+			spans.Caller{Principal: req.Principal(), RelayNode: req.conn.key.relayNode})
 	}
 }
 
 // authorize checks the caller's access and session binding, counts the request for its session, and
 // performs stateless validation of the command.
-func (re *request) authorize(arrivedAt time.Time) (err error) {
-	defer re.recoverPanicAsError(&err)
-	if rejected := cmp.Or(re.checkAccess(), re.checkNotRemovedCluster()); rejected != nil {
+func (req *request) authorize(arrivedAt time.Time) (err error) {
+	defer req.recoverPanicAsError(&err)
+	if rejected := cmp.Or(req.checkAccess(), req.checkNotRemovedCluster()); rejected != nil {
 		return rejectedError{rejected}
 	}
-	if re.spec.accessPolicy == accessBoundSession || re.command != nil && engine.RequestOf(re.command) != nil {
-		if !re.conn.isSessionBound(re.leadership, re.sessionID) {
+	if req.spec.accessPolicy == accessBoundSession || req.command != nil && engine.RequestOf(req.command) != nil {
+		if !req.conn.isSessionBound(req.leadership, req.sessionID) {
 			testprobe.Reached(testprobe.ServeSessionNotBound)
-			return &ProblemError{sessionNotBoundProblem(uint64(re.sessionID))}
+			return &ProblemError{sessionNotBoundProblem(uint64(req.sessionID))}
 		}
-		re.conn.countRequest(re.sessionID, arrivedAt)
+		req.conn.countRequest(req.sessionID, arrivedAt)
 	}
-	if re.command != nil {
-		re.frame = nil
-		if rejected := engine.ValidateCommand(re.command); rejected != nil {
+	if req.command != nil {
+		req.frame = nil
+		if rejected := engine.ValidateCommand(req.command); rejected != nil {
 			return rejectedError{rejected}
 		}
 	}
@@ -260,28 +260,28 @@ func (re *request) authorize(arrivedAt time.Time) (err error) {
 // startHandler runs the request's handler, which sends the response. Commands and other ordered
 // leader requests run inline to preserve their order. For the rest, serveRead runs in the background
 // and waits for the required consistency first.
-func (re *request) startHandler() {
-	if re.spec.execMode == execViaLog || re.spec.execMode == execOnLeader || re.spec.execMode == execOnLeaderNoWait {
-		re.spec.handler(re)
+func (req *request) startHandler() {
+	if req.spec.execMode == execViaLog || req.spec.execMode == execOnLeader || req.spec.execMode == execOnLeaderNoWait {
+		req.spec.handler(req)
 		return
 	}
-	re.runAsync(re.serveRead)
+	req.runAsync(req.serveRead)
 }
 
-func (re *request) reply(response *lockstepv1.NodeFrame) {
-	response.Id = re.id
-	re.sendFrame(response)
+func (req *request) reply(response *lockstepv1.NodeFrame) {
+	response.Id = req.id
+	req.sendFrame(response)
 }
 
 // reject sends a rejection, without the details that the principal may not read. It audits forbidden attempts.
-func (re *request) reject(rejected *engine.Rejected) {
-	re.traceSpan.EndWithResult(rejected)
-	re.auditIfForbidden(rejected)
-	re.reply(re.rejectionFrame(rejected))
+func (req *request) reject(rejected *engine.Rejected) {
+	req.traceSpan.EndWithResult(rejected)
+	req.auditIfForbidden(rejected)
+	req.reply(req.rejectionFrame(rejected))
 }
 
 // fail replies that the request was not executed or that its outcome is unknown.
-func (re *request) fail(problem *lockstepv1.Problem) {
-	re.traceSpan.EndWithError(problem.GetCode())
-	re.sendProblem(re.id, problem)
+func (req *request) fail(problem *lockstepv1.Problem) {
+	req.traceSpan.EndWithError(problem.GetCode())
+	req.sendProblem(req.id, problem)
 }

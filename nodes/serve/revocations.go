@@ -31,35 +31,35 @@ func credentialOf(peer transport.Peer) authz.Credential {
 }
 
 // setACL proposes an access control list, unless its revocations would lock out operators or nodes.
-func setACL(q *request) {
-	q.runAsync(func() {
-		if rejected := q.checkRevocations(q.command.(*engine.SetACL)); rejected != nil {
-			q.reject(rejected)
+func setACL(req *request) {
+	req.runAsync(func() {
+		if rejected := req.checkRevocations(req.command.(*engine.SetACL)); rejected != nil {
+			req.reject(rejected)
 			return
 		}
-		_ = q.proposeCommand()
+		_ = req.proposeCommand()
 	})
 }
 
 // checkRevocations ensures that an operator and a quorum keep access, and that newly issued
 // credentials will work. Revocations are permanent, so AllowLockout does not bypass these checks.
-func (re *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
-	added := &authz.ACL{Revoked: re.server.ACL().UnlistedRevocations(c.ACL.Revoked)}
+func (req *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
+	added := &authz.ACL{Revoked: req.server.ACL().UnlistedRevocations(c.ACL.Revoked)}
 	rejectf := func(format string, args ...any) *engine.Rejected {
 		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: fmt.Sprintf(format, args...)}
 	}
 	for _, r := range added.Revoked {
-		if r.IssuedBefore > re.server.clocks.Wall().Add(maxClockSkew).Unix() {
+		if r.IssuedBefore > req.server.clocks.Wall().Add(maxClockSkew).Unix() {
 			return rejectf("the revocation of %.256q is dated in the future, so it would also reject new credentials: use an earlier time",
 				r.Principal)
 		}
 	}
 	// Clients may revoke the password that they are using, for example after a leak.
-	if revocation, revoked := added.FindRevocation(credentialOf(re.conn.peer)); revoked && revocation.Password == "" {
+	if revocation, revoked := added.FindRevocation(credentialOf(req.conn.peer)); revoked && revocation.Password == "" {
 		return rejectf("this would permanently revoke the credential that you are using (%q, issued at %s): "+
-			"switch to a new one, and revoke only those issued before it", re.Principal(), re.conn.peer.IssuedAt.UTC().Format(time.RFC3339))
+			"switch to a new one, and revoke only those issued before it", req.Principal(), req.conn.peer.IssuedAt.UTC().Format(time.RFC3339))
 	}
-	return re.server.accessControl.CheckMemberRevocations(re.ctx, added, c.AllowLockout)
+	return req.server.accessControl.CheckMemberRevocations(req.ctx, added, c.AllowLockout)
 }
 
 func checkGetACL(f *lockstepv1.ClientFrame) error {

@@ -40,17 +40,17 @@ func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame
 
 // checkNotRemovedCluster restricts a cluster that has left its federation to the requests needed for redirects.
 // The cluster no longer receives revocations, so it cannot trust any credential.
-func (re *request) checkNotRemovedCluster() *engine.Rejected {
-	if !re.server.Routes().IsClusterRemoved() {
+func (req *request) checkNotRemovedCluster() *engine.Rejected {
+	if !req.server.Routes().IsClusterRemoved() {
 		return nil
 	}
-	switch re.frame.BodyName() {
+	switch req.frame.BodyName() {
 	case "get_routes", "get_status", "get_cluster", "list_members", "share_script", "await_lease",
 		"bind_session", "get_session", "send_heartbeats":
 		return nil
 	case "list_history", "list_rules": // they have a path, but are not routed
 	default:
-		if re.command != nil || re.readPath != "" { // the engine redirects or rejects it
+		if req.command != nil || req.readPath != "" { // the engine redirects or rejects it
 			return nil
 		}
 	}
@@ -59,19 +59,19 @@ func (re *request) checkNotRemovedCluster() *engine.Rejected {
 
 // checkReadPathServed rejects reads of paths that this cluster does not serve. Rules and history can be
 // read on any cluster.
-func (re *request) checkReadPathServed() *engine.Rejected {
-	if re.readView == nil || re.readPath == "" || re.frame.GetListRules() != nil {
+func (req *request) checkReadPathServed() *engine.Rejected {
+	if req.readView == nil || req.readPath == "" || req.frame.GetListRules() != nil {
 		return nil
 	}
-	return re.readView.CheckReadRoute(re.readPath)
+	return req.readView.CheckReadRoute(req.readPath)
 }
 
-func getRoutes(q *request) {
-	out := &lockstepv1.Routes{Table: protoconv.RouteTable(q.readView.Routes())}
-	if d := q.readView.ActiveDrain(); d.DrainNumber != 0 {
+func getRoutes(req *request) {
+	out := &lockstepv1.Routes{Table: protoconv.RouteTable(req.readView.Routes())}
+	if d := req.readView.ActiveDrain(); d.DrainNumber != 0 {
 		out.ActiveDrain = protoconv.Draining(&d)
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
 }
 
 func checkGetRouteRange(f *lockstepv1.ClientFrame) error {
@@ -82,11 +82,11 @@ func checkGetRouteRange(f *lockstepv1.ClientFrame) error {
 	)
 }
 
-func getRouteRange(q *request) {
-	m, view := q.frame.GetGetRange(), q.server.replica.View()
+func getRouteRange(req *request) {
+	m, view := req.frame.GetGetRange(), req.server.replica.View()
 	r, table := protoconv.FromRange(m.GetRange()), view.Routes()
 	if table == nil {
-		q.reject(&engine.Rejected{
+		req.reject(&engine.Rejected{
 			Reason: engine.ReasonRouteConflict, Detail: "this cluster is not in a federation; run `lockstep routes init` first",
 		})
 		return
@@ -98,12 +98,12 @@ func getRouteRange(q *request) {
 		summary := view.SummarizeRange(r)
 		out = protoconv.RangeSummary(&summary)
 		for i := range summary.Locks {
-			out.Locks = append(out.Locks, protoconv.Lock(&summary.Locks[i], max(view.Time(), q.leadership.Now()), view.Unfiltered().IsLease))
+			out.Locks = append(out.Locks, protoconv.Lock(&summary.Locks[i], max(view.Time(), req.leadership.Now()), view.Unfiltered().IsLease))
 		}
 	}
 	out.Served = !table.Active || slices.ContainsFunc(table.Routes.ClipToRange(r), table.OwnsRoute)
 	out.DrainNumber = uint64(view.ActiveDrain().DrainNumber)
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
 }
 
 func listRouteRangeValues(view *engine.View, r routes.Range, after engine.RecordKey) *lockstepv1.RangeState {
@@ -136,20 +136,20 @@ func checkTokensWillIncrease(c *engine.ActivateCluster) error {
 }
 
 // transferRouteRange proposes a TransferRange if the range is idle and its values match the target's.
-func transferRouteRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckTransferRange) }
+func transferRouteRange(req *request) { proposeUnlessRejected(req, (*engine.View).CheckTransferRange) }
 
 // acceptRouteRange proposes an AcceptRange if its digest matches the local copy.
-func acceptRouteRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckAcceptRange) }
+func acceptRouteRange(req *request) { proposeUnlessRejected(req, (*engine.View).CheckAcceptRange) }
 
 // proposeUnlessRejected proposes a command if it passes the given check. It is used for checks that are too
 // slow to run while applying the log entry.
-func proposeUnlessRejected[C engine.Command](q *request, reject func(*engine.View, C) *engine.Rejected) {
-	q.runAsync(func() {
-		defer q.recoverPanic()
-		if rejected := reject(q.server.replica.View(), q.command.(C)); rejected != nil {
-			q.reject(rejected)
+func proposeUnlessRejected[C engine.Command](req *request, reject func(*engine.View, C) *engine.Rejected) {
+	req.runAsync(func() {
+		defer req.recoverPanic()
+		if rejected := reject(req.server.replica.View(), req.command.(C)); rejected != nil {
+			req.reject(rejected)
 			return
 		}
-		_ = q.proposeCommand()
+		_ = req.proposeCommand()
 	})
 }

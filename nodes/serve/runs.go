@@ -47,11 +47,11 @@ func checkJobRunSelector(m jobRunSelector) error {
 
 // resolveJobRun returns the run that a request identifies. Only its ID enters the log, so the engine
 // depends on neither the wall clock nor the time zone database.
-func (re *request) resolveJobRun(m jobRunSelector) (run schedule.JobRun, err error) {
+func (req *request) resolveJobRun(m jobRunSelector) (run schedule.JobRun, err error) {
 	if err := checkJobRunSelector(m); err != nil {
 		return run, err
 	}
-	now := re.server.clocks.Wall()
+	now := req.server.clocks.Wall()
 	if m.GetSchedule() == "" {
 		return schedule.NormalizeRunID(m.GetId(), now)
 	}
@@ -71,20 +71,21 @@ func normalizeStoredJobRunID(id string) (string, error) {
 
 func checkGetJobRun(f *lockstepv1.ClientFrame) error { return checkJobRunSelector(f.GetGetRun()) }
 
-func getJobRun(q *request) {
-	run, err := q.resolveJobRun(q.frame.GetGetRun())
+func getJobRun(req *request) {
+	run, err := req.resolveJobRun(req.frame.GetGetRun())
 	if err != nil {
-		q.fail(invalidRequestProblem("%v", err))
+		req.fail(invalidRequestProblem("%v", err))
 		return
 	}
 	out := &lockstepv1.GetRunResponse{
-		Id: run.ID, Run: protoconv.Run(q.readView.Run(q.readPath, run.ID)), Floor: q.readView.RunFloor(q.readPath), ReadInfo: q.readView.readInfo,
+		Id: run.ID, Run: protoconv.Run(req.readView.Run(req.readPath, run.ID)), Floor: req.readView.RunFloor(req.readPath),
+		ReadInfo: req.readView.readInfo,
 	}
 	if !run.NextScheduledAt.IsZero() {
 		out.NextTime = run.NextScheduledAt.UTC().Format(time.RFC3339)
-		out.SkipWarning = formatLateStartWarning(q.frame.GetGetRun(), run)
+		out.SkipWarning = formatLateStartWarning(req.frame.GetGetRun(), run)
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunInfo{RunInfo: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunInfo{RunInfo: out}})
 }
 
 // formatLateStartWarning returns a message if a job started so late that it may not be a duplicate
@@ -105,11 +106,11 @@ func checkListJobRuns(f *lockstepv1.ClientFrame) error {
 	return cmp.Or(checkPageCursor(m.GetAfterPath()), checkTextField("run ID", m.GetAfterId(), engine.MaxRunIDBytes))
 }
 
-func listJobRuns(q *request) {
-	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: q.readView.readInfo}
+func listJobRuns(req *request) {
+	m, out := req.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: req.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	prefix := cmp.Or(strings.TrimSuffix(q.readPath, "/"), "/")
-	for run := range q.readView.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {
+	prefix := cmp.Or(strings.TrimSuffix(req.readPath, "/"), "/")
+	for run := range req.readView.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {
 		if m.GetExact() && run.Path != prefix {
 			break
 		}
@@ -119,5 +120,5 @@ func listJobRuns(q *request) {
 		}
 		out.Runs = append(out.Runs, protoconv.Run(&run))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunList{RunList: out}})
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunList{RunList: out}})
 }

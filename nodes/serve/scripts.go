@@ -35,15 +35,15 @@ func checkShareScript(f *lockstepv1.ClientFrame) error {
 	return checkTextField("script name", m.GetSha1(), 2*sha1.Size)
 }
 
-func storeSharedScript(q *request) {
-	m, scripts := q.frame.GetShareScript(), q.server.scriptCache
+func storeSharedScript(req *request) {
+	m, scripts := req.frame.GetShareScript(), req.server.scriptCache
 	if m.GetFlush() {
-		scripts.RemovePrincipal(q.Principal())
+		scripts.RemovePrincipal(req.Principal())
 	}
 	if text := m.GetText(); len(text) > 0 {
-		scripts.Put(q.Principal(), ScriptSHA1(text), text, len(text))
+		scripts.Put(req.Principal(), ScriptSHA1(text), text, len(text))
 	}
-	text, _ := scripts.Get(q.Principal(), m.GetSha1())
-	q.chargeLargeResponse(len(text))
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Script{Script: &lockstepv1.Script{Text: text}}})
+	text, _ := scripts.Get(req.Principal(), m.GetSha1())
+	req.chargeLargeResponse(len(text))
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Script{Script: &lockstepv1.Script{Text: text}}})
 }

@@ -65,30 +65,30 @@ func isSearch(f *lockstepv1.ClientFrame) bool {
 }
 
 // respondToSearch is like respondToLargeRead, but deduplicates identical searches.
-func (re *request) respondToSearch(prepaid time.Duration) {
-	encoded, err := proto.Marshal(requestBodyOf(re.frame).Interface())
+func (req *request) respondToSearch(prepaid time.Duration) {
+	encoded, err := proto.Marshal(requestBodyOf(req.frame).Interface())
 	if err != nil {
-		re.respondToLargeRead(prepaid)
+		req.respondToLargeRead(prepaid)
 		return
 	}
-	groups := &re.server.searchCoalescer
-	g, first := groups.join(searchKey{re.Principal(), string(encoded), re.spec, re.leadership})
+	groups := &req.server.searchCoalescer
+	g, first := groups.join(searchKey{req.Principal(), string(encoded), req.spec, req.leadership})
 	if first {
-		re.coalescedSearch = g
+		req.coalescedSearch = g
 		defer close(g.done)
 		defer groups.stopAcceptingJoins(g)
 	} else {
 		<-g.done
-		re.sharedResponse = g.response
+		req.sharedResponse = g.response
 	}
-	re.respondToLargeRead(prepaid)
+	req.respondToLargeRead(prepaid)
 }
 
 // replyAndShareSearch sends a search response and shares it with the group. The body must not be
 // modified afterward.
-func (re *request) replyAndShareSearch(response *lockstepv1.NodeFrame) {
-	if re.coalescedSearch != nil {
-		re.coalescedSearch.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
+func (req *request) replyAndShareSearch(response *lockstepv1.NodeFrame) {
+	if req.coalescedSearch != nil {
+		req.coalescedSearch.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
 	}
-	re.reply(response)
+	req.reply(response)
 }

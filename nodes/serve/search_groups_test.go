@@ -22,9 +22,9 @@ func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 		server.clocks.Mono = clockwork.NewFakeClock()
 		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 		proceed := make(chan struct{})
-		searches := &requestSpec{handler: func(q *request) { // the total identifies the request that ran the search
+		searches := &requestSpec{handler: func(req *request) { // the total identifies the request that ran the search
 			<-proceed
-			q.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: &lockstepv1.LockList{Total: q.id}}})
+			req.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: &lockstepv1.LockList{Total: req.id}}})
 		}}
 		var responses []*transport.FrameReader
 		for i, s := range []struct{ principal, prefix string }{{"p", "/a"}, {"p", "/a"}, {"p", "/a"}, {"q", "/a"}, {"p", "/b"}} {

@@ -77,31 +77,31 @@ func (i leaderSessionInfo) ConnectionInfo(id engine.SessionID, principal string)
 	return "", 0
 }
 
-func (re *request) newSearcher() *search.Searcher {
-	info := leaderSessionInfo{request: re}
-	if re.leadership != nil {
-		info.visibilityFilter, info.now = re.newVisibilityFilter(), re.server.clocks.Mono.Now()
+func (req *request) newSearcher() *search.Searcher {
+	info := leaderSessionInfo{request: req}
+	if req.leadership != nil {
+		info.visibilityFilter, info.now = req.newVisibilityFilter(), req.server.clocks.Mono.Now()
 	}
 	return &search.Searcher{
-		View: re.readView.FilteredView, ReadTime: re.readView.logTime, LeaderInfo: info, OnRecordScanned: re.timeSlice.recordWorkAndMaybeYield,
+		View: req.readView.FilteredView, ReadTime: req.readView.logTime, LeaderInfo: info, OnRecordScanned: req.timeSlice.recordWorkAndMaybeYield,
 	}
 }
 
-func searchLocks(q *request) {
-	m, s := q.frame.GetListLocks(), q.newSearcher()
-	if q.leadership != nil {
-		s.AttemptsByPath = q.server.tryLockTracker.AllCounts(q.readView.logTime)
+func searchLocks(req *request) {
+	m, s := req.frame.GetListLocks(), req.newSearcher()
+	if req.leadership != nil {
+		s.AttemptsByPath = req.server.tryLockTracker.AllCounts(req.readView.logTime)
 	}
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes
-	found := s.SearchLocks(q.readPath, m.GetAfterPath(), m.GetSearch(), page.itemsLeft)
-	out := &lockstepv1.LockList{ReadInfo: q.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
+	found := s.SearchLocks(req.readPath, m.GetAfterPath(), m.GetSearch(), page.itemsLeft)
+	out := &lockstepv1.LockList{ReadInfo: req.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
 	var mentioned []engine.SessionID
 	for _, ref := range found.Items {
 		info, more := ref.Info(maxHoldersPerSearchResult)
-		lock := protoconv.Lock(&info, q.readView.logTime, q.readView.IsLease)
+		lock := protoconv.Lock(&info, req.readView.logTime, req.readView.IsLease)
 		lock.OmittedHolders = uint32(more)
-		q.addContentionStats(lock)
+		req.addContentionStats(lock)
 		if !page.tryReserve(2*len(info.Holders), proto.Size(lock)) { // reserve about two records for each holder's session and label
 			out.More = true
 			break
@@ -112,37 +112,37 @@ func searchLocks(q *request) {
 			mentioned = append(mentioned, info.Holders[i].Session)
 		}
 	}
-	out.Sessions = q.sessionInfosByIDs(mentioned)
-	q.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
+	out.Sessions = req.sessionInfosByIDs(mentioned)
+	req.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
 
 // addContentionStats adds the oldest waiter and the recent try-lock counts to a lock. The caller must have
 // checked that the principal can read the lock.
-func (re *request) addContentionStats(lock *lockstepv1.Lock) {
-	if ref, found := re.readView.LockRef(lock.GetPath()); found {
+func (req *request) addContentionStats(lock *lockstepv1.Lock) {
+	if ref, found := req.readView.LockRef(lock.GetPath()); found {
 		session, since := ref.OldestWaiter()
 		lock.WaitingSession, lock.WaitingSinceNs = uint64(session), uint64(since)
 	}
-	lock.Attempts = re.tryLockStats(lock.GetPath())
+	lock.Attempts = req.tryLockStats(lock.GetPath())
 }
 
 // sessionInfosByIDs returns the visible sessions among ids, sorted and deduplicated. It modifies ids.
-func (re *request) sessionInfosByIDs(ids []engine.SessionID) (all []*lockstepv1.SessionInfo) {
+func (req *request) sessionInfosByIDs(ids []engine.SessionID) (all []*lockstepv1.SessionInfo) {
 	slices.Sort(ids)
-	sessions, describe := re.readView.SessionsByID(slices.Compact(ids)), re.newSessionConverter()
+	sessions, describe := req.readView.SessionsByID(slices.Compact(ids)), req.newSessionConverter()
 	for i := range sessions {
 		all = append(all, describe(&sessions[i]))
 	}
 	return all
 }
 
-func searchSessions(q *request) {
-	m := q.frame.GetListSessions()
+func searchSessions(req *request) {
+	m := req.frame.GetListSessions()
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes
-	found := q.newSearcher().SearchSessions(q.readView.sessions(m.GetSessionIds(), 0), m, page.itemsLeft)
-	out := &lockstepv1.SessionList{ReadInfo: q.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
-	sessions, describe := q.readView.SessionsByID(found.Items), q.newSessionConverter()
+	found := req.newSearcher().SearchSessions(req.readView.sessions(m.GetSessionIds(), 0), m, page.itemsLeft)
+	out := &lockstepv1.SessionList{ReadInfo: req.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
+	sessions, describe := req.readView.SessionsByID(found.Items), req.newSessionConverter()
 	for i := range sessions {
 		if !page.tryReserve(1, len(sessions[i].Principal)+len(sessions[i].Label)+len(sessions[i].Host)+len(sessions[i].ClientKind)) {
 			out.More = true
@@ -150,5 +150,5 @@ func searchSessions(q *request) {
 		}
 		out.Sessions = append(out.Sessions, describe(&sessions[i]))
 	}
-	q.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
+	req.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
 }

@@ -18,10 +18,10 @@ func (s *Server) probeQuorum() {
 	}
 }
 
-func getStatus(q *request) {
-	st := q.server.Status()
-	q.newVisibilityFilter().filterStatus(st)
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
+func getStatus(req *request) {
+	st := req.server.Status()
+	req.newVisibilityFilter().filterStatus(st)
+	req.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
 }
 
 func redactClusterCounts(st *lockstepv1.Status) {

@@ -95,13 +95,13 @@ func forEachRequestType(t *testing.T, f func(t *testing.T, frame *lockstepv1.Cli
 func TestRequestSessionID(t *testing.T) {
 	forEachRequestType(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
 		named := setSessionID(request, 7)
-		q, _ := parseFrame(frame, "")
-		if who := q.spec.accessPolicy; who == accessBoundSession ||
-			q.command != nil && who != accessAnyPermission && who != accessSecretAndPermission && who != accessPrivilegedNoSession {
+		req, _ := parseFrame(frame, "")
+		if who := req.spec.accessPolicy; who == accessBoundSession ||
+			req.command != nil && who != accessAnyPermission && who != accessSecretAndPermission && who != accessPrivilegedNoSession {
 			require.True(t, named)
-			assert.EqualValues(t, 7, q.sessionID)
+			assert.EqualValues(t, 7, req.sessionID)
 		} else {
-			assert.Zero(t, q.sessionID, "not bound by naming it")
+			assert.Zero(t, req.sessionID, "not bound by naming it")
 			assert.True(t, !named || who == accessBySecret || who == accessSecretAndPermission,
 				"a request for a session needs its secret, or the session bound")
 		}

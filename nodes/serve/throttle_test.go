@@ -65,20 +65,20 @@ func TestCancelingDoesNotBypassCPUThrottle(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			q := newRequestFactory(t)(ctx)
-			q.spec = &requestSpec{costClass: class, execMode: execAfterStatusRefresh, handler: func(*request) {
+			req := newRequestFactory(t)(ctx)
+			req.spec = &requestSpec{costClass: class, execMode: execAfterStatusRefresh, handler: func(*request) {
 				t.Errorf("cost %d: the read ran", class)
 			}}
 			fresh := make(chan struct{})
-			q.server.statusCache.refreshDoneCh = fresh
+			req.server.statusCache.refreshDoneCh = fresh
 			go func() { // exceed the CPU limit after reserveCPUTime has returned
 				synctest.Wait()
 				for range 10 {
-					q.conn.usageAccount.SettleCPUTime(50*time.Millisecond, 0, monoClock.Now())
+					req.conn.usageAccount.SettleCPUTime(50*time.Millisecond, 0, monoClock.Now())
 				}
 				close(fresh)
 			}()
-			q.serveRead()
+			req.serveRead()
 		})
 	}
 }
@@ -111,10 +111,10 @@ func TestFailedLargeReadIsThrottledThenRefunded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stream := newRequestFactory(t)
 		read := func() (waited time.Duration) {
-			q, began := stream(t.Context()), monoClock.Now()
-			q.server.raft, q.server.clusterInfo, q.server.leaderTracker = &fakeLeaderRaft{}, joinedClusterStub{}, new(leadership.Tracker)
-			q.spec = &requestSpec{costClass: costLargeRead, execMode: execAfterACLLoad} // this node has not loaded the ACL
-			q.serveRead()
+			req, began := stream(t.Context()), monoClock.Now()
+			req.server.raft, req.server.clusterInfo, req.server.leaderTracker = &fakeLeaderRaft{}, joinedClusterStub{}, new(leadership.Tracker)
+			req.spec = &requestSpec{costClass: costLargeRead, execMode: execAfterACLLoad} // this node has not loaded the ACL
+			req.serveRead()
 			return monoClock.Since(began)
 		}
 		account := stream(t.Context()).conn.usageAccount

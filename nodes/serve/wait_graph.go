@@ -11,37 +11,37 @@ import (
 
 const defaultWaitTrees, maxWaitTrees = 50, 500
 
-func getWaitGraph(q *request) {
-	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultWaitTrees), maxWaitTrees)
+func getWaitGraph(req *request) {
+	limit := min(cmp.Or(req.frame.GetGetWaitGraph().GetLimit(), defaultWaitTrees), maxWaitTrees)
 	query := engine.WaitGraphQuery{
-		Prefix: q.readPath, MaxTrees: int(limit), Now: q.readView.logTime, IgnoredPaths: q.server.alertIgnoredPaths,
-		Throttle: q.timeSlice.recordWorkAndMaybeYield,
+		Prefix: req.readPath, MaxTrees: int(limit), Now: req.readView.logTime, IgnoredPaths: req.server.alertIgnoredPaths,
+		Throttle: req.timeSlice.recordWorkAndMaybeYield,
 	}
-	if q.leadership != nil {
-		query.Pollers = q.server.tryLockTracker.ActivePollers(q.readView.logTime)
+	if req.leadership != nil {
+		query.Pollers = req.server.tryLockTracker.ActivePollers(req.readView.logTime)
 	}
-	graph := q.readView.WaitGraph(query)
+	graph := req.readView.WaitGraph(query)
 	out := protoconv.WaitGraph(&graph)
-	out.ReadInfo = q.readView.readInfo
-	out.Sessions = q.sessionInfosByIDs(q.annotateWaitTrees(out.GetRoots(), graph.Roots, nil))
-	q.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})
+	out.ReadInfo = req.readView.readInfo
+	out.Sessions = req.sessionInfosByIDs(req.annotateWaitTrees(out.GetRoots(), graph.Roots, nil))
+	req.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})
 }
 
 // annotateWaitTrees adds try-lock counts and lease flags to the protobuf form of a wait graph. It appends
 // the IDs of all sessions in the graph to the given slice and returns the result.
-func (re *request) annotateWaitTrees(
+func (req *request) annotateWaitTrees(
 	out []*lockstepv1.BlockingLock, trees []engine.BlockingLock, mentioned []engine.SessionID,
 ) []engine.SessionID {
 	for i := range trees {
 		l := &trees[i]
-		out[i].Attempts = re.tryLockStats(cmp.Or(l.PolledPath, l.Path))
+		out[i].Attempts = req.tryLockStats(cmp.Or(l.PolledPath, l.Path))
 		for k := range l.Holders {
-			out[i].Holders[k].IsLease = re.readView.IsLease(l.Holders[k].Session)
+			out[i].Holders[k].IsLease = req.readView.IsLease(l.Holders[k].Session)
 			mentioned = append(mentioned, l.Holders[k].Session)
 		}
 		for k := range l.Requests {
 			mentioned = append(mentioned, l.Requests[k].Waiter.Session)
-			mentioned = re.annotateWaitTrees(out[i].GetRequests()[k].GetHeldLocks(), l.Requests[k].HeldLocks, mentioned)
+			mentioned = req.annotateWaitTrees(out[i].GetRequests()[k].GetHeldLocks(), l.Requests[k].HeldLocks, mentioned)
 		}
 	}
 	return mentioned

@@ -104,33 +104,33 @@ func Check(log *history.Log, p plan.Plan, reported runner.RunResult, opts Option
 
 // addAssessment merges in an oracle's assessment. The replica-state and single-history oracles report twice,
 // because they also have monitors inside the cluster.
-func (re *Result) addAssessment(name string, added oracle.Assessment) {
+func (res *Result) addAssessment(name string, added oracle.Assessment) {
 	for i := range added.Findings {
 		f := &added.Findings[i]
 		f.Oracle, f.Liveness = name, name == history.OracleLiveness
 		if n := len(f.Seqs); n > 0 {
-			f.StartTime, f.EndTime = re.History.Lines[f.Seqs[0]-1].At, re.History.Lines[f.Seqs[n-1]-1].At
+			f.StartTime, f.EndTime = res.History.Lines[f.Seqs[0]-1].At, res.History.Lines[f.Seqs[n-1]-1].At
 		}
 	}
-	total := re.Assessments[name]
+	total := res.Assessments[name]
 	total.Checks += added.Checks
 	total.Violations += added.Violations
 	total.WallTime += added.WallTime
 	total.Findings = append(total.Findings, added.Findings...)
-	re.Assessments[name] = total
-	re.Findings = append(re.Findings, added.Findings...)
+	res.Assessments[name] = total
+	res.Findings = append(res.Findings, added.Findings...)
 }
 
 // computeVerdict derives the verdict from the most severe finding.
-func (re *Result) computeVerdict(partial bool) {
-	re.Verdict = worstVerdict(re.Findings)
-	if re.Verdict.ProvesBug() {
+func (res *Result) computeVerdict(partial bool) {
+	res.Verdict = worstVerdict(res.Findings)
+	if res.Verdict.ProvesBug() {
 		// Drop inconclusive searches so that they are not mistaken for violations.
-		re.Findings = slices.DeleteFunc(re.Findings, func(f Finding) bool { return f.Undecided })
+		res.Findings = slices.DeleteFunc(res.Findings, func(f Finding) bool { return f.Undecided })
 	}
-	if err := re.checkNotVacuous(partial); re.Verdict == OK && err != nil {
-		re.Verdict = Vacuous
-		re.Findings = append(re.Findings, Finding{Oracle: SimulatorOracleName, Message: err.Error()})
+	if err := res.checkNotVacuous(partial); res.Verdict == OK && err != nil {
+		res.Verdict = Vacuous
+		res.Findings = append(res.Findings, Finding{Oracle: SimulatorOracleName, Message: err.Error()})
 	}
 }
 
@@ -138,13 +138,13 @@ func (re *Result) computeVerdict(partial bool) {
 // operations and oracle checks. Unless partial is set, it must also exercise the planned workload and
 // faults, or use locks if there is no plan. Events after healing are ignored, because every client
 // acquires a lock in that phase.
-func (re *Result) checkNotVacuous(partial bool) error {
-	lines := re.History.Lines
+func (res *Result) checkNotVacuous(partial bool) error {
+	lines := res.History.Lines
 	var compared uint64
 	var idle []string
 	for _, o := range oracle.All() {
-		compared += re.Assessments[o.Name].Checks
-		if re.Assessments[o.Name].Checks == 0 {
+		compared += res.Assessments[o.Name].Checks
+		if res.Assessments[o.Name].Checks == 0 {
 			idle = append(idle, o.Name)
 		}
 	}
@@ -155,43 +155,43 @@ func (re *Result) checkNotVacuous(partial bool) error {
 	if healed < 0 {
 		healed = len(lines)
 	}
-	c, onlyCalls := countEvents(lines[:healed]), oracle.IsBlackBoxHistory(re.History)
-	acquires := plan.ActionsOfType[*plan.Acquire](re.Plan)
+	c, onlyCalls := countEvents(lines[:healed]), oracle.IsBlackBoxHistory(res.History)
+	acquires := plan.ActionsOfType[*plan.Acquire](res.Plan)
 	switch {
 	case len(lines) == 0:
 		return errors.New("the history is empty")
-	case !re.isHistoryComplete():
+	case !res.isHistoryComplete():
 		return errors.New("the history is incomplete")
-	case re.Counts.Operations == 0:
+	case res.Counts.Operations == 0:
 		return errors.New("no client sent a request")
 	case compared == 0:
 		return errors.New("no oracle checked a client response")
-	case len(re.Plan.Workers) > 0 && onlyCalls:
+	case len(res.Plan.Workers) > 0 && onlyCalls:
 		return errors.New("the run recorded neither its log nor any client requests")
 	case partial:
 		return nil
-	case len(re.Plan.Workers) == 0 &&
+	case len(res.Plan.Workers) == 0 &&
 		(slices.Contains(idle, history.OracleLinearizability) || slices.Contains(idle, history.OracleReferenceModel) && !onlyCalls):
 		return errors.New(strings.Join(idle, ", ") + " had nothing to check")
 	case c.Grants == 0 && len(acquires) > 0:
 		return errors.New("no lock was granted, although the plan has acquires")
 	case c.Writes == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.WriteInterval > 0 }):
 		return errors.New("no guarded resource was used, although the plan has guarded writes")
-	case c.HTTPLeases == 0 && re.History.Header().Target == history.TargetProcess &&
-		slices.ContainsFunc(plan.ActionsOfType[*plan.AcquireLease](re.Plan), func(a *plan.AcquireLease) bool { return a.UseHTTP }):
+	case c.HTTPLeases == 0 && res.History.Header().Target == history.TargetProcess &&
+		slices.ContainsFunc(plan.ActionsOfType[*plan.AcquireLease](res.Plan), func(a *plan.AcquireLease) bool { return a.UseHTTP }):
 		return errors.New("no lease was granted over HTTP, although the plan has lease requests")
-	case c.RedisAcquires == 0 && re.History.Header().Target == history.TargetProcess &&
-		len(plan.ActionsOfType[*plan.AcquireRedisKeys](re.Plan)) > 0:
+	case c.RedisAcquires == 0 && res.History.Header().Target == history.TargetProcess &&
+		len(plan.ActionsOfType[*plan.AcquireRedisKeys](res.Plan)) > 0:
 		return errors.New("no key was granted on a Redis port, although the plan has Redis requests")
-	case c.Faults == 0 && len(re.Plan.Faults) > 0:
+	case c.Faults == 0 && len(res.Plan.Faults) > 0:
 		return errors.New("none of the planned faults was injected")
 	}
 	return nil
 }
 
 // isHistoryComplete reports whether the history contains its final phase.
-func (re *Result) isHistoryComplete() bool {
-	for _, l := range slices.Backward(re.History.Lines) {
+func (res *Result) isHistoryComplete() bool {
+	for _, l := range slices.Backward(res.History.Lines) {
 		if p, ok := l.Event.(history.Phase); ok {
 			return p.Name == history.PhaseEnd
 		}

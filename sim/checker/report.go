@@ -57,19 +57,19 @@ var notCheckedReasons = map[string]string{
 }
 
 // Report returns the result in serializable form.
-func (re *Result) Report() Report {
+func (res *Result) Report() Report {
 	r := Report{
-		Outcome: re.Verdict, Run: RunInfo{
-			Header: re.History.Header(), Complete: re.isHistoryComplete(), Events: len(re.History.Lines), Counts: re.Counts,
+		Outcome: res.Verdict, Run: RunInfo{
+			Header: res.History.Header(), Complete: res.isHistoryComplete(), Events: len(res.History.Lines), Counts: res.Counts,
 		},
 	}
 	r.Run.Plan = "" // the plan is long and is already in the history
 	if n := r.Run.Events; n > 0 {
-		r.Run.Duration = re.History.Lines[n-1].At
+		r.Run.Duration = res.History.Lines[n-1].At
 	}
 	namesByVerdict := map[Verdict][]string{}
-	for _, o := range oracle.ForHistory(re.History.Header(), 0 /* steps */) {
-		assessment, ran := re.Assessments[o.Name]
+	for _, o := range oracle.ForHistory(res.History.Header(), 0 /* steps */) {
+		assessment, ran := res.Assessments[o.Name]
 		result := OracleResult{o.Name, o.Guarantee, worstVerdict(assessment.Findings), assessment}
 		switch {
 		case !ran:
@@ -93,7 +93,7 @@ func (re *Result) Report() Report {
 	if undecided := namesByVerdict[Undecided]; len(undecided) > 0 {
 		r.Reasons = append(r.Reasons, strings.Join(undecided, ", ")+" could not decide in time, which counts as a failure")
 	}
-	for _, f := range re.Findings {
+	for _, f := range res.Findings {
 		if f.Oracle == SimulatorOracleName {
 			r.Reasons = append(r.Reasons, f.Message)
 		}

@@ -45,9 +45,9 @@ type expectedAuditRecord struct {
 }
 
 // RecordLogEntry records a log entry. It must be called before any node audits the entry.
-func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
+func (chk *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
 	leases, deleters := map[uint64]bool{}, keyDeletersByToken(e)
 	leaseRejected := false
 	for n, c := range e.Commands {
@@ -58,15 +58,15 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 			leases[e.Results[n].Session] = true
 		}
 		if (c.Kind == history.CommandOpenSession || c.Kind == history.CommandAcquireLease) && e.Results[n].Kind != history.ResultRejected {
-			ch.auditTracker.principalsBySession[e.Results[n].Session] = c.Principal
+			chk.auditTracker.principalsBySession[e.Results[n].Session] = c.Principal
 		}
 	}
 	for _, c := range e.Changes {
 		// A lease that would deadlock is queued and then rejected, so its ID never appears in a result.
-		_, known := ch.auditTracker.principalsBySession[c.Session]
+		_, known := chk.auditTracker.principalsBySession[c.Session]
 		isLease := leases[c.Session] || leaseRejected && !known
 		if auditActionsByChange[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
-			ch.auditTracker.expectedRecords = append(ch.auditTracker.expectedRecords,
+			chk.auditTracker.expectedRecords = append(chk.auditTracker.expectedRecords,
 				expectedAuditRecord{Change: c, epoch: epoch, deletingPrincipal: deleters[c.Token]})
 		}
 	}
@@ -79,7 +79,7 @@ func (ch *Checker) RecordLogEntry(epoch uint64, e history.Entry) {
 			d.jobRunAction = audit.ActionJobRunDeleted
 		}
 		if c.Deleted || c.Run.State == history.RunRunning && c.Run.Attempts > 1 {
-			ch.auditTracker.expectedRecords = append(ch.auditTracker.expectedRecords, d)
+			chk.auditTracker.expectedRecords = append(chk.auditTracker.expectedRecords, d)
 		}
 	}
 }
@@ -97,24 +97,24 @@ func keyDeletersByToken(e history.Entry) map[uint64]*string {
 }
 
 // CheckAuditRecord checks a record that a node has appended to its audit log.
-func (ch *Checker) CheckAuditRecord(node string, r *audit.Record) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
+func (chk *Checker) CheckAuditRecord(node string, r *audit.Record) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
 	switch {
 	case r.Action == audit.ActionGap && r.GapAction == "":
-		ch.checkAuditComplete(node, ch.auditTracker.firstIndexAfter(r.GapAfterPosition.Index, math.MaxUint32))
-		ch.auditTracker.nextExpectedByNode[node] = max(ch.auditTracker.nextExpectedByNode[node],
-			ch.auditTracker.firstIndexAfter(r.Index, math.MaxUint32))
+		chk.checkAuditComplete(node, chk.auditTracker.firstIndexAfter(r.GapAfterPosition.Index, math.MaxUint32))
+		chk.auditTracker.nextExpectedByNode[node] = max(chk.auditTracker.nextExpectedByNode[node],
+			chk.auditTracker.firstIndexAfter(r.Index, math.MaxUint32))
 	case r.Node == "": // node-local records are not in the replicated log
-		ch.checkAuditRecordMatchesLog(node, r)
+		chk.checkAuditRecordMatchesLog(node, r)
 	}
 }
 
 // CheckAuditProgress checks a node's claim that its audit log is complete up to an entry.
-func (ch *Checker) CheckAuditProgress(node string, index uint64) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	ch.checkAuditComplete(node, ch.auditTracker.firstIndexAfter(index, math.MaxUint32))
+func (chk *Checker) CheckAuditProgress(node string, index uint64) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	chk.checkAuditComplete(node, chk.auditTracker.firstIndexAfter(index, math.MaxUint32))
 }
 
 // firstIndexAfter returns the index in expectedRecords of the first change after a position.
@@ -130,30 +130,30 @@ func (a *auditTracker) firstIndexAfter(index uint64, n uint32) int {
 }
 
 // checkAuditComplete checks that a node has audited the first count expected changes.
-func (ch *Checker) checkAuditComplete(node string, count int) {
-	if next := ch.auditTracker.nextExpectedByNode[node]; next < count {
-		ch.reportViolation(history.OracleAuditLog, "AuditLogIsComplete",
+func (chk *Checker) checkAuditComplete(node string, count int) {
+	if next := chk.auditTracker.nextExpectedByNode[node]; next < count {
+		chk.reportViolation(history.OracleAuditLog, "AuditLogIsComplete",
 			"audit log on %s is missing %d changes without reporting a gap, starting with: %v",
-			node, count-next, ch.auditTracker.expectedRecords[next].Change)
-		ch.auditTracker.nextExpectedByNode[node] = count
+			node, count-next, chk.auditTracker.expectedRecords[next].Change)
+		chk.auditTracker.nextExpectedByNode[node] = count
 	}
 }
 
-func (ch *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
-	ch.countCheck(history.OracleAuditLog)
-	pos := ch.auditTracker.firstIndexAfter(r.Index, r.Ordinal) - 1
-	if pos < 0 || ch.auditTracker.expectedRecords[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
-		ch.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
+func (chk *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
+	chk.countCheck(history.OracleAuditLog)
+	pos := chk.auditTracker.firstIndexAfter(r.Index, r.Ordinal) - 1
+	if pos < 0 || chk.auditTracker.expectedRecords[pos].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
+		chk.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
 			"%s recorded %s at %d.%d, but the log has no matching change", node, r.Action, r.Index, r.Ordinal)
 		return
 	}
-	d := ch.auditTracker.expectedRecords[pos]
-	if pos < ch.auditTracker.nextExpectedByNode[node] {
-		ch.reportViolation(history.OracleAuditLog, "AuditRecordsAreOrdered", "%s recorded a change twice or out of order: %v", node, d.Change)
+	d := chk.auditTracker.expectedRecords[pos]
+	if pos < chk.auditTracker.nextExpectedByNode[node] {
+		chk.reportViolation(history.OracleAuditLog, "AuditRecordsAreOrdered", "%s recorded a change twice or out of order: %v", node, d.Change)
 		return
 	}
-	ch.checkAuditComplete(node, pos)
-	ch.auditTracker.nextExpectedByNode[node] = pos + 1
+	chk.checkAuditComplete(node, pos)
+	chk.auditTracker.nextExpectedByNode[node] = pos + 1
 	actionMatches := slices.Contains(auditActionsByChange[d.Kind], r.Action) || d.jobRunAction != "" && r.Action == d.jobRunAction
 	if want, isInvoluntary := auditActionsByEndReason[d.Reason]; isInvoluntary && d.Kind == history.ChangeGrantEnded {
 		if d.deletingPrincipal != nil && *d.deletingPrincipal == r.Principal {
@@ -161,10 +161,10 @@ func (ch *Checker) checkAuditRecordMatchesLog(node string, r *audit.Record) {
 		}
 		actionMatches = r.Action == want
 	}
-	principal, known := ch.auditTracker.principalsBySession[d.Session]
+	principal, known := chk.auditTracker.principalsBySession[d.Session]
 	if !actionMatches || r.Epoch != d.epoch || r.Path != d.Path || r.Session != d.Session || r.Token != d.Token ||
 		r.PreviousToken != d.PreviousToken || known && r.Principal != principal {
-		ch.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
+		chk.reportViolation(history.OracleAuditLog, "AuditRecordsMatchLog",
 			"%s recorded %+v, but the actual change in epoch %d for %q was: %v", node, *r, d.epoch, principal, d.Change)
 	}
 }

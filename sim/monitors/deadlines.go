@@ -35,16 +35,16 @@ type pendingWorkAges struct {
 }
 
 // RecordUndelayedRunTime records that a node ran for d without timer delays.
-func (ch *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Duration, faults FaultHistory) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	n := ch.raft.nodes[node]
+func (chk *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Duration, faults FaultHistory) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	n := chk.raft.nodes[node]
 	if n == nil || n.startCount == 0 {
 		return
 	}
 	for _, age := range n.pendingWriteAges {
 		*age += d
-		ch.require(ruleStalledDiskHaltsNode, *age <= writeDeadline+haltTimeoutMargin, "%s did not halt after a write blocked for %v", node, *age)
+		chk.require(ruleStalledDiskHaltsNode, *age <= writeDeadline+haltTimeoutMargin, "%s did not halt after a write blocked for %v", node, *age)
 	}
 	if faults.WasDelayed {
 		return
@@ -56,7 +56,7 @@ func (ch *Checker) RecordUndelayedRunTime(node string, d, writeDeadline time.Dur
 	n.pendingConfigAge += d
 	if n.pendingConfigAge >= configChangeTimeout {
 		n.settledConfigIndex = n.pendingConfigIndex
-		ch.checkRemovedPeersClosed(n)
+		chk.checkRemovedPeersClosed(n)
 	}
 }
 
@@ -71,30 +71,30 @@ func (m storeMonitor) startWriteTimer() (stop func()) {
 	}
 }
 
-func (ch *Checker) checkRemovedPeersClosed(n *raftNode) {
+func (chk *Checker) checkRemovedPeersClosed(n *raftNode) {
 	for _, conn := range slices.Sorted(maps.Keys(n.handshakesByConn)) {
 		m := n.handshakesByConn[conn]
 		select {
 		case <-m.streamEnd.ConnClosedCh:
 		default:
 			peer := m.streamEnd.PeerIdentity.Node
-			ch.require(ruleConnectionsMatchMembership, !m.admissionChecked || n.cluster.lastConfigIndexByNode[peer] >= n.settledConfigIndex,
+			chk.require(ruleConnectionsMatchMembership, !m.admissionChecked || n.cluster.lastConfigIndexByNode[peer] >= n.settledConfigIndex,
 				"%s is still connected to %s, which is not a member as of entry %d", n.name, peer, n.settledConfigIndex)
 		}
 	}
 }
 
-func (ch *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
+func (chk *Checker) checkDialAddress(n *raftNode, end StreamEnd) {
 	if peer := end.PeerIdentity.Node; end.DialAddress != "" && n.cluster.lastConfigIndexByNode[peer] >= n.settledConfigIndex {
-		ch.require(ruleConnectionsMatchMembership, n.cluster.lastConfigIndexByAddress[end.DialAddress] >= n.settledConfigIndex,
+		chk.require(ruleConnectionsMatchMembership, n.cluster.lastConfigIndexByAddress[end.DialAddress] >= n.settledConfigIndex,
 			"%s dialed %s at %s, which is not its address as of entry %d", n.name, peer, end.DialAddress, n.settledConfigIndex)
 	}
 }
 
-func (ch *Checker) checkDialBackoff(n *raftNode, peer string) {
-	now := ch.now()
+func (chk *Checker) checkDialBackoff(n *raftNode, peer string) {
+	now := chk.now()
 	recent := slices.DeleteFunc(n.dialRejectionTimes[peer], func(at time.Duration) bool { return now-at > dialRejectionWindow })
-	ch.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v",
+	chk.require(ruleRejectedDialsBackOff, len(recent) < maxDialRejections, "%s dialed %s after %d rejections within %v",
 		n.name, peer, len(recent),
 		dialRejectionWindow)
 	n.dialRejectionTimes[peer] = append(recent, now)

@@ -27,66 +27,66 @@ const (
 )
 
 // RecordDiskSwap records a disk replacement, which resets the node's expected durable state and audit log.
-func (ch *Checker) RecordDiskSwap(node string) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	delete(ch.raft.nodes, node)
-	delete(ch.auditTracker.nextExpectedByNode, node)
+func (chk *Checker) RecordDiskSwap(node string) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	delete(chk.raft.nodes, node)
+	delete(chk.auditTracker.nextExpectedByNode, node)
 }
 
 // RecordDiskCorruption records that a fault corrupted a node's disk.
-func (ch *Checker) RecordDiskCorruption(node string) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	ch.raft.corruptDiskNodes[node] = true
+func (chk *Checker) RecordDiskCorruption(node string) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	chk.raft.corruptDiskNodes[node] = true
 }
 
-func (ch *Checker) recordDiskAtStartup(
+func (chk *Checker) recordDiskAtStartup(
 	name string, disk DurableDisk, snapshots []*raft.SnapshotMeta, entries []*raft.Log, lastIndex uint64,
 ) *raftNode {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	n := &raftNode{name: name, cluster: ch.raft.getOrCreateCluster(""), log: map[uint64]entryID{}, snapshotInstallCounts: map[entryID]int{}}
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	n := &raftNode{name: name, cluster: chk.raft.getOrCreateCluster(""), log: map[uint64]entryID{}, snapshotInstallCounts: map[entryID]int{}}
 	n.electionState.init()
-	n.peerAdmissionState.init(ch.now(), len(snapshots)+len(entries) > 0)
+	n.peerAdmissionState.init(chk.now(), len(snapshots)+len(entries) > 0)
 	for _, key := range []string{storeKeyIdentity, storeKeyPeerDisks, storeKeyTerm, storeKeyVote} {
-		ch.observeStableWrite(n, key, disk.StableValue(key))
+		chk.observeStableWrite(n, key, disk.StableValue(key))
 	}
 	n.termAtStartup = n.term
 	n.peerDisksAtStartup = maps.Clone(n.peerDisks)
 	n.wasStaleAtStartup = n.isMarkedStale
-	ch.checkDataIsSynced(n, disk.UnsyncedLogSegment())
+	chk.checkDataIsSynced(n, disk.UnsyncedLogSegment())
 	if len(snapshots) > 0 {
 		newest := snapshots[0]
 		n.cluster.seedFromSnapshot(newest)
-		ch.observeSnapshotStored(n, entryID{newest.Index, newest.Term}, disk.UnsyncedSnapshot(newest.ID))
+		chk.observeSnapshotStored(n, entryID{newest.Index, newest.Term}, disk.UnsyncedSnapshot(newest.ID))
 	}
 	for _, e := range entries {
 		id := entryID{e.Index, e.Term}
-		if ch.raft.corruptDiskNodes[name] { // nodes only detect a corrupt entry when they read it
+		if chk.raft.corruptDiskNodes[name] { // nodes only detect a corrupt entry when they read it
 			n.log[e.Index] = id
 			n.lastStoredEntry = id
 			continue
 		}
-		ch.recordStoredEntry(n, e)
+		chk.recordStoredEntry(n, e)
 	}
-	if predecessor := ch.raft.nodes[name]; predecessor != nil {
+	if predecessor := chk.raft.nodes[name]; predecessor != nil {
 		n.lastBatchFirstIndex = predecessor.lastBatchFirstIndex
-		if ch.raft.corruptDiskNodes[name] {
-			ch.checkCorruptLogKeptLength(n, predecessor, lastIndex)
+		if chk.raft.corruptDiskNodes[name] {
+			chk.checkCorruptLogKeptLength(n, predecessor, lastIndex)
 		} else {
-			ch.checkRestartPreservedData(n, predecessor)
+			chk.checkRestartPreservedData(n, predecessor)
 		}
 	}
-	ch.raft.nodes[name] = n
+	chk.raft.nodes[name] = n
 	return n
 }
 
-func (ch *Checker) checkRestartPreservedData(n, prev *raftNode) {
-	ch.require(ruleRestartPreservesData, n.snapshotLastEntry.index >= prev.snapshotLastEntry.index,
+func (chk *Checker) checkRestartPreservedData(n, prev *raftNode) {
+	chk.require(ruleRestartPreservesData, n.snapshotLastEntry.index >= prev.snapshotLastEntry.index,
 		"%s has lost its snapshot at %v", n.name, prev.snapshotLastEntry)
 	for _, index := range slices.Sorted(maps.Keys(prev.log)) {
-		if !ch.require(ruleRestartPreservesData, n.log[index] == prev.log[index], "%s has lost %v", n.name, prev.log[index]) {
+		if !chk.require(ruleRestartPreservesData, n.log[index] == prev.log[index], "%s has lost %v", n.name, prev.log[index]) {
 			break
 		}
 	}
@@ -96,14 +96,14 @@ func (ch *Checker) checkRestartPreservedData(n, prev *raftNode) {
 
 // checkCorruptLogKeptLength checks that a corrupt disk that could be opened has lost at most its last batch, which
 // looks like a torn write. Other entries may be unreadable, because the node halts when it reads one.
-func (ch *Checker) checkCorruptLogKeptLength(n, prev *raftNode, lastIndex uint64) {
+func (chk *Checker) checkCorruptLogKeptLength(n, prev *raftNode, lastIndex uint64) {
 	var required uint64
 	for index := range prev.log {
 		if index < prev.lastBatchFirstIndex {
 			required = max(required, index)
 		}
 	}
-	ch.require(ruleRestartPreservesData, lastIndex >= required,
+	chk.require(ruleRestartPreservesData, lastIndex >= required,
 		"%s starts with a corrupt log that ends at %d, but had stored entry %d before its last batch", n.name, lastIndex, required)
 }
 
@@ -119,11 +119,11 @@ func (c *raftCluster) seedFromSnapshot(snapshot *raft.SnapshotMeta) {
 	c.restoredConfig = e.config
 }
 
-func (ch *Checker) checkDataIsSynced(n *raftNode, unsynced string) {
-	ch.require(ruleStoredDataIsSynced, unsynced == "", "%s relies on %s, which is not durable", n.name, unsynced)
+func (chk *Checker) checkDataIsSynced(n *raftNode, unsynced string) {
+	chk.require(ruleStoredDataIsSynced, unsynced == "", "%s relies on %s, which is not durable", n.name, unsynced)
 }
 
-func (ch *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
+func (chk *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
 	const termSize, trailerSize = 8, 5
 	if len(sealed) < termSize+trailerSize {
 		return
@@ -132,18 +132,18 @@ func (ch *Checker) observeStableWrite(n *raftNode, key string, sealed []byte) {
 	switch key {
 	case storeKeyTerm:
 		term := binary.BigEndian.Uint64(value)
-		ch.require(ruleTermNeverRegresses, term >= n.term, "%s stored term %d after term %d", n.name, term, n.term)
+		chk.require(ruleTermNeverRegresses, term >= n.term, "%s stored term %d after term %d", n.name, term, n.term)
 		n.enterTerm(term)
 	case storeKeyVote:
 		vote := voteKey{binary.BigEndian.Uint64(value), string(value[termSize:])}
 		if vote.term > n.term { // a vote also stores its term
 			n.enterTerm(vote.term)
 		}
-		ch.observeVoteStored(n, vote)
+		chk.observeVoteStored(n, vote)
 	case storeKeyIdentity:
-		ch.observeIdentityStored(n, value)
+		chk.observeIdentityStored(n, value)
 	case storeKeyPeerDisks:
-		ch.observePeerDisksStored(n, value)
+		chk.observePeerDisksStored(n, value)
 	}
 }
 
@@ -153,29 +153,29 @@ func (n *raftNode) enterTerm(term uint64) {
 }
 
 // checkNoLogWriteInFlight checks raftwire rules E5 and E6.
-func (ch *Checker) checkNoLogWriteInFlight(n *raftNode, action string) {
-	ch.require(ruleLogWritesAreSerialized, n.writesInFlight == 0, "%s %s while a log write is in progress", n.name, action)
+func (chk *Checker) checkNoLogWriteInFlight(n *raftNode, action string) {
+	chk.require(ruleLogWritesAreSerialized, n.writesInFlight == 0, "%s %s while a log write is in progress", n.name, action)
 }
 
-func (ch *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
+func (chk *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
 	n.lastBatchFirstIndex = entries[0].Index
 	for _, e := range entries {
-		ch.checkNoForeignConfig(n.name, e)
+		chk.checkNoForeignConfig(n.name, e)
 		_, hasPrevious := n.log[e.Index-1]
-		ch.require(ruleLogIsContiguous, hasPrevious || e.Index <= n.snapshotLastEntry.index+1, "%s stored entry %d after a gap", n.name, e.Index)
+		chk.require(ruleLogIsContiguous, hasPrevious || e.Index <= n.snapshotLastEntry.index+1, "%s stored entry %d after a gap", n.name, e.Index)
 		if e.Index > 1 && n.cluster.leaderTerms[e.Term] == nil && n.cluster.allEntries[entryID{e.Index, e.Term}] == nil {
-			ch.checkLeaderClaim(n, e.Term) // this node created the entry
+			chk.checkLeaderClaim(n, e.Term) // this node created the entry
 		}
-		entry, isNew := ch.recordStoredEntry(n, e)
+		entry, isNew := chk.recordStoredEntry(n, e)
 		if e.Index == 1 {
-			ch.checkBootstrap(n, entry.config)
+			chk.checkBootstrap(n, entry.config)
 		}
 		t := n.cluster.leaderTerms[e.Term]
 		if t == nil || t.leader != n {
 			continue
 		}
 		if isNew && e.Type == raft.LogConfiguration {
-			ch.checkConfigChange(t, entry.config)
+			chk.checkConfigChange(t, entry.config)
 		}
 		t.lastSyncedEntry = entry
 		n.cluster.advanceCommit(t)
@@ -185,7 +185,7 @@ func (ch *Checker) observeEntriesStored(n *raftNode, entries []*raft.Log) {
 // observeLogDeletion checks entries that are about to be deleted. They must be covered by a durable
 // snapshot or conflict with the leader's log. Entries created by that leader or committed before
 // its term never conflict.
-func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
+func (chk *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 	needed := entryID{}
 	for index := min(to, n.lastStoredEntry.index); index >= max(from, 1); index-- {
 		e := n.cluster.allEntries[n.log[index]]
@@ -197,16 +197,16 @@ func (ch *Checker) observeLogDeletion(n *raftNode, from, to uint64) {
 			needed = e.entryID
 		}
 	}
-	ch.require(ruleCommittedEntriesSurvive, needed == entryID{}, "%s deleted %v in term %d, with a snapshot at %d",
+	chk.require(ruleCommittedEntriesSurvive, needed == entryID{}, "%s deleted %v in term %d, with a snapshot at %d",
 		n.name, needed, n.term, n.snapshotLastEntry.index)
 	if n.startCount == 0 && len(n.log) == 0 {
 		n.lastStoredEntry = entryID{} // Raft has not read the log yet
 	}
 }
 
-func (ch *Checker) observeSnapshotStored(n *raftNode, id entryID, unsynced string) {
-	ch.checkDataIsSynced(n, unsynced)
-	ch.require(ruleStateNeverRegresses, id.index > n.snapshotLastEntry.index,
+func (chk *Checker) observeSnapshotStored(n *raftNode, id entryID, unsynced string) {
+	chk.checkDataIsSynced(n, unsynced)
+	chk.require(ruleStateNeverRegresses, id.index > n.snapshotLastEntry.index,
 		"%s stored a snapshot at %v after one at %v", n.name, id, n.snapshotLastEntry)
 	n.snapshotLastEntry = id
 	n.cluster.lastIndexByDisk[n.ownDisk.Disk] = max(n.cluster.lastIndexByDisk[n.ownDisk.Disk], id.index)
@@ -214,10 +214,10 @@ func (ch *Checker) observeSnapshotStored(n *raftNode, id entryID, unsynced strin
 
 // checkLogAtStart checks that a node's log is contiguous with its snapshot by the time it first
 // contacts its peers (raftwire rule U4).
-func (ch *Checker) checkLogAtStart(n *raftNode) {
+func (chk *Checker) checkLogAtStart(n *raftNode) {
 	overlapping, overlaps := n.log[n.snapshotLastEntry.index]
 	_, hasNext := n.log[n.snapshotLastEntry.index+1]
 	isContiguous := len(n.log) == 0 || overlaps && overlapping == n.snapshotLastEntry || !overlaps && hasNext
-	ch.require(ruleLogIsContiguous, isContiguous || ch.raft.corruptDiskNodes[n.name],
+	chk.require(ruleLogIsContiguous, isContiguous || chk.raft.corruptDiskNodes[n.name],
 		"%s starts with a log up to %v, which does not continue its snapshot at %v", n.name, n.lastStoredEntry, n.snapshotLastEntry)
 }

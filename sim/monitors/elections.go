@@ -43,39 +43,39 @@ func (n *raftNode) hasMajority(members *raftConfig, votes map[voteKey]bool, term
 	return members.majoritySatisfies(func(node string) bool { return node == n.name || votes[voteKey{term, node}] })
 }
 
-func (ch *Checker) observeVoteStored(n *raftNode, vote voteKey) {
-	ch.require(ruleVoteIsDurable, vote == n.vote || vote.term > n.vote.term,
+func (chk *Checker) observeVoteStored(n *raftNode, vote voteKey) {
+	chk.require(ruleVoteIsDurable, vote == n.vote || vote.term > n.vote.term,
 		"%s stored a vote for %s in term %d, overwriting its vote for %s in term %d", n.name, vote.node, vote.term, n.vote.node, n.vote.term)
 	n.vote = vote
 	n.votesCast[vote] = n.lastEntry()
 }
 
-func (ch *Checker) checkVoteGranted(n *raftNode, candidate string, request raftMessage) {
+func (chk *Checker) checkVoteGranted(n *raftNode, candidate string, request raftMessage) {
 	lastEntry, durable := n.votesCast[voteKey{request.term, candidate}]
-	ch.require(ruleVoteIsDurable, durable, "%s voted for %s in term %d without persisting the vote", n.name, candidate, request.term)
-	ch.require(ruleVoteRequiresUpToDateLog, !request.lastEntry.isOlderThan(lastEntry),
+	chk.require(ruleVoteIsDurable, durable, "%s voted for %s in term %d without persisting the vote", n.name, candidate, request.term)
+	chk.require(ruleVoteRequiresUpToDateLog, !request.lastEntry.isOlderThan(lastEntry),
 		"%s, whose log ends at %v, voted for %s, whose log ends at %v",
 		n.name, lastEntry, candidate, request.lastEntry)
-	ch.checkVoteTermAfterRestart(n, request.term)
-	ch.checkVoteLogAfterRestart(n, candidate, request.lastEntry)
+	chk.checkVoteTermAfterRestart(n, request.term)
+	chk.checkVoteLogAfterRestart(n, candidate, request.lastEntry)
 }
 
 // checkVoteRequest checks that a candidate was allowed to start an election, which could disrupt a healthy leader.
-func (ch *Checker) checkVoteRequest(n *raftNode, request raftMessage) {
+func (chk *Checker) checkVoteRequest(n *raftNode, request raftMessage) {
 	term := request.term
 	start, entered := n.termStartStates[term]
 	if !entered || n.campaignTerms[term] {
 		return
 	}
 	n.campaignTerms[term] = true
-	ch.require(ruleVoteRequiresUpToDateLog, request.lastEntry == start.lastEntry,
+	chk.require(ruleVoteRequiresUpToDateLog, request.lastEntry == start.lastEntry,
 		"%s requested votes with %v, but its log ends at %v", n.name, request.lastEntry, start.lastEntry)
-	ch.checkVoteTermAfterRestart(n, term)
+	chk.checkVoteTermAfterRestart(n, term)
 	preVoted := n.hasMajority(start.config, n.preVotesReceived, term)
 	if !start.config.findMember(n.name).isVoter { // sent outside Raft's main loop, so the term may have advanced (rule U14)
 		preVoted = preVoted || len(n.preVotesReceived) > 0
 	}
-	ch.require(ruleNoDisruptiveElections, preVoted || n.preVoteExemptions > 0,
+	chk.require(ruleNoDisruptiveElections, preVoted || n.preVoteExemptions > 0,
 		"%s requested votes in term %d without a pre-vote, a transfer, or a majority reporting leader loss", n.name, term)
 	if !preVoted {
 		n.preVoteExemptions--
@@ -93,11 +93,11 @@ func (n *raftNode) recordLeaderLossReport(report voteKey) {
 }
 
 // checkLeaderClaim checks that a process acting as leader won that term's election and has all committed entries.
-func (ch *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
+func (chk *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 	c := n.cluster
 	if t := c.leaderTerms[term]; t != nil {
 		if t.leader != n {
-			ch.require(ruleOneLeaderPerTerm, false,
+			chk.require(ruleOneLeaderPerTerm, false,
 				"%s is acting as leader in term %d, which another process on %s already won", n.name, term, t.leader.name)
 		}
 		return t
@@ -106,9 +106,9 @@ func (ch *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 	elected := n.latestConfig().majoritySatisfies(func(node string) bool {
 		return node == n.name && votedForSelf || n.votesReceived[voteKey{term, node}]
 	})
-	ch.require(ruleOneLeaderPerTerm, elected, "%s became leader in term %d without durable votes from a majority", n.name, term)
+	chk.require(ruleOneLeaderPerTerm, elected, "%s became leader in term %d without durable votes from a majority", n.name, term)
 	if last := c.committedEntries[c.commitIndex]; last != nil && last.commitTerm < term {
-		ch.require(ruleCommittedEntriesSurvive, n.hasEntry(last.entryID),
+		chk.require(ruleCommittedEntriesSurvive, n.hasEntry(last.entryID),
 			"%s became leader in term %d without the committed %v", n.name, term, last.entryID)
 	}
 	n.hasBeenLeader = true
@@ -119,17 +119,17 @@ func (ch *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 }
 
 // RecordBecomeLeader records that applier was the first node to apply a leader's BecomeLeader entry.
-func (ch *Checker) RecordBecomeLeader(applier, leader string, term uint64) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	n := ch.raft.nodes[applier]
+func (chk *Checker) RecordBecomeLeader(applier, leader string, term uint64) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	n := chk.raft.nodes[applier]
 	if n == nil {
 		return
 	}
 	t := n.cluster.leaderTerms[term]
-	if ch.require(ruleOneLeaderPerTerm, t != nil && t.leader.name == leader,
+	if chk.require(ruleOneLeaderPerTerm, t != nil && t.leader.name == leader,
 		"%s is serving in term %d without having won the election", leader, term) {
 		t.isServing = true
 	}
-	ch.checkRestoreHasMajority(n.cluster, leader)
+	chk.checkRestoreHasMajority(n.cluster, leader)
 }

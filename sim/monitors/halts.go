@@ -49,17 +49,17 @@ type FaultHistory struct {
 
 // CheckHalt checks that an injected fault explains why a node halted. Otherwise, restarts would hide bugs
 // that nodes detect themselves.
-func (ch *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
+func (chk *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
 	is := func(cause error) bool { return errors.Is(reason, cause) }
-	n := ch.raft.nodes[node]
+	n := chk.raft.nodes[node]
 	var isExpected bool
 	switch {
-	case ch.raft.corruptDiskNodes[node] && slices.ContainsFunc(corruptionSymptoms, is):
+	case chk.raft.corruptDiskNodes[node] && slices.ContainsFunc(corruptionSymptoms, is):
 		isExpected = true
 	case is(raftwire.ErrLeaderTransferStuck):
-		isExpected = n.hasBeenLeader && ch.now()-n.startedAt >= stuckTransferTimeout
+		isExpected = n.hasBeenLeader && chk.now()-n.startedAt >= stuckTransferTimeout
 	case is(raftwire.ErrSnapshotLoop):
 		isExpected = slices.ContainsFunc(slices.Collect(maps.Values(n.snapshotInstallCounts)),
 			func(times int) bool { return times >= maxSnapshotInstalls })
@@ -67,9 +67,9 @@ func (ch *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
 		isExpected = faults.WasDelayed
 	case is(identity.ErrDiskRolledBack):
 		isExpected = faults.HasStaleDisk
-		ch.require(ruleStaleDisksAreNeverReused, n.isMarkedStale, "%s halted on a stale disk copy without marking it as stale", node)
+		chk.require(ruleStaleDisksAreNeverReused, n.isMarkedStale, "%s halted on a stale disk copy without marking it as stale", node)
 	case is(disk.ErrNoSpace), is(disk.ErrSync), is(waltypes.ErrSealed):
 		isExpected = faults.HadFailingDisk
 	}
-	ch.require(ruleNoUnexpectedHalt, isExpected, "%s halted unexpectedly: %v", node, reason)
+	chk.require(ruleNoUnexpectedHalt, isExpected, "%s halted unexpectedly: %v", node, reason)
 }

@@ -99,7 +99,7 @@ func (a *peerAdmissionState) init(now time.Duration, hasData bool) {
 	}
 }
 
-func (ch *Checker) observeIdentityStored(n *raftNode, value []byte) {
+func (chk *Checker) observeIdentityStored(n *raftNode, value []byte) {
 	var stored struct {
 		diskRecord
 		DisabledReason string `json:"disabled_reason"`
@@ -108,18 +108,18 @@ func (ch *Checker) observeIdentityStored(n *raftNode, value []byte) {
 		return // a node with a corrupt identity fails to start
 	}
 	previous := n.ownDisk
-	ch.require(ruleDiskBelongsToOneCluster, (previous.Disk == "" || stored.Disk == previous.Disk) &&
+	chk.require(ruleDiskBelongsToOneCluster, (previous.Disk == "" || stored.Disk == previous.Disk) &&
 		(previous.Cluster == "" || stored.Cluster == previous.Cluster),
 		"%s changed its identity from %v to %v", n.name, previous, stored)
 	n.ownDisk = stored.diskRecord
 	n.isMarkedStale = stored.DisabledReason != ""
-	n.cluster = ch.raft.getOrCreateCluster(stored.Cluster)
+	n.cluster = chk.raft.getOrCreateCluster(stored.Cluster)
 	if _, joined := n.cluster.lastIndexByDisk[stored.Disk]; !joined {
 		n.cluster.lastIndexByDisk[stored.Disk] = 0
 	}
 }
 
-func (ch *Checker) observePeerDisksStored(n *raftNode, value []byte) {
+func (chk *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 	before := n.peerDisks
 	n.peerDisks = nil
 	_ = json.Unmarshal(value, &n.peerDisks) // a node with corrupt records fails to start
@@ -132,52 +132,52 @@ func (ch *Checker) observePeerDisksStored(n *raftNode, value []byte) {
 			delete(n.peerDisksAtStartup, peer)
 			continue
 		}
-		ch.require(rulePeerRecordsNeverRegress, stored.isAtLeastAsRecentAs(previous),
+		chk.require(rulePeerRecordsNeverRegress, stored.isAtLeastAsRecentAs(previous),
 			"%s stored record %v for %s, overwriting %v", n.name, stored, peer, previous)
 	}
 }
 
-func (ch *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
+func (chk *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if loaded, ok := n.peerDisksAtStartup[peer]; ok {
 		sent := diskRecord{Disk: m.GetDiskId(), StartCount: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
-		ch.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded),
+		chk.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded),
 			"%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
 	}
 }
 
 // RecordBootstrap records that a node is about to write the first log entry of a new cluster. A disk that has
 // left the first term had a log before, so it is stale.
-func (ch *Checker) RecordBootstrap(node string) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	n := ch.raft.nodes[node]
+func (chk *Checker) RecordBootstrap(node string) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	n := chk.raft.nodes[node]
 	n.mustRejoin = true
-	ch.require(ruleStaleDisksAreRejected, n.term <= 1, "%s bootstraps a log on a disk that has reached term %d", node, n.term)
+	chk.require(ruleStaleDisksAreRejected, n.term <= 1, "%s bootstraps a log on a disk that has reached term %d", node, n.term)
 }
 
 // checkBootstrap checks that every initial member persisted the cluster ID before the log was bootstrapped.
-func (ch *Checker) checkBootstrap(n *raftNode, initial *raftConfig) {
+func (chk *Checker) checkBootstrap(n *raftNode, initial *raftConfig) {
 	for _, m := range initial.servers {
 		_, agreed := n.cluster.lastIndexByDisk[m.disk]
-		ch.require(ruleDiskBelongsToOneCluster, agreed && n.ownDisk.Cluster != "",
+		chk.require(ruleDiskBelongsToOneCluster, agreed && n.ownDisk.Cluster != "",
 			"%s bootstrapped a log before %s durably agreed", n.name, m.node)
 	}
 }
 
-func (ch *Checker) checkSentHandshake(n *raftNode, recipient string, handshake *lockstepv1.PeerHandshake) {
+func (chk *Checker) checkSentHandshake(n *raftNode, recipient string, handshake *lockstepv1.PeerHandshake) {
 	if n.startCount == 0 {
-		ch.checkLogAtStart(n)
+		chk.checkLogAtStart(n)
 	}
-	ch.require(ruleStaleDisksAreNeverReused, !n.wasStaleAtStartup, "%s started on a disk that is marked as stale", n.name)
+	chk.require(ruleStaleDisksAreNeverReused, !n.wasStaleAtStartup, "%s started on a disk that is marked as stale", n.name)
 	n.startCount = handshake.GetStartCount()
 	if recipient != n.name { // only other nodes record the count, so a start that reaches none is not counted
 		n.startCountSentToPeers = n.startCount
 	}
 	sent := diskRecord{Disk: handshake.GetDiskId(), Cluster: cmp.Or(handshake.GetClusterId(), n.ownDisk.Cluster), StartCount: n.startCount}
-	ch.require(ruleIdentityIsDurable, sent == n.ownDisk, "%s identified itself as %v, but its disk has %v", n.name, sent, n.ownDisk)
-	ch.require(ruleIdentityIsDurable, n.startCount > n.startCountBeforeRestart,
+	chk.require(ruleIdentityIsDurable, sent == n.ownDisk, "%s identified itself as %v, but its disk has %v", n.name, sent, n.ownDisk)
+	chk.require(ruleIdentityIsDurable, n.startCount > n.startCountBeforeRestart,
 		"%s reported start count %d, but an earlier process reported %d", n.name, n.startCount, n.startCountBeforeRestart)
-	ch.checkReportedTerm(n, handshake.GetTerm())
+	chk.checkReportedTerm(n, handshake.GetTerm())
 }
 
 func (n *raftNode) recordReceivedHandshake(end StreamEnd, handshake *lockstepv1.PeerHandshake) {
@@ -211,35 +211,35 @@ func (n *raftNode) recordReceivedHandshake(end StreamEnd, handshake *lockstepv1.
 
 // checkPeerAdmission checks that the peer on a connection is eligible for admission. It is called when a
 // node accepts the peer's handshake or stream, or sends it a Raft request.
-func (ch *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
+func (chk *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
 	peer, m := end.PeerIdentity.Node, n.handshakesByConn[end.ConnID]
 	if m != nil && m.admissionChecked {
 		return
 	}
-	if !ch.require(ruleAdmissionRequiresHandshake, m != nil, "%s accepted %s without a handshake on the connection", n.name, peer) {
+	if !chk.require(ruleAdmissionRequiresHandshake, m != nil, "%s accepted %s without a handshake on the connection", n.name, peer) {
 		return
 	}
 	m.admissionChecked = true
 	disk, start, cluster := m.message.GetDiskId(), m.message.GetStartCount(), m.message.GetClusterId()
-	ch.require(ruleAdmissionRequiresHandshake, cluster == "" || cluster == n.ownDisk.Cluster,
+	chk.require(ruleAdmissionRequiresHandshake, cluster == "" || cluster == n.ownDisk.Cluster,
 		"%s accepted %s, which belongs to another cluster", n.name, peer)
 	lastConfig := max(n.cluster.lastConfigIndexByDisk[memberDisk{peer, disk}], n.cluster.lastConfigIndexByDisk[memberDisk{peer, ""}])
-	ch.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
+	chk.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
 		"%s accepted %s with disk %s, which is not in any configuration since entry %d", n.name, peer, disk, m.appliedConfigIndex)
 	if n.mustRejoin {
-		ch.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.membersReportedByPeers[peer],
+		chk.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.membersReportedByPeers[peer],
 			"%s accepted %s, which neither its log nor a third node lists as a member", n.name, peer)
 	}
 	isCurrent := disk != m.storedPeerDisk.Disk || start > m.storedPeerDisk.StartCount ||
 		start == m.storedPeerDisk.StartCount && m.message.GetProcessId() == m.storedPeerDisk.ProcessID
-	ch.require(ruleStaleDisksAreRejected, isCurrent, "%s accepted start count %d from %s, but had recorded another process at %d",
+	chk.require(ruleStaleDisksAreRejected, isCurrent, "%s accepted start count %d from %s, but had recorded another process at %d",
 		n.name, start, peer, m.storedPeerDisk.StartCount)
-	ch.require(ruleStaleDisksAreRejected, n.maxStartCountByDisk[disk] >= start,
+	chk.require(ruleStaleDisksAreRejected, n.maxStartCountByDisk[disk] >= start,
 		"%s accepted start count %d from %s before persisting it", n.name, start, peer)
-	ch.checkOwnDiskIsCurrent(n, peer, m.message.GetReceiverDiskState())
+	chk.checkOwnDiskIsCurrent(n, peer, m.message.GetReceiverDiskState())
 	if !n.hasJoined {
 		n.hasJoined = true
-		ch.checkRejoinWait(n)
+		chk.checkRejoinWait(n)
 	}
 }
 
@@ -250,9 +250,9 @@ func (n *raftNode) everHadMember(node string) bool {
 
 // checkOwnDiskIsCurrent checks that a node only proceeds if its disk is at least as recent as the
 // peer's record of it.
-func (ch *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
+func (chk *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if m.GetDiskId() == n.ownDisk.Disk {
-		ch.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount &&
+		chk.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.StartCount &&
 			m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
 			"%s kept running although %s recorded newer state for its disk: start %d, term %d, entry %d",
 			n.name, peer, m.GetStartCount(), m.GetTerm(), m.GetAckedIndex())
@@ -261,40 +261,40 @@ func (ch *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1
 
 // checkRejoinWait checks that a restarted or bootstrapped node contacted enough voters before joining. The voters
 // may be taken from its own configuration or from a peer with a newer log.
-func (ch *Checker) checkRejoinWait(n *raftNode) {
+func (chk *Checker) checkRejoinWait(n *raftNode) {
 	if !n.mustRejoin {
 		return
 	}
 	n.peerConfigs = append(n.peerConfigs, n.latestConfig())
-	waited := ch.now() - n.startedAt
+	waited := chk.now() - n.startedAt
 	enough := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
 		contacted, total := l.countVoters(n.lowerTermPredicate(math.MaxUint64))
 		return 2*contacted > total && (contacted == total || waited >= allVotersWaitTimeout)
 	})
-	ch.require(ruleRejoinWaitsForVoters, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.peerTerms)
+	chk.require(ruleRejoinWaitsForVoters, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.peerTerms)
 }
 
 // checkVoteTermAfterRestart checks that a restarted process only votes in terms later than the ones its peers
 // reported when it rejoined.
-func (ch *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
+func (chk *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
 	if n.mustRejoin {
 		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.lowerTermPredicate(term)) })
-		ch.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup",
+		chk.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup",
 			n.name, term, n.peerTerms)
 	}
 }
 
 // checkVoteLogAfterRestart checks that a node that has just restarted only votes for a candidate whose log is at
 // least as recent as every log that the voters reported.
-func (ch *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last entryID) {
-	if !n.mustRejoin || ch.now()-n.startedAt >= allVotersWaitTimeout {
+func (chk *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last entryID) {
+	if !n.mustRejoin || chk.now()-n.startedAt >= allVotersWaitTimeout {
 		return
 	}
 	isUpToDate := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
 		covered, total := l.countVoters(func(node string) bool { return !last.isOlderThan(n.peerLastEntries[node]) })
 		return covered == total
 	})
-	ch.require(ruleNoVoteForStaleLogAfterRestart, isUpToDate, "%s voted for %s, whose log ends at %v, but peers reported logs %v at startup",
+	chk.require(ruleNoVoteForStaleLogAfterRestart, isUpToDate, "%s voted for %s, whose log ends at %v, but peers reported logs %v at startup",
 		n.name, candidate, last, n.peerLastEntries)
 }
 

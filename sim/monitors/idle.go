@@ -35,9 +35,9 @@ type LeakCheck struct {
 type leakSampleSeries struct{ process, kind string }
 
 // NewLeakCheck starts a leak check for the given numbers of nodes, unhealed nodes and client connections.
-func (ch *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
+func (chk *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
 	d := &LeakCheck{
-		checker: ch, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[leakSampleSeries]leakcheck.Counts{},
+		checker: chk, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[leakSampleSeries]leakcheck.Counts{},
 	}
 	d.limitUnitValues = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
 	for line := range strings.Lines(idleResourceLimitsText) {

@@ -68,42 +68,42 @@ func New(disabledOracles ...string) *Checker {
 
 // NewChild returns an empty Checker for a separate log, either in another cluster or after data loss.
 // Its findings are included in this Checker's Report.
-func (ch *Checker) NewChild() *Checker {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
+func (chk *Checker) NewChild() *Checker {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
 	child := New()
-	child.disabledOracles = ch.disabledOracles
-	child.eventCountFunc = ch.eventCountFunc
-	child.now = ch.now
-	child.clusterNodes = ch.clusterNodes
-	child.servingMonitor.InheritFaults(ch.servingMonitor)
-	ch.children = append(ch.children, child)
+	child.disabledOracles = chk.disabledOracles
+	child.eventCountFunc = chk.eventCountFunc
+	child.now = chk.now
+	child.clusterNodes = chk.clusterNodes
+	child.servingMonitor.InheritFaults(chk.servingMonitor)
+	chk.children = append(chk.children, child)
 	return child
 }
 
 // SetEventCounter sets the event counter used to locate findings in the history. It must be called before any
 // other method.
-func (ch *Checker) SetEventCounter(eventCount func() uint64) { ch.eventCountFunc = eventCount }
+func (chk *Checker) SetEventCounter(eventCount func() uint64) { chk.eventCountFunc = eventCount }
 
 // SetClock sets the function that returns true time. It must be called before anything is observed.
-func (ch *Checker) SetClock(now func() time.Duration) { ch.now = now }
+func (chk *Checker) SetClock(now func() time.Duration) { chk.now = now }
 
 // RecordNewEpoch records the start of a new epoch, which shares no log entries with the previous one.
-func (ch *Checker) RecordNewEpoch() {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	clear(ch.raft.nodes)
+func (chk *Checker) RecordNewEpoch() {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	clear(chk.raft.nodes)
 }
 
 // Report returns the checks and findings so far.
-func (ch *Checker) Report() Report {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
+func (chk *Checker) Report() Report {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
 	all := Report{
-		Findings: slices.Clone(ch.report.Findings), CheckCountByOracle: maps.Clone(ch.report.CheckCountByOracle),
-		CheckCountByRule: maps.Clone(ch.report.CheckCountByRule),
+		Findings: slices.Clone(chk.report.Findings), CheckCountByOracle: maps.Clone(chk.report.CheckCountByOracle),
+		CheckCountByRule: maps.Clone(chk.report.CheckCountByRule),
 	}
-	for _, child := range ch.children {
+	for _, child := range chk.children {
 		childReport := child.Report()
 		all.Findings = append(all.Findings, childReport.Findings...)
 		for oracle, n := range childReport.CheckCountByOracle {
@@ -117,19 +117,19 @@ func (ch *Checker) Report() Report {
 }
 
 // countCheck increments an oracle's check count. The caller holds mu.
-func (ch *Checker) countCheck(oracle string) {
-	if !ch.disabledOracles[oracle] {
-		ch.report.CheckCountByOracle[oracle]++
+func (chk *Checker) countCheck(oracle string) {
+	if !chk.disabledOracles[oracle] {
+		chk.report.CheckCountByOracle[oracle]++
 	}
 }
 
 // reportViolation records a violation. The caller holds mu.
-func (ch *Checker) reportViolation(oracle, rule, format string, args ...any) {
-	if ch.disabledOracles[oracle] || ch.findingCountByRule[rule] >= maxFindingsPerRule {
+func (chk *Checker) reportViolation(oracle, rule, format string, args ...any) {
+	if chk.disabledOracles[oracle] || chk.findingCountByRule[rule] >= maxFindingsPerRule {
 		return
 	}
-	ch.findingCountByRule[rule]++
+	chk.findingCountByRule[rule]++
 	message := rule + ": " + fmt.Sprintf(format, args...)
-	ch.report.Findings = append(ch.report.Findings,
-		history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: ch.eventCountFunc()})
+	chk.report.Findings = append(chk.report.Findings,
+		history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: chk.eventCountFunc()})
 }

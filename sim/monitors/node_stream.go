@@ -19,12 +19,12 @@ type peerStreamMonitor struct {
 	inSnapshotTransfer bool
 }
 
-func (ch *Checker) peerStreamMonitors(end StreamEnd) []streamMonitor {
-	n := ch.raft.nodes[end.LocalHost]
+func (chk *Checker) peerStreamMonitors(end StreamEnd) []streamMonitor {
+	n := chk.raft.nodes[end.LocalHost]
 	if n == nil || end.PeerIdentity.Node == "" {
 		return nil
 	}
-	return []streamMonitor{&peerStreamMonitor{checker: ch, node: n, streamEnd: end}}
+	return []streamMonitor{&peerStreamMonitor{checker: chk, node: n, streamEnd: end}}
 }
 
 func (s *peerStreamMonitor) observeSent(payload []byte) {

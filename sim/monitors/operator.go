@@ -22,52 +22,52 @@ var (
 )
 
 // CheckShutdown checks the result of a graceful shutdown on a healthy machine.
-func (ch *Checker) CheckShutdown(node string, elapsed time.Duration, err error) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	ch.require(ruleShutdownIsClean, err == nil, "%s was asked to stop %v ago: %v", node, elapsed, err)
+func (chk *Checker) CheckShutdown(node string, elapsed time.Duration, err error) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	chk.require(ruleShutdownIsClean, err == nil, "%s was asked to stop %v ago: %v", node, elapsed, err)
 }
 
 // CheckActivation checks one setting of a cluster that has just been activated. peerValues lists the values
 // that active clusters have had while this one was inactive.
-func (ch *Checker) CheckActivation(cluster, setting, value string, peerValues []string) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	ch.require(ruleActivationCopiesSettings, slices.Contains(peerValues, value),
+func (chk *Checker) CheckActivation(cluster, setting, value string, peerValues []string) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	chk.require(ruleActivationCopiesSettings, slices.Contains(peerValues, value),
 		"cluster %s was activated with the %s %q, but the active clusters had %q", cluster, setting, value, peerValues)
 }
 
 // CheckBackup checks a successful backup. committed is an index that was committed before the request.
-func (ch *Checker) CheckBackup(file []byte, committed uint64) {
+func (chk *Checker) CheckBackup(file []byte, committed uint64) {
 	header, state, err := backup.Read(bytes.NewReader(file))
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	if !ch.require(ruleBackupIsComplete, err == nil, "failed to read %d-byte backup: %v", len(file), err) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	if !chk.require(ruleBackupIsComplete, err == nil, "failed to read %d-byte backup: %v", len(file), err) {
 		return
 	}
-	ch.require(ruleBackupIsComplete, state.Index() >= committed,
+	chk.require(ruleBackupIsComplete, state.Index() >= committed,
 		"the backup from %s ends at index %d, but %d was committed before it began", header.Node, state.Index(), committed)
 	// Raft's own entries advance the index, but no digest is recorded for them.
-	if seen, known := ch.replicaStates.digestsByIndex[epochIndex{header.Epoch, header.Index}]; known {
-		ch.require(ruleBackupIsComplete, state.Digest() == seen.digest,
+	if seen, known := chk.replicaStates.digestsByIndex[epochIndex{header.Epoch, header.Index}]; known {
+		chk.require(ruleBackupIsComplete, state.Digest() == seen.digest,
 			"the backup from %s does not match the state at index %d", header.Node, header.Index)
 	}
 }
 
 // RecordSnapshotRequest records an upcoming snapshot request. Call onSuccess if the node takes a
 // snapshot or reports that none is needed.
-func (ch *Checker) RecordSnapshotRequest(node string) (onSuccess func()) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	n := ch.raft.nodes[node]
+func (chk *Checker) RecordSnapshotRequest(node string) (onSuccess func()) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	n := chk.raft.nodes[node]
 	if n == nil {
 		return func() {} // the process has just lost its disk
 	}
 	applied := n.appliedIndex
 	return func() {
-		ch.mu.Lock()
-		defer ch.mu.Unlock()
-		ch.require(ruleRequestedSnapshotIsCurrent, n.snapshotLastEntry.index >= applied,
+		chk.mu.Lock()
+		defer chk.mu.Unlock()
+		chk.require(ruleRequestedSnapshotIsCurrent, n.snapshotLastEntry.index >= applied,
 			"%s received a snapshot request at %d, but its latest snapshot is at %v", node, applied, n.snapshotLastEntry)
 	}
 }
@@ -107,23 +107,23 @@ func (m raftMember) role() MemberRole {
 
 // RecordMemberChangeRequest records an upcoming membership request. If it succeeds, call onSuccess with
 // the node that handled it.
-func (ch *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess func(leader string)) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	ch.raft.requestedMemberChanges[change] = true
+func (chk *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess func(leader string)) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	chk.raft.requestedMemberChanges[change] = true
 	commitAtRequest := map[*raftCluster]uint64{}
-	for _, c := range ch.raft.clustersByID {
+	for _, c := range chk.raft.clustersByID {
 		commitAtRequest[c] = c.commitIndex
 	}
 	return func(leader string) {
-		ch.mu.Lock()
-		defer ch.mu.Unlock()
-		n := ch.raft.nodes[leader]
+		chk.mu.Lock()
+		defer chk.mu.Unlock()
+		n := chk.raft.nodes[leader]
 		if n == nil || commitAtRequest[n.cluster] == 0 {
 			return // the leader's disk has since been replaced
 		}
 		if change.IsLeaderTransfer {
-			ch.require(ruleMemberChangeIsCommitted, leader == change.Node, "%s confirmed a transfer to %s but is still the leader",
+			chk.require(ruleMemberChangeIsCommitted, leader == change.Node, "%s confirmed a transfer to %s but is still the leader",
 				leader, change.Node)
 			return
 		}
@@ -132,7 +132,7 @@ func (ch *Checker) RecordMemberChangeRequest(change MemberChange) (onSuccess fun
 			e := n.cluster.committedEntries[index]
 			found = e != nil && change.isReflectedIn(e.config)
 		}
-		ch.require(ruleMemberChangeIsCommitted, found, "%s confirmed %+v, but no configuration committed since the request reflects it",
+		chk.require(ruleMemberChangeIsCommitted, found, "%s confirmed %+v, but no configuration committed since the request reflects it",
 			leader, change)
 	}
 }

@@ -20,7 +20,7 @@ var (
 )
 
 // recordStoredEntry records that a node stored an entry, and reports whether it was the first node to do so.
-func (ch *Checker) recordStoredEntry(n *raftNode, e *raft.Log) (entry *raftEntry, isNew bool) {
+func (chk *Checker) recordStoredEntry(n *raftNode, e *raft.Log) (entry *raftEntry, isNew bool) {
 	c, id := n.cluster, entryID{e.Index, e.Term}
 	prevID, inLog := n.log[e.Index-1]
 	if !inLog && n.snapshotLastEntry.index == e.Index-1 {
@@ -31,8 +31,8 @@ func (ch *Checker) recordStoredEntry(n *raftNode, e *raft.Log) (entry *raftEntry
 	n.lastStoredEntry = id
 	c.lastIndexByDisk[n.ownDisk.Disk] = max(c.lastIndexByDisk[n.ownDisk.Disk], e.Index)
 	if first := c.allEntries[id]; first != nil {
-		ch.require(ruleLogsMatch, first.checksum == entryChecksum(e), "%s stored %v with different contents than the first node", n.name, id)
-		ch.require(ruleLogsMatch, previous == nil || previous == first.previous, "%s has %v after %v, unlike the first node", n.name, id, prevID)
+		chk.require(ruleLogsMatch, first.checksum == entryChecksum(e), "%s stored %v with different contents than the first node", n.name, id)
+		chk.require(ruleLogsMatch, previous == nil || previous == first.previous, "%s has %v after %v, unlike the first node", n.name, id, prevID)
 		return first, false
 	}
 	entry = &raftEntry{entryID: id, checksum: entryChecksum(e), previous: previous, config: new(raftConfig)}
@@ -71,48 +71,48 @@ func (c *raftCluster) commitUpTo(last *raftEntry) {
 	c.commitIndex = last.index
 }
 
-func (ch *Checker) checkIsCommitted(n *raftNode, action string, index uint64) bool {
-	return ch.require(ruleCommittedEntriesAreDurable, index <= n.cluster.commitIndex,
+func (chk *Checker) checkIsCommitted(n *raftNode, action string, index uint64) bool {
+	return chk.require(ruleCommittedEntriesAreDurable, index <= n.cluster.commitIndex,
 		"%s %s index %d, but only %d is synced on the leader and acknowledged by a majority", n.name, action, index, n.cluster.commitIndex)
 }
 
 // CheckEntryApply checks an entry that a node is applying. checksum covers the entry's commands.
-func (ch *Checker) CheckEntryApply(node string, applied engine.Entry, checksum uint64) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	n, id := ch.raft.nodes[node], entryID{applied.Index, applied.Term}
-	ch.advanceAppliedIndex(node, id.index)
-	if n == nil || !ch.checkIsCommitted(n, "applies", id.index) {
+func (chk *Checker) CheckEntryApply(node string, applied engine.Entry, checksum uint64) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	n, id := chk.raft.nodes[node], entryID{applied.Index, applied.Term}
+	chk.advanceAppliedIndex(node, id.index)
+	if n == nil || !chk.checkIsCommitted(n, "applies", id.index) {
 		return
 	}
 	e := n.cluster.committedEntries[id.index]
 	same := e != nil && e.entryID == id && (e.commandsChecksum == 0 || e.commandsChecksum == checksum)
-	if !ch.require(ruleStateMachineSafety, same, "%s applied %v, which differs from the committed entry", node, id) {
+	if !chk.require(ruleStateMachineSafety, same, "%s applied %v, which differs from the committed entry", node, id) {
 		return
 	}
 	e.commandsChecksum = checksum
 	n.appliedConfigIndex = max(n.appliedConfigIndex, e.config.logIndex)
 	if t := n.cluster.leaderTerms[id.term]; t != nil && applied.Time != 0 {
-		ch.require(ruleTimestampMatchesEntryTerm, e.timestampTerm == id.term && t.isServing,
+		chk.require(ruleTimestampMatchesEntryTerm, e.timestampTerm == id.term && t.isServing,
 			"%s used the timestamp in %v, which was not set by that term's leader", node, id)
 	}
 }
 
 // advanceAppliedIndex records the index that a node's state is about to reach.
-func (ch *Checker) advanceAppliedIndex(node string, index uint64) {
-	if n := ch.raft.nodes[node]; n != nil {
-		ch.require(ruleStateNeverRegresses, index >= n.appliedIndex, "state on %s regressed from index %d to %d", node, n.appliedIndex, index)
+func (chk *Checker) advanceAppliedIndex(node string, index uint64) {
+	if n := chk.raft.nodes[node]; n != nil {
+		chk.require(ruleStateNeverRegresses, index >= n.appliedIndex, "state on %s regressed from index %d to %d", node, n.appliedIndex, index)
 		n.appliedIndex = index
 	}
 }
 
 // checkSnapshotMatchesLog checks that a snapshot matches a committed entry and the membership at that index.
-func (ch *Checker) checkSnapshotMatchesLog(n *raftNode, id entryID, members raft.Configuration) {
-	if !ch.checkIsCommitted(n, "stores a snapshot at", id.index) {
+func (chk *Checker) checkSnapshotMatchesLog(n *raftNode, id entryID, members raft.Configuration) {
+	if !chk.checkIsCommitted(n, "stores a snapshot at", id.index) {
 		return
 	}
 	e := n.cluster.committedEntries[id.index]
-	ch.require(ruleStateMachineSafety, e != nil && e.entryID == id && slices.Equal(e.config.servers, parseMembers(members)),
+	chk.require(ruleStateMachineSafety, e != nil && e.entryID == id && slices.Equal(e.config.servers, parseMembers(members)),
 		"%s stored a snapshot at %v with members %v, which does not match the committed log", n.name, id, members.Servers)
 }
 

@@ -29,27 +29,27 @@ type stateDigest struct {
 
 // CheckAppliedState checks that a node's state matches the other replicas at the same index (the
 // replica-state oracle).
-func (ch *Checker) CheckAppliedState(node string, e *engine.Engine) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	ch.checkReplicasMatch(node, e)
-	ch.replicaStates.appliedCount++
-	if ch.replicaStates.appliedCount%entriesPerFullStateCheck == 0 {
-		ch.checkEngineInvariants(node, e)
-		ch.checkSnapshotRoundTrip(node, e)
+func (chk *Checker) CheckAppliedState(node string, e *engine.Engine) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	chk.checkReplicasMatch(node, e)
+	chk.replicaStates.appliedCount++
+	if chk.replicaStates.appliedCount%entriesPerFullStateCheck == 0 {
+		chk.checkEngineInvariants(node, e)
+		chk.checkSnapshotRoundTrip(node, e)
 	}
 }
 
 // CheckRestoredState is like CheckAppliedState, but is called after a node restores a snapshot.
-func (ch *Checker) CheckRestoredState(node string, e *engine.Engine) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
+func (chk *Checker) CheckRestoredState(node string, e *engine.Engine) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
 	if e.Index() == 0 {
 		return
 	}
-	ch.advanceAppliedIndex(node, e.Index())
-	ch.checkReplicasMatch(node, e)
-	ch.checkEngineInvariants(node, e)
+	chk.advanceAppliedIndex(node, e.Index())
+	chk.checkReplicasMatch(node, e)
+	chk.checkEngineInvariants(node, e)
 }
 
 var ruleNoUnexpectedSplitBrain = newRule("NoUnexpectedSplitBrain")
@@ -57,59 +57,59 @@ var ruleNoUnexpectedSplitBrain = newRule("NoUnexpectedSplitBrain")
 // CheckSplitBrainReport records a split-brain report and whether a fault explains it. Diverged
 // state is attributed to the replica-state oracle. Rolled-back disks and forked histories are
 // attributed to protocol-rules.
-func (ch *Checker) CheckSplitBrainReport(node string, f splitbrain.Finding, explained bool) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	if ch.replicaStates.splitBrainReported {
+func (chk *Checker) CheckSplitBrainReport(node string, f splitbrain.Finding, explained bool) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	if chk.replicaStates.splitBrainReported {
 		return
 	}
-	ch.replicaStates.splitBrainReported = !explained
+	chk.replicaStates.splitBrainReported = !explained
 	if f.Kind == splitbrain.KindDivergedReplica {
-		ch.reportViolation(history.OracleReplicaState, string(ruleNoUnexpectedSplitBrain), "%s reports: %s", node, f.Detail)
+		chk.reportViolation(history.OracleReplicaState, string(ruleNoUnexpectedSplitBrain), "%s reports: %s", node, f.Detail)
 		return
 	}
-	ch.require(ruleNoUnexpectedSplitBrain, explained, "%s reports: %s", node, f.Detail)
+	chk.require(ruleNoUnexpectedSplitBrain, explained, "%s reports: %s", node, f.Detail)
 }
 
-func (ch *Checker) checkReplicasMatch(node string, e *engine.Engine) {
+func (chk *Checker) checkReplicasMatch(node string, e *engine.Engine) {
 	const rule = "ReplicasHaveEqualStates"
 	index, sum, logTime := e.Index(), e.Digest(), e.Time()
-	first, known := ch.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}]
+	first, known := chk.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}]
 	if !known {
-		ch.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}] = stateDigest{sum, node, logTime}
+		chk.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}] = stateDigest{sum, node, logTime}
 		return
 	}
-	ch.countCheck(history.OracleReplicaState)
+	chk.countCheck(history.OracleReplicaState)
 	if first.digest != sum {
-		ch.reportViolation(history.OracleReplicaState, rule,
+		chk.reportViolation(history.OracleReplicaState, rule,
 			"state mismatch at index %d: %s has digest %016x (log time %d), but %s has %016x (log time %d)",
 			index, node, sum, logTime, first.node, first.digest, first.logTime)
 	}
 }
 
-func (ch *Checker) checkEngineInvariants(node string, e *engine.Engine) {
+func (chk *Checker) checkEngineInvariants(node string, e *engine.Engine) {
 	const rule = "EngineInvariantsHold"
-	ch.countCheck(history.OracleReplicaState)
+	chk.countCheck(history.OracleReplicaState)
 	if err := e.CheckInvariants(); err != nil {
-		ch.reportViolation(history.OracleReplicaState, rule, "the state of %s at index %d: %v", node, e.Index(), err)
+		chk.reportViolation(history.OracleReplicaState, rule, "the state of %s at index %d: %v", node, e.Index(), err)
 	}
 }
 
 // checkSnapshotRoundTrip checks that a snapshot restores exactly the state from which it was taken.
-func (ch *Checker) checkSnapshotRoundTrip(node string, e *engine.Engine) {
+func (chk *Checker) checkSnapshotRoundTrip(node string, e *engine.Engine) {
 	const rule = "SnapshotRestoresSameState"
 	var image bytes.Buffer
-	ch.countCheck(history.OracleReplicaState)
+	chk.countCheck(history.OracleReplicaState)
 	if err := e.View().WriteSnapshot(&image); err != nil {
-		ch.reportViolation(history.OracleReplicaState, rule, "failed to write snapshot of %s at index %d: %v", node, e.Index(), err)
+		chk.reportViolation(history.OracleReplicaState, rule, "failed to write snapshot of %s at index %d: %v", node, e.Index(), err)
 		return
 	}
 	restored, err := engine.Restore(&image, engine.Config{Epoch: e.Epoch(), Limits: e.Limits()})
 	switch {
 	case err != nil:
-		ch.reportViolation(history.OracleReplicaState, rule, "failed to restore snapshot of %s at index %d: %v", node, e.Index(), err)
+		chk.reportViolation(history.OracleReplicaState, rule, "failed to restore snapshot of %s at index %d: %v", node, e.Index(), err)
 	case restored.Digest() != e.Digest():
-		ch.reportViolation(history.OracleReplicaState, rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
+		chk.reportViolation(history.OracleReplicaState, rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
 			node, e.Index(), restored.Digest(), e.Digest())
 	}
 }

@@ -19,29 +19,29 @@ type pendingRaftCall struct {
 	hasStaleTerm, followsSnapshot bool
 }
 
-func (ch *Checker) checkSentRaftRequest(n *raftNode, peer string, request raftMessage) {
+func (chk *Checker) checkSentRaftRequest(n *raftNode, peer string, request raftMessage) {
 	switch request.kind {
 	case raftMsgAppend:
-		ch.checkTermIsDurable(n, request.term)
-		t := ch.checkLeaderClaim(n, request.term)
+		chk.checkTermIsDurable(n, request.term)
+		t := chk.checkLeaderClaim(n, request.term)
 		if request.lastEntry.index > 0 { // not a heartbeat
 			delete(t.snapshotsSinceAppend, peer)
 		}
 		t.sentCommitIndex = max(t.sentCommitIndex, request.commitIndex)
-		ch.checkIsCommitted(n, "announces the commit of", request.commitIndex)
-		ch.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
+		chk.checkIsCommitted(n, "announces the commit of", request.commitIndex)
+		chk.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
 			"%s sent commit index %d in an append that ends at %d", n.name, request.commitIndex, request.lastEntry.index)
-		ch.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d",
+		chk.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d",
 			n.name, request.lastEntry, request.term)
 		if request.lastNonCommandEntry.index != 0 {
-			ch.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommandEntry] != nil,
+			chk.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommandEntry] != nil,
 				"%s sent non-command %v before syncing it", n.name, request.lastNonCommandEntry)
 		}
 	case raftMsgInstallSnapshot:
-		ch.checkLeaderClaim(n, request.term)
+		chk.checkLeaderClaim(n, request.term)
 	case raftMsgVote:
-		ch.checkTermIsDurable(n, request.term)
-		ch.checkVoteRequest(n, request)
+		chk.checkTermIsDurable(n, request.term)
+		chk.checkVoteRequest(n, request)
 	}
 }
 
@@ -59,33 +59,33 @@ func (n *raftNode) recordReceivedRequest(request raftMessage) pendingRaftCall {
 	}
 }
 
-func (ch *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingRaftCall, reply raftMessage) {
+func (chk *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingRaftCall, reply raftMessage) {
 	if call.followsSnapshot && call.prevEntry == n.snapshotLastEntry && call.term == n.term {
-		ch.require(ruleAppendAfterSnapshotSucceeds, reply.success, "%s rejected an append after %v, where its snapshot ends",
+		chk.require(ruleAppendAfterSnapshotSucceeds, reply.success, "%s rejected an append after %v, where its snapshot ends",
 			n.name, n.snapshotLastEntry)
 	}
 	if !reply.success {
 		return
 	}
-	ch.require(ruleOldTermsAreRejected, !call.hasStaleTerm, "%s is in term %d, but accepted a request from %s for term %d",
+	chk.require(ruleOldTermsAreRejected, !call.hasStaleTerm, "%s is in term %d, but accepted a request from %s for term %d",
 		n.name, n.term, peer, call.term)
 	switch call.kind {
 	case raftMsgAppend:
-		ch.checkTermIsDurable(n, call.term)
-		ch.checkAckIsDurable(n, peer, call)
+		chk.checkTermIsDurable(n, call.term)
+		chk.checkAckIsDurable(n, peer, call)
 	case raftMsgInstallSnapshot:
-		ch.checkAckIsDurable(n, peer, call)
+		chk.checkAckIsDurable(n, peer, call)
 	case raftMsgVote:
-		ch.checkTermIsDurable(n, call.term)
-		ch.checkVoteGranted(n, peer, call.raftMessage)
+		chk.checkTermIsDurable(n, call.term)
+		chk.checkVoteGranted(n, peer, call.raftMessage)
 	}
 }
 
 // checkAckIsDurable checks that a follower synced the entries that it acknowledges. It skips the check
 // if the follower has entered a later term, because a new leader may have overwritten the entries.
-func (ch *Checker) checkAckIsDurable(n *raftNode, leader string, call pendingRaftCall) {
+func (chk *Checker) checkAckIsDurable(n *raftNode, leader string, call pendingRaftCall) {
 	if call.lastEntry.index > 0 && n.term <= call.term {
-		ch.require(ruleAckedEntriesAreDurable, n.hasEntry(call.lastEntry), "%s acknowledged %v to %s before syncing it",
+		chk.require(ruleAckedEntriesAreDurable, n.hasEntry(call.lastEntry), "%s acknowledged %v to %s before syncing it",
 			n.name, call.lastEntry, leader)
 	}
 }
@@ -106,32 +106,32 @@ func (n *raftNode) recordSuccessResponse(peer string, request raftMessage) {
 
 // checkSnapshotWasUseful checks that a leader keeps the entries that follow a snapshot while it sends it (raftwire
 // rule U20). It cannot keep those that it deleted just before the transfer began, so it may need more than one.
-func (ch *Checker) checkSnapshotWasUseful(n *raftNode, peer string, request raftMessage) {
+func (chk *Checker) checkSnapshotWasUseful(n *raftNode, peer string, request raftMessage) {
 	const maxConsecutiveSnapshots = 3
 	if t := n.cluster.leaderTerms[request.term]; t != nil && request.kind == raftMsgInstallSnapshot {
 		t.snapshotsSinceAppend[peer]++
-		ch.require(ruleSnapshotIsFollowedByAppends, t.snapshotsSinceAppend[peer] <= maxConsecutiveSnapshots,
+		chk.require(ruleSnapshotIsFollowedByAppends, t.snapshotsSinceAppend[peer] <= maxConsecutiveSnapshots,
 			"%s sent %d snapshots in a row to %s, and never had the entries that follow one", n.name, t.snapshotsSinceAppend[peer], peer)
 	}
 }
 
 // RecordReportedTerm records the term that a running node reports.
-func (ch *Checker) RecordReportedTerm(node string, term uint64) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	if n := ch.raft.nodes[node]; n != nil {
-		ch.checkReportedTerm(n, term)
+func (chk *Checker) RecordReportedTerm(node string, term uint64) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	if n := chk.raft.nodes[node]; n != nil {
+		chk.checkReportedTerm(n, term)
 	}
 }
 
 // checkReportedTerm checks that a node's reported term is durable and has not regressed since startup.
 // Term 0 is treated as term 1, in which no votes are cast.
-func (ch *Checker) checkReportedTerm(n *raftNode, term uint64) {
-	ch.checkTermIsDurable(n, term)
-	ch.require(ruleTermNeverRegresses, max(term, 1) >= n.termAtStartup, "%s is in term %d, but had persisted term %d",
+func (chk *Checker) checkReportedTerm(n *raftNode, term uint64) {
+	chk.checkTermIsDurable(n, term)
+	chk.require(ruleTermNeverRegresses, max(term, 1) >= n.termAtStartup, "%s is in term %d, but had persisted term %d",
 		n.name, term, n.termAtStartup)
 }
 
-func (ch *Checker) checkTermIsDurable(n *raftNode, term uint64) {
-	ch.require(ruleTermIsDurable, term <= n.term, "%s acted in term %d, but its persisted term is %d", n.name, term, n.term)
+func (chk *Checker) checkTermIsDurable(n *raftNode, term uint64) {
+	chk.require(ruleTermIsDurable, term <= n.term, "%s acted in term %d, but its persisted term is %d", n.name, term, n.term)
 }

@@ -27,11 +27,11 @@ func RuleNames() []string {
 }
 
 // require counts a check of r and records a finding if ok is false. It returns ok. The caller holds mu.
-func (ch *Checker) require(r protocolRule, ok bool, format string, args ...any) bool {
-	ch.countCheck(history.OracleProtocolRules)
-	ch.report.CheckCountByRule[string(r)]++
+func (chk *Checker) require(r protocolRule, ok bool, format string, args ...any) bool {
+	chk.countCheck(history.OracleProtocolRules)
+	chk.report.CheckCountByRule[string(r)]++
 	if !ok {
-		ch.reportViolation(history.OracleProtocolRules, string(r), format, args...)
+		chk.reportViolation(history.OracleProtocolRules, string(r), format, args...)
 	}
 	return ok
 }

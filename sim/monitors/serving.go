@@ -5,22 +5,22 @@ import (
 	"lockstep/sim/monitors/serving"
 )
 
-func (ch *Checker) newServingMonitor() *serving.Monitor {
+func (chk *Checker) newServingMonitor() *serving.Monitor {
 	return serving.New(func(r serving.Rule, ok bool, format string, args ...any) bool {
-		return ch.require(protocolRule(r), ok, format, args...)
+		return chk.require(protocolRule(r), ok, format, args...)
 	})
 }
 
 // WithServingMonitor passes the serving monitor to the given callback with mu held. The callback must not block.
-func (ch *Checker) WithServingMonitor(f func(*serving.Monitor)) {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	f(ch.servingMonitor)
+func (chk *Checker) WithServingMonitor(f func(*serving.Monitor)) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	f(chk.servingMonitor)
 }
 
 // WrapRecorder returns a recorder that passes each event to next, and then to the monitors.
-func (ch *Checker) WrapRecorder(next history.Recorder) history.Recorder {
-	return monitoredRecorder{next, ch}
+func (chk *Checker) WrapRecorder(next history.Recorder) history.Recorder {
+	return monitoredRecorder{next, chk}
 }
 
 type monitoredRecorder struct {
@@ -35,8 +35,8 @@ func (r monitoredRecorder) Record(e history.Event) {
 }
 
 // servingStreamMonitors returns the request-serving monitors that apply to a stream. The caller holds mu.
-func (ch *Checker) servingStreamMonitors(end StreamEnd) []streamMonitor {
-	switch s := ch.servingMonitor.NewStreamMonitor(end.LocalHost, end.RemoteHost, end.Purpose, end.IsOpener); {
+func (chk *Checker) servingStreamMonitors(end StreamEnd) []streamMonitor {
+	switch s := chk.servingMonitor.NewStreamMonitor(end.LocalHost, end.RemoteHost, end.Purpose, end.IsOpener); {
 	case s == nil:
 		return nil
 	case end.IsOpener:

@@ -18,7 +18,7 @@ type DurableDisk interface {
 
 // WrapStores reads the initial contents of a node's stores and wraps them to monitor writes. No lock is
 // held during store calls, because the process may be paused indefinitely.
-func (ch *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) raftwire.Stores {
+func (chk *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) raftwire.Stores {
 	// Treat unreadable data as lost.
 	snapshots, _ := s.Snapshots.List()
 	first, _ := s.Log.FirstIndex()
@@ -30,7 +30,7 @@ func (ch *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) 
 			entries = append(entries, e)
 		}
 	}
-	w := storeMonitor{ch, ch.recordDiskAtStartup(node, disk, snapshots, entries, last), disk}
+	w := storeMonitor{chk, chk.recordDiskAtStartup(node, disk, snapshots, entries, last), disk}
 	return raftwire.Stores{
 		Log: monitoredLogStore{s.Log, w}, Stable: monitoredStableStore{s.Stable, w}, Snapshots: monitoredSnapshotStore{s.Snapshots, w},
 	}

@@ -37,15 +37,15 @@ type StreamTap struct {
 }
 
 // NewStreamTap returns a tap for one end of a new stream.
-func (ch *Checker) NewStreamTap(end StreamEnd) *StreamTap {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	return &StreamTap{checker: ch, monitors: ch.streamMonitors(end)}
+func (chk *Checker) NewStreamTap(end StreamEnd) *StreamTap {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	return &StreamTap{checker: chk, monitors: chk.streamMonitors(end)}
 }
 
 // streamMonitors returns the monitors that apply to a stream. The caller holds mu.
-func (ch *Checker) streamMonitors(end StreamEnd) []streamMonitor {
-	return append(ch.peerStreamMonitors(end), ch.servingStreamMonitors(end)...)
+func (chk *Checker) streamMonitors(end StreamEnd) []streamMonitor {
+	return append(chk.peerStreamMonitors(end), chk.servingStreamMonitors(end)...)
 }
 
 // RecordWrite records bytes that the process is about to write.

@@ -50,8 +50,8 @@ type TransportMonitor struct {
 }
 
 // NewTransportMonitor returns the monitor for the transport of a new process.
-func (ch *Checker) NewTransportMonitor(env ProcessEnv) *TransportMonitor {
-	return &TransportMonitor{ProcessEnv: env, checker: ch, pendingTCPConns: map[transport.Conn]*tcpConnMonitor{}}
+func (chk *Checker) NewTransportMonitor(env ProcessEnv) *TransportMonitor {
+	return &TransportMonitor{ProcessEnv: env, checker: chk, pendingTCPConns: map[transport.Conn]*tcpConnMonitor{}}
 }
 
 // WrapNetwork wraps n to check its calls. Both ends of a connection must use this wrapper.

@@ -75,13 +75,13 @@ func (auth *Authenticator) Overloaded() bool {
 
 // AwaitAdmission blocks until the handshake may continue, or returns an error if it is rejected. It waits for
 // up to about three seconds, or until cancelCh is closed.
-func (ha *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
-	if err := ha.awaitCapacity(cancelCh); err != nil {
+func (hs *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
+	if err := hs.awaitCapacity(cancelCh); err != nil {
 		return err
 	}
-	wait, err := ha.applyRateLimit()
+	wait, err := hs.applyRateLimit()
 	if wait > 0 {
-		timer := ha.limiter.clock.NewTimer(wait)
+		timer := hs.limiter.clock.NewTimer(wait)
 		defer timer.Stop()
 		select {
 		case <-timer.Chan():
@@ -91,21 +91,21 @@ func (ha *Handshake) AwaitAdmission(cancelCh <-chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	return ha.awaitCPU(cancelCh)
+	return hs.awaitCPU(cancelCh)
 }
 
 // awaitCPU gives new handshakes a lower priority than work in progress. Otherwise, a burst of handshakes would
 // share the CPU evenly and all time out, and connected clients would consider the node unresponsive and
 // reconnect as well. No slot is held during I/O, so a slow peer cannot delay others.
-func (ha *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
-	h := ha.limiter
+func (hs *Handshake) awaitCPU(cancelCh <-chan struct{}) error {
+	h := hs.limiter
 	if !h.acquireCPUSlot(cancelCh) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.isNodeHost(ha.host) && h.ByKey[ha.host] <= reservedHandshakesPerHost {
+		if h.isNodeHost(hs.host) && h.ByKey[hs.host] <= reservedHandshakesPerHost {
 			return nil // the cluster may need this connection for its quorum
 		}
-		ha.withdrawn = true // don't record a failure for the host
+		hs.withdrawn = true // don't record a failure for the host
 		return errTooManyHandshakes
 	}
 	runtime.Gosched()
@@ -134,46 +134,46 @@ func (h *handshakeLimiter) acquireCPUSlot(cancelCh <-chan struct{}) bool {
 
 // applyRateLimit applies unknownHostRateLimit and returns how long the handshake must wait. If it also returns
 // an error, the handshake is rejected after the wait.
-func (ha *Handshake) applyRateLimit() (time.Duration, error) {
-	h := ha.limiter
+func (hs *Handshake) applyRateLimit() (time.Duration, error) {
+	h := hs.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.isKnownHost(ha.host) {
+	if h.isKnownHost(hs.host) {
 		return 0, nil
 	}
 	now, bucket := h.clock.Now(), &h.unknownHostBucket
-	if h.isSuspectHost(ha.host) {
+	if h.isSuspectHost(hs.host) {
 		bucket = &h.suspectHostBucket
 	}
 	if unknownHostRateLimit().RefillTime(1-bucket.Tokens(unknownHostRateLimit(), now)) > minHandshakeQueueTimeout {
-		ha.withdrawn = true // don't record a failure for the host
+		hs.withdrawn = true // don't record a failure for the host
 		return minHandshakeQueueTimeout, errTooManyHandshakes
 	}
-	ha.chargedRateBucket = bucket
+	hs.chargedRateBucket = bucket
 	return bucket.Take(unknownHostRateLimit(), 1, now), nil
 }
 
 // awaitCapacity waits until the host is below its handshake limit.
-func (ha *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
-	if ha.dequeuedCh == nil {
+func (hs *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
+	if hs.dequeuedCh == nil {
 		return nil
 	}
-	h := ha.limiter
+	h := hs.limiter
 	timer := h.clock.NewTimer(minHandshakeQueueTimeout + rand.N(minHandshakeQueueTimeout))
 	defer timer.Stop()
 	h.mu.Lock()
 	h.scheduleQueueCheck()
 	h.mu.Unlock()
 	select {
-	case <-ha.dequeuedCh:
+	case <-hs.dequeuedCh:
 	case <-timer.Chan():
 	case <-cancelCh:
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.startQueuedHandshakes(ha.host)
-	ha.leaveQueue()
-	if ha.limiterEntry == nil {
+	h.startQueuedHandshakes(hs.host)
+	hs.leaveQueue()
+	if hs.limiterEntry == nil {
 		return errTooManyHandshakes
 	}
 	return nil
@@ -181,30 +181,30 @@ func (ha *Handshake) awaitCapacity(cancelCh <-chan struct{}) error {
 
 // Withdraw stops counting the handshake toward the limits. Call it if the peer disconnects before any
 // work was done, as a client does when another node responds first.
-func (ha *Handshake) Withdraw() {
-	ha.limiter.mu.Lock()
-	defer ha.limiter.mu.Unlock()
-	ha.withdrawn = true
-	if ha.limiterEntry != nil {
-		ha.limiter.uncountHandshake(ha.limiterEntry)
-		ha.limiter.startQueuedHandshakes(ha.host)
+func (hs *Handshake) Withdraw() {
+	hs.limiter.mu.Lock()
+	defer hs.limiter.mu.Unlock()
+	hs.withdrawn = true
+	if hs.limiterEntry != nil {
+		hs.limiter.uncountHandshake(hs.limiterEntry)
+		hs.limiter.startQueuedHandshakes(hs.host)
 	}
 }
 
 // markSucceeded marks the handshake as successful and passes its slot to the host's oldest queued handshake.
-func (ha *Handshake) markSucceeded() {
-	h := ha.limiter
+func (hs *Handshake) markSucceeded() {
+	h := hs.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if ha.ctx.Err() != nil {
+	if hs.ctx.Err() != nil {
 		return // the connection has closed, so End may already have run
 	}
-	ha.succeeded = true
-	if ha.chargedRateBucket != nil {
-		ha.chargedRateBucket.Take(unknownHostRateLimit(), -1, h.clock.Now())
+	hs.succeeded = true
+	if hs.chargedRateBucket != nil {
+		hs.chargedRateBucket.Take(unknownHostRateLimit(), -1, h.clock.Now())
 	}
-	h.recordSuccess(ha.limiterEntry)
-	h.startQueuedHandshakes(ha.host)
+	h.recordSuccess(hs.limiterEntry)
+	h.startQueuedHandshakes(hs.host)
 }
 
 // startQueuedHandshakes starts as many of a host's queued handshakes as its limit allows, oldest first.
@@ -237,31 +237,31 @@ func (h *handshakeLimiter) scheduleQueueCheck() {
 }
 
 // End releases the connection. Call it once on close if the context passed to BeginHandshake is never canceled.
-func (ha *Handshake) End() {
-	h := ha.limiter
+func (hs *Handshake) End() {
+	h := hs.limiter
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case ha.limiterEntry == nil:
-		ha.leaveQueue()
-	case ha.succeeded:
-		h.recordConnClosed(ha.limiterEntry)
-	case ha.isAddressVerified && !ha.withdrawn: // an unverified address could be spoofed
-		h.failedHosts.add(ha.host, h.clock.Now())
+	case hs.limiterEntry == nil:
+		hs.leaveQueue()
+	case hs.succeeded:
+		h.recordConnClosed(hs.limiterEntry)
+	case hs.isAddressVerified && !hs.withdrawn: // an unverified address could be spoofed
+		h.failedHosts.add(hs.host, h.clock.Now())
 	}
 }
 
 // leaveQueue removes the handshake from its queue, if any. The caller must hold limiter.mu.
-func (ha *Handshake) leaveQueue() {
-	h := ha.limiter
-	i := slices.Index(h.queuesByHost[ha.host], ha)
+func (hs *Handshake) leaveQueue() {
+	h := hs.limiter
+	i := slices.Index(h.queuesByHost[hs.host], hs)
 	if i < 0 {
 		return
 	}
-	h.queuesByHost[ha.host] = slices.Delete(h.queuesByHost[ha.host], i, i+1)
-	if len(h.queuesByHost[ha.host]) == 0 {
-		delete(h.queuesByHost, ha.host)
+	h.queuesByHost[hs.host] = slices.Delete(h.queuesByHost[hs.host], i, i+1)
+	if len(h.queuesByHost[hs.host]) == 0 {
+		delete(h.queuesByHost, hs.host)
 	}
-	h.queuedWeightByHost.Add(ha.host, -int64(ha.weight))
-	close(ha.dequeuedCh)
+	h.queuedWeightByHost.Add(hs.host, -int64(hs.weight))
+	close(hs.dequeuedCh)
 }

@@ -14,14 +14,14 @@ const maxChainLength = 6
 // certChain is a certificate, followed by its issuer, and so on up to a trusted CA.
 type certChain []*x509.Certificate
 
-func (ch certChain) root() *x509.Certificate { return ch[len(ch)-1] }
+func (chain certChain) root() *x509.Certificate { return chain[len(chain)-1] }
 
-func (ch certChain) notAfter() time.Time {
-	return slices.MinFunc(ch, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
+func (chain certChain) notAfter() time.Time {
+	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
 
-func (ch certChain) isIssuerOf(cert *x509.Certificate) bool {
-	return bytes.Equal(cert.RawIssuer, ch[0].RawSubject) && cert.CheckSignatureFrom(ch[0]) == nil
+func (chain certChain) isIssuerOf(cert *x509.Certificate) bool {
+	return bytes.Equal(cert.RawIssuer, chain[0].RawSubject) && cert.CheckSignatureFrom(chain[0]) == nil
 }
 
 // issuerChains returns a chain for each trusted CA, followed by one for each intermediate in

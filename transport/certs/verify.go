@@ -21,8 +21,8 @@ type ChainTrust struct {
 	ExpiresAt time.Time
 }
 
-func (ch certChain) toChainTrust() ChainTrust {
-	return ChainTrust{IssuerID: CAID(ch.root()), ExpiresAt: ch.notAfter()}
+func (chain certChain) toChainTrust() ChainTrust {
+	return ChainTrust{IssuerID: CAID(chain.root()), ExpiresAt: chain.notAfter()}
 }
 
 // VerifyIncomingChain verifies the certificate chain presented on an incoming connection. On failure, it
@@ -113,11 +113,11 @@ func (c *Credentials) translateVerifyError(file string, presented []*x509.Certif
 	return fmt.Errorf("%w: %s: %w", ErrUnknownCA, leaf, err)
 }
 
-// checkValidityPeriod returns ErrExpired for the first certificate in ch that is outside its validity period. file
+// checkValidityPeriod returns ErrExpired for the first certificate in chain that is outside its validity period. file
 // is the leaf's file name.
-func (c *Credentials) checkValidityPeriod(file string, ch certChain) error {
+func (c *Credentials) checkValidityPeriod(file string, chain certChain) error {
 	now := c.wallClock()
-	for _, cert := range ch {
+	for _, cert := range chain {
 		if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
 			return fmt.Errorf("%w: %s; %s", ErrExpired, describeCertFile(file, cert), c.describeCurrentTime())
 		}

@@ -47,27 +47,27 @@ func New() *Config {
 
 // ReadFile applies a configuration file. Call it after parsing the flags, which take precedence. The
 // error lists every problem in the file. Relative paths in the file are relative to its directory.
-func (co *Config) ReadFile(name string) error {
+func (cfg *Config) ReadFile(name string) error {
 	data, err := configfile.Read(name)
 	if err != nil {
 		return fmt.Errorf("%w: cannot read the configuration file: %w", ErrInvalidConfig, err)
 	}
-	co.File = name
-	return co.parseFile(data)
+	cfg.File = name
+	return cfg.parseFile(data)
 }
 
 // Reread reloads and validates the configuration file, keeping the original command-line flags. It
-// does not modify co.
-func (co *Config) Reread() (*Config, error) {
+// does not modify cfg.
+func (cfg *Config) Reread() (*Config, error) {
 	next := New()
 	var err error
-	co.Flags.VisitAll(func(f *pflag.Flag) {
+	cfg.Flags.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
 			err = errors.Join(err, next.Flags.Set(f.Name, f.Value.String()))
 		}
 	})
-	if err == nil && co.File != "" {
-		err = next.ReadFile(co.File)
+	if err == nil && cfg.File != "" {
+		err = next.ReadFile(cfg.File)
 	}
 	if err != nil {
 		return nil, err
@@ -76,8 +76,8 @@ func (co *Config) Reread() (*Config, error) {
 }
 
 // ChangedKeys returns the keys of the options whose values differ in next.
-func (co *Config) ChangedKeys(next *Config) (keys []string) {
-	co.Flags.VisitAll(func(f *pflag.Flag) {
+func (cfg *Config) ChangedKeys(next *Config) (keys []string) {
+	cfg.Flags.VisitAll(func(f *pflag.Flag) {
 		if f.Value.String() != next.Flags.Lookup(f.Name).Value.String() {
 			keys = append(keys, keyForFlag(f))
 		}
@@ -85,15 +85,15 @@ func (co *Config) ChangedKeys(next *Config) (keys []string) {
 	return keys
 }
 
-func (co *Config) parseFile(data []byte) error {
-	root, err := configfile.ParseYAMLDocument(co.File, data)
+func (cfg *Config) parseFile(data []byte) error {
+	root, err := configfile.ParseYAMLDocument(cfg.File, data)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidConfig, err)
 	}
 	if root == nil {
 		return nil // an empty file sets nothing
 	}
-	return co.parseOptionGroup("", root)
+	return cfg.parseOptionGroup("", root)
 }
 
 // parseOptionGroup parses a YAML mapping of options and nested groups. It continues after an error so that all
@@ -102,32 +102,32 @@ func (co *Config) parseFile(data []byte) error {
 // We walk the tree by hand because we need line numbers, which the strict decoders in yaml/v4 and
 // goccy/go-yaml discard. koanf and ff discard them too, parse a node named 012 as 10, and ignore
 // additional documents.
-func (co *Config) parseOptionGroup(prefix string, node *yaml.Node) error {
+func (cfg *Config) parseOptionGroup(prefix string, node *yaml.Node) error {
 	if node.Tag == "!!null" {
 		return nil // all options of the group are commented out
 	}
 	if node.Kind != yaml.MappingNode {
-		return co.newOptionError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
+		return cfg.newOptionError(node, strings.TrimSuffix(prefix, "."), "expected `name: value` pairs")
 	}
 	var problems []error
 	for i := 0; i+1 < len(node.Content); i += 2 {
-		problems = append(problems, co.parseOptionOrGroup(prefix, node.Content[i], node.Content[i+1]))
+		problems = append(problems, cfg.parseOptionOrGroup(prefix, node.Content[i], node.Content[i+1]))
 	}
 	return errors.Join(problems...)
 }
 
-func (co *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) error {
+func (cfg *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) error {
 	key := prefix + name.Value
-	if first, isDuplicate := co.lineNumbersByKey[key]; isDuplicate {
-		return co.newOptionError(name, key, "is set twice, first on line %d", first)
+	if first, isDuplicate := cfg.lineNumbersByKey[key]; isDuplicate {
+		return cfg.newOptionError(name, key, "is set twice, first on line %d", first)
 	}
-	co.lineNumbersByKey[key] = name.Line
-	if len(co.keysInGroup(key+".")) > 0 {
-		return co.parseOptionGroup(key+".", value)
+	cfg.lineNumbersByKey[key] = name.Line
+	if len(cfg.keysInGroup(key+".")) > 0 {
+		return cfg.parseOptionGroup(key+".", value)
 	}
-	option := co.flagForKey(key)
+	option := cfg.flagForKey(key)
 	if option == nil {
-		return co.newOptionError(name, key, "no such option%s", co.suggestOption(prefix, name.Value))
+		return cfg.newOptionError(name, key, "no such option%s", cfg.suggestOption(prefix, name.Value))
 	}
 	text := value.Value
 	switch {
@@ -135,7 +135,7 @@ func (co *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) erro
 		var parts []string
 		for i := 0; i+1 < len(value.Content); i += 2 {
 			if value.Content[i+1].Value == "" {
-				return co.newOptionError(value.Content[i], key, "expected `node: host:port` pairs")
+				return cfg.newOptionError(value.Content[i], key, "expected `node: host:port` pairs")
 			}
 			parts = append(parts, value.Content[i].Value+"="+value.Content[i+1].Value)
 		}
@@ -144,23 +144,23 @@ func (co *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) erro
 		var parts []string
 		for _, item := range value.Content {
 			if item.Value == "" {
-				return co.newOptionError(item, key, "expected a list of names, such as alice,bob")
+				return cfg.newOptionError(item, key, "expected a list of names, such as alice,bob")
 			}
 			parts = append(parts, item.Value)
 		}
 		text = strings.Join(parts, ",")
 	case value.Kind != yaml.ScalarNode:
-		return co.newOptionError(value, key, "needs a single value")
+		return cfg.newOptionError(value, key, "needs a single value")
 	case value.Tag == "!!null":
-		return co.newOptionError(value, key, "has no value: remove the line to use the default")
+		return cfg.newOptionError(value, key, "has no value: remove the line to use the default")
 	case slices.Contains([]string{
 		"data", "audit.directory", "backup.directory", "tls.ca", "tls.certificate", "tls.key", "admin.certificate", "admin.key", "admin.token",
 	}, key) && text != "" && !filepath.IsAbs(text):
-		text = filepath.Join(filepath.Dir(co.File), text)
+		text = filepath.Join(filepath.Dir(cfg.File), text)
 	}
 	flagValue := option.Value.String()
 	if err := option.Value.Set(text); err != nil {
-		return co.newOptionError(value, key, "%v", err)
+		return cfg.newOptionError(value, key, "%v", err)
 	}
 	if option.Changed {
 		return option.Value.Set(flagValue)
@@ -169,15 +169,15 @@ func (co *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) erro
 }
 
 // suggestOption returns a "did you mean" hint for an unknown option, preferring options in the same group.
-func (co *Config) suggestOption(prefix, name string) string {
-	groupKeys := co.keysInGroup(prefix)
+func (cfg *Config) suggestOption(prefix, name string) string {
+	groupKeys := cfg.keysInGroup(prefix)
 	// Users often type underscores instead of dashes.
 	if match := cmdline.ClosestMatch(strings.ReplaceAll(name, "_", "-"), groupKeys); match != "" {
 		return fmt.Sprintf(" (did you mean %q?)", prefix+match)
 	}
 	var all []string
 	elsewhere := ""
-	co.Flags.VisitAll(func(f *pflag.Flag) {
+	cfg.Flags.VisitAll(func(f *pflag.Flag) {
 		all = append(all, keyForFlag(f))
 		if elsewhere == "" && strings.HasSuffix(keyForFlag(f), "."+name) {
 			elsewhere = fmt.Sprintf(" here (did you mean %q?)", keyForFlag(f))
@@ -186,17 +186,17 @@ func (co *Config) suggestOption(prefix, name string) string {
 	return cmp.Or(elsewhere, cmdline.DidYouMean(prefix+name, all)+"; the options are: "+strings.Join(groupKeys, ", "))
 }
 
-func (co *Config) newOptionError(node *yaml.Node, key, format string, args ...any) error {
-	return optionError(fmt.Sprintf("%s:%d: %s: ", co.File, node.Line, key) + fmt.Sprintf(format, args...))
+func (cfg *Config) newOptionError(node *yaml.Node, key, format string, args ...any) error {
+	return optionError(fmt.Sprintf("%s:%d: %s: ", cfg.File, node.Line, key) + fmt.Sprintf(format, args...))
 }
 
 // OptionSource returns where the option was set: "default", "FILE:LINE" or the name of the flag.
-func (co *Config) OptionSource(key string) string {
-	if f := co.flagForKey(key); f.Changed {
+func (cfg *Config) OptionSource(key string) string {
+	if f := cfg.flagForKey(key); f.Changed {
 		return "--" + f.Name
 	}
-	if line, ok := co.lineNumbersByKey[key]; ok {
-		return fmt.Sprintf("%s:%d", co.File, line)
+	if line, ok := cfg.lineNumbersByKey[key]; ok {
+		return fmt.Sprintf("%s:%d", cfg.File, line)
 	}
 	return "default"
 }

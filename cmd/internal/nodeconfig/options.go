@@ -107,17 +107,17 @@ func newOptionFlags(s *Settings) *pflag.FlagSet {
 func keyForFlag(f *pflag.Flag) string { return strings.Replace(f.Name, "-", ".", 1) }
 
 // flagForKey returns the flag for a key, or nil if there is no such option.
-func (co *Config) flagForKey(key string) *pflag.Flag {
-	if f := co.Flags.Lookup(strings.Replace(key, ".", "-", 1)); f != nil && keyForFlag(f) == key {
+func (cfg *Config) flagForKey(key string) *pflag.Flag {
+	if f := cfg.Flags.Lookup(strings.Replace(key, ".", "-", 1)); f != nil && keyForFlag(f) == key {
 		return f
 	}
 	return nil
 }
 
 // keysInGroup lists the options and groups in the group with the given prefix, such as "raft.".
-func (co *Config) keysInGroup(prefix string) []string {
+func (cfg *Config) keysInGroup(prefix string) []string {
 	var names []string
-	co.Flags.VisitAll(func(f *pflag.Flag) {
+	cfg.Flags.VisitAll(func(f *pflag.Flag) {
 		if rest, ok := strings.CutPrefix(keyForFlag(f), prefix); ok {
 			name, _, _ := strings.Cut(rest, ".")
 			names = append(names, name)

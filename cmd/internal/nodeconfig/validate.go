@@ -37,29 +37,29 @@ const (
 var httpOriginPattern = regexp.MustCompile(`^https?://([a-z0-9.-]+|\[[0-9a-f:]+\])(:[0-9]+)?$`)
 
 // Validate returns an error that lists every problem with the settings.
-func (co *Config) Validate() error {
-	c := configValidator{config: co}
+func (cfg *Config) Validate() error {
+	c := configValidator{config: cfg}
 	c.checkNames()
 	c.checkAddresses()
 	c.checkRequiredPaths()
 	c.checkCertNamePatterns()
 	c.checkRaftOptions()
 	c.checkRedisOptions()
-	for _, text := range co.HTTP.AllowedOrigins {
+	for _, text := range cfg.HTTP.AllowedOrigins {
 		c.require("http.origins", httpOriginPattern.MatchString(text),
 			"%q is not an origin: use https://HOST or https://HOST:PORT, in lowercase", text)
 	}
-	c.require("disk.segment-size", co.Disk.SegmentSize >= 64<<10 && co.Disk.SegmentSize <= 1<<30,
-		"%v is outside the range 64KiB to 1GiB", &co.Disk.SegmentSize)
-	c.require("audit.size", co.Audit.MaxSize == 0 || co.Audit.MaxSize >= MinAuditLogSize,
-		"%v is too small: must be at least %v, or 0B to disable the audit log", &co.Audit.MaxSize, new(MinAuditLogSize))
-	c.require("audit.keep", co.Audit.Retention >= time.Hour, "%v is shorter than 1h; to disable the audit log, set audit.size to 0B",
-		co.Audit.Retention)
-	c.require("backup.every", co.Backup.Interval >= MinBackupInterval, "%v is below %v", co.Backup.Interval, MinBackupInterval)
-	c.require("backup.keep", co.Backup.MaxBackups >= 1, "%d is below 1", co.Backup.MaxBackups)
-	c.requireNoError("form.first-token", recovery.CheckFirstToken(co.Bootstrap.FirstToken))
-	c.require("stop.timeout", co.Shutdown.Timeout > 0 && co.Shutdown.Timeout <= MaxShutdownTimeout,
-		"%v is outside the range 0 to %v", co.Shutdown.Timeout, MaxShutdownTimeout)
+	c.require("disk.segment-size", cfg.Disk.SegmentSize >= 64<<10 && cfg.Disk.SegmentSize <= 1<<30,
+		"%v is outside the range 64KiB to 1GiB", &cfg.Disk.SegmentSize)
+	c.require("audit.size", cfg.Audit.MaxSize == 0 || cfg.Audit.MaxSize >= MinAuditLogSize,
+		"%v is too small: must be at least %v, or 0B to disable the audit log", &cfg.Audit.MaxSize, new(MinAuditLogSize))
+	c.require("audit.keep", cfg.Audit.Retention >= time.Hour, "%v is shorter than 1h; to disable the audit log, set audit.size to 0B",
+		cfg.Audit.Retention)
+	c.require("backup.every", cfg.Backup.Interval >= MinBackupInterval, "%v is below %v", cfg.Backup.Interval, MinBackupInterval)
+	c.require("backup.keep", cfg.Backup.MaxBackups >= 1, "%d is below 1", cfg.Backup.MaxBackups)
+	c.requireNoError("form.first-token", recovery.CheckFirstToken(cfg.Bootstrap.FirstToken))
+	c.require("stop.timeout", cfg.Shutdown.Timeout > 0 && cfg.Shutdown.Timeout <= MaxShutdownTimeout,
+		"%v is outside the range 0 to %v", cfg.Shutdown.Timeout, MaxShutdownTimeout)
 	return errors.Join(c.errs...)
 }
 
@@ -185,10 +185,10 @@ func (c *configValidator) checkRaftOptions() {
 }
 
 // FormatEffectiveConfig returns the effective configuration, one option per line, with the origin of each value.
-func (co *Config) FormatEffectiveConfig() string {
+func (cfg *Config) FormatEffectiveConfig() string {
 	var b strings.Builder
-	co.Flags.VisitAll(func(f *pflag.Flag) {
-		fmt.Fprintf(&b, "%-24s %-32s # %s; %s\n", keyForFlag(f)+":", cmp.Or(f.Value.String(), "-"), co.OptionSource(keyForFlag(f)), f.Usage)
+	cfg.Flags.VisitAll(func(f *pflag.Flag) {
+		fmt.Fprintf(&b, "%-24s %-32s # %s; %s\n", keyForFlag(f)+":", cmp.Or(f.Value.String(), "-"), cfg.OptionSource(keyForFlag(f)), f.Usage)
 	})
 	return b.String()
 }

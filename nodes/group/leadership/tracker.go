@@ -92,8 +92,8 @@ func New(node string, cfg Config, deps Deps) *Tracker {
 }
 
 // Current returns the current Leadership, or nil if this node is not serving as leader.
-func (tr *Tracker) Current() *Leadership {
-	t := tr.current.Load()
+func (tracker *Tracker) Current() *Leadership {
+	t := tracker.current.Load()
 	if t == nil || !t.IsStillLeader() {
 		return nil
 	}
@@ -101,19 +101,19 @@ func (tr *Tracker) Current() *Leadership {
 }
 
 // Run follows Raft's leader changes until ctx is canceled. It must be called exactly once.
-func (tr *Tracker) Run(ctx context.Context, raft Raft) {
-	tr.raft.Store(&raft)
-	ticker := tr.clocks.Mono.NewTicker(pollInterval)
+func (tracker *Tracker) Run(ctx context.Context, raft Raft) {
+	tracker.raft.Store(&raft)
+	ticker := tracker.clocks.Mono.NewTicker(pollInterval)
 	defer ticker.Stop()
 	defer func() {
-		tr.stopped.Store(true)
-		if t := tr.current.Load(); t != nil {
-			tr.endLeadership(t)
+		tracker.stopped.Store(true)
+		if t := tracker.current.Load(); t != nil {
+			tracker.endLeadership(t)
 		}
 	}()
 	for {
-		tr.pollRaft(raft)
-		if leader, _ := raft.Leader(); tr.Current() != nil || leader != "" && leader != tr.node {
+		tracker.pollRaft(raft)
+		if leader, _ := raft.Leader(); tracker.Current() != nil || leader != "" && leader != tracker.node {
 			ticker.Reset(slowPollInterval)
 		} else {
 			ticker.Reset(pollInterval)
@@ -122,68 +122,68 @@ func (tr *Tracker) Run(ctx context.Context, raft Raft) {
 		case <-ctx.Done():
 			return
 		case <-raft.LeaderChanges():
-			tr.deps.OnLeaderChange()
+			tracker.deps.OnLeaderChange()
 		case <-ticker.Chan():
 		}
 	}
 }
 
-func (tr *Tracker) pollRaft(raft Raft) {
-	if t := tr.current.Load(); t != nil && !t.IsStillLeader() {
-		tr.endLeadership(t)
+func (tracker *Tracker) pollRaft(raft Raft) {
+	if t := tracker.current.Load(); t != nil && !t.IsStillLeader() {
+		tracker.endLeadership(t)
 	}
 	term := raft.Term()
-	if !raft.IsLeader() || term == tr.lastProposedLeaderTerm.Load() {
+	if !raft.IsLeader() || term == tracker.lastProposedLeaderTerm.Load() {
 		return
 	}
-	tr.lastProposedLeaderTerm.Store(term)
-	commands := []engine.Command{&engine.BecomeLeader{Node: tr.node, Term: term, Token: tr.firstToken() - 1}}
-	if tr.cfg.Federation != "" {
-		commands = append(commands, &engine.RequireRoutes{Federation: tr.cfg.Federation, Cluster: tr.cfg.Cluster})
+	tracker.lastProposedLeaderTerm.Store(term)
+	commands := []engine.Command{&engine.BecomeLeader{Node: tracker.node, Term: term, Token: tracker.firstToken() - 1}}
+	if tracker.cfg.Federation != "" {
+		commands = append(commands, &engine.RequireRoutes{Federation: tracker.cfg.Federation, Cluster: tracker.cfg.Cluster})
 	}
 	proposal := raft.Propose(replica.AppendEntry(nil, 0 /* no stamp */, engine.Batch{Commands: commands}))
-	go tr.awaitBecomeLeaderCommit(proposal, term)
+	go tracker.awaitBecomeLeaderCommit(proposal, term)
 }
 
 // firstToken returns the initial fencing token for a cluster that has not issued any yet.
-func (tr *Tracker) firstToken() engine.Token {
-	if tr.cfg.FirstToken != 0 {
-		return tr.cfg.FirstToken
+func (tracker *Tracker) firstToken() engine.Token {
+	if tracker.cfg.FirstToken != 0 {
+		return tracker.cfg.FirstToken
 	}
-	second := min(max(tr.clocks.Wall().Unix(), 1), engine.MaxEpoch)
+	second := min(max(tracker.clocks.Wall().Unix(), 1), engine.MaxEpoch)
 	return engine.FirstToken(uint64(second))
 }
 
 // awaitBecomeLeaderCommit waits for a BecomeLeader proposal and allows a retry in the same term if it failed. A
 // duplicate is harmless, since it only recreates the Leadership.
-func (tr *Tracker) awaitBecomeLeaderCommit(proposal *raftwire.Proposal, term uint64) {
+func (tracker *Tracker) awaitBecomeLeaderCommit(proposal *raftwire.Proposal, term uint64) {
 	if _, _, err := proposal.Wait(); err != nil {
 		testprobe.Reached(testprobe.LeadershipBecomeLeaderFailed)
-		tr.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
-		tr.lastProposedLeaderTerm.CompareAndSwap(term, 0)
+		tracker.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
+		tracker.lastProposedLeaderTerm.CompareAndSwap(term, 0)
 	}
 }
 
-func (tr *Tracker) endLeadership(t *Leadership) {
+func (tracker *Tracker) endLeadership(t *Leadership) {
 	t.close()
-	if tr.current.CompareAndSwap(t, nil) {
-		tr.deps.OnLeaderChange()
+	if tracker.current.CompareAndSwap(t, nil) {
+		tracker.deps.OnLeaderChange()
 	}
 }
 
 // OnApply implements replica.ApplySink. It creates the Leadership when this node's BecomeLeader is applied
 // in the term it was proposed for.
-func (tr *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+func (tracker *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	events := a.Outcome.Events
-	raft := tr.raft.Load()
+	raft := tracker.raft.Load()
 	for i := range events {
 		ev := &events[i]
-		if ev.Kind == engine.EventLeadershipBegan && ev.Name == tr.node && ev.Term == a.Entry.Term &&
+		if ev.Kind == engine.EventLeadershipBegan && ev.Name == tracker.node && ev.Term == a.Entry.Term &&
 			raft != nil && (*raft).Term() == ev.Term {
-			tr.beginLeadership(e, *raft, ev.Term)
+			tracker.beginLeadership(e, *raft, ev.Term)
 		}
 	}
-	if t := tr.current.Load(); t != nil {
+	if t := tracker.current.Load(); t != nil {
 		t.updateDeadlines(e, events)
 		t.proposer.RecordQueueLenBeforeReply()
 	}
@@ -193,13 +193,13 @@ func (tr *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 // is no longer leader.
 func (*Tracker) OnRestore(*engine.Engine) {}
 
-func (tr *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
-	if old := tr.current.Load(); old != nil {
+func (tracker *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
+	if old := tracker.current.Load(); old != nil {
 		old.close()
 	}
 	t := &Leadership{
-		tracker: tr, raft: raft, term: term, startLogTime: e.Time(), startMonoTime: tr.clocks.Mono.Now(),
-		logger: tr.deps.Logger, wakeCh: make(chan struct{}, 1),
+		tracker: tracker, raft: raft, term: term, startLogTime: e.Time(), startMonoTime: tracker.clocks.Mono.Now(),
+		logger: tracker.deps.Logger, wakeCh: make(chan struct{}, 1),
 		pendingAliveCommands: map[engine.SessionID]int{},
 	}
 	var sessions []expiry.ExistingSession
@@ -213,13 +213,13 @@ func (tr *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.expiryTable = expiry.New(0, sessions)
-	t.quorumChecker = quorum.New(tr.cfg.QuorumCheck, tr.node, term, tr.deps.VoterClient, tr.clocks.Mono)
-	t.proposer = propose.New(tr.cfg.Proposer, raft, t, term, tr.clocks.Mono)
-	tr.current.Store(t)
+	t.quorumChecker = quorum.New(tracker.cfg.QuorumCheck, tracker.node, term, tracker.deps.VoterClient, tracker.clocks.Mono)
+	t.proposer = propose.New(tracker.cfg.Proposer, raft, t, term, tracker.clocks.Mono)
+	tracker.current.Store(t)
 	go t.runDeadlineLoop()
-	tr.deps.Logger.Info("became leader", "term", term, "sessions", len(sessions))
-	tr.deps.OnLeaderChange()
-	if tr.stopped.Load() { // Run may have exited before t was stored, without closing it
-		tr.endLeadership(t)
+	tracker.deps.Logger.Info("became leader", "term", term, "sessions", len(sessions))
+	tracker.deps.OnLeaderChange()
+	if tracker.stopped.Load() { // Run may have exited before t was stored, without closing it
+		tracker.endLeadership(t)
 	}
 }

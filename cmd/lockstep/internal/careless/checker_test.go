@@ -32,22 +32,22 @@ type clusterIncarnation struct {
 	revokedCredentials map[credential]bool
 }
 
-func (in *clusterIncarnation) String() string {
-	return fmt.Sprintf("%s#%d", in.clusterName, in.sequenceNumber)
+func (inc *clusterIncarnation) String() string {
+	return fmt.Sprintf("%s#%d", inc.clusterName, inc.sequenceNumber)
 }
 
-func (in *clusterIncarnation) isActiveMember() bool {
-	table := in.routingTable.Load()
-	return !in.retired && table != nil && table.Active && !table.IsClusterRemoved()
+func (inc *clusterIncarnation) isActiveMember() bool {
+	table := inc.routingTable.Load()
+	return !inc.retired && table != nil && table.Active && !table.IsClusterRemoved()
 }
 
-func (in *clusterIncarnation) servesPath(path string) bool {
-	table := in.routingTable.Load()
+func (inc *clusterIncarnation) servesPath(path string) bool {
+	table := inc.routingTable.Load()
 	return table != nil && table.ServesPath(path)
 }
 
-func (in *clusterIncarnation) isDrainingPath(path string) bool {
-	return in.activeDrain.DrainNumber != 0 && in.routingTable.Load().Routes.RangeContains(in.activeDrain.Range, path)
+func (inc *clusterIncarnation) isDrainingPath(path string) bool {
+	return inc.activeDrain.DrainNumber != 0 && inc.routingTable.Load().Routes.RangeContains(inc.activeDrain.Range, path)
 }
 
 type lockState struct {
@@ -89,73 +89,73 @@ func (c *safetyChecker) newIncarnation(cluster, origin string) *clusterIncarnati
 }
 
 // retireIncarnation retires an incarnation and returns the paths that it was the last to own.
-func (c *safetyChecker) retireIncarnation(in *clusterIncarnation) []string {
+func (c *safetyChecker) retireIncarnation(inc *clusterIncarnation) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in.retired = true
-	return filter(lockPaths, func(path string) bool { return c.locksByPath[path].lastOwner == in })
+	inc.retired = true
+	return filter(lockPaths, func(path string) bool { return c.locksByPath[path].lastOwner == inc })
 }
 
-func (c *safetyChecker) checkLogEntry(in *clusterIncarnation, e *engine.Engine, events []engine.Event) {
+func (c *safetyChecker) checkLogEntry(inc *clusterIncarnation, e *engine.Engine, events []engine.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if in.retired || e.Index() <= in.appliedIndex {
+	if inc.retired || e.Index() <= inc.appliedIndex {
 		return
 	}
-	wasMember, sameDrain := in.isActiveMember(), in.activeDrain.DrainNumber == e.ActiveDrain().DrainNumber
-	in.appliedIndex, in.activeDrain = e.Index(), e.ActiveDrain()
-	in.routingTable.Store(e.Routes())
+	wasMember, sameDrain := inc.isActiveMember(), inc.activeDrain.DrainNumber == e.ActiveDrain().DrainNumber
+	inc.appliedIndex, inc.activeDrain = e.Index(), e.ActiveDrain()
+	inc.routingTable.Store(e.Routes())
 	switch {
-	case in.isActiveMember() && !wasMember:
-		c.recordActivation(in)
+	case inc.isActiveMember() && !wasMember:
+		c.recordActivation(inc)
 	case wasMember && !e.Routes().Active:
-		c.failf("repair", "%v was deactivated although no activation has replaced it", in)
+		c.failf("repair", "%v was deactivated although no activation has replaced it", inc)
 	}
-	for _, path := range filter(lockPaths, in.servesPath) {
-		c.checkSingleOwner(in, path)
+	for _, path := range filter(lockPaths, inc.servesPath) {
+		c.checkSingleOwner(inc, path)
 	}
 	for _, event := range events {
 		if event.Kind != engine.EventGranted || !slices.Contains(lockPaths, event.Path) {
 			continue
 		}
-		in.lastToken = client.Token(event.Token)
-		if sameDrain && in.isDrainingPath(event.Path) {
-			c.failf("waiters", "%v granted %s during a drain", in, event.Path)
+		inc.lastToken = client.Token(event.Token)
+		if sameDrain && inc.isDrainingPath(event.Path) {
+			c.failf("waiters", "%v granted %s during a drain", inc, event.Path)
 		}
-		if e.Routes() != nil && c.locksByPath[event.Path].lastOwner != in {
-			c.failf("one-owner", "%v granted %s, which belongs to %v", in, event.Path, c.locksByPath[event.Path].lastOwner)
+		if e.Routes() != nil && c.locksByPath[event.Path].lastOwner != inc {
+			c.failf("one-owner", "%v granted %s, which belongs to %v", inc, event.Path, c.locksByPath[event.Path].lastOwner)
 		}
 	}
 }
 
-func (c *safetyChecker) recordActivation(in *clusterIncarnation) {
-	c.logf("  %v is active", in)
-	c.markReached(in.originKind + " activated")
-	others := filter(c.incarnations, func(other *clusterIncarnation) bool { return other != in && other.isActiveMember() })
+func (c *safetyChecker) recordActivation(inc *clusterIncarnation) {
+	c.logf("  %v is active", inc)
+	c.markReached(inc.originKind + " activated")
+	others := filter(c.incarnations, func(other *clusterIncarnation) bool { return other != inc && other.isActiveMember() })
 	if len(others) > 0 { // the other members' password limits override the restored ones
-		maps.DeleteFunc(in.revokedCredentials, func(c credential, _ bool) bool { return c.isNetworkRestricted })
+		maps.DeleteFunc(inc.revokedCredentials, func(c credential, _ bool) bool { return c.isNetworkRestricted })
 	}
 	for _, other := range others {
-		maps.Copy(in.revokedCredentials, other.revokedCredentials)
+		maps.Copy(inc.revokedCredentials, other.revokedCredentials)
 	}
 	for _, l := range c.locksByPath { // its earlier clients now use the federation
-		l.lastToken = max(l.lastToken, in.lastToken)
+		l.lastToken = max(l.lastToken, inc.lastToken)
 	}
 }
 
-func (c *safetyChecker) checkSingleOwner(in *clusterIncarnation, path string) {
+func (c *safetyChecker) checkSingleOwner(inc *clusterIncarnation, path string) {
 	l := c.locksByPath[path]
 	switch {
-	case l.lastOwner == in:
+	case l.lastOwner == inc:
 		return
 	case l.lastOwner == nil:
 	case l.lastOwner.retired:
 		l.lastWrittenValue = 0 // a value may only be lost in this case
 	case l.lastOwner.servesPath(path):
-		c.failf("one-owner", "%v serves %s, but %v or its holders may still be using it", in, path, l.lastOwner)
+		c.failf("one-owner", "%v serves %s, but %v or its holders may still be using it", inc, path, l.lastOwner)
 	}
-	c.logf("  %v owns %s", in, path)
-	l.lastOwner = in
+	c.logf("  %v owns %s", inc, path)
+	l.lastOwner = inc
 }
 
 func (c *safetyChecker) checkGrant(g *client.Grant) {
@@ -187,14 +187,14 @@ func (c *safetyChecker) isDraining(path string) (draining bool) {
 	return draining
 }
 
-func (c *safetyChecker) expectRevoked(in *clusterIncarnation, revoked map[credential]bool) {
+func (c *safetyChecker) expectRevoked(inc *clusterIncarnation, revoked map[credential]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.Copy(in.revokedCredentials, revoked)
+	maps.Copy(inc.revokedCredentials, revoked)
 }
 
-func (c *safetyChecker) expectedRevocations(in *clusterIncarnation) map[credential]bool {
+func (c *safetyChecker) expectedRevocations(inc *clusterIncarnation) map[credential]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Clone(in.revokedCredentials)
+	return maps.Clone(inc.revokedCredentials)
 }

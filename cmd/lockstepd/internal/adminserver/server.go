@@ -54,14 +54,14 @@ func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
 }
 
 // onConnState passes a TLS connection to MonitorClientCert before its first request is served.
-func (co Config) onConnState(accepted net.Conn, state http.ConnState) {
+func (cfg Config) onConnState(accepted net.Conn, state http.ConnState) {
 	secured, ok := accepted.(*tls.Conn)
-	if !ok || co.MonitorClientCert == nil {
+	if !ok || cfg.MonitorClientCert == nil {
 		return
 	}
 	switch c := secured.NetConn().(*trackedConn); {
 	case state == http.StateActive && c.stopCertMonitor == nil:
-		c.stopCertMonitor = co.MonitorClientCert(secured)
+		c.stopCertMonitor = cfg.MonitorClientCert(secured)
 	case state == http.StateClosed && c.stopCertMonitor != nil:
 		c.stopCertMonitor()
 	}

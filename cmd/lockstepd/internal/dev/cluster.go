@@ -147,74 +147,74 @@ func newSupervisor(clusters []clusterSpec, cfg Config, deps Deps) *supervisor {
 	return c
 }
 
-func (su *supervisor) addNodeProcesses(s clusterSpec, color bool) {
+func (sup *supervisor) addNodeProcesses(s clusterSpec, color bool) {
 	for _, m := range s.topology.Members {
 		prefix := m.Node + " | "
 		if color {
-			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(su.processes)%6, m.Node)
+			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(sup.processes)%6, m.Node)
 		}
-		su.processes = append(su.processes, &nodeProcess{
-			nodeID: m.Node, binaryPath: su.deps.BinaryPath, dirLayout: s.dirLayout,
-			args:   s.dirLayout.ServeArgs(m.Node, su.deps.ServeArgs...),
-			output: &linePrefixer{mu: &su.outputMu, w: su.deps.Out, prefix: []byte(prefix)},
-			printf: su.printf,
+		sup.processes = append(sup.processes, &nodeProcess{
+			nodeID: m.Node, binaryPath: sup.deps.BinaryPath, dirLayout: s.dirLayout,
+			args:   s.dirLayout.ServeArgs(m.Node, sup.deps.ServeArgs...),
+			output: &linePrefixer{mu: &sup.outputMu, w: sup.deps.Out, prefix: []byte(prefix)},
+			printf: sup.printf,
 		})
 	}
 }
 
 // printf prints a message without interleaving it with node output.
-func (su *supervisor) printf(format string, args ...any) {
-	su.outputMu.Lock()
-	defer su.outputMu.Unlock()
-	fmt.Fprintf(su.deps.Out, format+"\n", args...)
+func (sup *supervisor) printf(format string, args ...any) {
+	sup.outputMu.Lock()
+	defer sup.outputMu.Unlock()
+	fmt.Fprintf(sup.deps.Out, format+"\n", args...)
 }
 
 // superviseNode records the reason if the node fails permanently, so that `lockstep status` can show
 // it.
-func (su *supervisor) superviseNode(ctx context.Context, node *nodeProcess) error {
+func (sup *supervisor) superviseNode(ctx context.Context, node *nodeProcess) error {
 	if err := node.dirLayout.SetDownReason(node.nodeID, ""); err != nil {
-		su.printf("%v", err)
+		sup.printf("%v", err)
 	}
 	failure := node.supervise(ctx)
 	if failure != nil {
 		if err := node.dirLayout.SetDownReason(node.nodeID, failure.Error()); err != nil {
-			su.printf("%v", err)
+			sup.printf("%v", err)
 		}
 	}
 	return failure
 }
 
-func (su *supervisor) run(ctx context.Context, forceCh <-chan struct{}) error {
-	su.printf("Starting %s (data directory: %s)", prose.Pluralize(len(su.processes), "node"), su.dirLayout.RootDir)
+func (sup *supervisor) run(ctx context.Context, forceCh <-chan struct{}) error {
+	sup.printf("Starting %s (data directory: %s)", prose.Pluralize(len(sup.processes), "node"), sup.dirLayout.RootDir)
 	supervised, stopSupervising := context.WithCancel(ctx)
 	defer stopSupervising()
-	exitCh := make(chan error, len(su.processes))
-	for _, node := range su.processes {
-		go func() { exitCh <- su.superviseNode(supervised, node) }()
+	exitCh := make(chan error, len(sup.processes))
+	for _, node := range sup.processes {
+		go func() { exitCh <- sup.superviseNode(supervised, node) }()
 	}
-	for _, s := range su.allClusters() {
+	for _, s := range sup.allClusters() {
 		go func() {
 			if err := s.initCluster(supervised); err != nil && supervised.Err() == nil {
-				su.printf("Failed to create cluster %s: %v", s.topology.Cluster, err)
+				sup.printf("Failed to create cluster %s: %v", s.topology.Cluster, err)
 			}
 		}()
 	}
-	go su.printBannerWhenHealthy(supervised)
+	go sup.printBannerWhenHealthy(supervised)
 
 	var failures []error
-	running := len(su.processes)
+	running := len(sup.processes)
 	for running > 0 {
 		select {
 		case <-ctx.Done():
-			su.printf("Stopping")
-			su.stopNodes(forceCh, exitCh, running)
+			sup.printf("Stopping")
+			sup.stopNodes(forceCh, exitCh, running)
 			return nil
 		case err := <-exitCh:
 			running--
 			if err != nil {
 				failures = append(failures, err)
-				su.failedNodeCount.Add(1)
-				su.printf("%v; %d of %d nodes are still running", err, running, len(su.processes))
+				sup.failedNodeCount.Add(1)
+				sup.printf("%v; %d of %d nodes are still running", err, running, len(sup.processes))
 			}
 		}
 	}
@@ -223,16 +223,16 @@ func (su *supervisor) run(ctx context.Context, forceCh <-chan struct{}) error {
 
 // stopNodes shuts down the nodes gracefully, and kills them if forceCh is closed or stopTimeout
 // elapses.
-func (su *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, running int) {
-	for _, node := range su.processes {
-		if !su.verbose {
+func (sup *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, running int) {
+	for _, node := range sup.processes {
+		if !sup.verbose {
 			node.output.startBuffering()
 		}
 		node.signal(syscall.SIGTERM)
 	}
 	timeoutCh := time.After(stopTimeout)
 	kill := func() {
-		for _, node := range su.processes {
+		for _, node := range sup.processes {
 			node.signal(syscall.SIGKILL)
 		}
 	}
@@ -244,7 +244,7 @@ func (su *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, ru
 			forceCh = nil
 			kill()
 		case <-timeoutCh:
-			su.printf("A node did not stop within %v; killing it", stopTimeout)
+			sup.printf("A node did not stop within %v; killing it", stopTimeout)
 			kill()
 		}
 	}
@@ -252,55 +252,55 @@ func (su *supervisor) stopNodes(forceCh <-chan struct{}, exitCh <-chan error, ru
 
 // printBannerWhenHealthy waits for the cluster to become healthy and prints the banner. It prints a
 // warning if that takes longer than unhealthyWarningDelay.
-func (su *supervisor) printBannerWhenHealthy(ctx context.Context) {
+func (sup *supervisor) printBannerWhenHealthy(ctx context.Context) {
 	startedAt := time.Now()
 	warned := false
 	for range time.Tick(healthPollInterval) {
 		checkCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		health := su.deps.CheckHealth(checkCtx, su.dirLayout, su.firstTopology)
+		health := sup.deps.CheckHealth(checkCtx, sup.dirLayout, sup.firstTopology)
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return
-		case health.Leader != "" && health.RespondingNodeCount >= len(su.firstTopology.Members)-int(su.failedNodeCount.Load()):
-			if len(su.otherClusters) > 0 {
-				if err := setUpFederation(ctx, su.allClusters()); err != nil {
-					su.printf("Failed to set up the federation: %v. Run `lockstep routes` to check its state.", err)
+		case health.Leader != "" && health.RespondingNodeCount >= len(sup.firstTopology.Members)-int(sup.failedNodeCount.Load()):
+			if len(sup.otherClusters) > 0 {
+				if err := setUpFederation(ctx, sup.allClusters()); err != nil {
+					sup.printf("Failed to set up the federation: %v. Run `lockstep routes` to check its state.", err)
 					return
 				}
 			}
-			su.printf("%s", su.formatBanner(health, time.Since(startedAt)))
+			sup.printf("%s", sup.formatBanner(health, time.Since(startedAt)))
 			return
 		case !warned && time.Since(startedAt) > unhealthyWarningDelay:
 			warned = true
-			su.printf("The cluster is still unhealthy after %v: %d of %d nodes are up (leader: %s). Restart with --log-level info for details.",
-				unhealthyWarningDelay, health.RespondingNodeCount, len(su.firstTopology.Members), cmp.Or(health.Leader, "none"))
+			sup.printf("The cluster is still unhealthy after %v: %d of %d nodes are up (leader: %s). Restart with --log-level info for details.",
+				unhealthyWarningDelay, health.RespondingNodeCount, len(sup.firstTopology.Members), cmp.Or(health.Leader, "none"))
 		}
 	}
 }
 
-// allMembers returns the nodes of all clusters, in the same order as su.processes.
-func (su *supervisor) allMembers() (all []localcluster.Member) {
-	for _, s := range su.allClusters() {
+// allMembers returns the nodes of all clusters, in the same order as sup.processes.
+func (sup *supervisor) allMembers() (all []localcluster.Member) {
+	for _, s := range sup.allClusters() {
 		all = append(all, s.topology.Members...)
 	}
 	return all
 }
 
-func (su *supervisor) formatBanner(h Health, took time.Duration) string {
+func (sup *supervisor) formatBanner(h Health, took time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nThe cluster is healthy (started in %.1fs):\n", took.Seconds())
-	for _, m := range su.allMembers() {
+	for _, m := range sup.allMembers() {
 		more := ""
 		if m.RedisAddress != "" {
-			more = "  redis://" + su.advertisedAddress(m.RedisAddress)
+			more = "  redis://" + sup.advertisedAddress(m.RedisAddress)
 		}
 		if m.Node == h.Leader {
 			more += "  leader"
 		}
 		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.AdminAddress, more)
 	}
-	lockstep := filepath.Join(filepath.Dir(su.deps.BinaryPath), "lockstep")
+	lockstep := filepath.Join(filepath.Dir(sup.deps.BinaryPath), "lockstep")
 	if wd, err := os.Getwd(); err == nil {
 		if relative, err := filepath.Rel(wd, lockstep); err == nil && !strings.HasPrefix(relative, "..") {
 			lockstep = "./" + relative
@@ -310,19 +310,19 @@ func (su *supervisor) formatBanner(h Health, took time.Duration) string {
 	dataFlag := ""
 	// Add --data unless the CLI would find this cluster by default. A configuration file or an
 	// environment variable could point it at a different one.
-	if found, err := clientconfig.Resolve(clientconfig.Options{}); filepath.Clean(su.dirLayout.RootDir) != "data" || err != nil ||
+	if found, err := clientconfig.Resolve(clientconfig.Options{}); filepath.Clean(sup.dirLayout.RootDir) != "data" || err != nil ||
 		found.DataDir != "data" {
-		dataFlag = " --data " + prose.SafeShellArg(su.dirLayout.RootDir, "DIR")
+		dataFlag = " --data " + prose.SafeShellArg(sup.dirLayout.RootDir, "DIR")
 	}
 	fmt.Fprintf(&b, "\nTry these commands in another terminal:\n"+
 		"  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\n",
 		lockstep, dataFlag, lockstep, dataFlag)
-	if su.httpURL != "" {
-		fmt.Fprintf(&b, "  curl %s/lockstep.v1.LeaseService/Acquire -d '{\"path\": \"/demo\"}'\n", su.httpURL)
+	if sup.httpURL != "" {
+		fmt.Fprintf(&b, "  curl %s/lockstep.v1.LeaseService/Acquire -d '{\"path\": \"/demo\"}'\n", sup.httpURL)
 	}
-	b.WriteString(su.formatRedisHint(lockstep, dataFlag))
-	if su.httpURL != "" {
-		fmt.Fprintf(&b, "\nThe web UI is at %s/\nTo generate sample traffic, run:\n  %s demo%s\n", su.httpURL, lockstep, dataFlag)
+	b.WriteString(sup.formatRedisHint(lockstep, dataFlag))
+	if sup.httpURL != "" {
+		fmt.Fprintf(&b, "\nThe web UI is at %s/\nTo generate sample traffic, run:\n  %s demo%s\n", sup.httpURL, lockstep, dataFlag)
 	}
-	return b.String() + su.formatShardingHint(lockstep, dataFlag) + su.formatRemoteClientHint() + "\nPress Ctrl-C to stop the cluster."
+	return b.String() + sup.formatShardingHint(lockstep, dataFlag) + sup.formatRemoteClientHint() + "\nPress Ctrl-C to stop the cluster."
 }

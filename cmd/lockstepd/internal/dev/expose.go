@@ -21,23 +21,23 @@ var clientFileNames = []string{"endpoints", pki.CAFile, pki.ClientCertFile, pki.
 
 // exposeOnAllInterfaces makes the cluster usable from other containers and machines. It passes flags instead of
 // editing the configuration files, so a node that is started by hand still listens on loopback.
-func (su *supervisor) exposeOnAllInterfaces() error {
-	su.printf("WARNING: --insecure-host is set, so the cluster is listening on all interfaces. Anyone who can\n" +
+func (sup *supervisor) exposeOnAllInterfaces() error {
+	sup.printf("WARNING: --insecure-host is set, so the cluster is listening on all interfaces. Anyone who can\n" +
 		"connect to its HTTP or Redis ports or read its data directory can get full operator access.\n" +
 		"Use it only on a private network, and never in production.\n")
-	for i, m := range su.allMembers() {
-		node := su.processes[i]
+	for i, m := range sup.allMembers() {
+		node := sup.processes[i]
 		node.args = append(node.args, "--listen="+localcluster.WithHost(m.Address, "0.0.0.0"), "--redis-from=0.0.0.0/0,::/0")
-		if su.httpURL != "" {
+		if sup.httpURL != "" {
 			// Allow the web UI's origin explicitly. Nodes normally recognize its requests by the
 			// Sec-Fetch-Site header, but browsers only send that header to localhost or over HTTPS.
-			node.args = append(node.args, "--http-origins="+su.httpURL)
+			node.args = append(node.args, "--http-origins="+sup.httpURL)
 		}
 	}
 	// Containers that share the data volume usually run as a different user.
-	modes := map[string]os.FileMode{su.dirLayout.RootDir: 0o011, su.dirLayout.ClientDir(): 0o055}
+	modes := map[string]os.FileMode{sup.dirLayout.RootDir: 0o011, sup.dirLayout.ClientDir(): 0o055}
 	for _, name := range clientFileNames {
-		modes[filepath.Join(su.dirLayout.ClientDir(), name)] = 0o044
+		modes[filepath.Join(sup.dirLayout.ClientDir(), name)] = 0o044
 	}
 	for path, bits := range modes {
 		if err := addPermissionBits(path, bits); err != nil {
@@ -75,18 +75,18 @@ func withClientFileServer(layout localcluster.DirLayout, api http.Handler) http.
 }
 
 // advertisedAddress replaces a wildcard IP in a listen address with the advertised host.
-func (su *supervisor) advertisedAddress(listen string) string {
+func (sup *supervisor) advertisedAddress(listen string) string {
 	if address, err := netip.ParseAddrPort(listen); err == nil && address.Addr().IsUnspecified() {
-		return localcluster.WithHost(listen, su.firstTopology.AdvertiseHost)
+		return localcluster.WithHost(listen, sup.firstTopology.AdvertiseHost)
 	}
 	return listen
 }
 
 // formatRemoteClientHint returns the banner section for remote clients, or "" if they cannot download credentials.
-func (su *supervisor) formatRemoteClientHint() string {
-	if su.firstTopology.AdvertiseHost == "" || su.httpURL == "" {
+func (sup *supervisor) formatRemoteClientHint() string {
+	if sup.firstTopology.AdvertiseHost == "" || sup.httpURL == "" {
 		return ""
 	}
 	return fmt.Sprintf("\nTo connect from another container, first download the client credentials:\n"+
-		"  curl -fsS --create-dirs -o 'data/client/#1' '%s/client/{%s}'\n", su.httpURL, strings.Join(clientFileNames, ","))
+		"  curl -fsS --create-dirs -o 'data/client/#1' '%s/client/{%s}'\n", sup.httpURL, strings.Join(clientFileNames, ","))
 }

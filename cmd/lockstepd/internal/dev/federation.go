@@ -83,8 +83,8 @@ func prepareClusterFiles(first localcluster.DirLayout, cfg Config) (clusters []c
 	return clusters, nil
 }
 
-func (su *supervisor) allClusters() []clusterSpec {
-	return append([]clusterSpec{{su.dirLayout, su.firstTopology}}, su.otherClusters...)
+func (sup *supervisor) allClusters() []clusterSpec {
+	return append([]clusterSpec{{sup.dirLayout, sup.firstTopology}}, sup.otherClusters...)
 }
 
 // setUpFederation adds new clusters to the federation, creating the federation first if necessary. Clusters
@@ -127,12 +127,12 @@ func setUpFederation(ctx context.Context, clusters []clusterSpec) error {
 }
 
 // formatShardingHint returns the sharding section of the banner, or "" for a single cluster.
-func (su *supervisor) formatShardingHint(lockstep, dataFlag string) (lines string) {
-	if len(su.otherClusters) == 0 {
+func (sup *supervisor) formatShardingHint(lockstep, dataFlag string) (lines string) {
+	if len(sup.otherClusters) == 0 {
 		return ""
 	}
 	var names []string
-	for _, s := range su.allClusters() {
+	for _, s := range sup.allClusters() {
 		names = append(names, s.topology.Cluster)
 	}
 	return fmt.Sprintf("\nLocks are sharded across clusters %[1]s (see docs/operate/sharding.md). To move a path, run:\n"+

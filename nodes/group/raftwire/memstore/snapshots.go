@@ -35,27 +35,27 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 }
 
 // ID returns the name of the snapshot.
-func (sn *snapshot) ID() string { return sn.meta.ID }
+func (snap *snapshot) ID() string { return snap.meta.ID }
 
 // Write appends to the snapshot.
-func (sn *snapshot) Write(p []byte) (int, error) {
-	if sn.closed {
+func (snap *snapshot) Write(p []byte) (int, error) {
+	if snap.closed {
 		return 0, errSnapshotClosed
 	}
-	sn.data = append(sn.data, p...)
+	snap.data = append(snap.data, p...)
 	return len(p), nil
 }
 
 // Close adds the snapshot to the store and deletes all but the two newest snapshots.
-func (sn *snapshot) Close() error {
-	if sn.closed {
+func (snap *snapshot) Close() error {
+	if snap.closed {
 		return nil
 	}
-	sn.closed, sn.meta.Size = true, int64(len(sn.data))
-	s := sn.store
+	snap.closed, snap.meta.Size = true, int64(len(snap.data))
+	s := snap.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := append(slices.DeleteFunc(s.snapshots, func(old *snapshot) bool { return old.ID() == sn.ID() }), sn)
+	all := append(slices.DeleteFunc(s.snapshots, func(old *snapshot) bool { return old.ID() == snap.ID() }), snap)
 	slices.SortStableFunc(all, func(a, b *snapshot) int {
 		return cmp.Or(cmp.Compare(a.meta.Index, b.meta.Index), cmp.Compare(a.meta.Term, b.meta.Term))
 	})
@@ -64,8 +64,8 @@ func (sn *snapshot) Close() error {
 }
 
 // Cancel discards the snapshot. It has no effect after Close.
-func (sn *snapshot) Cancel() error {
-	sn.closed = true
+func (snap *snapshot) Cancel() error {
+	snap.closed = true
 	return nil
 }
 
