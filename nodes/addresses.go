@@ -109,7 +109,7 @@ func (n *Node) applyAddressChanges(ctx context.Context, raft *raftwire.Raft) (al
 			allApplied = false
 			continue
 		}
-		if err := raft.PutMember(changeCtx, m); err != nil {
+		if err := raft.PutMember(changeCtx, m, raftwire.AnyMembersIndex); err != nil {
 			n.deps.Logger.Info("failed to update member address; retrying", "peer", m.Node, "error", err)
 			return false
 		}

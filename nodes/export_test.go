@@ -15,7 +15,7 @@ func (n *Node) ClusterVersion() engine.ClusterVersion { return n.clusterVersion(
 
 // RemoveUnchecked is like Remove, but skips the safety checks.
 func (n *Node) RemoveUnchecked(ctx context.Context, node string) error {
-	return n.withRaft(func(r *raftwire.Raft) error { return r.RemoveMember(ctx, node) })
+	return n.withRaft(func(r *raftwire.Raft) error { return r.RemoveMember(ctx, node, raftwire.AnyMembersIndex) })
 }
 
 // The methods below make membership changes without going through a request.
@@ -23,29 +23,29 @@ func (n *Node) RemoveUnchecked(ctx context.Context, node string) error {
 func discardChanged(_ bool, err error) error { return err }
 
 func (n *Node) Promote(ctx context.Context, node string) error {
-	return discardChanged(n.promoteMember(ctx, node))
+	return discardChanged(n.promoteMember(ctx, raftwire.AnyMembersIndex, node))
 }
 
 func (n *Node) Demote(ctx context.Context, node string) error {
-	return discardChanged(n.demoteMember(ctx, node))
+	return discardChanged(n.demoteMember(ctx, raftwire.AnyMembersIndex, node))
 }
 
 func (n *Node) Remove(ctx context.Context, node string) error {
-	return discardChanged(n.removeMember(ctx, node))
+	return discardChanged(n.removeMember(ctx, raftwire.AnyMembersIndex, node))
 }
 
 func (n *Node) ReplaceDisk(ctx context.Context, node string) error {
-	return discardChanged(n.replaceMemberDisk(ctx, node, "" /* any disk */))
+	return discardChanged(n.replaceMemberDisk(ctx, raftwire.AnyMembersIndex, node, "" /* any disk */))
 }
 
 func (n *Node) ReplaceVoter(ctx context.Context, old, node, address string) error {
-	return discardChanged(n.replaceVoter(ctx, old, node, address))
+	return discardChanged(n.replaceVoter(ctx, raftwire.AnyMembersIndex, old, node, address))
 }
 
 func (n *Node) SetAddress(ctx context.Context, node, address string, force bool) error {
-	return discardChanged(n.setMemberAddress(ctx, node, address, force))
+	return discardChanged(n.setMemberAddress(ctx, raftwire.AnyMembersIndex, node, address, force))
 }
 
 func (n *Node) TransferChecked(ctx context.Context, from, to string) error {
-	return discardChanged(n.transferLeadershipInTerm(ctx, from, to, 0 /* any term */))
+	return discardChanged(n.transferLeadershipInTerm(ctx, raftwire.AnyMembersIndex, from, to, 0 /* any term */))
 }

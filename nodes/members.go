@@ -15,21 +15,24 @@ import (
 
 // This file implements the membership changes requested by operators. Each request writes at most one log entry,
 // so it is atomic. The leader performs any remaining steps in reconcileMembers.
+//
+// A change is conditional on expectedIndex, the index of the membership that the operator last saw. This
+// keeps a delayed retry from undoing a later change. See raftwire.Raft.PutMember.
 
 // AddVoter adds a node to the cluster. It becomes a voter once it is running and has caught up.
 func (n *Node) AddVoter(ctx context.Context, node, address string) error {
-	_, err := n.addMember(ctx, node, address, true)
+	_, err := n.addMember(ctx, raftwire.AnyMembersIndex, node, address, true)
 	return err
 }
 
 // AddReplica adds a non-voting member, which serves watches and stale reads.
 func (n *Node) AddReplica(ctx context.Context, node, address string) error {
-	_, err := n.addMember(ctx, node, address, false)
+	_, err := n.addMember(ctx, raftwire.AnyMembersIndex, node, address, false)
 	return err
 }
 
-func (n *Node) addMember(ctx context.Context, node, address string, withVote bool) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) addMember(ctx context.Context, expectedIndex uint64, node, address string, withVote bool) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		m, found, err := checkNameAndAddress(r, node, address, "")
 		switch {
 		case err != nil:
@@ -45,13 +48,13 @@ func (n *Node) addMember(ctx context.Context, node, address string, withVote boo
 		if err := checkNotBeingReplaced(r, node); err != nil {
 			return err
 		}
-		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, IsJoining: withVote})
+		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, IsJoining: withVote}, expectedIndex)
 	})
 }
 
 // promoteMember makes a replica a voter once it has caught up.
-func (n *Node) promoteMember(ctx context.Context, node string) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) promoteMember(ctx context.Context, expectedIndex uint64, node string) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		m, err := requireMember(r, node)
 		if err != nil || m.IsVoter || m.IsJoining {
 			return err
@@ -60,13 +63,13 @@ func (n *Node) promoteMember(ctx context.Context, node string) (changed bool, er
 			return err
 		}
 		m.IsJoining = true
-		return r.PutMember(ctx, m)
+		return r.PutMember(ctx, m, expectedIndex)
 	})
 }
 
 // demoteMember makes a member a non-voting replica. It fails if the member is needed for quorum.
-func (n *Node) demoteMember(ctx context.Context, node string) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) demoteMember(ctx context.Context, expectedIndex uint64, node string) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		m, err := requireMember(r, node)
 		switch {
 		case err != nil:
@@ -75,21 +78,21 @@ func (n *Node) demoteMember(ctx context.Context, node string) (changed bool, err
 			return nil
 		case !m.IsVoter:
 			m.IsJoining, m.ReplacesNode = false, ""
-			return r.PutMember(ctx, m)
+			return r.PutMember(ctx, m, expectedIndex)
 		case m.IsJoining || m.ReplacesNode != "":
 			return newStillJoiningError(m)
 		}
 		if err := n.checkVoterRemovable(r, m); err != nil {
 			return err
 		}
-		return n.removeOrStepDown(ctx, r, node, r.DemoteVoter)
+		return n.removeOrStepDown(ctx, r, node, expectedIndex, r.DemoteVoter)
 	})
 }
 
 // replaceMemberDisk lets a member rejoin with a new disk after the old one was lost, wiped or rolled back. The
 // member cannot vote until it has caught up. An empty lostDisk matches any disk.
-func (n *Node) replaceMemberDisk(ctx context.Context, node, lostDisk string) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) replaceMemberDisk(ctx context.Context, expectedIndex uint64, node, lostDisk string) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		m, err := requireMember(r, node)
 		if err != nil {
 			return err
@@ -106,15 +109,15 @@ func (n *Node) replaceMemberDisk(ctx context.Context, node, lostDisk string) (ch
 		}
 		return r.PutMember(ctx, raftwire.Server{
 			Node: node, Address: m.Address, IsJoining: m.IsVoter || m.IsJoining, ReplacesNode: m.ReplacesNode,
-		})
+		}, expectedIndex)
 	})
 }
 
 // replaceVoter replaces an existing voter, which may be down, with a new node. The new node joins as a
 // non-voter. Once it has caught up, reconcileMembers promotes it and removes the old voter. The
 // address may be empty if the new node is already a replica.
-func (n *Node) replaceVoter(ctx context.Context, old, node, address string) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) replaceVoter(ctx context.Context, expectedIndex uint64, old, node, address string) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		if m, found := findMember(r, node); address == "" {
 			if !found {
 				return fmt.Errorf("%w: %s; specify its address to add it as a replacement for %s", ErrMemberNotFound, node, old)
@@ -144,15 +147,16 @@ func (n *Node) replaceVoter(ctx context.Context, old, node, address string) (cha
 		if err := checkNoChangePending(r, node); err != nil {
 			return err
 		}
-		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, IsJoining: true, ReplacesNode: old})
+		return r.PutMember(ctx,
+			raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, IsJoining: true, ReplacesNode: old}, expectedIndex)
 	})
 }
 
 // setMemberAddress changes a member's address. Unless force is set, it returns ErrWouldLoseQuorum
 // if too few voters are reachable at their stored addresses. This keeps a series of typos from
 // breaking quorum.
-func (n *Node) setMemberAddress(ctx context.Context, node, address string, force bool) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) setMemberAddress(ctx context.Context, expectedIndex uint64, node, address string, force bool) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		if _, err := requireMember(r, node); err != nil {
 			return err
 		}
@@ -173,14 +177,14 @@ func (n *Node) setMemberAddress(ctx context.Context, node, address string, force
 			return context.Cause(ctx)
 		}
 		m.Address = address
-		return r.PutMember(ctx, m)
+		return r.PutMember(ctx, m, expectedIndex)
 	})
 }
 
 // removeMember removes a member, unless its vote is needed for quorum. If asked to remove itself, the leader
 // transfers leadership and returns raftwire.ErrNotLeader, and the caller must retry on the new leader.
-func (n *Node) removeMember(ctx context.Context, node string) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) removeMember(ctx context.Context, expectedIndex uint64, node string) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		m, found := findMember(r, node)
 		if !found {
 			return nil
@@ -190,15 +194,15 @@ func (n *Node) removeMember(ctx context.Context, node string) (changed bool, err
 				return err
 			}
 		}
-		return n.removeOrStepDown(ctx, r, node, r.RemoveMember)
+		return n.removeOrStepDown(ctx, r, node, expectedIndex, r.RemoveMember)
 	})
 }
 
 // transferLeadershipInTerm transfers leadership from one node to another. If to is empty, it picks
 // the most up-to-date reachable voter. Term 0 matches any term. After a successful transfer it
 // returns raftwire.ErrNotLeader, and a retry on the new leader is a no-op.
-func (n *Node) transferLeadershipInTerm(ctx context.Context, from, to string, term uint64) (changed bool, err error) {
-	return n.runMembershipChange(ctx, func(r *raftwire.Raft) error {
+func (n *Node) transferLeadershipInTerm(ctx context.Context, expectedIndex uint64, from, to string, term uint64) (changed bool, err error) {
+	return n.runMembershipChange(ctx, expectedIndex, func(r *raftwire.Raft) error {
 		if to == n.cfg.Node || to == "" && from != n.cfg.Node {
 			return nil
 		}
@@ -240,7 +244,7 @@ func memberNamesExcept(members []raftwire.Server, except string) (names []string
 
 // runMembershipChange runs f while holding the membership lock, so that f sees the current members. It reports
 // whether the membership changed, even if it also returns an error.
-func (n *Node) runMembershipChange(ctx context.Context, f func(*raftwire.Raft) error) (changed bool, err error) {
+func (n *Node) runMembershipChange(ctx context.Context, expectedIndex uint64, f func(*raftwire.Raft) error) (changed bool, err error) {
 	n.membershipLock <- struct{}{}
 	defer func() { <-n.membershipLock }()
 	err = n.withRaft(func(r *raftwire.Raft) error {
@@ -250,7 +254,7 @@ func (n *Node) runMembershipChange(ctx context.Context, f func(*raftwire.Raft) e
 		term, before := r.Term(), r.Members()
 		err := f(r)
 		changed = !slices.Equal(before, r.Members())
-		if raftwire.IsRejection(err) && r.CheckMembersIndex(ctx) != nil {
+		if raftwire.IsRejection(err) && r.CheckMembersIndex(expectedIndex) != nil {
 			return raftwire.ErrMembersChanged // any other error would imply that no earlier attempt took effect
 		}
 		if err != nil || changed {
@@ -375,27 +379,27 @@ func (n *Node) ChangeMember(c *lockstepv1.ChangeMember) (changed bool, err error
 }
 
 func (n *Node) dispatchMemberChange(ctx context.Context, c *lockstepv1.ChangeMember) (changed bool, err error) {
-	ctx = raftwire.WithExpectedMembersIndex(ctx, c.GetVersion().GetIndex())
+	expectedIndex := c.GetVersion().GetIndex()
 	switch c.GetChange() {
 	case lockstepv1.ChangeMember_CHANGE_ADD:
-		return n.addMember(ctx, c.GetNode(), c.GetAddress(), true /* withVote */)
+		return n.addMember(ctx, expectedIndex, c.GetNode(), c.GetAddress(), true /* withVote */)
 	case lockstepv1.ChangeMember_CHANGE_ADD_REPLICA:
-		return n.addMember(ctx, c.GetNode(), c.GetAddress(), false /* withVote */)
+		return n.addMember(ctx, expectedIndex, c.GetNode(), c.GetAddress(), false /* withVote */)
 	case lockstepv1.ChangeMember_CHANGE_PROMOTE:
-		return n.promoteMember(ctx, c.GetNode())
+		return n.promoteMember(ctx, expectedIndex, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_DEMOTE:
-		return n.demoteMember(ctx, c.GetNode())
+		return n.demoteMember(ctx, expectedIndex, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_REPLACE:
 		if c.GetReplacedNode() != "" {
-			return n.replaceVoter(ctx, c.GetReplacedNode(), c.GetNode(), c.GetAddress())
+			return n.replaceVoter(ctx, expectedIndex, c.GetReplacedNode(), c.GetNode(), c.GetAddress())
 		}
-		return n.replaceMemberDisk(ctx, c.GetNode(), c.GetExpectedDiskId())
+		return n.replaceMemberDisk(ctx, expectedIndex, c.GetNode(), c.GetExpectedDiskId())
 	case lockstepv1.ChangeMember_CHANGE_SET_ADDRESS:
-		return n.setMemberAddress(ctx, c.GetNode(), c.GetAddress(), c.GetForce())
+		return n.setMemberAddress(ctx, expectedIndex, c.GetNode(), c.GetAddress(), c.GetForce())
 	case lockstepv1.ChangeMember_CHANGE_REMOVE:
-		return n.removeMember(ctx, c.GetNode())
+		return n.removeMember(ctx, expectedIndex, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_TRANSFER:
-		return n.transferLeadershipInTerm(ctx, c.GetExpectedLeader(), c.GetNode(), c.GetVersion().GetTerm())
+		return n.transferLeadershipInTerm(ctx, expectedIndex, c.GetExpectedLeader(), c.GetNode(), c.GetVersion().GetTerm())
 	case lockstepv1.ChangeMember_CHANGE_UNSPECIFIED:
 	}
 	return false, fmt.Errorf("nodes: unsupported membership change %s; the client may be newer than the server", c.GetChange())

@@ -137,14 +137,16 @@ func (n *Node) hasQuorumWithout(r *raftwire.Raft, node string) bool {
 
 // removeOrStepDown removes or demotes a node by calling the given function. If the target is this node, it
 // transfers leadership instead.
-func (n *Node) removeOrStepDown(ctx context.Context, r *raftwire.Raft, node string, remove func(context.Context, string) error) error {
-	if err := r.CheckMembersIndex(ctx); err != nil {
+func (n *Node) removeOrStepDown(ctx context.Context, r *raftwire.Raft, node string, expectedIndex uint64,
+	remove func(ctx context.Context, node string, expectedIndex uint64) error,
+) error {
+	if err := r.CheckMembersIndex(expectedIndex); err != nil {
 		return err
 	}
 	if node == n.cfg.Node {
 		return n.transferToHealthyVoter(ctx, r, "")
 	}
-	return remove(ctx, node)
+	return remove(ctx, node, expectedIndex)
 }
 
 // transferToHealthyVoter transfers leadership to the given node, or to the most up-to-date healthy

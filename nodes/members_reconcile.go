@@ -89,16 +89,20 @@ func (n *Node) nextMembershipChange(raft *raftwire.Raft, m raftwire.Server, comm
 ) {
 	identityMgr := n.identity.Load()
 	disk := identityMgr.DiskID(m.Node)
-	put := func(ctx context.Context) error { return raft.PutMember(ctx, m) }
+	put := func(ctx context.Context) error { return raft.PutMember(ctx, m, raftwire.AnyMembersIndex) }
 	isCaughtUp := committed > 0 && (m.Node == n.cfg.Node || identityMgr.AckedIndex(m.Node, m.DiskID) >= committed)
 	old, oldExists := findMember(raft, m.ReplacesNode)
-	remove := func(ctx context.Context) error { return n.removeOrStepDown(ctx, raft, old.Node, raft.RemoveMember) }
+	remove := func(ctx context.Context) error {
+		return n.removeOrStepDown(ctx, raft, old.Node, raftwire.AnyMembersIndex, raft.RemoveMember)
+	}
 	switch {
 	case m.IsVoter && m.IsJoining && m.Node == n.cfg.Node:
 		m.DiskID, m.IsJoining = disk, false // it was elected, so it must have its data
 		return "keep as voter", put
 	case m.IsVoter && m.IsJoining:
-		return "demote until the new disk catches up", func(ctx context.Context) error { return raft.DemoteVoter(ctx, m.Node) }
+		return "demote until the new disk catches up", func(ctx context.Context) error {
+			return raft.DemoteVoter(ctx, m.Node, raftwire.AnyMembersIndex)
+		}
 	// a response proves that this is not the lost disk
 	case m.DiskID == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.DiskID(m.Node) == disk:
 		m.DiskID = disk

@@ -24,7 +24,7 @@ func TestCommittedMembership(t *testing.T) {
 		c.isolate(first)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		require.ErrorIs(t, first.raft.RemoveMember(ctx, gone.name), raftwire.ErrUnknownOutcome)
+		require.ErrorIs(t, first.raft.RemoveMember(ctx, gone.name, anyIndex), raftwire.ErrUnknownOutcome)
 		requireMemberCounts(first, 2, 3)
 		first.crash()
 		first.start()
@@ -34,7 +34,7 @@ func TestCommittedMembership(t *testing.T) {
 		c.waitUntil("the removal is committed", func() bool {
 			for _, n := range c.runningNodes() {
 				if len(n.raft.Members()) == 3 {
-					_ = n.raft.RemoveMember(t.Context(), gone.name) // only succeeds on the leader
+					_ = n.raft.RemoveMember(t.Context(), gone.name, anyIndex) // only succeeds on the leader
 				}
 			}
 			return len(first.raft.CommittedMembers()) == 2

@@ -142,7 +142,7 @@ func TestE1_FailedWriteCommitsNothing(t *testing.T) {
 
 func TestE2_SingleVoterSyncsBeforeCommit(t *testing.T) {
 	withSlowLogs(t, 2, func(t *testing.T, leader *testNode, others []*testNode, last uint64) {
-		require.NoError(t, leader.raft.DemoteVoter(t.Context(), others[0].name))
+		require.NoError(t, leader.raft.DemoteVoter(t.Context(), others[0].name, anyIndex))
 		proposeWithSlowWrite(leader)
 		require.Equal(t, last+1, leader.raft.CommitIndex())
 	})
@@ -153,7 +153,7 @@ func TestE3_MembershipChangeSyncsBeforeCommit(t *testing.T) {
 		leader.slowLog().delayNextWrite.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), settleTime)
 		defer cancel()
-		require.ErrorIs(t, leader.raft.DemoteVoter(ctx, others[0].name), raftwire.ErrUnknownOutcome)
+		require.ErrorIs(t, leader.raft.DemoteVoter(ctx, others[0].name, anyIndex), raftwire.ErrUnknownOutcome)
 		requireCommitted(t, leader.cluster, last)
 		sleep(slowWriteDelay)
 	})

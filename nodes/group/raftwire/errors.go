@@ -3,7 +3,7 @@ package raftwire
 import "errors"
 
 var (
-	// ErrMembersChanged means that a conditional membership change was not made. See WithExpectedMembersIndex.
+	// ErrMembersChanged means that a conditional membership change was not made. See PutMember.
 	ErrMembersChanged = errors.New("raftwire: the membership has changed")
 	// ErrNotLeader is returned when an operation requires the leader and this node is not the leader. If
 	// Proposal.Wait returns it, the entry is not in the log and never will be.

@@ -68,17 +68,12 @@ func (r *Raft) Voters() []Server {
 	return slices.DeleteFunc(r.Members(), func(s Server) bool { return !s.IsVoter })
 }
 
-type membersIndexContextKey struct{}
+// AnyMembersIndex is the expected index of an unconditional membership change.
+const AnyMembersIndex uint64 = 0
 
-// WithExpectedMembersIndex returns a context in which PutMember, DemoteVoter and RemoveMember fail with ErrMembersChanged
-// unless the latest membership change has the given index. An index of 0 sets no condition.
-func WithExpectedMembersIndex(ctx context.Context, index uint64) context.Context {
-	return context.WithValue(ctx, membersIndexContextKey{}, index)
-}
-
-// CheckMembersIndex returns ErrMembersChanged if the index from WithExpectedMembersIndex is out of date.
-func (r *Raft) CheckMembersIndex(ctx context.Context) error {
-	if expected, _ := ctx.Value(membersIndexContextKey{}).(uint64); expected != 0 && expected != r.MembersIndex() {
+// CheckMembersIndex returns ErrMembersChanged unless expectedIndex is MembersIndex or AnyMembersIndex.
+func (r *Raft) CheckMembersIndex(expectedIndex uint64) error {
+	if expectedIndex != AnyMembersIndex && expectedIndex != r.MembersIndex() {
 		return ErrMembersChanged
 	}
 	return nil
@@ -86,33 +81,35 @@ func (r *Raft) CheckMembersIndex(ctx context.Context) error {
 
 // changeMembers appends a configuration entry. Raft checks the expected index again as it appends,
 // because the request may wait behind an uncommitted change or across a leader change.
-func (r *Raft) changeMembers(ctx context.Context, begin func(expected uint64) raft.Future) error {
-	if err := r.CheckMembersIndex(ctx); err != nil {
+func (r *Raft) changeMembers(ctx context.Context, expectedIndex uint64, begin func() raft.Future) error {
+	if err := r.CheckMembersIndex(expectedIndex); err != nil {
 		return err
 	}
-	expected, _ := ctx.Value(membersIndexContextKey{}).(uint64)
-	err := r.awaitFuture(ctx, func() raft.Future { return begin(expected) })
-	if IsRejection(err) && expected != 0 && r.log.configTracker.latestIndex.Load() > expected { // Raft's own error is untyped
+	err := r.awaitFuture(ctx, begin)
+	// Raft's own error is untyped.
+	if IsRejection(err) && expectedIndex != AnyMembersIndex && r.log.configTracker.latestIndex.Load() > expectedIndex {
 		return ErrMembersChanged
 	}
 	return err
 }
 
-// PutMember adds a member, updates its address or disk, or promotes it. It never demotes a voter. PutMember,
-// DemoteVoter and RemoveMember return ErrNotLeader if this node is not the leader, and ErrUnknownOutcome if the
-// change may or may not have committed.
-func (r *Raft) PutMember(ctx context.Context, s Server) error {
-	return r.changeMembers(ctx, func(expected uint64) raft.Future {
+// PutMember adds a member, updates its address or disk, or promotes it. It never demotes a voter.
+//
+// PutMember, DemoteVoter and RemoveMember are compare-and-set operations: they return ErrMembersChanged
+// if expectedIndex fails CheckMembersIndex. They return ErrNotLeader if this node is not the leader, and
+// ErrUnknownOutcome if the change may or may not have committed.
+func (r *Raft) PutMember(ctx context.Context, s Server, expectedIndex uint64) error {
+	return r.changeMembers(ctx, expectedIndex, func() raft.Future {
 		if s.IsVoter {
-			return r.raft.AddVoter(raft.ServerID(s.Node), s.encodeAddress(), expected, 0)
+			return r.raft.AddVoter(raft.ServerID(s.Node), s.encodeAddress(), expectedIndex, 0)
 		}
-		return r.raft.AddNonvoter(raft.ServerID(s.Node), s.encodeAddress(), expected, 0)
+		return r.raft.AddNonvoter(raft.ServerID(s.Node), s.encodeAddress(), expectedIndex, 0)
 	})
 }
 
 // DemoteVoter turns a voter into a non-voter. A leader must not demote itself.
-func (r *Raft) DemoteVoter(ctx context.Context, node string) error {
-	return r.changeMembers(ctx, func(expected uint64) raft.Future { return r.raft.DemoteVoter(raft.ServerID(node), expected, 0) })
+func (r *Raft) DemoteVoter(ctx context.Context, node string, expectedIndex uint64) error {
+	return r.changeMembers(ctx, expectedIndex, func() raft.Future { return r.raft.DemoteVoter(raft.ServerID(node), expectedIndex, 0) })
 }
 
 // RemoveMember removes a member. If the leader is asked to remove itself, it transfers leadership first
@@ -122,14 +119,14 @@ func (r *Raft) DemoteVoter(ctx context.Context, node string) error {
 // never be elected again, yet the others would need its vote, which it would deny because their logs
 // are shorter. Ongaro allows the removed node to campaign in this case (Consensus: Bridging Theory and
 // Practice, section 4.2.2), but hashicorp/raft does not.
-func (r *Raft) RemoveMember(ctx context.Context, node string) error {
+func (r *Raft) RemoveMember(ctx context.Context, node string, expectedIndex uint64) error {
 	if node == r.cfg.Node && r.IsLeader() {
 		if err := r.TransferLeadership(ctx, ""); err != nil {
 			return err
 		}
 		return fmt.Errorf("%w: %s transferred leadership because it is being removed", ErrNotLeader, node)
 	}
-	return r.changeMembers(ctx, func(expected uint64) raft.Future { return r.raft.RemoveServer(raft.ServerID(node), expected, 0) })
+	return r.changeMembers(ctx, expectedIndex, func() raft.Future { return r.raft.RemoveServer(raft.ServerID(node), expectedIndex, 0) })
 }
 
 // Campaign starts an election as if the leader had transferred leadership to this node, so other nodes

@@ -35,8 +35,8 @@ func TestU15_PromotionCountsEarlyAckFromNewVoter(t *testing.T) {
 		leader.peers.SetMembers(addresses)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		require.NoError(t, leader.raft.PutMember(ctx, raftwire.Server{Node: "n4", Address: "n4:1"}))
+		require.NoError(t, leader.raft.PutMember(ctx, raftwire.Server{Node: "n4", Address: "n4:1"}, anyIndex))
 		sleep(5 * time.Second)
-		require.NoError(t, leader.raft.PutMember(ctx, raftwire.Server{Node: "n4", Address: "n4:1", IsVoter: true}))
+		require.NoError(t, leader.raft.PutMember(ctx, raftwire.Server{Node: "n4", Address: "n4:1", IsVoter: true}, anyIndex))
 	})
 }

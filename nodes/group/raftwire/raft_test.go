@@ -12,6 +12,8 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
+const anyIndex = raftwire.AnyMembersIndex
+
 func TestElectionAndReplication(t *testing.T) {
 	for _, size := range []int{1, 3, 5} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
@@ -306,7 +308,7 @@ func TestU12_ElectionWithDivergentMembership(t *testing.T) {
 		removeWithoutCommit := func(on *testNode, gone string) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
-			require.ErrorIs(t, on.raft.RemoveMember(ctx, gone), raftwire.ErrUnknownOutcome)
+			require.ErrorIs(t, on.raft.RemoveMember(ctx, gone, anyIndex), raftwire.ErrUnknownOutcome)
 			require.Len(t, on.raft.Members(), 2)
 		}
 		c.isolate(first)
@@ -382,21 +384,21 @@ func TestMembershipChanges(t *testing.T) {
 			n.peers.SetMembers(addresses)
 		}
 		leader := c.waitForLeader()
-		require.NoError(t, leader.raft.PutMember(t.Context(), raftwire.Server{Node: "n4", Address: "n4:1"}))
+		require.NoError(t, leader.raft.PutMember(t.Context(), raftwire.Server{Node: "n4", Address: "n4:1"}, anyIndex))
 		c.requireConverged(c.propose("with a learner"))
 		require.Len(t, leader.raft.Voters(), 3)
 		require.Len(t, leader.raft.Members(), 4)
-		require.NoError(t, leader.raft.PutMember(t.Context(), raftwire.Server{Node: "n4", Address: "n4:1", IsVoter: true}))
+		require.NoError(t, leader.raft.PutMember(t.Context(), raftwire.Server{Node: "n4", Address: "n4:1", IsVoter: true}, anyIndex))
 		require.Len(t, leader.raft.Voters(), 4)
-		require.ErrorIs(t, c.anyFollower().raft.PutMember(t.Context(), raftwire.Server{Node: "n5", Address: "n5:1", IsVoter: true}),
+		require.ErrorIs(t, c.anyFollower().raft.PutMember(t.Context(), raftwire.Server{Node: "n5", Address: "n5:1", IsVoter: true}, anyIndex),
 			raftwire.ErrNotLeader)
 		c.requireConverged(c.propose("with four"))
 		require.True(t, fourth.machine.hasApplied("before"))
 
-		require.ErrorIs(t, leader.raft.RemoveMember(t.Context(), leader.name), raftwire.ErrNotLeader, "it hands over first")
+		require.ErrorIs(t, leader.raft.RemoveMember(t.Context(), leader.name, anyIndex), raftwire.ErrNotLeader, "it hands over first")
 		next := c.waitForLeader()
 		require.NotEqual(t, leader, next)
-		require.NoError(t, next.raft.RemoveMember(t.Context(), leader.name))
+		require.NoError(t, next.raft.RemoveMember(t.Context(), leader.name, anyIndex))
 		require.Len(t, c.waitForLeader().raft.Voters(), 3)
 	})
 }
@@ -411,7 +413,7 @@ func TestCallsHonorContext(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		err := leader.raft.PutMember(ctx, raftwire.Server{Node: "n9", Address: "n9:1", IsVoter: true})
+		err := leader.raft.PutMember(ctx, raftwire.Server{Node: "n9", Address: "n9:1", IsVoter: true}, anyIndex)
 		require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
@@ -448,7 +450,7 @@ func TestU14_ElectionNeedsDemotedVoter(t *testing.T) {
 		c.net.Partition(leader.name, others[1].name)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		require.ErrorIs(t, leader.raft.DemoteVoter(ctx, others[2].name), raftwire.ErrUnknownOutcome)
+		require.ErrorIs(t, leader.raft.DemoteVoter(ctx, others[2].name, anyIndex), raftwire.ErrUnknownOutcome)
 		require.Len(t, others[2].raft.Voters(), 3, "the change has reached it")
 		require.Len(t, others[0].raft.Voters(), 4, "no other voters")
 		leader.crash()
@@ -467,7 +469,7 @@ func TestU14_RemovedNodeDoesNotCampaign(t *testing.T) {
 		removed, lagging := others[0], others[1]
 		c.requireConverged(c.propose("x"))
 		c.isolate(lagging)
-		require.NoError(t, leader.raft.DemoteVoter(t.Context(), removed.name))
+		require.NoError(t, leader.raft.DemoteVoter(t.Context(), removed.name, anyIndex))
 		c.waitUntil("it has the change", func() bool { return len(removed.raft.Voters()) == 3 })
 		for _, n := range []*testNode{leader, others[2]} {
 			c.net.Partition(removed.name, n.name)
