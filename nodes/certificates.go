@@ -20,7 +20,7 @@ func (n *Node) auditNonMemberRejection(peer transport.Peer, reason string) {
 	if n.deps.AuditLog != nil {
 		n.deps.AuditLog.AddRecord(audit.Record{
 			Action: audit.ActionConnectionRejected, Principal: peer.Principal, Host: peer.Address, Reason: reason,
-			Address: peer.Address, Credential: peer.CertSerial,
+			Address: peer.Address, Credential: peer.Credential,
 		})
 	}
 }

@@ -335,7 +335,7 @@ func TestGatewayCallersObeyConnectionLimitAndRevocation(t *testing.T) {
 		ops := newRawClient(t, c, "ops", c.AwaitLeader())
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, rejected(transport.Peer{}))
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, rejected(transport.Peer{Principal: "node/n1", Node: "n1"}))
-		thief := transport.Peer{Principal: "thief", CertSerial: "ab"}
+		thief := transport.Peer{Principal: "thief", Credential: "ab"}
 		caller, err := c.Node(node).AdmitGatewayClient(thief)
 		require.NoError(t, err)
 		revocation := aclFrame(ops, 0)
@@ -428,7 +428,7 @@ func TestLaggingFollowerDeniesBackupAfterRevocation(t *testing.T) {
 	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		ops, _ := setUpACL(t, c)
 		follower := c.Followers()[0]
-		thief, err := c.Node(follower).AdmitGatewayClient(transport.Peer{Principal: "ops", CertSerial: "ab"})
+		thief, err := c.Node(follower).AdmitGatewayClient(transport.Peer{Principal: "ops", Credential: "ab"})
 		require.NoError(t, err)
 		c.Net().SetLatency(c.AwaitLeader(), follower, 50*time.Millisecond)
 		revocation := aclFrame(ops, 1, allowRule("ops", "/", authz.Admin))

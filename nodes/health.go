@@ -103,7 +103,7 @@ func (n *Node) localProblems() (problems health.Problems) {
 	}
 	ownCerts := n.certificates()
 	self := transport.Peer{
-		Principal: "node/" + node, Node: node, CertSerial: ownCerts.GetSerial(), IssuedAt: time.Unix(ownCerts.GetIssuedS(), 0),
+		Principal: "node/" + node, Node: node, Credential: ownCerts.GetSerial(), IssuedAt: time.Unix(ownCerts.GetIssuedS(), 0),
 	}
 	if err := n.CheckCertificateRevoked(self); ownCerts != nil && err != nil {
 		problems.Add(health.CertificateRevoked, node, err.Error(), "")

@@ -26,7 +26,7 @@ func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 				follower := c.Followers()[0]
 				ann := func(serial string, issued int64) gatewayClient {
 					caller, err := c.Node(follower).AdmitGatewayClient(transport.Peer{
-						Principal: "ann", CertSerial: serial, IssuedAt: time.Unix(issued, 0),
+						Principal: "ann", Credential: serial, IssuedAt: time.Unix(issued, 0),
 					})
 					require.NoError(t, err)
 					return gatewayClient{caller, t}
@@ -64,7 +64,7 @@ func TestRequestQueuedBehindItsRevocationIsDropped(t *testing.T) {
 		ops, _ := setUpACL(t, c)
 		admit := func(principal string) gatewayClient {
 			caller, err := c.Node(c.AwaitLeader()).AdmitGatewayClient(transport.Peer{
-				Principal: principal, CertSerial: "ab", IssuedAt: time.Unix(1000, 0),
+				Principal: principal, Credential: "ab", IssuedAt: time.Unix(1000, 0),
 			})
 			require.NoError(t, err)
 			return gatewayClient{caller, t}

@@ -89,7 +89,7 @@ func createHiddenState(t *testing.T, c *nodestest.Cluster) {
 	acl.GetSetAcl().GetAcl().Quotas = []*lockstepv1.Quota{{Principal: "*", Requests: 100_000}}
 	require.NotNil(t, ops.opsStream.MustCall(acl).GetDone())
 	caller, err := c.Node(c.AwaitLeader()).AdmitGatewayClient(transport.Peer{
-		Principal: "neighbor", Address: "private-address:1", CertSerial: "private-serial",
+		Principal: "neighbor", Address: "private-address:1", Credential: "private-serial",
 	})
 	require.NoError(t, err)
 	neighbor := gatewayClient{caller, t}

@@ -98,10 +98,10 @@ type Peer struct {
 	Address string
 	// Transport is the transport in use, QUIC or TCP.
 	Transport Name
-	// CertSerial and IssuedAt are the certificate's hex serial number and issue time. For password
-	// authentication, CertSerial is "password:" followed by the password ID, and IssuedAt is when the
-	// password was created. Both are zero on networks without certificates.
-	CertSerial string
+	// Credential identifies the certificate or password that the peer used: a hex serial number, or
+	// "password:" followed by the password ID. IssuedAt is when it was issued. Both are zero on
+	// networks without certificates.
+	Credential string
 	IssuedAt   time.Time
 	// ExpiresAt is the earliest expiry time in either side's certificate chain, at which point the
 	// connection is closed. It is zero for passwords and on networks without certificates.

@@ -17,7 +17,7 @@ type Credential struct {
 }
 
 func peerCredential(peer transport.Peer) Credential {
-	return Credential{Principal: peer.Principal, Serial: peer.CertSerial, IssuedAtUnix: peer.IssuedAt.Unix()}
+	return Credential{Principal: peer.Principal, Serial: peer.Credential, IssuedAtUnix: peer.IssuedAt.Unix()}
 }
 
 // seenCredentials tracks recently used credentials, so that operators can be warned when a revocation

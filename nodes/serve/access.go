@@ -80,7 +80,7 @@ func (s *Server) CheckRevoked(peer transport.Peer) error {
 	case !revoked:
 		return nil
 	case revocation.Serial != "":
-		return fmt.Errorf("the certificate for %q (serial %s) is revoked; %s", peer.Principal, peer.CertSerial, advice)
+		return fmt.Errorf("the certificate for %q (serial %s) is revoked; %s", peer.Principal, peer.Credential, advice)
 	default:
 		return fmt.Errorf("certificates for %q issued before %s are revoked; %s (this one was issued %s)",
 			peer.Principal, time.Unix(revocation.IssuedBefore, 0).UTC().Format(time.RFC3339), advice, peer.IssuedAt.UTC().Format(time.RFC3339))

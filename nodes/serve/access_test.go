@@ -14,7 +14,7 @@ import (
 
 // The leader must disconnect a revoked client, because the relaying node may not have seen the revocation yet.
 func TestRevokedCallerIsDisconnected(t *testing.T) {
-	s, peer := new(Server), transport.Peer{Principal: "p", CertSerial: "ab"}
+	s, peer := new(Server), transport.Peer{Principal: "p", Credential: "ab"}
 	s.acl.Store(&cachedACL{revocationIndex: authz.NewRevocationIndex([]authz.Revocation{{Serial: "ab"}})})
 	c := s.newCaller(&clientConn{peer: peer, isRelayed: true}, writerSink{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})
 	assert.True(t, c.disconnectIfRevoked())

@@ -76,7 +76,7 @@ func (s *Server) requireOperator(client *transport.Peer, reason string) error {
 	}
 	s.writeAuditRecord(audit.Record{
 		Action: audit.ActionRejected, Principal: client.Principal, Host: client.Address, Reason: err.Error(),
-		Address: client.Address, Credential: client.CertSerial,
+		Address: client.Address, Credential: client.Credential,
 	})
 	return notPermittedError(err.Error())
 }
@@ -108,7 +108,7 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 	if client != nil {
 		s.writeAuditRecord(audit.Record{
 			Action: audit.ActionBackupSent, Principal: client.Principal, Host: client.Address,
-			Address: client.Address, Credential: client.CertSerial,
+			Address: client.Address, Credential: client.Credential,
 		})
 	}
 	view := s.replica.View()

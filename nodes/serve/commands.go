@@ -78,7 +78,7 @@ func (req *request) proposeWithCompletion(done propose.Completion) error {
 		BatchInfo: req.traceSpan.BatchInfo(), RevocationChecker: req,
 	}
 	caller.CommandOrigin = replica.CommandOrigin{
-		RelayNode: req.conn.key.relayNode, ClientAddress: req.conn.peer.Address, Credential: req.conn.peer.CertSerial,
+		RelayNode: req.conn.key.relayNode, ClientAddress: req.conn.peer.Address, Credential: req.conn.peer.Credential,
 	}
 	caller.IsThrottled = caller.RateQuota > 0 &&
 		req.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, req.server.clocks.Mono.Now())

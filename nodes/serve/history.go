@@ -46,7 +46,7 @@ func (req *request) auditIfForbidden(rejected *engine.Rejected) {
 	r := audit.Record{
 		Action: audit.ActionRejected, Principal: req.Principal(), Path: cmp.Or(path, req.readPath),
 		Reason: rejected.Detail, RelayNode: req.conn.key.relayNode,
-		Address: req.conn.peer.Address, Credential: req.conn.peer.CertSerial,
+		Address: req.conn.peer.Address, Credential: req.conn.peer.Credential,
 	}
 	if !req.conn.isRelayed {
 		r.Host = req.conn.peer.Address

@@ -19,7 +19,7 @@ func changeMember(req *request) {
 				what += ", which may not have taken effect"
 			}
 			req.server.writeAuditRecord(audit.Record{
-				Address: req.conn.peer.Address, Credential: req.conn.peer.CertSerial, Host: change.GetHost(),
+				Address: req.conn.peer.Address, Credential: req.conn.peer.Credential, Host: change.GetHost(),
 				Action: audit.ActionMembersChanged, Principal: req.Principal(), Client: change.GetClientLabel(),
 				Reason: what, RelayNode: req.conn.key.relayNode,
 			})

@@ -106,7 +106,7 @@ func (s *Server) refConnForStream(ctx context.Context, in *peers.InboundStream) 
 	if h := in.Hello; h.GetKind() == lockstepv1.Hello_KIND_RELAY {
 		client := transport.Peer{
 			Principal: h.GetRelayedPrincipal(), Address: h.GetRelayedAddress(),
-			CertSerial: h.GetRelayedSerial(), IssuedAt: time.Unix(h.GetRelayedIssuedS(), 0),
+			Credential: h.GetRelayedSerial(), IssuedAt: time.Unix(h.GetRelayedIssuedS(), 0),
 		}
 		return s.clientConns.refConn(connKey{relayNode: h.GetFromNode(), connID: h.GetRelayedConnection(), principal: client.Principal},
 			client, in.UsageAccount)

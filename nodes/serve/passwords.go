@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// passwordSerialPrefix is the Serial prefix for peers that authenticated with a password. It cannot collide
+	// passwordCredentialPrefix is the Serial prefix for peers that authenticated with a password. It cannot collide
 	// with a certificate serial.
-	passwordSerialPrefix = "password:"
+	passwordCredentialPrefix = "password:"
 	// minLoginSyncInterval is the minimum interval between ReadIndex rounds triggered by failed logins.
 	minLoginSyncInterval = 50 * time.Millisecond
 	// passwordRecheckInterval is how often password expiry is rechecked, in case the wall clock jumps.
@@ -70,7 +70,7 @@ func (s *Server) verifyPassword(attempt loginAttempt) (transport.Peer, error) {
 	}
 	peer := transport.Peer{
 		Principal: p.Principal, Address: attempt.address, Transport: transport.TCP,
-		CertSerial: passwordSerialPrefix + p.ID, IssuedAt: time.Unix(p.Issued, 0),
+		Credential: passwordCredentialPrefix + p.ID, IssuedAt: time.Unix(p.Issued, 0),
 	}
 	if err := s.checkPasswordUsable(list, p.ID, peer); err != nil {
 		return transport.Peer{}, notPermittedError(err.Error())
@@ -106,7 +106,7 @@ func (s *Server) refreshACL(ctx context.Context) error {
 
 // passwordIDOf returns the ID of the password that a peer authenticated with, if any.
 func passwordIDOf(peer transport.Peer) (id string, usesPassword bool) {
-	return strings.CutPrefix(peer.CertSerial, passwordSerialPrefix)
+	return strings.CutPrefix(peer.Credential, passwordCredentialPrefix)
 }
 
 func (s *Server) checkPasswordUsable(list *authz.ACL, id string, peer transport.Peer) error {

@@ -51,7 +51,7 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 	defer cancel()
 	out, err := s.peers.OpenStream(ctx, node, lockstepv1.Hello_KIND_RELAY, purpose, &lockstepv1.Hello{
 		RelayedPrincipal: c.key.principal, RelayedConnection: c.localID, RelayedAddress: c.peer.Address,
-		RelayedSerial: c.peer.CertSerial, RelayedIssuedS: c.peer.IssuedAt.Unix(),
+		RelayedSerial: c.peer.Credential, RelayedIssuedS: c.peer.IssuedAt.Unix(),
 	})
 	if err != nil {
 		c.usageAccount.AdjustUsage(fairshare.ResourceRelayStreams, -1)

@@ -43,7 +43,7 @@ func (s *Server) sendBugReport(w io.Writer, client *transport.Peer) error {
 	defer s.isSendingBugReport.Store(false)
 	s.writeAuditRecord(audit.Record{
 		Action: audit.ActionBackupSent, Reason: "a bug report, excluding secrets and values",
-		Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.CertSerial,
+		Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Credential,
 	})
 	return s.writeBugReport(w)
 }

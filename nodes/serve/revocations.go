@@ -27,7 +27,7 @@ func credentialOf(peer transport.Peer) authz.Credential {
 	if id, usesPassword := passwordIDOf(peer); usesPassword {
 		return authz.Credential{Principal: peer.Principal, PasswordID: id, IssuedAt: peer.IssuedAt.Unix()}
 	}
-	return authz.Credential{Principal: peer.Principal, Serial: peer.CertSerial, IssuedAt: peer.IssuedAt.Unix()}
+	return authz.Credential{Principal: peer.Principal, Serial: peer.Credential, IssuedAt: peer.IssuedAt.Unix()}
 }
 
 // setACL proposes an access control list, unless its revocations would lock out operators or nodes.
@@ -114,7 +114,7 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 		}
 	}
 	for c, connections := range s.peers.ConnectionsByCredential() {
-		add(credentialOf(transport.Peer{Principal: c.Principal, CertSerial: c.Serial, IssuedAt: time.Unix(c.IssuedAtUnix, 0)}),
+		add(credentialOf(transport.Peer{Principal: c.Principal, Credential: c.Serial, IssuedAt: time.Unix(c.IssuedAtUnix, 0)}),
 			connections, false /* own */)
 	}
 	slices.SortFunc(out.GetCredentials(), func(a, b *lockstepv1.Credential) int {

@@ -136,7 +136,7 @@ func (auth *Authenticator) verifyIncomingPeer(remote net.Addr, chain []*x509.Cer
 func newVerifiedPeer(creds *certs.Credentials, remote net.Addr, chain []*x509.Certificate, trust certs.ChainTrust) *VerifiedPeer {
 	v := &VerifiedPeer{
 		Peer: transport.Peer{
-			Address: remote.String(), CertSerial: chain[0].SerialNumber.Text(16), IssuedAt: certs.IssueTime(chain[0]), ExpiresAt: trust.ExpiresAt,
+			Address: remote.String(), Credential: chain[0].SerialNumber.Text(16), IssuedAt: certs.IssueTime(chain[0]), ExpiresAt: trust.ExpiresAt,
 		},
 		dialerIssuerID:  trust.IssuerID,
 		timeUntilExpiry: func() time.Duration { return creds.TimeUntil(trust.ExpiresAt) },

@@ -68,6 +68,6 @@ func (fakeTLS) Server(_ context.Context, socket net.Conn) (tcp.HandshakeResult, 
 	}
 	identity, address := there.identity, strings.TrimSuffix(there.String(), ":"+dialSourcePort)
 	return tcp.HandshakeResult{ReadWriter: socket, Peer: transport.Peer{
-		Principal: identity.Principal, Node: identity.Node, Address: address, CertSerial: identity.CertSerial, IssuedAt: identity.IssuedAt,
+		Principal: identity.Principal, Node: identity.Node, Address: address, Credential: identity.CertSerial, IssuedAt: identity.IssuedAt,
 	}}, nil
 }

@@ -125,7 +125,7 @@ func (a AccessControl) authorize(r *http.Request) error {
 		principal, node, err := a.IdentifyCert(r.TLS.PeerCertificates)
 		if err == nil && slices.ContainsFunc(a.AllowedPrincipals, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) }) {
 			return a.checkRevoked(transport.Peer{
-				Principal: principal, Node: node, Address: r.RemoteAddr, CertSerial: leaf.SerialNumber.Text(16), IssuedAt: certs.IssueTime(leaf),
+				Principal: principal, Node: node, Address: r.RemoteAddr, Credential: leaf.SerialNumber.Text(16), IssuedAt: certs.IssueTime(leaf),
 			})
 		}
 	}

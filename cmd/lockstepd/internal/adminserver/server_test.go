@@ -114,7 +114,7 @@ func TestTokenAndCertificateAuthentication(t *testing.T) {
 	both := AccessControl{TokenFile: file, AllowedPrincipals: []string{"prometheus"}}
 	revoked := both
 	revoked.CheckRevocation = func(peer transport.Peer) error {
-		if peer.Principal == "prometheus" && peer.CertSerial != "" && !peer.IssuedAt.IsZero() {
+		if peer.Principal == "prometheus" && peer.Credential != "" && !peer.IssuedAt.IsZero() {
 			return errors.New("it is revoked")
 		}
 		return nil
