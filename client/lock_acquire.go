@@ -98,6 +98,7 @@ func (a *acquireRequest) run(ctx context.Context, o *lockOptions) error {
 	}
 	s.grants.pendingRequestsByOwner[a.owner()]++
 	a.submitLocked()
+	// Wait without the mutex, but reacquire it for the deferred calls above, which update session state.
 	s.mu.Unlock()
 	defer s.mu.Lock()
 	return a.awaitValidGrants(ctx)

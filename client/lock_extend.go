@@ -35,6 +35,14 @@ type extendRequest struct {
 //   - [ErrSessionExpired]: the session has ended.
 //   - [ErrInvalid]: d is out of range.
 func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
+	x, err := g.submitExtend(ctx, d)
+	if err != nil {
+		return err
+	}
+	return x.await(ctx)
+}
+
+func (g *Grant) submitExtend(ctx context.Context, d time.Duration) (*extendRequest, error) {
 	const op = "extend"
 	s, h := g.session, g.grantRecord
 	s.mu.Lock()
@@ -42,15 +50,15 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	lost, closed := g.lossErrorLocked(), s.checkOpenLocked(op, h.path)
 	switch {
 	case d <= 0:
-		return &Error{
+		return nil, &Error{
 			Op: op, Path: h.path, Err: ErrInvalid, Detail: fmt.Sprintf("the hold must be positive, got %v: release the lock to end it", d),
 		}
 	case g.releaseRequest != nil || h.endCause != nil:
-		return &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: lost}
+		return nil, &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: lost}
 	case closed != nil:
-		return closed
+		return nil, closed
 	case ctx.Err() != nil:
-		return newNotSentError(ctx, op, h.path, ErrUnavailable)
+		return nil, newNotSentError(ctx, op, h.path, ErrUnavailable)
 	}
 	x := &extendRequest{grantRecord: h}
 	x.init(s, op, h.path, x)
@@ -62,9 +70,7 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	x.setTraceContext(ctx)
 	h.pendingExtendCount++
 	x.submitLocked()
-	s.mu.Unlock()
-	defer s.mu.Lock()
-	return x.await(ctx)
+	return x, nil
 }
 
 // onOutcomeLocked implements outcomeHandler.

@@ -188,7 +188,8 @@ func (s *Session) refreshValidityLocked(now validity.ClockReading) {
 	s.signalChangeLocked()
 }
 
-// awaitChangeLocked releases mu until signalChangeLocked is called. It returns false if ctx is done first.
+// awaitChangeLocked releases mu until signalChangeLocked is called, and then reacquires it, like
+// sync.Cond.Wait. It returns false if ctx is done first.
 func (s *Session) awaitChangeLocked(ctx context.Context) bool {
 	if s.changedCh == nil {
 		s.changedCh = make(chan struct{})

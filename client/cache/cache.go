@@ -170,8 +170,8 @@ func (c *Cache) get(ctx context.Context, wanted entryKey) ([]client.LockInfo, er
 	}
 }
 
-// waitLocked releases the mutex until done is closed. It returns false if ctx is done or timeout fires
-// first. timeout may be nil.
+// waitLocked releases the mutex until done is closed, and then reacquires it, like sync.Cond.Wait. It
+// returns false if ctx is done or timeout fires first. timeout may be nil.
 func (c *Cache) waitLocked(ctx context.Context, done <-chan struct{}, timeout <-chan time.Time) bool {
 	c.mu.Unlock()
 	defer c.mu.Lock()
