@@ -74,7 +74,7 @@ var All = [...]Limit{
 	{Package: "nodes/serve", Name: "bucketPruneThreshold", Min: 1, Max: 2},
 	{Package: "nodes/serve", Name: "maxPendingHeartbeatBatches", Min: 1, Max: 4},
 	{Package: "nodes/serve", Name: "heartbeatSendBufferBytes", Min: 256, Max: 1024},
-	{Package: "nodes/serve", Name: "maxUnsentBytes", Min: 1024, Max: 8192, OnlyInFiles: "ops.go order.go inbox.go"},
+	{Package: "nodes/serve", Name: "maxUnsentBytes", Min: 1024, Max: 8192, OnlyInFiles: "streams.go order.go inbox.go"},
 	{Package: "nodes/serve", Name: "relaySendBufferBytes", Min: 256, Max: 2048},
 	{Package: "nodes/serve", Name: "slowReaderBacklogBytes", Min: 1, Max: 64},
 	{Package: "nodes/serve", Name: "maxLimitViolationStreak", Min: 2, Max: 8},

@@ -3,7 +3,7 @@
 // to locks and sessions are decided by the engine, in log order.
 //
 // table.go defines how each request type is handled, and Caller.submit applies those rules. Native
-// protocol streams call submit directly (ops.go). Gateways call HandleRequest, which submits the request and
+// protocol streams call submit directly (streams.go). Gateways call HandleRequest, which submits the request and
 // waits for the response.
 //
 // A request can fail in two ways. A rejection is the cluster's decision, for example because the lock is held. A problem means that

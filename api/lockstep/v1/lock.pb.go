@@ -3117,7 +3117,7 @@ type Problem struct {
 	// The leader, if known.
 	Leader       *Member `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	RetryAfterNs int64   `protobuf:"varint,4,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
-	// Set with CODE_NO_MEMBER, between nodes, if a member's disk is empty, replaced or an old copy.
+	// Set with CODE_NOT_JOINED, between nodes, if a member's disk is empty, replaced or an old copy.
 	DiskRejected  bool `protobuf:"varint,5,opt,name=disk_rejected,json=diskRejected,proto3" json:"disk_rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
