@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// passwordCredentialPrefix is the Serial prefix for peers that authenticated with a password. It cannot collide
+	// passwordCredentialPrefix marks the Credential of a peer that used a password. It cannot collide
 	// with a certificate serial.
 	passwordCredentialPrefix = "password:"
 	// minLoginSyncInterval is the minimum interval between ReadIndex rounds triggered by failed logins.
