@@ -149,6 +149,9 @@ client logs.`,
 			}
 			out := a.progressWriter(format)
 			if err == nil && cfg.TimelineFile != "" {
+				if !o.fromFile {
+					result.Seed, result.SeedReplayCommand = o.seed, o.replayCommand
+				}
 				err = swarm.WriteTimeline(cfg.TimelineFile, a.newSwarmDeps(simulate, out), result)
 			}
 			if err != nil {

@@ -56,6 +56,10 @@ type Result struct {
 	OutputDigest [32]byte
 	// NativeBinary is the path of the native simulator that made the run, or empty for any other run.
 	NativeBinary string
+	// Seed is the seed that generated Plan, and SeedReplayCommand runs that seed again. The swarm sets
+	// them for timelines. SeedReplayCommand is empty for a shrunk or handwritten plan.
+	Seed              uint64
+	SeedReplayCommand string
 	// TimedOut is set if the run timed out, in which case the result and digest are incomplete.
 	TimedOut bool
 	// History is the recorded history, up to the first unreadable event.

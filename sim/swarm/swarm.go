@@ -141,6 +141,7 @@ func (s *swarmRunner) runSeed(ctx context.Context, i int, seed uint64) error {
 	s.printProgress(run)
 	canRenderTimeline := s.cfg.TimelineFile != "" && s.deps.RenderTimeline != nil && run.Verdict == checker.OK
 	if canRenderTimeline && (s.runForTimeline == nil || res.Counts.Faults > s.runForTimeline.Counts.Faults) {
+		res.Seed, res.SeedReplayCommand = seed, s.cfg.SeedReplayCommand(seed)
 		s.runForTimeline, s.report.TimelineSeed = res, seed
 	}
 	if s.cfg.NativeBinary != "" && run.Verdict.IsShrinkable() {

@@ -23,9 +23,12 @@ var pageFiles embed.FS
 
 var pageTemplates = template.Must(template.ParseFS(pageFiles, "page/*"))
 
-// PlanFileName is the file name used for the plan download and the replay command. The swarm saves the
-// plan under the same name.
+// PlanFileName is the file name used for a failing run's plan download and replay command. The swarm
+// saves the plan under the same name.
 const PlanFileName = "shrunk.plan"
+
+// passingPlanFileName replaces PlanFileName for passing runs, which are never shrunk.
+const passingPlanFileName = "run.plan"
 
 // The maximum numbers of events, findings and Porcupine visualizations on a page.
 const maxPageEvents, maxPageFindings, maxPorcupinePages = 200, 50, 4
@@ -58,13 +61,11 @@ type pageData struct {
 func WritePage(w io.Writer, res *checker.Result) error {
 	r := newIndexedHistory(res.History)
 	p := pageData{
-		Verdict: res.Verdict, Headline: "All checks passed.", ReplayCommand: replayCommand(res, r), PlanFileName: PlanFileName,
+		Verdict: res.Verdict, Headline: "All checks passed.",
 		Findings: slices.Clone(res.Findings[:min(len(res.Findings), maxPageFindings)]),
 		Plan:     cmp.Or(r.Header().Plan, res.Plan.String()), DurationMillis: toMillis(r.endTime), ViewToMillis: toMillis(r.endTime),
-		RunDescription: fmt.Sprintf("%s, %d events, target %s, schedule seed %d",
-			formatTimestamp(r.endTime), len(r.Lines), r.Header().Target, r.Header().Seed),
 	}
-	p.PlanLink = template.URL("data:text/plain," + url.PathEscape(p.Plan))
+	p.setReplay(r, res)
 	for _, m := range catalog.All() {
 		if slices.Contains(res.Mutants, m.Name) {
 			p.Mutants = append(p.Mutants, fmt.Sprintf("%s: %s", m.Name, m.Description))
@@ -93,6 +94,24 @@ func WritePage(w io.Writer, res *checker.Result) error {
 		return fmt.Errorf("timeline: failed to write page: %w", err)
 	}
 	return nil
+}
+
+// setReplay describes the run and how to repeat it. A run that came straight from a seed is identified
+// by that seed, as in the terminal. Any other run needs its plan.
+func (p *pageData) setReplay(r *indexedHistory, res *checker.Result) {
+	p.RunDescription = fmt.Sprintf("%s, %d events, target %s, ", formatTimestamp(r.endTime), len(r.Lines), r.Header().Target)
+	if res.SeedReplayCommand != "" {
+		p.RunDescription += fmt.Sprintf("seed %d", res.Seed)
+		p.ReplayCommand = res.SeedReplayCommand
+		return
+	}
+	p.RunDescription += fmt.Sprintf("schedule seed %d", r.Header().Seed)
+	p.PlanFileName = PlanFileName
+	if res.Verdict == checker.OK {
+		p.PlanFileName = passingPlanFileName
+	}
+	p.PlanLink = template.URL("data:text/plain," + url.PathEscape(p.Plan))
+	p.ReplayCommand = replayCommand(res, r, p.PlanFileName)
 }
 
 // setFinding fills in the page's headline, summary and visible time range from finding f.
@@ -137,10 +156,10 @@ func (p *pageData) buildTimeline(r *indexedHistory, f checker.Finding) {
 }
 
 // replayCommand returns the command that reruns the plan. Runs with real processes may not reproduce.
-func replayCommand(res *checker.Result, r *indexedHistory) string {
-	command := "bin/lockstep-sim run --plan " + PlanFileName
+func replayCommand(res *checker.Result, r *indexedHistory, planFile string) string {
+	command := "bin/lockstep-sim run --plan " + planFile
 	if r.Header().Target == history.TargetProcess {
-		command = "bin/lockstep-sim chaos --plan " + PlanFileName
+		command = "bin/lockstep-sim chaos --plan " + planFile
 	}
 	if len(res.DisabledOracles) > 0 {
 		command += " --disable-oracles " + strings.Join(res.DisabledOracles, ",")

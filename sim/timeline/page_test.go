@@ -78,6 +78,21 @@ func partitionResult(t testing.TB) *checker.Result {
 	return res
 }
 
+func TestPageOfPassingRunOffersNoShrunkPlan(t *testing.T) {
+	res := partitionResult(t)
+	res.Verdict, res.Findings = checker.OK, nil
+	head := textOf(renderPage(t, res).elementsByTag("header")[0])
+	require.Contains(t, head, "bin/lockstep-sim run --plan run.plan")
+	require.NotContains(t, head, "shrunk")
+
+	res.Seed, res.SeedReplayCommand = 42, "bin/lockstep-sim run --seed 42"
+	head = textOf(renderPage(t, res).elementsByTag("header")[0])
+	require.Contains(t, head, ", seed 42")
+	require.Contains(t, head, res.SeedReplayCommand)
+	require.NotContains(t, head, "schedule seed")
+	require.NotContains(t, head, ".plan")
+}
+
 func TestPageShowsFindings(t *testing.T) {
 	d := renderPage(t, partitionResult(t))
 	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)",
