@@ -85,7 +85,7 @@ func TestInvalidAdminRequestsAreNotSent(t *testing.T) {
 			_, calls["revoke"] = a.Revoke(ctx, bad, 1)
 			_, calls["add member"] = a.AddMember(ctx, bad, "n1:1")
 			_, calls["history"] = a.History(ctx, admin.HistoryQuery{Principal: bad})
-			_, _, calls["list leftovers"] = a.ListOrphans(ctx, "/", bad)
+			_, _, calls["list orphans"] = a.ListOrphans(ctx, "/", bad)
 			for call, err := range calls {
 				require.ErrorIs(t, err, client.ErrInvalid, call)
 			}

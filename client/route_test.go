@@ -52,7 +52,7 @@ func routedCallsByName(ctx context.Context, path string) map[string]func(*client
 			secret += "+"
 			return lease(c, secret)
 		},
-		"leftovers": func(c *client.Client) error {
+		"orphans": func(c *client.Client) error {
 			_, _, err := admin.New(c).ListOrphans(ctx, path, "")
 			return err
 		},

@@ -80,8 +80,8 @@ func TestOrphanedLocksAreReleasedByOneCommand(t *testing.T) {
 	}
 	require.NoError(t, session.End(t.Context()))
 	awaitCLIOutput(t, c, "left-locked", "history", "/team/99")
-	requireCLIExit(t, c, 0, "acl", "leftovers", "operator", "--free")
-	assert.NotContains(t, requireCLIExit(t, c, 0, "acl", "leftovers"), "/team")
+	requireCLIExit(t, c, 0, "acl", "orphans", "operator", "--free")
+	assert.NotContains(t, requireCLIExit(t, c, 0, "acl", "orphans"), "/team")
 }
 
 func TestStatusReportsUnresponsiveNode(t *testing.T) {

@@ -68,7 +68,7 @@ func testCommandsRouteToOwner(t *testing.T, a, _ *harness.Cluster) {
 		"set /far/value 1", "get /far/value", "explain /far/value", "elect /far/leader -- true", "join /far/group me -- true",
 		"lock /far/pool --permits 1/2 -- true", "lock /far/job --once v1 -- true", "lock /far/job --once v1 -- false",
 		"lock /far/x -- " + lockstep + " set /far/x 1", "acquire /far/x --file " + handle, "renew @" + handle, "release @" + handle,
-		"acquire /far/x", "release /far/x --force --now", "lock /far/x --try -- true", "acl leftovers", "acl usage", "deadlocks",
+		"acquire /far/x", "release /far/x --force --now", "lock /far/x --try -- true", "acl orphans", "acl usage", "deadlocks",
 	} {
 		assertCLILineExit(t, a, 0, line)
 	}

@@ -108,7 +108,7 @@ func checkUsageTotals(e *Engine) error {
 		return violationf("no principal is charged for %+v", c.unchargedOrphans[0])
 	}
 	if c.orphanCount != cow.Len(&e.orphanCreators) || c.memoryBytes != e.memoryBytes {
-		return violationf("found %d of %d leftovers; %d bytes taken, counted %d",
+		return violationf("found %d of %d orphans; %d bytes taken, counted %d",
 			c.orphanCount, cow.Len(&e.orphanCreators), c.memoryBytes, e.memoryBytes)
 	}
 	if len(c.byPrincipal) != len(e.byPrincipal) {

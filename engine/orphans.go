@@ -89,7 +89,7 @@ func (x codec) orphan(l *OrphanedResource, principal *string) codec {
 	return x.failUnless(l.Kind >= OrphanedGrant && l.Kind <= OrphanedRules)
 }
 
-// Orphans yields the leftovers at and below prefix with their principals, starting after the given leftover.
+// Orphans yields the orphans at and below prefix with their principals, starting after the given orphan.
 func (v *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[OrphanedResource, string] {
 	return func(yield func(OrphanedResource, string) bool) {
 		for _, span := range v.permissions.ReadableSpans(prefix) {

@@ -163,7 +163,7 @@ func (r Rules) String() string {
 	return fmt.Sprintf("hierarchy=%s policy=%v deadlocks=%v step=%v seed=%d", hierarchy, r.Policy, r.DeadlockScheme, r.AgingStep, r.Seed)
 }
 
-// String formats the leftover's path, kind and token.
+// String formats the orphan's path, kind and token.
 func (r OrphanedResource) String() string {
 	var p fieldPrinter
 	p.printf("%s: %v", r.Path, r.Kind)

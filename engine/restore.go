@@ -66,7 +66,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	e := snapshotRestorer{newEngine(st)}
 	for i := range counts.orphans {
 		if err := e.restoreOrphan(s.readRecord(hashSeedOrphan)); err != nil {
-			return nil, fmt.Errorf("leftover %d of %d: %w", i+1, counts.orphans, err)
+			return nil, fmt.Errorf("orphan %d of %d: %w", i+1, counts.orphans, err)
 		}
 	}
 	for i := range counts.sessions {

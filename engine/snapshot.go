@@ -12,7 +12,7 @@ import (
 )
 
 // A snapshot starts with the magic string and version, followed by length-prefixed records in this order:
-// header, ACL (if set), leftovers, sessions, locks, waiters, pending checks, receipts, keyed records and rate
+// header, ACL (if set), orphans, sessions, locks, waiters, pending checks, receipts, keyed records and rate
 // limit receipts. It ends with the sum of the record fingerprints and a CRC-32C of all preceding bytes.
 const (
 	snapshotMagic = "LKSN"

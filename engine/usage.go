@@ -8,7 +8,7 @@ import (
 	"lockstep/engine/authz"
 )
 
-// Usage is a principal's resource usage, including leftovers from past sessions.
+// Usage is a principal's resource usage, including orphans from past sessions.
 type Usage struct {
 	Principal        string
 	Sessions, Leases uint32

@@ -86,7 +86,7 @@ func (k OrphanKind) MarshalText() ([]byte, error) { return []byte(k.String()), n
 func (a *Client) ListOrphans(
 	ctx context.Context, prefix, principal string, opts ...client.ReadOption,
 ) ([]OrphanedResource, client.ReadInfo, error) {
-	const op = "list leftovers"
+	const op = "list orphans"
 	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
 		return nil, client.ReadInfo{}, err
 	}

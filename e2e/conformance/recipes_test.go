@@ -244,7 +244,7 @@ func TestRateLimitPeekUsesNoPermit(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
 		require.Equal(s, "allowed=1 remaining=2 retry=0h", c.runHourlyLimiterOp("peek", "/a burst=2 key=ü"))
-		require.NotContains(s, s.mustRunCLI("acl leftovers -o json"), "rate limiter")
+		require.NotContains(s, s.mustRunCLI("acl orphans -o json"), "rate limiter")
 		for _, want := range []string{"allowed=1 remaining=1 retry=0h", "allowed=0 remaining=0 retry=1h"} {
 			require.Equal(s, "1", c.MustCall("allow /a burst=2 key=ü %s", hourlyRateLimitArgs))
 			require.Equal(s, want, c.runHourlyLimiterOp("peek", "/a burst=2 key=ü"))

@@ -41,7 +41,7 @@ func WritePrincipalUsage(w io.Writer, f Format, u PrincipalUsageList) error {
 		return EncodeDocument(w, f, u)
 	}
 	if len(u.Principals) == 0 {
-		return newEmptyResultErrorWithAge(u.ReadInfo, "No principals have open sessions or leftovers.\n")
+		return newEmptyResultErrorWithAge(u.ReadInfo, "No principals have open sessions or orphans.\n")
 	}
 	return printTableWithStaleness(w, newUsageTable(u.Principals), u.ReadInfo)
 }
@@ -67,7 +67,7 @@ func formatUsageAndQuota(n, quota uint32) string {
 	return formatNumber(n) + textIf(quota != 0, " of "+formatNumber(quota))
 }
 
-// OrphanedResourceList is the output of `lockstep acl leftovers`.
+// OrphanedResourceList is the output of `lockstep acl orphans`.
 type OrphanedResourceList struct {
 	Orphans  []OrphanedResource `json:"orphans"`
 	ReadInfo client.ReadInfo    `json:"read_info"`
@@ -88,7 +88,7 @@ func WriteOrphanedResources(w io.Writer, f Format, l OrphanedResourceList) error
 		return EncodeDocument(w, f, l)
 	}
 	if len(l.Orphans) == 0 {
-		return newEmptyResultErrorWithAge(l.ReadInfo, "No leftovers found.\n")
+		return newEmptyResultErrorWithAge(l.ReadInfo, "No orphans found.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
 	for _, x := range l.Orphans {

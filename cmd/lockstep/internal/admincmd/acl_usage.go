@@ -38,25 +38,26 @@ clients see only their own usage.`,
 	return cmd
 }
 
-// maxConcurrentOrphanRemovals limits the number of concurrent requests sent by "acl leftovers --free".
+// maxConcurrentOrphanRemovals limits the number of concurrent requests sent by "acl orphans --free".
 const maxConcurrentOrphanRemovals = 60
 
 func aclOrphansCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var prefix string
 	var free bool
 	cmd := &cobra.Command{
-		Use:   "leftovers [PRINCIPAL]",
-		Short: "List or remove state left behind by closed sessions",
-		Long: `List persistent locks, lock delays, values, namespace policies and rate limiters, along with the
-principal whose quota they count toward.
+		Use:   "orphans [PRINCIPAL]",
+		Short: "List or remove resources that outlive their session",
+		Long: `List orphans, along with the principal whose quota they count toward. An orphan is a resource that
+outlives the session that created it: a persistent lock, lock delay, value, namespace policy or rate
+limiter.
 
-Use --free to remove a principal's leftovers. Removing a rate limiter refills it for all of its
+Use --free to remove a principal's orphans. Removing a rate limiter refills it for all of its
 users. Lock delays cannot be removed, but expire within an hour.`,
 		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   75   some items could not be removed`),
-		Example: `  lockstep acl leftovers
-  lockstep acl leftovers team-a --at /shared
-  lockstep acl leftovers team-a --free`,
+		Example: `  lockstep acl orphans
+  lockstep acl orphans team-a --at /shared
+  lockstep acl orphans team-a --free`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	read := cli.AddReadFlags(conn, cmd)
@@ -65,7 +66,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		principal := cli.OptionalArg(args, 0)
 		if free && principal == "" {
-			return cli.Usagef("lockstep acl leftovers: PRINCIPAL is missing: --free requires one")
+			return cli.Usagef("lockstep acl orphans: PRINCIPAL is missing: --free requires one")
 		}
 		if err := cli.CheckPrefixArg(cmd, []string{prefix}); err != nil {
 			return err
@@ -76,7 +77,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 				var remover *client.Session
 				if free {
 					var err error
-					remover, err = c.NewSession(ctx, client.WithLabel(cli.ProcessLabel("acl leftovers")))
+					remover, err = c.NewSession(ctx, client.WithLabel(cli.ProcessLabel("acl orphans")))
 					if err != nil {
 						return err
 					}
@@ -109,7 +110,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 	return cmd
 }
 
-// removeOrphanedResources removes the leftovers and records any failures. Locks are removed first, because a
+// removeOrphanedResources removes the orphans and records any failures. Locks are removed first, because a
 // held lock's value cannot be cleared and some policies cannot change while the namespace has locks.
 func removeOrphanedResources(ctx context.Context, operator *admin.Client, all []render.OrphanedResource) error {
 	for _, kind := range []admin.OrphanKind{admin.OrphanedLock, admin.OrphanedValue, admin.OrphanedRules, admin.OrphanedLimiter} {
