@@ -67,8 +67,12 @@ func testInstall(t *testing.T, r *helmRelease) {
 	assert.Equal(t, "200", r.mustRun(curl+`-d '{"path": "/shop/2"}' --user shop:`+password))
 	assert.Equal(t, "403", r.mustRun(curl+`-d '{"path": "/other"}' --cert shop.pem`))
 
+	requireReplicationAnnotations(r)
+	requireConsoleServesWebUI(r)
+	assert.Contains(t, r.mustRun("PATH=$LOCKSTEP_E2E_BIN:$PATH; "+r.docCodeBlocks("Download a backup")[0]), "lockstep.backup")
+
 	// No ingress controller is running, so send a request to the Ingress backend directly.
-	ui := r.docCodeBlocks("Expose the web UI")
+	ui := r.docCodeBlocks("Expose the web UI with an Ingress")
 	r.mustRun(ui[0])
 	assert.Equal(t, map[string][]byte{"ca.crt": shop["ca.crt"]}, r.readSecret("lockstep-backend-ca"))
 	r.writeFile("ingress.yaml", ui[1])
@@ -84,6 +88,27 @@ func testInstall(t *testing.T, r *helmRelease) {
 	require.NoError(t, err)
 	assert.Equal(t, "+OK\r\n", response)
 	w.requireLockNeverLost()
+}
+
+// No replicator is running, so check which objects it would copy.
+func requireReplicationAnnotations(r *helmRelease) {
+	r.t.Helper()
+	before := r.readSecret("lockstep-client-shop")
+	steps := r.docCodeBlocks("Replicate credentials to application namespaces")
+	r.writeFile("replication.yaml", steps[0])
+	r.mustRun(steps[1])
+	const allowed = `@.metadata.annotations.reflector\.v1\.k8s\.emberstack\.com/reflection-allowed-namespaces`
+	require.Equal(r.t, "lockstep-client lockstep-client-shop",
+		r.mustRun(`kubectl get configmap,secret --output 'jsonpath={.items[?(`+allowed+`=="shop")].metadata.name}'`))
+	require.Equal(r.t, before, r.readSecret("lockstep-client-shop"), "annotations must not renew the certificate")
+}
+
+// `kubectl port-forward` needs a real kubelet, so connect from the pod's network namespace, as the kubelet would.
+func requireConsoleServesWebUI(r *helmRelease) {
+	r.t.Helper()
+	r.mustRun(strings.Replace(r.docCodeBlocks("Open the web UI")[0], " -it ", " ", 1) + " > ui.log 2>&1 &")
+	r.retryUntilSuccess("grep http://127.0.0.1:7409/ ui.log")
+	r.mustRun(`nsenter --net $(grep -o -e '--target=[0-9]*' $pods/$(pod_of console).exec) curl -fsS http://127.0.0.1:7409/`)
 }
 
 // This also bumps the chart version, which must not modify any immutable field (helm/charts#7803).

@@ -18,6 +18,7 @@ import (
 func TestHelmValuesRenderOrFail(t *testing.T) {
 	helm := testenv.FindBinaryOrSkip(t, "helm")
 	const ingress = "ingress.enabled=true,ingress.host=locks.example.com"
+	const annotatedShop = "clients={shop},clientAnnotations.secrets.shop.copy-to=shop"
 	const antiAffinity = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"
 	const rule = "permissions.rules[0].principal=a,permissions.rules[0].path=/,permissions.rules[0].permissions="
 	for _, c := range []struct {
@@ -65,6 +66,12 @@ func TestHelmValuesRenderOrFail(t *testing.T) {
 		{rule + "write", false, "write"},
 		{rule + strings.ReplaceAll((^admin.Permissions(0)).String(), ",", `\,`), true, "permissions: read,"},
 		{allQuotaFieldsArg(), true, "kind: StatefulSet"},
+		{"clientAnnotations.configMap.copy-to=shop", true, "  annotations:\n    copy-to: shop\ndata:\n  # The first endpoint"},
+		{annotatedShop, true, "\n    copy-to: shop\ndata:\n  ca.crt"},
+		{annotatedShop + ",tls.source=cert-manager", true, "-client-shop\n  secretTemplate:\n    annotations:\n      copy-to: shop\n"},
+		{"clientAnnotations.secrets.operator.copy-to=shop", false, "has no Secret to annotate"},
+		{"clients={shop},clientAnnotations.secrets.shop.lockstep/renew-at=never", false, "lockstep/renew-at"},
+		{"clientAnnotations=null", true, "kind: StatefulSet"},
 		{"ingress.enabled=true", false, "ingress.host is required"},
 		{ingress, true, "tls:\n    - hosts: [\"locks.example.com\"]"},
 		{ingress + ",ingress.annotations.proxy-ssl-secret=default/lockstep-operator", false, "only ca.crt"},

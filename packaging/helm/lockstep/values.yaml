@@ -65,6 +65,16 @@ tls:
 # <prefix>-client-<principal>.
 clients: []
 
+# Annotations for the objects that applications mount, so that a replicator can copy them to other
+# namespaces. They are never added to the CA, node or operator Secrets.
+clientAnnotations:
+  # Annotations for the <prefix>-client ConfigMap, which all clients share. It contains no secrets.
+  configMap: {}
+  # Annotations for each client's Secret, keyed by principal. Anyone who can read a copy of the Secret
+  # can authenticate as that principal.
+  secrets: {}
+  #   shop: {example.com/replicate-to: shop}
+
 # Principals that can manage cluster membership and permissions. The chart's Jobs and console pod
 # authenticate as the first principal in the list.
 operators: [operator]

@@ -25,3 +25,13 @@ client-{{ . }}:
   commonName: {{ quote . }}
 {{- end }}
 {{- end -}}
+
+{{- /* The user's annotations for a certificate Secret. Only clients have any. Arguments: root context, Secret name suffix. */ -}}
+{{- define "lockstep.secretAnnotations" -}}
+{{- $suffix := last . -}}
+{{- range $principal, $annotations := dig "secrets" dict ((first .).Values.clientAnnotations | default dict) }}
+  {{- if and $annotations (eq $suffix (printf "client-%s" $principal)) }}
+    {{- toYaml $annotations }}
+  {{- end }}
+{{- end }}
+{{- end -}}

@@ -17,6 +17,11 @@
 {{- if and .Values.clients (eq .Values.tls.source "secret") }}
 {{- fail "clients must be empty when tls.source=secret, because the chart cannot issue certificates" }}
 {{- end }}
+{{- range $principal, $_ := dig "secrets" dict (.Values.clientAnnotations | default dict) }}
+{{- if not (has $principal $.Values.clients) }}
+{{- fail (printf "clientAnnotations.secrets.%s has no Secret to annotate: add %[1]s to clients" $principal) }}
+{{- end }}
+{{- end }}
 {{- if contains "*" (first .Values.operators) }}
 {{- fail "operators[0] cannot contain a wildcard, because it is used as the name in the operator certificate" }}
 {{- end }}

@@ -59,6 +59,10 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "lockstep.metadata" (list . "-client") | nindent 2 }}
+  {{- with dig "configMap" dict (.Values.clientAnnotations | default dict) }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 data:
   # The first endpoint has a stable IP, so stale DNS caches do not affect it. The second works even if no node is ready.
   client.yaml: |

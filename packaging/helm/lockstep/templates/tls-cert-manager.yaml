@@ -38,6 +38,11 @@ metadata:
 spec:
   {{- toYaml $subject | nindent 2 }}
   secretName: {{ $name }}-{{ $suffix }}
+  {{- with include "lockstep.secretAnnotations" (list $ $suffix) }}
+  secretTemplate:
+    annotations:
+      {{- . | nindent 6 }}
+  {{- end }}
   duration: {{ mul $.Values.tls.days 24 }}h0m0s
   usages: [digital signature, client auth{{ if $subject.dnsNames }}, server auth{{ end }}]
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}

@@ -44,6 +44,9 @@ metadata:
   annotations:
     lockstep/inputs: {{ quote $inputs }}
     lockstep/renew-at: {{ quote $renewAt }}
+    {{- with include "lockstep.secretAnnotations" (list $ $suffix) }}
+    {{- . | nindent 4 }}
+    {{- end }}
 data:
   ca.crt: {{ b64enc $ca.Cert }}
   tls.crt: {{ b64enc $certificate.Cert }}
