@@ -15,7 +15,6 @@ const usage = `options:
   --mutant NAME            check one mutant and print its counterexample
   --with 'A = 1; B = {2}'  override constants
   --large                  check the large configurations instead of the others
-  --cross-check            only compare our checker with tla-checker (run.mjs)
   --workers N              the number of threads`;
 
 export function exitWithUsageError(why) {
@@ -27,7 +26,7 @@ export function parseOptions(defaultWorkers) {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }];
   try {
     const { values } = parseArgs({
-      options: { only: text, config: text, mutant: text, with: text, workers: text, large: flag, 'cross-check': flag },
+      options: { only: text, config: text, mutant: text, with: text, workers: text, large: flag },
     });
     const workers = Number(values.workers ?? defaultWorkers);
     if (!(workers >= 1)) throw new Error('--workers must be at least 1');

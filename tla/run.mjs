@@ -2,7 +2,7 @@
 //
 //   - Every module must satisfy its invariants in each of its configurations.
 //   - Each mutant must violate the invariant that it names. Only this invariant is checked.
-//   - In a small configuration, a second checker must find as many states.
+//   - Each regular configuration must have as many states as TLC found, according to README.md.
 //   - SessionExpiry must refine SessionView.
 //   - Every action must be taken in some configuration.
 //
@@ -11,7 +11,7 @@
 import { actionsOf } from './checker/compile.mjs';
 import { loadModule } from './checker/explore.mjs';
 import { exitWithUsageError, parseOptions, runInWorker, selectJobs } from './jobs.mjs';
-import { crossCheckConstants, isLiveness, readModule, viewOf } from './specs.mjs';
+import { isLarge, isLiveness, readModule, recordedStateCount, viewOf } from './specs.mjs';
 import { formatTable } from './table.mjs';
 
 // buildJobs returns the selected checks, the largest first.
@@ -20,24 +20,24 @@ function buildJobs(options) {
   if (options.large || options.mutant) return selected;
   const invariantJobs = selected.filter((job) => !job.violates);
   const refinementJobs = invariantJobs.filter(({ module }) => viewOf[module]).map((job) => ({ ...job, against: viewOf[job.module] }));
-  const crossCheckJobs = invariantJobs.filter(({ module, cfg }) => cfg === module).flatMap((job) => [false, true].map((second) => (
-    { ...job, with: { ...crossCheckConstants(job.module), ...job.with }, small: true, second })));
-  if (options['cross-check']) return crossCheckJobs;
-  return [...invariantJobs, ...refinementJobs, ...(options.config ? [] : crossCheckJobs), ...selected.filter((job) => job.violates)];
+  return [...invariantJobs, ...refinementJobs, ...selected.filter((job) => job.violates)];
 }
 
 // findProblem returns the problem with a result, or null.
 function findProblem(job, result) {
   if (result.error) return result.error;
   if (job.violates) return result.violated === job.violates ? null : 'SURVIVES';
-  return result.violated ? `violates ${result.violated}` : null;
+  if (result.violated) return `violates ${result.violated}`;
+  if (job.against || isLarge(job.cfg) || Object.keys(job.with).length > 0) return null;
+  const recorded = recordedStateCount(job.cfg);
+  return result.states === recorded ? null
+    : `README.md records ${recorded ?? 'no'} states; if the module changed, run make tla-tlc and record the count of TLC`;
 }
 
 function buildRow(job, result) {
   const wrong = findProblem(job, result);
   return {
     ...job, taken: result.taken, stuttered: result.stuttered, wrong,
-    checker: job.second ? 'tla-checker' : 'ours',
     states: result.transitions ?? '', distinct: result.states ?? 0, depth: result.depth ?? '',
     seconds: (result.seconds ?? 0).toFixed(1),
     result: wrong ? `WRONG: ${wrong}` : job.violates ? `violates ${job.violates}` : job.against ? `obeys ${job.against}` : 'holds',
@@ -77,32 +77,25 @@ const isDeclaredStuttering = (a) => (a.type === 'let' ? isDeclaredStuttering(a.a
 function findUntakenActions(rows) {
   return [...new Set(rows.map((r) => r.module))].flatMap((module) => {
     const parsed = loadModule(module, readModule);
-    const regular = rows.filter((r) => r.module === module && r.mutant === 'none' && !r.small && !r.against);
+    const regular = rows.filter((r) => r.module === module && r.mutant === 'none' && !r.against);
     const never = actionsOf(parsed).filter((name) => !regular.some((r) =>
       r.taken?.[name] || (r.stuttered?.[name] && isDeclaredStuttering(parsed.definitions.get(name).a))));
     return never.length ? [`WRONG: ${module} never takes ${never.join(', ')}`] : [];
   });
 }
 
-// findStateCountMismatches returns a message for each configuration in which the checkers found different numbers
-// of states.
-const findStateCountMismatches = (rows) => rows.filter((r) => r.second).flatMap((r) => {
-  const first = rows.find((o) => o.small && !o.second && o.cfg === r.cfg);
-  return first.distinct === r.distinct ? [] : [`WRONG: ${r.cfg}: ${first.distinct} states here, ${r.distinct} by tla-checker`];
-});
-
 const options = parseOptions(2 /* workers */);
 const startedAt = performance.now();
 const jobs = buildJobs(options);
 if (jobs.length === 0) exitWithUsageError('nothing matches these options; use tlc.mjs for liveness');
 const rows = await runJobs(jobs, options);
-const columns = ['cfg', 'mutant', 'checker', 'states', 'distinct', 'depth', 'seconds', 'result'];
+const columns = ['cfg', 'mutant', 'states', 'distinct', 'depth', 'seconds', 'result'];
 console.log(`\n${formatTable(columns, rows)}\n`);
-const isPartial = options.large || options.config || options.mutant || options['cross-check'];
-const problems = [...(isPartial ? [] : findUntakenActions(rows)), ...findStateCountMismatches(rows)];
+const isPartial = options.large || options.config || options.mutant;
+const problems = isPartial ? [] : findUntakenActions(rows);
 for (const line of problems) console.log(line);
 const failureCount = problems.length + rows.filter((r) => r.wrong).length + (jobs.length - rows.length);
-const distinct = rows.filter((r) => r.mutant === 'none' && !r.small && !r.against).reduce((n, r) => n + r.distinct, 0);
+const distinct = rows.filter((r) => r.mutant === 'none' && !r.against).reduce((n, r) => n + r.distinct, 0);
 console.log(`${distinct} distinct states of models that hold; ${rows.filter((r) => r.violates).length} mutants; ` +
   `${((performance.now() - startedAt) / 1000).toFixed(0)} s; ${failureCount ? `${failureCount} WRONG` : 'all as it must be'}`);
 process.exit(failureCount ? 1 : 0);

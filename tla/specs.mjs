@@ -43,11 +43,11 @@ export const parseConstants = (text = '') => Object.fromEntries(text.split(';').
   return [name, value];
 }));
 
-// crossCheckConstants returns the overrides that make a module small enough for tla-checker.
-export function crossCheckConstants(module) {
-  const [, text] = /^\\\* Cross-check: (.+)$/m.exec(read(`${module}.cfg`)) ?? [];
-  if (!text) throw new Error(`${module}.cfg has no comment "\\* Cross-check: Name = value; ..."`);
-  return parseConstants(text);
+// recordedStateCount returns the number of distinct states that TLC found in a configuration, from the
+// results in README.md, or undefined if there is none.
+export function recordedStateCount(configuration) {
+  const [, count] = new RegExp(`^\\| \`${configuration}\` \\|.*\\| ([\\d,]+) \\|$`, 'm').exec(read('README.md')) ?? [];
+  return count && Number(count.replaceAll(',', ''));
 }
 
 // A section of a configuration is a keyword on a line of its own, followed by indented lines.

@@ -6,7 +6,7 @@ import { actionsOf } from './checker/compile.mjs';
 import { compileConfigured, loadModule } from './checker/explore.mjs';
 import { applyEdits, parseMutants, readSources } from './edits.mjs';
 import { jobsOf, prepareJob } from './jobs.mjs';
-import { crossCheckConstants, invariantsOf, isLiveness, modules, propertiesOf, read, viewOf, withoutLiveness } from './specs.mjs';
+import { invariantsOf, isLiveness, modules, propertiesOf, read, viewOf, withoutLiveness } from './specs.mjs';
 
 function compileJob(job) {
   const { cfg, sources } = prepareJob(job);
@@ -17,7 +17,7 @@ function compileJob(job) {
 
 for (const module of modules()) {
   test(`${module}: configurations and mutants compile`, () => {
-    for (const job of [...jobsOf(module), { module, cfg: module, mutant: 'none', with: crossCheckConstants(module) }]) {
+    for (const job of jobsOf(module)) {
       assert.doesNotThrow(() => compileJob(job), `${job.cfg}.cfg, mutant ${job.mutant}`);
     }
   });

@@ -7,7 +7,7 @@ import { prepareJob } from './jobs.mjs';
 import { composeWithView } from './refinement.mjs';
 import { withoutLiveness } from './specs.mjs';
 
-const { module, against, second } = job;
+const { module, against } = job;
 const startedAt = performance.now();
 const { cfg, sources } = prepareJob(job);
 const readModule = (name) => withoutLiveness(sources.get(name));
@@ -19,5 +19,5 @@ function explore() {
   return new Explorer(variables, code).explore((states) => parentPort.postMessage({ states }));
 }
 
-const result = second ? (await import('./second.mjs')).check(readModule(module), cfg) : explore();
+const result = explore();
 parentPort.postMessage({ result: { ...result, seconds: (performance.now() - startedAt) / 1000 } });

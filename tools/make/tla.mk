@@ -5,7 +5,7 @@ TRACE_LEAST ?= 200
 
 .PHONY: tla-checker tla-ci tla-large tla-trace tla-tlc
 
-tla-checker: tla/node_modules/.package-lock.json ## install and test the model checker
+tla-checker: ## test the model checker
 	@node --test --test-reporter=spec tla/*.test.mjs tla/checker/*.test.mjs
 
 tla-ci: tla-checker ## parse every configuration and mutant, and check two small specifications
