@@ -49,6 +49,17 @@ test("a blocked deployment among 10,000 locks is traced to its holder and freed 
     assert.notEqual(await migration.ended, 0);
   }));
 
+test("a revocation notice disappears when the holder releases the lock", () =>
+  Rig.run(async (rig) => {
+    const release = await rig.lease("/deploy", "ci-7");
+    const page = await rig.open(`${rig.url}#/lock?path=/deploy`);
+    await button(page, "Stop holder and release…").click();
+    await button(page, "Stop holder and release").click();
+    await shows(page, /Revocation requested/);
+    await release();
+    await shows(page, /^(?!.*Revocation requested).*has no holder/);
+  }));
+
 test("active and resolved deadlocks are shown", () =>
   Rig.run(async (rig) => {
     const page = await rig.open(`${rig.url}#/deadlocks`);
@@ -106,6 +117,7 @@ test("each view is accessible, fits a phone, and shows a command that works", ()
         );
         assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), view);
       }
+      assert.ok(await phone.getByRole("navigation").getByRole("link", { name: "Cluster" }).isVisible(), view);
       const lines = await desktop.locator(".command code:visible").allTextContents();
       assert.notEqual(lines.length, 0, view);
       for (const line of lines) {

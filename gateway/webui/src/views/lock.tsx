@@ -5,28 +5,30 @@ import { Age, ClientLink, ClusterBadge, CopyableCommand, GrantBadges, Heading, J
 import { formatCommand, formatMode, fromBase64, pluralize, second, toSentence } from "../format";
 import { lockTitle } from "../names";
 import { usePoll } from "../poll";
-import { type ClusterResult, Results, useClusterPolls } from "../results";
+import { type ClusterResult, Results, resultsOf, useClusterPolls } from "../results";
 import { type ViewProps, viewUrl } from "../route";
 import { Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 import { loadWaitGraph } from "../wait-graph";
-import { actionLabel, type Revocation, RevokeDialog } from "./revoke";
+import { actionLabel, type Revocation, type RevocationOutcome, RevokeDialog } from "./revoke";
 import { Timeline } from "./timeline";
 import { WaitTree } from "./tree";
 
 export function LockView({ query: { path = "" } }: ViewProps) {
   const [revocation, setRevocation] = useState<Revocation>();
-  const [outcome, setOutcome] = useState("");
+  const [outcome, setOutcome] = useState<RevocationOutcome>();
   const load = async (api: Api) => (await api.read("LockService/Explain", { path, describe: true, limit: 20 })).explanation;
-  const polls = useClusterPolls(load, second, `${path} ${outcome}`);
-  function close(result: string): void {
+  const polls = useClusterPolls(load, second, `${path} ${outcome?.message}`);
+  const isHeld = (token: string) => resultsOf(polls).some(({ data }) => data.description?.holders?.some((h) => h.grant?.token === token));
+  const showsOutcome = outcome && (!outcome.pendingToken || isHeld(outcome.pendingToken));
+  function close(result?: RevocationOutcome): void {
     setRevocation(undefined);
     setOutcome(result);
   }
   return (
     <>
       <Heading title={lockTitle(path)} line={formatCommand("explain", path)} />
-      {outcome && <Notice tone="good">{outcome}</Notice>}
+      {showsOutcome && <Notice tone="good">{outcome.message}</Notice>}
       <Results polls={polls}>
         {(results) =>
           results.map((result) => <LockDetails key={result.snapshot.cluster} {...result} path={path} onRevoke={setRevocation} />)

@@ -14,9 +14,16 @@ export interface Revocation {
   immediate: boolean;
 }
 
+/** RevocationOutcome describes the result of a revocation. */
+export interface RevocationOutcome {
+  message: string;
+  /** pendingToken is set if the holder still has to release its grant. The message applies until it does. */
+  pendingToken?: string;
+}
+
 interface RevokeDialogProps extends Revocation {
   /** Called with a success message, or with an empty string if the action was canceled or failed. */
-  onClose: (outcome: string) => void;
+  onClose: (outcome?: RevocationOutcome) => void;
 }
 
 export const actionLabel = (immediate: boolean) => (immediate ? "Force release now" : "Stop holder and release");
@@ -40,8 +47,11 @@ export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDia
       const ended = await snapshot.api.revoke({ path, token, immediate, reason });
       onClose(
         ended
-          ? `Released ${lock}, which was held by ${name}.`
-          : `Revocation requested. ${name} keeps ${lock} until it releases the lock or its session or lease expires.`,
+          ? { message: `Released ${lock}, which was held by ${name}.` }
+          : {
+              message: `Revocation requested. ${name} keeps ${lock} until it releases the lock or its session or lease expires.`,
+              pendingToken: token,
+            },
       );
     } catch (error) {
       setFailure(toApiError(error));
@@ -50,7 +60,7 @@ export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDia
   }
 
   return (
-    <dialog ref={dialog} class="card" aria-labelledby="question" onClose={() => onClose("")} onCancel={(e) => busy && e.preventDefault()}>
+    <dialog ref={dialog} class="card" aria-labelledby="question" onClose={() => onClose()} onCancel={(e) => busy && e.preventDefault()}>
       <form onSubmit={submit}>
         <h2 id="question">
           {immediate ? (
