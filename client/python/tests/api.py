@@ -1,4 +1,4 @@
-"""Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/internals/client-cases.md lists the cases."""
+"""Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts."""
 
 from __future__ import annotations
 
