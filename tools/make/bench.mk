@@ -1,6 +1,6 @@
 ##@ Benchmarks (COUNT=3 repetitions)
 
-.PHONY: bench bench-outage bench-http bench-federation bench-peers bench-java bench-go sim-bench
+.PHONY: bench bench-outage bench-http bench-federation bench-peers bench-java
 
 bench-outage bench-http bench-federation: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
 
@@ -27,9 +27,3 @@ bench-java: service ## compare the Java client with Curator on ZooKeeper; needs 
 	mvn -B -q -f tools/javabench compile
 	java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$(JAVA_BENCH)/classes:$$(cat $(JAVA_BENCH)/classpath)" \
 	  lockstep.bench.Main $(BIN)/lockstepd $(or $(ROUNDS),5) $(or $(ROUND_SECONDS),3)
-
-bench-go: ## Go microbenchmarks (RUN=regexp)
-	$(GO) test -run '^$$' -bench '$(or $(RUN),.)' -benchmem -timeout 30m ./engine/... ./transport/... ./nodes/... ./client/...
-
-sim-bench: simulator guest ## simulator speed on one core
-	@$(SIM) bench --runs $(COUNT) $(SIM_ARGS)

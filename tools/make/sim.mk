@@ -12,7 +12,7 @@ NATIVE_FLAG = $$([ ! -e $(NATIVE) ] || echo --native $(NATIVE))
 # three times slower.
 SIM_COMMAND = $(if $(SEED),run --seed $(SEED),swarm $(if $(SEEDS),--seeds $(SEEDS),--within 75s --transport plain --no-gates))
 
-.PHONY: sim-build-notice guest native try-native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
+.PHONY: sim-build-notice guest native try-native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches wazero chaos-plans
 .PHONY: mutants mutants-operator mutants-tla mutants-chaos mutant-guest
 
 sim-build-notice:
@@ -59,16 +59,6 @@ sim-coverage: simulator guest try-native ## check determinism on every transport
 
 reaches: simulator guest ## check that stored plans reach the coverage marks that they claim
 	@$(SIM) plans --claims $(SIM_ARGS)
-
-admit: simulator guest ## check that a new plan reaches its marks in 10 of 20 schedules (FILE=my.plan)
-	@$(SIM) plans --admit $(FILE) $(SIM_ARGS)
-
-holds: simulator guest try-native ## run 100,000 holds with clock drift at the limit, and some beyond it
-	@$(SIM) swarm $(NATIVE_FLAG) --scene rates-at-bound --from 1 --seeds 42 --no-shrink --details $(SIM_ARGS)
-	@$(SIM) swarm $(NATIVE_FLAG) --scene rates-beyond --from 1 --seeds 4 --no-shrink --details $(SIM_ARGS)
-
-history: simulator ## check a stored history and render its timeline (FILE=run.jsonl, PAGE=run.html)
-	@$(SIM) check '$(or $(FILE),$(error usage: make history FILE=run.jsonl))' --page '$(or $(PAGE),$(basename $(FILE)).html)' $(SIM_ARGS)
 
 WAZERO_TEST := ^TestHostBuildsProduceSameDigest$$
 wazero: export LOCKSTEP_GUEST := $(abspath $(GUEST))
