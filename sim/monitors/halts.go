@@ -38,6 +38,12 @@ var corruptionSymptoms = []error{
 	ErrOpenDisk, ErrCreateNode, raftwire.ErrReadEntry, raftwire.ErrRestoreSnapshot, identity.ErrDiskRolledBack,
 }
 
+// isCausedByCorruption reports whether injected disk corruption explains a node's error. The caller holds mu.
+func (chk *Checker) isCausedByCorruption(node string, err error) bool {
+	return chk.raft.corruptDiskNodes[node] &&
+		slices.ContainsFunc(corruptionSymptoms, func(symptom error) bool { return errors.Is(err, symptom) })
+}
+
 // FaultHistory describes the faults that have affected a process.
 type FaultHistory struct {
 	// HadFailingDisk indicates failed syncs or a full disk. WasDelayed indicates a recent disk fault,
@@ -56,7 +62,7 @@ func (chk *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
 	n := chk.raft.nodes[node]
 	var isExpected bool
 	switch {
-	case chk.raft.corruptDiskNodes[node] && slices.ContainsFunc(corruptionSymptoms, is):
+	case chk.isCausedByCorruption(node, reason):
 		isExpected = true
 	case is(raftwire.ErrLeaderTransferStuck):
 		isExpected = n.hasBeenLeader && chk.now()-n.startedAt >= stuckTransferTimeout

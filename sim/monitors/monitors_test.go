@@ -248,6 +248,23 @@ func TestProcessPausedInStoreDoesNotBlock(t *testing.T) {
 	assert.True(t, i.raft.nodes["n1"].hasEntry(entryID{1, 1}))
 }
 
+func TestShutdownMayOnlyFailWithInjectedCorruption(t *testing.T) {
+	for name, tc := range map[string]struct {
+		corruptNode string
+		err         error
+		findings    int
+	}{
+		"the corruption is reported": {"n1", raftwire.ErrCorrupt, 0},
+		"another disk was corrupted": {"n2", raftwire.ErrCorrupt, 1},
+		"an unrelated error":         {"n1", errors.New("still running"), 1},
+	} {
+		c := newTestCluster(t)
+		c.RecordDiskCorruption(tc.corruptNode)
+		c.CheckShutdown("n1", 0, tc.err)
+		assert.Len(t, c.Report().Findings, tc.findings, name)
+	}
+}
+
 func TestHaltCausesDoNotDependOnWording(t *testing.T) {
 	c := newTestCluster(t)
 	c.CheckHalt("n1", &raftwire.StoreError{Err: raftwire.ErrDiskStalled}, FaultHistory{WasDelayed: true})

@@ -21,11 +21,13 @@ var (
 	ruleActivationCopiesSettings = newRule("ActivationCopiesSettings")
 )
 
-// CheckShutdown checks the result of a graceful shutdown on a healthy machine.
+// CheckShutdown checks the result of a graceful shutdown on a healthy machine. A node whose disk was
+// corrupted may find the damage while it is stopping, and must then report it.
 func (chk *Checker) CheckShutdown(node string, elapsed time.Duration, err error) {
 	chk.mu.Lock()
 	defer chk.mu.Unlock()
-	chk.require(ruleShutdownIsClean, err == nil, "%s was asked to stop %v ago: %v", node, elapsed, err)
+	isExpected := err == nil || chk.isCausedByCorruption(node, err)
+	chk.require(ruleShutdownIsClean, isExpected, "%s was asked to stop %v ago: %v", node, elapsed, err)
 }
 
 // CheckActivation checks one setting of a cluster that has just been activated. peerValues lists the values
