@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,40 +41,109 @@ var frequentSnapshotFlags = []string{
 	"1s", "--raft-trailing-logs", fmt.Sprint(raftTrailingLogs),
 }
 
-// rollingUpgrade is a cluster undergoing a rolling restart under load.
+// envEarlierBuild is the environment variable that names a directory with the lockstepd, lockstep and
+// Python client of an earlier revision. `make upgrade` sets it.
+const envEarlierBuild = "LOCKSTEP_E2E_EARLIER_BUILD"
+
+// lockstepBuild is one of the two builds in an upgrade.
+type lockstepBuild struct {
+	name, version           string
+	server, cli, pythonPath string
+}
+
+func loadBuild(t *testing.T, name, binDir, pythonPath string) lockstepBuild {
+	t.Helper()
+	b := lockstepBuild{name: name, server: filepath.Join(binDir, "lockstepd"), cli: filepath.Join(binDir, "lockstep"), pythonPath: pythonPath}
+	out, err := exec.CommandContext(t.Context(), b.server, "--version").Output()
+	require.NoError(t, err)
+	_, err = fmt.Sscanf(string(out), "lockstepd %s", &b.version)
+	require.NoError(t, err)
+	return b
+}
+
+// rollingUpgrade is a cluster undergoing a rolling upgrade under load.
 type rollingUpgrade struct {
 	*harness.Cluster
+	oldBuild, newBuild lockstepBuild
 	// holders must keep their locks throughout the upgrade. watchers print every value written.
 	holders, watchers []*harness.Process
 	writtenPaths      []string
 }
 
-// Follow the rolling upgrade procedure in docs/operate/upgrades.md, using this build as both versions.
-// Each node catches up from a snapshot, and clients must keep their locks throughout.
+// startOldCluster starts a cluster of the earlier build, or of this build if there is none.
+func startOldCluster(t *testing.T) *rollingUpgrade {
+	t.Helper()
+	binDir := filepath.Dir(harness.BinaryPath(t, "lockstepd"))
+	u := &rollingUpgrade{oldBuild: loadBuild(t, "old", binDir, "../client/python"), newBuild: loadBuild(t, "new", binDir, "../client/python")}
+	if dir := os.Getenv(envEarlierBuild); dir != "" {
+		u.oldBuild = loadBuild(t, "old", dir, filepath.Join(dir, "python"))
+		require.NotEqual(t, u.oldBuild.version, u.newBuild.version, "the builds need different versions")
+	}
+	t.Logf("upgrading from %s to %s", u.oldBuild.version, u.newBuild.version)
+	u.Cluster = harness.StartCluster(t, harness.Options{ServeArgs: frequentSnapshotFlags, BeforeStart: func(c *harness.Cluster) {
+		for _, n := range c.Nodes {
+			n.Binary = u.oldBuild.server
+		}
+	}})
+	return u
+}
+
+func (u *rollingUpgrade) builds() []lockstepBuild { return []lockstepBuild{u.oldBuild, u.newBuild} }
+
+func (u *rollingUpgrade) startCLIOf(t *testing.T, b lockstepBuild, args ...string) *harness.Process {
+	t.Helper()
+	return harness.StartProcess(t, harness.Command{Path: b.cli, Args: args, Env: []string{"LOCKSTEP_DATA=" + u.DataDir}})
+}
+
+func (u *rollingUpgrade) mustRunCLIOf(t *testing.T, b lockstepBuild, args ...string) (output string) {
+	t.Helper()
+	p := u.startCLIOf(t, b, args...)
+	require.Zero(t, p.Wait(t), "%s CLI, %v: %s", b.name, args, p.Output())
+	return p.Output()
+}
+
+// Follow the rolling upgrade procedure in docs/operate/upgrades.md, including a rollback of the first node.
+// Each node catches up from a snapshot, and old and new clients must keep their locks throughout.
 func TestUpgradeUnderLoad(t *testing.T) {
 	testenv.SkipIfShort(t, "runs a long load")
-	u := &rollingUpgrade{Cluster: harness.StartCluster(t, harness.Options{ServeArgs: frequentSnapshotFlags})}
+	u := startOldCluster(t)
 	stop := u.startLoad(t)
 	waiters := u.startHoldersAndWaiters(t)
-	u.watchers = append(u.watchers, u.StartCLI(t, "watch", "/upgrade/values", "-o", "json"))
-	code, out := u.RunCLI(t, "lock", "/upgrade/persistent", "--persistent", "--ttl", upgradeSessionTTL.String(), "--", "false")
-	require.Equal(t, 1, code, out)
+	for _, b := range u.builds() {
+		u.watchers = append(u.watchers, u.startCLIOf(t, b, "watch", "/upgrade/values", "-o", "json"))
+	}
+	job := u.startCLIOf(t, u.oldBuild, "lock", "/upgrade/persistent", "--persistent", "--ttl", upgradeSessionTTL.String(), "--", "false")
+	require.Equal(t, 1, job.Wait(t), job.Output())
 	u.writeAndReadOnEachNode(t, "before")
+	backup := filepath.Join(t.TempDir(), "before-upgrade.backup")
+	u.mustRunCLIOf(t, u.oldBuild, "backup", "save", backup)
 
-	leader := u.WaitLeader(t)
-	for _, n := range append(u.Followers(leader), leader) {
-		u.restartNode(t, n)
-		u.writeAndReadOnEachNode(t, "restarted-"+n.Name)
+	first := u.Nodes[0]
+	for step, install := range []struct {
+		node  *harness.Node
+		build lockstepBuild
+	}{{first, u.newBuild}, {first, u.oldBuild}, {first, u.newBuild}, {u.Nodes[1], u.newBuild}, {u.Nodes[2], u.newBuild}} {
+		u.restartNode(t, install.node, install.build)
+		// While the cluster is mixed, the last node is old and the first is new. Let each of them lead.
+		for _, leader := range []*harness.Node{u.Nodes[2], first} {
+			u.mustRunCLIOf(t, u.newBuild, "members", "transfer", leader.Name)
+			u.writeAndReadOnEachNode(t, fmt.Sprintf("step-%d-leader-%s", step, leader.Name))
+		}
 	}
 
-	code, out = u.RunCLI(t, "acl", "allow", "operator", "/", "admin")
-	require.Zero(t, code, out)
+	u.mustRunCLIOf(t, u.newBuild, "acl", "allow", "operator", "/", "admin")
 	u.writeAndReadOnEachNode(t, "permissions")
-	code, out = u.RunCLI(t, "release", "/upgrade/persistent", "--force", "--reason", "the job is repaired")
-	require.Zero(t, code, out)
+	code, out := u.RunCLI(t, "lock", "/upgrade/persistent", "--try", "--", "true")
+	require.Equal(t, 75, code, out)
+	u.mustRunCLIOf(t, u.newBuild, "release", "/upgrade/persistent", "--force", "--reason", "the job is repaired")
+	inspected, err := exec.CommandContext(t.Context(), u.newBuild.server, "backup", "inspect", backup).CombinedOutput()
+	require.NoError(t, err, "%s", inspected)
+	assert.Contains(t, string(inspected), "/upgrade/persistent")
 	stop()
 	u.checkWatches(t)
 	for i, holder := range u.holders {
+		require.False(t, holder.Exited(), "a client lost its lock: %s", holder.Output())
+		require.NotRegexp(t, `(?m)^token `, waiters[i].Output(), "a waiter got a lock that was still held")
 		token := holder.WaitLineWithPrefix(t, "token ")
 		holder.Signal(t, syscall.SIGTERM)
 		next := waiters[i].WaitLineWithPrefix(t, "token ")
@@ -80,40 +151,39 @@ func TestUpgradeUnderLoad(t *testing.T) {
 	}
 }
 
-// startHoldersAndWaiters lets two clients each hold a lock until the end of the test, while another
-// client waits for it.
+// startHoldersAndWaiters lets a client of each build hold a lock until the end of the test, while a
+// client of the other build waits for it.
 func (u *rollingUpgrade) startHoldersAndWaiters(t *testing.T) (waiters []*harness.Process) {
 	t.Helper()
 	const script = `trap "exit 0" TERM; echo "token $LOCKSTEP_TOKEN"; while :; do sleep 0.1; done`
-	for _, path := range []string{"/upgrade/held/1", "/upgrade/held/2"} {
-		holder := u.StartCLI(t, "lock", path, "--ttl", upgradeSessionTTL.String(), "--", "sh", "-c", script)
+	for i, b := range u.builds() {
+		path := "/upgrade/held/" + b.name
+		args := []string{"lock", path, "--ttl", upgradeSessionTTL.String(), "--", "sh", "-c", script}
+		holder := u.startCLIOf(t, b, args...)
 		holder.WaitLineWithPrefix(t, "token ")
-		waiter := u.StartCLI(t, "lock", path, "--ttl", upgradeSessionTTL.String(), "--", "sh", "-c", script)
+		waiter := u.startCLIOf(t, u.builds()[1-i], args...)
 		waiter.WaitLineWithPrefix(t, "lockstep: waiting for "+path)
 		u.holders, waiters = append(u.holders, holder), append(waiters, waiter)
 	}
 	return waiters
 }
 
+// writeAndReadOnEachNode writes a value through each node with one build's CLI, and reads it with the other's.
 func (u *rollingUpgrade) writeAndReadOnEachNode(t *testing.T, stage string) {
 	t.Helper()
 	for _, n := range u.Nodes {
-		path := fmt.Sprintf("/upgrade/values/%s-%s", stage, n.Name)
-		code, out := u.RunCLI(t, "set", path, stage, "--endpoints", n.Address)
-		require.Zero(t, code, out)
-		code, out = u.RunCLI(t, "get", path, "--endpoints", n.Address)
-		require.Zero(t, code, out)
-		assert.Equal(t, stage, out)
+		path, writer := fmt.Sprintf("/upgrade/values/%s-%s", stage, n.Name), len(u.writtenPaths)%2
+		u.mustRunCLIOf(t, u.builds()[writer], "set", path, stage, "--endpoints", n.Address)
+		assert.Equal(t, stage, u.mustRunCLIOf(t, u.builds()[1-writer], "get", path, "--endpoints", n.Address))
 		u.writtenPaths = append(u.writtenPaths, path)
 	}
 	for _, holder := range u.holders {
 		require.False(t, holder.Exited(), "a client lost its lock: %s", holder.Output())
 	}
-	t.Logf("%s: %s leads", stage, u.WaitLeader(t).Name)
 }
 
-// restartNode stops a node, and starts it again once it needs a snapshot to catch up.
-func (u *rollingUpgrade) restartNode(t *testing.T, n *harness.Node) {
+// restartNode stops a node, and starts the given build on it once it needs a snapshot to catch up.
+func (u *rollingUpgrade) restartNode(t *testing.T, n *harness.Node, b lockstepBuild) {
 	t.Helper()
 	u.stopNode(t, n)
 	missed := u.latestSnapshotIndex(t, n)
@@ -121,21 +191,17 @@ func (u *rollingUpgrade) restartNode(t *testing.T, n *harness.Node) {
 		leader := u.Leader()
 		return leader != nil && u.latestSnapshotIndex(t, leader) > missed+raftSnapshotThreshold+2*raftTrailingLogs
 	})
+	n.Binary = b.server
 	n.Start(t)
-	u.waitHealthy(t)
+	status := u.mustRunCLIOf(t, u.newBuild, "status", "--wait", "1m")
+	t.Logf("after installing the %s build on %s:\n%s", b.name, n.Name, status)
+	require.Regexp(t, `(?m)^`+n.Name+` .* lockstepd/`+regexp.QuoteMeta(b.version)+`( |$)`, status)
 }
 
 func (u *rollingUpgrade) stopNode(t *testing.T, n *harness.Node) {
 	t.Helper()
 	n.Process.Signal(t, syscall.SIGTERM)
 	require.Zero(t, n.Process.Wait(t), n.Process.Output())
-}
-
-// waitHealthy waits for the cluster to recover, as described in docs/operate/upgrades.md.
-func (u *rollingUpgrade) waitHealthy(t *testing.T) {
-	t.Helper()
-	code, out := u.RunCLI(t, "status", "--wait", "1m")
-	require.Zero(t, code, out)
 }
 
 // latestSnapshotIndex returns the index of a node's latest snapshot. Snapshots are named INDEX-TERM.snapshot.
@@ -160,22 +226,42 @@ func mustParseUint(t *testing.T, text string) uint64 {
 // criticalSectionScript logs the client's name and token, and fails if two clients overlap.
 const criticalSectionScript = `mkdir "$ROOM/inside" && echo "$LOCKSTEP_TOKEN $NAME" >>"$ROOM/log" && sleep 0.02 && rmdir "$ROOM/inside"`
 
+// cliLoopScript and pythonLoopScript run the critical section under a lock until the load is over. They
+// exit with an error if an acquire fails or a lock is lost.
+const (
+	cliLoopScript    = `until [ -e "$ROOM/over" ]; do "$PROGRAM" lock /upgrade/room --ttl "$TTL" -- sh -c "$CRITICAL" || exit 1; done`
+	pythonLoopScript = `
+import os, subprocess, lockstep
+while not os.path.exists(os.environ["ROOM"] + "/over"):
+    with lockstep.lock("/upgrade/room") as grant:
+        subprocess.run(["sh", "-c", os.environ["CRITICAL"]], env={**os.environ, "LOCKSTEP_TOKEN": str(grant.token)}, check=True)
+`
+)
+
+// startLockLoops lets the CLI and the Python client of each build compete for one lock. It returns the
+// processes by the name that they log.
+func (u *rollingUpgrade) startLockLoops(t *testing.T, dir string) map[string]*harness.Process {
+	t.Helper()
+	python := testenv.FindBinaryOrSkip(t, "python3")
+	loops := map[string]*harness.Process{}
+	for _, b := range u.builds() {
+		for kind, command := range map[string][]string{"cli": {"/bin/sh", "-c", cliLoopScript}, "python": {python, "-c", pythonLoopScript}} {
+			name := b.name + "-" + kind
+			loops[name] = harness.StartProcess(t, harness.Command{Path: command[0], Args: command[1:], Env: []string{
+				"LOCKSTEP_DATA=" + u.DataDir, "ROOM=" + dir, "CRITICAL=" + criticalSectionScript, "NAME=" + name,
+				"PROGRAM=" + b.cli, "PYTHONPATH=" + b.pythonPath, "TTL=" + upgradeSessionTTL.String(),
+			}})
+		}
+	}
+	return loops
+}
+
 // startLoad starts clients that acquire and release locks. The returned function stops them and checks that
 // every acquire succeeded, no holders overlapped, no locks were lost, and tokens increased.
 func (u *rollingUpgrade) startLoad(t *testing.T) (stop func()) {
 	t.Helper()
 	dir := t.TempDir()
-	var loops []*harness.Process
-	for _, name := range []string{"a", "b"} {
-		loops = append(loops, harness.StartProcess(t, harness.Command{
-			Path: "/bin/sh",
-			Args: []string{"-c", `until [ -e "$ROOM/over" ]; do "$PROGRAM" lock /upgrade/room --ttl "$TTL" -- sh -c "$CRITICAL" || exit 1; done`},
-			Env: []string{
-				"LOCKSTEP_DATA=" + u.DataDir, "ROOM=" + dir, "CRITICAL=" + criticalSectionScript,
-				"PROGRAM=" + harness.BinaryPath(t, "lockstep"), "NAME=" + name, "TTL=" + upgradeSessionTTL.String(),
-			},
-		}))
-	}
+	loops := u.startLockLoops(t, dir)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	var stopped atomic.Bool
 	var lost atomic.Int32
@@ -221,8 +307,10 @@ func (u *rollingUpgrade) startLoad(t *testing.T) (stop func()) {
 			require.Greater(t, mustParseUint(t, token), last, "a token did not rise")
 			last = mustParseUint(t, token)
 		}
-		assert.Greater(t, min(entries["a"], entries["b"]), 10, entries)
-		t.Logf("%d grants in Go, and with the command lines %v", len(intervals.All()), entries)
+		for name := range loops {
+			assert.Greater(t, entries[name], 10, name)
+		}
+		t.Logf("%d grants in Go, and in other processes %v", len(intervals.All()), entries)
 	}
 }
 

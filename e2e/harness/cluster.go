@@ -86,6 +86,8 @@ type Node struct {
 	// CommandPrefix is a command that runs the node in another environment, such as a namespace. If it is
 	// empty, the node runs in the test's environment.
 	CommandPrefix []string
+	// Binary is the path of the lockstepd that Start runs. If it is empty, Start runs the build under test.
+	Binary string
 
 	args []string
 }
@@ -257,7 +259,7 @@ func (c *Cluster) logOutputOnFailure(t testing.TB) {
 // Start starts the node without waiting for it to become ready.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
-	command := slices.Concat(n.CommandPrefix, []string{BinaryPath(t, "lockstepd")}, n.args)
+	command := slices.Concat(n.CommandPrefix, []string{cmp.Or(n.Binary, BinaryPath(t, "lockstepd"))}, n.args)
 	n.Process = StartProcess(t, Command{Path: command[0], Args: command[1:]})
 }
 

@@ -16,7 +16,7 @@ VULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db '$(VULNDB)'
 deb dist wheel chart-archive: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 
 .PHONY: release profile image deb wheel npm chart-archive dist fixtures
-.PHONY: quickstart package docker dist-check go-check vulncheck vulncheck-if-online
+.PHONY: quickstart upgrade package docker dist-check go-check vulncheck vulncheck-if-online
 
 # packaging/goreleaser.yaml has the same flags.
 release: go-check ## build static, optimized binaries into bin/release (GOARCH=arm64)
@@ -58,6 +58,12 @@ fixtures: service $(BUF) ## record the release's data, frames and schema for com
 
 quickstart: ## follow the README's quick start in a fresh clone with empty caches
 	@tools/scripts/quickstart.sh
+
+# After a release, set this to its tag.
+upgrade: FROM ?= 113a86146
+upgrade: service ## upgrade a running cluster from an earlier revision to this one (FROM=commit or tag)
+	@$(SCRIPTS)/build-revision.sh '$(FROM)' $(RELEASE) '$(abspath $(BIN))/earlier'
+	@LOCKSTEP_E2E_EARLIER_BUILD='$(abspath $(BIN))/earlier' $(E2E) -run '^TestUpgradeUnderLoad$$' ./e2e | $(REPORT)
 
 package: COMPRESSOR := none
 package: deb ## install the Debian package under systemd and follow docs/deploy/linux.md (as root)

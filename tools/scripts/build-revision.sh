@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Usage: build-revision.sh REVISION VERSION ABSOLUTE_OUTPUT_DIR
+# Builds lockstepd and lockstep from a git revision, and copies its Python client next to them. The
+# binaries report VERSION followed by the commit hash.
+set -euo pipefail
+
+out=$3
+commit=$(git rev-parse --quiet --verify --short=9 "$1^{commit}") ||
+  { echo "unknown revision '$1': set FROM to a commit or tag, and run git fetch --unshallow if this clone is shallow" >&2; exit 1; }
+source=$(mktemp -d)
+trap 'rm -rf "$source"' EXIT
+git archive "$commit" | tar -x -C "$source"
+
+rm -rf "$out"
+MAKEFLAGS= make --no-print-directory -C "$source" service GO="$GO" BIN="$out" VERSION="$2-g$commit"
+cp -r "$source/client/python" "$out/python"
