@@ -105,6 +105,20 @@ test_build() {
   PATH=$work/bin:$PATH
 }
 
+test_dev_cluster() {
+  local transport port
+  run_section 'Run a development cluster'
+  for transport in quic tcp; do lockstep lock /dev --transport $transport -- printenv LOCKSTEP_TOKEN | grep -Ex '[0-9]{16}'; done
+  PYTHONPATH=$repository/client/python python3 -c $'import lockstep\nwith lockstep.lock("/python"): pass'
+  curl -fsS http://127.0.0.1:7410/lockstep.v1.LeaseService/Acquire -d '{"path": "/http"}'
+  # Other machines must not reach the published ports.
+  for port in 7410 7411; do
+    if ip netns exec n1 timeout 5 bash -c ": < /dev/tcp/10.0.0.100/$port"; then return 1; fi
+  done
+  docker rm -fv lockstep-dev
+  rm -r data
+}
+
 test_compose() {
   mkdir app
   cp bin/lockstep app
@@ -147,5 +161,6 @@ trap clean_up EXIT
 start_machines
 import_go_image
 test_build
+test_dev_cluster
 test_compose
 test_production
