@@ -69,7 +69,7 @@ func testInstall(t *testing.T, r *helmRelease) {
 
 	requireReplicationAnnotations(r)
 	requireConsoleServesWebUI(r)
-	assert.Contains(t, r.mustRun("PATH=$LOCKSTEP_E2E_BIN:$PATH; "+r.docCodeBlocks("Download a backup")[0]), "lockstep.backup")
+	assert.Contains(t, r.mustRun(r.docCodeBlocks("Download a backup")[0]), w.heldGrant.Path())
 
 	// No ingress controller is running, so send a request to the Ingress backend directly.
 	ui := r.docCodeBlocks("Expose the web UI with an Ingress")
@@ -97,16 +97,18 @@ func requireReplicationAnnotations(r *helmRelease) {
 	steps := r.docCodeBlocks("Replicate credentials to application namespaces")
 	r.writeFile("replication.yaml", steps[0])
 	r.mustRun(steps[1])
-	const allowed = `@.metadata.annotations.reflector\.v1\.k8s\.emberstack\.com/reflection-allowed-namespaces`
-	require.Equal(r.t, "lockstep-client lockstep-client-shop",
-		r.mustRun(`kubectl get configmap,secret --output 'jsonpath={.items[?(`+allowed+`=="shop")].metadata.name}'`))
+	const listAnnotated = `kubectl get configmap,secret --output 'jsonpath={.items[?(` +
+		`@.metadata.annotations.reflector\.v1\.k8s\.emberstack\.com/reflection-allowed-namespaces=="shop")].metadata.name}'`
+	require.Equal(r.t, "lockstep-client lockstep-client-shop", r.mustRun(listAnnotated))
+	r.upgrade("--set clientAnnotations.secrets.shop=null")
+	require.Equal(r.t, "lockstep-client", r.mustRun(listAnnotated))
 	require.Equal(r.t, before, r.readSecret("lockstep-client-shop"), "annotations must not renew the certificate")
 }
 
 // `kubectl port-forward` needs a real kubelet, so connect from the pod's network namespace, as the kubelet would.
 func requireConsoleServesWebUI(r *helmRelease) {
 	r.t.Helper()
-	r.mustRun(strings.Replace(r.docCodeBlocks("Open the web UI")[0], " -it ", " ", 1) + " > ui.log 2>&1 &")
+	r.mustRun(r.docCodeBlocks("Open the web UI")[0] + " > ui.log 2>&1 &")
 	r.retryUntilSuccess("grep http://127.0.0.1:7409/ ui.log")
 	r.mustRun(`nsenter --net $(grep -o -e '--target=[0-9]*' $pods/$(pod_of console).exec) curl -fsS http://127.0.0.1:7409/`)
 }

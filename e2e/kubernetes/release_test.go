@@ -29,7 +29,7 @@ const scriptPrelude = `
 pod_of() { kubectl get pod --selector "app.kubernetes.io/component=${1##*-}" --output 'jsonpath={.items[0].metadata.name}'; }
 kubectl() {
   case $1 in
-    exec) sh "$pods/$(pod_of "$2").exec" "${@:4}" ;;
+    exec) [[ $2 != -* ]] || shift; sh "$pods/$(pod_of "$2").exec" "${@:4}" ;;
     logs) cat "$pods/$(pod_of "$2").log" ;;
     *) nice kubectl --namespace "$HELM_NAMESPACE" "$@" ;;
   esac

@@ -17,9 +17,16 @@
 {{- if and .Values.clients (eq .Values.tls.source "secret") }}
 {{- fail "clients must be empty when tls.source=secret, because the chart cannot issue certificates" }}
 {{- end }}
-{{- range $principal, $_ := dig "secrets" dict (.Values.clientAnnotations | default dict) }}
+{{- range $principal, $annotations := dig "secrets" dict (.Values.clientAnnotations | default dict) }}
+{{- if $annotations }}
+{{- range $.Values.operators }}
+{{- if regexMatch (printf "^%s$" (regexQuoteMeta . | replace `\*` ".*")) $principal }}
+{{- fail (printf "clientAnnotations.secrets.%s would copy an operator's credentials: use a principal that is not in operators" $principal) }}
+{{- end }}
+{{- end }}
 {{- if not (has $principal $.Values.clients) }}
-{{- fail (printf "clientAnnotations.secrets.%s has no Secret to annotate: add %[1]s to clients" $principal) }}
+{{- fail (printf "clientAnnotations.secrets.%s has no Secret to annotate: add %[1]s to clients, or set it to null" $principal) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- if contains "*" (first .Values.operators) }}
