@@ -24,6 +24,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/logpos"
 	"lockstep/internal/testenv"
 )
 
@@ -109,9 +110,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 	u := startOldCluster(t)
 	stop := u.startLoad(t)
 	waiters := u.startHoldersAndWaiters(t)
-	for _, b := range u.builds() {
-		u.watchers = append(u.watchers, u.startCLIOf(t, b, "watch", "/upgrade/values", "-o", "json"))
-	}
+	u.startWatchers(t)
 	job := u.startCLIOf(t, u.oldBuild, "lock", "/upgrade/persistent", "--persistent", "--ttl", upgradeSessionTTL.String(), "--", "false")
 	require.Equal(t, 1, job.Wait(t), job.Output())
 	u.writeAndReadOnEachNode(t, "before")
@@ -122,7 +121,14 @@ func TestUpgradeUnderLoad(t *testing.T) {
 	for step, install := range []struct {
 		node  *harness.Node
 		build lockstepBuild
-	}{{first, u.newBuild}, {first, u.oldBuild}, {first, u.newBuild}, {u.Nodes[1], u.newBuild}, {u.Nodes[2], u.newBuild}} {
+	}{
+		{first, u.newBuild},
+		{first, u.oldBuild},
+		{first, u.newBuild},
+		{u.Nodes[2], u.oldBuild}, // an old node gets a snapshot from the new leader
+		{u.Nodes[1], u.newBuild},
+		{u.Nodes[2], u.newBuild},
+	} {
 		u.restartNode(t, install.node, install.build)
 		// While the cluster is mixed, the last node is old and the first is new. Let each of them lead.
 		for _, leader := range []*harness.Node{u.Nodes[2], first} {
@@ -168,6 +174,19 @@ func (u *rollingUpgrade) startHoldersAndWaiters(t *testing.T) (waiters []*harnes
 	return waiters
 }
 
+// startWatchers starts a watch with each build's CLI, and waits until both are receiving events.
+func (u *rollingUpgrade) startWatchers(t *testing.T) {
+	t.Helper()
+	for _, b := range u.builds() {
+		watch := u.startCLIOf(t, b, "watch", "/upgrade/values", "-o", "json")
+		harness.Eventually(t, "the watch to start", func() bool {
+			u.mustRunCLIOf(t, b, "lock", "/upgrade/values/probe", "--", "true")
+			return strings.Contains(watch.Output(), "/upgrade/values/probe")
+		})
+		u.watchers = append(u.watchers, watch)
+	}
+}
+
 // writeAndReadOnEachNode writes a value through each node with one build's CLI, and reads it with the other's.
 func (u *rollingUpgrade) writeAndReadOnEachNode(t *testing.T, stage string) {
 	t.Helper()
@@ -182,11 +201,15 @@ func (u *rollingUpgrade) writeAndReadOnEachNode(t *testing.T, stage string) {
 	}
 }
 
+var restoredSnapshotPattern = regexp.MustCompile(`restored state from snapshot.* index=(\d+)`)
+
 // restartNode stops a node, and starts the given build on it once it needs a snapshot to catch up.
 func (u *rollingUpgrade) restartNode(t *testing.T, n *harness.Node, b lockstepBuild) {
 	t.Helper()
 	u.stopNode(t, n)
-	missed := u.latestSnapshotIndex(t, n)
+	leaderStatus := u.NodeStatus(u.WaitLeader(t))
+	require.NotNil(t, leaderStatus)
+	missed := logpos.Position(leaderStatus.Position).Index()
 	harness.Eventually(t, "a snapshot of the leader", func() bool {
 		leader := u.Leader()
 		return leader != nil && u.latestSnapshotIndex(t, leader) > missed+raftSnapshotThreshold+2*raftTrailingLogs
@@ -196,6 +219,10 @@ func (u *rollingUpgrade) restartNode(t *testing.T, n *harness.Node, b lockstepBu
 	status := u.mustRunCLIOf(t, u.newBuild, "status", "--wait", "1m")
 	t.Logf("after installing the %s build on %s:\n%s", b.name, n.Name, status)
 	require.Regexp(t, `(?m)^`+n.Name+` .* lockstepd/`+regexp.QuoteMeta(b.version)+`( |$)`, status)
+	harness.Eventually(t, n.Name+" to install a snapshot", func() bool {
+		return slices.ContainsFunc(restoredSnapshotPattern.FindAllStringSubmatch(n.Process.Output(), -1),
+			func(match []string) bool { return mustParseUint(t, match[1]) > missed })
+	})
 }
 
 func (u *rollingUpgrade) stopNode(t *testing.T, n *harness.Node) {

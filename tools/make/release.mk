@@ -62,7 +62,7 @@ quickstart: ## follow the README's quick start in a fresh clone with empty cache
 # After a release, set this to its tag.
 upgrade: FROM ?= 113a86146
 upgrade: service ## upgrade a running cluster from an earlier revision to this one (FROM=commit or tag)
-	@$(SCRIPTS)/build-revision.sh '$(FROM)' $(RELEASE) '$(abspath $(BIN))/earlier'
+	@$(SCRIPTS)/build-revision.sh '$(FROM)' '$(abspath $(BIN))/earlier'
 	@LOCKSTEP_E2E_EARLIER_BUILD='$(abspath $(BIN))/earlier' $(E2E) -run '^TestUpgradeUnderLoad$$' ./e2e | $(REPORT)
 
 package: COMPRESSOR := none

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Usage: build-revision.sh REVISION VERSION ABSOLUTE_OUTPUT_DIR
+# Usage: build-revision.sh REVISION ABSOLUTE_OUTPUT_DIR
 # Builds lockstepd and lockstep from a git revision, and copies its Python client next to them. The
-# binaries report VERSION followed by the commit hash.
+# binaries report that revision's version, followed by the commit hash.
 set -euo pipefail
 
-out=$3
+out=$2
 commit=$(git rev-parse --quiet --verify --short=9 "$1^{commit}") ||
   { echo "unknown revision '$1': set FROM to a commit or tag, and run git fetch --unshallow if this clone is shallow" >&2; exit 1; }
 source=$(mktemp -d)
@@ -12,5 +12,5 @@ trap 'rm -rf "$source"' EXIT
 git archive "$commit" | tar -x -C "$source"
 
 rm -rf "$out"
-MAKEFLAGS= make --no-print-directory -C "$source" service GO="$GO" BIN="$out" VERSION="$2-g$commit"
+MAKEFLAGS= make --no-print-directory -C "$source" service GO="$GO" BIN="$out" VERSION="\$(RELEASE)-g$commit"
 cp -r "$source/client/python" "$out/python"
