@@ -22,7 +22,7 @@ export interface RevocationOutcome {
 }
 
 interface RevokeDialogProps extends Revocation {
-  /** Called with a success message, or with an empty string if the action was canceled or failed. */
+  /** Called with the outcome, or without one if the action was canceled or failed. */
   onClose: (outcome?: RevocationOutcome) => void;
 }
 
