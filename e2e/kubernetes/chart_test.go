@@ -100,7 +100,7 @@ func requireReplicationAnnotations(r *helmRelease) {
 	const listAnnotated = `kubectl get configmap,secret --output 'jsonpath={.items[?(` +
 		`@.metadata.annotations.reflector\.v1\.k8s\.emberstack\.com/reflection-allowed-namespaces=="shop")].metadata.name}'`
 	require.Equal(r.t, "lockstep-client lockstep-client-shop", r.mustRun(listAnnotated))
-	r.upgrade("--set clientAnnotations.secrets.shop=null")
+	r.mustRun(steps[2])
 	require.Equal(r.t, "lockstep-client", r.mustRun(listAnnotated))
 	require.Equal(r.t, before, r.readSecret("lockstep-client-shop"), "annotations must not renew the certificate")
 }
