@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -163,11 +164,15 @@ func TestClusterRecoversFromOneDisk(t *testing.T) {
 	code, out = lockstepd("--accept-loss")
 	require.NotZero(t, code, out)
 	assert.Contains(t, out, "add --old-cluster-stopped")
-	code, out = lockstepd("--accept-loss", "--old-cluster-stopped")
+	seenToken := uint64(time.Now().AddDate(0, 0, 10).Unix()) << 21 // as if issued by a clock that was ten days ahead
+	code, out = lockstepd("--accept-loss", "--old-cluster-stopped", "--above-token", strconv.FormatUint(seenToken, 10))
 	require.Zero(t, code, out)
 	leader.Start(t)
 	c.WaitCaughtUp(t, leader)
 	assert.NotEqual(t, clusterID, c.NodeStatus(leader).ClusterID)
+	code, out = c.RunCLI(t, "lock", "/job", "--", "printenv", "LOCKSTEP_TOKEN")
+	require.Zero(t, code, out)
+	assert.Greater(t, mustParseUint(t, out), seenToken)
 	for _, n := range lost {
 		n.Start(t)
 		code, out = c.RunCLI(t, "members", "add", n.Name, n.Address)
