@@ -329,7 +329,7 @@ type CompactedError struct {
 	Moved bool
 	// Locks lists all locks under the watched prefix, excluding locks in UnavailableClusters.
 	Locks []LockInfo
-	// UnavailableClusters lists the clusters that are down, if the prefix spans several clusters.
+	// UnavailableClusters lists the clusters that are down or inactive, if the prefix spans several clusters.
 	// The state of their locks is unknown. The watch continues without them, and yields a new
 	// snapshot when one recovers.
 	UnavailableClusters []string

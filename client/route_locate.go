@@ -23,9 +23,31 @@ func (t watchTargets) isUnavailable(c *Cluster) bool {
 	return slices.Contains(t.unavailableClusters, c.Name())
 }
 
-// locateWatchTargets refreshes the routes for prefix and reads the log position of each cluster that owns paths
-// under it. If partial is set, it skips clusters that are down, as long as at least one responds.
+// locateWatchTargets is like locateOwningClusters, but also skips the inactive clusters that own nothing. A watch
+// on "/" would otherwise include them, and they would reject it until an operator activates them.
 func (c *Client) locateWatchTargets(ctx context.Context, prefix string, options readOptions, partial bool) (watchTargets, error) {
+	targets, err := c.locateOwningClusters(ctx, prefix, options, partial)
+	if err != nil {
+		return targets, err
+	}
+	clusters, _ := c.clustersToWatch(prefix, c.router.routes()) // startWatch returns the same error
+	for _, cluster := range clusters {
+		if c.router.hasRouteTo(cluster, prefix) || c.router.isDown(cluster) || targets.isUnavailable(cluster) {
+			continue
+		}
+		fetchCtx, cancel := options.withPageTimeout(ctx, cluster)
+		table, err := cluster.fetchRouteTable(fetchCtx)
+		cancel()
+		if err == nil && table != nil && !table.Active {
+			targets.unavailableClusters = append(targets.unavailableClusters, cluster.Name())
+		}
+	}
+	return targets, nil
+}
+
+// locateOwningClusters refreshes the routes for prefix and reads the log position of each cluster that owns paths
+// under it. If partial is set, it skips clusters that are down, as long as at least one responds.
+func (c *Client) locateOwningClusters(ctx context.Context, prefix string, options readOptions, partial bool) (watchTargets, error) {
 	targets := watchTargets{positionsByCluster: map[*Cluster]*Position{}, allowPartial: partial}
 	var mu sync.Mutex
 	failed := map[*Cluster]bool{}

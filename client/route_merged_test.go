@@ -232,6 +232,26 @@ func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
 	}
 }
 
+// An inactive cluster rejects watches. If it owns nothing, it must not hold up the other clusters' events.
+func TestRouting_RootWatchSkipsInactiveCluster(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		running := f.startWatch(c, "/")
+		f.Clusters["c"].RestoreFromDisk(f.Clusters["c"].CloneLeaderDisk())
+		f.sleep(15 * time.Second)
+		started := f.startWatch(c, "/", client.WatchListing())
+		f.sleep(5 * time.Second)
+		f.setValue(c, "/a/1", "v")
+		require.Equal(t, []string{"gap [] without [c]", "/a/1@a"}, slices.Compact(running()))
+		require.Equal(t, []string{"listing []", "/a/1@a"}, started())
+
+		f.Activate(t, "a", "c")
+		f.sleep(15 * time.Second)
+		require.Equal(t, []string{"gap [/a/1@a]"}, running())
+		require.Equal(t, []string{"gap [/a/1@a]"}, started())
+	})
+}
+
 func TestWatchWithABacklogHonorsItsContextAndConfirms(t *testing.T) {
 	for name, prefix := range map[string]string{"one cluster": "/orders", "merged": "/"} {
 		t.Run(name, func(t *testing.T) {

@@ -96,7 +96,7 @@ type routedWatch struct {
 	gapErr *CompactedError
 	// restartCount counts consecutive restarts that yielded nothing.
 	restartCount int
-	// unavailableClusters lists the clusters that source skips because they are down.
+	// unavailableClusters lists the clusters that source skips because they are down or inactive.
 	// stopRecoveryPoll, if not nil, stops the goroutine that waits for them to recover.
 	unavailableClusters []string
 	stopRecoveryPoll    context.CancelFunc
