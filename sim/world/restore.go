@@ -72,6 +72,7 @@ func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.RestoreSpec) (i
 	loadState := w.loadNewestState
 	switch {
 	case r.StartEmpty:
+		w.restoredEpoch = 0
 		w.recordLogLoss(history.DataLoss{})
 		return initial, nil
 	case r.BackupAge > 0:
@@ -81,16 +82,35 @@ func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.RestoreSpec) (i
 	if err != nil {
 		return initial, err
 	}
-	initial, begun, err := w.diskContentsForNewEpoch(target, state, w.nodeAddresses(r.Members))
+	now := target.wallTime()
+	if pending := w.otherEpochAwaitingActivation(); pending != 0 && r.BackupAge == 0 {
+		// Of two clusters that are restored with very different clocks, the earlier one cannot be activated.
+		// The error tells the operator to correct the clock, so do that in advance.
+		now = time.Unix(int64(pending), 0)
+		state.SavedAt = now
+	}
+	initial, begun, err := w.diskContentsForNewEpoch(target, state, w.nodeAddresses(r.Members), now)
 	if err != nil {
 		return initial, err
 	}
+	w.restoredEpoch = begun.Epoch
 	w.deps.Recorder.Record(history.Epoch{
 		Number: begun.Epoch, Node: target.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
 		MinLeaseHold: keepLeasesDuration,
 	})
 	w.deps.Monitors.RecordNewEpoch()
 	return initial, nil
+}
+
+// otherEpochAwaitingActivation returns the highest epoch of any other cluster that has been restored but not
+// yet activated, or 0. The caller holds world.mu.
+func (w *World) otherEpochAwaitingActivation() (epoch uint64) {
+	for _, other := range w.clusters {
+		if other != w && !other.routeTable.Active {
+			epoch = max(epoch, other.restoredEpoch)
+		}
+	}
+	return epoch
 }
 
 // withOfflineDisk opens c on a temporary disk, calls f with its stores, and returns the updated
@@ -194,17 +214,17 @@ func (w *World) restoreForIntruder(n *nodeMachine, s fault.Intruder) (disk.Conte
 	state.SavedAt = w.restoreSourceTime
 	members := w.nodeAddresses(s.Members)
 	members[n.id] = w.nodeAddress(n.name)
-	initial, _, err := w.diskContentsForNewEpoch(n, state, members)
+	initial, _, err := w.diskContentsForNewEpoch(n, state, members, n.wallTime())
 	return initial, err
 }
 
 // diskContentsForNewEpoch returns a node's initial disk contents for the next epoch. members maps nodes to
 // addresses. The caller holds world.mu.
-func (w *World) diskContentsForNewEpoch(n *nodeMachine, s recovery.SavedState, members map[string]string) (initial disk.Contents,
-	begun recovery.EpochInfo, err error,
+func (w *World) diskContentsForNewEpoch(n *nodeMachine, s recovery.SavedState, members map[string]string, now time.Time) (
+	initial disk.Contents, begun recovery.EpochInfo, err error,
 ) {
 	cfg := recovery.Config{
-		Cluster: w.clusterName, Node: n.id, Members: members, Now: n.wallTime(), MinLeaseRetention: keepLeasesDuration,
+		Cluster: w.clusterName, Node: n.id, Members: members, Now: now, MinLeaseRetention: keepLeasesDuration,
 		Rand: random.New(w.plan.Seed, random.StreamDisks, rngOfflineDisk+uint64(w.Now())+s.Index),
 	}
 	if _, err := recovery.NextEpoch(s, cfg.Now, 0); errors.Is(err, recovery.ErrClockBehind) {

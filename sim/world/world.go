@@ -99,6 +99,8 @@ type World struct {
 	intruders []*nodeMachine
 	// isVoterByMember is the latest membership seen by any running node.
 	isVoterByMember map[string]bool // includes non-voters
+	// restoredEpoch is the epoch that the last restore started, or 0 if there was none or the cluster started empty.
+	restoredEpoch uint64
 	// These fields are only used in federations. routeTable is the last one recorded, and backups holds
 	// earlier states.
 	routeTable    history.RouteTable
