@@ -30,7 +30,7 @@ fails() { ! "$@"; }
 acquire() { curl -fsS http://lockstep:7410/lockstep.v1.LeaseService/Acquire -d "{\"path\": \"$1\"}" "${@:2}"; }
 # Downloads credentials using the command in file $1, then checks for a production-sized token.
 connect() {
-  eval "$(grep -o 'curl .*--create-dirs.*' "$1")"
+  eval "$(grep -o 'curl .*--create-dirs.*//lockstep:.*' "$1")"
   lockstep lock /cli -- printenv LOCKSTEP_TOKEN | grep -Ex '[0-9]{16}'
 }
 
