@@ -67,6 +67,7 @@ type Config struct {
 	// FairShareLimits limits each principal's use of connections and other node resources.
 	FairShareLimits fairshare.Limits
 	// StopTimeout is the time limit for a graceful shutdown, including the leadership transfer.
+	// A node that is still loading its log finishes that first.
 	StopTimeout time.Duration
 }
 

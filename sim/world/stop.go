@@ -13,6 +13,8 @@ const (
 	// shutdownTimeoutMargin is the extra time that a node is given to stop, to allow for slow
 	// clocks and scheduling delays.
 	shutdownTimeoutMargin = 500 * time.Millisecond
+	// logLoadPollInterval is how often to check whether a node that was asked to stop has finished starting.
+	logLoadPollInterval = 10 * time.Millisecond
 	// maxDelayAfterHeal bounds how long a thread or a write stays delayed after its fault has healed.
 	maxDelayAfterHeal = 10 * time.Second
 )
@@ -41,15 +43,20 @@ func (n *nodeMachine) beginShutdown() {
 	go n.cancel(nil)
 }
 
-// startShutdownTimer starts the shutdown timer. Time spent draining the Redis gateway is not included.
+// startShutdownTimer starts the shutdown timer. Like the node's own timeout, it does not include
+// the time spent draining the Redis gateway, or loading the log if the node was still starting.
 func (n *nodeMachine) startShutdownTimer(sb *sandbox.Sandbox) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n.sandbox != sb || n.shutdown == nil {
+	if n.sandbox != sb || n.shutdown == nil || n.process == nil {
 		return
 	}
 	n.shutdown.startedAt = w.Now()
+	if status, _ := n.process.RaftStatus(); status == (raftwire.Status{}) { // Raft is not open yet
+		time.AfterFunc(logLoadPollInterval, func() { n.startShutdownTimer(sb) }) //nolint:forbidigo // runs in virtual time
+		return
+	}
 	//nolint:forbidigo // runs in virtual time
 	time.AfterFunc(w.plan.Settings.StopTimeout+shutdownTimeoutMargin, func() { n.checkShutdown(sb, errStillRunning) })
 }
