@@ -133,7 +133,7 @@ func (w *testWorld) attackWithRevokedCert() {
 		}
 		w.logf("%s sends raw requests to %v", attacker.principal, s)
 		host := s.Net().AddHost(fmt.Sprint("thief", w.clientCounter.Add(1)), simnet.Identity{
-			Principal: attacker.principal, Credential: attacker.serial, IssuedAt: credentialIssueTime,
+			Principal: attacker.principal, CertSerial: attacker.serial, IssuedAt: credentialIssueTime,
 		})
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) {
 			a, table := admin.New(c.Home()), *s.routingTable.Load()
