@@ -76,6 +76,10 @@ func checkKindLifecycle(t *testing.T, kind fault.Kind, seed uint64) {
 		return // these faults are permanent
 	}
 	assert.Empty(t, target.activeEffects(), "it heals: %v", target.callLog)
+	if kind.Name == "half-initialized-disk" { // it first waits for the node to follow a leader
+		assert.Contains(t, strings.Join(target.callLog, "\n"), "exchange ")
+		return
+	}
 	if kind.MinDuration > 0 && kind.Family != "membership" &&
 		!kind.MatchesAnyName([]string{"drop-connections", "shape=swizzle", "permissions", "revoked-certificate"}) {
 		assert.NotEmpty(t, effects[0], "there is something to see while it lasts")
