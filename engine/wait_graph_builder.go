@@ -189,10 +189,14 @@ func (b *waitGraphBuilder) addSlotEdges(v *waitVertex, holder *session, l *lock,
 	ahead := queue.BlockingModes(m) & l.modesAhead(w.queueKey)
 	if holder != nil {
 		held, own = b.reader.splitModesByOwner(l, holder, w.owner)
-		if coversMode(own, m) {
+		switch {
+		case !coversMode(own, m):
+			ahead = b.reader.unskippableModes(l.path, holder, w.owner, ahead)
+		case mode.CompatibleWithAll(m, held):
 			return
+		default: // the owner bypasses the queue, but not the lock delay of a grant that it has lost
+			ahead = 0
 		}
-		ahead = b.reader.unskippableModes(l.path, holder, w.owner, ahead)
 	}
 	held &= queue.BlockingModes(m)
 	var toleratedPermits uint32

@@ -119,6 +119,13 @@ func TestWaitGraph(t *testing.T) {
 			d.now += LogTime(time.Minute)
 			d.acquireAfterOneSecond(1, "/other", Exclusive)
 		}, "/p=0[4 5] /a/b=delay[3]"},
+		"the lock delay of a parent blocks an owner that still holds a child": {func(d *testDriver) {
+			d.mustApply(&Acquire{Request: d.nextHeader(0), Owner: 1, Path: "/a", Mode: Exclusive, Hold: 5 * time.Second, LockDelay: time.Hour})
+			d.acquireAfterOneSecond(1, "/a/b", Shared)
+			d.now += LogTime(time.Minute)
+			d.acquireAfterOneSecond(2, "/other", Exclusive)
+			d.acquireAfterOneSecond(1, "/a/c", Shared)
+		}, "/a=delay[1]"},
 		"a deadlock comes first": {func(d *testDriver) {
 			d.acquireAfterOneSecond(4, "/old", Exclusive)
 			d.acquireAfterOneSecond(5, "/old", Exclusive)
