@@ -32,7 +32,7 @@ func Serve(listener net.Listener, api http.Handler, extraHosts ...string) io.Clo
 }
 
 func newRootHandler(api http.Handler, extraHosts ...string) http.Handler {
-	hosts := append([]string{"127.0.0.1", "localhost"}, extraHosts...)
+	hosts := slices.Compact(slices.Sorted(slices.Values(append([]string{"127.0.0.1", "localhost"}, extraHosts...))))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := (&url.URL{Host: r.Host}).Hostname()
 		switch {
