@@ -325,7 +325,8 @@ type CompactedError struct {
 	// Restored is true if events were missed because the cluster started a new epoch. In that case, the
 	// snapshot may be older than previously delivered events.
 	Restored bool
-	// Moved is true if events were missed because watched paths moved between clusters.
+	// Moved is true if events were missed because watched paths moved between clusters, or because one of several
+	// watched clusters was unavailable.
 	Moved bool
 	// Locks lists all locks under the watched prefix, excluding locks in UnavailableClusters.
 	Locks []LockInfo
@@ -356,7 +357,8 @@ func (e *CompactedError) Error() string {
 			strings.Join(e.UnavailableClusters, ", ")
 	}
 	if e.Moved {
-		return fmt.Sprintf("%swatched paths have moved to another cluster; resuming from a fresh listing of %d locks", errorPrefix, len(e.Locks))
+		return fmt.Sprintf("%swatched paths have moved, or a cluster has recovered; resuming from a fresh listing of %d locks",
+			errorPrefix, len(e.Locks))
 	}
 	if e.Restored {
 		return fmt.Sprintf("%v; resuming from a fresh listing at %v", ReasonNewEpoch, e.Position)

@@ -232,6 +232,25 @@ func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
 	}
 }
 
+// The watch has no position in a cluster that it never reached, so it cannot replay what it missed there.
+func TestRouting_WatchStartedDuringOutageReportsGap(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		f.Move(t, "/z", "c")
+		c := f.openClient("a")
+		f.setValue(c, "/z/1", "v")
+		f.Clusters["c"].Crash("c1")
+		f.sleep(15 * time.Second)
+		watch := f.startWatch(c, "/")
+		f.sleep(time.Minute)
+		f.setValue(c, "/a/1", "v")
+		require.Equal(t, []string{"gap [] without [c]", "/a/1@a"}, slices.Compact(watch()))
+
+		f.Clusters["c"].StartNode("c1")
+		f.sleep(30 * time.Second)
+		require.Equal(t, []string{"gap [/a/1@a /z/1@c]"}, watch())
+	})
+}
+
 // An inactive cluster rejects watches. If it owns nothing, it must not hold up the other clusters' events.
 func TestRouting_RootWatchSkipsInactiveCluster(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {

@@ -21,7 +21,7 @@ type watchSource interface {
 	// requestProgress asks the server to confirm that the watch is up to date, and returns the request's
 	// sequence number. Unlike the other methods, it is safe for concurrent use.
 	requestProgress() uint64
-	// gapError returns the error to report when this watch is replaced, or nil if it never started.
+	// gapError returns the error to report when this watch is replaced, or nil if there is nothing to report.
 	gapError() *CompactedError
 }
 
@@ -59,6 +59,9 @@ func (c *Client) startWatch(prefix string, o watchOptions, targets watchTargets)
 		w.unregister = c.router.trackRequest(&pendingRequest{cluster: cluster, interrupt: w.interrupt, isStillRouted: func() bool {
 			if targets.allowPartial && len(clusters) > 1 && w.awaitsListing() {
 				return false // the cluster failed after it was located and is holding up other clusters' events
+			}
+			if !o.withListing && len(clusters) > 1 && w.gapError() == nil {
+				return false // the watch has no position in this cluster, and would skip events there without a gap
 			}
 			return c.router.hasRouteTo(cluster, prefix) || prefix == routes.Root && !c.router.isRemoved(cluster)
 		}})
@@ -451,6 +454,7 @@ func (m *mergedWatch) finishProgressRounds() {
 	}
 }
 
+// gapError never returns nil, so that the replacement may skip clusters that are down however far this watch got.
 func (m *mergedWatch) gapError() *CompactedError {
 	gapErr := m.gapErr
 	for _, p := range m.clusterWatches {
@@ -458,7 +462,7 @@ func (m *mergedWatch) gapError() *CompactedError {
 			gapErr = other
 		}
 	}
-	return gapErr
+	return cmp.Or(gapErr, &CompactedError{Moved: true})
 }
 
 func (m *mergedWatch) stop() {

@@ -29,7 +29,11 @@ import (
 // In a federation, a watch can span several clusters, and events are ordered per lock. A multi-cluster
 // watch cannot use [WatchAfter], and its initial snapshot is delayed until every cluster has
 // responded. Use [WatchConfirmInterval] to identify an unresponsive cluster. When paths move, Watch yields a
-// *CompactedError whose snapshot excludes any unavailable clusters.
+// *CompactedError whose snapshot excludes any unavailable clusters. It does the same if it starts without a
+// snapshot while a cluster is down.
+//
+// Without [WatchListing] or [WatchAfter], the watch starts in each cluster when that cluster accepts it, shortly
+// after iteration begins. The first [EventConfirmed] shows that it has started everywhere.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
 	options := newWatchOptions(prefix, opts)
 	return watchEvents(ctx, func() watchStream {

@@ -78,7 +78,7 @@ func WriteWatchGap(w io.Writer, f Format, gap *client.CompactedError) error {
 // FormatWatchGapReason returns the reason a watch missed events.
 func FormatWatchGapReason(gap *client.CompactedError) string {
 	if gap.Moved {
-		return "paths have moved to another cluster"
+		return "paths have moved, or a cluster went down or recovered"
 	}
 	if gap.Restored {
 		return "the cluster was restored, which may have undone recent changes"

@@ -23,7 +23,7 @@ func Watch(ctx context.Context, c *client.Client, out Output, prefix string, opt
 			case client.EventUnconfirmed:
 				if !unresponsive[event.Cluster] {
 					name := cmp.Or(prose.TextIf(event.Cluster != "", "cluster "+event.Cluster), "the cluster")
-					out.Notef("%s has no leader or is unreachable; waiting for it to recover (see `lockstep status`)", name)
+					out.Notef("%s has no leader, is unreachable or is inactive; waiting for it (see `lockstep status`)", name)
 				}
 				unresponsive[event.Cluster] = true
 			case client.EventConfirmed:
