@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,7 +42,13 @@ func (hs hostSockets) Listen(address string) (net.Listener, error) {
 	}
 	l := &listener{addr: socketAddr{host: h, port: port}}
 	l.changedCond.L = &h.net.mu
-	h.listeners[port], h.down = l, false
+	h.listeners[port] = l
+	if h.down {
+		h.down = false
+		for _, s := range slices.Clone(h.net.sockets) { // a reset removes its socket
+			s.probeWindow()
+		}
+	}
 	return l, nil
 }
 

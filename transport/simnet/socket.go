@@ -112,7 +112,18 @@ func (s *socket) Write(p []byte) (written int, err error) {
 		}
 		testprobe.Reached(testprobe.SimnetSocketBufferFull)
 		s.isWriteBlocked = true
-		s.changedCond.Wait()
+		s.probeWindow()
+		if s.canSend() { // without latency, the probe has already been answered
+			s.changedCond.Wait()
+		}
+	}
+}
+
+// probeWindow sends an empty segment if a writer is waiting for a peer that no longer exists, so that the peer's host
+// resets the connection. Real TCP sends such probes periodically (RFC 9293, section 3.8.6.1).
+func (s *socket) probeWindow() {
+	if s.isWriteBlocked && s.canSend() && s.inFlightHead == nil && s.peer.err != nil && !s.peer.localAddr.host.down {
+		s.send(segmentData, nil)
 	}
 }
 

@@ -78,6 +78,33 @@ func TestCrash_LeavesConnectionsHalfOpen(t *testing.T) {
 	})
 }
 
+func TestCrash_ResetsBlockedWriterAfterRestart(t *testing.T) {
+	for name, blocksBeforeRestart := range map[string]bool{"blocked before the restart": true, "blocked after the restart": false} {
+		t.Run(name, func(t *testing.T) {
+			withSockets(t, 1, func(w *hostPair, atA, _ net.Conn) {
+				send(w.t, atA, strings.Repeat("x", simnet.DefaultConfig().SocketBuffer))
+				w.Crash("b")
+				if !blocksBeforeRestart {
+					w.connectSockets()
+				}
+				written := make(chan error, 1)
+				go func() {
+					_, err := atA.Write([]byte("does not fit"))
+					written <- err
+				}()
+				w.sleep(time.Minute)
+				if blocksBeforeRestart {
+					require.Empty(w.t, written)
+					w.connectSockets()
+					w.sleep(time.Minute)
+				}
+				require.Len(w.t, written, 1)
+				require.ErrorIs(w.t, <-written, syscall.EPIPE)
+			})
+		})
+	}
+}
+
 func TestKill_ClosesTheSockets(t *testing.T) {
 	withSockets(t, 1, func(w *hostPair, atA, atB net.Conn) {
 		second, _ := w.connectSockets()
