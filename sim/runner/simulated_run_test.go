@@ -1,3 +1,8 @@
+//go:build !race
+
+// The leak check and the TCP monitor read private fields by reflection while all other goroutines are blocked. They take
+// no locks, so the race detector would report those reads.
+
 package runner_test
 
 import (
