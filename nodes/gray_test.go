@@ -134,6 +134,16 @@ func TestClientsFailOverWithinHalfASecond(t *testing.T) {
 	grayFault{inject: kill, maxWriteLatency: 500 * time.Millisecond, maxElections: 1}.run(t, transport.Auto, 3, 20*time.Millisecond)
 }
 
+// The followers see their connections close, and then dial an address that no longer answers, as after a container exits.
+func TestClientsFailOverWhileFollowersDialDeadLeader(t *testing.T) {
+	kill := func(c *grayFailureCluster) {
+		c.cutLinks(c.hosts, c.initialLeader)
+		c.Net().Kill(c.initialLeader[0])
+		c.Crash(c.initialLeader[0])
+	}
+	grayFault{inject: kill, maxWriteLatency: 500 * time.Millisecond, maxElections: 1}.run(t, transport.TCP, 3, 20*time.Millisecond)
+}
+
 func TestSlowClusterDoesNotMoveClientsOffTheirPreferredNode(t *testing.T) {
 	cfg, disks := newSlowLogConfig()
 	withCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {

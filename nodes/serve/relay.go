@@ -49,6 +49,7 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 	}
 	ctx, cancel := context.WithTimeout(ctx, relayOpenTimeout)
 	defer cancel()
+	go s.cancelIfLeaderIsReplaced(ctx, node, cancel) // a dial to a dead leader can outlast the election
 	out, err := s.peers.OpenStream(ctx, node, lockstepv1.Hello_KIND_RELAY, purpose, &lockstepv1.Hello{
 		RelayedPrincipal: c.key.principal, RelayedConnection: c.localID, RelayedAddress: c.peer.Address,
 		RelayedSerial: c.peer.Credential, RelayedIssuedS: c.peer.IssuedAt.Unix(),
@@ -62,6 +63,22 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 			writer: transport.NewMeteredWriter(out.Stream, relaySendBufferBytes, newRelayBytesTracker(c.usageAccount)),
 		},
 		nil
+}
+
+// cancelIfLeaderIsReplaced calls cancel once a node other than oldLeader is the leader. It returns when ctx is done.
+func (s *Server) cancelIfLeaderIsReplaced(ctx context.Context, oldLeader string, cancel context.CancelFunc) {
+	for ctx.Err() == nil {
+		s.mu.Lock()
+		changed := s.leaderChangedCh
+		s.mu.Unlock()
+		if leader, _ := s.raft.Leader(); leader != "" && leader != oldLeader {
+			cancel()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // isRelayStale reports whether the leader is no longer the relay's target. The target cannot be relied
