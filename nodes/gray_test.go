@@ -17,6 +17,7 @@ import (
 	"lockstep/client"
 	"lockstep/internal/clientapi"
 	"lockstep/internal/clientext"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
@@ -69,6 +70,10 @@ func (c *grayFailureCluster) setDiskLatency(nodes []string, d time.Duration) {
 func grayFaults() map[string]grayFault {
 	const ms, target = time.Millisecond, 2 * time.Second
 	small := simnet.LinkQuality{MaxPacketSize: 600}
+	// A leader that hears nothing keeps sending until its lease ends, and may stop reaching one follower much earlier. If
+	// that follower's Raft timer beats the failure detector, the election waits for the other's timer. Clients then reconnect.
+	timeouts := raftwire.DefaultConfig()
+	raftFailover := timeouts.LeaderLease + 2*timeouts.HeartbeatTimeout + 500*ms
 	deposes := func(f func(*grayFailureCluster)) grayFault {
 		return grayFault{inject: f, maxWriteLatency: target, maxElections: 1, mustReplaceLeader: true}
 	}
@@ -86,8 +91,11 @@ func grayFaults() map[string]grayFault {
 			c.impairLinks(c.initialLeader, c.hosts, small)
 			c.impairLinks(c.hosts, c.initialLeader, small)
 		}),
+		"leader receives nothing": {
+			maxWriteLatency: raftFailover, maxElections: 1, mustReplaceLeader: true,
+			inject: func(c *grayFailureCluster) { c.cutLinks(c.hosts, c.initialLeader) },
+		},
 		"leader sends nothing":               deposes(func(c *grayFailureCluster) { c.cutLinks(c.initialLeader, c.hosts) }),
-		"leader receives nothing":            deposes(func(c *grayFailureCluster) { c.cutLinks(c.hosts, c.initialLeader) }),
 		"leader disk takes 300 ms":           deposes(func(c *grayFailureCluster) { c.setDiskLatency(c.initialLeader, 300*ms) }),
 		"leader disk takes 700 ms":           deposes(func(c *grayFailureCluster) { c.setDiskLatency(c.initialLeader, 700*ms) }),
 		"follower sends no large packets":    stays(func(c *grayFailureCluster) { c.impairLinks(c.initialFollower, c.hosts, small) }),
