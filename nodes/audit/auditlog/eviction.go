@@ -15,8 +15,8 @@ import (
 // out anyone else's history. Eviction starts with the oldest records but keeps the first few in each
 // file, which preserves the activity leading up to a flood.
 const (
-	// Eviction keeps the first 1/evictionKeepDivisor of an account's data in a file, unless that is
-	// less than minBytesAfterEviction.
+	// Eviction keeps the first 1/evictionKeepDivisor of an account's data in a file, and at least
+	// minBytesAfterEviction. That remainder only goes if it is chosen again.
 	evictionKeepDivisor   = 16
 	minBytesAfterEviction = 1 << 10
 )
@@ -46,8 +46,9 @@ func planEvictions(files []rotatedFile, limit int64) (keepBytes []map[accountID]
 		i := slices.IndexFunc(usages[id], func(p *accountFileUsage) bool { return 4*size(p)*float64(len(usages[id])) >= used[id] })
 		p := usages[id][i]
 		before := size(p)
-		p.bytes /= evictionKeepDivisor
-		if p.bytes < minBytesAfterEviction {
+		if p.bytes > minBytesAfterEviction {
+			p.bytes = max(p.bytes/evictionKeepDivisor, minBytesAfterEviction)
+		} else {
 			p.bytes = 0
 			usages[id] = slices.Delete(usages[id], i, i+1)
 		}

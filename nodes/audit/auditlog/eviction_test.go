@@ -119,6 +119,13 @@ func TestFloodEvictsOnlyOwnRecords(t *testing.T) {
 	})
 }
 
+func TestEvictionKeepsFirstRecordsOfSmallFile(t *testing.T) {
+	const size, account = 12 << 10, accountID(1)
+	file := rotatedFile{size: size, fileSummary: &fileSummary{UncompressedBytes: size, BytesByAccount: map[accountID]int{account: size}}}
+	keepBytes := planEvictions([]rotatedFile{file, file}, 2*size-1)
+	assert.Equal(t, []map[accountID]int{{account: minBytesAfterEviction}, nil}, keepBytes)
+}
+
 // The disk must not fill up when records arrive faster than they can be compressed.
 func TestWriterBlocksOnCompressionBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
