@@ -454,7 +454,7 @@ func (m *mergedWatch) finishProgressRounds() {
 	}
 }
 
-// gapError never returns nil, so that the replacement may skip clusters that are down however far this watch got.
+// gapError never returns nil, because only a restart with a gap may skip clusters that are down.
 func (m *mergedWatch) gapError() *CompactedError {
 	gapErr := m.gapErr
 	for _, p := range m.clusterWatches {

@@ -32,8 +32,8 @@ import (
 // *CompactedError whose snapshot excludes any unavailable clusters. It does the same if it starts without a
 // snapshot while a cluster is down.
 //
-// Without [WatchListing] or [WatchAfter], the watch starts in each cluster when that cluster accepts it, shortly
-// after iteration begins. The first [EventConfirmed] shows that it has started everywhere.
+// Without [WatchListing] or [WatchAfter], the watch starts in each cluster when that cluster accepts it, which an
+// outage can delay. The first [EventConfirmed] shows that it has started everywhere.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
 	options := newWatchOptions(prefix, opts)
 	return watchEvents(ctx, func() watchStream {

@@ -70,10 +70,11 @@ func (c *grayFailureCluster) setDiskLatency(nodes []string, d time.Duration) {
 func grayFaults() map[string]grayFault {
 	const ms, target = time.Millisecond, 2 * time.Second
 	small := simnet.LinkQuality{MaxPacketSize: 600}
-	// A leader that hears nothing keeps sending until its lease ends, and may stop reaching one follower much earlier. If
-	// that follower's Raft timer beats the failure detector, the election waits for the other's timer. Clients then reconnect.
+	// A leader that receives nothing keeps sending until its lease ends, and may stop reaching one follower much earlier. If
+	// that follower's Raft timer fires before the failure detector, the election waits for the other's timer.
+	// Clients then reconnect.
 	timeouts := raftwire.DefaultConfig()
-	raftFailover := timeouts.LeaderLease + 2*timeouts.HeartbeatTimeout + 500*ms
+	maxRaftFailoverLatency := timeouts.LeaderLease + 2*timeouts.HeartbeatTimeout + 500*ms
 	deposes := func(f func(*grayFailureCluster)) grayFault {
 		return grayFault{inject: f, maxWriteLatency: target, maxElections: 1, mustReplaceLeader: true}
 	}
@@ -92,7 +93,7 @@ func grayFaults() map[string]grayFault {
 			c.impairLinks(c.hosts, c.initialLeader, small)
 		}),
 		"leader receives nothing": {
-			maxWriteLatency: raftFailover, maxElections: 1, mustReplaceLeader: true,
+			maxWriteLatency: maxRaftFailoverLatency, maxElections: 1, mustReplaceLeader: true,
 			inject: func(c *grayFailureCluster) { c.cutLinks(c.hosts, c.initialLeader) },
 		},
 		"leader sends nothing":               deposes(func(c *grayFailureCluster) { c.cutLinks(c.initialLeader, c.hosts) }),
@@ -142,7 +143,7 @@ func TestClientsFailOverWithinHalfASecond(t *testing.T) {
 	grayFault{inject: kill, maxWriteLatency: 500 * time.Millisecond, maxElections: 1}.run(t, transport.Auto, 3, 20*time.Millisecond)
 }
 
-// The followers see their connections close, and then dial an address that no longer answers, as after a container exits.
+// The followers see their connections close, and then dial an unresponsive address, as after a container exits.
 func TestClientsFailOverWhileFollowersDialDeadLeader(t *testing.T) {
 	kill := func(c *grayFailureCluster) {
 		c.cutLinks(c.hosts, c.initialLeader)

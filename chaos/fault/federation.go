@@ -152,7 +152,7 @@ func (inj *Injection) loseClusterData(r RestoreSpec, restartClients bool) error 
 	inj.markAffected(r.Members...)
 	inj.healActions = append(inj.healActions, inj.syncRoutes)
 	// A client that started after an earlier wipe may have no routing table, and so no way to verify the new cluster.
-	if isRepeatedWipe := r.StartEmpty && inj.injector.countWipe() > 1; restartClients || isRepeatedWipe {
+	if isRepeatedWipe := r.StartEmpty && inj.injector.recordWipe() > 1; restartClients || isRepeatedWipe {
 		for _, name := range inj.liveClients() {
 			inj.crash(name, UnsyncedWritesKept)
 			inj.runAfter(100*time.Millisecond, func() { inj.restart(name) })
@@ -161,8 +161,8 @@ func (inj *Injection) loseClusterData(r RestoreSpec, restartClients bool) error 
 	return nil
 }
 
-// countWipe records that the cluster has been recreated, and returns how often that has happened.
-func (i *Injector) countWipe() int {
+// recordWipe records that the cluster has been recreated, and returns how often that has happened.
+func (i *Injector) recordWipe() int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.wipeCount++

@@ -113,7 +113,7 @@ func (s *socket) Write(p []byte) (written int, err error) {
 		testprobe.Reached(testprobe.SimnetSocketBufferFull)
 		s.isWriteBlocked = true
 		s.probeWindow()
-		if s.canSend() { // without latency, the probe has already been answered
+		if s.canSend() { // without latency, the reset has already arrived
 			s.changedCond.Wait()
 		}
 	}

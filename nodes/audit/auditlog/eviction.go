@@ -15,8 +15,8 @@ import (
 // out anyone else's history. Eviction starts with the oldest records but keeps the first few in each
 // file, which preserves the activity leading up to a flood.
 const (
-	// Eviction keeps the first 1/evictionKeepDivisor of an account's data in a file, and at least
-	// minBytesAfterEviction. That remainder only goes if it is chosen again.
+	// Eviction keeps the first 1/evictionKeepDivisor of an account's data in a file, or the records
+	// that fit in minBytesAfterEviction if that is more. They are evicted if the file is selected again.
 	evictionKeepDivisor   = 16
 	minBytesAfterEviction = 1 << 10
 )
