@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -249,6 +250,30 @@ func TestRouting_WatchStartedDuringOutageReportsGap(t *testing.T) {
 		f.sleep(30 * time.Second)
 		require.Equal(t, []string{"gap [/a/1@a /z/1@c]"}, watch())
 	})
+}
+
+func TestRouting_WatchWithStaleRoutesReportsGapDuringOutage(t *testing.T) {
+	for down, healthy := range map[string]string{"a": "b", "b": "a"} {
+		t.Run(down+" is down", func(t *testing.T) {
+			withFederation(t, func(t *testing.T, f *federationFixture) {
+				stale := f.openClient("c")
+				require.Empty(t, f.listLockLocations(stale, "/orders")) // loads the routes, in which b is the only owner
+				paths := map[string]string{}
+				paths["a"], paths["b"] = f.spreadOrders()
+				writer := f.openClient("c")
+				f.setValue(writer, paths[down], "v")
+				f.Clusters[down].Crash(down + "1")
+				watch := f.startWatch(stale, "/orders")
+				f.sleep(time.Minute)
+				f.setValue(writer, paths[healthy], "v")
+				require.Equal(t, []string{"gap [] without [" + down + "]", paths[healthy] + "@" + healthy}, slices.Compact(watch()))
+
+				f.Clusters[down].StartNode(down + "1")
+				f.sleep(30 * time.Second)
+				require.Equal(t, []string{fmt.Sprint("gap ", f.listLockLocations(writer, "/orders"))}, watch())
+			})
+		})
+	}
 }
 
 // An inactive cluster rejects watches. If it owns nothing, it must not hold up the other clusters' events.

@@ -107,6 +107,23 @@ func TestRouting_CacheFollowsMoves(t *testing.T) {
 	})
 }
 
+func TestRouting_RootCacheKeepsItsWatchWhileEmptyClusterIsDown(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		f.setValue(c, "/orders/1", "v")
+		f.Clusters["c"].Crash("c1")
+		watch := clientapi.Of(c).Watch(c, "/")
+		defer watch.Stop()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var err error
+		for err == nil {
+			_, _, err = watch.Next(ctx)
+		}
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
 func TestRouting_GuardFollowsMoves(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		c, ctx := f.openClient("c"), t.Context()

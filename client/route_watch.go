@@ -21,7 +21,7 @@ type watchSource interface {
 	// requestProgress asks the server to confirm that the watch is up to date, and returns the request's
 	// sequence number. Unlike the other methods, it is safe for concurrent use.
 	requestProgress() uint64
-	// gapError returns the error to report when this watch is replaced, or nil if there is nothing to report.
+	// gapError returns the error to report when this watch is replaced, or nil if it never started.
 	gapError() *CompactedError
 }
 
@@ -40,7 +40,8 @@ func (c *Client) clustersToWatch(prefix string, all routes.Routes) ([]*Cluster, 
 	return c.router.getOrDialClusters(names)
 }
 
-// startWatch starts a watch on the clusters that own prefix. targets is the result of locateWatchTargets, or zero.
+// startWatch starts a watch on the clusters that own prefix. targets is the result of locateWatchTargets, if
+// the clusters have been located.
 func (c *Client) startWatch(prefix string, o watchOptions, targets watchTargets) watchSource {
 	all := c.router.routes()
 	clusters, err := c.clustersToWatch(prefix, all)
@@ -60,7 +61,8 @@ func (c *Client) startWatch(prefix string, o watchOptions, targets watchTargets)
 			if targets.allowPartial && len(clusters) > 1 && w.awaitsListing() {
 				return false // the cluster failed after it was located and is holding up other clusters' events
 			}
-			if !o.withListing && len(clusters) > 1 && w.gapError() == nil {
+			hasOtherClusters := len(clusters) > 1 || len(c.router.routes().ForPrefix(prefix).Owners()) > 1
+			if targets.allowPartial && hasOtherClusters && !o.withListing && w.gapError() == nil {
 				return false // the watch has no position in this cluster, and would skip events there without a gap
 			}
 			return c.router.hasRouteTo(cluster, prefix) || prefix == routes.Root && !c.router.isRemoved(cluster)
@@ -164,6 +166,12 @@ func (w *routedWatch) applyGapAndOutages(item watchItem) watchItem {
 	return item
 }
 
+// allowsPartial reports whether the watch may skip clusters that are down. It may not while it still owes
+// the caller the initial snapshot or the events after a WatchAfter position.
+func (w *routedWatch) allowsPartial() bool {
+	return w.gapErr != nil || !w.options.withListing && w.options.startPosition == nil
+}
+
 func (w *routedWatch) restart(ctx context.Context) error {
 	c := w.client
 	if w.restartCount > 0 {
@@ -171,12 +179,15 @@ func (w *routedWatch) restart(ctx context.Context) error {
 	}
 	w.restartCount++
 	options := readOptions{pageTimeout: max(w.options.progressInterval, c.home.cfg.DialTimeout)}
-	targets, err := c.locateWatchTargets(ctx, w.prefix, options, w.gapErr != nil /* partial */)
+	targets, err := c.locateWatchTargets(ctx, w.prefix, options, w.allowsPartial())
 	if err != nil {
 		return err
 	}
 	if err := w.checkPosition(); err != nil {
 		return err
+	}
+	if len(targets.unavailableClusters) > 0 && !w.options.withListing {
+		w.recordGap(&CompactedError{Moved: true})
 	}
 	w.source = c.startWatch(w.prefix, w.options, targets)
 	w.unavailableClusters = targets.unavailableClusters
@@ -454,7 +465,6 @@ func (m *mergedWatch) finishProgressRounds() {
 	}
 }
 
-// gapError never returns nil, because only a restart with a gap may skip clusters that are down.
 func (m *mergedWatch) gapError() *CompactedError {
 	gapErr := m.gapErr
 	for _, p := range m.clusterWatches {
@@ -462,7 +472,7 @@ func (m *mergedWatch) gapError() *CompactedError {
 			gapErr = other
 		}
 	}
-	return cmp.Or(gapErr, &CompactedError{Moved: true})
+	return gapErr
 }
 
 func (m *mergedWatch) stop() {

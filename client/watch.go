@@ -37,7 +37,9 @@ import (
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
 	options := newWatchOptions(prefix, opts)
 	return watchEvents(ctx, func() watchStream {
-		return &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, watchTargets{})}
+		w := &routedWatch{client: c, prefix: prefix, options: options}
+		w.source = c.startWatch(prefix, options, watchTargets{allowPartial: w.allowsPartial()})
+		return w
 	})
 }
 
