@@ -142,6 +142,11 @@ func (s *socket) write(p []byte) (written int, err error) {
 		n := min(len(p)-written, s.net.cfg.SocketBuffer-s.peerUnreadBytes, maxSegmentSize)
 		if s.outLink.quality.Bandwidth > 0 {
 			n = min(n, maxThrottledSegmentSize)
+			// Avoid silly window syndrome (RFC 9293, section 3.8.6.2). Filling every small opening in the
+			// window would split the segments until their headers use most of the bandwidth.
+			if n < min(len(p)-written, s.net.cfg.SocketBuffer/2, maxThrottledSegmentSize) {
+				break
+			}
 		}
 		if n == 0 || s.unsentBytes >= maxUnsentBytes || s.localAddr.host.paused {
 			break

@@ -185,3 +185,21 @@ func TestBandwidth_HeartbeatsOvertakeBulkData(t *testing.T) {
 		require.Less(t, w.measureDuration(func() { receive(t, atB, "!") }), 80*time.Millisecond)
 	})
 }
+
+func TestBandwidth_SmallReadsDoNotSplitSegments(t *testing.T) {
+	withSockets(t, 1, func(w *hostPair, atA, atB net.Conn) {
+		const bandwidth = 4 << 10
+		bufferSize := simnet.DefaultConfig().SocketBuffer
+		send(w.t, atA, strings.Repeat("x", bufferSize))
+		w.setBothLinks(simnet.LinkQuality{Bandwidth: bandwidth})
+		go func() { _, _ = atA.Write(make([]byte, bandwidth)) }()
+		require.InEpsilon(w.t, time.Second, w.measureDuration(func() {
+			for range bandwidth {
+				w.sleep(time.Microsecond)
+				receive(w.t, atB, "x")
+			}
+			_, err := io.CopyN(io.Discard, atB, int64(bufferSize))
+			require.NoError(w.t, err)
+		}), 0.1)
+	})
+}
