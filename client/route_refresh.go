@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -65,7 +66,8 @@ func (r *router) updateHealth(cluster *Cluster, unresponsive bool) {
 	if !r.needsRouting() {
 		return
 	}
-	needed := unresponsive && cluster.hasSessionsOrCalls()
+	// An idle client needs the routes too if the cluster was recreated, or its dials would be rejected forever.
+	needed := unresponsive && (cluster.hasSessionsOrCalls() || cluster.hasReachedWrongCluster())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	cluster.health.wasNeededSinceRefresh = cluster.health.wasNeededSinceRefresh || needed
@@ -251,6 +253,14 @@ func (c *Cluster) hasSessionsOrCalls() bool {
 		defer l.mu.Unlock()
 		return len(l.sessions)+len(l.unsentCalls) > 0
 	})
+}
+
+// hasReachedWrongCluster reports whether the last attempt to connect found a different cluster at an endpoint.
+func (c *Cluster) hasReachedWrongCluster() bool {
+	l := c.links[0]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return errors.Is(l.lastConnErr, ReasonWrongCluster)
 }
 
 func (c *Cluster) isConnected() bool {
