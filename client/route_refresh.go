@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/api/routes"
+	"lockstep/internal/logpos"
 )
 
 // An unreachable cluster cannot redirect clients, so the client checks with other clusters to see
@@ -256,11 +257,12 @@ func (c *Cluster) hasSessionsOrCalls() bool {
 }
 
 // hasReachedWrongCluster reports whether the last attempt to connect found a different cluster at an endpoint.
+// A recreated cluster starts again in epoch 1, so it can also look like an earlier epoch of this one.
 func (c *Cluster) hasReachedWrongCluster() bool {
 	l := c.links[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return errors.Is(l.lastConnErr, ReasonWrongCluster)
+	return errors.Is(l.lastConnErr, ReasonWrongCluster) || errors.Is(l.lastConnErr, logpos.ErrOldEpoch)
 }
 
 func (c *Cluster) isConnected() bool {

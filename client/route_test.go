@@ -380,15 +380,24 @@ func TestBreakerClosesAfterClusterIsRecreated(t *testing.T) {
 }
 
 func TestIdleClientReconnectsToRecreatedCluster(t *testing.T) {
-	withFederation(t, func(t *testing.T, f *federationFixture) {
-		c := f.openClient("a")
-		require.Empty(t, f.listLockLocations(c, "/orders")) // connects to b without opening a session
-		f.Clusters["b"].RestoreFromDisk(nil)
-		f.sleep(time.Minute)
-		f.Activate(t, "a", "b")
-		f.sleep(time.Minute)
-		require.Less(t, f.timeCall(func() { f.listLockLocations(c, "/orders") }), 20*time.Millisecond, "no reconnection is needed")
-	})
+	for name, wasRestored := range map[string]bool{"same epoch": false, "lower epoch": true} {
+		t.Run(name, func(t *testing.T) {
+			withFederation(t, func(t *testing.T, f *federationFixture) {
+				if wasRestored {
+					f.Clusters["b"].RestoreFromDisk(f.Clusters["b"].CloneLeaderDisk())
+					f.Activate(t, "a", "b")
+				}
+				c := f.openClient("a")
+				require.Empty(t, f.listLockLocations(c, "/orders")) // connects to b without opening a session
+				f.sleep(time.Second)
+				f.Clusters["b"].RestoreFromDisk(nil)
+				f.sleep(time.Minute)
+				f.Activate(t, "a", "b")
+				f.sleep(time.Minute)
+				require.Less(t, f.timeCall(func() { f.listLockLocations(c, "/orders") }), 20*time.Millisecond, "no reconnection is needed")
+			})
+		})
+	}
 }
 
 // A wiped cluster has no routes to other clusters until it is activated.
