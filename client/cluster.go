@@ -252,6 +252,13 @@ func (c *Cluster) markLeaderSuspect(lost *conn) {
 	c.suspectLeaderAddr = lost.welcome.GetLeader().GetAddress()
 }
 
+// clearLeaderSuspicion moves the last known leader back to the front of the dial order.
+func (c *Cluster) clearLeaderSuspicion() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.suspectLeaderAddr = ""
+}
+
 // dialCandidates returns the addresses to dial. The leader is first (see markLeaderSuspect), followed by the
 // other members and endpoints in random order. Config.PreferEndpoints moves the endpoints to the
 // front. avoid is excluded unless it is the only address.

@@ -82,9 +82,15 @@ func (l *clusterLink) start() {
 // connectLoop maintains a connection until the client is closed.
 func (l *clusterLink) connectLoop() {
 	defer l.stopRetryTimer()
-	busyRounds := 0
+	const shortConnLifetime, maxShortConns = time.Second, 3
+	busyRounds, shortConns := 0, 0
 	for tries := 0; l.ctx.Err() == nil; {
+		if shortConns == maxShortConns { // followers may be dropping the link before it can switch to the leader
+			l.cluster.clearLeaderSuspicion()
+			shortConns = 0
+		}
 		c, err := l.connectToAnyNode(l.ctx, nil /* current */)
+		connectedAt := l.cluster.clock().Now()
 		switch {
 		case err != nil:
 			l.recordDialFailure(err)
@@ -94,6 +100,11 @@ func (l *clusterLink) connectLoop() {
 			}
 		case l.useConn(c):
 			tries, busyRounds = 0, 0 // only reset the backoff if the connection actually worked
+		}
+		if l.cluster.clock().Since(connectedAt) >= shortConnLifetime {
+			shortConns = 0
+		} else if err == nil {
+			shortConns++
 		}
 		if !l.cluster.backOff(l.ctx, tries) {
 			return

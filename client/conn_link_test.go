@@ -109,6 +109,22 @@ func TestUnreachableLeaderIsReachedThroughAnotherNode(t *testing.T) {
 	})
 }
 
+// Each connection to a follower ends before the client can switch to the leader from there.
+func TestClientDialsTheLeaderIfFollowersKeepResettingStreams(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2", "n3")
+		c := s.connect(t, "c")
+		sleep(time.Second)
+		for _, node := range []string{"n1", "n2", "n3"} {
+			s.net.SetLatency("c", node, 5*time.Millisecond)
+		}
+		s.withMutex(func() { s.followersResetStreams = true })
+		s.net.ResetConnections("c", "n1")
+		c.openSession(t)
+		assert.Equal(t, "n1", c.connectedNode(t))
+	})
+}
+
 func TestFailoverFromUnresponsiveNode(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		s := newFakeService(t, "n1", "n2")

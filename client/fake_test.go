@@ -47,6 +47,8 @@ type fakeService struct {
 	dropBindingsOnce bool
 	// unresponsiveNode is a node that ignores requests and heartbeats.
 	unresponsiveNode string
+	// followersResetStreams makes followers reset the stream on every request, as they do if their relay fails.
+	followersResetStreams bool
 	// removedNode is a node that reports no leader.
 	removedNode string
 	// rejectStream, if set, returns the error for a new stream, or nil to accept it.
@@ -161,6 +163,13 @@ func (s *fakeService) serveStream(node string, stream transport.Stream, bound ma
 		}
 		switch stream.Purpose() {
 		case transport.PurposeOps:
+			s.mu.Lock()
+			resets := s.followersResetStreams && node != s.leader
+			s.mu.Unlock()
+			if resets {
+				stream.Reset()
+				return
+			}
 			f := new(lockstepv1.ClientFrame)
 			panicOnError(transport.DecodeMessage(payload, f))
 			out.handleRequest(node, f)
