@@ -22,6 +22,21 @@ func (f *federationFixture) listLockLocations(c clientOrCluster, prefix string) 
 	return formatLockLocations(locks)
 }
 
+// allowTeamToRead replaces the ACL of every cluster with one that lets the principal "team" read only the given paths.
+func (f *federationFixture) allowTeamToRead(paths ...string) {
+	f.t.Helper()
+	acl := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin}}}
+	for _, path := range paths {
+		acl.Rules = append(acl.Rules, admin.AccessRule{Principal: "team", Path: path, Permissions: admin.PermissionRead})
+	}
+	for name := range f.Clusters {
+		cluster := admin.New(f.openClient(name))
+		access, err := cluster.Access(f.t.Context())
+		require.NoError(f.t, err)
+		require.NoError(f.t, cluster.SetACL(f.t.Context(), acl, access.Version, false /* allowLockout */))
+	}
+}
+
 func TestRouting_ListingHasEachLockOnceWhileRangesMove(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		c := f.openClient("c")
@@ -161,17 +176,7 @@ func TestRouting_WatchReportsUnresponsiveCluster(t *testing.T) {
 func TestRouting_WatchFollowsPermissionChanges(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *federationFixture) {
 		operator := f.openClient("a")
-		list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin}}}
-		allow := func(path string) {
-			list.Rules = append(list.Rules, admin.AccessRule{Principal: "team", Path: path, Permissions: admin.PermissionRead})
-			for name := range f.Clusters {
-				cluster := admin.New(f.openClient(name))
-				access, err := cluster.Access(t.Context())
-				require.NoError(t, err)
-				require.NoError(t, cluster.SetACL(t.Context(), list, access.Version, false /* allowLockout */))
-			}
-		}
-		allow("/users")
+		f.allowTeamToRead("/users")
 		team, _ := f.Clusters["a"].ConnectAs(t, "team")
 		watch := f.startWatch(team, "/")
 		f.setValue(operator, "/orders/1", "v")
@@ -180,12 +185,35 @@ func TestRouting_WatchFollowsPermissionChanges(t *testing.T) {
 		require.Empty(t, f.listLockLocations(team, "/"))
 		require.ErrorIs(t, errorOnly(team.Value(t.Context(), "/orders/1")), client.ReasonForbidden)
 
-		allow("/orders")
+		f.allowTeamToRead("/users", "/orders")
 		require.Equal(t, []string{"/orders/1@b"}, f.listLockLocations(team, "/"))
 		later := f.startWatch(team, "/")
 		f.setValue(operator, "/orders/2", "v")
 		require.Equal(t, []string{"/orders/2@b"}, watch())
 		require.Equal(t, []string{"/orders/2@b"}, later())
+	})
+}
+
+// A table that omits /orders assigns it to the owner of the root route, whose version is higher here.
+func TestRouting_ListingSurvivesPermissionChangeBetweenAttempts(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		operator := f.openClient("a")
+		f.setValue(operator, "/orders/1", "v")
+		f.allowTeamToRead("/users")
+		team, host := f.Clusters["a"].ConnectAs(t, "team")
+		require.Empty(t, f.listLockLocations(team, "/"))
+		f.Move(t, "/", "c")
+		f.Move(t, "/users", "a") // the first attempt gets a table from a, but must retry to include c
+		f.Clusters["a"].Net().SetLatency("a1", host, 500*time.Millisecond)
+		var listed []client.LockInfo
+		done := runInBackground(t.Context(), func(ctx context.Context) (err error) {
+			listed, err = team.ListLocks(ctx, "/").Collect()
+			return err
+		})
+		f.sleep(10 * time.Millisecond)
+		f.allowTeamToRead("/users", "/orders")
+		require.NoError(t, <-done)
+		require.Equal(t, []string{"/orders/1@b"}, formatLockLocations(listed))
 	})
 }
 

@@ -63,9 +63,13 @@ func (p prefixRead[A]) readOwningClusters(ctx context.Context, c *Client) ([]clu
 		}
 		responses := make([]clusterResponse[A], len(owners))
 		forEachCluster(owners, func(i int, cluster *Cluster) { responses[i] = p.readCluster(ctx, cluster, len(owners) == 1) })
+		previous := latest
 		latest = p.mergeRoutes(c.router, latest, responses)
 		if complete := owningClusterResponses(latest, prefix, responses); complete != nil {
 			return complete, nil
+		}
+		if slices.Equal(latest, previous) {
+			latest = nil // an earlier table may have been filtered by an old ACL, and would then never match again
 		}
 		var cause error = errRerouted
 		for _, s := range responses {
