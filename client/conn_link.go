@@ -85,7 +85,7 @@ func (l *clusterLink) connectLoop() {
 	const shortConnLifetime, maxShortConns = time.Second, 3
 	busyRounds, shortConns := 0, 0
 	for tries := 0; l.ctx.Err() == nil; {
-		if shortConns == maxShortConns { // followers may be dropping the link before it can switch to the leader
+		if shortConns == maxShortConns { // followers may be closing each connection before the link can switch to the leader
 			l.cluster.clearLeaderSuspicion()
 			shortConns = 0
 		}
