@@ -440,3 +440,21 @@ func TestTinyWatchBufferKeepsUpWithCluster(t *testing.T) {
 	}
 	assert.Equal(t, 1, smallest, "fast links still use the smallest buffer")
 }
+
+func TestWatchesDoNotResumeAcrossWipe(t *testing.T) {
+	triggeredWipes := 0
+	for seed := range uint64(100) {
+		p := Generate(seed, GenerateOptions{Scene: SceneFederation})
+		i := slices.IndexFunc(p.Faults, func(f Fault) bool { return f.Effect.KindName() == "wiped-cluster" })
+		if i < 0 {
+			continue
+		}
+		if p.Faults[i].Trigger != 0 {
+			triggeredWipes++
+		}
+		for _, w := range ActionsOfType[*Watch](p) {
+			require.False(t, w.Resume, "seed %d", seed)
+		}
+	}
+	require.Positive(t, triggeredWipes)
+}
