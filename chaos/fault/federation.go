@@ -151,22 +151,13 @@ func (inj *Injection) loseClusterData(r RestoreSpec, restartClients bool) error 
 	}
 	inj.markAffected(r.Members...)
 	inj.healActions = append(inj.healActions, inj.syncRoutes)
-	// A client that started after an earlier wipe may have no routing table, and so no way to verify the new cluster.
-	if isRepeatedWipe := r.StartEmpty && inj.injector.recordWipe() > 1; restartClients || isRepeatedWipe {
+	if restartClients {
 		for _, name := range inj.liveClients() {
 			inj.crash(name, UnsyncedWritesKept)
 			inj.runAfter(100*time.Millisecond, func() { inj.restart(name) })
 		}
 	}
 	return nil
-}
-
-// recordWipe records that the cluster has been recreated, and returns how often that has happened.
-func (i *Injector) recordWipe() int {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.wipeCount++
-	return i.wipeCount
 }
 
 // syncRoutes syncs the routes in the background, if there is a federation.

@@ -45,7 +45,6 @@ type Injector struct {
 	// membershipChanged is true if the membership may have changed in this run.
 	membershipChanged bool
 	aclWasSet         bool
-	wipeCount         int // how often the whole cluster has been recreated
 	firstErr          error
 }
 

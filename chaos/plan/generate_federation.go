@@ -53,7 +53,7 @@ func (g *generator) buildFederationScene() {
 	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, rngClocks))
 	m.scheduleMoves(random.New(g.seed, random.StreamGenFaults, rngFaults))
 	m.scheduleAdminChanges(random.New(g.seed, random.StreamGenFaults, rngAdminChanges))
-	if slices.ContainsFunc(g.plan.Faults, func(f Fault) bool { return f.Effect.KindName() == "wiped-cluster" }) {
+	if g.plan.WipesCluster() {
 		for _, w := range ActionsOfType[*Watch](g.plan) {
 			w.Resume = false // applications must discard their positions after a wipe; see client.Position
 		}

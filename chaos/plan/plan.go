@@ -163,6 +163,11 @@ func (p Plan) SoleVoterWaits() bool {
 	return p.Settings.SoleVoterWaits && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Effect.KindName() == "stolen-key" })
 }
 
+// WipesCluster reports whether a fault recreates one of a federation's clusters with empty disks.
+func (p Plan) WipesCluster() bool {
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Effect.KindName() == "wiped-cluster" })
+}
+
 // CouldIncludeFaultKind reports whether the generator could have included a fault kind in this plan. Only some plans
 // use event-triggered faults.
 func (p Plan) CouldIncludeFaultKind(k fault.Kind) bool {

@@ -197,7 +197,32 @@ func (c *clientMachine) openClient(
 		Rand:     random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*incarnation+1),
 		Logger:   slog.New(sb.WrapLogHandler(w.deps.Logger.Handler())).With("client", c.name),
 		Observer: trafficlog.New(c.name, incarnation, clientActivityReporter{w.deps.Recorder, c}, w.Now),
+
+		LoadClusters: w.newClusterListLoader(c.name),
 	})
+}
+
+// newClusterListLoader returns a client's Deps.LoadClusters. A client whose cluster was wiped before it had a routing
+// table cannot verify the new cluster, so the operator adds the other clusters to its configuration after healing.
+// In all other cases, clients must find the other clusters by themselves.
+func (w *World) newClusterListLoader(clientName string) func() []clientapi.ConfiguredCluster {
+	if !w.plan.WipesCluster() {
+		return nil
+	}
+	var others []clientapi.ConfiguredCluster
+	for _, cluster := range w.clusters {
+		if cluster != w {
+			others = append(others, clientapi.ConfiguredCluster{Name: cluster.clusterName, Endpoints: cluster.clientConfig(clientName).Endpoints})
+		}
+	}
+	return func() []clientapi.ConfiguredCluster {
+		select {
+		case <-w.faultsHealedCh:
+			return others
+		default:
+			return nil
+		}
+	}
 }
 
 // terminateProcess closes the sandbox and stops the process's goroutines. The caller holds world.mu.
