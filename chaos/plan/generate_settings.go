@@ -70,13 +70,22 @@ func (g *generator) chooseTinyLimits(r *rand.Rand) {
 }
 
 // raiseWatchBuffer grows a tiny watch buffer until it can deliver minCommandsPerSecond events per second. A
-// watch resubscribes after each overflow, so it may advance by only one buffer per round trip.
+// watch resubscribes after each overflow, so it may advance by only one buffer per round trip. On a slow link,
+// it must also wait for the batch of events that the node was already sending to the old subscription.
 func (s *Settings) raiseWatchBuffer() {
+	const eventBatchBytes, tinyBufferBytesPerSecond = 64 << 10, 250_000
+	resubscribeTime, bytesPerSecond := 2*(s.Latency+s.Jitter), s.Bandwidth
+	if s.hasTinyStreamBuffers() && resubscribeTime > 0 {
+		bytesPerSecond = tinyBufferBytesPerSecond
+	}
+	if bytesPerSecond > 0 {
+		resubscribeTime += eventBatchBytes * time.Second / time.Duration(bytesPerSecond)
+	}
 	for i, limit := range tinylimits.All {
 		if limit.String() != "client.MaxWatchBuffer" || s.TinyLimits[i] == 0 {
 			continue
 		}
-		s.TinyLimits[i] = max(s.TinyLimits[i], 1+int(minCommandsPerSecond*2*(s.Latency+s.Jitter)/time.Second))
+		s.TinyLimits[i] = max(s.TinyLimits[i], 1+int(minCommandsPerSecond*resubscribeTime/time.Second))
 		if s.TinyLimits[i] > limit.Max {
 			s.TinyLimits[i] = 0 // use the production size
 		}

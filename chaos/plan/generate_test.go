@@ -430,7 +430,7 @@ func TestFaultsWaitForSlowClientsInDirectedPlan(t *testing.T) {
 
 func TestTinyWatchBufferKeepsUpWithCluster(t *testing.T) {
 	smallest := client.MaxWatchBuffer
-	for seed := range uint64(200) {
+	for seed := range uint64(700) {
 		p := Generate(seed, GenerateOptions{})
 		require.NoError(t, p.Validate())
 		buffer := p.Settings.TinyLimits.ValueOr("client.MaxWatchBuffer", client.MaxWatchBuffer)
@@ -457,4 +457,13 @@ func TestWatchesDoNotResumeAcrossWipe(t *testing.T) {
 		}
 	}
 	require.Positive(t, triggeredWipes)
+}
+
+func TestTinyWatchBufferIsLargerOnSlowLinks(t *testing.T) {
+	for seed := range uint64(200) {
+		if s := Generate(seed, GenerateOptions{}).Settings; s.hasTinyStreamBuffers() && s.Latency > 0 {
+			buffer := s.TinyLimits.ValueOr("client.MaxWatchBuffer", client.MaxWatchBuffer)
+			require.Greater(t, buffer, minCommandsPerSecond/4, "seed %d: resubscribing takes over 250 ms", seed)
+		}
+	}
 }

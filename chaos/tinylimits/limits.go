@@ -40,7 +40,7 @@ var All = [...]Limit{
 	{Package: "client", Name: "controlBufferBytes", Min: 256, Max: 1024},
 	{Package: "client", Name: "maxInFlightWrites", Min: 1, Max: 8, GoType: "uint64"},
 	{Package: "client", Name: "maxHeartbeatsPerBatch", Min: 1, Max: 3},
-	{Package: "client", Name: "MaxWatchBuffer", Min: 1, Max: 8},
+	{Package: "client", Name: "MaxWatchBuffer", Min: 1, Max: 32},
 	{Package: "client", Name: "DefaultPageSize", Min: 1, Max: 4, GoType: "uint32"},
 	{Package: "gateway/httpapi", Name: "maxBoundSessions", Min: 1, Max: 2},
 	{Package: "gateway/redis", Name: "bufferSize", Min: 32, Max: 512},
