@@ -204,7 +204,7 @@ func (c *clientMachine) openClient(
 
 // newClusterListLoader returns a client's Deps.LoadClusters. A client whose cluster was wiped before it had a routing
 // table cannot verify the new cluster, so the operator adds the other clusters to its configuration after healing.
-// In all other cases, clients must find the other clusters by themselves.
+// This applies to every client in a plan with a wipe. In other plans, clients must find the clusters by themselves.
 func (w *World) newClusterListLoader(clientName string) func() []clientapi.ConfiguredCluster {
 	if !w.plan.WipesCluster() {
 		return nil
