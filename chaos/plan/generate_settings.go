@@ -74,13 +74,18 @@ func (g *generator) chooseTinyLimits(r *rand.Rand) {
 // it must also wait for the batch of events that the node was already sending to the old subscription.
 func (s *Settings) raiseWatchBuffer() {
 	const eventBatchBytes, tinyBufferBytesPerSecond = 64 << 10, 250_000
-	resubscribeTime, bytesPerSecond := 2*(s.Latency+s.Jitter), s.Bandwidth
-	if s.hasTinyStreamBuffers() && resubscribeTime > 0 {
-		bytesPerSecond = tinyBufferBytesPerSecond
+	roundTrip := 2 * (s.Latency + s.Jitter)
+	var batchTime time.Duration
+	if s.Bandwidth > 0 {
+		batchTime = eventBatchBytes * time.Second / time.Duration(s.Bandwidth)
 	}
-	if bytesPerSecond > 0 {
-		resubscribeTime += eventBatchBytes * time.Second / time.Duration(bytesPerSecond)
+	if s.hasTinyStreamBuffers() && roundTrip > 0 {
+		batchTime = max(batchTime, eventBatchBytes*time.Second/tinyBufferBytesPerSecond)
 	}
+	if s.Transport != TransportQUIC { // over TCP, a client stream's window does not grow beyond StreamWindow
+		batchTime = max(batchTime, roundTrip*eventBatchBytes/time.Duration(s.StreamWindow))
+	}
+	resubscribeTime := roundTrip + batchTime
 	for i, limit := range tinylimits.All {
 		if limit.String() != "client.MaxWatchBuffer" || s.TinyLimits[i] == 0 {
 			continue

@@ -467,3 +467,13 @@ func TestTinyWatchBufferIsLargerOnSlowLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestTinyWatchBufferIsNotUsedWithTinyWindowOnLongTCPLink(t *testing.T) {
+	s := DefaultSettings()
+	s.Transport, s.StreamWindow, s.Latency = TransportTCP, 2048, 70*time.Millisecond
+	for i := range s.TinyLimits {
+		s.TinyLimits[i] = 1
+	}
+	s.raiseWatchBuffer()
+	require.Equal(t, client.MaxWatchBuffer, s.TinyLimits.ValueOr("client.MaxWatchBuffer", client.MaxWatchBuffer))
+}
