@@ -154,7 +154,6 @@ const (
 	RaftAppendsMerged
 	RaftElectionWaitedForSlowVoter
 	RaftSkippedRedundantSnapshot
-	RaftReceivedDuplicateSnapshot
 	RaftRequestTimedOutInQueue
 	RaftCommitIndexClamped
 	RaftPipelineIdled
@@ -334,7 +333,6 @@ var markDescriptions = [markCount]string{
 	RaftElectionWaitedForSlowVoter:    "raftwire: a candidate kept waiting for a voter that was busy with its disk",
 	RaftAppendTrimmedToSnapshot:       "raftwire: a node received entries that its newest snapshot covers",
 	RaftSkippedRedundantSnapshot:      "raftwire: a node received a snapshot that contained nothing new",
-	RaftReceivedDuplicateSnapshot:     "raftwire: a node received the same snapshot again",
 	RaftRequestTimedOutInQueue:        "raftwire: a request timed out before Raft took it",
 	RaftCommitIndexClamped:            "raftwire: a leader lowered the commit index of a request to the last entry that the request covers",
 	RaftPipelineIdled:                 "raftwire: a leader stopped repeating a commit index that the follower knows",

@@ -46,7 +46,7 @@ func (chk *Checker) recordDiskAtStartup(
 ) *raftNode {
 	chk.mu.Lock()
 	defer chk.mu.Unlock()
-	n := &raftNode{name: name, cluster: chk.raft.getOrCreateCluster(""), log: map[uint64]entryID{}, snapshotInstallCounts: map[entryID]int{}}
+	n := &raftNode{name: name, cluster: chk.raft.getOrCreateCluster(""), log: map[uint64]entryID{}}
 	n.electionState.init()
 	n.peerAdmissionState.init(chk.now(), len(snapshots)+len(entries) > 0)
 	for _, key := range []string{storeKeyIdentity, storeKeyPeerDisks, storeKeyTerm, storeKeyVote} {

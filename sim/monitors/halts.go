@@ -2,7 +2,6 @@ package monitors
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -19,11 +18,8 @@ import (
 var ruleNoUnexpectedHalt = newRule("NoUnexpectedHalt")
 
 // A node may halt if a leadership transfer is stuck for stuckTransferTimeout (CallTimeout in raftwire rule U3,
-// allowing for clock drift), or if it receives the same snapshot maxSnapshotInstalls times (rule U4).
-const (
-	stuckTransferTimeout = 1900 * time.Millisecond
-	maxSnapshotInstalls  = 8
-)
+// allowing for clock drift).
+const stuckTransferTimeout = 1900 * time.Millisecond
 
 // The simulator wraps these errors around a failure to start a process.
 var (
@@ -66,9 +62,8 @@ func (chk *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
 		isExpected = true
 	case is(raftwire.ErrLeaderTransferStuck):
 		isExpected = n.hasBeenLeader && chk.now()-n.startedAt >= stuckTransferTimeout
-	case is(raftwire.ErrSnapshotLoop):
-		isExpected = slices.ContainsFunc(slices.Collect(maps.Values(n.snapshotInstallCounts)),
-			func(times int) bool { return times >= maxSnapshotInstalls })
+	case is(raftwire.ErrStaleLastIndex):
+		isExpected = len(n.log) == 0 && n.lastStoredEntry.index > n.snapshotLastEntry.index
 	case is(raftwire.ErrDiskStalled):
 		isExpected = faults.WasDelayed
 	case is(identity.ErrDiskRolledBack):

@@ -272,3 +272,14 @@ func TestHaltCausesDoNotDependOnWording(t *testing.T) {
 	c.CheckHalt("n1", errors.New(raftwire.ErrDiskStalled.Error()), FaultHistory{WasDelayed: true})
 	assert.Len(t, c.Report().Findings, 1)
 }
+
+func TestStaleLastIndexHaltRequiresLongerDeletedLog(t *testing.T) {
+	for snapshotIndex, findings := range map[uint64]int{1: 0, 2: 1} {
+		c := newTestCluster(t)
+		n := c.raft.nodes["n1"]
+		clear(n.log)
+		n.snapshotLastEntry = entryID{snapshotIndex, 3}
+		c.CheckHalt("n1", raftwire.ErrStaleLastIndex, FaultHistory{})
+		assert.Len(t, c.Report().Findings, findings, "snapshot at %d", snapshotIndex)
+	}
+}

@@ -178,7 +178,6 @@ type raftNode struct {
 	lastStoredEntry                 entryID
 	writesInFlight, deletesInFlight int
 	appliedIndex                    uint64
-	snapshotInstallCounts           map[entryID]int
 	hasBeenLeader                   bool
 
 	electionState

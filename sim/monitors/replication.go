@@ -49,9 +49,6 @@ func (n *raftNode) recordReceivedRequest(request raftMessage) pendingRaftCall {
 	if request.kind == raftMsgTimeoutNow {
 		n.preVoteExemptions++
 	}
-	if request.kind == raftMsgInstallSnapshot {
-		n.snapshotInstallCounts[request.lastEntry]++
-	}
 	_, inLog := n.log[request.prevEntry.index]
 	notTruncating := n.deletesInFlight == 0 && n.hasEntry(n.lastEntry()) // during a truncation, Raft may look up deleted entries
 	return pendingRaftCall{

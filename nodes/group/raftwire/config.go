@@ -43,9 +43,6 @@ type Config struct {
 	RestoreTimeout time.Duration
 	// DiskWriteTimeout is how long a disk write may take before the node halts.
 	DiskWriteTimeout time.Duration
-	// MaxRepeatedSnapshots is how many times the node may receive the same snapshot without making progress
-	// before it halts.
-	MaxRepeatedSnapshots int
 	// RecordWallTime adds the leader's wall-clock time to each entry, for use by the audit log (see
 	// ProposalInfoReceiver). The setting may differ between nodes.
 	RecordWallTime bool
@@ -68,7 +65,6 @@ func DefaultConfig() Config {
 		SnapshotChunkTimeout: 10 * time.Second,
 		RestoreTimeout:       time.Minute,
 		DiskWriteTimeout:     10 * time.Second,
-		MaxRepeatedSnapshots: 8,
 	}
 }
 
@@ -101,6 +97,5 @@ func (c Config) Validate() error {
 	reject(c.SnapshotChunkTimeout <= 0, "SnapshotChunkTimeout %v must be positive", c.SnapshotChunkTimeout)
 	reject(c.RestoreTimeout <= 0, "RestoreTimeout %v must be positive", c.RestoreTimeout)
 	reject(c.DiskWriteTimeout <= 0, "DiskWriteTimeout %v must be positive", c.DiskWriteTimeout)
-	reject(c.MaxRepeatedSnapshots < 2, "MaxRepeatedSnapshots %d must be at least 2", c.MaxRepeatedSnapshots)
 	return errors.Join(problems...)
 }

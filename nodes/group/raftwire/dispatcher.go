@@ -39,7 +39,6 @@ type rpcDispatcher struct {
 	// has responded. An installation write-locks it.
 	snapshotInstallMu       sync.RWMutex
 	pendingSnapshotInstalls atomic.Int64
-	snapshotLoopDetector    snapshotLoopDetector
 }
 
 // queueTimeouts limits how long requests wait for Raft to accept them, matching the sender's timeouts.
@@ -102,11 +101,8 @@ func (d *rpcDispatcher) dispatch(ctx context.Context, request any, responses cha
 	switch r := response.Response.(type) {
 	case *raft.AppendEntriesResponse:
 		d.skipConflictingEntries(a, r)
-		if r.Success {
-			d.snapshotLoopDetector.recordProgress(matchedIndex)
-			if matchedIndex == 0 { // the request was a heartbeat
-				trySignal(d.leaderActivityCh)
-			}
+		if r.Success && matchedIndex == 0 { // the request was a heartbeat
+			trySignal(d.leaderActivityCh)
 		}
 	case *raft.RequestPreVoteResponse:
 		r.Granted = r.Granted && !d.electionTimer.isSlowElectionActive()
@@ -221,7 +217,6 @@ func (d *rpcDispatcher) installSnapshot(
 		if _, err := io.Copy(io.Discard, data); err != nil {
 			return raft.RPCResponse{}, true, fmt.Errorf("raftwire: failed to discard snapshot: %w", err)
 		}
-		d.recordSnapshotInstall(pos)
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: term, Success: true}}, true, nil
 	}
 	responses := make(chan raft.RPCResponse, 1)
@@ -229,7 +224,7 @@ func (d *rpcDispatcher) installSnapshot(
 	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
 		d.log.configTracker.latestIndex.Store(0) // Raft now uses the snapshot's configuration
 		d.log.changeNotifier.notify()
-		d.recordSnapshotInstall(pos)
+		d.haltIfLastIndexIsStale(pos)
 	}
 	return response, false, err
 }
@@ -244,42 +239,16 @@ func (d *rpcDispatcher) hasEntriesThrough(pos logPosition) bool {
 	return ok && term == pos.term
 }
 
-func (d *rpcDispatcher) recordSnapshotInstall(pos logPosition) {
-	if d.snapshotLoopDetector.recordInstall(pos) {
-		d.storeGuard.haltf("received the snapshot (index %d) %d times %w because of "+
-			"conflicting log entries; restart the node to discard them", pos.index, d.snapshotLoopDetector.maxInstalls, ErrSnapshotLoop)
+// haltIfLastIndexIsStale halts the node if the snapshot at pos has replaced a longer log (rule U4). Raft
+// still counts the deleted entries, and would reject every append that continues the snapshot.
+func (d *rpcDispatcher) haltIfLastIndexIsStale(pos logPosition) {
+	running := d.voteFilter.raft.Load()
+	if running == nil {
+		return
 	}
-}
-
-// snapshotLoopDetector detects a loop in which the leader keeps sending the same snapshot (rule U4).
-type snapshotLoopDetector struct {
-	maxInstalls int
-
-	mu               sync.Mutex
-	snapshotPosition logPosition
-	installCount     int
-}
-
-// recordInstall counts a received snapshot and reports whether it has now been received
-// Config.MaxRepeatedSnapshots times.
-func (d *snapshotLoopDetector) recordInstall(pos logPosition) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if pos != d.snapshotPosition {
-		d.snapshotPosition, d.installCount = pos, 0
-	}
-	if d.installCount > 0 {
-		testprobe.Reached(testprobe.RaftReceivedDuplicateSnapshot)
-	}
-	d.installCount++
-	return d.installCount >= d.maxInstalls
-}
-
-// recordProgress records that the log matches the leader's up to index.
-func (d *snapshotLoopDetector) recordProgress(index uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.installCount > 0 && index >= d.snapshotPosition.index {
-		d.installCount = 0
+	cachedIndex := running.LastIndex()
+	if storedIndex, _ := d.log.LastIndex(); cachedIndex > max(storedIndex, pos.index) {
+		d.storeGuard.haltf("%w (snapshot index %d, log index %d); no committed data was lost; restart the node to resume replication",
+			ErrStaleLastIndex, pos.index, cachedIndex)
 	}
 }

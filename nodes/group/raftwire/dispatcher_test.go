@@ -33,7 +33,7 @@ func newTestDispatcher(t *testing.T, h *haltRecorder, first uint64, terms []uint
 	return &rpcDispatcher{
 		consumerCh: make(chan raft.RPC), log: newLogWithEntries(t, h, disk, first, terms...),
 		snapshots: snapshots, stableStore: stable, storeGuard: g,
-		clock: g.clock, snapshotLoopDetector: snapshotLoopDetector{maxInstalls: 3},
+		clock:         g.clock,
 		electionTimer: &electionTimer{clock: g.clock, stableStore: stable},
 		queueTimeouts: queueTimeouts{otherRPC: time.Minute, vote: time.Minute, appendEntries: time.Hour, snapshotInstall: time.Hour},
 	}
@@ -213,55 +213,6 @@ func TestU4_SnapshottedEntriesAreTrimmed(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestU4_RepeatedInstallationsHalt(t *testing.T) {
-	install := func(g *rpcDispatcher, index uint64) {
-		_, _, err := g.installSnapshot(context.Background(), newInstallRequest(5, index, 2, 0), strings.NewReader(""))
-		if err != nil {
-			panic(err)
-		}
-	}
-	t.Run("the same one without progress", func(t *testing.T) {
-		h := newHaltRecorder()
-		g := newTestDispatcher(t, h, 0, nil, logPosition{})
-		acceptAllRPCs(t, g)
-		mustNotHalt(t, h, func() { install(g, 8); install(g, 8) })
-		mustHalt(t, h, "the snapshot (index 8) 3 times", func() { install(g, 8) })
-	})
-	t.Run("different ones", func(t *testing.T) {
-		h := newHaltRecorder()
-		g := newTestDispatcher(t, h, 0, nil, logPosition{})
-		acceptAllRPCs(t, g)
-		mustNotHalt(t, h, func() {
-			for range 5 {
-				install(g, 8)
-				install(g, 9)
-			}
-		})
-	})
-	t.Run("with entries accepted in between", func(t *testing.T) {
-		h := newHaltRecorder()
-		g := newTestDispatcher(t, h, 0, nil, logPosition{})
-		acceptAllRPCs(t, g)
-		mustNotHalt(t, h, func() {
-			for range 5 {
-				install(g, 8)
-				g.dispatch(context.Background(), &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 8, PrevLogTerm: 2}, make(chan raft.RPCResponse, 1))
-			}
-		})
-	})
-	t.Run("heartbeats are no progress", func(t *testing.T) {
-		h := newHaltRecorder()
-		g := newTestDispatcher(t, h, 0, nil, logPosition{})
-		acceptAllRPCs(t, g)
-		mustHalt(t, h, "the snapshot (index 8)", func() {
-			for range 3 {
-				install(g, 8)
-				g.dispatch(context.Background(), &raft.AppendEntriesRequest{Term: 5}, make(chan raft.RPCResponse, 1))
-			}
-		})
-	})
 }
 
 func TestU1_HeartbeatsHaveNoFastPath(t *testing.T) {

@@ -39,8 +39,8 @@ var (
 	ErrDiskStalled = errors.New("the disk is stalled")
 	// ErrLeaderTransferStuck means that a leadership transfer never finished (rule U3).
 	ErrLeaderTransferStuck = errors.New("a stuck leadership transfer")
-	// ErrSnapshotLoop means that the node keeps receiving the same snapshot (rule U4).
-	ErrSnapshotLoop = errors.New("without making progress")
+	// ErrStaleLastIndex means that Raft still counts entries that it deleted to install a snapshot (rule U4).
+	ErrStaleLastIndex = errors.New("a snapshot from the leader replaced a longer log with uncommitted entries")
 )
 
 // StoreError is passed to Deps.Halt when a store fails, stalls or returns corrupt data.

@@ -290,7 +290,6 @@ func TestOpenRejectsInvalidConfigAndDeps(t *testing.T) {
 		"chunk timeout":   func(c *raftwire.Config) { c.SnapshotChunkTimeout = 0 },
 		"restore timeout": func(c *raftwire.Config) { c.RestoreTimeout = 0 },
 		"write deadline":  func(c *raftwire.Config) { c.DiskWriteTimeout = 0 },
-		"installs":        func(c *raftwire.Config) { c.MaxRepeatedSnapshots = 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := cfg

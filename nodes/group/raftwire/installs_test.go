@@ -242,8 +242,8 @@ func (n *testNode) sendSnapshot(to string, term uint64, meta *raft.SnapshotMeta,
 }
 
 // An isolated leader appends entries beyond the index at which the other nodes take a snapshot. Raft
-// installs that snapshot over the conflicting log but keeps the old last index, so the node receives
-// the same snapshot repeatedly.
+// installs that snapshot over the conflicting log but keeps the old last index, so the node would
+// reject every append. It must halt at once, because the leader may take minutes to resend the snapshot.
 func TestU4_RestartResolvesLogConflictWithSnapshot(t *testing.T) {
 	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		c.propose("common")
@@ -274,7 +274,8 @@ func TestU4_RestartResolvesLogConflictWithSnapshot(t *testing.T) {
 		c.net.HealAll()
 		select {
 		case reason := <-old.haltReasons:
-			require.Contains(t, reason, "restart the node to discard them")
+			require.Contains(t, reason, "restart the node")
+			require.Zero(t, old.raft.Stats().SnapshotsDiscarded, "the first snapshot must cause the halt")
 			old.crash()
 			old.start()
 		case <-monoClock.After(time.Minute):

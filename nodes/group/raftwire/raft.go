@@ -88,7 +88,6 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 			otherRPC: cfg.CallTimeout, vote: cfg.maxVoteWait(), appendEntries: cfg.AppendTimeout,
 			snapshotInstall: cfg.RestoreTimeout, heartbeatDiskWait: cfg.LeaderLease / 8,
 		},
-		snapshotLoopDetector: snapshotLoopDetector{maxInstalls: cfg.MaxRepeatedSnapshots},
 	})
 	r.transport.onHeartbeat = r.sampleCommitLatency
 	r.log.configTracker.onAppend, r.fsm.onRestore = r.recordReceivedConfig, r.recordReceivedSnapshot
