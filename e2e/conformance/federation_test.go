@@ -18,6 +18,7 @@ import (
 	"lockstep/api/routes"
 	"lockstep/client/admin/federation"
 	"lockstep/e2e/harness"
+	"lockstep/internal/localcluster"
 	"lockstep/internal/testenv"
 )
 
@@ -137,6 +138,30 @@ func TestRunListCoversAllClusters(t *testing.T) {
 		require.Equal(s, "/x/job,a,succeeded,1 /y/job,b,succeeded,1", c.MustCall("runs /"))
 		s.moveRange("/x", "c")
 		require.Equal(s, "/x/job,a,succeeded,1", c.MustCall("runs /x/job"))
+	}, FeatureRoutingTable)
+}
+
+// A routing table that the ACL has filtered assigns /x to the root route, whose version is higher here.
+func TestListingsFindNamespaceAfterPermissionIsGranted(t *testing.T) {
+	runFederatedScenario(t, func(s *scenario, _ harness.Federation) {
+		dir := s.TempDir()
+		harness.MustRunLockstepd(s.T, "certs", "client", "web", "--ca-dir", s.cluster.FileLayout().CADir(), "--dir", dir)
+		s.openClient("").doAndRelease("once /x/job run=a")
+		s.setValue("/x/setting", "v")
+		for _, move := range [][2]string{{"/x", "b"}, {"/", "c"}, {"/", "a"}} {
+			s.moveRange(move[0], move[1])
+		}
+		s.mustRunCLI("acl allow " + localcluster.ClientPrincipal + " / admin")
+		s.mustRunCLI("acl allow web /y read")
+		env := []string{"LOCKSTEP_CA=" + dir + "/ca.pem", "LOCKSTEP_CERT=" + dir + "/client.pem", "LOCKSTEP_KEY=" + dir + "/client-key.pem"}
+		lister, watcher := s.openColdClient("timeout=10", env...), s.openColdClient("", env...)
+		require.Empty(s, lister.MustCall("runs /"))
+		require.Empty(s, watcher.MustCall("runs /"))
+
+		s.mustRunCLI("acl allow web /x read")
+		watch := watcher.StartCall("watch /")
+		require.Equal(s, "/x/job,a,succeeded,1", lister.MustCall("runs /"))
+		watch.SkipToEvent("value /x/setting v")
 	}, FeatureRoutingTable)
 }
 

@@ -111,6 +111,14 @@ class Router:
                 link.interrupt_if_stalled()
             self._on_change()
 
+    def adopt_if_namespace_is_new(self, table: RoutingTable | None) -> None:
+        """Adopts a table that routes a namespace which the current one lacks. Call it if listings did not cover their scope.
+
+        Such a table may not look newer, because a namespace that the ACL used to hide had the root route's version.
+        """
+        if table and self.table and table.first_slots.keys() - self.table.first_slots.keys():
+            self.adopt_if_newer(table, replace=True)
+
     def refresh_from_others(self, failing: ClusterLink) -> None:
         """Queries other clusters to check whether an unavailable cluster still owns its ranges."""
         if now() - self._peers_queried_at < (_OUTAGE_REFRESH_INTERVAL if failing.breaker.is_open else _PEER_REFRESH_INTERVAL):

@@ -86,8 +86,11 @@ async def list_runs(router: Router, prefix: str, is_wanted: WantedCheck) -> list
     scope, tries = (prefix, True), 0
     while True:
         parts = [await _list_cluster_runs(router, link, prefix, is_wanted) for link in router.links_for(scope)]
-        if is_covered_exactly_once(scope, [table for _, table in filter(None, parts)]):
+        tables = [table for _, table in filter(None, parts)]
+        if is_covered_exactly_once(scope, tables):
             return sorted((run for runs, _ in filter(None, parts) for run in runs), key=lambda run: run.path)
+        for table in tables:
+            router.adopt_if_namespace_is_new(table)
         tries += 1
         await back_off(tries)
 

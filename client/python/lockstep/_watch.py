@@ -72,6 +72,8 @@ class _MergedWatch:
                 self._core.router.adopt_if_newer(listing.table)
         complete = len(listings) == len(self._watches)
         if complete and not is_covered_exactly_once(self._scope, [listing.table for listing in listings.values()]):
+            for listing in listings.values():
+                self._core.router.adopt_if_namespace_is_new(listing.table)
             return
         if not self._listed_links:
             self.events.append(Event("reset", self._scope[0]))

@@ -101,6 +101,7 @@ export class MergedWatch {
 
   async #restart(): Promise<void> {
     const { router } = this;
+    const isUncovered = this.#hasListings() && !this.#isCovered();
     const watches = this.#watches.splice(0);
     for (const watch of watches) watch.unsubscribe();
     this.#hasSentListing = false;
@@ -115,6 +116,7 @@ export class MergedWatch {
       else if (listing?.table) router.adoptIfNewer(listing.table);
       if (error && this.#restartCount > 2) router.refreshFromOthers(link);
     }
+    if (isUncovered) for (const { listing } of watches) router.adoptIfNamespaceIsNew(listing?.table);
     await backOff(this.#restartCount);
     if (this.#restartCount !== RESTARTS_UNTIL_UNCONFIRMED) return;
     this.#events.push({ ...parseEvent("unconfirmed", { path: this.scope[0] }), reason: "some paths are not served by any cluster" });

@@ -85,6 +85,14 @@ export class Router implements LinkListener {
     this.onChange();
   }
 
+  /**
+   * Adopts a table that routes a namespace which the current one lacks. Call it if listings did not cover their
+   * scope. Such a table may not look newer, because a namespace that the ACL used to hide had the root route's version.
+   */
+  adoptIfNamespaceIsNew(table?: RoutingTable): void {
+    if (table && [...table.routes.keys()].some((prefix) => !this.table?.routes.has(prefix))) this.adoptIfNewer(table, { replace: true });
+  }
+
   /** Queries other clusters to check whether an unavailable cluster still owns its ranges. */
   refreshFromOthers(failing: ClusterLink): void {
     if (!this.table && (failing !== this.homeLink || !failing.cluster)) return;

@@ -16,6 +16,7 @@ export async function listRuns(router: Router, prefix: string, isWanted: WantedC
       (key) => tables.filter((table) => table?.isAuthoritativeFor(key) ?? true).length === 1,
     );
     if (covered) return parts.flatMap(({ runs }) => runs).sort((a, b) => compareBytes(a.path, b.path));
+    for (const table of tables) router.adoptIfNamespaceIsNew(table);
     await backOff(tries);
   }
 }
