@@ -134,6 +134,7 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	g.postponeFaults(g.estimateSetupTime() - time.Second)
 	g.chooseSoleVoterWait()
 	g.plan.Settings.raiseWatchBuffer() // must follow addDirectedPlan, which can change the latency
+	g.raiseHeartbeatLimit()
 	g.plan.Settings.LivenessTimeout = g.livenessTimeout()
 	return g.plan
 }

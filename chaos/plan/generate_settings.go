@@ -85,12 +85,31 @@ func (s *Settings) raiseWatchBuffer() {
 	if s.Transport != TransportQUIC { // over TCP, a client stream's window does not grow beyond StreamWindow
 		batchTime = max(batchTime, roundTrip*eventBatchBytes/time.Duration(s.StreamWindow))
 	}
-	resubscribeTime := roundTrip + batchTime
+	s.raiseTinyLimit("client.MaxWatchBuffer", 1+int(minCommandsPerSecond*(roundTrip+batchTime)/time.Second))
+}
+
+// raiseHeartbeatLimit grows a tiny limit on a connection's pending heartbeat batches until the node can keep
+// up with the busiest client. At worst, each worker has a session that needs its own batch ten times per TTL,
+// and a batch waits for the current quorum check and then for its own.
+func (g *generator) raiseHeartbeatLimit() {
+	const maxHeartbeatsPerTTL = 10
+	workersByClient, maxSessions := map[string]int{}, 0
+	for _, w := range g.plan.Workers {
+		workersByClient[w.Client]++
+		maxSessions = max(maxSessions, workersByClient[w.Client])
+	}
+	s := &g.plan.Settings
+	pendingTime := 4*(s.Latency+s.Jitter) + s.QuorumCheckLinger
+	s.raiseTinyLimit("serve.maxPendingHeartbeatBatches", 1+int(time.Duration(maxSessions*maxHeartbeatsPerTTL)*pendingTime/s.TTL))
+}
+
+// raiseTinyLimit raises the named override, if it is set, to at least minValue.
+func (s *Settings) raiseTinyLimit(name string, minValue int) {
 	for i, limit := range tinylimits.All {
-		if limit.String() != "client.MaxWatchBuffer" || s.TinyLimits[i] == 0 {
+		if limit.String() != name || s.TinyLimits[i] == 0 {
 			continue
 		}
-		s.TinyLimits[i] = max(s.TinyLimits[i], 1+int(minCommandsPerSecond*resubscribeTime/time.Second))
+		s.TinyLimits[i] = max(s.TinyLimits[i], minValue)
 		if s.TinyLimits[i] > limit.Max {
 			s.TinyLimits[i] = 0 // use the production size
 		}

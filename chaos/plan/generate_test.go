@@ -477,3 +477,18 @@ func TestTinyWatchBufferIsNotUsedWithTinyWindowOnLongTCPLink(t *testing.T) {
 	s.raiseWatchBuffer()
 	require.Equal(t, client.MaxWatchBuffer, s.TinyLimits.ValueOr("client.MaxWatchBuffer", client.MaxWatchBuffer))
 }
+
+func TestTinyHeartbeatLimitKeepsUpWithSessions(t *testing.T) {
+	const limit, productionLimit = "serve.maxPendingHeartbeatBatches", 64
+	smallest := productionLimit
+	for seed := range uint64(200) {
+		p := Generate(seed, GenerateOptions{})
+		s := p.Settings
+		pending := s.TinyLimits.ValueOr(limit, productionLimit)
+		sessions := len(slices.DeleteFunc(p.Workers, func(w Worker) bool { return w.Client != "c1" }))
+		perRoundTrip := float64(5*sessions) * 2 * s.Latency.Seconds() / s.TTL.Seconds() // five heartbeats per TTL
+		require.Greater(t, float64(pending), perRoundTrip, "seed %d", seed)
+		smallest = min(smallest, pending)
+	}
+	require.Equal(t, 1, smallest, "fast networks must still use the smallest limit")
+}
