@@ -70,6 +70,39 @@ func TestOverheadBudgetIsPerPrincipalAndRefills(t *testing.T) {
 	})
 }
 
+// The bucket must outlive the connection, or a client could refill it by reconnecting.
+func TestControlFrameBucketIsPrunedAfterLastConnectionCloses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestConn(t)
+		n := w.network
+		n.allowControlFrame("alice", principalControlBudget)
+		w.abort()
+		synctest.Wait()
+		require.Empty(t, n.listConns())
+		require.False(t, n.allowControlFrame("alice", 1))
+		n.deps.Clock.Sleep(2 * n.cfg.idleCheckInterval())
+		synctest.Wait()
+		require.Empty(t, n.controlFrameLimiter.bucketsByPrincipal)
+		require.Nil(t, n.idleTimer)
+	})
+}
+
+func TestCloseStopsIdleChecksDespiteControlFrameBuckets(t *testing.T) {
+	for _, hasConn := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newTestConn(t)
+			w.network.allowControlFrame("alice", principalControlBudget)
+			if !hasConn {
+				w.abort()
+				synctest.Wait()
+			}
+			require.NoError(t, w.network.Close())
+			synctest.Wait()
+			require.Nil(t, w.network.idleTimer, "with a connection: %v", hasConn)
+		})
+	}
+}
+
 type fakeAddrConn struct {
 	net.Conn
 	host byte

@@ -78,7 +78,7 @@ type Network struct {
 	// conns lists every *conn with an open socket, oldest first.
 	conns list.List
 	// idleTimer runs the idle checks for all connections, so that more connections do not cause more
-	// wakeups. It is nil if there are no connections.
+	// wakeups. It runs only while needsIdleCheck is true.
 	idleTimer clockwork.Timer
 }
 
@@ -177,7 +177,17 @@ func (n *Network) untrackConn(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.conns.Remove(c.listElement)
-	if n.conns.Len() == 0 && n.idleTimer != nil && n.idleTimer.Stop() {
+	n.stopIdleCheckIfUnneeded()
+}
+
+// needsIdleCheck reports whether there are connections to check or buckets to prune. The caller must hold mu.
+func (n *Network) needsIdleCheck() bool {
+	return n.conns.Len() > 0 || !n.closed && n.controlFrameLimiter.hasBuckets()
+}
+
+// stopIdleCheckIfUnneeded cancels the next idle check if it has nothing to do. The caller must hold mu.
+func (n *Network) stopIdleCheckIfUnneeded() {
+	if !n.needsIdleCheck() && n.idleTimer != nil && n.idleTimer.Stop() {
 		n.idleTimer = nil
 	}
 }
@@ -186,7 +196,7 @@ func (n *Network) untrackConn(c *conn) {
 // checks instead of reading the clock, so that a paused process does not time out its peers when it
 // resumes. The caller must hold mu.
 func (n *Network) scheduleIdleCheck() {
-	if n.idleTimer != nil || n.conns.Len() == 0 {
+	if n.idleTimer != nil || !n.needsIdleCheck() {
 		return
 	}
 	n.idleTimer = n.deps.Clock.AfterFunc(n.cfg.idleCheckInterval(), func() {
@@ -215,6 +225,7 @@ func (n *Network) listConns() []*conn {
 func (n *Network) Close() error {
 	n.mu.Lock()
 	n.closed = true
+	n.stopIdleCheckIfUnneeded()
 	listeners := slices.Clone(n.listeners)
 	n.mu.Unlock()
 	var errs []error

@@ -28,6 +28,12 @@ type controlFrameLimiter struct {
 	bucketsByPrincipal map[string]*ratelimit.TokenBucket
 }
 
+func (l *controlFrameLimiter) hasBuckets() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.bucketsByPrincipal) > 0
+}
+
 func (c Config) controlFrameLimit() ratelimit.Limit {
 	return ratelimit.Limit{PerSecond: principalControlBudget / c.idleCheckInterval().Seconds(), Burst: principalControlBudget}
 }
