@@ -89,18 +89,25 @@ func (s *Settings) raiseWatchBuffer() {
 }
 
 // raiseHeartbeatLimit grows a tiny limit on a connection's pending heartbeat batches until the node can keep
-// up with the busiest client. At worst, each worker has a session that needs its own batch ten times per TTL,
-// and a batch waits for the current quorum check and then for its own.
+// up with the busiest client. At worst, each worker uses the shortest TTL in its steps and needs its own batches.
+// A batch is pending for the linger and one round trip. The second round trip is a margin.
 func (g *generator) raiseHeartbeatLimit() {
-	const maxHeartbeatsPerTTL = 10
-	workersByClient, maxSessions := map[string]int{}, 0
-	for _, w := range g.plan.Workers {
-		workersByClient[w.Client]++
-		maxSessions = max(maxSessions, workersByClient[w.Client])
-	}
+	// The longest generated grace period requires 10 heartbeats per TTL. Alignment and batching each send them up to 1/8 earlier.
+	const batchesPerTTL = 14
 	s := &g.plan.Settings
 	pendingTime := 4*(s.Latency+s.Jitter) + s.QuorumCheckLinger
-	s.raiseTinyLimit("serve.maxPendingHeartbeatBatches", 1+int(time.Duration(maxSessions*maxHeartbeatsPerTTL)*pendingTime/s.TTL))
+	pendingByClient, maxPending := map[string]float64{}, 0.0
+	for _, w := range g.plan.Workers {
+		minTTL := s.TTL
+		for _, step := range w.Steps {
+			if open, ok := step.Action.(*OpenSession); ok && open.TTL > 0 {
+				minTTL = min(minTTL, open.TTL)
+			}
+		}
+		pendingByClient[w.Client] += batchesPerTTL * pendingTime.Seconds() / minTTL.Seconds()
+		maxPending = max(maxPending, pendingByClient[w.Client])
+	}
+	s.raiseTinyLimit("serve.maxPendingHeartbeatBatches", 1+int(maxPending))
 }
 
 // raiseTinyLimit raises the named override, if it is set, to at least minValue.

@@ -481,7 +481,7 @@ func TestTinyWatchBufferIsNotUsedWithTinyWindowOnLongTCPLink(t *testing.T) {
 func TestTinyHeartbeatLimitKeepsUpWithSessions(t *testing.T) {
 	const limit, productionLimit = "serve.maxPendingHeartbeatBatches", 64
 	smallest := productionLimit
-	for seed := range uint64(200) {
+	for seed := range uint64(300) {
 		p := Generate(seed, GenerateOptions{})
 		s := p.Settings
 		pending := s.TinyLimits.ValueOr(limit, productionLimit)

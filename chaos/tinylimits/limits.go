@@ -10,7 +10,8 @@ import (
 type Limit struct {
 	// Package is the directory that declares Name.
 	Package, Name string
-	// Min and Max bound the values that the limit can be set to. A healthy cluster must work with any value in this range.
+	// Min and Max bound the values that the limit can be set to. A healthy cluster must work with any value in this range,
+	// except that the plan generator raises the limits that cap throughput to suit the plan's network and load.
 	Min, Max int
 	// IsConfigField is true for a configuration field and false for a constant.
 	IsConfigField bool
