@@ -18,9 +18,9 @@ const (
 	// maxHeartbeatsPerBatch is the maximum number of heartbeats in one frame. A client with more sessions
 	// sends several frames.
 	maxHeartbeatsPerBatch = 1024
-	// maxUnackedHeartbeatBatches is the number of unacknowledged heartbeat frames tracked per connection. Older
-	// frames are treated as lost.
-	maxUnackedHeartbeatBatches = 32
+	// minTrackedHeartbeatFrames is the number of recent heartbeat frames per connection that are tracked until the node
+	// responds. An earlier frame is treated as lost once the TTLs of its sessions have passed.
+	minTrackedHeartbeatFrames = 32
 	// MaxWatchBuffer is the number of events buffered per watch. When the buffer fills up, the client
 	// pauses the watch until the consumer catches up, so a slow consumer does not delay other watches.
 	MaxWatchBuffer = 4096

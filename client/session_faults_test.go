@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
 	"lockstep/internal/clientapi"
 )
 
@@ -296,5 +297,43 @@ func TestWithdrawnWriteReportsOutageCause(t *testing.T) {
 		_, err := session.SetValue(ctx, "/a", []byte("1"))
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 		assert.ErrorContains(t, err, "out of order")
+	})
+}
+
+func TestHeartbeatBatchIsForgottenOnlyIfOldAndSuperseded(t *testing.T) {
+	sentAt := testClock.Now()
+	stream := newHeartbeatStream()
+	for range 2 * minTrackedHeartbeatFrames {
+		stream.lastID++
+		stream.batchesByID[stream.lastID] = heartbeatBatch{sentAt: validity.ClockReading{Mono: sentAt}, longestTTL: time.Minute}
+	}
+	stream.forgetLostBatches(sentAt.Add(time.Minute))
+	require.Len(t, stream.batchesByID, 2*minTrackedHeartbeatFrames)
+	stream.forgetLostBatches(sentAt.Add(time.Hour))
+	require.Len(t, stream.batchesByID, minTrackedHeartbeatFrames)
+	require.Contains(t, stream.batchesByID, stream.lastID)
+}
+
+// A session sends a heartbeat as soon as it is bound, so bind responses that trickle in cause one batch each.
+func TestEveryHeartbeatInBurstExtendsValidity(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		c := s.connect(t, "c")
+		sessions := make([]*Session, 2*minTrackedHeartbeatFrames)
+		for i := range sessions {
+			sessions[i] = c.openSession(t)
+		}
+		sleep(time.Second)
+		s.net.SetLatency("n1", "c", 100*time.Millisecond)
+		validUntil := sessions[0].ValidUntil()
+		link := c.home.links[0]
+		for _, session := range sessions {
+			link.rebindSession(session, link.conn)
+			sleep(time.Millisecond)
+		}
+		sleep(500 * time.Millisecond)
+		for i, session := range sessions {
+			require.Greater(t, session.ValidUntil().Sub(validUntil), 500*time.Millisecond, "session %d", i)
+		}
 	})
 }

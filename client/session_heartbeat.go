@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -31,6 +32,7 @@ type heartbeatBatch struct {
 	sentAt         validity.ClockReading
 	observerSentAt time.Duration
 	sessions       []*Session
+	longestTTL     time.Duration
 }
 
 func newHeartbeatStream() *heartbeatStream {
@@ -45,6 +47,14 @@ func (s *heartbeatStream) oldestUnacked() (sent time.Time, isAwaiting bool) {
 		}
 	}
 	return sent, isAwaiting
+}
+
+// forgetLostBatches drops old batches whose acknowledgment could no longer extend a session. A limit on the count alone
+// would not do, because rebinding many sessions can send any number of batches within one round trip.
+func (s *heartbeatStream) forgetLostBatches(now time.Time) {
+	maps.DeleteFunc(s.batchesByID, func(id uint64, b heartbeatBatch) bool {
+		return s.lastID-id >= minTrackedHeartbeatFrames && now.Sub(b.sentAt.Mono) > b.longestTTL
+	})
 }
 
 // maxHeartbeatsPerTTL caps the heartbeat rate when the grace period is close to the TTL.
@@ -117,15 +127,20 @@ func (c *conn) popDueHeartbeats(now time.Time) (due []*Session, next time.Time) 
 func (c *conn) sendHeartbeatBatch(sessions []*Session) error {
 	l := c.link
 	heartbeats := make([]*lockstepv1.Heartbeat, len(sessions))
+	var longestTTL time.Duration
 	for i, s := range sessions {
 		heartbeats[i] = &lockstepv1.Heartbeat{Session: uint64(s.id)}
+		longestTTL = max(longestTTL, s.TTL())
 	}
 	l.mu.Lock()
 	b := c.heartbeats
 	b.lastID++
 	id := b.lastID
-	delete(b.batchesByID, b.lastID-maxUnackedHeartbeatBatches)
-	b.batchesByID[b.lastID] = heartbeatBatch{observerSentAt: l.cluster.observerClockNow(), sentAt: l.cluster.readClocks(), sessions: sessions}
+	batch := heartbeatBatch{
+		observerSentAt: l.cluster.observerClockNow(), sentAt: l.cluster.readClocks(), sessions: sessions, longestTTL: longestTTL,
+	}
+	b.forgetLostBatches(batch.sentAt.Mono)
+	b.batchesByID[id] = batch
 	l.mu.Unlock()
 	return c.sendHeartbeatFrame(id, heartbeats)
 }
