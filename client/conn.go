@@ -67,6 +67,8 @@ type frameStream struct {
 	stream transport.Stream
 	reader *transport.FrameReader
 	writer *transport.FrameWriter
+	// detachFromConn, if set, stops the connection from closing the stream, and so from keeping it in memory.
+	detachFromConn func() bool
 }
 
 // openFrameStream opens a stream and sends a Hello. The caller must read the Welcome.
@@ -96,12 +98,19 @@ func (c *conn) openStream(purpose transport.StreamPurpose) (*frameStream, error)
 	defer cancel()
 	ch, err := openFrameStream(ctx, c.transport, purpose, client.newHello(), controlBufferBytes)
 	if err == nil {
-		context.AfterFunc(c.ctx, func() { ch.close(context.Cause(c.ctx)) })
+		ch.detachFromConn = context.AfterFunc(c.ctx, func() { ch.reset(context.Cause(c.ctx)) })
 	}
 	return ch, err
 }
 
 func (s *frameStream) close(cause error) {
+	if s.detachFromConn != nil {
+		s.detachFromConn()
+	}
+	s.reset(cause)
+}
+
+func (s *frameStream) reset(cause error) {
 	s.writer.Fail(cause)
 	s.stream.Reset()
 }

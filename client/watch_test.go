@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -321,6 +322,26 @@ func TestWatchLimitDoesNotAffectSessions(t *testing.T) {
 		assert.Equal(t, 1, seen, "capacity is available again")
 		cancel()
 		require.NoError(t, <-done)
+	})
+}
+
+func TestRejectedWatchStreamsDoNotAccumulateOnConnection(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		c := s.connect(t, "c")
+		synctest.Wait()
+		s.withMutex(func() {
+			s.rejectStream = func(transport.StreamPurpose) *lockstepv1.Problem {
+				return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED}
+			}
+		})
+		connChildren := reflect.ValueOf(c.home.links[0].conn.ctx).Elem().FieldByName("children")
+		before := connChildren.Len()
+		for range 10 {
+			require.ErrorIs(t, <-watchInBackground(t.Context(), c.Client, func(Event) {}), ReasonLimit)
+		}
+		synctest.Wait()
+		require.Equal(t, before, connChildren.Len())
 	})
 }
 
