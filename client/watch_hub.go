@@ -220,9 +220,9 @@ func (h *watchHub) failIfStreamRejected(ch *frameStream, p *lockstepv1.Problem) 
 	default:
 		return false
 	}
-	ch.close(cause)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	ch.close(cause) // under mu, because sendLocked closes the whole connection if it finds the stream closed
 	if h.stream == ch { // else the watches have moved to another connection
 		h.dropStreamLocked()
 		h.failAllLocked(cause)
