@@ -48,7 +48,9 @@ type clientConn struct {
 	accessCache atomic.Pointer[cachedAccess]
 }
 
-const minBindingsToPrune = 1024
+// minBindingsToPrune is the number of bindings at which a connection first drops those of closed sessions. They count toward
+// the fair share limit until then, so this many on every allowed connection must stay well below that limit.
+const minBindingsToPrune = 16
 
 // sessionBinding records that a client is allowed to use a session.
 type sessionBinding struct {

@@ -144,3 +144,20 @@ func TestConnectionDropsClosedSessions(t *testing.T) {
 	assert.EqualValues(t, len(c.boundSessions), shares.Usage(fairshare.ResourceSessionBindings).Used)
 	assert.True(t, c.isSessionBound(now, 1), "session 1 lives")
 }
+
+// A fleet that opens a session per job must still be able to rebind its live sessions after a reconnect.
+func TestClosedSessionsDoNotExhaustBindingLimit(t *testing.T) {
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
+	require.NoError(t, err)
+	limits := fairshare.DefaultLimits()
+	account, current := fairshare.New(limits, neverOperator).RefAccount("p"), new(leadership.Leadership)
+	r.WithLock(func(e *engine.Engine) {
+		for range limits[fairshare.ResourceConnections] {
+			c := &clientConn{usageAccount: account}
+			for id := range engine.SessionID(minBindingsToPrune) {
+				c.bindSession(e, current, id+1)
+			}
+			require.NoError(t, account.CheckCapacity(fairshare.ResourceSessionBindings))
+		}
+	})
+}
