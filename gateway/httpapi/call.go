@@ -111,6 +111,11 @@ func (c *apiCall) sendWithSessions(ctx context.Context, from *sessionCaller, f *
 	}
 	response, err := handleFrame(ctx, from.Caller, f)
 	c.restoreHeartbeatSessionIDs(response)
+	for i, result := range response.GetHeartbeatReply().GetResults() {
+		if result.GetState() == lockstepv1.HeartbeatResult_STATE_NOT_BOUND { // the next request rebinds, and finds out why
+			from.forgetBoundSession(c.sessionCreds[i])
+		}
+	}
 	return response, err
 }
 

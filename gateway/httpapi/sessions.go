@@ -158,6 +158,12 @@ func (c *sessionCaller) bindSession(ctx context.Context, s sessionCredential) er
 	return nil
 }
 
+func (c *sessionCaller) forgetBoundSession(s sessionCredential) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.boundSessions, s)
+}
+
 // clearBoundSessions clears the cache, so that later requests bind their sessions again.
 func (c *sessionCaller) clearBoundSessions() {
 	c.mu.Lock()

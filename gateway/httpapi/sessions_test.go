@@ -161,6 +161,20 @@ func TestSessionRequestsRequireSecret(t *testing.T) {
 	})
 }
 
+// The leader drops the binding of an ended session while the gateway still has it cached.
+func TestHeartbeatsReportEndedSessionAfterItsBindingIsPruned(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		proxy := b.newClient("a", b.AwaitLeader())
+		ended, _, header := proxy.openSession()
+		ended.mustPost("200", "Session/EndSession", `{%s}`, header(1))
+		for range maxBoundSessions / 2 {
+			proxy.openSession()
+		}
+		require.Contains(t, ended.mustPost("200", "Session/SendHeartbeats", `{}`).body, "STATE_NOT_BOUND")
+		ended.mustPost("404 session_unknown", "Session/SendHeartbeats", `{}`)
+	})
+}
+
 func TestGRPCSupportsErrorsReflectionAndBackups(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		u := b.newClient("a", "n1").withHTTP2()
