@@ -381,16 +381,17 @@ func (l *clusterLink) removeSession(s *Session) []*rpcCall {
 }
 
 // removeCallsLocked removes all of a session's calls, or all sessionless calls if s is nil. It returns
-// the calls that were still pending.
+// the calls that were still pending. Pinned calls stay until their connection closes, because a draining session needs its bind.
 func (l *clusterLink) removeCallsLocked(s *Session) (calls []*rpcCall) {
 	remove := func(c *rpcCall) bool {
-		if c.session == s && !c.done {
+		matches := c.session == s && !c.isPinnedToConn
+		if matches && !c.done {
 			c.done = true
 			c.mayHaveExecuted = c.mayHaveExecuted || c.conn != nil
 			c.conn = nil
 			calls = append(calls, c)
 		}
-		return c.session == s
+		return matches
 	}
 	l.unsentCalls = slices.DeleteFunc(l.unsentCalls, remove)
 	if l.conn != nil {

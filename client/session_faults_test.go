@@ -337,3 +337,43 @@ func TestEveryHeartbeatInBurstExtendsValidity(t *testing.T) {
 		}
 	})
 }
+
+// A NOT_BOUND response can arrive after the session has ended for another reason.
+func TestEndedSessionIsNotBoundAgain(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		c := s.connect(t, "c")
+		session := c.openSession(t)
+		require.NoError(t, session.End(t.Context()))
+		binds := 0
+		s.withMutex(func() {
+			s.dropRequest = func(f *lockstepv1.ClientFrame) bool {
+				if f.GetBindSession() != nil {
+					binds++
+				}
+				return false
+			}
+		})
+		link := c.home.links[0]
+		link.rebindSession(session, link.conn)
+		synctest.Wait()
+		require.Zero(t, binds)
+	})
+}
+
+// A session that is still releasing its locks needs the bind, and the connection.
+func TestClosingLinkKeepsPendingBind(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		c := s.connect(t, "c")
+		session := c.openSession(t)
+		s.net.SetLatency("n1", "c", 10*time.Millisecond)
+		link := c.home.links[0]
+		n := link.conn
+		link.rebindSession(session, n)
+		link.close()
+		sleep(100 * time.Millisecond)
+		require.NoError(t, context.Cause(n.ctx))
+		require.Same(t, n, session.boundConn)
+	})
+}

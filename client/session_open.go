@@ -219,10 +219,10 @@ type bindRequest struct {
 	targetConn    *conn
 }
 
-// bindSessionLocked binds the session to the link's connection, unless that is already in progress.
+// bindSessionLocked binds the session to the link's connection, unless that is already in progress or the session has ended.
 func (l *clusterLink) bindSessionLocked(s *Session) {
 	n := l.conn
-	if n == nil || n.pendingCalls == nil || s.bindingConn == n || s.boundConn == n {
+	if n == nil || n.pendingCalls == nil || s.bindingConn == n || s.boundConn == n || l.sessions[s.id] != s {
 		return
 	}
 	s.bindingConn = n
