@@ -1,6 +1,6 @@
 module lockstep/tools/deps
 
-go 1.26.7
+go 1.27.0
 
 tool gotest.tools/gotestsum
 

@@ -1,6 +1,6 @@
 module lockstep/tools/redistest
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/bsm/redislock v0.10.0
@@ -12,7 +12,7 @@ require (
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/creack/pty v1.1.24 // indirect
+	github.com/creack/pty v1.1.25 // indirect
 	github.com/jonboulle/clockwork v0.5.0 // indirect
 	github.com/quic-go/quic-go v0.67.0 // indirect
 	go.opentelemetry.io/otel v1.48.0 // indirect
