@@ -1,16 +1,17 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 
 	"lockstep/chaos/plan"
 	"lockstep/client"
@@ -38,7 +39,7 @@ type httpClient struct {
 	recorder     history.Recorder
 	stdlibClient *http.Client
 	// encoding selects JSON, gRPC or gRPC-Web.
-	encoding connect.ClientOption
+	encoding connecthttp.Option
 	// If sendsTimeoutHeader is false, the caller just disconnects when it times out.
 	sendsTimeoutHeader bool
 	// nodeIndex selects the node for the next request.
@@ -51,9 +52,9 @@ type httpClient struct {
 
 // newHTTPClient creates a client with a random protocol. Its connections are closed when lifetime is done.
 func (p *clientProcess) newHTTPClient(lifetime context.Context, cluster int) *httpClient {
-	protocol, binaryEncoding := "http/1.1", connect.WithGRPCWeb()
+	protocol, binaryEncoding := "http/1.1", connecthttp.WithGRPCWeb()
 	if p.randIntN(2) == 0 {
-		protocol, binaryEncoding = "h2", connect.WithGRPC()
+		protocol, binaryEncoding = "h2", connecthttp.WithGRPC()
 	}
 	httpTransport := &http.Transport{
 		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{SendPingTimeout: httpAttemptTimeout, PingTimeout: 2 * httpAttemptTimeout},
@@ -70,7 +71,7 @@ func (p *clientProcess) newHTTPClient(lifetime context.Context, cluster int) *ht
 	httpTransport.Protocols.SetHTTP1(protocol != "h2")
 	httpTransport.Protocols.SetUnencryptedHTTP2(protocol == "h2") // Deps.DialHTTP handles TLS
 	c := &httpClient{
-		clientProcess: p, nodeNames: p.nodeNames, stdlibClient: &http.Client{Transport: httpTransport}, encoding: connect.WithProtoJSON(),
+		clientProcess: p, nodeNames: p.nodeNames, stdlibClient: &http.Client{Transport: httpTransport}, encoding: connecthttp.WithProtoJSON(),
 	}
 	if p.randIntN(3) == 0 {
 		c.encoding, c.sendsTimeoutHeader = binaryEncoding, true
@@ -134,12 +135,20 @@ func (c *httpClient) sendOnce(attempt func(node string) error) error {
 
 // permanentErrorReason returns the reason for a permanent error, or "" for a retryable one.
 func permanentErrorReason(err error) string {
-	connectErr, ok := errors.AsType[*connect.Error](err)
-	if !ok || connectErr.Code() == connect.CodeUnavailable || connectErr.Code() == connect.CodeDeadlineExceeded {
+	failed, ok := errors.AsType[*reasonError](err)
+	if code := connect.CodeOf(err); !ok || code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded {
 		return ""
 	}
-	return connectErr.Meta().Get("Lockstep-Reason")
+	return failed.reason
 }
+
+// reasonError is an error response together with its Lockstep-Reason metadata.
+type reasonError struct {
+	error
+	reason string
+}
+
+func (e *reasonError) Unwrap() error { return e.error }
 
 // toClientError maps an HTTP rejection to the equivalent Go client error, which the oracles understand.
 func toClientError(err error) error {
@@ -168,10 +177,26 @@ func toClientError(err error) error {
 	return rejection
 }
 
-func methodURL(node, method string) string { return "http://" + node + "/lockstep.v1." + method }
+// rpcEndpoint is a method, such as "LeaseService/Acquire", on one node.
+type rpcEndpoint struct{ node, method string }
+
+// prepareRPC returns what package connect needs for one call.
+func (c *httpClient) prepareRPC(ctx context.Context, to rpcEndpoint, header http.Header) (context.Context, *connect.Client, connect.Spec) {
+	ctx, info := connect.NewClientContext(ctx)
+	for key, values := range header {
+		info.RequestHeader().SetValues(key, values)
+	}
+	rpcClient := connect.NewClient(connecthttp.NewTransport(c.stdlibClient, "http://"+to.node, c.encoding))
+	return ctx, rpcClient, connect.Spec{Procedure: "/lockstep.v1." + to.method}
+}
+
+type rpcResponse[T any] struct {
+	message *T
+	header  *connect.Header
+}
 
 // postRPC sends one request without retries.
-func postRPC[Out, In any](ctx context.Context, c *httpClient, url string, header http.Header, in *In) (*connect.Response[Out], error) {
+func postRPC[Out any](ctx context.Context, c *httpClient, to rpcEndpoint, header http.Header, in any) (rpcResponse[Out], error) {
 	timeout := httpAttemptTimeout
 	if (c.randIntN(4) == 0 || c.activeBursts.Load() > 0) && !c.isHealed() || len(c.nodeNames) == 1 {
 		timeout = longHTTPAttemptTimeout
@@ -181,14 +206,19 @@ func postRPC[Out, In any](ctx context.Context, c *httpClient, url string, header
 	if !c.sendsTimeoutHeader {
 		ctx = hiddenDeadlineContext{ctx}
 	}
-	request := connect.NewRequest(in)
-	maps.Copy(request.Header(), header)
-	response, err := connect.NewClient[In, Out](c.stdlibClient, url, c.encoding).CallUnary(ctx, request)
+	ctx, rpcClient, spec := c.prepareRPC(ctx, to, header)
+	info, _ := connect.CallInfoForClientContext(ctx)
+	response := rpcResponse[Out]{new(Out), info.ResponseHeader()}
+	err := rpcClient.CallUnary(ctx, spec, in, response.message)
 	c.monoClock.Now() // blocks while the simulated process is paused
-	if err != nil && !connect.IsWireError(err) {
+	if err == nil {
+		return response, nil
+	}
+	reason := cmp.Or(info.ResponseTrailer().Get("Lockstep-Reason"), info.ResponseHeader().Get("Lockstep-Reason"))
+	if reason == "" { // no node has responded
 		c.stdlibClient.CloseIdleConnections()
 	}
-	return response, err
+	return rpcResponse[Out]{}, &reasonError{err, reason}
 }
 
 type hiddenDeadlineContext struct{ context.Context }

@@ -184,9 +184,9 @@ func sendLeaseRequest[Out, In any](
 		event.Attempt++
 		event.Node = node
 		l.recorder.Record(event)
-		response, err := postRPC[Out](ctx, l.httpClient, methodURL(node, "LeaseService/"+method), header, request)
+		response, err := postRPC[Out](ctx, l.httpClient, rpcEndpoint{node, "LeaseService/" + method}, header, request)
 		if err == nil {
-			result = response.Msg
+			result = response.message
 		}
 		// A no-leader error only proves that the request had no effect if it was sent exactly once. Gateways resend
 		// waiting requests, and net/http silently retries requests with an idempotency key.

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -55,16 +56,16 @@ func sendSessionAttempt[In any](
 ) (*lockstepv1.NodeFrame, error) {
 	s.newTrafficObserver().OnRequest(attempt)
 	// Every response type can be decoded as a NodeFrame.
-	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, methodURL(attempt.Node, method), s.credentialHeader, request)
+	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, rpcEndpoint{attempt.Node, method}, s.credentialHeader, request)
 	if err != nil {
 		s.recordErrorResponse(attempt, err)
 		return frameFromError(err), err
 	}
-	if response.Msg.GetSessionOpened() != nil {
-		s.credentialHeader = http.Header{sessionHeaderName: response.Header()[sessionHeaderName]}
+	if response.message.GetSessionOpened() != nil {
+		s.credentialHeader = http.Header{sessionHeaderName: response.header.Values(sessionHeaderName)}
 	}
-	s.newTrafficObserver().OnResponse(attempt, response.Msg)
-	return response.Msg, nil
+	s.newTrafficObserver().OnResponse(attempt, response.message)
+	return response.message, nil
 }
 
 func (s *httpSession) planMayRestoreCluster() bool {
@@ -103,7 +104,7 @@ func frameFromError(err error) *lockstepv1.NodeFrame {
 	if !ok || len(connectErr.Details()) == 0 {
 		return nil
 	}
-	detail, err := connectErr.Details()[0].Value()
+	detail, err := connectproto.UnmarshalErrorDetail(connectErr.Details()[0])
 	if err != nil {
 		panic("workload: malformed error detail from the HTTP API: " + err.Error())
 	}
@@ -136,13 +137,13 @@ func (s *httpSession) postHeartbeat(ctx context.Context, node string) (*lockstep
 	if addForged {
 		sessions = append([]string{forgedCredential(s.previousSessionID)}, sessions...)
 	}
-	url := methodURL(node, "SessionService/SendHeartbeats")
-	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, url, http.Header{sessionHeaderName: sessions},
+	to := rpcEndpoint{node, "SessionService/SendHeartbeats"}
+	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, to, http.Header{sessionHeaderName: sessions},
 		new(lockstepv1.SendHeartbeats))
 	if err != nil {
 		return nil, err
 	}
-	results := response.Msg.GetHeartbeatReply().GetResults()
+	results := response.message.GetHeartbeatReply().GetResults()
 	if addForged {
 		s.recordHijackAttempt(s.previousSessionID, "SendHeartbeats", results[0].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE)
 	}
@@ -167,8 +168,8 @@ func (s *httpSession) sendForgedRequest(ctx context.Context) {
 		header.Set(sessionHeaderName, forgedCredential(s.id))
 	}
 	op := s.recordCall(s.newSessionHistoryCall(history.OpStealSession))
-	url := methodURL(s.apiClient.pickNode(), "SessionService/GetSession")
-	_, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, url, header, &lockstepv1.GetSession{Session: s.id})
+	to := rpcEndpoint{s.apiClient.pickNode(), "SessionService/GetSession"}
+	_, err := postRPC[lockstepv1.NodeFrame](ctx, s.apiClient, to, header, &lockstepv1.GetSession{Session: s.id})
 	s.recordOutcome(op, history.OpStealSession, err)
 }
 
@@ -193,19 +194,21 @@ func (s *httpSession) readFollowStream(ctx context.Context) history.Return {
 	attempt := s.newRequestAttempt(&lockstepv1.GetSession{Session: s.id})
 	attempt.Attempt, attempt.Node = 1, s.apiClient.pickNode()
 	s.newTrafficObserver().OnRequest(attempt)
-	request := connect.NewRequest(&lockstepv1.FollowRequest{KeepaliveMs: 250 * uint32(s.randIntN(2))})
-	request.Header().Set(sessionHeaderName, s.credentialHeader.Get(sessionHeaderName))
-	url := methodURL(attempt.Node, "SessionService/Follow")
-	method := connect.NewClient[lockstepv1.FollowRequest, lockstepv1.FollowResponse](s.apiClient.stdlibClient, url, s.apiClient.encoding)
-	stream, err := method.CallServerStream(ctx, request)
+	header := http.Header{sessionHeaderName: {s.credentialHeader.Get(sessionHeaderName)}}
+	ctx, rpcClient, spec := s.apiClient.prepareRPC(ctx, rpcEndpoint{attempt.Node, "SessionService/Follow"}, header)
+	spec.StreamType = connect.StreamTypeServer
+	stream, err := rpcClient.CallServerStream(ctx, spec, &lockstepv1.FollowRequest{KeepaliveMs: 250 * uint32(s.randIntN(2))})
 	if err != nil {
 		return r
 	}
 	defer stream.Close()
 	var messages []history.FollowMessage
-	for stream.Receive() {
+	for {
+		m := new(lockstepv1.FollowResponse)
+		if stream.Receive(m) != nil {
+			break
+		}
 		s.monoClock.Now() // blocks while the simulated process is paused
-		m := stream.Msg()
 		if state := m.GetSessionState(); state != nil {
 			s.newTrafficObserver().OnResponse(attempt, setFrameBody(new(lockstepv1.NodeFrame), state))
 			r.Outcome, r.View.Position = history.OutcomeOK, positionFromProto(state.GetPosition())

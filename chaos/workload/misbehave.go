@@ -159,7 +159,7 @@ func newReplayableRequest[In any](r *misbehavingClient, session uint64, request 
 			return err == nil
 		case isForeign:
 			header := []http.Header{r.credentialHeader, {sessionHeaderName: {forgedCredential(session)}}}[r.randIntN(2)]
-			_, err := postRPC[lockstepv1.NodeFrame](ctx, r.apiClient, methodURL(r.targetNode, method), header, request)
+			_, err := postRPC[lockstepv1.NodeFrame](ctx, r.apiClient, rpcEndpoint{r.targetNode, method}, header, request)
 			r.recordHijackAttempt(session, method, err == nil)
 			return true
 		case useNative:

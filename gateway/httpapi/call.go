@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"

@@ -3,12 +3,14 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protopath"
@@ -24,29 +26,34 @@ type rawRequest struct {
 	isJSON bool
 }
 
-type responseMessage struct{ proto.Message }
-
-// connectCodec is a connect.Codec for rawRequest and responseMessage. Its value is the name of the
-// encoding.
+// connectCodec is a connect.Codec that receives a *rawRequest and sends any protobuf message. Its value
+// is the name of the encoding.
 type connectCodec string
 
 var _ connect.Codec = connectCodec("")
 
 func (c connectCodec) Name() string { return string(c) }
 
-func (c connectCodec) Unmarshal(data []byte, into any) error {
-	*into.(*rawRequest) = rawRequest{bytes.Clone(data), c != "proto"}
-	return nil
+func (c connectCodec) UnmarshalRead(_ context.Context, src io.Reader, into any) error {
+	data, err := io.ReadAll(src)
+	*into.(*rawRequest) = rawRequest{data, c != "proto"}
+	return err
 }
 
-func (c connectCodec) Marshal(from any) ([]byte, error) { return c.MarshalAppend(nil, from) }
-
-// MarshalAppend appends the encoding of from, which must be a *responseMessage or a gRPC status, to dst.
-func (c connectCodec) MarshalAppend(dst []byte, from any) ([]byte, error) {
+func (c connectCodec) MarshalWrite(_ context.Context, dst io.Writer, from any) error {
+	appendMessage := appendJSON
 	if c == "proto" {
-		return proto.MarshalOptions{}.MarshalAppend(dst, from.(proto.Message))
+		appendMessage = proto.MarshalOptions{}.MarshalAppend
 	}
-	return appendJSON(dst, from.(*responseMessage).Message)
+	var data []byte
+	if buffer, ok := dst.(interface{ AvailableBuffer() []byte }); ok {
+		data = buffer.AvailableBuffer()
+	}
+	data, err := appendMessage(data, from.(proto.Message))
+	if err == nil {
+		_, err = dst.Write(data)
+	}
+	return err
 }
 
 // appendJSON writes compact JSON. protojson inserts spaces that vary from build to build, which would break shell scripts.

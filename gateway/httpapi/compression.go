@@ -2,14 +2,15 @@ package httpapi
 
 import (
 	"bytes"
+	"compress/gzip"
 	"errors"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-	"github.com/klauspost/compress/gzip"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectgzip"
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -23,31 +24,22 @@ const (
 	jsonToProtoSizeRatio = 5
 )
 
-// withGzipResponses enables gzip for large responses. Compressed requests are still rejected.
-func withGzipResponses() connect.HandlerOption {
-	compressor := func() connect.Compressor {
-		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-		return w
-	}
-	return connect.WithHandlerOptions(connect.WithCompressMinBytes(minCompressBytes),
-		connect.WithCompression("gzip", func() connect.Decompressor { return rejectingDecompressor{} }, compressor))
+// responseOnlyCompressor is a connect.Compressor that rejects compressed requests, so that a small
+// request cannot expand into a large one.
+type responseOnlyCompressor struct{ connect.Compressor }
+
+var responseCompressor = responseOnlyCompressor{connectgzip.New(connectgzip.WithLevel(gzip.BestSpeed))}
+
+func (responseOnlyCompressor) Decompress(io.Reader) (io.ReadCloser, error) {
+	return nil, errors.New("compressed requests are not supported: send the body uncompressed")
 }
 
-var errCompressedRequest = errors.New("compressed requests are not supported: send the body uncompressed")
-
-type rejectingDecompressor struct{}
-
-func (rejectingDecompressor) Reset(io.Reader) error    { return errCompressedRequest }
-func (rejectingDecompressor) Read([]byte) (int, error) { return 0, errCompressedRequest }
-func (rejectingDecompressor) Close() error             { return nil }
-
-// wrapResponse wraps a response for the connect package. The writer only sees compressed bytes and would
-// undercharge, so the cost of encoding a compressed response is charged here.
-func (c *apiCall) wrapResponse(m proto.Message) *responseMessage {
+// chargeForCompression charges the cost of encoding a response that may be compressed. The writer only
+// sees compressed bytes and would undercharge.
+func (c *apiCall) chargeForCompression(m proto.Message) {
 	if _, backup := m.(*lockstepv1.BackupFrame); !backup && mayCompressResponse(c.header) {
 		c.accountingCaller.ChargeEncodingCPUTime(jsonToProtoSizeRatio * proto.Size(m))
 	}
-	return &responseMessage{m}
 }
 
 // mayCompressResponse reports whether the request headers allow a gzip response in HTTP, Connect or gRPC.

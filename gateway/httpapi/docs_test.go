@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -88,7 +88,7 @@ func TestReferenceDocs(t *testing.T) {
 		sent := httptest.NewRecorder()
 		maps.Copy(sent.Header(), response.Header())
 		(&meteredWriter{ResponseWriter: sent}).WriteHeader(response.Code)
-		reason, code := response.Header().Get(errorReasonHeader), connect.CodeOf(toConnectError(err))
+		reason, code := response.Header().Get(errorReasonHeader), connect.CodeOf(toAPIError(err))
 		byReason[reason] = []string{docgen.CodeSpans(reason), strconv.Itoa(sent.Code), docgen.CodeSpans(code.String()), reasonDocs[reason]}
 	}
 	for number := range lockstepv1.Reason_name {

@@ -10,15 +10,17 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/gateway/apierror"
 	"lockstep/nodes/serve"
 )
 
 const (
-	errorReasonHeader = "Lockstep-Reason"
+	errorReasonHeader = apierror.ReasonHeader
 	// movedAddressesHeader lists the nodes of the cluster to which a path has moved.
 	movedAddressesHeader = "Lockstep-Addresses"
 )
@@ -44,14 +46,12 @@ func invalidf(format string, args ...any) error {
 
 func unauthenticatedError(message string) error {
 	err := connectErrorf(connect.CodeUnauthenticated, "unauthenticated", "%s", message)
-	err.Meta().Set("WWW-Authenticate", `Basic realm="Lockstep"`)
+	err.Metadata.Set("WWW-Authenticate", `Basic realm="Lockstep"`)
 	return err
 }
 
-func connectErrorf(code connect.Code, reason, format string, args ...any) *connect.Error {
-	err := connect.NewError(code, errors.New(strings.ToValidUTF8(fmt.Sprintf(format, args...), "?")))
-	err.Meta().Set(errorReasonHeader, reason)
-	return err
+func connectErrorf(code connect.Code, reason, format string, args ...any) *apierror.Error {
+	return apierror.New(code, reason, fmt.Sprintf(format, args...))
 }
 
 // statusCodesByReason maps reasons to status codes. Unlisted reasons map to FailedPrecondition.
@@ -76,10 +76,13 @@ var statusCodesByReason = func() map[string]connect.Code {
 // problemReasonOverrides disambiguates problem codes that have the same name as a rejection reason.
 var problemReasonOverrides = map[string]string{"resource_exhausted": "busy"}
 
-// toConnectError converts err into the error that the client receives. It returns nil for nil.
-func toConnectError(err error) error {
-	if _, ok := errors.AsType[*connect.Error](err); ok || err == nil {
-		return err
+// toAPIError converts a non-nil error into the error that the client receives.
+func toAPIError(err error) *apierror.Error {
+	if converted, ok := errors.AsType[*apierror.Error](err); ok {
+		return converted
+	}
+	if status, ok := errors.AsType[*connect.Error](err); ok { // package connect failed to receive or send a message
+		return &apierror.Error{Status: status, Metadata: http.Header{}}
 	}
 	if rejected, ok := errors.AsType[*serve.RejectionError](err); ok {
 		return newErrorWithDetail(enumToReasonName(rejected.Rejection.GetReason()), rejected.Rejection)
@@ -109,25 +112,37 @@ type errorDetail interface {
 }
 
 // newErrorWithDetail returns an error that carries a rejection or a problem as its detail.
-func newErrorWithDetail(reason string, cause errorDetail) error {
+func newErrorWithDetail(reason string, cause errorDetail) *apierror.Error {
 	err := connectErrorf(cmp.Or(statusCodesByReason[reason], connect.CodeFailedPrecondition), reason, "%s", cause.GetDetail())
-	if detail, detailErr := connect.NewErrorDetail(cause); detailErr == nil {
-		err.AddDetail(detail)
+	if detail, detailErr := connectproto.NewErrorDetail(cause); detailErr == nil {
+		err.Status = err.Status.WithDetail(detail)
 	}
 	if wait := time.Duration(cause.GetRetryAfterNs()); wait > 0 {
-		err.Meta().Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
+		err.Metadata.Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
 	}
 	if rejection, ok := cause.(*lockstepv1.Rejection); ok && len(rejection.GetAddresses()) > 0 {
-		err.Meta().Set(movedAddressesHeader, strings.Join(rejection.GetAddresses(), ","))
+		err.Metadata.Set(movedAddressesHeader, strings.Join(rejection.GetAddresses(), ","))
 	}
 	return err
 }
 
-var errorWriter = connect.NewErrorWriter()
+// convertErrors is a connect.ServerInterceptor that applies toAPIError and sends the metadata.
+func convertErrors(next connect.ServerFunc) connect.ServerFunc {
+	return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) error {
+		err := next(ctx, spec, stream)
+		if err == nil {
+			return nil
+		}
+		failed := toAPIError(err)
+		failed.AttachMetadata(ctx)
+		return failed
+	}
+}
 
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
-	if failed, ok := errors.AsType[*connect.Error](err); ok && failed.Code() == connect.CodeUnauthenticated && isSameOrigin(r) {
-		failed.Meta().Set("WWW-Authenticate", `Bearer realm="Lockstep"`) // a Basic challenge would open the browser's login dialog
+	failed := toAPIError(err)
+	if failed.Status.Code() == connect.CodeUnauthenticated && isSameOrigin(r) {
+		failed.Metadata.Set("WWW-Authenticate", `Bearer realm="Lockstep"`) // a Basic challenge would open the browser's login dialog
 	}
-	_ = errorWriter.Write(w, r, toConnectError(err)) // fails only if the client is gone
+	failed.Respond(w, r)
 }

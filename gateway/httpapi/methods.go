@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"net/http"
 
-	"connectrpc.com/connect"
-	"connectrpc.com/grpcreflect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/grpcreflect/v2"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -46,23 +47,27 @@ func buildRoutes() map[string]route {
 			services = append(services, string(m.Parent().FullName()))
 		}
 	}
-	reflector := grpcreflect.NewStaticReflector(services...)
-	options := connect.WithHandlerOptions(withReadLimit(maxReflectionBytes), connect.WithInterceptors(reflectionThrottle{}))
-	path, handler := grpcreflect.NewHandlerV1(reflector, options)
-	all[path+"ServerReflectionInfo"] = newReflectionRoute(handler)
-	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, options)
-	all[path+"ServerReflectionInfo"] = newReflectionRoute(handler)
+	reflection := connect.NewServer(convertErrors, throttleReflection)
+	grpcreflect.Register(reflection, grpcreflect.WithNamer(grpcreflect.NamerFunc(func() []string { return services })))
+	// Compression is disabled, so that a small request cannot expand into a large one.
+	handlers := mountHandlers(reflection, connecthttp.WithReadMaxBytes(maxReflectionBytes), connecthttp.WithCompressors())
+	for spec := range reflection.Specs() {
+		all[spec.Procedure] = route{
+			Handler: handlers[spec.Procedure], maxBodyBytes: maxReflectionBytes, isServerStream: true, isClientStream: true, servesSchema: true,
+		}
+	}
 	return all
 }
 
-func newReflectionRoute(handler http.Handler) route {
-	return route{Handler: handler, maxBodyBytes: maxReflectionBytes, isServerStream: true, isClientStream: true, servesSchema: true}
-}
+// handlersByPath is a connecthttp.ServeMux that only collects handlers, because findRoute does the routing.
+type handlersByPath map[string]http.Handler
 
-// withReadLimit limits the size of a message. It also disables compression, so that a small request
-// cannot expand into a large one.
-func withReadLimit(maxBytes int) connect.HandlerOption {
-	return connect.WithHandlerOptions(connect.WithReadMaxBytes(maxBytes), connect.WithCompression("gzip", nil, nil))
+func (h handlersByPath) Handle(path string, handler http.Handler) { h[path] = handler }
+
+func mountHandlers(server *connect.Server, options ...connecthttp.Option) handlersByPath {
+	handlers := handlersByPath{}
+	connecthttp.Mount(handlers, server, options...)
+	return handlers
 }
 
 func newMethodRoute(m protoreflect.MethodDescriptor) route {
@@ -75,32 +80,44 @@ func newMethodRoute(m protoreflect.MethodDescriptor) route {
 	case "Watch":
 		rt.maxBodyBytes = maxWatchBodyBytes
 	}
-	options := connect.WithHandlerOptions(withReadLimit(int(rt.maxBodyBytes)),
-		connect.WithCodec(connectCodec("proto")), connect.WithCodec(connectCodec("json")), connect.WithCodec(connectCodec("json; charset=utf-8")))
-	if m.Name() != "Backup" { // backups are already compressed
-		options = connect.WithHandlerOptions(options, withGzipResponses())
+	compression := connecthttp.WithCompressors(responseCompressor)
+	if m.Name() == "Backup" { // backups are already compressed
+		compression = connecthttp.WithCompressors()
 	}
+	spec := connect.Spec{Procedure: methodURLPath(m), StreamType: connect.StreamTypeUnary}
 	if rt.isServerStream {
-		stream := func(ctx context.Context, in *rawRequest, out *connect.ServerStream[responseMessage]) error {
-			c, request := callFromContext(ctx), requests.New().Interface()
-			if err := c.decodeRequest(in, request, rt.maxBodyBytes); err != nil {
-				return toConnectError(err)
-			}
-			return toConnectError(c.serveStream(ctx, request, func(m proto.Message) error { return out.Send(c.wrapResponse(m)) }))
-		}
-		rt.Handler = connect.NewServerStreamHandlerSimple(methodURLPath(m), stream, options)
-		return rt
+		spec.StreamType = connect.StreamTypeServer
 	}
-	unary := func(ctx context.Context, in *rawRequest) (*responseMessage, error) {
+	server := connect.NewServer(convertErrors)
+	server.Register(connect.Method{Spec: spec, Handler: newMethodHandler(requests, responses, rt.maxBodyBytes)})
+	rt.Handler = mountHandlers(server, compression, connecthttp.WithCompressMinBytes(minCompressBytes),
+		connecthttp.WithReadMaxBytes(int(rt.maxBodyBytes)), connecthttp.WithCodecs(connectCodec("proto"), connectCodec("json")))[spec.Procedure]
+	return rt
+}
+
+func newMethodHandler(requests, responses protoreflect.MessageType, maxBytes int64) connect.ServerFunc {
+	return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) error {
+		var raw rawRequest
+		if err := stream.Receive(&raw); err != nil {
+			return err
+		}
 		c, request := callFromContext(ctx), requests.New().Interface()
-		if err := c.decodeRequest(in, request, rt.maxBodyBytes); err != nil {
-			return nil, toConnectError(err)
+		if err := c.decodeRequest(&raw, request, maxBytes); err != nil {
+			return err
+		}
+		send := func(m proto.Message) error {
+			c.chargeForCompression(m)
+			return stream.Send(m)
+		}
+		if spec.StreamType == connect.StreamTypeServer {
+			return c.serveStream(ctx, request, send)
 		}
 		response, err := c.serveUnary(ctx, request, responses)
-		return c.wrapResponse(response), toConnectError(err)
+		if err != nil {
+			return err
+		}
+		return send(response)
 	}
-	rt.Handler = connect.NewUnaryHandlerSimple(methodURLPath(m), unary, options)
-	return rt
 }
 
 func findMessageType(m protoreflect.MessageDescriptor) protoreflect.MessageType {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"lockstep/nodes/serve"
 )

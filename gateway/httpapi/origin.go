@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"slices"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"lockstep/transport/authn"
 )

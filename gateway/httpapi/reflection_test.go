@@ -4,15 +4,15 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-	"connectrpc.com/grpcreflect"
+	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/grpcreflect/v2"
 	"github.com/stretchr/testify/require"
 )
 
 func TestReflectionIsChargedPerRequest(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.setUpACL("")
-		stream := grpcreflect.NewClient(b.newClient("nobody", "n1").withHTTP2(), "http://node", connect.WithGRPC()).NewStream(t.Context())
+		stream := grpcreflect.NewClient(b.newClient("nobody", "n1").withHTTP2().rpcClient(connecthttp.WithGRPC())).NewStream(t.Context())
 		defer stream.Close()
 		timeRequests := func(n int) time.Duration {
 			began := clock.Now()

@@ -7,7 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -56,13 +57,14 @@ func TestRangeMoveReturnsMovingThenMoved(t *testing.T) {
 		}
 		require.Equal(t, "b", a.mustPost("200", "Cluster/GetRoutes", "{}").jsonField("routes", "table", "routes", 1, "cluster"))
 
-		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
-			c := connect.NewClient[lockstepv1.LeaseServiceAcquireRequest, lockstepv1.LeaseServiceAcquireResponse](a, "http://node"+acquirePath, via)
-			_, err := c.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/open/x"}))
-			var rejected *connect.Error
-			require.ErrorAs(t, err, &rejected)
-			require.Equal(t, connect.CodeFailedPrecondition, rejected.Code())
-			require.Equal(t, addresses, rejected.Meta().Get(movedAddressesHeader))
+		for _, via := range []connecthttp.Option{connecthttp.WithGRPC(), connecthttp.WithGRPCWeb(), connecthttp.WithProtoJSON()} {
+			_, info, err := a.acquireOverRPC("/open/x", via)
+			require.Equal(t, connect.CodeFailedPrecondition, connect.CodeOf(err))
+			metadata := info.ResponseTrailer()
+			if info.Protocol == connect.ProtocolNameConnect {
+				metadata = info.ResponseHeader()
+			}
+			require.Equal(t, addresses, metadata.Get(movedAddressesHeader))
 		}
 	})
 }
@@ -70,7 +72,7 @@ func TestRangeMoveReturnsMovingThenMoved(t *testing.T) {
 func TestRangeMoveEndsWatch(t *testing.T) {
 	withFederation(t, func(t *testing.T, f *clienttest.Federation, a, _ testClient) {
 		for range 2 { // the second watch begins after the move
-			watch := openStream[lockstepv1.WatchFrame](a, "LockService/Watch", newWatchSet("/open"), connect.WithProtoJSON())
+			watch := openStream[lockstepv1.WatchFrame](a, "LockService/Watch", newWatchSet("/open"), connecthttp.WithProtoJSON())
 			frame := receiveNext(t, watch)
 			f.Move(t, "/open", "b")
 			for began := clock.Now(); frame.GetEnded() == nil && clock.Since(began) < time.Minute; {

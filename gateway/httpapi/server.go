@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"github.com/jonboulle/clockwork"
 	"google.golang.org/protobuf/reflect/protoreflect"
 

@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -195,10 +196,11 @@ func TestUnauthenticatedPeerCannotKeepAnHTTP2Connection(t *testing.T) {
 			dials++
 			return dialServer(b.servers["n1"], ""), nil
 		}
-		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
+		for _, via := range []connecthttp.Option{connecthttp.WithGRPC(), connecthttp.WithGRPCWeb(), connecthttp.WithProtoJSON()} {
 			watch := openStream[lockstepv1.WatchFrame](u, "LockService/Watch", newWatchSet(""), via)
 			require.False(t, watch.Receive())
 			require.Equal(t, connect.CodeUnauthenticated, connect.CodeOf(watch.Err()))
+			require.Equal(t, "unauthenticated", watch.info.ResponseTrailer().Get(errorReasonHeader))
 			clock.Sleep(5 * time.Second)
 		}
 		u.mustPost("401 unauthenticated", "Cluster/GetStatus", "{}")

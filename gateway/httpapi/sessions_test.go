@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-	"connectrpc.com/grpcreflect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/connect/v2/connectproto"
+	"connectrpc.com/grpcreflect/v2"
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -15,25 +17,9 @@ import (
 
 const exclusiveAcquireBody = `{%s,"owner":1,"path":"/x","mode":"MODE_EXCLUSIVE","waitNs":-1}`
 
-func openStream[Response, Request any](
-	u testClient, method string, m *Request, via connect.ClientOption,
-) *connect.ServerStreamForClient[Response] {
-	request := connect.NewRequest(m)
-	request.Header()[sessionHeader] = u.header[sessionHeader]
-	stream, err := connect.NewClient[Request, Response](u, "http://node/lockstep.v1."+method, via).CallServerStream(u.t.Context(), request)
-	require.NoError(u.t, err)
-	return stream
-}
-
-func receiveNext[Response any](t *testing.T, stream *connect.ServerStreamForClient[Response]) *Response {
-	t.Helper()
-	require.True(t, stream.Receive(), "%v", stream.Err())
-	return stream.Msg()
-}
-
 func TestSessionWorksOnAnyNodeDuringFollow(t *testing.T) {
-	for name, via := range map[string]connect.ClientOption{
-		"gRPC": connect.WithGRPC(), "gRPC-Web": connect.WithGRPCWeb(), "JSON": connect.WithProtoJSON(),
+	for name, via := range map[string]connecthttp.Option{
+		"gRPC": connecthttp.WithGRPC(), "gRPC-Web": connecthttp.WithGRPCWeb(), "JSON": connecthttp.WithProtoJSON(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, b *fixture) {
@@ -86,14 +72,15 @@ func TestSessionWorksOnAnyNodeDuringFollow(t *testing.T) {
 func TestFollowStreamsResponsesAndKeepalives(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		u, _, header := b.newClient("a", b.Followers()[0]).openSession()
-		follow := func(ms uint32) *connect.ServerStreamForClient[lockstepv1.FollowResponse] {
+		follow := func(ms uint32) *testStream[lockstepv1.FollowResponse] {
 			request := &lockstepv1.FollowRequest{KeepaliveMs: ms}
-			return openStream[lockstepv1.FollowResponse](u, "SessionService/Follow", request, connect.WithProtoJSON())
+			return openStream[lockstepv1.FollowResponse](u, "SessionService/Follow", request, connecthttp.WithProtoJSON())
 		}
 		tooFrequent := follow(249)
 		defer tooFrequent.Close()
 		require.False(t, tooFrequent.Receive())
 		require.Equal(t, connect.CodeInvalidArgument, connect.CodeOf(tooFrequent.Err()))
+		require.Equal(t, "invalid", tooFrequent.info.ResponseTrailer().Get(errorReasonHeader))
 
 		u.mustPost("200", "Lock/Acquire", exclusiveAcquireBody, header(1))
 		stream := follow(500)
@@ -112,7 +99,7 @@ func TestFollowFreesQuotaOnRelayLoss(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		node := b.Followers()[0]
 		u, _, _ := b.newClient("a", node).openSession()
-		stream := openStream[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connect.WithProtoJSON())
+		stream := openStream[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connecthttp.WithProtoJSON())
 		receiveNext(t, stream)
 		b.Net().ResetConnections(b.AwaitLeader(), node)
 		require.False(t, stream.Receive())
@@ -131,7 +118,7 @@ func TestOverQuotaPrincipalCanFollowSession(t *testing.T) {
 		u, _, _ := b.newClient("a", b.AwaitLeader()).openSession()
 		u.mustPost("503 busy", "Cluster/GetStatus", "{}")
 		for _, admitted := range []bool{true, false} {
-			stream := openStream[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connect.WithProtoJSON())
+			stream := openStream[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connecthttp.WithProtoJSON())
 			defer stream.Close()
 			require.Equal(t, admitted, stream.Receive(), stream.Err())
 		}
@@ -178,25 +165,23 @@ func TestHeartbeatsReportEndedSessionAfterItsBindingIsPruned(t *testing.T) {
 func TestGRPCSupportsErrorsReflectionAndBackups(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		u := b.newClient("a", "n1").withHTTP2()
-		acquire := connect.NewClient[lockstepv1.LeaseServiceAcquireRequest, lockstepv1.LeaseServiceAcquireResponse](
-			u, "http://node/lockstep.v1.LeaseService/Acquire", connect.WithGRPC())
-		lease, err := acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
+		lease, _, err := u.acquireOverRPC("/x", connecthttp.WithGRPC())
 		require.NoError(t, err)
-		_, err = acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
+		_, info, err := u.acquireOverRPC("/x", connecthttp.WithGRPC())
 		var rejected *connect.Error
 		require.ErrorAs(t, err, &rejected)
-		require.Equal(t, "held", rejected.Meta().Get(errorReasonHeader))
-		detail, err := rejected.Details()[0].Value()
+		require.Equal(t, "held", info.ResponseTrailer().Get(errorReasonHeader))
+		detail, err := connectproto.UnmarshalErrorDetail(rejected.Details()[0])
 		require.NoError(t, err)
-		require.Equal(t, lease.Msg.GetToken(), detail.(*lockstepv1.Rejection).GetHolder().GetToken())
+		require.Equal(t, lease.GetToken(), detail.(*lockstepv1.Rejection).GetHolder().GetToken())
 
-		reflection := grpcreflect.NewClient(u, "http://node", connect.WithGRPC()).NewStream(t.Context())
+		reflection := grpcreflect.NewClient(u.rpcClient(connecthttp.WithGRPC())).NewStream(t.Context())
 		defer reflection.Close()
 		services, err := reflection.ListServices()
 		require.NoError(t, err)
 		require.Len(t, services, 6)
 
-		backup := openStream[lockstepv1.BackupFrame](u, "ClusterService/Backup", &lockstepv1.BackupRequest{}, connect.WithGRPC())
+		backup := openStream[lockstepv1.BackupFrame](u, "ClusterService/Backup", &lockstepv1.BackupRequest{}, connecthttp.WithGRPC())
 		defer backup.Close()
 		var file bytes.Buffer
 		for !receiveNext(t, backup).GetDone() {
@@ -204,7 +189,7 @@ func TestGRPCSupportsErrorsReflectionAndBackups(t *testing.T) {
 		}
 		require.Greater(t, file.Len(), 100)
 		b.setUpACL("")
-		denied := openStream[lockstepv1.BackupFrame](u, "ClusterService/Backup", &lockstepv1.BackupRequest{}, connect.WithGRPC())
+		denied := openStream[lockstepv1.BackupFrame](u, "ClusterService/Backup", &lockstepv1.BackupRequest{}, connecthttp.WithGRPC())
 		defer denied.Close()
 		require.False(t, denied.Receive())
 		require.Equal(t, connect.CodePermissionDenied, connect.CodeOf(denied.Err()))

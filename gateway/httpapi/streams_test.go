@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2/connecthttp"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/lockpath"
@@ -26,7 +26,7 @@ func newWatchSet(prefixes ...string) *lockstepv1.WatchSet {
 }
 
 // readUntilConfirmed reads a stream until the next confirmation and returns the reason for each closed watch.
-func readUntilConfirmed(t *testing.T, stream *connect.ServerStreamForClient[lockstepv1.WatchFrame]) map[uint64]string {
+func readUntilConfirmed(t *testing.T, stream *testStream[lockstepv1.WatchFrame]) map[uint64]string {
 	t.Helper()
 	ended := map[uint64]string{}
 	for f := receiveNext(t, stream); f.GetConfirmed() == nil; f = receiveNext(t, stream) {
@@ -37,8 +37,8 @@ func readUntilConfirmed(t *testing.T, stream *connect.ServerStreamForClient[lock
 	return ended
 }
 
-func (c testClient) openWatch(set *lockstepv1.WatchSet) *connect.ServerStreamForClient[lockstepv1.WatchFrame] {
-	return openStream[lockstepv1.WatchFrame](c, "LockService/Watch", set, connect.WithProtoJSON())
+func (c testClient) openWatch(set *lockstepv1.WatchSet) *testStream[lockstepv1.WatchFrame] {
+	return openStream[lockstepv1.WatchFrame](c, "LockService/Watch", set, connecthttp.WithProtoJSON())
 }
 
 func TestInvalidWatchSetsAreRejected(t *testing.T) {
@@ -118,7 +118,7 @@ func TestWatchIsUnconfirmedOnlyWhilePartitioned(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		node := b.Followers()[0]
 		u := b.newClient("a", node)
-		watch := openStream[lockstepv1.WatchFrame](u, "LockService/Watch", newWatchSet("/x"), connect.WithProtoJSON())
+		watch := openStream[lockstepv1.WatchFrame](u, "LockService/Watch", newWatchSet("/x"), connecthttp.WithProtoJSON())
 		defer watch.Close()
 		nextStatus := func() string {
 			for began := clock.Now(); ; {
@@ -158,8 +158,7 @@ func TestResponseCompression(t *testing.T) {
 		plain := b.newClient("a", b.AwaitLeader()).withHeader("Accept-Encoding", "identity")
 		require.Contains(t, plain.mustPost("200", "Lock/ListLocks", `{"prefix":"/x"}`).body, "/x/99")
 
-		via := connect.WithClientOptions(connect.WithGRPCWeb(), connect.WithSendGzip())
-		bomb := openStream[lockstepv1.WatchFrame](plain, "LockService/Watch", newWatchSet("/x"), via)
+		bomb := openStream[lockstepv1.WatchFrame](plain, "LockService/Watch", newWatchSet("/x"), connecthttp.WithGRPCWeb(), connecthttp.WithSendGzip())
 		defer bomb.Close()
 		require.False(t, bomb.Receive())
 		require.ErrorContains(t, bomb.Err(), "send the body uncompressed")

@@ -11,8 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
+	"lockstep/gateway/apierror"
 	"lockstep/gateway/webui"
 )
 
@@ -48,7 +49,5 @@ func newRootHandler(api http.Handler, extraHosts ...string) http.Handler {
 }
 
 func writeError(w http.ResponseWriter, r *http.Request, code connect.Code, reason string, cause error) {
-	err := connect.NewError(code, cause)
-	err.Meta().Set("Lockstep-Reason", reason)
-	_ = connect.NewErrorWriter().Write(w, r, err) // fails only if the client has disconnected
+	apierror.New(code, reason, cause.Error()).Respond(w, r)
 }
