@@ -429,7 +429,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 			assert.Equal(t, prefers, list.ReadInfo().Node == "n4", name)
 			require.NoError(t, grant.Release(t.Context()))
 			cancel()
-			for range events { //nolint:revive // until the watch has ended
+			for range events { // until the watch has ended
 			}
 			reader.Close()
 			<-testClock.After(time.Second) // wait for the release to replicate

@@ -160,9 +160,8 @@ func (e *dialRoundError) authRejection() (majority bool, cause error) {
 // recordDialRoundLocked tracks whether the cluster is rejecting this client. cause is the dial round's error,
 // or nil on success.
 func (l *clusterLink) recordDialRoundLocked(cause error) {
-	var all *dialRoundError
 	l.authErr = nil
-	if errors.As(cause, &all) {
+	if all, ok := errors.AsType[*dialRoundError](cause); ok {
 		if majority, rejection := all.authRejection(); majority {
 			now := l.cluster.clock().Now()
 			if l.authErrSince.IsZero() {

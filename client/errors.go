@@ -388,8 +388,7 @@ func checkString(name, text string) error {
 // it is included in the message but not wrapped, which keeps errors.Is from matching it.
 func contextCause(ctx context.Context) error {
 	cause := context.Cause(ctx)
-	var e *Error
-	if errors.As(cause, &e) {
+	if _, ok := errors.AsType[*Error](cause); ok {
 		return fmt.Errorf("%w: %s", ctx.Err(), messageWithoutPrefix(cause))
 	}
 	return cause

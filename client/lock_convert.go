@@ -82,7 +82,7 @@ func (g *Grant) beginConversion(ctx context.Context, to Mode, wait time.Duration
 	s, h := g.session, g.grantRecord
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	reject := func(err error, reason Reason, detail string, cause error) (*convertRequest, error) { //nolint:unparam // the method's results
+	reject := func(err error, reason Reason, detail string, cause error) (*convertRequest, error) {
 		return nil, &Error{Op: "convert", Path: h.path, Err: err, Reason: reason, Detail: detail, Cause: cause}
 	}
 	closedErr := s.checkOpenLocked("convert", h.path)

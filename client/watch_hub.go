@@ -222,7 +222,7 @@ func (h *watchHub) failIfStreamRejected(ch *frameStream, p *lockstepv1.Problem) 
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	ch.close(cause) // under mu, because sendLocked closes the whole connection if it finds the stream closed
+	ch.close(cause)     // under mu, because sendLocked closes the whole connection if it finds the stream closed
 	if h.stream == ch { // else the watches have moved to another connection
 		h.dropStreamLocked()
 		h.failAllLocked(cause)

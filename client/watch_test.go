@@ -217,8 +217,7 @@ func TestListingIsNotOlderThanPastEvents(t *testing.T) {
 				go func() {
 					defer close(done)
 					for e, err := range c.Watch(ctx, "/", opts...) {
-						var gapErr *CompactedError
-						if errors.As(err, &gapErr) {
+						if gapErr, ok := errors.AsType[*CompactedError](err); ok {
 							e.Position = gapErr.Position
 						}
 						listed = append(listed, e.Position)

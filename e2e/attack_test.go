@@ -160,7 +160,7 @@ func measureAttackImpact(b *testing.B, c *harness.Cluster, victim *client.Client
 				}
 			}
 		}
-		if cpuStealTime(b)-before <= maxStealPerSecond {
+		if cpuStealTime(b)-before <= maxStealTime {
 			undisturbed, quiet = append(undisturbed, all[first:]...), quiet-time.Second
 		}
 	}
@@ -172,7 +172,8 @@ func measureAttackImpact(b *testing.B, c *harness.Cluster, victim *client.Client
 	return s
 }
 
-const maxStealPerSecond = 40 * time.Millisecond
+// maxStealTime is the most CPU steal time in a second that still counts as undisturbed.
+const maxStealTime = 40 * time.Millisecond
 
 // cpuStealTime returns the CPU steal time. See proc_stat(5).
 func cpuStealTime(b *testing.B) time.Duration {

@@ -73,7 +73,8 @@ type ActiveDrain struct {
 const drainEndedDetail = "the drain has ended because it timed out, another move canceled it, " +
 	"or the cluster list changed: retry the move"
 
-func (*Drain) pathAndPermission() (string, authz.Permissions)         { return rootPath, authz.Admin }
+func (*Drain) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
+
 func (*TransferRange) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
 func (d *Drain) validate() error {

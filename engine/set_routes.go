@@ -66,9 +66,12 @@ type SpreadNamespace struct {
 
 const redisNamespace = "/redis"
 
-func (*InitRoutes) pathAndPermission() (string, authz.Permissions)      { return rootPath, authz.Admin }
-func (*SetClusters) pathAndPermission() (string, authz.Permissions)     { return rootPath, authz.Admin }
-func (*SetRoutes) pathAndPermission() (string, authz.Permissions)       { return rootPath, authz.Admin }
+func (*InitRoutes) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
+
+func (*SetClusters) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
+
+func (*SetRoutes) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
+
 func (*SpreadNamespace) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
 func checkFederationNames(federation, cluster string) error {

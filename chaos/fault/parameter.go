@@ -56,6 +56,7 @@ func clientParam(v *paramValues) planfield.Field {
 }
 
 func allNodesParam(v *paramValues) planfield.Field { return planfield.Bool("all", &v.affectsAllNodes) }
+
 func skipDiskEraseParam(v *paramValues) planfield.Field {
 	return planfield.Bool("forgotten", &v.skipDiskErase)
 }
@@ -75,8 +76,11 @@ func cutAllVotersParam(v *paramValues) planfield.Field {
 func skipNodeReplacementParam(v *paramValues) planfield.Field {
 	return planfield.Bool("rejected", &v.skipNodeReplacement)
 }
-func logHeaderParam(v *paramValues) planfield.Field  { return planfield.Bool("header", &v.inLogHeader) }
+
+func logHeaderParam(v *paramValues) planfield.Field { return planfield.Bool("header", &v.inLogHeader) }
+
 func tornWritesParam(v *paramValues) planfield.Field { return planfield.Bool("torn", &v.tornWrites) }
+
 func cutClientLinksParam(v *paramValues) planfield.Field {
 	return planfield.Bool("clients", &v.cutClientLinks)
 }

@@ -66,6 +66,7 @@ func (v enumValue) Reset()          { v.setIndex(v.defaultIndex) }
 func (v enumValue) Randomize(r *rand.Rand) {
 	v.setIndex(slices.Index(v.names, random.Pick(r, v.validNames()...)))
 }
+
 func (v enumValue) SampleText(n uint64) string { return v.validNames()[n%uint64(len(v.validNames()))] }
 
 func (v enumValue) ShrinkCandidates() []string {

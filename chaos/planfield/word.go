@@ -43,4 +43,5 @@ func (v wordValue) ShrinkCandidates() []string { return nil }
 func (v wordValue) Randomize(r *rand.Rand) {
 	*v.Ptr = random.Pick(r, append(v.RandomChoices[:len(v.RandomChoices):len(v.RandomChoices)], v.Default)...)
 }
+
 func (v wordValue) SampleText(n uint64) string { return v.SampleWords[n%uint64(len(v.SampleWords))] }

@@ -13,6 +13,7 @@ import (
 type unsupportedFaultStubs struct{}
 
 func (unsupportedFaultStubs) AddNonvoter(context.Context, string) error { return fault.ErrUnsupported }
+
 func (unsupportedFaultStubs) AddToRivalCluster(context.Context, string, string) error {
 	return fault.ErrUnsupported
 }
@@ -24,8 +25,11 @@ func (unsupportedFaultStubs) SetACL(context.Context, fault.AccessList) error {
 func (unsupportedFaultStubs) RevokeCertificate(context.Context, string) error {
 	return fault.ErrUnsupported
 }
-func (unsupportedFaultStubs) ReplaceCertificate(string) error           { return fault.ErrUnsupported }
+
+func (unsupportedFaultStubs) ReplaceCertificate(string) error { return fault.ErrUnsupported }
+
 func (unsupportedFaultStubs) JumpWallClock(string, time.Duration) error { return fault.ErrUnsupported }
+
 func (unsupportedFaultStubs) SetPreemption(string, fault.Preemption) error {
 	return fault.ErrUnsupported
 }
@@ -38,17 +42,27 @@ func (unsupportedFaultStubs) TransferViaAdminAPI(context.Context, string) error 
 func (unsupportedFaultStubs) ReplaceMember(context.Context, string, string) error {
 	return fault.ErrUnsupported
 }
-func (unsupportedFaultStubs) SetAddress(context.Context, string) error   { return fault.ErrUnsupported }
-func (unsupportedFaultStubs) Promote(context.Context, string) error      { return fault.ErrUnsupported }
+
+func (unsupportedFaultStubs) SetAddress(context.Context, string) error { return fault.ErrUnsupported }
+
+func (unsupportedFaultStubs) Promote(context.Context, string) error { return fault.ErrUnsupported }
+
 func (unsupportedFaultStubs) RemoveMember(context.Context, string) error { return fault.ErrUnsupported }
-func (unsupportedFaultStubs) Restore(fault.RestoreSpec) error            { return fault.ErrUnsupported }
-func (unsupportedFaultStubs) CorruptDisk(string, bool) error             { return fault.ErrUnsupported }
+
+func (unsupportedFaultStubs) Restore(fault.RestoreSpec) error { return fault.ErrUnsupported }
+
+func (unsupportedFaultStubs) CorruptDisk(string, bool) error { return fault.ErrUnsupported }
+
 func (unsupportedFaultStubs) SetDiskQuality(string, fault.DiskQuality) error {
 	return fault.ErrUnsupported
 }
+
 func (unsupportedFaultStubs) SetClockRate(string, fault.ClockRate) error { return fault.ErrUnsupported }
-func (unsupportedFaultStubs) Backup(context.Context) error               { return fault.ErrUnsupported }
-func (unsupportedFaultStubs) Snapshot(context.Context, string) error     { return fault.ErrUnsupported }
+
+func (unsupportedFaultStubs) Backup(context.Context) error { return fault.ErrUnsupported }
+
+func (unsupportedFaultStubs) Snapshot(context.Context, string) error { return fault.ErrUnsupported }
+
 func (unsupportedFaultStubs) TransferLeadership(context.Context, string) error {
 	return fault.ErrUnsupported
 }

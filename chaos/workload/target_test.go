@@ -140,24 +140,43 @@ func (testTarget) RemoveIntruder(string) error                    { return fault
 func (testTarget) AddToRivalCluster(context.Context, string, string) error {
 	return fault.ErrUnsupported
 }
-func (testTarget) SetClockRate(string, fault.ClockRate) error          { return fault.ErrUnsupported }
-func (testTarget) SetPreemption(string, fault.Preemption) error        { return fault.ErrUnsupported }
-func (testTarget) JumpWallClock(string, time.Duration) error           { return fault.ErrUnsupported }
-func (testTarget) AddNonvoter(context.Context, string) error           { return fault.ErrUnsupported }
-func (testTarget) AddVoter(context.Context, string) error              { return fault.ErrUnsupported }
-func (testTarget) Demote(context.Context, string) error                { return fault.ErrUnsupported }
-func (testTarget) TransferViaAdminAPI(context.Context, string) error   { return fault.ErrUnsupported }
+
+func (testTarget) SetClockRate(string, fault.ClockRate) error { return fault.ErrUnsupported }
+
+func (testTarget) SetPreemption(string, fault.Preemption) error { return fault.ErrUnsupported }
+
+func (testTarget) JumpWallClock(string, time.Duration) error { return fault.ErrUnsupported }
+
+func (testTarget) AddNonvoter(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) AddVoter(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) Demote(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) TransferViaAdminAPI(context.Context, string) error { return fault.ErrUnsupported }
+
 func (testTarget) ReplaceMember(context.Context, string, string) error { return fault.ErrUnsupported }
-func (testTarget) SetAddress(context.Context, string) error            { return fault.ErrUnsupported }
-func (testTarget) Promote(context.Context, string) error               { return fault.ErrUnsupported }
-func (testTarget) RemoveMember(context.Context, string) error          { return fault.ErrUnsupported }
-func (testTarget) RevokeCertificate(context.Context, string) error     { return fault.ErrUnsupported }
-func (testTarget) ReplaceCertificate(string) error                     { return fault.ErrUnsupported }
-func (testTarget) SetACL(context.Context, fault.AccessList) error      { return fault.ErrUnsupported }
-func (testTarget) TransferLeadership(context.Context, string) error    { return fault.ErrUnsupported }
-func (testTarget) Backup(context.Context) error                        { return fault.ErrUnsupported }
-func (testTarget) Snapshot(context.Context, string) error              { return fault.ErrUnsupported }
-func (testTarget) Restore(fault.RestoreSpec) error                     { return fault.ErrUnsupported }
+
+func (testTarget) SetAddress(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) Promote(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) RemoveMember(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) RevokeCertificate(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) ReplaceCertificate(string) error { return fault.ErrUnsupported }
+
+func (testTarget) SetACL(context.Context, fault.AccessList) error { return fault.ErrUnsupported }
+
+func (testTarget) TransferLeadership(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) Backup(context.Context) error { return fault.ErrUnsupported }
+
+func (testTarget) Snapshot(context.Context, string) error { return fault.ErrUnsupported }
+
+func (testTarget) Restore(fault.RestoreSpec) error { return fault.ErrUnsupported }
+
 func (testTarget) RunRangeMove(context.Context, fault.RangeMove) error { return fault.ErrUnsupported }
 func (testTarget) IsSafeToRestore(fault.RestoreSpec) bool              { return false }
 

@@ -16,7 +16,9 @@ func (c testClient) rpcClient(options ...connecthttp.Option) *connect.Client {
 	return connect.NewClient(connecthttp.NewTransport(c, "http://node", options...))
 }
 
-func (c testClient) acquireOverRPC(path string, via connecthttp.Option) (*lockstepv1.LeaseServiceAcquireResponse, *connect.CallInfo, error) {
+func (c testClient) acquireOverRPC(
+	path string, via connecthttp.Option,
+) (*lockstepv1.LeaseServiceAcquireResponse, *connect.CallInfo, error) {
 	ctx, info := connect.NewClientContext(c.t.Context())
 	lease := new(lockstepv1.LeaseServiceAcquireResponse)
 	err := c.rpcClient(via).CallUnary(ctx, connect.Spec{Procedure: acquirePath}, &lockstepv1.LeaseServiceAcquireRequest{Path: path}, lease)

@@ -158,7 +158,8 @@ func TestResponseCompression(t *testing.T) {
 		plain := b.newClient("a", b.AwaitLeader()).withHeader("Accept-Encoding", "identity")
 		require.Contains(t, plain.mustPost("200", "Lock/ListLocks", `{"prefix":"/x"}`).body, "/x/99")
 
-		bomb := openStream[lockstepv1.WatchFrame](plain, "LockService/Watch", newWatchSet("/x"), connecthttp.WithGRPCWeb(), connecthttp.WithSendGzip())
+		via := []connecthttp.Option{connecthttp.WithGRPCWeb(), connecthttp.WithSendGzip()}
+		bomb := openStream[lockstepv1.WatchFrame](plain, "LockService/Watch", newWatchSet("/x"), via...)
 		defer bomb.Close()
 		require.False(t, bomb.Receive())
 		require.ErrorContains(t, bomb.Err(), "send the body uncompressed")

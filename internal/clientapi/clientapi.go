@@ -17,7 +17,7 @@ func NewInternalAPIHandle[API any](api API) InternalAPIHandle[API] {
 	return InternalAPIHandle[API]{api}
 }
 
-func (h *InternalAPIHandle[API]) handle() *InternalAPIHandle[API] { return h } //nolint:unused // Of calls it through InternalAPIProvider
+func (h *InternalAPIHandle[API]) handle() *InternalAPIHandle[API] { return h } // Of calls it through InternalAPIProvider
 
 // InternalAPIProvider is a type that embeds an [InternalAPIHandle].
 type InternalAPIProvider[API any] interface {

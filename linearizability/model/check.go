@@ -128,7 +128,8 @@ func isValidPath(path string) bool {
 // validation.
 
 func lacksFederationOrCluster(c *history.Command) bool { return c.Federation == "" || c.Cluster == "" }
-func lacksRouteTable(c *history.Command) bool          { return c.Table.Routes == "" && !c.NewFederation }
+
+func lacksRouteTable(c *history.Command) bool { return c.Table.Routes == "" && !c.NewFederation }
 
 func isInvalidSpreadNamespace(c *history.Command) bool {
 	return c.Path == "/redis" || !isValidRange(history.Range{Prefix: c.Path, SlotCount: SlotsPerNamespace})

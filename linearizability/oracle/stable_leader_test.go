@@ -19,7 +19,9 @@ func crashEvent(name string) history.Event {
 func startEvent(name string) history.Event {
 	return history.Process{Name: name, Transition: history.ProcessStarted}
 }
+
 func cutLinkEvent(from, to string) history.Event { return history.Impairment{Name: from, Receiver: to} }
+
 func healLinkEvent(from, to string) history.Event {
 	return history.Impairment{Name: from, Receiver: to, Ended: true}
 }

@@ -51,7 +51,8 @@ type fakeNode struct {
 	appendsDelayedUntil time.Time
 }
 
-func (n *fakeNode) Term() uint64             { return readLocked(n, func() uint64 { return n.term }) }
+func (n *fakeNode) Term() uint64 { return readLocked(n, func() uint64 { return n.term }) }
+
 func (n *fakeNode) IsLeader() bool           { return readLocked(n, func() bool { return n.isLeader }) }
 func (n *fakeNode) Leader() (string, string) { return "n1", "n1:1" }
 func (n *fakeNode) LastTerm() uint64         { return 7 }

@@ -234,8 +234,8 @@ func TestCrossSiteAndDNSRebindingAreRejected(t *testing.T) {
 func TestCheckTokenFile(t *testing.T) {
 	require.NoError(t, CheckTokenFile(writeTempFile(t, testToken+"\n", 0o640)))
 	for want, path := range map[string]string{
-		"no such file":                            "missing",
-		"all users can read":                      writeTempFile(t, testToken, 0o644),
+		"no such file":       "missing",
+		"all users can read": writeTempFile(t, testToken, 0o644),
 		"a single token of 16 to 4096 characters": writeTempFile(t, "short", 0o600),
 		"must contain a single token":             writeTempFile(t, testToken+" "+testToken, 0o600),
 		"create it with `openssl rand -hex 32`":   writeTempFile(t, strings.Repeat("x", maxTokenBytes+1), 0o600),
