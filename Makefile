@@ -39,7 +39,7 @@ nightly: export SHARD ?= $(shell date -u +%u)/7
 nightly: tier ## slow tests and random searches (as root; setup: .ci/install nightly)
 	@$(TIER) plans:20m sim-replay:10m unit:25m race:25m mypy:2m e2e:35m redis-clients:10m chaos-plans:10m \
 	  java-test:10m conformance:30m mutants:20m mutants-operator:15m sim-demo:15m hunt:25m hunt-properties:5m fuzz:15m \
-	  stress:25m go-versions:30m
+	  stress:25m
 
 release-check: export STRICT := 1
 release-check: tier ## packaging, Docker, Kubernetes, browser, all of TLA+, all mutants; takes hours

@@ -5,10 +5,10 @@
 #   docker run -v ./n1:/etc/lockstep:ro -v lockstep:/var/lib/lockstep -p 7411:7411/udp -p 7411:7411/tcp lockstep
 
 # Image tags are mutable. To pin the Go image, look up its digest with
-# `docker buildx imagetools inspect golang:1.26` and run `make image GO_DIGEST=sha256:...`.
+# `docker buildx imagetools inspect golang:1.27` and run `make image GO_DIGEST=sha256:...`.
 # Only BuildKit and Podman set BUILDPLATFORM. For the legacy builder, "linux" means the host platform.
 ARG GO_DIGEST
-FROM --platform=${BUILDPLATFORM:-linux} golang:1.26${GO_DIGEST:+@$GO_DIGEST} AS build
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.27${GO_DIGEST:+@$GO_DIGEST} AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -38,7 +38,7 @@ nonempty = $(or $(strip $2),$(error found no $1))
 # These tools take minutes to compile, so they are installed prebuilt where possible.
 TOOLS := $(BIN)/tools/$(basename $(shell $(GO) env GOVERSION))
 BUF := $(TOOLS)/buf/1.66.0/bin/buf
-LINTER := $(TOOLS)/golangci-lint/2.12.2/bin/golangci-lint
+LINTER := $(TOOLS)/golangci-lint/2.16.0/bin/golangci-lint
 GORELEASER := $(TOOLS)/goreleaser/2.11.2/bin/goreleaser
 HELM := $(TOOLS)/kubernetes-helm/4.2.0/bin/helm
 $(BUF): SOURCE := github.com/bufbuild/buf/cmd/buf

@@ -1,7 +1,7 @@
 ##@ Packaging and releases
 
 # The newest known patch release of each Go series, oldest first: see go.dev/doc/devel/release.
-GO_PATCHED := go1.26.10 go1.27.3
+GO_PATCHED := go1.27.5
 GO_VERSION = $(firstword $(shell $(GO) env GOVERSION))
 
 # The profile for PGO (go.dev/doc/pgo). Naming it default.pgo would make every development build
@@ -11,7 +11,7 @@ NOTICES := $(BIN)/THIRD_PARTY_LICENSES.txt
 CLIENTS := $(BIN)/clients
 CHARTS  := $(BIN)/charts
 VULNDB  ?= https://vuln.go.dev
-VULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db '$(VULNDB)'
+VULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db '$(VULNDB)'
 
 deb dist wheel chart-archive: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 

@@ -24,7 +24,7 @@ UNIT_PACKAGES = $(call nonempty,unit packages,$(shell $(GO) list ./... | grep -v
 E2E_PACKAGES = $(call nonempty,e2e packages,$(shell $(GO) list ./e2e/... | grep -v /conformance))
 PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
 
-.PHONY: unit-short unit-tools smoke selected stress go-versions unit properties hunt-properties race race-all cover fuzz alerts
+.PHONY: unit-short unit-tools smoke selected stress unit properties hunt-properties race race-all cover fuzz alerts
 .PHONY: e2e e2e-short e2e-ci conformance conformance-ci mutants-clients languages
 .PHONY: java-ci java-test redis-clients redis-failover kubernetes browser screenshots
 
@@ -47,12 +47,6 @@ stress: COUNT := 5
 stress: REPEAT = -short -shuffle=on -count $(COUNT) -timeout $$((10 + $(COUNT)))m
 stress: service ## repeat the tests of `make test` in random order to find flaky ones (COUNT=5)
 	@{ $(GO_TEST) $(REPEAT) $(PRODUCT_PACKAGES) $(if $(RUN),,&& $(E2E) $(REPEAT) -run '$(SMOKE_TESTS)' ./e2e); } | $(REPORT)
-
-# One release of each supported Go series. The other targets cover the series that is installed.
-GO_VERSIONS := go1.26.8 go1.27.0
-go-versions: ## run the tests of `make test` with the other supported Go versions, which go downloads
-	@for version in $(filter-out $(basename $(GO_VERSION)).%,$(GO_VERSIONS)); do \
-	  echo "testing with $$version"; GOTOOLCHAIN=$$version $(MAKE) unit-short smoke BIN='$(BIN)'/$$version; done
 
 unit: export LOCKSTEP_GUEST = $(abspath $(GUEST))
 unit: guest ## all unit tests, including the slow ones

@@ -8,8 +8,7 @@ version=$(basename "$prefix")
 package=$(basename "$(dirname "$prefix")")
 
 install_prebuilt() {
-  # The prebuilt linter cannot read the standard library of a Go release after 1.26.
-  [[ $package != golangci-lint || $("$GO" env GOVERSION) == go1.26* ]] && command -v micromamba > /dev/null &&
+  command -v micromamba > /dev/null &&
     micromamba create --quiet --yes --prefix "$prefix" --override-channels -c conda-forge "$package==$version"
 }
 
