@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/cmd/internal/clidoc"
+	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/docgen"
 )
@@ -19,7 +20,7 @@ func TestReferenceDocs(t *testing.T) {
 	docgen.SyncSection(t, dir+"errors.md", "lockstep", clidoc.FormatExitCodes(root))
 
 	// List the global flags once instead of under every command.
-	docgen.SyncSection(t, dir+"cli.md", "flags", clidoc.FormatCodeBlock(root.PersistentFlags().FlagUsagesWrapped(100)))
+	docgen.SyncSection(t, dir+"cli.md", "flags", clidoc.FormatCodeBlock(cmdline.FormatFlags(root.PersistentFlags())))
 	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 
 	pageByGroup := map[string]string{

@@ -91,7 +91,7 @@ func writeFlags(b *strings.Builder, cmd *cobra.Command) {
 				flags.AddFlag(f)
 			}
 		})
-		return flags.FlagUsagesWrapped(helpWidth)
+		return FormatFlags(flags)
 	}
 	rest := "Flags:"
 	for line := range strings.Lines(cmd.Annotations[flagGroupAnnotationKey]) {
@@ -100,7 +100,22 @@ func writeFlags(b *strings.Builder, cmd *cobra.Command) {
 		rest = "Other Flags:"
 	}
 	writeHelpSection(b, rest, usages(nil /* group */))
-	writeHelpSection(b, "Global Flags:", cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
+	writeHelpSection(b, "Global Flags:", FormatFlags(cmd.InheritedFlags()))
+}
+
+// FormatFlags lists flags as the help does. It omits the "[=true|false]" that pflag appends to each
+// boolean flag, which leaves little room for the descriptions.
+func FormatFlags(flags *pflag.FlagSet) string {
+	listed := pflag.NewFlagSet("", pflag.ContinueOnError)
+	listed.SortFlags = false // VisitAll already sorts them if needed
+	flags.VisitAll(func(f *pflag.Flag) {
+		clone := *f
+		if f.Value.Type() == "bool" {
+			clone.Value = struct{ pflag.Value }{f.Value} // hides the IsBoolFlag method
+		}
+		listed.AddFlag(&clone)
+	})
+	return listed.FlagUsagesWrapped(helpWidth)
 }
 
 func writeHelpSection(b *strings.Builder, title, body string) {

@@ -63,7 +63,7 @@ func TestPlainUsageMatchesCobra(t *testing.T) {
 	root.AddGroup(&cobra.Group{ID: "main", Title: "Main Commands:"})
 	root.AddCommand(&cobra.Command{Use: "work", Short: "Work", GroupID: "main", Run: run}, cmdline.ManPagesCommand("tool", "1.2"))
 	root.InitDefaultHelpCmd()
-	want := root.UsageString()
+	want := strings.ReplaceAll(root.UsageString(), "[=true|false]", "")
 	cmdline.ConfigureRootCommand(root, io.Discard, io.Discard)
 	assert.Equal(t, want, root.UsageString())
 }

@@ -95,7 +95,7 @@ func AddFlagSuggestion(cmd *cobra.Command, err error) error {
 		}
 		return fmt.Errorf("unknown flag: --%s%s; run `%s --help` for usage",
 			unknown.GetSpecifiedName(), formatSuggestion(match), cmd.CommandPath())
-	case errors.As(err, &invalid) && strings.HasPrefix(invalid.Unwrap().Error(), "time: "):
+	case errors.As(err, &invalid) && strings.HasPrefix(invalid.Unwrap().Error(), "must be a duration"):
 		return fmt.Errorf("invalid --%s %s: expected a duration with a unit, such as 30s, 5m or 1h30m",
 			invalid.GetFlag().Name, invalid.GetValue())
 	default:
