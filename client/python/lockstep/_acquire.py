@@ -1,7 +1,5 @@
 """Acquires locks in a session, and enforces the nesting rules. This runs in the background thread."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from contextlib import suppress

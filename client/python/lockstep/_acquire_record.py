@@ -1,7 +1,5 @@
 """Client-side state for a lock request and its grants."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import NamedTuple

@@ -5,8 +5,6 @@ jobs on a pooled thread. A block that no `with` statement entered is *transferab
 to a worker, so it is never nested implicitly, and nothing is implicitly nested in it.
 """
 
-from __future__ import annotations
-
 import dis
 import inspect
 import math
@@ -111,7 +109,7 @@ class WithBlock:
     def uncancel_task(self) -> bool:
         """Undoes cancel_task_on_loss, and reports whether the loss was the task's only cancellation."""
         task, self._task = self._task, None
-        return self._canceled and getattr(task, "uncancel", lambda: 0)() == 0  # new in Python 3.11
+        return self._canceled and task is not None and task.uncancel() == 0
 
 
 def _is_unwound_by_loss(call: LockCall, error: BaseException) -> bool:
@@ -126,7 +124,7 @@ def _is_unwound_by_loss(call: LockCall, error: BaseException) -> bool:
         if (is_loss and inner) or (is_chain_lost and (is_loss or is_cancellation)):
             return True
         seen.add(id(error))
-        members = error.exceptions if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup) else ()
+        members = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
         pending += [cause for cause in (error.__context__, *members) if cause is not None and id(cause) not in seen]
     return False
 

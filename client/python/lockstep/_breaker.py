@@ -1,7 +1,5 @@
 """A circuit breaker that detects cluster outages."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from ._loop import EventLoop, sleep

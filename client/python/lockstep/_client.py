@@ -1,11 +1,9 @@
 """The public client API."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, TypeVar, Union
+from typing import Any
 
 from . import _native, _rate, _reads, _runs
 from ._blocks import avoid_blocking_event_loop, wait_for_close
@@ -40,8 +38,7 @@ from ._trace import AcquireSpan
 from ._watch import Watch
 from ._watch_stream import Event
 
-T = TypeVar("T")
-FileArg = Union[str, bytes, "os.PathLike[str]"]
+FileArg = str | bytes | os.PathLike[str]
 OnLost = Callable[[LockLost], object]
 
 _MIN_TTL = 3
@@ -330,7 +327,7 @@ class Client:
         if core := getattr(self, "_core", None):
             core.close()
 
-    async def _routed_read(self, path: str, request: Callable[[ClusterLink, str, WantedCheck], Awaitable[T]]) -> T:
+    async def _routed_read[T](self, path: str, request: Callable[[ClusterLink, str, WantedCheck], Awaitable[T]]) -> T:
         core, (path,) = self._ensure_core(), check_paths(path)
         target = RouteTarget(core.router, path)
         call = BackgroundCall[T](core, target)

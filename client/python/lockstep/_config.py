@@ -1,7 +1,5 @@
 """Resolves the cluster and credentials to use. Mirrors the Go package internal/clientconfig."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Reads client configuration files. Mirrors the Go package internal/clientconfig."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import NamedTuple

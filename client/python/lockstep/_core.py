@@ -1,7 +1,5 @@
 """A client's state in one process: its background thread, its sessions and its calls in progress."""
 
-from __future__ import annotations
-
 import atexit
 import itertools
 import logging
@@ -11,7 +9,7 @@ import threading
 import traceback
 from bisect import bisect_left, insort
 from collections.abc import Awaitable, Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 from weakref import WeakValueDictionary
 
 from . import _native
@@ -26,7 +24,6 @@ from ._session import Session
 from ._tls import CertificateLoader
 from ._watch_stream import WatchStream
 
-T = TypeVar("T")
 
 RELEASE_TIMEOUT = 2.0
 CLOSE_TIMEOUT = RELEASE_TIMEOUT + 0.5
@@ -40,7 +37,7 @@ live_cores: set[ClientCore] = set()
 """Includes cores inherited from the parent process, so that the garbage collector never runs their cleanup."""
 
 
-class BackgroundCall(Generic[T]):
+class BackgroundCall[T]:
     """Work for the background thread. The caller keeps its own deadline, in case that thread is stuck."""
 
     granted = False

@@ -1,7 +1,5 @@
 """Caches the last successful DNS lookup, because the DNS server may fail at the same time as the leader."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -1,10 +1,8 @@
 """The Grant object returned to lock holders."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from ._acquire_record import Fence
 from ._clock import now
@@ -15,7 +13,6 @@ from ._lock_call import LockCall
 from ._lock_spec import DAY, Seconds, check_seconds, check_value
 from ._runtime import logger, make_blocking
 
-T = TypeVar("T")
 
 _LOSS_POLL_INTERVAL = 1.0
 
@@ -102,7 +99,7 @@ class Grant:
 
     extend = make_blocking(extend_async)
 
-    def _start_while_held(self, work: Callable[[WantedCheck], Awaitable[T]]) -> BackgroundCall[T]:
+    def _start_while_held[T](self, work: Callable[[WantedCheck], Awaitable[T]]) -> BackgroundCall[T]:
         call = self._call
 
         async def while_held(is_wanted: WantedCheck) -> T:

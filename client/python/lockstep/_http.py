@@ -1,7 +1,5 @@
 """Connect protocol client using JSON over a persistent HTTPS connection. Connection failures raise OSError or ValueError."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

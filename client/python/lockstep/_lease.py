@@ -1,7 +1,5 @@
 """Leases that are acquired by one process and adopted by another."""
 
-from __future__ import annotations
-
 import math
 import os
 from contextlib import suppress

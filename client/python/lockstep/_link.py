@@ -1,7 +1,5 @@
 """Sends requests to a node, preferably the leader, and fails over on errors or timeouts."""
 
-from __future__ import annotations
-
 import logging
 import math
 import random

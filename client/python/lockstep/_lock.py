@@ -1,17 +1,16 @@
 """The Lock class, usable as a context manager, as a decorator, or with explicit acquire and release calls."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import string
 import sys
 import weakref
+from annotationlib import Format
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from types import FrameType
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from ._acquire import SessionLockCall
 from ._blocks import CallerContext, WithBlock, avoid_blocking_event_loop, block_entry_key, blocks_on_stack, current_caller
@@ -24,7 +23,6 @@ from ._lock_spec import LockSpec
 from ._runtime import make_blocking
 from ._trace import AcquireSpan
 
-F = TypeVar("F", bound=Callable[..., Any])
 
 _WITHDRAW_TIMEOUT = 0.5
 
@@ -262,12 +260,12 @@ class Lock:
     def _path_placeholders(self) -> set[str]:
         return {field for path in self._spec.paths for _, field, _, _ in string.Formatter().parse(path) if field is not None}
 
-    def __call__(self, function: F) -> F:
+    def __call__[F: Callable[..., Any]](self, function: F) -> F:
         """Decorates a function to run with the locks held. Paths can reference its arguments, as in "/orders/{order.id}"."""
         body = inspect.unwrap(function)
         if inspect.isgeneratorfunction(body) or inspect.isasyncgenfunction(body) or inspect.isclass(body):
             raise TypeError("the function body would run after the lock is released: use `with` inside the function")
-        signature = inspect.signature(function)
+        signature = inspect.signature(function, annotation_format=Format.FORWARDREF)  # annotations may name undefined types
         for field in self._path_placeholders():
             if field.replace("[", ".").partition(".")[0] not in signature.parameters:
                 raise TypeError(f"{self!r} references {{{field}}}, but the function has no such argument")

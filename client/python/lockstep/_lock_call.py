@@ -1,7 +1,5 @@
 """Tracks a lock call from request to release. All loss notifications are derived from this state."""
 
-from __future__ import annotations
-
 import logging
 import math
 from contextvars import ContextVar

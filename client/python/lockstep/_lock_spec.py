@@ -1,17 +1,15 @@
 """Validates lock options."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from datetime import timedelta
 from inspect import iscoroutinefunction
-from typing import NamedTuple, Union
+from typing import NamedTuple
 
 from ._errors import LockLost
 from ._http import Json
 
-Seconds = Union[float, timedelta]
+Seconds = float | timedelta
 
 DAY = 86_400
 DECADE = 3650 * DAY

@@ -4,8 +4,6 @@ It avoids asyncio, which is not fork-safe and depends on modules that gevent and
 work does not take a mutex, so it is safe from finalizers and signal handlers.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import math

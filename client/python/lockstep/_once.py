@@ -1,12 +1,11 @@
 """Runs a job at most once per run ID. The cluster keeps the records and decides whether a run may start."""
 
-from __future__ import annotations
-
 import inspect
 import math
 import os
 import time
 import traceback
+from annotationlib import Format
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -243,7 +242,7 @@ def _check_job(job: object) -> None:
     if not callable(job) or any(inspect.isgeneratorfunction(f) or inspect.isasyncgenfunction(f) for f in (job, type(job).__call__)):
         raise TypeError("the job must be a function, not a generator")
     try:
-        inspect.signature(job, follow_wrapped=False).bind(None)
+        inspect.signature(job, follow_wrapped=False, annotation_format=Format.FORWARDREF).bind(None)
     except TypeError:
         raise TypeError("the job must take one argument, the grant") from None
     except ValueError:

@@ -1,7 +1,5 @@
 """Rate limits. The cluster keeps the token buckets and their queues."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os

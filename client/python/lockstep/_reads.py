@@ -1,7 +1,5 @@
 """Values, holders and waiters."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable
 from typing import NamedTuple
@@ -60,7 +58,7 @@ def leader_from_value(value: Value) -> Leader | None:
 
 def _parse_party(explanation: Json, sessions: dict[str, Json], message: Json) -> Party:
     session = sessions.get(message.get("session", ""), {})
-    seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(message.get("grantedAtNs", message.get("queuedAtNs", 0))), 0) / 1e9
+    seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(message.get("grantedAtNs") or message.get("queuedAtNs", 0)), 0) / 1e9
     label, principal = session.get("label", ""), session.get("principal", "")
     return Party(label, principal, message["mode"][5:].lower(), seconds, int(message.get("token", 0)), message.get("link", ""))
 

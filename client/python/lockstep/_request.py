@@ -1,7 +1,5 @@
 """Sessionless requests for rate limits and run records."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ._clock import now

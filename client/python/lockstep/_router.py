@@ -1,14 +1,11 @@
 """Routes requests to clusters. Without federation, all requests go to the configured cluster."""
 
-from __future__ import annotations
-
 import dataclasses
 import logging
 import math
 import random
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from ._clock import now
 from ._config import Config
@@ -18,7 +15,6 @@ from ._loop import Condition, EventLoop, sleep
 from ._routes import PathScope, RoutingTable, route_key, route_keys_in
 from ._tls import CertificateLoader
 
-T = TypeVar("T")
 
 MOVE_REASONS = ("moved", "moving")
 """These rejections mean that the request had no effect and should be retried."""
@@ -181,7 +177,7 @@ class RouteTarget:
             self._router.refresh_from_others(self.link)
         await back_off(self._backoff_count)
 
-    async def call(
+    async def call[T](
         self, request: Callable[[ClusterLink, WantedCheck], Awaitable[T]], is_wanted: WantedCheck, *, pin_once_sent: bool = False
     ) -> T:
         """Sends a request, following moves. If the request aborts because of its second argument, it must have had no effect.

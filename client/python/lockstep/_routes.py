@@ -1,7 +1,5 @@
 """Maps paths to clusters in a federation. Mirrors the Go package api/routes."""
 
-from __future__ import annotations
-
 from binascii import crc_hqx
 from bisect import bisect_right
 from collections.abc import Sequence

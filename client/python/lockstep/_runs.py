@@ -1,9 +1,7 @@
 """Run IDs and run records. The server resolves schedules and normalizes timestamps."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
-from typing import NamedTuple, Union
+from datetime import UTC, datetime
+from typing import NamedTuple
 
 from ._errors import Error
 from ._http import Json
@@ -24,7 +22,7 @@ class Schedule(NamedTuple):
     """When the scheduler started the job. The default is the time of the call. Set it if you retry calls."""
 
 
-RunID = Union[str, datetime, Schedule]
+RunID = str | datetime | Schedule
 
 
 class Run(NamedTuple):
@@ -46,7 +44,7 @@ class Run(NamedTuple):
 
 def parse_timestamp(text: str) -> datetime:
     """Parses a UTC timestamp from the server, in whole seconds."""
-    return datetime.fromisoformat(text[:19] + "+00:00")  # Python 3.9 cannot parse all of RFC 3339
+    return datetime.fromisoformat(text).replace(microsecond=0)
 
 
 def parse_run(message: Json) -> Run:
@@ -68,7 +66,7 @@ def build_run_query(path: str, run_id: RunID) -> Json:
     if isinstance(run_id, Schedule):
         if not isinstance(run_id.cron, str) or not isinstance(run_id.time_zone, str):
             raise TypeError('cron and time_zone must be strings, as in Schedule("0 2 * * *", "Europe/Berlin")')
-        start = datetime.now(timezone.utc) if run_id.start is None else run_id.start
+        start = datetime.now(UTC) if run_id.start is None else run_id.start
         return {"path": path, "schedule": run_id.cron, "timeZone": run_id.time_zone, "startTime": _format_timestamp(start)}
     if not isinstance(run_id, (str, datetime)):
         raise TypeError(f"run ID must be a str, a datetime or a Schedule, not {type(run_id).__name__}")
@@ -78,7 +76,7 @@ def build_run_query(path: str, run_id: RunID) -> Json:
 def _format_timestamp(time: datetime) -> str:
     if not isinstance(time, datetime) or time.utcoffset() is None:
         raise ValueError(f"{time!r} must be a datetime with a time zone, so that all hosts agree on the instant")
-    return time.astimezone(timezone.utc).isoformat()
+    return time.astimezone(UTC).isoformat()
 
 
 async def list_runs(router: Router, prefix: str, is_wanted: WantedCheck) -> list[Run]:

@@ -1,7 +1,5 @@
 """Connects the background thread to the application's concurrency model: threads, asyncio, gevent or eventlet."""
 
-from __future__ import annotations
-
 import logging
 import os
 import sys
@@ -11,16 +9,10 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, cast
 
 from . import _native
 
-if TYPE_CHECKING:
-    from typing_extensions import ParamSpec
-
-    P = ParamSpec("P")
-
-T = TypeVar("T")
 Callback = Callable[[], object]
 
 logger = logging.getLogger("lockstep")
@@ -128,7 +120,7 @@ def running_loop() -> Any:
         return None
 
 
-def make_blocking(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
+def make_blocking[**P, T](method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
     """Derives a blocking method from its `_async` version, which may only await latches."""
 
     @wraps(method)

@@ -1,7 +1,5 @@
 """Manages a session's heartbeats, sequenced requests and grants. See docs/internals/protocol.md."""
 
-from __future__ import annotations
-
 import base64
 import logging
 import math
@@ -15,7 +13,7 @@ from ._errors import ConfigError, Denied, Error, Rejected, Unavailable, copy_err
 from ._http import Json
 from ._link import POOL_SIZE, RPC_TIMEOUT, ClusterLink, ResponseStream, WantedCheck
 from ._lock_spec import LockSpec
-from ._loop import Condition, Semaphore, sleep
+from ._loop import Condition, Semaphore
 
 _SEQUENCE_WINDOW = 64
 _GRACE_FRACTION = 0.05  # fraction of the TTL; 1% clock drift requires at least 2%

@@ -1,7 +1,5 @@
 """Loads certificates from files or PEM text. Errors never include the PEM contents."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile
@@ -14,8 +12,6 @@ from ._config import Config
 from ._config_files import is_pem
 from ._errors import ConfigError
 
-# Allows trusting an intermediate CA without its root. The ssl module only exports this flag in Python 3.10 and later.
-_PARTIAL_CHAIN_FLAG = 0x80000
 _RELOAD_INTERVAL = 1.0
 
 
@@ -52,7 +48,7 @@ class CertificateLoader:
 
     def _load_context(self) -> Any:
         config, context = self._config, self.ssl.SSLContext(self.ssl.PROTOCOL_TLS_CLIENT)
-        context.verify_flags |= _PARTIAL_CHAIN_FLAG
+        context.verify_flags |= self.ssl.VERIFY_X509_PARTIAL_CHAIN  # allows trusting an intermediate CA without its root
         context.hostname_checks_common_name = False  # many CAs don't validate the common name
         context.set_alpn_protocols(["http/1.1"])
         with _pem_as_file(config.ca) as ca, _pem_as_file(config.cert) as cert, _pem_as_file(config.key) as key:

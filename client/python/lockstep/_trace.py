@@ -1,7 +1,5 @@
 """OpenTelemetry integration. The API is only used if the application has already imported it."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

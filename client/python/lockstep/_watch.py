@@ -1,11 +1,8 @@
 """Merges per-cluster watches into a single watch."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar
 
 from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, Unavailable
@@ -16,7 +13,6 @@ from ._routes import PathScope, is_covered_exactly_once
 from ._runtime import make_blocking
 from ._watch_stream import ClusterWatch, Event
 
-T = TypeVar("T")
 
 _ROUTE_CHECK_INTERVAL = 1.0
 _RESTARTS_UNTIL_UNCONFIRMED = 5  # restarts in a row; a move needs one or two
@@ -132,7 +128,7 @@ class _NextEventsCall(BackgroundCall[None]):
         self.core.post(self._merged.unsubscribe)
 
 
-class Watch(Generic[T]):
+class Watch[T]:
     """A sync and async iterator and context manager. It resumes after outages, and supports one reader at a time."""
 
     def __init__(self, client: object, core: ClientCore, path: str, recursive: bool, select: Callable[[Event], Iterable[T]]) -> None:

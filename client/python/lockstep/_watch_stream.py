@@ -1,7 +1,5 @@
 """Multiplexes all of a cluster's watches onto one stream. This runs in the background thread."""
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Parses the YAML subset of client configuration files: no anchors, tags or block scalars."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

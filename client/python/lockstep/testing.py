@@ -1,7 +1,5 @@
 """A single-node cluster for application tests. Requires `lockstepd` and `lockstep` in PATH."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

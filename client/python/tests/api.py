@@ -1,7 +1,5 @@
 """Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import base64
@@ -21,10 +19,10 @@ import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from unittest import mock
 
 import lockstep
@@ -102,7 +100,7 @@ class ClientTest(unittest.IsolatedAsyncioTestCase):
         self.assertRaisesRegex(lockstep.RunRejected, "never finished", client.once, self.path, "g", id)
         self.assertEqual(self.run_states(), 3 * ["succeeded"] + 2 * ["failed"] + 2 * ["unfinished"])
         run = client.get_run(self.path, "a")
-        assert run and run.host and abs(datetime.now(timezone.utc) - run.start).total_seconds() < 600
+        assert run and run.host and abs(datetime.now(UTC) - run.start).total_seconds() < 600
 
     def test_once_with_a_signal_handler_that_exits(self) -> None:
         for parameters in "number, frame", "*_":
@@ -874,16 +872,29 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
             enter_and_exit(lock(self.path + "-next"))
         self.assertFalse(is_free(self.path))
 
+    def test_annotations_may_name_undefined_types(self) -> None:
+        if TYPE_CHECKING:
+            from decimal import Decimal
+
+        @lock(self.path + "/{amount}")
+        def pay(amount: Decimal | int) -> bool:
+            return is_free(self.path + "/1")
+
+        def job(grant: lockstep.Grant, amount: Decimal | None = None) -> None:
+            pass
+
+        self.assertFalse(pay(1))
+        self.assertTrue(client.once(self.path, "today", job))
+
     def test_unwrapped_exception_group_releases(self) -> None:
-        if sys.version_info >= (3, 11):
-            with self.assertRaises(KeyError), lock(self.path):
-                with self.assertRaises(LockLost), lock(self.path + "-lost") as lost:
-                    run_cli("release", lost.path, "--force", "--now")
-                try:
-                    raise ExceptionGroup("", [KeyError()])
-                except ExceptionGroup as group:
-                    raise group.exceptions[0] from None  # its context is the group that contains it
-            self.assertTrue(is_free(self.path))
+        with self.assertRaises(KeyError), lock(self.path):
+            with self.assertRaises(LockLost), lock(self.path + "-lost") as lost:
+                run_cli("release", lost.path, "--force", "--now")
+            try:
+                raise ExceptionGroup("", [KeyError()])
+            except ExceptionGroup as group:
+                raise group.exceptions[0] from None  # its context is the group that contains it
+        self.assertTrue(is_free(self.path))
 
     def test_reentry_below_a_lost_grant(self) -> None:
         own = lockstep.Client(ttl=600)

@@ -73,7 +73,7 @@ def churn(path: str) -> None:
 
     async def work(impatient: bool) -> None:
         for number in range(30):
-            with suppress(asyncio.TimeoutError):
+            with suppress(TimeoutError):
                 await asyncio.wait_for(step(number), number / 200 if impatient else None)
 
     async def main() -> None:

@@ -1,7 +1,5 @@
 """The Python driver of the conformance suite. e2e/conformance/README.md describes the protocol."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging
