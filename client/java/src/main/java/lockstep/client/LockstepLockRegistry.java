@@ -3,8 +3,8 @@ package lockstep.client;
 import java.util.Objects;
 import org.springframework.integration.support.locks.LockRegistry;
 
-/** A {@link LockRegistry} for Spring Integration 6 and 7. It is thread-safe, and keeps no state for unlocked keys. */
-public final class LockstepLockRegistry implements LockRegistry {
+/** A {@link LockRegistry} for Spring Integration 7. It is thread-safe, and keeps no state for unlocked keys. */
+public final class LockstepLockRegistry implements LockRegistry<LockstepLock> {
     private final LockstepClient client;
     private final String prefix;
 

@@ -91,15 +91,8 @@ final class Transport {
         return latestReload.copy();
     }
 
-    /** Closes the connections. Before Java 21 this is left to the garbage collector. */
     synchronized void close() {
-        for (HttpClient http : clientsByIsLongPoll.values()) {
-            try {
-                HttpClient.class.getMethod("shutdownNow").invoke(http);
-            } catch (ReflectiveOperationException missingMethod) {
-                break;
-            }
-        }
+        clientsByIsLongPoll.values().forEach(HttpClient::shutdownNow);
         dropConnections();
     }
 

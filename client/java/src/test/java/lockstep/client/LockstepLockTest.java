@@ -21,7 +21,7 @@ class LockstepLockTest {
     @Test
     void isReentrantPerThreadAcrossLockObjects() throws Exception {
         LockstepClient client = CLUSTER.connect();
-        LockRegistry registry = new LockstepLockRegistry(client, "/registry");
+        LockRegistry<LockstepLock> registry = new LockstepLockRegistry(client, "/registry");
         registry.executeLocked("a", () -> {
             assertTrue(registry.obtain("a").tryLock());
             registry.obtain("a").unlock();

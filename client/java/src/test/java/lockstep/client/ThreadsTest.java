@@ -33,10 +33,7 @@ class ThreadsTest {
             client.acquire("/threads").close();
             assertTrue(clientThreads().stream().allMatch(Thread::isDaemon));
         }
-        DevCluster.eventually("the threads to exit", () -> {
-            System.gc(); // Java 17 has no other way to stop an HttpClient
-            return others.containsAll(clientThreads());
-        });
+        DevCluster.eventually("the threads to exit", () -> others.containsAll(clientThreads()));
     }
 
     @Test
