@@ -18,7 +18,7 @@ function rejectImportCycles(file, importers = [], checked = new Set()) {
 
 for (const entry of ["src/index.ts", "src/worker/main.ts"]) rejectImportCycles(entry);
 
-const common = { bundle: true, platform: "node", target: "node20", keepNames: true };
+const common = { bundle: true, platform: "node", target: "node26", keepNames: true };
 const worker = buildSync({ ...common, entryPoints: ["src/worker/main.ts"], write: false }).outputFiles[0].text;
 
 rmSync("dist", { recursive: true, force: true });

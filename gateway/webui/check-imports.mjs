@@ -1,9 +1,7 @@
 // Fails if the modules in src have an import cycle. Type-only imports are included.
-import { readFileSync } from "node:fs";
-import { relative, resolve } from "node:path";
-import ts from "typescript";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, relative, resolve } from "node:path";
 
-const options = { moduleResolution: ts.ModuleResolutionKind.Bundler };
 const checked = new Set();
 
 function check(file, importers) {
@@ -15,10 +13,9 @@ function check(file, importers) {
     return;
   }
   checked.add(file);
-  for (const { fileName } of ts.preProcessFile(readFileSync(file, "utf8")).importedFiles) {
-    if (fileName.startsWith(".")) {
-      check(ts.resolveModuleName(fileName, file, options, ts.sys).resolvedModule.resolvedFileName, [...importers, file]);
-    }
+  for (const [, name] of readFileSync(file, "utf8").matchAll(/\bfrom "(\.[^"]*)"/g)) {
+    const base = resolve(dirname(file), name);
+    check([`${base}.ts`, `${base}.tsx`, `${base}.d.ts`].find(existsSync) ?? base, [...importers, file]);
   }
 }
 

@@ -32,7 +32,7 @@ function atExit(): void {
 
 function startWorker(): Worker {
   const started = new Worker(WORKER_SOURCE, { eval: true, execArgv: [], env: {}, name: "lockstep" }); // without the program's loaders
-  started.on("error", (bug) => {
+  started.on("error", (bug: Error) => {
     if (started !== worker) return;
     for (const channel of [...openChannels]) channel.terminate(`the worker thread crashed; please report this bug: ${bug.stack}`);
   });

@@ -6,4 +6,4 @@ for package in . client; do (cd $package && npm ci --prefer-offline --no-audit -
 npm run --prefix client build
 ln -s ../client node_modules/lockstep-client
 mv pay.ts pay.mts
-client/node_modules/.bin/tsc --strict --skipLibCheck --target es2022 --module nodenext pay.mts
+client/node_modules/.bin/tsc --strict --skipLibCheck --target es2025 --module nodenext --types node pay.mts
