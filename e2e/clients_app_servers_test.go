@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -61,12 +60,12 @@ var appServers = []appServer{
 	},
 }
 
-// testClientsInAppServers uses the application servers from Debian or from the LOCKSTEP_E2E_PYTHON environment.
+// testClientsInAppServers needs the packages of testdata/requirements.txt, which `make e2e` installs.
 func testClientsInAppServers(t *testing.T, python, typescript installedClient) {
 	t.Helper()
 	dir := t.TempDir()
 	variables := fmt.Sprintf("export PYTHONPATH=%q HOSTS=$PWD; python=%q uwsgi=%q node=%q esbuild=$PWD/esbuild\n", python.dir,
-		cmp.Or(os.Getenv("LOCKSTEP_E2E_PYTHON"), "/usr/bin/python3"), uwsgiBinaryPath(t), typescript.interpreter)
+		python.interpreter, testenv.FindBinaryOrSkip(t, "pyuwsgi"), typescript.interpreter)
 	runBashScript(t, dir, `cp "$root"/e2e/testdata/hosts/* .; npm ci --prefer-offline --ignore-scripts --no-audit --no-fund
 		ln -s "$root"/client/typescript/node_modules/.bin/esbuild .; cp -R '`+typescript.dir+`'/node_modules/lockstep-client node_modules`)
 	for _, h := range appServers {
@@ -79,14 +78,6 @@ func testClientsInAppServers(t *testing.T, python, typescript installedClient) {
 		require.NoError(t, os.WriteFile(dir+"/readme.test.js", []byte(docCodeBlockAfter(t, "../client/typescript/README.md", "```js")), 0o600))
 		runBashScript(t, dir, variables+"$python -m pytest test_readme.py; timeout 120 $node node_modules/.bin/jest readme")
 	})
-}
-
-func uwsgiBinaryPath(t *testing.T) string {
-	t.Helper()
-	if python := os.Getenv("LOCKSTEP_E2E_PYTHON"); python != "" {
-		return testenv.FindBinaryOrSkip(t, filepath.Join(filepath.Dir(python), "uwsgi"))
-	}
-	return testenv.FindBinaryOrSkip(t, "uwsgi_python3")
 }
 
 // docCodeBlockAfter returns the rest of the code block that starts with begin.

@@ -42,7 +42,7 @@ func BenchmarkClients(b *testing.B) {
 	leader := c.WaitLeader(b)
 	processes := map[string]*harness.Process{
 		"redis-py": harness.StartProcess(b,
-			harness.Command{Path: "/usr/bin/python3", Args: []string{"-c", redisCyclesScript, leader.RedisAddress}}),
+			harness.Command{Path: "python3", Args: []string{"-c", redisCyclesScript, leader.RedisAddress}}),
 	}
 	all := []installedClient{installPythonClient(b), installTypeScriptClient(b)}
 	for _, l := range all {

@@ -28,7 +28,7 @@ type installedClient struct {
 // LOCKSTEP_E2E_NODE choose other interpreters.
 func TestPythonAndTypeScriptClients(t *testing.T) {
 	testenv.SkipIfShort(t, "packs and installs the clients")
-	for _, program := range []string{"python3", "flit", "node", "npm"} {
+	for _, program := range []string{"python3", "node", "npm"} {
 		testenv.FindBinaryOrSkip(t, program)
 	}
 	all := []installedClient{installPythonClient(t), installTypeScriptClient(t)}
@@ -109,7 +109,7 @@ func installTypeScriptClient(t testing.TB) installedClient {
 		cp "$root"/client/typescript/test/*.ts .
 		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/{dns,link,http}.ts \
 			--bundle --splitting --platform=node --format=esm --outdir=.
-		"$modules"/.bin/tsc --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --typeRoots "$modules"/@types ./*.ts`)
+		"$modules"/.bin/tsc --strict --skipLibCheck --target es2025 --module nodenext --typeRoots "$modules"/@types --types node ./*.ts`)
 	return l
 }
 

@@ -78,8 +78,8 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 func runRedisGuide(t *testing.T, data, banner string) {
 	t.Helper()
 	testenv.FindBinaryOrSkip(t, "redis-cli")
-	if exec.Command("/usr/bin/python3", "-c", "import redis").Run() != nil {
-		t.Skip("needs python3-redis")
+	if exec.Command("python3", "-c", "import redis").Run() != nil {
+		t.Skip("needs redis-py")
 	}
 	page, err := os.ReadFile("../docs/guides/migrate-from-redis.md")
 	require.NoError(t, err)
@@ -89,7 +89,7 @@ func runRedisGuide(t *testing.T, data, banner string) {
 	want := []string{`(?s)^OK\n\d+\n.*redis 127\.0\.0\.1.*\n1\n$`, `^token \d+ floor \d+\n$`, `^\d+\n$`}
 	require.Len(t, blocks, len(want))
 	for i, block := range blocks {
-		program := map[string]string{"sh": "sh", "python": "/usr/bin/python3"}[block[1]]
+		program := map[string]string{"sh": "sh", "python": "python3"}[block[1]]
 		run := exec.Command(program, "-c", strings.ReplaceAll(block[2], "6379", port[1]))
 		run.Dir = newRepoMirrorDir(t)
 		run.Env = append(os.Environ(), "LOCKSTEP_DATA="+data, "PATH="+run.Dir+"/bin:"+os.Getenv("PATH"))

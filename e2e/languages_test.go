@@ -32,8 +32,8 @@ var docLanguages = map[string]struct {
 }{
 	// The Debian driver requires the system Python, which may not be first in PATH.
 	"Python": {
-		sourceFile: "pay.py", checkCommand: "/usr/bin/python3 -c 'import psycopg'",
-		runCommand: `PYTHONPATH="$CLIENTS/python" /usr/bin/python3 -B pay.py`,
+		sourceFile: "pay.py", checkCommand: "python3 -c 'import psycopg'",
+		runCommand: `PYTHONPATH="$CLIENTS/python" python3 -B pay.py`,
 	},
 	"TypeScript": {sourceFile: "pay.ts", checkCommand: "command -v npm", buildCommand: "sh typescript.sh", runCommand: "node pay.mjs"},
 	"curl":       {sourceFile: "pay.sh", checkCommand: "command -v curl && command -v jq && command -v psql", runCommand: "sh pay.sh"},

@@ -23,8 +23,8 @@ func TestRedisMigrationGuide(t *testing.T) {
 	for _, program := range []string{"/usr/sbin/haproxy", "redis-cli", "ip", "unshare"} {
 		testenv.FindBinaryOrSkip(t, program)
 	}
-	if os.Geteuid() != 0 || exec.Command("unshare", "--net", "/usr/bin/python3", "-c", "import redis").Run() != nil {
-		t.Skip("needs root, network namespaces and python3-redis")
+	if os.Geteuid() != 0 || exec.Command("unshare", "--net", "python3", "-c", "import redis").Run() != nil {
+		t.Skip("needs root, network namespaces and redis-py")
 	}
 	dir := t.TempDir()
 	saveInstallDocExamples(t, dir)

@@ -3,9 +3,7 @@
 package e2e
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -179,10 +177,10 @@ func TestContendedAcquireIsOneTrace(t *testing.T) {
 
 func (c tracedCluster) testPython(t *testing.T) {
 	testenv.SkipIfShort(t, "packs and installs the client")
-	testenv.FindBinaryOrSkip(t, "flit")
+	testenv.FindBinaryOrSkip(t, "python3")
 	l := installPythonClient(t)
 	runBashScript(t, l.dir, fmt.Sprintf(`cp "$root"/e2e/testdata/traces/*.py .; LOCKSTEP_DATA=%q %q -S untraced.py`, c.DataDir, l.interpreter))
-	python := testenv.FindBinaryOrSkip(t, cmp.Or(os.Getenv("LOCKSTEP_E2E_OTEL_PYTHON"), l.interpreter), l.interpreter)
+	python := testenv.FindBinaryOrSkip(t, l.interpreter)
 	if exec.Command(python, "-c", "import opentelemetry.exporter.otlp.proto.http").Run() != nil {
 		t.Skip("needs the OpenTelemetry SDK for Python")
 	}

@@ -40,7 +40,7 @@ echo done: installed
 reconfigure redis-1.yaml
 . ./redis-1.sh
 cp n1/ca.pem .
-/usr/bin/python3 redis-1.python
+python3 redis-1.python
 . ./redis-2.sh
 until . ./redis-2.sh | grep orders:42; do sleep 0.2; done
 echo done: moved
@@ -58,5 +58,5 @@ sleep 7
 for _ in 1 2 3; do
   eval "$(grep '^redis-cli' redis-4.sh)" | grep -x OK
 done
-/usr/bin/python3 redis-1.python
+python3 redis-1.python
 echo done: failed over

@@ -48,6 +48,16 @@ $(HELM): SOURCE := helm.sh/helm/v4/cmd/helm
 $(BUF) $(LINTER) $(GORELEASER) $(HELM):
 	@$(SCRIPTS)/install-tool.sh '$(abspath $(@D)/..)' $(SOURCE)
 
+# These targets need Python packages, and run with a virtual environment first in the PATH.
+VENV := $(BIN)/tools/python
+VENV_TARGETS := e2e languages redis-clients redis-failover mypy
+$(VENV_TARGETS): $(VENV)/requirements.txt
+$(VENV_TARGETS): private export PATH := $(abspath $(VENV))/bin:$(PATH)
+$(VENV)/requirements.txt: e2e/testdata/requirements.txt
+	python3 -m venv --clear $(VENV)
+	$(VENV)/bin/pip install --quiet --disable-pip-version-check --requirement $<
+	@cp $< $@
+
 # Installs conda-forge packages next to the target. Without micromamba, tests search the PATH instead.
 CONDA_INSTALL = rm -rf '$(abspath $(@D)/..)'; ! command -v micromamba > /dev/null || \
   micromamba create --quiet --yes --prefix '$(abspath $(@D)/..)' --override-channels -c conda-forge

@@ -35,7 +35,7 @@ $(NOTICES): go.mod packaging/licenses.sh
 deb: release $(NOTICES) ## build the Debian package into bin/deb; needs debhelper
 	@$(SCRIPTS)/deb.sh '$(VERSION)' $(BIN)/release $(COMPRESSOR)
 
-wheel: ## pack the Python client into bin/clients; needs flit
+wheel: ## pack the Python client into bin/clients; needs pip
 	@tools/scripts/pack.sh wheel '$(abspath $(CLIENTS))'
 
 npm: client/typescript/node_modules/.package-lock.json ## pack the TypeScript client into bin/clients

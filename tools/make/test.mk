@@ -81,14 +81,7 @@ fuzz: ## run each fuzzer (TIME=10s, SHARD=3/7)
 alerts: ## test the alert rules and the dashboard
 	@cd tools/alerttest && $(GO_TEST) -gcflags='all=-N -l -dwarf=false' -gcflags=std= -count=1 ./... | (cd '$(CURDIR)' && $(REPORT))
 
-# Debian 12 has no OpenTelemetry SDK for Python.
-OTEL_VERSION := 1.40.0
-OTEL_PYTHON := $(TOOLS)/opentelemetry/$(OTEL_VERSION)/bin/python3
-$(OTEL_PYTHON):
-	@$(CONDA_INSTALL) opentelemetry-{sdk,exporter-otlp-proto-http}==$(OTEL_VERSION)
-
-e2e: export LOCKSTEP_E2E_OTEL_PYTHON := $(abspath $(OTEL_PYTHON))
-e2e: service $(OTEL_PYTHON) $(HELM) ## all end-to-end tests, with real databases and application servers
+e2e: service $(HELM) ## all end-to-end tests, with real databases and application servers
 	@PATH="$$PATH:$(abspath $(dir $(HELM)))" $(E2E) $(E2E_PACKAGES) | $(REPORT)
 
 e2e-short: service ## the quick end-to-end tests
@@ -110,8 +103,7 @@ mutants-clients: service ## check that the conformance suite catches known clien
 	@$(GO) test -vet=off -c -o $(BIN)/conformance.test ./e2e/conformance
 	@$(SCRIPTS)/mutants-clients.sh '$(RUN)'
 
-# CI tests with the Gson that Spring Boot 3.0 pins, which is the oldest supported one.
-java-ci: JAVA_TESTS := -DexcludedGroups=slow -Dgson.version=2.9.1 ## the Java client's quick tests; needs Maven
+java-ci: JAVA_TESTS := -DexcludedGroups=slow ## the Java client's quick tests; needs Maven
 java-test: ## all tests of the Java client and its adapters
 java-ci java-test: service
 	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' mvn -B --no-transfer-progress -f client/java test $(JAVA_TESTS)

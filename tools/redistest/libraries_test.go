@@ -37,7 +37,7 @@ type lockLibrary struct {
 // librariesForAddress returns libraries configured with a single address and default settings.
 func librariesForAddress(address string) []lockLibrary {
 	return []lockLibrary{
-		{"redis-py", subprocessLibrary("/usr/bin/python3", "locks.py", "redis://"+address)},
+		{"redis-py", subprocessLibrary("python3", "locks.py", "redis://"+address)},
 		{"redlock", subprocessLibrary("node", "locks.mjs", "redis://"+address)},
 		{"redislock", func(t *testing.T) lockFactory {
 			return startRedislock(t, func() *redis.Client { return newGoRedisClient(t, address) })

@@ -78,7 +78,7 @@ func startLockstepAsSentinels(t *testing.T) (*serviceCluster, sentinelConnConfig
 func (s sentinelConnConfig) libraries() []lockLibrary {
 	args := append([]string{s.caFile, s.password}, s.addresses...)
 	return []lockLibrary{
-		{"redis-py", subprocessLibrary("/usr/bin/python3", append([]string{"locks.py"}, args...)...)},
+		{"redis-py", subprocessLibrary("python3", append([]string{"locks.py"}, args...)...)},
 		{"ioredis", subprocessLibrary("node", append([]string{"sentinel.mjs", "ioredis"}, args...)...)},
 		{"node-redis", subprocessLibrary("node", append([]string{"sentinel.mjs", "node-redis"}, args...)...)},
 		{"go-redis", func(t *testing.T) lockFactory {

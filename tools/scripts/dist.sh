@@ -7,7 +7,7 @@ export VERSION=$1
 platforms=$2 stage=$BIN/stage
 shopt -s nullglob
 
-for tool in git dh flit npm; do
+for tool in git dh python3 npm; do
   command -v $tool > /dev/null || { echo "make dist needs $tool: see CONTRIBUTING.md"; exit 1; }
 done
 rm -rf "$BIN/dist" "$stage"

@@ -11,9 +11,8 @@ trap 'rm -rf "$source"' EXIT
 case $1 in
   wheel)
     cp -r LICENSE client/python/{README.md,pyproject.toml,lockstep} "$source"
-    cd "$source"
-    FLIT_NO_NETWORK=1 flit build --format wheel
-    install -m 644 dist/*.whl "$out"
+    python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$source/dist" "$source"
+    install -m 644 "$source"/dist/*.whl "$out"
     ;;
   npm)
     (cd client/typescript && npm run --silent build)
