@@ -127,3 +127,14 @@ func TestRemovingSegmentsDoesNotBlockAppends(t *testing.T) {
 	require.Equal(t, 1, countSegmentFiles(t, filepath.Join(cfg.Directory, logDir)))
 	require.NoError(t, d.Close())
 }
+
+// bbolt panics on an empty file, and reads beyond the end of one that has only its two header pages.
+func TestOpenRejectsTruncatedMetadataFile(t *testing.T) {
+	for _, pages := range []int{0, 2} {
+		cfg := testConfig(t)
+		require.NoError(t, mustOpen(t, cfg).Close())
+		path := filepath.Join(cfg.Directory, logDir, "wal-meta.db")
+		require.NoError(t, os.Truncate(path, int64(pages*os.Getpagesize())))
+		requireOpenFails(t, cfg, ErrCorrupt, path, "disaster-recovery.md")
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 
 	"github.com/hashicorp/raft-wal/metadb"
@@ -39,11 +40,18 @@ func saveTailSegment(meta types.MetaStore, f *trackedFile) error {
 
 // checkLogFiles returns ErrCorrupt if a log file is missing. Without this check, raft-wal would
 // silently recreate a missing last segment, or delete all segments if the metadata file was lost.
-func checkLogFiles(meta types.MetaStore, logPath string) error {
+func checkLogFiles(meta types.MetaStore, logPath string) (err error) {
 	missingFileError := func(name string) error {
 		return fmt.Errorf("%w: %s is missing or truncated: put it back if it was moved; "+
 			"otherwise treat the disk as lost and see docs/troubleshoot/disaster-recovery.md", ErrCorrupt, filepath.Join(logPath, name))
 	}
+	// bbolt maps the metadata file into memory, and panics or faults if it is truncated.
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%w (%v)", missingFileError(metadb.FileName), cause)
+		}
+	}()
 	state, err := meta.Load(logPath)
 	if err != nil {
 		return fmt.Errorf("disk: failed to open the log in %s: %w", logPath, err)
