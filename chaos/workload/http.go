@@ -1,9 +1,9 @@
 package workload
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -214,11 +214,26 @@ func postRPC[Out any](ctx context.Context, c *httpClient, to rpcEndpoint, header
 	if err == nil {
 		return response, nil
 	}
-	reason := cmp.Or(info.ResponseTrailer().Get("Lockstep-Reason"), info.ResponseHeader().Get("Lockstep-Reason"))
-	if reason == "" { // no node has responded
+	reason := receivedReason(ctx, err)
+	if reason == "" {
 		c.stdlibClient.CloseIdleConnections()
 	}
 	return rpcResponse[Out]{}, &reasonError{err, reason}
+}
+
+// receivedReason returns the reason for a failed unary call, or "" unless a complete error response has arrived.
+func receivedReason(ctx context.Context, err error) string {
+	info, _ := connect.CallInfoForClientContext(ctx)
+	if info.Protocol != connect.ProtocolNameConnect {
+		return info.ResponseTrailer().Get("Lockstep-Reason")
+	}
+	// If the body is cut off, package connect guesses the code, and uses the HTTP status line as the message.
+	httpInfo, _ := connecthttp.ClientInfoForContext(ctx)
+	statusLine := fmt.Sprint(httpInfo.ResponseStatus(), " ", http.StatusText(httpInfo.ResponseStatus()))
+	if failed, ok := errors.AsType[*connect.Error](err); !ok || failed.Message() == statusLine {
+		return ""
+	}
+	return info.ResponseHeader().Get("Lockstep-Reason")
 }
 
 type hiddenDeadlineContext struct{ context.Context }
