@@ -27,8 +27,8 @@ from ._request import WaitingRequest
 from ._runtime import THREAD_RUNTIME, blocking_call, current_runtime, running_loop
 
 _ENTER_METHODS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
-_WITH_OPCODES = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
-_CALL_AND_AWAIT_OPCODES = ("CALL", "GET_AWAITABLE", "PUSH_NULL", "LOAD_CONST", "SEND", "YIELD_FROM", "CACHE", "EXTENDED_ARG")
+_WITH_OPCODE = "LOAD_SPECIAL"
+_CALL_AND_AWAIT_OPCODES = ("CALL", "GET_AWAITABLE", "PUSH_NULL", "LOAD_COMMON_CONSTANT", "SEND", "CACHE", "EXTENDED_ARG")
 _GENERATOR_FLAGS = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 
@@ -173,7 +173,7 @@ def block_entry_key(frame: FrameType) -> object:
 def _is_at_with_statement(frame: FrameType) -> bool:
     """Reports whether the frame is entering a `with` or `async with`. Returns False for unknown bytecode, which is safe."""
     operations = (dis.opname[code] for code in frame.f_code.co_code[frame.f_lasti :: -2])
-    return next((name for name in operations if name not in _CALL_AND_AWAIT_OPCODES), "") in _WITH_OPCODES
+    return next((name for name in operations if name not in _CALL_AND_AWAIT_OPCODES), "") == _WITH_OPCODE
 
 
 def _is_wrapper_frame(frame: FrameType, caller: FrameType) -> bool:
