@@ -1,6 +1,8 @@
+from contextlib import closing
+
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
-from django.db import connection
+from django.db import connections
 from django.http import HttpResponse
 from django.urls import path
 
@@ -12,7 +14,9 @@ settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="test"
 
 @LOCK
 def view(request):
-    connection.cursor().execute("SELECT 1")
+    # If gevent patches threading after Django is imported, all greenlets would share the default connection.
+    with closing(connections.create_connection("default")) as connection:
+        connection.cursor().execute("SELECT 1")
     add()
     return HttpResponse()
 
