@@ -34,7 +34,7 @@
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-provider-redis-spring</artifactId>
-      <version>7.12.0</version>
+      <version>7.10.1</version>
     </dependency>
   </dependencies>
 </project>
