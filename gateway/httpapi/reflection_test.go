@@ -12,7 +12,7 @@ import (
 func TestReflectionIsChargedPerRequest(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.setUpACL("")
-		stream := grpcreflect.NewClient(b.newClient("nobody", "n1").withHTTP2().rpcClient(connecthttp.WithGRPC())).NewStream(t.Context())
+		stream := grpcreflect.NewClient(b.newClient("unprivileged", "n1").withHTTP2().rpcClient(connecthttp.WithGRPC())).NewStream(t.Context())
 		defer stream.Close()
 		timeRequests := func(n int) time.Duration {
 			began := clock.Now()
