@@ -128,13 +128,18 @@ func TestRemovingSegmentsDoesNotBlockAppends(t *testing.T) {
 	require.NoError(t, d.Close())
 }
 
-// bbolt panics on an empty file, and reads beyond the end of one that has only its two header pages.
+// Depending on the size, bbolt reinitializes a truncated file, rejects it, or panics on a later read or write.
 func TestOpenRejectsTruncatedMetadataFile(t *testing.T) {
-	for _, pages := range []int{0, 2} {
-		cfg := testConfig(t)
-		require.NoError(t, mustOpen(t, cfg).Close())
-		path := filepath.Join(cfg.Directory, logDir, "wal-meta.db")
-		require.NoError(t, os.Truncate(path, int64(pages*os.Getpagesize())))
-		requireOpenFails(t, cfg, ErrCorrupt, path, "disaster-recovery.md")
+	page := os.Getpagesize()
+	for _, size := range []int{0, 100, page, page + 100, 2 * page, 3 * page, 3*page + 12, 4*page + 12} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			cfg := testConfig(t)
+			require.NoError(t, mustOpen(t, cfg).Close())
+			path := filepath.Join(cfg.Directory, logDir, "wal-meta.db")
+			require.NoError(t, os.Truncate(path, int64(size)))
+			requireOpenFails(t, cfg, ErrCorrupt, path, "disaster-recovery.md")
+			unchanged := len(mustReadFile(t, path)) == size
+			require.True(t, unchanged, "the file must remain as it was found")
+		})
 	}
 }

@@ -45,7 +45,10 @@ func checkLogFiles(meta types.MetaStore, logPath string) (err error) {
 		return fmt.Errorf("%w: %s is missing or truncated: put it back if it was moved; "+
 			"otherwise treat the disk as lost and see docs/troubleshoot/disaster-recovery.md", ErrCorrupt, filepath.Join(logPath, name))
 	}
-	// bbolt maps the metadata file into memory, and panics or faults if it is truncated.
+	if info, err := os.Stat(filepath.Join(logPath, metadb.FileName)); err == nil && !isValidBoltFileSize(info.Size()) {
+		return missingFileError(metadb.FileName)
+	}
+	// bbolt maps the metadata file into memory, and panics or faults if it lacks a page that is in use.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -82,4 +85,11 @@ func checkLogFiles(meta types.MetaStore, logPath string) (err error) {
 		}
 	}
 	return nil
+}
+
+// isValidBoltFileSize reports whether bbolt could have written a file of this size. It starts with
+// four pages and only adds whole pages. Larger page sizes are multiples of minPageSize.
+func isValidBoltFileSize(size int64) bool {
+	const minPageSize = 4096
+	return size >= 4*minPageSize && size%minPageSize == 0
 }
