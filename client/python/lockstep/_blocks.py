@@ -28,7 +28,10 @@ from ._runtime import THREAD_RUNTIME, blocking_call, current_runtime, running_lo
 
 _ENTER_METHODS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
 _WITH_OPCODE = "LOAD_SPECIAL"
-_CALL_AND_AWAIT_OPCODES = ("CALL", "GET_AWAITABLE", "PUSH_NULL", "LOAD_COMMON_CONSTANT", "SEND", "CACHE", "EXTENDED_ARG")
+# A coroutine that is being resumed with an exception is still at YIELD_VALUE or RESUME.
+_CALL_AND_AWAIT_OPCODES = (
+    "CALL", "GET_AWAITABLE", "PUSH_NULL", "LOAD_COMMON_CONSTANT", "SEND", "YIELD_VALUE", "RESUME", "CACHE", "EXTENDED_ARG",
+)
 _GENERATOR_FLAGS = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 

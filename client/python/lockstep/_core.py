@@ -195,8 +195,8 @@ class ClientCore:
         self._watch_streams: dict[ClusterLink, WatchStream] = {}
         self.loop.start(self._on_loop_exit)
         live_cores.add(self)
-        if "multiprocessing.util" in sys.modules and sys.modules["multiprocessing"].parent_process():  # its children skip atexit
-            sys.modules["multiprocessing.util"].Finalize(None, _at_child_exit, exitpriority=-1000)
+        if "multiprocessing.util" in sys.modules and sys.modules["multiprocessing"].parent_process():  # its children clear atexit
+            sys.modules["multiprocessing.util"].Finalize(None, _at_exit, exitpriority=-1000)
 
     def is_inherited(self) -> bool:
         return self._pid != os.getpid()
@@ -293,7 +293,7 @@ class ClientCore:
     def release_at_exit(self) -> None:
         """Releases all locks. If an open block, a thread or a child process may be using them, they are left to expire."""
         is_only_thread = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
-        if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children():  # its exit hook may run later
+        if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children():
             is_only_thread = False
         for call in self.calls.copy():
             if not call.granted or (is_only_thread and not call.in_block):
@@ -312,7 +312,6 @@ def _after_fork() -> None:
         core.abandon_after_fork(just_forked=True)
 
 
-@atexit.register
 def _at_exit() -> None:
     try:
         for core in live_cores.copy():
@@ -322,11 +321,23 @@ def _at_exit() -> None:
         pass
 
 
-def _at_child_exit() -> None:
-    """multiprocessing runs its finalizers before it joins the threads, which may still need locks."""
-    getattr(threading, "_shutdown", lambda: None)()
-    _at_exit()
+class _ExitHook:
+    """Releases locks after all other exit handlers, which may still be using them.
+
+    Handlers run in reverse order, so those that predate a lazy or local import of this package run after this one.
+    atexit drops its references only when all of them have run.
+    """
+
+    is_exiting = False
+
+    def __call__(self) -> None:
+        self.is_exiting = True
+
+    def __del__(self) -> None:
+        if self.is_exiting:
+            _at_exit()
 
 
+atexit.register(_ExitHook())
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)

@@ -38,8 +38,11 @@ class AppRuntime:
         """Runs application code where it cannot delay heartbeats. Safe to call from any thread."""
         try:
             threading.Thread(target=function, name="lockstep", daemon=True).start()
-        except RuntimeError:  # interpreter shutdown or thread limit
-            function()
+        except RuntimeError:
+            try:
+                _native.start_thread(function, ())  # subinterpreters do not allow daemon threads
+            except RuntimeError:  # interpreter shutdown or thread limit
+                function()
 
     def log(self, level: int, message: str) -> None:
         if level >= logger.getEffectiveLevel():  # isEnabledFor takes a mutex, which may be a green one

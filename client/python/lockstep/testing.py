@@ -1,5 +1,6 @@
 """A single-node cluster for application tests. Requires `lockstepd` and `lockstep` in PATH."""
 
+import multiprocessing
 import os
 import subprocess
 import tempfile
@@ -25,6 +26,11 @@ class Cluster:
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lockstep-")))
             self.data = str(directory / "data")
             stack.callback(_swap_environment, _swap_environment({"LOCKSTEP_DATA": self.data}))
+            start_method = multiprocessing.get_start_method(allow_none=True)
+            if (start_method or multiprocessing.get_all_start_methods()[0]) == "forkserver":
+                # The fork server keeps its first environment, so its children would use another cluster.
+                multiprocessing.set_start_method("spawn", force=True)
+                stack.callback(multiprocessing.set_start_method, start_method, force=True)
             try:
                 with open(directory / "log", "wb") as log:
                     node = subprocess.Popen(["lockstepd", "dev", "--nodes=1", "--http-port=0"], stdout=log, stderr=log)

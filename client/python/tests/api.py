@@ -374,6 +374,17 @@ asyncio.run(main())
             with self.assertRaises(Deadlock):
                 await asyncio.create_task(lock(self.path + "/below").try_acquire_async())
 
+    async def test_wrapper_that_handles_a_timeout_before_acquiring(self) -> None:
+        @asynccontextmanager
+        async def wrapper() -> AsyncIterator[None]:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(asyncio.Event().wait(), 0.01)
+            async with lock(self.path):
+                yield
+
+        async with wrapper():
+            self.assertTrue(self.is_nested())
+
     def test_pickling(self) -> None:
         # cloudpickle sends a function by value, with everything in its closure.
         for source in client, lockstep.Client(label="own"):
@@ -753,6 +764,18 @@ with lockstep.testing.Cluster() as cluster:
 assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data)
 """)
 
+    def test_child_processes_use_the_current_fixture(self) -> None:
+        self.run_script("""
+import lockstep.testing, multiprocessing
+def data_directory_in_child():
+    with multiprocessing.Pool(1) as pool:
+        return pool.apply(os.getenv, ["LOCKSTEP_DATA"])
+assert data_directory_in_child() == os.getenv("LOCKSTEP_DATA")
+with lockstep.testing.Cluster() as cluster:
+    assert data_directory_in_child() == cluster.data
+assert data_directory_in_child() == os.getenv("LOCKSTEP_DATA")
+""")
+
     def test_fixture_restarts_after_a_port_conflict(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             fake = Path(directory, "lockstepd")
@@ -981,6 +1004,29 @@ multiprocessing.get_context("fork").Process(target=work).start()
     def test_exit_releases(self) -> None:
         self.run_script("grant = lockstep.lock(path).acquire()")
         self.assertTrue(is_free(self.path))
+
+    def test_exit_releases_after_handlers_that_predate_the_import(self) -> None:
+        script = f"""
+import atexit
+atexit.register(lambda: print(grant.remaining() > 0))
+lazy import lockstep
+grant = lockstep.lock({self.path!r}).acquire()
+"""
+        self.assertEqual(subprocess.check_output([sys.executable, "-c", script], text=True), "True\n")
+        self.assertTrue(is_free(self.path))
+
+    def test_callbacks_do_not_delay_heartbeats_without_daemon_threads(self) -> None:
+        # Subinterpreters do not allow daemon threads.
+        self.run_script("""
+import logging, queue
+from unittest import mock
+logging.disable()
+callback_threads, background_threads = queue.SimpleQueue(), queue.SimpleQueue()
+with mock.patch("threading.Thread", side_effect=RuntimeError):
+    grant = lockstep.lock(path, hold=2, margin=1, on_lost=lambda _: callback_threads.put(threading.get_ident())).acquire()
+    lockstep.client._ensure_core().loop.call_soon(lambda: background_threads.put(threading.get_ident()))
+    assert callback_threads.get() != background_threads.get()
+""")
 
     def test_exit_keeps_locks_while_thread_runs(self) -> None:
         self.run_script("""
