@@ -48,6 +48,9 @@ func TestDevClusterRunsReadmeCommands(t *testing.T) {
 			for _, program := range optionalToolPattern.FindAllString(script, -1) {
 				testenv.FindBinaryOrSkip(t, program)
 			}
+			if strings.Contains(script, "client/python") && exec.Command("python3", "-c", pythonVersionCheck).Run() != nil {
+				t.Skip("needs Python 3.15")
+			}
 			shell := exec.Command("sh", "-eux", "-c", strings.ReplaceAll(script, "http://127.0.0.1:7410", api))
 			shell.Dir = newRepoMirrorDir(t)
 			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+data, "PATH="+shell.Dir+"/bin:"+os.Getenv("PATH"))
@@ -113,6 +116,8 @@ func TestDevNodesExitWhenSupervisorIsKilled(t *testing.T) {
 
 // optionalToolPattern matches tools used in the docs that may not be installed.
 var optionalToolPattern = regexp.MustCompile(`\b(curl|jq|openssl|python3)\b`)
+
+const pythonVersionCheck = "import sys; sys.exit(sys.version_info < (3, 15))"
 
 var runnableBlockPattern = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
 

@@ -6,6 +6,11 @@
 `async with` is also supported. `lock` uses the default client, which reads the same configuration as the `lockstep` CLI.
 """
 
+import sys
+
+if sys.version_info < (3, 15):  # PYTHONPATH bypasses the installer's check
+    raise ImportError(f"lockstep requires Python 3.15 or later, but this is Python {sys.version.split()[0]}")
+
 from ._acquire_record import Fence
 from ._client import Client, client
 from ._config import Config
