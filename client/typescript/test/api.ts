@@ -381,6 +381,14 @@ test("a clean exit releases locks, but process.exit leaves them to expire", asyn
   assert.deepEqual([await isFree("/node/finished"), await isFree("/node/interrupted")], [true, false]);
 });
 
+test("a clean exit releases locks after the application's exit listeners", async () => {
+  runScript(`
+    import { execFileSync } from "node:child_process";
+    const grant = await lock("/node/exit-listener");
+    process.on("exit", () => assert.match(execFileSync("lockstep", ["locks", grant.path], { encoding: "utf8" }), /exclusive/));`);
+  assert(await isFree("/node/exit-listener"));
+});
+
 // Bun emits "beforeExit" again whenever a listener has scheduled an immediate, even an unreferenced one.
 test("the exit hook schedules no immediate", () => {
   runScript(`import { createHook } from "node:async_hooks";
