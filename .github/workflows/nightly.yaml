@@ -30,6 +30,11 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
+      - name: install Maven 3.10, using the runner's Maven
+        run: |
+          mvn -B -q dependency:unpack -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory="$RUNNER_TEMP" \
+            -DmarkersDirectory="$RUNNER_TEMP/markers"
+          echo "$RUNNER_TEMP/apache-maven-3.10.3/bin" >> "$GITHUB_PATH"
       - run: .ci/install nightly
       - name: make nightly, as root because some tests change users and mount disks
         run: |
