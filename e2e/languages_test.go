@@ -30,7 +30,6 @@ var docLanguages = map[string]struct {
 	sourceFile, checkCommand, buildCommand, runCommand string
 	isSlow                                             bool
 }{
-	// The Debian driver requires the system Python, which may not be first in PATH.
 	"Python": {
 		sourceFile: "pay.py", checkCommand: "python3 -c 'import psycopg'",
 		runCommand: `PYTHONPATH="$CLIENTS/python" python3 -B pay.py`,

@@ -59,13 +59,11 @@ properties: ## the engine's long property tests, against both of its models
 hunt-properties: ## all property tests with fresh random cases (SEED=n replays)
 	@$(SCRIPTS)/hunt-properties.sh '$(SEED)' $(PROPERTY_PACKAGES)
 
-# -cpu 1, because the race detector crashes if two processors run timers of one synctest bubble
-# (go.dev/issue/78156). It still finds races: the two accesses only need to be unordered.
 race: RACED = ./nodes/... ./client/... ./transport/... ./gateway/... ## the race detector on nodes, client, transport and gateway
 race-all: RACED = $(UNIT_PACKAGES) ## the race detector on all packages
 race race-all:
 	@$(SCRIPTS)/race-module.sh
-	@$(GO_TEST) -short -race -cpu 1 -modfile $(BIN)/race/go.mod -timeout 20m $(RACED) | $(REPORT)
+	@$(GO_TEST) -short -race -modfile $(BIN)/race/go.mod -timeout 20m $(RACED) | $(REPORT)
 
 COVERED := ./engine/...
 cover: ## fail if the engine's statement coverage is below 90%

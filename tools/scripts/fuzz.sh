@@ -12,18 +12,13 @@ fuzz() {
   "$GO" test -vet=off -run '^$' -fuzz "^$target\$" -fuzztime "$duration" -fuzzminimizetime 10x "$package" 2>&1 | tee "$log"
 }
 
-# Go 1.26 sometimes reports the end of -fuzztime as a failure (go.dev/issue/75804).
-spurious_timeout() {
-  grep -q 'context deadline exceeded' "$log" && ! grep -q 'Failing input' "$log"
-}
-
 index=0 ran=0
 for package in $(grep -rl --include='*_test.go' --exclude-dir=bin '^func Fuzz' . | sed 's|/[^/]*$||' | LC_ALL=C sort -u); do
   ((index++ % shards == shard - 1)) || continue
   for target in $(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' "$package"/*_test.go | grep -E "$pattern"); do
     echo "--- $package $target"
     ran=$((ran + 1))
-    if fuzz || { spurious_timeout && fuzz; }; then
+    if fuzz; then
       grep -q '^fuzz: elapsed' "$log" || { echo "$target did not fuzz"; exit 1; }
       continue
     fi

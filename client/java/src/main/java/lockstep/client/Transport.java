@@ -166,8 +166,8 @@ final class Transport {
      * Starts a request. The handler must deliver the response, because it runs on our own threads. The future
      * from sendAsync completes on the common pool, which the application may have exhausted.
      *
-     * <p>With two CPUs or fewer, sendAsync also starts a thread for each response, so short requests block a
-     * worker instead. They cannot block the caller, because interrupting it would close the shared connection.
+     * <p>Short requests block a worker instead, so that their errors do not depend on the common pool either.
+     * They cannot block the caller, because interrupting it would close the shared connection.
      */
     private Future<?> startExchange(
             HttpClient http, boolean isLongPoll, HttpRequest request, BodyHandler<?> handler, Consumer<Throwable> onError) {
