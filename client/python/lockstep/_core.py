@@ -9,6 +9,7 @@ import threading
 import traceback
 from bisect import bisect_left, insort
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -195,8 +196,8 @@ class ClientCore:
         self._watch_streams: dict[ClusterLink, WatchStream] = {}
         self.loop.start(self._on_loop_exit)
         live_cores.add(self)
-        if "multiprocessing.util" in sys.modules and sys.modules["multiprocessing"].parent_process():  # its children clear atexit
-            sys.modules["multiprocessing.util"].Finalize(None, _at_exit, exitpriority=-1000)
+        if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
+            atexit.register(_ExitHook())  # a forked child starts without exit handlers
 
     def is_inherited(self) -> bool:
         return self._pid != os.getpid()
@@ -290,13 +291,11 @@ class ClientCore:
                 sock.detach()  # the application may have closed the descriptor and reused its number
         self._interrupt_calls("it belongs to the parent process", "forked")
 
-    def release_at_exit(self) -> None:
+    def release_at_exit(self, *, had_children: bool) -> None:
         """Releases all locks. If an open block, a thread or a child process may be using them, they are left to expire."""
         is_only_thread = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
-        if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children():
-            is_only_thread = False
         for call in self.calls.copy():
-            if not call.granted or (is_only_thread and not call.in_block):
+            if not call.granted or (is_only_thread and not had_children and not call.in_block):
                 call.stop()
         if not self.holding_calls():
             self.close()
@@ -312,30 +311,33 @@ def _after_fork() -> None:
         core.abandon_after_fork(just_forked=True)
 
 
-def _at_exit() -> None:
-    try:
-        for core in live_cores.copy():
-            if not core.is_inherited():
-                core.release_at_exit()
-    except KeyboardInterrupt:
-        pass
-
-
 class _ExitHook:
     """Releases locks after all other exit handlers, which may still be using them.
 
     Handlers run in reverse order, so those that predate a lazy or local import of this package run after this one.
-    atexit drops its references only when all of them have run.
+    The release therefore waits until atexit drops the only reference to the hook, which it does after the last handler.
     """
 
-    is_exiting = False
+    is_exiting = had_children = False
 
     def __call__(self) -> None:
         self.is_exiting = True
+        # multiprocessing's handler terminates daemon processes, but not the commands that they have started.
+        self.had_children = "multiprocessing" in sys.modules and bool(sys.modules["multiprocessing"].active_children())
+        for core in _own_cores():
+            for call in core.calls.copy():
+                if not call.granted:  # a later handler may join the thread that is waiting
+                    call.interrupt("the interpreter is exiting", "closed")
 
     def __del__(self) -> None:
-        if self.is_exiting:
-            _at_exit()
+        if self.is_exiting and not sys.is_finalizing():
+            with suppress(KeyboardInterrupt):
+                for core in _own_cores():
+                    core.release_at_exit(had_children=self.had_children)
+
+
+def _own_cores() -> list[ClientCore]:
+    return [core for core in live_cores.copy() if not core.is_inherited()]
 
 
 atexit.register(_ExitHook())

@@ -66,11 +66,9 @@ class ClientTest(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self) -> None:
         asyncio.get_running_loop().set_debug(False)
 
-    def run_script(self, code: str, status: int = 0) -> None:
-        ran = subprocess.run(
-            [sys.executable, "-Wignore::DeprecationWarning", "-c", f"import lockstep, os, sys, threading\npath = {self.path!r}\n{code}"],
-            capture_output=True, timeout=60,
-        )
+    def run_script(self, code: str, status: int = 0, *, before_import: str = "") -> None:
+        script = f"{before_import}\nimport lockstep, os, sys, threading\npath = {self.path!r}\n{code}"
+        ran = subprocess.run([sys.executable, "-Wignore::DeprecationWarning", "-c", script], capture_output=True, timeout=60)
         self.assertEqual((ran.returncode, ran.stderr.decode()), (status, ""))
 
     def run_states(self) -> list[str]:
@@ -975,8 +973,6 @@ assert data_directory_in_child() == os.getenv("LOCKSTEP_DATA")
 
     def test_exit_keeps_locks_while_child_process_runs(self) -> None:
         self.run_script("""
-import atexit, multiprocessing.util
-atexit.register(lockstep._core._at_exit)  # as if lockstep had been imported last
 grant = lockstep.Client(ttl=600).lock(path).acquire()
 def work():
     try:
@@ -985,7 +981,8 @@ def work():
     except lockstep.NotAcquired:
         pass
 multiprocessing.get_context("fork").Process(target=work).start()
-""")
+""", before_import="import multiprocessing.util")
+        self.assertFalse(is_free(self.path))
 
     async def test_cancellation_releases(self) -> None:
         async def work() -> None:
@@ -1006,14 +1003,22 @@ multiprocessing.get_context("fork").Process(target=work).start()
         self.assertTrue(is_free(self.path))
 
     def test_exit_releases_after_handlers_that_predate_the_import(self) -> None:
-        script = f"""
-import atexit
-atexit.register(lambda: print(grant.remaining() > 0))
-lazy import lockstep
-grant = lockstep.lock({self.path!r}).acquire()
-"""
-        self.assertEqual(subprocess.check_output([sys.executable, "-c", script], text=True), "True\n")
+        handler = "import atexit; atexit.register(lambda: grant.check())"
+        self.run_script("grant = lockstep.lock(path).acquire()", before_import=handler)
         self.assertTrue(is_free(self.path))
+
+    def test_exit_handler_can_join_a_waiting_thread(self) -> None:
+        with lock(self.path):
+            self.run_script("""
+import contextlib
+def wait():
+    with contextlib.suppress(lockstep.Closed):
+        lockstep.lock(path).acquire()
+waiter = threading.Thread(target=wait, daemon=True)
+waiter.start()
+while not lockstep.client.explain(path).waiters:
+    pass
+""", before_import="import atexit; atexit.register(lambda: waiter.join())")
 
     def test_callbacks_do_not_delay_heartbeats_without_daemon_threads(self) -> None:
         # Subinterpreters do not allow daemon threads.

@@ -22,7 +22,7 @@ let isCleanExit = false;
 
 function beforeExit(): void {
   isCleanExit = true;
-  process.off("exit", atExit).on("exit", atExit); // run last, because the application's listeners may still use its locks
+  process.off("exit", atExit).on("exit", atExit); // move behind the application's listeners, which may still use its locks
   // Another listener may start more work. With setImmediate, Bun would emit "beforeExit" forever.
   setTimeout(() => (isCleanExit = false)).unref();
 }
