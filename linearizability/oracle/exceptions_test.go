@@ -88,6 +88,37 @@ func TestForceReleaseExemptsHolderForOneTTL(t *testing.T) {
 	r.requireViolation(oracle.Exclusion, "after a forced release")
 }
 
+// A partitioned holder may not have heard of its conversion, and then still uses the earlier token.
+func TestForceReleaseCoversTokensFromBeforeAConversion(t *testing.T) {
+	for name, isForceReleased := range map[string]bool{"forced release": true, "expiry": false} {
+		t.Run(name, func(t *testing.T) {
+			r := newHistoryBuilder(t)
+			a, b := r.startClient("c1"), r.startClient("c2")
+			g := a.acquire(1, "/p", history.Shared)
+			a.recordValidity(g, true)
+			converted := history.Change{
+				Kind: history.ChangeConverted, Session: a.session, Owner: g.Owner, Path: g.Path, Token: g.Token + 1, PreviousToken: g.Token,
+			}
+			ended := converted
+			ended.Kind, ended.Reason, ended.PreviousToken = history.ChangeGrantEnded, history.EndHoldExpired, 0
+			if isForceReleased {
+				ended.Reason = history.EndBroken
+			}
+			r.record(history.Entry{Changes: []history.Change{converted, ended}})
+			b.recordValidity(history.Grant{Owner: 1, Path: g.Path, Mode: history.Exclusive, Token: g.Token + 2}, true)
+			a.recordValidity(g, true)
+			if !isForceReleased {
+				r.requireViolation(oracle.Exclusion, "both consider it valid")
+				return
+			}
+			r.requirePasses(oracle.Exclusion)
+			a.advanceTime(2 * ttl)
+			a.recordValidity(g, true)
+			r.requireViolation(oracle.Exclusion, "after a forced release")
+		})
+	}
+}
+
 func TestSingleHistoryCountsOnlyVotersDisks(t *testing.T) {
 	r := newHistoryBuilder(t, func(h *history.Header) { h.Nodes = []string{"n1", "n2", "n3", "n4", "n5"} })
 	r.record(threeVoters)

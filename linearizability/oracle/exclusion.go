@@ -97,7 +97,7 @@ func ValidityIntervals(log *history.Log) []*ValidityInterval {
 	byKey := map[intervalKey]*ValidityInterval{}
 	lost := findLostGrants(log)
 	var intervals []*ValidityInterval
-	forceReleased, keys := map[grantID]bool{}, collectKeyLeaseIDs(log)
+	forceReleased, conversions, keys := map[grantID]bool{}, conversionTracker{}, collectKeyLeaseIDs(log)
 	record := func(seq uint64, cluster, client string, id grantID, mode history.Mode) {
 		id = keys.withLeaseID(id)
 		if forceReleased[id] || lost.wasLostBefore(seq, id.Path, id.Token) {
@@ -116,8 +116,8 @@ func ValidityIntervals(log *history.Log) []*ValidityInterval {
 		switch e := l.Event.(type) {
 		case history.Entry:
 			for _, c := range e.Changes {
-				if c.Kind == history.ChangeGrantEnded && c.Reason == history.EndBroken {
-					forceReleased[grantID{c.Session, c.Owner, c.Token, c.Path}] = true
+				for _, id := range conversions.applyChange(c) {
+					forceReleased[id] = true
 				}
 			}
 		case history.ValidityCheck:
