@@ -1,7 +1,7 @@
 # Everyday targets. The rest are in tools/make, and `make help-all` lists them.
 
 # The version of this source tree. A test compares it with the clients, the chart and the docs.
-RELEASE := 0.2.0
+RELEASE := 0.3.0
 
 include tools/make/common.mk
 include tools/make/test.mk tools/make/sim.mk tools/make/tla.mk tools/make/lint.mk

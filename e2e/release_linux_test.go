@@ -96,7 +96,7 @@ func runReadmeExamples(t *testing.T, dir string) {
 		"python3 -m venv venv; venv/bin/pip install ./lockstep_client-*.whl; venv/bin/python first.py",
 		"npm install --prefix . ./lockstep-client-*.tgz; node first.mjs",
 		"tar -xzf lockstep_*_source.tar.gz; go mod init first; " +
-			"go mod edit -require lockstep@v0.2.0 -replace lockstep=$(echo ./lockstep_*_source); go mod tidy; go run first.go",
+			"go mod edit -require lockstep@v0.3.0 -replace lockstep=$(echo ./lockstep_*_source); go mod tidy; go run first.go",
 	} {
 		assert.Regexp(t, `with token \d+`, mustRunIn(t, dir, "sh", "-ec", commands))
 	}

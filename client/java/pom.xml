@@ -5,7 +5,7 @@
 
   <groupId>lockstep</groupId>
   <artifactId>lockstep-client</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <name>Lockstep client</name>
   <description>Distributed locks with fencing tokens, with adapters for Spring Integration and ShedLock</description>
 

@@ -14,7 +14,7 @@ DATA  ?= $(or $(LOCKSTEP_DATA),./data)
 NODES ?= 3
 COUNT ?= 3
 
-# A commit after the release tag has a version such as 0.2.0-5-gabc.
+# A commit after the release tag has a version such as 0.3.0-5-gabc.
 VERSION ?= $(patsubst v%,%,$(shell git describe --tags --match v$(RELEASE) --dirty 2>/dev/null || echo $(RELEASE)))
 LDFLAGS := -s -w -X lockstep/cmd/internal/version.version=$(VERSION)
 # No -trimpath, so that binaries share the build cache with `go test`.

@@ -15,7 +15,7 @@ VULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db '$(VULNDB)'
 
 deb dist wheel chart-archive: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 
-.PHONY: release profile image deb wheel npm chart-archive dist fixtures
+.PHONY: release profile image deb wheel npm chart-archive dist fixtures unreleased-check
 .PHONY: quickstart upgrade package docker dist-check go-check vulncheck vulncheck-if-online
 
 # packaging/goreleaser.yaml has the same flags.
@@ -49,18 +49,22 @@ dist: $(GORELEASER) $(NOTICES) vulncheck-if-online ## build all release files in
 	@$(MAKE) go-check
 
 SCHEMA := api/testdata/releases/$(RELEASE)/schema.binpb.gz
-fixtures: service $(BUF) ## record the release's data, frames and schema for compatibility tests
-	@[ -z "$$(git tag --list v$(RELEASE))" ] || { echo '$(RELEASE) is released, so its fixtures must stay: raise RELEASE first'; exit 1; }
+fixtures: unreleased-check service $(BUF) ## record the release's data, frames and schema for compatibility tests
 	@mkdir -p $(dir $(SCHEMA)) && $(BUF) build --exclude-source-info --output $(SCHEMA)
 	LOCKSTEP_RECORD=$(RELEASE) LOCKSTEP_E2E_BIN='$(abspath $(BIN))' \
 	  $(GO) test -vet=off -count=1 -run 'OfEveryRelease$$|^TestReleasedLogsReplayIdentically$$' \
 	    ./engine ./nodes/group/raftwire ./e2e/compatibility
 
+# The changelog decides, because 0.2.0 has no tag, and a clone may lack the others.
+unreleased-check:
+	@grep -qxF '## $(RELEASE) (unreleased)' CHANGELOG.md && [ -z "$$(git tag --list v$(RELEASE))" ] || \
+	  { echo '$(RELEASE) is not marked as unreleased in CHANGELOG.md, or is tagged, so its fixtures must stay: raise RELEASE first'; exit 1; }
+
 quickstart: ## follow the README's quick start in a fresh clone with empty caches
 	@tools/scripts/quickstart.sh
 
-# After a release, set this to its tag.
-upgrade: FROM ?= 113a86146
+# The previous release, 0.2.0. After a release, set this to its tag.
+upgrade: FROM ?= a95c31c31
 upgrade: service ## upgrade a running cluster from an earlier revision to this one (FROM=commit or tag)
 	@$(SCRIPTS)/build-revision.sh '$(FROM)' '$(abspath $(BIN))/earlier'
 	@LOCKSTEP_E2E_EARLIER_BUILD='$(abspath $(BIN))/earlier' $(E2E) -run '^TestUpgradeUnderLoad$$' ./e2e | $(REPORT)
