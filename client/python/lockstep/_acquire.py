@@ -159,6 +159,7 @@ class SessionLockCall(LockCall):
         while not self.stopped and not record.settled and not record.error:
             if record.queued:
                 self.core.send_order.dequeue(self)
+                self.watch_for_self_deadlock()
             elif self.target.is_outdated():
                 return False
             await self._wait_for_change(math.inf)
@@ -237,7 +238,9 @@ class SessionLockCall(LockCall):
 
 def _second_child_error(outer: LockCall, child: LockCall) -> Rejected:
     problem = f"the outer grant {outer.spec.paths[0]} already has a nested call, for {child.spec.paths[0]}"
-    if child.is_in_use():
+    if child.is_in_use() and child.lost.is_set:
+        advice = "that lock was lost, so release its grant or exit its block first"
+    elif child.is_in_use():
         advice = (
             "acquire both in one request with lock(a, b), nest this call in the inner grant with within=, "
             "or make it independent with detached=True"

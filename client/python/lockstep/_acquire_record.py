@@ -37,10 +37,9 @@ class AcquireRecord:
         """The message and reason code, if the server has terminated the grant or is revoking it."""
         self.ended = False
         """At least one of the grants has ended."""
+        self.held_tokens: set[int] = set()
+        """The grants that the server may still have, even if they are no longer safe to use."""
         self.has_warned = False
-
-    def may_hold_locks(self) -> bool:
-        return not self.ended or (len(self.fences) > 1 and self.validity() > 0)
 
     def has_all_grants(self) -> bool:
         return len(self.fences) == len(self.spec.paths)
@@ -57,6 +56,7 @@ class AcquireRecord:
 
     def add_grant(self, grant: Json) -> Fence:
         fence = self.fences[grant["path"]] = Fence(int(grant["token"]), int(grant.get("floor", 0)))
+        self.held_tokens.add(fence.token)
         return fence
 
     def settle(self, error: Error | None) -> None:

@@ -21,7 +21,7 @@ from ._clock import now
 from ._core import CLOSE_TIMEOUT, RELEASE_TIMEOUT, ClientCore, live_cores
 from ._errors import LockLost
 from ._grant import Grant
-from ._lock_call import LockCall, context_calls, open_context_calls
+from ._lock_call import CallerLocks, LockCall, context_calls, open_context_calls
 from ._lock_spec import LockSpec
 from ._request import WaitingRequest
 from ._runtime import THREAD_RUNTIME, blocking_call, current_runtime, running_loop
@@ -44,6 +44,12 @@ class CallerContext:
         self.thread_blocks: list[WithBlock] = parent.thread_blocks if parent and identity[1] else self.blocks
         """The blocks that were entered outside the event loop, such as one around asyncio.run."""
         self.calls_by_number: dict[int, LockCall] = {}
+        own = CallerLocks()
+        self.thread_locks: tuple[CallerLocks, ...] = (own,)
+        if identity[1]:
+            self.thread_locks = parent.thread_locks if parent and parent.identity[0] == identity[0] else ()
+        self.locks = (own, *self.thread_locks) if identity[1] else (own,)
+        """The caller's own locks. For a task, they are followed by those that its thread acquired outside the event loop."""
 
 
 _caller_context: ContextVar[CallerContext | None] = ContextVar("lockstep.caller", default=None)
@@ -118,7 +124,7 @@ class WithBlock:
 def _is_unwound_by_loss(call: LockCall, error: BaseException) -> bool:
     """Finds a LockLost or a cancellation, even a wrapped or grouped one, that an outer or inner lock may have caused."""
     inner, outers = call.lost_inner_call, (outer for outer in call.context_calls if not outer.stopped and not outer.core.is_inherited())
-    is_chain_lost = (inner and inner.is_in_use()) or any(map(LockCall.loss_error, outers))
+    is_chain_lost = (inner and inner.in_block and not inner.stopped) or any(map(LockCall.loss_error, outers))
     pending = [error]
     seen: set[int] = set()  # a re-raised member of a group has that group as its context
     while pending:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 from . import _native, _rate, _reads, _runs
-from ._blocks import avoid_blocking_event_loop, wait_for_close
+from ._blocks import avoid_blocking_event_loop, current_caller, wait_for_close
 from ._config import Config, ConfigResolver
 from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, LockLost, Unavailable
@@ -134,7 +134,7 @@ class Client:
             link: An HTTP(S) URL for your job or trace, shown to other users while you hold the locks.
             reentrant: If an outer grant already holds the locks, reuse that grant and its options.
             within: The outer grant. For a `with` statement, it defaults to the enclosing `with` in this thread or task.
-            detached: Ignore enclosing blocks, and wait for their locks if necessary.
+            detached: Ignore the caller's enclosing blocks and lost grants, and wait for their locks if necessary.
             on_lost: Called once, in a separate thread or greenlet, if the locks are lost.
         """
         check_flags(reentrant=reentrant, detached=detached)
@@ -282,7 +282,8 @@ class Client:
     async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
         """Acquires exclusive locks on behalf of another process, which must call `adopt` with the secret within `ttl`."""
         with AcquireSpan(LockSpec(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as spec:
-            request = LeaseAcquireCall(self._ensure_core(), avoid_blocking_event_loop(spec), check_seconds("ttl", ttl, 1, 30 * DAY))
+            seconds = check_seconds("ttl", ttl, 1, 30 * DAY)
+            request = LeaseAcquireCall(self._ensure_core(), avoid_blocking_event_loop(spec), seconds, current_caller().locks)
             await request.wait()
             return request.detach_lease()
 

@@ -15,6 +15,7 @@ from weakref import WeakValueDictionary
 
 from . import _native
 from ._clock import now
+from ._collector import Collector
 from ._config import Config
 from ._errors import Closed, Error, copy_error
 from ._link import ClusterLink, WantedCheck
@@ -31,6 +32,7 @@ CLOSE_TIMEOUT = RELEASE_TIMEOUT + 0.5
 _MAX_HOST_BYTES = 64
 _MAX_WAIT_SLICE = 3.0
 _PROCESS_PAUSE_THRESHOLD = 1.0
+_WARNING_BATCH_DELAY = 0.05
 
 _call_numbers = itertools.count()
 
@@ -179,6 +181,7 @@ class ClientCore:
 
     def __init__(self, config: Config, label: str, ttl: float, timeout: float, *, circuit_breaker: bool) -> None:
         self.label, self.ttl, self.timeout, self.circuit_breaker = label, ttl, timeout, circuit_breaker
+        self.endpoints = frozenset(config.endpoints)
         self.hostname = _native.sockets.gethostname().encode(errors="replace")[:_MAX_HOST_BYTES].decode(errors="ignore")
         certificates = CertificateLoader(config)
         self.loop = EventLoop()
@@ -191,6 +194,8 @@ class ClientCore:
         self.closing = False
         self.closed, self.holder_stopped = Latch(), Condition()
         self.may_explain, self.may_warn = _TokenBucket().try_take, _TokenBucket().try_take
+        self.collector = Collector(self.loop)
+        self._batched_warnings: list[str] = []
         self._pid = os.getpid()
         self._sessions: dict[ClusterLink, Session] = {}
         self._watch_streams: dict[ClusterLink, WatchStream] = {}
@@ -217,6 +222,14 @@ class ClientCore:
     def warn(self, runtime: AppRuntime, message: str) -> None:
         if self.may_warn():
             runtime.log(logging.WARNING, message)
+
+    async def warn_in_batch(self, runtime: AppRuntime, message: str) -> None:
+        """Never drops a warning. A thread for each of thousands of warnings would delay heartbeats."""
+        self._batched_warnings.append(message)
+        if len(self._batched_warnings) == 1:
+            await sleep(_WARNING_BATCH_DELAY)
+            messages, self._batched_warnings = self._batched_warnings, []
+            runtime.log(logging.WARNING, *messages)
 
     def watch_stream(self, link: ClusterLink) -> WatchStream:
         return self._watch_streams.setdefault(link, WatchStream(link))

@@ -18,10 +18,13 @@ _LOSS_POLL_INTERVAL = 1.0
 
 
 class Grant:
-    """A thread-safe handle to held locks. If it is garbage collected, the locks remain held and a warning is logged."""
+    """A thread-safe handle to held locks, which must be released even if they are lost.
 
-    def __init__(self, call: LockCall, site: str) -> None:
-        self._call_site, self._call = site, call
+    If it is garbage collected first, a warning is logged, and the locks remain held until one margin after a loss.
+    """
+
+    def __init__(self, call: LockCall) -> None:
+        self._call = call
         self._released = False  # by the application
 
     @property
@@ -119,8 +122,12 @@ class Grant:
 
     def __del__(self) -> None:
         call = getattr(self, "_call", None)  # Ctrl-C may have interrupted the constructor
-        if call and not call.stopped and not call.lost.is_set:
-            message = f"the grant for {self.path}, acquired at {self._call_site}, was dropped but is still held"
+        if not call or call.stopped:
+            return
+        call.has_bare_grant = False
+        call.core.post(call.wake)
+        if not call.lost.is_set:
+            message = f"the grant for {self.path}, acquired at {call.site}, was dropped but is still held"
             call.core.post(lambda: call.core.warn(call.runtime, message))
 
     def __await__(self) -> NoReturn:

@@ -10,7 +10,7 @@ from ._core import ClientCore
 from ._errors import Error, LockLost, Rejected, Unavailable
 from ._http import Json
 from ._link import POOL_SIZE, ClusterLink, WantedCheck
-from ._lock_call import LockCall
+from ._lock_call import CallerLocks, LockCall
 from ._lock_spec import LockSpec
 from ._loop import sleep
 from ._router import MOVE_REASONS
@@ -45,8 +45,9 @@ async def _release_lease(core: ClientCore, link: ClusterLink, credentials: Json)
 class LeaseAcquireCall(LockCall):
     """Starts acquiring a lease, and releases it again unless the caller calls `detach_lease`."""
 
-    def __init__(self, core: ClientCore, spec: LockSpec, ttl: float) -> None:
+    def __init__(self, core: ClientCore, spec: LockSpec, ttl: float, callers: tuple[CallerLocks, ...]) -> None:
         super().__init__(core, spec)
+        self.callers = callers
         self.check_breaker()
         first, *others = [{"path": path} for path in spec.paths]
         self._request = {
@@ -84,6 +85,7 @@ class LeaseAcquireCall(LockCall):
                 self.record.add_grant(response)
             elif not self.stopped:
                 self.record.queued = True
+                self.watch_for_self_deadlock()
                 await self._wait_in_queue(link)
 
     async def _wait_in_queue(self, link: ClusterLink) -> None:
@@ -205,9 +207,15 @@ class LeaseAdoptCall(LockCall):
             except Error as error:
                 if error.reason == "revoked":
                     self.record.mark_revoked(str(error))
-                    return  # the lease expires unless it is released first
+                    break  # the lease expires unless it is released first
                 elif error.reason in _LEASE_ENDED_REASONS:
                     self.record.mark_ended(str(error), error.reason)
+        if not self.record.ended or len(self.record.fences) > 1:  # a lease that has lost one lock keeps the others until it expires
+            expiry = Countdown(self.record.validity() + self.core.ttl / 6)  # the server expires it after its validity has ended
+            while not self.stopped and expiry.time_left():
+                await self.record.changed.wait(_RETRY_INTERVAL)
+        self.record.held_tokens.clear()
+        self.wake()
 
     async def release(self) -> bool:
         return not self.record.fences or await _release_lease(self.core, self.target.link, self._credentials)

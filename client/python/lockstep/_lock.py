@@ -88,7 +88,7 @@ class Lock:
     # These identify their caller before the coroutine starts, since wait_for and shield run it in another task.
 
     def acquire_async(self) -> Coroutine[Any, Any, Grant]:
-        """Acquires the locks and holds them until released, or until one margin after a loss.
+        """Acquires the locks and holds them until released, even if they are lost.
 
         It never nests implicitly. If it would wait for an enclosing block, it raises Deadlock: pass that grant as `within`.
         """
@@ -145,7 +145,7 @@ class Lock:
         children = (call for call in caller.calls_by_number.copy().values() if call.outer is outer and not call.stopped)
         bypassed = None
         if outer and not self._within and any(child.in_block or child.lost.is_set for child in children):
-            outer, bypassed = None, outer  # its only child is a block in a suspended generator, or a lost one in its margin
+            outer, bypassed = None, outer  # its only child is a block in a suspended generator, or a lost one
         if spec.lease_secret is not None:
             return LeaseAdoptCall(core, spec, outer)
         nested_in = set(outer.call_chain() if outer else ())
@@ -155,6 +155,8 @@ class Lock:
             if call.core is core and call not in nested_in and call.is_in_use() and call.spec.overlaps(spec):
                 if not spec.wait and not spec.reentrant and call.spec.paths == spec.paths:
                     break  # a check whether the lock is free, which `within` would not change
+                if call.lost.is_set and not call.in_block:
+                    continue  # it may still be released within its margin, so this is decided during the wait
                 advice = f"the caller already holds {call.spec.paths[0]}: pass that grant as within=, or wait with detached=True"
                 return SessionLockCall(core, spec._replace(wait=0, deadlock_advice=advice), outer)
         return SessionLockCall(core, avoid_blocking_event_loop(spec, nested_in), outer, bypassed)
@@ -162,13 +164,14 @@ class Lock:
     async def _acquire_async(self, spec: LockSpec, origin: _CallOrigin, grants: list[Grant], block: WithBlock | None = None) -> Grant:
         with AcquireSpan(spec) as traced:
             call, calls = self._new_call(traced, origin, block), origin.caller.calls_by_number
-            call.client, call.in_block = self._get_core, bool(block)
+            call.client, call.site, call.callers = self._get_core, origin.site, origin.caller.locks
+            call.in_block, call.has_bare_grant = bool(block), not block
             try:
                 call.core.submit(call, call.run)
                 calls[call.number] = call
                 call.ended.add_listener(functools.partial(calls.pop, call.number, None))
                 await call.wait()
-                grant = Grant(call, origin.site)
+                grant = Grant(call)
                 grant.check()
                 grants.append(grant)
                 return grant

@@ -1,6 +1,5 @@
 """Tracks a lock call from request to release. All loss notifications are derived from this state."""
 
-import logging
 import math
 from contextvars import ContextVar
 
@@ -28,18 +27,36 @@ def open_context_calls() -> tuple[LockCall, ...]:
     return tuple(call for call in context_calls.get() if call.in_block)
 
 
+class CallerLocks:
+    """Detects that a thread or task is waiting for its own lost lock. It must not keep the caller's grants reachable."""
+
+    def __init__(self) -> None:
+        self.overdue_calls: set[LockCall] = set()
+        """Lost locks whose margin has ended."""
+        self.queued_calls: set[LockCall] = set()
+
+
 class LockCall(BackgroundCall[None]):
     """Subclasses acquire and release the locks. Coroutines run in the background thread."""
 
     client: object = None
     """Keeps the Client alive, which would otherwise close when the application drops it."""
+    site = ""
+    """The file and line of the application's call."""
+    callers: tuple[CallerLocks, ...] = ()
+    """The thread or task that made the call comes first."""
+    has_bare_grant = False
+    """True for a call without a block, until its Grant is garbage collected."""
     margin = 0.0
     bypassed: LockCall | None = None
+    _is_checking_deadlock = False
     lost_inner_call: LockCall | None = None
     """The most recently lost call that has this one among its context calls."""
 
     def __init__(self, core: ClientCore, spec: LockSpec, outer: LockCall | None = None) -> None:
         super().__init__(core, RouteTarget(core.router, min(spec.paths)))  # the server routes by the smallest path
+        # The callback often references the grant, so the client forgets it after the loss.
+        self._on_lost, spec = spec.on_lost, spec._replace(on_lost=None) if spec.on_lost else spec
         self.spec, self.outer, self.result = spec, outer, None
         self.runtime, self.event_loop = current_runtime(), running_loop()
         self.context_calls = (*open_context_calls(), *(outer.call_chain() if outer else ()))
@@ -76,6 +93,8 @@ class LockCall(BackgroundCall[None]):
                 error = Deadlock(self.spec.deadlock_advice, "deadlock")
             self.fail(type(error)(f"{self.spec.paths[0]}: {error}", error.reason))
         self.core.send_order.dequeue(self)
+        for caller in self.callers:
+            caller.queued_calls.discard(self)
         if not self.stopped:
             self.granted = True
             self.target.rejection = None
@@ -91,25 +110,81 @@ class LockCall(BackgroundCall[None]):
         self.ended.set()
 
     async def _hold_until_stopped(self) -> None:
-        """Waits until the work stops. Unless a block is still open, a loss limits the wait to the margin."""
+        """Waits until the work stops. After a loss, work that the application cannot report as stopped gets one margin."""
         changed = self.record.changed
         while not self.invalid_error():
             await changed.wait(min(self.record.time_left() - self.margin, _MAX_SLEEP))
         end = now() + self.margin
         while not self.stopped and now() < end:
             await changed.wait(end - now())
-        if not self.stopped and self.in_block and self.record.may_hold_locks() and not self.record.has_warned:
-            self.record.has_warned = True
-            paths = ", ".join(self.spec.paths)
-            self.runtime.log(logging.WARNING, f"lock {paths} was lost, but is still held because its `with` block has not exited")
-        while not self.stopped and self.in_block:
-            await changed.wait(_MAX_SLEEP)
+        if self._is_kept_after_loss():
+            await self._keep_beyond_margin()
         self.stopped = True
         self.core.holder_stopped.notify()
 
+    async def _keep_beyond_margin(self) -> None:
+        caller = self.callers[0]
+        caller.overdue_calls.add(self)
+        for waiter in caller.queued_calls.copy():
+            waiter.core.post(waiter._check_for_self_deadlock)
+        self.core.loop.spawn(self._warn_if_kept())
+        while self._is_kept_after_loss():
+            await self.record.changed.wait(_MAX_SLEEP)
+        caller.overdue_calls.remove(self)
+
+    async def _warn_if_kept(self) -> None:
+        if not self.in_block:
+            await self.core.collector.collect(self._is_kept_after_loss)
+        if self._is_kept_after_loss() and self.record.held_tokens and not self.record.has_warned:
+            self.record.has_warned = True
+            message = f"lock {', '.join(self.spec.paths)} was lost, but is still held because {self._describe_holder()}"
+            await self.core.warn_in_batch(self.runtime, message)
+
+    def _describe_holder(self) -> str:
+        return "its `with` block has not exited" if self.in_block else f"its grant, acquired at {self.site}, has not been released"
+
+    def _is_kept_after_loss(self) -> bool:
+        """Reports whether the application can still release the locks. `Client.close` takes that over for bare grants."""
+        return not self.stopped and (self.in_block or (self.has_bare_grant and bool(self.record.held_tokens) and not self.core.closing))
+
     def is_in_use(self) -> bool:
         """Reports whether the locks will stay held until the application acts."""
-        return not self.stopped and (self.in_block or not self.lost.is_set)
+        return self._is_kept_after_loss() if self.lost.is_set else not self.stopped
+
+    def watch_for_self_deadlock(self) -> None:
+        """Makes a queued request fail if it waits for a lost lock that its caller keeps beyond the margin.
+
+        It does not fail sooner, because the caller may have dropped the grant, or passed it to a worker that is about to stop.
+        """
+        if self.callers and not self.spec.detached and self not in self.callers[0].queued_calls:
+            for caller in self.callers:
+                caller.queued_calls.add(self)
+            self._check_for_self_deadlock()
+
+    def _check_for_self_deadlock(self) -> None:
+        async def fail_if_still_blocked() -> None:
+            await self.core.collector.collect(lambda: self._find_overdue_blocker() is not None)
+            self._is_checking_deadlock = False
+            if own := self._find_overdue_blocker():
+                problem = f"this call would wait for its caller's lost lock {own.spec.paths[0]}, because {own._describe_holder()}"
+                self.fail(Deadlock(f"{self.spec.paths[0]}: {problem}: release it first, or wait with detached=True", "deadlock"))
+
+        if not self._is_checking_deadlock and self._find_overdue_blocker():
+            self._is_checking_deadlock = True
+            self.core.loop.spawn(fail_if_still_blocked())
+
+    def _find_overdue_blocker(self) -> LockCall | None:
+        if self.done.is_set or self.stopped or self.record.fences:
+            return None
+        for call in (call for caller in self.callers for call in caller.overdue_calls.copy()):
+            if call.is_in_use() and call.record.held_tokens and call.spec.overlaps(self.spec) and self._is_in_same_cluster(call):
+                return call
+        return None
+
+    def _is_in_same_cluster(self, other: LockCall) -> bool:
+        if other.core is self.core:
+            return True
+        return not other.core.is_inherited() and not other.core.endpoints.isdisjoint(self.core.endpoints)
 
     def check_breaker(self) -> None:
         """Fails fast during an outage, unless the caller's wait is at least the request timeout."""
@@ -170,6 +245,7 @@ class LockCall(BackgroundCall[None]):
     def interrupt(self, detail: str, reason: str) -> None:
         if self.granted:
             self._mark_lost(detail, reason)
+            self.core.post(self.wake)  # it may have been lost already
         else:
             super().interrupt(detail, reason)
 
@@ -220,7 +296,8 @@ class LockCall(BackgroundCall[None]):
             self.core.post(self.wake)
 
     def _report_loss(self) -> None:
-        loss, on_lost = self._new_lost_error(*self._first_loss[None][:2]), self.spec.on_lost
+        loss = self._new_lost_error(*self._first_loss[None][:2])
+        on_lost, self._on_lost = self._on_lost, None
 
         def call_on_lost() -> None:
             try:

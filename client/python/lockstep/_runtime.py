@@ -44,9 +44,13 @@ class AppRuntime:
             except RuntimeError:  # interpreter shutdown or thread limit
                 function()
 
-    def log(self, level: int, message: str) -> None:
+    def log(self, level: int, *messages: str) -> None:
+        def write() -> None:
+            for message in messages:
+                logger.log(level, "%s", message)
+
         if level >= logger.getEffectiveLevel():  # isEnabledFor takes a mutex, which may be a green one
-            self.spawn(partial(logger.log, level, "%s", message))
+            self.spawn(write)
 
 
 class _GeventRuntime(AppRuntime):

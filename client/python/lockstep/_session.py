@@ -199,6 +199,7 @@ class Session:
             return
         self.is_ended = True
         for record in self._records:
+            record.held_tokens.clear()
             record.mark_ended("its session has ended", "session_expired")
             self._settle(record, self._open_error)
         self.validity, self._pending_heartbeat = Countdown(), None
@@ -342,6 +343,7 @@ class Session:
         elif kind == "revoking" and held:
             held.mark_revoked(_describe_grant_end(event))
         elif kind == "grant_ended" and held:
+            held.held_tokens.discard(int(event["token"]))
             held.mark_ended(_describe_grant_end(event), parse_enum(event, "reason"))
         elif kind in ("session_expired", "session_ended", "session_deleted"):
             self._mark_ended()
@@ -363,6 +365,7 @@ class Session:
                 self._end_wait(record, outcome)
         for token, record in self._records_by_token.items():
             if token not in grants:
+                record.held_tokens.discard(token)
                 record.mark_ended("it was lost while the client was disconnected", "not_holder")
             elif "revocationNumber" in grants[token]:
                 record.mark_revoked("it is being revoked")

@@ -27,12 +27,22 @@ from unittest import mock
 
 import lockstep
 from lockstep import Deadlock, LockLost, NotAcquired, client, lock
+from lockstep._core import live_cores
 from lockstep._http import Connection
 from lockstep._link import ClusterLink
+from lockstep._lock_call import LockCall
 
 
 def run_cli(*args: str) -> str:
     return subprocess.check_output(["lockstep", *args], text=True, stderr=subprocess.STDOUT)
+
+
+def revoke(path: str) -> None:
+    """Revokes a lock without waiting for its release."""
+    with subprocess.Popen(["lockstep", "release", path, "--force"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as command:
+        calls = [call for core in live_cores.copy() for call in core.holding_calls() if isinstance(call, LockCall)]
+        eventually(lambda: all(call.record.stop_cause for call in calls if path in call.spec.paths))
+        command.kill()
 
 
 def is_free(path: str) -> bool:
@@ -555,6 +565,117 @@ child.join()
         with self.assertRaisesRegex(TypeError, "acquire_async"):
             await grant
         eventually(lambda: is_free(self.path))
+
+    def test_lost_grant_is_kept_until_released(self) -> None:
+        own, secret = lockstep.Client(ttl=600), client.acquire_lease(self.path + "/lease", self.path + "/lease-2", ttl=600).secret
+        by_lock = own.lock(self.path + "/lock", margin=0.1)
+        with self.assertLogs("lockstep") as logs:
+            by_lock.acquire()
+            grants = [own.lock(self.path + "/grant", margin=0.1).acquire(), own.adopt(secret, margin=0.1).acquire()]
+            for call in own._ensure_core().calls.copy():
+                call.interrupt("it could not be extended in time", "not_extended")
+            eventually(lambda: sum(self.path in line and "has not been released" in line for line in logs.output) == 3)
+        self.assertRegex(str(logs.output), r"/grant was lost, but is still held because its grant, acquired at \S*api.py:\d+")
+        for name, release in ("/lock", by_lock.release), ("/grant", grants[0].release), ("/lease", grants[1].release):
+            self.assertFalse(is_free(self.path + name))
+            self.assertRaises(LockLost, release)
+            self.assertTrue(is_free(self.path + name))
+
+    def test_lost_grant_is_released_once_it_is_collected(self) -> None:
+        own = lockstep.Client(ttl=600)
+        own.lock(self.path + "/before", margin=0.1).acquire()
+        with self.assertLogs("lockstep") as logs:
+            late = own.lock(self.path + "/late", margin=0.1).acquire()
+            in_margin = own.lock(self.path + "/in-margin", margin=300).acquire()
+            for name in "/in-margin", "/before", "/late":
+                revoke(self.path + name)
+            in_margin.lost.wait()
+            del in_margin
+            eventually(lambda: "/late was lost, but is still held" in str(logs.output))
+        self.assertFalse(is_free(late.path))
+        del late
+        eventually(lambda: is_free(self.path + "/before") and is_free(self.path + "/late"))
+        self.assertFalse(is_free(self.path + "/in-margin"))
+
+    def test_one_collection_finds_all_dropped_grants(self) -> None:
+        self.run_script("""
+import gc, logging, time
+from unittest import mock
+logging.disable()
+gc.disable()
+own, collections, finalized = lockstep.Client(ttl=600), [], threading.Event()
+class Job:
+    def __init__(self, number):
+        self.cycle, self.grant = self, own.lock(f"{path}/{number}", margin=0.1, on_lost=self.stop).acquire()
+    def stop(self, loss):
+        pass
+class CallsClient:
+    def __del__(self):
+        own.get_value(path)
+        finalized.set()
+cycle = [CallsClient()]
+cycle.append(cycle)
+del cycle
+for number in range(20):
+    Job(number)
+gc.callbacks.append(lambda phase, _: collections.append(phase))
+own.lock(path + "-no-cycle", hold=1, margin=0.3).acquire()  # needs no collection
+lockstep.lock(path + "-no-cycle", detached=True).acquire().release()
+time.sleep(0.3)
+assert not collections
+with mock.patch("lockstep._collector._BATCH_DELAY", 1):
+    for call in own._core.calls.copy():
+        call.interrupt("a test", "revoked")
+    lockstep.lock(path, wait=30).acquire().release()
+assert finalized.wait(30) and collections == ["start", "stop"], collections
+""")
+
+    def test_close_releases_a_lost_grant(self) -> None:
+        with lockstep.Client(ttl=600) as own, self.assertLogs("lockstep") as logs:
+            grant = own.lock(self.path, margin=0).acquire()
+            revoke(self.path)
+            eventually(lambda: "still held" in str(logs.output))
+        self.assertTrue(is_free(grant.path))
+
+    def test_interrupted_block_is_released_after_its_margin(self) -> None:
+        with self.assertRaises(LockLost), lock(self.path, margin=0.1) as grant:
+            revoke(self.path)
+            grant.lost.wait()
+            grant.check()
+        lock(self.path, wait=30).acquire().release()
+
+    def test_wait_for_own_lost_grant_fails(self) -> None:
+        async def in_a_task() -> None:
+            await lock(self.path, wait=30).acquire_async()
+
+        shared = lock(self.path, margin=0.1, wait=30)
+        shared.acquire()
+        with ThreadPoolExecutor() as pool:
+            pool.submit(eventually, lambda: client.explain(self.path).waiters).add_done_callback(lambda _: revoke(self.path))
+            self.assertRaisesRegex(Deadlock, r"lost lock .*api.py:\d+", shared.acquire)  # the wait starts before the loss
+            self.assertRaises(Deadlock, enter_and_exit, lockstep.Client().lock(self.path + "/below", wait=30))
+            self.assertRaises(Deadlock, client.acquire_lease, self.path, ttl=30, wait=30)
+            self.assertRaises(Deadlock, asyncio.run, in_a_task())
+            self.assertIsNone(shared.try_acquire())
+            waiting = pool.submit(enter_and_exit, shared)
+            self.assertRaisesRegex(NotAcquired, "timed out", lock(self.path, wait=0.6, detached=True).acquire)
+            self.assertRaises(LockLost, shared.release)
+            waiting.result()
+
+    def test_wait_for_own_lost_grant_succeeds_if_it_can_end(self) -> None:
+        grant = lock(self.path, margin=10).acquire()
+        revoke(self.path)
+        threading.Timer(0.5, self.assertRaises, (LockLost, grant.release)).start()
+        with self.assertLogs("lockstep") as logs:
+            cycle: list[object] = [lock(self.path, margin=0, wait=30).acquire()]
+            cycle.append(cycle)
+            revoke(self.path)
+            eventually(lambda: "still held" in str(logs.output))
+        del cycle
+        grant = lock(self.path, margin=0, wait=30).acquire()
+        run_cli("release", self.path, "--force", "--now")
+        client.acquire_lease(self.path, ttl=1)
+        lock(self.path, wait=30).acquire().release()
 
     def test_sigterm(self) -> None:
         self.run_script("""
