@@ -322,8 +322,8 @@ var errReleased = &Error{Err: ErrLost, Reason: ReasonReleased}
 type CompactedError struct {
 	// OldestPosition is the oldest position that the watch could have resumed after.
 	OldestPosition Position
-	// Restored is true if events were missed because the cluster started a new epoch. In that case, the
-	// snapshot may be older than previously delivered events.
+	// Restored is true if events were missed because the cluster started a new epoch, or because the
+	// position is from a deleted cluster. In that case, the snapshot may be older than previously delivered events.
 	Restored bool
 	// Moved is true if events were missed because watched paths moved between clusters, or because one of several
 	// watched clusters was unavailable.
@@ -361,7 +361,7 @@ func (e *CompactedError) Error() string {
 			errorPrefix, len(e.Locks))
 	}
 	if e.Restored {
-		return fmt.Sprintf("%v; resuming from a fresh listing at %v", ReasonNewEpoch, e.Position)
+		return fmt.Sprintf("%sthe cluster was restored or replaced; resuming from a fresh listing at %v", errorPrefix, e.Position)
 	}
 	return fmt.Sprintf("%v: oldest position is %v; resuming from a fresh listing of %d locks at %v",
 		ReasonCompacted, e.OldestPosition, len(e.Locks), e.Position)

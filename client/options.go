@@ -294,7 +294,7 @@ func WatchConfirmInterval(interval time.Duration) WatchOption {
 func WatchExact() WatchOption { return func(o *watchOptions) { o.isExactPath = true } }
 
 // WatchAfter starts the watch with the events after p. By default a watch starts with the next event.
-// If the cluster has been restored since p, the watch starts with a [*CompactedError].
+// If the cluster has been restored since p, or p is beyond the end of its log, the watch starts with a [*CompactedError].
 func WatchAfter(p Position) WatchOption { return func(o *watchOptions) { o.startPosition = &p } }
 
 // WatchListing starts the watch with an [EventListing], which holds a snapshot of the current locks.

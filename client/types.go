@@ -49,7 +49,8 @@ type LogTime time.Duration
 func (t LogTime) Sub(u LogTime) time.Duration { return time.Duration(t - u) }
 
 // Position is an opaque point in a cluster's history. Pass it to [WatchAfter] to resume a watch. The
-// zero Position precedes all others. Discard saved positions if you recreate a cluster from empty disks.
+// zero Position precedes all others. Discard saved positions if you recreate a cluster from empty disks,
+// because a watch can only detect them until the new cluster's log reaches them.
 type Position logpos.Position
 
 // Compare returns -1, 0 or +1 if p is before, equal to or after q. Both must come from the same

@@ -10,6 +10,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/client/validity"
+	"lockstep/internal/logpos"
 )
 
 // Watch returns an iterator over the events for locks at or below prefix. Use "/" to watch all locks. Events are
@@ -119,6 +120,9 @@ type watch struct {
 	resumePosition *Position
 	// needsEpochCheck is set while resumePosition is a position from the caller, which may predate a restore.
 	needsEpochCheck bool
+	// isPositionUnverified is set while resumePosition is a position from the caller that may be beyond the end of the log.
+	// needsPositionCheck is set if a snapshot was older than such a position. The next subscription then only verifies it.
+	isPositionUnverified, needsPositionCheck bool
 	// isReplaying is set if the watch may be far behind the latest event.
 	isReplaying bool
 	// needsListing is set if the watch needs a snapshot of the current locks. If gapErr is not nil, the
@@ -244,6 +248,12 @@ func (w *watch) advanceToLocked(p Position) {
 	if !w.isCaughtUpLocked(p) {
 		w.resumePosition = &p
 	}
+	w.isPositionUnverified = w.isUnverifiedBeyondLocked(p)
+}
+
+// isUnverifiedBeyondLocked reports whether the watch's position still needs a check by the server, given that p is in the log.
+func (w *watch) isUnverifiedBeyondLocked(p Position) bool {
+	return w.isPositionUnverified && logpos.Position(*w.resumePosition).Index() > logpos.Position(p).Index()
 }
 
 // pushEventsLocked buffers the events that are new to the watch.

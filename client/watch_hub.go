@@ -67,6 +67,7 @@ func (h *watchHub) addWatch(prefix string, o watchOptions) *watch {
 	}
 	w.matchesRoutes, w.changedCh = o.matchesRoutes, cmp.Or(o.changedCh, w.changedCh)
 	w.needsEpochCheck = o.startPosition != nil && *o.startPosition != Position{}
+	w.isPositionUnverified = o.startPosition != nil
 	w.topic.watches[w] = struct{}{}
 	if o.progressInterval > 0 {
 		w.progressTimer, w.progressInterval = h.link.cluster.clock().NewTimer(0), o.progressInterval

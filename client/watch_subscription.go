@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -58,6 +59,11 @@ func (s *subscription) addWatch(w *watch) {
 	}
 }
 
+func (s *subscription) removeWatch(w *watch) {
+	delete(s.watches, w)
+	w.subscription = nil
+}
+
 // tryAddWatch adds w if the subscription will deliver every event it needs, and reports whether it
 // did. s may be nil.
 func (s *subscription) tryAddWatch(w *watch) bool {
@@ -68,7 +74,7 @@ func (s *subscription) tryAddWatch(w *watch) bool {
 		return false
 	}
 	if w.resumePosition != nil {
-		if s.receivedPosition == nil || !w.isCaughtUpLocked(*s.receivedPosition) {
+		if s.receivedPosition == nil || !w.isCaughtUpLocked(*s.receivedPosition) || w.isUnverifiedBeyondLocked(*s.receivedPosition) {
 			return false
 		}
 		s.addWatch(w)
@@ -105,21 +111,23 @@ func (h *watchHub) subscribeLocked(w *watch) {
 	h.lastWireID++
 	s := &subscription{topic: t, wireID: h.lastWireID, state: subscriptionStarting, watches: make(map[*watch]struct{})}
 	t.catchUpSub, h.subscriptionsByID[s.wireID] = s, s
-	start := &lockstepv1.StartWatch{Watch: s.wireID, Prefix: t.prefix, Exact: t.isExactPath, WithListing: w.needsListing}
-	if w.resumePosition != nil && !w.needsListing {
+	withListing := w.needsListing && (!w.needsPositionCheck || w.resumePosition == nil)
+	w.needsPositionCheck = false
+	start := &lockstepv1.StartWatch{Watch: s.wireID, Prefix: t.prefix, Exact: t.isExactPath, WithListing: withListing}
+	if w.resumePosition != nil && !withListing {
 		testprobe.Reached(testprobe.ClientResumedWatch)
 		s.receivedPosition, start.AfterPosition = w.resumePosition, positionToProto(*w.resumePosition)
 	}
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
 	s.addWatch(w)
-	if !w.needsListing {
+	if !withListing {
 		return
 	}
 	// Share the snapshot only with watches that are already waiting. Watches that start later need a new
 	// snapshot, because their callers may expect to see their own writes.
 	s.state = subscriptionListing
 	for other := range t.watches {
-		if other.needsListing && other.needsSubscriptionLocked() {
+		if other.needsListing && !other.needsPositionCheck && other.needsSubscriptionLocked() {
 			s.addWatch(other)
 		}
 	}
@@ -187,6 +195,11 @@ func (h *watchHub) activateSubscriptionLocked(s *subscription, after Position) {
 	t := s.topic
 	s.state, t.catchUpSub = subscriptionRunning, nil
 	s.advanceTo(after)
+	for w := range s.watches {
+		if w.needsListing { // the subscription has only verified its position
+			s.removeWatch(w)
+		}
+	}
 	switch {
 	case len(s.watches) == 0, t.liveSub != nil && t.liveSub.receivedPosition.Compare(after) <= 0:
 		h.stopSubscriptionLocked(s)
@@ -241,8 +254,8 @@ func (h *watchHub) onListingLocked(s *subscription, page *lockstepv1.LockList) {
 	s.listedLocks = nil
 	for w := range s.watches {
 		if w.resumePosition != nil && w.resumePosition.Compare(read.Position) > 0 { // too old for this watch
-			delete(s.watches, w)
-			w.subscription = nil
+			s.removeWatch(w)
+			w.needsPositionCheck = w.isPositionUnverified
 			continue
 		}
 		w.pushListingLocked(listing)
@@ -277,7 +290,9 @@ func (h *watchHub) onSubscriptionEndedLocked(s *subscription, end *lockstepv1.Wa
 		oldest := positionFromProto(end.GetOldestPosition())
 		h.logIDLocked().tagPosition(&oldest)
 		for w := range s.watches {
-			if !w.isCaughtUpLocked(oldest) {
+			if end.GetOldestPosition().GetIndex() == math.MaxUint64 { // the position is beyond the end of the log
+				w.resetForRestoreLocked()
+			} else if !w.isCaughtUpLocked(oldest) {
 				w.gapErr, w.needsListing = &CompactedError{OldestPosition: oldest}, true
 			}
 		}

@@ -1,7 +1,9 @@
 package client_test
 
 import (
+	"context"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -124,6 +126,44 @@ func TestWatchConfirmsFreshness(t *testing.T) {
 			e = <-events
 		}
 	})
+}
+
+func TestWatchAfterPositionFromDeletedCluster(t *testing.T) {
+	for name, c := range map[string]struct{ hasIdenticalWatch, withListing bool }{
+		"alone": {}, "beside an identical watch": {hasIdenticalWatch: true}, "with a listing": {withListing: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cl, _ := startCluster(t, nodestest.Config{}).connect(t)
+				write := func(data string) { require.NoError(t, errorOnly(cl.SetValue(t.Context(), "/a", []byte(data)))) }
+				write("listed")
+				if c.hasIdenticalWatch {
+					collectEvents(t, cl, "/a")
+					<-testClock.After(time.Second)
+				}
+				old, err := client.ParsePosition("1000.1")
+				require.NoError(t, err)
+				options := []client.WatchOption{client.WatchAfter(old)}
+				if c.withListing {
+					options = append(options, client.WatchListing())
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				next, stop := iter.Pull2(cl.Watch(ctx, "/a", options...))
+				defer stop()
+
+				_, err, _ = next()
+				var gapErr *client.CompactedError
+				require.ErrorAs(t, err, &gapErr)
+				assert.True(t, gapErr.Restored)
+				assert.Len(t, gapErr.Locks, 1)
+				write("new")
+				event, err, _ := next()
+				require.NoError(t, err)
+				assert.Equal(t, client.EventValueSet, event.Kind)
+			})
+		})
+	}
 }
 
 // The restored cluster reuses log indexes, so an old position would silently skip its events.

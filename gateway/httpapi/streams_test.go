@@ -114,6 +114,18 @@ func TestResumedWatchCatchesUpBeforeConfirmation(t *testing.T) {
 	})
 }
 
+func TestWatchBeyondTheLogReportsAGapBeforeConfirmation(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		set := newWatchSet("/a", "/b")
+		set.Watches[1].AfterPosition = &lockstepv1.Position{Index: 1000}
+		for _, node := range b.Names() {
+			stream := b.newClient("a", node).openWatch(set)
+			require.Equal(t, map[uint64]string{2: "history_gone"}, readUntilConfirmed(t, stream), node)
+			require.NoError(t, stream.Close())
+		}
+	})
+}
+
 func TestWatchIsUnconfirmedOnlyWhilePartitioned(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		node := b.Followers()[0]

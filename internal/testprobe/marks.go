@@ -92,7 +92,7 @@ const (
 	WatchPositionCompacted
 	WatchHistoryClearedBySnapshot
 	WatchCaughtUpWithStream
-	WatchSkippedAlreadySeenEvent
+	WatchWaitedForNodeToCatchUp
 	PeersDialedLowerNodeID
 	PeersSimultaneousDial
 	PeersReplacedOpenConnection
@@ -272,7 +272,7 @@ var markDescriptions = [markCount]string{
 	WatchPositionCompacted:                  "watch: a watch asked for events that the history no longer contains",
 	WatchHistoryClearedBySnapshot:           "watch: a restored snapshot cleared the history",
 	WatchCaughtUpWithStream:                 "watch: a new watch caught up with the other watches of its stream",
-	WatchSkippedAlreadySeenEvent:            "watch: a node skipped events that the watcher already had",
+	WatchWaitedForNodeToCatchUp:             "watch: a watch waited for the node to reach its position",
 	PeersDialedLowerNodeID:                  "peers: a node dialed a node with a lower ID that had not dialed first",
 	PeersSimultaneousDial:                   "peers: two nodes dialed each other at the same time",
 	PeersReplacedOpenConnection:             "peers: a new connection replaced one that was still open",

@@ -279,7 +279,8 @@ type WatchEnded_Reason int32
 
 const (
 	WatchEnded_REASON_UNSPECIFIED WatchEnded_Reason = 0
-	// The requested position is older than the oldest stored event. Restart the watch and set with_listing.
+	// The requested position is older than the oldest stored event, or beyond the end of the cluster's
+	// log. Restart the watch and set with_listing.
 	WatchEnded_REASON_HISTORY_GONE WatchEnded_Reason = 1
 	// The client read too slowly. Start again from the last received position.
 	WatchEnded_REASON_TOO_SLOW WatchEnded_Reason = 2
@@ -6586,7 +6587,9 @@ func (x *WatchEvents) GetThroughPosition() *Position {
 type WatchEnded struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason WatchEnded_Reason      `protobuf:"varint,1,opt,name=reason,proto3,enum=lockstep.v1.WatchEnded_Reason" json:"reason,omitempty"`
-	// The oldest position after which a watch can resume.
+	// The oldest position after which a watch can resume. If the requested position is beyond the end of the
+	// log, it comes from a deleted or restored cluster, none of whose positions can be resumed. The index is
+	// then the maximum value, 2^64-1.
 	OldestPosition *Position `protobuf:"bytes,2,opt,name=oldest_position,json=oldestPosition,proto3" json:"oldest_position,omitempty"`
 	Detail         string    `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The name and node addresses of the cluster that now owns the prefix. Set for REASON_MOVED if a

@@ -81,7 +81,7 @@ func FormatWatchGapReason(gap *client.CompactedError) string {
 		return "paths have moved, or a cluster went down or recovered"
 	}
 	if gap.Restored {
-		return "the cluster was restored, which may have undone recent changes"
+		return "the cluster was restored or replaced, which may have undone recent changes"
 	}
 	return fmt.Sprintf("events before %v are no longer kept", gap.OldestPosition)
 }

@@ -46,7 +46,7 @@ const (
 func (p *eventPump) advanceFreshnessCheck() error {
 	c := &p.freshnessCheck
 	caughtUp := p.cursorSeq >= c.targetSeq || len(p.watchesByID) == 0
-	if c.state == freshnessStreamCatchingUp && caughtUp {
+	if c.state == freshnessStreamCatchingUp && caughtUp && len(p.positionCheck.waiting) == 0 {
 		if c.nextCheckCh != nil {
 			p.reportProgress() // a short-lived stream might never get a periodic report
 		}

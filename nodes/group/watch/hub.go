@@ -201,8 +201,8 @@ func (h *Hub) wakeWaiters() {
 	}
 }
 
-// Seek returns the sequence number of the first event after the given position, which may be ahead of
-// this node. It returns a *HistoryGoneError if the position is no longer in the history.
+// Seek returns the sequence number of the first event after the given position.
+// It returns a *HistoryGoneError if the position is no longer in the history.
 func (h *Hub) Seek(after engine.Position) (uint64, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -135,6 +135,7 @@ type eventPump struct {
 	connClosedCh     <-chan struct{}
 	isClosedByClient bool
 	freshnessCheck   freshnessCheck
+	positionCheck    positionCheck
 }
 
 type scratchBuffers struct {
@@ -181,6 +182,7 @@ func (p *eventPump) run(ctx context.Context, requests <-chan *lockstepv1.WatchRe
 	}()
 	p.startInitialWatches()
 	for p.err == nil && p.deliverEvents() == nil && p.advanceFreshnessCheck() == nil {
+		p.startPositionCheck()
 		p.awaitWork(requests, progress.Chan())
 		if p.isClosedByClient {
 			p.stream.CloseWrite()
@@ -225,6 +227,10 @@ func (p *eventPump) awaitWork(requests <-chan *lockstepv1.WatchRequest, progress
 		p.freshnessCheck.pendingRequests = 1
 	case problem := <-p.freshnessCheck.resultCh:
 		do = func() { p.handleFreshnessResult(problem) }
+	case problem := <-p.positionCheck.resultCh:
+		do = func() { p.handlePositionCheckResult(problem) }
+	case <-p.positionCheck.retryCh:
+		p.positionCheck.retryCh = nil
 	case <-progress:
 		do = p.reportProgress
 	case <-p.connClosedCh:

@@ -153,17 +153,6 @@ func TestLateWatchCatchesUpWithoutDuplicates(t *testing.T) {
 	assert.Equal(t, []string{"/c"}, c.readEventPaths(2, 1))
 }
 
-func TestWatcherAheadOfNodeGetsNoDuplicates(t *testing.T) {
-	hub := newHub(t, smallConfig())
-	applyEvents(hub, 1, "/a/1")
-	c := connect(t, hub, newFakeReplica(hub), clockwork.NewFakeClock())
-	c.startWatch(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", AfterPosition: &lockstepv1.Position{Index: 3, Ordinal: 1}})
-	assert.Equal(t, position(3, 1), c.requireStarted(1))
-	applyEvents(hub, 2, "/a/2")
-	applyEvents(hub, 3, "/a/3", "/a/4")
-	assert.Equal(t, []string{"/a/4"}, c.readEventPaths(1, 1))
-}
-
 func TestNoGapBetweenListingAndEvents(t *testing.T) {
 	hub := newHub(t, smallConfig())
 	s := newFakeReplica(hub)

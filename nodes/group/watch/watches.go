@@ -46,8 +46,8 @@ func (p *eventPump) handleStartWatch(request *lockstepv1.StartWatch) {
 		p.sendWatchEnded(request.GetWatch(), lockstepv1.WatchEnded_REASON_FORBIDDEN, p.permissionDeniedDetail(request.GetPrefix()))
 		return
 	}
-	if len(p.watchesByID) >= p.hub.cfg.MaxStreamWatches {
-		full := fmt.Sprintf("this stream has reached its limit of %d watches: stop unused watches or watch a common prefix", len(p.watchesByID))
+	if count := len(p.watchesByID) + len(p.positionCheck.waiting); count >= p.hub.cfg.MaxStreamWatches {
+		full := fmt.Sprintf("this stream has reached its limit of %d watches: stop unused watches or watch a common prefix", count)
 		p.sendWatchEnded(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, full)
 		return
 	}
@@ -55,6 +55,14 @@ func (p *eventPump) handleStartWatch(request *lockstepv1.StartWatch) {
 		p.sendWatchEnded(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, err.Error())
 		return
 	}
+	if p.isAheadOfNode(request) {
+		p.positionCheck.waiting = append(p.positionCheck.waiting, aheadWatch{request: request})
+		return
+	}
+	p.startOrUnregisterWatch(request)
+}
+
+func (p *eventPump) startOrUnregisterWatch(request *lockstepv1.StartWatch) {
 	if !p.startWatch(request) {
 		p.hub.unregisterWatch(&p.watchCounter)
 	}
@@ -108,7 +116,7 @@ func (p *eventPump) validateStartWatch(request *lockstepv1.StartWatch) error {
 	switch {
 	case request.GetWatch() == 0:
 		return errors.New("invalid watch ID 0: IDs start at 1")
-	case isDuplicate:
+	case isDuplicate, p.positionCheck.indexOf(request.GetWatch()) >= 0:
 		return fmt.Errorf("watch %d is already running on this stream", request.GetWatch())
 	case request.GetWithListing() && request.GetAfterPosition() != nil:
 		return errors.New("cannot request both a listing and a resume position")
@@ -255,11 +263,6 @@ func (w *activeWatch) matchesEvent(e *engine.Event) bool {
 // queueEvent queues an event for w. message is the event's protobuf form, or nil if it has not been
 // converted yet. queueEvent returns it for reuse with the next watch.
 func (p *eventPump) queueEvent(w *activeWatch, e *engine.Event, message *lockstepv1.Event) *lockstepv1.Event {
-	// Skip events that the watcher already received from a more up-to-date node.
-	if e.Position.Compare(w.startAfterPosition) <= 0 {
-		testprobe.Reached(testprobe.WatchSkippedAlreadySeenEvent)
-		return message
-	}
 	if w.isOtherClusterEvent(e) {
 		return message
 	}
@@ -365,6 +368,10 @@ func (p *eventPump) endWatch(id uint64, reason lockstepv1.WatchEnded_Reason, det
 }
 
 func (p *eventPump) removeWatch(id uint64) {
+	if i := p.positionCheck.indexOf(id); i >= 0 {
+		p.positionCheck.waiting = slices.Delete(p.positionCheck.waiting, i, i+1)
+		p.hub.unregisterWatch(&p.watchCounter)
+	}
 	if w := p.watchesByID[id]; w != nil {
 		delete(p.watchesByID, id)
 		p.hub.unregisterWatch(&p.watchCounter)
