@@ -83,6 +83,7 @@ func commandsOfEveryKind() []Command {
 		&Drain{Request: r, Range: parseRange("/a@16+8"), TargetCluster: "b", DrainNumber: 5, Timeout: 1, Writable: true},
 		&TransferRange{Request: r, DrainNumber: 5, Digest: 6},
 		&AcceptRange{Request: r, Range: parseRange("/a"), RouteVersion: 5, Digest: 6, CopyRequests: 7, AllowLoss: true},
+		&RaiseRestoreTime{Request: r, RestoredAtMs: 5},
 		&CopyValues{
 			Request: r, Range: parseRange("/a"), FencingNumber: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}},
 		},

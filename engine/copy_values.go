@@ -187,6 +187,8 @@ type RangeSummary struct {
 	FreeLimiters, FreeRuns uint64
 	// CopyRequests is the number of CopyValues commands applied to ranges that were waiting to be accepted.
 	CopyRequests uint64
+	// RestoredAtMs is the restore time of the whole cluster. See RaiseRestoreTime.
+	RestoredAtMs uint64
 }
 
 // locksInRange yields the lock records in r that sort after the given path. The cluster must have a routing table.
@@ -252,6 +254,7 @@ func (v *View) SummarizeRange(r routes.Range) RangeSummary {
 		s.Digest = fingerprint.Of(s.Digest, encoded)
 	}
 	s.CopyRequests = v.federation.appliedCopyRequestCount
+	s.RestoredAtMs = v.restoredAtMs
 	limiters, runs := v.countLimitersAndRuns()
 	s.FreeLimiters = v.limits.MaxLimiters() - uint64(limiters)
 	s.FreeRuns = v.limits.MaxRunRecords() - uint64(runs)

@@ -41,7 +41,11 @@ func EpochOf(t Token) uint64 { return uint64(t / TokensPerEpoch) }
 // values, rules, rate limiters and run records are preserved.
 //
 // Every later grant fences out all tokens from earlier epochs. The new epoch starts with no leader.
-func (e *Engine) StartEpoch(epoch uint64, keepLeases time.Duration) (*View, error) {
+//
+// restoredAt replaces the restore time, so that another restore can correct one that came from a wrong
+// clock. It must apply from the first entry, so the cluster version is raised at once. Replicas cannot
+// diverge, because they all start from the resulting snapshot, which an older release rejects.
+func (e *Engine) StartEpoch(epoch uint64, keepLeases time.Duration, restoredAt time.Time) (*View, error) {
 	lastOldToken := FirstToken(epoch) - 1
 	if epoch <= e.epoch || epoch > MaxEpoch || lastOldToken < e.lastToken {
 		return nil, fmt.Errorf("%w: epoch %d cannot follow epoch %d, whose last token is %d", ErrEpochMismatch, epoch, e.epoch, e.lastToken)
@@ -82,6 +86,8 @@ func (e *Engine) StartEpoch(epoch uint64, keepLeases time.Duration) (*View, erro
 	e.deadlockScan = waiterScan{}
 	e.requeueScan = waiterScan{}
 	e.epoch = epoch
+	e.clusterVersion = max(e.clusterVersion, ClusterVersionRestoreTime)
+	e.restoredAtMs = uint64(min(max(restoredAt.UnixMilli(), 0), maxRestoredAtMs))
 	e.lastToken = lastOldToken
 	e.federation = e.federation.cloneAsInactive(lastOldToken + 1)
 	e.leadership = Leadership{}

@@ -13,7 +13,7 @@ import (
 )
 
 func restoreIntoEpoch(t require.TestingT, e *Engine, epoch uint64) *Engine {
-	view, err := e.StartEpoch(epoch, time.Minute)
+	view, err := e.StartEpoch(epoch, time.Minute, time.Unix(int64(epoch), 0))
 	require.NoError(t, err)
 	var b bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&b))
@@ -93,13 +93,13 @@ func TestOldEpochSessionsCannotResume(t *testing.T) {
 func TestEpochsAreMonotonic(t *testing.T) {
 	for name, epoch := range map[string]uint64{"the same": 7, "an earlier one": 6, "beyond the last": MaxEpoch + 1} {
 		t.Run(name, func(t *testing.T) {
-			_, err := newPopulatedEngine(t).StartEpoch(epoch, 0 /* keepLeases */)
+			_, err := newPopulatedEngine(t).StartEpoch(epoch, 0 /* keepLeases */, time.Time{})
 			require.ErrorIs(t, err, ErrEpochMismatch)
 		})
 	}
 	e := newPopulatedEngine(t)
 	e.lastToken = FirstToken(9)
-	_, err := e.StartEpoch(9, 0 /* keepLeases */)
+	_, err := e.StartEpoch(9, 0 /* keepLeases */, time.Time{})
 	require.ErrorIs(t, err, ErrEpochMismatch, "it would repeat tokens")
 }
 

@@ -305,6 +305,9 @@ func checkDigest(e *Engine) error {
 	for _, r := range e.rateReceipts.All() {
 		sum += e.rateLimiter.rateReceiptFingerprint(r)
 	}
+	if e.storesRestoreTime() {
+		sum += fingerprint.Of(hashSeedRestoreTime, appendRestoreTime(buf[:0], &e.state))
+	}
 	if e.acl != nil {
 		sum += fingerprint.Of(hashSeedACL, appendACL(buf[:0], e.acl))
 	}

@@ -193,7 +193,7 @@ func TestStartEpochKeepsRecordsAndDropsRateWaiters(t *testing.T) {
 	want := e.Counts()
 	require.EqualValues(t, 1, want.RateWaiters)
 	want.RateWaiters = 0
-	view, err := e.StartEpoch(2, 0)
+	view, err := e.StartEpoch(2, 0, time.Time{})
 	require.NoError(t, err)
 	var data bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&data))

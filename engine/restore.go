@@ -56,6 +56,12 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if cfg.Limits != (Limits{}) && cfg.Limits != st.limits {
 		return nil, fmt.Errorf("%w: want %+v, got %+v", ErrLimitsMismatch, cfg.Limits, st.limits)
 	}
+	if st.storesRestoreTime() {
+		rec := newDecoder(s.readRecord(hashSeedRestoreTime)).uint(&st.restoredAtMs)
+		if s.err != nil || !rec.isFullyDecoded() || st.restoredAtMs > maxRestoredAtMs {
+			return nil, fmt.Errorf("%w: restore time", ErrCorrupt)
+		}
+	}
 	if counts.hasACL {
 		st.acl = new(versionedACL)
 		if !newDecoder(s.readRecord(hashSeedACL)).versionedACL(st.acl).isFullyDecoded() || s.err != nil ||

@@ -193,6 +193,8 @@ func (rs *runStore) startRun(c *StartRun) Result {
 		rs.deleteRecord(r)
 	} else if rejection := rs.admitNewRun(u, next); rejection != nil {
 		return rejection
+	} else if !c.Retry && !c.Rerun && rs.mayHaveLostRun(c.ID) {
+		return rs.recordLostRun(next)
 	}
 	rs.insertRecord(next)
 	rs.applyCtx.reportJobRunChange(RunChange{Run: next.jobRun.Run})

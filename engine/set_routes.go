@@ -340,7 +340,11 @@ func (e *Engine) activateCluster(s *session, c *ActivateCluster) Result {
 	if c.NewFederation {
 		merged.Routes = routes.InitialRoutes(old.Cluster)
 	}
-	return e.mergeRoutes(s, &merged)
+	result := e.mergeRoutes(s, &merged)
+	if c.OldClusterStopped && e.Routes().Active {
+		e.raiseRestoreTimeToActivation(c.Token)
+	}
+	return result
 }
 
 // routeAllPathsHere routes all paths to this cluster. It leaves Route.Version at 0, because increasing it
@@ -367,7 +371,7 @@ const ClusterRemovedDetail = "the cluster was removed from its federation and on
 // removed cluster no longer receives credential revocations, so it cannot trust operator credentials.
 func (e *Engine) rejectIfRemoved(c Command) Result {
 	switch c.(type) {
-	case *SetACL, *SetRules, *SetClusters, *SetRoutes, *ActivateCluster, *CopyValues:
+	case *SetACL, *SetRules, *SetClusters, *SetRoutes, *ActivateCluster, *CopyValues, *RaiseRestoreTime:
 		if e.Routes().IsClusterRemoved() {
 			return e.rejectRouteConflict(ClusterRemovedDetail)
 		}

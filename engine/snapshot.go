@@ -12,8 +12,9 @@ import (
 )
 
 // A snapshot starts with the magic string and version, followed by length-prefixed records in this order:
-// header, ACL (if set), orphans, sessions, locks, waiters, pending checks, receipts, keyed records and rate
-// limit receipts. It ends with the sum of the record fingerprints and a CRC-32C of all preceding bytes.
+// header, restore time (from ClusterVersionRestoreTime), ACL (if set), orphans, sessions, locks, waiters, pending
+// checks, receipts, keyed records and rate limit receipts.
+// It ends with the sum of the record fingerprints and a CRC-32C of all preceding bytes.
 const (
 	snapshotMagic = "LKSN"
 	// snapshotVersion identifies the format. Lower numbers belong to pre-release builds.
@@ -33,6 +34,9 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	s.buf = append(s.buf, snapshotMagic...)
 	s.buf = append(s.buf, snapshotVersion)
 	s.writeRecord(hashSeedHeader, appendSnapshotHeader(nil, &v.state))
+	if v.storesRestoreTime() {
+		s.writeRecord(hashSeedRestoreTime, appendRestoreTime(nil, &v.state))
+	}
 	if v.acl != nil {
 		s.writeRecord(hashSeedACL, appendACL(nil, v.acl))
 	}
@@ -126,6 +130,7 @@ const (
 	hashSeedRateReceipt    = 10
 	hashSeedGrant          = 11
 	hashSeedLockDelay      = 12
+	hashSeedRestoreTime    = 13
 )
 
 // maxDirtyRecords is the number of dirty records that triggers a digest update in Apply. It limits the cost
@@ -258,6 +263,10 @@ func (e *Engine) Digest() uint64 {
 	e.digest.rehashDirty()
 	e.buffers.encodedBytes = appendSnapshotHeader(e.buffers.encodedBytes[:0], &e.state)
 	sum := e.digest.fingerprintSum + fingerprint.Of(hashSeedHeader, e.buffers.encodedBytes)
+	if e.storesRestoreTime() {
+		e.buffers.encodedBytes = appendRestoreTime(e.buffers.encodedBytes[:0], &e.state)
+		sum += fingerprint.Of(hashSeedRestoreTime, e.buffers.encodedBytes)
+	}
 	if e.acl != nil {
 		e.buffers.encodedBytes = appendACL(e.buffers.encodedBytes[:0], e.acl)
 		sum += fingerprint.Of(hashSeedACL, e.buffers.encodedBytes)

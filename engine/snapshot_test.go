@@ -159,7 +159,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 func TestSnapshotFormatIsPinned(t *testing.T) {
 	s := newScenario(t)
 	for line := range strings.Lines(`leader n1
-		raise
+		raise to=1
 		open a
 		open b
 		open c
@@ -298,6 +298,9 @@ func recomputeChecksums(data []byte) []byte {
 	var counts snapshotRecordCounts
 	st := newState(0, Limits{})
 	newDecoder(read(hashSeedHeader, 1)).snapshotHeader(&st, &counts)
+	if st.storesRestoreTime() {
+		read(hashSeedRestoreTime, 1)
+	}
 	if counts.hasACL {
 		read(hashSeedACL, 1)
 	}

@@ -19,6 +19,8 @@ type state struct {
 	epoch          uint64
 	limits         Limits
 	clusterVersion ClusterVersion
+	// restoredAtMs is the restore time in Unix milliseconds, or 0 if there is none. See restore_time.go.
+	restoredAtMs uint64
 
 	// appliedIndex and appliedTerm identify the last applied entry.
 	appliedIndex uint64
@@ -181,12 +183,16 @@ const (
 // ClusterVersion gates changes to engine behavior. During a rolling upgrade, nodes running different
 // releases must apply the log identically, so new behavior and new commands are enabled only at the
 // version that introduces them. A cluster starts at version 0, and the leader raises the version
-// through the log once all members support it. The version never decreases.
+// through the log once all members support it. A restore also raises it; see StartEpoch. The version never decreases.
 type ClusterVersion uint32
 
-// MaxClusterVersion is the highest cluster version that this binary supports. Version 1 behaves like version 0. It exists so
-// that tests and the simulator can exercise an upgrade.
-const MaxClusterVersion ClusterVersion = 1
+// Version 1, which release 0.2.0 supports, behaves like version 0.
+const (
+	// ClusterVersionRestoreTime, from release 0.3.0, adds the restore time to the state, and the RaiseRestoreTime command.
+	ClusterVersionRestoreTime ClusterVersion = 2
+	// MaxClusterVersion is the highest cluster version that this binary supports.
+	MaxClusterVersion = ClusterVersionRestoreTime
+)
 
 // RaiseClusterVersion raises the cluster version to at least Version.
 //

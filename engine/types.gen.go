@@ -149,6 +149,9 @@ func (*AcceptRange) Kind() CommandKind { return KindAcceptRange }
 // Kind returns KindActivateCluster.
 func (*ActivateCluster) Kind() CommandKind { return KindActivateCluster }
 
+// Kind returns KindRaiseRestoreTime.
+func (*RaiseRestoreTime) Kind() CommandKind { return KindRaiseRestoreTime }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader        CommandKind = 1
@@ -188,6 +191,7 @@ const (
 	KindDeleteRun           CommandKind = 40
 	KindAcceptRange         CommandKind = 41
 	KindActivateCluster     CommandKind = 42
+	KindRaiseRestoreTime    CommandKind = 43
 )
 
 var commandKindNames = []string{
@@ -228,6 +232,7 @@ var commandKindNames = []string{
 	KindDeleteRun:           "delete run",
 	KindAcceptRange:         "accept range",
 	KindActivateCluster:     "activate cluster",
+	KindRaiseRestoreTime:    "raise restore time",
 }
 
 var newCommand = [...]func() Command{
@@ -268,6 +273,7 @@ var newCommand = [...]func() Command{
 	KindDeleteRun:           func() Command { return new(DeleteRun) },
 	KindAcceptRange:         func() Command { return new(AcceptRange) },
 	KindActivateCluster:     func() Command { return new(ActivateCluster) },
+	KindRaiseRestoreTime:    func() Command { return new(RaiseRestoreTime) },
 }
 
 // body encodes a command without its request header.
@@ -347,6 +353,8 @@ func (x codec) body(v Command) codec {
 		return x.pathRange(&v.Range).token(&v.RouteVersion).uint(&v.Digest).uint(&v.CopyRequests).bool(&v.AllowLoss)
 	case *ActivateCluster:
 		return x.table(&v.Table).bool(&v.OldClusterStopped).bool(&v.NewFederation).token(&v.Token)
+	case *RaiseRestoreTime:
+		return x.uint(&v.RestoredAtMs)
 	default:
 		panicOnBug("%T is an unknown type", v)
 		return x
@@ -439,6 +447,8 @@ func (e *Engine) dispatchRequest(s *session, v Command) Result {
 		return e.acceptRange(s, v)
 	case *ActivateCluster:
 		return e.activateCluster(s, v)
+	case *RaiseRestoreTime:
+		return e.raiseRestoreTime(s, v)
 	default:
 		panicOnBug("%T is an unknown type", v)
 		return nil

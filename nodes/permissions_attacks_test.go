@@ -214,6 +214,11 @@ var attacksByRequestType = map[protoreflect.Name]attackCase{
 	"accept_range": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcceptRange{AcceptRange: &lockstepv1.AcceptRange{Header: a.nextHeader()}}}
 	}, isForbidden},
+	"raise_restore_time": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_RaiseRestoreTime{RaiseRestoreTime: &lockstepv1.RaiseRestoreTime{Header: a.nextHeader(), RestoredAtMs: 1}},
+		}
+	}, isForbidden},
 	"set_acl": {func(a *attacker) *lockstepv1.ClientFrame {
 		return aclFrame(a.rawClient, 1, allowRule("stranger", "/", authz.Admin))
 	}, isForbidden},

@@ -284,6 +284,15 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			CopyRequests:      b.AcceptRange.GetCopyRequests(),
 			AllowLoss:         b.AcceptRange.GetAllowLoss(),
 		}
+	case *lockstepv1.ClientFrame_RaiseRestoreTime:
+		return history.Command{
+			Kind:              history.CommandRaiseRestoreTime,
+			Session:           b.RaiseRestoreTime.GetHeader().GetSession(),
+			Sequence:          b.RaiseRestoreTime.GetHeader().GetSequence(),
+			AckedThrough:      b.RaiseRestoreTime.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.RaiseRestoreTime.GetHeader().GetEventsSeenThrough()),
+			RestoredAtMs:      b.RaiseRestoreTime.GetRestoredAtMs(),
+		}
 	case *lockstepv1.ClientFrame_TakePermits:
 		return history.Command{
 			Kind:      history.CommandTakePermits,

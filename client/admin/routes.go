@@ -80,6 +80,8 @@ type RangeState struct {
 	FreeRuns     uint64 `json:"-"`
 	// CopyRequests lets AcceptRange detect CopyValues calls made after Digest was read.
 	CopyRequests uint64 `json:"-"`
+	// RestoredAtMs is the restore time of the whole cluster in Unix milliseconds, or 0. See [Client.RaiseRestoreTime].
+	RestoredAtMs uint64 `json:"-"`
 	// Page is a batch of records that fits in one CopyValues call. More is true if more records follow.
 	Page []CopiedValue `json:"-"`
 	More bool          `json:"-"`
@@ -223,6 +225,15 @@ func (a *Client) CopyValues(ctx context.Context, r routes.Range, fencingNumber u
 			m.Values = append(m.Values, copiedValueToProto(&values[i]))
 		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: m}}
+	})
+}
+
+// RaiseRestoreTime raises the restore time of a move's target to the source's [RangeState.RestoredAtMs], so that
+// scheduled jobs whose records the source lost cannot run again on the target. Call it before TransferRange.
+func (a *Client) RaiseRestoreTime(ctx context.Context, restoredAtMs uint64) error {
+	return a.sendRouteChange(ctx, "raise restore time", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.RaiseRestoreTime{Header: h, RestoredAtMs: restoredAtMs}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_RaiseRestoreTime{RaiseRestoreTime: m}}
 	})
 }
 

@@ -576,6 +576,7 @@ func rangeState(in *lockstepv1.RangeState) (out RangeState) {
 	out.FreeLimiters = in.GetFreeLimiters()
 	out.FreeRuns = in.GetFreeRuns()
 	out.CopyRequests = in.GetCopyRequests()
+	out.RestoredAtMs = in.GetRestoredAtMs()
 	if list := in.GetPage(); len(list) > 0 {
 		out.Page = make([]CopiedValue, len(list))
 		for i := range list {

@@ -47,6 +47,10 @@ type Run struct {
 	Retention time.Duration `json:"retention_ns,omitempty"`
 }
 
+// IsPresumed reports whether the attempt is only presumed, because a restore may have lost its record. Such
+// a run is unfinished, and its token, principal and start time are those of the call that was rejected.
+func (r Run) IsPresumed() bool { return r.Host == "unknown (restore)" }
+
 func runFromProto(m *lockstepv1.Run) Run {
 	return Run{
 		Path: m.GetPath(), ID: m.GetId(), State: runStatesByProto[m.GetState()], Attempts: int(m.GetAttempts()),
@@ -65,6 +69,9 @@ func parseTime(text string) time.Time {
 func (r Run) rejectionError() error {
 	if r.State == Succeeded {
 		return nil
+	}
+	if r.IsPresumed() {
+		return fmt.Errorf("not running %q of %s: %w", r.ID, r.Path, lostRunError{})
 	}
 	sentinel := ErrUnfinished
 	if r.State == Failed {

@@ -325,10 +325,10 @@ func formatRestoreResult(
 	return text + `
 Before clients reconnect:
   - If you revoked certificates or passwords after the backup, revoke them again.
-  - Check "lockstep runs". Runs started after the backup were lost, so run-once jobs may run again.
+  - Check "lockstep runs". The records of runs that started after the backup were lost.
   - If a resource has seen a higher fencing token, empty the directory and restore again with --above-token.
 
-` + begun.LockRetention.Explain(keepLeases) + render.FormatRestoredLeasesNote(h.LeaseCount)
+` + begun.ExplainLostRuns() + begun.LockRetention.Explain(keepLeases) + render.FormatRestoredLeasesNote(h.LeaseCount)
 }
 
 const replaceMemberHint = "if only one node has lost its disk, do not restore: run \"lockstep members replace\""

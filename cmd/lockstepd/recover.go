@@ -125,7 +125,7 @@ func recoverCluster(ctx context.Context, s *nodeconfig.Settings, file string, o 
 	}
 	fmt.Fprintf(out, `
 Recovery loses all changes after this entry, including grants, releases, values and run records, so
-run-once jobs may run again.
+jobs with named run IDs may run again.
 If other nodes still have their data, run this command on each and recover the one with the newest
 log.
 `)
@@ -165,7 +165,7 @@ What to do next:
   2. On every other node, move the data directory aside. The cluster rejects the old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.leaseRetention),
+`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.ExplainLostRuns()+begun.LockRetention.Explain(*o.leaseRetention),
 		formatConfigFlag(file))
 	if err == nil && federated {
 		_, err = fmt.Fprintf(out, "\n%s%sAfter step 3, publish the new addresses:  lockstep routes sync\n",

@@ -108,7 +108,15 @@ func (d recordedData) testRestoreFromBackup(t *testing.T) {
 	options.BeforeStart = func(c *harness.Cluster) {
 		c.RestoreBackup(t, "n1", file, "--members", "config")
 	}
-	d.checkClusterState(t, harness.StartCluster(t, options))
+	c := harness.StartCluster(t, options)
+	d.checkClusterState(t, c)
+
+	const scheduled = "2020-01-01T00:00:00Z"
+	code, out := c.RunCLI(t, "lock", "/cron", "--once", scheduled, "--", "true")
+	assert.Equal(t, 65, code, out)
+	assert.Contains(t, out, "may have started before the cluster was restored")
+	assert.Regexp(t, scheduled+` +unfinished +unknown \(restore\)`, c.MustRunCLI(t, "runs", "/cron"))
+	c.MustRunCLI(t, "lock", "/cron", "--once", scheduled, "--retry", "--", "true")
 }
 
 func (d recordedData) checkClusterState(t *testing.T, c *harness.Cluster) {

@@ -19,4 +19,6 @@ type Epoch struct {
 	FirstToken uint64 `json:"first_token,string"`
 	// MinLeaseHold is the minimum time to keep each lease, as requested by the operator.
 	MinLeaseHold time.Duration `json:"min_lease_hold,omitempty"`
+	// RestoredAtMs is the wall time of the restore, in Unix milliseconds.
+	RestoredAtMs uint64 `json:"restored_at_ms,omitempty"`
 }

@@ -67,6 +67,7 @@ type Command struct {
 	RouteVersion      uint64                 `json:"route_version,omitzero"`
 	CopyRequests      uint64                 `json:"copy_requests,omitzero"`
 	AllowLoss         bool                   `json:"allow_loss,omitzero"`
+	RestoredAtMs      uint64                 `json:"restored_at_ms,omitzero"`
 	Limits            List[RateLimit]        `json:"limits,omitzero"`
 	RequestID         string                 `json:"request_id,omitzero"`
 	Withdraw          bool                   `json:"withdraw,omitzero"`
@@ -148,21 +149,22 @@ const (
 	CommandCopyValues          CommandKind = 30
 	CommandTransferRange       CommandKind = 31
 	CommandAcceptRange         CommandKind = 32
-	CommandTakePermits         CommandKind = 33
-	CommandResetLimiter        CommandKind = 34
-	CommandStartRun            CommandKind = 35
-	CommandFinishRun           CommandKind = 36
-	CommandDeleteRun           CommandKind = 37
-	CommandBindSession         CommandKind = 38
-	CommandGetSession          CommandKind = 39
-	CommandValidate            CommandKind = 40
-	CommandListLocks           CommandKind = 41
-	CommandListSessions        CommandKind = 42
-	CommandListWaiters         CommandKind = 43
-	CommandGetStatus           CommandKind = 44
-	CommandGetLock             CommandKind = 45
-	CommandGetRun              CommandKind = 46
-	CommandListRuns            CommandKind = 47
+	CommandRaiseRestoreTime    CommandKind = 33
+	CommandTakePermits         CommandKind = 34
+	CommandResetLimiter        CommandKind = 35
+	CommandStartRun            CommandKind = 36
+	CommandFinishRun           CommandKind = 37
+	CommandDeleteRun           CommandKind = 38
+	CommandBindSession         CommandKind = 39
+	CommandGetSession          CommandKind = 40
+	CommandValidate            CommandKind = 41
+	CommandListLocks           CommandKind = 42
+	CommandListSessions        CommandKind = 43
+	CommandListWaiters         CommandKind = 44
+	CommandGetStatus           CommandKind = 45
+	CommandGetLock             CommandKind = 46
+	CommandGetRun              CommandKind = 47
+	CommandListRuns            CommandKind = 48
 )
 
 var commandKindNames = enumNames{
@@ -198,6 +200,7 @@ var commandKindNames = enumNames{
 	CommandCopyValues:          "copy-values",
 	CommandTransferRange:       "transfer-range",
 	CommandAcceptRange:         "accept-range",
+	CommandRaiseRestoreTime:    "raise-restore-time",
 	CommandTakePermits:         "take-permits",
 	CommandResetLimiter:        "reset-limiter",
 	CommandStartRun:            "start-run",

@@ -38,7 +38,7 @@ func (s *Service) checkRouting(sess *session, c *history.Command) history.Result
 			accesses = append(accesses, pathAccess{path: req.Path, isAcquire: sess == nil || !s.holdsDrainingLock(sess, c.Owner)})
 		}
 	case history.CommandSetACL, history.CommandSetRules, history.CommandSetClusters, history.CommandSetRoutes,
-		history.CommandActivateCluster, history.CommandCopyValues:
+		history.CommandActivateCluster, history.CommandCopyValues, history.CommandRaiseRestoreTime:
 		if clusterStateOf(s.routingTable.clusters[s.routingTable.localCluster]) == clusterRemoved {
 			return s.reject(history.ReasonRouteConflict)
 		}

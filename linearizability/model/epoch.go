@@ -1,6 +1,7 @@
 package model
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 func (s *Service) StartEpoch(e history.Epoch) {
 	s.lastToken = e.FirstToken - 1
 	s.wasRestored = true
+	s.clusterVersion, s.restoredAtMs = max(s.clusterVersion, restoreTimeVersion), e.RestoredAtMs
 	s.suspendRoutesAfterRestore(e)
 	for id, sess := range s.sessions {
 		if len(sess.grants) == 0 {
@@ -70,4 +72,23 @@ func (s *Service) extendHoldLimits(sess *session, d time.Duration) {
 			g.expiresAt = max(g.expiresAt, s.deadlineAfter(d))
 		}
 	}
+}
+
+// restoreTimeVersion is the first cluster version that has a restore time.
+const restoreTimeVersion = 2
+
+func isInvalidRaiseRestoreTime(c *history.Command) bool { return c.RestoredAtMs > math.MaxUint32*1000 }
+
+func (s *Service) raiseRestoreTime(_ *session, c *history.Command) history.Result {
+	if s.clusterVersion < restoreTimeVersion {
+		return s.reject(history.ReasonRouteConflict)
+	}
+	s.restoredAtMs = max(s.restoredAtMs, c.RestoredAtMs)
+	return s.doneResult()
+}
+
+// MayPrecedeRestore reports whether a run ID is a scheduled time that could have started before a restore
+// at the given time, which is 0 if there was none. Jobs may start a minute early.
+func MayPrecedeRestore(id string, restoredAtMs uint64) bool {
+	return restoredAtMs != 0 && isScheduledRun(id) && ParseScheduledTime(id).Sub(time.UnixMilli(int64(restoredAtMs))) <= time.Minute
 }

@@ -140,7 +140,7 @@ func (s *Service) authorize(sess *session, c *history.Command) history.Result {
 	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes,
 		history.CommandSpreadNamespace,
 		history.CommandDrain, history.CommandCopyValues, history.CommandTransferRange, history.CommandAcceptRange,
-		history.CommandActivateCluster:
+		history.CommandActivateCluster, history.CommandRaiseRestoreTime:
 		path = rootPath
 	}
 	if permission == 0 || s.acl.Allows(sess.principal, permission, path) {

@@ -28,6 +28,9 @@ var sessionCommandSpecs = map[history.CommandKind]struct {
 	history.CommandSpreadNamespace: {
 		execute: (*Service).spreadNamespace, isInvalid: isInvalidSpreadNamespace, permission: history.PermissionAdmin,
 	},
+	history.CommandRaiseRestoreTime: {
+		execute: (*Service).raiseRestoreTime, isInvalid: isInvalidRaiseRestoreTime, permission: history.PermissionAdmin,
+	},
 	history.CommandDrain:         {execute: (*Service).updateDrain, isInvalid: isInvalidDrain, permission: history.PermissionAdmin},
 	history.CommandCopyValues:    {execute: (*Service).copyRangeValues, isInvalid: isInvalidCopyValues, permission: history.PermissionAdmin},
 	history.CommandAcceptRange:   {execute: (*Service).acceptRange, isInvalid: hasInvalidRange, permission: history.PermissionAdmin},

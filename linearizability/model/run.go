@@ -75,6 +75,15 @@ func (s *Service) startJobRun(c *history.Command) history.Result {
 		if rejection := s.addJobRun(r); rejection.Reason != 0 {
 			return rejection
 		}
+		if !c.Retry && !c.Rerun && MayPrecedeRestore(c.ID, s.restoredAtMs) {
+			r.run = history.Run{
+				Path: c.Path, ID: c.ID, Attempts: 1, Token: c.Token,
+				Principal: c.Principal, Host: "unknown (restore)", StartTime: c.StartTime, RetentionMs: c.RetentionMs,
+			}
+			r.startedAt = s.now
+			s.setRunEndState(r, history.RunUnfinished)
+			return s.rejectAlreadyRun(r)
+		}
 	}
 	r.expiryCheckAt = 0
 	r.jobRunAttempt = jobRunAttempt{nonceHash: c.NonceHash, startedAt: s.now, run: history.Run{

@@ -12,6 +12,9 @@ type Service struct {
 	limits history.Limits
 	// wasRestored is set once the cluster has been restored from a backup.
 	wasRestored bool
+	// restoredAtMs is the wall time, in Unix milliseconds, until which run records may have been lost, or 0.
+	restoredAtMs   uint64
+	clusterVersion uint64
 
 	// logIndex, term and now are the latest entry's index, term and log time.
 	logIndex uint64
@@ -183,7 +186,10 @@ func (s *Service) executeLeaderCommand(c *history.Command) history.Result {
 		}
 		s.emitChange(history.Change{Kind: history.ChangeLeadershipBegan, Term: c.Term, Name: c.Node})
 		return history.Result{Kind: history.ResultBecameLeader, Time: s.now}
-	case history.CommandTick, history.CommandRaiseClusterVersion: // no rule depends on the cluster version yet
+	case history.CommandTick:
+		return s.doneResult()
+	case history.CommandRaiseClusterVersion:
+		s.clusterVersion = max(s.clusterVersion, c.Version)
 		return s.doneResult()
 	}
 	sess, rejection := s.findLiveSession(c.Session)

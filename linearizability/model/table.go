@@ -177,7 +177,11 @@ func (s *Service) activateCluster(sess *session, c *history.Command) history.Res
 			incoming = Routes{}
 			incoming.setOwner(history.Range{Prefix: rootPath}, RouteSlotOwner{Cluster: old.localCluster})
 		}
-		return s.mergeRoutes(sess, incoming, max(c.Table.LastToken, c.Token))
+		result := s.mergeRoutes(sess, incoming, max(c.Table.LastToken, c.Token))
+		if result.Reason == 0 && s.clusterVersion >= restoreTimeVersion { // the token encodes the leader's clock
+			s.restoredAtMs = max(s.restoredAtMs, c.Token*1000/history.TokensPerEpoch)
+		}
+		return result
 	}
 	hasPredecessor := slices.ContainsFunc(c.Table.Routes.Items(), func(r history.Route) bool { return r.Cluster == old.localCluster })
 	hasData := len(s.limiterAndRunRecords) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.locks)), (*lock).isInUse)

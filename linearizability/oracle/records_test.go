@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
 	"lockstep/linearizability/oracle"
 )
 
@@ -103,6 +104,10 @@ func TestRunOnceDetectsViolations(t *testing.T) {
 		do(p, scheduled)
 		p.runJob(failed, p.recordRejection, p.recordRejection)
 	}
+	restoreAt := func(p *testClient, afterScheduled time.Duration) {
+		p.record(history.DataLoss{})
+		p.record(history.Epoch{RestoredAtMs: uint64(model.ParseScheduledTime(scheduled.Data).Add(afterScheduled).UnixMilli())})
+	}
 	checkScenarios(t, oracle.RunOnce, setUp, []oracleScenario{
 		{"again", "runs twice", func(p *testClient) { do(p, done) }},
 		{"again after a failure", "runs twice", func(p *testClient) { do(p, failed) }},
@@ -123,6 +128,11 @@ func TestRunOnceDetectsViolations(t *testing.T) {
 		{"expired", "", func(p *testClient) { p.advanceTime(time.Minute); do(p, done) }},
 		{"expired scheduled time", "runs twice", func(p *testClient) { p.advanceTime(time.Hour); do(p, scheduled) }},
 		{"data loss", "", func(p *testClient) { p.record(history.DataLoss{}); do(p, done) }},
+		{"scheduled time after a wipe", "", func(p *testClient) { p.record(history.DataLoss{}); do(p, scheduled) }},
+		{"named run after a restore", "", func(p *testClient) { restoreAt(p, 0); do(p, done) }},
+		{"scheduled time after a restore", "runs twice", func(p *testClient) { restoreAt(p, -time.Minute); do(p, scheduled) }},
+		{"retry after a restore", "", func(p *testClient) { restoreAt(p, 0); do(p, call{Data: scheduled.Data, Retry: true}) }},
+		{"restore with a slow clock", "", func(p *testClient) { restoreAt(p, -2*time.Minute); do(p, scheduled) }},
 		{"restore without loss", "runs twice", func(p *testClient) { p.record(history.Epoch{}); do(p, done) }},
 		{"skip", "", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpRunOnce, done)) }},
 		{"skip of a failure", "the job did not succeed", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpRunOnce, failed)) }},

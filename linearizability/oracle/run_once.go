@@ -31,8 +31,7 @@ func checkRunOnce(log *history.Log) Assessment {
 			continue
 		}
 		last := earlier[len(earlier)-1]
-		if !c.mayRunAgain(last, c.callsForSameRun(calls), log) &&
-			countDataLossesBetween(losses, c.call.Path, last.callSeq, c.jobExecution.callSeq) == 0 {
+		if !c.mayRunAgain(last, c.callsForSameRun(calls), log) && !c.mayRunAgainAfterLoss(last, losses, log) {
 			result.reportViolation([]uint64{
 				min(last.jobExecution.callSeq, c.jobExecution.callSeq), max(last.jobExecution.callSeq, c.jobExecution.callSeq),
 			},
@@ -103,6 +102,33 @@ func (c *runOnceCall) mayRunAgain(last *runOnceCall, calls []*runOnceCall, log *
 		// Another attempt replaced the record but never executed the job.
 		return other.call.Rerun && c.call.Retry || (other.call.Rerun || other.call.Retry) && expired(other)
 	})
+}
+
+// mayRunAgainAfterLoss reports whether a data loss since the call last allows c to run the job again. A restore that
+// loses the record leaves a scheduled run unfinished, unless its clock was behind. Wiping a cluster does not.
+func (c *runOnceCall) mayRunAgainAfterLoss(last *runOnceCall, losses []clusterDataLoss, log *history.Log) bool {
+	if countDataLossesBetween(losses, c.call.Path, last.callSeq, c.jobExecution.callSeq) == 0 {
+		return false
+	}
+	if c.call.Retry || c.call.Rerun {
+		return true
+	}
+	unrestoredClusters := map[string]bool{}
+	for _, l := range log.Lines[last.callSeq:c.jobExecution.callSeq] {
+		switch e := l.Event.(type) {
+		case history.DataLoss:
+			if unrestoredClusters[l.Cluster] {
+				return true
+			}
+			unrestoredClusters[l.Cluster] = true
+		case history.Epoch:
+			if !model.MayPrecedeRestore(c.call.Data, e.RestoredAtMs) {
+				return true
+			}
+			delete(unrestoredClusters, l.Cluster)
+		}
+	}
+	return len(unrestoredClusters) > 0
 }
 
 // checkJobRunOverlaps finds jobs that still consider their grant valid after the next job has begun.

@@ -280,7 +280,7 @@ func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
 // A node that joins a restored cluster has a data directory that predates the cluster's epoch.
 func TestJoiningNodeRecordsClusterEpoch(t *testing.T) {
 	e := engine.New(engine.DefaultConfig(1))
-	view, err := e.StartEpoch(7, 0 /* keepLeases */)
+	view, err := e.StartEpoch(7, 0 /* keepLeases */, time.Time{})
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&snapshot))
@@ -309,7 +309,7 @@ func TestRestoreWithRetainedAuditLogHasNoGap(t *testing.T) {
 	old.acquire(session, "/a", engine.Exclusive)
 	var snapshot bytes.Buffer
 	old.replica.WithLock(func(e *engine.Engine) {
-		view, err := e.StartEpoch(7, 0 /* keepLeases */)
+		view, err := e.StartEpoch(7, 0 /* keepLeases */, time.Time{})
 		require.NoError(t, err)
 		require.NoError(t, view.WriteSnapshot(&snapshot))
 	})

@@ -631,6 +631,7 @@ func RangeSummary(in *engine.RangeSummary) (out *lockstepv1.RangeState) {
 	out.FreeLimiters = in.FreeLimiters
 	out.FreeRuns = in.FreeRuns
 	out.CopyRequests = in.CopyRequests
+	out.RestoredAtMs = in.RestoredAtMs
 	return out
 }
 
@@ -1389,6 +1390,17 @@ func fromAcceptRange(in *lockstepv1.AcceptRange) (out *engine.AcceptRange) {
 	return out
 }
 
+// fromRaiseRestoreTime converts *lockstepv1.RaiseRestoreTime to *engine.RaiseRestoreTime.
+func fromRaiseRestoreTime(in *lockstepv1.RaiseRestoreTime) (out *engine.RaiseRestoreTime) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.RaiseRestoreTime)
+	out.Request = fromHeader(in.GetHeader())
+	out.RestoredAtMs = in.GetRestoredAtMs()
+	return out
+}
+
 // Command converts a request that must go through the Raft log. It returns nil for other requests.
 func Command(f *lockstepv1.ClientFrame) engine.Command {
 	switch body := f.GetBody().(type) {
@@ -1452,6 +1464,8 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromAcceptRange(body.AcceptRange)
 	case *lockstepv1.ClientFrame_ActivateCluster:
 		return fromActivateCluster(body.ActivateCluster)
+	case *lockstepv1.ClientFrame_RaiseRestoreTime:
+		return fromRaiseRestoreTime(body.RaiseRestoreTime)
 	}
 	return nil
 }

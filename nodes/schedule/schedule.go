@@ -13,6 +13,7 @@ const (
 	maxStartAheadOfClock = 5 * time.Minute
 	maxStartBehindClock  = day
 	// maxEarlyStart is the maximum amount of time by which a job may start ahead of its schedule.
+	// It must not exceed engine.MaxEarlyRunStart.
 	maxEarlyStart = time.Minute
 )
 

@@ -72,6 +72,7 @@ func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a"}},
 		}}}},
 		{Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: h, Path: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_RaiseRestoreTime{RaiseRestoreTime: &lockstepv1.RaiseRestoreTime{Header: h, RestoredAtMs: 1}}},
 		{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: h, Range: root, TargetCluster: "a"}}},
 		{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{
 			Header: h, Range: root, Values: []*lockstepv1.CopiedValue{{Path: "/a", Data: []byte("v"), Version: 1, Principal: "p"}},

@@ -141,8 +141,11 @@ func transferRouteRange(req *request) { proposeUnlessRejected(req, (*engine.View
 // acceptRouteRange proposes an AcceptRange if its digest matches the local copy.
 func acceptRouteRange(req *request) { proposeUnlessRejected(req, (*engine.View).CheckAcceptRange) }
 
+// raiseRestoreTime proposes a RaiseRestoreTime if every member supports it.
+func raiseRestoreTime(req *request) { proposeUnlessRejected(req, (*engine.View).CheckRaiseRestoreTime) }
+
 // proposeUnlessRejected proposes a command if it passes the given check. It is used for checks that are too
-// slow to run while applying the log entry.
+// slow to run while applying the log entry, or that must keep the command out of the log.
 func proposeUnlessRejected[C engine.Command](req *request, reject func(*engine.View, C) *engine.Rejected) {
 	req.runAsync(func() {
 		defer req.recoverPanic()

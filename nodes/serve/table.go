@@ -139,6 +139,8 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 	"transfer_range":   {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: transferRouteRange},
 	"accept_range":     {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: acceptRouteRange},
 
+	"raise_restore_time": {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: raiseRestoreTime},
+
 	"activate_cluster": {accessPolicy: accessOperatorOnly, execMode: execViaLog, costClass: costNormal, handler: handleCommand},
 }
 

@@ -114,6 +114,7 @@ var engineTypesByHistoryType = map[reflect.Type][]any{
 		engine.FinishRun{},
 		engine.DeleteRun{},
 		engine.AcceptRange{},
+		engine.RaiseRestoreTime{},
 		engine.ActivateCluster{},
 	},
 	reflect.TypeFor[history.Result](): {

@@ -168,8 +168,11 @@ func checkModelMatchesEngine(t *testing.T, seed uint64, mix commandMix, coverage
 		}
 		if epochRNG.IntN(100) == 0 {
 			epoch := max(e.Epoch(), engine.EpochOf(e.LastToken())) + 1 + epochRNG.Uint64N(3)
-			e = startNewEpoch(t, e, limits, epoch)
-			m.StartEpoch(history.Epoch{Number: epoch, FirstToken: uint64(engine.FirstToken(epoch)), MinLeaseHold: time.Second})
+			restoredAtMs := g.randomRestoreTime(epochRNG)
+			e = startNewEpoch(t, e, limits, epoch, time.UnixMilli(int64(restoredAtMs)))
+			m.StartEpoch(history.Epoch{
+				Number: epoch, FirstToken: uint64(engine.FirstToken(epoch)), MinLeaseHold: time.Second, RestoredAtMs: restoredAtMs,
+			})
 			requireSameReads(t, fmt.Sprintf("seed %d epoch %d", seed, epoch), epochRNG, e, m)
 			coverage["epoch"]++
 		}
@@ -181,9 +184,9 @@ func checkModelMatchesEngine(t *testing.T, seed uint64, mix commandMix, coverage
 }
 
 // startNewEpoch returns the initial engine for a new epoch.
-func startNewEpoch(t *testing.T, e *engine.Engine, limits engine.Limits, number uint64) *engine.Engine {
+func startNewEpoch(t *testing.T, e *engine.Engine, limits engine.Limits, number uint64, restoredAt time.Time) *engine.Engine {
 	t.Helper()
-	_, err := e.StartEpoch(number, time.Second)
+	_, err := e.StartEpoch(number, time.Second, restoredAt)
 	require.NoError(t, err)
 	return roundTripSnapshot(t, e, limits)
 }

@@ -3,6 +3,7 @@ package modeltest
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -108,7 +109,12 @@ func (g *logGenerator) randomRunID() string {
 	if g.oneIn(2) {
 		return fmt.Sprint("v", g.rng.IntN(pickOne(g, 2, 40)))
 	}
-	return time.UnixMilli(500 * int64(len(g.sentRecordCommands)/40+g.rng.IntN(6))).UTC().Format(time.RFC3339Nano)
+	return time.UnixMilli(500 * int64(len(g.sentRecordCommands)/40+g.rng.IntN(6))).Add(time.Minute).UTC().Format(time.RFC3339Nano)
+}
+
+// randomRestoreTime returns Unix milliseconds that are a minute before a time in the window of randomRunID.
+func (g *logGenerator) randomRestoreTime(rng *rand.Rand) uint64 {
+	return 500 * uint64(len(g.sentRecordCommands)/40+rng.IntN(6))
 }
 
 // addCopiedRecords adds random rate limiter, run and floor records to a CopyValues command,
@@ -117,12 +123,12 @@ func (g *logGenerator) addCopiedRecords(c *engine.CopyValues) {
 	for _, v := range c.Values {
 		bucket := &engine.Bucket{Rate: 1, Period: time.Minute, Used: 1, Fraction: 7}
 		run := &engine.Run{Path: v.Path, ID: "v1", State: engine.RunState(1 + g.rng.IntN(4)), Attempts: 1, Token: 1}
-		scheduled := &engine.Run{Path: v.Path, ID: "1970-01-01T00:00:02Z", State: engine.RunFailed, Attempts: 1, Token: 1}
+		scheduled := &engine.Run{Path: v.Path, ID: "1970-01-01T00:01:02Z", State: engine.RunFailed, Attempts: 1, Token: 1}
 		r := pickOne(g,
-			engine.CopiedValue{Kind: engine.RecordRun, ID: "t1970-01-01T00:00:02", Run: scheduled, Floor: "1970-01-01T00:00:01Z"},
+			engine.CopiedValue{Kind: engine.RecordRun, ID: "t1970-01-01T00:01:02", Run: scheduled, Floor: "1970-01-01T00:01:01Z"},
 			engine.CopiedValue{Kind: engine.RecordLimiter, ID: "60000/k", Bucket: bucket},
 			engine.CopiedValue{Kind: engine.RecordRun, ID: "nv1", Run: run, NonceHash: "1", ExpiresIn: pickOne(g, 0, 5*time.Second)},
-			engine.CopiedValue{Kind: engine.RecordFloor, Floor: "1970-01-01T00:00:03Z"})
+			engine.CopiedValue{Kind: engine.RecordFloor, Floor: "1970-01-01T00:01:03Z"})
 		r.Path, r.Principal = v.Path, v.Principal
 		c.Values = append(c.Values, pickOne(g, r, r, engine.CopiedValue{Kind: r.Kind, Path: r.Path, ID: r.ID}))
 	}

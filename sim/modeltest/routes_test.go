@@ -54,6 +54,8 @@ func (g *logGenerator) routingCommand(r engine.Request) engine.Command {
 		return &engine.SpreadNamespace{Request: r, Path: d.Range.Prefix}
 	case n < 8:
 		return &engine.SpreadNamespace{Request: r, Path: pickOne(g, "/s", "/s", "/a", "/b", pickOne(g, "/", "/redis", "/a/b"))}
+	case n == 8 && g.oneIn(3):
+		return &engine.RaiseRestoreTime{Request: r, RestoredAtMs: pickOne(g, g.randomRestoreTime(g.rng), 1<<62)}
 	case n < 12:
 		return g.copyValues(&engine.CopyValues{Request: r, Range: g.randomRange(table), FencingNumber: g.recentToken()}, table)
 	case n < 13 || n < 17 && d.DrainNumber != 0:
@@ -194,9 +196,9 @@ func TestProp_ModelAgreesOnRoutes(t *testing.T) {
 		"acquire acquire-lease change-keys":                                               "moved moving cross-shard spread-root",
 		"set-value revoke spread-namespace":                                               "moved moving",
 		"init-routes set-clusters set-routes spread-namespace copy-values transfer-range": "done route-conflict",
-		"activate-cluster accept-range":                                                   "done route-conflict",
-		"copy-values":                                                                     "resource-exhausted invalid",
-		"drain":                                                                           "drained route-conflict invalid forbidden",
+		"activate-cluster accept-range raise-restore-time":                                "done route-conflict",
+		"copy-values": "resource-exhausted invalid",
+		"drain":       "drained route-conflict invalid forbidden",
 	} {
 		for command := range strings.FieldsSeq(commands) {
 			for response := range strings.FieldsSeq(responses) {

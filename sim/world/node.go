@@ -14,7 +14,6 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
-	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
@@ -251,7 +250,7 @@ func (n *nodeMachine) trySetProcess(sb *sandbox.Sandbox, process *nodes.Node, op
 	w, s := n.world, n.world.plan.Settings
 	n.runsOldVersion = int(n.index) < min(s.OldVersionVoters, s.Voters) && w.Now() < s.UpgradeAt && w.clusterVersion == 0 && !n.isUpgraded
 	if n.runsOldVersion {
-		process.SetMaxClusterVersion(engine.MaxClusterVersion - 1)
+		process.SetMaxClusterVersion(0)
 	}
 	return true
 }

@@ -96,8 +96,9 @@ func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.RestoreSpec) (i
 	w.restoredEpoch = begun.Epoch
 	w.deps.Recorder.Record(history.Epoch{
 		Number: begun.Epoch, Node: target.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
-		MinLeaseHold: keepLeasesDuration,
+		MinLeaseHold: keepLeasesDuration, RestoredAtMs: uint64(begun.LostRunsThrough.Add(-engine.MaxEarlyRunStart).UnixMilli()),
 	})
+	w.clusterVersion = engine.MaxClusterVersion // operators upgrade all nodes before they restore with the new version
 	w.deps.Monitors.RecordNewEpoch()
 	return initial, nil
 }

@@ -1275,6 +1275,7 @@ type ClientFrame struct {
 	//	*ClientFrame_AcceptRange
 	//	*ClientFrame_TakePermits
 	//	*ClientFrame_ResetLimiter
+	//	*ClientFrame_RaiseRestoreTime
 	//	*ClientFrame_GetRun
 	//	*ClientFrame_StartRun
 	//	*ClientFrame_FinishRun
@@ -1795,6 +1796,15 @@ func (x *ClientFrame) GetResetLimiter() *ResetLimiter {
 	return nil
 }
 
+func (x *ClientFrame) GetRaiseRestoreTime() *RaiseRestoreTime {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_RaiseRestoreTime); ok {
+			return x.RaiseRestoreTime
+		}
+	}
+	return nil
+}
+
 func (x *ClientFrame) GetGetRun() *GetRun {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_GetRun); ok {
@@ -2048,6 +2058,10 @@ type ClientFrame_ResetLimiter struct {
 	ResetLimiter *ResetLimiter `protobuf:"bytes,141,opt,name=reset_limiter,json=resetLimiter,proto3,oneof"`
 }
 
+type ClientFrame_RaiseRestoreTime struct {
+	RaiseRestoreTime *RaiseRestoreTime `protobuf:"bytes,142,opt,name=raise_restore_time,json=raiseRestoreTime,proto3,oneof"`
+}
+
 type ClientFrame_GetRun struct {
 	GetRun *GetRun `protobuf:"bytes,150,opt,name=get_run,json=getRun,proto3,oneof"`
 }
@@ -2169,6 +2183,8 @@ func (*ClientFrame_AcceptRange) isClientFrame_Body() {}
 func (*ClientFrame_TakePermits) isClientFrame_Body() {}
 
 func (*ClientFrame_ResetLimiter) isClientFrame_Body() {}
+
+func (*ClientFrame_RaiseRestoreTime) isClientFrame_Body() {}
 
 func (*ClientFrame_GetRun) isClientFrame_Body() {}
 
@@ -14024,6 +14040,50 @@ func (x *CopyValuesResponse) GetDone() *Done {
 	return nil
 }
 
+type RaiseRestoreTimeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseRestoreTimeResponse) Reset() {
+	*x = RaiseRestoreTimeResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseRestoreTimeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseRestoreTimeResponse) ProtoMessage() {}
+
+func (x *RaiseRestoreTimeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseRestoreTimeResponse.ProtoReflect.Descriptor instead.
+func (*RaiseRestoreTimeResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+}
+
+func (x *RaiseRestoreTimeResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
 type TransferRangeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
@@ -14033,7 +14093,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14045,7 +14105,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14058,7 +14118,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -14077,7 +14137,7 @@ type AcceptRangeResponse struct {
 
 func (x *AcceptRangeResponse) Reset() {
 	*x = AcceptRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14089,7 +14149,7 @@ func (x *AcceptRangeResponse) String() string {
 func (*AcceptRangeResponse) ProtoMessage() {}
 
 func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14102,7 +14162,7 @@ func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
 func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *AcceptRangeResponse) GetDone() *Done {
@@ -14123,7 +14183,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14135,7 +14195,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14148,7 +14208,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -14170,7 +14230,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14182,7 +14242,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14195,7 +14255,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -14224,7 +14284,7 @@ type ActiveDrain struct {
 
 func (x *ActiveDrain) Reset() {
 	*x = ActiveDrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14236,7 +14296,7 @@ func (x *ActiveDrain) String() string {
 func (*ActiveDrain) ProtoMessage() {}
 
 func (x *ActiveDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14249,7 +14309,7 @@ func (x *ActiveDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActiveDrain.ProtoReflect.Descriptor instead.
 func (*ActiveDrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ActiveDrain) GetRange() *Range {
@@ -14289,7 +14349,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14301,7 +14361,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14314,7 +14374,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -14378,14 +14438,16 @@ type RangeState struct {
 	FreeLimiters uint64 `protobuf:"varint,14,opt,name=free_limiters,json=freeLimiters,proto3" json:"free_limiters,omitempty"`
 	FreeRuns     uint64 `protobuf:"varint,15,opt,name=free_runs,json=freeRuns,proto3" json:"free_runs,omitempty"`
 	// The number of CopyValues requests that the cluster has applied to ranges that it has not accepted yet.
-	CopyRequests  uint64 `protobuf:"varint,20,opt,name=copy_requests,json=copyRequests,proto3" json:"copy_requests,omitempty"`
+	CopyRequests uint64 `protobuf:"varint,20,opt,name=copy_requests,json=copyRequests,proto3" json:"copy_requests,omitempty"`
+	// The restore time of the whole cluster in Unix milliseconds, or 0. See RaiseRestoreTime.
+	RestoredAtMs  uint64 `protobuf:"varint,21,opt,name=restored_at_ms,json=restoredAtMs,proto3" json:"restored_at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14397,7 +14459,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14410,7 +14472,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -14525,6 +14587,13 @@ func (x *RangeState) GetCopyRequests() uint64 {
 	return 0
 }
 
+func (x *RangeState) GetRestoredAtMs() uint64 {
+	if x != nil {
+		return x.RestoredAtMs
+	}
+	return 0
+}
+
 // InitRoutes creates a federation from a standalone cluster, which initially owns all paths.
 type InitRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -14536,7 +14605,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14548,7 +14617,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14561,7 +14630,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -14595,7 +14664,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14607,7 +14676,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14620,7 +14689,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -14669,7 +14738,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14681,7 +14750,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14694,7 +14763,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -14728,7 +14797,7 @@ type ActivateCluster struct {
 
 func (x *ActivateCluster) Reset() {
 	*x = ActivateCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14740,7 +14809,7 @@ func (x *ActivateCluster) String() string {
 func (*ActivateCluster) ProtoMessage() {}
 
 func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14753,7 +14822,7 @@ func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateCluster.ProtoReflect.Descriptor instead.
 func (*ActivateCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ActivateCluster) GetHeader() *RequestHeader {
@@ -14795,7 +14864,7 @@ type SpreadNamespace struct {
 
 func (x *SpreadNamespace) Reset() {
 	*x = SpreadNamespace{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14807,7 +14876,7 @@ func (x *SpreadNamespace) String() string {
 func (*SpreadNamespace) ProtoMessage() {}
 
 func (x *SpreadNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14820,7 +14889,7 @@ func (x *SpreadNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadNamespace.ProtoReflect.Descriptor instead.
 func (*SpreadNamespace) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *SpreadNamespace) GetHeader() *RequestHeader {
@@ -14857,7 +14926,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14869,7 +14938,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14882,7 +14951,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{178}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14937,7 +15006,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14949,7 +15018,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14962,7 +15031,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Drained) GetDrainNumber() uint64 {
@@ -14995,7 +15064,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15007,7 +15076,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15020,7 +15089,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{180}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -15051,6 +15120,62 @@ func (x *CopyValues) GetValues() []*CopiedValue {
 	return nil
 }
 
+// RaiseRestoreTime raises the cluster's restore time. Scheduled runs up to a minute after that time
+// are unfinished unless they have a record. Before TransferRange, send the source's restore time to the
+// target if it is later than the target's. The request is rejected until all nodes run 0.3.0 or later.
+type RaiseRestoreTime struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// RangeState.restored_at_ms of the source, read during the drain.
+	RestoredAtMs  uint64 `protobuf:"varint,2,opt,name=restored_at_ms,json=restoredAtMs,proto3" json:"restored_at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseRestoreTime) Reset() {
+	*x = RaiseRestoreTime{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseRestoreTime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseRestoreTime) ProtoMessage() {}
+
+func (x *RaiseRestoreTime) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseRestoreTime.ProtoReflect.Descriptor instead.
+func (*RaiseRestoreTime) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{182}
+}
+
+func (x *RaiseRestoreTime) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *RaiseRestoreTime) GetRestoredAtMs() uint64 {
+	if x != nil {
+		return x.RestoredAtMs
+	}
+	return 0
+}
+
 // TransferRange routes a drained range to the target cluster. The range must be idle and its values
 // must match the digest. The route is pending until the target accepts it.
 type TransferRange struct {
@@ -15064,7 +15189,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15076,7 +15201,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15089,7 +15214,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{181}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -15132,7 +15257,7 @@ type AcceptRange struct {
 
 func (x *AcceptRange) Reset() {
 	*x = AcceptRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	mi := &file_lockstep_v1_client_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15144,7 +15269,7 @@ func (x *AcceptRange) String() string {
 func (*AcceptRange) ProtoMessage() {}
 
 func (x *AcceptRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	mi := &file_lockstep_v1_client_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15157,7 +15282,7 @@ func (x *AcceptRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
 func (*AcceptRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{182}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *AcceptRange) GetHeader() *RequestHeader {
@@ -15212,7 +15337,7 @@ type OpenSession_EnclosingOwner struct {
 
 func (x *OpenSession_EnclosingOwner) Reset() {
 	*x = OpenSession_EnclosingOwner{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[183]
+	mi := &file_lockstep_v1_client_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15224,7 +15349,7 @@ func (x *OpenSession_EnclosingOwner) String() string {
 func (*OpenSession_EnclosingOwner) ProtoMessage() {}
 
 func (x *OpenSession_EnclosingOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[183]
+	mi := &file_lockstep_v1_client_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15276,7 +15401,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[184]
+	mi := &file_lockstep_v1_client_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15288,7 +15413,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[184]
+	mi := &file_lockstep_v1_client_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15365,7 +15490,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[185]
+	mi := &file_lockstep_v1_client_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15377,7 +15502,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[185]
+	mi := &file_lockstep_v1_client_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15427,7 +15552,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[186]
+	mi := &file_lockstep_v1_client_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15439,7 +15564,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[186]
+	mi := &file_lockstep_v1_client_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15557,7 +15682,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\tloadLevel\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xc4\x1a\n" +
+	"federation\"\x94\x1b\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -15624,7 +15749,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0etransfer_range\x18\x8a\x01 \x01(\v2\x1a.lockstep.v1.TransferRangeH\x00R\rtransferRange\x12>\n" +
 	"\faccept_range\x18\x8b\x01 \x01(\v2\x18.lockstep.v1.AcceptRangeH\x00R\vacceptRange\x12>\n" +
 	"\ftake_permits\x18\x8c\x01 \x01(\v2\x18.lockstep.v1.TakePermitsH\x00R\vtakePermits\x12A\n" +
-	"\rreset_limiter\x18\x8d\x01 \x01(\v2\x19.lockstep.v1.ResetLimiterH\x00R\fresetLimiter\x12/\n" +
+	"\rreset_limiter\x18\x8d\x01 \x01(\v2\x19.lockstep.v1.ResetLimiterH\x00R\fresetLimiter\x12N\n" +
+	"\x12raise_restore_time\x18\x8e\x01 \x01(\v2\x1d.lockstep.v1.RaiseRestoreTimeH\x00R\x10raiseRestoreTime\x12/\n" +
 	"\aget_run\x18\x96\x01 \x01(\v2\x13.lockstep.v1.GetRunH\x00R\x06getRun\x125\n" +
 	"\tstart_run\x18\x97\x01 \x01(\v2\x15.lockstep.v1.StartRunH\x00R\bstartRun\x128\n" +
 	"\n" +
@@ -16576,6 +16702,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rDrainResponse\x12/\n" +
 	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedR\adrained\";\n" +
 	"\x12CopyValuesResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"A\n" +
+	"\x18RaiseRestoreTimeResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\">\n" +
 	"\x15TransferRangeResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"<\n" +
@@ -16597,7 +16725,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"after_path\x18\x03 \x01(\tR\tafterPath\x126\n" +
 	"\n" +
 	"after_kind\x18\x04 \x01(\x0e2\x17.lockstep.v1.RecordKindR\tafterKind\x12\x19\n" +
-	"\bafter_id\x18\x05 \x01(\tR\aafterId\"\x82\x04\n" +
+	"\bafter_id\x18\x05 \x01(\tR\aafterId\"\xa8\x04\n" +
 	"\n" +
 	"RangeState\x12\x16\n" +
 	"\x06served\x18\x01 \x01(\bR\x06served\x12!\n" +
@@ -16619,7 +16747,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04runs\x18\r \x01(\x04R\x04runs\x12#\n" +
 	"\rfree_limiters\x18\x0e \x01(\x04R\ffreeLimiters\x12\x1b\n" +
 	"\tfree_runs\x18\x0f \x01(\x04R\bfreeRuns\x12#\n" +
-	"\rcopy_requests\x18\x14 \x01(\x04R\fcopyRequests\"`\n" +
+	"\rcopy_requests\x18\x14 \x01(\x04R\fcopyRequests\x12$\n" +
+	"\x0erestored_at_ms\x18\x15 \x01(\x04R\frestoredAtMs\"`\n" +
 	"\n" +
 	"InitRoutes\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
@@ -16662,7 +16791,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
 	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12%\n" +
 	"\x0efencing_number\x18\x03 \x01(\x04R\rfencingNumber\x120\n" +
-	"\x06values\x18\x04 \x03(\v2\x18.lockstep.v1.CopiedValueR\x06values\"~\n" +
+	"\x06values\x18\x04 \x03(\v2\x18.lockstep.v1.CopiedValueR\x06values\"l\n" +
+	"\x10RaiseRestoreTime\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12$\n" +
+	"\x0erestored_at_ms\x18\x02 \x01(\x04R\frestoredAtMs\"~\n" +
 	"\rTransferRange\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12!\n" +
 	"\fdrain_number\x18\x02 \x01(\x04R\vdrainNumber\x12\x16\n" +
@@ -16711,7 +16843,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x129\n" +
-	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xa2\v\n" +
+	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xfc\v\n" +
 	"\x0eClusterService\x12;\n" +
 	"\x04Ping\x12\x18.lockstep.v1.PingRequest\x1a\x19.lockstep.v1.PingResponse\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
@@ -16732,7 +16864,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0fSpreadNamespace\x12\x1c.lockstep.v1.SpreadNamespace\x1a$.lockstep.v1.SpreadNamespaceResponse\x127\n" +
 	"\x05Drain\x12\x12.lockstep.v1.Drain\x1a\x1a.lockstep.v1.DrainResponse\x12F\n" +
 	"\n" +
-	"CopyValues\x12\x17.lockstep.v1.CopyValues\x1a\x1f.lockstep.v1.CopyValuesResponse\x12O\n" +
+	"CopyValues\x12\x17.lockstep.v1.CopyValues\x1a\x1f.lockstep.v1.CopyValuesResponse\x12X\n" +
+	"\x10RaiseRestoreTime\x12\x1d.lockstep.v1.RaiseRestoreTime\x1a%.lockstep.v1.RaiseRestoreTimeResponse\x12O\n" +
 	"\rTransferRange\x12\x1a.lockstep.v1.TransferRange\x1a\".lockstep.v1.TransferRangeResponse\x12I\n" +
 	"\vAcceptRange\x12\x18.lockstep.v1.AcceptRange\x1a .lockstep.v1.AcceptRangeResponse\x12@\n" +
 	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x18.lockstep.v1.BackupFrame0\x01B%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
@@ -16750,7 +16883,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 187)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 189)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(RecoveryStage)(0),                 // 0: lockstep.v1.RecoveryStage
 	(Hello_Kind)(0),                    // 1: lockstep.v1.Hello.Kind
@@ -16927,65 +17060,67 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*SpreadNamespaceResponse)(nil),    // 172: lockstep.v1.SpreadNamespaceResponse
 	(*DrainResponse)(nil),              // 173: lockstep.v1.DrainResponse
 	(*CopyValuesResponse)(nil),         // 174: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),      // 175: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),        // 176: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),                  // 177: lockstep.v1.GetRoutes
-	(*Routes)(nil),                     // 178: lockstep.v1.Routes
-	(*ActiveDrain)(nil),                // 179: lockstep.v1.ActiveDrain
-	(*GetRange)(nil),                   // 180: lockstep.v1.GetRange
-	(*RangeState)(nil),                 // 181: lockstep.v1.RangeState
-	(*InitRoutes)(nil),                 // 182: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),                // 183: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),                  // 184: lockstep.v1.SetRoutes
-	(*ActivateCluster)(nil),            // 185: lockstep.v1.ActivateCluster
-	(*SpreadNamespace)(nil),            // 186: lockstep.v1.SpreadNamespace
-	(*Drain)(nil),                      // 187: lockstep.v1.Drain
-	(*Drained)(nil),                    // 188: lockstep.v1.Drained
-	(*CopyValues)(nil),                 // 189: lockstep.v1.CopyValues
-	(*TransferRange)(nil),              // 190: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),                // 191: lockstep.v1.AcceptRange
-	(*OpenSession_EnclosingOwner)(nil), // 192: lockstep.v1.OpenSession.EnclosingOwner
-	(*Description_Holder)(nil),         // 193: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),        // 194: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),               // 195: lockstep.v1.Cluster.Node
-	(*Member)(nil),                     // 196: lockstep.v1.Member
-	(*Problem)(nil),                    // 197: lockstep.v1.Problem
-	(*TakePermits)(nil),                // 198: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),               // 199: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                     // 200: lockstep.v1.GetRun
-	(*StartRun)(nil),                   // 201: lockstep.v1.StartRun
-	(*FinishRun)(nil),                  // 202: lockstep.v1.FinishRun
-	(*ListRuns)(nil),                   // 203: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),                  // 204: lockstep.v1.DeleteRun
-	(*Rejection)(nil),                  // 205: lockstep.v1.Rejection
-	(*RateDecision)(nil),               // 206: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),             // 207: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),           // 208: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),          // 209: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),           // 210: lockstep.v1.ListRunsResponse
-	(*Position)(nil),                   // 211: lockstep.v1.Position
-	(Mode)(0),                          // 212: lockstep.v1.Mode
-	(*LockRequest)(nil),                // 213: lockstep.v1.LockRequest
-	(*Grant)(nil),                      // 214: lockstep.v1.Grant
-	(KeyAction)(0),                     // 215: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),                // 216: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                     // 217: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),                // 218: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),                 // 219: lockstep.v1.RouteTable
-	(*Event)(nil),                      // 220: lockstep.v1.Event
-	(*Consistency)(nil),                // 221: lockstep.v1.Consistency
-	(*Lock)(nil),                       // 222: lockstep.v1.Lock
-	(*ReadInfo)(nil),                   // 223: lockstep.v1.ReadInfo
-	(Policy)(0),                        // 224: lockstep.v1.Policy
-	(DeadlockScheme)(0),                // 225: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                      // 226: lockstep.v1.Rules
-	(*Deadlock)(nil),                   // 227: lockstep.v1.Deadlock
-	(*LockDelay)(nil),                  // 228: lockstep.v1.LockDelay
-	(*Attempts)(nil),                   // 229: lockstep.v1.Attempts
-	(*Range)(nil),                      // 230: lockstep.v1.Range
-	(RecordKind)(0),                    // 231: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),                // 232: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),           // 233: lockstep.v1.FederatedCluster
+	(*RaiseRestoreTimeResponse)(nil),   // 175: lockstep.v1.RaiseRestoreTimeResponse
+	(*TransferRangeResponse)(nil),      // 176: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),        // 177: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),                  // 178: lockstep.v1.GetRoutes
+	(*Routes)(nil),                     // 179: lockstep.v1.Routes
+	(*ActiveDrain)(nil),                // 180: lockstep.v1.ActiveDrain
+	(*GetRange)(nil),                   // 181: lockstep.v1.GetRange
+	(*RangeState)(nil),                 // 182: lockstep.v1.RangeState
+	(*InitRoutes)(nil),                 // 183: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),                // 184: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),                  // 185: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),            // 186: lockstep.v1.ActivateCluster
+	(*SpreadNamespace)(nil),            // 187: lockstep.v1.SpreadNamespace
+	(*Drain)(nil),                      // 188: lockstep.v1.Drain
+	(*Drained)(nil),                    // 189: lockstep.v1.Drained
+	(*CopyValues)(nil),                 // 190: lockstep.v1.CopyValues
+	(*RaiseRestoreTime)(nil),           // 191: lockstep.v1.RaiseRestoreTime
+	(*TransferRange)(nil),              // 192: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),                // 193: lockstep.v1.AcceptRange
+	(*OpenSession_EnclosingOwner)(nil), // 194: lockstep.v1.OpenSession.EnclosingOwner
+	(*Description_Holder)(nil),         // 195: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),        // 196: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),               // 197: lockstep.v1.Cluster.Node
+	(*Member)(nil),                     // 198: lockstep.v1.Member
+	(*Problem)(nil),                    // 199: lockstep.v1.Problem
+	(*TakePermits)(nil),                // 200: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),               // 201: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                     // 202: lockstep.v1.GetRun
+	(*StartRun)(nil),                   // 203: lockstep.v1.StartRun
+	(*FinishRun)(nil),                  // 204: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                   // 205: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),                  // 206: lockstep.v1.DeleteRun
+	(*Rejection)(nil),                  // 207: lockstep.v1.Rejection
+	(*RateDecision)(nil),               // 208: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),             // 209: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),           // 210: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),          // 211: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),           // 212: lockstep.v1.ListRunsResponse
+	(*Position)(nil),                   // 213: lockstep.v1.Position
+	(Mode)(0),                          // 214: lockstep.v1.Mode
+	(*LockRequest)(nil),                // 215: lockstep.v1.LockRequest
+	(*Grant)(nil),                      // 216: lockstep.v1.Grant
+	(KeyAction)(0),                     // 217: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),                // 218: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                     // 219: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),                // 220: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),                 // 221: lockstep.v1.RouteTable
+	(*Event)(nil),                      // 222: lockstep.v1.Event
+	(*Consistency)(nil),                // 223: lockstep.v1.Consistency
+	(*Lock)(nil),                       // 224: lockstep.v1.Lock
+	(*ReadInfo)(nil),                   // 225: lockstep.v1.ReadInfo
+	(Policy)(0),                        // 226: lockstep.v1.Policy
+	(DeadlockScheme)(0),                // 227: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                      // 228: lockstep.v1.Rules
+	(*Deadlock)(nil),                   // 229: lockstep.v1.Deadlock
+	(*LockDelay)(nil),                  // 230: lockstep.v1.LockDelay
+	(*Attempts)(nil),                   // 231: lockstep.v1.Attempts
+	(*Range)(nil),                      // 232: lockstep.v1.Range
+	(RecordKind)(0),                    // 233: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),                // 234: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),           // 235: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -16993,9 +17128,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.PeerHandshake.members:type_name -> lockstep.v1.HandshakeMember
 	12,  // 3: lockstep.v1.PeerHandshake.receiver_disk_state:type_name -> lockstep.v1.PeerDiskState
 	0,   // 4: lockstep.v1.PeerHandshake.recovery_stage:type_name -> lockstep.v1.RecoveryStage
-	196, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	196, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	197, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	198, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	198, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	199, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.handshake:type_name -> lockstep.v1.PeerHandshake
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -17035,402 +17170,407 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 44: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 45: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 46: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	177, // 47: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	180, // 48: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	182, // 49: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	183, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	184, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	185, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
-	186, // 53: lockstep.v1.ClientFrame.spread_namespace:type_name -> lockstep.v1.SpreadNamespace
-	187, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	189, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	190, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	191, // 57: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
-	198, // 58: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
-	199, // 59: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
-	200, // 60: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	201, // 61: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	202, // 62: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	203, // 63: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	204, // 64: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	197, // 65: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	205, // 66: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
-	18,  // 67: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 68: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 69: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	24,  // 70: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	25,  // 71: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	27,  // 72: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	47,  // 73: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	49,  // 74: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	52,  // 75: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	72,  // 76: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 77: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	77,  // 78: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	121, // 79: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	69,  // 80: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
-	67,  // 81: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	80,  // 82: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	82,  // 83: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 84: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	84,  // 85: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	42,  // 86: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 87: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	55,  // 88: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	109, // 89: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	118, // 90: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	114, // 91: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	94,  // 92: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	97,  // 93: lockstep.v1.NodeFrame.orphan_list:type_name -> lockstep.v1.OrphanList
-	40,  // 94: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	36,  // 95: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	39,  // 96: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	178, // 97: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	181, // 98: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	188, // 99: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	206, // 100: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	207, // 101: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	208, // 102: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	209, // 103: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	210, // 104: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	211, // 105: lockstep.v1.RequestHeader.events_seen_through:type_name -> lockstep.v1.Position
-	192, // 106: lockstep.v1.OpenSession.enclosing_owners:type_name -> lockstep.v1.OpenSession.EnclosingOwner
-	211, // 107: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	211, // 108: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	16,  // 109: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	211, // 110: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 111: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	212, // 112: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	213, // 113: lockstep.v1.Acquire.additional_locks:type_name -> lockstep.v1.LockRequest
-	214, // 114: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	214, // 115: lockstep.v1.Granted.additional_grants:type_name -> lockstep.v1.Grant
-	211, // 116: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	211, // 117: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 118: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	211, // 119: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 120: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	212, // 121: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 122: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	212, // 123: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	213, // 124: lockstep.v1.AcquireLease.additional_locks:type_name -> lockstep.v1.LockRequest
-	35,  // 125: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	215, // 126: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	37,  // 127: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	211, // 128: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	214, // 129: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	214, // 130: lockstep.v1.Leased.additional_grants:type_name -> lockstep.v1.Grant
-	211, // 131: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 132: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	211, // 133: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 134: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	211, // 135: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 136: lockstep.v1.AckRevocation.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 137: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 138: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	214, // 139: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	214, // 140: lockstep.v1.Cancelled.additional_grants:type_name -> lockstep.v1.Grant
-	211, // 141: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	216, // 142: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	50,  // 143: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	217, // 144: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	218, // 145: lockstep.v1.SessionState.wait_outcomes:type_name -> lockstep.v1.WaitOutcome
-	211, // 146: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 147: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	214, // 148: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	214, // 149: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	211, // 150: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	54,  // 151: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	56,  // 152: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 153: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	211, // 154: lockstep.v1.HeartbeatResult.last_grant_change:type_name -> lockstep.v1.Position
-	59,  // 155: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	61,  // 156: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	58,  // 157: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	211, // 158: lockstep.v1.StartWatch.after_position:type_name -> lockstep.v1.Position
-	59,  // 159: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
-	64,  // 160: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	72,  // 161: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	65,  // 162: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	66,  // 163: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	63,  // 164: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	197, // 165: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	211, // 166: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	219, // 167: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	220, // 168: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	211, // 169: lockstep.v1.WatchEvents.through_position:type_name -> lockstep.v1.Position
-	4,   // 170: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	211, // 171: lockstep.v1.WatchEnded.oldest_position:type_name -> lockstep.v1.Position
-	220, // 172: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	221, // 173: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	222, // 174: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	223, // 175: lockstep.v1.LockInfo.read_info:type_name -> lockstep.v1.ReadInfo
-	221, // 176: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	71,  // 177: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 178: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	222, // 179: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	223, // 180: lockstep.v1.LockList.read_info:type_name -> lockstep.v1.ReadInfo
-	216, // 181: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	221, // 182: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	74,  // 183: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 184: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	216, // 185: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	223, // 186: lockstep.v1.SessionList.read_info:type_name -> lockstep.v1.ReadInfo
-	221, // 187: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	217, // 188: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	223, // 189: lockstep.v1.WaiterList.read_info:type_name -> lockstep.v1.ReadInfo
-	16,  // 190: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	224, // 191: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	225, // 192: lockstep.v1.SetRules.deadlock_scheme:type_name -> lockstep.v1.DeadlockScheme
-	221, // 193: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	226, // 194: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	223, // 195: lockstep.v1.RuleList.read_info:type_name -> lockstep.v1.ReadInfo
-	221, // 196: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	227, // 197: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	223, // 198: lockstep.v1.DeadlockList.read_info:type_name -> lockstep.v1.ReadInfo
-	221, // 199: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	85,  // 200: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	216, // 201: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	223, // 202: lockstep.v1.WaitGraph.read_info:type_name -> lockstep.v1.ReadInfo
-	214, // 203: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	228, // 204: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	86,  // 205: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	229, // 206: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	217, // 207: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	85,  // 208: lockstep.v1.BlockedRequest.held_locks:type_name -> lockstep.v1.BlockingLock
-	221, // 209: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	222, // 210: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	226, // 211: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	91,  // 212: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	216, // 213: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	223, // 214: lockstep.v1.Explanation.read_info:type_name -> lockstep.v1.ReadInfo
-	89,  // 215: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	193, // 216: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	194, // 217: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	90,  // 218: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	217, // 219: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 220: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blocker
-	212, // 221: lockstep.v1.Blocker.mode:type_name -> lockstep.v1.Mode
-	214, // 222: lockstep.v1.Blocker.holder:type_name -> lockstep.v1.Grant
-	228, // 223: lockstep.v1.Blocker.lock_delay:type_name -> lockstep.v1.LockDelay
-	217, // 224: lockstep.v1.Blocker.waiter_ahead:type_name -> lockstep.v1.Waiter
-	221, // 225: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	101, // 226: lockstep.v1.GetACL.find_credentials:type_name -> lockstep.v1.RevokedCertificate
-	99,  // 227: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	100, // 228: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	101, // 229: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	223, // 230: lockstep.v1.ACL.read_info:type_name -> lockstep.v1.ReadInfo
-	95,  // 231: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	104, // 232: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	102, // 233: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
-	221, // 234: lockstep.v1.ListOrphans.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 235: lockstep.v1.ListOrphans.after_orphan:type_name -> lockstep.v1.OrphanedResource
-	98,  // 236: lockstep.v1.OrphanList.orphans:type_name -> lockstep.v1.OrphanedResource
-	223, // 237: lockstep.v1.OrphanList.read_info:type_name -> lockstep.v1.ReadInfo
-	7,   // 238: lockstep.v1.OrphanedResource.kind:type_name -> lockstep.v1.OrphanedResource.Kind
-	103, // 239: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
-	16,  // 240: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	94,  // 241: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	104, // 242: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 243: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	110, // 244: lockstep.v1.ChangeMember.version:type_name -> lockstep.v1.MembershipVersion
-	111, // 245: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	110, // 246: lockstep.v1.MemberList.version:type_name -> lockstep.v1.MembershipVersion
-	196, // 247: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 248: lockstep.v1.ListHistory.before_position:type_name -> lockstep.v1.HistoryPosition
-	113, // 249: lockstep.v1.History.next_position:type_name -> lockstep.v1.HistoryPosition
-	116, // 250: lockstep.v1.History.gaps:type_name -> lockstep.v1.HistoryGap
-	115, // 251: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 252: lockstep.v1.HistoryGap.after_position:type_name -> lockstep.v1.HistoryPosition
-	113, // 253: lockstep.v1.HistoryGap.through_position:type_name -> lockstep.v1.HistoryPosition
-	195, // 254: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	119, // 255: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
-	196, // 256: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	196, // 257: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	211, // 258: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	127, // 259: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	125, // 260: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	124, // 261: lockstep.v1.Status.peer_latencies:type_name -> lockstep.v1.PeerLatency
-	123, // 262: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	122, // 263: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	119, // 264: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
-	126, // 265: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	197, // 266: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 267: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 268: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 269: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 270: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 271: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 272: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 273: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 274: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 275: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 276: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 277: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 278: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 279: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 280: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 281: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 282: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 283: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 284: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 285: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 286: lockstep.v1.AckRevocationResponse.done:type_name -> lockstep.v1.Done
-	22,  // 287: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 288: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 289: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 290: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 291: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 292: lockstep.v1.ListOrphansResponse.orphan_list:type_name -> lockstep.v1.OrphanList
-	82,  // 293: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 294: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 295: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	114, // 296: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	121, // 297: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	118, // 298: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	22,  // 299: lockstep.v1.InitClusterResponse.done:type_name -> lockstep.v1.Done
-	109, // 300: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	109, // 301: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 302: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 303: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	178, // 304: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	181, // 305: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 306: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 307: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 308: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
-	22,  // 309: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 310: lockstep.v1.SpreadNamespaceResponse.done:type_name -> lockstep.v1.Done
-	188, // 311: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 312: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 313: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 314: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	221, // 315: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	219, // 316: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	179, // 317: lockstep.v1.Routes.active_drain:type_name -> lockstep.v1.ActiveDrain
-	230, // 318: lockstep.v1.ActiveDrain.range:type_name -> lockstep.v1.Range
-	230, // 319: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	231, // 320: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	222, // 321: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	232, // 322: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 323: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 324: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	233, // 325: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	233, // 326: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 327: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	219, // 328: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 329: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
-	219, // 330: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
-	16,  // 331: lockstep.v1.SpreadNamespace.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 332: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	230, // 333: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	211, // 334: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 335: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	230, // 336: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	232, // 337: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 338: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 339: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	230, // 340: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	214, // 341: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	196, // 342: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	121, // 343: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 344: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 345: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 346: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 347: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 348: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 349: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	132, // 350: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 351: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 352: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 353: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 354: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 355: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 356: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 357: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 358: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 359: lockstep.v1.LockService.AckRevocation:input_type -> lockstep.v1.AckRevocation
-	78,  // 360: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 361: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 362: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 363: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 364: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 365: lockstep.v1.LockService.ListOrphans:input_type -> lockstep.v1.ListOrphans
-	81,  // 366: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 367: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 368: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	112, // 369: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 370: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	130, // 371: lockstep.v1.ClusterService.Ping:input_type -> lockstep.v1.PingRequest
-	120, // 372: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	117, // 373: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	106, // 374: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
-	107, // 375: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	108, // 376: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 377: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	105, // 378: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	177, // 379: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	180, // 380: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	182, // 381: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	183, // 382: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	185, // 383: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
-	184, // 384: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	186, // 385: lockstep.v1.ClusterService.SpreadNamespace:input_type -> lockstep.v1.SpreadNamespace
-	187, // 386: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	189, // 387: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	190, // 388: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	191, // 389: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	128, // 390: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	134, // 391: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	135, // 392: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	136, // 393: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	137, // 394: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	138, // 395: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	139, // 396: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	133, // 397: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	140, // 398: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	141, // 399: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	142, // 400: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	143, // 401: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	144, // 402: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	145, // 403: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	146, // 404: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	147, // 405: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	148, // 406: lockstep.v1.LockService.AckRevocation:output_type -> lockstep.v1.AckRevocationResponse
-	149, // 407: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	150, // 408: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	151, // 409: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	152, // 410: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	153, // 411: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	154, // 412: lockstep.v1.LockService.ListOrphans:output_type -> lockstep.v1.ListOrphansResponse
-	155, // 413: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	156, // 414: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	157, // 415: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	158, // 416: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 417: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	131, // 418: lockstep.v1.ClusterService.Ping:output_type -> lockstep.v1.PingResponse
-	159, // 419: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	160, // 420: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	161, // 421: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
-	162, // 422: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	163, // 423: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	164, // 424: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	165, // 425: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	166, // 426: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	167, // 427: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	168, // 428: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	169, // 429: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	170, // 430: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
-	171, // 431: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	172, // 432: lockstep.v1.ClusterService.SpreadNamespace:output_type -> lockstep.v1.SpreadNamespaceResponse
-	173, // 433: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	174, // 434: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	175, // 435: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	176, // 436: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	129, // 437: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	391, // [391:438] is the sub-list for method output_type
-	344, // [344:391] is the sub-list for method input_type
-	344, // [344:344] is the sub-list for extension type_name
-	344, // [344:344] is the sub-list for extension extendee
-	0,   // [0:344] is the sub-list for field type_name
+	178, // 47: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	181, // 48: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	183, // 49: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	184, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	185, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	186, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
+	187, // 53: lockstep.v1.ClientFrame.spread_namespace:type_name -> lockstep.v1.SpreadNamespace
+	188, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	190, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	192, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	193, // 57: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	200, // 58: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	201, // 59: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	191, // 60: lockstep.v1.ClientFrame.raise_restore_time:type_name -> lockstep.v1.RaiseRestoreTime
+	202, // 61: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	203, // 62: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	204, // 63: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	205, // 64: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	206, // 65: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	199, // 66: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	207, // 67: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	18,  // 68: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 69: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 70: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 71: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 72: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 73: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 74: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 75: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 76: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	72,  // 77: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 78: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 79: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	121, // 80: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	69,  // 81: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
+	67,  // 82: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 83: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 84: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 85: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	84,  // 86: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 87: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 88: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 89: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	109, // 90: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	118, // 91: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	114, // 92: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	94,  // 93: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	97,  // 94: lockstep.v1.NodeFrame.orphan_list:type_name -> lockstep.v1.OrphanList
+	40,  // 95: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 96: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 97: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	179, // 98: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	182, // 99: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	189, // 100: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	208, // 101: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	209, // 102: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	210, // 103: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	211, // 104: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	212, // 105: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	213, // 106: lockstep.v1.RequestHeader.events_seen_through:type_name -> lockstep.v1.Position
+	194, // 107: lockstep.v1.OpenSession.enclosing_owners:type_name -> lockstep.v1.OpenSession.EnclosingOwner
+	213, // 108: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	213, // 109: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 110: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	213, // 111: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 112: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	214, // 113: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	215, // 114: lockstep.v1.Acquire.additional_locks:type_name -> lockstep.v1.LockRequest
+	216, // 115: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	216, // 116: lockstep.v1.Granted.additional_grants:type_name -> lockstep.v1.Grant
+	213, // 117: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	213, // 118: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 119: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	213, // 120: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 121: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	214, // 122: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 123: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	214, // 124: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	215, // 125: lockstep.v1.AcquireLease.additional_locks:type_name -> lockstep.v1.LockRequest
+	35,  // 126: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	217, // 127: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 128: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	213, // 129: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	216, // 130: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	216, // 131: lockstep.v1.Leased.additional_grants:type_name -> lockstep.v1.Grant
+	213, // 132: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 133: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	213, // 134: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 135: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	213, // 136: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 137: lockstep.v1.AckRevocation.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 138: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 139: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	216, // 140: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	216, // 141: lockstep.v1.Cancelled.additional_grants:type_name -> lockstep.v1.Grant
+	213, // 142: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	218, // 143: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 144: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	219, // 145: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	220, // 146: lockstep.v1.SessionState.wait_outcomes:type_name -> lockstep.v1.WaitOutcome
+	213, // 147: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 148: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
+	216, // 149: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	216, // 150: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	213, // 151: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 152: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 153: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 154: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	213, // 155: lockstep.v1.HeartbeatResult.last_grant_change:type_name -> lockstep.v1.Position
+	59,  // 156: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 157: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 158: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	213, // 159: lockstep.v1.StartWatch.after_position:type_name -> lockstep.v1.Position
+	59,  // 160: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
+	64,  // 161: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	72,  // 162: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	65,  // 163: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	66,  // 164: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	63,  // 165: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	199, // 166: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	213, // 167: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	221, // 168: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	222, // 169: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	213, // 170: lockstep.v1.WatchEvents.through_position:type_name -> lockstep.v1.Position
+	4,   // 171: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	213, // 172: lockstep.v1.WatchEnded.oldest_position:type_name -> lockstep.v1.Position
+	222, // 173: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	223, // 174: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	224, // 175: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	225, // 176: lockstep.v1.LockInfo.read_info:type_name -> lockstep.v1.ReadInfo
+	223, // 177: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	71,  // 178: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 179: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	224, // 180: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	225, // 181: lockstep.v1.LockList.read_info:type_name -> lockstep.v1.ReadInfo
+	218, // 182: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	223, // 183: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 184: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 185: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	218, // 186: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	225, // 187: lockstep.v1.SessionList.read_info:type_name -> lockstep.v1.ReadInfo
+	223, // 188: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	219, // 189: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	225, // 190: lockstep.v1.WaiterList.read_info:type_name -> lockstep.v1.ReadInfo
+	16,  // 191: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	226, // 192: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	227, // 193: lockstep.v1.SetRules.deadlock_scheme:type_name -> lockstep.v1.DeadlockScheme
+	223, // 194: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	228, // 195: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	225, // 196: lockstep.v1.RuleList.read_info:type_name -> lockstep.v1.ReadInfo
+	223, // 197: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	229, // 198: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	225, // 199: lockstep.v1.DeadlockList.read_info:type_name -> lockstep.v1.ReadInfo
+	223, // 200: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 201: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	218, // 202: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	225, // 203: lockstep.v1.WaitGraph.read_info:type_name -> lockstep.v1.ReadInfo
+	216, // 204: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	230, // 205: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	86,  // 206: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	231, // 207: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	219, // 208: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	85,  // 209: lockstep.v1.BlockedRequest.held_locks:type_name -> lockstep.v1.BlockingLock
+	223, // 210: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	224, // 211: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	228, // 212: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	91,  // 213: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	218, // 214: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	225, // 215: lockstep.v1.Explanation.read_info:type_name -> lockstep.v1.ReadInfo
+	89,  // 216: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	195, // 217: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	196, // 218: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	90,  // 219: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	219, // 220: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	92,  // 221: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blocker
+	214, // 222: lockstep.v1.Blocker.mode:type_name -> lockstep.v1.Mode
+	216, // 223: lockstep.v1.Blocker.holder:type_name -> lockstep.v1.Grant
+	230, // 224: lockstep.v1.Blocker.lock_delay:type_name -> lockstep.v1.LockDelay
+	219, // 225: lockstep.v1.Blocker.waiter_ahead:type_name -> lockstep.v1.Waiter
+	223, // 226: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	101, // 227: lockstep.v1.GetACL.find_credentials:type_name -> lockstep.v1.RevokedCertificate
+	99,  // 228: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 229: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 230: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	225, // 231: lockstep.v1.ACL.read_info:type_name -> lockstep.v1.ReadInfo
+	95,  // 232: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	104, // 233: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	102, // 234: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
+	223, // 235: lockstep.v1.ListOrphans.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 236: lockstep.v1.ListOrphans.after_orphan:type_name -> lockstep.v1.OrphanedResource
+	98,  // 237: lockstep.v1.OrphanList.orphans:type_name -> lockstep.v1.OrphanedResource
+	225, // 238: lockstep.v1.OrphanList.read_info:type_name -> lockstep.v1.ReadInfo
+	7,   // 239: lockstep.v1.OrphanedResource.kind:type_name -> lockstep.v1.OrphanedResource.Kind
+	103, // 240: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
+	16,  // 241: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 242: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	104, // 243: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 244: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	110, // 245: lockstep.v1.ChangeMember.version:type_name -> lockstep.v1.MembershipVersion
+	111, // 246: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	110, // 247: lockstep.v1.MemberList.version:type_name -> lockstep.v1.MembershipVersion
+	198, // 248: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 249: lockstep.v1.ListHistory.before_position:type_name -> lockstep.v1.HistoryPosition
+	113, // 250: lockstep.v1.History.next_position:type_name -> lockstep.v1.HistoryPosition
+	116, // 251: lockstep.v1.History.gaps:type_name -> lockstep.v1.HistoryGap
+	115, // 252: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 253: lockstep.v1.HistoryGap.after_position:type_name -> lockstep.v1.HistoryPosition
+	113, // 254: lockstep.v1.HistoryGap.through_position:type_name -> lockstep.v1.HistoryPosition
+	197, // 255: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	119, // 256: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
+	198, // 257: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	198, // 258: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	213, // 259: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	127, // 260: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	125, // 261: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	124, // 262: lockstep.v1.Status.peer_latencies:type_name -> lockstep.v1.PeerLatency
+	123, // 263: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	122, // 264: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	119, // 265: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
+	126, // 266: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	199, // 267: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 268: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 269: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 270: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 271: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 272: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 273: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 274: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 275: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 276: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 277: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 278: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 279: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 280: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 281: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 282: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 283: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 284: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 285: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 286: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 287: lockstep.v1.AckRevocationResponse.done:type_name -> lockstep.v1.Done
+	22,  // 288: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 289: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 290: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 291: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 292: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 293: lockstep.v1.ListOrphansResponse.orphan_list:type_name -> lockstep.v1.OrphanList
+	82,  // 294: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 295: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 296: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 297: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	121, // 298: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	118, // 299: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	22,  // 300: lockstep.v1.InitClusterResponse.done:type_name -> lockstep.v1.Done
+	109, // 301: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	109, // 302: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 303: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 304: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	179, // 305: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	182, // 306: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 307: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 308: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 309: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
+	22,  // 310: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 311: lockstep.v1.SpreadNamespaceResponse.done:type_name -> lockstep.v1.Done
+	189, // 312: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 313: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 314: lockstep.v1.RaiseRestoreTimeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 315: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 316: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	223, // 317: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	221, // 318: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	180, // 319: lockstep.v1.Routes.active_drain:type_name -> lockstep.v1.ActiveDrain
+	232, // 320: lockstep.v1.ActiveDrain.range:type_name -> lockstep.v1.Range
+	232, // 321: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	233, // 322: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	224, // 323: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	234, // 324: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 325: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 326: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	235, // 327: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	235, // 328: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 329: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	221, // 330: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 331: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
+	221, // 332: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	16,  // 333: lockstep.v1.SpreadNamespace.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 334: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	232, // 335: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	213, // 336: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 337: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	232, // 338: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	234, // 339: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 340: lockstep.v1.RaiseRestoreTime.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 341: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 342: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	232, // 343: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	216, // 344: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	198, // 345: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	121, // 346: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 347: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 348: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 349: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 350: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 351: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 352: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	132, // 353: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 354: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 355: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 356: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 357: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 358: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 359: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 360: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 361: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 362: lockstep.v1.LockService.AckRevocation:input_type -> lockstep.v1.AckRevocation
+	78,  // 363: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 364: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 365: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 366: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 367: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 368: lockstep.v1.LockService.ListOrphans:input_type -> lockstep.v1.ListOrphans
+	81,  // 369: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 370: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 371: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 372: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 373: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	130, // 374: lockstep.v1.ClusterService.Ping:input_type -> lockstep.v1.PingRequest
+	120, // 375: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 376: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	106, // 377: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
+	107, // 378: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	108, // 379: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 380: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	105, // 381: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	178, // 382: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	181, // 383: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	183, // 384: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	184, // 385: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	186, // 386: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	185, // 387: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	187, // 388: lockstep.v1.ClusterService.SpreadNamespace:input_type -> lockstep.v1.SpreadNamespace
+	188, // 389: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	190, // 390: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	191, // 391: lockstep.v1.ClusterService.RaiseRestoreTime:input_type -> lockstep.v1.RaiseRestoreTime
+	192, // 392: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	193, // 393: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	128, // 394: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	134, // 395: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	135, // 396: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	136, // 397: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	137, // 398: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	138, // 399: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	139, // 400: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	133, // 401: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	140, // 402: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	141, // 403: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	142, // 404: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	143, // 405: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	144, // 406: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	145, // 407: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	146, // 408: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	147, // 409: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	148, // 410: lockstep.v1.LockService.AckRevocation:output_type -> lockstep.v1.AckRevocationResponse
+	149, // 411: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	150, // 412: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	151, // 413: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	152, // 414: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	153, // 415: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	154, // 416: lockstep.v1.LockService.ListOrphans:output_type -> lockstep.v1.ListOrphansResponse
+	155, // 417: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	156, // 418: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	157, // 419: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	158, // 420: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 421: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	131, // 422: lockstep.v1.ClusterService.Ping:output_type -> lockstep.v1.PingResponse
+	159, // 423: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	160, // 424: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	161, // 425: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
+	162, // 426: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	163, // 427: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	164, // 428: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	165, // 429: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	166, // 430: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	167, // 431: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	168, // 432: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	169, // 433: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	170, // 434: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	171, // 435: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	172, // 436: lockstep.v1.ClusterService.SpreadNamespace:output_type -> lockstep.v1.SpreadNamespaceResponse
+	173, // 437: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	174, // 438: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	175, // 439: lockstep.v1.ClusterService.RaiseRestoreTime:output_type -> lockstep.v1.RaiseRestoreTimeResponse
+	176, // 440: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	177, // 441: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	129, // 442: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	395, // [395:443] is the sub-list for method output_type
+	347, // [347:395] is the sub-list for method input_type
+	347, // [347:347] is the sub-list for extension type_name
+	347, // [347:347] is the sub-list for extension extendee
+	0,   // [0:347] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -17493,6 +17633,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_AcceptRange)(nil),
 		(*ClientFrame_TakePermits)(nil),
 		(*ClientFrame_ResetLimiter)(nil),
+		(*ClientFrame_RaiseRestoreTime)(nil),
 		(*ClientFrame_GetRun)(nil),
 		(*ClientFrame_StartRun)(nil),
 		(*ClientFrame_FinishRun)(nil),
@@ -17582,7 +17723,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   187,
+			NumMessages:   189,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

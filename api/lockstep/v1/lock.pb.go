@@ -3740,7 +3740,9 @@ type Run struct {
 	// The fencing token of the attempt's grant.
 	Token     uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
 	Principal string `protobuf:"bytes,6,opt,name=principal,proto3" json:"principal,omitempty"`
-	Host      string `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`
+	// The host of the attempt. It is "unknown (restore)" if the attempt is only presumed, because a restore
+	// may have lost its record. The token, principal and start time are then those of the rejected StartRun.
+	Host string `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`
 	// The attempt's start time according to the leader's clock, in RFC 3339 format. For display only.
 	StartTime string `protobuf:"bytes,8,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	// The log time from the start until the run finished or its grant ended. 0 while it is running.

@@ -951,6 +951,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "take_permits"
 	case *ClientFrame_ResetLimiter:
 		return "reset_limiter"
+	case *ClientFrame_RaiseRestoreTime:
+		return "raise_restore_time"
 	case *ClientFrame_GetRun:
 		return "get_run"
 	case *ClientFrame_StartRun:

@@ -97,6 +97,11 @@ func (m *moveRunner) drainAndCopy(ctx context.Context) (digest uint64, err error
 		return 0, newRouteConflictError("cluster %s was restored during the move, or a concurrent move finished first: see `lockstep routes`",
 			m.TargetCluster)
 	}
+	if m.State.RestoredAtMs > copied.RestoredAtMs { // the source may have lost run records in the range
+		if err := m.target.admin.RaiseRestoreTime(ctx, m.State.RestoredAtMs); err != nil {
+			return 0, m.target.wrapError(err)
+		}
+	}
 	m.opts.reportProgress(m.Step, PhaseCopied)
 	return copied.Digest, context.Cause(ctx)
 }

@@ -24,6 +24,7 @@ from ._runtime import logger, make_blocking
 _STATE_SUCCEEDED, _STATE_FAILED = "RUN_STATE_SUCCEEDED", "RUN_STATE_FAILED"
 
 _RESOLVE_TIMEOUT = 3600.0  # how long to wait for a cluster that has not reported the next scheduled time yet
+_LOST_RUN_HOST = "unknown (restore)"  # marks an attempt whose record a restore may have lost
 _LATE_START_LIMIT = 10.0  # how soon a run must start if the call was made after the next scheduled time
 
 _run_id: ContextVar[str] = ContextVar("lockstep.run_id")
@@ -175,6 +176,9 @@ class OnceCall:
         if run.state == "succeeded":
             self._log_skip_warning()
             return False
+        if run.host == _LOST_RUN_HOST:
+            problem = "counts as unfinished, because it may have started before the cluster was restored"
+            raise RunRejected(f"not running {run.id!r} of {run.path}: the run {problem}; pass retry=True to rerun", "unfinished")
         reason, problem = ("failed", "has failed") if run.state == "failed" else ("unfinished", "was started and never finished")
         raise RunRejected(f"not running {run.id!r} of {run.path}: the run {problem} on {run.host}; pass retry=True to rerun", reason)
 

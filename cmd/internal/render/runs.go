@@ -25,8 +25,9 @@ func WriteJobRuns(w io.Writer, f Format, l JobRunList, prefix string) error {
 	}
 	t := newTable("PATH", "RUN ID", "STATE", "HOST", "STARTED", "DURATION>", "ATTEMPTS>")
 	for _, r := range l.Runs {
-		duration := textIf(r.State != once.Running, formatDuration(r.Duration))
-		t.addRow(r.Path, r.ID, string(r.State), r.Host, r.StartTime.Local().Format(time.DateTime), duration, formatNumber(r.Attempts))
+		started := textIf(!r.IsPresumed(), r.StartTime.Local().Format(time.DateTime))
+		duration := textIf(!r.IsPresumed() && r.State != once.Running, formatDuration(r.Duration))
+		t.addRow(r.Path, r.ID, string(r.State), r.Host, started, duration, formatNumber(r.Attempts))
 	}
 	return printTableWithStaleness(w, t, l.ReadInfo)
 }

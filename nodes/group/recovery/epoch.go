@@ -70,6 +70,17 @@ type EpochInfo struct {
 	// FirstToken is the first token that the cluster will issue.
 	FirstToken    uint64        `json:"first_token,string"`
 	LockRetention LockRetention `json:"lock_retention"`
+	// LostRunsThrough is the latest scheduled time that counts as unfinished if it has no run record.
+	LostRunsThrough time.Time `json:"lost_runs_through"`
+}
+
+// ExplainLostRuns returns newline-terminated text for the operator, describing what happens to run-once jobs
+// and the release that this requires.
+func (e EpochInfo) ExplainLostRuns() string {
+	return fmt.Sprintf(`Scheduled runs up to %s UTC that have no record count as unfinished, and need --retry.
+Named runs that started after the data was saved can run again.
+Every node of the new cluster must run this release or a later one.
+`, e.LostRunsThrough.Format(time.DateTime))
 }
 
 // NextEpoch returns the number of the next epoch for s. This is normally the current Unix time in seconds.
@@ -86,6 +97,15 @@ func NextEpoch(s SavedState, now time.Time, knownToken uint64) (uint64, error) {
 	return max(uint64(max(0, now.Unix())), last+elapsedSeconds, engine.EpochOf(engine.Token(knownToken))+1), nil
 }
 
+// restoreTime returns the time until which the old cluster may have started runs. It allows for a clock that is slightly
+// behind the old cluster's. A greater difference means that the operator has overruled SavedAt with Config.KnownIssuedToken.
+func restoreTime(s SavedState, now time.Time) time.Time {
+	if s.SavedAt.After(now) && s.SavedAt.Sub(now) <= maxClockSkew {
+		return s.SavedAt
+	}
+	return now
+}
+
 // BeginEpoch writes the initial state of a new epoch to a node's empty stores. It takes ownership of s.
 // Errors wrap ErrClockBehind, ErrInvalidMembers, engine.ErrEpochMismatch or a storage error.
 func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, error) {
@@ -100,7 +120,7 @@ func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, er
 		s.Engine.AttachToFederation(cfg.Federation, cfg.Cluster)
 	}
 	from := s.Engine.Epoch()
-	first, err := s.Engine.StartEpoch(epoch, cfg.MinLeaseRetention)
+	first, err := s.Engine.StartEpoch(epoch, cfg.MinLeaseRetention, restoreTime(s, cfg.Now))
 	if err != nil {
 		return EpochInfo{}, err
 	}
@@ -133,6 +153,7 @@ func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, er
 	}
 	return EpochInfo{
 		Epoch: epoch, ClusterID: id.ClusterID, FirstToken: uint64(engine.FirstToken(epoch)), LockRetention: lockRetentionOf(first),
+		LostRunsThrough: first.LostRunsThrough(),
 	}, nil
 }
 

@@ -35,7 +35,7 @@ func restoreEngine(t require.TestingT, v *engine.View) *engine.Engine {
 func stateWithTokens(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) SavedState {
 	e := engine.New(engine.DefaultConfig(1))
 	if epoch > 1 {
-		view, err := e.StartEpoch(epoch, 0 /* keepLeases */)
+		view, err := e.StartEpoch(epoch, 0 /* keepLeases */, time.Time{})
 		require.NoError(t, err)
 		e = restoreEngine(t, view)
 	}
@@ -163,4 +163,23 @@ func TestEntryThatCannotBeAppliedIsAnError(t *testing.T) {
 	require.NoError(t, disk.StoreLog(&raft.Log{Index: 1, Term: 1, Data: data}))
 	_, _, err := ReadSavedState(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, engine.DefaultLimits(), discardLogger)
 	require.ErrorContains(t, err, "failed to apply entry 1 (term 1)")
+}
+
+func TestRestoreTimeComesFromTheClock(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for name, c := range map[string]struct {
+		savedAt, want time.Time
+		knownToken    uint64
+	}{
+		"older data":            {savedAt: baseTime.Add(-time.Hour), want: baseTime},
+		"epoch ahead":           {savedAt: baseTime, want: baseTime, knownToken: uint64(engine.MaxTokenAt(baseTime.Add(year)))},
+		"clock slightly behind": {savedAt: baseTime.Add(time.Minute), want: baseTime.Add(time.Minute)},
+		"old clock far ahead":   {savedAt: baseTime.Add(year), want: baseTime, knownToken: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			begun, next := beginEpochAndRead(t, stateWithTokens(t, 1, 1, c.savedAt), baseTime, c.knownToken)
+			require.Equal(t, c.want.Add(time.Minute).UTC(), begun.LostRunsThrough)
+			require.Equal(t, begun.LostRunsThrough, next.Engine.LostRunsThrough())
+		})
+	}
 }

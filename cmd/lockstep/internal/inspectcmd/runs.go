@@ -22,7 +22,9 @@ func jobRunsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `List the latest attempt for each run ID under PREFIX, oldest first. Runs are recorded by
 "lockstep lock --once", "lockstep lock --once-per" and the client libraries.
 
-A run is marked unfinished if it was interrupted by a crash, a signal or a lost lock.`,
+A run is marked unfinished if it was interrupted by a crash, a signal or a lost lock. If its host
+is "unknown (restore)", it was not allowed to start, because it may have started before the cluster
+was restored.`,
 		Example: `  lockstep runs /cron/report
   lockstep runs -o json | jq '.runs[] | select(.state == "failed")'
   lockstep lock /migrations --once v4.2 --rerun -- ./migrate.sh     # run an ID again`,
@@ -57,7 +59,9 @@ func deleteJobRunCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "delete PATH ID",
 		Short: "Delete a run record",
 		Long: `Delete a run record so that the same ID can run again. Requires the force permission on PATH. A
-run that is in progress cannot be deleted. To free capacity, use "lockstep runs prune" instead.`,
+run that is in progress cannot be deleted. To free capacity, use "lockstep runs prune" instead.
+
+A scheduled time from before the last restore still needs --retry to run again.`,
 		Example:           `  lockstep runs delete /migrations v4.2`,
 		Args:              cli.ExactArgs("PATH", "ID"),
 		ValidArgsFunction: cli.CompletePath(conn),

@@ -16,6 +16,8 @@ final class RunOnceCall {
     /** How soon a run must start if the call was made after the next scheduled time. */
     private static final Duration LATE_START_LIMIT = Duration.ofSeconds(10);
     private static final String SUCCEEDED = "RUN_STATE_SUCCEEDED";
+    /** Marks an attempt that is only presumed, because a restore may have lost its record. */
+    private static final String LOST_RUN_HOST = "unknown (restore)";
     private static final String FAILED = "RUN_STATE_FAILED";
 
     private final LockstepClient client;
@@ -110,8 +112,12 @@ final class RunOnceCall {
         if (hasSucceeded(status)) {
             return false;
         }
-        String reason = Wire.text(Wire.child(status, "run"), "state").equals(FAILED) ? "failed" : "unfinished";
-        throw new RunRejectedException(prefix + "the last attempt is recorded as " + reason + "; use withRetry() to run it again", reason);
+        JsonObject run = Wire.child(status, "run");
+        String reason = Wire.text(run, "state").equals(FAILED) ? "failed" : "unfinished";
+        String problem = Wire.text(run, "host").equals(LOST_RUN_HOST)
+                ? "the run counts as unfinished, because it may have started before the cluster was restored"
+                : "the last attempt is recorded as " + reason;
+        throw new RunRejectedException(prefix + problem + "; use withRetry() to run it again", reason);
     }
 
     private <E extends Exception> void runAndRecord(RunSpec.Job<E> job, Grant grant, JsonObject attempt) throws E {
