@@ -146,6 +146,6 @@ func (c *Cluster) warn(message string, args ...any) {
 	cmp.Or(c.deps.WarningLogger, c.log).Warn(message, args...)
 }
 
-// OnValueWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be
-// called before g is shared with other goroutines.
-func (internalAPI) OnValueWrite(g *Grant, fn func(data []byte)) { g.onValueWrite = fn }
+// OnValueWrite calls fn with the data of each Grant.SetValue call that may have taken effect, and its version
+// or 0. It must be called before other goroutines can call g.SetValue.
+func (internalAPI) OnValueWrite(g *Grant, fn func([]byte, Version)) { g.onValueWrite = fn }

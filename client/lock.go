@@ -158,7 +158,7 @@ type grantHandleState struct {
 	lock         *Lock
 	grantRecord  *grantRecord
 	lockCall     *lockCall
-	onValueWrite func(data []byte) // see internalAPI.OnValueWrite
+	onValueWrite func([]byte, Version) // see internalAPI.OnValueWrite
 	releasedByDo bool
 
 	// Guarded by Session.mu.

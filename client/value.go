@@ -144,7 +144,7 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 	}
 	version, err := s.SetValue(ctx, g.Path(), data, append(slices.Clip(opts), ForToken(token))...)
 	if g.onValueWrite != nil && (err == nil || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrSessionExpired)) {
-		g.onValueWrite(data)
+		g.onValueWrite(data, version)
 	}
 	if errors.Is(err, ReasonMoved) { // a held lock never moves
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}

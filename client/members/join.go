@@ -82,8 +82,9 @@ type Membership struct {
 	lockOptions  []client.LockOption
 	onStatus     func(error)
 
-	// latestData is the member's latest data, which a rejoin publishes.
-	latestData atomic.Pointer[[]byte]
+	latestData memberData
+	// watchProgressCh receives a value after each event of the data watch, and is closed when it ends.
+	watchProgressCh chan struct{}
 	// latestGrant becomes publishedGrant, the result of Grant, once its data is written, so that a
 	// rejoin cannot overwrite a newer write by the application.
 	latestGrant, publishedGrant atomic.Pointer[client.Grant]
@@ -110,10 +111,10 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 	}
 	m := &Membership{
 		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(defaultNameWaitTimeout)},
-		onStatus: func(error) {}, rejoinSem: make(chan struct{}, 1),
+		onStatus: func(error) {}, rejoinSem: make(chan struct{}, 1), watchProgressCh: make(chan struct{}, 1),
 	}
 	m.apiHandle = clientapi.NewInternalAPIHandle(membershipAPI{m})
-	m.storeLatestData(data)
+	m.latestData.recordWrite(data, 0 /* version */)
 	m.lifetimeCtx, m.endMembership = context.WithCancelCause(context.Background())
 	m.rejoinCtx, m.stopRejoining = context.WithCancel(m.lifetimeCtx)
 	m.gateWaitCtx, m.cancelGateWait = context.WithCancel(m.lifetimeCtx)
@@ -236,7 +237,7 @@ func (m *Membership) acquireName(ctx context.Context, opts ...client.LockOption)
 	}
 	if !m.isStrict {
 		clientapi.Of(m.client).SurviveJeopardy(grant)
-		clientapi.Of(m.client).OnValueWrite(grant, m.storeLatestData)
+		m.latestData.addOwnToken(grant.Token())
 	}
 	m.latestGrant.Store(grant)
 	return nil
@@ -254,15 +255,7 @@ func (m *Membership) publishData(ctx context.Context, deadline time.Time) error 
 			cancel()
 		}
 	})()
-	write := func() error {
-		if data := *m.latestData.Load(); len(data) > 0 { // the application may have cleared it
-			if _, err := grant.SetValue(ctx, data, client.UntilReleased()); err != nil {
-				return err
-			}
-		}
-		m.publishedGrant.Store(grant)
-		return nil
-	}
+	write := func() error { return m.writeData(ctx, grant) }
 	for tries := 0; ; tries++ {
 		err := m.retryUnderGate(ctx, write, deadline)
 		if err != nil && isRevokedByMove(grant) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"lockstep/client"
@@ -131,6 +130,7 @@ func (m *Membership) reclaimName(ctx context.Context) error {
 
 // republishData retries until the data is published, the grant is lost, or ctx is done.
 func (m *Membership) republishData(ctx context.Context) {
+	m.awaitWatchedData(ctx)
 	for tries := 0; clientapi.Of(m.client).LossError(m.latestGrant.Load()) == nil; tries++ {
 		err := m.publishData(ctx, time.Time{} /* no deadline */)
 		if ctx.Err() != nil {
@@ -142,22 +142,6 @@ func (m *Membership) republishData(ctx context.Context) {
 		}
 		if err == nil || !m.client.Backoff(ctx, tries) {
 			return
-		}
-	}
-}
-
-func (m *Membership) storeLatestData(data []byte) { m.latestData.Store(new(slices.Clone(data))) }
-
-// watchData records each value that is written with the member's token.
-func (m *Membership) watchData() {
-	// Errors have no event. That skips the listing after a restore, which may show older data.
-	for e := range m.client.Watch(m.rejoinCtx, m.path, client.WatchExact(), client.WatchListing()) {
-		value := e.Value
-		if len(e.Locks) > 0 {
-			value = e.Locks[0].Value
-		}
-		if value != nil && value.GrantToken == m.latestGrant.Load().Token() {
-			m.storeLatestData(value.Data)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package members_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"lockstep/client/members"
 	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
+	"lockstep/transport/simnet"
 )
 
 // fixture holds a second client and a group with one member, whose name is "a" and whose data is "old".
@@ -141,6 +143,59 @@ func TestRejoinPublishesTheLatestData(t *testing.T) {
 		f.Sleep(10 * time.Minute)
 		f.healAndExpect("a=new", nil)
 	}, func(m *members.Membership) { clientapi.Of(m).WatchData() })
+}
+
+// A job changes its member's data with `lockstep set`, and the member learns of it through a watch.
+func TestRejoinPublishesWatchedData(t *testing.T) {
+	watchData := func(m *members.Membership) { clientapi.Of(m).WatchData() }
+	write := func(f *fixture, data string, opts ...client.ValueOption) {
+		_, err := f.otherClient.SetValue(f.t.Context(), groupPath+"/a", []byte(data), append(opts, client.ForToken(f.membership.Grant().Token()))...)
+		require.NoError(f.t, err)
+	}
+	// delayEvents gives the partitioned member a backlog of events that takes about two seconds to arrive.
+	delayEvents := func(f *fixture) {
+		f.Sleep(time.Second)
+		f.partitionMemberFor(0)
+		for range 500 {
+			write(f, strings.Repeat("x", client.MaxValueBytes), client.UntilReleased())
+		}
+		for _, node := range f.Names() {
+			f.Net().SetLink(node, f.memberHost, simnet.LinkQuality{Latency: time.Millisecond, Bandwidth: 1 << 20})
+		}
+	}
+	withMember(t, "events arrive after the rejoin has begun", func(_ *testing.T, f *fixture) {
+		delayEvents(f)
+		write(f, "new", client.UntilReleased())
+		f.Sleep(time.Minute)
+		f.healAndExpect("a=new", nil)
+	}, watchData)
+	withMember(t, "cleared", func(_ *testing.T, f *fixture) {
+		f.Sleep(time.Second)
+		write(f, "")
+		f.Sleep(time.Second)
+		f.partitionMemberFor(time.Minute)
+		f.healAndExpect("", nil)
+	}, watchData)
+	withMember(t, "written as a permanent value", func(_ *testing.T, f *fixture) {
+		f.Sleep(time.Second)
+		write(f, "new")
+		f.Sleep(time.Second)
+		f.partitionMemberFor(time.Minute)
+		f.healAndExpect("a=new", nil)
+	}, watchData)
+	withMember(t, "own write overtakes an event", func(t *testing.T, f *fixture) {
+		backup := f.CloneLeaderDisk()
+		delayEvents(f)
+		f.Net().HealAll()
+		_, err := f.membership.Grant().SetValue(t.Context(), []byte("newer"), client.UntilReleased())
+		require.NoError(t, err)
+		f.Sleep(1500 * time.Millisecond) // the watch has resumed, but has not caught up
+		f.partitionMemberFor(time.Second)
+		f.RestoreFromDisk(backup) // the remaining events are lost
+		f.Net().HealAll()
+		f.Sleep(10 * time.Minute)
+		f.healAndExpect("a=newer", nil)
+	}, watchData)
 }
 
 func TestMembershipEndsOnPermanentLoss(t *testing.T) {
