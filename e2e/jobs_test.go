@@ -39,6 +39,7 @@ func TestShellJobs(t *testing.T) {
 		{"an idle lock does not conflict", testSkipFailsOnOrphanedOrDelayedLock},
 		{"the latest runs last", testLatestDropsOlderRequest},
 		{"nesting is found without variables", testNestingDetectedWithoutEnv},
+		{"set rejects empty input", testSetRejectsEmptyInput},
 		{"empty lists have a time", testEmptyListsHaveTimestamp},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -283,4 +284,10 @@ func testEmptyListsHaveTimestamp(t *testing.T, c *harness.Cluster) {
 	_, out := c.RunCLI(t, "waiters", "/times", "-o", "json")
 	assert.Regexp(t, `"now_time": "[^"]+",\s+"now_ns": [1-9]`, out)
 	assert.Contains(t, c.StartCLI(t, "watch", "/times", "--listing", "-o", "json").WaitLineWithPrefix(t, "{"), `"time":"`)
+}
+
+func testSetRejectsEmptyInput(t *testing.T, c *harness.Cluster) {
+	assertJobExits(t, c, "echo precious | lockstep set /piped -", 0, "")
+	assertJobExits(t, c, "false | lockstep set /piped -", 64, `to clear it, run: lockstep set /piped ""`)
+	assertJobExits(t, c, "lockstep get /piped", 0, "precious")
 }

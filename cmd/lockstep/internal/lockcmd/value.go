@@ -102,7 +102,7 @@ func setCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"put", "write"},
 		Short:      "Set the value stored with a lock",
 		Long: `Store a value of up to 4 KiB at PATH and print its version. Use "-" to read the value from
-standard input, or an empty string to clear it.
+standard input, which must not be empty. Use an empty string to clear the value.
 
 While a lock is held, only its exclusive holder can set the value. Inside "lockstep lock PATH",
 the fencing token is passed automatically.`,
@@ -154,6 +154,10 @@ the fencing token is passed automatically.`,
 			data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValueBytes+1))
 			if err != nil {
 				return fmt.Errorf("reading the value: %w", err)
+			}
+			if len(data) == 0 { // the command that feeds the pipe has probably failed
+				return cli.Usagef(`lockstep set: standard input is empty, so the value was not changed; to clear it, run: lockstep set %s ""`,
+					prose.SafeShellArg(args[0], "PATH"))
 			}
 		}
 		return setValue(cmd.Context(), conn, out, args[0], data, *f.format, options)
