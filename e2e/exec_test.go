@@ -106,7 +106,7 @@ func testOrphanCleanupWithoutProcfs(t *testing.T, c *harness.Cluster) {
 				t.Skipf("needs unshare and user namespaces: %s", out)
 			}
 			code, out := runWithCleanEnv(t, c, inside+`sh -c '
-left=$("$0" lock /launched/left -- sh -c "sleep 600 >/dev/null & echo \$!")
+left=$("$0" lock /launched/left --yield 100ms -- sh -c "sleep 600 >/dev/null & echo \$!")
 [ -n "$left" ] || exit 1
 for i in 1 2 3 4 5 6 7 8 9 10; do kill -0 $left 2>/dev/null || exit 0; sleep 0.1; done # process 1 may have to reap it
 exit 2' "$0"`, "PATH="+os.Getenv("PATH"))

@@ -158,7 +158,7 @@ mkfifo go result
 cat >job <<'END'
 exec 3<>go
 cat result >output &
-lockstep lock /orphans --reentrant -- sh -c 'exec >result; (read x <&3; echo running) &'
+lockstep lock /orphans --reentrant --yield 100ms -- sh -c 'exec >result; (read x <&3; echo running) &'
 echo >&3
 wait
 grep running output || echo stopped

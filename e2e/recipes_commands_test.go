@@ -61,6 +61,20 @@ echo "the answer is $answer"
 	}
 	term.WaitText(t, "apply\n")
 	term.WaitText(t, "code-0")
+
+	// Like Terraform's providers, this one ignores SIGINT and dies of SIGTERM.
+	p.writeScript(t, "terraform", `#!/bin/sh
+[ "$1" = apply ] || exit 0
+rm -f interrupted
+trap 'touch interrupted; wait' INT
+sh -c 'echo creating; until [ -e interrupted ]; do sleep 0.05; done; echo created' &
+wait
+`)
+	term = p.startInTerminal(t, code+"echo code-$?; read line")
+	term.WaitText(t, "creating")
+	p.cluster.MustRunCLI(t, "release", "/terraform/prod", "--force")
+	term.WaitText(t, "code-76")
+	assert.Contains(t, term.Screen(), "created")
 }
 
 // runRemoteCommandExample locally runs commands intended for other machines and containers.

@@ -29,6 +29,8 @@ func TestLockIsTransparentToWrappedCommand(t *testing.T) {
 		{"Ctrl-C ends a loop", testCtrlCEndsShellLoop},
 		{"Ctrl-C ends a loop that waits", testCtrlCEndsWaitingLoop},
 		{"prompts on the terminal", testCommandCanPromptOnTerminal},
+		{"Ctrl-C reaches the command once", testCtrlCReachesCommandOnce},
+		{"interactive shell as the command", testInteractiveShellAsCommand},
 		{"pipelines on a terminal", testPagerPipelines},
 		{"job control", testShellJobControl},
 		{"closed terminal releases the lock", testClosedTerminalReleasesLock},
@@ -105,6 +107,28 @@ func testCommandCanPromptOnTerminal(t *testing.T, c *harness.Cluster) {
 	term.WaitText(t, "password:")
 	term.SendKeys(t, "secret\n")
 	term.WaitText(t, "got secret and data")
+}
+
+// A second SIGINT makes programs such as Terraform abort their cleanup.
+func testCtrlCReachesCommandOnce(t *testing.T, c *harness.Cluster) {
+	term := c.StartTerminal(t, harness.BinaryPath(t, "lockstep"), "lock", "/wrapped/once", "--", "sh", "-c",
+		`n=0; trap 'n=$((n+1))' INT; echo begun; until [ $n != 0 ]; do sleep 0.05; done; sleep 0.3; echo "got $n."`)
+	term.WaitText(t, "begun")
+	term.SendKeys(t, "\x03")
+	term.WaitText(t, "got 1.")
+}
+
+// The inner shell takes over the terminal, although its parent, the guard, is in another session.
+func testInteractiveShellAsCommand(t *testing.T, c *harness.Cluster) {
+	testenv.FindBinaryOrSkip(t, "bash")
+	term := c.StartTerminal(t, "sh", "-c", "PS1='"+harness.ShellPrompt+"' lockstep lock /wrapped/shell -- bash --norc -i; read x; echo outer-$x")
+	term.SendKeys(t, "sh -c 'echo begun-$((1+1)); read x; echo read-$x'\n")
+	term.WaitText(t, "begun-2")
+	suspendWithCtrlZ(t, term)
+	term.SendKeys(t, "fg\nword\n")
+	term.WaitText(t, "read-word")
+	term.SendKeys(t, "exit\nback\n")
+	term.WaitText(t, "outer-back")
 }
 
 func testPagerPipelines(t *testing.T, c *harness.Cluster) {

@@ -46,6 +46,7 @@ func TestUsageErrors(t *testing.T) {
 		{"negative wait", "lock /x --wait -3s -- ls", "--wait -3s: must not be negative"},
 		{"zero hold", "lock /x --hold 0 -- ls", "--hold 0s: must be positive"},
 		{"negative delay", "lock /x --delay -1s -- ls", "--delay -1s: must not be negative"},
+		{"no such stop signal", "lock /x --stop-signal STOP -- ls", "must be TERM, INT,"},
 		{"no time to yield", "lock /x --yield 0s -- ls", "--yield 0s: must be positive"},
 		{"release of another client's lock", "release /x", "--force is required"},
 		{"subtree without force", "release /x -r", "--force is required"},

@@ -26,10 +26,23 @@ type CommandSpec struct {
 	// StopGracePeriod replaces ChildGracePeriod if it is longer and the stop signal came from
 	// Process.Signal.
 	StopGracePeriod time.Duration
+	// LeftoverGracePeriod is how long child processes have to exit after the main process exits on its own.
+	// If it is zero, they are killed at once and not reported in ExitStatus.StoppedLeftovers.
+	LeftoverGracePeriod time.Duration
+	// StopSignal, if not 0, is sent in place of SIGTERM by Process.Signal and Process.RelaySignal.
+	StopSignal syscall.Signal
 	// KillDaemons treats daemons started by the command as part of the command. It requires Linux and /proc.
 	KillDaemons bool
 	// ScratchDir is an optional directory to remove if this process is killed.
 	ScratchDir string
+}
+
+// replaceSIGTERM returns the signal to deliver for sig, given CommandSpec.StopSignal.
+func replaceSIGTERM(sig, stopSignal syscall.Signal) syscall.Signal {
+	if sig == syscall.SIGTERM && stopSignal != 0 {
+		return stopSignal
+	}
+	return sig
 }
 
 // shellPath is the interpreter for scripts without a shebang line.
@@ -73,10 +86,15 @@ type ExitStatus struct {
 	syscall.WaitStatus
 	// TimedOut is set if the guard killed the command at the deadline.
 	TimedOut bool
-	// StopRequested is set if Signal sent a stop signal while the main process was running.
+	// StopRequested is set if Signal sent a stop signal while the main process was running, or to
+	// leftover processes after it had succeeded.
 	StopRequested bool
 	// GuardDied is set if the command was killed because the guard died.
 	GuardDied bool
+	// StoppedLeftovers describes the processes besides the main one that had to be stopped, or is "".
+	StoppedLeftovers string
+	// LeftoversAwaitedAt is when the guard began to wait for leftover processes, or zero if it did not.
+	LeftoversAwaitedAt time.Time
 }
 
 // ExitCode returns the main process's exit code, or 128+n if it was terminated by signal n.

@@ -3,5 +3,5 @@
 // command never runs without a deadline.
 //
 // The command remains in the caller's process group, so terminals, pipelines and job control work as usual. The
-// guard therefore finds the command's processes by walking the process tree; see [processTree.selectPIDs].
+// guard therefore finds the command's processes by walking the process tree; see [processTree.selectProcesses].
 package guard

@@ -8,9 +8,8 @@ import (
 )
 
 // Sending SIGKILL or SIGSTOP to the process group, as `timeout -s KILL` does, would disable the
-// guard but leave the command's daemons running. To prevent this, the guard leaves the process
-// group if CommandSpec.KillDaemons is set. A helper, the forwarder, remains in the group and
-// forwards the signals it receives to the guard.
+// guard but miss the command's processes in other groups. To prevent this, the guard leaves the process
+// group. A helper, the forwarder, remains in the group and forwards the signals it receives to the guard.
 
 // signalForwarderArgv0 is the forwarder's argv[0], which init uses to detect that it is the forwarder.
 const signalForwarderArgv0 = "lockstep-deputy"

@@ -252,11 +252,11 @@ func TestCommandInheritsFiles(t *testing.T) {
 func TestOtherUserProcessIsDetected(t *testing.T) {
 	p, out := startShell(t, farDeadline, "echo $$; exec sleep 600")
 	readOutputInt(t, out)
-	assert.False(t, p.HasOtherUserProcess())
+	assert.Empty(t, p.DescribeOtherUserProcesses())
 	if os.Geteuid() != 0 {
 		return // only root can become another user
 	}
-	asNobody := make(chan bool)
+	asNobody := make(chan string)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread exits with this goroutine
 		const nobody = 65534
@@ -265,9 +265,9 @@ func TestOtherUserProcessIsDetected(t *testing.T) {
 			close(asNobody)
 			return
 		}
-		asNobody <- p.HasOtherUserProcess()
+		asNobody <- p.DescribeOtherUserProcesses()
 	}()
-	assert.True(t, <-asNobody)
+	assert.Contains(t, <-asNobody, fmt.Sprintf("(PID %d)", p.processes.mainPID))
 }
 
 // The clocks diverge after a system suspend. The guard must wake when either one reaches the deadline.
@@ -382,7 +382,8 @@ func TestStalledGuardStillWaitsForAStopSignal(t *testing.T) {
 	p, out := startShell(t, farDeadline, parentAndChildScript)
 	readOutputInt(t, out)
 	g := supervisor{
-		guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, mainProcExitedAt: time.Now().Add(-time.Second),
+		guardConfig: guardConfig{childGracePeriod: farDeadline}, processes: p.processes, hasChildren: true,
+		graceStartedAt: time.Now().Add(-time.Second),
 	}
 	assert.False(t, g.canKillRemainingProcs())
 	g.pollsSinceExit = signalPollsAfterExit

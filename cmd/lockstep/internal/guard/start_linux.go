@@ -3,6 +3,7 @@ package guard
 import (
 	"errors"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -13,6 +14,9 @@ import (
 // for the command, unless the open file limit is too low to allow this.
 const minGuardPipeFD = 256
 
+// fallbackScanInterval is how often lockstep itself looks for daemons, in case the guard is killed.
+const fallbackScanInterval = 250 * time.Millisecond
+
 // Process is a command that runs under a guard. Its methods are safe for concurrent use.
 type Process struct {
 	guardPID     int
@@ -20,14 +24,23 @@ type Process struct {
 	requestPipe  *os.File
 	reportPipe   *os.File
 	exitStatusCh chan ExitStatus
+	survivorsCh  chan string
 	// stopSignalForwarder is nil if no forwarder is running.
 	stopSignalForwarder func()
+	reportsLeftovers    bool
 
 	mu sync.Mutex
 	// killDeadline is the last deadline sent to the guard.
 	killDeadline dualClockDeadline
 	// hasExited is set once the command has exited, after which its PIDs may be reused.
 	hasExited bool
+	// wasKilled is set by Kill. killedLeftovers describes the processes that it found after the main
+	// process had exited.
+	wasKilled       bool
+	killedLeftovers string
+	// daemons and firstStopAt, the time of the first stop signal, are only needed if the guard is killed.
+	daemons     daemonLog
+	firstStopAt time.Time
 }
 
 // Start starts the command in the current process group, under a guard that kills it at the given
@@ -35,7 +48,10 @@ type Process struct {
 func Start(spec CommandSpec, until time.Time) (*Process, error) {
 	// Become a subreaper so that we inherit the command's processes if the guard is killed.
 	prctl(prSetChildSubreaper, 1)
-	p := &Process{exitStatusCh: make(chan ExitStatus, 1)}
+	p := &Process{
+		exitStatusCh: make(chan ExitStatus, 1), survivorsCh: make(chan string, 1), daemons: daemonLog{},
+		reportsLeftovers: spec.LeftoverGracePeriod > 0,
+	}
 	guardRequests, requests, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -55,9 +71,7 @@ func Start(spec CommandSpec, until time.Time) (*Process, error) {
 	// Close our copies of the guard's pipe ends so that we can detect when it exits.
 	guardReports.Close()
 	guardRequests.Close()
-	if spec.KillDaemons {
-		p.stopSignalForwarder, err = startSignalForwarder(p.guardPID)
-	}
+	p.stopSignalForwarder, err = startSignalForwarder(p.guardPID)
 	if err == nil {
 		p.SetDeadline(until) // the guard waits for a deadline before it starts the command
 		err = p.awaitCommandStart(spec)
@@ -67,6 +81,9 @@ func Start(spec CommandSpec, until time.Time) (*Process, error) {
 		p.reapGuard()
 		return nil, err
 	}
+	if p.processes.needsDaemonLog() {
+		go p.recordDaemonsUntilExit()
+	}
 	go p.awaitExitReport()
 	return p, nil
 }
@@ -74,7 +91,7 @@ func Start(spec CommandSpec, until time.Time) (*Process, error) {
 func (p *Process) startGuard(spec CommandSpec, guardRequests, guardReports *os.File) error {
 	s := guardConfig{
 		lockstepPath: executablePath(), childGracePeriod: spec.ChildGracePeriod, stopGracePeriod: spec.StopGracePeriod,
-		scratchDir: spec.ScratchDir, killDaemons: spec.KillDaemons,
+		leftoverGracePeriod: spec.LeftoverGracePeriod, stopSignal: spec.StopSignal, scratchDir: spec.ScratchDir, killDaemons: spec.KillDaemons,
 	}
 	for _, pipe := range []struct {
 		from *os.File
@@ -112,32 +129,87 @@ func (p *Process) awaitCommandStart(spec CommandSpec) error {
 	}
 	p.processes = processTree{subreaperPID: p.guardPID, mainPID: int(first.value), includeDaemons: spec.KillDaemons}
 	p.processes.useProcessGroup = !hasProcessTable()
-	p.processes.unixSessionID, err = getsid()
+	p.processes.unixSessionID, err = getsid(0)
 	return err
+}
+
+func (p *Process) recordDaemonsUntilExit() {
+	for pause, isDone := fallbackScanInterval, false; !isDone; {
+		time.Sleep(pause)
+		began := time.Now()
+		children := readGuardChildPIDs(p.guardPID) // may be slow, so do not block Kill
+		pause = pauseAfterScan(began, fallbackScanInterval)
+		p.mu.Lock()
+		p.daemons.recordDaemons(p.processes, children)
+		isDone = p.hasExited
+		p.mu.Unlock()
+	}
 }
 
 // awaitExitReport waits for the guard to report the exit status, and sends it to p.exitStatusCh.
 func (p *Process) awaitExitReport() {
 	defer p.reapGuard()
 	defer p.closePipes()
-	last, err := receiveReport(p.reportPipe)
-	if err != nil {
-		// The guard was killed, which also killed the main process. The remaining processes have been
-		// reparented to us.
-		p.reapGuard()
-		p.processes.subreaperPID = os.Getpid()
-		p.processes.killAll()
-		last.value = uint32(syscall.SIGKILL)
+	status := p.receiveReports()
+	if status.GuardDied {
+		p.killAllWithoutGuard()
 	}
 	p.mu.Lock()
 	p.hasExited = true
-	p.mu.Unlock()
-	p.exitStatusCh <- ExitStatus{
-		WaitStatus: syscall.WaitStatus(last.value),
-		TimedOut:   last.kind == reportKindTimedOut, StopRequested: last.kind == reportKindStoppedOnRequest,
-		GuardDied: err != nil,
+	if status.StoppedLeftovers == "" && p.killedLeftovers != "" { // they exited before the guard noticed the kill
+		status.StoppedLeftovers, status.TimedOut = p.killedLeftovers, status.TimedOut || status.WaitStatus == 0
 	}
+	p.mu.Unlock()
+	p.exitStatusCh <- status
 	close(p.exitStatusCh)
+}
+
+func (p *Process) receiveReports() (status ExitStatus) {
+	for {
+		report, err := receiveReport(p.reportPipe)
+		switch {
+		case err != nil:
+			return ExitStatus{WaitStatus: syscall.WaitStatus(syscall.SIGKILL), GuardDied: true}
+		case report.kind == reportKindAwaitingLeftovers:
+			status.LeftoversAwaitedAt = time.Now()
+		case report.kind == reportKindStoppedLeftovers:
+			status.StoppedLeftovers = report.text
+		case report.kind == reportKindSurvivors:
+			p.reportSurvivors(report.text)
+		default:
+			status.WaitStatus = syscall.WaitStatus(report.value)
+			status.TimedOut, status.StopRequested = report.kind == reportKindTimedOut, report.kind == reportKindStoppedOnRequest
+			return status
+		}
+	}
+}
+
+// killAllWithoutGuard takes over after the guard was killed, which also killed the main process. The
+// remaining processes have been reparented to us.
+func (p *Process) killAllWithoutGuard() {
+	p.reapGuard()
+	p.mu.Lock()
+	p.recordStopLocked()
+	p.processes.subreaperPID = os.Getpid()
+	p.processes.markInterrupted(p.daemons.idsSeenBy(p.firstStopAt.Add(-maxSignalDeliveryDelay)))
+	processes := p.processes
+	processes.trackedPIDs = slices.Clone(processes.trackedPIDs)
+	p.mu.Unlock()
+	reapGroup := func() { _, _ = syscall.Wait4(-processes.mainPID, nil, syscall.WNOHANG, nil) } // scans skip other zombies
+	processes.killAllAndWait(reapGroup, p.reportSurvivors)
+}
+
+func (p *Process) recordStopLocked() {
+	if p.firstStopAt.IsZero() {
+		p.firstStopAt = time.Now()
+	}
+}
+
+func (p *Process) reportSurvivors(description string) {
+	select {
+	case p.survivorsCh <- description:
+	default: // the guard had already reported them when it was killed
+	}
 }
 
 func (p *Process) closePipes() {
@@ -168,12 +240,17 @@ func (p *Process) SetDeadline(until time.Time) {
 // Done returns a channel that receives the status once all of the command's processes have exited.
 func (p *Process) Done() <-chan ExitStatus { return p.exitStatusCh }
 
+// Survivors returns a channel that receives a description of the processes that are still running after
+// SIGKILL, if any. Done waits for them.
+func (p *Process) Survivors() <-chan string { return p.survivorsCh }
+
 // Signal sends sig to all of the command's processes. A process that is sent a stop signal can no
 // longer escape by daemonizing.
 func (p *Process) Signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if isStopSignal(sig) && !p.hasExited {
+		p.recordStopLocked()
 		p.processes.trackPIDs(p.processes.listPIDs()...)
 	}
 	_ = guardRequest{signal: sig}.send(p.requestPipe)
@@ -182,15 +259,29 @@ func (p *Process) Signal(sig syscall.Signal) {
 // RelaySignal forwards a signal to the command, unless the command already received it directly from a
 // terminal or service manager.
 func (p *Process) RelaySignal(sig syscall.Signal, received time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if isStopSignal(sig) {
+		p.recordStopLocked()
+	}
 	_ = guardRequest{signal: sig, isRelayedSignal: true, deadline: newDualClockDeadline(received)}.send(p.requestPipe)
 }
 
-// Kill immediately kills all of the command's processes, including suspended ones.
+// Kill immediately kills all of the command's processes, including suspended ones. It ends the deadline.
 func (p *Process) Kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.hasExited {
-		p.processes.killAll()
+	if p.hasExited {
+		return
+	}
+	p.recordStopLocked()
+	if p.reportsLeftovers && p.killedLeftovers == "" && !p.processes.isMainRunning() {
+		p.killedLeftovers = describeProcesses(p.processes.listProcesses())
+	}
+	p.processes.killAll() // the guard may be suspended
+	if !p.wasKilled {     // the guard may know of more processes
+		p.wasKilled = true
+		_ = guardRequest{deadline: newDualClockDeadline(time.Now())}.send(p.requestPipe)
 	}
 }
 
@@ -199,6 +290,13 @@ func (p *Process) IsRunning() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.hasExited && p.processes.isMainRunning()
+}
+
+// HasWorkLeft reports whether the main process is running, or leftover processes that the guard waits for.
+func (p *Process) HasWorkLeft() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.hasExited && (p.processes.isMainRunning() || p.reportsLeftovers && len(p.processes.listPIDs()) > 0)
 }
 
 // HasProcess reports whether a process belongs to the command. Daemons are only included if
@@ -217,10 +315,13 @@ func (p *Process) HasProcess(pid int, track bool) bool {
 	return guardRequest{pidToTrack: pid}.send(p.requestPipe) == nil
 }
 
-// HasOtherUserProcess reports whether the command has a process that cannot be signaled because another
-// user owns it.
-func (p *Process) HasOtherUserProcess() bool {
+// DescribeOtherUserProcesses describes the command's processes that cannot be signaled because another user
+// owns them. It returns "" if there are none.
+func (p *Process) DescribeOtherUserProcesses() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.hasExited && p.processes.hasOtherUserProcess()
+	if p.hasExited {
+		return ""
+	}
+	return describeProcesses(p.processes.listOtherUserProcesses())
 }

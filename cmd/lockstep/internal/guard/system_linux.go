@@ -13,7 +13,6 @@ const (
 	prSetChildSubreaper = 36
 	clockMonotonic      = 1
 	clockBootTime       = 7
-	waitidTypeAll       = 0 // P_ALL of waitid(2)
 	timerfdAbsoluteTime = 1 // TFD_TIMER_ABSTIME
 )
 
@@ -21,8 +20,9 @@ func prctl(option, value uintptr) {
 	_, _, _ = syscall.RawSyscall6(syscall.SYS_PRCTL, option, value, 0, 0, 0, 0) // best effort
 }
 
-func getsid() (int, error) {
-	id, _, errno := syscall.RawSyscall(syscall.SYS_GETSID, 0, 0, 0)
+// getsid returns a process's session ID. PID 0 is this process.
+func getsid(pid int) (int, error) {
+	id, _, errno := syscall.RawSyscall(syscall.SYS_GETSID, uintptr(pid), 0, 0)
 	return int(id), syscallError("getsid", errno)
 }
 
@@ -48,17 +48,6 @@ func readClock(id uintptr) int64 {
 		return 0
 	}
 	return now.Nano()
-}
-
-// awaitAnyChildExit waits for a child to exit and returns its PID without reaping it.
-func awaitAnyChildExit() (pid int, err error) {
-	var info [16]uint64 // siginfo_t is 128 bytes
-	_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, waitidTypeAll, 0, uintptr(unsafe.Pointer(&info)),
-		syscall.WEXITED|syscall.WNOWAIT, 0, 0)
-	// The PID follows three 32-bit fields, which are padded to a multiple of 8 bytes on 64-bit systems.
-	const word = unsafe.Sizeof(uintptr(0))
-	offset := (3*unsafe.Sizeof(int32(0)) + word - 1) / word * word
-	return int(*(*int32)(unsafe.Add(unsafe.Pointer(&info), offset))), syscallError("waitid", errno)
 }
 
 // newTimerFD creates a timerfd based on CLOCK_BOOTTIME.

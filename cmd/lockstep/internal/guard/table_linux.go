@@ -19,10 +19,19 @@ func hasProcessTable() bool {
 // CanKillDaemons reports whether CommandSpec.KillDaemons is supported.
 func CanKillDaemons() bool { return hasProcessTable() }
 
-func readProcessTable() ([]processEntry, error) {
-	if !hasProcessTable() {
+// readProcessTable returns at least the descendants of the given subreaper.
+func readProcessTable(subreaperPID int) ([]processEntry, error) {
+	switch {
+	case !hasProcessTable():
 		return nil, errNoProcessTable
+	case canListChildren():
+		return walkDescendants(subreaperPID), nil
+	default:
+		return readAllProcesses()
 	}
+}
+
+func readAllProcesses() ([]processEntry, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, errNoProcessTable
@@ -56,57 +65,55 @@ func readProcessTable() ([]processEntry, error) {
 // character, and is followed by the state, parent, group and session.
 func parseProcStat(pid int, stat []byte) (processEntry, bool) {
 	fields := statFieldsAfterName(stat)
-	if len(fields) < 4 {
+	const threadCount = 17 // index of the num_threads field
+	if len(fields) <= threadCount {
 		return processEntry{}, false
 	}
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
-	return processEntry{pid: pid, parentPID: parent, unixSessionID: session, isZombie: fields[0][0] == 'Z' || fields[0][0] == 'X'},
-		err1 == nil && err2 == nil
+	// The state is the main thread's, which can exit before the others.
+	isZombie := fields[0] == "X" || fields[0] == "Z" && (fields[threadCount] == "1" || fields[threadCount] == "0")
+	return processEntry{
+		pid: pid, parentPID: parent, unixSessionID: session, isZombie: isZombie,
+		name: string(stat[slices.Index(stat, '(')+1 : statNameEnd(stat)]),
+	}, err1 == nil && err2 == nil
 }
 
+// hasSignalHandler returns true if it cannot tell, as for a process that is hidden from /proc.
 func hasSignalHandler(pid int, sig syscall.Signal) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	fields := statFieldsAfterName(stat)
 	const caught = 31 // index of the sigcatch field, which covers signals 1 to 31
 	if err != nil || len(fields) <= caught {
-		return false
+		return true
 	}
 	mask, err := strconv.ParseUint(fields[caught], 10, 64)
 	return err == nil && mask&(1<<(uint(sig)-1)) != 0
 }
 
-func statFieldsAfterName(stat []byte) (fields []string) {
-	fieldStart := -1
-	for i := len(stat) - 1; i >= 0 && stat[i] != ')'; i-- {
-		fieldStart = i
+// statNameEnd returns the index of the parenthesis that ends the process name, or -1.
+func statNameEnd(stat []byte) int {
+	i := len(stat) - 1
+	for i >= 0 && stat[i] != ')' {
+		i--
 	}
-	if fieldStart < 0 {
-		return nil
-	}
-	for i := fieldStart; i < len(stat); i++ {
-		if stat[i] == ' ' || stat[i] == '\n' {
+	return i
+}
+
+func statFieldsAfterName(stat []byte) []string { return splitFields(stat[statNameEnd(stat)+1:]) }
+
+// splitFields returns the fields of text, each of which must be followed by a space or newline.
+func splitFields(text []byte) (fields []string) {
+	fieldStart := 0
+	for i, c := range text {
+		if c == ' ' || c == '\n' {
 			if i > fieldStart {
-				fields = append(fields, string(stat[fieldStart:i]))
+				fields = append(fields, string(text[fieldStart:i]))
 			}
 			fieldStart = i + 1
 		}
 	}
 	return fields
-}
-
-// isOnlyChildProcess reports whether child is this process's only child. Since this process is a subreaper,
-// that rules out orphaned descendants too. This is a fast path that avoids reading the process table.
-// It returns false if /proc does not list children.
-func isOnlyChildProcess(child int) bool {
-	threads, err := os.ReadDir("/proc/self/task")
-	for _, t := range threads {
-		children, readErr := os.ReadFile("/proc/self/task/" + t.Name() + "/children")
-		if others := string(children); readErr != nil || others != "" && others != strconv.Itoa(child)+" " {
-			return false
-		}
-	}
-	return err == nil
 }
 
 // EnclosingScratchDir returns CommandSpec.ScratchDir for the closest ancestor that is a guard, or
@@ -120,10 +127,8 @@ func EnclosingScratchDir() string {
 		for end := slices.Index(line, 0); end >= 0; end = slices.Index(line, 0) {
 			arguments, line = append(arguments, string(line[:end])), line[end+1:]
 		}
-		if len(arguments) > 0 && arguments[0] == guardProcessName {
-			var s guardConfig
-			_, _ = s.parseArgs(arguments[1:]) // leaves scratch empty if it fails
-			return s.scratchDir
+		if len(arguments) > 1+scratchDirArgIndex && arguments[0] == guardProcessName {
+			return arguments[1+scratchDirArgIndex]
 		}
 		stat, _ := os.ReadFile(dir + "/stat")
 		p, _ := parseProcStat(pid, stat) // the parent is 0 if it fails

@@ -5,37 +5,62 @@ package guard
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"syscall"
+	"time"
 )
 
 type processEntry struct {
 	pid, parentPID, unixSessionID int
+	name                          string
 	isZombie                      bool
 }
 
-// selectPIDs returns the processes in table that belong to the command: the main process and its
+// maxDescribedProcesses limits how many processes a message names.
+const maxDescribedProcesses = 10
+
+// describeProcesses returns a list such as "gzip (PID 7), sleep (PID 9)".
+func describeProcesses(processes []processEntry) (text string) {
+	for i, p := range processes {
+		if i == maxDescribedProcesses {
+			return text + " and " + strconv.Itoa(len(processes)-i) + " more"
+		}
+		if i > 0 {
+			text += ", "
+		}
+		text += p.name + " (PID " + strconv.Itoa(max(p.pid, -p.pid)) + ")"
+	}
+	return text
+}
+
+// selectProcesses returns the processes in table that belong to the command: the main process and its
 // descendants, including orphans. Daemons (orphans in a different session) require t.includeDaemons.
 // t.trackedPIDs are always included, along with their descendants and any sessions they created.
-func (t processTree) selectPIDs(table []processEntry) []int {
+func (t processTree) selectProcesses(table []processEntry) (found []processEntry) {
 	children := map[int][]processEntry{}
 	for _, p := range table {
 		children[p.parentPID] = append(children[p.parentPID], p)
 	}
-	var found []int
 	var add func(p processEntry, belongs bool)
 	add = func(p processEntry, belongs bool) {
-		belongs = belongs || slices.Contains(t.trackedPIDs, p.pid) || slices.Contains(t.trackedPIDs, p.unixSessionID)
+		// Check the session at every level, because an orphaned guard of a nested command looks like a daemon.
+		belongs = belongs || p.unixSessionID == t.unixSessionID || p.isInAnyOf(t.trackedPIDs)
 		if belongs && !p.isZombie {
-			found = append(found, p.pid)
+			found = append(found, p)
 		}
 		for _, child := range children[p.pid] {
 			add(child, belongs)
 		}
 	}
 	for _, p := range children[t.subreaperPID] {
-		add(p, t.includeDaemons || p.pid == t.mainPID || p.unixSessionID == t.unixSessionID)
+		add(p, t.includeDaemons || p.pid == t.mainPID || t.isInterrupted && !p.isInAnyOf(t.daemonIDs))
 	}
 	return found
+}
+
+// isInAnyOf reports whether ids lists the process or its session.
+func (p processEntry) isInAnyOf(ids []int) bool {
+	return slices.Contains(ids, p.pid) || slices.Contains(ids, p.unixSessionID)
 }
 
 // processTree finds and signals the processes of one command.
@@ -49,6 +74,17 @@ type processTree struct {
 	// trackedPIDs lists processes that must be killed with the command, because they rely on its locks or were
 	// already sent a stop signal.
 	trackedPIDs []int
+	// isInterrupted is set once the command has been killed or told to stop. From then on, the only
+	// daemons are the processes and sessions in daemonIDs.
+	isInterrupted bool
+	daemonIDs     []int
+}
+
+// markInterrupted fixes the set of daemons. Only the first call has an effect.
+func (t *processTree) markInterrupted(daemonIDs []int) {
+	if !t.isInterrupted {
+		t.isInterrupted, t.daemonIDs = true, daemonIDs
+	}
 }
 
 // trackPIDs records processes that must be killed with the command even if they daemonize. It also removes
@@ -59,23 +95,32 @@ func (t *processTree) trackPIDs(pids ...int) {
 	}), pids...)
 }
 
-func (t processTree) listPIDs() []int {
-	if t.useProcessGroup {
-		if syscall.Kill(-t.mainPID, 0) != nil {
-			return nil
+// listProcesses returns the command's running processes. A negative PID stands for a process group.
+func (t processTree) listProcesses() []processEntry {
+	fallback := processEntry{pid: -t.mainPID, name: "the process group"}
+	if !t.useProcessGroup {
+		table, err := readProcessTable(t.subreaperPID)
+		if err == nil {
+			return t.selectProcesses(table)
 		}
-		return []int{-t.mainPID}
+		fallback = processEntry{pid: t.mainPID, name: "the command"}
 	}
-	table, err := readProcessTable()
-	if err != nil {
-		return []int{t.mainPID}
+	if errors.Is(syscall.Kill(fallback.pid, 0), syscall.ESRCH) {
+		return nil
 	}
-	return t.selectPIDs(table)
+	return []processEntry{fallback}
+}
+
+func (t processTree) listPIDs() (pids []int) {
+	for _, p := range t.listProcesses() {
+		pids = append(pids, p.pid)
+	}
+	return pids
 }
 
 func (t processTree) isMainRunning() bool {
 	if t.useProcessGroup {
-		return syscall.Kill(t.mainPID, 0) == nil
+		return !errors.Is(syscall.Kill(t.mainPID, 0), syscall.ESRCH)
 	}
 	return slices.Contains(t.listPIDs(), t.mainPID)
 }
@@ -85,7 +130,7 @@ func (t processTree) hasProcess(pid int) bool {
 		group, err := syscall.Getpgid(pid)
 		return pid > 0 && err == nil && group == t.mainPID
 	}
-	return slices.Contains(t.listPIDs(), pid)
+	return slices.ContainsFunc(t.selectProcesses(readAncestry(pid, t.subreaperPID)), func(p processEntry) bool { return p.pid == pid })
 }
 
 // signalAll sends sig to all of the command's processes and returns their PIDs.
@@ -97,20 +142,30 @@ func (t processTree) signalAll(sig syscall.Signal) []int {
 	return members
 }
 
-// hasOtherUserProcess reports whether any of the command's processes cannot be signaled because another
-// user owns it, for example under sudo(8).
-func (t processTree) hasOtherUserProcess() bool {
-	return slices.ContainsFunc(t.listPIDs(), func(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.EPERM) })
+// isOwnedByOtherUser reports whether the process cannot be signaled, for example under sudo(8).
+func (p processEntry) isOwnedByOtherUser() bool {
+	return errors.Is(syscall.Kill(p.pid, 0), syscall.EPERM)
 }
 
-// maxKillRescans limits how many times killAll rescans for newly forked processes.
-const maxKillRescans = 100
+// listOtherUserProcesses returns the command's processes that cannot be signaled.
+func (t processTree) listOtherUserProcesses() []processEntry {
+	return slices.DeleteFunc(t.listProcesses(), func(p processEntry) bool { return !p.isOwnedByOtherUser() })
+}
+
+const (
+	// maxRescans limits how many times a scan is repeated to find newly forked processes.
+	maxRescans = 100
+	// survivorReportDelay is how long a process may take to exit after SIGKILL before it is reported.
+	survivorReportDelay = time.Second
+	// maxSurvivorPollInterval is the longest time between checks for processes that survived SIGKILL.
+	maxSurvivorPollInterval = 100 * time.Millisecond
+)
 
 // killAll kills all of the command's processes. It suspends them first so that they cannot fork or be
-// reparented during the scan.
-func (t processTree) killAll() {
+// reparented during the scan. It reports whether there were any.
+func (t processTree) killAll() bool {
 	stopped := map[int]bool{}
-	for range maxKillRescans {
+	for range maxRescans {
 		before := len(stopped)
 		for _, pid := range t.listPIDs() {
 			if !stopped[pid] {
@@ -124,5 +179,30 @@ func (t processTree) killAll() {
 	}
 	for pid := range stopped {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
+	return len(stopped) > 0
+}
+
+// killAllAndWait kills the command's processes and returns once they have all exited. That can take
+// arbitrarily long if one is owned by another user or is blocked in the kernel, in which case
+// onSurvivors is called once with their description. reap is called before each check.
+func (t processTree) killAllAndWait(reap func(), onSurvivors func(string)) {
+	began, hasReported := time.Now(), false
+	for pause := time.Millisecond; t.killAll(); pause = min(2*pause, maxSurvivorPollInterval) {
+		time.Sleep(pause)
+		reap()
+		if time.Since(began) < survivorReportDelay {
+			continue
+		}
+		if t.useProcessGroup && len(t.listOtherUserProcesses()) == 0 {
+			return // the group may consist of zombies that are never reaped
+		}
+		if hasReported {
+			continue
+		}
+		if survivors := t.listProcesses(); len(survivors) > 0 {
+			hasReported = true
+			onSurvivors(describeProcesses(survivors))
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 )
 
 // The guard and lockstep communicate over two pipes, using fixed-size messages made up of 64-bit integers.
+// A report is followed by its text.
 
 func writeUint64s(w io.Writer, numbers ...uint64) error {
 	message := make([]byte, 0, 3*8)
@@ -96,17 +97,36 @@ const (
 	reportKindTimedOut reportKind = 4
 	// reportKindStoppedOnRequest is like reportKindExited, but lockstep sent a stop signal first.
 	reportKindStoppedOnRequest reportKind = 5
+	// reportKindAwaitingLeftovers means that the main process has exited, and others have time to finish.
+	reportKindAwaitingLeftovers reportKind = 6
+	// reportKindStoppedLeftovers means that the guard is stopping the processes that the text describes.
+	reportKindStoppedLeftovers reportKind = 7
+	// reportKindSurvivors means that the processes that the text describes are still running after SIGKILL.
+	reportKindSurvivors reportKind = 8
 )
 
+// guardReport is a message from the guard to lockstep. Each kind is sent at most once, so the guard never
+// blocks on a full pipe.
 type guardReport struct {
 	kind  reportKind
 	value uint32
+	text  string
 }
 
-func (r guardReport) send(w io.Writer) error { return writeUint64s(w, uint64(r.kind), uint64(r.value)) }
+func (r guardReport) send(w io.Writer) error {
+	if err := writeUint64s(w, uint64(r.kind), uint64(r.value), uint64(len(r.text))); err != nil || r.text == "" {
+		return err
+	}
+	_, err := io.WriteString(w, r.text)
+	return err
+}
 
 func receiveReport(r io.Reader) (guardReport, error) {
-	var kind, value uint64
-	err := readUint64s(r, &kind, &value)
-	return guardReport{reportKind(kind), uint32(value)}, err
+	var kind, value, length uint64
+	if err := readUint64s(r, &kind, &value, &length); err != nil {
+		return guardReport{}, err
+	}
+	text := make([]byte, length)
+	_, err := io.ReadFull(r, text)
+	return guardReport{reportKind(kind), uint32(value), string(text)}, err
 }

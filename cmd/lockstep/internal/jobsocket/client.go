@@ -60,6 +60,8 @@ type OuterProcess struct {
 	Locks   []HeldLock `json:"locks"`
 	// GracePeriod is the longest time that the process's command has to exit after SIGTERM.
 	GracePeriod time.Duration `json:"grace_ns"`
+	// KillDaemons is the value of the process's --kill-daemons flag.
+	KillDaemons bool `json:"kill_daemons,omitempty"`
 }
 
 // HeldLock is the state of a held lock.

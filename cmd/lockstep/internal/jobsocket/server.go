@@ -41,6 +41,7 @@ type Server struct {
 	grants              []Grant
 	permitNumbersByPath map[string]string
 	stopGracePeriod     time.Duration
+	killDaemons         bool
 	// StartServing sets isCommandProcess and then closes readyCh.
 	readyCh          chan struct{}
 	isCommandProcess func(pid int, track bool) bool
@@ -108,8 +109,11 @@ func (s *Server) StartServing(isCommandProcess func(pid int, track bool) bool) {
 // SetPermitNumbers sets the permit numbers, by path. Call it before StartServing.
 func (s *Server) SetPermitNumbers(numbers map[string]string) { s.permitNumbersByPath = numbers }
 
-// SetGracePeriod sets the longest time that the command has to exit after SIGTERM. Call it before StartServing.
-func (s *Server) SetGracePeriod(grace time.Duration) { s.stopGracePeriod = grace }
+// SetStopPolicy sets the longest time that the command has to exit after SIGTERM, and the value of
+// --kill-daemons. Call it before StartServing.
+func (s *Server) SetStopPolicy(grace time.Duration, killDaemons bool) {
+	s.stopGracePeriod, s.killDaemons = grace, killDaemons
+}
 
 // Dir returns the socket's private directory, or "" if there is no socket.
 func (s *Server) Dir() string { return s.socketDir }
@@ -226,7 +230,7 @@ func (s *Server) describeGrant(g Grant, state client.GrantState) HeldLock {
 
 // outerLocksResponse returns the locks that this process and the enclosing ones still hold.
 func (s *Server) outerLocksResponse(ctx context.Context, req Request) Response {
-	own := OuterProcess{Session: s.sessionName, GracePeriod: s.stopGracePeriod}
+	own := OuterProcess{Session: s.sessionName, GracePeriod: s.stopGracePeriod, KillDaemons: s.killDaemons}
 	for _, g := range s.grants {
 		if resp := g.State(); !resp.HeldUntil.IsZero() {
 			own.Locks = append(own.Locks, s.describeGrant(g, resp))

@@ -71,6 +71,7 @@ was lost.`,
 	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the leader is replaced after this long without a heartbeat")
 	flags.DurationVar(&f.revokeGrace, "yield", defaultRevokeGrace, "time between SIGTERM and SIGKILL when leadership is revoked")
 	flags.DurationVar(&f.lockDelay, "delay", 0, "time to wait before replacing a failed leader, so that in-flight writes can finish")
+	f.stopSignal.register(flags)
 	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsFlagHelp)
 	return cmd
 }

@@ -102,6 +102,7 @@ To add a node to the cluster, use "lockstep members add".`,
 	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the member is removed after this long without a heartbeat")
 	flags.DurationVar(&f.revokeGrace, "yield", defaultRevokeGrace, "time between SIGTERM and SIGKILL when the name is revoked or lost")
 	flags.BoolVar(&strict, "strict", false, "stop CMD during an outage, so that two processes never run with the same name")
+	f.stopSignal.register(flags)
 	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsFlagHelp)
 	return cmd
 }
@@ -124,14 +125,12 @@ func runAsGroupMember(ctx context.Context, conn *cli.Connector, out cli.Output, 
 	defer member.close()
 	// The command is not running under a new lock, so keep the variables from any enclosing lock.
 	outer := slices.DeleteFunc(os.Environ(), func(v string) bool { return !lockEnvVarPattern.MatchString(v) })
-	command := lockedjob.Command{
-		Path: executable, Args: args, Env: childEnvironment(outer...), KillDaemons: f.killDaemons,
-		StdioFiles: [3]*os.File{os.Stdin, os.Stdout, os.Stderr},
-	}
+	command := f.newCommand(executable, args)
+	command.Env = childEnvironment(outer...)
 	reason := func() string { return cli.FormatError(context.Cause(member.commandCtx)) }
 	outcome, err := lockedjob.Run(command, newNeverExpiringGrant(), lockedjob.Config{
 		ValidityWindow: f.ttl, Notef: out.Notef, DescribeLoss: reason, OnBeforeStop: member.unpublishIfJoined,
-		RevokedCh: member.commandCtx.Done(), DescribeRevocation: reason, RevokeGrace: f.revokeGrace,
+		RevokedCh: member.commandCtx.Done(), DescribeRevocation: reason, RevokeGrace: f.revokeGrace, LeftoverGrace: f.leftoverGrace(),
 	})
 	switch {
 	case err != nil:

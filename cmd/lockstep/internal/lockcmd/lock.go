@@ -32,8 +32,9 @@ const (
 	outageReleaseTimeout = 200 * time.Millisecond
 	// defaultRevokeGrace is how long a command may take to stop after its lock is revoked.
 	defaultRevokeGrace = 5 * time.Second
-	// revokeKillMargin is the extra time allowed for killing a command that did not stop within --yield.
-	revokeKillMargin = 5 * time.Second
+	// yieldUntilProcessesExit is the client's limit for stopping after a revocation. It is never reached:
+	// lockedjob enforces --yield, and a process that survives SIGKILL must keep the lock.
+	yieldUntilProcessesExit = 100 * 365 * 24 * time.Hour
 	// holdDeadlineTolerance is the tolerance for comparing session and grant deadlines that were extended by the
 	// same heartbeat.
 	holdDeadlineTolerance = 100 * time.Millisecond
@@ -45,7 +46,7 @@ const (
 	ttlToGraceDivisor = 10
 )
 
-const killDaemonsFlagHelp = "on Linux, also stop any daemons started by CMD"
+const killDaemonsFlagHelp = "on Linux, kill daemons and leftover processes as soon as CMD exits"
 
 type lockFlags struct {
 	shared, tryOnly           bool
@@ -62,6 +63,7 @@ type lockFlags struct {
 	lockDelay, revokeGrace  time.Duration
 	persistent              bool
 	killDaemons             bool
+	stopSignal              stopSignalFlag
 	// minHoldTime is the minimum time to hold the lock, even if CMD exits sooner.
 	minHoldTime            time.Duration
 	hasMaxWait, hasMaxHold bool
@@ -86,8 +88,11 @@ func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"run", "exec"},
 		Short:      "Run a command while holding one or more locks",
 		Long: `Acquire the lock at PATH, run CMD, and release the lock when CMD exits. If the lock is about to be
-lost, CMD receives SIGTERM and then SIGKILL before another client can acquire it. Processes
-started through sudo, ssh or docker are not stopped. Use --kill-daemons to stop daemons as well.
+lost, CMD receives SIGTERM and then SIGKILL before another client can acquire it. Processes started
+through sudo, ssh or docker are not stopped.
+
+On Linux, processes that CMD leaves running, except daemons, have --yield to finish. Otherwise they
+are killed and lockstep fails.
 
 Multiple locks are acquired atomically. To set the mode for a single path, add a prefix such as
 shared:/a, IX:/b or 2of5:/c.`,
@@ -106,6 +111,7 @@ Environment Variables (read by lockstep):
 
 Exit Codes:
   lockstep exits with the same code or signal as CMD, except in these cases:
+  1     CMD succeeded, but left processes running that had to be stopped
   64    invalid usage
   65    an earlier attempt failed or did not finish (see --retry), or the run ID is too old
   69    cluster unavailable
@@ -169,12 +175,14 @@ Exit Codes:
 		"minimum time to hold the lock, even if CMD exits sooner")
 	flags.DurationVar(&f.ttl, "ttl", defaultSessionTTL, "session TTL; the lock is released after this long without a heartbeat")
 	flags.DurationVar(&f.lockDelay, "delay", 0, "if the lock expires, block new holders for this long so that in-flight writes can finish")
-	flags.DurationVar(&f.revokeGrace, "yield", defaultRevokeGrace, "time between SIGTERM and SIGKILL when the lock is revoked")
+	flags.DurationVar(&f.revokeGrace, "yield", defaultRevokeGrace,
+		"time before SIGKILL when the lock is revoked or CMD leaves processes running")
+	f.stopSignal.register(flags)
 	flags.BoolVar(&f.persistent, "persistent", false, "if CMD fails, keep the lock until it is released with \"lockstep release --force\"")
 	flags.BoolVar(&f.killDaemons, "kill-daemons", false, killDaemonsFlagHelp)
 	cmdline.GroupFlags(cmd, "Mode", "shared", "mode", "permits", "reentrant")
 	cmdline.GroupFlags(cmd, "Wait", "wait", "try", "skip", "conflict-exit-code", "priority", "latest")
-	cmdline.GroupFlags(cmd, "Lifetime", "ttl", "hold", "min-hold", "delay", "yield", "persistent", "kill-daemons")
+	cmdline.GroupFlags(cmd, "Lifetime", "ttl", "hold", "min-hold", "delay", "yield", "stop-signal", "persistent", "kill-daemons")
 	cmdline.GroupFlags(cmd, "Run-Once", "once", "once-per", "time-zone", "retry", "rerun", "retain")
 	return cmd
 }
@@ -290,8 +298,7 @@ func runUnderLocks(
 	locks := slices.DeleteFunc(slices.Clone(requested), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
 	defer catchSIGPIPE()()
 	if len(locks) == 0 {
-		return runUnderBorrowedLocks(ctx, out, lockedjob.Command{Path: executable, Args: command},
-			lockEnvVars(requested, borrowed), f.revokeGrace)
+		return runUnderBorrowedLocks(ctx, out, f.newCommand(executable, command), lockEnvVars(requested, borrowed), f.revokeGrace)
 	}
 	connectCtx, cancelConnect := f.connectContext(ctx)
 	defer cancelConnect()
@@ -331,7 +338,7 @@ func runUnderLocks(
 	if due, err := j.recordJobRunStart(ctx); !due {
 		return err
 	}
-	return j.runCommand(ctx, lockedjob.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)
+	return j.runCommand(ctx, f.newCommand(executable, command), requested, borrowed)
 }
 
 // connectWithProgress connects to the cluster and warns if the client certificate is about to expire.

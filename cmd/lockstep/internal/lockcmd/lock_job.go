@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,6 +16,7 @@ import (
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
 	"lockstep/internal/clientext"
+	"lockstep/internal/prose"
 )
 
 // lockJob is a command that runs under locks. Call acquireLocks, runCommand and cleanUp in that order.
@@ -30,6 +31,9 @@ type lockJob struct {
 	grants              *client.Grants
 	orderedGrants       []*client.Grant
 	permitNumbersByPath map[string]string
+	// permitNumberGrants keeps these grants reachable, because the client releases a lost grant once it has
+	// been garbage collected.
+	permitNumberGrants []*client.Grants
 	// revokedCtx is canceled when any lock is revoked. processesExitedCh is closed once all of the command's
 	// processes have exited.
 	revokedCtx        context.Context
@@ -47,7 +51,7 @@ type lockJob struct {
 
 // acquireLocks acquires the locks and permit numbers. The command must not run if it fails.
 func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) error {
-	options := []client.LockOption{client.WithYield(j.flags.revokeGrace+revokeKillMargin, j.handleRevocation)}
+	options := []client.LockOption{client.WithYield(yieldUntilProcessesExit, j.handleRevocation)}
 	if j.flags.isSupersedable {
 		options = append(options, clientext.FailIfMoving()) // see errRangeMovedWhileQueued
 	}
@@ -58,7 +62,8 @@ func (j *lockJob) acquireLocks(ctx context.Context, locks []client.LockRequest) 
 	for _, l := range locks {
 		j.orderedGrants = append(j.orderedGrants, j.grants.ForPath(l.Path))
 	}
-	j.permitNumbersByPath, j.acquireErr = acquirePermitNumbers(ctx, j.out, j.session.Cluster(), j.grants, locks, j.flags, options...)
+	j.permitNumbersByPath, j.permitNumberGrants, j.acquireErr = acquirePermitNumbers(
+		ctx, j.out, j.session.Cluster(), j.grants, locks, j.flags, options...)
 	if j.acquireErr != nil {
 		return j.acquireErr
 	}
@@ -103,7 +108,7 @@ func (j *lockJob) runCommand(
 		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, runIDEnvVar+"=") })
 		command.Env = append(command.Env, runIDEnvVar+"="+j.flags.runOnceJob.runID)
 	}
-	command.StdioFiles, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
+	command.ScratchDir = socket.Dir()
 	window := j.session.TTL() - j.session.Grace()
 	if j.flags.maxHold > 0 {
 		window = min(window, j.flags.maxHold)
@@ -111,14 +116,15 @@ func (j *lockJob) runCommand(
 	startedAt, started := time.Now(), false
 	cfg := lockedjob.Config{
 		ValidityWindow: window, DescribeLoss: func() string { return describeLockLoss(j.session, j.grants) },
-		RevokedCh: j.revokedCtx.Done(), RevokeGrace: j.flags.revokeGrace,
-		Notef:     func(format string, args ...any) { j.out.Notef(format, args...) },
-		OnStarted: func(has func(int, bool) bool) { started = true; socket.StartServing(has) },
+		RevokedCh: j.revokedCtx.Done(), RevokeGrace: j.flags.revokeGrace, LeftoverGrace: j.flags.leftoverGrace(),
+		Notef:       func(format string, args ...any) { j.out.Notef(format, args...) },
+		OnSurvivors: j.explainKeptLocks,
+		OnStarted:   func(has func(int, bool) bool) { started = true; socket.StartServing(has) },
 	}
 	if j.membership != nil {
 		cfg.OnBeforeStop = func() { unpublishAddress(j.out, j.membership) }
 	}
-	socket.SetGracePeriod(cfg.MaxGracePeriod())
+	socket.SetStopPolicy(cfg.MaxGracePeriod(), j.flags.killDaemons)
 	outcome, err := lockedjob.Run(command, j.grants, cfg)
 	j.commandExited.Store(true)
 	j.commandFailed = started && (outcome.LockLost || outcome.ExitCode != 0)
@@ -148,6 +154,13 @@ func (j *lockJob) runCommand(
 	}
 }
 
+func (j *lockJob) explainKeptLocks() {
+	for _, g := range j.orderedGrants {
+		j.out.Notef("not releasing %s until they exit; to let another client in regardless, run: lockstep release %s --force --now",
+			g.Path(), prose.SafeShellArg(g.Path(), "PATH"))
+	}
+}
+
 // handleLockLoss reports the loss. startErr is the error that prevented the command from starting, if
 // any.
 func (j *lockJob) handleLockLoss(startErr error) error {
@@ -167,6 +180,7 @@ func (j *lockJob) handleLockLoss(startErr error) error {
 // cleanUp releases the job's locks and closes its session. Persistent locks are kept if the command
 // failed, and the session is left to expire if a lock delay must apply.
 func (j *lockJob) cleanUp(ctx context.Context) {
+	defer runtime.KeepAlive(j) // see permitNumberGrants
 	close(j.processesExitedCh)
 	if j.flags.persistent && j.grants != nil {
 		releasePersistentOnSuccess(ctx, j.out, j.session.Cluster(), j.grants, j.commandFailed)

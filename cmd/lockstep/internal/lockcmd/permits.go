@@ -33,7 +33,7 @@ func hasPermitNumbers(l client.LockRequest) bool {
 }
 
 // acquirePermitNumbers assigns each held semaphore permit a unique number for LOCKSTEP_PERMIT. It returns the
-// numbers keyed by semaphore path.
+// numbers keyed by semaphore path, and their grants.
 //
 // The server only counts permits, so each number is implemented as a separate lock. These locks use
 // the same options as the semaphore, so that a number is reserved for as long as its permit.
@@ -41,7 +41,7 @@ func hasPermitNumbers(l client.LockRequest) bool {
 func acquirePermitNumbers(
 	ctx context.Context, out cli.Output, c *client.Cluster, grants *client.Grants, locks []client.LockRequest, f lockFlags,
 	options ...client.LockOption,
-) (map[string]string, error) {
+) (map[string]string, []*client.Grants, error) {
 	ctx, cancel := postAcquireContext(ctx, grants.Context(), f)
 	defer cancel()
 	if f.lockDelay > 0 {
@@ -68,11 +68,11 @@ func acquirePermitNumbers(
 		numbers, err := allocator.acquireNumbers(ctx, l)
 		done()
 		if err != nil {
-			return nil, fmt.Errorf("failed to acquire a permit number for %s: %w", l.Path, err)
+			return nil, nil, fmt.Errorf("failed to acquire a permit number for %s: %w", l.Path, err)
 		}
 		byPath[l.Path] = strings.Join(numbers, " ")
 	}
-	return byPath, nil
+	return byPath, allocator.numberGrants, nil
 }
 
 // permitNumberAllocator acquires the locks that represent permit numbers. Each request uses client.Within, so
@@ -81,6 +81,7 @@ type permitNumberAllocator struct {
 	cluster         *client.Cluster
 	innermostGrants *client.Grants
 	options         []client.LockOption
+	numberGrants    []*client.Grants
 }
 
 // acquireNumbers acquires the lowest available numbers, retrying until ctx is done. There are normally enough
@@ -127,7 +128,10 @@ func (a *permitNumberAllocator) tryAcquireNumbers(ctx context.Context, l client.
 		a.innermostGrants = grants
 	}
 	if errors.Is(err, client.ReasonLockOrder) { // the owner already holds a path that sorts later
-		_, err = locks.TryAcquire(ctx)
+		grants, err = locks.TryAcquire(ctx)
+	}
+	if err == nil {
+		a.numberGrants = append(a.numberGrants, grants)
 	}
 	return numbers, err
 }

@@ -143,8 +143,12 @@ func runUnderBorrowedLocks(ctx context.Context, out cli.Output, command lockedjo
 	if err != nil {
 		return err
 	}
+	leftoverGrace := yield
 	for _, outer := range resp.OuterProcesses {
 		yield = max(yield, outer.GracePeriod)
+		if outer.KillDaemons { // the flag cannot be set on this command
+			leftoverGrace = 0
+		}
 	}
 	socket, err := jobsocket.Serve[jobsocket.Grant]("" /* session */)
 	if err != nil {
@@ -155,9 +159,11 @@ func runUnderBorrowedLocks(ctx context.Context, out cli.Output, command lockedjo
 		variables = append(variables, sessionEnvVar+"="+session)
 	}
 	command.Env = childEnvironment(append(variables, jobsocket.PathEnvVar+"="+socket.Path())...)
-	command.StdioFiles, command.ScratchDir = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, socket.Dir()
+	command.ScratchDir = socket.Dir()
 	validity := newNeverExpiringGrant() // the process that holds the locks stops this one if they are lost
-	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{RevokeGrace: yield, Notef: out.Notef, OnStarted: socket.StartServing})
+	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{
+		RevokeGrace: yield, LeftoverGrace: leftoverGrace, Notef: out.Notef, OnStarted: socket.StartServing,
+	})
 	switch {
 	case err != nil:
 		return err

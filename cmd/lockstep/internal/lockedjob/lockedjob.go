@@ -42,12 +42,18 @@ type Config struct {
 	// SIGKILL after RevokeGrace.
 	RevokedCh   <-chan struct{}
 	RevokeGrace time.Duration
+	// LeftoverGrace is how long to wait for the processes that the command leaves running when it exits. If
+	// any must then be stopped, a command that succeeded fails with ExitLeftoversStopped. If it is
+	// zero, they are killed at once and the outcome is not affected.
+	LeftoverGrace time.Duration
 	// DescribeRevocation, if not nil, overrides the default revocation message.
 	DescribeRevocation func() string
 	// OnBeforeStop, if not nil, runs in a separate goroutine on the first SIGTERM, SIGINT or SIGQUIT, and
 	// delays forwarding these signals until it returns. Other signals, such as SIGHUP, do not trigger it
 	// because servers often keep running after them.
 	OnBeforeStop func()
+	// OnSurvivors, if not nil, is called after Run has named processes that it cannot kill and must wait for.
+	OnSurvivors func()
 	// OnStarted, if not nil, is called once the command has started. Its argument reports whether a
 	// process belongs to the command.
 	OnStarted func(has func(pid int, track bool) bool)
@@ -59,18 +65,6 @@ type Config struct {
 func (c Config) MaxGracePeriod() time.Duration {
 	p := newStopSchedule(c.ValidityWindow)
 	return max(c.RevokeGrace, p.sigtermMargin-p.sigkillMargin)
-}
-
-// Outcome describes how the command exited.
-type Outcome struct {
-	// ExitCode is the command's exit code, or 128+n if it was terminated by signal n. Signal is that signal, or 0.
-	ExitCode int
-	Signal   syscall.Signal
-	// LockLost is set if the command was stopped because the grant was expiring or revoked, or because the
-	// guard was killed. It is not set if the command had already exited.
-	LockLost bool
-	// InterruptSignal is the first stop signal, such as SIGTERM, that arrived while the command ran, or 0.
-	InterruptSignal syscall.Signal
 }
 
 // LookPath searches for an executable the way a shell would, and returns a NotFoundError or
@@ -170,6 +164,7 @@ func Run(command Command, validity GrantValidity, cfg Config) (Outcome, error) {
 		return Outcome{LockLost: true}, errors.New("the lock was lost before the command could start")
 	}
 	command.ChildGracePeriod, command.StopGracePeriod = cfg.RevokeGrace, cfg.MaxGracePeriod()
+	command.LeftoverGracePeriod = cfg.LeftoverGrace
 	process, err := guard.Start(command, r.stopSchedule.guardKillDeadline(validity.HeldUntil()))
 	if err != nil {
 		return Outcome{}, explainStartError(command.Path, err)
@@ -178,8 +173,12 @@ func Run(command Command, validity GrantValidity, cfg Config) (Outcome, error) {
 	if cfg.OnStarted != nil {
 		cfg.OnStarted(process.HasProcess)
 	}
-	outcome := r.superviseCommand()
+	status := r.superviseCommand()
 	signal.Stop(interrupts) // flushes any pending signal, which may have reached the command first
+	for len(signals) > 0 {
+		r.recordSignal((<-signals).(syscall.Signal))
+	}
+	outcome := r.outcomeFromStatus(status)
 	if len(interrupts) > 0 {
 		outcome.InterruptSignal = (<-interrupts).(syscall.Signal)
 	}
@@ -217,7 +216,12 @@ type commandRunner struct {
 	delayedSignals []receivedSignal
 	stopHookDoneCh chan struct{}
 
-	sentSIGTERM, sentSIGKILL bool
+	// sentSIGKILL is set if the main process was running at the time. calledKill is set regardless.
+	sentSIGTERM, sentSIGKILL, calledKill bool
+	// hasSurvivors is set if processes were still running after SIGKILL.
+	hasSurvivors bool
+	// lastInterrupt is the most recent stop signal from outside.
+	lastInterrupt receivedSignal
 	// revokeKillDeadline is when to kill the command after a revocation; zero if the lock was not revoked.
 	revokeKillDeadline time.Time
 }
@@ -240,15 +244,22 @@ func (r *commandRunner) awaitRenewal() syscall.Signal {
 	return 0
 }
 
-func (r *commandRunner) superviseCommand() Outcome {
+func (r *commandRunner) superviseCommand() guard.ExitStatus {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	done, revoked := r.grantValidity.Context().Done(), r.cfg.RevokedCh
 	for {
 		select {
 		case status := <-r.process.Done():
-			return r.outcomeFromStatus(status)
+			return status
+		case survivors := <-r.process.Survivors():
+			r.hasSurvivors = true
+			r.cfg.Notef("waiting for processes that cannot be killed: %s", survivors)
+			if r.cfg.OnSurvivors != nil {
+				r.cfg.OnSurvivors()
+			}
 		case sig := <-r.signals:
+			r.recordSignal(sig.(syscall.Signal))
 			if sig != syscall.SIGCONT { // SIGCONT only triggers an immediate validity check
 				r.relaySignal(sig.(syscall.Signal))
 			}
@@ -268,6 +279,12 @@ func (r *commandRunner) superviseCommand() Outcome {
 	}
 }
 
+func (r *commandRunner) recordSignal(sig syscall.Signal) {
+	if sig != syscall.SIGCONT && sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2 {
+		r.lastInterrupt = receivedSignal{sig, time.Now()}
+	}
+}
+
 // relaySignal passes a signal to the command. It never blocks, because the validity checks must continue.
 func (r *commandRunner) relaySignal(sig syscall.Signal) {
 	if r.cfg.OnBeforeStop == nil || sig != syscall.SIGTERM && sig != syscall.SIGINT && sig != syscall.SIGQUIT {
@@ -284,27 +301,6 @@ func (r *commandRunner) relaySignal(sig syscall.Signal) {
 	}
 }
 
-// outcomeFromStatus converts the guard's status to an Outcome. If the command exited on its own, its exit code
-// is used even if we only see it after the lock has expired, which can happen on a busy machine.
-func (r *commandRunner) outcomeFromStatus(status guard.ExitStatus) Outcome {
-	killed := r.sentSIGKILL && status.Signaled() && status.Signal() == syscall.SIGKILL
-	outcome := Outcome{ExitCode: status.ExitCode(), LockLost: killed || status.StopRequested || status.TimedOut || status.GuardDied}
-	if status.Signaled() {
-		outcome.Signal = status.Signal()
-	}
-	switch {
-	case r.sentSIGKILL:
-	case status.TimedOut:
-		r.cfg.Notef("the lock was lost while lockstep was suspended; the guard process killed the command")
-	case status.GuardDied:
-		r.cfg.Notef("the guard process was killed, which also killed the command")
-	case !outcome.LockLost && !r.grantValidity.Held():
-		r.cfg.Notef("the command exited, but lockstep was stalled and did not notice until after the lock expired; " +
-			"the command may have overlapped with another holder")
-	}
-	return outcome
-}
-
 // stopIfGrantExpiring signals the command if the grant is expiring. It returns the time until the next check.
 func (r *commandRunner) stopIfGrantExpiring() time.Duration {
 	// Call HeldUntil before Held. The grant may expire between the calls, but it cannot become valid again.
@@ -317,7 +313,7 @@ func (r *commandRunner) stopIfGrantExpiring() time.Duration {
 	switch act {
 	case stopActionNone:
 	case stopActionTerminate:
-		if !r.process.IsRunning() {
+		if !r.process.HasWorkLeft() {
 			return next // the exit status is about to arrive
 		}
 		r.sentSIGTERM = true
@@ -327,6 +323,7 @@ func (r *commandRunner) stopIfGrantExpiring() time.Duration {
 			r.cfg.Notef("the lock was lost; killing the command")
 			r.sentSIGKILL = true
 		}
+		r.calledKill = true
 		r.process.Kill()
 		return ValidityCheckInterval
 	}
@@ -337,7 +334,7 @@ func (r *commandRunner) stopIfGrantExpiring() time.Duration {
 // handleRevocation starts stopping the command after a revocation.
 func (r *commandRunner) handleRevocation() {
 	r.revokeKillDeadline = time.Now().Add(r.cfg.RevokeGrace)
-	if !r.sentSIGTERM && r.process.IsRunning() {
+	if !r.sentSIGTERM && r.process.HasWorkLeft() {
 		r.sentSIGTERM = true
 		reason := "the lock was revoked"
 		if r.cfg.DescribeRevocation != nil {
@@ -351,8 +348,8 @@ func (r *commandRunner) handleRevocation() {
 func (r *commandRunner) requestStop(format string, args ...any) {
 	r.cfg.Notef(format, args...)
 	r.process.Signal(syscall.SIGTERM) // signal before the scan below, since time may be short
-	if r.process.HasOtherUserProcess() {
-		r.cfg.Notef("cannot stop a child process owned by another user, so it may keep running without the lock; " +
-			"use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"")
+	if others := r.process.DescribeOtherUserProcesses(); others != "" {
+		r.cfg.Notef("cannot stop processes of another user, which keep running if the lock expires: %s; "+
+			"use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"", others)
 	}
 }
