@@ -24,6 +24,7 @@ func TestDemoCreatesLockProblemsAndCleansUp(t *testing.T) {
 	requireCLIExit(t, c, 0, "release", "/demo-shop/db/schema", "--force")
 	awaitCLIOutput(t, c, "check-schema", "history", "/demo-shop/db/schema")
 	demo.WaitLineWithPrefix(t, "lockstep: the migration released its lock")
+	requireCLIExit(t, c, 0, "release", "/demo-shop/running", "--force")
 
 	demo.Signal(t, syscall.SIGINT)
 	assert.Zero(t, demo.Wait(t))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -51,13 +50,14 @@ func (d *Demo) Run(ctx context.Context, started func()) error {
 		return err
 	}
 	running, err := s.Lock(RootPath + "/running").TryAcquire(ctx)
-	defer runtime.KeepAlive(running) // released when the session closes
 	defer d.closeSession(s)
 	if errors.Is(err, client.ErrHeld) {
 		return fmt.Errorf("another demo seems to be running: stop it, or see `lockstep explain %s/running`: %w", RootPath, err)
 	} else if err != nil {
 		return err
 	}
+	// The demo continues without this lock, so release it if it is lost. Otherwise closing the session does.
+	defer context.AfterFunc(running.Context(), func() { _ = running.Release(context.Background()) })()
 	ctx, d.stop = context.WithCancelCause(ctx)
 	defer d.stop(nil)
 	started()

@@ -335,6 +335,7 @@ func runUnderLocks(
 		return applySkipAndExitCodeFlags(out, err, f)
 	}
 	defer j.cleanUp(ctx)
+	j.hasAllLocks.Store(true)
 	if due, err := j.recordJobRunStart(ctx); !due {
 		return err
 	}

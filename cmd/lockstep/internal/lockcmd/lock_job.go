@@ -40,8 +40,9 @@ type lockJob struct {
 	markRevoked       context.CancelFunc
 	processesExitedCh chan struct{}
 	// membership is nil unless the job has joined a group.
-	membership    *members.Membership
-	commandExited atomic.Bool
+	membership *members.Membership
+	// hasAllLocks is set once acquireLocks has succeeded.
+	hasAllLocks, commandExited atomic.Bool
 
 	acquireErr error
 	// commandFailed is set if the command started but did not succeed. needsLockDelay is set if the
@@ -83,6 +84,9 @@ func (j *lockJob) handleRevocation(ctx context.Context, g *client.Grant) {
 		printRevokingOperator(j.out, g)
 	}
 	j.markRevoked()
+	if !j.hasAllLocks.Load() { // the loss ends any wait that still precedes the command
+		return
+	}
 	select {
 	case <-j.processesExitedCh:
 	case <-ctx.Done():
