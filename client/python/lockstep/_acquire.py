@@ -238,7 +238,9 @@ class SessionLockCall(LockCall):
 
 def _second_child_error(outer: LockCall, child: LockCall) -> Rejected:
     problem = f"the outer grant {outer.spec.paths[0]} already has a nested call, for {child.spec.paths[0]}"
-    if child.is_in_use() and child.lost.is_set:
+    if child.running_jobs:
+        advice = "that call was canceled because a lock was lost, and keeps its locks until the thread that it was awaiting has finished"
+    elif child.is_in_use() and child.lost.is_set:
         advice = "that lock was lost, so release its grant or exit its block first"
     elif child.is_in_use():
         advice = (

@@ -14,9 +14,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
 from types import FrameType
-from typing import Any
 
 from . import _native
+from ._cancel_scope import CancelScope
 from ._clock import now
 from ._core import CLOSE_TIMEOUT, RELEASE_TIMEOUT, ClientCore, live_cores
 from ._errors import LockLost
@@ -67,6 +67,7 @@ def current_caller() -> CallerContext:
 
 class WithBlock:
     grant: Grant
+    cancel_scope: CancelScope | None = None
 
     def __init__(self, entered_from: FrameType) -> None:
         self.caller = current_caller()
@@ -74,8 +75,6 @@ class WithBlock:
         while self.frame.f_back and _is_wrapper_frame(self.frame, self.frame.f_back):
             self.frame = self.frame.f_back
         self.is_transferable = not _is_at_with_statement(self.frame)
-        self._task: Any = None
-        self._canceled = False
 
     def open(self, grant: Grant) -> None:
         self.grant = grant
@@ -90,6 +89,7 @@ class WithBlock:
         with suppress(ValueError):
             self.caller.blocks.remove(self)
         call = self.grant._call
+        call.keep_for_running_jobs()
         if error is not None and not call.loss_error() and _is_unwound_by_loss(call, error):
             call.interrupt("its block was interrupted because another lock was lost", "canceled")
         releasing = error is None or not call.loss_error()
@@ -99,26 +99,6 @@ class WithBlock:
         call.core.post(call.wake)
         context_calls.set(open_context_calls())
         return releasing
-
-    def cancel_task_on_loss(self) -> None:
-        self._task = sys.modules["asyncio"].current_task()
-        loop, ref = running_loop(), weakref.ref(self)
-
-        def cancel() -> None:
-            block = ref()
-            if block and block._task and not block._canceled and block.grant.lost:
-                block._canceled = block._task.cancel()
-
-        def on_loss() -> None:
-            with suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(cancel)
-
-        self.grant._call.lost.add_listener(on_loss)
-
-    def uncancel_task(self) -> bool:
-        """Undoes cancel_task_on_loss, and reports whether the loss was the task's only cancellation."""
-        task, self._task = self._task, None
-        return self._canceled and task is not None and task.uncancel() == 0
 
 
 def _is_unwound_by_loss(call: LockCall, error: BaseException) -> bool:
@@ -165,7 +145,7 @@ async def wait_for_close(core: ClientCore) -> None:
     blocked_thread = _native.thread_id() if blocking_call.get() and current_runtime() is THREAD_RUNTIME else None
     for call in core.holding_calls():
         if isinstance(call, LockCall) and call not in own_calls and not (call.in_block and call.thread_id == blocked_thread):
-            if not await call.ended.wait_async(started_at + call.margin - now()) and not call.in_block:
+            if not await call.ended.wait_async(started_at + call.margin - now()) and not call.in_block and not call.running_jobs:
                 await call.ended.wait_async(started_at + call.margin + RELEASE_TIMEOUT - now())
     if not core.holding_calls():
         await core.closed.wait_async(CLOSE_TIMEOUT)

@@ -71,7 +71,8 @@ class Grant:
         call.stop()
 
         async def release_async() -> None:
-            if first and not call.core.loop.is_loop_thread():  # the garbage collector can end a block in the background thread
+            # The garbage collector can end a block in the background thread.
+            if first and not call.core.loop.is_loop_thread() and not call.running_jobs:
                 if not await call.ended.wait_async(RELEASE_TIMEOUT) and not call.loss_error() and call.core.may_warn():
                     logger.warning("%s remains held until a node responds or its TTL expires", self.path)
                 call.core.close_before_uwsgi_fork()

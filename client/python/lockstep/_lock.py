@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, cast
 
 from ._acquire import SessionLockCall
 from ._blocks import CallerContext, WithBlock, avoid_blocking_event_loop, block_entry_key, blocks_on_stack, current_caller
+from ._cancel_scope import CancelScope
 from ._core import ClientCore
 from ._errors import Deadlock, Error, LockLost, NotAcquired, Rejected, copy_error
 from ._grant import Grant
@@ -68,7 +69,7 @@ class Lock:
 
     Exiting the block releases the locks. If they were lost, it raises LockLost unless the block raised another
     exception. An `async with` block is also canceled when the locks are lost. A loss, a revocation or
-    `Client.close` never releases the locks of an open block.
+    `Client.close` never releases the locks of an open block, or while a thread that the canceled block was awaiting still runs.
     """
 
     def __init__(self, get_core: Callable[[], ClientCore], spec: LockSpec, within: Grant | None = None) -> None:
@@ -144,8 +145,8 @@ class Lock:
         outer = self._find_outer_call(core, statements if block and not block.is_transferable else [])
         children = (call for call in caller.calls_by_number.copy().values() if call.outer is outer and not call.stopped)
         bypassed = None
-        if outer and not self._within and any(child.in_block or child.lost.is_set for child in children):
-            outer, bypassed = None, outer  # its only child is a block in a suspended generator, or a lost one
+        if outer and not self._within and any(child.in_block or child.running_jobs or child.lost.is_set for child in children):
+            outer, bypassed = None, outer  # its only child is a block in a suspended generator, or one that a loss has affected
         if spec.lease_secret is not None:
             return LeaseAdoptCall(core, spec, outer)
         nested_in = set(outer.call_chain() if outer else ())
@@ -235,14 +236,14 @@ class Lock:
     async def __aenter__(self) -> Grant:
         block = WithBlock(sys._getframe().f_back or sys._getframe())
         self._open_block(block, await self._acquire_async(self._spec, _capture_origin(), [], block))
-        block.cancel_task_on_loss()
+        block.cancel_scope = CancelScope(block.grant._call)
         return block.grant
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         block = self._find_block(sys._getframe().f_back)
-        grant, canceled_by_loss = block.grant, block.uncancel_task()
+        grant, canceled_by_loss = block.grant, block.cancel_scope and block.cancel_scope.close(error)
         if not self._close_block(block, error):
-            if canceled_by_loss and isinstance(error, sys.modules["asyncio"].CancelledError):
+            if canceled_by_loss:
                 grant.check()
         elif error is None:
             await grant.release_async()

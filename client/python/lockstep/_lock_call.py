@@ -2,6 +2,8 @@
 
 import math
 from contextvars import ContextVar
+from typing import Any
+from weakref import WeakSet
 
 from ._acquire_record import AcquireRecord
 from ._clock import Countdown, now
@@ -49,7 +51,8 @@ class LockCall(BackgroundCall[None]):
     """True for a call without a block, until its Grant is garbage collected."""
     margin = 0.0
     bypassed: LockCall | None = None
-    _is_checking_deadlock = False
+    _is_checking_deadlock = _is_stop_requested = False
+    _executor_jobs: WeakSet[Any] | None = None
     lost_inner_call: LockCall | None = None
     """The most recently lost call that has this one among its context calls."""
 
@@ -62,6 +65,8 @@ class LockCall(BackgroundCall[None]):
         self.context_calls = (*open_context_calls(), *(outer.call_chain() if outer else ()))
         self.record = AcquireRecord(spec)
         self.lost, self.ended = Latch(), Latch()
+        self.running_jobs: set[object] = set()
+        """Executor jobs that have outlived the block because of the client's cancellation. They delay the release."""
         self.nested_waiters: set[LockCall] = set()
         self._first_loss: dict[None, tuple[str, str, Countdown]] = {}  # setdefault picks the first one without a mutex
 
@@ -133,7 +138,7 @@ class LockCall(BackgroundCall[None]):
         caller.overdue_calls.remove(self)
 
     async def _warn_if_kept(self) -> None:
-        if not self.in_block:
+        if self.has_bare_grant:
             await self.core.collector.collect(self._is_kept_after_loss)
         if self._is_kept_after_loss() and self.record.held_tokens and not self.record.has_warned:
             self.record.has_warned = True
@@ -141,11 +146,36 @@ class LockCall(BackgroundCall[None]):
             await self.core.warn_in_batch(self.runtime, message)
 
     def _describe_holder(self) -> str:
-        return "its `with` block has not exited" if self.in_block else f"its grant, acquired at {self.site}, has not been released"
+        if self.in_block:
+            return "its `with` block has not exited"
+        if self.running_jobs:
+            return "a thread that its `async with` block was awaiting is still running"
+        return f"its grant, acquired at {self.site}, has not been released"
 
     def _is_kept_after_loss(self) -> bool:
         """Reports whether the application can still release the locks. `Client.close` takes that over for bare grants."""
-        return not self.stopped and (self.in_block or (self.has_bare_grant and bool(self.record.held_tokens) and not self.core.closing))
+        is_bare_grant_kept = self.has_bare_grant and self.record.held_tokens and not self.core.closing
+        return not self.stopped and bool(self.in_block or self.running_jobs or is_bare_grant_kept)
+
+    def add_executor_job(self, job: Any) -> None:
+        """Remembers a concurrent.futures.Future that the block is awaiting while the client cancels it."""
+        if self._executor_jobs is None:
+            self._executor_jobs = WeakSet()
+        self._executor_jobs.add(job)
+
+    def keep_for_running_jobs(self) -> None:
+        """Called when the block exits. By then, the cancellation has withdrawn the jobs that had not started."""
+
+        def on_done(job: object) -> None:
+            self.running_jobs.discard(job)
+            if self._is_stop_requested:
+                self.stop()
+            self.core.post(self.wake)
+
+        for job in self._executor_jobs.copy() if self._executor_jobs and not self.core.is_inherited() else ():
+            if job.running():
+                self.running_jobs.add(job)
+                job.add_done_callback(on_done)
 
     def is_in_use(self) -> bool:
         """Reports whether the locks will stay held until the application acts."""
@@ -177,7 +207,8 @@ class LockCall(BackgroundCall[None]):
         if self.done.is_set or self.stopped or self.record.fences:
             return None
         for call in (call for caller in self.callers for call in caller.overdue_calls.copy()):
-            if call.is_in_use() and call.record.held_tokens and call.spec.overlaps(self.spec) and self._is_in_same_cluster(call):
+            needs_caller = call.is_in_use() and (call.in_block or call.has_bare_grant)  # a running job ends by itself
+            if needs_caller and call.record.held_tokens and call.spec.overlaps(self.spec) and self._is_in_same_cluster(call):
                 return call
         return None
 
@@ -237,6 +268,9 @@ class LockCall(BackgroundCall[None]):
         """Starts releasing the locks or withdrawing the request."""
         if self.granted:
             self.invalid_error()  # records a loss that happened during the work
+        self._is_stop_requested = True
+        if self.running_jobs and not self.core.is_inherited():
+            return
         self.stopped = True
         self.core.post(self.wake)
         if self.core.is_inherited() or self.core.loop.stopped:

@@ -16,13 +16,13 @@ import threading
 import time
 import traceback
 import unittest
-from collections.abc import AsyncIterator, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from datetime import UTC, datetime
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from unittest import mock
 
 import lockstep
@@ -973,6 +973,178 @@ assert data_directory_in_child() == os.getenv("LOCKSTEP_DATA")
             async with lock(self.path):
                 await asyncio.gather(child())
         self.assertFalse(is_free(self.path + "-child"))
+
+    async def test_nested_losses_cancel_the_task_once(self) -> None:
+        async def roll_back(name: str, lose: list[lockstep.Grant]) -> None:
+            for grant in lose:
+                revoke(grant.path)
+            await asyncio.sleep(0.1)
+            finished.append(name)
+
+        for order in "outer first", "inner first":
+            finished: list[str] = []
+            with self.subTest(order), self.assertRaises(LockLost):
+                async with lock(f"{self.path}/{order}", margin=0) as outer:
+                    try:
+                        async with lock(f"{self.path}/{order}-inner", margin=0) as inner:
+                            first, second = (outer, inner) if order == "outer first" else (inner, outer)
+                            try:
+                                revoke(first.path)
+                                await asyncio.Event().wait()
+                            finally:
+                                await roll_back("inner", [second])
+                    finally:
+                        await roll_back("outer", [])
+            self.assertEqual(finished, ["inner", "outer"])
+            self.assertEqual(cast(asyncio.Task[None], asyncio.current_task()).cancelling(), 0)
+
+    async def test_deferred_cancellation_arrives_after_the_first_block(self) -> None:
+        with self.assertRaisesRegex(LockLost, "-outer"):
+            async with asyncio.timeout(30), lock(self.path + "-outer") as outer:
+                with suppress(LockLost):
+                    async with lock(self.path):
+                        revoke(self.path)
+                        with suppress(asyncio.CancelledError):
+                            await asyncio.Event().wait()
+                        revoke(outer.path)
+                        await asyncio.sleep(0.1)
+                        finished = True
+                await asyncio.Event().wait()
+        self.assertTrue(finished)
+
+    async def test_block_in_a_rollback_has_its_own_cancellation(self) -> None:
+        with self.assertRaisesRegex(LockLost, "-outer"):
+            async with asyncio.timeout(30), lock(self.path + "-outer") as outer:
+                try:
+                    revoke(outer.path)
+                    await asyncio.Event().wait()
+                finally:
+                    with self.assertRaises(LockLost):
+                        async with lock(self.path, detached=True):
+                            revoke(self.path)
+                            await asyncio.Event().wait()
+                    finished = True
+        self.assertTrue(finished)
+
+    async def test_losses_in_parent_and_child_cancel_the_child_once(self) -> None:
+        finished: list[bool] = []
+
+        async def child() -> None:
+            async with own.lock(self.path + "-child") as inner:
+                try:
+                    for grant in inner, outer:
+                        revoke(grant.path)
+                    await asyncio.Event().wait()
+                finally:
+                    await asyncio.sleep(0.2)
+                    finished.append(True)
+
+        own = lockstep.Client(ttl=600)
+        with self.assertRaises(LockLost):
+            async with own.lock(self.path) as outer, asyncio.TaskGroup() as group:
+                group.create_task(child())
+        self.assertTrue(finished)
+
+    async def test_canceled_block_keeps_its_lock_while_its_thread_runs(self) -> None:
+        loop, steps = asyncio.get_running_loop(), list[str]()
+
+        async def in_a_loop(step: Callable[[], None]) -> None:
+            while True:
+                await asyncio.to_thread(step)
+
+        async def in_a_group(step: Callable[[], None]) -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(asyncio.to_thread(step))
+
+        async def in_a_generator(step: Callable[[], None]) -> None:
+            async def rows() -> AsyncIterator[None]:
+                await asyncio.to_thread(step)
+                yield
+
+            await anext(rows())
+
+        async def ignoring_the_cancellation(step: Callable[[], None]) -> None:
+            with suppress(asyncio.CancelledError):
+                await asyncio.to_thread(step)
+
+        async def started_during_cleanup(step: Callable[[], None]) -> None:
+            async def child() -> None:
+                await canceled.wait()
+                await asyncio.to_thread(step)
+
+            canceled = asyncio.Event()
+            async with asyncio.TaskGroup() as group:
+                group.create_task(child())
+                try:
+                    await asyncio.to_thread(revoke, f"{self.path}/late")
+                    await asyncio.Event().wait()
+                finally:
+                    canceled.set()
+                    await asyncio.to_thread(eventually, lambda: "late" in steps)
+
+        async def check(name: str, run: Callable[[Callable[[], None]], Awaitable[object]]) -> None:
+            path, finish = f"{self.path}/{name}", threading.Event()
+            self.addCleanup(finish.set)
+
+            def step() -> None:
+                steps.append(name)
+                if name != "late":
+                    revoke(path)
+                finish.wait(30)
+
+            async with lock(path + "-outer", margin=0):
+                with self.assertRaises(LockLost):
+                    async with lock(path, margin=0):
+                        await run(step)
+            await asyncio.sleep(0.1)
+            self.assertEqual((is_free(path), is_free(path + "-outer")), (False, False))
+            threading.Timer(0.4 if name == "loop" else 0, finish.set).start()
+            async with lock(path, path + "-outer", wait=30):  # it is no deadlock to wait for the thread
+                self.assertEqual(steps.count(name), 1)
+
+        ways: dict[str, Callable[[Callable[[], None]], Awaitable[object]]] = {
+            "loop": in_a_loop, "group": in_a_group, "generator": in_a_generator, "ignored": ignoring_the_cancellation,
+            "late": started_during_cleanup,
+            "executor": lambda step: loop.run_in_executor(None, step),
+            "gather": lambda step: asyncio.gather(asyncio.sleep(60), asyncio.to_thread(step)),
+            "gather-futures": lambda step: asyncio.gather(loop.run_in_executor(None, step)),
+            "wait": lambda step: asyncio.wait([asyncio.create_task(asyncio.to_thread(step))]),
+        }
+        for name, run in ways.items():
+            with self.subTest(name):
+                await asyncio.create_task(check(name, run))
+
+    async def test_block_that_a_loss_unwinds_keeps_its_lock_while_its_thread_runs(self) -> None:
+        started, finish = threading.Barrier(2), threading.Event()
+        self.addCleanup(finish.set)
+        with self.assertRaises(ExceptionGroup):
+            async with lock(self.path, margin=0), asyncio.TaskGroup() as group:
+                group.create_task(asyncio.to_thread(lambda: started.wait(30) + finish.wait(30)))
+                async with lock(self.path + "-inner"):
+                    await asyncio.to_thread(started.wait)
+                    revoke(self.path + "-inner")
+                    await asyncio.Event().wait()
+        await asyncio.sleep(0.1)
+        self.assertFalse(is_free(self.path))
+        finish.set()
+        await (await lock(self.path, wait=30).acquire_async()).release_async()
+
+    async def test_other_threads_do_not_keep_a_canceled_block_locked(self) -> None:
+        finish = threading.Event()
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(asyncio.to_thread(finish.wait))
+                with self.assertRaises(LockLost):
+                    async with lock(self.path, margin=0):
+                        background = asyncio.create_task(asyncio.to_thread(finish.wait))
+                        await asyncio.sleep(0)
+                        revoke(self.path)
+                        await asyncio.shield(asyncio.wrap_future(Future[None]()))
+                await (await lock(self.path, wait=30).acquire_async()).release_async()
+                finish.set()
+        finally:
+            finish.set()
+        await background
 
     def test_block_that_a_loss_unwinds_keeps_its_margin(self) -> None:
         own = lockstep.Client(ttl=600)

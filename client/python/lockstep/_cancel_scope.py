@@ -1,0 +1,99 @@
+"""Cancels the task of an `async with` block when its lock is lost. Everything here runs on that task's event loop."""
+
+import sys
+import weakref
+from contextlib import suppress
+from contextvars import ContextVar
+from typing import Any
+
+from ._executor_jobs import track_awaited_jobs
+from ._lock_call import LockCall
+
+_PROPAGATION_DELAY = 0.05  # for a cancellation to travel from a task to the tasks that it awaits
+
+_scopes: ContextVar[tuple[CancelScope, ...]] = ContextVar("lockstep.cancel_scopes", default=())
+_scopes_by_task: weakref.WeakKeyDictionary[Any, list[CancelScope]] = weakref.WeakKeyDictionary()
+
+
+class CancelScope:
+    """A second cancellation would abort the cleanup that the first one has started, so it waits until the first block exits."""
+
+    def __init__(self, call: LockCall) -> None:
+        task = sys.modules["asyncio"].current_task()
+        self._call, self._task, self._loop = call, weakref.ref(task), task.get_loop()
+        self._earlier_cancellations: int = task.cancelling()
+        self._is_open, self._has_canceled = True, False
+        self._deferred_by: CancelScope | None = None
+        self._task_scopes = _scopes_by_task.setdefault(task, [])
+        self._task_scopes.append(self)
+        active = [scope for scope in _scopes.get() if scope._is_open and not scope._has_canceled and scope._loop is self._loop]
+        self._parent_task_scopes = [scope for scope in active if scope._task() is not task]
+        _scopes.set((*active, self))
+        ref = weakref.ref(self)  # a cycle would keep a dropped client open until the next garbage collection
+
+        def on_loss() -> None:
+            if scope := ref():
+                scope._schedule_cancellation()
+
+        call.lost.add_listener(on_loss)
+
+    def close(self, error: BaseException | None) -> bool:
+        """Returns whether `error` is only this scope's cancellation, which should become LockLost."""
+        if not self._is_open:
+            return False
+        self._is_open, self._parent_task_scopes = False, []
+        self._task_scopes.remove(self)
+        _scopes.set(tuple(scope for scope in _scopes.get() if scope._is_open))
+        task = self._task()
+        if not self._has_canceled or not task:
+            return False
+        deferred = [scope for scope in self._task_scopes if scope._deferred_by is self]
+        for scope in deferred:
+            scope._deferred_by = None
+        lost = [scope for scope in deferred if scope._needs_cancellation()]
+        is_cancellation = isinstance(error, sys.modules["asyncio"].CancelledError)
+        if lost and is_cancellation:
+            lost[0]._own_cancellation(task)  # it goes on to unwind the outer block, whose cleanup must not be interrupted either
+            return False
+        for scope in lost:
+            scope._schedule_cancellation()
+        return bool(task.uncancel() <= self._earlier_cancellations and is_cancellation)
+
+    def _schedule_cancellation(self) -> None:
+        """Safe in any thread."""
+        with suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self._cancel_outermost_first)
+
+    def _needs_cancellation(self) -> bool:
+        return self._is_open and not self._has_canceled and not self._deferred_by and self._call.loss_error() is not None
+
+    def _cancel_outermost_first(self) -> None:
+        """A parent task usually passes its cancellation on to this one."""
+        for scope in self._parent_task_scopes:
+            if scope._needs_cancellation():
+                scope._cancel_outermost_first()
+                break
+        if any(scope._has_canceled for scope in self._parent_task_scopes):
+            self._loop.call_later(_PROPAGATION_DELAY, self._cancel_unless_propagated)
+        else:
+            self._cancel()
+
+    def _cancel_unless_propagated(self) -> None:
+        task = self._task()
+        if task and task.cancelling() > self._earlier_cancellations:
+            self._loop.call_later(self._call.margin, self._cancel)  # the task may have ignored it, and outlive its parent's block
+        else:
+            self._cancel()
+
+    def _cancel(self) -> None:
+        task = self._task()
+        if task and not task.done() and self._needs_cancellation():
+            self._own_cancellation(task)
+            task.cancel()
+
+    def _own_cancellation(self, task: Any) -> None:
+        self._has_canceled = True
+        for scope in self._task_scopes:
+            if scope is not self and not scope._deferred_by:
+                scope._deferred_by = self
+        track_awaited_jobs(task, self._call, self._task_scopes[0]._call)
