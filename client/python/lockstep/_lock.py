@@ -6,13 +6,13 @@ import string
 import sys
 import weakref
 from annotationlib import Format
-from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager, suppress
-from contextvars import ContextVar
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from types import FrameType
 from typing import Any, NamedTuple, cast
 
 from ._acquire import SessionLockCall
+from ._block_value import BlockValue
 from ._blocks import CallerContext, WithBlock, avoid_blocking_event_loop, block_entry_key, blocks_on_stack, current_caller
 from ._cancel_scope import CancelScope
 from ._core import ClientCore
@@ -27,24 +27,15 @@ from ._trace import AcquireSpan
 
 _WITHDRAW_TIMEOUT = 0.5
 
-_decorator_grant: ContextVar[Grant] = ContextVar("lockstep.grant")
+_decorator_grant: BlockValue[Grant] = BlockValue("lockstep.grant")
 
 
 def current_grant() -> Grant:
     """Returns the grant for the innermost running @lock function. Raises LookupError if there is none."""
-    grant = _decorator_grant.get(None)
+    grant = _decorator_grant.get()
     if grant is None:
         raise LookupError("current_grant() must be called from a function decorated with @lock")
     return grant
-
-
-@contextmanager
-def _set_current_grant(grant: Grant) -> Iterator[None]:
-    before = _decorator_grant.set(grant)
-    try:
-        yield
-    finally:
-        _decorator_grant.reset(before)
 
 
 class _CallOrigin(NamedTuple):
@@ -275,7 +266,7 @@ class Lock:
                 raise TypeError(f"{self!r} references {{{field}}}, but the function has no such argument")
 
         def locked(*args: Any, **kwargs: Any) -> Any:
-            with self._bind_arguments(signature, args, kwargs) as grant, _set_current_grant(grant):
+            with self._bind_arguments(signature, args, kwargs) as grant, _decorator_grant.bind(grant):
                 result = function(*args, **kwargs)
             if inspect.iscoroutine(result):
                 result.close()
@@ -284,7 +275,7 @@ class Lock:
 
         async def locked_async(*args: Any, **kwargs: Any) -> Any:
             async with self._bind_arguments(signature, args, kwargs) as grant:
-                with _set_current_grant(grant):
+                with _decorator_grant.bind(grant):
                     return await function(*args, **kwargs)
 
         return cast(F, functools.wraps(function)(locked_async if inspect.iscoroutinefunction(function) else locked))

@@ -8,8 +8,8 @@ import traceback
 from annotationlib import Format
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
-from contextvars import ContextVar
 
+from ._block_value import BlockValue
 from ._clock import now
 from ._errors import Error, LockLost, NotAcquired, RunRejected
 from ._grant import Grant
@@ -27,12 +27,15 @@ _RESOLVE_TIMEOUT = 3600.0  # how long to wait for a cluster that has not reporte
 _LOST_RUN_HOST = "unknown (restore)"  # marks an attempt whose record a restore may have lost
 _LATE_START_LIMIT = 10.0  # how soon a run must start if the call was made after the next scheduled time
 
-_run_id: ContextVar[str] = ContextVar("lockstep.run_id")
+_run_id: BlockValue[str] = BlockValue("lockstep.run_id")
 
 
 def current_run_id() -> str:
     """Returns the normalized run ID of the current `once` job. Raises LookupError outside a job."""
-    return _run_id.get()
+    run_id = _run_id.get()
+    if run_id is None:
+        raise LookupError("current_run_id() must be called from a `once` job")
+    return run_id
 
 
 class _HolderRequest(RoutedRequest):
@@ -187,9 +190,9 @@ class OnceCall:
         """Wraps the job and records its outcome. A cancellation or signal leaves the run unfinished."""
         grant.check()  # if the start was slow, the next holder may already be running
         self._is_starting = False
-        before = _run_id.set(self._query["id"])
         try:
-            yield
+            with _run_id.bind(self._query["id"]):
+                yield
         except (Exception, SystemExit) as error:
             if isinstance(error, SystemExit) and _is_from_signal_handler(error):
                 raise
@@ -199,8 +202,6 @@ class OnceCall:
                 with suppress(Error):  # the job's error matters more
                     self._send_outcome(grant, _STATE_FAILED)
             raise
-        finally:
-            _run_id.reset(before)
         self._send_outcome(grant, _STATE_SUCCEEDED)
 
     def _send_outcome(self, grant: Grant, outcome: str) -> None:

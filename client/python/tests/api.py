@@ -283,6 +283,19 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
         self.assertRaises(TypeError, lock("/{absent}"), plain)
         self.assertRaises(TypeError, lock(self.path)(lambda: asyncio.sleep(0)))
 
+    def test_ended_block_is_not_visible_in_inherited_contexts(self) -> None:
+        with mock.patch.dict(os.environ, PYTHON_THREAD_INHERIT_CONTEXT="1"):
+            self.run_script("""
+from concurrent.futures import ThreadPoolExecutor
+getters = lockstep.current_grant, lockstep.current_run_id
+with ThreadPoolExecutor(1) as pool:
+    @lockstep.lock(path + "-decorated")
+    def job(_):
+        assert [pool.submit(getter).result() for getter in getters] == [lockstep.current_grant(), "first"]
+    lockstep.client.once(path, "first", job)
+    assert [type(pool.submit(getter).exception()) for getter in getters] == [LookupError, LookupError]
+""")
+
     def is_nested(self) -> bool:
         """Reports whether a call shares the owner that holds self.path."""
         with suppress(NotAcquired), lock(self.path + "/below", wait=0):
