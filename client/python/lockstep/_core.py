@@ -1,8 +1,10 @@
 """A client's state in one process: its background thread, its sessions and its calls in progress."""
 
 import atexit
+import importlib
 import itertools
 import logging
+import multiprocessing
 import os
 import sys
 import threading
@@ -201,7 +203,7 @@ class ClientCore:
         self._watch_streams: dict[ClusterLink, WatchStream] = {}
         self.loop.start(self._on_loop_exit)
         live_cores.add(self)
-        if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
+        if multiprocessing.parent_process():
             atexit.register(_ExitHook())  # a forked child starts without exit handlers
 
     def is_inherited(self) -> bool:
@@ -336,7 +338,7 @@ class _ExitHook:
     def __call__(self) -> None:
         self.is_exiting = True
         # multiprocessing's handler terminates daemon processes, but not the commands that they have started.
-        self.had_children = "multiprocessing" in sys.modules and bool(sys.modules["multiprocessing"].active_children())
+        self.had_children = bool(multiprocessing.active_children())
         for core in _own_cores():
             for call in core.calls.copy():
                 if not call.granted:  # a later handler may join the thread that is waiting
@@ -345,14 +347,18 @@ class _ExitHook:
     def __del__(self) -> None:
         if self.is_exiting and not sys.is_finalizing():
             with suppress(KeyboardInterrupt):
+                had_children = self.had_children or bool(multiprocessing.active_children())  # a later handler may have started one
                 for core in _own_cores():
-                    core.release_at_exit(had_children=self.had_children)
+                    core.release_at_exit(had_children=had_children)
 
 
 def _own_cores() -> list[ClientCore]:
     return [core for core in live_cores.copy() if not core.is_inherited()]
 
 
+# This registers multiprocessing's handler first, so that the hook runs before it and still sees the children.
+# An import statement could be lazy.
+importlib.import_module("multiprocessing.util")
 atexit.register(_ExitHook())
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)

@@ -1279,6 +1279,7 @@ assert data_directory_in_child() == os.getenv("LOCKSTEP_DATA")
 
     def test_exit_keeps_locks_while_child_process_runs(self) -> None:
         self.run_script("""
+import multiprocessing
 grant = lockstep.Client(ttl=600).lock(path).acquire()
 def work():
     try:
@@ -1287,7 +1288,14 @@ def work():
     except lockstep.NotAcquired:
         pass
 multiprocessing.get_context("fork").Process(target=work).start()
-""", before_import="import multiprocessing.util")
+""")
+        self.assertFalse(is_free(self.path))
+
+    def test_exit_keeps_locks_if_a_handler_starts_a_child_process(self) -> None:
+        self.run_script("grant = lockstep.Client(ttl=600).lock(path).acquire()", before_import="""
+import atexit, time
+atexit.register(lambda: __import__("multiprocessing").get_context("fork").Process(target=time.sleep, args=[1]).start())
+""")
         self.assertFalse(is_free(self.path))
 
     async def test_cancellation_releases(self) -> None:
