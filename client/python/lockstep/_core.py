@@ -8,7 +8,6 @@ import multiprocessing
 import os
 import sys
 import threading
-import traceback
 from bisect import bisect_left, insort
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -23,7 +22,7 @@ from ._errors import Closed, Error, copy_error
 from ._link import ClusterLink, WantedCheck
 from ._loop import Condition, EventLoop, Semaphore, Task, sleep
 from ._router import Router, RouteTarget
-from ._runtime import THREAD_RUNTIME, AppRuntime, Latch, current_runtime
+from ._runtime import THREAD_RUNTIME, AppRuntime, Latch, current_runtime, logger
 from ._session import Session
 from ._tls import CertificateLoader
 from ._watch_stream import WatchStream
@@ -187,7 +186,8 @@ class ClientCore:
         self.hostname = _native.sockets.gethostname().encode(errors="replace")[:_MAX_HOST_BYTES].decode(errors="ignore")
         certificates = CertificateLoader(config)
         self.loop = EventLoop()
-        self.router = Router(self.loop, config, certificates, current_runtime().log, self._wake_calls)
+        self._runtime = current_runtime()
+        self.router = Router(self.loop, config, certificates, self._runtime.log, self._wake_calls)
         self.calls: set[BackgroundCall[Any]] = set()
         self.send_order = SendOrder()
         """Requests that the server has not yet queued or decided."""
@@ -281,8 +281,7 @@ class ClientCore:
     def _on_loop_exit(self, bug: BaseException | None) -> None:
         self.closing = True
         if bug:
-            trace = "".join(traceback.format_exception(type(bug), bug, bug.__traceback__))
-            self.router.home_link.log(logging.ERROR, f"the background thread crashed; please report this bug\n{trace}")
+            self._runtime.spawn(lambda: logger.error("the background thread crashed; please report this bug", exc_info=bug))
         self._interrupt_calls("the client's background thread has stopped", "closed")
         live_cores.discard(self)
         self.closed.set()

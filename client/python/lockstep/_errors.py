@@ -1,11 +1,29 @@
 """Exception types."""
 
+import unicodedata
+
+_JOINERS = "\u200c\u200d"  # needed for some languages and emoji
+
+
+def escape_control(text: str) -> str:
+    """Escapes control and formatting characters, with which another client's text could forge log lines. It is idempotent."""
+    return text if text.isprintable() else "".join(map(_escape_character, text))
+
+
+def _escape_character(character: str) -> str:
+    if character.isprintable() or character in _JOINERS or unicodedata.category(character) == "Zs":
+        return character
+    return character.encode("unicode_escape").decode()
+
 
 class Error(Exception):
-    """Base class for Lockstep errors. `reason` is a machine-readable code such as "timed_out", and may be empty."""
+    """Base class for Lockstep errors. `reason` is a machine-readable code such as "timed_out", and may be empty.
+
+    Control characters in the message are escaped, so it is safe to log.
+    """
 
     def __init__(self, message: str, reason: str = "") -> None:
-        super().__init__(message)
+        super().__init__(escape_control(str(message)))
         self.reason = reason
 
 

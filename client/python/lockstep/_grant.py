@@ -7,7 +7,7 @@ from typing import Any, NoReturn
 from ._acquire_record import Fence
 from ._clock import now
 from ._core import RELEASE_TIMEOUT, BackgroundCall
-from ._errors import Error, copy_error
+from ._errors import Error, copy_error, escape_control
 from ._link import WantedCheck
 from ._lock_call import LockCall
 from ._lock_spec import DAY, Seconds, check_seconds, check_value
@@ -74,7 +74,7 @@ class Grant:
             # The garbage collector can end a block in the background thread.
             if first and not call.core.loop.is_loop_thread() and not call.running_jobs:
                 if not await call.ended.wait_async(RELEASE_TIMEOUT) and not call.loss_error() and call.core.may_warn():
-                    logger.warning("%s remains held until a node responds or its TTL expires", self.path)
+                    logger.warning("%s remains held until a node responds or its TTL expires", escape_control(self.path))
                 call.core.close_before_uwsgi_fork()
             if call.loss_error():
                 self.check()

@@ -8,7 +8,7 @@ from weakref import WeakSet
 from ._acquire_record import AcquireRecord
 from ._clock import Countdown, now
 from ._core import BackgroundCall, ClientCore
-from ._errors import Deadlock, Error, LockLost, NotAcquired, Unavailable
+from ._errors import Deadlock, Error, LockLost, NotAcquired, Unavailable, escape_control
 from ._link import WantedCheck
 from ._lock_spec import LockSpec
 from ._reads import set_value
@@ -339,7 +339,7 @@ class LockCall(BackgroundCall[None]):
                     context_calls.set((*self.context_calls, self))
                     on_lost(loss)
             except Exception:
-                logger.exception("on_lost callback for %s failed", self.spec.paths[0])
+                logger.exception("on_lost callback for %s failed", escape_control(self.spec.paths[0]))
 
         for waiter in self.nested_waiters.copy():  # the work cannot stop while it waits for them
             waiter.fail(loss)

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 
 from ._block_value import BlockValue
 from ._clock import now
-from ._errors import Error, LockLost, NotAcquired, RunRejected
+from ._errors import Error, LockLost, NotAcquired, RunRejected, escape_control
 from ._grant import Grant
 from ._http import Json
 from ._lock import Lock
@@ -155,7 +155,7 @@ class OnceCall:
 
     def _log_skip_warning(self) -> None:
         if self._skip_warning:
-            logger.warning("%s: %s", self._query["path"], self._skip_warning)
+            logger.warning("%s: %s", self._query["path"], escape_control(self._skip_warning))
 
     async def _start_run(self, grant: Grant) -> bool:
         """Returns False if the run succeeded while this call was waiting for the lock."""

@@ -12,6 +12,7 @@ from functools import partial, wraps
 from typing import Any, cast
 
 from . import _native
+from ._errors import escape_control
 
 Callback = Callable[[], object]
 
@@ -47,7 +48,7 @@ class AppRuntime:
     def log(self, level: int, *messages: str) -> None:
         def write() -> None:
             for message in messages:
-                logger.log(level, "%s", message)
+                logger.log(level, "%s", escape_control(message))
 
         if level >= logger.getEffectiveLevel():  # isEnabledFor takes a mutex, which may be a green one
             self.spawn(write)

@@ -45,7 +45,9 @@ class Cluster:
                     stack.close()
                     return self.__enter__()
                 if node.poll() is not None or time.monotonic() > end:
-                    raise Unavailable(f"lockstepd failed to start: {(directory / 'log').read_text()}")
+                    error = Unavailable("lockstepd failed to start")
+                    error.add_note((directory / "log").read_text())
+                    raise error
                 time.sleep(0.05)
             self._stack = stack.pop_all()
         return self

@@ -8,6 +8,7 @@ import gc
 import graphlib
 import os
 import pickle
+import re
 import signal
 import subprocess
 import sys
@@ -557,6 +558,20 @@ child.join()
                 eventually(lambda: logs.output)
             self.assertRegex(logs.output[0], "still waiting .* held for .* by importer")
             self.assertRaisesRegex(NotAcquired, "by importer", own.lock(self.path, wait=0, detached=True).acquire)
+
+    def test_text_from_other_clients_is_escaped(self) -> None:
+        forged, escaped = "Zürich\nERROR \x1b[2J\u2028\u202e", r"Zürich\nERROR \x1b[2J\u2028\u202e"
+        with lockstep.Client(label=forged) as other, lockstep.Client() as own, self.assertLogs("lockstep") as logs:
+            grant = other.lock(self.path).acquire()
+            self.assertRaisesRegex(NotAcquired, re.escape(escaped), own.lock(self.path, wait=0).acquire)
+            with mock.patch("lockstep._acquire._LONG_WAIT_THRESHOLD", 0.1), ThreadPoolExecutor() as pool:
+                pool.submit(enter_and_exit, own.lock(self.path))
+                eventually(lambda: any("still waiting" in line for line in logs.output))
+                run_cli("release", self.path, "--force", "--now", "--reason", forged)
+            grant.lost.wait()
+            self.assertRaisesRegex(LockLost, re.escape(escaped), grant.release)
+            eventually(lambda: any("revoked" in line and self.path in line for line in logs.output))
+        self.assertEqual(sum(escaped in line for line in logs.output), 2)
 
     def test_hold_limit_extends_and_expires(self) -> None:
         first = lock(self.path, hold=1.5, detached=True).acquire()
