@@ -15,6 +15,7 @@ from ._lock_call import LockCall
 from ._lock_spec import LockSpec
 from ._loop import Condition
 from ._router import MOVE_REASONS
+from ._self_deadlock import watch_for_self_deadlock
 from ._session import Session
 
 _LONG_WAIT_THRESHOLD = 10.0
@@ -159,7 +160,7 @@ class SessionLockCall(LockCall):
         while not self.stopped and not record.settled and not record.error:
             if record.queued:
                 self.core.send_order.dequeue(self)
-                self.watch_for_self_deadlock()
+                watch_for_self_deadlock(self)
             elif self.target.is_outdated():
                 return False
             await self._wait_for_change(math.inf)

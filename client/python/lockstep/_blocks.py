@@ -9,6 +9,7 @@ import dis
 import inspect
 import math
 import sys
+import threading
 import weakref
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -63,6 +64,28 @@ def current_caller() -> CallerContext:
         caller = CallerContext(identity, caller)
         _caller_context.set(caller)
     return caller
+
+
+class CallerKey:
+    """Identifies a caller in a weak dictionary. A CallerContext cannot, because finished tasks and threads keep their contexts."""
+
+
+class _ThreadState(threading.local):
+    def __init__(self) -> None:
+        self.keys: weakref.WeakKeyDictionary[CallerContext, CallerKey] = weakref.WeakKeyDictionary()
+
+
+_thread_state = _ThreadState()
+
+
+def current_caller_key() -> CallerKey:
+    """Returns an object that is collected when the current thread or task ends."""
+    keys, caller = _thread_state.keys, current_caller()
+    if caller not in keys:
+        keys[caller] = CallerKey()
+        if task := running_loop() and sys.modules["asyncio"].current_task():
+            task.add_done_callback(lambda _: keys.pop(caller, None))
+    return keys[caller]
 
 
 class WithBlock:

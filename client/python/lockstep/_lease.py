@@ -14,6 +14,7 @@ from ._lock_call import CallerLocks, LockCall
 from ._lock_spec import LockSpec
 from ._loop import sleep
 from ._router import MOVE_REASONS
+from ._self_deadlock import watch_for_self_deadlock
 
 _LEASE_ENDED_REASONS = ("lease_ended", "lease_unknown", "not_holder", "revoked")
 _RETRY_INTERVAL = 0.25
@@ -85,7 +86,7 @@ class LeaseAcquireCall(LockCall):
                 self.record.add_grant(response)
             elif not self.stopped:
                 self.record.queued = True
-                self.watch_for_self_deadlock()
+                watch_for_self_deadlock(self)
                 await self._wait_in_queue(link)
 
     async def _wait_in_queue(self, link: ClusterLink) -> None:

@@ -13,7 +13,9 @@ from typing import Any, NamedTuple, cast
 
 from ._acquire import SessionLockCall
 from ._block_value import BlockValue
-from ._blocks import CallerContext, WithBlock, avoid_blocking_event_loop, block_entry_key, blocks_on_stack, current_caller
+from ._blocks import (
+    CallerContext, WithBlock, avoid_blocking_event_loop, block_entry_key, blocks_on_stack, current_caller, current_caller_key,
+)
 from ._cancel_scope import CancelScope
 from ._core import ClientCore
 from ._errors import Deadlock, Error, LockLost, NotAcquired, Rejected, copy_error
@@ -111,7 +113,7 @@ class Lock:
     release = make_blocking(release_async)
 
     def _caller_grants(self) -> list[Grant]:
-        grants = self._grants_by_caller.setdefault(current_caller(), [])
+        grants = self._grants_by_caller.setdefault(current_caller_key(), [])
         grants[:] = [grant for grant in grants if not grant._released]
         return grants
 

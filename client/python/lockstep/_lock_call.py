@@ -13,7 +13,7 @@ from ._link import WantedCheck
 from ._lock_spec import LockSpec
 from ._reads import set_value
 from ._router import RouteTarget
-from ._runtime import Latch, current_runtime, logger, running_loop
+from ._runtime import Callback, Latch, current_runtime, logger, running_loop
 
 _RESPONSE_ALLOWANCE = 1.0  # extra time for the server to report a timeout
 _MIN_TIMEOUT = 3.0  # long enough for a non-blocking request to survive an election
@@ -35,7 +35,8 @@ class CallerLocks:
     def __init__(self) -> None:
         self.overdue_calls: set[LockCall] = set()
         """Lost locks whose margin has ended."""
-        self.queued_calls: set[LockCall] = set()
+        self.on_overdue: dict[LockCall, Callback] = {}
+        """A thread-safe callback for each queued request."""
 
 
 class LockCall(BackgroundCall[None]):
@@ -51,7 +52,7 @@ class LockCall(BackgroundCall[None]):
     """True for a call without a block, until its Grant is garbage collected."""
     margin = 0.0
     bypassed: LockCall | None = None
-    _is_checking_deadlock = _is_stop_requested = False
+    _is_stop_requested = False
     _executor_jobs: WeakSet[Any] | None = None
     lost_inner_call: LockCall | None = None
     """The most recently lost call that has this one among its context calls."""
@@ -99,7 +100,7 @@ class LockCall(BackgroundCall[None]):
             self.fail(type(error)(f"{self.spec.paths[0]}: {error}", error.reason))
         self.core.send_order.dequeue(self)
         for caller in self.callers:
-            caller.queued_calls.discard(self)
+            caller.on_overdue.pop(self, None)
         if not self.stopped:
             self.granted = True
             self.target.rejection = None
@@ -130,8 +131,8 @@ class LockCall(BackgroundCall[None]):
     async def _keep_beyond_margin(self) -> None:
         caller = self.callers[0]
         caller.overdue_calls.add(self)
-        for waiter in caller.queued_calls.copy():
-            waiter.core.post(waiter._check_for_self_deadlock)
+        for notify in caller.on_overdue.copy().values():
+            notify()
         self.core.loop.spawn(self._warn_if_kept())
         while self._is_kept_after_loss():
             await self.record.changed.wait(_MAX_SLEEP)
@@ -142,10 +143,11 @@ class LockCall(BackgroundCall[None]):
             await self.core.collector.collect(self._is_kept_after_loss)
         if self._is_kept_after_loss() and self.record.held_tokens and not self.record.has_warned:
             self.record.has_warned = True
-            message = f"lock {', '.join(self.spec.paths)} was lost, but is still held because {self._describe_holder()}"
+            message = f"lock {', '.join(self.spec.paths)} was lost, but is still held because {self.describe_holder()}"
             await self.core.warn_in_batch(self.runtime, message)
 
-    def _describe_holder(self) -> str:
+    def describe_holder(self) -> str:
+        """Explains why a lost lock is still held."""
         if self.in_block:
             return "its `with` block has not exited"
         if self.running_jobs:
@@ -180,42 +182,6 @@ class LockCall(BackgroundCall[None]):
     def is_in_use(self) -> bool:
         """Reports whether the locks will stay held until the application acts."""
         return self._is_kept_after_loss() if self.lost.is_set else not self.stopped
-
-    def watch_for_self_deadlock(self) -> None:
-        """Makes a queued request fail if it waits for a lost lock that its caller keeps beyond the margin.
-
-        It does not fail sooner, because the caller may have dropped the grant, or passed it to a worker that is about to stop.
-        """
-        if self.callers and not self.spec.detached and self not in self.callers[0].queued_calls:
-            for caller in self.callers:
-                caller.queued_calls.add(self)
-            self._check_for_self_deadlock()
-
-    def _check_for_self_deadlock(self) -> None:
-        async def fail_if_still_blocked() -> None:
-            await self.core.collector.collect(lambda: self._find_overdue_blocker() is not None)
-            self._is_checking_deadlock = False
-            if own := self._find_overdue_blocker():
-                problem = f"this call would wait for its caller's lost lock {own.spec.paths[0]}, because {own._describe_holder()}"
-                self.fail(Deadlock(f"{self.spec.paths[0]}: {problem}: release it first, or wait with detached=True", "deadlock"))
-
-        if not self._is_checking_deadlock and self._find_overdue_blocker():
-            self._is_checking_deadlock = True
-            self.core.loop.spawn(fail_if_still_blocked())
-
-    def _find_overdue_blocker(self) -> LockCall | None:
-        if self.done.is_set or self.stopped or self.record.fences:
-            return None
-        for call in (call for caller in self.callers for call in caller.overdue_calls.copy()):
-            needs_caller = call.is_in_use() and (call.in_block or call.has_bare_grant)  # a running job ends by itself
-            if needs_caller and call.record.held_tokens and call.spec.overlaps(self.spec) and self._is_in_same_cluster(call):
-                return call
-        return None
-
-    def _is_in_same_cluster(self, other: LockCall) -> bool:
-        if other.core is self.core:
-            return True
-        return not other.core.is_inherited() and not other.core.endpoints.isdisjoint(self.core.endpoints)
 
     def check_breaker(self) -> None:
         """Fails fast during an outage, unless the caller's wait is at least the request timeout."""

@@ -625,6 +625,20 @@ child.join()
         eventually(lambda: is_free(self.path + "/before") and is_free(self.path + "/late"))
         self.assertFalse(is_free(self.path + "/in-margin"))
 
+    async def test_finished_caller_does_not_keep_a_lost_grant(self) -> None:
+        async def acquire() -> None:
+            await by_task.acquire_async()
+
+        by_task, by_thread = lock(self.path + "/task", margin=0), lock(self.path + "/thread", margin=0)
+        task, thread = asyncio.create_task(acquire()), threading.Thread(target=by_thread.acquire)  # both keep their contexts
+        thread.start()
+        await task
+        thread.join()
+        await asyncio.sleep(0)
+        for name in "/task", "/thread":
+            revoke(self.path + name)
+            await (await lock(self.path + name, wait=10).acquire_async()).release_async()
+
     def test_one_collection_finds_all_dropped_grants(self) -> None:
         self.run_script("""
 import gc, logging, time
@@ -654,7 +668,7 @@ assert not collections
 with mock.patch("lockstep._collector._BATCH_DELAY", 1):
     for call in own._core.calls.copy():
         call.interrupt("a test", "revoked")
-    lockstep.lock(path, wait=30).acquire().release()
+    lockstep.lock(path, wait=30, detached=True).acquire().release()
 assert finalized.wait(30) and collections == ["start", "stop"], collections
 """)
 
