@@ -59,6 +59,15 @@ def enter_and_exit(request: lockstep.Lock) -> None:
         pass
 
 
+def describe_rejection(request: lockstep.Lock) -> str:
+    """The message only names the holder if the server responds quickly, so callers retry."""
+    try:
+        request.acquire()
+    except NotAcquired as error:
+        return str(error)
+    raise AssertionError(f"{request} is free")
+
+
 def eventually(condition: Callable[[], object]) -> None:
     end = time.monotonic() + 60
     while not condition():
@@ -557,21 +566,22 @@ child.join()
                 pool.submit(own.lock(self.path + "/below", wait=3).acquire)
                 eventually(lambda: logs.output)
             self.assertRegex(logs.output[0], "still waiting .* held for .* by importer")
-            self.assertRaisesRegex(NotAcquired, "by importer", own.lock(self.path, wait=0, detached=True).acquire)
+            eventually(lambda: "by importer" in describe_rejection(own.lock(self.path, wait=0, detached=True)))
 
     def test_text_from_other_clients_is_escaped(self) -> None:
         forged, escaped = "Zürich\nERROR \x1b[2J\u2028\u202e", r"Zürich\nERROR \x1b[2J\u2028\u202e"
         with lockstep.Client(label=forged) as other, lockstep.Client() as own, self.assertLogs("lockstep") as logs:
             grant = other.lock(self.path).acquire()
-            self.assertRaisesRegex(NotAcquired, re.escape(escaped), own.lock(self.path, wait=0).acquire)
             with mock.patch("lockstep._acquire._LONG_WAIT_THRESHOLD", 0.1), ThreadPoolExecutor() as pool:
                 pool.submit(enter_and_exit, own.lock(self.path))
-                eventually(lambda: any("still waiting" in line for line in logs.output))
+                eventually(lambda: any("still waiting" in line and "Zürich" in line for line in logs.output))
+                eventually(lambda: escaped in describe_rejection(own.lock(self.path, wait=0)))
                 run_cli("release", self.path, "--force", "--now", "--reason", forged)
             grant.lost.wait()
             self.assertRaisesRegex(LockLost, re.escape(escaped), grant.release)
             eventually(lambda: any("revoked" in line and self.path in line for line in logs.output))
-        self.assertEqual(sum(escaped in line for line in logs.output), 2)
+        self.assertTrue(all(escaped in line for line in logs.output if "Zürich" in line))
+        self.assertIn(escaped, next(line for line in logs.output if "revoked" in line and self.path in line))
 
     def test_hold_limit_extends_and_expires(self) -> None:
         first = lock(self.path, hold=1.5, detached=True).acquire()
