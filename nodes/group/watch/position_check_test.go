@@ -40,6 +40,15 @@ func (n laggingNode) resumeAfterIndex(id, index uint64) {
 	synctest.Wait()
 }
 
+func (n laggingNode) finishCheck(problem *lockstepv1.Problem) {
+	n.t.Helper()
+	select {
+	case n.checkResults <- problem:
+	case <-clockwork.NewRealClock().After(10 * time.Second):
+		n.t.Fatal("no check is running")
+	}
+}
+
 func (n laggingNode) requireNoFrame() {
 	n.t.Helper()
 	synctest.Wait()
@@ -51,7 +60,7 @@ func TestWatcherAheadOfNodeGetsNoDuplicates(t *testing.T) {
 		n.resumeAfterIndex(1, 3)
 		applyEvents(n.hub, 2, "/a/2")
 		applyEvents(n.hub, 3, "/a/3", "/a/4")
-		n.checkResults <- nil
+		n.finishCheck(nil)
 		require.Equal(t, position(3, 1), n.requireStarted(1))
 		require.Equal(t, []string{"/a/4"}, n.readEventPaths(1, 1))
 	})
@@ -63,13 +72,13 @@ func TestOnlyTheLeaderDecidesThatAPositionIsBeyondTheLog(t *testing.T) {
 		n.resumeAfterIndex(2, 1)
 		n.requireStarted(2)
 		for range 3 {
-			n.checkResults <- &lockstepv1.Problem{Detail: "no leader"}
+			n.finishCheck(&lockstepv1.Problem{Detail: "no leader"})
 			n.requireNoFrame()
 		}
 		applyEvents(n.hub, 2, "/a/2")
 		require.Equal(t, []string{"/a/2"}, n.readEventPaths(2, 1))
 
-		n.checkResults <- nil
+		n.finishCheck(nil)
 		ended := n.requireEnded(1)
 		require.Equal(t, lockstepv1.WatchEnded_REASON_HISTORY_GONE, ended.GetReason())
 		require.EqualValues(t, uint64(math.MaxUint64), ended.GetOldestPosition().GetIndex())
@@ -83,12 +92,12 @@ func TestPositionNeedsACheckThatStartedAfterIt(t *testing.T) {
 		n.resumeAfterIndex(1, 2)
 		n.resumeAfterIndex(2, 3)
 		applyEvents(n.hub, 2, "/a/2")
-		n.checkResults <- nil
+		n.finishCheck(nil)
 		n.requireStarted(1)
 		n.requireNoFrame()
 		applyEvents(n.hub, 3, "/a/3")
 		require.Equal(t, []string{"/a/3"}, n.readEventPaths(1, 1))
-		n.checkResults <- nil
+		n.finishCheck(nil)
 		n.requireStarted(2)
 	})
 }
@@ -98,7 +107,7 @@ func TestWatchCanStopWhileItsPositionIsChecked(t *testing.T) {
 		n.resumeAfterIndex(1, 100)
 		n.sendRequest(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: 1}}})
 		require.Equal(t, lockstepv1.WatchEnded_REASON_STOPPED, n.requireEnded(1).GetReason())
-		n.checkResults <- nil
+		n.finishCheck(nil)
 		n.requireNoFrame()
 		require.Zero(t, n.hub.Stats().OpenWatches)
 	})
