@@ -121,7 +121,8 @@ func testCtrlCReachesCommandOnce(t *testing.T, c *harness.Cluster) {
 // The inner shell takes over the terminal, although its parent, the guard, is in another session.
 func testInteractiveShellAsCommand(t *testing.T, c *harness.Cluster) {
 	testenv.FindBinaryOrSkip(t, "bash")
-	term := c.StartTerminal(t, "sh", "-c", "PS1='"+harness.ShellPrompt+"' lockstep lock /wrapped/shell -- bash --norc -i; read x; echo outer-$x")
+	term := c.StartTerminal(t, "sh", "-c",
+		"PS1='"+harness.ShellPrompt+"' lockstep lock /wrapped/shell -- bash --norc -i; read x; echo outer-$x")
 	term.SendKeys(t, "sh -c 'echo begun-$((1+1)); read x; echo read-$x'\n")
 	term.WaitText(t, "begun-2")
 	suspendWithCtrlZ(t, term)

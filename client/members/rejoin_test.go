@@ -149,7 +149,8 @@ func TestRejoinPublishesTheLatestData(t *testing.T) {
 func TestRejoinPublishesWatchedData(t *testing.T) {
 	watchData := func(m *members.Membership) { clientapi.Of(m).WatchData() }
 	write := func(f *fixture, data string, opts ...client.ValueOption) {
-		_, err := f.otherClient.SetValue(f.t.Context(), groupPath+"/a", []byte(data), append(opts, client.ForToken(f.membership.Grant().Token()))...)
+		opts = append(opts, client.ForToken(f.membership.Grant().Token()))
+		_, err := f.otherClient.SetValue(f.t.Context(), groupPath+"/a", []byte(data), opts...)
 		require.NoError(f.t, err)
 	}
 	// delayEvents gives the partitioned member a backlog of events that takes about two seconds to arrive.

@@ -101,7 +101,7 @@ func (s *supervisor) reportStoppedLeftovers() {
 // killAllAndReportExit only reports the exit once no process is left, because lockstep then releases the lock.
 func (s *supervisor) killAllAndReportExit() int {
 	go func() {
-		for range s.requestCh { //nolint:revive // discard requests, so that lockstep never blocks on the pipe
+		for range s.requestCh { // discard requests, so that lockstep never blocks on the pipe
 		}
 	}()
 	hadSurvivors := false
