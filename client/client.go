@@ -109,8 +109,10 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 }
 
 // Acquire blocks until the lock at path is granted, ctx is done, or the [WithWait] limit is reached.
-// The caller must release the grant. If a grant is garbage collected without being released, the
-// client logs a warning and the lock remains held.
+// The caller must release the grant, even after a loss: the client keeps the lock until then.
+//
+// If a valid grant is garbage collected without being released, the client logs a warning and the lock
+// remains held. If a lost grant is, the client releases it, but not before the stop margin has ended.
 //
 // Each call has a separate owner, so calls in the same process exclude each other unless they are
 // nested with [Within]. Calls for the same path are queued in the order they were made, except

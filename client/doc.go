@@ -49,8 +49,8 @@
 // canceled when it becomes invalid.
 //
 // A lost grant never becomes valid again. Even after a loss, a revocation or [Client.Close], the client
-// keeps the lock until the function passed to Do returns. A grant from Acquire is kept until Release is
-// called or the stop margin (4s by default) has elapsed.
+// keeps the lock until the function passed to Do returns. A lost grant from Acquire is kept until Release is
+// called, so defer that call. After Close, it is kept for at most the stop margin (4s by default).
 //
 // Explicit sessions behave differently. If heartbeats are not acknowledged in time, the session enters
 // the JEOPARDY state and its grants' contexts are canceled with [ReasonJeopardy]. The session keeps

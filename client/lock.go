@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"weak"
 )
 
 // Lock is a handle for a single lock. It is safe for concurrent use. Like a sync.Mutex, it is not
@@ -149,7 +150,11 @@ func (l *Lock) checkRequest(ctx context.Context, call *lockCall, o *lockOptions)
 }
 
 // Grant represents an acquired lock. It is safe for concurrent use.
-type Grant struct{ *grantHandleState }
+type Grant struct {
+	*grantHandleState
+	// original keeps the application's handle reachable from copies of the struct.
+	original *Grant
+}
 
 // grantHandleState holds a Grant's state. It is a separate type so that the client can detect when the
 // application leaks a Grant without releasing it.
@@ -166,10 +171,15 @@ type grantHandleState struct {
 	releaseRequest *releaseRequest
 	// lossCancelFuncs holds the cancel functions of pending requests that must fail if this grant is lost.
 	lossCancelFuncs []*context.CancelCauseFunc
-	// isDetached is set once the grant is released or its stop margin has elapsed. If the grant had been
-	// lost by then, lossErr holds the error.
+	// yieldConfig is the WithYield option. Its callback is removed when the grant is lost.
+	yieldConfig yieldConfig
+	// isDetached is set once the grant is released or given up. If the grant had been lost by then,
+	// lossErr holds the error.
 	isDetached bool
 	lossErr    error
+	// applicationHandle is the Grant that the application has, and acquireCallers is the stack of its Acquire call.
+	applicationHandle weak.Pointer[Grant]
+	acquireCallers    []uintptr
 }
 
 // currentInfo returns the grant's current details without checking its validity.
@@ -241,8 +251,7 @@ func (g *Grant) HeldUntil() time.Time { return g.State().HeldUntil }
 
 // Context returns a context that is canceled when the grant is no longer valid. Its cause is an [*Error]
 // matching [ErrLost], with [ReasonRevoked] or [ReasonReleased] where applicable. When it is canceled, stop
-// working and call Release. Otherwise the client releases a grant from Acquire after the stop margin
-// ([Session.Grace]), and a grant from Do when the function returns.
+// working and call Release, or return from the Do function. The client keeps the lock until then.
 //
 // In an explicit session, the cause may instead be [ReasonJeopardy]. If the grant then recovers, call
 // Context again to get a new context.

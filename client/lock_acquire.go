@@ -185,11 +185,15 @@ func (a *acquireRequest) attachGrantLocked(p *requestedLock, token Token, remain
 		h.setHoldLimit(a.firstSentAt, remaining)
 	}
 	lock := p.lock
-	if lock.options.outerGrants != nil { // hand-over-hand locking must not retain every earlier grant
+	if lock.options.outerGrants != nil || lock.options.yieldConfig.callback != nil {
+		// Either option can keep a grant from being collected, such as each earlier one in hand-over-hand locking.
 		lock = new(*lock)
-		lock.options.outerGrants = nil
+		lock.options.outerGrants, lock.options.yieldConfig = nil, yieldConfig{}
 	}
-	p.grant = &Grant{&grantHandleState{session: a.session, lock: lock, grantRecord: h, lockCall: a.lockCall, releasedByDo: a.releasedByDo}}
+	p.grant = &Grant{grantHandleState: &grantHandleState{
+		session: a.session, lock: lock, grantRecord: h, lockCall: a.lockCall, releasedByDo: a.releasedByDo,
+		yieldConfig: p.lock.options.yieldConfig,
+	}}
 	a.session.grants.refCountsByOwner[h.owner]++
 	h.handles = append(h.handles, p.grant)
 }

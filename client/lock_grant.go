@@ -32,10 +32,11 @@ type grantRecord struct {
 	// endsOnJeopardy is set if the grant is permanently lost as soon as it becomes invalid. Otherwise it
 	// enters jeopardy and may recover.
 	endsOnJeopardy bool
-	// hasWarnedOfOpenBlock is set once the client has logged that it keeps the grant beyond its stop margin.
-	hasWarnedOfOpenBlock bool
-	// stopMarginTimer starts when the grant is lost.
+	// hasWarnedOfKeptLock is set once the client has logged that it keeps the grant beyond its stop margin.
+	hasWarnedOfKeptLock bool
+	// stopMarginTimer starts when the grant is lost, and sets hasStopMarginEnded.
 	stopMarginTimer    clockwork.Timer
+	hasStopMarginEnded bool
 	pendingExtendCount int
 	// pendingReentryCount counts the running Acquire calls that will share the grant.
 	pendingReentryCount int
@@ -129,6 +130,7 @@ func (h *grantRecord) cancelContextLocked(cause error) {
 func (h *grantRecord) removeAsLostLocked(cause error) {
 	h.session.grants.remove(h)
 	h.markLostLocked(cause)
+	h.giveUpUnusedHandlesLocked() // its stop margin may have ended earlier
 }
 
 // onEndedLocked handles a grant-ended event. by is non-nil only if an operator ended the grant immediately.
@@ -164,6 +166,9 @@ type grantSet struct {
 	// monitoredForExpiry holds the grants whose expiry must be monitored because a context or nested
 	// request depends on them.
 	monitoredForExpiry map[*grantRecord]struct{}
+	// awaitingCollection holds the lost grants that the next forced garbage collection checks, and
+	// collected holds those that a later collection found dropped.
+	awaitingCollection, collected []*grantRecord
 	// refCountsByOwner counts each owner's running Acquire calls and attached handles.
 	refCountsByOwner ownerCounts
 	// pendingRequestsByOwner counts each owner's pending acquires and releases.

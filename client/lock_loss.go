@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"lockstep/client/validity"
@@ -87,31 +84,10 @@ func (h *grantRecord) markLostLocked(cause error) {
 		for _, cancel := range g.lossCancelFuncs {
 			(*cancel)(h.endCause)
 		}
+		g.yieldConfig.callback = nil // it may refer to the application's handle, which must remain collectable
 	}
 	h.session.signalChangeLocked()
 	h.armStopMarginTimerLocked(h.session.Grace())
-}
-
-// armStopMarginTimerLocked starts the timer that gives up an invalid grant, unless it has already started.
-func (h *grantRecord) armStopMarginTimerLocked(margin time.Duration) {
-	s := h.session
-	if len(h.handles) == 0 || h.stopMarginTimer != nil || errors.Is(s.endCause, ReasonClosed) {
-		return
-	}
-	if !h.revoked {
-		margin += h.handles[0].lock.options.lockDelay // the server applies no lock delay after a release
-	}
-	h.stopMarginTimer = s.cluster.clock().AfterFunc(margin, func() {
-		s.mu.Lock()
-		h.endStopMarginLocked()
-		isKept, cause := len(h.handles) > 0 && s.endCause == nil && s.grants.has(h), h.checkValidLocked(s.cluster.readClocks())
-		shouldWarn := isKept && !h.hasWarnedOfOpenBlock
-		h.hasWarnedOfOpenBlock = h.hasWarnedOfOpenBlock || isKept
-		s.mu.Unlock()
-		if shouldWarn {
-			s.cluster.warn("lockstep: a lost lock is still held because its Do function has not returned", "path", h.path, "cause", cause)
-		}
-	})
 }
 
 // grantLostError is a context cause that records which grant interrupted a wait. Checking the grants
@@ -170,48 +146,5 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		g.lossCancelFuncs = slices.DeleteFunc(g.lossCancelFuncs, func(c *context.CancelCauseFunc) bool { return c == &cancel })
-	}
-}
-
-// endStopMarginLocked gives up the acquisitions that the application has not released within the stop margin.
-func (h *grantRecord) endStopMarginLocked() {
-	for _, g := range slices.Clone(h.handles) {
-		switch {
-		case g.releasedByDo: // Do releases it
-		case (h.endsOnJeopardy || h.session.isEnding) && h.needsReleaseLocked() && !g.lock.options.persistent:
-			g.releaseLocked(nil)
-		default: // the server is ending the grant, or it is persistent and must remain held
-			g.detachLocked()
-		}
-	}
-}
-
-// withLeakWarning returns a copy of the handle that the session does not reference. It logs a warning if
-// the copy is garbage collected while the lock is still held.
-func (g *Grant) withLeakWarning() *Grant {
-	log := g.session.cluster.deps.WarningLogger
-	if log == nil || g.releasedByDo || g.lock.options.yieldConfig.callback != nil { // a yield function still receives the grant
-		return g
-	}
-	const maxFrames = 12
-	callers := make([]uintptr, maxFrames)
-	callers = callers[:runtime.Callers(1, callers)]
-	handle := new(*g)
-	runtime.AddCleanup(handle, func(g *Grant) {
-		if !g.isReleasedOrLost() {
-			log.Warn("lockstep: a grant was dropped without Release; the lock stays held until its session ends",
-				"path", g.Path(), "acquired_at", callSite(callers))
-		}
-	}, g)
-	return handle
-}
-
-// callSite returns the file and line of the first caller outside this package and its subpackages.
-func callSite(callers []uintptr) string {
-	for frames := runtime.CallersFrames(callers); ; {
-		f, more := frames.Next()
-		if !more || !strings.HasPrefix(f.Function, "lockstep/client.") && !strings.HasPrefix(f.Function, "lockstep/client/") {
-			return fmt.Sprintf("%s:%d", f.File, f.Line)
-		}
 	}
 }

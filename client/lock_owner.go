@@ -142,7 +142,7 @@ func (call *lockCall) run(ctx context.Context, acquire func(context.Context) ([]
 	call.hasReturned, call.grants = true, slices.Clone(grants)
 	call.enclosingGrants = nil
 	for i, g := range grants {
-		grants[i] = g.withLeakWarning()
+		grants[i] = g.newApplicationHandle()
 	}
 	return grants, err
 }

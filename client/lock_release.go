@@ -111,7 +111,7 @@ func (g *Grant) awaitRelease(ctx context.Context, waiter chan error) error {
 // needsReleaseLocked reports whether the grant needs a release request. A revoked grant is released by
 // confirming the revocation instead.
 func (h *grantRecord) needsReleaseLocked() bool {
-	return h.session.endCause == nil && h.session.grants.has(h) && !h.revoked
+	return h.isOnServerLocked() && !h.revoked
 }
 
 // detachLocked records that the application is no longer using the acquisition.

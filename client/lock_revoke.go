@@ -7,6 +7,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/prose"
 	"lockstep/internal/testprobe"
 )
 
@@ -15,12 +16,18 @@ type yieldConfig struct {
 	callback func(context.Context, *Grant)
 }
 
+// yieldCall is a WithYield function and its argument.
+type yieldCall struct {
+	yieldConfig
+	grant *Grant
+}
+
 // WithYield gives the holder time to finish its work when the lock is revoked. On revocation, the client calls
 // do with a context that times out after the given duration. The grant remains valid until do returns or the
 // timeout expires. Without WithYield, the grant is lost as soon as the client is notified.
 //
-// In both cases, the lock is then handled like any other lost lock: Do keeps it until its function
-// returns, and a grant from Acquire is given up after the stop margin.
+// In both cases, the lock then stays held like any other lost lock, until Release is called or the Do
+// function returns. do may call Release.
 func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) LockOption {
 	return newPerLockOption("WithYield", func(o *lockOptions) {
 		o.yieldConfig = (yieldConfig{within, do})
@@ -39,10 +46,10 @@ func (h *grantRecord) onRevokingLocked(number uint64) {
 	if h.isConverting {
 		testprobe.Reached(testprobe.ClientRevokedDuringConversion)
 	}
-	var yielding []*Grant
+	var yielding []yieldCall
 	for _, g := range h.handles {
-		if h.endCause == nil && !s.isEnding && g.lock.options.yieldConfig.callback != nil {
-			yielding = append(yielding, g)
+		if h.endCause == nil && !s.isEnding && g.yieldConfig.callback != nil {
+			yielding = append(yielding, yieldCall{g.yieldConfig, g.applicationHandleLocked()})
 		}
 	}
 	if len(yielding) == 0 {
@@ -54,18 +61,17 @@ func (h *grantRecord) onRevokingLocked(number uint64) {
 }
 
 // runYieldCallbacks runs the WithYield callbacks and then invalidates the grant.
-func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
+func (h *grantRecord) runYieldCallbacks(yielding []yieldCall) {
 	s := h.session
 	var all sync.WaitGroup
-	for _, g := range yielding {
-		y := g.lock.options.yieldConfig
+	for _, y := range yielding {
 		all.Go(func() {
 			ctx, cancel := s.cluster.withTimeout(s.ctx, y.timeout)
 			defer cancel()
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				y.callback(ctx, g)
+				y.callback(ctx, y.grant)
 			}()
 			select {
 			case <-done:
@@ -81,9 +87,8 @@ func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
 }
 
 func (h *grantRecord) markRevokedLocked() {
-	if !h.revoked && h.stopMarginTimer != nil { // the timer of an earlier loss also waits for the lock delay
-		h.stopMarginTimer.Stop()
-		h.stopMarginTimer = nil
+	if !h.revoked { // the margin of an earlier loss includes the lock delay, and its collection may be long past
+		h.resetStopMarginLocked()
 	}
 	h.revoked = true
 	h.markLostLocked(h.revokedError())
@@ -131,7 +136,7 @@ type Revoker struct {
 	ForMove bool `json:"for_move,omitempty"`
 }
 
-// String returns the operator and the reason.
+// String returns the operator and the reason, with control characters escaped.
 func (r Revoker) String() string {
 	s := r.Principal
 	if r.Label != "" {
@@ -140,7 +145,7 @@ func (r Revoker) String() string {
 	if r.Reason != "" {
 		s += ": " + r.Reason
 	}
-	return s
+	return prose.EscapeControl(s)
 }
 
 // Revoker returns the operator who revoked the grant. It returns nil if the grant was not revoked by

@@ -39,10 +39,12 @@ func TestRevokedGrantIsValidUntilReleased(t *testing.T) {
 
 		s.revokeGrant("/a", g.Token())
 		synctest.Wait()
-		require.NoError(t, (<-waiting).err)
 		require.ErrorIs(t, context.Cause(ctx), ReasonRevoked)
 		require.ErrorIs(t, context.Cause(ctx), ErrLost)
+		sleep(time.Minute)
+		require.Empty(t, waiting)
 		require.ErrorIs(t, g.Release(t.Context()), ReasonNotHeld)
+		require.NoError(t, (<-waiting).err)
 		assert.Equal(t, 1, *acks)
 		assert.Equal(t, StateAlive, holder.State(), "the session goes on")
 	})
@@ -57,23 +59,22 @@ func TestStateFetchRevealsRevocation(t *testing.T) {
 		s.revokeGrant("/a", g.Token())
 		sleep(3 * time.Second)
 		assert.False(t, g.Held())
-		sleep(g.Session().Grace())
-		assert.Equal(t, 0, s.holderCount("/a"))
+		require.ErrorIs(t, g.Release(t.Context()), ReasonRevoked)
 		sleep(10 * time.Second)
+		assert.Equal(t, 0, s.holderCount("/a"))
 		assert.Equal(t, 1, *acks, "exactly one response")
 	})
 }
 
 func TestYieldCallbackDelaysRevocation(t *testing.T) {
-	const margin = 4 * time.Second
 	for name, c := range map[string]struct {
 		takes    time.Duration
 		releases bool
 		want     time.Duration
 	}{
-		"in time":            {2 * time.Second, false, 2*time.Second + margin},
+		"in time":            {2 * time.Second, false, 2 * time.Second},
 		"with a release":     {2 * time.Second, true, 2 * time.Second},
-		"longer than it may": {time.Hour, false, 7*time.Second + margin},
+		"longer than it may": {time.Hour, false, 7 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runInVirtualTime(t, func(t *testing.T) {
@@ -93,11 +94,16 @@ func TestYieldCallbackDelaysRevocation(t *testing.T) {
 				})))
 				s.revokeGrant("/a", g.Token())
 				began := testClock.Now()
-				waited := mustAcquireLock(t, s.connect(t, "bb").openSession(t).Lock("/a"))
+				<-g.Context().Done()
 				assert.InDelta(t, c.want.Seconds(), testClock.Since(began).Seconds(), 0.1)
+				<-yielded
+				sleep(time.Minute)
+				if !c.releases {
+					assert.Equal(t, 1, s.holderCount("/a"))
+					require.ErrorIs(t, g.Release(t.Context()), ReasonRevoked)
+				}
+				waited := mustAcquireLock(t, s.connect(t, "bb").openSession(t).Lock("/a"))
 				assert.Greater(t, waited.Token(), g.Token())
-				assert.False(t, g.Held())
-				<-yielded // the end of the test would interrupt its release
 			})
 		})
 	}
@@ -159,4 +165,9 @@ func TestReleaseReportsRevocationAfterEarlierLoss(t *testing.T) {
 		synctest.Wait()
 		require.ErrorIs(t, g.Release(t.Context()), ReasonRevoked)
 	})
+}
+
+func TestRevokerCannotForgeLogLines(t *testing.T) {
+	by := Revoker{Principal: "ops", Label: "a\nb", Reason: "c\x1b[2J"}
+	assert.Equal(t, `ops (a\nb): c\x1b[2J`, by.String())
 }

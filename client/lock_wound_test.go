@@ -44,13 +44,13 @@ func TestOlderOwnerWoundsYoungerHolder(t *testing.T) {
 		testClock.Sleep(time.Second)
 
 		asked := testClock.Now()
-		require.NoError(t, <-startAcquire(t, a.Lock("/y", client.Within(x))))
-		assert.GreaterOrEqual(t, testClock.Since(asked), work)
-		assert.ErrorIs(t, context.Cause(y.Context()), client.ReasonRevoked)
-		require.NoError(t, x.Release(t.Context()))
+		wounding := startAcquire(t, a.Lock("/y", client.Within(x)))
 		ended := <-waits
 		require.ErrorIs(t, ended, client.ReasonRevoked)
 		require.ErrorContains(t, ended, "the outer grant is no longer held")
+		assert.GreaterOrEqual(t, testClock.Since(asked), work)
+		require.ErrorIs(t, y.Release(t.Context()), client.ReasonRevoked)
+		require.NoError(t, <-wounding)
 	})
 }
 
@@ -109,9 +109,7 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 				got := startAcquire(t, x)
 				testClock.Sleep(time.Second)
 				kept := g.Held()
-				if kept {
-					require.NoError(t, g.Release(t.Context()))
-				}
+				assert.Equal(t, kept, g.Release(t.Context()) == nil)
 				require.NoError(t, <-got)
 				for _, g := range s.Grants() {
 					if g.Path() == "/x" {

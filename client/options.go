@@ -169,7 +169,7 @@ func WithHold(d time.Duration) LockOption {
 
 // WithLockDelay keeps the lock unavailable for d after its holder is lost, giving in-flight writes
 // time to finish. The delay applies when the session or hold expires and when an operator breaks the
-// lock. It also extends the stop margin of a grant from Acquire that is lost or closed.
+// lock. It also extends the stop margin of a grant from Acquire that is closed, or lost and dropped.
 func WithLockDelay(d time.Duration) LockOption {
 	return newPerLockOption("WithLockDelay", func(o *lockOptions) { o.lockDelay = d })
 }

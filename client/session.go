@@ -46,6 +46,8 @@ type Session struct {
 	isClientClosed bool
 	// closeWaitDeadline is the time at which a closing session stops waiting for the application to release its grants.
 	closeWaitDeadline time.Time
+	// hasCloseMarginEnded is set once that time has passed, if the session is still open.
+	hasCloseMarginEnded bool
 
 	// isHoldMarginDisabled keeps grants valid until their hold limit, with no stop margin. It is set by
 	// sessionAPI.DisableHoldMargin.
@@ -79,8 +81,8 @@ func (s *Session) ID() SessionID { return s.id }
 func (s *Session) TTL() time.Duration { return s.validity.ttl }
 
 // Grace returns the grace period, the final part of the TTL during which the session is invalid but
-// can still recover. It also serves as the stop margin, which is how long the client waits for work to
-// stop before it gives up a lost or revoked grant from Acquire.
+// can still recover. It also serves as the stop margin, which is how long work has to stop after
+// a loss or a close.
 func (s *Session) Grace() time.Duration { return s.validity.grace }
 
 // State returns [StateAlive] if the session is valid, [StateJeopardy] if it is invalid but may
@@ -135,7 +137,11 @@ func (s *Session) Events() <-chan SessionEvent {
 func (s *Session) Grants() []*Grant {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.grants.allHandles()
+	grants := s.grants.allHandles()
+	for i, g := range grants {
+		grants[i] = g.applicationHandleLocked()
+	}
+	return grants
 }
 
 // setStateLocked changes the state and notifies the listeners.
@@ -257,6 +263,7 @@ func (s *Session) checkDeadlines(now time.Time, rejected error) (maxIdle time.Du
 		return 0
 	}
 	s.refreshValidityLocked(s.cluster.readClocks())
+	s.giveUpCollectedGrantsLocked()
 	switch {
 	case s.requestWindow.hasLockRequest():
 		maxIdle = pingIntervalWhileQueued

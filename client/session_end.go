@@ -63,7 +63,9 @@ func (r *endRequest) sendWhenWorkStops() {
 	s.awaitReleasesLocked((*Grant).blocksSessionEnd)
 	if s.endCause == nil && s.hasGrantLocked((*Grant).outlastsStopMargin) {
 		r.notifyCallerLocked(errEndAwaitsWork)
+		s.hasCloseMarginEnded = true
 		for _, h := range s.grants.byLock {
+			h.resetStopMarginLocked()
 			h.armStopMarginTimerLocked(0) // the session has already waited for the margin
 		}
 		for s.endCause == nil && s.hasBlockingGrantLocked() {

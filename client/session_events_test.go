@@ -179,7 +179,9 @@ func TestRejectedCleanupIsRetried(t *testing.T) {
 			}
 		})
 		s.revokeGrant("/a", g.Token())
-		sleep(3*clientapi.DefaultConfig().BackoffMax + g.Session().Grace())
+		<-g.Context().Done()
+		require.ErrorIs(t, g.Release(t.Context()), ReasonRevoked)
+		sleep(2 * clientapi.DefaultConfig().BackoffMax)
 		assert.Zero(t, s.holderCount("/a"))
 		s.withMutex(func() { assert.Equal(t, [2]int{2, 2}, [2]int{states, reports}) })
 	})

@@ -63,8 +63,8 @@ func (t *Term) Proclaim(ctx context.Context, proclamation []byte) error {
 func (t *Term) Resign(ctx context.Context) error { return t.grant.Release(ctx) }
 
 // Context returns a context that is canceled when this process may no longer be the leader. The term
-// does not resume even if the session recovers. The next candidate is elected after Resign is called
-// or the stop margin elapses.
+// does not resume even if the session recovers. The client keeps the lock until Resign is called, so
+// call it once the work has stopped.
 func (t *Term) Context() context.Context { return t.grant.Context() }
 
 // Grant returns the underlying grant, which provides the fencing token and floor.

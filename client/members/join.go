@@ -38,7 +38,7 @@ type Option func(*Membership)
 
 // Strict guarantees that only one process uses a name at a time. The membership ends as soon as its
 // grant becomes invalid, before another process can acquire the name. A strict member does not survive
-// outages or rejoin.
+// outages or rejoin. It then withdraws, and keeps its name until Leave is called.
 func Strict() Option { return func(m *Membership) { m.isStrict = true } }
 
 // WithWait limits the total time that Join waits for the name to become available and the group to be unfrozen.
@@ -167,6 +167,9 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 		}
 		err = m.publishAndStart(ctx)
 		if err == nil {
+			if m.isStrict {
+				context.AfterFunc(m.validityCtx, m.withdrawAfterLoss)
+			}
 			return m, nil
 		}
 		_ = m.latestGrant.Load().Release(ctx) // continues in the background if ctx is done

@@ -21,6 +21,14 @@ func (m *Membership) Withdraw(ctx context.Context) error {
 	return m.withdrawTask.startAndWait(ctx, "withdraw", m.path, m.withdraw)
 }
 
+// withdrawAfterLoss unlists a strict member that has been told to stop. It may still be working, so only
+// Leave releases its name.
+func (m *Membership) withdrawAfterLoss() {
+	if !errors.Is(context.Cause(m.validityCtx), client.ReasonReleased) {
+		_ = m.Withdraw(context.Background()) // if it fails, the data ends with the grant
+	}
+}
+
 func (m *Membership) withdraw() error {
 	grant := m.awaitFinalGrant()
 	for tries := 0; ; tries++ {

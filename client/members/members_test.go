@@ -145,6 +145,11 @@ func TestStoppedStrictMemberIsUnlisted(t *testing.T) {
 		all, err := members.List(t.Context(), c, groupPath)
 		require.NoError(t, err)
 		assert.Empty(t, all)
+		_, err = c.Acquire(t.Context(), groupPath+"/a", client.WithWait(0))
+		require.ErrorIs(t, err, client.ErrHeld, "the member may still be working")
+		require.NoError(t, member.Leave(t.Context()))
+		_, err = c.Acquire(t.Context(), groupPath+"/a", client.WithWait(0))
+		require.NoError(t, err)
 	})
 }
 

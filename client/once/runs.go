@@ -9,6 +9,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 	"lockstep/internal/clientapi"
+	"lockstep/internal/prose"
 )
 
 // State is the progress or outcome of a run.
@@ -78,7 +79,7 @@ func (r Run) rejectionError() error {
 		sentinel = ErrFailed
 	}
 	return fmt.Errorf("not running %q of %s: %w (attempt %d, started at %s on %s)",
-		r.ID, r.Path, sentinel, r.Attempts, r.StartTime.Format(time.RFC3339), cmp.Or(r.Host, "an unknown host"))
+		r.ID, r.Path, sentinel, r.Attempts, r.StartTime.Format(time.RFC3339), cmp.Or(prose.EscapeControl(r.Host), "an unknown host"))
 }
 
 // Schedule describes when a scheduler starts a job.

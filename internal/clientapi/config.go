@@ -111,6 +111,7 @@ type Deps struct {
 	LimitDials bool
 	// WarningLogger, if not nil, replaces Logger for warnings about likely application bugs. It also
 	// enables the search for dropped grants, which depends on garbage collection and is not deterministic.
+	// Without it, a lost grant stays held until it is released or the client is closed.
 	WarningLogger *slog.Logger
 }
 
