@@ -45,13 +45,13 @@ function startWorker(): Worker {
 /** The receiver of a grant's updates. */
 export interface GrantHolder {
   readonly granted: AcquireResult;
-  /** Resolves when the work has stopped, or its margin has passed. */
+  /** Resolves when the work has stopped, or its margin has passed after a close. */
   readonly stopped: Promise<void>;
   hasOpenBlock(): boolean;
   update(state: GrantState): void;
   lossError(): Error | undefined;
-  /** Tells the work to stop. */
-  markLost(detail: string, reason: string): void;
+  /** Tells the work to stop, and limits a bare grant to one more margin. */
+  markClosed(detail: string): void;
 }
 
 interface RequestHooks<T> {
@@ -158,7 +158,7 @@ export class WorkerChannel {
     for (const [id, { method }] of [...this.#pendingRequests]) {
       if (WAITING_METHODS.includes(method)) void this.#withdraw(id, new errors.ClosedError(detail, "closed"));
     }
-    for (const holder of [...this.holders.values()]) holder.markLost(detail, "closed");
+    for (const holder of [...this.holders.values()]) holder.markClosed(detail);
     await Promise.all([...this.holders.values()].map((holder) => callers.includes(holder) || holder.stopped));
     const keep = [...this.holders.keys()];
     await this.call("close", keep).catch(() => {});
@@ -191,7 +191,7 @@ export class WorkerChannel {
   terminate(detail: string): void {
     if (!openChannels.delete(this)) return;
     this.#rejectPending(detail);
-    for (const holder of [...this.holders.values()]) holder.markLost(detail, "closed");
+    for (const holder of [...this.holders.values()]) holder.markClosed(detail);
     this.#port.close();
     if (openChannels.size) return;
     void worker?.terminate();

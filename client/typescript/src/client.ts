@@ -61,7 +61,7 @@ export class Client implements AsyncDisposable {
    */
   lock<T>(paths: Paths, work: Work<T>): Promise<T>;
   lock<T>(paths: Paths, options: LockOptions, work: Work<T>): Promise<T>;
-  /** Acquires the locks atomically. Without `await using`, they are also released `marginMs` after a loss or `close`. */
+  /** Acquires the locks atomically. Without `await using`, release them even after a loss. `close` releases them after `marginMs`. */
   lock(paths: Paths, options?: LockOptions): Promise<Grant>;
   async lock(paths: Paths, ...args: unknown[]): Promise<unknown> {
     const [options, work] = check.splitOptionsAndWork<LockOptions, Work<unknown>>(args, check.LOCK_OPTIONS);

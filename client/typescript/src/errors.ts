@@ -1,3 +1,8 @@
+/** Keeps text from other clients, such as a label, from forging log lines or terminal output. */
+export function escapeControl(text: string): string {
+  return text.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
 /** Base class for Lockstep errors. */
 export class LockstepError extends Error {
   /** A machine-readable code such as "timed_out". May be empty. */

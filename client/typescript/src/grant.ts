@@ -17,6 +17,7 @@ export const openBlocks = () => blockContext.getStore()?.filter((frame) => frame
 /** The reference is weak because a frame can reach its grant, through a listener or a stack trace. */
 const droppedGrants = new FinalizationRegistry<{ ref: WeakRef<CallFrame>; site: string }>(({ ref, site }) => {
   const frame = ref.deref();
+  frame?.markDropped();
   if (!frame || frame.invalidError()) return;
   frame.held.channel.warn(`the grant for ${frame.held.paths[0]} was dropped but is still held. It was acquired\n${site}`);
 });
@@ -64,18 +65,21 @@ export async function runOrReturnGrant(
   return result;
 }
 
-/** The methods can be destructured. Each one keeps the grant alive, which avoids a false warning about a dropped grant. */
+/** The methods can be destructured. Each one keeps the grant alive, so a grant is only dropped once nothing can release it. */
 function newGrant(granted: CallFrame, paths: string[], hasValue: boolean): Grant {
   const frame = () => framesByGrant.get(grant)!;
   const { held } = granted;
   const path = paths[0]!;
   const fences = new Map(paths.map((path) => [path, held.granted.fences.get(path)!]));
+  let signal: AbortSignal | undefined;
   const grant: Grant = {
     path,
     ...fences.get(path)!,
     fences,
     get signal() {
-      return frame().signal();
+      const current = frame().signal();
+      signal ??= current; // the frame lets go of it after a loss
+      return signal;
     },
     check() {
       const problem = frame().invalidError();

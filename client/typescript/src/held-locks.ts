@@ -14,7 +14,8 @@ const MAX_SLEEP_MS = 30_000;
 export interface HeldLocksUser {
   readonly isOpenBlock: boolean;
   onLoss(loss: LockLostError): void;
-  onMarginEnd(): void;
+  /** `mustGiveUp` is set if only an open block can keep the locks any longer. */
+  onMarginEnd(mustGiveUp: boolean): void;
 }
 
 /** The locks of one server request. Reentrant calls share them, and the last one releases them. */
@@ -28,7 +29,9 @@ export class HeldLocks implements GrantHolder {
   /** Never grows after a loss, even if the session recovers. */
   #remainingMs = Infinity;
   #timer?: NodeJS.Timeout;
-  #hasWarnedOfOpenBlock = false;
+  /** Starts when the client is closed, which may be long after a loss. */
+  #closeMargin?: Countdown;
+  #hasWarnedOfKeptLock = false;
 
   constructor(
     readonly channel: WorkerChannel,
@@ -71,10 +74,17 @@ export class HeldLocks implements GrantHolder {
   markLost(detail: string, reason: string): void {
     if (this.#loss) return;
     const error = this.newLostError(detail, reason);
+    void error.stack; // until it is formatted, the stack keeps the grant that was being checked from being collected
     this.#loss = { error, margin: startCountdown(this.granted.marginMs) };
     this.#scheduleCheck(this.granted.marginMs);
     for (const user of this.users) user.onLoss(error);
     if (reason !== "closed") this.channel.warn(error.message);
+  }
+
+  markClosed(detail: string): void {
+    this.#closeMargin ??= startCountdown(this.granted.marginMs);
+    this.markLost(detail, "closed");
+    this.#scheduleCheck(0);
   }
 
   /** Removes a user. Returns an error if the server's response shows that the lock had been lost. */
@@ -115,11 +125,15 @@ export class HeldLocks implements GrantHolder {
   #checkValidity(): void {
     if (!this.lossError()) return this.#scheduleCheck(this.#validMs() - this.granted.marginMs);
     if (this.marginLeftMs()) return this.#scheduleCheck(this.marginLeftMs());
-    for (const user of this.users) user.onMarginEnd();
-    if (this.hasOpenBlock() && this.#mayHoldLocks() && !this.#hasWarnedOfOpenBlock) {
-      this.#hasWarnedOfOpenBlock = true;
-      this.channel.log("warn", `lock ${this.paths.join(", ")} was lost, but is still held because its callback or block has not finished`);
+    const closeLeftMs = timeLeft(this.#closeMargin);
+    for (const user of this.users) user.onMarginEnd(!closeLeftMs || !this.#mayHoldLocks());
+    if (this.users.size && this.#mayHoldLocks() && !this.#hasWarnedOfKeptLock) {
+      this.#hasWarnedOfKeptLock = true;
+      const cause = this.hasOpenBlock() ? "its callback or block has not finished" : "its grant has not been released";
+      this.channel.log("warn", `lock ${this.paths.join(", ")} was lost, but is still held because ${cause}`);
     }
-    this.#resolveStopped();
+    if (!this.#closeMargin) return;
+    if ([...this.users].some((user) => !user.isOpenBlock)) this.#scheduleCheck(closeLeftMs);
+    else this.#resolveStopped();
   }
 }

@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import type { WorkerChannel } from "./channel.js";
-import { LockLostError, type LockstepError, NotAcquiredError, RunRejectedError, UnavailableError } from "./errors.js";
+import { escapeControl, LockLostError, type LockstepError, NotAcquiredError, RunRejectedError, UnavailableError } from "./errors.js";
 import { frameOf } from "./grant.js";
 import type { HeldLocks } from "./held-locks.js";
 import * as check from "./options.js";
@@ -140,5 +140,5 @@ export class RunAttempt {
 
 function newRunRejectedError({ path, id, state, host }: Run): RunRejectedError {
   const [reason, problem] = state === "failed" ? ["failed", "has failed"] : ["unfinished", "was started and never finished"];
-  return new RunRejectedError(`not running "${id}" of ${path}: the run ${problem} on ${host}; pass retry: true to rerun`, reason);
+  return new RunRejectedError(`not running "${id}" of ${path}: the run ${problem} on ${escapeControl(host)}; pass retry: true to rerun`, reason);
 }

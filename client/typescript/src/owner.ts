@@ -19,13 +19,15 @@ let lastOwnerID = 0;
 export class CallFrame implements HeldLocksUser {
   readonly owner: number;
   readonly #stack: Set<CallFrame>;
-  readonly #controller = new AbortController();
+  #controller = new AbortController();
   #held?: HeldLocks;
   /** Set while a callback or an `await using` block has the grant. */
   inBlock = false;
   #keepsProcessAlive = false;
   /** Set if a loss interrupted the block, which then keeps its locks for the margin. */
   #isInterrupted = false;
+  /** Set once the grant has been garbage collected, so the application cannot release it. */
+  #isDropped = false;
   /** The first loss of any of the owner's locks during this call. */
   #firstOwnerLoss?: LockLostError;
   /** Why the grant is no longer valid, once it is released or its block has ended. */
@@ -103,12 +105,22 @@ export class CallFrame implements HeldLocksUser {
       if (!frame.isGranted) frame.#controller.abort(loss);
     }
     this.#controller.abort(loss);
+    // The listeners will not be called again, but may keep a dropped grant from being collected.
+    const { reason } = this.#controller.signal;
+    this.#controller = new AbortController();
+    this.#controller.abort(reason);
   }
 
-  /** Releases a lost bare grant. An open block keeps its locks, but may be hung, so it must not prevent an exit. */
-  onMarginEnd(): void {
+  /** Releases the locks unless the application may still be using them. It may be hung, so it must not prevent an exit. */
+  onMarginEnd(mustGiveUp: boolean): void {
     this.keepProcessAlive(false);
-    if (!this.isOpenBlock) this.release().catch(() => {});
+    if (!this.isOpenBlock && (mustGiveUp || this.#isInterrupted || this.#isDropped)) this.release().catch(() => {});
+  }
+
+  /** A valid grant stays held, because its work may still be running. A lost one is released when its margin has ended. */
+  markDropped(): void {
+    this.#isDropped = true;
+    this.held.update({});
   }
 
   keepProcessAlive(keep: boolean): void {

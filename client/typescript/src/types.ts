@@ -83,8 +83,9 @@ export interface Fence {
 
 /**
  * A handle to held locks. `path`, `token` and `floor` refer to the first lock in the request. If the grant is
- * garbage collected, the locks remain held and a warning is logged. After a loss, a revocation or `close`, a callback
- * or an `await using` block keeps its locks until it exits. Otherwise, they are released after `marginMs`.
+ * garbage collected while valid, the locks remain held and a warning is logged. After a loss or a revocation, they stay
+ * held until the block exits, or the grant is released or garbage collected. `close` releases a grant without a block
+ * after `marginMs`.
  */
 export interface Grant extends Fence, AsyncDisposable {
   readonly path: string;

@@ -235,6 +235,34 @@ test("every callback that keeps a lock after a loss is logged", async () => {
   await Promise.all(calls.map((call) => assert.rejects(call, LockLostError)));
 });
 
+test("a lost grant that was dropped is released, but not before its margin ends", () => {
+  runScript(`import { execFileSync } from "node:child_process";
+    import { setTimeout as sleep } from "node:timers/promises";
+    const path = "/node/dropped/lost";
+    let lostAt;
+    await (async () => {
+      const grant = await lock(path, { marginMs: 4000 });
+      grant.signal.addEventListener("abort", () => (lostAt = grant.path && performance.now()));
+      assert.throws(() => execFileSync("lockstep", ["release", path, "--force", "--timeout=1s"], { stdio: "pipe" }), { status: 75 });
+      assert.throws(() => {
+        for (;;) grant.check();
+      });
+    })();
+    while ((await client.explain(path)).holders.length) await sleep(50, gc());
+    assert(performance.now() - lostAt > 3900);`);
+});
+
+test("errors escape text from other clients", async () => {
+  const warnings: string[] = [];
+  await using own = new Client({ label: "a\nforged\x1b", logger: recordingLogger(warnings) });
+  const grant = await own.lock("/node/escaped");
+  await assert.rejects(own.lock(grant.path, { waitMs: 50 }), { message: /by a\\u000aforged\\u001b/ });
+  assert.throws(() => runCLI("release", grant.path, "--force", "--timeout=1s", "--reason", "b\nforged"), { status: 75 });
+  await eventually(() => grant.signal.aborted);
+  await assert.rejects(grant.release(), { message: /\(b\\u000aforged\)/ });
+  assert(!warnings.join().includes("\n"));
+});
+
 test("a script that reads the signal of a forgotten grant exits", async () => {
   runScript(`const { signal } = await lock("/node/forgotten/signal"); assert(!signal.aborted);`);
   assert(await isFree("/node/forgotten/signal"));

@@ -1,5 +1,6 @@
 // Values, holders and waiters.
 
+import { escapeControl } from "../errors.js";
 import type { LockState, Party, Value } from "../types.js";
 import type { Json } from "./http.js";
 import type { ClusterLink, WantedCheck } from "./link.js";
@@ -46,7 +47,7 @@ export async function describeBlocker(
     if (!grant) continue;
     const { ms, label } = party(grant);
     const own = ownSession && grant.session === ownSession ? ", which is this process" : "";
-    return `; ${grant.path ?? path} has been held for ${Math.round(ms / 1000)} s by ${label || "a closed session"}${own}`;
+    return `; ${grant.path ?? path} has been held for ${Math.round(ms / 1000)} s by ${escapeControl(label) || "a closed session"}${own}`;
   }
   return "";
 }

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Countdown, HOLD_DRIFT_FACTOR, now, startCountdown, timeLeft } from "../clock.js";
 import { ConfigError, DeadlockError, DeniedError, LockstepError, NotAcquiredError, RejectedError, UnavailableError } from "../errors.js";
+import { escapeControl } from "../errors.js";
 import type { WorkerMessage, WorkerSettings } from "../protocol.js";
 import type { AcquireRecord } from "./acquire-record.js";
 import { type Json, nanoseconds, parseEnum, POOL_SIZE, positionKey } from "./http.js";
@@ -399,6 +400,6 @@ export class Session {
 }
 
 function describeGrantEnd({ revoker, reason }: Json): string {
-  if (revoker) return `it was revoked by ${revoker.principal} (${revoker.reason ?? "no reason given"})`;
+  if (revoker) return escapeControl(`it was revoked by ${revoker.principal} (${revoker.reason ?? "no reason given"})`);
   return `it was released by the server: ${parseEnum(reason).replaceAll("_", " ")}`;
 }
