@@ -4,6 +4,7 @@ import atexit
 import importlib
 import itertools
 import logging
+import math
 import multiprocessing
 import os
 import sys
@@ -194,6 +195,7 @@ class ClientCore:
         self.poll_limiters: WeakValueDictionary[tuple[str, ...], Semaphore] = WeakValueDictionary()
         """Limits how many waits poll the same rate limiters."""
         self.closing = False
+        self.close_started_at = -math.inf
         self.closed, self.holder_stopped = Latch(), Condition()
         self.may_explain, self.may_warn = _TokenBucket().try_take, _TokenBucket().try_take
         self.collector = Collector(self.loop)
@@ -255,6 +257,7 @@ class ClientCore:
     def close(self) -> None:
         """Starts shutting down. The sessions stay alive until the last holder has stopped."""
         if not self.closing:
+            self.close_started_at = now()
             self.closing = True
             self.post(lambda: self.loop.spawn(self._shut_down()))
 

@@ -120,13 +120,17 @@ class LockCall(BackgroundCall[None]):
         changed = self.record.changed
         while not self.invalid_error():
             await changed.wait(min(self.record.time_left() - self.margin, _MAX_SLEEP))
-        end = now() + self.margin
-        while not self.stopped and now() < end:
-            await changed.wait(end - now())
+        await self._wait_for_stop(now() + self.margin)
         if self._is_kept_after_loss():
             await self._keep_beyond_margin()
+        if self.has_bare_grant and self.record.held_tokens:  # a close starts its own margin, even long after the loss
+            await self._wait_for_stop(self.core.close_started_at + self.margin)
         self.stopped = True
         self.core.holder_stopped.notify()
+
+    async def _wait_for_stop(self, deadline: float) -> None:
+        while not self.stopped and now() < deadline:
+            await self.record.changed.wait(deadline - now())
 
     async def _keep_beyond_margin(self) -> None:
         caller = self.callers[0]
