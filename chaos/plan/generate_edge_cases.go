@@ -109,9 +109,10 @@ func (g *generator) addRevokedHolder(r *rand.Rand) {
 	g.addLoopingWorker(r, "w316", 2*time.Second, &Revoke{Path: path})
 }
 
-// addStuckBlocks adds Do functions that ignore cancellation, usually for longer than the stop margin. One
-// runs in the default session, where a loss is permanent, and one in a session that another worker keeps
-// closing. Their client is stopped, and a clock jump makes it lose its grants while its sessions survive.
+// addStuckBlocks adds holders that ignore cancellation, usually for longer than the stop margin. A Do function
+// and a bare grant use the default session, where a loss is permanent. Another Do function runs in a session
+// that another worker keeps closing. Their client is stopped, and a clock jump makes it lose its grants while
+// its sessions survive.
 func (g *generator) addStuckBlocks(r *rand.Rand) {
 	const defaultSessionPath, explicitSessionPath = "/stuck-default", "/stuck-explicit"
 	s := g.plan.Settings
@@ -134,6 +135,7 @@ func (g *generator) addStuckBlocks(r *rand.Rand) {
 	}
 	addHolder("w317", defaultSessionPath, APIClientDo)
 	addHolder("w318", explicitSessionPath, APIDoFunc)
+	addHolder("w321", defaultSessionPath, APIClientAcquire)
 	closeSession := Step{ThinkTime: logUniformTime(r, 2*time.Second, 15*time.Second), Action: new(EndSession)}
 	g.plan.Workers = append(g.plan.Workers, Worker{Client: client, Name: "w319", SessionOwner: "w318", Steps: []Step{closeSession}})
 	if random.OneIn(r, 2) {

@@ -60,8 +60,8 @@ type Acquire struct {
 	ReentryCount int
 	// HoldFor is how long the grant is held, if it stays valid that long.
 	HoldFor time.Duration
-	// IgnoreCancelFor is how long a Do function keeps running after it is canceled or its grant becomes
-	// invalid, like a worker that is stuck in a slow call. It always returns when the safety phase ends.
+	// IgnoreCancelFor is how long a Do function or a caller of Client.Acquire keeps working after it is canceled or
+	// its grant becomes invalid, like a worker that is stuck in a slow call. It always stops when the safety phase ends.
 	IgnoreCancelFor time.Duration
 	// WriteInterval is the interval between writes to the guarded resource. Each write first checks that the grant
 	// is valid. Zero means a single write on acquisition.

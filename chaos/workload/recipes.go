@@ -127,7 +127,13 @@ func (w *worker) runJoinGroup(ctx context.Context, step *plan.JoinGroup) bool {
 			return member.Leave(ctx) == nil // the member's data is now unknown
 		}
 	}
-	readMember := func() (history.Value, error) { return w.findMember(ctx, step.Path) }
+	readMember := func() (history.Value, error) {
+		value, err := w.findMember(ctx, step.Path)
+		if err == nil && value.Data == "" && step.StrictMembership {
+			err = context.Cause(member.Context()) // a strict member withdraws when it is told to stop
+		}
+		return value, err
+	}
 	w.sleepOrWake(ctx, step.HoldFor, w.deps.HealedCh, member.Context().Done())
 	w.readBackRecipeData(member.Grant(), data, readMember)
 	if !step.StrictMembership {

@@ -51,19 +51,11 @@ func (w *worker) acquireViaClient(ctx context.Context, req acquireRequest) bool 
 		return false
 	}
 	w.lastGrant = w.recordAndTrackGrant(op, req, g)
-	// Release a lost grant immediately, even during another call, so that the release is recorded within
-	// the stop margin.
-	tracked, released := w.lastGrant, make(chan struct{})
-	helper := &worker{clientProcess: w.clientProcess, name: w.name + ".1"}
-	stop := context.AfterFunc(g.Context(), func() {
-		defer close(released)
-		helper.releaseGrant(ctx, tracked, 0 /* timeout */)
-	})
+	tracked := w.lastGrant
 	w.holdAndWrite(ctx, req, tracked)
-	if stop() {
-		w.releaseGrant(ctx, tracked, 0 /* timeout */)
-	} else {
-		<-released
+	if req.IgnoreCancelFor > 0 && !g.Held() {
+		w.sleepUnlessHealed(ctx, req.IgnoreCancelFor)
 	}
+	w.releaseGrant(ctx, tracked, 0 /* timeout */)
 	return true
 }

@@ -19,20 +19,20 @@ type revocableGrant struct {
 	clusterToken
 	path    string
 	session uint64
-	// openBlocks holds the workers whose Do function is using the grant.
-	openBlocks []string
-	// isDelivered is set once a call has returned the grant, and isBare if that call was not a block.
-	isDelivered, isBare bool
+	// holders has the worker of each unreleased acquisition.
+	holders []string
+	// isDelivered is set once a call has returned the grant.
+	isDelivered bool
 	// maxYieldDelay is the longest yield that those calls asked for.
 	maxYieldDelay time.Duration
 	// revokedAt is when the revocation was logged, and noticedAt is a time at which the client had seen it.
 	revokedAt, noticedAt time.Duration
 	revokedSeq           uint64
-	blockExitedAt        time.Duration
+	releasedAt           time.Duration
 }
 
-// revokedGrantChecker checks that a client gives up a revoked grant once its block has exited, or, for a
-// bare grant, once the stop margin has ended. Retention checks that it does not do so earlier.
+// revokedGrantChecker checks that a client gives up a revoked grant once the application has
+// released it. Retention checks that it does not do so earlier.
 type revokedGrantChecker struct {
 	*Assessment
 	maxClockRate float64
@@ -69,9 +69,12 @@ func checkRevokedGrantsAreReleased(log *history.Log, a *Assessment) {
 func (c *revokedGrantChecker) recordCall(l history.Line, call history.Call) {
 	c.callsByOp[call.Op] = call
 	g := c.grants[clusterToken{l.Cluster, call.Token}]
-	if g != nil && call.Operation == history.OpRelease && slices.Contains(g.openBlocks, call.Worker) {
-		g.openBlocks = slices.DeleteFunc(g.openBlocks, func(worker string) bool { return worker == call.Worker })
-		g.blockExitedAt = l.At
+	if g == nil || call.Operation != history.OpRelease {
+		return
+	}
+	if i := slices.IndexFunc(g.holders, func(worker string) bool { return isSameWorker(worker, call.Worker) }); i >= 0 {
+		g.holders = slices.Delete(g.holders, i, i+1)
+		g.releasedAt = l.At
 	}
 }
 
@@ -83,11 +86,8 @@ func (c *revokedGrantChecker) recordReturn(l history.Line, e history.Return) {
 	}
 	for i := range 1 + len(e.AdditionalGrants.Items()) {
 		g := getOrCreate(c.grants, clusterToken{l.Cluster, e.ForLock(i).Token})
-		g.isDelivered, g.isBare = true, g.isBare || !call.IsBlock
+		g.isDelivered, g.holders = true, append(g.holders, call.Worker)
 		g.maxYieldDelay = max(g.maxYieldDelay, call.YieldDelay)
-		if call.IsBlock {
-			g.openBlocks = append(g.openBlocks, call.Worker)
-		}
 	}
 }
 
@@ -110,7 +110,7 @@ func (c *revokedGrantChecker) applyEntry(l history.Line, e history.Entry) {
 
 // reportIfOverdue checks a revoked grant whenever its client proves that the session is alive.
 //
-// The client waits for the yield callback, then for the block or for the stop margin. It starts no later
+// The client waits for the yield callback, then for the application. It starts no later
 // than the first heartbeat that finds its grants up to date. Its acknowledgment then needs a leader, which
 // takes at most maxFailoverTime without faults.
 func (c *revokedGrantChecker) reportIfOverdue(l history.Line, ack history.HeartbeatAck, g *revocableGrant) (isReported bool) {
@@ -118,16 +118,12 @@ func (c *revokedGrantChecker) reportIfOverdue(l history.Line, ack history.Heartb
 		return false
 	}
 	g.noticedAt = cmp.Or(g.noticedAt, l.At)
-	delay := g.maxYieldDelay
-	if g.isBare {
-		delay += ack.Grace
-	}
-	limit := time.Duration(float64(delay)*c.maxClockRate) + maxFailoverTime
-	waited := l.At - max(g.noticedAt, g.blockExitedAt)
-	if !g.isDelivered || len(g.openBlocks) > 0 || waited <= limit || !c.stability.wasStableFor(ack.Client, l.At, limit) {
+	limit := time.Duration(float64(g.maxYieldDelay)*c.maxClockRate) + maxFailoverTime
+	waited := l.At - max(g.noticedAt, g.releasedAt)
+	if !g.isDelivered || len(g.holders) > 0 || waited <= limit || !c.stability.wasStableFor(ack.Client, l.At, limit) {
 		return false
 	}
-	c.reportViolation([]uint64{g.revokedSeq, l.Seq}, "%s: %s still holds the revoked token %d after %v without an open block (limit %v)",
+	c.reportViolation([]uint64{g.revokedSeq, l.Seq}, "%s: %s still holds the revoked token %d %v after its release (limit %v)",
 		g.path, ack.Client, g.token, waited.Round(time.Millisecond), limit.Round(time.Millisecond))
 	return true
 }

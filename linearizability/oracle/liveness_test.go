@@ -161,12 +161,13 @@ func TestLivenessChecksThatRevokedGrantsAreReleased(t *testing.T) {
 		isDataLost         bool
 		isOverdue          bool
 	}{
-		"bare grant within the margin": {keptFor: grace + 4*time.Second},
-		"bare grant after the margin":  {keptFor: grace + 8*time.Second, isOverdue: true},
-		"session ID that is reused":    {keptFor: time.Minute, isDataLost: true},
-		"open block":                   {isBlock: true, keptFor: time.Minute},
-		"block that has just exited":   {isBlock: true, hasExited: true, keptFor: 4 * time.Second},
-		"block that exited earlier":    {isBlock: true, hasExited: true, keptFor: 8 * time.Second, isOverdue: true},
+		"unreleased bare grant":             {keptFor: time.Minute},
+		"bare grant that was just released": {hasExited: true, keptFor: 4 * time.Second},
+		"bare grant released earlier":       {hasExited: true, keptFor: 8 * time.Second, isOverdue: true},
+		"session ID that is reused":         {hasExited: true, keptFor: time.Minute, isDataLost: true},
+		"open block":                        {isBlock: true, keptFor: time.Minute},
+		"block that has just exited":        {isBlock: true, hasExited: true, keptFor: 4 * time.Second},
+		"block that exited earlier":         {isBlock: true, hasExited: true, keptFor: 8 * time.Second, isOverdue: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, p, g := buildHolderHistory(t, nil)

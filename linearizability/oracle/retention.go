@@ -11,9 +11,8 @@ import (
 // Retention checks that clients do not abandon sessions or grants early. On the client's clock, a session and its
 // grants are valid for TTL - grace after the last acknowledged heartbeat was sent. A grant with a hold limit is
 // valid for (1-2r) times its remaining time, measured from when the request was sent, where r is the clock drift
-// bound. Only a log entry, the application or a forward clock jump can shorten these periods. A client also waits
-// for the application or the stop margin before it acknowledges a revocation, and keeps the grant and
-// session of a Do function until it returns.
+// bound. Only a log entry, the application or a forward clock jump can shorten these periods. A client also keeps
+// a grant and its session until the application releases the grant, even after a loss or a revocation.
 var Retention = Oracle{history.OracleRetention, "Clients never abandon a session, grant or wait prematurely.", checkRetention}
 
 func checkRetention(log *history.Log) Assessment {
@@ -76,6 +75,8 @@ type serverSession struct {
 	ended bool
 	// isAbandoned is set if the workload has stopped the session's heartbeats.
 	isAbandoned bool
+	// isClosing is set once the application has ended the session or closed its client.
+	isClosing bool
 	// minValidity is how long a heartbeat keeps the session valid, according to the service.
 	minValidity time.Duration
 	// workStopMargin is how long work may continue after a grant becomes invalid. It equals the grace period.
@@ -148,8 +149,10 @@ func (rc *retentionChecker) dropClientSessions(client string) {
 }
 
 // closeClientSession records that the application has closed a session. Its grants are no longer valid, but
-// the client must keep it alive for any open blocks.
+// the client must keep it alive for any running Do functions.
 func (rc *retentionChecker) closeClientSession(key clientSessionKey) {
+	rc.ensureServerSession(key.session).isClosing = true
+	rc.dropBlocks(func(b openBlock) bool { return b.isBare && b.clientSessionKey == key })
 	if s := rc.clientSessions[key]; s != nil && rc.hasOpenBlock(key) {
 		s.isReturnedToApp = false
 		return
@@ -175,8 +178,8 @@ func (rc *retentionChecker) recordCall(l history.Line, c history.Call) {
 		}
 		rc.clientCloseTimes[c.Client] = append(rc.clientCloseTimes[c.Client], l.At)
 	case history.OpRelease:
-		rc.dropBlocks(func(b openBlock) bool { return b.worker == c.Worker })
 		g := rc.ensureGrant(c.Token)
+		rc.recordBlockEnd(c, g)
 		g.releasingWorkers[c.Worker], g.releasingWorkers[baseWorkerName(c.Worker)] = true, true
 	}
 }

@@ -6,23 +6,42 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// openBlock is a running Do function. Its client must keep the grant and the session until the
-// function returns, even if the grant is lost or revoked, or the application has called Close or End.
+// openBlock is a running Do function, or the code between Acquire and Release. Its client must keep the
+// grant and the session until it ends, even if the grant is lost or revoked. A Do function also outlasts
+// Close and End.
 type openBlock struct {
 	clientSessionKey
 	worker string
 	grant  *retainedGrant
-	// seq is the event at which the function received the grant.
+	// isBare is set if the grant came from Acquire.
+	isBare bool
+	// seq is the event at which the application received the grant.
 	seq uint64
 }
 
 // requiresGrant reports whether the block still obliges its client to keep the grant.
 func (b openBlock) requiresGrant() bool { return b.grant.endedAt == 0 }
 
+// String describes why the client must keep the grant.
+func (b openBlock) String() string {
+	if b.isBare {
+		return b.worker + " had not released it"
+	}
+	return "the Do function of " + b.worker + " was still running"
+}
+
 // recordBlockStart tracks a block, unless its session is already gone.
-func (rc *retentionChecker) recordBlockStart(l history.Line, c history.Call, e history.Return) {
-	if s := rc.ensureServerSession(e.Session); !s.ended && !s.isAbandoned {
-		rc.openBlocks = append(rc.openBlocks, openBlock{clientSessionKey{c.Client, e.Session}, c.Worker, rc.ensureGrant(e.Token), l.Seq})
+func (rc *retentionChecker) recordBlockStart(l history.Line, c history.Call, session uint64, g *retainedGrant) {
+	if s := rc.ensureServerSession(session); !s.ended && !s.isAbandoned && (c.IsBlock || !s.isClosing) {
+		rc.openBlocks = append(rc.openBlocks, openBlock{clientSessionKey{c.Client, session}, c.Worker, g, !c.IsBlock, l.Seq})
+	}
+}
+
+// recordBlockEnd handles a release. A worker can have several acquisitions of one grant, and releases each.
+func (rc *retentionChecker) recordBlockEnd(c history.Call, g *retainedGrant) {
+	i := slices.IndexFunc(rc.openBlocks, func(b openBlock) bool { return b.grant == g && isSameWorker(b.worker, c.Worker) })
+	if i >= 0 {
+		rc.openBlocks = slices.Delete(rc.openBlocks, i, i+1)
 	}
 }
 
@@ -44,15 +63,16 @@ func (rc *retentionChecker) checkGrantEnd(l history.Line, c history.Change) {
 		}
 		rc.countCheck()
 		if !isEndedByServer {
-			rc.reportViolation([]uint64{b.seq, l.Seq}, "%s: %s gave up token %d while the Do function of %s was still running: %v",
-				c.Path, b.client, c.Token, b.worker, c.Reason)
+			rc.reportViolation([]uint64{b.seq, l.Seq}, "%s: %s gave up token %d while %v: %v",
+				c.Path, b.client, c.Token, b, c.Reason)
 		}
 		s := rc.ensureServerSession(b.session)
 		window, isExpected := rc.expectsHeartbeats(b.client, l.At, s.minValidity+s.workStopMargin, s.workStopMargin)
 		if c.Reason == history.EndSessionExpired && isExpected {
 			rc.reportViolation([]uint64{b.seq, l.Seq},
-				"%s: %s let session %d expire after more than %v without faults, while the Do function of %s was still running",
-				c.Path, b.client, b.session, window, b.worker)
+				"%s: %s let session %d expire after more than %v without faults, while %v",
+				c.Path, b.client, b.session, window, b)
 		}
 	}
+	rc.dropBlocks(func(b openBlock) bool { return b.grant == rc.ensureGrant(c.Token) })
 }

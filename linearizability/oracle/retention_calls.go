@@ -57,9 +57,9 @@ func (rc *retentionChecker) recordSuccess(l history.Line, c history.Call, e hist
 		for i := range 1 + len(e.AdditionalGrants.Items()) {
 			g := rc.ensureGrant(e.ForLock(i).Token)
 			g.workerReceivedAt[c.Worker], g.yieldDelays[c.Worker] = l.At, c.YieldDelay
-		}
-		if c.IsBlock {
-			rc.recordBlockStart(l, c, e)
+			if !c.HTTP { // the workload manages HTTP sessions itself
+				rc.recordBlockStart(l, c, e.Session, g)
+			}
 		}
 	}
 }

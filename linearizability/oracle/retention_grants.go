@@ -22,7 +22,6 @@ type retainedGrant struct {
 	// it, or 0 if it has not.
 	revocationID      uint64
 	revocationAckedAt time.Duration
-	lastValidAt       time.Duration
 	// holdLimits lists the hold limit deadlines reported to each client. A client uses whichever is
 	// earliest on its clock, which may jump between responses.
 	holdLimits map[string][]holdLimitValidity
@@ -67,6 +66,11 @@ func baseWorkerName(worker string) string {
 		return worker[:i]
 	}
 	return worker
+}
+
+// isSameWorker reports whether a release by releaser belongs to an acquisition by holder.
+func isSameWorker(holder, releaser string) bool {
+	return holder == releaser || holder == baseWorkerName(releaser)
 }
 
 func (rc *retentionChecker) recordHoldLimits(l history.Line, e history.Response) {
@@ -114,9 +118,6 @@ func (rc *retentionChecker) checkReportedValidity(l history.Line, e history.Vali
 	s := rc.clientSessions[clientSessionKey{e.Client, e.Session}]
 	g := rc.ensureGrant(e.Token)
 	worker := e.Worker
-	if e.Held {
-		g.lastValidAt = l.At
-	}
 	if s == nil || !s.isReturnedToApp || g.endedAt != 0 || g.releasingWorkers[worker] {
 		return
 	}

@@ -1,8 +1,6 @@
 package oracle
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"lockstep/linearizability/history"
@@ -12,29 +10,19 @@ func (rc *retentionChecker) recordRevocationAck(l history.Line, e history.Reques
 	for _, g := range rc.grants {
 		if g.session == e.Command.Session && g.revocationID == e.Command.RevocationNumber && g.revocationAckedAt == 0 {
 			g.revocationAckedAt = l.At
-			rc.checkWorkStopMargin(l, e.Client, g)
+			rc.checkRevocationAck(l, g)
 		}
 	}
 }
 
-// checkWorkStopMargin checks a revocation that the client acknowledges before the application has released
-// the grant. The application may still be working, so a full stop margin must have elapsed.
-func (rc *retentionChecker) checkWorkStopMargin(l history.Line, client string, g *retainedGrant) {
-	s := rc.clientSessions[clientSessionKey{client, g.session}]
-	if s == nil || !s.isReturnedToApp || len(g.workerReceivedAt) == 0 || len(g.releasingWorkers) > 0 {
-		return
-	}
-	marginStart := g.lastValidAt
-	_, remaining := rc.guaranteedValidity(client, s.grantValidity, l.At)
-	hasLapsed := remaining <= rc.maxRecordingLag || s.lastPossiblyInvalidAt > slices.Min(slices.Collect(maps.Values(g.workerReceivedAt)))
-	if !g.hasHoldLimit && !hasLapsed { // otherwise an earlier loss may have started the margin
-		marginStart = max(marginStart, g.revokedAt)
-	}
+// checkRevocationAck checks that the application had released a grant when its client acknowledged the
+// revocation. The request may never reach the log, where checkGrantEnd would see it.
+func (rc *retentionChecker) checkRevocationAck(l history.Line, g *retainedGrant) {
 	rc.countCheck()
-	margin := rc.ensureServerSession(g.session).workStopMargin
-	if waited := l.At - marginStart; time.Duration(float64(waited)*rc.maxClockRate) < margin-rc.maxRecordingLag {
-		rc.reportViolation([]uint64{l.Seq}, "%s: %s acknowledged a revocation after %v, but its work may run for the stop margin of %v",
-			g.path, client, waited, margin)
+	for _, b := range rc.openBlocks {
+		if b.grant == g && b.requiresGrant() {
+			rc.reportViolation([]uint64{b.seq, l.Seq}, "%s: %s acknowledged a revocation while %v", g.path, b.client, b)
+		}
 	}
 }
 

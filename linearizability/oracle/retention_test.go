@@ -220,11 +220,14 @@ func TestRetentionDetectsViolations(t *testing.T) {
 			p.advanceTime(10 * time.Millisecond)
 			p.failAcquireAsRevoked(g)
 		}, "had already released"},
-		"a revocation that is acknowledged within the stop margin": {nil, func(_ *historyBuilder, p *testClient, g history.Grant) {
+		"a revocation that is acknowledged before the release": {nil, func(_ *historyBuilder, p *testClient, g history.Grant) {
 			p.commit(p.withHeader(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
-			p.advanceTime(grace - 500*time.Millisecond)
+			p.advanceTime(grace + time.Second)
 			p.sendRequest(p.withHeader(history.Command{Kind: history.CommandAckRevocation, RevocationNumber: 1}))
-		}, "its work may run for the stop margin"},
+		}, "acknowledged a revocation while c1/w1 had not released it"},
+		"a bare grant that the client releases by itself": {nil, func(_ *historyBuilder, p *testClient, g history.Grant) {
+			p.commit(p.withHeader(history.Command{Kind: history.CommandRelease, Owner: g.Owner, Path: g.Path, Token: g.Token}))
+		}, "gave up token 1 while c1/w1 had not released it"},
 		"a wait that is given up early": {nil, func(_ *historyBuilder, p *testClient, _ history.Grant) {
 			op := p.recordCall(history.Call{Operation: history.OpAcquire, Session: p.session, Path: "/q", Wait: 3 * time.Second})
 			p.advanceTime(time.Second)
