@@ -1,13 +1,15 @@
 ------------------------------ MODULE Revocation ------------------------------
 (***************************************************************************)
 (* Shows that revoking a lock never results in two valid conflicting       *)
-(* grants, and never takes the lock from a block that is still running.    *)
+(* grants, and never takes the lock from work that has not released it.    *)
 (*                                                                         *)
 (* The model has one lock and one client that acquires it repeatedly. The  *)
 (* server logs a numbered revocation and notifies the client. The client   *)
 (* invalidates its grant, either immediately or after a yield callback.    *)
-(* It confirms once its block (a Do function or `with` statement), if any, *)
-(* has exited. The confirmation releases the lock. Session expiration also *)
+(* It confirms once the application has exited its block or released its   *)
+(* bare grant. If the application drops the grant instead, the client      *)
+(* waits for the stop margin, which only starts once the grant is invalid. *)
+(* The confirmation releases the lock. Session expiration also             *)
 (* releases it, but never while the client considers the session valid     *)
 (* (see SessionExpiry).                                                    *)
 (*                                                                         *)
@@ -18,12 +20,11 @@
 (* SessionEvents.                                                          *)
 (*                                                                         *)
 (* Not modeled: time, the revoking client, conversions (a revocation       *)
-(* cancels a pending one), and the stop margin, which only delays the      *)
-(* confirmation for a grant without a block. An immediate forced release   *)
-(* is a documented exception to exclusion.                                 *)
+(* cancels a pending one), and closing the client. An immediate forced     *)
+(* release is a documented exception to exclusion.                         *)
 (*                                                                         *)
-(* Code: client: lock_grant.go, lock_revoke.go, session_events.go; engine: *)
-(* grant.go; nodes/serve: push.go, reads.go.                               *)
+(* Code: client: lock_grant.go, lock_revoke.go, lock_margin.go,            *)
+(* session_events.go; engine: grant.go; nodes/serve: push.go, reads.go.    *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 
@@ -40,17 +41,18 @@ VARIABLES
     requests,         \* messages to the server; they are never removed
     validToken,       \* client: the token of the grant that it considers valid, or 0
     yieldingToken,    \* client: the token of the grant whose yield callback is running, or 0
-    blockToken,       \* client: the token of the grant whose block is running, or 0
+    work,             \* client: the token that the application is using, or 0, and whether it dropped that grant
     appliedThrough,   \* client: the latest position that it has applied
     seenRevocations,  \* client: the revocations that it has received
     isSessionValid    \* client: whether it considers its session valid
 
 serverVars == << position, lastToken, heldToken, revocations, lastRevocation, isExpired >>
-clientVars == << validToken, yieldingToken, blockToken, appliedThrough, seenRevocations, isSessionValid >>
+clientVars == << validToken, yieldingToken, work, appliedThrough, seenRevocations, isSessionValid >>
 vars == << position, lastToken, heldToken, revocations, lastRevocation, isExpired, events, requests,
-           validToken, yieldingToken, blockToken, appliedThrough, seenRevocations, isSessionValid >>
+           validToken, yieldingToken, work, appliedThrough, seenRevocations, isSessionValid >>
 
 Tokens == 1..lastToken
+NoWork == [token |-> 0, isDropped |-> FALSE]
 Revocations == [number : 1..lastRevocation, token : Tokens]
 
 TypeOK ==
@@ -66,7 +68,7 @@ TypeOK ==
     /\ requests \subseteq [kind : {"confirm"}, revocation : Revocations] \cup [kind : {"release"}, token : Tokens]
     /\ validToken \in Tokens \cup {0}
     /\ yieldingToken \in Tokens \cup {0}
-    /\ blockToken \in Tokens \cup {0}
+    /\ work \in [token : Tokens \cup {0}, isDropped : BOOLEAN]
     /\ appliedThrough \in 0..position
     /\ seenRevocations \subseteq Revocations
     /\ isSessionValid \in BOOLEAN
@@ -82,7 +84,7 @@ Init ==
     /\ requests = {}
     /\ validToken = 0
     /\ yieldingToken = 0
-    /\ blockToken = 0
+    /\ work = NoWork
     /\ appliedThrough = 0
     /\ seenRevocations = {}
     /\ isSessionValid = TRUE
@@ -155,7 +157,7 @@ ReceiveGrant(e) ==
     /\ IsNewer(e)
     /\ validToken' = e.token
     /\ appliedThrough' = e.position
-    /\ UNCHANGED << serverVars, events, requests, yieldingToken, blockToken, seenRevocations, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, requests, yieldingToken, work, seenRevocations, isSessionValid >>
 
 \* A newer state replaces the client's view. A revocation invalidates the grant immediately, unless
 \* the holder has a yield callback.
@@ -168,39 +170,52 @@ ReceiveState(e, hasYieldCallback) ==
            /\ yieldingToken' = IF isRevoked /\ hasYieldCallback THEN token ELSE yieldingToken
     /\ appliedThrough' = e.position
     /\ seenRevocations' = seenRevocations \cup e.revocations
-    /\ UNCHANGED << serverVars, events, requests, blockToken, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, requests, work, isSessionValid >>
 
 \* The callback returns or times out.
 FinishYield ==
     /\ yieldingToken # 0
     /\ yieldingToken' = 0
     /\ validToken' = IF validToken = yieldingToken THEN 0 ELSE validToken
-    /\ UNCHANGED << serverVars, events, requests, blockToken, appliedThrough, seenRevocations, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, requests, work, appliedThrough, seenRevocations, isSessionValid >>
 
-\* A block starts under a valid grant, and may keep running after the grant has become invalid.
-EnterBlock ==
-    /\ validToken # 0 /\ blockToken = 0
-    /\ blockToken' = validToken
+\* Work starts under a valid grant, and may keep running after the grant has become invalid.
+StartWork ==
+    /\ validToken # 0 /\ work = NoWork
+    /\ work' = [token |-> validToken, isDropped |-> FALSE]
     /\ UNCHANGED << serverVars, events, requests, validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
 
-ExitBlock ==
-    /\ blockToken # 0
-    /\ blockToken' = 0
+\* The application exits its block or releases its bare grant.
+FinishWork ==
+    /\ work # NoWork /\ ~work.isDropped
+    /\ work' = NoWork
     /\ UNCHANGED << serverVars, events, requests, validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
 
-\* The client confirms a revocation once its yield callback and its block, if any, have finished.
+\* A bare grant is garbage collected. Its work may still be running.
+DropGrant ==
+    /\ work # NoWork
+    /\ work' = [work EXCEPT !.isDropped = TRUE]
+    /\ UNCHANGED << serverVars, events, requests, validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+
+\* The client gives up a dropped grant one stop margin after its loss. A valid one stays held.
+EndStopMargin ==
+    /\ work.isDropped /\ validToken # work.token
+    /\ work' = NoWork
+    /\ UNCHANGED << serverVars, events, requests, validToken, yieldingToken, appliedThrough, seenRevocations, isSessionValid >>
+
+\* The client confirms a revocation once its yield callback and its work, if any, have finished.
 ConfirmRevocation(v) ==
     /\ isSessionValid /\ yieldingToken # v.token
-    /\ blockToken # v.token
+    /\ work.token # v.token
     /\ SendRequest([kind |-> "confirm", revocation |-> v])
     /\ UNCHANGED << serverVars, events, clientVars >>
 
 \* Validity ends before the request is sent.
 Release ==
-    /\ validToken # 0 /\ blockToken # validToken
+    /\ validToken # 0 /\ work.token # validToken
     /\ validToken' = 0
     /\ SendRequest([kind |-> "release", token |-> validToken])
-    /\ UNCHANGED << serverVars, events, yieldingToken, blockToken, appliedThrough, seenRevocations, isSessionValid >>
+    /\ UNCHANGED << serverVars, events, yieldingToken, work, appliedThrough, seenRevocations, isSessionValid >>
 
 \* The client no longer considers its session valid, so it ignores all messages.
 InvalidateSession ==
@@ -208,7 +223,7 @@ InvalidateSession ==
     /\ isSessionValid' = FALSE
     /\ validToken' = 0
     /\ yieldingToken' = 0
-    /\ UNCHANGED << serverVars, events, requests, blockToken, appliedThrough, seenRevocations >>
+    /\ UNCHANGED << serverVars, events, requests, work, appliedThrough, seenRevocations >>
 
 Next ==
     \/ Grant
@@ -220,8 +235,10 @@ Next ==
     \/ \E e \in events : ReceiveGrant(e)
     \/ \E e \in events, hasYieldCallback \in BOOLEAN : ReceiveState(e, hasYieldCallback)
     \/ FinishYield
-    \/ EnterBlock
-    \/ ExitBlock
+    \/ StartWork
+    \/ FinishWork
+    \/ DropGrant
+    \/ EndStopMargin
     \/ \E v \in seenRevocations : ConfirmRevocation(v)
     \/ Release
     \/ InvalidateSession
@@ -235,8 +252,9 @@ Spec == Init /\ [][Next]_vars
 \* the lock only when it is free.
 ExclusionByValidity == validToken # 0 => heldToken = validToken
 
-\* A running block keeps its lock, even after a revocation, unless its session expires.
-OpenBlockKeepsLock == blockToken # 0 => heldToken = blockToken \/ isExpired
+\* An unreleased grant keeps its lock, even after a revocation, unless its session expires. So does a
+\* dropped grant, until its stop margin ends.
+UnreleasedGrantKeepsLock == work # NoWork => heldToken = work.token \/ isExpired
 
 \* A client that has released a grant or confirmed its revocation does not consider it valid.
 GrantInvalidatedBeforeRelease ==
