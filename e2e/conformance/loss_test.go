@@ -14,9 +14,9 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// checkLostBareGrant requires that a lost grant from `acquire` is released. If the client has no
+// checkClosedBareGrant requires that a closed client releases a grant from `acquire`. If the client has no
 // bare grants, it is a block and must stay held.
-func (s *scenario) checkLostBareGrant(path string) {
+func (s *scenario) checkClosedBareGrant(path string) {
 	s.Helper()
 	if s.has(FeatureBareGrants) {
 		s.awaitReleased(path)
@@ -59,7 +59,7 @@ func TestCloseKeepsLocksOfRunningCriticalSections(t *testing.T) {
 		finished.ReleaseExpectingLoss()
 		closing.Expect("ok")
 		s.awaitReleased("/other/finished")
-		s.checkLostBareGrant("/other")
+		s.checkClosedBareGrant("/other")
 		bare.ReleaseExpectingLoss()
 		time.Sleep(12 * time.Second)
 		require.Len(s, s.listHolders("/open"), len(before), "a block was released prematurely")
@@ -98,7 +98,7 @@ func TestOutageKeepsLocksOfRunningCriticalSections(t *testing.T) {
 		s.cluster.WaitLeader(s.T)
 		time.Sleep(14 * time.Second)
 		require.Len(s, s.listHolders("/open"), len(blocks), "a block was released prematurely")
-		s.checkLostBareGrant("/bare")
+		s.requireStaysHeld("/bare")
 		c.MustAcquire("lock /later").Release()
 		for _, call := range append(blocks, bare) {
 			call.WaitLost()
@@ -143,18 +143,6 @@ func TestRevokedBlockKeepsItsLockUntilItExits(t *testing.T) {
 		c.MustCall("close")
 		revoke("/closed", closed)
 	}, FeatureSessions)
-}
-
-// A revoked lease expires instead, which takes longer.
-func TestRevokedBareGrantIsReleasedAfterStopMargin(t *testing.T) {
-	testenv.SkipIfShort(t, "outlasts a margin")
-	runScenario(t, func(s *scenario) {
-		holder, began := s.openClient("ttl=15").MustAcquire("acquire /a"), time.Now()
-		s.revokeGrant("/a", holder)
-		s.awaitReleased("/a")
-		require.Greater(s, time.Since(began), 5800*time.Millisecond, "/a was released prematurely")
-		holder.ReleaseExpectingLoss()
-	})
 }
 
 func TestRevokingOneOfSeveralLocksKeepsThemAll(t *testing.T) {
@@ -228,7 +216,7 @@ func TestHoldExpiryIsSignaledOneStopMarginEarly(t *testing.T) {
 	}, FeatureHoldLimits)
 }
 
-// A lost lock must stay lost, even if the session recovers and the application never calls release.
+// A lost lock must stay lost, and held until it is released, even if the session recovers.
 func TestLostLockStaysLostAfterSessionRecovers(t *testing.T) {
 	testenv.SkipIfShort(t, "needs an outage")
 	runScenario(t, func(s *scenario) {
@@ -241,8 +229,10 @@ func TestLostLockStaysLostAfterSessionRecovers(t *testing.T) {
 		s.requireStaysHeld("/a")
 		c.MustAcquire("lock /b")
 		holder.StartFollowUpCall("check").Expect("error LockLost")
-		s.checkLostBareGrant("/a")
+		time.Sleep(7 * time.Second) // the margin is 6 s
+		s.requireStaysHeld("/a")
 		holder.ReleaseExpectingLoss()
+		s.awaitReleased("/a")
 	})
 }
 

@@ -25,7 +25,7 @@ var firstSeed = flag.Uint64("seed", 0, "the seed of the first batch of random pr
 const (
 	// batchSize is the number of programs that run at once, sharing two clients and a fault.
 	batchSize = 25
-	// batchSessionTTL is long enough for a busy machine, and short enough for a lost bare grant to be released in time.
+	// batchSessionTTL is long enough for a busy machine, and short enough for a closed client to release its bare grants in time.
 	batchSessionTTL = 25 * time.Second
 	// batchStartWindow is the period over which the programs of a batch start.
 	batchStartWindow = 2 * time.Second
@@ -52,10 +52,10 @@ type programBatch struct {
 	healthyClient, faultyClient Client
 	// faultyTTL is the faulty client's session TTL. After faultTime, that client may legitimately lose
 	// locks.
-	faultyTTL  time.Duration
-	faultTime  firstEventTime
-	hasOutage  bool
-	grantCount atomic.Int64
+	faultyTTL           time.Duration
+	faultTime           firstEventTime
+	hasOutage, hasClose bool
+	grantCount          atomic.Int64
 }
 
 type firstEventTime struct{ timestamp atomic.Pointer[time.Time] }
@@ -68,7 +68,7 @@ func (f *firstEventTime) isOlderThan(d time.Duration) bool {
 }
 
 func runBatch(s *scenario, rng *rand.Rand, fault string) {
-	b, net := &programBatch{faultyTTL: batchSessionTTL, hasOutage: fault == "outage"}, s.newFaultyNetwork()
+	b, net := &programBatch{faultyTTL: batchSessionTTL, hasOutage: fault == "outage", hasClose: fault == "close"}, s.newFaultyNetwork()
 	g := programGenerator{Rand: rng, stuckHoldTime: time.Second, hasNesting: s.has(FeatureNesting)}
 	if b.hasOutage {
 		b.faultyTTL, g.stuckHoldTime = 4*time.Second, 4*time.Second
@@ -207,7 +207,7 @@ func (p *programRun) runStep(step lockStep, parent *criticalSection, faulty bool
 	p.leaveSection(s)
 }
 
-// checkLockEvents fails the test if a client gives up the lock of an open block, or leaks a
+// checkLockEvents fails the test if a client gives up a lock that is in use, or leaks a
 // lease. Such a leak would otherwise go unnoticed, because the server removes it in time.
 func (p *programRun) checkLockEvents(ctx context.Context, root string) {
 	for e, err := range p.observerClient.Watch(ctx, root) {
@@ -222,16 +222,18 @@ func (p *programRun) checkLockEvents(ctx context.Context, root string) {
 		}
 		p.mu.Lock()
 		for s := range p.openSections {
-			if p.isBlock(s) && s.token == e.Token {
-				p.Errorf("overlap: the client released %q while its block was open", s.call.request)
+			if p.mustKeepLock(s) && s.token == e.Token {
+				p.Errorf("overlap: the client released %q while it was in use", s.call.request)
 			}
 		}
 		p.mu.Unlock()
 	}
 }
 
-func (p *programRun) isBlock(s *criticalSection) bool {
-	return s.operation == "lock" || !p.has(FeatureBareGrants)
+// mustKeepLock reports whether only the end of the critical section may release its lock. A close also
+// releases a bare grant.
+func (p *programRun) mustKeepLock(s *criticalSection) bool {
+	return s.operation == "lock" || !p.has(FeatureBareGrants) || !p.hasClose || !s.usesFaultyClient
 }
 
 // wasInterrupted reports whether a fault or revocation affected the critical section at least d ago.
@@ -240,10 +242,10 @@ func (p *programRun) wasInterrupted(s *criticalSection, d time.Duration) bool {
 }
 
 // isPastStopMargin reports whether the critical section has lost its lock and may have exceeded its
-// stop margin. Only such a section may overlap with the next holder, and a block only if its session may
-// have expired.
+// stop margin. Only such a section may overlap with the next holder, and only if its session may have
+// expired or a close has released it.
 func (p *programRun) isPastStopMargin(s *criticalSection) bool {
-	if p.isBlock(s) && (!p.hasOutage || !s.usesFaultyClient) {
+	if p.mustKeepLock(s) && (!p.hasOutage || !s.usesFaultyClient) {
 		return false
 	}
 	ttl := batchSessionTTL
