@@ -11,8 +11,8 @@ func (h *holderDescriber) describeRevokeEffect() (s string) {
 	who := h.capitalizedSessionLabel(h.grant.GetSession())
 	switch h.kind() {
 	case holderKindLive:
-		s = who + " will be told to stop, which may interrupt its work. The release waits for an open block or for `lockstep lock`, " +
-			"unless the session or a hold limit expires first. Other work may overlap with the next holder."
+		s = who + " will be told to stop, which may interrupt its work. It keeps the lock until its application releases it, " +
+			"or the session or a hold limit expires. Work that outlives its grant may overlap with the next holder."
 	case holderKindUnresponsive, holderKindDisconnected:
 		s = who + " will be told to stop if it reconnects. Otherwise the lock will be released " + h.describeSessionExpiry() + "."
 	case holderKindLeaseWithTTL:

@@ -36,8 +36,8 @@ func releaseCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 LOCKSTEP_HANDLE if no file is given.
 
 Use --force to revoke the lock at PATH and wait up to --timeout for its holders to release it.
-This stops any command running under "lockstep lock", and waits for an application to leave its
-open block. If the application is stuck, stop its process. --force also clears persistent locks.
+This stops any command running under "lockstep lock", and waits for an application to release its
+grant. If the application is stuck, stop its process. --force also clears persistent locks.
 
 Use --now only if the holder has stopped, or in an emergency. A running holder may keep writing
 to resources that do not check fencing tokens.`,
