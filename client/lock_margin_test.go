@@ -49,9 +49,9 @@ func mustAcquirePath(t *testing.T, c *clientProcess, path string, opts ...LockOp
 }
 
 // loseGrantsInOutage makes the client lose its monitored grants while its session survives.
-func (c *clientProcess) loseGrantsInOutage() {
-	c.skew.suspendedNanos.Add(int64(time.Minute))
-	c.home.defaultSession.session.State()
+func (p *clientProcess) loseGrantsInOutage() {
+	p.skew.suspendedNanos.Add(int64(time.Minute))
+	p.home.defaultSession.session.State()
 }
 
 func countForcedCollections() uint32 {
@@ -91,18 +91,18 @@ func TestLostGrantStaysHeldUntilReleased(t *testing.T) {
 
 func TestEveryReferenceKeepsALostGrant(t *testing.T) {
 	for name, acquire := range map[string]func(*testing.T, *clientProcess) <-chan *Grant{
-		"copy of the struct": func(t *testing.T, c *clientProcess) <-chan *Grant { //nolint:thelper // a table entry
+		"copy of the struct": func(t *testing.T, c *clientProcess) <-chan *Grant {
 			kept := make(chan *Grant, 1)
 			kept <- new(*mustAcquirePath(t, c, "/a"))
 			return kept
 		},
-		"result of Session.Grants": func(t *testing.T, c *clientProcess) <-chan *Grant { //nolint:thelper // a table entry
+		"result of Session.Grants": func(t *testing.T, c *clientProcess) <-chan *Grant {
 			kept, session := make(chan *Grant, 1), mustAcquirePath(t, c, "/a").Session()
 			runtime.GC()
 			kept <- session.Grants()[0]
 			return kept
 		},
-		"argument of the yield function": func(t *testing.T, c *clientProcess) <-chan *Grant { //nolint:thelper // a table entry
+		"argument of the yield function": func(t *testing.T, c *clientProcess) <-chan *Grant {
 			kept := make(chan *Grant, 1)
 			mustAcquirePath(t, c, "/a", WithYield(time.Second, func(_ context.Context, g *Grant) { kept <- g }))
 			runtime.GC()
