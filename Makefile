@@ -31,13 +31,13 @@ test: tier ## unit and smoke tests (RUN=regexp); needs only Go, make and git
 ci: export CI := true
 ci: tier ## the checks for every merge (setup: .ci/install ci)
 	@$(TIER) $(TEST_PARTS) unit-tools:15m e2e-short:10m generate-check:10m ui-check:5m docs:5m lint:20m \
-	  properties:5m e2e-ci:10m java-ci:10m conformance-ci:10m sim-ci:20m wasip1:5m tla-ci:5m
+	  client-lint:5m properties:5m e2e-ci:10m java-ci:10m conformance-ci:10m sim-ci:20m wasip1:5m tla-ci:5m
 
 nightly: export CI := true
 nightly: export STRICT := 1
 nightly: export SHARD ?= $(shell date -u +%u)/7
 nightly: tier ## slow tests and random searches (as root; setup: .ci/install nightly)
-	@$(TIER) plans:20m sim-replay:10m unit:25m race:25m mypy:2m e2e:35m redis-clients:10m chaos-plans:10m \
+	@$(TIER) plans:20m sim-replay:10m unit:25m race:25m e2e:35m redis-clients:10m chaos-plans:10m \
 	  java-test:10m conformance:30m mutants:20m mutants-operator:15m sim-demo:15m hunt:25m hunt-properties:5m fuzz:15m \
 	  stress:25m
 

@@ -50,7 +50,7 @@ $(BUF) $(LINTER) $(GORELEASER) $(HELM):
 
 # These targets need Python packages, and run with a virtual environment first in the PATH.
 VENV := $(BIN)/tools/python
-VENV_TARGETS := e2e languages redis-clients redis-failover mypy
+VENV_TARGETS := e2e languages redis-clients redis-failover
 $(VENV_TARGETS): $(VENV)/requirements.txt
 $(VENV_TARGETS): private export PATH := $(abspath $(VENV))/bin:$(PATH)
 $(VENV)/requirements.txt: e2e/testdata/requirements.txt

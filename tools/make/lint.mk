@@ -5,14 +5,22 @@ lint fmt: export GOLANGCI_LINT_CACHE := $(abspath $(BIN))/lint$(CURDIR)
 
 MODULES = $(call nonempty,modules,$(dir $(shell git ls-files '*go.mod')))
 
-.PHONY: proto-lint mypy tidy tidy-check generate-check docs-reference ui ui-check windows
+.PHONY: proto-lint client-lint tidy tidy-check generate-check docs-reference ui ui-check windows
 
 proto-lint: $(BUF)
 	$(BUF) lint
 	@for schema in api/testdata/releases/*/schema.binpb.gz; do $(BUF) breaking --against $$schema; done
 
-mypy: ## type-check the Python client
-	cd client/python && mypy --strict --cache-dir '$(abspath $(BIN))/mypy' lockstep tests
+PYTHON_LINTERS := $(abspath $(BIN))/tools/python-lint
+$(PYTHON_LINTERS)/requirements.txt: client/python/requirements-lint.txt
+	python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --requirement $<
+	@cp $< $@
+
+client-lint: $(PYTHON_LINTERS)/requirements.txt client/typescript/node_modules/.package-lock.json ## run Ruff, mypy and tsc on the clients
+	cd client/python && $(PYTHON_LINTERS)/bin/ruff check --no-cache
+	cd client/python && $(PYTHON_LINTERS)/bin/mypy --strict --cache-dir '$(abspath $(BIN))/mypy' lockstep tests
+	cd client/typescript && npx tsc
 
 tidy: ## run go mod tidy in every module, and derive sim/guest.mod
 	@for module in $(MODULES); do (cd "$$module" && $(GO) mod tidy); done
