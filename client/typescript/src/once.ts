@@ -13,6 +13,7 @@ import type { Json } from "./worker/http.js";
 
 const RESOLVE_TIMEOUT_MS = 3_600_000; // how long to wait for a cluster that has not reported the next scheduled time yet
 const LATE_START_LIMIT_MS = 10_000; // how soon a run must start if the call was made after the next scheduled time
+const RESTORE_HOST = "unknown (restore)"; // in the record of a run that a restore may have lost
 
 const SCHEDULE_CHECKS = { cron: check.text, timeZone: check.text, start: check.date };
 
@@ -139,6 +140,10 @@ export class RunAttempt {
 }
 
 function newRunRejectedError({ path, id, state, host }: Run): RunRejectedError {
+  if (host === RESTORE_HOST) {
+    const problem = "the run counts as unfinished, because it may have started before the cluster was restored";
+    return new RunRejectedError(`not running "${id}" of ${path}: ${problem}; pass retry: true to rerun`, "unfinished");
+  }
   const [reason, problem] = state === "failed" ? ["failed", "has failed"] : ["unfinished", "was started and never finished"];
   return new RunRejectedError(`not running "${id}" of ${path}: the run ${problem} on ${escapeControl(host)}; pass retry: true to rerun`, reason);
 }
