@@ -45,12 +45,17 @@ class CallerContext:
         self.thread_blocks: list[WithBlock] = parent.thread_blocks if parent and identity[1] else self.blocks
         """The blocks that were entered outside the event loop, such as one around asyncio.run."""
         self.calls_by_number: dict[int, LockCall] = {}
-        own = CallerLocks()
-        self.thread_locks: tuple[CallerLocks, ...] = (own,)
-        if identity[1]:
-            self.thread_locks = parent.thread_locks if parent and parent.identity[0] == identity[0] else ()
-        self.locks = (own, *self.thread_locks) if identity[1] else (own,)
+        self.locks = (CallerLocks(), _thread_locks()) if identity[1] else (_thread_locks(),)
         """The caller's own locks. For a task, they are followed by those that its thread acquired outside the event loop."""
+
+
+_locks_by_thread: weakref.WeakKeyDictionary[object, CallerLocks] = weakref.WeakKeyDictionary()
+
+
+def _thread_locks() -> CallerLocks:
+    """A thread can run code in many contexts, so this is not a context variable. Each greenlet counts as a thread."""
+    greenlet = sys.modules.get("greenlet")
+    return _locks_by_thread.setdefault(greenlet.getcurrent() if greenlet else threading.current_thread(), CallerLocks())
 
 
 _caller_context: ContextVar[CallerContext | None] = ContextVar("lockstep.caller", default=None)

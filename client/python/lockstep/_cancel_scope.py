@@ -6,10 +6,12 @@ from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
 
-from ._executor_jobs import track_awaited_jobs
+from ._executor_jobs import is_awaited_by, track_awaited_jobs
 from ._lock_call import LockCall
+from ._runtime import running_loop
 
 _PROPAGATION_DELAY = 0.05  # for a cancellation to travel from a task to the tasks that it awaits
+_RECHECK_INTERVAL = 0.25
 
 _scopes: ContextVar[tuple[CancelScope, ...]] = ContextVar("lockstep.cancel_scopes", default=())
 _scopes_by_task: weakref.WeakKeyDictionary[Any, list[CancelScope]] = weakref.WeakKeyDictionary()
@@ -28,6 +30,7 @@ class CancelScope:
         self._task_scopes.append(self)
         active = [scope for scope in _scopes.get() if scope._is_open and not scope._has_canceled and scope._loop is self._loop]
         self._parent_task_scopes = [scope for scope in active if scope._task() is not task]
+        self._canceled_child_scopes: set[CancelScope] = set()
         _scopes.set((*active, self))
         ref = weakref.ref(self)  # a cycle would keep a dropped client open until the next garbage collection
 
@@ -35,12 +38,19 @@ class CancelScope:
             if scope := ref():
                 scope._schedule_cancellation()
 
+        def on_failed_check() -> None:
+            if scope := ref():
+                scope._track_jobs_before_unwinding()
+
         call.lost.add_listener(on_loss)
+        call.on_failed_check = on_failed_check
 
     def close(self, error: BaseException | None) -> bool:
         """Returns whether `error` is only this scope's cancellation, which should become LockLost."""
         if not self._is_open:
             return False
+        for parent in self._parent_task_scopes:
+            parent._canceled_child_scopes.discard(self)
         self._is_open, self._parent_task_scopes = False, []
         self._task_scopes.remove(self)
         _scopes.set(tuple(scope for scope in _scopes.get() if scope._is_open))
@@ -80,20 +90,38 @@ class CancelScope:
 
     def _cancel_unless_propagated(self) -> None:
         task = self._task()
-        if task and task.cancelling() > self._earlier_cancellations:
-            self._loop.call_later(self._call.margin, self._cancel)  # the task may have ignored it, and outlive its parent's block
+        if task and not task.done() and self._is_open and task.cancelling() > self._earlier_cancellations:
+            self._loop.call_later(_RECHECK_INTERVAL, self._cancel_unless_propagated)  # it may call `uncancel` and go on
         else:
             self._cancel()
 
     def _cancel(self) -> None:
         task = self._task()
-        if task and not task.done() and self._needs_cancellation():
-            self._own_cancellation(task)
-            task.cancel()
+        if not task or task.done() or not self._needs_cancellation():
+            return
+        if self._awaits_child_cleanup(task):
+            self._loop.call_later(_PROPAGATION_DELAY, self._cancel)
+            return
+        self._own_cancellation(task)
+        task.cancel()
+
+    def _awaits_child_cleanup(self, task: Any) -> bool:
+        """Other work in this block goes on during the wait, so it ends if the lock is about to expire."""
+        children = (child._task() for child in self._canceled_child_scopes)
+        return self._call.record.time_left() > self._call.margin / 2 and any(child and is_awaited_by(child, task) for child in children)
 
     def _own_cancellation(self, task: Any) -> None:
         self._has_canceled = True
         for scope in self._task_scopes:
             if scope is not self and not scope._deferred_by:
                 scope._deferred_by = self
+        for parent in self._parent_task_scopes:
+            parent._canceled_child_scopes.add(self)
         track_awaited_jobs(task, self._call, self._task_scopes[0]._call)
+
+    def _track_jobs_before_unwinding(self) -> None:
+        """LockLost can make a TaskGroup cancel its tasks before this scope does, and their jobs cannot be found afterward."""
+        task = self._task()
+        if task and self._is_open and running_loop() is self._loop:
+            self._call.on_failed_check = None
+            track_awaited_jobs(task, self._call, self._task_scopes[0]._call)

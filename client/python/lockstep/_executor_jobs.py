@@ -19,7 +19,7 @@ _tasks_by_call_by_loop: weakref.WeakKeyDictionary[Any, dict[LockCall, list[Any]]
 def track_awaited_jobs(task: Any, call: LockCall, outermost: LockCall) -> None:
     """Reports jobs to all blocks around them, until the block of `call` exits. Its error may unwind the task up to `outermost`."""
     candidates = _find_tasks_in_block(task.get_loop(), outermost)
-    for member in task, *(other for other in candidates if other is not task and _is_awaited_by(other, task)):
+    for member in task, *(other for other in candidates if other is not task and is_awaited_by(other, task)):
         _follow_task(member, call)
 
 
@@ -34,7 +34,7 @@ def _find_tasks_in_block(loop: Any, call: LockCall) -> list[Any]:
     return _tasks_by_call_by_loop[loop].get(call, [])
 
 
-def _is_awaited_by(child: Any, task: Any) -> bool:
+def is_awaited_by(child: Any, task: Any) -> bool:
     """Excludes background tasks that merely started in the block. Their jobs may never end."""
     try:
         pending = [sys.modules["asyncio"].capture_call_graph(child, limit=0)]

@@ -55,6 +55,8 @@ class Grant:
     def check(self) -> None:
         """Raises LockLost unless the grant is valid for longer than the margin. This check does not contact the server."""
         if problem := self._call.invalid_error():
+            if self._call.on_failed_check:
+                self._call.on_failed_check()
             raise copy_error(problem)
 
     def remaining(self) -> float:

@@ -47,9 +47,11 @@ class LockCall(BackgroundCall[None]):
     site = ""
     """The file and line of the application's call."""
     callers: tuple[CallerLocks, ...] = ()
-    """The thread or task that made the call comes first."""
+    """The task that made the call, if any, and its thread."""
     has_bare_grant = False
     """True for a call without a block, until its Grant is garbage collected."""
+    on_failed_check: Callback | None = None
+    """Called by `Grant.check` before it raises."""
     margin = 0.0
     bypassed: LockCall | None = None
     _is_stop_requested = False
@@ -133,7 +135,8 @@ class LockCall(BackgroundCall[None]):
             await self.record.changed.wait(deadline - now())
 
     async def _keep_beyond_margin(self) -> None:
-        caller = self.callers[0]
+        # A grant that has outlived its event loop belongs to the thread.
+        caller = self.callers[0 if not self.event_loop or self.event_loop.is_running() else -1]
         caller.overdue_calls.add(self)
         for notify in caller.on_overdue.copy().values():
             notify()
@@ -170,7 +173,7 @@ class LockCall(BackgroundCall[None]):
         self._executor_jobs.add(job)
 
     def keep_for_running_jobs(self) -> None:
-        """Called when the block exits. By then, the cancellation has withdrawn the jobs that had not started."""
+        """Called when the block exits. Queued jobs count too, because `wait` and `shield` do not pass a cancellation on."""
 
         def on_done(job: object) -> None:
             self.running_jobs.discard(job)
@@ -179,7 +182,7 @@ class LockCall(BackgroundCall[None]):
             self.core.post(self.wake)
 
         for job in self._executor_jobs.copy() if self._executor_jobs and not self.core.is_inherited() else ():
-            if job.running():
+            if not job.done():
                 self.running_jobs.add(job)
                 job.add_done_callback(on_done)
 

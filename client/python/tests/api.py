@@ -714,6 +714,21 @@ assert finalized.wait(30) and collections == ["start", "stop"], collections
             self.assertRaises(LockLost, shared.release)
             waiting.result()
 
+    def test_own_lost_grant_is_found_in_any_context_of_its_thread(self) -> None:
+        async def acquire(path: str) -> lockstep.Grant:
+            return await lock(path, margin=0, wait=30).acquire_async()
+
+        ways: dict[str, Callable[[str], lockstep.Grant]] = {
+            "loops": lambda path: asyncio.run(acquire(path)),
+            "contexts": lambda path: contextvars.copy_context().run(lock(path, margin=0, wait=30).acquire),
+        }
+        for name, way in ways.items():
+            with self.subTest(name):
+                grant = contextvars.Context().run(way, f"{self.path}/{name}")
+                revoke(grant.path)
+                self.assertRaises(Deadlock, contextvars.Context().run, way, grant.path)
+                self.assertRaises(LockLost, grant.release)
+
     def test_wait_for_own_lost_grant_succeeds_if_it_can_end(self) -> None:
         grant = lock(self.path, margin=10).acquire()
         revoke(self.path)
@@ -1097,6 +1112,53 @@ assert data_directory_in_child() == os.getenv("LOCKSTEP_DATA")
                 group.create_task(child())
         self.assertTrue(finished)
 
+    async def test_later_loss_does_not_interrupt_the_cleanup_of_a_child_task(self) -> None:
+        async def child(outer: lockstep.Grant, is_outer_first: bool) -> None:
+            async with own.lock(outer.path + "-child", margin=0) as inner:
+                first, second = (outer, inner) if is_outer_first else (inner, outer)
+                try:
+                    revoke(first.path)
+                    await asyncio.Event().wait()
+                finally:
+                    revoke(second.path)
+                    await asyncio.sleep(0.5)
+                    finished.append(is_outer_first)
+
+        own, finished = lockstep.Client(ttl=600), list[bool]()
+        for is_outer_first in True, False:
+            with self.assertRaises(LockLost):
+                async with own.lock(f"{self.path}/{is_outer_first}", margin=0) as outer:
+                    await asyncio.gather(child(outer, is_outer_first))
+        self.assertEqual(finished, [True, False])
+
+    async def test_lock_is_kept_for_queued_jobs_and_after_a_failed_check(self) -> None:
+        async def queued(grant: lockstep.Grant) -> None:
+            async def job() -> None:
+                await asyncio.get_running_loop().run_in_executor(pool, resume.wait)
+
+            pool.submit(resume.wait)  # occupies the only worker
+            asyncio.get_running_loop().call_later(0.05, revoke, grant.path)
+            await asyncio.wait([asyncio.create_task(job())])
+
+        async def checking(grant: lockstep.Grant) -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(asyncio.to_thread(resume.wait))
+                await asyncio.to_thread(int)  # the pool starts its jobs in order
+                revoke(grant.path)
+                grant.check()
+
+        for work in queued, checking:
+            resume, path = threading.Event(), f"{self.path}/{work.__name__}"
+            with self.subTest(work.__name__), ThreadPoolExecutor(1) as pool, ExitStack() as cleanup:
+                cleanup.callback(resume.set)
+                with suppress(LockLost):
+                    async with lock(path, margin=0) as grant:
+                        await work(grant)
+                await asyncio.sleep(0.5)
+                self.assertFalse(is_free(path))
+                resume.set()
+                await asyncio.to_thread(eventually, lambda: is_free(path))
+
     async def test_canceled_block_keeps_its_lock_while_its_thread_runs(self) -> None:
         loop, steps = asyncio.get_running_loop(), list[str]()
 
@@ -1191,7 +1253,7 @@ assert data_directory_in_child() == os.getenv("LOCKSTEP_DATA")
                         background = asyncio.create_task(asyncio.to_thread(finish.wait))
                         await asyncio.sleep(0)
                         revoke(self.path)
-                        await asyncio.shield(asyncio.wrap_future(Future[None]()))
+                        await asyncio.wrap_future(Future[None]())
                 await (await lock(self.path, wait=30).acquire_async()).release_async()
                 finish.set()
         finally:
