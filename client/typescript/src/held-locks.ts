@@ -113,7 +113,8 @@ export class HeldLocks implements GrantHolder {
 
   /** `ended` is set as soon as any of the grants ends. */
   #mayHoldLocks(): boolean {
-    return !this.granted.state.ended || (this.paths.length > 1 && this.channel.sessionValidities.has(this.granted.session));
+    const { ended, lease } = this.granted.state;
+    return !ended || (this.paths.length > 1 && (lease ? timeLeft(lease) > 0 : this.channel.sessionValidities.has(this.granted.session)));
   }
 
   #scheduleCheck(ms: number): void {

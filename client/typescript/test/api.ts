@@ -284,6 +284,18 @@ test("a lease is released although its first lock was broken", async () => {
   assert(await isFree("/node/partial/b"));
 });
 
+test("a bare lease keeps its other locks when one is broken", async () => {
+  const warnings: string[] = [];
+  await using own = new Client({ ttlMs: 12_000, logger: recordingLogger(warnings) });
+  const { secret } = await own.acquireLease(["/node/bare-lease/a", "/node/bare-lease/b"], { ttlMs: 600_000 });
+  const grant = await own.adopt(secret, { marginMs: 100 });
+  runCLI("release", grant.path, "--force", "--now");
+  await eventually(async () => warnings.join().includes("still held") || (await isFree("/node/bare-lease/b")));
+  assert(!(await isFree("/node/bare-lease/b")));
+  await assert.rejects(grant.release(), LockLostError);
+  assert(await isFree("/node/bare-lease/b"));
+});
+
 test("a block keeps its lock after the loss of a child that has ended", async () => {
   await using own = new Client({ ttlMs: 600_000, logger: recordingLogger([]) });
   const outer = await own.lock("/node/ended/outer");
