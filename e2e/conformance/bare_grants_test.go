@@ -38,6 +38,23 @@ func TestRevokedBareGrantKeepsItsLockUntilReleased(t *testing.T) {
 	}, FeatureBareGrants)
 }
 
+// A client that is built on leases cannot extend a revoked one, so it expires even if its grant is open.
+func TestRevokedBareGrantOutlastsStopMargin(t *testing.T) {
+	testenv.SkipIfShort(t, "outlasts a margin")
+	runScenario(t, func(s *scenario) {
+		holder, began := s.openClient("ttl=15").MustAcquire("acquire /a"), time.Now()
+		s.revokeGrant("/a", holder)
+		if s.has(FeatureSessions) {
+			time.Sleep(16 * time.Second)
+			s.requireStaysHeld("/a")
+		} else {
+			s.awaitReleased("/a")
+			require.Greater(s, time.Since(began), 5800*time.Millisecond, "/a was released prematurely")
+		}
+		holder.ReleaseExpectingLoss()
+	})
+}
+
 func TestDroppedGrantIsReleasedAfterItsLoss(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a margin")
 	runScenario(t, func(s *scenario) {
