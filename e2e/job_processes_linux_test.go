@@ -60,8 +60,14 @@ func testSlowLeftoversFailJob(t *testing.T, c *harness.Cluster) {
 	const job = ` -- sh -c 'sleep 600 & until [ "$(cat /proc/$!/comm)" = sleep ]; do :; done; exit %d'`
 	succeeds, fails := fmt.Sprintf(job, 0), fmt.Sprintf(job, 3)
 	assertJobExits(t, c, "lockstep lock /slow --yield 100ms --once monday"+succeeds, 1, "had to be stopped: sleep (PID ")
+	assertJobExits(t, c, "lockstep lock /slow --yield 100ms"+succeeds, 1, "--kill-daemons")
 	assertJobExits(t, c, "lockstep lock /slow --once monday -- true", 65, "failed")
-	assertJobExits(t, c, "lockstep lock /slow --yield 100ms"+fails, 3, "--kill-daemons")
+	failed := startJob(t, c, "lockstep lock /slow --yield 100ms"+fails)
+	assert.Equal(t, 3, failed.Wait(t))
+	assert.Contains(t, failed.Output(), "had to be stopped: sleep (PID ")
+	assert.NotContains(t, failed.Output(), "--kill-daemons", "the flag would not make this job succeed")
+	assertJobExits(t, c, "mkfifo up; lockstep lock /slow --yield 100ms -- "+
+		`sh -c 'lockstep lock /slow-inner -- sh -c "echo >up; sleep 600" & read x <up'`, 1, "lockstep-deputy (PID ")
 	assertJobExits(t, c, "lockstep lock /slow -- lockstep lock /slow --reentrant --yield 100ms"+succeeds, 1, "sleep (PID ")
 	assertJobExits(t, c, "lockstep lock /slow --yield 100ms -- sh -c 'while :; do (true &); done &'", 1, "sh (PID ")
 	assertJobExits(t, c, "lockstep lock /slow --yield 1h --hold 4s"+succeeds, 76, "sleep (PID ")
@@ -147,10 +153,15 @@ func testOtherUserStepKeepsLock(t *testing.T, c *harness.Cluster) {
 		"worker":  {"setsid " + step + " & wait", true, 76},
 		// The step's parent can be signaled but is hidden from /proc too, like sudo.
 		"hidden":   {"setpriv --egid 65534 --keep-groups timeout 600 " + step + "; true", true, 76},
-		"leftover": {step + " & sleep 1", false, 1},
+		"leftover": {step + " & sleep 1", false, 0},
+		// The inner command must keep renewing its lock, although the reader of its output is killed.
+		"nested": {"cat >inner <<'X'\n" + step + "; true\nX\nlockstep lock /other-user/inner --ttl 4s -- sh inner 2>&1 | cat", true, 76},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name == "nested" {
+				testenv.SkipIfShort(t, "waits for longer than a TTL")
+			}
 			path := "/other-user/" + name
 			launcher, processName := withoutKill, "sleep"
 			if name == "hidden" {
@@ -176,11 +187,15 @@ func testOtherUserStepKeepsLock(t *testing.T, c *harness.Cluster) {
 				wait = "8s" // longer than any limit that derives from --yield and the stop margin
 			}
 			assertJobExits(t, c, "lockstep lock "+path+" --wait "+wait+" -- true", 75, "")
+			if name == "nested" {
+				assertJobExits(t, c, "lockstep lock /other-user/inner --wait 6s -- true", 75, "")
+			}
 			if name == "worker" {
 				assertJobExits(t, c, "lockstep release "+path+" --force --now && lockstep lock "+path+" --try -- true", 0, "")
 			}
 			require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 			assert.Equal(t, x.want, p.Wait(t), p.Output())
+			assert.NotContains(t, p.Output(), "had to be stopped")
 			assertJobExits(t, c, "lockstep lock "+path+" --try -- true", 0, "")
 		})
 	}

@@ -92,6 +92,7 @@ type ExitStatus struct {
 	// GuardDied is set if the command was killed because the guard died.
 	GuardDied bool
 	// StoppedLeftovers describes the processes besides the main one that had to be stopped, or is "".
+	// It omits processes that cannot be signaled, because they ran to completion.
 	StoppedLeftovers string
 	// LeftoversAwaitedAt is when the guard began to wait for leftover processes, or zero if it did not.
 	LeftoversAwaitedAt time.Time

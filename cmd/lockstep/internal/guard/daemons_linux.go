@@ -10,8 +10,11 @@ const (
 	// orphanScanInterval is how often the guard looks for new orphans. The kernel does not notify a
 	// subreaper when it adopts a process.
 	orphanScanInterval = 50 * time.Millisecond
-	// fullScanPauseFactor limits the CPU time spent on periodic scans of all of /proc to 2%.
+	// fullScanPauseFactor limits the CPU time spent on each kind of periodic scan to 2%.
 	fullScanPauseFactor = 50
+	// scanBudgetWindow is the time over which that limit applies to scans of the process tree, so that one
+	// slow scan does not delay the next.
+	scanBudgetWindow = 10 * time.Second
 )
 
 // daemonLog records when each daemon was first seen. A daemon looks the same as a worker in a separate
@@ -20,12 +23,12 @@ const (
 // The keys are process IDs. They also identify sessions, so that a daemon can fork again.
 type daemonLog map[int]time.Time
 
-// needsDaemonLog reports whether new daemons would be spared.
+// needsDaemonLog reports whether any daemons would be spared.
 func (t processTree) needsDaemonLog() bool {
-	return !t.includeDaemons && !t.useProcessGroup && !t.isInterrupted
+	return !t.includeDaemons && !t.useProcessGroup
 }
 
-// recordDaemons adds the daemons among the guard's children, and removes those that have exited.
+// recordDaemons adds the daemons among the children of guards, and removes those that have exited.
 func (l daemonLog) recordDaemons(t processTree, guardChildPIDs []int) {
 	now, isCurrent := time.Now(), map[int]bool{}
 	for _, pid := range guardChildPIDs {
@@ -58,6 +61,15 @@ func (l daemonLog) idsSeenBy(cutoff time.Time) (ids []int) {
 		}
 	}
 	return ids
+}
+
+// recordNestedDaemons is called before killing the command, because these daemons cannot be recognized once
+// their guard is dying.
+func (t *processTree) recordNestedDaemons() {
+	if t.needsDaemonLog() && !t.isInterrupted {
+		table, _ := readProcessTable(t.subreaperPID) // if it fails, killAll cannot find them either
+		t.daemonIDs = listNestedDaemons(table)
+	}
 }
 
 // readGuardChildPIDs returns the main process and the orphans.

@@ -10,20 +10,25 @@ import (
 
 // This file decides what happens to the command's other processes once its main process has exited.
 
-// reapChildren reaps the children that have exited. It runs on the same goroutine as the scans, so the
-// guard's list of children never shrinks during a scan.
+// reapChildren reaps the children that have exited, and tracks the workers of processes that were killed.
+// It runs on the same goroutine as the scans, so the guard's list of children never shrinks during a scan.
 func (s *supervisor) reapChildren() {
 	for {
 		var ws syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &ws, syscall.WNOHANG, nil)
 		s.hasChildren = !errors.Is(err, syscall.ECHILD)
 		if pid <= 0 {
+			if abandoned := s.workers.removeAbandonedWorkers(); len(abandoned) > 0 {
+				s.processes.trackPIDs(abandoned...)
+			}
 			return
 		}
 		if pid == s.processes.mainPID && !s.hasMainExited() {
 			s.mainStatus, s.graceStartedAt, s.lastPollAt = ws, time.Now(), time.Now()
 			if wasKilled(ws) {
 				s.markInterrupted(maxSignalDeliveryDelay)
+			} else if ws == 0 && !s.stopRequested {
+				s.processes.clearInterrupted() // the command has survived any earlier signal
 			}
 		}
 	}
@@ -31,16 +36,32 @@ func (s *supervisor) reapChildren() {
 
 func (s *supervisor) hasMainExited() bool { return !s.graceStartedAt.IsZero() }
 
-// wasKilled reports whether a process was terminated by a signal, or exited like a shell whose last step was.
+// wasKilled reports whether a process was terminated by a signal, or exited like a shell or timeout(1)
+// whose step was. SIGPIPE does not count, because it ends ordinary pipelines such as `yes | head`.
 func wasKilled(ws syscall.WaitStatus) bool {
-	const signalExitBase, lastStandardSignal = 128, 31
-	return ws.Signaled() || ws.ExitStatus() > signalExitBase && ws.ExitStatus() <= signalExitBase+lastStandardSignal
+	const timeoutExitCode, signalExitBase, lastStandardSignal = 124, 128, 31
+	code := ExitStatus{WaitStatus: ws}.ExitCode()
+	if code == signalExitBase+int(syscall.SIGPIPE) {
+		return false
+	}
+	return ws.Signaled() || code == timeoutExitCode || code > signalExitBase && code <= signalExitBase+lastStandardSignal
 }
 
 // markInterrupted records that the command was killed or told to stop, at most the given time ago.
 // Processes that have been orphaned since then are not daemons.
 func (s *supervisor) markInterrupted(ago time.Duration) {
 	s.processes.markInterrupted(s.daemons.idsSeenBy(time.Now().Add(-ago)))
+}
+
+// markInterruptedBySignal is like markInterrupted, and also keeps the command's current processes from
+// becoming daemons if it survives the signal.
+func (s *supervisor) markInterruptedBySignal(sig syscall.Signal, ago time.Duration) {
+	wasInterrupted := s.processes.isInterrupted
+	s.markInterrupted(ago)
+	s.processes.trackPIDs(s.processes.listPIDs()...) // tracking also covers earlier orphans in a worker's session
+	if sig == syscall.SIGHUP && !wasInterrupted {    // commands that handle SIGHUP usually keep running
+		s.processes.clearInterrupted()
+	}
 }
 
 // canKillRemainingProcs reports whether the remaining processes can be killed now that the main process
@@ -88,13 +109,14 @@ func (s *supervisor) beginAwaitingLeftovers() {
 
 // reportStoppedLeftovers names the processes other than the main one, which are about to be stopped.
 func (s *supervisor) reportStoppedLeftovers() {
-	if s.leftoverGracePeriod == 0 || s.hasStoppedLeftovers {
+	if s.leftoverGracePeriod == 0 || s.hasReportedLeftovers {
 		return
 	}
 	others := slices.DeleteFunc(s.processes.listProcesses(), func(p processEntry) bool { return p.pid == s.processes.mainPID })
-	if len(others) > 0 {
-		s.hasStoppedLeftovers = true
-		_ = guardReport{kind: reportKindStoppedLeftovers, text: describeProcesses(others)}.send(s.reportPipe)
+	s.hadLeftovers = s.hadLeftovers || len(others) > 0
+	if text := describeKillable(others); text != "" {
+		s.hasReportedLeftovers = true
+		_ = guardReport{kind: reportKindStoppedLeftovers, text: text}.send(s.reportPipe)
 	}
 }
 
@@ -107,7 +129,12 @@ func (s *supervisor) killAllAndReportExit() int {
 	hadSurvivors := false
 	if s.hasChildren {
 		s.reportStoppedLeftovers()
-		s.processes.killAllAndWait(s.reapChildren, func(survivors string) {
+		s.processes.recordNestedDaemons()
+		beforeKill := func() {
+			s.reapChildren()
+			s.reportStoppedLeftovers() // another user's process may have started one that can be killed
+		}
+		s.processes.killAllAndWait(beforeKill, func(survivors string) {
 			hadSurvivors = true
 			_ = guardReport{kind: reportKindSurvivors, text: survivors}.send(s.reportPipe)
 			s.resumeLockstep()
@@ -124,7 +151,7 @@ func (s *supervisor) killAllAndReportExit() int {
 	last := guardReport{kind: reportKindExited, value: uint32(ws)}
 	switch {
 	// Check the status too: on a busy machine, the guard can wake up late for a command that exited in time.
-	case s.isPastDeadline && (ws.Signaled() && ws.Signal() == syscall.SIGKILL || hadSurvivors || ws == 0 && s.hasStoppedLeftovers):
+	case s.isPastDeadline && (ws.Signaled() && ws.Signal() == syscall.SIGKILL || hadSurvivors || ws == 0 && s.hadLeftovers):
 		last.kind = reportKindTimedOut
 	case s.stopRequested:
 		last.kind = reportKindStoppedOnRequest

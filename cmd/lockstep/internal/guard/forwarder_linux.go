@@ -17,6 +17,7 @@ const signalForwarderArgv0 = "lockstep-deputy"
 // runSignalForwarder forwards signals to the guard until standard input is closed. It signals readiness by closing
 // standard output.
 func runSignalForwarder(guardPID string) int {
+	setProcessName(signalForwarderArgv0)
 	pid, err := strconv.Atoi(guardPID)
 	if err != nil || pid <= 0 {
 		return 1

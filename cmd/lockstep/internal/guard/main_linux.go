@@ -7,11 +7,7 @@ import (
 	"strconv"
 	"syscall"
 	"time"
-	"unsafe"
 )
-
-// guardProcessName is the guard's argv[0], which init uses to detect that it is running as the guard.
-const guardProcessName = "lockstep-guard"
 
 // init takes over the process if it was launched by Start, and never returns in that case.
 //
@@ -47,9 +43,9 @@ type guardConfig struct {
 	lockstepPath        string
 }
 
-// scratchDirArgIndex is the position of scratchDir after argv[0]. It must not change, because a nested
+// These are the positions of scratchDir and killDaemons after argv[0]. They must not change, because a nested
 // command may be of another release.
-const scratchDirArgIndex = 4
+const scratchDirArgIndex, killDaemonsArgIndex = 4, 6
 
 // encodeArgs encodes the guard's command line. The caller appends the command's arguments.
 func (c guardConfig) encodeArgs(path string) []string {
@@ -75,7 +71,7 @@ func (c *guardConfig) parseArgs(arguments []string) (rest []string, err error) {
 	millis := func(i int) time.Duration { return time.Duration(number(i)) * time.Millisecond }
 	*c = guardConfig{
 		requestFD: int(number(0)), reportFD: int(number(1)), childGracePeriod: millis(2), stopGracePeriod: millis(3),
-		scratchDir: arguments[scratchDirArgIndex], lockstepPath: arguments[5], killDaemons: arguments[6] == "true",
+		scratchDir: arguments[scratchDirArgIndex], lockstepPath: arguments[5], killDaemons: arguments[killDaemonsArgIndex] == "true",
 		leftoverGracePeriod: millis(7), stopSignal: syscall.Signal(number(8)),
 	}
 	return arguments[9:], err
@@ -84,7 +80,7 @@ func (c *guardConfig) parseArgs(arguments []string) (rest []string, err error) {
 // runGuard runs the command. It kills all of the command's processes when the deadline passes, lockstep
 // exits, or the main process exits and the grace period is over. The guard's exit code is unused.
 func runGuard(arguments []string) int {
-	prctl(syscall.PR_SET_NAME, uintptr(unsafe.Pointer(unsafe.StringData(guardProcessName+"\x00"))))
+	setProcessName(guardProcessName)
 	var s guardConfig
 	command, err := s.parseArgs(arguments)
 	if err != nil {
@@ -94,8 +90,8 @@ func runGuard(arguments []string) int {
 	syscall.CloseOnExec(s.reportFD)
 	requests, reports := os.NewFile(uintptr(s.requestFD), "orders"), os.NewFile(uintptr(s.reportFD), "reports")
 	g := &supervisor{
-		guardConfig: s, lockstepPID: os.Getppid(), daemons: daemonLog{}, reportPipe: reports, requestCh: make(chan guardRequest),
-		childExitCh: make(chan os.Signal, 1), signalCh: make(chan os.Signal, 16),
+		guardConfig: s, lockstepPID: os.Getppid(), daemons: daemonLog{}, workers: workerLog{}, reportPipe: reports,
+		requestCh: make(chan guardRequest), childExitCh: make(chan os.Signal, 1), signalCh: make(chan os.Signal, 16),
 	}
 	// Caught signals revert to their default action in the command, while ignored signals remain ignored.
 	signal.Notify(g.signalCh, ForwardedSignals()...)

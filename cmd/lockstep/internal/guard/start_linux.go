@@ -34,10 +34,10 @@ type Process struct {
 	killDeadline dualClockDeadline
 	// hasExited is set once the command has exited, after which its PIDs may be reused.
 	hasExited bool
-	// wasKilled is set by Kill. killedLeftovers describes the processes that it found after the main
-	// process had exited.
-	wasKilled       bool
-	killedLeftovers string
+	// wasKilled is set by Kill. hadLeftovers is set if it found processes after the main process had exited,
+	// and killedLeftovers describes those that it could kill.
+	wasKilled, hadLeftovers bool
+	killedLeftovers         string
 	// daemons and firstStopAt, the time of the first stop signal, are only needed if the guard is killed.
 	daemons     daemonLog
 	firstStopAt time.Time
@@ -156,7 +156,7 @@ func (p *Process) awaitExitReport() {
 	}
 	p.mu.Lock()
 	p.hasExited = true
-	if status.StoppedLeftovers == "" && p.killedLeftovers != "" { // they exited before the guard noticed the kill
+	if status.StoppedLeftovers == "" && p.hadLeftovers { // they exited before the guard noticed the kill
 		status.StoppedLeftovers, status.TimedOut = p.killedLeftovers, status.TimedOut || status.WaitStatus == 0
 	}
 	p.mu.Unlock()
@@ -275,8 +275,12 @@ func (p *Process) Kill() {
 		return
 	}
 	p.recordStopLocked()
-	if p.reportsLeftovers && p.killedLeftovers == "" && !p.processes.isMainRunning() {
-		p.killedLeftovers = describeProcesses(p.processes.listProcesses())
+	if p.reportsLeftovers && !p.hadLeftovers && !p.processes.isMainRunning() {
+		leftovers := p.processes.listProcesses()
+		p.hadLeftovers, p.killedLeftovers = len(leftovers) > 0, describeKillable(leftovers)
+	}
+	if !p.wasKilled {
+		p.processes.recordNestedDaemons()
 	}
 	p.processes.killAll() // the guard may be suspended
 	if !p.wasKilled {     // the guard may know of more processes

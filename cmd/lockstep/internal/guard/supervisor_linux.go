@@ -38,8 +38,11 @@ type supervisor struct {
 	childExitCh chan os.Signal
 	signalCh    chan os.Signal
 
-	daemons          daemonLog
-	nextOrphanScanAt time.Time
+	daemons daemonLog
+	workers workerLog
+	// nestedDaemonPIDs is the result of the last scanProcessTree.
+	nestedDaemonPIDs                 []int
+	nextOrphanScanAt, nextTreeScanAt time.Time
 
 	// These arrays are indexed by signal number. signalReceivedAt is when the guard last received the
 	// signal. signalRelayAt is when to forward it to the command, if only lockstep has received it.
@@ -54,8 +57,10 @@ type supervisor struct {
 	mainStatus                 syscall.WaitStatus
 	// hasChildren is the result of the last reapChildren.
 	hasChildren bool
+	// hadLeftovers is set if the guard tried to stop processes other than the main one.
+	hadLeftovers bool
 	// These fields record that the corresponding report was sent.
-	isAwaitingLeftovers, hasStoppedLeftovers bool
+	isAwaitingLeftovers, hasReportedLeftovers bool
 }
 
 func (s *supervisor) readRequests(requests io.Reader) {
@@ -137,7 +142,7 @@ func (s *supervisor) recordStopRequest() {
 	} else if !s.stopRequested {
 		s.reapChildren()
 		s.reportStoppedLeftovers()
-		if s.hasStoppedLeftovers && s.hasMainExited() {
+		if s.hadLeftovers && s.hasMainExited() {
 			s.stopRequested, s.graceStartedAt = s.mainStatus == 0, time.Now()
 		}
 	}
@@ -151,7 +156,7 @@ func (s *supervisor) recordStopRequest() {
 func (s *supervisor) handleSignal(sig syscall.Signal) {
 	s.signalReceivedAt[sig], s.signalRelayAt[sig] = time.Now(), time.Time{}
 	if isStopSignal(sig) {
-		s.markInterrupted(maxSignalDeliveryDelay)
+		s.markInterruptedBySignal(sig, maxSignalDeliveryDelay)
 		s.recordStopSignal(sig)
 	}
 }
@@ -162,11 +167,12 @@ func (s *supervisor) signalProcessTree(sig syscall.Signal) {
 		return
 	}
 	// Nothing has been signaled yet, so even the newest orphans are daemons, unless the main process was just killed.
+	s.scanProcessTree()
 	s.scanForOrphans()
 	s.reapChildren()
-	s.markInterrupted(0)
+	s.markInterruptedBySignal(sig, 0)
 	sig = replaceSIGTERM(sig, s.stopSignal)
-	s.processes.trackPIDs(s.processes.signalAll(sig)...) // tracking also covers earlier orphans in a worker's session
+	s.processes.trackPIDs(s.processes.signalAll(sig)...)
 	s.recordStopSignal(sig)
 }
 
@@ -212,6 +218,10 @@ func (s *supervisor) scanForOrphansIfDue() time.Duration {
 		return noTimerDue
 	}
 	if began := time.Now(); !began.Before(s.nextOrphanScanAt) {
+		if !began.Before(s.nextTreeScanAt) {
+			s.scanProcessTree()
+		}
+		began = time.Now()
 		s.scanForOrphans()
 		s.nextOrphanScanAt = time.Now().Add(pauseAfterScan(began, orphanScanInterval))
 	}
@@ -220,8 +230,23 @@ func (s *supervisor) scanForOrphansIfDue() time.Duration {
 
 func (s *supervisor) scanForOrphans() {
 	if s.processes.needsDaemonLog() {
-		s.daemons.recordDaemons(s.processes, readGuardChildPIDs(s.processes.subreaperPID))
+		s.daemons.recordDaemons(s.processes, append(readGuardChildPIDs(s.processes.subreaperPID), s.nestedDaemonPIDs...))
 	}
+}
+
+// scanProcessTree finds the workers and daemons that are not the guard's own children.
+func (s *supervisor) scanProcessTree() {
+	if !s.processes.needsDaemonLog() {
+		return
+	}
+	cpuTimeBefore := readClock(clockProcessCPUTime)
+	table, _ := readProcessTable(s.processes.subreaperPID) // the next scan tries again
+	s.workers.recordWorkers(s.processes.selectProcesses(table))
+	s.nestedDaemonPIDs = listNestedDaemons(table)
+	if earliest := time.Now().Add(-scanBudgetWindow); s.nextTreeScanAt.Before(earliest) {
+		s.nextTreeScanAt = earliest
+	}
+	s.nextTreeScanAt = s.nextTreeScanAt.Add(fullScanPauseFactor * time.Duration(readClock(clockProcessCPUTime)-cpuTimeBefore))
 }
 
 func (s *supervisor) armDeadline() time.Duration {

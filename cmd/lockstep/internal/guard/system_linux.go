@@ -12,12 +12,39 @@ import (
 const (
 	prSetChildSubreaper = 36
 	clockMonotonic      = 1
+	clockProcessCPUTime = 2
 	clockBootTime       = 7
 	timerfdAbsoluteTime = 1 // TFD_TIMER_ABSTIME
 )
 
 func prctl(option, value uintptr) {
 	_, _, _ = syscall.RawSyscall6(syscall.SYS_PRCTL, option, value, 0, 0, 0, 0) // best effort
+}
+
+// setProcessName sets the name that ps(1) shows. It must be called on the main thread.
+func setProcessName(name string) {
+	text := append([]byte(name), 0)
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_PRCTL, syscall.PR_SET_NAME, uintptr(unsafe.Pointer(&text[0])), 0, 0, 0, 0) // best effort
+}
+
+// openPIDFD returns a close-on-exec file descriptor that refers to a process.
+func openPIDFD(pid int) (fd int, err error) {
+	const sysPIDFDOpen = 434
+	id, _, errno := syscall.RawSyscall(sysPIDFDOpen, uintptr(pid), 0, 0)
+	return int(id), syscallError("pidfd_open", errno)
+}
+
+// readExitStatus returns the status of a process that its own parent has reaped. Before Linux 6.15, it always
+// reports false.
+func readExitStatus(pidFD int) (ws syscall.WaitStatus, hasExited bool) {
+	const pidFDGetInfo, pidFDInfoExit = 0xc040ff0b, 1 << 3 // the request for the 64-byte version of struct pidfd_info
+	info := struct {
+		mask   uint64
+		_      [52]byte
+		status uint32
+	}{mask: pidFDInfoExit}
+	_, _, errno := syscall.RawSyscall(syscall.SYS_IOCTL, uintptr(pidFD), pidFDGetInfo, uintptr(unsafe.Pointer(&info)))
+	return syscall.WaitStatus(info.status), errno == 0 && info.mask&pidFDInfoExit != 0
 }
 
 // getsid returns a process's session ID. PID 0 is this process.

@@ -116,21 +116,34 @@ func splitFields(text []byte) (fields []string) {
 	return fields
 }
 
+// readGuardArgument returns the argument at the given position after argv[0], if the process is a guard.
+func readGuardArgument(pid, index int) (argument string, isGuard bool) {
+	line, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline") // if it cannot be read, it is not a guard
+	var arguments []string
+	for end := slices.Index(line, 0); end >= 0; end = slices.Index(line, 0) {
+		arguments, line = append(arguments, string(line[:end])), line[end+1:]
+	}
+	if len(arguments) <= 1+index || arguments[0] != guardProcessName {
+		return "", false
+	}
+	return arguments[1+index], true
+}
+
+// sparesDaemons reports whether the process is a guard without CommandSpec.KillDaemons.
+func sparesDaemons(pid int) bool {
+	killDaemons, _ := readGuardArgument(pid, killDaemonsArgIndex)
+	return killDaemons == "false"
+}
+
 // EnclosingScratchDir returns CommandSpec.ScratchDir for the closest ancestor that is a guard, or
 // "". It reads the guard's command line, which is visible to all users and, unlike the environment,
 // cannot be cleared by an intermediate process.
 func EnclosingScratchDir() string {
 	for pid := os.Getppid(); pid > 1 && hasProcessTable(); {
-		dir := "/proc/" + strconv.Itoa(pid)
-		line, _ := os.ReadFile(dir + "/cmdline") // if it cannot be read, it is not a guard
-		var arguments []string
-		for end := slices.Index(line, 0); end >= 0; end = slices.Index(line, 0) {
-			arguments, line = append(arguments, string(line[:end])), line[end+1:]
+		if dir, isGuard := readGuardArgument(pid, scratchDirArgIndex); isGuard {
+			return dir
 		}
-		if len(arguments) > 1+scratchDirArgIndex && arguments[0] == guardProcessName {
-			return arguments[1+scratchDirArgIndex]
-		}
-		stat, _ := os.ReadFile(dir + "/stat")
+		stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 		p, _ := parseProcStat(pid, stat) // the parent is 0 if it fails
 		pid = p.parentPID
 	}

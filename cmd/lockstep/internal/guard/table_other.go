@@ -11,6 +11,9 @@ import (
 // CanKillDaemons reports whether CommandSpec.KillDaemons is supported. It is only supported on Linux.
 func CanKillDaemons() bool { return false }
 
+// sparesDaemons always returns false, because there are no guards on this platform.
+func sparesDaemons(int) bool { return false }
+
 // readAncestry returns at least the process and its ancestors below rootPID.
 func readAncestry(_, rootPID int) []processEntry {
 	table, _ := readProcessTable(rootPID) // if it fails, no process belongs to the command

@@ -37,10 +37,8 @@ func describeProcesses(processes []processEntry) (text string) {
 // descendants, including orphans. Daemons (orphans in a different session) require t.includeDaemons.
 // t.trackedPIDs are always included, along with their descendants and any sessions they created.
 func (t processTree) selectProcesses(table []processEntry) (found []processEntry) {
-	children := map[int][]processEntry{}
-	for _, p := range table {
-		children[p.parentPID] = append(children[p.parentPID], p)
-	}
+	children := groupByParent(table)
+	nestedDaemons := listNestedDaemons(table)
 	var add func(p processEntry, belongs bool)
 	add = func(p processEntry, belongs bool) {
 		// Check the session at every level, because an orphaned guard of a nested command looks like a daemon.
@@ -49,13 +47,20 @@ func (t processTree) selectProcesses(table []processEntry) (found []processEntry
 			found = append(found, p)
 		}
 		for _, child := range children[p.pid] {
-			add(child, belongs)
+			// While a nested command is being killed, its daemons move from its guard to its lockstep process.
+			isOrphan := slices.Contains(nestedDaemons, child.pid) || slices.Contains(t.daemonIDs, child.pid)
+			add(child, belongs && (!isOrphan || t.includesOrphan(child)))
 		}
 	}
 	for _, p := range children[t.subreaperPID] {
-		add(p, t.includeDaemons || p.pid == t.mainPID || t.isInterrupted && !p.isInAnyOf(t.daemonIDs))
+		add(p, p.pid == t.mainPID || t.includesOrphan(p))
 	}
 	return found
+}
+
+// includesOrphan reports whether an orphan belongs to the command even if it is in a different session.
+func (t processTree) includesOrphan(p processEntry) bool {
+	return t.includeDaemons || t.isInterrupted && !p.isInAnyOf(t.daemonIDs)
 }
 
 // isInAnyOf reports whether ids lists the process or its session.
@@ -75,17 +80,20 @@ type processTree struct {
 	// already sent a stop signal.
 	trackedPIDs []int
 	// isInterrupted is set once the command has been killed or told to stop. From then on, the only
-	// daemons are the processes and sessions in daemonIDs.
+	// daemons are the processes and sessions in daemonIDs. Until then, it may list daemons of nested commands.
 	isInterrupted bool
 	daemonIDs     []int
 }
 
-// markInterrupted fixes the set of daemons. Only the first call has an effect.
+// markInterrupted fixes the set of daemons. It has no effect if the command is already interrupted.
 func (t *processTree) markInterrupted(daemonIDs []int) {
 	if !t.isInterrupted {
 		t.isInterrupted, t.daemonIDs = true, daemonIDs
 	}
 }
+
+// clearInterrupted lets the command start daemons again.
+func (t *processTree) clearInterrupted() { t.isInterrupted, t.daemonIDs = false, nil }
 
 // trackPIDs records processes that must be killed with the command even if they daemonize. It also removes
 // exited processes from the list.
@@ -152,6 +160,11 @@ func (t processTree) listOtherUserProcesses() []processEntry {
 	return slices.DeleteFunc(t.listProcesses(), func(p processEntry) bool { return !p.isOwnedByOtherUser() })
 }
 
+// describeKillable describes the processes that can be signaled.
+func describeKillable(processes []processEntry) string {
+	return describeProcesses(slices.DeleteFunc(processes, processEntry.isOwnedByOtherUser))
+}
+
 const (
 	// maxRescans limits how many times a scan is repeated to find newly forked processes.
 	maxRescans = 100
@@ -162,15 +175,16 @@ const (
 )
 
 // killAll kills all of the command's processes. It suspends them first so that they cannot fork or be
-// reparented during the scan. It reports whether there were any.
+// reparented during the scan. It reports whether there were any. See withoutNeededSupervisors for
+// the exception.
 func (t processTree) killAll() bool {
 	stopped := map[int]bool{}
 	for range maxRescans {
 		before := len(stopped)
-		for _, pid := range t.listPIDs() {
-			if !stopped[pid] {
-				stopped[pid] = true
-				_ = syscall.Kill(pid, syscall.SIGSTOP)
+		for _, p := range withoutNeededSupervisors(t.listProcesses()) {
+			if !stopped[p.pid] {
+				stopped[p.pid] = true
+				_ = syscall.Kill(p.pid, syscall.SIGSTOP)
 			}
 		}
 		if len(stopped) == before {
@@ -200,7 +214,7 @@ func (t processTree) killAllAndWait(reap func(), onSurvivors func(string)) {
 		if hasReported {
 			continue
 		}
-		if survivors := t.listProcesses(); len(survivors) > 0 {
+		if survivors := withoutNeededSupervisors(t.listProcesses()); len(survivors) > 0 {
 			hasReported = true
 			onSurvivors(describeProcesses(survivors))
 		}

@@ -53,7 +53,7 @@ func (r *commandRunner) failIfLeftoversStopped(outcome Outcome, status guard.Exi
 	succeeded, wasStopped := outcome.ExitCode == 0, outcome.LockLost || r.lastInterrupt.signal != 0
 	if status.StoppedLeftovers != "" && (succeeded || !wasStopped) {
 		r.cfg.Notef("the command left processes running that had to be stopped: %s", status.StoppedLeftovers)
-		if !wasStopped {
+		if succeeded && !wasStopped {
 			r.cfg.Notef("wait for them in the command, increase --yield (%v), or use --kill-daemons to kill them at once and succeed",
 				r.cfg.LeftoverGrace)
 		}
