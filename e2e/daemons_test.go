@@ -183,10 +183,9 @@ func testLateSuccessReleasesPersistentLock(t *testing.T, c *harness.Cluster) {
 		_, out := c.RunCLI(t, "locks", "/cli/late")
 		return containsAll(out, "an ended session")
 	})
-	for _, guard := range childPIDs(t, p.Pid()) {
-		require.NoError(t, syscall.Kill(guard, syscall.SIGCONT))
+	for _, pid := range append(childPIDs(t, p.Pid()), p.Pid()) {
+		_ = syscall.Kill(pid, syscall.SIGCONT) // the guard resumes lockstep, which may then reap the deputy and exit
 	}
-	p.Signal(t, syscall.SIGCONT)
 	assert.Zero(t, p.Wait(t), p.Output())
 	code, out := c.RunCLI(t, "lock", "/cli/late", "--try", "--", "true")
 	assert.Zero(t, code, out)
