@@ -190,6 +190,7 @@ func TestMovingBusyRangeRequiresRevocation(t *testing.T) {
 		require.NoError(t, g.Context().Err())
 
 		other := b.mustAcquire("a", "/users/1")
+		context.AfterFunc(g.Context(), func() { _ = g.Release(t.Context()) })
 		require.NoError(t, b.Operator.Move(t.Context(), ordersRange, "b", federation.MoveOptions{Revoke: true}))
 		require.ErrorIs(t, context.Cause(g.Context()), client.ReasonRevoked)
 		require.NoError(t, other.Context().Err())
