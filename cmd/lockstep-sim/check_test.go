@@ -42,7 +42,7 @@ func TestCheckCommandVerdicts(t *testing.T) {
 		wantLastLine string
 	}{
 		{"kept", validHistoryFile, 0, "linearizability  ok         19 checks", "verdict=ok"},
-		{"granted twice", writeDoubleGrantHistory(t), 10, "SAFETY: linearizability, reference-model found violations", "verdict=safety"},
+		{"granted twice", writeDoubleGrantHistory(t), 10, "SAFETY: linearizability, reference-model, retention found", "verdict=safety"},
 		{"empty", empty, 14, "VACUOUS: the history is empty", "verdict=vacuous"},
 		{
 			"without its end", writeEditedHistory(t, `"name":"end"`, `"name":"settled"`, 1), 14,
