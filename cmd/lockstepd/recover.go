@@ -165,7 +165,8 @@ What to do next:
   2. On every other node, move the data directory aside. The cluster rejects the old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.ExplainLostRuns()+begun.LockRetention.Explain(*o.leaseRetention),
+`, s.ClusterName, begun.Epoch, begun.ClusterID, begun.FirstToken, old,
+		begun.ExplainLostRuns()+begun.LockRetention.Explain(*o.leaseRetention),
 		formatConfigFlag(file))
 	if err == nil && federated {
 		_, err = fmt.Fprintf(out, "\n%s%sAfter step 3, publish the new addresses:  lockstep routes sync\n",
