@@ -181,7 +181,8 @@ func testClientConfigMatchesGo(t *testing.T, all []installedClient) {
 		for name, printed := range lines {
 			var got configLookupResult
 			require.NoError(t, json.Unmarshal([]byte(printed[i]), &got))
-			if name == "python" && strings.HasSuffix(s.Env[clientconfig.EnvConfig], "/tab.yaml") { // PyYAML rejects a tab after a key
+			// PyYAML and SnakeYAML reject a tab after a key.
+			if (name == "python" || name == "java") && strings.HasSuffix(s.Env[clientconfig.EnvConfig], "/tab.yaml") {
 				require.Contains(t, got.Error, "tab.yaml:5: ")
 				continue
 			}

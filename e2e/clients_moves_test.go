@@ -66,9 +66,9 @@ CREATE FUNCTION store(text, bigint, bigint, int, text) RETURNS int LANGUAGE sql 
   UPDATE counters SET n = $4 WHERE path = $1 RETURNING n;
 $$`
 
-// incrementCounterRow adds 1 to a row under its lock, and keeps a copy in the lock's value if the
-// client can write values. lastCopy is the latest copy.
-func incrementCounterRow(t *testing.T, l *conformance.Language, c conformance.Client, db *sql.DB, path string, lastCopy *atomic.Int64) {
+// incrementCounterRow adds 1 to a row under its lock, and keeps a copy in the lock's value.
+// lastCopy is the latest copy.
+func incrementCounterRow(t *testing.T, c conformance.Client, db *sql.DB, path string, lastCopy *atomic.Int64) {
 	t.Helper()
 	holder := c.MustAcquire("lock %s", path)
 	var n int
@@ -76,10 +76,8 @@ func incrementCounterRow(t *testing.T, l *conformance.Language, c conformance.Cl
 	require.Equal(t, fmt.Sprint(lastCopy.Load()), cmp.Or(c.MustCall("get %s", path), "0"))
 	_, err := db.Exec("SELECT store($1, $2, $3, $4, $5)", path, holder.Token, holder.Floor, n+1, c.Language)
 	require.NoError(t, err)
-	if l.Has(conformance.FeatureValueWrites) {
-		holder.StartFollowUpCall(fmt.Sprint("write value=", n+1)).Expect("ok")
-		lastCopy.Store(int64(n + 1))
-	}
+	holder.StartFollowUpCall(fmt.Sprint("write value=", n+1)).Expect("ok")
+	lastCopy.Store(int64(n + 1))
 	holder.Release()
 }
 
@@ -106,7 +104,7 @@ func TestClientsLoseNoIncrementsDuringRangeMoves(t *testing.T) {
 		for i, path := range paths {
 			counters.Go(func() {
 				for ; counting.Err() == nil; time.Sleep(20 * time.Millisecond) {
-					incrementCounterRow(t, l, c, pool, path, &lastCopies[i])
+					incrementCounterRow(t, c, pool, path, &lastCopies[i])
 					total.Add(1)
 				}
 			})

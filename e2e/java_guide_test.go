@@ -70,6 +70,9 @@ func writeSpringProject(t *testing.T, dir string) {
 	require.NoError(t, os.CopyFS(dir+"/client/src/main", os.DirFS("../client/java/src/main")))
 	write("client/pom.xml", read("../client/java/pom.xml"))
 	dependencies := strings.Join(mavenDependencyPattern.FindAllString(read(javaGuidePath), -1), "")
+	// The guide names the first version with a security fix, which not every Maven repository has.
+	require.Contains(t, dependencies, "7.13.0")
+	dependencies = strings.Replace(dependencies, "7.13.0", "7.12.0", 1)
 	write("app/pom.xml", strings.Replace(read(dir+"/app/pom.xml"), "<dependencies>", "<dependencies>"+dependencies, 1))
 
 	// The only change to the guide's code: the nightly job starts every second, and has one run per minute.
@@ -99,7 +102,7 @@ func extractClientClassPath(t *testing.T, applicationJar string) string {
 	require.NoError(t, err)
 	defer archive.Close()
 	dir := t.TempDir()
-	for _, library := range []string{"lockstep-client", "gson", "snakeyaml", "slf4j-api"} {
+	for _, library := range []string{"lockstep-client", "gson", "Java-WebSocket", "snakeyaml", "slf4j-api"} {
 		names, err := fs.Glob(archive, "BOOT-INF/lib/"+library+"-[0-9]*.jar")
 		require.NoError(t, err)
 		require.Len(t, names, 1, library)

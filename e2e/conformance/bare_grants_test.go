@@ -32,25 +32,19 @@ func TestRevokedBareGrantKeepsItsLockUntilReleased(t *testing.T) {
 
 		c.StartCall("close")
 		s.requireStaysHeld("/closed")
-		s.awaitReleased("/closed")
+		s.checkClosedBareGrant("/closed")
 		closed.ReleaseExpectingLoss()
 		require.Equal(s, 2, countWarnings())
-	}, FeatureBareGrants)
+	})
 }
 
-// A client that is built on leases cannot extend a revoked one, so it expires even if its grant is open.
 func TestRevokedBareGrantOutlastsStopMargin(t *testing.T) {
 	testenv.SkipIfShort(t, "outlasts a margin")
 	runScenario(t, func(s *scenario) {
-		holder, began := s.openClient("ttl=15").MustAcquire("acquire /a"), time.Now()
+		holder := s.openClient("ttl=15").MustAcquire("acquire /a")
 		s.revokeGrant("/a", holder)
-		if s.has(FeatureSessions) {
-			time.Sleep(16 * time.Second)
-			s.requireStaysHeld("/a")
-		} else {
-			s.awaitReleased("/a")
-			require.Greater(s, time.Since(began), 5800*time.Millisecond, "/a was released prematurely")
-		}
+		time.Sleep(16 * time.Second)
+		s.requireStaysHeld("/a")
 		holder.ReleaseExpectingLoss()
 	})
 }
@@ -62,10 +56,10 @@ func TestDroppedGrantIsReleasedAfterItsLoss(t *testing.T) {
 		c.MustCall("drop /a")
 		_, err := admin.New(s.observerClient).Revoke(s.Context(), "/a", s.listHolders("/a")[0].Token)
 		require.NoError(s, err)
-		if s.language.Name == "typescript" { // it cannot force a collection
+		if s.language.Name == "typescript" || s.language == Java { // they do not force a collection
 			time.Sleep(time.Second)
 			c.MustCall("gc")
 		}
 		s.awaitReleased("/a")
-	}, FeatureBareGrants)
+	})
 }

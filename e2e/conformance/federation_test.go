@@ -26,14 +26,14 @@ const highRateLimitArgs = "rate=1000 period=0.1"
 
 // runFederatedScenario runs a scenario against three clusters named "a", "b" and "c". Clients are initially
 // configured with only cluster "a".
-func runFederatedScenario(t *testing.T, body func(*scenario, harness.Federation), required ...Feature) {
+func runFederatedScenario(t *testing.T, body func(*scenario, harness.Federation)) {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts three clusters")
 	forEachLanguage(t, func(s *scenario) {
 		f := harness.StartFederation(s.T, harness.Options{NodeCount: 1}, "a", "b", "c")
 		s.useCluster(f["a"])
 		body(s, f)
-	}, required...)
+	})
 }
 
 func (s *scenario) moveRange(prefix, to string) {
@@ -106,21 +106,12 @@ func TestCallsAreRedirectedOnce(t *testing.T) {
 			{"elect /calls/leader name=a", "ok"},
 		} {
 			s.moveRange("/calls", []string{"b", "c", "a"}[i%3])
-			if strings.HasPrefix(step.request, "set ") && !s.has(FeatureValueWrites) {
-				s.setValue("/calls/a", "kept")
-				continue
-			}
 			before := c.redirectCount()
 			require.Contains(s, c.doAndRelease("%s", step.request), step.want)
 			c.doAndRelease("lock /calls/a wait=0")
-			if s.has(FeatureRoutingTable) {
-				require.LessOrEqual(s, c.redirectCount(), before+1)
-			}
+			require.LessOrEqual(s, c.redirectCount(), before+1)
 		}
 		require.Positive(s, c.redirectCount())
-		if !s.has(FeatureAdoption) {
-			return
-		}
 		secret, worker := c.MustCall("lease /calls/a ttl=60"), s.openClient("")
 		worker.doAndRelease("adopt secret=%s", secret)
 		s.awaitReleased("/calls/a")
@@ -138,7 +129,7 @@ func TestRunListCoversAllClusters(t *testing.T) {
 		require.Equal(s, "/x/job,a,succeeded,1 /y/job,b,succeeded,1", c.MustCall("runs /"))
 		s.moveRange("/x", "c")
 		require.Equal(s, "/x/job,a,succeeded,1", c.MustCall("runs /x/job"))
-	}, FeatureRoutingTable)
+	})
 }
 
 // A routing table that the ACL has filtered assigns /x to the root route, whose version is higher here.
@@ -162,7 +153,7 @@ func TestListingsFindNamespaceAfterPermissionIsGranted(t *testing.T) {
 		watch := watcher.StartCall("watch /")
 		require.Equal(s, "/x/job,a,succeeded,1", lister.MustCall("runs /"))
 		watch.SkipToEvent("value /x/setting v")
-	}, FeatureRoutingTable)
+	})
 }
 
 // The client would be redirected if it computed a different slot from the server.
@@ -182,9 +173,7 @@ func TestHashSlotsMatchServer(t *testing.T) {
 		for i := range 10 {
 			c.doAndRelease("lock /slots/%d /slots/items{%[1]d} wait=0", i)
 		}
-		if s.has(FeatureRoutingTable) {
-			require.LessOrEqual(s, c.redirectCount(), 1)
-		}
+		require.LessOrEqual(s, c.redirectCount(), 1)
 		c.StartCall("lock /slots/1 /slots/2").Expect("error Rejected cross_shard")
 		c.StartCall("lock /slots").Expect("error Rejected spread_root")
 	})
@@ -203,7 +192,7 @@ func TestNestingAcrossClustersNeedsWaitLimit(t *testing.T) {
 		inner.Release()
 		s.moveRange("/inner", "a")
 		c.doAndRelease("lock /inner within=%s", outer) // with a stale routing table
-	}, FeatureNesting)
+	})
 }
 
 func TestRangeMoveCountsTowardWaitLimit(t *testing.T) {
@@ -215,10 +204,7 @@ func TestRangeMoveCountsTowardWaitLimit(t *testing.T) {
 			finish := s.startMovePausedAt("/moving", to, phase)
 			try, allow := impatient.StartCall("lock /moving/a wait=0"), impatient.StartCall("allow /moving/rate %s", highRateLimitArgs)
 			unlimited, limited := c.StartCall("lock /moving/b"), c.StartCall("lock /moving/c wait=60")
-			valueCalls := []*DriverCall{c.StartCall("get /moving/a")}
-			if s.has(FeatureValueWrites) {
-				valueCalls = append(valueCalls, c.StartCall("set /moving/d value=v"))
-			}
+			valueCalls := []*DriverCall{c.StartCall("get /moving/a"), c.StartCall("set /moving/d value=v")}
 			c.StartCall("lock /moving/e wait=1").Expect("error NotAcquired moving")
 			try.Expect("error Unavailable moving")
 			if phase == federation.PhaseDraining { // the data is not frozen yet
@@ -242,30 +228,19 @@ func TestHoldersFinishAndWaitersFollowAMove(t *testing.T) {
 		outer := c.MustAcquire("lock /moving/a /moving/b")
 		waiter := c.StartCall("lock /moving/a")
 		s.awaitWaiters("/moving/a", 1)
-		var lease *DriverCall
-		if s.has(FeatureAdoption) {
-			lease = c.StartCall("lease /moving/b ttl=60 wait=120")
-			s.awaitWaiters("/moving/b", 1)
-		}
+		lease := c.StartCall("lease /moving/b ttl=60 wait=120")
+		s.awaitWaiters("/moving/b", 1)
 		finish := s.startMovePausedAt("/moving", "b", federation.PhaseDraining)
 		unrelated := c.StartCall("lock /moving/c")
 		c.StartCall("lock /moving/d wait=1").Expect("error NotAcquired moving")
-		if s.has(FeatureNesting) {
-			c.doAndRelease("lock /moving/c within=%s", outer)
-			c.doAndRelease("lock /moving/a/item within=%s", outer)
-		}
-		if s.has(FeatureValueWrites) {
-			c.MustCall("set /moving/value value=v")
-		} else {
-			s.setValue("/moving/value", "v")
-		}
+		c.doAndRelease("lock /moving/c within=%s", outer)
+		c.doAndRelease("lock /moving/a/item within=%s", outer)
+		c.MustCall("set /moving/value value=v")
 		outer.Release()
 		finish()
 		waiter.WaitHeld().Release()
 		unrelated.WaitHeld().Release()
-		if lease != nil {
-			lease.Expect("ok")
-		}
+		lease.Expect("ok")
 		require.Equal(s, "v", c.MustCall("get /moving/value"))
 	})
 }
@@ -309,7 +284,7 @@ func TestWatchCoversAllClusters(t *testing.T) {
 		}
 		s.freezeCluster(f["c"])
 		all.SkipToEvent("unconfirmed")
-	}, FeatureWatches)
+	})
 }
 
 func TestWatchSurvivesAMoveWhileAClusterIsDown(t *testing.T) {
@@ -323,7 +298,7 @@ func TestWatchSurvivesAMoveWhileAClusterIsDown(t *testing.T) {
 			s.setValue(path, "new")
 			watch.SkipToEvent("value " + path + " new")
 		}
-	}, FeatureWatches)
+	})
 }
 
 // Only the cluster that owned the range before the move can deduplicate a retry, so the client must
@@ -340,11 +315,7 @@ func TestRetryAfterAMoveIsChargedOnce(t *testing.T) {
 		retried := c.StartCall("wait %s %s", charge, hourlyRateLimitArgs)
 		harness.Eventually(s.T, "the charge", func() bool { return strings.Contains(other.takeHourlyPermit(peek), "remaining=1") })
 		s.moveRange("/x", "b")
-		if s.has(FeatureRoutingTable) {
-			c.MustCall("get /x") // finds the new owner
-		} else {
-			network.resetConnections() // forces a retry
-		}
+		c.MustCall("get /x") // finds the new owner
 		network.heal()
 		retried.Expect("ok")
 		require.Contains(s, other.takeHourlyPermit(peek), "remaining=1")
@@ -355,20 +326,14 @@ func TestRetryAfterAMoveIsChargedOnce(t *testing.T) {
 // has ever connected to the previous owner.
 func TestStaleRoutingTableHeals(t *testing.T) {
 	runFederatedScenario(t, func(s *scenario, f harness.Federation) {
-		for _, calls := range []struct {
-			before, after string
-			feature       Feature
-		}{
+		for _, calls := range []struct{ before, after string }{
 			{before: "lock /old/a wait=0", after: "lock /old/a wait=0"},
-			{before: "get /old/a", after: "lease /old/leased ttl=1", feature: FeatureAdoption},
+			{before: "get /old/a", after: "lease /old/leased ttl=1"},
 			{before: "get /old/a", after: "get /old/a"},
 			{before: "sync", after: "lock /old/a wait=0"},
 			{before: "sync", after: "allow /old/rate " + highRateLimitArgs},
-			{before: "sync", after: "set /old/a value=v", feature: FeatureValueWrites},
+			{before: "sync", after: "set /old/a value=v"},
 		} {
-			if !s.has(calls.feature) {
-				continue
-			}
 			s.moveRange("/old", "b")
 			c := s.openClient("")
 			c.doAndRelease("lock /a wait=0")
@@ -406,7 +371,7 @@ func TestStaleRoutingTableHealsWithoutLocks(t *testing.T) {
 				time.Sleep(2 * time.Second)
 			}
 		}
-	}, FeatureRoutingTable)
+	})
 }
 
 func TestFrozenClusterDoesNotDelayOtherClusters(t *testing.T) {
@@ -438,7 +403,7 @@ func TestFrozenClusterDoesNotDelayOtherClusters(t *testing.T) {
 			require.Contains(s, busy.StartCall("lock /%s/y wait=0", frozen).Expect("error Unavailable"), "cluster "+frozen)
 			thaw()
 		}
-	}, FeatureRoutingTable)
+	})
 }
 
 func TestStartWhileTheFirstClusterIsDown(t *testing.T) {
@@ -453,5 +418,5 @@ func TestStartWhileTheFirstClusterIsDown(t *testing.T) {
 		s.freezeCluster(f["a"])
 		s.openColdClient("", "LOCKSTEP_DATA=", "LOCKSTEP_CONFIG="+file).doAndRelease("lock /b/x")
 		s.openColdClient("", "LOCKSTEP_ENDPOINTS="+f["a"].Nodes[0].Address+","+f["b"].Nodes[0].Address).doAndRelease("lock /b/x")
-	}, FeatureRoutingTable)
+	})
 }

@@ -19,7 +19,6 @@ type Language struct {
 	Name string
 	// The language is skipped unless all requiredBinaries are installed.
 	requiredBinaries []string
-	missingFeatures  []Feature
 	// startsSlowly is set if a new driver needs seconds of CPU time for its first request.
 	startsSlowly bool
 	// buildCommand and runCommand are shell commands. They run in the build directory, with the checkout in $root.
@@ -55,23 +54,24 @@ var Languages = []*Language{
 	Java,
 }
 
-// Java is the Java client, which is built on leases instead of sessions.
+// Java is the Java client.
 var Java = &Language{
 	Name: "java", requiredBinaries: []string{"javac", "mvn"}, startsSlowly: true,
-	missingFeatures: []Feature{
-		FeatureAdoption, FeatureBareGrants, FeatureCallOrder, FeatureCircuitBreaker, FeatureCombinedLimits, FeatureHoldLimits,
-		FeatureLimiterQueue, FeatureNesting, FeaturePartialRevocation, FeaturePings, FeatureRevocationReasons, FeatureRoutingTable,
-		FeatureSessions, FeatureValueWrites, FeatureWatches,
-	},
 	// javac compiles only the classes that the driver uses, which leaves out the adapters and their frameworks.
+	// OpenTelemetry is optional, so the driver runs without it.
 	buildCommand: `cp "$root"/client/java/pom.xml .
 		MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn --batch-mode --quiet dependency:copy-dependencies \
-			-DoutputDirectory=lib -DincludeArtifactIds=gson,snakeyaml,slf4j-api,slf4j-simple
-		javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -encoding UTF-8 -d classes -classpath 'lib/*' \
-			-sourcepath "$root"/client/java/src/main/java "$root"/client/java/src/test/java/lockstep/client/ConformanceDriver.java`,
+			-DoutputDirectory=lib -DincludeArtifactIds=gson,Java-WebSocket,snakeyaml,slf4j-api,slf4j-simple,opentelemetry-api,opentelemetry-context
+		javac -XDstringConcat=inline -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -encoding UTF-8 -d classes -classpath 'lib/*' \
+			-sourcepath "$root"/client/java/src/main/java "$root"/client/java/src/test/java/lockstep/client/ConformanceDriver.java
+		rm lib/opentelemetry-*`,
 	runCommand: `env LC_ALL=C.UTF-8 java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Xshare:auto -Xss512k \
 		-classpath 'classes:lib/*' lockstep.client.ConformanceDriver`,
 }
+
+// hasBareGrants reports whether the client can tell a grant from `acquire` from one that a block is using.
+// Java cannot, so closing its client releases neither.
+func (l *Language) hasBareGrants() bool { return l != Java }
 
 func (l *Language) buildDriver(t *testing.T) string {
 	t.Helper()

@@ -30,7 +30,7 @@ func TestLeaseCanBeAdoptedOnlyOnce(t *testing.T) {
 		s.awaitReleased("/")
 		worker.StartCall("adopt secret=%s", secret).Expect("error LockLost")
 		worker.StartCall("adopt secret=x%s", secret).Expect("error LockLost")
-	}, FeatureAdoption)
+	})
 }
 
 func TestLeaseAdoptionIsRetried(t *testing.T) {
@@ -45,7 +45,7 @@ func TestLeaseAdoptionIsRetried(t *testing.T) {
 		net.heal()
 		adopter.WaitHeld().Release()
 		s.awaitReleased("/")
-	}, FeatureAdoption)
+	})
 }
 
 func TestAdoptedLeaseExpiresWhenAdopterIsKilled(t *testing.T) {
@@ -60,5 +60,5 @@ func TestAdoptedLeaseExpiresWhenAdopterIsKilled(t *testing.T) {
 		c.Signal(syscall.SIGKILL)
 		s.awaitReleased("/job")
 		s.requireStaysHeld("/unadopted")
-	}, FeatureAdoption)
+	})
 }

@@ -70,7 +70,7 @@ func forwardUntilDrop(to, from net.Conn, minDropped *atomic.Int64) {
 }
 
 // The leader does not change, so the client has to use a follower. The calls' timeout is shorter than
-// the time limit for one attempt, so the client cannot wait for an attempt to fail, unless it has no pings.
+// the time limit for one attempt, so the client cannot wait for an attempt to fail.
 func TestClientBypassesFailedLinkToLeader(t *testing.T) {
 	testenv.SkipIfShort(t, "starts a cluster for each fault")
 	t.Parallel()
@@ -86,21 +86,13 @@ func TestClientBypassesFailedLinkToLeader(t *testing.T) {
 				leader := s.cluster.WaitLeader(s.T)
 				link, followers := newFaultyLink(s.T, leader.Address), s.cluster.Followers(leader)
 				endpoints := strings.Join([]string{link.address, followers[0].Address, followers[1].Address}, ",")
-				timeout := "timeout=2.8"
-				if !s.has(FeaturePings) {
-					timeout = "timeout=15"
-				}
-				c := s.openClient(timeout, "LOCKSTEP_ENDPOINTS="+endpoints, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp")
+				c := s.openClient("timeout=2.8", "LOCKSTEP_ENDPOINTS="+endpoints, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp")
 				holder, waiter := c.MustAcquire("lock /a"), c.StartCall("lock /a")
 				s.awaitWaiters("/a", 1)
 
 				link.injectFault(fault)
 				value := strings.Repeat("x", 3000)
-				if s.has(FeatureValueWrites) {
-					c.MustCall("set /value value=%s", value)
-				} else {
-					c.MustAcquire("elect /value name=%s", value)
-				}
+				c.MustCall("set /value value=%s", value)
 				require.Equal(s, value, c.MustCall("get /value"))
 				holder.Release()
 				waiter.WaitHeld().Release()

@@ -66,9 +66,7 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 		for _, request := range []string{"/a//b", "/a wait=-1", "/a permits=4 total_permits=3", "/a shared permits=1 total_permits=3"} {
 			c.StartCall("lock %s", request).Expect("error Rejected")
 		}
-		if s.has(FeatureHoldLimits) {
-			c.StartCall("lock /a hold=0").Expect("error Rejected")
-		}
+		c.StartCall("lock /a hold=0").Expect("error Rejected")
 	})
 }
 
@@ -161,7 +159,7 @@ func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
 		next.WaitHeld()
 		hot.Release()
 		first.WaitHeld()
-	}, FeatureSessions)
+	})
 }
 
 func TestRequestsQueueInCallOrder(t *testing.T) {
@@ -195,7 +193,7 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 			tokens = append(tokens, call.WaitHeld().Token)
 		}
 		require.IsIncreasing(s, tokens)
-	}, FeatureCallOrder)
+	})
 }
 
 func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
@@ -238,7 +236,7 @@ func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
 				call.Release()
 			}
 		}
-	}, FeatureCallOrder)
+	})
 }
 
 func TestOneSessionAndFewConnections(t *testing.T) {
@@ -274,5 +272,5 @@ func TestOneSessionAndFewConnections(t *testing.T) {
 		for _, h := range holders {
 			require.Equal(s, holders[0].Session, h.Session)
 		}
-	}, FeatureSessions)
+	})
 }

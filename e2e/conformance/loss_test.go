@@ -18,7 +18,7 @@ import (
 // bare grants, it is a block and must stay held.
 func (s *scenario) checkClosedBareGrant(path string) {
 	s.Helper()
-	if s.has(FeatureBareGrants) {
+	if s.language.hasBareGrants() {
 		s.awaitReleased(path)
 	} else {
 		s.requireStaysHeld(path)
@@ -50,7 +50,7 @@ func TestCloseKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("ttl=10")
 		blocks := []*DriverCall{c.MustAcquire("lock /open/a"), c.MustAcquire("lock /open/b /open/c"), c.MustAcquire("once /open/job run=1")}
-		if s.has(FeatureAdoption) && s.language.Name != "go" { // in Go, the application extends an adopted lease
+		if s.language.Name != "go" { // in Go, the application extends an adopted lease
 			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.MustCall("lease /open/lease ttl=600")))
 		}
 		bare, finished, before := c.MustAcquire("acquire /other/bare"), c.MustAcquire("lock /other/finished"), s.listHolders("/open")
@@ -88,7 +88,7 @@ func TestOutageKeepsLocksOfRunningCriticalSections(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c, node := s.openClient("ttl=10"), s.cluster.Nodes[0]
 		blocks := []*DriverCall{c.MustAcquire("lock /open/a")}
-		if s.has(FeatureAdoption) && s.language.Name != "go" {
+		if s.language.Name != "go" {
 			blocks = append(blocks, c.MustAcquire("adopt secret=%s", c.MustCall("lease /open/lease ttl=600")))
 		}
 		bare := c.MustAcquire("acquire /bare")
@@ -112,9 +112,7 @@ func TestRevocationWaitsForCriticalSection(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		holder := s.openClient("").MustAcquire("lock /a")
 		s.revokeGrant("/a", holder)
-		if message := holder.WaitLost(); s.has(FeatureRevocationReasons) {
-			require.Contains(s, message, "maintenance")
-		}
+		require.Contains(s, holder.WaitLost(), "maintenance")
 		holder.StartFollowUpCall("check").Expect("error LockLost")
 		s.requireStaysHeld("/a")
 		holder.ReleaseExpectingLoss()
@@ -142,7 +140,7 @@ func TestRevokedBlockKeepsItsLockUntilItExits(t *testing.T) {
 		revoke("/lost", lost)
 		c.MustCall("close")
 		revoke("/closed", closed)
-	}, FeatureSessions)
+	})
 }
 
 func TestRevokingOneOfSeveralLocksKeepsThemAll(t *testing.T) {
@@ -155,7 +153,7 @@ func TestRevokingOneOfSeveralLocksKeepsThemAll(t *testing.T) {
 		s.requireStaysHeld("/b")
 		holder.ReleaseExpectingLoss()
 		s.awaitReleased("/")
-	}, FeaturePartialRevocation)
+	})
 }
 
 func TestBlockedEventLoopKeepsRevokedLock(t *testing.T) {
@@ -168,7 +166,7 @@ func TestBlockedEventLoopKeepsRevokedLock(t *testing.T) {
 		s.revokeGrant("/a", holder)
 		time.Sleep(11 * time.Second)
 		s.requireStaysHeld("/a")
-	}, FeatureSessions)
+	})
 }
 
 func TestKeptLostLockIsLoggedOnce(t *testing.T) {
@@ -213,7 +211,7 @@ func TestHoldExpiryIsSignaledOneStopMarginEarly(t *testing.T) {
 		s.awaitReleased("/a")
 		holder.ReleaseExpectingLoss()
 		extended.Release()
-	}, FeatureHoldLimits)
+	})
 }
 
 // A lost lock must stay lost, and held until it is released, even if the session recovers.
@@ -265,9 +263,7 @@ func TestPausedWaitersBlockOthersForOnlyOneTTL(t *testing.T) {
 		first.Release()
 		paused := s.listHolders("/hot")[0].Token
 		second := rival.MustAcquire("lock /hot") // one TTL for each waiter would count as a hang
-		if s.has(FeatureSessions) {              // waiting leases are dropped one by one, 10 s after their last poll
-			require.EqualValues(s, paused+1, second.Token, "only one paused waiter gets the lock")
-		}
+		require.EqualValues(s, paused+1, second.Token, "only one paused waiter gets the lock")
 		check := holder.StartFollowUpCall("check")
 		c.Signal(syscall.SIGCONT)
 		check.Expect("error LockLost")

@@ -18,7 +18,7 @@ func TestNestingIsExplicit(t *testing.T) {
 		}
 		mail := c.MustAcquire("lock /users/7/mail within=%s", outer)
 		c.MustAcquire("lock /users within=%s", mail)
-	}, FeatureNesting)
+	})
 }
 
 func TestSecondConcurrentNestedLockIsRejected(t *testing.T) {
@@ -40,7 +40,7 @@ func TestSecondConcurrentNestedLockIsRejected(t *testing.T) {
 		child.Release()
 		c.MustAcquire("lock /a /b within=%s", outer)
 		requireRejected()
-	}, FeatureNesting)
+	})
 }
 
 func TestNestedLockWaitsForCanceledSiblingCleanup(t *testing.T) {
@@ -62,7 +62,7 @@ func TestNestedLockWaitsForCanceledSiblingCleanup(t *testing.T) {
 		s.requireStaysHeld("/a")
 		next.Release()
 		s.awaitReleased("/a")
-	}, FeatureNesting)
+	})
 }
 
 func TestReentrancyIsExplicit(t *testing.T) {
@@ -83,7 +83,7 @@ func TestReentrancyIsExplicit(t *testing.T) {
 
 		permit := c.MustAcquire("lock /pool permits=1 total_permits=3")
 		c.StartCall("lock /pool permits=1 total_permits=3 within=%s", permit).Expect("error Deadlock")
-	}, FeatureNesting)
+	})
 }
 
 func TestReleaseOutOfOrder(t *testing.T) {
@@ -100,7 +100,7 @@ func TestReleaseOutOfOrder(t *testing.T) {
 		c.MustAcquire("lock /a within=%s", third).Release()
 		third.Release()
 		s.awaitReleased("/")
-	}, FeatureNesting)
+	})
 }
 
 func TestOuterGrantMustBeValid(t *testing.T) {
@@ -115,7 +115,7 @@ func TestOuterGrantMustBeValid(t *testing.T) {
 		c.StartCall("lock /c within=%s", inner).Expect("error Rejected invalid")
 		c.StartCall("lock /c within=%s", outer).Expect("error LockLost")
 		c.StartCall("lock /a reentrant within=%s", outer).Expect("error LockLost")
-	}, FeatureNesting)
+	})
 }
 
 func TestOuterLockLossFailsWaitingNestedRequest(t *testing.T) {
@@ -129,7 +129,7 @@ func TestOuterLockLossFailsWaitingNestedRequest(t *testing.T) {
 		child.Expect("error LockLost")
 		s.awaitWaiters("/b", 0)
 		s.requireStaysHeld("/a")
-	}, FeatureNesting)
+	})
 }
 
 func TestLostNestedLockBlocksSiblingsUntilReleased(t *testing.T) {
@@ -142,7 +142,7 @@ func TestLostNestedLockBlocksSiblingsUntilReleased(t *testing.T) {
 		c.StartCall("lock /b/c within=%s", outer).Expect("error Rejected second_child")
 		child.ReleaseExpectingLoss()
 		c.MustAcquire("lock /b within=%s", outer)
-	}, FeatureNesting)
+	})
 }
 
 func TestServerDetectsDeadlocks(t *testing.T) {
@@ -155,5 +155,5 @@ func TestServerDetectsDeadlocks(t *testing.T) {
 		younger.Release()
 		survivor.WaitHeld()
 		require.Contains(s, s.mustRunCLI("deadlocks"), "/x/a")
-	}, FeatureNesting)
+	})
 }

@@ -27,13 +27,10 @@ func TestFailoverIsTransparent(t *testing.T) {
 			}
 			runScenarioOnNodes(t, 3, func(s *scenario) {
 				leader := s.cluster.WaitLeader(s.T)
-				ttl := 10 * time.Second
-				if !s.has(FeaturePings) { // the client only leaves a frozen node after a request has timed out
-					ttl = 20 * time.Second
-				}
+				const ttl = 10 * time.Second
 				c := s.openClient(fmt.Sprint("ttl=", ttl.Seconds()), "LOCKSTEP_ENDPOINTS="+leader.Address)
-				first, second, leaders := c.MustAcquire("elect /a name=a"), c.StartCall("elect /a name=b"), s.observeLeaders(c, "/a")
-				leaders.expectChanges("a")
+				first, second, leaders := c.MustAcquire("elect /a name=a"), c.StartCall("elect /a name=b"), c.StartCall("observe /a")
+				expectLeaders(leaders, "a")
 				s.awaitWaiters("/a", 1)
 				queue := s.listWaiters("/a")
 				leader.Process.Signal(s.T, signal)
@@ -41,7 +38,7 @@ func TestFailoverIsTransparent(t *testing.T) {
 				require.Equal(s, queue, s.listWaiters("/a"))
 				first.Release()
 				second.WaitHeld().Release()
-				leaders.expectChanges("none", "b", "none")
+				expectLeaders(leaders, "none", "b", "none")
 			})
 		})
 	}
@@ -52,10 +49,7 @@ func TestQuorumLoss(t *testing.T) {
 	runScenarioOnNodes(t, 3, func(s *scenario) {
 		c := s.openClient("timeout=30")
 		kept, released := c.MustAcquire("lock /kept"), c.MustAcquire("lock /released")
-		awaitWatchEvent := func(string) {}
-		if s.has(FeatureWatches) {
-			awaitWatchEvent = c.StartCall("watch /idle confirm").SkipToEvent
-		}
+		awaitWatchEvent := c.StartCall("watch /idle confirm").SkipToEvent
 		awaitWatchEvent("confirmed")
 		followers := s.cluster.Followers(s.cluster.WaitLeader(s.T))
 		for _, n := range followers {
@@ -64,7 +58,7 @@ func TestQuorumLoss(t *testing.T) {
 		awaitWatchEvent("unconfirmed")
 		harness.Eventually(s.T, "an open circuit breaker", func() bool {
 			reason := c.StartCall("lock /tried wait=0").Expect("error Unavailable")
-			return strings.HasPrefix(reason, "circuit_open") || !s.has(FeatureCircuitBreaker)
+			return strings.HasPrefix(reason, "circuit_open")
 		})
 		c.OpenClient(s.T, "timeout=1.2").StartCall("lock /a").Expect("error Unavailable")
 
@@ -88,8 +82,8 @@ func TestRestoreEndsAllSessions(t *testing.T) {
 		saved := s.openClient("").MustAcquire("lock /saved")
 		s.mustRunCLI("backup save " + file)
 		leader, c := s.openClient("").MustAcquire("elect /later name=a"), s.openClient("")
-		successor, leaders := c.StartCall("elect /later name=b"), s.observeLeaders(c, "/later")
-		leaders.expectChanges("a")
+		successor, leaders := c.StartCall("elect /later name=b"), c.StartCall("observe /later")
+		expectLeaders(leaders, "a")
 		s.awaitWaiters("/later", 1)
 
 		node.Kill(s.T)
@@ -99,7 +93,7 @@ func TestRestoreEndsAllSessions(t *testing.T) {
 		saved.WaitLost()
 		leader.WaitLost()
 		require.Greater(s, successor.WaitHeld().Token, leader.Token)
-		leaders.skipToLeader("b")
+		leaders.SkipToEvent("leader b")
 	})
 }
 

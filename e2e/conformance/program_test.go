@@ -41,7 +41,6 @@ type programGenerator struct {
 	rootPath string
 	// stuckHoldTime is the duration of a critical section that simulates a stuck application.
 	stuckHoldTime time.Duration
-	hasNesting    bool
 }
 
 func (g programGenerator) oneIn(n int) bool              { return g.IntN(n) == 0 }
@@ -54,11 +53,7 @@ func (g programGenerator) randomWorkers() []programWorker {
 	workers := make([]programWorker, 2+g.IntN(3))
 	for i := range workers {
 		workers[i].usesFaultyClient = !g.oneIn(3)
-		stepCount := 1 + g.IntN(2)
-		if !g.hasNesting {
-			stepCount *= 3 // makes up for the nested calls
-		}
-		for range stepCount {
+		for range 1 + g.IntN(2) {
 			workers[i].steps = append(workers[i].steps, g.randomStepTree(0, g.oneIn(4)))
 		}
 	}
@@ -82,7 +77,7 @@ func (g programGenerator) randomStepTree(depth int, blocking bool) lockStep {
 	switch {
 	case g.oneIn(10):
 		s.paths, s.mode = []string{g.rootPath + "/pool"}, "permits=2 total_permits=3" // so any two holders conflict
-	case (depth > 0 || !g.hasNesting) && g.oneIn(8):
+	case depth > 0 && g.oneIn(8):
 		s.paths = []string{g.rootPath + g.pickOne("/a", "/a/x"), g.rootPath + g.pickOne("/b/x", "/c")}
 	}
 	if g.oneIn(30) || (s.shouldRevoke && g.oneIn(2)) {
@@ -94,10 +89,8 @@ func (g programGenerator) randomStepTree(depth int, blocking bool) lockStep {
 			s.cancelAfter = g.randomDuration(g.randomDuration(100 * time.Millisecond))
 		}
 	}
-	if g.hasNesting {
-		for range g.IntN(min(3, 1+maxDepth-depth)) {
-			s.nestedSteps = append(s.nestedSteps, g.randomStepTree(depth+1, blocking))
-		}
+	for range g.IntN(min(3, 1+maxDepth-depth)) {
+		s.nestedSteps = append(s.nestedSteps, g.randomStepTree(depth+1, blocking))
 	}
 	if !blocking && !s.releaseEarly && g.oneIn(4) {
 		// The server does not know that the parent is waiting for this call, so set a wait limit to avoid

@@ -68,7 +68,7 @@ func TestUnreliableProxy(t *testing.T) {
 // runChurnStep acquires and releases /a. The step number selects the options, and the time until a cancellation.
 func (s *scenario) runChurnStep(c Client, step int, shouldCancel bool, state *churnState) {
 	request := []string{"lock /a", "lock /a /b"}[step%2]
-	if step%3 > 0 && s.has(FeatureHoldLimits) {
+	if step%3 > 0 {
 		request += " hold=600"
 	}
 	if step%5 == 0 {

@@ -69,7 +69,7 @@ func (f *firstEventTime) isOlderThan(d time.Duration) bool {
 
 func runBatch(s *scenario, rng *rand.Rand, fault string) {
 	b, net := &programBatch{faultyTTL: batchSessionTTL, hasOutage: fault == "outage", hasClose: fault == "close"}, s.newFaultyNetwork()
-	g := programGenerator{Rand: rng, stuckHoldTime: time.Second, hasNesting: s.has(FeatureNesting)}
+	g := programGenerator{Rand: rng, stuckHoldTime: time.Second}
 	if b.hasOutage {
 		b.faultyTTL, g.stuckHoldTime = 4*time.Second, 4*time.Second
 		b.faultTime.recordNow() // with this TTL, load alone can expire a session
@@ -233,7 +233,7 @@ func (p *programRun) checkLockEvents(ctx context.Context, root string) {
 // mustKeepLock reports whether only the end of the critical section may release its lock. A close also
 // releases a bare grant.
 func (p *programRun) mustKeepLock(s *criticalSection) bool {
-	return s.operation == "lock" || !p.has(FeatureBareGrants) || !p.hasClose || !s.usesFaultyClient
+	return s.operation == "lock" || !p.language.hasBareGrants() || !p.hasClose || !s.usesFaultyClient
 }
 
 // wasInterrupted reports whether a fault or revocation affected the critical section at least d ago.
@@ -258,9 +258,8 @@ func (p *programRun) isPastStopMargin(s *criticalSection) bool {
 
 // allowedErrorPattern returns a pattern matching the errors that this call is allowed to return.
 func (p *programRun) allowedErrorPattern(s *criticalSection) string {
-	var allowed []string
+	allowed := []string{"Deadlock"}
 	for pattern, possible := range map[string]bool{
-		"Deadlock":                    p.has(FeatureNesting),
 		"NotAcquired|Unavailable":     s.waitOption != "",
 		"Canceled":                    s.cancelAfter > 0,
 		"Rejected second_child":       s.outer != nil && s.outer.nestedInParallel,
@@ -270,9 +269,6 @@ func (p *programRun) allowedErrorPattern(s *criticalSection) string {
 		if possible {
 			allowed = append(allowed, pattern)
 		}
-	}
-	if len(allowed) == 0 {
-		return "^held"
 	}
 	return "^error (" + strings.Join(allowed, "|") + ")"
 }

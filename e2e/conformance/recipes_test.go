@@ -32,7 +32,7 @@ func TestValuesAreFenced(t *testing.T) {
 		holder.Release()
 		holder.StartFollowUpCall("write value=late").Expect("error LockLost")
 		require.Equal(s, "mine", c.MustCall("get /a"))
-	}, FeatureValueWrites)
+	})
 }
 
 func TestForbiddenValueIsAnError(t *testing.T) {
@@ -45,25 +45,21 @@ func TestForbiddenValueIsAnError(t *testing.T) {
 		c := s.openColdClient("", "LOCKSTEP_CA="+dir+"/ca.pem", "LOCKSTEP_CERT="+dir+"/client.pem", "LOCKSTEP_KEY="+dir+"/client-key.pem")
 		require.Empty(s, c.MustCall("get /deploy/web"))
 		c.StartCall("get /deploy").Expect("error Denied")
-		if s.has(FeatureWatches) {
-			c.StartCall("observe /deploy").Expect("error Denied")
-		} else {
-			c.StartCall("leader /deploy").Expect("error Denied")
-		}
+		c.StartCall("observe /deploy").Expect("error Denied")
 	})
 }
 
 func TestElection(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		leaders := s.observeLeaders(c, "/leader")
-		leaders.expectChanges("none")
+		leaders := c.StartCall("observe /leader")
+		expectLeaders(leaders, "none")
 		first, second := c.MustAcquire("elect /leader name=a"), c.StartCall("elect /leader name=b")
 		s.awaitWaiters("/leader", 1)
-		leaders.expectChanges("a")
+		expectLeaders(leaders, "a")
 		first.Release()
 		second.WaitHeld().Release()
-		leaders.expectChanges("none", "b", "none")
+		expectLeaders(leaders, "none", "b", "none")
 	})
 }
 
@@ -72,14 +68,10 @@ func TestJobRunsOnce(t *testing.T) {
 		c := s.openClient("")
 		job, duplicate := c.MustAcquire("once /job run=a"), c.StartCall("once /job run=a")
 		s.awaitWaiters("/job", 1)
-		if s.has(FeatureValueWrites) {
-			job.StartFollowUpCall("write value=progress").Expect("ok")
-		}
+		job.StartFollowUpCall("write value=progress").Expect("ok")
 		job.Release()
 		duplicate.Expect("ok 0")
-		if s.has(FeatureValueWrites) {
-			require.Equal(s, "progress", c.MustCall("get /job"))
-		}
+		require.Equal(s, "progress", c.MustCall("get /job"))
 
 		failing := c.MustAcquire("once /job run=b fail")
 		require.Equal(s, "0", c.MustCall("once /job run=a"), "a skip needs no lock")
@@ -210,27 +202,21 @@ func (c Client) runHourlyLimiterOp(operation, request string) string {
 func TestRateLimit(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		c := s.openClient("")
-		both, invalidArgs := "/a", []string{"cost=0", "cost=2", "rate=0", "period=0", "burst=0"}
-		if s.has(FeatureCombinedLimits) {
-			both, invalidArgs = "/b /a", append(invalidArgs, "/c")
-		}
 		for _, step := range []struct{ request, want string }{
 			{"/a burst=3 cost=2", "allowed=1 remaining=1 retry=0h"},
 			{"/a burst=3 cost=3 wait=600", "allowed=0 remaining=1 retry=2h"},
 			{"/a burst=3 cost=3 key=../ü", "allowed=1 remaining=0 retry=0h"},
-			{both + " burst=3 cost=2", "allowed=0 remaining=1 retry=1h"},
-			{both + " burst=3", "allowed=1 remaining=0 retry=0h"},
+			{"/b /a burst=3 cost=2", "allowed=0 remaining=1 retry=1h"},
+			{"/b /a burst=3", "allowed=1 remaining=0 retry=0h"},
 		} {
 			require.Equal(s, step.want, c.takeHourlyPermit(step.request), step.request)
 		}
-		if s.has(FeatureCombinedLimits) {
-			require.Equal(s, "allowed=1 remaining=3 retry=0h", c.takeHourlyPermit("/b burst=5"))
-		}
+		require.Equal(s, "allowed=1 remaining=3 retry=0h", c.takeHourlyPermit("/b burst=5"))
 		c.MustCall("reset /a key=../ü %s", hourlyRateLimitArgs)
 		require.Equal(s, "1", c.MustCall("allow /a key=../ü %s", hourlyRateLimitArgs))
 		require.Equal(s, "0", c.MustCall("allow /a %s", hourlyRateLimitArgs))
 		c.StartCall("wait /a wait=600 %s", hourlyRateLimitArgs).Expect("error NotAcquired rate_limited")
-		for _, invalid := range invalidArgs {
+		for _, invalid := range []string{"cost=0", "cost=2", "rate=0", "period=0", "burst=0", "/c"} {
 			c.StartCall("take /c cost=1 %s %s", hourlyRateLimitArgs, invalid).Expect("error Rejected")
 		}
 		for range 3 {
@@ -277,9 +263,6 @@ func TestRateLimitWaitersAreServedInOrder(t *testing.T) {
 		for i := range waiters {
 			waiters[i] = c.StartCall("wait /a %s", hourlyRateLimitArgs)
 			c.MustCall("sync")
-			if !s.has(FeatureCallOrder) {
-				c.awaitLimiterWaiters("/a", i+1)
-			}
 		}
 		c.awaitLimiterWaiters("/a", len(waiters))
 		waiters[0].StartFollowUpCall("cancel")
@@ -347,7 +330,7 @@ func TestExcessRateLimitWaitersQueueInClient(t *testing.T) {
 		c.MustCall("close")
 		excess.Expect("error Closed")
 		last.Expect("error Closed")
-	}, FeatureLimiterQueue)
+	})
 }
 
 // awaitLimiterWaiters waits until an exhausted limiter has n waiters.

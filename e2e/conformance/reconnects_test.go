@@ -40,7 +40,7 @@ func TestGrantThatEndedDuringDisconnectIsLost(t *testing.T) {
 		require.Regexp(s, "^error LockLost", ended.StartFollowUpCall("check").NextEvent(), "the grant has ended")
 		s.requireLossReason(ended, "not_holder")
 		kept.Release()
-	}, FeatureSessions)
+	})
 }
 
 // After a reconnect, the server still reports that the requests were granted, although the grants have ended.
@@ -69,7 +69,7 @@ func TestStaleGrantIsNotUsedAfterReconnect(t *testing.T) {
 				require.Regexp(s, "^error LockLost", call.NextEvent(), "another client holds %s", path)
 			}
 		}
-	}, FeatureSessions)
+	})
 }
 
 // delayPastRetry breaks the connection that carries the next request with the given body, and delivers that request
@@ -106,7 +106,7 @@ func TestRetriedWriteIsAppliedOnce(t *testing.T) {
 		write.Expect("ok")
 		c.MustCall("set /later value=x") // it follows the retry
 		require.Equal(s, "second", observer.MustCall("get /a"), "the write was applied twice")
-	}, FeatureSessions, FeatureValueWrites)
+	})
 }
 
 func TestRetriedAcquireIsAppliedOnce(t *testing.T) {
@@ -121,7 +121,7 @@ func TestRetriedAcquireIsAppliedOnce(t *testing.T) {
 		require.EqualValues(s, 1, s.listHolders("/a")[0].HoldCount, "the acquire was applied twice")
 		call.Release()
 		s.awaitReleased("/a")
-	}, FeatureSessions)
+	})
 }
 
 // The call is canceled while its response is in flight, so the client has no queued request to withdraw.
@@ -136,7 +136,7 @@ func TestGrantThatArrivesAfterCancellationIsReleased(t *testing.T) {
 		call.Expect("error Canceled")
 		close(canceled)
 		s.awaitReleased("/")
-	}, FeatureSessions)
+	})
 }
 
 func TestLostReleaseIsRetried(t *testing.T) {

@@ -41,17 +41,12 @@ type scenario struct {
 	observerClient *client.Client
 }
 
-// forEachLanguage runs a scenario in each language that has the required features.
-func forEachLanguage(t *testing.T, body func(*scenario), required ...Feature) {
+// forEachLanguage runs a scenario in each language.
+func forEachLanguage(t *testing.T, body func(*scenario)) {
 	t.Helper()
 	t.Parallel()
 	for _, l := range Languages {
 		t.Run(l.Name, func(t *testing.T) {
-			for _, f := range required {
-				if !l.Has(f) {
-					t.Skip("unsupported feature: " + f)
-				}
-			}
 			t.Parallel()
 			l.buildDriver(t)
 			body(&scenario{T: t, language: l})
@@ -60,20 +55,18 @@ func forEachLanguage(t *testing.T, body func(*scenario), required ...Feature) {
 }
 
 // runScenario runs a scenario in each language, on a new single-node cluster.
-func runScenario(t *testing.T, body func(*scenario), required ...Feature) {
+func runScenario(t *testing.T, body func(*scenario)) {
 	t.Helper()
-	runScenarioOnNodes(t, 1, body, required...)
+	runScenarioOnNodes(t, 1, body)
 }
 
-func runScenarioOnNodes(t *testing.T, nodes int, body func(*scenario), required ...Feature) {
+func runScenarioOnNodes(t *testing.T, nodes int, body func(*scenario)) {
 	t.Helper()
 	forEachLanguage(t, func(s *scenario) {
 		s.useCluster(harness.StartCluster(s.T, harness.Options{NodeCount: nodes}))
 		body(s)
-	}, required...)
+	})
 }
-
-func (s *scenario) has(f Feature) bool { return s.language.Has(f) }
 
 func (s *scenario) useCluster(c *harness.Cluster) { s.cluster, s.observerClient = c, c.NewClient(s.T) }
 
@@ -169,41 +162,11 @@ func (s *scenario) setValue(path string, value any) {
 	require.NoError(s, err)
 }
 
-// leaderObserver follows an election through the client under test. Without watches, it polls.
-type leaderObserver struct {
-	client Client
-	path   string
-	watch  *DriverCall
-}
-
-func (s *scenario) observeLeaders(c Client, path string) leaderObserver {
-	o := leaderObserver{client: c, path: path}
-	if s.has(FeatureWatches) {
-		o.watch = c.StartCall("observe %s", path)
-	}
-	return o
-}
-
-// expectChanges requires that these are the next leaders. Polling only sees the last one.
-func (o leaderObserver) expectChanges(names ...string) {
-	o.client.t.Helper()
-	if o.watch == nil {
-		require.Equal(o.client.t, names[len(names)-1], o.client.MustCall("leader %s", o.path))
-		return
-	}
+// expectLeaders requires that these are the next leaders that an `observe` call reports.
+func expectLeaders(observer *DriverCall, names ...string) {
 	for _, name := range names {
-		o.watch.Expect("leader " + name)
+		observer.Expect("leader " + name)
 	}
-}
-
-// skipToLeader is like expectChanges, but allows earlier changes.
-func (o leaderObserver) skipToLeader(name string) {
-	o.client.t.Helper()
-	if o.watch == nil {
-		o.expectChanges(name)
-		return
-	}
-	o.watch.SkipToEvent("leader " + name)
 }
 
 // faultyNetwork connects drivers to the first node. Its faults do not affect the observer.

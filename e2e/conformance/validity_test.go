@@ -43,7 +43,7 @@ func TestValidityStartsWhenHeartbeatIsSent(t *testing.T) {
 		})
 		harness.Eventually(s.T, "a heartbeat", hasResponded.Load)
 		requireLostAfterTTL(holder, <-renewedAt, ttl)
-	}, FeatureSessions)
+	})
 }
 
 // Only heartbeats get through. They keep the session alive, but must not extend a grant whose end the client has missed.
@@ -55,5 +55,5 @@ func TestHeartbeatsDoNotExtendGrantsWhileEventsAreMissing(t *testing.T) {
 		s.mustRunCLI("release /a --force --now")
 		requireLostAfterTTL(holder, time.Now(), 8*time.Second)
 		s.requireLossReason(holder, "not_extended")
-	}, FeatureSessions)
+	})
 }

@@ -26,7 +26,7 @@ func TestCanceledWatchDropsBufferedEvents(t *testing.T) {
 		slow.StartFollowUpCall("cancel").Expect("ok")
 		slow.StartFollowUpCall("release")
 		slow.Expect("error Canceled")
-	}, FeatureWatches)
+	})
 }
 
 func TestWatchMissesNothingDuringWatchChurn(t *testing.T) {
@@ -48,7 +48,7 @@ func TestWatchMissesNothingDuringWatchChurn(t *testing.T) {
 		for i := range writes {
 			watch.Expect(fmt.Sprint("value /a ", i))
 		}
-	}, FeatureWatches)
+	})
 }
 
 // Identical watches must share a subscription, because the quota is too low for one each. The test
@@ -73,5 +73,5 @@ func TestEqualWatchesShareASubscription(t *testing.T) {
 		for i := range writes {
 			require.Equal(s, fmt.Sprint("value /a ", i), slow.NextEvent())
 		}
-	}, FeatureWatches)
+	})
 }

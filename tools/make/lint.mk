@@ -15,10 +15,11 @@ PYTHON_LINTERS := $(abspath $(BIN))/tools/python-lint
 $(PYTHON_LINTERS)/installed: client/python/pyproject.toml client/python/requirements-lint.txt
 	$(BUILD_VENV)
 
-client-lint: $(PYTHON_LINTERS)/installed client/typescript/node_modules/.package-lock.json ## run Ruff, mypy, oxlint and tsc
+client-lint: $(PYTHON_LINTERS)/installed client/typescript/node_modules/.package-lock.json ## run Ruff, mypy, oxlint, tsc and Error Prone
 	cd client/python && $(PYTHON_LINTERS)/bin/ruff check --no-cache
 	cd client/python && $(PYTHON_LINTERS)/bin/mypy --strict --cache-dir '$(abspath $(BIN))/mypy' lockstep tests
 	cd client/typescript && npx oxlint && npx tsc
+	mvn -B --no-transfer-progress -f client/java -P error-prone test-compile
 	@$(MAKE) worker-check
 
 tidy: ## run go mod tidy in every module, and derive sim/guest.mod
@@ -41,6 +42,7 @@ docs-reference: ## regenerate docs/reference after changing help text, options, 
 ui: gateway/webui/node_modules/.package-lock.json $(BUF) ## format, type-check and bundle the web UI
 	$(BUF) generate --template gateway/webui/buf.gen.yaml
 	cd gateway/webui && npx prettier --log-level warn --write *.mjs src test '!src/gen' && npx tsc
+	mvn -B --no-transfer-progress -f client/java -P error-prone test-compile
 	cd gateway/webui && node check-imports.mjs && node build.mjs
 
 ui-check: ui ## fail if the web UI bundle is stale

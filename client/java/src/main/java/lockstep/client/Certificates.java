@@ -3,11 +3,9 @@ package lockstep.client;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
-import java.net.Socket;
-import java.nio.file.Path;
+import java.nio.charset.StandardCharsets;
 import java.security.GeneralSecurityException;
 import java.security.KeyFactory;
-import java.security.KeyStore;
 import java.security.PrivateKey;
 import java.security.PublicKey;
 import java.security.Signature;
@@ -18,105 +16,107 @@ import java.security.spec.PKCS8EncodedKeySpec;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
-import java.util.Collection;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.Callable;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.net.ssl.KeyManager;
-import javax.net.ssl.KeyManagerFactory;
+import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
+import javax.net.ssl.SSLException;
+import javax.net.ssl.SSLParameters;
 import javax.net.ssl.TrustManager;
-import javax.net.ssl.TrustManagerFactory;
-import javax.net.ssl.X509ExtendedTrustManager;
-import javax.net.ssl.X509TrustManager;
 
-/** Builds a TLS context from PEM files or text. Errors never include the PEM contents. */
+/** A client's CAs and credentials, loaded from PEM files or text. It is immutable. Errors never include the PEM contents. */
 final class Certificates {
-    private static final String DEFAULT_SERVER_NAME = "node.lockstep.internal";
-    private static final Pattern PEM_BLOCK = Pattern.compile("-----BEGIN ([A-Z ]+)-----([A-Za-z0-9+/=\\s]+)-----END");
-    private static final int DNS_NAME_TYPE = 2;
+    /** Loads the files again only if they have changed. One thread at a time may call it. */
+    static final class Loader implements Callable<Certificates> {
+        private final ClientConfig config;
+        private List<String> loadedTexts;
+        private Certificates loaded;
 
-    private final ClientConfig config;
-    private List<String> loadedTexts;
-    private volatile SSLContext context;
+        Loader(ClientConfig config) {
+            this.config = config;
+        }
 
-    Certificates(ClientConfig config) {
-        this.config = config;
-        load(readTexts());
-    }
-
-    SSLContext context() {
-        return context;
-    }
-
-    /**
-     * Returns whether there is a new context. Files that do not load may be mid-rotation, and are
-     * ignored. Only one thread at a time may call it.
-     */
-    boolean reloadIfChanged() {
-        try {
-            List<String> texts = readTexts();
-            boolean hasChanged = !texts.equals(loadedTexts);
-            if (hasChanged) {
-                load(texts);
+        /** Throws {@link ConfigException} if the files do not load, which may only mean that they are being rotated. */
+        @Override
+        public Certificates call() {
+            List<String> texts =
+                    List.of(ClientConfig.readPem(config.ca()), ClientConfig.readPem(config.cert()), ClientConfig.readPem(config.key()));
+            if (!texts.equals(loadedTexts)) {
+                loaded = new Certificates(config, texts);
+                loadedTexts = texts;
             }
-            return hasChanged;
-        } catch (ConfigException incomplete) {
-            return false;
+            return loaded;
         }
     }
 
-    private List<String> readTexts() {
-        return Stream.of(config.ca(), config.cert(), config.key())
-                .map(value -> value.isEmpty() || ClientConfig.isPem(value) ? value : ClientConfig.readFile(Path.of(value))).toList();
-    }
+    private static final Pattern PEM_BLOCK = Pattern.compile("-----BEGIN ([A-Z ]+)-----([A-Za-z0-9+/=\\s]+)-----END");
 
-    private void load(List<String> texts) {
+    private final Set<X509Certificate> cas;
+    private final SSLContext context;
+
+    private Certificates(ClientConfig config, List<String> texts) {
         String source = config.ca();
         try {
-            var trustManagers = new TrustManager[] {new NodeTrustManager(parseCertificates(texts.get(0)), config.serverName())};
+            cas = Set.copyOf(List.of(parseCertificates(texts.get(0))));
             var keyManagers = new KeyManager[0];
             if (!config.cert().isEmpty()) {
                 source = config.cert();
                 X509Certificate[] chain = parseCertificates(texts.get(1));
                 source = config.key();
-                keyManagers = newKeyManagers(chain, parseKey(texts.get(2), chain[0].getPublicKey()));
+                keyManagers = new KeyManager[] {new ClientKeyManager(chain, parseKey(texts.get(2), chain[0].getPublicKey()))};
             }
-            SSLContext loaded = SSLContext.getInstance("TLSv1.3");
-            loaded.init(keyManagers, trustManagers, null);
-            context = loaded;
-            loadedTexts = texts;
+            context = SSLContext.getInstance("TLSv1.3");
+            context.init(keyManagers, new TrustManager[] {new NodeTrustManager(cas)}, null);
         } catch (GeneralSecurityException | IOException | IllegalArgumentException error) {
             throw new ConfigException("cannot load " + (ClientConfig.isPem(source) ? "the PEM text" : source) + ": " + error.getMessage());
         }
     }
 
-    private static KeyManager[] newKeyManagers(X509Certificate[] chain, PrivateKey key) throws GeneralSecurityException, IOException {
-        char[] storePassword = "in-memory".toCharArray();
-        KeyStore store = KeyStore.getInstance("PKCS12");
-        store.load(null, null);
-        store.setKeyEntry("client", key, storePassword, chain);
-        KeyManagerFactory factory = KeyManagerFactory.getInstance("SunX509");
-        factory.init(store, storePassword);
-        return factory.getKeyManagers();
+    /** Starts a handshake. The engine has no peer address, so it never resumes a session, and always verifies the node. */
+    SSLEngine newEngine(String serverName) throws SSLException {
+        SSLEngine engine = context.createSSLEngine();
+        engine.setUseClientMode(true);
+        SSLParameters parameters = engine.getSSLParameters();
+        parameters.setProtocols(new String[] {"TLSv1.3"});
+        parameters.setApplicationProtocols(new String[] {"http/1.1"});
+        parameters.setServerNames(List.of(new SNIHostName(serverName.getBytes(StandardCharsets.US_ASCII))));
+        engine.setSSLParameters(parameters);
+        engine.beginHandshake();
+        return engine;
+    }
+
+    boolean trustsAllCasOf(Certificates earlier) {
+        return cas.containsAll(earlier.cas);
+    }
+
+    /** Returns the base64 text of each certificate, without whitespace. */
+    static List<String> findCertificateBlocks(String text) {
+        var blocks = new ArrayList<String>();
+        for (Matcher block = PEM_BLOCK.matcher(text); block.find(); ) {
+            if (block.group(1).equals("CERTIFICATE")) {
+                blocks.add(block.group(2).replaceAll("\\s", ""));
+            }
+        }
+        return blocks;
     }
 
     private static X509Certificate[] parseCertificates(String text) throws CertificateException {
         var certificates = new ArrayList<X509Certificate>();
-        for (Matcher block = PEM_BLOCK.matcher(text); block.find(); ) {
-            if (block.group(1).equals("CERTIFICATE")) {
-                var der = new ByteArrayInputStream(Base64.getMimeDecoder().decode(block.group(2)));
-                certificates.add((X509Certificate) CertificateFactory.getInstance("X.509").generateCertificate(der));
-            }
+        for (String block : findCertificateBlocks(text)) {
+            var der = new ByteArrayInputStream(Base64.getDecoder().decode(block));
+            certificates.add((X509Certificate) CertificateFactory.getInstance("X.509").generateCertificate(der));
         }
         if (certificates.isEmpty()) {
             throw new CertificateException("expected a block that starts with -----BEGIN CERTIFICATE-----");
         }
-        return certificates.toArray(X509Certificate[]::new);
+        return certificates.toArray(new X509Certificate[0]);
     }
 
     private static PrivateKey parseKey(String text, PublicKey publicKey) throws GeneralSecurityException {
@@ -158,62 +158,5 @@ final class Certificates {
                 : length < 0x100 ? new byte[] {(byte) 0x81, (byte) length} : new byte[] {(byte) 0x82, (byte) (length >> 8), (byte) length});
         Stream.of(parts).forEach(out::writeBytes);
         return out.toByteArray();
-    }
-
-    /** Verifies the chain and a fixed DNS name, instead of the address that was dialed. Wildcards do not match. */
-    private static final class NodeTrustManager extends X509ExtendedTrustManager {
-        private final X509TrustManager chainVerifier;
-        private final String serverName;
-
-        NodeTrustManager(X509Certificate[] cas, String serverName) throws GeneralSecurityException, IOException {
-            KeyStore store = KeyStore.getInstance("PKCS12");
-            store.load(null, null);
-            for (X509Certificate ca : cas) {
-                store.setCertificateEntry("ca" + store.size(), ca);
-            }
-            TrustManagerFactory factory = TrustManagerFactory.getInstance("PKIX");
-            factory.init(store);
-            this.chainVerifier = (X509TrustManager) factory.getTrustManagers()[0];
-            this.serverName = serverName.isEmpty() ? DEFAULT_SERVER_NAME : serverName;
-        }
-
-        @Override
-        public void checkServerTrusted(X509Certificate[] chain, String authType) throws CertificateException {
-            chainVerifier.checkServerTrusted(chain, authType);
-            Collection<List<?>> names = Objects.requireNonNullElse(chain[0].getSubjectAlternativeNames(), List.of());
-            if (names.stream().noneMatch(name -> name.get(0).equals(DNS_NAME_TYPE) && serverName.equalsIgnoreCase((String) name.get(1)))) {
-                throw new CertificateException("the server certificate is missing the DNS name " + serverName + ": check the server name");
-            }
-        }
-
-        @Override
-        public void checkServerTrusted(X509Certificate[] chain, String authType, SSLEngine engine) throws CertificateException {
-            checkServerTrusted(chain, authType);
-        }
-
-        @Override
-        public void checkServerTrusted(X509Certificate[] chain, String authType, Socket socket) throws CertificateException {
-            checkServerTrusted(chain, authType);
-        }
-
-        @Override
-        public void checkClientTrusted(X509Certificate[] chain, String authType) throws CertificateException {
-            throw new CertificateException("this context is only for clients");
-        }
-
-        @Override
-        public void checkClientTrusted(X509Certificate[] chain, String authType, SSLEngine engine) throws CertificateException {
-            checkClientTrusted(chain, authType);
-        }
-
-        @Override
-        public void checkClientTrusted(X509Certificate[] chain, String authType, Socket socket) throws CertificateException {
-            checkClientTrusted(chain, authType);
-        }
-
-        @Override
-        public X509Certificate[] getAcceptedIssuers() {
-            return chainVerifier.getAcceptedIssuers();
-        }
     }
 }

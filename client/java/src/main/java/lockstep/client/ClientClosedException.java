@@ -1,8 +1,12 @@
 package lockstep.client;
 
-/** The client was closed before or during the call. */
+/** The client or watch was closed before or during the call. */
 public final class ClientClosedException extends LockstepException {
-    ClientClosedException() {
-        super("the Lockstep client is closed: stop your workers before you close it", "closed");
+    public ClientClosedException() {
+        this("the Lockstep client is closed: stop your workers before you close it");
+    }
+
+    public ClientClosedException(String message) {
+        super(message, "closed");
     }
 }

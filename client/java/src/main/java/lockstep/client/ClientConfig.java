@@ -8,11 +8,31 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 
-/** Resolved connection settings. {@code ca}, {@code cert} and {@code key} are absolute paths or PEM text. */
+/**
+ * Resolved connection settings. {@code ca}, {@code cert} and {@code key} are absolute paths or PEM text. {@code others} has the
+ * other configured clusters with the same CA, which may belong to the same federation.
+ */
 record ClientConfig(
         List<String> endpoints, String cluster, String ca, String cert, String key, String password, String serverName,
-        boolean onlyEndpoints) {
+        boolean onlyEndpoints, List<ConfigFiles.Cluster> others) {
     private static final long MAX_FILE_BYTES = 1 << 20;
+    private static final String DEFAULT_SERVER_NAME = "node.lockstep.internal";
+
+    /** Returns the DNS name that server certificates must contain. It is also the TLS server name and the HTTP host. */
+    String expectedServerName() {
+        return serverName.isEmpty() ? DEFAULT_SERVER_NAME : serverName;
+    }
+
+    /** Returns the settings for another cluster of the federation. Unless it is configured, the routing table has its addresses. */
+    ClientConfig forCluster(String name) {
+        for (ConfigFiles.Cluster other : others) {
+            if (other.name().equals(name)) {
+                boolean isOnlyEndpoints = other.onlyEndpoints().equals("true");
+                return new ClientConfig(other.endpoints(), name, ca, cert, key, password, other.serverName(), isOnlyEndpoints, others);
+            }
+        }
+        return new ClientConfig(List.of(), name, ca, cert, key, password, serverName, /* onlyEndpoints= */ false, others);
+    }
 
     static boolean isAddress(String address) {
         try {
@@ -36,6 +56,11 @@ record ClientConfig(
 
     static boolean isPem(String value) {
         return value.contains("-----BEGIN");
+    }
+
+    /** Returns the contents of a setting that is either PEM text or a path. */
+    static String readPem(String value) {
+        return value.isEmpty() || isPem(value) ? value : readFile(Path.of(value));
     }
 
     static boolean isServerName(String name) {

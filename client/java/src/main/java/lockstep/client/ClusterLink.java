@@ -1,192 +1,194 @@
 package lockstep.client;
 
-import com.google.gson.JsonObject;
-import java.time.Duration;
-import java.util.HashSet;
-import java.util.List;
-import java.util.Map;
 import java.util.Set;
-import java.util.TreeMap;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
-import java.util.stream.Collectors;
-import java.util.stream.Stream;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 
-/** Selects a node of one cluster, preferably the leader, and selects another when it fails. It is thread-safe. */
+/** Sends requests to one cluster, and retries them on the node that its {@link NodeSelector} picks. It runs in the event loop. */
 final class ClusterLink {
-    private static final Logger LOG = LoggerFactory.getLogger(ClusterLink.class);
-    private static final Duration REFRESH_INTERVAL = Duration.ofSeconds(30);
-    private static final Duration MIN_SEARCH_INTERVAL = Duration.ofMillis(200);
-    /** How long a search waits for the leader once it has found a usable node. */
-    private static final Duration LEADER_WAIT = Duration.ofMillis(200);
+    /** A node accepts these even when the client is over its quota. */
+    private static final Set<String> URGENT_METHODS = Set.of("extendLease", "releaseLease", "finishRun");
+    /** A response to these says nothing about the cluster's health. */
+    private static final Set<String> METHODS_WITHOUT_QUORUM = Set.of("getRoutes", "bindSession", "awaitLease");
+    private static final int MAX_URGENT_REQUESTS = 64;
+    /** How long a node may respond with errors before the client reconnects, so that a load balancer can choose another. */
+    private static final long RECONNECT_AFTER = 2 * Clock.SECOND;
+    private static final long MAX_BACKOFF = 300 * Clock.MILLISECOND;
 
-    /** From worst to best. Any node forwards requests to the leader. */
-    private enum NodeRank { NONE, RECENTLY_FAILED, NO_QUORUM, FOLLOWER, LEADER }
+    final EventLoop loop;
+    final Log log;
+    final ClientConfig config;
+    final Refreshed<Certificates> certificates;
+    final Router router;
+    final NodeSelector nodes;
+    final CircuitBreaker breaker;
+    /** Applies to a session's writes, and separately to other requests. Urgent requests and long polls are exempt. */
+    final InFlightLimit inFlightLimit = new InFlightLimit();
+    /** The cluster's name. It may be empty unless the cluster is federated. */
+    String cluster;
+    boolean isFederated;
+    /** Set if the routing table does not list the cluster. */
+    boolean isRemoved;
+    /** A watch socket has no pings, so the request socket detects an unresponsive node for it. */
+    boolean isWatching;
+    /** When the cluster last responded to a request that changes locks. */
+    long progressAt = Clock.NEVER;
 
-    // A proxy may allow only 100 streams per connection. Long polls have one connection, and all
-    // other requests share a second. A node allows as many long polls as a principal may have waiters.
-    final RequestSlots longPollSlots;
-    private final RequestSlots renewalSlots;
-    private final RequestSlots otherSlots;
-    private final Transport transport;
-    private final Background background;
-    private final List<String> endpoints;
-    private final boolean discoversMembers;
+    private final RequestSlots requestSlots;
+    private final RequestSlots urgentSlots;
+    private Connection requests;
+    /** Like heartbeats, lease renewals must not wait on a socket that the node has paused. */
+    private Connection renewals;
 
-    // Guarded by this. Futures are completed without the monitor, because their callbacks acquire others.
-    private String clusterName;
-    private List<String> memberAddresses = List.of();
-    private String currentAddress;
-    private String failedAddress;
-    private NodeSearch search;
-    private Countdown searchStart;
-
-    /** If {@code clusterName} is empty, the first node to respond determines the cluster. */
-    ClusterLink(Transport transport, Background background, List<String> endpoints, String clusterName, boolean discoversMembers) {
-        this.transport = transport;
-        this.background = background;
-        this.endpoints = endpoints;
-        this.clusterName = clusterName;
-        this.discoversMembers = discoversMembers;
-        Executor timer = task -> background.schedule(Duration.ZERO, task);
-        this.longPollSlots = new RequestSlots(discoversMembers ? 2048 : 96, timer);
-        this.renewalSlots = new RequestSlots(48, timer);
-        this.otherSlots = new RequestSlots(48, timer);
+    ClusterLink(Router router, ClientConfig config) {
+        this.router = router;
+        this.loop = router.loop;
+        this.log = router.log;
+        this.certificates = router.certificates;
+        this.config = config;
+        this.cluster = config.cluster();
+        this.breaker = new CircuitBreaker(loop, this::probeCluster);
+        this.nodes = new NodeSelector(this);
+        this.requestSlots = new RequestSlots(loop, inFlightLimit::value);
+        this.urgentSlots = new RequestSlots(loop, () -> MAX_URGENT_REQUESTS);
     }
 
-    /** Renewals and releases have their own slots, so that other calls cannot delay them. */
-    RequestSlots slotsFor(String method) {
-        return method.equals("LeaseService/Extend") || method.equals("LeaseService/Release") ? renewalSlots : otherSlots;
+    /** Retries a request until it succeeds or is rejected. It fails with {@link UnavailableException} if it is no longer wanted. */
+    void call(Json request, BooleanSupplier isWanted, Reply reply) {
+        attempt(request, isWanted, reply, 1);
     }
 
-    /** Returns the address to use. The future fails with a {@link LockstepException} if no node is usable. */
-    CompletableFuture<String> selectNode() {
-        NodeSearch latest;
-        synchronized (this) {
-            Duration interval = currentAddress == null ? MIN_SEARCH_INTERVAL : REFRESH_INTERVAL;
-            if (search == null || search.isFinished && searchStart.withLength(interval).isExpired()) {
-                search = new NodeSearch();
-                searchStart = Countdown.start(Duration.ZERO);
-                search.probeNewAddresses();
+    /** Sends a request once. */
+    void callOnce(Json request, Reply reply) {
+        nodes.choose(node -> {
+            if (request.has("getRoutes") && node.failure != null) { // any node may be able to serve it, even without a quorum
+                callOn(nodes.spareConnectionToAnyNode(), request, reply);
+            } else {
+                callOn(request.has("extendLease") ? renewalConnection(node) : requestConnection(node), request, reply);
             }
-            if (currentAddress != null) {
-                return CompletableFuture.completedFuture(currentAddress);
-            }
-            latest = search;
-        }
-        return latest.finished.thenApply(NodeSearch::selectedAddress);
+        }, error -> reply.accept(null, error));
     }
 
-    synchronized void reportFailure(String address) {
-        if (address.equals(currentAddress)) {
-            currentAddress = null;
-            failedAddress = address;
+    /** Sends a request once on the given socket. The reply is called in stream order. */
+    void callOn(Connection connection, Json request, Reply reply) {
+        nodes.refreshStatusIfDue();
+        connection.request(request, response -> {
+            if (response == null) {
+                reply.accept(null, classifyClose(connection));
+                return;
+            }
+            LockstepException error = Errors.fromFrame(response);
+            if (response.has("problem")) {
+                recordProblem(connection, error);
+            } else if (!METHODS_WITHOUT_QUORUM.contains(request.firstName())) {
+                recordSuccess(connection);
+            }
+            reply.accept(error == null ? response : null, error);
+        });
+    }
+
+    /** Provides the socket that all requests share. It may still be connecting. */
+    void connect(Consumer<Connection> onConnection, Consumer<LockstepException> onFailure) {
+        nodes.choose(node -> onConnection.accept(requestConnection(node)), onFailure);
+    }
+
+    /** Opens another socket to the current node. It is closed when the link switches nodes. */
+    void open(NodeSocket socket, Runnable onOpening, Consumer<LockstepException> onFailure) {
+        nodes.choose(node -> {
+            nodes.open(node, socket);
+            nodes.monitor(node, socket);
+            onOpening.run();
+        }, onFailure);
+    }
+
+    /** Returns the shared socket if it is open, or else null. */
+    Connection openRequestConnection() {
+        return requests == null || requests.error != null ? null : requests;
+    }
+
+    /** Runs a task after a random pause that grows with {@code tries}, or as soon as there is another node. */
+    void backOff(int tries, Runnable task) {
+        long limit = Math.min(10 * Clock.MILLISECOND * Math.min(tries, 100) * Math.min(tries, 100), MAX_BACKOFF);
+        nodes.switched.await(ThreadLocalRandom.current().nextLong(limit / 2, limit + 1), task);
+    }
+
+    /** Returns the error for the requests of a closed socket. */
+    LockstepException classifyClose(NodeSocket socket) {
+        return socket.error instanceof DeniedException denied ? denied : nodes.classifyFailures();
+    }
+
+    UnavailableException newOutageError() {
+        return nodes.newOutageError();
+    }
+
+    void recordSuccess(Connection connection) {
+        connection.failingSince = Clock.FOREVER;
+        breaker.recordSuccess();
+        nodes.recordSuccess();
+    }
+
+    void recordProblem(Connection connection, LockstepException error) {
+        if (!(error instanceof UnavailableException) || error.reason().equals("not_bound")) {
+            return;
+        }
+        nodes.recordProblem(connection, error);
+        if (Errors.isBusy(error)) {
+            inFlightLimit.reduce();
+            return;
+        }
+        connection.failingSince = Math.min(connection.failingSince, Clock.now());
+        if (Clock.since(connection.failingSince) >= RECONNECT_AFTER) {
+            connection.close(error);
         }
     }
 
-    /** Requests the status of all nodes at once, so that unresponsive nodes do not add up to a long delay. */
-    private final class NodeSearch {
-        final CompletableFuture<NodeSearch> finished = new CompletableFuture<>();
-        // Guarded by the link, and constant once isFinished is set.
-        private final Set<String> probedAddresses = new HashSet<>();
-        private final Map<String, LockstepException> failures = new TreeMap<>();
-        private int pendingCount;
-        private String bestAddress;
-        private NodeRank bestRank = NodeRank.NONE;
-        private boolean isFinished;
-
-        void probeNewAddresses() {
-            for (String address : Stream.concat(endpoints.stream(), memberAddresses.stream()).filter(probedAddresses::add).toList()) {
-                pendingCount++;
-                transport.post(address, "ClusterService/GetStatus", Wire.message())
-                        .whenCompleteAsync((response, error) -> recordProbe(address, response, error), background.workers);
+    private void attempt(Json request, BooleanSupplier isWanted, Reply reply, int tries) {
+        RequestSlots slots = URGENT_METHODS.contains(request.firstName()) ? urgentSlots : requestSlots;
+        slots.acquire(request.firstName(), () -> {
+            if (!isWanted.getAsBoolean()) {
+                slots.release();
+                reply.accept(null, newOutageError());
+                return;
             }
-        }
-
-        private void recordProbe(String address, Transport.Response response, Throwable error) {
-            boolean isDecided;
-            synchronized (ClusterLink.this) {
-                if (isFinished) {
-                    return;
+            callOnce(request, (response, error) -> {
+                boolean isDecided = !(error instanceof UnavailableException);
+                if (isDecided && requestSlots.hasWaiters()) {
+                    inFlightLimit.increase();
                 }
-                pendingCount--;
-                NodeRank rank = NodeRank.NONE;
-                try {
-                    rank = error == null ? applyStatus(Wire.child(response.body(), "status")) : rankFailure(address, error);
-                } catch (ConfigException wrongCluster) {
-                    failures.put(address, wrongCluster);
-                } catch (RuntimeException | Error unexpected) { // the search would otherwise never finish
-                    failures.put(address, ConfigException.unexpected(unexpected));
+                slots.release();
+                if (isDecided) {
+                    reply.accept(response, error);
+                } else {
+                    backOff(tries, () -> attempt(request, isWanted, reply, tries + 1));
                 }
-                if (rank != NodeRank.NONE && address.equals(failedAddress)) {
-                    rank = NodeRank.RECENTLY_FAILED;
-                }
-                if (rank.compareTo(bestRank) > 0) {
-                    bestAddress = address;
-                    bestRank = rank;
-                    background.schedule(LEADER_WAIT, this::finish);
-                }
-                isDecided = bestRank == NodeRank.LEADER || pendingCount == 0;
-            }
-            if (isDecided) {
-                finish();
-            }
-        }
+            });
+        });
+    }
 
-        private NodeRank applyStatus(JsonObject status) {
-            String name = Wire.text(status, "cluster");
-            if (name.isEmpty() || !clusterName.isEmpty() && !clusterName.equals(name)) {
-                throw new ConfigException("the node belongs to cluster \"" + name + "\", expected \"" + clusterName + "\"");
-            }
-            clusterName = name;
-            if (discoversMembers && status.has("members")) {
-                memberAddresses = Wire.children(status, "members").stream()
-                        .map(member -> Wire.text(member, "address")).filter(ClientConfig::isAddress).toList();
-                probeNewAddresses();
-            }
-            if (!Wire.isTrue(status, "quorum")) {
-                return NodeRank.NO_QUORUM;
-            }
-            return Wire.isTrue(status, "serving") ? NodeRank.LEADER : NodeRank.FOLLOWER;
+    private Connection requestConnection(Node node) {
+        if (openRequestConnection() == null) {
+            requests = nodes.takeSpareConnection(node);
+            requests.needsKeepalive = () -> isWatching;
         }
+        return requests;
+    }
 
-        private NodeRank rankFailure(String address, Throwable error) {
-            var failure = (LockstepException) error;
-            failures.put(address, failure);
-            // A node still accepts renewals and releases from a principal that is over its request quota.
-            boolean isKnownNode = memberAddresses.contains(address) || address.equals(failedAddress);
-            return isKnownNode && failure.reason().equals("busy") ? NodeRank.NO_QUORUM : NodeRank.NONE;
+    private Connection renewalConnection(Node node) {
+        if (renewals == null || renewals.error != null) {
+            renewals = nodes.takeSpareConnection(node);
         }
+        return renewals;
+    }
 
-        private void finish() {
-            synchronized (ClusterLink.this) {
-                if (!isFinished && bestAddress != null) {
-                    currentAddress = bestAddress;
-                    failedAddress = null;
-                    background.workers.execute(() -> LOG.debug("using the node at {}", bestAddress));
-                }
-                isFinished = true;
-            }
-            finished.complete(this);
+    /** Sends a cheap request that needs a quorum. Authentication and quota errors are not outages. */
+    private void probeCluster(Consumer<Boolean> report) {
+        if (isRemoved) {
+            report.accept(true); // stops the probes
+            return;
         }
-
-        /** If the search failed, it distinguishes credential errors, which a retry cannot fix, from outages. */
-        private String selectedAddress() {
-            if (bestAddress != null) {
-                return bestAddress;
-            }
-            String details = failures.entrySet().stream()
-                    .map(entry -> entry.getKey() + ": " + entry.getValue().getMessage()).collect(Collectors.joining("; "));
-            if (failures.values().stream().anyMatch(DeniedException.class::isInstance)) {
-                throw new DeniedException("check the client certificate or password: " + details, "unauthenticated");
-            }
-            if (failures.values().stream().allMatch(ConfigException.class::isInstance)) {
-                throw new ConfigException("check the endpoints and the CA certificate: " + details);
-            }
-            boolean isBusy = failures.values().stream().anyMatch(failure -> failure.reason().equals("busy"));
-            throw new UnavailableException(details, isBusy ? "busy" : "");
-        }
+        router.refreshFromOthers(this);
+        callOnce(Json.of("listMembers", Json.object()),
+                (_, error) -> report.accept(!(error instanceof UnavailableException) || nodes.isCurrentNodeBusy()));
     }
 }

@@ -4,6 +4,7 @@ import java.io.StringReader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -100,6 +101,10 @@ final class ConfigFiles {
         return files;
     }
 
+    Collection<Cluster> clusters() {
+        return clusters.values();
+    }
+
     Optional<Cluster> findCluster(String name) {
         return Optional.ofNullable(clusters.get(name));
     }
@@ -125,8 +130,7 @@ final class ConfigFiles {
     private void loadFile(Path file) {
         Node root;
         try {
-            // YAML allows tabs between tokens, but SnakeYAML does not.
-            root = new Yaml().compose(new StringReader(ClientConfig.readFile(file).replaceAll("(?<=\\S) *\t[ \t]*", " ")));
+            root = new Yaml().compose(new StringReader(ClientConfig.readFile(file)));
         } catch (MarkedYAMLException invalid) {
             throw new Entry(file, invalid.getProblemMark().getLine() + 1, null).newError("invalid YAML: " + invalid.getProblem());
         } catch (YAMLException invalid) {

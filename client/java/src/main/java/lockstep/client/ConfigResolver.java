@@ -3,6 +3,7 @@ package lockstep.client;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
@@ -59,7 +60,31 @@ final class ConfigResolver {
         List<String> files = certificates.stream().map(this::normalizePemOrPath).toList();
         String cert = password.isEmpty() ? files.get(1) : "";
         String key = password.isEmpty() ? files.get(2) : "";
-        return new ClientConfig(endpoints, cluster, files.get(0), cert, key, password, serverName, onlyEndpoints.equals("true"));
+        return new ClientConfig(endpoints, cluster, files.get(0), cert, key, password, serverName, onlyEndpoints.equals("true"),
+                findClustersSharingCa(files.get(0)));
+    }
+
+    /** These are only hints, so a file that cannot be read is not an error. */
+    private List<ConfigFiles.Cluster> findClustersSharingCa(String ca) {
+        var found = new ArrayList<ConfigFiles.Cluster>();
+        try {
+            for (ConfigFiles.Cluster other : readConfigFiles().clusters()) {
+                if (!other.name().equals(cluster) && !Collections.disjoint(readCas(ca), readCas(other.certificates().getFirst()))) {
+                    found.add(other);
+                }
+            }
+        } catch (ConfigException unreadable) {
+            return found;
+        }
+        return found;
+    }
+
+    private static List<String> readCas(String pathOrPem) {
+        try {
+            return Certificates.findCertificateBlocks(ClientConfig.readPem(pathOrPem));
+        } catch (ConfigException unreadable) {
+            return List.of();
+        }
     }
 
     private void loadNamedCluster() {

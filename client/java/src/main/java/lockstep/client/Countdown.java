@@ -1,52 +1,27 @@
 package lockstep.client;
 
-import java.time.Duration;
-import java.util.concurrent.TimeUnit;
+/** An interval of validity. It also counts wall clock time, because the monotonic clock stops while the machine is suspended. */
+record Countdown(long startNanos, long startWallMillis, long length) {
+    static final Countdown EXPIRED = start(0);
 
-/** An interval that starts at a clock reading. It is immutable. */
-record Countdown(long startNanos, long startWallMillis, Duration length) {
-    static final Duration FOREVER = Duration.ofDays(36_500);
-
-    static Countdown start(Duration length) {
-        return new Countdown(System.nanoTime(), System.currentTimeMillis(), min(length, FOREVER));
+    static Countdown start(long length) {
+        return new Countdown(Clock.now(), System.currentTimeMillis(), length);
     }
 
-    /** Starts a wait limit that the application chose. */
-    static Countdown startWait(Duration wait) {
-        if (wait.isNegative()) {
-            throw new InvalidRequestException("the wait must not be negative, got " + wait);
-        }
-        return start(wait);
-    }
-
-    static Duration min(Duration a, Duration b) {
-        return a.compareTo(b) <= 0 ? a : b;
-    }
-
-    Countdown withLength(Duration newLength) {
+    Countdown withLength(long newLength) {
         return new Countdown(startNanos, startWallMillis, newLength);
     }
 
-    Duration remaining() {
-        return subtractElapsed(System.nanoTime() - startNanos);
+    /** Returns the part of a server's hold time that is safe to use if each clock drifts by up to 1%. */
+    Countdown withHoldTime(long serverNanos) {
+        return withLength(serverNanos - serverNanos / 50);
     }
 
-    /** Also counts wall clock time, because the monotonic clock stops while the machine is suspended. */
-    Duration remainingOnBothClocks() {
-        return min(remaining(), subtractElapsed(TimeUnit.MILLISECONDS.toNanos(System.currentTimeMillis() - startWallMillis)));
+    long elapsed() {
+        return Math.max(Clock.since(startNanos), (System.currentTimeMillis() - startWallMillis) * Clock.MILLISECOND);
     }
 
-    boolean isExpired() {
-        return remaining().isZero();
-    }
-
-    /** Returns the remaining time as the API's waitMs field, a 32-bit number in which -1 means no limit. */
-    long toWaitMillis() {
-        long millis = remaining().plusNanos(999_999).toMillis();
-        return millis > Integer.MAX_VALUE ? -1 : millis;
-    }
-
-    private Duration subtractElapsed(long nanos) {
-        return Duration.ofNanos(Math.max(0, length.toNanos() - Math.max(0, nanos)));
+    long timeLeft() {
+        return Math.max(length - elapsed(), 0);
     }
 }

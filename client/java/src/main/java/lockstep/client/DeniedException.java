@@ -2,7 +2,7 @@ package lockstep.client;
 
 /** Authentication failed, or the principal does not have the required permission. */
 public final class DeniedException extends RejectedException {
-    DeniedException(String message, String reason) {
+    public DeniedException(String message, String reason) {
         super(message, reason);
     }
 }

@@ -1,93 +1,106 @@
 package lockstep.client;
 
-import com.google.gson.JsonObject;
 import java.lang.ref.Reference;
 import java.time.Duration;
-import java.util.HashMap;
-import java.util.Map;
 import java.util.Objects;
-import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /**
- * The locks from one request. They are renewed until {@link #close} is called, even if they are
- * reported as lost. A closed client renews them too, until the grant is garbage collected. Any thread
+ * The locks from one request. They stay held until {@link #close} is called, even if they are reported as
+ * lost, or the client is closed. Only a lost grant is also released when it is garbage collected. Any thread
  * may use or close a grant.
  */
 public final class Grant implements AutoCloseable {
-    final Lease lease;
-    private final Map<String, JsonObject> grantsByPath = new HashMap<>();
+    final Holding holding;
+    private final AtomicBoolean isClosed = new AtomicBoolean();
 
-    Grant(Lease lease, JsonObject response) {
-        this.lease = lease;
-        grantsByPath.put(lease.path, response);
-        Wire.children(response, "additionalGrants").forEach(grant -> grantsByPath.put(Wire.text(grant, "path"), grant));
+    Grant(Holding holding) {
+        this.holding = holding;
     }
 
     /** Returns the first path of the request. */
     public String path() {
-        return lease.path;
+        return holding.subject();
     }
 
     /** Returns the fencing token of {@link #path}, which is higher than that of any earlier grant of the lock. */
     public long token() {
-        return token(lease.path);
+        return token(path());
     }
 
     /** Returns the fencing token of one of the paths. Throws {@link InvalidRequestException} for any other path. */
     public long token(String path) {
-        return Wire.number(grantFor(path), "token");
+        return fenceFor(path).token();
     }
 
     /** Returns the floor of {@link #path}, which is the highest token that the protected resource should reject. */
     public long floor() {
-        return floor(lease.path);
+        return floor(path());
     }
 
     /** Returns the floor of one of the paths. Throws {@link InvalidRequestException} for any other path. */
     public long floor(String path) {
-        return Wire.number(grantFor(path), "floor");
+        return fenceFor(path).floor();
     }
 
     /** Reports whether the locks are safe to use, without contacting the cluster. Once false, it stays false. */
     public boolean isValid() {
-        return lease.invalidReason() == null;
+        return holding.isValid();
     }
 
     /** Throws {@link LockLostException} unless {@link #isValid} is true. */
     public void check() {
-        LockLostException loss = lease.invalidReason();
-        if (loss != null) {
-            throw loss;
+        if (!holding.isValid()) {
+            throw holding.invalidError();
         }
     }
 
-    /** Returns how long the grant stays valid without another renewal, or zero if it is invalid. */
+    /** Returns how long the grant stays valid without another heartbeat, or zero if it is invalid. */
     public Duration remaining() {
-        return lease.remaining();
+        return Duration.ofNanos(isValid() ? Math.max(holding.record.timeLeft() - holding.margin, 0) : 0);
     }
 
     /** Calls a listener once if the locks are lost, even if that has already happened. It runs on its own thread and may block. */
     public void onLost(Consumer<LockLostException> listener) {
-        lease.addLossListener(Objects.requireNonNull(listener));
+        holding.addLossListener(Objects.requireNonNull(listener));
+    }
+
+    /** Writes text as UTF-8. See {@link #setValue(byte[])}. */
+    public long setValue(String text) throws InterruptedException {
+        return setValue(Arguments.checkValue(text));
     }
 
     /**
-     * Releases the locks. It waits up to 5 seconds for the cluster (10 for several locks), even if the
-     * thread is interrupted, and then continues in the background. Later calls do nothing. During an
-     * outage, it cannot detect a forced release that happened after the last renewal.
+     * Writes the value of {@link #path}, which must be locked exclusively, and returns its new version. The value outlasts
+     * the grant, unless the lock was acquired with a value, as in an election. An empty value clears it.
+     *
+     * @throws LockLostException if the lock was lost. The server rejects the write once the grant has ended.
+     */
+    public long setValue(byte[] data) throws InterruptedException {
+        byte[] value = Arguments.checkValue(data);
+        boolean isEphemeral = holding.request.value.length > 0;
+        return sendWhileHeld((call, reply) -> holding.writeValue(value, isEphemeral, call::isWanted, reply)).number("version");
+    }
+
+    /** Extends the hold limit, if there is one, to at least this time from now. Throws {@link LockLostException} if it is too late. */
+    public void extend(Duration holdLimit) throws InterruptedException {
+        long hold = LockRequest.checkHold(holdLimit);
+        sendWhileHeld((call, reply) -> holding.extend(hold, call::isWanted, reply));
+        check();
+    }
+
+    /**
+     * Releases the locks. It waits up to 5 seconds for the cluster, even if the thread is interrupted, and then
+     * continues in the background. Later calls do nothing. During an outage, it cannot detect a forced release.
      *
      * @throws LockLostException if the locks were lost, so that the work may have overlapped with another holder's
      */
     @Override
     public void close() {
-        if (grantsByPath.size() > 1 && isValid()) {
-            lease.queryForcedRelease(Route.RESPONSE_ALLOWANCE); // a release succeeds as long as any lock is left
-        }
-        Optional<LockLostException> loss = lease.release();
-        Reference.reachabilityFence(this); // the JIT compiler must not let the grant be collected while its block runs
-        if (loss.isPresent()) {
-            throw loss.get();
+        LockLostException loss = release();
+        if (loss != null) {
+            throw loss;
         }
     }
 
@@ -96,10 +109,35 @@ public final class Grant implements AutoCloseable {
         return "Grant[" + path() + ", token " + token() + "]";
     }
 
-    private JsonObject grantFor(String path) {
-        if (!grantsByPath.containsKey(path)) {
-            throw new InvalidRequestException(path + " is not one of this grant's paths: " + grantsByPath.keySet());
+    /** Like {@link #close}, but returns the loss, or null. */
+    LockLostException release() {
+        try {
+            return isClosed.getAndSet(true) ? null : holding.releaseAndWait();
+        } finally {
+            Reference.reachabilityFence(this); // the JIT compiler must not let the grant be collected while its block runs
         }
-        return grantsByPath.get(path);
+    }
+
+    private Json sendWhileHeld(RequestCall.Work work) throws InterruptedException {
+        check();
+        RequestCall.Work notingLoss = (call, reply) -> work.start(call, (response, error) -> {
+            if (error != null && error.reason().equals("not_holder") && holding.isOpen()) {
+                holding.record.markEnded("it was force-released", "broken");
+            }
+            reply.accept(response, error);
+        });
+        try {
+            return new RequestCall(holding.core, path(), notingLoss).whileHolding(holding).send();
+        } catch (LockstepException error) {
+            check();
+            throw Errors.isGrantGone(error) ? new LockLostException(error.getMessage(), error.reason()) : error;
+        }
+    }
+
+    private AcquireRecord.Fence fenceFor(String path) {
+        if (!holding.request.paths.contains(path)) {
+            throw new InvalidRequestException(path + " is not one of this grant's paths: " + holding.request.paths);
+        }
+        return holding.record.fences.get(path);
     }
 }

@@ -2,11 +2,11 @@ package lockstep.client;
 
 /** A path or another argument is invalid. A retry fails in the same way. */
 public final class InvalidRequestException extends RejectedException {
-    InvalidRequestException(String message, String reason) {
+    public InvalidRequestException(String message, String reason) {
         super(message, reason);
     }
 
-    InvalidRequestException(String message) {
+    public InvalidRequestException(String message) {
         this(message, "invalid");
     }
 }

@@ -25,7 +25,7 @@ final class LockNames {
             boolean isLiteral = b > 0 && !isDotSegment && (Character.isLetterOrDigit(b) || "-_.:".indexOf(b) >= 0);
             segment.append(isLiteral ? Character.toString(b) : "%" + HexFormat.of().withUpperCase().toHexDigits(b));
         }
-        return prefix + "/" + (segment.length() > MAX_SEGMENT_LENGTH ? "sha256=" + Wire.sha256(bytes) : segment);
+        return prefix + "/" + (segment.length() > MAX_SEGMENT_LENGTH ? "sha256=" + Ids.sha256(bytes) : segment);
     }
 
     static String checkPrefix(String prefix) {

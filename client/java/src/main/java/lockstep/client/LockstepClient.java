@@ -1,22 +1,17 @@
 package lockstep.client;
 
-import com.google.gson.JsonObject;
-import java.net.InetAddress;
-import java.net.UnknownHostException;
-import java.nio.charset.StandardCharsets;
+import io.opentelemetry.api.OpenTelemetry;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.Base64;
+import java.time.Instant;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.Set;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReadWriteLock;
 
 /**
  * A thread-safe client. Create one per application, and close it at shutdown.
@@ -34,40 +29,16 @@ public final class LockstepClient implements AutoCloseable {
     /** An elected leader. Each new leader has a higher token. */
     public record Leader(String name, long token) {}
 
-    private static final int MAX_HOST_LENGTH = 64;
+    private static final Duration NO_LIMIT = Duration.ofNanos(Clock.FOREVER);
+    private static final int MIN_LEASE_TTL_MILLIS = 1000;
 
-    final Background background = new Background();
-    final Transport transport;
-    final ClusterLink homeLink;
-    final Lease.Terms leaseTerms;
-    final Duration timeout;
-    final String hostName = findHostName();
-    final String label;
-    /** The holds of the current thread's {@link LockstepLock} objects, by path. */
-    final ThreadLocal<Map<String, LockstepLock.Hold>> threadHolds = new ThreadLocal<>();
-    private final Map<Set<String>, ClusterLink> linksByAddresses = new ConcurrentHashMap<>();
-    /** Its monitor also guards changes to {@code isClosed}. */
-    private final Set<Lease> openLeases = new HashSet<>();
-    private volatile boolean isClosed;
+    final ClientCore core;
+    private final Acquirer acquirer;
 
     private LockstepClient(Builder builder) {
-        Duration margin = Objects.requireNonNullElse(builder.stopMargin, builder.ttl.dividedBy(6));
-        if (builder.ttl.compareTo(Duration.ofSeconds(1)) < 0 || builder.ttl.compareTo(Lease.MAX_TTL) > 0) {
-            throw new ConfigException("the TTL must be between 1 second and 30 days, got " + builder.ttl);
-        }
-        if (margin.isNegative() || margin.compareTo(builder.ttl.dividedBy(2)) > 0) {
-            throw new ConfigException("the stop margin must be between zero and half of the TTL, got " + margin);
-        }
-        if (builder.timeout.isNegative() || builder.timeout.isZero()) {
-            throw new ConfigException("the timeout must be positive, got " + builder.timeout);
-        }
-        leaseTerms = new Lease.Terms(builder.ttl, margin, /* isRenewed= */ true);
-        timeout = Countdown.min(builder.timeout, Countdown.FOREVER);
-        label = Objects.requireNonNullElse(builder.label, "java[" + ProcessHandle.current().pid() + "] at " + hostName);
-        ClientConfig config = new ConfigResolver(builder.options, System.getenv(), Path.of("")).resolve();
-        transport = new Transport(config, background);
-        homeLink = new ClusterLink(transport, background, config.endpoints(), config.cluster(), !config.onlyEndpoints());
-        homeLink.selectNode(); // a new JVM is slow at its first TLS handshake, so start it now
+        ClientCore.Settings settings = builder.checkSettings();
+        core = new ClientCore(new ConfigResolver(builder.options, builder.environment, Path.of("")).resolve(), settings);
+        acquirer = new Acquirer(core, builder.tracing);
     }
 
     /** Creates a client with the default settings. See {@link Builder#build}. */
@@ -92,35 +63,121 @@ public final class LockstepClient implements AutoCloseable {
 
     /** Acquires locks without a wait limit. See {@link #acquire(LockRequest, Duration)}. */
     public Grant acquire(LockRequest request) throws InterruptedException {
-        return acquire(request, Countdown.FOREVER);
+        return acquire(request, NO_LIMIT);
     }
 
     /**
-     * Acquires all of the requested locks, or none. Locks are not reentrant and deadlocks are not
-     * detected, so set a wait limit if the thread already holds a lock. A call that throws holds nothing.
+     * Acquires all of the requested locks, or none. A call that throws holds nothing. It is independent of the
+     * thread's other grants, and waits for them if they conflict, unless the request is {@link LockRequest#within} one.
      *
      * @param wait how long to wait in the queue, or zero to try once. An outage can add up to 5 seconds.
-     * @throws NotAcquiredException if the locks were not available in time
+     * @throws NotAcquiredException if the locks were not available in time, or the wait would deadlock
+     * @throws LockLostException if a grant that the request is nested in was lost
      */
     public Grant acquire(LockRequest request, Duration wait) throws InterruptedException {
-        return new AcquireCall(this, request, leaseTerms, Countdown.startWait(wait)).run();
+        return acquirer.acquire(request, Arguments.checkWait(wait), Acquirer.Kind.GRANT);
+    }
+
+    /** Returns an exclusive {@link Lock} that is reentrant per thread. All objects for one path are interchangeable. */
+    public LockstepLock reentrantLock(String path) {
+        return new LockstepLock(acquirer, LockRequest.exclusive(path));
+    }
+
+    /** Returns a {@link ReadWriteLock} that is reentrant per thread. All objects for one path are interchangeable. */
+    public LockstepReadWriteLock readWriteLock(String path) {
+        return new LockstepReadWriteLock(acquirer, path);
     }
 
     /** Waits to become the leader, even through outages. Lead while the grant is valid, and close it to resign. */
     public Grant elect(String path, String name) throws InterruptedException {
-        if (name.isEmpty()) {
-            throw new InvalidRequestException("a candidate name is required, such as the process's address");
-        }
-        return new AcquireCall(this, LockRequest.exclusive(path), leaseTerms, Countdown.start(Countdown.FOREVER))
-                .setValue(name).setOutageLimit(Countdown.FOREVER).run();
+        return acquirer.acquire(newCandidacy(path, name), Clock.FOREVER, Acquirer.Kind.PATIENT_GRANT);
+    }
+
+    /** Returns a candidate that campaigns in the background once it is started, and again after each loss. */
+    public LeaderLatch leaderLatch(String path, String name) {
+        return new LeaderLatch(acquirer, newCandidacy(path, name));
     }
 
     /** Returns the current leader of an election. */
     public Optional<Leader> leader(String path) throws InterruptedException {
-        JsonObject response = request(path, "LockService/GetLock", Wire.message("path", path));
-        JsonObject value = Wire.child(Wire.child(Wire.child(response, "lockInfo"), "lock"), "value");
-        String name = new String(Base64.getDecoder().decode(Wire.text(value, "data")), StandardCharsets.UTF_8);
-        return Optional.of(new Leader(name, Wire.number(value, "grantToken"))).filter(leader -> leader.token() != 0);
+        return getValue(path).toLeader();
+    }
+
+    /** Watches an election. The first item is the current leader, if any, and each change is another. */
+    public Watch<Optional<Leader>> observe(String path) {
+        var latest = new AtomicReference<Optional<Leader>>();
+        return new Watch<>(startWatch(path, /* isRecursive= */ false), event -> {
+            WatchEvent.Kind kind = event.kind();
+            boolean isChange = kind == WatchEvent.Kind.VALUE_SET || kind == WatchEvent.Kind.VALUE_CLEARED;
+            if (isChange || kind == WatchEvent.Kind.RESET || kind == WatchEvent.Kind.LISTED) {
+                latest.set(event.value().toLeader());
+            }
+            return isChange || kind == WatchEvent.Kind.CURRENT ? latest.get() : null;
+        });
+    }
+
+    /** Watches a lock or a subtree. The items are its current state, followed by every change. */
+    public Watch<WatchEvent> watch(String path, Watch.Option... options) {
+        List<Watch.Option> selected = List.of(options);
+        return new Watch<>(startWatch(path, selected.contains(Watch.Option.RECURSIVE)), event -> {
+            boolean isConfirmation = event.kind() == WatchEvent.Kind.CONFIRMED || event.kind() == WatchEvent.Kind.UNCONFIRMED;
+            return !isConfirmation || selected.contains(Watch.Option.CONFIRM) ? event : null;
+        });
+    }
+
+    /** Returns the value of a lock. */
+    public LockValue getValue(String path) throws InterruptedException {
+        Json request = Json.of("getLock", Json.of("path", Arguments.checkPath(path)));
+        return LockValue.parse(RequestCall.routed(core, path, request).send().child("lock"));
+    }
+
+    /** Writes text as UTF-8. See {@link #setValue(String, byte[])}. */
+    public long setValue(String path, String text) throws InterruptedException {
+        return setValue(path, Arguments.checkValue(text));
+    }
+
+    /**
+     * Writes the value of a free lock, up to 4,096 bytes, and returns its new version. An empty value clears it.
+     * After an {@link UnavailableException} or an interrupt, the write may still have been applied.
+     *
+     * @throws NotAcquiredException if the lock is held. Its holder can use {@link Grant#setValue}.
+     */
+    public long setValue(String path, byte[] data) throws InterruptedException {
+        return writeValue(path, Json.of("data", Arguments.checkValue(data)));
+    }
+
+    /** Writes text as UTF-8. See {@link #compareAndSetValue(String, long, byte[])}. */
+    public long compareAndSetValue(String path, long expectedVersion, String text) throws InterruptedException {
+        return compareAndSetValue(path, expectedVersion, Arguments.checkValue(text));
+    }
+
+    /**
+     * Like {@link #setValue(String, byte[])}, but only if the value has the expected version. Version 0 means no value.
+     *
+     * @throws ValueChangedException if it has another version
+     */
+    public long compareAndSetValue(String path, long expectedVersion, byte[] data) throws InterruptedException {
+        return writeValue(path, Json.of("data", Arguments.checkValue(data)).put("ifVersion", expectedVersion));
+    }
+
+    /**
+     * Acquires locks on behalf of another process, which must {@link #adopt} them before the TTL expires.
+     *
+     * @param ttl from 1 second to 30 days
+     * @param wait how long to wait in the queue, or zero to try once
+     */
+    public Lease acquireLease(LockRequest request, Duration ttl, Duration wait) throws InterruptedException {
+        return acquirer.acquireLease(request, Arguments.checkDuration("the TTL", ttl, MIN_LEASE_TTL_MILLIS), Arguments.checkWait(wait));
+    }
+
+    /**
+     * Takes over a lease, gives it this client's TTL, and renews it until the grant is closed.
+     *
+     * @throws LockLostException if the lease has ended
+     * @throws NotAcquiredException if it has already been adopted
+     */
+    public Grant adopt(String secret) throws InterruptedException {
+        return acquirer.adopt(secret);
     }
 
     /**
@@ -132,17 +189,39 @@ public final class LockstepClient implements AutoCloseable {
      * @throws LockLostException if the lock was lost. The run is then recorded as unfinished.
      */
     public <E extends Exception> boolean runOnce(String path, RunSpec run, RunSpec.Job<E> job) throws E, InterruptedException {
-        return new RunOnceCall(this, path, run).run(Objects.requireNonNull(job));
+        return new RunOnceCall(core, acquirer, path, run).run(Objects.requireNonNull(job));
+    }
+
+    /** Returns the record of a run, if it exists. */
+    public Optional<Run> getRun(String path, RunSpec run) throws InterruptedException {
+        Json status = RequestCall.routed(core, path, run.toRequest(Arguments.checkPath(path), Instant.now())).send();
+        return status.has("run") ? Optional.of(Run.parse(status.child("run"))) : Optional.empty();
+    }
+
+    /** Returns the runs at and below a path. A job's named runs come first, and then its scheduled runs, oldest first. */
+    public List<Run> listRuns(String prefix) throws InterruptedException {
+        RequestCall.Work list = (call, reply) -> new RunListing(core.router, prefix, call::isWanted, reply).start();
+        return new RequestCall(core, Arguments.checkPath(prefix), list).send().children("runs").stream().map(Run::parse).toList();
+    }
+
+    /** Deletes the record of a run, so that it can run again, and returns whether it existed. This needs the force permission. */
+    public boolean deleteRun(String path, RunSpec run) throws InterruptedException {
+        Optional<Run> found = getRun(path, run);
+        if (found.isPresent()) { // the token keeps a delayed retry from deleting a later attempt
+            Json body = Json.of("path", path).put("id", found.get().id()).put("token", found.get().token());
+            RequestCall.routed(core, path, Json.of("deleteRun", body)).send();
+        }
+        return found.isPresent();
     }
 
     /** Returns a token bucket that refills at {@code rate} permits per period, and holds {@code rate} permits. */
     public RateLimiter rateLimiter(String path, long rate, Duration period) {
-        return new RateLimiter(this, path, rate, period);
+        return new RateLimiter(core, path, rate, period);
     }
 
-    /** Returns an exclusive {@link Lock} that is reentrant per thread. All objects for one path are interchangeable. */
-    public LockstepLock reentrantLock(String path) {
-        return new LockstepLock(this, path);
+    /** Like {@link RateLimiter#tryAcquire(long, Duration)}, for up to 8 limiters in one cluster. It applies all charges or none. */
+    public RateLimiter.Decision tryAcquireAll(List<RateLimiter.Charge> charges, Duration wait) throws InterruptedException {
+        return RateLimiter.tryAcquireAll(core, charges, wait);
     }
 
     /**
@@ -152,68 +231,26 @@ public final class LockstepClient implements AutoCloseable {
      */
     @Override
     public void close() {
-        List<Lease> leases;
-        synchronized (openLeases) {
-            isClosed = true;
-            leases = List.copyOf(openLeases);
+        core.close();
+    }
+
+    private static LockRequest newCandidacy(String path, String name) {
+        if (name.isEmpty()) {
+            throw new InvalidRequestException("a candidate name is required, such as the process's address");
         }
-        leases.forEach(Lease::detectLoss);
-        var releases = leases.stream().filter(lease -> !lease.isHeldByCurrentThread()).map(lease -> lease.finished);
-        var allReleased = CompletableFuture.allOf(releases.toArray(CompletableFuture[]::new));
-        Background.awaitUninterruptibly(background.whenDoneOrAfter(allReleased, leaseTerms.stopMargin()));
-        leases.forEach(Lease::warnIfStillHeld); // an application server may stop the logger's class loader next
-        forgetLease(null);
+        return LockRequest.exclusive(path).withValue(name);
     }
 
-    boolean isClosed() {
-        return isClosed;
+    private MergedWatch startWatch(String path, boolean isRecursive) {
+        return MergedWatch.start(core, new RoutingTable.Scope(Arguments.checkPath(path), isRecursive));
     }
 
-    void checkOpen() {
-        if (isClosed) {
-            throw new ClientClosedException();
-        }
-    }
-
-    /** Makes a call that is independent of any lease. */
-    JsonObject request(String path, String method, JsonObject body) throws InterruptedException {
-        return new Route(this, path).await(method, () -> body, Countdown.start(Countdown.FOREVER), timeout).body();
-    }
-
-    Lease openLease(String path, Lease.Terms terms) {
-        var lease = new Lease(this, path, terms);
-        synchronized (openLeases) {
-            checkOpen();
-            openLeases.add(lease);
-        }
-        lease.finished.thenRun(() -> forgetLease(lease));
-        return lease;
-    }
-
-    /** Returns the link to another cluster of a federation. */
-    ClusterLink linkTo(List<String> addresses) {
-        return linksByAddresses.computeIfAbsent(
-                Set.copyOf(addresses), unused -> new ClusterLink(transport, background, addresses, "", /* discoversMembers= */ true));
-    }
-
-    private void forgetLease(Lease lease) {
-        synchronized (openLeases) {
-            openLeases.remove(lease);
-            if (!isClosed || !openLeases.isEmpty()) {
-                return;
-            }
-        }
-        transport.close();
-        background.stopIdleThreads();
-    }
-
-    private static String findHostName() {
-        try {
-            String name = InetAddress.getLocalHost().getHostName();
-            return name.substring(0, Math.min(name.length(), MAX_HOST_LENGTH));
-        } catch (UnknownHostException unresolved) {
-            return "";
-        }
+    private long writeValue(String path, Json write) throws InterruptedException {
+        write.put("path", Arguments.checkPath(path));
+        RequestCall.Work work = (call, reply) -> call.target.call(
+                (link, isWantedHere, next) -> core.session(link).write("setValue", write, call::isWanted, isWantedHere, next),
+                call::isWanted, /* isPinned= */ false, reply);
+        return new RequestCall(core, path, work).send().number("version");
     }
 
     /**
@@ -226,6 +263,9 @@ public final class LockstepClient implements AutoCloseable {
         private Duration stopMargin;
         private Duration timeout = Duration.ofSeconds(30);
         private String label;
+        private boolean usesCircuitBreaker = true;
+        private Tracing tracing = Tracing.NONE;
+        private Map<String, String> environment = System.getenv();
 
         private Builder() {}
 
@@ -275,7 +315,7 @@ public final class LockstepClient implements AutoCloseable {
         }
 
         /**
-         * Sets how long locks stay held after this process dies, from 1 second to 30 days. The default is
+         * Sets how long locks stay held after this process dies, from 3 seconds to 1 day. The default is
          * 30 seconds. Below 10 seconds, locks may not survive an unresponsive node.
          */
         public Builder ttl(Duration ttl) {
@@ -297,7 +337,22 @@ public final class LockstepClient implements AutoCloseable {
 
         /** Sets the client name shown in listings, up to 256 bytes. The default has the process ID and host. */
         public Builder label(String label) {
-            this.label = Objects.requireNonNull(label);
+            this.label = Arguments.checkText("label", label);
+            return this;
+        }
+
+        /**
+         * Disables the circuit breaker. By default, after about 3 seconds of an outage, a call whose wait limit is shorter
+         * than the {@link #timeout} fails at once, with the reason {@code circuit_open}.
+         */
+        public Builder withoutCircuitBreaker() {
+            usesCircuitBreaker = false;
+            return this;
+        }
+
+        /** Adds a span for each lock request to the caller's trace, and continues that trace on the server. */
+        public Builder openTelemetry(OpenTelemetry openTelemetry) {
+            tracing = new OpenTelemetryTracing(openTelemetry);
             return this;
         }
 
@@ -308,6 +363,26 @@ public final class LockstepClient implements AutoCloseable {
          */
         public LockstepClient build() {
             return new LockstepClient(this);
+        }
+
+        /** Keeps a test from reaching the cluster that the environment selects. */
+        Builder ignoreEnvironment() {
+            environment = Map.of("LOCKSTEP_CONFIG", "/dev/null");
+            return this;
+        }
+
+        private ClientCore.Settings checkSettings() {
+            Duration margin = Objects.requireNonNullElse(stopMargin, ttl.dividedBy(6));
+            if (ttl.compareTo(Duration.ofSeconds(3)) < 0 || ttl.compareTo(Duration.ofDays(1)) > 0) {
+                throw new ConfigException("the TTL must be between 3 seconds and 1 day, got " + ttl);
+            }
+            if (margin.isNegative() || margin.compareTo(ttl.dividedBy(2)) > 0) {
+                throw new ConfigException("the stop margin must be between zero and half of the TTL, got " + margin);
+            }
+            if (!timeout.isPositive()) {
+                throw new ConfigException("the timeout must be positive, got " + timeout);
+            }
+            return new ClientCore.Settings(ttl.toNanos(), margin.toNanos(), Clock.toNanos(timeout), usesCircuitBreaker, label);
         }
 
         private Builder setOption(ConfigResolver.Option option, String value) {

@@ -1,12 +1,15 @@
 package lockstep.client;
 
+import java.util.Objects;
+
 /** The base class of all errors. A {@code null} argument throws {@link NullPointerException} instead. */
 public class LockstepException extends RuntimeException {
     private final String reason;
 
-    LockstepException(String message, String reason) {
-        super(message);
-        this.reason = reason;
+    /** Control characters in the message are escaped, so that it is safe to log. */
+    public LockstepException(String message, String reason) {
+        super(Errors.escapeControls(message));
+        this.reason = Objects.requireNonNull(reason);
     }
 
     /** Returns a code such as {@code timed_out}, or an empty string. Match on this instead of the message. */

@@ -1,77 +1,54 @@
 package lockstep.client;
 
-import java.time.Duration;
-import java.util.HashMap;
-import java.util.Map;
-import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
 
 /**
- * An exclusive {@link Lock} that is reentrant per thread, and fair across threads and processes.
+ * A {@link Lock} that is reentrant per thread, and fair across threads and processes. It is nested in the latest one
+ * that its thread holds in the same cluster, so a thread never waits for itself, and deadlocks are detected.
  *
- * <p>Unlike a local lock, it can be lost. Reentry and {@link #unlock} then throw {@link LockLostException},
- * and the lock is released by the outermost {@code unlock}. An outage throws {@link UnavailableException}
- * instead of returning false.
+ * <p>Unlike a local lock, it can be lost. Reentry, {@link #unlock} and the thread's attempts to get other locks then
+ * throw {@link LockLostException}, and the lock is released by the outermost {@code unlock}. An outage throws
+ * {@link UnavailableException} instead of returning false.
  */
 public final class LockstepLock implements Lock {
-    /** One thread's grant, and the number of times that it has locked it. */
-    static final class Hold {
-        private Grant grant;
-        private int count;
-    }
-
-    private final LockstepClient client;
+    private final Acquirer acquirer;
     private final LockRequest request;
-    private final String path;
+    private final boolean isReadLock;
 
-    LockstepLock(LockstepClient client, String path) {
-        this.client = client;
-        this.request = LockRequest.exclusive(path);
-        this.path = path;
+    LockstepLock(Acquirer acquirer, LockRequest request) {
+        this.acquirer = acquirer;
+        this.request = request;
+        this.isReadLock = request.isShared();
     }
 
-    /** Acquires the lock. An interrupt does not end the call, but moves it to the back of the queue. */
+    /** Acquires the lock. Throws {@link DeadlockException} if the wait could never end. */
     @Override
     public void lock() {
-        boolean wasInterrupted = false;
-        try {
-            while (true) {
-                try {
-                    lockInterruptibly();
-                    return;
-                } catch (InterruptedException interrupted) {
-                    wasInterrupted = true;
-                }
-            }
-        } finally {
-            restoreInterrupt(wasInterrupted);
-        }
+        acquireUninterruptibly(Clock.FOREVER);
     }
 
     @Override
     public void lockInterruptibly() throws InterruptedException {
-        acquireOrReenter(Countdown.FOREVER);
+        acquireOrReenter(Clock.FOREVER, Acquirer.Kind.LOCK);
     }
 
     @Override
     public boolean tryLock() {
-        boolean wasInterrupted = Thread.interrupted();
         try {
-            return tryLock(0, TimeUnit.NANOSECONDS);
-        } catch (InterruptedException interrupted) {
-            wasInterrupted = true;
+            acquireUninterruptibly(0);
+            return true;
+        } catch (NotAcquiredException notAcquired) {
             return false;
-        } finally {
-            restoreInterrupt(wasInterrupted);
         }
     }
 
+    /** Also returns false, before the time has elapsed, if the wait would deadlock. */
     @Override
     public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
         try {
-            acquireOrReenter(Duration.ofNanos(Math.max(0, unit.toNanos(time))));
+            acquireOrReenter(Math.clamp(unit.toNanos(time), 0, Clock.FOREVER), Acquirer.Kind.LOCK);
             return true;
         } catch (NotAcquiredException notAcquired) {
             return false;
@@ -79,25 +56,29 @@ public final class LockstepLock implements Lock {
     }
 
     /**
-     * Releases one hold.
+     * Releases one hold. Locks can be unlocked in any order.
      *
      * @throws LockLostException if the lock was lost. The hold is released anyway.
      * @throws IllegalMonitorStateException if the current thread has not locked it
      */
     @Override
     public void unlock() {
-        Hold hold = requireHold();
-        hold.count--;
-        if (hold.count > 0) {
-            hold.grant.check();
+        ThreadLocks.Hold hold = requireHold();
+        if (isReadLock) {
+            hold.readCount--;
+        } else {
+            hold.writeCount--;
+        }
+        if (hold.readCount + hold.writeCount == 0) {
+            acquirer.findThreadLocks().holdsByPath.remove(request.firstPath());
+            acquirer.dropThreadLocksIfEmpty();
+            hold.grant.close();
             return;
         }
-        Map<String, Hold> holds = client.threadHolds.get();
-        holds.remove(path);
-        if (holds.isEmpty()) {
-            client.threadHolds.remove();
+        if (!isReadLock && hold.writeCount == 0) {
+            downgrade((SessionLock) hold.grant.holding);
         }
-        hold.grant.close();
+        hold.grant.check();
     }
 
     /** Throws {@link UnsupportedOperationException}. */
@@ -108,12 +89,13 @@ public final class LockstepLock implements Lock {
 
     /** Reports whether the current thread has locked it and must still call {@link #unlock}, even if the lock was lost. */
     public boolean isHeldByCurrentThread() {
-        return findHold().isPresent();
+        ThreadLocks.Hold hold = findHold();
+        return hold != null && (isReadLock ? hold.readCount : hold.writeCount) > 0;
     }
 
     /** Reports whether the current thread holds the lock and has not lost it. Do not use this to guard {@link #unlock}. */
     public boolean isValid() {
-        return findHold().map(hold -> hold.grant.isValid()).orElse(false);
+        return isHeldByCurrentThread() && findHold().grant.isValid();
     }
 
     /**
@@ -125,34 +107,64 @@ public final class LockstepLock implements Lock {
         return requireHold().grant;
     }
 
-    private void acquireOrReenter(Duration wait) throws InterruptedException {
-        if (Thread.interrupted()) {
+    /** If the conversion is rejected, the lock stays exclusive. If it is only slow, it continues in the background. */
+    private static void downgrade(SessionLock call) {
+        try {
+            new RequestCall(call.core, call.routePath, (_, reply) -> call.downgrade(reply))
+                    .withTimeout(Call.RESPONSE_ALLOWANCE).sendUninterruptibly();
+        } catch (UnavailableException | ClientClosedException error) {
+            Log.warnNow("the read lock is still exclusive: " + error.getMessage(), null);
+        }
+    }
+
+    private void acquireUninterruptibly(long wait) {
+        try {
+            acquireOrReenter(wait, Acquirer.Kind.UNINTERRUPTIBLE_LOCK);
+        } catch (InterruptedException impossible) {
+            throw new AssertionError(impossible);
+        }
+    }
+
+    private void acquireOrReenter(long wait, Acquirer.Kind kind) throws InterruptedException {
+        if (kind == Acquirer.Kind.LOCK && Thread.interrupted()) {
             throw new InterruptedException();
         }
-        Hold hold = findHold().orElseGet(Hold::new);
-        if (hold.count > 0) {
-            hold.grant.check();
+        ThreadLocks.Hold hold = findHold();
+        if (hold == null) {
+            hold = acquire(wait, kind);
+        } else if (!isReadLock && hold.writeCount == 0) {
+            throw new IllegalMonitorStateException(
+                    "cannot get the write lock " + request.firstPath() + " while holding its read lock: unlock that first");
         } else {
-            hold.grant = client.acquire(request, wait);
-            if (client.threadHolds.get() == null) {
-                client.threadHolds.set(new HashMap<>());
-            }
-            client.threadHolds.get().put(path, hold);
+            hold.grant.check();
         }
-        hold.count = Math.incrementExact(hold.count);
-    }
-
-    private Optional<Hold> findHold() {
-        return Optional.ofNullable(client.threadHolds.get()).map(holds -> holds.get(path));
-    }
-
-    private Hold requireHold() {
-        return findHold().orElseThrow(() -> new IllegalMonitorStateException("the current thread has not locked " + path));
-    }
-
-    static void restoreInterrupt(boolean wasInterrupted) {
-        if (wasInterrupted) {
-            Thread.currentThread().interrupt();
+        if (isReadLock) {
+            hold.readCount = Math.incrementExact(hold.readCount);
+        } else {
+            hold.writeCount = Math.incrementExact(hold.writeCount);
         }
+    }
+
+    private ThreadLocks.Hold acquire(long wait, Acquirer.Kind kind) throws InterruptedException {
+        ThreadLocks locks = acquirer.openThreadLocks();
+        try {
+            var hold = new ThreadLocks.Hold(acquirer.acquire(request, wait, kind));
+            locks.holdsByPath.put(request.firstPath(), hold);
+            return hold;
+        } finally {
+            acquirer.dropThreadLocksIfEmpty();
+        }
+    }
+
+    private ThreadLocks.Hold findHold() {
+        ThreadLocks locks = acquirer.findThreadLocks();
+        return locks == null ? null : locks.holdsByPath.get(request.firstPath());
+    }
+
+    private ThreadLocks.Hold requireHold() {
+        if (!isHeldByCurrentThread()) {
+            throw new IllegalMonitorStateException("the current thread has not locked " + request.firstPath());
+        }
+        return findHold();
     }
 }

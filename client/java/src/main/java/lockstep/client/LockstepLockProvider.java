@@ -11,10 +11,10 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.support.LockException;
 
 /**
- * A lock provider for ShedLock 6 and 7. It is thread-safe.
+ * A lock provider for ShedLock 7. It is thread-safe.
  *
  * <p>As with other providers, a lock is not renewed and expires after {@code lockAtMostFor}, even if its
- * job is still running. An outage throws {@link UnavailableException} instead of skipping the job.
+ * job is still running. An outage throws {@link LockException} instead of skipping the job.
  */
 public final class LockstepLockProvider implements ExtensibleLockProvider {
     private final LockstepClient client;
@@ -26,45 +26,38 @@ public final class LockstepLockProvider implements ExtensibleLockProvider {
         this.prefix = LockNames.checkPrefix(prefix);
     }
 
+    /** Ignores interrupts. Any error is a {@link LockException}, whose cause is the {@link LockstepException}. */
     @Override
     public Optional<SimpleLock> lock(LockConfiguration config) {
-        LockRequest request = LockRequest.exclusive(LockNames.toPath(prefix, config.getName()));
-        var terms = new Lease.Terms(ttlOf(config), Duration.ZERO, /* isRenewed= */ false);
-        boolean wasInterrupted = Thread.interrupted();
         try {
-            Grant grant = new AcquireCall(client, request, terms, Countdown.start(Duration.ZERO)).run();
-            return Optional.of(new JobLock(config, grant.lease));
-        } catch (NotAcquiredException held) {
-            return Optional.empty();
-        } catch (InterruptedException interrupted) {
-            wasInterrupted = true;
-            throw new LockException("interrupted while acquiring " + config.getName(), interrupted);
-        } finally {
-            LockstepLock.restoreInterrupt(wasInterrupted);
+            var lease = new JobLease(client.core, LockNames.toPath(prefix, config.getName()), ttlOf(config));
+            return lease.tryAcquire() ? Optional.of(new JobLock(config, lease)) : Optional.empty();
+        } catch (LockstepException error) {
+            throw new LockException("cannot lock " + config.getName() + ": " + error.getMessage(), error);
         }
     }
 
-    private static Duration ttlOf(LockConfiguration config) {
-        if (config.getLockAtMostFor().compareTo(Lease.MAX_TTL) > 0) {
-            throw new InvalidRequestException(config.getName() + ": lockAtMostFor must be at most 30 days");
+    private static long ttlOf(LockConfiguration config) {
+        try {
+            return Arguments.checkDuration("lockAtMostFor", config.getLockAtMostFor(), /* minimumMillis= */ 1);
+        } catch (InvalidRequestException invalid) {
+            throw new LockException(config.getName() + ": " + invalid.getMessage(), invalid);
         }
-        return config.getLockAtMostFor();
     }
 
     private static final class JobLock extends AbstractSimpleLock {
-        private final Lease lease;
-        private final Countdown minimumHold;
+        private final JobLease lease;
+        private final long minimumHoldEnd;
 
-        JobLock(LockConfiguration config, Lease lease) {
+        JobLock(LockConfiguration config, JobLease lease) {
             super(config);
             this.lease = lease;
-            this.minimumHold = Countdown.start(Duration.between(ClockProvider.now(), config.getLockAtLeastUntil()));
+            this.minimumHoldEnd = Clock.now() + Clock.toNanos(Duration.between(ClockProvider.now(), config.getLockAtLeastUntil()));
         }
 
-        /** ShedLock has no way to report a loss, so the lease only logs it. */
         @Override
         protected void doUnlock() {
-            lease.releaseAfter(minimumHold);
+            lease.releaseAfter(minimumHoldEnd - Clock.now());
         }
 
         /** An extension never shortens the lock. In an outage, it blocks until the lock expires. */

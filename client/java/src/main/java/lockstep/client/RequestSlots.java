@@ -1,43 +1,51 @@
 package lockstep.client;
 
-import java.util.LinkedHashSet;
-import java.util.Set;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
+import java.util.ArrayDeque;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Queue;
+import java.util.SequencedMap;
+import java.util.function.IntSupplier;
 
-/** Limits concurrent requests without blocking a thread. Slots are assigned in FIFO order. It is thread-safe. */
+/** Limits concurrent requests. Kinds of requests take turns, so that a backlog of one cannot starve the others. */
 final class RequestSlots {
-    private final Executor executor;
-    private final Set<CompletableFuture<Void>> waiters = new LinkedHashSet<>();
-    private int freeCount;
+    private final EventLoop loop;
+    private final IntSupplier capacity;
+    private final SequencedMap<String, Queue<Runnable>> waitersByKind = new LinkedHashMap<>();
+    private int usedCount;
 
-    RequestSlots(int capacity, Executor executor) {
-        this.freeCount = capacity;
-        this.executor = executor;
+    RequestSlots(EventLoop loop, IntSupplier capacity) {
+        this.loop = loop;
+        this.capacity = capacity;
     }
 
-    /** Returns a future that completes when the caller has a slot. The caller must always pass it to {@link #release}. */
-    synchronized CompletableFuture<Void> acquire() {
-        if (freeCount > 0) {
-            freeCount--;
-            return CompletableFuture.completedFuture(null);
-        }
-        var slot = new CompletableFuture<Void>();
-        waiters.add(slot);
-        return slot;
-    }
-
-    /** Releases a slot, or stops waiting for one. */
-    synchronized void release(CompletableFuture<Void> slot) {
-        if (waiters.remove(slot)) {
-            return;
-        }
-        if (waiters.isEmpty()) {
-            freeCount++;
+    /** Runs a task when it has a slot, which it must {@link #release}. */
+    void acquire(String kind, Runnable task) {
+        if (!hasWaiters() && usedCount < capacity.getAsInt()) {
+            usedCount++;
+            task.run();
         } else {
-            CompletableFuture<Void> next = waiters.iterator().next();
-            waiters.remove(next);
-            next.completeAsync(() -> null, executor);
+            waitersByKind.computeIfAbsent(kind, _ -> new ArrayDeque<>()).add(task);
         }
+    }
+
+    void release() {
+        usedCount--;
+        while (hasWaiters() && usedCount < capacity.getAsInt()) {
+            Map.Entry<String, Queue<Runnable>> next = waitersByKind.pollFirstEntry();
+            usedCount++;
+            loop.defer(next.getValue().remove());
+            if (!next.getValue().isEmpty()) {
+                waitersByKind.putLast(next.getKey(), next.getValue());
+            }
+        }
+    }
+
+    boolean hasWaiters() {
+        return !waitersByKind.isEmpty();
+    }
+
+    boolean isIdle() {
+        return usedCount == 0;
     }
 }

@@ -1,42 +1,40 @@
 package lockstep.client;
 
-import com.google.gson.JsonObject;
-import java.lang.ref.Reference;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.Objects;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
+import java.util.List;
 
-/** Runs a job at most once. The server keeps the records, evaluates schedules and decides whether a run may start. */
+/**
+ * Runs a job at most once, in the application's thread. The server keeps the records, evaluates schedules and decides
+ * whether a run may start.
+ */
 final class RunOnceCall {
-    private static final Logger LOG = LoggerFactory.getLogger(RunOnceCall.class);
     /** How long a scheduled run waits for a cluster that has not reported the next scheduled time yet. */
-    private static final Duration RESOLVE_TIMEOUT = Duration.ofHours(1);
+    private static final long RESOLVE_TIMEOUT = 3600 * Clock.SECOND;
     /** How soon a run must start if the call was made after the next scheduled time. */
-    private static final Duration LATE_START_LIMIT = Duration.ofSeconds(10);
+    private static final long LATE_START_LIMIT = 10 * Clock.SECOND;
     private static final String SUCCEEDED = "RUN_STATE_SUCCEEDED";
+    private static final String FAILED = "RUN_STATE_FAILED";
     /** Marks an attempt that is only presumed, because a restore may have lost its record. */
     private static final String LOST_RUN_HOST = "unknown (restore)";
-    private static final String FAILED = "RUN_STATE_FAILED";
 
-    private final LockstepClient client;
+    private final ClientCore core;
+    private final Acquirer acquirer;
     private final String path;
     private final RunSpec spec;
     private final boolean isScheduled;
-    private final Duration outageLimit;
     private Countdown wait;
-    private Countdown startDeadline = Countdown.start(Countdown.FOREVER);
+    private Countdown startDeadline = Countdown.start(Clock.FOREVER);
     private String runId;
     private String skipWarning;
 
-    RunOnceCall(LockstepClient client, String path, RunSpec spec) {
-        this.client = client;
-        this.path = path;
+    RunOnceCall(ClientCore core, Acquirer acquirer, String path, RunSpec spec) {
+        this.core = core;
+        this.acquirer = acquirer;
+        this.path = Arguments.checkPath(path);
         this.spec = spec;
         this.isScheduled = spec.query.has("schedule");
-        this.outageLimit = isScheduled ? Countdown.FOREVER : client.timeout;
-        this.wait = Countdown.startWait(Objects.requireNonNullElse(spec.wait, isScheduled ? RESOLVE_TIMEOUT : Countdown.FOREVER));
+        this.wait = Countdown.start(spec.wait != null ? Arguments.checkWait(spec.wait) : isScheduled ? RESOLVE_TIMEOUT : Clock.FOREVER);
     }
 
     <E extends Exception> boolean run(RunSpec.Job<E> job) throws E, InterruptedException {
@@ -44,15 +42,16 @@ final class RunOnceCall {
             return logSkip();
         }
         while (true) {
-            Grant grant = new AcquireCall(client, LockRequest.exclusive(path), client.leaseTerms, wait).setOutageLimit(outageLimit).run();
-            JsonObject attempt = Wire.message("path", path, "id", runId, "nonce", Wire.randomId());
+            Grant grant = acquirer.acquire(
+                    LockRequest.exclusive(path), wait.timeLeft(), isScheduled ? Acquirer.Kind.PATIENT_GRANT : Acquirer.Kind.GRANT);
+            Json attempt = Json.of("path", path).put("id", runId).put("nonce", Ids.randomText());
             try {
                 try {
                     if (!startRun(grant, attempt)) {
                         return logSkip();
                     }
                 } catch (LockLostException lostBeforeStart) {
-                    if (isScheduled && !wait.isExpired()) {
+                    if (isScheduled && wait.timeLeft() > 0) {
                         continue;
                     }
                     throw lostBeforeStart;
@@ -60,67 +59,63 @@ final class RunOnceCall {
                 runAndRecord(job, grant, attempt);
                 return true;
             } finally {
-                grant.lease.release(); // a loss after the job has ended is harmless
-                Reference.reachabilityFence(grant); // see Grant.close
+                var _ = grant.release(); // a loss after the job has ended is harmless
             }
         }
     }
 
     /** Resolves the run ID before any waiting, so that it cannot change. */
-    private JsonObject resolveRunId() throws InterruptedException {
+    private Json resolveRunId() throws InterruptedException {
         Instant now = Instant.now();
-        boolean needsStartTime = isScheduled && !spec.query.has("startTime");
-        JsonObject query = Wire.with((needsStartTime ? spec.withStartTime(now) : spec).query, "path", path);
-        JsonObject status = new Route(client, path).await("RunService/GetRun", () -> query, wait, outageLimit).body();
-        runId = Wire.text(status, "id");
-        skipWarning = Wire.text(status, "skipWarning");
+        Json status = RequestCall.routed(core, path, spec.toRequest(path, now)).withWait(wait.length(), isScheduled).send();
+        runId = status.text("id");
+        skipWarning = status.text("skipWarning");
         if (isScheduled && spec.wait == null) {
-            Duration untilNextRun = Duration.between(now, Instant.parse(Wire.text(status, "nextTime")));
-            wait = wait.withLength(untilNextRun.isNegative() ? Duration.ZERO : untilNextRun);
-            startDeadline = wait.length().isZero() ? wait.withLength(LATE_START_LIMIT) : wait;
+            long untilNextRun = Clock.toNanos(Duration.between(now, Instant.parse(status.text("nextTime"))));
+            wait = wait.withLength(Math.max(untilNextRun, 0));
+            startDeadline = wait.withLength(untilNextRun > 0 ? untilNextRun : LATE_START_LIMIT);
         }
         return status;
     }
 
     /** Returns false if the run succeeded while this call was waiting for the lock. */
-    private boolean startRun(Grant grant, JsonObject attempt) throws InterruptedException {
+    private boolean startRun(Grant grant, Json attempt) throws InterruptedException {
         String prefix = "not running " + runId + " of " + path + ": ";
-        if (startDeadline.remainingOnBothClocks().isZero()) {
+        if (startDeadline.timeLeft() == 0) {
             throw new NotAcquiredException(prefix + "the next scheduled time has passed", "timed_out");
         }
-        JsonObject request = Wire.with(attempt, "token", grant.token(), "host", client.hostName);
-        spec.startOptions.entrySet().forEach(option -> request.add(option.getKey(), option.getValue()));
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }
+        Json request = Json.of("startRun", attempt.with("token", grant.token()).put("host", core.hostName).putAll(spec.startOptions));
         try {
             // Giving up on an interrupt could consume the run ID without starting the job.
-            var call = grant.lease.route.callWithin(client.timeout, "RunService/StartRun", () -> request);
-            grant.onLost(call::completeExceptionally);
-            Background.awaitUninterruptibly(call);
+            RequestCall.routed(core, path, request).whileHolding(grant.holding).sendUninterruptibly();
             grant.check(); // if the start was slow, the next holder may already be running
             return true;
         } catch (RejectedException rejected) {
-            if (Lease.isEndReason(rejected.reason())) {
-                throw new LockLostException(prefix + rejected.getMessage(), "lease_ended");
+            if (Errors.isGrantGone(rejected)) {
+                throw new LockLostException(prefix + rejected.getMessage(), rejected.reason());
             }
             if (!rejected.reason().equals("already_run")) {
                 throw rejected;
             }
         }
-        JsonObject status = client.request(path, "RunService/GetRun", Wire.message("path", path, "id", runId));
+        Json status = RequestCall.routed(core, path, Json.of("getRun", Json.of("path", path).put("id", runId))).send();
         if (hasSucceeded(status)) {
             return false;
         }
-        JsonObject run = Wire.child(status, "run");
-        String reason = Wire.text(run, "state").equals(FAILED) ? "failed" : "unfinished";
-        String problem = Wire.text(run, "host").equals(LOST_RUN_HOST)
+        Json run = status.child("run");
+        String reason = run.text("state").equals(FAILED) ? "failed" : "unfinished";
+        String problem = run.text("host").equals(LOST_RUN_HOST)
                 ? "the run counts as unfinished, because it may have started before the cluster was restored"
                 : "the last attempt is recorded as " + reason;
         throw new RunRejectedException(prefix + problem + "; use withRetry() to run it again", reason);
     }
 
-    private <E extends Exception> void runAndRecord(RunSpec.Job<E> job, Grant grant, JsonObject attempt) throws E {
+    private <E extends Exception> void runAndRecord(RunSpec.Job<E> job, Grant grant, Json attempt) throws E {
+        List<Grant> jobGrants = acquirer.openThreadLocks().jobGrants;
+        jobGrants.add(grant);
         try {
             job.run(grant, runId);
         } catch (Exception | Error jobFailure) {
@@ -130,33 +125,31 @@ final class RunOnceCall {
                 jobFailure.addSuppressed(notRecorded);
             }
             throw jobFailure;
+        } finally {
+            jobGrants.removeLast();
+            acquirer.dropThreadLocksIfEmpty();
         }
         finishRun(grant, attempt, SUCCEEDED);
     }
 
-    /** Ignores interrupts, because the job has already ended. */
-    private void finishRun(Grant grant, JsonObject attempt, String outcome) {
+    /** Ignores interrupts, a close and a later loss, because the job has already ended. */
+    private void finishRun(Grant grant, Json attempt, String outcome) {
         grant.check(); // a job that has lost its lock may have returned early
-        JsonObject request = Wire.with(attempt, "outcome", outcome);
         try {
-            LockstepException lossOrOutage = grant.lease.queryForcedRelease(client.timeout);
-            if (lossOrOutage != null) {
-                throw lossOrOutage;
-            }
-            Background.awaitUninterruptibly(grant.lease.route.callWithin(client.timeout, "RunService/FinishRun", () -> request));
+            RequestCall.routed(core, path, Json.of("finishRun", attempt.with("outcome", outcome))).outlivingClose().sendUninterruptibly();
         } catch (UnavailableException outage) {
             String message = "run " + runId + " of " + path + " has ended, but its outcome may not be recorded: ";
             throw new UnavailableException(message + outage.getMessage(), "unknown_outcome");
         }
     }
 
-    private static boolean hasSucceeded(JsonObject status) {
-        return Wire.text(Wire.child(status, "run"), "state").equals(SUCCEEDED);
+    private static boolean hasSucceeded(Json status) {
+        return status.child("run").text("state").equals(SUCCEEDED);
     }
 
     private boolean logSkip() {
         if (!skipWarning.isEmpty()) {
-            LOG.warn("{}: {}", path, skipWarning);
+            Log.warnNow(path + ": " + skipWarning, null);
         }
         return false;
     }

@@ -2,7 +2,7 @@ package lockstep.client;
 
 /** The job's history prevents the run. The reason is {@code failed}, {@code unfinished} or {@code run_too_old}. */
 public final class RunRejectedException extends RejectedException {
-    RunRejectedException(String message, String reason) {
+    public RunRejectedException(String message, String reason) {
         super(message, reason);
     }
 }

@@ -1,6 +1,5 @@
 package lockstep.client;
 
-import com.google.gson.JsonObject;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Objects;
@@ -15,12 +14,12 @@ public final class RunSpec {
     }
 
     /** The fields of the GetRun and StartRun requests. */
-    final JsonObject query;
-    final JsonObject startOptions;
+    final Json query;
+    final Json startOptions;
     /** Null selects the default. */
     final Duration wait;
 
-    private RunSpec(JsonObject query, JsonObject startOptions, Duration wait) {
+    private RunSpec(Json query, Json startOptions, Duration wait) {
         this.query = query;
         this.startOptions = startOptions;
         this.wait = wait;
@@ -28,7 +27,7 @@ public final class RunSpec {
 
     /** Identifies a run by a name of up to 256 bytes, such as {@code "v42"}, or by an RFC 3339 timestamp. */
     public static RunSpec named(String id) {
-        return new RunSpec(Wire.message("id", id), Wire.message(), null);
+        return new RunSpec(Json.of("id", Arguments.checkText("run ID", id)), Json.object(), null);
     }
 
     /**
@@ -39,31 +38,37 @@ public final class RunSpec {
      * @param timeZone the scheduler's IANA time zone, such as {@code "Europe/Berlin"} or {@code "UTC"}
      */
     public static RunSpec scheduled(String cron, String timeZone) {
-        return new RunSpec(Wire.message("schedule", cron, "timeZone", timeZone), Wire.message(), null);
+        return new RunSpec(Json.of("schedule", cron).put("timeZone", timeZone), Json.object(), null);
     }
 
     /** Sets when the scheduler started the job. Set it if you retry calls, so that they all refer to one run. */
     public RunSpec withStartTime(Instant start) {
-        return new RunSpec(Wire.with(query, "startTime", start.toString()), startOptions, wait);
+        return new RunSpec(query.with("startTime", start.toString()), startOptions, wait);
     }
 
     /** Runs the job again if its last attempt failed or never finished. Parts of the work may then run twice. */
     public RunSpec withRetry() {
-        return new RunSpec(query, Wire.with(startOptions, "retry", true), wait);
+        return new RunSpec(query, startOptions.with("retry", true), wait);
     }
 
     /** Runs the job again even after a success. */
     public RunSpec withRerun() {
-        return new RunSpec(query, Wire.with(startOptions, "rerun", true), wait);
+        return new RunSpec(query, startOptions.with("rerun", true), wait);
     }
 
     /** Deletes the record this long after the run ends, up to 10 years. A named run can then run again. */
     public RunSpec withRetention(Duration retention) {
-        return new RunSpec(query, Wire.with(startOptions, "retentionMs", Wire.toMillis(retention)), wait);
+        return new RunSpec(query, startOptions.with("retentionMs", Clock.toMillis(retention)), wait);
     }
 
     /** Limits the wait for the lock. By default, a scheduled run waits until its next time, and a named run has no limit. */
     public RunSpec withWait(Duration limit) {
         return new RunSpec(query, startOptions, Objects.requireNonNull(limit));
+    }
+
+    /** Returns the GetRun request of a call that was made at {@code now}. */
+    Json toRequest(String path, Instant now) {
+        boolean needsStartTime = query.has("schedule") && !query.has("startTime");
+        return Json.of("getRun", (needsStartTime ? withStartTime(now) : this).query.with("path", path));
     }
 }

@@ -1,7 +1,7 @@
 /**
  * A client for the Lockstep lock service. Start with {@link lockstep.client.LockstepClient}.
  *
- * <p>Each acquisition is a separate lease on the HTTP API. The client has no session, so it offers no
- * deadlock detection, watches or nesting, and does not order the requests of different threads.
+ * <p>A client holds its locks in one session per cluster, which a background thread keeps alive over WebSockets.
+ * It never guesses which code owns a {@link lockstep.client.Grant}: nesting and releasing are explicit.
  */
 package lockstep.client;

@@ -4,6 +4,7 @@ import com.google.gson.Gson;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
 import java.io.BufferedReader;
+import java.io.File;
 import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.IOException;
@@ -16,35 +17,46 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.OffsetDateTime;
 import java.util.ArrayList;
-import java.util.Base64;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Semaphore;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 
 /**
  * The Java driver of the conformance suite. e2e/conformance/README.md describes the protocol. Each
- * object is one request, which runs on its own thread.
+ * object is one request, which runs on its own thread. Requests with {@code blocking} use the {@link Lock}
+ * API where it applies, and run on the thread of the request that they are nested in.
  */
 final class ConformanceDriver {
     private static final Map<String, LockstepClient> CLIENTS = new ConcurrentHashMap<>();
     private static final Map<String, ConformanceDriver> CALLS = new ConcurrentHashMap<>();
+
+    /** The requests since the last {@code sync}. Only the main thread uses it. */
+    private static final List<ConformanceDriver> UNSYNCED = new ArrayList<>();
 
     private final String id;
     private final String operation;
     private final List<String> paths = new ArrayList<>();
     private final Map<String, String> args = new HashMap<>();
     private final Thread thread = new Thread(this::run);
-    private final Semaphore releaseSignal = new Semaphore(0);
+    /** Nested requests to run inside this one's critical section, and then a {@code release}. */
+    private final BlockingQueue<ConformanceDriver> jobs = new LinkedBlockingQueue<>();
     private volatile Grant grant;
+    private volatile boolean isLock;
+    /** Set if this request has reentered a {@link Lock}, whose own grant may already have a child. */
+    private volatile boolean hasReentered;
 
     private ConformanceDriver(String line) {
-        List<String> words = List.of(line.split(" "));
+        List<String> words = List.of(line.split(" +"));
         id = words.get(0);
         operation = words.get(1);
         for (String word : words.subList(2, words.size())) {
@@ -66,9 +78,27 @@ final class ConformanceDriver {
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             var call = new ConformanceDriver(line);
             CALLS.put(call.id, call);
-            call.thread.start();
+            call.start();
         }
         System.exit(0);
+    }
+
+    private void start() {
+        if (operation.equals("sync")) {
+            UNSYNCED.forEach(call -> ClientCore.awaitCondition(Clock.FOREVER, call::hasEnteredLibrary));
+            UNSYNCED.clear();
+        } else if (Set.of("lock", "acquire", "wait").contains(operation)) {
+            UNSYNCED.add(this);
+        }
+        if (args.containsKey("blocking") && outerCall().isPresent()) {
+            outerCall().get().jobs.add(this);
+        } else {
+            thread.start();
+        }
+    }
+
+    private boolean hasEnteredLibrary() {
+        return grant != null || !thread.isAlive() || LockSupport.getBlocker(thread) instanceof Latch;
     }
 
     private void run() {
@@ -87,18 +117,21 @@ final class ConformanceDriver {
     }
 
     private Object execute() throws InterruptedException, IOException {
-        if (Stream.of("within", "hold").anyMatch(args::containsKey)) {
-            throw new UnsupportedOperationException(args.toString());
-        }
         return switch (operation) {
             case "once" -> client().runOnce(path(), runSpec(), this::runJob) ? 1 : 0;
-            case "leader" -> client().leader(path()).map(LockstepClient.Leader::name).orElse("none");
-            case "allow" -> limiter().tryAcquire() ? 1 : 0;
-            case "take" -> format(limiter().tryAcquire(number("cost"), duration("wait").orElse(Duration.ZERO)));
-            case "peek" -> format(limiter().peek());
-            case "get" -> getValue();
-            case "runs" -> listRuns();
-            case "delete" -> deleteRun() ? 1 : 0;
+            case "allow" -> limiter(path()).tryAcquire() ? 1 : 0;
+            case "take" -> format(client().tryAcquireAll(
+                    paths.stream().map(path -> limiter(path).cost(number("cost"))).toList(), duration("wait").orElse(Duration.ZERO)));
+            case "peek" -> format(limiter(path()).peek());
+            case "get" -> client().getValue(path()).text();
+            case "set" -> args.containsKey("if_version")
+                    ? client().compareAndSetValue(path(), Long.parseLong(args.get("if_version")), args.get("value"))
+                    : client().setValue(path(), args.get("value"));
+            case "write" -> targetCall().grant.setValue(args.get("value"));
+            case "lease" -> client().acquireLease(lockRequest(), duration("ttl").orElseThrow(), duration("wait").orElse(Duration.ZERO)).secret();
+            case "runs" -> client().listRuns(path()).stream().map(ConformanceDriver::format).collect(Collectors.joining(" "));
+            case "delete" -> client().deleteRun(path(), runSpec()) ? 1 : 0;
+            case "files" -> new File("/dev/fd").list().length;
             case "config" -> resolveConfig();
             default -> {
                 executeWithoutResult();
@@ -112,17 +145,21 @@ final class ConformanceDriver {
             case "open" -> openClient();
             case "close" -> client().close();
             case "forget" -> CLIENTS.remove(args.get("client"));
-            case "lock", "acquire" -> runBlock(client().acquire(lockRequest(), duration("wait").orElse(Countdown.FOREVER)));
+            case "lock", "acquire" -> acquire();
             case "elect" -> runBlock(client().elect(path(), args.get("name")));
+            case "adopt" -> runBlock(client().adopt(args.get("secret")));
             case "drop" -> client().acquire(path());
-            case "release" -> targetCall().releaseSignal.release();
+            case "release" -> targetCall().jobs.add(this);
+            case "extend" -> targetCall().grant.extend(duration("hold").orElseThrow());
+            case "watch" -> watch();
+            case "observe" -> observe();
             case "cancel" -> targetCall().thread.interrupt();
             case "check" -> targetCall().grant.check();
             case "wait" -> awaitPermit();
-            case "reset" -> limiter().reset();
+            case "reset" -> limiter(path()).reset();
             case "gc" -> System.gc();
             case "stall" -> Thread.sleep(duration("time").orElseThrow().toMillis());
-            case "sync" -> { } // calls are not ordered
+            case "sync" -> { } // start() has waited
             default -> throw new UnsupportedOperationException(operation);
         }
     }
@@ -147,7 +184,62 @@ final class ConformanceDriver {
                 requests.add(LockRequest.exclusive(path));
             }
         }
-        return requests.stream().reduce(LockRequest::and).orElseThrow();
+        LockRequest request = requests.stream().reduce(LockRequest::and).orElseThrow();
+        request = duration("hold").map(request::withHoldLimit).orElse(request);
+        request = outerCall().map(ConformanceDriver::innermostGrant).map(request::within).orElse(request);
+        return args.containsKey("reentrant") ? request.reentrant() : request;
+    }
+
+    private void acquire() throws InterruptedException {
+        Duration wait = duration("wait").orElse(Duration.ofNanos(Clock.FOREVER));
+        isLock = args.containsKey("blocking") && paths.size() == 1 && !args.containsKey("permits")
+                && outerCall().map(outer -> outer.isLock).orElse(true);
+        if (!isLock) {
+            runBlock(client().acquire(lockRequest(), wait));
+            return;
+        }
+        LockstepReadWriteLock pair = client().readWriteLock(path());
+        LockstepLock lock = args.containsKey("shared") ? pair.readLock() : pair.writeLock();
+        hasReentered = pair.readLock().isHeldByCurrentThread() || pair.writeLock().isHeldByCurrentThread();
+        try {
+            if (!args.containsKey("wait")) {
+                lock.lock();
+            } else if (!lock.tryLock(wait.toNanos(), TimeUnit.NANOSECONDS)) {
+                throw new NotAcquiredException("tryLock returned false", "");
+            }
+        } catch (IllegalMonitorStateException upgrade) {
+            throw new DeadlockException(upgrade.getMessage(), "deadlock");
+        }
+        try {
+            holdUntilReleased(lock.grant());
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private void watch() throws InterruptedException {
+        try (Watch<WatchEvent> watch = args.containsKey("confirm")
+                ? client().watch(path(), Watch.Option.RECURSIVE, Watch.Option.CONFIRM) : client().watch(path(), Watch.Option.RECURSIVE)) {
+            while (true) {
+                WatchEvent event = watch.take();
+                if (Set.of("RESET", "CURRENT", "CONFIRMED", "UNCONFIRMED").contains(event.kind().name())) {
+                    emit(event.kind().name().toLowerCase(Locale.ROOT));
+                } else if (event.value().version() != 0) {
+                    emit("value " + event.path() + " " + event.value().text());
+                    if (args.containsKey("step")) {
+                        runJobsUntilReleased();
+                    }
+                }
+            }
+        }
+    }
+
+    private void observe() throws InterruptedException {
+        try (Watch<Optional<LockstepClient.Leader>> leaders = client().observe(path())) {
+            while (true) {
+                emit("leader " + leaders.take().map(LockstepClient.Leader::name).orElse("none"));
+            }
+        }
     }
 
     private void runBlock(Grant acquired) {
@@ -164,7 +256,25 @@ final class ConformanceDriver {
             client().close();
         }
         emit("held " + acquired.token() + " " + acquired.floor());
-        releaseSignal.acquireUninterruptibly();
+        runJobsUntilReleased();
+    }
+
+    private void runJobsUntilReleased() {
+        boolean wasInterrupted = false;
+        while (true) {
+            try {
+                ConformanceDriver job = jobs.take();
+                if (job.operation.equals("release")) {
+                    break;
+                }
+                job.run();
+            } catch (InterruptedException canceled) {
+                wasInterrupted = true;
+            }
+        }
+        if (wasInterrupted) {
+            Thread.currentThread().interrupt();
+        }
     }
 
     private RunSpec runSpec() {
@@ -183,64 +293,50 @@ final class ConformanceDriver {
         }
     }
 
-    private RateLimiter limiter() {
-        RateLimiter limiter = client().rateLimiter(path(), number("rate"), duration("period").orElseThrow());
+    private RateLimiter limiter(String path) {
+        RateLimiter limiter = client().rateLimiter(path, number("rate"), duration("period").orElseThrow());
         limiter = args.containsKey("burst") ? limiter.withBurst(number("burst")) : limiter;
         return option("key").map(limiter::forKey).orElse(limiter);
     }
 
     private void awaitPermit() throws InterruptedException {
         if (!args.containsKey("wait")) {
-            limiter().acquire();
-        } else if (!limiter().tryAcquire(1, duration("wait").orElseThrow()).isAllowed()) {
+            limiter(path()).acquire();
+        } else if (!limiter(path()).tryAcquire(1, duration("wait").orElseThrow()).isAllowed()) {
             throw new NotAcquiredException("no permit is available in time", "rate_limited");
         }
-    }
-
-    // The next three operations have no public API. Scenarios use them as fixtures.
-
-    private String getValue() throws InterruptedException {
-        JsonObject response = client().request(path(), "LockService/GetLock", Wire.message("path", path()));
-        JsonObject value = Wire.child(Wire.child(Wire.child(response, "lockInfo"), "lock"), "value");
-        return new String(Base64.getDecoder().decode(Wire.text(value, "data")), StandardCharsets.UTF_8);
-    }
-
-    private String listRuns() throws InterruptedException {
-        return Wire.children(client().request(path(), "RunService/ListRuns", Wire.message("prefix", path())), "runs").stream()
-                .map(run -> String.join(",", Wire.text(run, "path"), Wire.text(run, "id"),
-                        Wire.text(run, "state").replace("RUN_STATE_", "").toLowerCase(Locale.ROOT), Wire.text(run, "attempts")))
-                .collect(Collectors.joining(" "));
-    }
-
-    private boolean deleteRun() throws InterruptedException {
-        JsonObject query = Wire.message("path", path(), "id", args.get("run"));
-        boolean exists = client().request(path(), "RunService/GetRun", query).has("run");
-        client().request(path(), "RunService/DeleteRun", query);
-        return exists;
     }
 
     /** Resolves one case of testClientConfigMatchesGo. */
     private String resolveConfig() throws IOException {
         JsonObject input = JsonParser.parseString(Files.readString(Path.of(path()))).getAsJsonObject();
         var environment = new HashMap<String, String>();
-        Wire.child(input, "env").entrySet().forEach(variable -> environment.put(variable.getKey(), variable.getValue().getAsString()));
+        childOf(input, "env").entrySet().forEach(variable -> environment.put(variable.getKey(), variable.getValue().getAsString()));
         var options = new HashMap<ConfigResolver.Option, String>();
-        for (var option : Wire.child(input, "options").entrySet()) {
+        for (var option : childOf(input, "options").entrySet()) {
             var value = option.getValue();
             options.put(ConfigResolver.Option.valueOf(option.getKey().toUpperCase(Locale.ROOT)),
                     value.isJsonArray() ? String.join(",", new Gson().fromJson(value, String[].class)) : value.getAsString());
         }
-        String workDir = Wire.text(input, "dir");
+        String workDir = input.get("dir").getAsString();
         try {
             return new Gson().toJson(new ConfigResolver(options, environment, Path.of(workDir)).resolve());
         } catch (ConfigException error) {
             // A real client passes an empty working directory, so its errors show relative paths unchanged.
-            return Wire.message("error", error.getMessage().replace(workDir + "/../", "../")).toString();
+            return Json.of("error", error.getMessage().replace(workDir + "/../", "../")).toString();
         }
     }
 
     private LockstepClient client() {
         return CLIENTS.get(args.get("client"));
+    }
+
+    private Optional<ConformanceDriver> outerCall() {
+        return option("within").map(CALLS::get);
+    }
+
+    private Grant innermostGrant() {
+        return hasReentered ? outerCall().orElseThrow().innermostGrant() : grant;
     }
 
     private ConformanceDriver targetCall() {
@@ -272,6 +368,14 @@ final class ConformanceDriver {
 
     private static String format(RateLimiter.Decision decision) {
         return (decision.isAllowed() ? "1 " : "0 ") + decision.remainingPermits() + " " + decision.retryAfter().toMillis() / 1000.0;
+    }
+
+    private static String format(Run run) {
+        return run.path() + "," + run.id() + "," + run.state().name().toLowerCase(Locale.ROOT) + "," + run.attempts();
+    }
+
+    private static JsonObject childOf(JsonObject object, String name) {
+        return object.has(name) ? object.getAsJsonObject(name) : new JsonObject();
     }
 
     private static String errorKind(LockstepException error) {

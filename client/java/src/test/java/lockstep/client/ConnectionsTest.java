@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.google.gson.JsonObject;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
@@ -34,8 +33,7 @@ class ConnectionsTest {
         private final ServerSocket listener = new ServerSocket(0, 1000, InetAddress.getLoopbackAddress());
 
         CountingProxy() throws Exception {
-            JsonObject status = Wire.child(CLUSTER.connect().request("", "ClusterService/GetStatus", Wire.message()), "status");
-            int nodePort = Integer.parseInt(Wire.text(Wire.child(status, "leader"), "address").replaceAll(".*:", ""));
+            int nodePort = Integer.parseInt(CLUSTER.nodeAddress().replaceAll(".*:", ""));
             DevCluster.startThread(() -> {
                 while (true) {
                     Socket client = listener.accept();
@@ -70,10 +68,6 @@ class ConnectionsTest {
         return IntStream.range(0, count).mapToObj(i -> DevCluster.startThread(task)).toList();
     }
 
-    private static long countWaiters(LockstepClient client, String path) throws InterruptedException {
-        return Wire.number(DevCluster.getLock(client, path), "waiters");
-    }
-
     @Test
     @Tag("slow")
     void timeoutsOpenFewConnections() throws Exception {
@@ -81,7 +75,7 @@ class ConnectionsTest {
             LockstepClient client = proxy.connect();
             Grant held = client.acquire("/stalled");
             var waiters = startThreads(100, () -> client.acquire("/stalled"));
-            DevCluster.eventually("the waiters", () -> countWaiters(client, "/stalled") == waiters.size());
+            DevCluster.awaitWaiters(client, "/stalled", waiters.size());
             CLUSTER.signalNode("STOP");
             var readers = startThreads(100, () -> client.leader("/stalled"));
             Thread.sleep(5000);
@@ -89,7 +83,7 @@ class ConnectionsTest {
             for (var reader : readers) {
                 reader.get();
             }
-            Thread.sleep(2000); // the waiters resume their long polls
+            assertEquals(waiters.size(), DevCluster.getLock(client, "/stalled").number("waiters"));
             waiters.forEach(waiter -> waiter.cancel(true));
             held.close();
             assertTrue(proxy.connectionCount.get() <= 12, proxy.connectionCount + " connections");
@@ -97,16 +91,17 @@ class ConnectionsTest {
     }
 
     @Test
-    void interruptedCallersKeepTheSharedConnection() throws Exception {
+    void interruptedVirtualThreadsKeepTheSharedConnection() throws Exception {
         try (var proxy = new CountingProxy()) {
             LockstepClient client = proxy.connect();
             var isDone = new AtomicBoolean();
-            var caller = new Thread(() -> {
+            var interruptCount = new AtomicInteger();
+            Thread caller = Thread.ofVirtual().unstarted(() -> {
                 while (!isDone.get()) {
                     try {
                         client.leader("/interrupted");
                     } catch (InterruptedException expected) {
-                        Thread.yield();
+                        interruptCount.incrementAndGet();
                     }
                 }
             });
@@ -117,20 +112,8 @@ class ConnectionsTest {
             }
             isDone.set(true);
             caller.join();
+            assertTrue(interruptCount.get() > 0);
             assertEquals(1, proxy.connectionCount.get());
-        }
-    }
-
-    @Test
-    void manyWaitersLeaveLongPollsForOtherLocks() throws Exception {
-        LockstepClient client = CLUSTER.connect();
-        try (Grant held = client.acquire("/standby")) {
-            var waiters = startThreads(100, () -> client.acquire("/standby"));
-            DevCluster.eventually("the waiters", () -> countWaiters(client, "/standby") == waiters.size());
-            var slot = client.homeLink.longPollSlots.acquire();
-            assertTrue(slot.isDone());
-            client.homeLink.longPollSlots.release(slot);
-            waiters.forEach(waiter -> waiter.cancel(true));
         }
     }
 

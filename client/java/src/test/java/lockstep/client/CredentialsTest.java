@@ -1,5 +1,6 @@
 package lockstep.client;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -100,10 +101,17 @@ class CredentialsTest {
         CLUSTER.run("cp -R other idle");
         try (LockstepClient client = withFiles("idle/ca.pem", "idle/client.pem", "idle/client-key.pem").build()) {
             assertThrows(ConfigException.class, () -> client.leader("/idle"));
-            Thread.sleep(Transport.RELOAD_INTERVAL.multipliedBy(2).toMillis());
+            Thread.sleep(1000);
             CLUSTER.run("cp data/client/ca.pem data/client/client.pem data/client/client-key.pem idle");
             assertTrue(client.leader("/idle").isEmpty());
         }
+    }
+
+    @Test
+    void tabInsideQuotesIsKept() throws Exception {
+        Path file = CLUSTER.directory.resolve("tab.yaml");
+        Files.writeString(file, "clusters:\n  a: {endpoints: [\"a:1\"], ca: \"my\tca.pem\", cert: c, key: k}\n");
+        assertEquals(CLUSTER.file("my\tca.pem"), resolve(Map.of(ConfigResolver.Option.CONFIG, file.toString())).ca());
     }
 
     /** Random edits of valid input must be accepted or cause a ConfigException that reveals no key. */
@@ -130,7 +138,7 @@ class CredentialsTest {
                 var options = Map.of(
                         ConfigResolver.Option.ENDPOINTS, "a:1", ConfigResolver.Option.CA, i % 20 == 0 ? mutate(random, cert) : cert,
                         ConfigResolver.Option.CERT, cert, ConfigResolver.Option.KEY, mutate(random, key));
-                acceptConfigError(key, () -> new Certificates(resolve(options)));
+                acceptConfigError(key, () -> new Certificates.Loader(resolve(options)).call());
             }
         }
     }

@@ -3,7 +3,7 @@ package lockstep.client;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 
-import com.google.gson.JsonObject;
+import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -22,14 +22,13 @@ final class DevCluster implements BeforeAllCallback, AfterEachCallback, AfterAll
     private static final Path BIN = Path.of(System.getenv().getOrDefault("LOCKSTEP_E2E_BIN", "../../bin")).toAbsolutePath();
 
     Path directory;
-    private Process node;
+    TestCluster cluster;
     private final List<LockstepClient> clients = new ArrayList<>();
 
     @Override
     public void beforeAll(ExtensionContext context) throws Exception {
-        directory = Files.createTempDirectory("lockstep-java");
-        node = newProcess("lockstepd dev --nodes 1 --http-port 0").redirectOutput(directory.resolve("node.log").toFile()).start();
-        eventually("the node to start", () -> newProcess("lockstep locks --timeout 1s").start().waitFor() == 0);
+        cluster = TestCluster.start(BIN);
+        directory = cluster.dataDir().getParent();
     }
 
     @Override
@@ -40,14 +39,12 @@ final class DevCluster implements BeforeAllCallback, AfterEachCallback, AfterAll
 
     @Override
     public void afterAll(ExtensionContext context) throws Exception {
-        node.destroy();
-        node.waitFor();
-        run("rm -rf " + directory);
+        cluster.close();
     }
 
     /** The TTL is long enough that no lock expires on a slow machine. */
     LockstepClient.Builder builder() {
-        return LockstepClient.builder().dataDir(directory.resolve("data")).ttl(Duration.ofMinutes(10)).stopMargin(Duration.ofSeconds(1));
+        return cluster.clientBuilder().ttl(Duration.ofMinutes(10)).stopMargin(Duration.ofSeconds(1));
     }
 
     /** Returns a client that has finished its first handshake, which would otherwise count against wait limits. */
@@ -63,7 +60,7 @@ final class DevCluster implements BeforeAllCallback, AfterEachCallback, AfterAll
     }
 
     void signalNode(String signal) throws Exception {
-        for (ProcessHandle child : node.descendants().toList()) {
+        for (ProcessHandle child : cluster.node().descendants().toList()) {
             run("sh -c 'kill -" + signal + " " + child.pid() + "'");
         }
     }
@@ -81,18 +78,30 @@ final class DevCluster implements BeforeAllCallback, AfterEachCallback, AfterAll
     }
 
     /** Returns the server's state of a lock. */
-    static JsonObject getLock(LockstepClient client, String path) throws InterruptedException {
-        return Wire.child(Wire.child(client.request(path, "LockService/GetLock", Wire.message("path", path)), "lockInfo"), "lock");
+    static Json getLock(LockstepClient client, String path) throws InterruptedException {
+        return RequestCall.routed(client.core, path, Json.of("getLock", Json.of("path", path))).send().child("lock");
     }
 
     static boolean isHeld(LockstepClient client, String path) throws InterruptedException {
         return getLock(client, path).has("holders");
     }
 
+    static void awaitWaiters(LockstepClient client, String path, int count) throws Exception {
+        eventually(count + " waiters at " + path, () -> getLock(client, path).number("waiters") == count);
+    }
+
+    static void awaitReleased(LockstepClient client, String path) throws Exception {
+        eventually("the release of " + path, () -> !isHeld(client, path));
+    }
+
+    String nodeAddress() throws IOException {
+        return Files.readString(directory.resolve("data/client/endpoints")).strip();
+    }
+
     static void eventually(String description, Callable<Boolean> condition) throws Exception {
-        Countdown deadline = Countdown.start(Duration.ofMinutes(1));
+        Countdown deadline = Countdown.start(60 * Clock.SECOND);
         while (!condition.call()) {
-            assertFalse(deadline.isExpired(), "timed out waiting for " + description);
+            assertFalse(deadline.timeLeft() == 0, "timed out waiting for " + description);
             Thread.sleep(50);
         }
     }

@@ -1,6 +1,8 @@
 package lockstep.client;
 
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -35,22 +37,62 @@ class GrantTest {
         LockstepClient client = CLUSTER.connect();
         for (String lost : List.of("/b", "/a")) {
             Grant grant = client.acquire(LockRequest.exclusive("/a").and(LockRequest.exclusive("/b")));
-            CLUSTER.run("lockstep release " + lost + " --force --now");
+            CLUSTER.cluster.forceRelease(lost);
+            assertFalse(grant.isValid());
             assertThrows(LockLostException.class, grant::close, lost);
             DevCluster.eventually("the release", () -> !DevCluster.isHeld(client, "/a") && !DevCluster.isHeld(client, "/b"));
         }
     }
 
     @Test
+    void grantsOfOneThreadExcludeEachOther() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        try (Grant first = client.acquire("/thread/a")) {
+            assertThrows(NotAcquiredException.class, () -> client.acquire("/thread/a/b", Duration.ZERO));
+            assertFalse(client.reentrantLock("/thread/a/b").tryLock());
+        }
+    }
+
+    @Test
+    void locksOfOneRequestKeepTheirOwnModesAndTokens() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        // The second path comes first in UTF-16, but not in UTF-8.
+        List<String> paths = List.of("/mixed/\uff21", "/mixed/\ud83d\udd12", "/mixed/pool");
+        LockRequest request = LockRequest.exclusive(paths.get(0)).and(LockRequest.shared(paths.get(1))).and(LockRequest.semaphore(paths.get(2), 2, 3));
+        try (Grant grant = client.acquire(request.withValue("mine"))) {
+            assertEquals(paths.get(0), grant.path());
+            assertEquals("mine", client.getValue(grant.path()).text());
+            for (String path : paths) {
+                assertEquals(DevCluster.getLock(client, path).children("holders").getFirst().number("token"), grant.token(path));
+            }
+            client.acquire(LockRequest.shared(paths.get(1)), Duration.ZERO).close();
+        }
+        assertEquals(0, client.getValue(paths.get(0)).version());
+    }
+
+    @Test
+    void invalidArgumentsLeaveTheClientUsable() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        try (Grant held = client.acquire("/usable")) {
+            for (String path : List.of("", "no-slash", "/a\ud800", "/" + "x".repeat(2_000_000), "/a\n\"")) {
+                assertThrows(InvalidRequestException.class, () -> client.acquire(path));
+                assertThrows(InvalidRequestException.class, () -> client.getValue(path));
+            }
+            assertThrows(InvalidRequestException.class, () -> client.setValue("/value", new byte[4097]));
+            assertThrows(InvalidRequestException.class, () -> LockRequest.exclusive("/a").and(LockRequest.shared("/b").within(held)));
+        }
+    }
+
+    @Test
     @Tag("slow")
-    void onlyAClosedClientStopsRenewingACollectedGrant() throws Exception {
+    void onlyAClosedClientReleasesACollectedGrant() throws Exception {
         LockstepClient open = CLUSTER.connect(CLUSTER.builder().ttl(Duration.ofSeconds(8)));
         LockstepClient closed = CLUSTER.connect(CLUSTER.builder().ttl(Duration.ofSeconds(8)));
         open.acquire("/dropped/open");
         Grant reachable = closed.acquire("/reachable");
         acquireOnFinishedThread(closed, "/dropped/closed");
         closed.close();
-        DevCluster.eventually("the expiry", () -> {
+        DevCluster.eventually("the release", () -> {
             System.gc();
             return !DevCluster.isHeld(open, "/dropped/closed");
         });

@@ -1,5 +1,6 @@
 package lockstep.client;
 
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -8,6 +9,7 @@ import java.time.Instant;
 import java.util.Optional;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
+import net.javacrumbs.shedlock.support.LockException;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -43,11 +45,11 @@ class LockstepLockProviderTest {
     void serverKeepsTheLockForLockAtLeastFor() throws Exception {
         LockstepClient client = CLUSTER.connect();
         LockstepClient rival = CLUSTER.connect();
-        Countdown minimum = Countdown.start(SHORT);
+        Countdown minimum = Countdown.start(SHORT.toNanos());
         tryLock(client, "early", LONG, SHORT).orElseThrow().unlock();
         client.close();
         awaitLock(rival, "early");
-        assertTrue(minimum.isExpired(), "the lock was released early");
+        assertTrue(minimum.timeLeft() == 0, "the lock was released early");
     }
 
     @Test
@@ -84,7 +86,7 @@ class LockstepLockProviderTest {
         client.close();
         CLUSTER.signalNode("STOP");
         var extension = DevCluster.startThread(() -> lock.extend(LONG, Duration.ZERO));
-        Thread.sleep(Route.RESPONSE_ALLOWANCE.plusSeconds(2).toMillis());
+        Thread.sleep(Duration.ofNanos(Call.RESPONSE_ALLOWANCE).plusSeconds(2));
         CLUSTER.signalNode("CONT");
         extension.get().orElseThrow().unlock();
     }
@@ -92,7 +94,15 @@ class LockstepLockProviderTest {
     @Test
     void outageThrowsInsteadOfSkippingTheJob() {
         try (LockstepClient client = CLUSTER.builder().endpoints("127.0.0.1:1").timeout(Duration.ofMillis(200)).build()) {
-            assertThrows(UnavailableException.class, () -> tryLock(client, "a", LONG, Duration.ZERO));
+            Throwable error = assertThrows(LockException.class, () -> tryLock(client, "a", LONG, Duration.ZERO));
+            assertInstanceOf(UnavailableException.class, error.getCause());
         }
+    }
+
+    /** The server would hold a lease without a TTL forever. */
+    @Test
+    void zeroLockAtMostForIsRejected() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        assertThrows(LockException.class, () -> tryLock(client, "zero", Duration.ZERO, Duration.ZERO));
     }
 }

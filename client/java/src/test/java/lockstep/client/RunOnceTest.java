@@ -2,7 +2,9 @@ package lockstep.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.time.Duration;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -12,12 +14,26 @@ class RunOnceTest {
     @RegisterExtension
     static final DevCluster CLUSTER = new DevCluster();
 
-    /** The job ends before a renewal can discover the loss. */
     @Test
-    void jobThatLostItsLockUnnoticedDoesNotSucceed() throws Exception {
+    void callThatWouldWaitForItsOwnJobFails() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        assertTrue(client.runOnce("/own/job", RunSpec.named("a"), (grant, _) -> {
+            assertThrows(DeadlockException.class, () -> client.acquire("/own/job"));
+            assertThrows(DeadlockException.class, client.reentrantLock("/own/job/step")::lock);
+            assertThrows(DeadlockException.class, client.readWriteLock("/own").readLock()::lock);
+            assertThrows(DeadlockException.class, () -> client.runOnce("/own/job", RunSpec.named("b"), (_, _) -> { }));
+            assertThrows(DeadlockException.class, () -> client.acquireLease(LockRequest.exclusive("/own"), Duration.ofMinutes(1), Duration.ofDays(1)));
+            client.acquire(LockRequest.exclusive("/own/job/step").within(grant)).close();
+            client.acquire("/own/other").close();
+        }));
+        client.acquire("/own/job").close();
+    }
+
+    @Test
+    void jobThatLostItsLockDoesNotSucceed() throws Exception {
         LockstepClient client = CLUSTER.connect();
         RunSpec run = RunSpec.named("a");
-        RunSpec.Job<Exception> job = (grant, runId) -> CLUSTER.run("lockstep release /job --force --now");
+        RunSpec.Job<Exception> job = (grant, runId) -> CLUSTER.cluster.forceRelease("/job");
         assertThrows(LockLostException.class, () -> client.runOnce("/job", run, job));
         assertEquals("unfinished", assertThrows(RunRejectedException.class, () -> client.runOnce("/job", run, job)).reason());
     }

@@ -5,8 +5,11 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -19,11 +22,7 @@ class ThreadsTest {
     static final DevCluster CLUSTER = new DevCluster();
 
     private static List<Thread> clientThreads() {
-        return Thread.getAllStackTraces().keySet().stream().filter(thread -> thread.getName().matches("(lockstep|HttpClient)-.*")).toList();
-    }
-
-    private static long countWaiters(LockstepClient client) throws InterruptedException {
-        return Wire.number(DevCluster.getLock(client, "/busy/healthy"), "waiters");
+        return Thread.getAllStackTraces().keySet().stream().filter(thread -> thread.getName().startsWith("lockstep-")).toList();
     }
 
     @Test
@@ -47,9 +46,33 @@ class ThreadsTest {
         pool.shutdown();
     }
 
+    /** Virtual threads are not preempted, so the callers are stuck wherever they last blocked. */
     @Test
     @Tag("slow")
-    void busyApplicationDoesNotStallRenewals() throws Exception {
+    void starvedVirtualThreadsDoNotStallHeartbeats() throws Exception {
+        Duration ttl = Duration.ofSeconds(8);
+        LockstepClient client = CLUSTER.connect(CLUSTER.builder().ttl(ttl));
+        var isDone = new AtomicBoolean();
+        try (Grant held = client.acquire("/starved"); ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor()) {
+            for (int i = 0; i < 50 + Runtime.getRuntime().availableProcessors(); i++) {
+                String path = "/starved-" + i;
+                var _ = threads.submit(() -> {
+                    client.acquire(path).close();
+                    while (!isDone.get()) {
+                        Thread.onSpinWait();
+                    }
+                    return null;
+                });
+            }
+            Thread.sleep(ttl.plusSeconds(1));
+            isDone.set(true);
+            held.check();
+        }
+    }
+
+    @Test
+    @Tag("slow")
+    void busyApplicationDoesNotStallHeartbeats() throws Exception {
         Duration ttl = Duration.ofSeconds(10);
         LockstepClient client = CLUSTER.connect(CLUSTER.builder().ttl(ttl));
         var blocked = new CountDownLatch(1);
@@ -67,10 +90,10 @@ class ThreadsTest {
             client.acquire("/busy/lost").onLost(loss -> block.run());
             CLUSTER.run("lockstep release /busy/lost --force --now");
             var waiters = Stream.generate(() -> DevCluster.startThread(() -> client.acquire("/busy/healthy"))).limit(200).toList();
-            DevCluster.eventually("the waiters", () -> countWaiters(client) == waiters.size());
+            DevCluster.awaitWaiters(client, "/busy/healthy", waiters.size());
             Thread.sleep(ttl.toMillis());
             waiters.forEach(waiter -> waiter.cancel(true));
-            DevCluster.eventually("an empty queue", () -> countWaiters(client) == 0);
+            DevCluster.awaitWaiters(client, "/busy/healthy", 0);
             healthy.check();
         } finally {
             blocked.countDown();

@@ -1,0 +1,120 @@
+package lockstep.client;
+
+import java.util.concurrent.locks.Lock;
+
+/** Acquires locks on behalf of application threads. It is thread-safe. */
+final class Acquirer {
+    /** What kind of call is waiting. */
+    enum Kind {
+        GRANT,
+        /** A grant whose wait continues through outages, such as a candidate's. */
+        PATIENT_GRANT,
+        /** A {@link Lock}, which nests in the thread's others. */
+        LOCK,
+        UNINTERRUPTIBLE_LOCK,
+    }
+
+    private final ClientCore core;
+    private final Tracing tracing;
+    /** It is empty while a thread holds nothing, so that a pooled thread does not retain the client's classes. */
+    @SuppressWarnings("ThreadLocalUsage") // each client has its own locks
+    private final ThreadLocal<ThreadLocks> threadLocks = new ThreadLocal<>();
+
+    Acquirer(ClientCore core, Tracing tracing) {
+        this.core = core;
+        this.tracing = tracing;
+    }
+
+    /** Returns the current thread's locks, or null if it has none. */
+    ThreadLocks findThreadLocks() {
+        ThreadLocks locks = threadLocks.get();
+        if (locks == null) {
+            threadLocks.remove();
+        }
+        return locks;
+    }
+
+    /** The caller must call {@link #dropThreadLocksIfEmpty} later. */
+    ThreadLocks openThreadLocks() {
+        if (threadLocks.get() == null) {
+            threadLocks.set(new ThreadLocks());
+        }
+        return threadLocks.get();
+    }
+
+    void dropThreadLocksIfEmpty() {
+        if (threadLocks.get().isEmpty()) {
+            threadLocks.remove();
+        }
+    }
+
+    Grant acquire(LockRequest request, long wait, Kind kind) throws InterruptedException {
+        long startedAt = Clock.now();
+        return tracing.trace(request.firstPath(), traceContext -> {
+            while (true) {
+                SessionLock call = newCall(request, wait, kind);
+                call.startedAt = startedAt;
+                call.traceContext = traceContext;
+                Grant grant = call.newGrant();
+                if (kind == Kind.UNINTERRUPTIBLE_LOCK) {
+                    call.runUninterruptibly();
+                } else {
+                    call.run();
+                }
+                call.observeHandoff();
+                if (grant.isValid()) {
+                    return grant;
+                }
+                call.stop(); // it was lost before this thread woke up, so request it again
+            }
+        });
+    }
+
+    Grant adopt(String secret) throws InterruptedException {
+        var call = new AdoptedLease(core, Arguments.checkText("secret", secret));
+        Grant grant = call.newGrant();
+        call.run();
+        call.observeHandoff();
+        LockLostException loss = call.lossError();
+        if (loss != null) {
+            call.stop();
+            throw loss;
+        }
+        return grant;
+    }
+
+    Lease acquireLease(LockRequest request, long ttl, long wait) throws InterruptedException {
+        if (request.outer != null || request.isReentrant || request.hold > 0 || request.value.length > 0) {
+            throw new InvalidRequestException(request.firstPath() + ": a lease cannot be nested, or have a hold limit or a value");
+        }
+        return tracing.trace(request.firstPath(), traceContext -> {
+            var call = new LeaseAcquisition(core, request, ttl);
+            call.traceContext = traceContext;
+            call.deadlockAdvice = findDeadlock(request, wait, /* outer= */ null, /* isLock= */ false);
+            call.wait = call.deadlockAdvice == null ? wait : 0;
+            call.run();
+            return call.toLease();
+        });
+    }
+
+    private SessionLock newCall(LockRequest request, long wait, Kind kind) {
+        Holding outer = request.outer == null ? null : request.outer.get();
+        if (request.outer != null && (outer == null || outer.core != core)) {
+            throw new InvalidRequestException(request.firstPath() + ": the outer grant was released, or belongs to another client");
+        }
+        boolean isLock = kind == Kind.LOCK || kind == Kind.UNINTERRUPTIBLE_LOCK;
+        var call = new SessionLock(core, request);
+        call.outer = outer;
+        call.threadLocks = isLock ? openThreadLocks().nesting : null;
+        // The request is still sent, without waiting, because the namespace may have no hierarchy.
+        call.deadlockAdvice = findDeadlock(request, wait, outer, isLock);
+        call.wait = call.deadlockAdvice == null ? wait : 0;
+        call.waitsOutOutages = kind == Kind.PATIENT_GRANT;
+        return call;
+    }
+
+    private String findDeadlock(LockRequest request, long wait, Holding outer, boolean isLock) {
+        ThreadLocks locks = wait == 0 ? null : findThreadLocks();
+        return locks == null ? null : locks.findDeadlock(request, outer, isLock);
+    }
+}

@@ -1,0 +1,123 @@
+package lockstep.client;
+
+import java.util.List;
+
+/** Polls rate limiters until the server allows or denies the request. */
+final class PermitCall extends Call {
+    private enum State { WAITING_FOR_SLOT, WAITING_FOR_TURN, POLLING }
+
+    /** More would not fit in the server's queue, and would use up the request quota. */
+    private static final int MAX_POLLERS = 1000;
+    private static final long WITHDRAW_TIMEOUT = 2 * Clock.SECOND;
+
+    /** The result. */
+    Json decision;
+
+    private final Json body;
+    private final List<String> keys;
+    private State state = State.WAITING_FOR_TURN;
+    /** Null unless the call has one of the slots. */
+    private RequestSlots slots;
+    private long nextPollAt = Clock.NEVER;
+    private boolean mayBeQueued;
+
+    /** The server routes a request by its smallest path, which must be the first. */
+    PermitCall(ClientCore core, List<Json> limits, long wait) {
+        super(core, limits.getFirst().text("path"));
+        this.wait = wait;
+        body = Json.of("limits", limits).put("requestId", Ids.randomText());
+        keys = limits.stream().map(limit -> "rate " + limit.text("path") + " " + limit.number("periodNs") + " " + limit.text("key")).toList();
+    }
+
+    @Override
+    void start() {
+        if (failIfCircuitIsOpen() || hasWaitLimit()) {
+            return;
+        }
+        state = State.WAITING_FOR_SLOT;
+        RequestSlots shared = core.pollerSlots.computeIfAbsent(keys, _ -> new RequestSlots(core.loop, () -> MAX_POLLERS));
+        shared.acquire("", () -> {
+            slots = shared;
+            state = State.WAITING_FOR_TURN;
+            nextPollAt = Clock.now();
+            if (isWanted()) {
+                wake();
+            } else {
+                releaseSlot();
+            }
+        });
+    }
+
+    @Override
+    void advance() {
+        if (state != State.WAITING_FOR_TURN) {
+            return;
+        }
+        if (waitLeft() > 0) {
+            core.sendOrder.enqueue(this, keys, /* isShared= */ false);
+        } else { // it will not queue, so it neither waits for earlier calls nor delays later ones
+            core.sendOrder.dequeue(this);
+        }
+        if (core.sendOrder.findBlocker(this) == null) {
+            state = State.POLLING;
+            poll();
+        }
+    }
+
+    @Override
+    void cleanUp() {
+        releaseSlot();
+        if (!mayBeQueued) {
+            core.remove(this);
+            return;
+        }
+        mayBeQueued = false;
+        long deadline = Clock.now() + WITHDRAW_TIMEOUT; // the entry in the queue expires anyway
+        target.link.call(Json.of("takePermits", body.with("withdraw", true)), () -> Clock.now() < deadline, (_, _) -> core.remove(this));
+    }
+
+    /** A pause between polls is not an outage. */
+    @Override
+    long lastProgressAt() {
+        return state == State.WAITING_FOR_SLOT ? Clock.now() : Math.max(super.lastProgressAt(), nextPollAt);
+    }
+
+    private void poll() {
+        mayBeQueued = wait > 0 && isWanted();
+        Json request = Json.of("takePermits", body.with("waitNs", hasWaitLimit() ? waitLeft() : -1));
+        RouteTarget.Attempt attempt = (link, isWantedHere, reply) -> link.call(request, isWantedHere, reply);
+        target.call(attempt, this::isWanted, /* isPinned= */ true, (response, error) -> {
+            core.sendOrder.dequeue(this);
+            if (error != null) {
+                fail(error);
+            } else if (isWanted()) {
+                applyDecision(response.body());
+            }
+        });
+    }
+
+    private void applyDecision(Json received) {
+        target.link.progressAt = Clock.now();
+        target.rejection = null;
+        mayBeQueued = received.isTrue("queued");
+        if (mayBeQueued) {
+            long pause = Math.min(received.number("retryAfterNs"), waitLeft());
+            nextPollAt = Clock.now() + pause;
+            core.loop.schedule(pause, this::poll);
+        } else {
+            decision = received;
+            cleanUp();
+            succeed();
+        }
+    }
+
+    private void releaseSlot() {
+        if (slots != null) {
+            slots.release();
+            if (slots.isIdle()) {
+                core.pollerSlots.remove(keys);
+            }
+            slots = null;
+        }
+    }
+}
