@@ -98,8 +98,9 @@ final class LockOwner {
     private RejectedException newSecondChildError(Holding outer) {
         Holding child = calls.stream().dropWhile(call -> !call.equals(outer)).skip(1).findFirst().orElseThrow();
         String advice = child.lossError() != null ? "that lock was lost, so close its grant first"
-                : "acquire both in one request with and(), nest this call in the inner grant, or make it independent by leaving out within()";
+                : "acquire both in one request with and(), nest this call in the inner grant, or omit within() to make it independent";
         return new RejectedException(
-                "the outer grant " + outer.subject() + " already has a nested call, for " + child.subject() + ": " + advice, "second_child");
+                "the outer grant " + outer.subject() + " already has a nested call, for " + child.subject() + ": " + advice,
+                        "second_child");
     }
 }

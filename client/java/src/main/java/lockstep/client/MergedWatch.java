@@ -161,7 +161,8 @@ final class MergedWatch {
             return;
         }
         List<ClusterLink> listed = watches.keySet().stream().filter(link -> watches.get(link).listing != null).toList();
-        List<ClusterWatch.Listing> added = listed.stream().filter(link -> !listedLinks.contains(link)).map(link -> watches.get(link).listing).toList();
+        List<ClusterWatch.Listing> added = listed.stream().filter(link -> !listedLinks.contains(link))
+                .map(link -> watches.get(link).listing).toList();
         if (added.isEmpty() || !watches.values().stream().allMatch(watch -> watch.listing != null || watch.isUnconfirmed)) {
             return;
         }

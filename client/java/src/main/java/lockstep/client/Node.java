@@ -73,7 +73,8 @@ final class Node {
     }
 
     String describeFailure() {
-        String hint = failure instanceof SSLException && !isMisconfigured() ? " (check that this is a node's client port, such as 7411)" : "";
+        String hint = failure instanceof SSLException && !isMisconfigured()
+                ? " (check that this is a node's client port, such as 7411)" : "";
         return this + ": " + Objects.requireNonNullElse(failure.getMessage(), failure.toString()) + hint;
     }
 

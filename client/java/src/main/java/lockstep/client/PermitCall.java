@@ -26,7 +26,8 @@ final class PermitCall extends Call {
         super(core, limits.getFirst().text("path"));
         this.wait = wait;
         body = Json.of("limits", limits).put("requestId", Ids.randomText());
-        keys = limits.stream().map(limit -> "rate " + limit.text("path") + " " + limit.number("periodNs") + " " + limit.text("key")).toList();
+        keys = limits.stream().map(limit -> "rate " + limit.text("path") + " " + limit.number("periodNs") + " " + limit.text("key"))
+                .toList();
     }
 
     @Override

@@ -44,7 +44,8 @@ public final class RateLimiter {
     public RateLimiter forKey(String key) {
         byte[] bytes = key.getBytes(StandardCharsets.UTF_8);
         boolean needsHash = bytes.length > MAX_UNHASHED_KEY_BYTES || key.startsWith(HASH_PREFIX);
-        return new RateLimiter(core, limit.with("key", needsHash ? (HASH_PREFIX + Ids.sha256(bytes)).getBytes(StandardCharsets.UTF_8) : bytes));
+        return new RateLimiter(core,
+                limit.with("key", needsHash ? (HASH_PREFIX + Ids.sha256(bytes)).getBytes(StandardCharsets.UTF_8) : bytes));
     }
 
     /** Consumes one permit if it is available now. */
@@ -85,7 +86,8 @@ public final class RateLimiter {
             throw new InvalidRequestException("pass at least one charge, and only those of this client's limiters");
         }
         List<Json> limits = charges.stream().map(charge -> charge.limiter().limit.with("cost", checkPositive("cost", charge.permits())))
-                .sorted(Comparator.comparing(charged -> charged.text("path").getBytes(StandardCharsets.UTF_8), Arrays::compareUnsigned)).toList();
+                .sorted(Comparator.comparing(charged -> charged.text("path").getBytes(StandardCharsets.UTF_8), Arrays::compareUnsigned))
+                .toList();
         var call = new PermitCall(core, limits, Arguments.checkWait(wait));
         call.run();
         return parseDecision(call.decision);

@@ -136,7 +136,8 @@ final class Router {
         peersQueriedAt = Clock.now();
         boolean isStandalone = !homeLink.nodes.epoch.isEmpty() && !homeLink.isFederated;
         boolean needsConfiguredPeers = table == null && !homeLink.cluster.isEmpty() && !isStandalone;
-        var others = new ArrayList<>(needsConfiguredPeers ? config.others().stream().map(other -> linkTo(other.name())).toList() : activeLinks());
+        var others = new ArrayList<>(needsConfiguredPeers
+                ? config.others().stream().map(other -> linkTo(other.name())).toList() : activeLinks());
         others.remove(failing);
         Collections.shuffle(others);
         others.sort(Comparator.comparing(link -> link.breaker.isStalled()));

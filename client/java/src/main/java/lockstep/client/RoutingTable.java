@@ -90,7 +90,8 @@ final class RoutingTable {
     boolean hasUpdatesSince(RoutingTable old) {
         for (Map.Entry<String, Json> entry : clusters.entrySet()) {
             Json before = old.clusters.getOrDefault(entry.getKey(), Json.object());
-            if (Stream.of("epoch", "stateChanges", "addressRevision").anyMatch(count -> entry.getValue().number(count) > before.number(count))) {
+            if (Stream.of("epoch", "stateChanges", "addressRevision")
+                    .anyMatch(count -> entry.getValue().number(count) > before.number(count))) {
                 return true;
             }
         }

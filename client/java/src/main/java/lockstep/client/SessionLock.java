@@ -101,7 +101,8 @@ final class SessionLock extends Holding {
         if (!record.isQueued) {
             super.warnIfSlow();
         } else if (!waitsOutOutages && core.warningBudget.tryTake()) { // election candidates are expected to wait
-            target.link.callOnce(Json.of("explain", Json.of("path", subject()).put("limit", 1).put("describe", true)), (response, error) -> {
+            target.link.callOnce(Json.of("explain", Json.of("path", subject()).put("limit", 1).put("describe", true)),
+                    (response, error) -> {
                 List<Json> holders = error != null ? List.of() : response.body().child("description").children("holders");
                 String holder = holders.isEmpty() ? "" : " (holder: " + holders.getFirst().text("summary") + ")";
                 core.log.warn("still waiting for " + subject() + holder + ": run `lockstep locks " + subject()
@@ -193,7 +194,8 @@ final class SessionLock extends Holding {
 
     /** Rejects an unlimited wait under a lock in another cluster, because a deadlock would go undetected. Returns whether it applies. */
     private boolean rejectAcrossClusters(ClusterLink link) {
-        Holding remote = outer == null || threadLocks != null || hasWaitLimit() || !core.router.hasTable() ? null : owner.findHolderOutside(link);
+        Holding remote = outer == null || threadLocks != null || hasWaitLimit() || !core.router.hasTable()
+                ? null : owner.findHolderOutside(link);
         if (remote == null) {
             return false;
         }

@@ -116,7 +116,8 @@ final class SessionStream {
         link.callOn(socket, Json.of("bindSession", bind), (_, error) -> bindError.complete(error));
         link.callOn(socket, request, (response, error) -> {
             if (bindError.isDone()) {
-                reply.accept(bindError.resultNow() == null ? response : null, bindError.resultNow() == null ? error : bindError.resultNow());
+                reply.accept(bindError.resultNow() == null ? response : null, bindError.resultNow() == null
+                        ? error : bindError.resultNow());
                 return;
             }
             // A node confirms its leadership before it rejects a binding, so the response can overtake that rejection.

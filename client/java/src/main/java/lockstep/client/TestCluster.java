@@ -57,7 +57,8 @@ public final class TestCluster implements AutoCloseable {
             }
             return cluster;
         } catch (IOException error) {
-            throw new ConfigException("cannot start a test cluster; check that lockstepd and lockstep are in the PATH: " + error.getMessage());
+            throw new ConfigException("cannot start a test cluster; check that lockstepd and lockstep are in the PATH: "
+                    + error.getMessage());
         }
     }
 

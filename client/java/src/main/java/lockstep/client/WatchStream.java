@@ -148,7 +148,8 @@ final class WatchStream {
 
         @Override
         void handleOversized(Json frame, String detail) {
-            handleFrame(Json.of("watch", frame.body().number("watch")).put("ended", Json.of("reason", "REASON_INVALID").put("detail", detail)));
+            handleFrame(Json.of("watch", frame.body().number("watch"))
+                    .put("ended", Json.of("reason", "REASON_INVALID").put("detail", detail)));
         }
 
         @Override
@@ -196,7 +197,8 @@ final class WatchStream {
         private void startTopic(RoutingTable.Scope scope, List<ClusterWatch> watches) {
             List<ClusterWatch> resuming = watches.stream().filter(watch -> watch.listing != null).toList();
             lastNumber++;
-            var topic = new WatchTopic(lastNumber, scope, resuming.stream().map(watch -> watch.resumeAfter).min(Position::compareTo).orElse(null));
+            var topic = new WatchTopic(lastNumber, scope,
+                    resuming.stream().map(watch -> watch.resumeAfter).min(Position::compareTo).orElse(null));
             topics.put(topic.number, topic);
             starting.put(scope, topic);
             for (ClusterWatch watch : resuming.isEmpty() ? watches : resuming) {
@@ -238,7 +240,8 @@ final class WatchStream {
             wake();
             if (frame.has("confirmed")) {
                 failureCount = 0;
-                covered.stream().filter(watch -> isOnServer(watch) && watch.listing != null).forEach(watch -> watch.reportConfirmation(true));
+                covered.stream().filter(watch -> isOnServer(watch) && watch.listing != null)
+                        .forEach(watch -> watch.reportConfirmation(true));
                 return;
             }
             LockstepException problem = Errors.fromProblem(frame.child("unconfirmed"));

@@ -32,7 +32,8 @@ final class WatchTopic {
     void addPage(Json page, String epoch) {
         for (Json lock : page.children("locks")) { // a lock with many holders has several records
             long token = lock.has("holders") ? lock.children("holders").getFirst().number("token") : 0;
-            listedByPath.putIfAbsent(lock.text("path"), new WatchEvent(WatchEvent.Kind.LISTED, lock.text("path"), token, LockValue.parse(lock), ""));
+            listedByPath.putIfAbsent(lock.text("path"),
+                    new WatchEvent(WatchEvent.Kind.LISTED, lock.text("path"), token, LockValue.parse(lock), ""));
         }
         if (page.isTrue("more")) {
             return;

@@ -128,7 +128,8 @@ final class ConformanceDriver {
                     ? client().compareAndSetValue(path(), Long.parseLong(args.get("if_version")), args.get("value"))
                     : client().setValue(path(), args.get("value"));
             case "write" -> targetCall().grant.setValue(args.get("value"));
-            case "lease" -> client().acquireLease(lockRequest(), duration("ttl").orElseThrow(), duration("wait").orElse(Duration.ZERO)).secret();
+            case "lease" -> client().acquireLease(lockRequest(), duration("ttl").orElseThrow(), duration("wait").orElse(Duration.ZERO))
+                    .secret();
             case "runs" -> client().listRuns(path()).stream().map(ConformanceDriver::format).collect(Collectors.joining(" "));
             case "delete" -> client().deleteRun(path(), runSpec()) ? 1 : 0;
             case "files" -> new File("/dev/fd").list().length;

@@ -58,7 +58,8 @@ class GrantTest {
         LockstepClient client = CLUSTER.connect();
         // The second path comes first in UTF-16, but not in UTF-8.
         List<String> paths = List.of("/mixed/\uff21", "/mixed/\ud83d\udd12", "/mixed/pool");
-        LockRequest request = LockRequest.exclusive(paths.get(0)).and(LockRequest.shared(paths.get(1))).and(LockRequest.semaphore(paths.get(2), 2, 3));
+        LockRequest request = LockRequest.exclusive(paths.get(0)).and(LockRequest.shared(paths.get(1)))
+                .and(LockRequest.semaphore(paths.get(2), 2, 3));
         try (Grant grant = client.acquire(request.withValue("mine"))) {
             assertEquals(paths.get(0), grant.path());
             assertEquals("mine", client.getValue(grant.path()).text());

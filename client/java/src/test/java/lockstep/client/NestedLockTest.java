@@ -90,7 +90,8 @@ class NestedLockTest {
             assertEquals("second_child", assertThrows(RejectedException.class, inner::lock).reason());
         }
         inner.lock();
-        RejectedException rejected = DevCluster.startThread(() -> assertThrows(RejectedException.class, () -> client.acquire(nested))).get();
+        RejectedException rejected = DevCluster.startThread(() -> assertThrows(RejectedException.class, () -> client.acquire(nested)))
+                .get();
         assertEquals("second_child", rejected.reason());
         inner.unlock();
         outer.unlock();

@@ -22,7 +22,8 @@ class RunOnceTest {
             assertThrows(DeadlockException.class, client.reentrantLock("/own/job/step")::lock);
             assertThrows(DeadlockException.class, client.readWriteLock("/own").readLock()::lock);
             assertThrows(DeadlockException.class, () -> client.runOnce("/own/job", RunSpec.named("b"), (_, _) -> { }));
-            assertThrows(DeadlockException.class, () -> client.acquireLease(LockRequest.exclusive("/own"), Duration.ofMinutes(1), Duration.ofDays(1)));
+            assertThrows(DeadlockException.class,
+                    () -> client.acquireLease(LockRequest.exclusive("/own"), Duration.ofMinutes(1), Duration.ofDays(1)));
             client.acquire(LockRequest.exclusive("/own/job/step").within(grant)).close();
             client.acquire("/own/other").close();
         }));

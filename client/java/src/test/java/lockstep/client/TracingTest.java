@@ -23,7 +23,8 @@ class TracingTest {
     void requestJoinsTheCallersTraceAndStartsNone() throws Exception {
         var exporter = InMemorySpanExporter.create();
         SdkTracerProvider provider = SdkTracerProvider.builder().addSpanProcessor(SimpleSpanProcessor.create(exporter)).build();
-        LockstepClient client = CLUSTER.connect(CLUSTER.builder().openTelemetry(OpenTelemetrySdk.builder().setTracerProvider(provider).build()));
+        LockstepClient client =
+                CLUSTER.connect(CLUSTER.builder().openTelemetry(OpenTelemetrySdk.builder().setTracerProvider(provider).build()));
         client.acquire("/untraced").close();
         assertEquals(List.of(), exporter.getFinishedSpanItems());
 

@@ -52,7 +52,8 @@ class WebSocketCodecTest {
 
     private static void feed(WebSocketCodec codec, String bytes, int chunkSize) throws IOException {
         for (int i = 0; i < bytes.length(); i += chunkSize) {
-            codec.decode(ByteBuffer.wrap(bytes.substring(i, Math.min(i + chunkSize, bytes.length())).getBytes(StandardCharsets.ISO_8859_1)));
+            codec.decode(ByteBuffer.wrap(bytes.substring(i, Math.min(i + chunkSize, bytes.length()))
+                    .getBytes(StandardCharsets.ISO_8859_1)));
         }
     }
 
@@ -86,7 +87,8 @@ class WebSocketCodecTest {
     @Test
     void explainsARejectedUpgrade() {
         Map<String, String> expectedByResponse = Map.of(
-                "401 Unauthorized\r\nlockstep-reason: unauthenticated\r\n\r\n{\"message\":\"wrong password\"}", "DeniedException: wrong password",
+                "401 Unauthorized\r\nlockstep-reason: unauthenticated\r\n\r\n{\"message\":\"wrong password\"}",
+                        "DeniedException: wrong password",
                 "404 Not Found\r\nLockstep-Reason: unknown_method\r\n\r\n", "the node is too old",
                 "426 Upgrade Required\r\nLockstep-Reason: upgrade_required\r\n\r\n", "ConfigException: a proxy has blocked",
                 "403 Forbidden\r\n\r\n", "ConfigException: proxy returned HTTP status 403",
@@ -106,7 +108,8 @@ class WebSocketCodecTest {
             WebSocketCodec codec = newCodec();
             var bytes = new StringBuilder(accept(codec) + conversation());
             for (int edits = 1 + random.nextInt(3); edits > 0; edits--) {
-                bytes.setCharAt(bytes.length() - 1 - random.nextInt(random.nextBoolean() ? 50 : bytes.length()), (char) random.nextInt(256));
+                bytes.setCharAt(bytes.length() - 1 - random.nextInt(random.nextBoolean() ? 50 : bytes.length()),
+                        (char) random.nextInt(256));
             }
             try {
                 feed(codec, bytes.toString(), 1 + random.nextInt(200));
