@@ -200,8 +200,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// The end-to-end tests also run the Python and TypeScript clients on these files, and compare their
-// results and error positions with this package's.
+// The end-to-end tests also run the Java, Python and TypeScript clients on these files, and compare
+// their results and error positions with this package's.
 func TestCrossLanguageConfigFixtures(t *testing.T) {
 	files, err := filepath.Glob("testdata/*valid/*.yaml")
 	require.NoError(t, err)

@@ -1,8 +1,8 @@
 // Package testenv skips tests that are slow or missing a dependency, and loads release compatibility
 // fixtures. It is only imported by tests.
 //
-// Skip messages use one of three forms so that the skips tool can group them: "needs X", where X is the
-// missing dependency, "not with -short: WHY", or "unsupported feature: NAME" in the conformance suite.
+// Skip messages use one of two forms so that the skips tool can group them: "needs X", where X is the
+// missing dependency, or "not with -short: WHY".
 package testenv
 
 import (

@@ -9,7 +9,7 @@ import (
 )
 
 // Network is a transport.Network for the Go client that carries each stream on its own WebSocket. It uses
-// the sockets in the same way as the Python and TypeScript clients.
+// the sockets in the same way as the Java, Python and TypeScript clients.
 type Network struct {
 	// Lifetime is done when the process is gone. It closes the connections that a crash left open.
 	Lifetime context.Context

@@ -194,7 +194,7 @@ type MoveStep struct {
 const moveClientImpactText = `
 Nothing was changed. During a move, holders keep their locks and new requests for the range wait.
 After the move:
-  - The CLI and the Go, Python and TypeScript clients switch automatically. They must be able to reach the new cluster.
+  - The CLI and the Go, Java, Python and TypeScript clients switch automatically. They must be able to reach the new cluster.
   - Go sessions opened with NewSession stay on the old cluster and get ReasonMoved. Use Client.For(ctx, path) instead.
   - HTTP clients such as Terraform get 503 during the move, then 421 with the new addresses. Update their configuration.
   - Clients without federation support get an error.
