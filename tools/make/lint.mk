@@ -42,7 +42,6 @@ docs-reference: ## regenerate docs/reference after changing help text, options, 
 ui: gateway/webui/node_modules/.package-lock.json $(BUF) ## format, type-check and bundle the web UI
 	$(BUF) generate --template gateway/webui/buf.gen.yaml
 	cd gateway/webui && npx prettier --log-level warn --write *.mjs src test '!src/gen' && npx tsc
-	mvn -B --no-transfer-progress -f client/java -P error-prone test-compile
 	cd gateway/webui && node check-imports.mjs && node build.mjs
 
 ui-check: ui ## fail if the web UI bundle is stale

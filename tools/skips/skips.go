@@ -30,10 +30,7 @@ func parseSkips(text string) (allowedSkips, error) {
 	return s, nil
 }
 
-const (
-	shortModeSkipPrefix   = "not with -short: "
-	unsupportedSkipPrefix = "unsupported feature: "
-)
+const shortModeSkipPrefix = "not with -short: "
 
 // missingDepPattern matches a skip caused by a missing dependency and captures the dependency name.
 var missingDepPattern = regexp.MustCompile(`\.go:\d+: needs ([^:\n]+)`)
@@ -66,8 +63,7 @@ func printSkipSummary(out io.Writer, skipped map[testID]string) {
 func (s allowedSkips) findMismatches(skipped map[testID]string, passed []testID, strict bool) []string {
 	var problems []string
 	for t, reason := range skipped {
-		allowed := strings.Contains(reason, shortModeSkipPrefix) || strings.Contains(reason, unsupportedSkipPrefix) ||
-			!strict && missingDepPattern.MatchString(reason)
+		allowed := strings.Contains(reason, shortModeSkipPrefix) || !strict && missingDepPattern.MatchString(reason)
 		if s[t] == "" && !allowed {
 			problems = append(problems, fmt.Sprintf("skipped: %v: %s", t, reason))
 		}

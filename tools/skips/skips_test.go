@@ -105,9 +105,9 @@ func TestSkipsNeedReasons(t *testing.T) {
 	require.ErrorContains(t, err, "needs a package, a test and a reason")
 }
 
-func TestStrictRunAllowsUnsupportedFeatures(t *testing.T) {
+func TestStrictRunAllowsOnlyShortModeSkips(t *testing.T) {
 	skipped := map[testID]string{
-		{"p", "TestNesting/java"}: "a_test.go:1: unsupported feature: nesting",
+		{"p", "TestNesting/java"}: "a_test.go:1: not with -short: outlasts a TTL",
 		{"p", "TestLock/java"}:    "a_test.go:2: needs mvn",
 	}
 	problems := allowedSkips{}.findMismatches(skipped, nil, true /* strict */)
