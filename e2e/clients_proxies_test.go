@@ -12,6 +12,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/e2e/conformance"
 	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
 )
@@ -65,6 +66,8 @@ func testClientsBehindProxies(t *testing.T, all []installedClient) {
 					p := l.startProgram(t, "", proxiedClientEnv(t, c, address, dir+"/ca.pem"), "app", "hold", "/blocked", "30")
 					require.Contains(t, p.WaitLineWithPrefix(t, "failed ConfigError"), "forward the Upgrade header")
 				}
+				java := conformance.Java.StartDriver(t, proxiedClientEnv(t, c, address, dir+"/ca.pem")...).OpenClient(t, "")
+				require.Contains(t, java.StartCall("lock /blocked").Expect("error ConfigError"), "forward the Upgrade header")
 			}
 			env := proxiedClientEnv(t, c, startProxy(t, c, dir, name, config), dir+"/ca.pem")
 
@@ -77,7 +80,11 @@ func testClientsBehindProxies(t *testing.T, all []installedClient) {
 			curl.Kill(t)
 			harness.Eventually(t, "its withdrawal", func() bool { return len(listWaiterIDs(t, observer, "/job")) == 0 })
 
+			java := conformance.Java.StartDriver(t, env...).OpenClient(t, "ttl=30")
+			holder, waiter := java.MustAcquire("lock /java"), java.StartCall("lock /java")
 			runCounterWithLeaderKills(t, c, env, []installedClient{all[0], all[0], all[1], all[1], all[1], all[0]}, 50)
+			holder.Release()
+			waiter.WaitHeld().Release()
 		})
 	}
 }

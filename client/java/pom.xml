@@ -140,7 +140,8 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.7.0</version>
         <configuration>
-          <argLine>-XX:TieredStopAtLevel=1</argLine>
+          <!-- DnsTest needs the JVM to ask the resolver every time. -->
+          <argLine>-XX:TieredStopAtLevel=1 -Dsun.net.inetaddr.ttl=0 -Dsun.net.inetaddr.negative.ttl=0</argLine>
         </configuration>
       </plugin>
       <plugin>

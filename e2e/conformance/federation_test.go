@@ -195,6 +195,23 @@ func TestNestingAcrossClustersNeedsWaitLimit(t *testing.T) {
 	})
 }
 
+// The driver runs these requests on one thread, through java.util.concurrent.locks.Lock.
+func TestJavaLocksInDifferentClustersAreIndependent(t *testing.T) {
+	testenv.SkipIfShort(t, "starts two clusters")
+	t.Parallel()
+	s := &scenario{T: t, language: Java}
+	s.useCluster(harness.StartFederation(t, harness.Options{NodeCount: 1}, "a", "b")["a"])
+	c := s.openClient("")
+	first := c.MustAcquire("lock /first blocking")
+	s.moveRange("/second", "b") // makes the client's routing table stale
+	second := c.MustAcquire("lock /second blocking within=%s", first)
+	c.MustAcquire("lock /first/part blocking within=%s", second).Release()
+	s.revokeGrant("/first", first)
+	first.WaitLost()
+	c.MustAcquire("lock /second/part blocking within=%s", second).Release()
+	c.StartCall("lock /third blocking within=%s", second).Expect("error LockLost")
+}
+
 func TestRangeMoveCountsTowardWaitLimit(t *testing.T) {
 	runFederatedScenario(t, func(s *scenario, _ harness.Federation) {
 		c, impatient := s.openClient("timeout=60"), s.openClient("timeout=5") // in Go, a try waits for the request timeout

@@ -66,27 +66,39 @@ public final class Grant implements AutoCloseable {
         holding.addLossListener(Objects.requireNonNull(listener));
     }
 
-    /** Writes text as UTF-8. See {@link #setValue(byte[])}. */
+    /** Writes the value of {@link #path} as UTF-8. See {@link #setValue(String, byte[])}. */
     public long setValue(String text) throws InterruptedException {
-        return setValue(Arguments.checkValue(text));
+        return setValue(path(), text);
+    }
+
+    /** Writes the value of {@link #path}. See {@link #setValue(String, byte[])}. */
+    public long setValue(byte[] data) throws InterruptedException {
+        return setValue(path(), data);
+    }
+
+    /** Writes text as UTF-8. See {@link #setValue(String, byte[])}. */
+    public long setValue(String path, String text) throws InterruptedException {
+        return setValue(path, Arguments.checkValue(text));
     }
 
     /**
-     * Writes the value of {@link #path}, which must be locked exclusively, and returns its new version. The value outlasts
+     * Writes the value of one of the paths, which must be locked exclusively, and returns its new version. The value outlasts
      * the grant, unless the lock was acquired with a value, as in an election. An empty value clears it.
      *
      * @throws LockLostException if the lock was lost. The server rejects the write once the grant has ended.
      */
-    public long setValue(byte[] data) throws InterruptedException {
+    public long setValue(String path, byte[] data) throws InterruptedException {
         byte[] value = Arguments.checkValue(data);
-        boolean isEphemeral = holding.request.value.length > 0;
-        return sendWhileHeld((call, reply) -> holding.writeValue(value, isEphemeral, call::isWanted, reply)).number("version");
+        checkOwnPath(path);
+        LockRequest original = holding.record.request; // a reentrant grant has the options of the one that it shares
+        boolean isEphemeral = original.value.length > 0 && original.firstPath().equals(path);
+        return sendWhileHeld(path, (call, reply) -> holding.writeValue(path, value, isEphemeral, call::isWanted, reply)).number("version");
     }
 
     /** Extends the hold limit, if there is one, to at least this time from now. Throws {@link LockLostException} if it is too late. */
     public void extend(Duration holdLimit) throws InterruptedException {
         long hold = LockRequest.checkHold(holdLimit);
-        sendWhileHeld((call, reply) -> holding.extend(hold, call::isWanted, reply));
+        sendWhileHeld(path(), (call, reply) -> holding.extend(hold, call::isWanted, reply));
         check();
     }
 
@@ -118,7 +130,7 @@ public final class Grant implements AutoCloseable {
         }
     }
 
-    private Json sendWhileHeld(RequestCall.Work work) throws InterruptedException {
+    private Json sendWhileHeld(String path, RequestCall.Work work) throws InterruptedException {
         check();
         RequestCall.Work notingLoss = (call, reply) -> work.start(call, (response, error) -> {
             if (error != null && error.reason().equals("not_holder") && holding.isOpen()) {
@@ -127,7 +139,7 @@ public final class Grant implements AutoCloseable {
             reply.accept(response, error);
         });
         try {
-            return new RequestCall(holding.core, path(), notingLoss).whileHolding(holding).send();
+            return new RequestCall(holding.core, path, notingLoss).whileHolding(holding).send();
         } catch (LockstepException error) {
             check();
             throw Errors.isGrantGone(error) ? new LockLostException(error.getMessage(), error.reason()) : error;
@@ -135,9 +147,13 @@ public final class Grant implements AutoCloseable {
     }
 
     private AcquireRecord.Fence fenceFor(String path) {
+        checkOwnPath(path);
+        return holding.record.fences.get(path);
+    }
+
+    private void checkOwnPath(String path) {
         if (!holding.request.paths.contains(path)) {
             throw new InvalidRequestException(path + " is not one of this grant's paths: " + holding.request.paths);
         }
-        return holding.record.fences.get(path);
     }
 }

@@ -151,9 +151,9 @@ abstract class Holding extends Call {
         wake();
     }
 
-    /** Writes the value of the first lock. An ephemeral value is cleared when the grant ends. */
-    final void writeValue(byte[] data, boolean isEphemeral, BooleanSupplier isWanted, Reply reply) {
-        Json write = Json.of("path", subject()).put("token", record.fences.get(subject()).token()).put("data", data)
+    /** Writes the value of one of the locks. An ephemeral value is cleared when the grant ends. */
+    final void writeValue(String path, byte[] data, boolean isEphemeral, BooleanSupplier isWanted, Reply reply) {
+        Json write = Json.of("path", path).put("token", record.fences.get(path).token()).put("data", data)
                 .put("ephemeral", isEphemeral && data.length > 0);
         core.session(target.link).write("setValue", write, isWanted, isWanted, reply);
     }

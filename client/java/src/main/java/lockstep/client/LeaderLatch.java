@@ -13,7 +13,7 @@ import java.util.function.Consumer;
  * Campaigns in an election until it is closed, and again after losing leadership. It is thread-safe.
  *
  * <pre>{@code
- * LeaderLatch latch = client.leaderLatch("/leaders/mailer", "10.0.0.7:8080");
+ * LeaderLatch latch = client.leaderLatch("/elections/mailer", "10.0.0.7:8080");
  * latch.addListener(mailer);
  * latch.start();
  * }</pre>
@@ -21,7 +21,10 @@ import java.util.function.Consumer;
 public final class LeaderLatch implements AutoCloseable {
     /** Calls alternate, one at a time, on the latch's own thread. An exception is logged. */
     public interface Listener {
-        /** Starts the leader's work on another thread, and returns. Use the grant for fencing, but do not close it. */
+        /**
+         * Starts the leader's work on another thread, and returns. Use the grant for fencing, but do not close it.
+         * If it throws, the latch steps down, and campaigns again after 2 seconds.
+         */
         void onElected(Grant leadership);
 
         /** Stops the work. The lock is released after this returns, so no successor starts earlier unless the lock has expired. */
@@ -125,7 +128,7 @@ public final class LeaderLatch implements AutoCloseable {
 
     private void requireNew() {
         if (isStarted || isClosed) {
-            throw new IllegalStateException("the leader latch has already been started or closed");
+            throw new IllegalStateException("the leader latch was already started or closed: add listeners first, and start it once");
         }
     }
 
@@ -167,17 +170,24 @@ public final class LeaderLatch implements AutoCloseable {
     }
 
     private void lead(Grant grant) {
+        boolean hasWorkStarted = true;
         try {
             grant.onLost(_ -> setLeadership(grant, null));
             setLeadership(null, grant);
             if (hasLeadership()) {
-                notifyListeners(listener -> listener.onElected(grant));
-                pause(Long.MAX_VALUE, grant::isValid);
+                hasWorkStarted = notifyListeners(listener -> listener.onElected(grant));
+                if (hasWorkStarted) {
+                    pause(Long.MAX_VALUE, grant::isValid);
+                }
+                setLeadership(grant, null);
                 notifyListeners(Listener::onDeposed);
             }
         } finally {
             setLeadership(grant, null);
             var _ = grant.release();
+        }
+        if (!hasWorkStarted) {
+            pause(RETRY_INTERVAL_MILLIS, () -> true);
         }
     }
 
@@ -217,13 +227,17 @@ public final class LeaderLatch implements AutoCloseable {
         }
     }
 
-    private void notifyListeners(Consumer<Listener> event) {
+    /** Returns whether all of them succeeded. */
+    private boolean notifyListeners(Consumer<Listener> event) {
+        boolean hasFailed = false;
         for (Listener listener : listeners) {
             try {
                 event.accept(listener);
             } catch (RuntimeException | Error error) {
+                hasFailed = true;
                 Log.warnNow("a leadership listener for " + candidacy.firstPath() + " failed", error);
             }
         }
+        return !hasFailed;
     }
 }

@@ -123,7 +123,8 @@ final class LeaseAcquisition extends Call {
         if (error instanceof NotAcquiredException) {
             secret = null; // every copy of the request gets this rejection, so there is nothing to release
         }
-        if (!(error instanceof UnavailableException || Errors.isMove(error) || error.reason().equals("lease_ended"))) {
+        boolean isBystander = isQueued && error instanceof DeadlockException; // it holds nothing, so it can queue again
+        if (!(isBystander || error instanceof UnavailableException || Errors.isMove(error) || error.reason().equals("lease_ended"))) {
             fail(error);
             return;
         }

@@ -64,6 +64,10 @@ final class LockOwner {
         calls.getLast().fail(loss);
     }
 
+    boolean hasOnly(Holding call) {
+        return calls.size() == 1 && calls.contains(call);
+    }
+
     /** Returns the record that holds a path, or null. */
     AcquireRecord findRecord(String path) {
         return recordsByPath.get(path);

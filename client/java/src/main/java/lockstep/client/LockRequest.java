@@ -129,7 +129,7 @@ public final class LockRequest {
         return new LockRequest(locks, paths, checkHold(limit), value, link, isReentrant, outer);
     }
 
-    /** Stores a value in the first lock, which must be exclusive, for as long as it is held. */
+    /** Replaces the value of the first lock, which must be exclusive, and clears it when the grant ends. */
     public LockRequest withValue(String text) {
         if (locks.stream().anyMatch(item -> item.path().equals(firstPath()) && item.mode() != Mode.EXCLUSIVE)) {
             throw new InvalidRequestException(firstPath() + ": only an exclusive lock can have a value");

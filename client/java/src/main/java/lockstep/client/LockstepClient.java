@@ -36,6 +36,7 @@ public final class LockstepClient implements AutoCloseable {
     private final Acquirer acquirer;
 
     private LockstepClient(Builder builder) {
+        Certificates.preloadTls();
         ClientCore.Settings settings = builder.checkSettings();
         core = new ClientCore(new ConfigResolver(builder.options, builder.environment, Path.of("")).resolve(), settings);
         acquirer = new Acquirer(core, builder.tracing);

@@ -163,7 +163,8 @@ public final class LockstepLock implements Lock {
 
     private ThreadLocks.Hold requireHold() {
         if (!isHeldByCurrentThread()) {
-            throw new IllegalMonitorStateException("the current thread has not locked " + request.firstPath());
+            throw new IllegalMonitorStateException(
+                    "the current thread does not hold the " + (isReadLock ? "read" : "exclusive") + " lock " + request.firstPath());
         }
         return findHold();
     }

@@ -216,6 +216,8 @@ final class SessionLock extends Holding {
         if (record.error != null && Errors.isMove(record.error)) {
             state = State.PAUSED;
             target.followMove(record.error, this::retry);
+        } else if (record.error instanceof DeadlockException && record.isQueued && owner.hasOnly(this)) {
+            retry(); // only its place in the queue was part of the deadlock, and its caller has nothing to release
         } else if (record.error != null) {
             fail(record.error);
         } else if (record.isSettled && record.hasAllGrants()) {
@@ -237,7 +239,7 @@ final class SessionLock extends Holding {
                 completeGrant();
             }));
         } else if (request.value.length > 0) {
-            writeValue(request.value, /* isEphemeral= */ true, this::isWanted, orRetry(_ -> resume(State.GRANTED)));
+            writeValue(subject(), request.value, /* isEphemeral= */ true, this::isWanted, orRetry(_ -> resume(State.GRANTED)));
         } else {
             state = State.GRANTED;
             grantIfValid();

@@ -5,10 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.io.IOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
-import java.net.Socket;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Callable;
@@ -27,43 +23,6 @@ class ConnectionsTest {
     @RegisterExtension
     static final DevCluster CLUSTER = new DevCluster();
 
-    /** Forwards TCP connections to the node, and counts them. */
-    private static final class CountingProxy implements AutoCloseable {
-        final AtomicInteger connectionCount = new AtomicInteger();
-        private final ServerSocket listener = new ServerSocket(0, 1000, InetAddress.getLoopbackAddress());
-
-        CountingProxy() throws Exception {
-            int nodePort = Integer.parseInt(CLUSTER.nodeAddress().replaceAll(".*:", ""));
-            DevCluster.startThread(() -> {
-                while (true) {
-                    Socket client = listener.accept();
-                    connectionCount.incrementAndGet();
-                    var node = new Socket(InetAddress.getLoopbackAddress(), nodePort);
-                    forward(client, node);
-                    forward(node, client);
-                }
-            });
-        }
-
-        LockstepClient connect() throws InterruptedException {
-            return CLUSTER.connect(CLUSTER.builder().endpoints("127.0.0.1:" + listener.getLocalPort()).onlyEndpoints());
-        }
-
-        private static void forward(Socket from, Socket to) {
-            DevCluster.startThread(() -> {
-                try (to) {
-                    to.setTcpNoDelay(true);
-                    return from.getInputStream().transferTo(to.getOutputStream());
-                }
-            });
-        }
-
-        @Override
-        public void close() throws IOException {
-            listener.close();
-        }
-    }
-
     private static <T> List<FutureTask<T>> startThreads(int count, Callable<T> task) {
         return IntStream.range(0, count).mapToObj(i -> DevCluster.startThread(task)).toList();
     }
@@ -71,7 +30,7 @@ class ConnectionsTest {
     @Test
     @Tag("slow")
     void timeoutsOpenFewConnections() throws Exception {
-        try (var proxy = new CountingProxy()) {
+        try (var proxy = new CountingProxy(CLUSTER)) {
             LockstepClient client = proxy.connect();
             Grant held = client.acquire("/stalled");
             var waiters = startThreads(100, () -> client.acquire("/stalled"));
@@ -92,7 +51,7 @@ class ConnectionsTest {
 
     @Test
     void interruptedVirtualThreadsKeepTheSharedConnection() throws Exception {
-        try (var proxy = new CountingProxy()) {
+        try (var proxy = new CountingProxy(CLUSTER)) {
             LockstepClient client = proxy.connect();
             var isDone = new AtomicBoolean();
             var interruptCount = new AtomicInteger();

@@ -72,6 +72,17 @@ class GrantTest {
     }
 
     @Test
+    void writesTheValueOfEachOfItsLocks() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        try (Grant grant = client.acquire(LockRequest.exclusive("/pair/b").and(LockRequest.exclusive("/pair/a")))) {
+            grant.setValue("first");
+            grant.setValue("/pair/a", "second");
+            assertThrows(InvalidRequestException.class, () -> grant.setValue("/pair/c", "third"));
+        }
+        assertEquals(List.of("first", "second"), List.of(client.getValue("/pair/b").text(), client.getValue("/pair/a").text()));
+    }
+
+    @Test
     void invalidArgumentsLeaveTheClientUsable() throws Exception {
         LockstepClient client = CLUSTER.connect();
         try (Grant held = client.acquire("/usable")) {

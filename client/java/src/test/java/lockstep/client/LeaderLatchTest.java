@@ -72,6 +72,27 @@ class LeaderLatchTest {
     }
 
     @Test
+    void stepsDownIfItsWorkCannotStart() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        try (LeaderLatch latch = client.leaderLatch("/broken", "a")) {
+            latch.addListener(new LeaderLatch.Listener() {
+                @Override
+                public void onElected(Grant leadership) {
+                    fail();
+                }
+
+                @Override
+                public void onDeposed() {
+                    events.add("deposed");
+                }
+            });
+            latch.start();
+            assertEquals("deposed", events.take());
+            client.elect("/broken", "b").close();
+        }
+    }
+
+    @Test
     void closeLeavesTheQueue() throws Exception {
         LockstepClient client = CLUSTER.connect();
         try (Grant leader = client.elect("/queue", "a"); LeaderLatch latch = startLatch(client, "/queue", "b", () -> { })) {

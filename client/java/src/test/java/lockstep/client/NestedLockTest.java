@@ -6,10 +6,13 @@ import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.locks.Lock;
 import java.util.stream.Stream;
@@ -39,6 +42,28 @@ class NestedLockTest {
         assertFalse(reader.isDone());
         first.unlock();
         reader.get().close();
+    }
+
+    /** The server breaks the cycle by rejecting the bystander, which has nothing to release. */
+    @Test
+    void waiterThatHoldsNothingSurvivesADeadlock() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        Callable<Object> lock = () -> Executors.callable(() -> lockAndUnlock(client.reentrantLock("/bank/2"))).call();
+        Callable<Object> lease = () -> client.acquireLease(LockRequest.exclusive("/bank/2"), Duration.ofSeconds(1), Duration.ofHours(1));
+        for (Callable<Object> wait : List.of(lock, lease)) {
+            Lock first = client.reentrantLock("/bank/1");
+            first.lock();
+            var reader = DevCluster.startThread(() -> client.acquire(LockRequest.shared("/bank")));
+            DevCluster.awaitWaiters(client, "/bank", 1);
+            var bystander = DevCluster.startThread(wait);
+            Json listing = Json.of("listWaiters", Json.of("prefix", "/bank"));
+            DevCluster.eventually("the bystander",
+                    () -> RequestCall.routed(client.core, "/bank", listing).send().children("waiters").size() == 2);
+            lockAndUnlock(client.reentrantLock("/bank/2"));
+            first.unlock();
+            reader.get().close();
+            bystander.get();
+        }
     }
 
     @Test

@@ -9,7 +9,7 @@ import org.junit.jupiter.api.Timeout;
 /** Runs the guide's election example through a loss and a shutdown. */
 @Timeout(120)
 class MailerTest {
-    private static final String PATH = "/leaders/mailer";
+    private static final String PATH = "/elections/mailer";
 
     private static long awaitTokenAbove(LockstepClient observer, long previous) throws InterruptedException {
         while (true) {
