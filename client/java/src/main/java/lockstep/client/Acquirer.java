@@ -90,7 +90,7 @@ final class Acquirer {
         return tracing.trace(request.firstPath(), traceContext -> {
             var call = new LeaseAcquisition(core, request, ttl);
             call.traceContext = traceContext;
-            call.deadlockAdvice = findDeadlock(request, wait, /* outer= */ null, /* isLock= */ false);
+            call.deadlockAdvice = wait == 0 ? null : findConflict(request, /* outer= */ null, /* isLock= */ false);
             call.wait = call.deadlockAdvice == null ? wait : 0;
             call.run();
             return call.toLease();
@@ -105,16 +105,21 @@ final class Acquirer {
         boolean isLock = kind == Kind.LOCK || kind == Kind.UNINTERRUPTIBLE_LOCK;
         var call = new SessionLock(core, request);
         call.outer = outer;
-        call.threadLocks = isLock ? openThreadLocks().nesting : null;
-        // The request is still sent, without waiting, because the namespace may have no hierarchy.
-        call.deadlockAdvice = findDeadlock(request, wait, outer, isLock);
-        call.wait = call.deadlockAdvice == null ? wait : 0;
+        // Such a request is still sent, without waiting or nesting in the thread's locks, because its namespace may have no hierarchy.
+        String conflict = findConflict(request, outer, isLock);
+        call.deadlockAdvice = wait == 0 ? null : conflict;
+        call.wait = conflict == null ? wait : 0;
+        if (isLock && conflict == null) {
+            ThreadLocks locks = openThreadLocks();
+            call.threadLocks = locks.nesting;
+            call.job = locks.jobGrants.isEmpty() ? null : locks.jobGrants.getLast().holding;
+        }
         call.waitsOutOutages = kind == Kind.PATIENT_GRANT;
         return call;
     }
 
-    private String findDeadlock(LockRequest request, long wait, Holding outer, boolean isLock) {
-        ThreadLocks locks = wait == 0 ? null : findThreadLocks();
-        return locks == null ? null : locks.findDeadlock(request, outer, isLock);
+    private String findConflict(LockRequest request, Holding outer, boolean isLock) {
+        ThreadLocks locks = findThreadLocks();
+        return locks == null ? null : locks.findConflict(request, outer, isLock);
     }
 }

@@ -55,10 +55,14 @@ final class AdoptedLease extends Holding {
 
     @Override
     void release(Consumer<Boolean> report) {
-        if (isAdopted) {
-            LeaseRequests.release(target.link, identity, core.timeout, report);
-        } else {
+        if (!isAdopted) {
             report.accept(true);
+        } else if (record.fences.size() == 1) {
+            LeaseRequests.release(target.link, identity, core.timeout, report);
+        } else { // a release succeeds as long as any lock is left, so only a renewal detects a forced release
+            long deadline = Clock.now() + core.timeout;
+            renew(target.link, () -> Clock.now() < deadline, (_, error) -> LeaseRequests.release(target.link, identity, core.timeout,
+                    wasHeld -> report.accept(wasHeld && (error == null || !Errors.isGrantGone(error)))));
         }
     }
 

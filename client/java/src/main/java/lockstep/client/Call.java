@@ -7,6 +7,8 @@ package lockstep.client;
 abstract class Call {
     /** How long a call may run past its wait limit in an outage. This is enough to replace an unresponsive node. */
     static final long RESPONSE_ALLOWANCE = 5 * Clock.SECOND;
+    /** A queued request only hears from a healthy node through keepalives, which are at most this far apart. */
+    private static final long KEEPALIVE_ALLOWANCE = Clock.SECOND;
     /** Limits the search through overlapping requests, which is quadratic. */
     private static final int MAX_BLOCKER_CHAIN = 64;
     private static final long WARN_AFTER = 10 * Clock.SECOND;
@@ -44,7 +46,7 @@ abstract class Call {
     void start() {}
 
     /** Called at the start, after {@link #wake}, and a few times per second until the call is decided. */
-    abstract void advance();
+    void advance() {}
 
     /** Undoes whatever the call holds or has requested, and calls {@link ClientCore#remove} afterward. It may be called twice. */
     void cleanUp() {
@@ -142,13 +144,10 @@ abstract class Call {
     }
 
     long deadline() {
-        long progressAt = lastProgressAt();
-        boolean isMoving = blockingTarget().rejection != null;
-        long deadline = startedAt + wait + (isMoving && wait > 0 ? Clock.SECOND : RESPONSE_ALLOWANCE);
-        if (!isQueued() && !isMoving) { // it may be behind thousands of this client's requests
-            deadline = Math.clamp(progressAt + Clock.SECOND, deadline, deadline + core.timeout);
-        }
-        return waitsOutOutages ? deadline : Math.min(deadline, Math.max(startedAt, progressAt) + core.timeout);
+        boolean isWaitingForMove = wait > 0 && blockingTarget().rejection != null;
+        long waitEnd = startedAt + wait + (isWaitingForMove ? Clock.SECOND : RESPONSE_ALLOWANCE);
+        long outageEnd = Math.max(startedAt, lastProgressAt()) + core.timeout + (isQueued() ? KEEPALIVE_ALLOWANCE : 0);
+        return waitsOutOutages ? waitEnd : Math.min(waitEnd, outageEnd);
     }
 
     void warnIfSlow() {
@@ -206,10 +205,14 @@ abstract class Call {
     }
 
     private LockstepException newTimeoutError() {
-        if (isQueued() && Clock.since(lastProgressAt()) < Clock.SECOND) { // the server's timer does not count elections
+        boolean isResponsive = Clock.since(lastProgressAt()) < KEEPALIVE_ALLOWANCE;
+        if (isResponsive && isQueued()) { // the server's timer does not count elections
             return new NotAcquiredException("timed out waiting for the lock", "timed_out");
         }
         UnavailableException outage = blockingTarget().newUnavailableError();
+        if (isResponsive && outage.reason().isEmpty() && !target.link.breaker.isStalled()) {
+            return new UnavailableException("the request timed out behind this client's other requests", "busy");
+        }
         boolean isWaitingForMove = outage.reason().equals("moving") && wait > 0 && hasWaitLimit();
         return isWaitingForMove ? new NotAcquiredException(outage.getMessage(), "moving") : outage;
     }

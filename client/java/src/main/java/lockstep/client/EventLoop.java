@@ -9,6 +9,7 @@ import java.util.NavigableSet;
 import java.util.Queue;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -17,7 +18,7 @@ import java.util.function.Consumer;
 
 /**
  * The thread that owns a client's sockets and protocol state. It never blocks and never runs application
- * code. Only {@link #post} and {@link #runBlocking} are thread-safe.
+ * code. Only {@link #post} and {@link #runListener} are thread-safe.
  */
 final class EventLoop {
     /** A scheduled task. */
@@ -50,9 +51,11 @@ final class EventLoop {
     private final Queue<Runnable> deferredTasks = new ArrayDeque<>();
     private final Queue<Runnable> flushes = new ArrayDeque<>();
     private final NavigableSet<Timer> timers = new TreeSet<>();
-    /** Idle workers exit by themselves, so the pool needs no shutdown. */
+    /** Idle threads exit by themselves, so the pools need no shutdown. */
     private final ThreadPoolExecutor workers =
             new ThreadPoolExecutor(0, Integer.MAX_VALUE, 1, TimeUnit.SECONDS, new SynchronousQueue<>(), Threads.factory("worker"));
+    private final ThreadPoolExecutor dispatcher =
+            new ThreadPoolExecutor(0, 1, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(), Threads.factory("dispatcher"));
     private long timerCount;
     private boolean isStopped;
 
@@ -95,9 +98,20 @@ final class EventLoop {
         }
     }
 
-    /** Runs a task that may block, such as a DNS lookup or a listener, in another thread. */
+    /** Runs a task that may block, such as a DNS lookup, in another thread. */
     void runBlocking(Runnable task) {
         workers.execute(task);
+    }
+
+    /** Runs application code on its own thread. A dispatcher starts that, because thousands of locks can be lost at once. */
+    void runListener(Runnable listener) {
+        dispatcher.execute(() -> {
+            try {
+                workers.execute(listener);
+            } catch (OutOfMemoryError noMoreThreads) {
+                listener.run();
+            }
+        });
     }
 
     /** Runs a task after the current one, and after the messages that have already been received. */

@@ -117,7 +117,7 @@ abstract class Holding extends Call {
             } catch (RuntimeException | Error error) {
                 Log.warnNow("the loss listener for " + subject() + " failed", error);
             }
-        }, core.loop::runBlocking);
+        }, core.loop::runListener);
     }
 
     /** Called in the application's thread after the grant. */

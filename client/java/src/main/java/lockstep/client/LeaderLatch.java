@@ -35,6 +35,7 @@ public final class LeaderLatch implements AutoCloseable {
 
     private final Acquirer acquirer;
     private final LockRequest candidacy;
+    private final Duration stopMargin;
     private final Thread campaigner = Threads.factory("latch").newThread(this::campaign);
     private final Object monitor = new Object();
 
@@ -47,7 +48,8 @@ public final class LeaderLatch implements AutoCloseable {
     private Grant leadership;
     private LockstepException failure;
 
-    LeaderLatch(Acquirer acquirer, LockRequest candidacy) {
+    LeaderLatch(Acquirer acquirer, LockRequest candidacy, Duration stopMargin) {
+        this.stopMargin = stopMargin;
         this.acquirer = acquirer;
         this.candidacy = candidacy;
     }
@@ -110,7 +112,10 @@ public final class LeaderLatch implements AutoCloseable {
         }
     }
 
-    /** Leaves the election. Unless a listener calls it, it returns after {@link Listener#onDeposed} and the release. */
+    /**
+     * Leaves the election. It waits up to the stop margin for {@link Listener#onDeposed} and the release, unless a listener
+     * calls it or the thread is interrupted. The lock stays held until the listeners have returned.
+     */
     @Override
     public void close() {
         synchronized (monitor) {
@@ -121,8 +126,13 @@ public final class LeaderLatch implements AutoCloseable {
                 campaigner.interrupt();
             }
         }
-        if (!Thread.currentThread().equals(campaigner)) {
-            ClientCore.awaitCondition(Clock.FOREVER, () -> !campaigner.isAlive());
+        try {
+            boolean mustWait = campaigner.isAlive() && !Thread.currentThread().equals(campaigner);
+            if (mustWait && !campaigner.join(stopMargin)) { // a listener may be waiting for this thread
+                Log.warnNow(candidacy.firstPath() + " may still be held, because a leadership listener has not returned", null);
+            }
+        } catch (InterruptedException interrupted) {
+            Thread.currentThread().interrupt();
         }
     }
 

@@ -1,7 +1,6 @@
 package lockstep.client;
 
 import java.util.function.BooleanSupplier;
-import java.util.stream.Stream;
 
 /** Acquires a lease, which nothing renews. A call that fails or is canceled releases it. */
 final class LeaseAcquisition extends Call {
@@ -29,11 +28,8 @@ final class LeaseAcquisition extends Call {
         this.ttl = ttl;
     }
 
-    /** Returns the lease, with the token of the request's first path. */
     Lease toLease() {
-        Json grant = Stream.concat(Stream.of(leased.child("grant")), leased.children("additionalGrants").stream())
-                .filter(candidate -> candidate.text("path").equals(subject())).findFirst().orElseThrow();
-        return new Lease(subject(), grant.number("token"), grant.number("floor"), secret);
+        return new Lease(subject(), leased.child("grant").number("token"), leased.child("grant").number("floor"), secret);
     }
 
     @Override
@@ -82,12 +78,19 @@ final class LeaseAcquisition extends Call {
         return isQueued;
     }
 
+    @Override
+    long lastProgressAt() {
+        Connection connection = isQueued ? target.link.openRequestConnection() : null;
+        boolean isWaitingThere = connection != null && connection.welcome != null && !target.link.breaker.isStalled();
+        return isWaitingThere ? connection.receivedAt : super.lastProgressAt();
+    }
+
     /** Joins the queue, keeps the place in it, or gets the grant. */
     private void poll() {
         if (!isWanted()) {
             return;
         }
-        Json body = request.toJson().putAll(LeaseRequests.identify(secret))
+        Json body = request.toLeaseJson().putAll(LeaseRequests.identify(secret))
                 .put("holdNs", ttl).put("waitNs", requestWaitNanos()).put("label", core.label).put("host", core.hostName);
         Countdown sinceSent = Countdown.start(0);
         BooleanSupplier isWantedHere = () -> isWanted() && !target.isOutdated();
@@ -124,7 +127,7 @@ final class LeaseAcquisition extends Call {
             secret = null; // every copy of the request gets this rejection, so there is nothing to release
         }
         boolean isBystander = isQueued && error instanceof DeadlockException; // it holds nothing, so it can queue again
-        if (!(isBystander || error instanceof UnavailableException || Errors.isMove(error) || error.reason().equals("lease_ended"))) {
+        if (!(isBystander || error instanceof UnavailableException || Errors.isMove(error) || Errors.isGrantGone(error))) {
             fail(error);
             return;
         }

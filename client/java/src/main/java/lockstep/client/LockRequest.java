@@ -174,11 +174,20 @@ public final class LockRequest {
         return other.locks.stream().anyMatch(wanted -> locks.stream().anyMatch(held -> held.conflictsWith(wanted)));
     }
 
-    /** Returns the fields that Acquire and AcquireLease share. */
+    /** Returns the fields of an Acquire request. */
     Json toJson() {
-        Json message = locks.getFirst().toJson();
-        if (locks.size() > 1) {
-            message.put("additionalLocks", locks.stream().skip(1).map(Item::toJson).toList());
+        return toJson(locks);
+    }
+
+    /** Returns the fields of an AcquireLease request. It keeps the application's order, which gives an adopter the same first path. */
+    Json toLeaseJson() {
+        return toJson(locks.stream().sorted(Comparator.comparingInt(item -> paths.indexOf(item.path()))).toList());
+    }
+
+    private Json toJson(List<Item> items) {
+        Json message = items.getFirst().toJson();
+        if (items.size() > 1) {
+            message.put("additionalLocks", items.stream().skip(1).map(Item::toJson).toList());
         }
         if (hold > 0) {
             message.put("holdNs", hold);

@@ -71,7 +71,7 @@ public final class LockstepClient implements AutoCloseable {
      * Acquires all of the requested locks, or none. A call that throws holds nothing. It is independent of the
      * thread's other grants, and waits for them if they conflict, unless the request is {@link LockRequest#within} one.
      *
-     * @param wait how long to wait in the queue, or zero to try once. An outage can add up to 5 seconds.
+     * @param wait how long to wait in the queue, or zero to try once. An outage or overload can add up to 5 seconds.
      * @throws NotAcquiredException if the locks were not available in time, or the wait would deadlock
      * @throws LockLostException if a grant that the request is nested in was lost
      */
@@ -96,7 +96,7 @@ public final class LockstepClient implements AutoCloseable {
 
     /** Returns a candidate that campaigns in the background once it is started, and again after each loss. */
     public LeaderLatch leaderLatch(String path, String name) {
-        return new LeaderLatch(acquirer, newCandidacy(path, name));
+        return new LeaderLatch(acquirer, newCandidacy(path, name), Duration.ofNanos(core.stopMargin));
     }
 
     /** Returns the current leader of an election. */
@@ -226,8 +226,8 @@ public final class LockstepClient implements AutoCloseable {
     }
 
     /**
-     * Fails waiting calls, and reports all grants as lost. It then waits up to the stop margin for other
-     * threads to close their grants. A grant that is still open is logged, and keeps its locks until it is
+     * Fails waiting calls, and reports all grants as lost. It then waits up to the stop margin for the grants
+     * that other threads acquired. A grant that is still open is logged, and keeps its locks until it is
      * closed or garbage collected, since its work may still be running.
      */
     @Override

@@ -2,10 +2,11 @@ package lockstep.client;
 
 import java.util.List;
 
-/** Polls rate limiters until the server allows or denies the request. */
+/**
+ * Polls rate limiters until the server allows or denies the request. Concurrent calls are pipelined in call
+ * order, because waiting for each other would limit a client to one permit per round trip.
+ */
 final class PermitCall extends Call {
-    private enum State { WAITING_FOR_SLOT, WAITING_FOR_TURN, POLLING }
-
     /** More would not fit in the server's queue, and would use up the request quota. */
     private static final int MAX_POLLERS = 1000;
     private static final long WITHDRAW_TIMEOUT = 2 * Clock.SECOND;
@@ -15,7 +16,7 @@ final class PermitCall extends Call {
 
     private final Json body;
     private final List<String> keys;
-    private State state = State.WAITING_FOR_TURN;
+    private boolean isWaitingForSlot;
     /** Null unless the call has one of the slots. */
     private RequestSlots slots;
     private long nextPollAt = Clock.NEVER;
@@ -32,37 +33,25 @@ final class PermitCall extends Call {
 
     @Override
     void start() {
-        if (failIfCircuitIsOpen() || hasWaitLimit()) {
+        if (failIfCircuitIsOpen()) {
             return;
         }
-        state = State.WAITING_FOR_SLOT;
+        if (hasWaitLimit()) {
+            poll();
+            return;
+        }
+        isWaitingForSlot = true;
         RequestSlots shared = core.pollerSlots.computeIfAbsent(keys, _ -> new RequestSlots(core.loop, () -> MAX_POLLERS));
         shared.acquire("", () -> {
             slots = shared;
-            state = State.WAITING_FOR_TURN;
+            isWaitingForSlot = false;
             nextPollAt = Clock.now();
             if (isWanted()) {
-                wake();
+                poll();
             } else {
                 releaseSlot();
             }
         });
-    }
-
-    @Override
-    void advance() {
-        if (state != State.WAITING_FOR_TURN) {
-            return;
-        }
-        if (waitLeft() > 0) {
-            core.sendOrder.enqueue(this, keys, /* isShared= */ false);
-        } else { // it will not queue, so it neither waits for earlier calls nor delays later ones
-            core.sendOrder.dequeue(this);
-        }
-        if (core.sendOrder.findBlocker(this) == null) {
-            state = State.POLLING;
-            poll();
-        }
     }
 
     @Override
@@ -80,7 +69,7 @@ final class PermitCall extends Call {
     /** A pause between polls is not an outage. */
     @Override
     long lastProgressAt() {
-        return state == State.WAITING_FOR_SLOT ? Clock.now() : Math.max(super.lastProgressAt(), nextPollAt);
+        return isWaitingForSlot ? Clock.now() : Math.max(super.lastProgressAt(), nextPollAt);
     }
 
     private void poll() {
@@ -88,7 +77,6 @@ final class PermitCall extends Call {
         Json request = Json.of("takePermits", body.with("waitNs", hasWaitLimit() ? waitLeft() : -1));
         RouteTarget.Attempt attempt = (link, isWantedHere, reply) -> link.call(request, isWantedHere, reply);
         target.call(attempt, this::isWanted, /* isPinned= */ true, (response, error) -> {
-            core.sendOrder.dequeue(this);
             if (error != null) {
                 fail(error);
             } else if (isWanted()) {

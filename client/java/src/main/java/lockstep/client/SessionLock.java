@@ -26,6 +26,8 @@ final class SessionLock extends Holding {
     Holding outer;
     /** If this is a {@link Lock}, the others that its thread holds, oldest first. Only the event loop uses the set. */
     SequencedSet<Holding> threadLocks;
+    /** The job that a {@link Lock} nests in if its thread holds no other, or null. */
+    Holding job;
     /** If it is not null, waiting would deadlock, and this is why. */
     String deadlockAdvice;
     String traceContext = "";
@@ -104,8 +106,8 @@ final class SessionLock extends Holding {
             target.link.callOnce(Json.of("explain", Json.of("path", subject()).put("limit", 1).put("describe", true)),
                     (response, error) -> {
                 List<Json> holders = error != null ? List.of() : response.body().child("description").children("holders");
-                String holder = holders.isEmpty() ? "" : " (holder: " + holders.getFirst().text("summary") + ")";
-                core.log.warn("still waiting for " + subject() + holder + ": run `lockstep locks " + subject()
+                String holder = holders.isEmpty() ? "" : ", because " + holders.getFirst().text("summary");
+                core.log.warn("still waiting for " + subject() + holder + ". Run `lockstep locks " + subject()
                         + "` for details. If this call runs under the holder's grant, pass that grant to within()");
             });
         }
@@ -118,7 +120,7 @@ final class SessionLock extends Holding {
                 return held;
             }
         }
-        return null;
+        return job != null && job.target.link == link ? job : null;
     }
 
     /** Returns false if the call has failed. */
@@ -268,6 +270,7 @@ final class SessionLock extends Holding {
     }
 
     private void handOver() {
+        job = null;
         outer = null; // hand-over-hand locking would otherwise retain every earlier call
         if (threadLocks != null) {
             threadLocks.add(this);

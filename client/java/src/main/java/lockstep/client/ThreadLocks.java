@@ -31,15 +31,15 @@ final class ThreadLocks {
     }
 
     /** Explains why a request would wait for this thread forever, or returns null. A {@link Lock} nests in the thread's others. */
-    String findDeadlock(LockRequest request, Holding outer, boolean isLock) {
+    String findConflict(LockRequest request, Holding outer, boolean isLock) {
         for (Grant job : jobGrants) {
             if (blocks(job, request, outer)) {
-                return "this call would wait for the lock of its own job, " + job.path() + ": acquire it within() the job's grant";
+                return "this call would wait for the lock of its own job, " + job.path() + ": use acquire() and within() with its grant";
             }
         }
         for (Hold hold : isLock ? List.<Hold>of() : holdsByPath.values()) {
             if (blocks(hold.grant, request, outer)) {
-                return "this call would wait for its own thread's lock " + hold.grant.path() + ": acquire it within() that lock's grant";
+                return "this call would wait for its own thread's lock " + hold.grant.path() + ": pass that lock's grant to within()";
             }
         }
         return null;

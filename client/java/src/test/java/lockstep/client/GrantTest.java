@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.Callable;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -80,6 +81,32 @@ class GrantTest {
             assertThrows(InvalidRequestException.class, () -> grant.setValue("/pair/c", "third"));
         }
         assertEquals(List.of("first", "second"), List.of(client.getValue("/pair/b").text(), client.getValue("/pair/a").text()));
+    }
+
+    @Test
+    void adoptedLeaseKeepsItsFirstPathAndReportsTheLossOfAnyLock() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        Lease lease = client.acquireLease(
+                LockRequest.exclusive("/lease/z").and(LockRequest.exclusive("/lease/a")), Duration.ofMinutes(10), Duration.ZERO);
+        Grant grant = client.adopt(lease.secret());
+        assertEquals(List.of("/lease/z", lease.token()), List.of(grant.path(), grant.token()));
+        CLUSTER.run("lockstep release /lease/a --force --now");
+        assertThrows(LockLostException.class, grant::close);
+        DevCluster.awaitReleased(client, "/lease/z");
+    }
+
+    @Test
+    @Tag("slow")
+    void timeoutDoesNotEndAWaitOnAHealthyCluster() throws Exception {
+        CLUSTER.connect().acquire("/patient");
+        LockstepClient client = CLUSTER.connect(CLUSTER.builder().timeout(Duration.ofSeconds(2)));
+        Duration wait = Duration.ofSeconds(5);
+        for (Callable<Object> call : List.<Callable<Object>>of(
+                () -> client.acquire("/patient", wait), () -> client.acquireLease(LockRequest.exclusive("/patient"), wait, wait))) {
+            Countdown minimum = Countdown.start(wait.minusMillis(500).toNanos());
+            assertThrows(NotAcquiredException.class, call::call);
+            assertEquals(0, minimum.timeLeft());
+        }
     }
 
     @Test

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -90,6 +91,18 @@ class LeaderLatchTest {
             assertEquals("deposed", events.take());
             client.elect("/broken", "b").close();
         }
+    }
+
+    @Test
+    void workerCanCloseTheLatchThatIsWaitingForIt() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        var workerExit = new CompletableFuture<Void>();
+        LeaderLatch latch = startLatch(client, "/resign", "a", workerExit::join);
+        assertEquals("a elected", events.take());
+        latch.close();
+        assertTrue(DevCluster.isHeld(client, "/resign"));
+        workerExit.complete(null);
+        DevCluster.awaitReleased(client, "/resign");
     }
 
     @Test

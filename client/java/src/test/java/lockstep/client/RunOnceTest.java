@@ -1,10 +1,12 @@
 package lockstep.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -24,10 +26,30 @@ class RunOnceTest {
             assertThrows(DeadlockException.class, () -> client.runOnce("/own/job", RunSpec.named("b"), (_, _) -> { }));
             assertThrows(DeadlockException.class,
                     () -> client.acquireLease(LockRequest.exclusive("/own"), Duration.ofMinutes(1), Duration.ofDays(1)));
+            Lock other = client.reentrantLock("/own/other");
+            other.lock();
+            try {
+                assertThrows(DeadlockException.class, client.reentrantLock("/own/job/step")::lock);
+                assertFalse(client.reentrantLock("/own/job").tryLock());
+            } finally {
+                other.unlock();
+            }
             client.acquire(LockRequest.exclusive("/own/job/step").within(grant)).close();
             client.acquire("/own/other").close();
         }));
         client.acquire("/own/job").close();
+    }
+
+    @Test
+    void lockInsideAJobPassesAReaderThatWaitsForTheJob() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        client.runOnce("/parent/job", RunSpec.named("a"), (_, _) -> {
+            var _ = DevCluster.startThread(() -> client.acquire(LockRequest.shared("/parent")));
+            DevCluster.awaitWaiters(client, "/parent", 1);
+            Lock lock = client.reentrantLock("/parent/other");
+            assertTrue(lock.tryLock());
+            lock.unlock();
+        });
     }
 
     @Test
