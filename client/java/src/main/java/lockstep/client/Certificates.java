@@ -3,7 +3,6 @@ package lockstep.client;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
-import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.security.GeneralSecurityException;
 import java.security.KeyFactory;
@@ -21,7 +20,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -59,7 +57,6 @@ final class Certificates {
     }
 
     private static final Pattern PEM_BLOCK = Pattern.compile("-----BEGIN ([A-Z ]+)-----([A-Za-z0-9+/=\\s]+)-----END");
-    private static final AtomicBoolean IS_TLS_PRELOADED = new AtomicBoolean();
 
     private final Set<X509Certificate> cas;
     private final SSLContext context;
@@ -84,10 +81,6 @@ final class Certificates {
 
     /** Starts a handshake. The engine has no peer address, so it never resumes a session, and always verifies the node. */
     SSLEngine newEngine(String serverName) throws SSLException {
-        return newEngine(context, serverName);
-    }
-
-    private static SSLEngine newEngine(SSLContext context, String serverName) throws SSLException {
         SSLEngine engine = context.createSSLEngine();
         engine.setUseClientMode(true);
         SSLParameters parameters = engine.getSSLParameters();
@@ -97,26 +90,6 @@ final class Certificates {
         engine.setSSLParameters(parameters);
         engine.beginHandshake();
         return engine;
-    }
-
-    /**
-     * Initializes the JDK's TLS classes in another thread, by encoding a ClientHello that is never sent. A new JVM
-     * needs as long for that as for loading the certificates, so this overlaps the two.
-     */
-    static void preloadTls() {
-        if (IS_TLS_PRELOADED.getAndSet(true)) {
-            return;
-        }
-        Threads.factory("preload").newThread(() -> {
-            try {
-                SSLContext context = SSLContext.getInstance("TLSv1.3");
-                context.init(new KeyManager[0], new TrustManager[0], null);
-                SSLEngine engine = newEngine(context, "preload");
-                engine.wrap(ByteBuffer.allocate(0), ByteBuffer.allocate(engine.getSession().getPacketBufferSize()));
-            } catch (GeneralSecurityException | SSLException ignored) {
-                // The first real connection reports it.
-            }
-        }).start();
     }
 
     boolean trustsAllCasOf(Certificates earlier) {

@@ -36,7 +36,6 @@ public final class LockstepClient implements AutoCloseable {
     private final Acquirer acquirer;
 
     private LockstepClient(Builder builder) {
-        Certificates.preloadTls();
         ClientCore.Settings settings = builder.checkSettings();
         core = new ClientCore(new ConfigResolver(builder.options, builder.environment, Path.of("")).resolve(), settings);
         acquirer = new Acquirer(core, builder.tracing);
