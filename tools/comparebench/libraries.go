@@ -141,9 +141,15 @@ func (r *libraryRunner) startWarmWorkers(ctx context.Context, service string, co
 	if err != nil {
 		return err
 	}
-	load := workerLoad{duration: r.warmupDuration, paths: r.separatePaths(max(delayCallerCount, slices.Max(r.clientCounts)))}
-	if r.name == "java" {
-		load.duration = r.jvmWarmupDuration / 2
+	paths := r.separatePaths(max(delayCallerCount, slices.Max(r.clientCounts)))
+	loads := []workerLoad{{duration: r.warmupDuration, paths: paths}}
+	if r.name == "java" { // the JVM compiles again for each new kind of load, which would dominate a short sample
+		loads = []workerLoad{
+			{duration: r.jvmWarmupDuration / 6, paths: paths[:1]},
+			{duration: r.jvmWarmupDuration / 6, paths: slices.Repeat(paths[:1], contenderCount/2)},
+			{duration: r.jvmWarmupDuration / 2, paths: paths},
+			{duration: r.jvmWarmupDuration / 6, paths: paths[:1]},
+		}
 	}
 	for range count {
 		w, err := startWorker(ctx, r.command(r.workersDir), r.envs[service])
@@ -151,8 +157,10 @@ func (r *libraryRunner) startWarmWorkers(ctx context.Context, service string, co
 			return err
 		}
 		r.workers[service] = append(r.workers[service], w)
-		if _, err := w.runLoad(load); err != nil {
-			return err
+		for _, load := range loads {
+			if _, err := w.runLoad(load); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
