@@ -9,7 +9,7 @@ final class Acquirer {
         GRANT,
         /** A grant whose wait continues through outages, such as a candidate's. */
         PATIENT_GRANT,
-        /** A {@link Lock}, which nests in the thread's others. */
+        /** A {@link Lock}, which nests in the thread's others, or in its job. */
         LOCK,
         UNINTERRUPTIBLE_LOCK,
     }
@@ -105,7 +105,7 @@ final class Acquirer {
         boolean isLock = kind == Kind.LOCK || kind == Kind.UNINTERRUPTIBLE_LOCK;
         var call = new SessionLock(core, request);
         call.outer = outer;
-        // Such a request is still sent, without waiting or nesting in the thread's locks, because its namespace may have no hierarchy.
+        // A conflicting request gets its own owner and one try, which succeeds if its namespace has no hierarchy.
         String conflict = findConflict(request, outer, isLock);
         call.deadlockAdvice = wait == 0 ? null : conflict;
         call.wait = conflict == null ? wait : 0;

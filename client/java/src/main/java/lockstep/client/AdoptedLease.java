@@ -59,10 +59,8 @@ final class AdoptedLease extends Holding {
             report.accept(true);
         } else if (record.fences.size() == 1) {
             LeaseRequests.release(target.link, identity, core.timeout, report);
-        } else { // a release succeeds as long as any lock is left, so only a renewal detects a forced release
-            long deadline = Clock.now() + core.timeout;
-            renew(target.link, () -> Clock.now() < deadline, (_, error) -> LeaseRequests.release(target.link, identity, core.timeout,
-                    wasHeld -> report.accept(wasHeld && (error == null || !Errors.isGrantGone(error)))));
+        } else {
+            renewThenRelease(report);
         }
     }
 
@@ -75,6 +73,15 @@ final class AdoptedLease extends Holding {
     @Override
     boolean hasOwnExpiry() {
         return true;
+    }
+
+    /** A release succeeds as long as any lock is left, so only a renewal detects the forced release of one. */
+    private void renewThenRelease(Consumer<Boolean> report) {
+        long deadline = Clock.now() + core.timeout;
+        renew(target.link, () -> Clock.now() < deadline, (_, error) -> {
+            boolean hasLostAny = error != null && Errors.isGrantGone(error);
+            LeaseRequests.release(target.link, identity, core.timeout, wasHeld -> report.accept(wasHeld && !hasLostAny));
+        });
     }
 
     private void handleAdoption(ClusterLink link, Json response, LockstepException error) {

@@ -5,7 +5,7 @@ package lockstep.client;
  * they say otherwise. A subclass is a state machine, which {@link #advance} moves as far as it can.
  */
 abstract class Call {
-    /** How long a call may run past its wait limit in an outage. This is enough to replace an unresponsive node. */
+    /** How long a call may run past its wait limit in an outage or overload. This is enough to replace an unresponsive node. */
     static final long RESPONSE_ALLOWANCE = 5 * Clock.SECOND;
     /** A queued request only hears from a healthy node through keepalives, which are at most this far apart. */
     private static final long KEEPALIVE_ALLOWANCE = Clock.SECOND;
@@ -144,8 +144,8 @@ abstract class Call {
     }
 
     long deadline() {
-        boolean isWaitingForMove = wait > 0 && blockingTarget().rejection != null;
-        long waitEnd = startedAt + wait + (isWaitingForMove ? Clock.SECOND : RESPONSE_ALLOWANCE);
+        boolean isPausedByMove = wait > 0 && blockingTarget().rejection != null;
+        long waitEnd = startedAt + wait + (isPausedByMove ? Clock.SECOND : RESPONSE_ALLOWANCE);
         long outageEnd = Math.max(startedAt, lastProgressAt()) + core.timeout + (isQueued() ? KEEPALIVE_ALLOWANCE : 0);
         return waitsOutOutages ? waitEnd : Math.min(waitEnd, outageEnd);
     }

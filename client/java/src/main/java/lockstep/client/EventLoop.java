@@ -9,7 +9,7 @@ import java.util.NavigableSet;
 import java.util.Queue;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentLinkedQueue;
-import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.LinkedTransferQueue;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -55,7 +55,7 @@ final class EventLoop {
     private final ThreadPoolExecutor workers =
             new ThreadPoolExecutor(0, Integer.MAX_VALUE, 1, TimeUnit.SECONDS, new SynchronousQueue<>(), Threads.factory("worker"));
     private final ThreadPoolExecutor dispatcher =
-            new ThreadPoolExecutor(0, 1, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(), Threads.factory("dispatcher"));
+            new ThreadPoolExecutor(0, 1, 1, TimeUnit.SECONDS, new LinkedTransferQueue<>(), Threads.factory("dispatcher"));
     private long timerCount;
     private boolean isStopped;
 
@@ -109,7 +109,7 @@ final class EventLoop {
             try {
                 workers.execute(listener);
             } catch (OutOfMemoryError noMoreThreads) {
-                listener.run();
+                listener.run(); // a late notification is better than none
             }
         });
     }

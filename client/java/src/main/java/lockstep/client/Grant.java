@@ -83,7 +83,7 @@ public final class Grant implements AutoCloseable {
 
     /**
      * Writes the value of one of the paths, which must be locked exclusively, and returns its new version. The value outlasts
-     * the grant, unless the lock was acquired with a value, as in an election. An empty value clears it.
+     * the grant, unless it replaces one from {@link LockRequest#withValue} or an election. An empty value clears it.
      *
      * @throws LockLostException if the lock was lost. The server rejects the write once the grant has ended.
      */

@@ -19,7 +19,7 @@ import java.util.function.Consumer;
  * }</pre>
  */
 public final class LeaderLatch implements AutoCloseable {
-    /** Calls alternate, one at a time, on the latch's own thread. An exception is logged. */
+    /** Calls alternate, one at a time, on the latch's own thread. Exceptions are logged. */
     public interface Listener {
         /**
          * Starts the leader's work on another thread, and returns. Use the grant for fencing, but do not close it.
@@ -129,7 +129,7 @@ public final class LeaderLatch implements AutoCloseable {
         try {
             boolean mustWait = campaigner.isAlive() && !Thread.currentThread().equals(campaigner);
             if (mustWait && !campaigner.join(stopMargin)) { // a listener may be waiting for this thread
-                Log.warnNow(candidacy.firstPath() + " may still be held, because a leadership listener has not returned", null);
+                Log.warnNow(candidacy.firstPath() + " may still be held, because a listener or the release has not finished", null);
             }
         } catch (InterruptedException interrupted) {
             Thread.currentThread().interrupt();
@@ -180,13 +180,13 @@ public final class LeaderLatch implements AutoCloseable {
     }
 
     private void lead(Grant grant) {
-        boolean hasWorkStarted = true;
+        boolean hasListenerFailed = false;
         try {
             grant.onLost(_ -> setLeadership(grant, null));
             setLeadership(null, grant);
             if (hasLeadership()) {
-                hasWorkStarted = notifyListeners(listener -> listener.onElected(grant));
-                if (hasWorkStarted) {
+                hasListenerFailed = !notifyListeners(listener -> listener.onElected(grant));
+                if (!hasListenerFailed) {
                     pause(Long.MAX_VALUE, grant::isValid);
                 }
                 setLeadership(grant, null);
@@ -196,7 +196,7 @@ public final class LeaderLatch implements AutoCloseable {
             setLeadership(grant, null);
             var _ = grant.release();
         }
-        if (!hasWorkStarted) {
+        if (hasListenerFailed) {
             pause(RETRY_INTERVAL_MILLIS, () -> true);
         }
     }

@@ -34,7 +34,7 @@ final class LockOwner {
         if (!calls.contains(outer)) {
             return new InvalidRequestException("the outer grant " + outer.subject() + " was released");
         }
-        if (!calls.getLast().equals(outer)) {
+        if (!isInnermost(outer)) {
             return newSecondChildError(outer);
         }
         if (!lostCalls.isEmpty()) {
@@ -62,6 +62,10 @@ final class LockOwner {
     void handleLoss(Holding lost, LockLostException loss) {
         lostCalls.add(lost);
         calls.getLast().fail(loss);
+    }
+
+    boolean isInnermost(Holding call) {
+        return !calls.isEmpty() && calls.getLast().equals(call);
     }
 
     boolean hasOnly(Holding call) {
@@ -105,6 +109,6 @@ final class LockOwner {
                 : "acquire both in one request with and(), nest this call in the inner grant, or omit within() to make it independent";
         return new RejectedException(
                 "the outer grant " + outer.subject() + " already has a nested call, for " + child.subject() + ": " + advice,
-                        "second_child");
+                "second_child");
     }
 }

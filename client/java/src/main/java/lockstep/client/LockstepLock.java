@@ -6,7 +6,8 @@ import java.util.concurrent.locks.Lock;
 
 /**
  * A {@link Lock} that is reentrant per thread, and fair across threads and processes. It is nested in the latest one
- * that its thread holds in the same cluster, so a thread never waits for itself, and deadlocks are detected.
+ * that its thread holds in the same cluster, or else in the thread's {@code runOnce} job. A thread therefore never waits
+ * for its own locks, and deadlocks between them are detected.
  *
  * <p>Unlike a local lock, it can be lost. Reentry, {@link #unlock} and the thread's attempts to get other locks then
  * throw {@link LockLostException}, and the lock is released by the outermost {@code unlock}. An outage throws

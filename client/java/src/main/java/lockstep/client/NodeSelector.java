@@ -151,8 +151,8 @@ final class NodeSelector {
             return new UnavailableException("the cluster is limiting this client's requests: " + current.describeFailure(), "busy");
         }
         String subject = link.isFederated ? "cluster " + link.cluster : "the cluster";
-        return new UnavailableException(subject + " is unavailable; check the endpoints and run `lockstep status`: " + describeFailures(),
-                "");
+        String advice = "check the endpoints and run `lockstep status`";
+        return new UnavailableException(subject + " is unavailable; " + advice + ": " + describeFailures(), "");
     }
 
     private String describeFailures() {

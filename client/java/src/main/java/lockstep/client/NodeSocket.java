@@ -107,8 +107,8 @@ abstract class NodeSocket implements TlsChannel.Listener, WebSocketCodec.Listene
     @Override
     public final void onSecured() throws IOException {
         roundTrip = quietTime();
-        certificateExpiresAtMillis = ((X509Certificate) engine.getSession().getPeerCertificates()[0]).getNotAfter().toInstant()
-                .toEpochMilli();
+        var certificate = (X509Certificate) engine.getSession().getPeerCertificates()[0];
+        certificateExpiresAtMillis = certificate.getNotAfter().toInstant().toEpochMilli();
         channel.write(codec.encodeUpgrade(config.expectedServerName(), path, config.password()));
     }
 

@@ -4,7 +4,7 @@ import java.util.List;
 
 /**
  * Polls rate limiters until the server allows or denies the request. Concurrent calls are pipelined in call
- * order, because waiting for each other would limit a client to one permit per round trip.
+ * order, so only a retry can reorder them. {@link SendOrder} would limit a client to one permit per round trip.
  */
 final class PermitCall extends Call {
     /** More would not fit in the server's queue, and would use up the request quota. */

@@ -44,8 +44,8 @@ public final class RateLimiter {
     public RateLimiter forKey(String key) {
         byte[] bytes = key.getBytes(StandardCharsets.UTF_8);
         boolean needsHash = bytes.length > MAX_UNHASHED_KEY_BYTES || key.startsWith(HASH_PREFIX);
-        return new RateLimiter(core,
-                limit.with("key", needsHash ? (HASH_PREFIX + Ids.sha256(bytes)).getBytes(StandardCharsets.UTF_8) : bytes));
+        byte[] wireKey = needsHash ? (HASH_PREFIX + Ids.sha256(bytes)).getBytes(StandardCharsets.UTF_8) : bytes;
+        return new RateLimiter(core, limit.with("key", wireKey));
     }
 
     /** Consumes one permit if it is available now. */

@@ -8,26 +8,26 @@ import java.util.NavigableSet;
 import java.util.TreeSet;
 
 /**
- * Keeps requests in call order, because a node runs those of one socket concurrently. A call waits until the server
- * has queued or decided the earlier ones with the same key, except that shared calls pass each other. It runs in the event loop.
+ * Keeps requests in call order, even if one must be retried. A call waits until the server
+ * has queued or decided the earlier ones with the same path, except that shared calls pass each other. It runs in the event loop.
  */
 final class SendOrder {
     private static final Comparator<Call> CALL_ORDER = (a, b) -> Long.compare(a.number, b.number);
 
-    private record Entry(List<String> keys, boolean isShared) {}
+    private record Entry(List<String> paths, boolean isShared) {}
 
-    private record KeyQueue(NavigableSet<Call> all, NavigableSet<Call> exclusive) {}
+    private record PathQueue(NavigableSet<Call> all, NavigableSet<Call> exclusive) {}
 
     private final Map<Call, Entry> entries = new HashMap<>();
-    private final Map<String, KeyQueue> queues = new HashMap<>();
+    private final Map<String, PathQueue> queues = new HashMap<>();
 
     /** Does nothing if the call is already queued. */
-    void enqueue(Call call, List<String> keys, boolean isShared) {
-        if (entries.putIfAbsent(call, new Entry(keys, isShared)) != null) {
+    void enqueue(Call call, List<String> paths, boolean isShared) {
+        if (entries.putIfAbsent(call, new Entry(paths, isShared)) != null) {
             return;
         }
-        for (String key : keys) {
-            KeyQueue queue = queues.computeIfAbsent(key, _ -> new KeyQueue(new TreeSet<>(CALL_ORDER), new TreeSet<>(CALL_ORDER)));
+        for (String path : paths) {
+            PathQueue queue = queues.computeIfAbsent(path, _ -> new PathQueue(new TreeSet<>(CALL_ORDER), new TreeSet<>(CALL_ORDER)));
             queue.all().add(call);
             if (!isShared) {
                 queue.exclusive().add(call);
@@ -40,13 +40,11 @@ final class SendOrder {
         if (entry == null) {
             return;
         }
-        for (String key : entry.keys()) {
-            KeyQueue queue = queues.get(key);
-            if (queue == null || !queue.all().remove(call)) {
-                continue; // the request names a key twice
-            }
+        for (String path : entry.paths()) {
+            PathQueue queue = queues.get(path);
+            queue.all().remove(call);
             if (queue.all().isEmpty()) {
-                queues.remove(key);
+                queues.remove(path);
                 continue;
             }
             queue.all().first().wake();
@@ -59,8 +57,8 @@ final class SendOrder {
     /** Returns an earlier call that this one must wait for, or null. */
     Call findBlocker(Call call) {
         Entry entry = entries.get(call);
-        for (String key : entry == null ? List.<String>of() : entry.keys()) {
-            NavigableSet<Call> rivals = entry.isShared() ? queues.get(key).exclusive() : queues.get(key).all();
+        for (String path : entry == null ? List.<String>of() : entry.paths()) {
+            NavigableSet<Call> rivals = entry.isShared() ? queues.get(path).exclusive() : queues.get(path).all();
             if (!rivals.isEmpty() && rivals.first().number < call.number) {
                 return rivals.first();
             }
@@ -68,7 +66,7 @@ final class SendOrder {
         return null;
     }
 
-    private static void wakeSharedCallsAfter(Call call, KeyQueue queue) {
+    private static void wakeSharedCallsAfter(Call call, PathQueue queue) {
         for (Call next : queue.all().tailSet(call)) {
             if (queue.exclusive().contains(next)) {
                 return;

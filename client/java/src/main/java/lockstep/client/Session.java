@@ -285,8 +285,8 @@ final class Session {
             return "it was released by the server: " + event.enumName("reason", "END_REASON_").replace('_', ' ');
         }
         Json revoker = event.child("revoker");
-        return "it was revoked by " + revoker.text("principal") + " ("
-                + (revoker.has("reason") ? revoker.text("reason") : "no reason given") + ")";
+        String reason = revoker.has("reason") ? revoker.text("reason") : "no reason given";
+        return "it was revoked by " + revoker.text("principal") + " (" + reason + ")";
     }
 
     /** Once it is sent, it is retried until its outcome is known, even if the caller has given up. */

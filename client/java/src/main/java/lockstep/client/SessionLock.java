@@ -22,7 +22,7 @@ final class SessionLock extends Holding {
     }
 
     // The caller may set these until it submits the call.
-    /** The call that this one is nested in, or null. */
+    /** The call that this one is nested in, or null. For a {@link Lock}, the loop finds it. */
     Holding outer;
     /** If this is a {@link Lock}, the others that its thread holds, oldest first. Only the event loop uses the set. */
     SequencedSet<Holding> threadLocks;
@@ -52,8 +52,11 @@ final class SessionLock extends Holding {
 
     @Override
     void start() {
-        boolean isDecided = !joinOwner(threadLocks == null ? outer : findThreadLockIn(target.link)) || tryReenter();
-        if (!isDecided) {
+        if (job != null && !job.owner.isInnermost(job)) {
+            job = null; // the application has nested a grant in it
+        }
+        nestIn(threadLocks == null ? outer : findThreadLockIn(target.link));
+        if (!done.isSet()) {
             failIfCircuitIsOpen();
         }
     }
@@ -103,10 +106,10 @@ final class SessionLock extends Holding {
         if (!record.isQueued) {
             super.warnIfSlow();
         } else if (!waitsOutOutages && core.warningBudget.tryTake()) { // election candidates are expected to wait
-            target.link.callOnce(Json.of("explain", Json.of("path", subject()).put("limit", 1).put("describe", true)),
-                    (response, error) -> {
+            Json explain = Json.of("explain", Json.of("path", subject()).put("limit", 1).put("describe", true));
+            target.link.callOnce(explain, (response, error) -> {
                 List<Json> holders = error != null ? List.of() : response.body().child("description").children("holders");
-                String holder = holders.isEmpty() ? "" : ", because " + holders.getFirst().text("summary");
+                String holder = holders.isEmpty() ? "" : ", because " + holders.getFirst().text("summary").replaceAll("\\.$", "");
                 core.log.warn("still waiting for " + subject() + holder + ". Run `lockstep locks " + subject()
                         + "` for details. If this call runs under the holder's grant, pass that grant to within()");
             });
@@ -123,8 +126,8 @@ final class SessionLock extends Holding {
         return job != null && job.target.link == link ? job : null;
     }
 
-    /** Returns false if the call has failed. */
-    private boolean joinOwner(Holding parent) {
+    /** Joins the owner of a parent, which may be null. That can decide the call at once. */
+    private void nestIn(Holding parent) {
         if (owner != null) {
             owner.remove(this);
         }
@@ -133,56 +136,48 @@ final class SessionLock extends Holding {
         owner = rejection != null ? null : parent == null ? new LockOwner(this) : parent.owner;
         if (rejection != null) {
             fail(rejection);
+        } else if (parent != null) {
+            reenterIfHeld();
         }
-        return rejection == null;
     }
 
-    /** Shares an enclosing grant of the same lock, or rejects a request that would wait for its caller. Returns whether it did. */
-    private boolean tryReenter() {
-        if (outer == null) {
-            return false;
-        }
+    /** Shares an enclosing grant of the same lock, or rejects a request that would wait for its caller. */
+    private void reenterIfHeld() {
         Holding lease = owner.findLease();
-        if (lease != null && lease.request.conflictsWith(request)) {
-            return failAsDeadlock(lease.request, "an adopted lease does not share its owner with other calls");
-        }
         AcquireRecord held = request.paths.stream().map(owner::findRecord).filter(Objects::nonNull).findFirst().orElse(null);
-        if (held == null) {
-            return false;
+        if (lease != null && lease.request.conflictsWith(request)) {
+            failAsDeadlock(lease.request, "an adopted lease does not share its owner with other calls");
+        } else if (held != null && !held.request.covers(request)) {
+            failAsDeadlock(held.request, "that grant does not cover this request, so release it first");
+        } else if (held != null && !request.isReentrant && !held.request.isShared()) {
+            failAsDeadlock(held.request, "use reentrant() to share that grant");
+        } else if (held != null) {
+            var holder = (SessionLock) held.users.getFirst();
+            session = holder.session;
+            margin = holder.margin;
+            target.link = holder.target.link;
+            record = held;
+            held.users.add(this);
+            handOver();
         }
-        if (!held.request.covers(request)) {
-            return failAsDeadlock(held.request, "that grant does not cover this request, so release it first");
-        }
-        if (!request.isReentrant && !held.request.isShared()) {
-            return failAsDeadlock(held.request, "use reentrant() to share that grant");
-        }
-        var holder = (SessionLock) held.users.getFirst();
-        session = holder.session;
-        margin = holder.margin;
-        target.link = holder.target.link;
-        record = held;
-        held.users.add(this);
-        handOver();
-        return true;
     }
 
-    private boolean failAsDeadlock(LockRequest held, String advice) {
+    private void failAsDeadlock(LockRequest held, String advice) {
         fail(new DeadlockException("this call is nested in " + held.firstPath() + " and would wait for itself: " + advice, "deadlock"));
-        return true;
     }
 
     private void sendIfFirst() {
         ClusterLink link = target.resolveLink();
         if (threadLocks != null && !Objects.equals(findThreadLockIn(link), outer)) { // the path has moved to another cluster
-            boolean isDecided = !joinOwner(findThreadLockIn(link)) || tryReenter();
-            if (isDecided) {
+            nestIn(findThreadLockIn(link));
+            if (done.isSet()) {
                 return;
             }
         }
         core.sendOrder.enqueue(this, request.paths, request.isShared());
         // An earlier call may be waiting for a move, which may be waiting for the outer grant.
         boolean mayOvertake = outer != null && blockingTarget().rejection != null;
-        if ((core.sendOrder.findBlocker(this) != null && !mayOvertake) || owner.isReleasingIn(link) || rejectAcrossClusters(link)) {
+        if ((core.sendOrder.findBlocker(this) != null && !mayOvertake) || owner.isReleasingIn(link) || isBlockedAcrossClusters(link)) {
             return;
         }
         if (waitLeft() == 0) { // it will not queue, so later calls need not wait for it
@@ -194,8 +189,8 @@ final class SessionLock extends Holding {
         session.acquire(record, this::requestWaitNanos, traceContext);
     }
 
-    /** Rejects an unlimited wait under a lock in another cluster, because a deadlock would go undetected. Returns whether it applies. */
-    private boolean rejectAcrossClusters(ClusterLink link) {
+    /** An unlimited wait under a lock in another cluster could deadlock undetected. It is rejected if fresh routes confirm that. */
+    private boolean isBlockedAcrossClusters(ClusterLink link) {
         Holding remote = outer == null || threadLocks != null || hasWaitLimit() || !core.router.hasTable()
                 ? null : owner.findHolderOutside(link);
         if (remote == null) {

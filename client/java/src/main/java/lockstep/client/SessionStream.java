@@ -116,8 +116,8 @@ final class SessionStream {
         link.callOn(socket, Json.of("bindSession", bind), (_, error) -> bindError.complete(error));
         link.callOn(socket, request, (response, error) -> {
             if (bindError.isDone()) {
-                reply.accept(bindError.resultNow() == null ? response : null, bindError.resultNow() == null
-                        ? error : bindError.resultNow());
+                LockstepException cause = bindError.resultNow();
+                reply.accept(cause == null ? response : null, cause == null ? error : cause);
                 return;
             }
             // A node confirms its leadership before it rejects a binding, so the response can overtake that rejection.

@@ -34,7 +34,10 @@ class RunOnceTest {
             } finally {
                 other.unlock();
             }
-            client.acquire(LockRequest.exclusive("/own/job/step").within(grant)).close();
+            try (Grant step = client.acquire(LockRequest.exclusive("/own/job/step").within(grant))) {
+                assertTrue(other.tryLock());
+                other.unlock();
+            }
             client.acquire("/own/other").close();
         }));
         client.acquire("/own/job").close();
