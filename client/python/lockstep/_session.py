@@ -46,7 +46,7 @@ class Session:
         self._ended = Condition()
         self._last_frame_at = -math.inf
         self._heartbeat_connection: Connection | None = None
-        self._is_heartbeat_bound = False
+        self._is_heartbeat_bound = self._is_closing = False
         opening = self._new_validity()
         self._pending_heartbeat: tuple[LogPosition, Countdown] | None = (0, 0), opening  # acknowledged, but ahead of the events
         ttl_ns = round(ttl * 1e9)
@@ -112,13 +112,18 @@ class Session:
         releases, intact = [self._start_release(record, path) for path in record.fences], True
         for release in releases:
             intact &= not isinstance(await self._wait_until_decided(release), Rejected)
+        while self._is_closing:  # the release was dropped, and takes effect when the server ends the session
+            await self._ended.wait()
         self._records.remove(record)
         return intact
 
     async def end(self) -> None:
         """Closes the session and releases its locks, which must no longer be in use."""
+        self._is_closing = True
         self._mark_ended()
         await self._stream.end_session()
+        self._is_closing = False
+        self._ended.notify()
 
     async def _withdraw(self, record: AcquireRecord) -> None:
         """Waits until the request's outcome is known, so that no grant is left behind."""

@@ -25,6 +25,8 @@ final class Session {
     private final Map<Long, AcquireRecord> recordsByToken = new HashMap<>();
     private final Signal opened;
     private int pendingWrites;
+    /** Null unless {@link #end} is waiting for the server. A release that it has dropped only takes effect then. */
+    private List<Runnable> afterClose;
 
     Session(ClusterLink link, ClientCore core) {
         this.link = link;
@@ -118,8 +120,15 @@ final class Session {
 
     /** Closes the session and releases its locks, which must no longer be in use. */
     void end(Runnable onDone) {
+        List<Runnable> tasks = afterClose == null ? new ArrayList<>() : afterClose;
+        afterClose = tasks;
         markEnded(null);
-        stream.endSession(1, onDone);
+        stream.endSession(1, () -> {
+            afterClose = null;
+            tasks.forEach(link.loop::defer);
+            tasks.clear();
+            onDone.run();
+        });
     }
 
     static Json identifyGrant(AcquireRecord record, String path) {
@@ -256,7 +265,7 @@ final class Session {
         Runnable finishIfDone = () -> {
             if (outcomes.size() == fences.size()) {
                 records.remove(record);
-                report.accept(!outcomes.contains(false));
+                runNowOrAfterClose(() -> report.accept(!outcomes.contains(false)));
             }
         };
         finishIfDone.run();
@@ -267,6 +276,14 @@ final class Session {
                 finishIfDone.run();
             });
         });
+    }
+
+    private void runNowOrAfterClose(Runnable task) {
+        if (afterClose == null) {
+            task.run();
+        } else {
+            afterClose.add(task);
+        }
     }
 
     /** Retries even after authorization errors, because a lock would otherwise stay held for as long as the session. */
