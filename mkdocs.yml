@@ -54,6 +54,7 @@ nav:
       - clients/java.md
       - clients/python.md
       - clients/typescript.md
+      - clients/metrics.md
       - clients/http.md
       - clients/other-languages.md
   - Deploy:
