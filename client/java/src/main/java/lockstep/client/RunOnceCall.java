@@ -136,10 +136,29 @@ final class RunOnceCall {
     private void finishRun(Grant grant, Json attempt, String outcome) {
         grant.check(); // a job that has lost its lock may have returned early
         try {
+            if (outcome.equals(SUCCEEDED)) {
+                checkNotForceReleased((SessionLock) grant.holding);
+            }
             RequestCall.routed(core, path, Json.of("finishRun", attempt.with("outcome", outcome))).outlivingClose().sendUninterruptibly();
         } catch (UnavailableException outage) {
             String message = "run " + runId + " of " + path + " has ended, but its outcome may not be recorded: ";
             throw new UnavailableException(message + outage.getMessage(), "unknown_outcome");
+        }
+    }
+
+    /** Asks the server, because the event that reports a forced release may not have arrived yet. */
+    private void checkNotForceReleased(SessionLock lock) {
+        Countdown validity = Countdown.start(lock.record.validity.getAsLong());
+        var validate = new RequestCall(core, path, (call, reply) -> lock.validate(call::isWanted, reply));
+        if (validate.outlivingClose().sendUninterruptibly().isTrue("held")) {
+            return;
+        }
+        AcquireRecord.Loss loss = lock.record.loss;
+        boolean hasExpiredSinceJobEnded = validity.timeLeft() == 0 && validity.length() > 0
+                && loss != null && !loss.reason().equals("broken");
+        if (!hasExpiredSinceJobEnded) {
+            String message = "run " + runId + " of " + path + " is not recorded as successful, because its lock was force-released";
+            throw new LockLostException(message, "broken");
         }
     }
 

@@ -105,9 +105,9 @@ final class Session {
         });
     }
 
-    /** Asks the server how long a grant's hold limit lasts. */
-    void validate(AcquireRecord record, String path, BooleanSupplier isWanted, Reply reply) {
-        Json request = Json.of("validate", identifyGrant(record, path).put("session", stream.sessionId).put("forHoldTime", true));
+    /** Asks the server whether a grant exists, and how long its hold limit lasts. */
+    void validate(AcquireRecord record, String path, boolean isForHoldTime, BooleanSupplier isWanted, Reply reply) {
+        Json request = Json.of("validate", identifyGrant(record, path).put("session", stream.sessionId).put("forHoldTime", isForHoldTime));
         link.call(request, () -> !isEnded && isWanted.getAsBoolean(), (response, error) -> {
             if (error != null && Errors.isSessionGone(error)) {
                 markEnded(null);

@@ -50,6 +50,17 @@ final class SessionLock extends Holding {
         session.downgrade(record, subject(), () -> reply.accept(Json.object(), null));
     }
 
+    /** Asks the server whether the first lock is still held. The response has the field {@code held}. */
+    void validate(BooleanSupplier isWanted, Reply reply) {
+        session.validate(record, subject(), /* isForHoldTime= */ false, isWanted, (response, error) -> {
+            if (session.isEnded) {
+                reply.accept(Json.object(), null);
+            } else {
+                reply.accept(response, error);
+            }
+        });
+    }
+
     @Override
     void start() {
         if (job != null && !job.owner.isInnermost(job)) {
@@ -231,7 +242,7 @@ final class SessionLock extends Holding {
         state = State.PAUSED;
         if (request.hold > 0 && record.hold == null) { // the grant event may have been delayed for any time
             Countdown sinceSent = Countdown.start(0);
-            session.validate(record, subject(), this::isWanted, orRetry(response -> {
+            session.validate(record, subject(), /* isForHoldTime= */ true, this::isWanted, orRetry(response -> {
                 record.hold = sinceSent.withHoldTime(response.body().number("holdRemainingNs"));
                 completeGrant();
             }));

@@ -5,12 +5,15 @@ import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** Forwards TCP connections to a cluster's node, and counts them. */
 final class CountingProxy implements AutoCloseable {
     final AtomicInteger connectionCount = new AtomicInteger();
+    /** Responses and events are delayed until this completes. */
+    volatile CompletableFuture<Void> delivery = CompletableFuture.completedFuture(null);
     private final DevCluster cluster;
     private final ServerSocket listener = new ServerSocket(0, 1000, InetAddress.getLoopbackAddress());
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
@@ -24,8 +27,8 @@ final class CountingProxy implements AutoCloseable {
                 connectionCount.incrementAndGet();
                 var node = new Socket(InetAddress.getLoopbackAddress(), nodePort);
                 sockets.add(client);
-                forward(client, node);
-                forward(node, client);
+                forward(client, node, () -> { });
+                forward(node, client, () -> delivery.join());
             }
         });
     }
@@ -49,11 +52,16 @@ final class CountingProxy implements AutoCloseable {
         listener.close();
     }
 
-    private static void forward(Socket from, Socket to) {
+    private static void forward(Socket from, Socket to, Runnable beforeWrite) {
         var _ = DevCluster.startThread(() -> {
             try (to) {
                 to.setTcpNoDelay(true);
-                return from.getInputStream().transferTo(to.getOutputStream());
+                byte[] buffer = new byte[16 << 10];
+                for (int count = from.getInputStream().read(buffer); count >= 0; count = from.getInputStream().read(buffer)) {
+                    beforeWrite.run();
+                    to.getOutputStream().write(buffer, 0, count);
+                }
+                return null;
             }
         });
     }

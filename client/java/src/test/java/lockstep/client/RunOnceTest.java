@@ -6,6 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -56,11 +58,18 @@ class RunOnceTest {
     }
 
     @Test
-    void jobThatLostItsLockDoesNotSucceed() throws Exception {
-        LockstepClient client = CLUSTER.connect();
-        RunSpec run = RunSpec.named("a");
-        RunSpec.Job<Exception> job = (grant, runId) -> CLUSTER.cluster.forceRelease("/job");
-        assertThrows(LockLostException.class, () -> client.runOnce("/job", run, job));
-        assertEquals("unfinished", assertThrows(RunRejectedException.class, () -> client.runOnce("/job", run, job)).reason());
+    void jobThatLostItsLockUnnoticedDoesNotSucceed() throws Exception {
+        try (var proxy = new CountingProxy(CLUSTER)) {
+            LockstepClient client = proxy.connect();
+            RunSpec run = RunSpec.named("a");
+            RunSpec.Job<Exception> job = (grant, _) -> {
+                proxy.delivery = new CompletableFuture<>();
+                CLUSTER.run("lockstep release /job --force --now");
+                assertTrue(grant.isValid());
+                var _ = proxy.delivery.completeOnTimeout(null, 300, TimeUnit.MILLISECONDS);
+            };
+            assertThrows(LockLostException.class, () -> client.runOnce("/job", run, job));
+            assertEquals("unfinished", assertThrows(RunRejectedException.class, () -> client.runOnce("/job", run, job)).reason());
+        }
     }
 }
