@@ -34,6 +34,7 @@ final class AcquireRecord {
     volatile boolean isEnded;
 
     volatile LockRequest request;
+    boolean isRevoked;
     long ownerId;
     /** Zero until the request is sent. */
     long sequence;
@@ -83,6 +84,7 @@ final class AcquireRecord {
     }
 
     void markRevoked(String detail) {
+        isRevoked = true;
         if (loss == null) {
             loss = new Loss(detail, "revoked");
         }

@@ -45,6 +45,7 @@ abstract class Holding extends Call {
     private volatile boolean isGranted;
     private boolean isLossHandled;
     private boolean isPastMargin;
+    private boolean isPastLockDelay;
     private boolean isCollected;
     private boolean isReleasing;
 
@@ -248,8 +249,10 @@ abstract class Holding extends Call {
         if (!isPastMargin) {
             return;
         }
-        // No block can have a collected grant. A grant that the server has ended need not keep a closed client running.
-        if (isCollected || (core.isClosing && record.heldTokens.isEmpty())) {
+        // No block can have a collected grant. The server applies no lock delay after a release, so the client waits it out.
+        boolean isAbandoned = isCollected && (isPastLockDelay || record.isRevoked);
+        // A grant that the server has ended need not keep a closed client running.
+        if (isAbandoned || (core.isClosing && record.heldTokens.isEmpty())) {
             stop();
         } else {
             warnIfStillHeld(core.log::warn);
@@ -268,11 +271,17 @@ abstract class Holding extends Call {
         owner.handleLoss(this, loss);
         cancelTimer();
         if (!isReleasing) {
-            timer = core.loop.schedule(margin, () -> {
-                isPastMargin = true;
-                wake();
-            });
+            timer = core.loop.schedule(margin, this::endStopMargin);
         }
+    }
+
+    private void endStopMargin() {
+        isPastMargin = true;
+        wake();
+        timer = core.loop.schedule(record.request.lockDelay, () -> {
+            isPastLockDelay = true;
+            wake();
+        });
     }
 
     private void cancelTimer() {

@@ -7,6 +7,7 @@ import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
@@ -43,7 +44,22 @@ public final class LockRequest {
         }
     }
 
+    /** The fields of a request that is being built. */
+    private static final class Draft {
+        List<Item> locks;
+        List<String> paths;
+        long hold;
+        long lockDelay;
+        int priority;
+        byte[] value = NO_VALUE;
+        String link = "";
+        boolean isReentrant;
+        WeakReference<Holding> outer;
+    }
+
     private static final int MAX_LOCKS = 64;
+    private static final int MAX_PRIORITY = 1000;
+    private static final Duration MAX_LOCK_DELAY = Duration.ofHours(1);
     private static final int MIN_HOLD_MILLIS = 100;
     private static final byte[] NO_VALUE = {};
 
@@ -53,21 +69,25 @@ public final class LockRequest {
     final List<String> paths;
     /** In nanoseconds, or 0 for no limit. */
     final long hold;
+    /** In nanoseconds. */
+    final long lockDelay;
+    final int priority;
     final byte[] value;
     final String link;
     final boolean isReentrant;
     /** Null unless the request is nested. The request does not keep the outer grant from being collected. */
     final WeakReference<Holding> outer;
 
-    private LockRequest(
-            List<Item> locks, List<String> paths, long hold, byte[] value, String link, boolean isReentrant, WeakReference<Holding> outer) {
-        this.locks = locks;
-        this.paths = paths;
-        this.hold = hold;
-        this.value = value;
-        this.link = link;
-        this.isReentrant = isReentrant;
-        this.outer = outer;
+    private LockRequest(Draft draft) {
+        locks = draft.locks;
+        paths = draft.paths;
+        hold = draft.hold;
+        lockDelay = draft.lockDelay;
+        priority = draft.priority;
+        value = draft.value;
+        link = draft.link;
+        isReentrant = draft.isReentrant;
+        outer = draft.outer;
     }
 
     /** Requests a lock that has at most one holder. */
@@ -93,7 +113,7 @@ public final class LockRequest {
      * Options apply to all locks, so set them on the result.
      */
     public LockRequest and(LockRequest other) {
-        if (other.hold > 0 || other.value.length > 0 || !other.link.isEmpty() || other.isReentrant || other.outer != null) {
+        if (other.hasOptions()) {
             throw new InvalidRequestException(other.firstPath() + ": options apply to the whole request, so set them after and()");
         }
         if (locks.size() + other.locks.size() > MAX_LOCKS) {
@@ -105,7 +125,10 @@ public final class LockRequest {
         if (Set.copyOf(allPaths).size() < allPaths.size()) {
             throw new InvalidRequestException("a request must not name a path twice: " + allPaths);
         }
-        return new LockRequest(sorted, allPaths, hold, value, link, isReentrant, outer);
+        return copyWith(draft -> {
+            draft.locks = sorted;
+            draft.paths = allPaths;
+        });
     }
 
     /**
@@ -113,12 +136,12 @@ public final class LockRequest {
      * A grant can have one nested request at a time, whether waiting or held.
      */
     public LockRequest within(Grant grant) {
-        return new LockRequest(locks, paths, hold, value, link, isReentrant, new WeakReference<>(grant.holding));
+        return copyWith(draft -> draft.outer = new WeakReference<>(grant.holding));
     }
 
     /** If a grant that the request is {@link #within} already holds the locks, shares that grant and its options. */
     public LockRequest reentrant() {
-        return new LockRequest(locks, paths, hold, value, link, /* isReentrant= */ true, outer);
+        return copyWith(draft -> draft.isReentrant = true);
     }
 
     /**
@@ -126,7 +149,23 @@ public final class LockRequest {
      * The stop margin is then at most a sixth of it.
      */
     public LockRequest withHoldLimit(Duration limit) {
-        return new LockRequest(locks, paths, checkHold(limit), value, link, isReentrant, outer);
+        return copyWith(draft -> draft.hold = checkHold(limit));
+    }
+
+    /**
+     * Keeps the locks unavailable for up to an hour after they expire or are force-released, so that writes in flight
+     * can finish. Closing the grant has no delay. A lost grant that is garbage collected stays held for this much longer.
+     */
+    public LockRequest withLockDelay(Duration delay) {
+        return copyWith(draft -> draft.lockDelay = checkLockDelay(delay));
+    }
+
+    /**
+     * Sets the priority, from 0 (the default) to 1,000. Higher priorities are served first if the namespace's queue
+     * policy uses them. A priority never preempts a holder.
+     */
+    public LockRequest withPriority(int priority) {
+        return copyWith(draft -> draft.priority = checkPriority(priority));
     }
 
     /** Replaces the value of the first lock, which must be exclusive, and clears it when the grant ends. */
@@ -134,16 +173,30 @@ public final class LockRequest {
         if (locks.stream().anyMatch(item -> item.path().equals(firstPath()) && item.mode() != Mode.EXCLUSIVE)) {
             throw new InvalidRequestException(firstPath() + ": only an exclusive lock can have a value");
         }
-        return new LockRequest(locks, paths, hold, Arguments.checkValue(text), link, isReentrant, outer);
+        return copyWith(draft -> draft.value = Arguments.checkValue(text));
     }
 
     /** Shows the HTTP or HTTPS URL of your job or trace to other users while the locks are held. */
     public LockRequest withLink(String url) {
-        return new LockRequest(locks, paths, hold, value, Arguments.checkText("link", url), isReentrant, outer);
+        return copyWith(draft -> draft.link = Arguments.checkText("link", url));
     }
 
     static long checkHold(Duration limit) {
         return Arguments.checkDuration("the hold limit", limit, MIN_HOLD_MILLIS);
+    }
+
+    static long checkLockDelay(Duration delay) {
+        if (delay.isNegative() || delay.compareTo(MAX_LOCK_DELAY) > 0) {
+            throw new InvalidRequestException("the lock delay must be between zero and 1 hour, got " + delay);
+        }
+        return delay.toNanos();
+    }
+
+    static int checkPriority(int priority) {
+        if (priority < 0 || priority > MAX_PRIORITY) {
+            throw new InvalidRequestException("the priority must be between 0 and " + MAX_PRIORITY + ", got " + priority);
+        }
+        return priority;
     }
 
     String firstPath() {
@@ -192,10 +245,38 @@ public final class LockRequest {
         if (hold > 0) {
             message.put("holdNs", hold);
         }
+        if (lockDelay > 0) {
+            message.put("lockDelayNs", lockDelay);
+        }
+        if (priority > 0) {
+            message.put("priority", priority);
+        }
         return link.isEmpty() ? message : message.put("link", link);
     }
 
+    private boolean hasOptions() {
+        return hold > 0 || lockDelay > 0 || priority > 0 || value.length > 0 || !link.isEmpty() || isReentrant || outer != null;
+    }
+
+    private LockRequest copyWith(Consumer<Draft> change) {
+        var draft = new Draft();
+        draft.locks = locks;
+        draft.paths = paths;
+        draft.hold = hold;
+        draft.lockDelay = lockDelay;
+        draft.priority = priority;
+        draft.value = value;
+        draft.link = link;
+        draft.isReentrant = isReentrant;
+        draft.outer = outer;
+        change.accept(draft);
+        return new LockRequest(draft);
+    }
+
     private static LockRequest of(Item item) {
-        return new LockRequest(List.of(item), List.of(Arguments.checkPath(item.path())), 0, NO_VALUE, "", /* isReentrant= */ false, null);
+        var draft = new Draft();
+        draft.locks = List.of(item);
+        draft.paths = List.of(Arguments.checkPath(item.path()));
+        return new LockRequest(draft);
     }
 }

@@ -187,6 +187,8 @@ final class ConformanceDriver {
         }
         LockRequest request = requests.stream().reduce(LockRequest::and).orElseThrow();
         request = duration("hold").map(request::withHoldLimit).orElse(request);
+        request = duration("delay").map(request::withLockDelay).orElse(request);
+        request = args.containsKey("priority") ? request.withPriority(number("priority")) : request;
         request = outerCall().map(ConformanceDriver::innermostGrant).map(request::within).orElse(request);
         return args.containsKey("reentrant") ? request.reentrant() : request;
     }
@@ -194,7 +196,7 @@ final class ConformanceDriver {
     private void acquire() throws InterruptedException {
         Duration wait = duration("wait").orElse(Duration.ofNanos(Clock.FOREVER));
         isLock = args.containsKey("blocking") && paths.size() == 1 && !args.containsKey("permits")
-                && outerCall().map(outer -> outer.isLock).orElse(true);
+                && !args.containsKey("priority") && !args.containsKey("delay") && outerCall().map(outer -> outer.isLock).orElse(true);
         if (!isLock) {
             runBlock(client().acquire(lockRequest(), wait));
             return;
