@@ -34,6 +34,7 @@ final class ClientCore {
     final String hostName;
     final String label;
     final Log log = new Log();
+    final ListenerPool listeners = new ListenerPool();
     final EventLoop loop;
     final Router router;
     final SendOrder sendOrder = new SendOrder();
@@ -173,6 +174,7 @@ final class ClientCore {
         while (collectedGrants.poll() instanceof Holding.GrantReference reference) {
             reference.holding.handleCollected();
         }
+        listeners.resize();
         openLeases.values().removeIf(validity -> validity.timeLeft() == 0);
         shutDownIfUnused();
     }

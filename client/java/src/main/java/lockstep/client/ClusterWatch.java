@@ -6,8 +6,8 @@ import java.util.Queue;
 
 /** A watch on one cluster. It leaves the stream while its buffer is full, so that it cannot block others. It runs in the event loop. */
 final class ClusterWatch {
-    /** The table is null if the cluster serves all paths. */
-    record Listing(List<WatchEvent> locks, RoutingTable table) {}
+    /** The table is null if the cluster serves all paths. A recursive watch has no holder tokens. */
+    record Listing(List<WatchEvent> locks, List<Long> holderTokens, RoutingTable table) {}
 
     private static final int MAX_BUFFERED_EVENTS = 4096;
 
@@ -40,7 +40,7 @@ final class ClusterWatch {
     }
 
     void forgetListedLocks() {
-        listing = new Listing(List.of(), listing.table());
+        listing = new Listing(List.of(), List.of(), listing.table());
     }
 
     /** Adds events. The caller must first update {@link #resumeAfter}. */

@@ -12,6 +12,7 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReadWriteLock;
+import java.util.function.Consumer;
 
 /**
  * A thread-safe client. Create one per application, and close it at shutdown.
@@ -131,6 +132,20 @@ public final class LockstepClient implements AutoCloseable {
         return LockValue.parse(RequestCall.routed(core, path, request).send().child("lock"));
     }
 
+    /** Keeps a local copy of a value. See {@link #followValue(String, Consumer)}. */
+    public FollowedValue followValue(String path) {
+        return followValue(path, _ -> { });
+    }
+
+    /**
+     * Calls a listener with the current value of a lock, and then with each change. It returns at once. The first value includes
+     * every write that was acknowledged before this call, and has version 0 if there is none. Changes can be skipped after a long
+     * outage, but the value only goes backward after a restore.
+     */
+    public FollowedValue followValue(String path, Consumer<? super LockValue> listener) {
+        return FollowedValue.start(core, Arguments.checkPath(path), Objects.requireNonNull(listener));
+    }
+
     /** Writes text as UTF-8. See {@link #setValue(String, byte[])}. */
     public long setValue(String path, String text) throws InterruptedException {
         return setValue(path, Arguments.checkValue(text));
@@ -242,7 +257,7 @@ public final class LockstepClient implements AutoCloseable {
     }
 
     private MergedWatch startWatch(String path, boolean isRecursive) {
-        return MergedWatch.start(core, new RoutingTable.Scope(Arguments.checkPath(path), isRecursive));
+        return MergedWatch.start(core, new RoutingTable.Scope(Arguments.checkPath(path), isRecursive), /* listsHolders= */ false);
     }
 
     private long writeValue(String path, Json write) throws InterruptedException {

@@ -32,6 +32,15 @@ final class Log {
         writer.execute(() -> warnNow(message, site));
     }
 
+    /** Runs application code, and logs its failure. */
+    static void runLogged(String description, Runnable listener) {
+        try {
+            listener.run();
+        } catch (RuntimeException | Error error) {
+            warnNow(description + " failed", error);
+        }
+    }
+
     /** Logs in the calling thread. */
     static void warnNow(String message, Throwable site) {
         LOGGER.warn(Errors.escapeControls(message), site);

@@ -26,8 +26,12 @@ final class MergedWatch {
     /** Restarts in a row. A move needs one or two. */
     private static final int RESTARTS_UNTIL_UNCONFIRMED = 5;
 
+    /** Called in any thread when the reader has something to read. */
+    volatile Runnable onReady = () -> { };
+
     private final ClientCore core;
     private final RoutingTable.Scope scope;
+    private final boolean listsHolders;
 
     // Shared with the reader. The semaphore counts the events.
     private final Queue<WatchEvent> readyEvents = new ConcurrentLinkedQueue<>();
@@ -43,14 +47,15 @@ final class MergedWatch {
     private boolean isRestarting;
     private boolean isRouteCheckScheduled;
 
-    private MergedWatch(ClientCore core, RoutingTable.Scope scope) {
+    private MergedWatch(ClientCore core, RoutingTable.Scope scope, boolean listsHolders) {
         this.core = core;
         this.scope = scope;
+        this.listsHolders = listsHolders;
     }
 
-    /** Called in the application's thread. */
-    static MergedWatch start(ClientCore core, RoutingTable.Scope scope) {
-        var watch = new MergedWatch(core, scope);
+    /** Called in the application's thread. With {@code listsHolders}, the listing of a single lock has a GRANTED event for each holder. */
+    static MergedWatch start(ClientCore core, RoutingTable.Scope scope, boolean listsHolders) {
+        var watch = new MergedWatch(core, scope, listsHolders);
         core.watches.add(watch); // before the check, so that either this thread or the closing one sees the other
         if (core.isClosing) {
             core.watches.remove(watch);
@@ -62,18 +67,14 @@ final class MergedWatch {
 
     /** Returns null after the timeout. Called in the reader's thread. */
     WatchEvent poll(long timeout) throws InterruptedException {
-        if (readyEvents.isEmpty() && isFull.getAndSet(false)) {
-            core.loop.post(this::wake);
-        }
-        if (!readyCount.tryAcquire(timeout, TimeUnit.NANOSECONDS)) {
-            return null;
-        }
-        WatchEvent event = endError.get() instanceof ClientClosedException ? null : readyEvents.poll();
-        if (event == null) {
-            readyCount.release();
-            throw Errors.copy(endError.get(), endError.get() instanceof ClientClosedException ? "" : scope.path() + ": ");
-        }
-        return event;
+        resumeIfDrained();
+        return readyCount.tryAcquire(timeout, TimeUnit.NANOSECONDS) ? takeReadyEvent() : null;
+    }
+
+    /** Like {@link #poll}, but never waits. */
+    WatchEvent pollNow() {
+        resumeIfDrained();
+        return readyCount.tryAcquire() ? takeReadyEvent() : null;
     }
 
     /** It is thread-safe. */
@@ -88,6 +89,7 @@ final class MergedWatch {
     void report(LockstepException error) {
         if (endError.compareAndSet(null, error)) {
             readyCount.release();
+            onReady.run();
         }
     }
 
@@ -95,6 +97,21 @@ final class MergedWatch {
         report(error);
         core.watches.remove(this);
         unsubscribe();
+    }
+
+    private void resumeIfDrained() {
+        if (readyEvents.isEmpty() && isFull.getAndSet(false)) {
+            core.loop.post(this::wake);
+        }
+    }
+
+    private WatchEvent takeReadyEvent() {
+        WatchEvent event = endError.get() instanceof ClientClosedException ? null : readyEvents.poll();
+        if (event == null) {
+            readyCount.release();
+            throw Errors.copy(endError.get(), endError.get() instanceof ClientClosedException ? "" : scope.path() + ": ");
+        }
+        return event;
     }
 
     private void wake() {
@@ -177,6 +194,9 @@ final class MergedWatch {
             publishStatus(WatchEvent.Kind.RESET, "");
         }
         added.stream().flatMap(listing -> listing.locks().stream()).sorted(Comparator.comparing(WatchEvent::path)).forEach(this::publish);
+        if (listsHolders) {
+            added.forEach(listing -> listing.holderTokens().forEach(token -> publish(WatchEvent.granted(scope.path(), token))));
+        }
         if (isComplete) {
             publishStatus(WatchEvent.Kind.CURRENT, "");
         }
@@ -207,6 +227,7 @@ final class MergedWatch {
     private void publish(WatchEvent event) {
         readyEvents.add(event);
         readyCount.release();
+        onReady.run();
     }
 
     private boolean mustRestart() {

@@ -49,6 +49,10 @@ public record WatchEvent(Kind kind, String path, long token, LockValue value, St
         return new WatchEvent(kind, event.text("path"), event.number("token"), value, event.enumName("reason", "END_REASON_"));
     }
 
+    static WatchEvent granted(String path, long token) {
+        return new WatchEvent(Kind.GRANTED, path, token, NO_VALUE, "");
+    }
+
     /** Returns an event about the watch itself. */
     static WatchEvent status(Kind kind, String path, String reason) {
         return new WatchEvent(kind, path, 0, NO_VALUE, reason);

@@ -1,5 +1,6 @@
 package lockstep.client;
 
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -15,6 +16,7 @@ final class WatchTopic {
     boolean needsListing;
 
     private final Map<String, WatchEvent> listedByPath = new LinkedHashMap<>();
+    private final List<Long> holderTokens = new ArrayList<>();
 
     /** Starts after a position, or with a listing if that is null. */
     WatchTopic(long number, RoutingTable.Scope scope, Position start) {
@@ -34,12 +36,17 @@ final class WatchTopic {
             long token = lock.has("holders") ? lock.children("holders").getFirst().number("token") : 0;
             listedByPath.putIfAbsent(lock.text("path"),
                     new WatchEvent(WatchEvent.Kind.LISTED, lock.text("path"), token, LockValue.parse(lock), ""));
+            if (!scope.isRecursive()) {
+                lock.children("holders").forEach(holder -> holderTokens.add(holder.number("token")));
+            }
         }
         if (page.isTrue("more")) {
             return;
         }
-        var listing = new ClusterWatch.Listing(List.copyOf(listedByPath.values()), RoutingTable.ofRead(page.child("readInfo")));
+        var listing = new ClusterWatch.Listing(
+                List.copyOf(listedByPath.values()), List.copyOf(holderTokens), RoutingTable.ofRead(page.child("readInfo")));
         listedByPath.clear();
+        holderTokens.clear();
         needsListing = false;
         position = Position.parse(page.child("readInfo").child("position"));
         watches.forEach(watch -> watch.setListing(listing, position, epoch));

@@ -25,6 +25,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
@@ -154,6 +155,7 @@ final class ConformanceDriver {
             case "extend" -> targetCall().grant.extend(duration("hold").orElseThrow());
             case "watch" -> watch();
             case "observe" -> observe();
+            case "follow" -> awaitEnd(client().followValue(path(), value -> emit(format(value))));
             case "cancel" -> targetCall().thread.interrupt();
             case "check" -> targetCall().grant.check();
             case "wait" -> awaitPermit();
@@ -242,6 +244,15 @@ final class ConformanceDriver {
             while (true) {
                 emit("leader " + leaders.take().map(LockstepClient.Leader::name).orElse("none"));
             }
+        }
+    }
+
+    private static void awaitEnd(Subscription subscription) throws InterruptedException {
+        try (subscription) {
+            var ended = new CountDownLatch(1);
+            subscription.onEnded(_ -> ended.countDown());
+            ended.await();
+            subscription.check();
         }
     }
 
@@ -371,6 +382,10 @@ final class ConformanceDriver {
 
     private static String format(RateLimiter.Decision decision) {
         return (decision.isAllowed() ? "1 " : "0 ") + decision.remainingPermits() + " " + decision.retryAfter().toMillis() / 1000.0;
+    }
+
+    private static String format(LockValue value) {
+        return value.version() == 0 ? "value 0" : "value " + value.version() + " " + value.text();
     }
 
     private static String format(Run run) {
