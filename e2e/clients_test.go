@@ -66,7 +66,7 @@ func TestPythonAndTypeScriptClients(t *testing.T) {
 	})
 }
 
-// TestClientAPIs runs the clients' own tests, api.py and api.ts, against the installed packages.
+// TestClientAPIs runs the clients' own tests, api*.py and api.ts, against the installed packages.
 func TestClientAPIs(t *testing.T) {
 	testenv.SkipIfShort(t, "packs and installs the clients")
 	for _, tc := range []struct {
@@ -82,6 +82,12 @@ func TestClientAPIs(t *testing.T) {
 			l, c := tc.install(t), harness.StartCluster(t, harness.Options{NodeCount: 1})
 			output := runBashScript(t, l.dir, fmt.Sprintf("LOCKSTEP_DATA=%q timeout 480 %q api%s", c.DataDir, l.interpreter, l.fileExtension))
 			require.Regexp(t, `Ran [1-9]|pass [1-9]`, output)
+			if tc.language == "python" {
+				output = runBashScript(t, l.dir, fmt.Sprintf(`
+					python3 -m pip install --target . --requirement "$root"/client/python/requirements-test.txt
+					LOCKSTEP_DATA=%q timeout 240 %q -m unittest api_*.py`, c.DataDir, l.interpreter))
+				require.Regexp(t, `Ran [1-9]`, output)
+			}
 		})
 	}
 }

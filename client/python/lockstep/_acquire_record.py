@@ -41,6 +41,7 @@ class AcquireRecord:
         self.hold: Countdown | None = None
         self.stop_cause: tuple[str, str] | None = None
         """The message and reason code, if the server has terminated the grant or is revoking it."""
+        self.is_revoked = False
         self.ended = False
         """At least one of the grants has ended."""
         self.held_tokens: set[int] = set()
@@ -75,6 +76,7 @@ class AcquireRecord:
 
     def mark_revoked(self, detail: str) -> None:
         self.stop_cause = self.stop_cause or (detail, "revoked")
+        self.is_revoked = True
         self.changed.notify()
 
     def mark_ended(self, detail: str, reason: str) -> None:

@@ -210,7 +210,8 @@ async def wait_for_close(core: ClientCore) -> None:
     blocked_thread = _native.thread_id() if blocking_call.get() and current_runtime() is THREAD_RUNTIME else None
     for call in core.holding_calls():
         if isinstance(call, LockCall) and call not in own_calls and not (call.in_block and call.thread_id == blocked_thread):
-            if not await call.ended.wait_async(started_at + call.margin - now()) and not call.in_block and not call.running_jobs:
+            has_ended = await call.ended.wait_async(started_at + call.margin - now())
+            if not (has_ended or call.in_block or call.running_jobs or call.release_delay()):
                 await call.ended.wait_async(started_at + call.margin + RELEASE_TIMEOUT - now())
     if not core.holding_calls():
         await core.closed.wait_async(CLOSE_TIMEOUT)

@@ -21,8 +21,10 @@ from ._lock_spec import (
     check_callback,
     check_flags,
     check_link,
+    check_lock_delay,
     check_mode,
     check_paths,
+    check_priority,
     check_seconds,
     check_value,
     check_wait,
@@ -117,6 +119,8 @@ class Client:
         total_permits: int = 0,
         value: str | bytes = "",
         link: str = "",
+        priority: int = 0,
+        lock_delay: Seconds = 0,
         reentrant: bool = False,
         within: Grant | None = None,
         detached: bool = False,
@@ -135,6 +139,9 @@ class Client:
             total_permits: The number of permits in the semaphore.
             value: A value to store in the first lock while it is held.
             link: An HTTP(S) URL for your job or trace, shown to other users while you hold the locks.
+            priority: From 0 to 1,000. Higher priorities are served first if the namespace's policy uses them.
+            lock_delay: How long the locks stay unavailable if they expire or are broken, up to 1 hour. It also extends
+                the margin of a grant from `acquire` that is closed, or lost and garbage collected.
             reentrant: If an outer grant already holds the locks, reuse that grant and its options.
             within: The outer grant. For a `with` statement, it defaults to the enclosing `with` in this thread or task.
             detached: Ignore the caller's enclosing blocks and lost grants, and wait for their locks if necessary.
@@ -150,21 +157,27 @@ class Client:
         hold = self._hold if hold is None else check_seconds("hold", hold, _MIN_HOLD, 30 * DAY)
         margin = None if margin is None else check_seconds("margin", margin, 0, min(self._ttl, hold or DAY) / 2)
         paths, mode = check_paths(path, *more), check_mode(shared, permits, total_permits)
-        spec = LockSpec(paths, mode, check_wait(wait), hold, margin, check_value(value), reentrant, detached, on_lost=on_lost, link=link)
+        spec = LockSpec(
+            paths, mode, check_wait(wait), hold, margin, check_value(value), reentrant, detached,
+            on_lost=on_lost, link=link, priority=check_priority(priority), lock_delay=check_lock_delay(lock_delay),
+        )
         return Lock(self._ensure_core, spec, within)
 
-    def elect(self, path: str, name: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
+    def elect(
+        self, path: str, name: str, *,
+        margin: Seconds | None = None, priority: int = 0, lock_delay: Seconds = 0, on_lost: OnLost | None = None,
+    ) -> Lock:
         """Returns a leader election lock that publishes `name` to `leader` and `observe`. Candidates keep waiting during outages."""
         if not name:
             raise ValueError("a candidate name is required, such as the process's address")
-        lock = self.lock(path, value=name, margin=margin, on_lost=on_lost)
+        lock = self.lock(path, value=name, margin=margin, priority=priority, lock_delay=lock_delay, on_lost=on_lost)
         lock._spec = lock._spec._replace(waits_out_outages=True, hold=None)
         return lock
 
     def once(
         self, path: str, run_id: RunID, job: Callable[[Grant], object], *,
         retry: bool = False, rerun: bool = False, retention: Seconds | None = None,
-        wait: Seconds | None = None, hold: Seconds | None = None,
+        wait: Seconds | None = None, hold: Seconds | None = None, priority: int = 0, lock_delay: Seconds = 0,
     ) -> bool:
         """Calls `job(grant)` under the lock and returns True, or returns False if the run has already succeeded.
 
@@ -175,16 +188,19 @@ class Client:
             retention: Delete the record this long after the run ends. A named ID can then run again.
             wait, hold: As for `lock`. With a Schedule, `wait` also applies to outages. It defaults to the next scheduled
                 time, or one hour if the cluster is unavailable from the start. A run delayed past that time raises NotAcquired.
+            priority, lock_delay: As for `lock`.
         """
-        return OnceCall(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run(job)
+        lock = self.lock(path, hold=hold, priority=priority, lock_delay=lock_delay)
+        return OnceCall(lock, run_id, wait, retry=retry, rerun=rerun, retention=retention).run(job)
 
     async def once_async(
         self, path: str, run_id: RunID, job: Callable[[Grant], Awaitable[object]], *,
         retry: bool = False, rerun: bool = False, retention: Seconds | None = None,
-        wait: Seconds | None = None, hold: Seconds | None = None,
+        wait: Seconds | None = None, hold: Seconds | None = None, priority: int = 0, lock_delay: Seconds = 0,
     ) -> bool:
         """The asyncio version of `once`. The job is canceled if the lock is lost."""
-        return await OnceCall(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run_async(job)
+        lock = self.lock(path, hold=hold, priority=priority, lock_delay=lock_delay)
+        return await OnceCall(lock, run_id, wait, retry=retry, rerun=rerun, retention=retention).run_async(job)
 
     async def get_run_async(self, path: str, run_id: RunID) -> Run | None:
         """Returns the record for a run ID, if it exists."""
@@ -283,9 +299,15 @@ class Client:
 
     set_value = make_blocking(set_value_async)
 
-    async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
+    async def acquire_lease_async(
+        self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "", priority: int = 0, lock_delay: Seconds = 0
+    ) -> Lease:
         """Acquires exclusive locks on behalf of another process, which must call `adopt` with the secret within `ttl`."""
-        with AcquireSpan(LockSpec(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as spec:
+        untraced = LockSpec(
+            check_paths(path, *more), {}, check_wait(wait),
+            link=check_link(link), priority=check_priority(priority), lock_delay=check_lock_delay(lock_delay),
+        )
+        with AcquireSpan(untraced) as spec:
             seconds = check_seconds("ttl", ttl, 1, 30 * DAY)
             request = LeaseAcquireCall(self._ensure_core(), avoid_blocking_event_loop(spec), seconds, current_caller().locks)
             await request.wait()
@@ -308,8 +330,8 @@ class Client:
     async def close_async(self) -> None:
         """Reports all locks as lost, and waits up to one margin for their holders, but not for the caller's own blocks.
 
-        Grants from `acquire` are released after their margin. Open blocks keep their locks, and the client finishes
-        closing in the background when the last one exits. Other calls raise Closed.
+        Grants from `acquire` are released after their margin and lock delay. Open blocks keep their locks, and the client
+        finishes closing in the background when the last one exits. Other calls raise Closed.
         """
         self._closed_in_pid, core = os.getpid(), self._core
         if core and not core.is_inherited():

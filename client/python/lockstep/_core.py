@@ -94,6 +94,10 @@ class BackgroundCall[T]:
         """Ends the call because its core is shutting down."""
         self.fail(Closed(detail, reason))
 
+    def may_release_at_exit(self, *, is_process_idle: bool) -> bool:
+        """The process is idle if it has no other threads and has had no children that could be using the locks."""
+        return not self.granted or (is_process_idle and not self.in_block)
+
     def deadline(self) -> float:
         return self.started_at + self.core.timeout
 
@@ -318,7 +322,7 @@ class ClientCore:
         """Releases all locks. If an open block, a thread or a child process may be using them, they are left to expire."""
         is_only_thread = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
         for call in self.calls.copy():
-            if not call.granted or (is_only_thread and not had_children and not call.in_block):
+            if call.may_release_at_exit(is_process_idle=is_only_thread and not had_children):
                 call.stop()
         if not self.holding_calls():
             self.close()

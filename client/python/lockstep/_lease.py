@@ -68,7 +68,7 @@ class LeaseAcquireCall(LockCall):
         others: list[LockRequest] = [{"path": path, "mode": "MODE_EXCLUSIVE"} for path in spec.paths[1:]]
         self._request: AcquireLease = {
             "path": spec.paths[0], "mode": "MODE_EXCLUSIVE", "additionalLocks": others, "link": spec.link, "holdNs": round(ttl * 1e9),
-            "label": core.label, "host": core.hostname,
+            "label": core.label, "host": core.hostname, "priority": spec.priority, "lockDelayNs": round(spec.lock_delay * 1e9),
         }
         self._secret = ""
         self._is_detached = False

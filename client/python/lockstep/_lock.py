@@ -151,7 +151,7 @@ class Lock:
         with AcquireSpan(spec) as traced:
             call, calls = self._new_call(traced, origin, block), origin.caller.calls_by_number
             call.client, call.site, call.callers = self._get_core, origin.site, origin.caller.locks
-            call.in_block, call.has_bare_grant = bool(block), not block
+            call.in_block, call.is_bare, call.has_bare_grant = bool(block), not block, not block
             try:
                 call.core.submit(call, call.run)
                 calls[call.number] = call

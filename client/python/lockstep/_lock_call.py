@@ -58,7 +58,7 @@ class LockCall(BackgroundCall[None]):
 
     __slots__ = (
         "_executor_jobs", "_first_loss", "_is_stop_requested", "_on_lost", "_outer_calls", "bypassed", "callers", "client",
-        "context_parent", "ended", "event_loop", "has_bare_grant", "last_nested_call", "lost", "lost_inner_call", "margin",
+        "context_parent", "ended", "event_loop", "has_bare_grant", "is_bare", "last_nested_call", "lost", "lost_inner_call", "margin",
         "nested_waiters", "on_failed_check", "on_nested_call", "outer", "outer_loss_check", "record", "running_jobs", "runtime", "site",
         "spec",
     )
@@ -77,6 +77,8 @@ class LockCall(BackgroundCall[None]):
         """The file and line of the application's call."""
         self.callers: tuple[CallerLocks, ...] = ()
         """The task that made the call, if any, and its thread."""
+        self.is_bare = False
+        """True for a call without a block."""
         self.has_bare_grant = False
         """True for a call without a block, until its Grant is garbage collected."""
         self.on_failed_check: Callback | None = None
@@ -164,11 +166,23 @@ class LockCall(BackgroundCall[None]):
         self.core.holder_stopped.notify()
 
     async def _wait_after_loss(self) -> None:
-        await self._wait_for_stop(now() + self.margin)
+        margin_end = now() + self.margin
+        await self._wait_for_stop(margin_end)
         if self._is_kept_after_loss():
             await self._keep_beyond_margin()
         if self.has_bare_grant and self.record.held_tokens:  # a close starts its own margin, even long after the loss
-            await self._wait_for_stop(self.core.close_started_at + self.margin)
+            margin_end = max(margin_end, self.core.close_started_at + self.margin)
+            await self._wait_for_stop(margin_end)
+        while not self.stopped and (delay := self.release_delay()) and now() < margin_end + delay:
+            await self.record.changed.wait(margin_end + delay - now())
+
+    def release_delay(self) -> float:
+        """Returns the lock delay that the client must add before it releases a bare grant, since the server skips it after a release."""
+        record = self.record
+        return record.spec.lock_delay if self.is_bare and record.held_tokens and not record.is_revoked else 0
+
+    def may_release_at_exit(self, *, is_process_idle: bool) -> bool:
+        return super().may_release_at_exit(is_process_idle=is_process_idle) and not (self.granted and self.release_delay())
 
     async def _wait_for_stop(self, deadline: float) -> None:
         while not self.stopped and now() < deadline:

@@ -24,6 +24,8 @@ Seconds = float | timedelta
 DAY = 86_400
 DECADE = 3650 * DAY
 _MAX_VALUE_BYTES = 4096
+_MAX_PRIORITY = 1000
+_MAX_LOCK_DELAY = 3600
 
 
 class LockSpec(NamedTuple):
@@ -38,6 +40,8 @@ class LockSpec(NamedTuple):
     waits_out_outages: bool = False
     on_lost: Callable[[LockLost], object] | None = None
     link: str = ""
+    priority: int = 0
+    lock_delay: float = 0
     trace_context: str = ""
     lease_secret: str | None = None
     """The lease to adopt."""
@@ -75,6 +79,18 @@ def check_seconds(name: str, value: Seconds, minimum: float, maximum: float) -> 
 
 def check_wait(wait: Seconds | None) -> float:
     return math.inf if wait is None or wait == math.inf else check_seconds("wait", wait, 0, 30 * DAY)
+
+
+def check_priority(priority: int) -> int:
+    if type(priority) is not int:
+        raise TypeError(f"priority must be an int, not {type(priority).__name__}")
+    if not 0 <= priority <= _MAX_PRIORITY:
+        raise ValueError(f"priority is {priority}: must be between 0 and {_MAX_PRIORITY}")
+    return priority
+
+
+def check_lock_delay(lock_delay: Seconds) -> float:
+    return check_seconds("lock_delay", lock_delay, 0, _MAX_LOCK_DELAY)
 
 
 def check_paths(*paths: str) -> tuple[str, ...]:

@@ -320,6 +320,8 @@ class _AcquireRequest(SequencedRequest):
             acquire["additionalLocks"] = [{**spec.mode, "path": path} for path in others]
         if spec.link:
             acquire["link"] = spec.link
+        if spec.priority or spec.lock_delay:
+            acquire["priority"], acquire["lockDelayNs"] = spec.priority, round(spec.lock_delay * 1e9)
         if spec.hold:
             acquire["holdNs"], self._since_sent = round(spec.hold * 1e9), Countdown()
         return {"acquire": acquire, "traceContext": spec.trace_context} if spec.trace_context else {"acquire": acquire}

@@ -82,8 +82,12 @@ class DriverCall:
         except Exception as error:
             self.emit_error(error)
 
+    def parse_queue_options(self) -> dict[str, Any]:
+        return {"priority": int(self.args.get("priority", 0)), "lock_delay": float(self.args.get("delay", 0))}
+
     def build_lock(self) -> lockstep.Lock:
         options = self.parse_options(wait=float, hold=float, permits=int, total_permits=int, within=lambda id: calls[id].grant)
+        options |= self.parse_queue_options()
         if self.op == "drop":
             options["margin"] = 0.1
         elif "hold" not in options:
