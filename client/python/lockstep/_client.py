@@ -10,6 +10,7 @@ from ._blocks import avoid_blocking_event_loop, current_caller, wait_for_close
 from ._config import Config, ConfigResolver
 from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, LockLost, Unavailable
+from ._follow import Follower, ValueState
 from ._grant import Grant
 from ._lease import Lease, LeaseAcquireCall
 from ._link import ClusterLink, WantedCheck
@@ -279,6 +280,14 @@ class Client:
         return await self._routed_read(path, _reads.get_value)
 
     get_value = make_blocking(get_value_async)
+
+    def follow_value(self, path: str) -> Watch[Value]:
+        """Yields the current value, even if none is set, and then each change.
+
+        The first value includes every write that was acknowledged before this call. Changes can be skipped after a long
+        disconnection, but the values never go backward unless the cluster is restored from a backup.
+        """
+        return Watch(self, self._ensure_core(), check_paths(path)[0], False, Follower(ValueState()))
 
     async def set_value_async(self, path: str, value: str | bytes, *, if_version: int | None = None) -> int:
         """Sets the value of a free lock (up to 4,096 bytes) and returns the new version. An empty value clears it.

@@ -150,6 +150,12 @@ class Watch[T]:
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    async def __aenter__(self) -> Watch[T]:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
     __iter__ = __aiter__ = __enter__
 
     def __next__(self) -> T:
@@ -168,6 +174,7 @@ class Watch[T]:
             if self._pending_call.done.is_set and not self._pending_call.error and not events:
                 self._pending_call = _NextEventsCall(self._core, self._target, self._merged)
             await self._pending_call.wait()
-            for item in self._select(events.popleft()) if events else ():
-                return item
+            while events:
+                for item in self._select(events.popleft()):
+                    return item
         raise StopAsyncIteration

@@ -63,7 +63,7 @@ class DriverCall:
 
     async def run(self) -> None:
         try:
-            result = await getattr(self, "op_" + self.op)()
+            result = await getattr(self, "op_" + self.op.replace("-", "_"))()
             self.emit("ok" if result is None else f"ok {result}")
         except asyncio.CancelledError:
             self.emit("error Canceled :")
@@ -226,6 +226,11 @@ class DriverCall:
                     self.emit(f"value {event.path} {event.value.data.decode()}")
                     if "step" in self.args:
                         await self.jobs.get()
+
+    async def op_follow(self) -> None:
+        async with self.client.follow_value(self.paths[0]) as values:
+            async for value in values:
+                self.emit(f"value {value.version} {value.data.decode()}")
 
     async def op_observe(self) -> None:
         with self.client.observe(self.paths[0]) as leaders:
