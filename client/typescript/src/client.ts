@@ -14,18 +14,19 @@ import type { AcquireResult, LockSpec } from "./protocol.js";
 import { RateLimiterFactory } from "./rate.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
-import type { Charge, Job, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
+import type { Charge, Job, LeaseOptions, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
 
 const MAX_HOST_BYTES = 64;
 
 type Paths = string | readonly string[];
 type TryOptions = Omit<LockOptions, "waitMs">;
-type ElectOptions = Pick<LockOptions, "within" | "marginMs" | "signal">;
+type ElectOptions = Pick<LockOptions, "within" | "marginMs" | "priority" | "lockDelayMs" | "signal">;
 type WatchOptions = { recursive?: boolean; confirm?: boolean; signal?: AbortSignal };
 type AdoptOptions = Pick<LockOptions, "marginMs">;
 
 const { waitMs, ...TRY_LOCK_CHECKS } = check.LOCK_OPTIONS;
-const { within, holdMs, marginMs, link, signal } = check.LOCK_OPTIONS;
+const { within, holdMs, marginMs, priority, lockDelayMs, link, signal } = check.LOCK_OPTIONS;
+const ELECT_CHECKS = { within, marginMs, priority, lockDelayMs, signal };
 const RUN_CHECKS = { retry: check.flag, rerun: check.flag, retentionMs: check.msBetween(1, check.DECADE_MS) };
 
 const debug = debuglog("lockstep");
@@ -88,7 +89,7 @@ export class Client implements AsyncDisposable {
   elect<T>(path: string, name: string, options: ElectOptions, work: Work<T>): Promise<T>;
   elect(path: string, name: string, options?: ElectOptions): Promise<Grant>;
   async elect(path: string, name: string, ...args: unknown[]): Promise<unknown> {
-    const [options, work] = check.splitOptionsAndWork<LockOptions, Work<unknown>>(args, { within, marginMs, signal });
+    const [options, work] = check.splitOptionsAndWork<LockOptions, Work<unknown>>(args, ELECT_CHECKS);
     if (!name || typeof name !== "string") throw new TypeError("a candidate name is required, such as the process's address");
     const spec = check.buildLockSpec(path, { ...options, value: name }, { ttlMs: this.#options.ttlMs });
     return await runOrReturnGrant(this.#acquire({ ...spec, waitsOutOutages: true }, options), work, spec);
@@ -104,7 +105,7 @@ export class Client implements AsyncDisposable {
   once(path: string, runId: RunId, job: Job): Promise<boolean>;
   once(path: string, runId: RunId, options: OnceOptions, job: Job): Promise<boolean>;
   async once(path: string, runId: RunId, ...args: unknown[]): Promise<boolean> {
-    const [options, job] = check.splitOptionsAndWork<OnceOptions, Job>(args, { ...RUN_CHECKS, waitMs, within, holdMs, marginMs, signal });
+    const [options, job] = check.splitOptionsAndWork<OnceOptions, Job>(args, { ...RUN_CHECKS, waitMs, holdMs, ...ELECT_CHECKS });
     if (!job) throw new TypeError("once requires a job callback");
     const query = buildRunQuery(path, runId);
     const spec = check.buildLockSpec(path, options, this.#options);
@@ -244,9 +245,9 @@ export class Client implements AsyncDisposable {
    * Acquires exclusive locks on behalf of another process, which must call `adopt` with the secret within `ttlMs`.
    * Does not wait by default.
    */
-  async acquireLease(paths: Paths, options: { ttlMs: number; waitMs?: number; link?: string; signal?: AbortSignal }): Promise<Lease> {
+  async acquireLease(paths: Paths, options: LeaseOptions): Promise<Lease> {
     const leaseTTL = check.msBetween(1000, 30 * check.DAY_MS);
-    leaseTTL(check.checkOptions(options, { ttlMs: leaseTTL, waitMs, link, signal }).ttlMs, "ttlMs");
+    leaseTTL(check.checkOptions(options, { ttlMs: leaseTTL, waitMs, priority, lockDelayMs, link, signal }).ttlMs, "ttlMs");
     const spec = check.buildLockSpec(paths, { ...options, waitMs: options.waitMs ?? 0 }, {});
     return await traceAcquire(spec, (traced) => this.#requestLease(traced, options.ttlMs, options.signal));
   }

@@ -49,6 +49,16 @@ export class HeldLocks implements GrantHolder {
   /** Returns the whole stop margin until there is a loss. */
   marginLeftMs = () => Math.min(this.granted.marginMs, timeLeft(this.#loss?.margin));
 
+  /**
+   * Returns the rest of a margin that is extended by the lock delay. The server applies no delay after a release,
+   * so the client waits it out before it releases a grant that may be in use. A revocation skips it.
+   */
+  delayedMarginLeftMs(margin = this.#loss?.margin): number {
+    const { state, lockDelayMs } = this.granted;
+    const delayMs = state.isRevoked || !this.#mayHoldLocks() ? 0 : lockDelayMs;
+    return timeLeft(margin && { ...margin, durationMs: margin.durationMs + delayMs });
+  }
+
   update(state: GrantState): void {
     Object.assign(this.granted.state, state);
     this.#scheduleCheck(0);
@@ -126,15 +136,18 @@ export class HeldLocks implements GrantHolder {
   #checkValidity(): void {
     if (!this.lossError()) return this.#scheduleCheck(this.#validMs() - this.granted.marginMs);
     if (this.marginLeftMs()) return this.#scheduleCheck(this.marginLeftMs());
-    const closeLeftMs = timeLeft(this.#closeMargin);
+    const delayLeftMs = this.delayedMarginLeftMs();
+    const closeLeftMs = this.#closeMargin ? this.delayedMarginLeftMs(this.#closeMargin) : Infinity;
     for (const user of this.users) user.onMarginEnd(!closeLeftMs || !this.#mayHoldLocks());
-    if (this.users.size && this.#mayHoldLocks() && !this.#hasWarnedOfKeptLock) {
+    if (this.users.size && !delayLeftMs && this.#mayHoldLocks() && !this.#hasWarnedOfKeptLock) {
       this.#hasWarnedOfKeptLock = true;
       const cause = this.hasOpenBlock() ? "its callback or block has not finished" : "its grant has not been released";
       this.channel.log("warn", `lock ${this.paths.join(", ")} was lost, but is still held because ${cause}`);
     }
-    if (!this.#closeMargin) return;
-    if ([...this.users].some((user) => !user.isOpenBlock)) this.#scheduleCheck(closeLeftMs);
-    else this.#resolveStopped();
+    const hasBareGrant = [...this.users].some((user) => !user.isOpenBlock);
+    const closeWaitMs = timeLeft(this.#closeMargin); // `close` does not wait for the lock delay
+    if (this.#closeMargin && !(hasBareGrant && closeWaitMs)) this.#resolveStopped();
+    const nextCheckMs = Math.min(delayLeftMs || Infinity, hasBareGrant ? closeWaitMs || closeLeftMs : Infinity);
+    if (nextCheckMs < Infinity) this.#scheduleCheck(nextCheckMs);
   }
 }

@@ -8,6 +8,8 @@ export const DAY_MS = 86_400_000;
 export const DECADE_MS = 3650 * DAY_MS;
 export const DEFAULT_TTL_MS = 30_000;
 const MAX_VALUE_BYTES = 4096;
+const MAX_PRIORITY = 1000;
+const MAX_LOCK_DELAY_MS = 3_600_000;
 
 type OptionCheck = (value: unknown, name: string) => void;
 
@@ -21,6 +23,13 @@ export function msBetween(min: number, max: number): OptionCheck {
   return (value, name) => {
     if (typeof value !== "number") throw new TypeError(`${name} must be a number of milliseconds`);
     if (!(min <= value && value <= max)) throw new RangeError(`${name} is ${value}: must be between ${min} and ${max} milliseconds`);
+  };
+}
+
+export function integerBetween(min: number, max: number): OptionCheck {
+  return (value, name) => {
+    if (typeof value !== "number" || !Number.isInteger(value)) throw new TypeError(`${name} must be an integer`);
+    if (value < min || value > max) throw new RangeError(`${name} is ${value}: must be between ${min} and ${max}`);
   };
 }
 
@@ -39,6 +48,8 @@ export const LOCK_OPTIONS: Record<keyof LockOptions, OptionCheck> = {
   shared: flag,
   permits: integer,
   totalPermits: integer,
+  priority: integerBetween(0, MAX_PRIORITY),
+  lockDelayMs: msBetween(0, MAX_LOCK_DELAY_MS),
   value: bytes,
   link: text,
   reentrant: flag,
@@ -115,5 +126,6 @@ export function buildLockSpec(paths: string | readonly string[], options: LockOp
   const mode: LockMode = totalPermits
     ? { mode: "MODE_PERMIT", permits, totalPermits }
     : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
-  return { paths: checkPaths(paths), mode, waitMs, holdMs, marginMs, minMarginMs: options.marginMs, value, reentrant, link: options.link };
+  const { marginMs: minMarginMs, priority, lockDelayMs, link } = options;
+  return { paths: checkPaths(paths), mode, waitMs, holdMs, marginMs, minMarginMs, priority, lockDelayMs, value, reentrant, link };
 }

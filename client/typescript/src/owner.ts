@@ -117,8 +117,9 @@ export class CallFrame implements HeldLocksUser {
 
   /** Releases the locks unless the application may still be using them. It may be hung, so it must not prevent an exit. */
   onMarginEnd(mustGiveUp: boolean): void {
+    const isAbandoned = this.#isDropped && !this.held.delayedMarginLeftMs();
     this.keepProcessAlive(false);
-    if (!this.isOpenBlock && (mustGiveUp || this.#isInterrupted || this.#isDropped)) this.release().catch(() => {});
+    if (!this.isOpenBlock && (mustGiveUp || this.#isInterrupted || isAbandoned)) this.release().catch(() => {});
   }
 
   /** A valid grant stays held, because its work may still be running. A lost one is released when its margin has ended. */

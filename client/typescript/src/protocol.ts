@@ -28,6 +28,8 @@ export interface LockSpec {
   marginMs: number;
   /** The margin that the caller asked for, which a reentered grant must also have. */
   minMarginMs?: number;
+  priority?: number;
+  lockDelayMs?: number;
   /** In base64. */
   value?: string;
   reentrant?: boolean;
@@ -47,6 +49,7 @@ export interface GrantState {
   lease?: Countdown;
   /** The message and reason code, if the server has terminated the grant or is revoking it. */
   stopCause?: [why: string, reason: string];
+  isRevoked?: boolean;
   ended?: boolean;
 }
 
@@ -58,6 +61,7 @@ export interface AcquireResult {
   grants: GrantedLock[];
   mode: LockMode;
   marginMs: number;
+  lockDelayMs: number;
   /** The ID used in session validity updates, or 0 for a lease. */
   session: number;
 }

@@ -11,10 +11,7 @@ const MAX_PERMITS = 1e15;
 const MAX_UNHASHED_KEY_BYTES = 1024;
 const HASH_PREFIX = "lockstep-sha256:";
 
-const countUpTo = (max: number) => (value: unknown, name: string) => {
-  if (typeof value !== "number" || !Number.isInteger(value)) throw new TypeError(`${name} must be an integer`);
-  if (value < 1 || value > max) throw new RangeError(`${name} is ${value}: must be between 1 and ${max}`);
-};
+const countUpTo = (max: number) => check.integerBetween(1, max);
 
 const RATE_CHECKS = { rate: countUpTo(MAX_PERMITS), periodMs: check.msBetween(1, check.DECADE_MS), burst: countUpTo(MAX_PERMITS) };
 const OPTION_CHECKS = { waitMs: check.LOCK_OPTIONS.waitMs, signal: check.LOCK_OPTIONS.signal };

@@ -61,6 +61,13 @@ export interface LockOptions {
   permits?: number;
   /** The total number of permits in the semaphore. */
   totalPermits?: number;
+  /** The queue priority, from 0 (the default) to 1,000. Higher is served first if the namespace's policy uses priorities. */
+  priority?: number;
+  /**
+   * Keeps the locks unavailable for this long, up to 1 hour, after they expire or an operator breaks them. It also
+   * extends the margin of a grant without a block that is closed, or lost and garbage collected.
+   */
+  lockDelayMs?: number;
   /** The value of the first lock while it is held. */
   value?: string | Uint8Array;
   /** An HTTP(S) URL for your job or trace, shown to other users while you hold the locks. */
@@ -113,6 +120,13 @@ export interface Grant extends Fence, AsyncDisposable {
 
 /** A callback that runs with the lock held. The lock is released when its result settles. */
 export type Work<T> = (grant: Grant) => T | PromiseLike<T>;
+
+export interface LeaseOptions extends Pick<LockOptions, "priority" | "lockDelayMs" | "link" | "signal"> {
+  /** How long the lease lasts unless a process adopts it, from 1,000 ms to 30 days. */
+  ttlMs: number;
+  /** How long to wait before failing with NotAcquiredError. Defaults to 0. */
+  waitMs?: number;
+}
 
 /** Locks that are controlled by a secret instead of a session. They are not renewed until a process adopts them. */
 export interface Lease extends Fence {
@@ -187,7 +201,8 @@ export type RunId = string | Date | Schedule;
 /** A job callback. It receives the normalized run ID, and succeeds unless it throws or rejects. */
 export type Job = (grant: Grant, runId: string) => unknown;
 
-export interface OnceOptions extends Pick<LockOptions, "waitMs" | "within" | "holdMs" | "marginMs" | "signal"> {
+export interface OnceOptions
+  extends Pick<LockOptions, "waitMs" | "within" | "holdMs" | "marginMs" | "priority" | "lockDelayMs" | "signal"> {
   /** Run again if the last attempt failed or never finished. The job must be safe to repeat. */
   retry?: boolean;
   /** Run again even after a success. Every call with this option runs the job. */

@@ -47,11 +47,16 @@ class DriverCall {
       marginMs: "hold" in this.args ? undefined : (calls.get(this.args.client)!.msArg("ttl")! * 2) / 5,
       permits: this.numberArg("permits"),
       totalPermits: this.numberArg("total_permits"),
+      ...this.queueOptions,
       shared: "shared" in this.args,
       reentrant: "reentrant" in this.args,
       within: calls.get(this.args.within)?.grant,
       signal: this.canceler.signal,
     };
+  }
+
+  get queueOptions(): Pick<LockOptions, "priority" | "lockDelayMs"> {
+    return { priority: this.numberArg("priority"), lockDelayMs: this.msArg("delay") };
   }
 
   numberArg = (name: string) => (name in this.args ? Number(this.args[name]) : undefined);
@@ -122,8 +127,8 @@ const operations: Record<string, (call: DriverCall) => unknown> = {
 
   set: ({ client, paths, args }) => client.setValue(paths[0], args.value, args.if_version ? { ifVersion: BigInt(args.if_version) } : {}),
   get: async ({ client, paths }) => (await client.getValue(paths[0])).text,
-  async lease({ client, paths, msArg, canceler: { signal } }) {
-    return (await client.acquireLease(paths, { ttlMs: msArg("ttl")!, waitMs: msArg("wait"), signal })).secret;
+  async lease({ client, paths, msArg, queueOptions, canceler: { signal } }) {
+    return (await client.acquireLease(paths, { ttlMs: msArg("ttl")!, waitMs: msArg("wait"), ...queueOptions, signal })).secret;
   },
 
   async once({ client, paths, args, msArg, holdUntilReleased }) {

@@ -50,7 +50,7 @@ export class AcquireRecord {
   }
 
   markRevoked(detail: string): void {
-    this.update({ stopCause: this.state.stopCause ?? [detail, "revoked"] });
+    this.update({ stopCause: this.state.stopCause ?? [detail, "revoked"], isRevoked: true });
   }
 
   markEnded(detail: string, reason: string): void {

@@ -94,7 +94,7 @@ export class SessionLockCall extends LockCall {
   }
 
   #requestBody(header: RequestHeader): Acquire {
-    const { paths, mode, waitMs, holdMs, link } = this.spec;
+    const { paths, mode, waitMs, holdMs, priority, lockDelayMs, link } = this.spec;
     const [path, ...others] = sortPaths(paths);
     return {
       header,
@@ -106,6 +106,8 @@ export class SessionLockCall extends LockCall {
       additionalLocks: others.length ? others.map((other) => ({ path: other, ...mode })) : undefined,
       waitNs: waitMs === Infinity ? -1 : waitMs && nanoseconds(Math.max(this.waitLeftMs(), 1)),
       holdNs: holdMs && nanoseconds(holdMs),
+      priority,
+      lockDelayNs: lockDelayMs && nanoseconds(lockDelayMs),
       link,
     };
   }

@@ -174,7 +174,8 @@ export class ClientCore implements CallContext {
     const { record, spec, session } = call;
     const { state, grants } = record; // not a copy, so the result includes every update until it is sent
     record.onUpdate = () => this.postMessage({ kind: "grant", id, state });
-    return { state, grants, mode: spec.mode, marginMs: spec.marginMs, session: session?.stream.localID ?? 0 };
+    const { mode, marginMs, lockDelayMs = 0 } = spec;
+    return { state, grants, mode, marginMs, lockDelayMs, session: session?.stream.localID ?? 0 };
   }
 
   async #awaitResponse(id: number, request: WaitingRequest): Promise<NodeFrame> {

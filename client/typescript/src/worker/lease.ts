@@ -94,11 +94,12 @@ export class LeaseAcquireCall extends LockCall {
   }
 
   #requestBody(): AcquireLease {
-    const { paths, mode, waitMs, link } = this.spec;
+    const { paths, mode, waitMs, priority, lockDelayMs = 0, link } = this.spec;
     const { label, host } = this.context.settings;
     const [first, ...additionalLocks] = paths.map((path) => ({ path, ...mode }));
     const waitNs = waitMs === Infinity ? -1 : waitMs && nanoseconds(Math.max(this.waitLeftMs(), 1));
-    return { ...first, additionalLocks, holdNs: nanoseconds(this.ttlMs), waitNs, secret: toBase64(this.secret), label, host, link };
+    const [holdNs, lockDelayNs] = [nanoseconds(this.ttlMs), nanoseconds(lockDelayMs)];
+    return { ...first, additionalLocks, holdNs, waitNs, priority, lockDelayNs, secret: toBase64(this.secret), label, host, link };
   }
 }
 
