@@ -5,6 +5,7 @@ import { debuglog } from "node:util";
 import { onAbort, openChannels, WorkerChannel } from "./channel.js";
 import { findClustersSharingCA, resolveConfig } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
+import { type Follow, FollowedValue, selectConfirmedUpdates, VALUE_EVENT_KINDS } from "./follow.js";
 import { frameOf, openBlocks, runOrReturnGrant, warnOfSelfWait } from "./grant.js";
 import { HeldLocks } from "./held-locks.js";
 import { buildRunQuery, parseRun, RunAttempt, RunWaitPolicy } from "./once.js";
@@ -171,7 +172,7 @@ export class Client implements AsyncDisposable {
   observe(path: string, options: { signal?: AbortSignal } = {}): AsyncGenerator<Leader | null, void> {
     let leader: Leader | null = null;
     return this.#watch(path, check.checkOptions(options, { signal }), ({ kind, value }) => {
-      if (["reset", "listed", "value_set", "value_cleared"].includes(kind)) leader = leaderFromValue(value);
+      if (VALUE_EVENT_KINDS.includes(kind)) leader = leaderFromValue(value);
       return ["current", "value_set", "value_cleared"].includes(kind) ? [leader] : [];
     });
   }
@@ -186,12 +187,27 @@ export class Client implements AsyncDisposable {
     return this.#watch(path, check.checkOptions(options, { recursive: check.flag, confirm: check.flag, signal }), select);
   }
 
-  #watch<T>(path: string, options: WatchOptions, select: (event: LockEvent) => T[]): AsyncGenerator<T, void> {
+  /**
+   * Yields the current value of a lock, and then each change. An absent value has version 0. It resumes after outages,
+   * and may then skip changes, but never goes back to an older value unless the cluster is restored from a backup.
+   */
+  followValue(path: string, options: { signal?: AbortSignal } = {}): AsyncGenerator<Value, void> {
+    return this.#follow(path, check.checkOptions(options, { signal }), new FollowedValue());
+  }
+
+  readonly #follow: Follow = (path, options, state) =>
+    this.#watch(path, { ...options, awaitsConfirmation: true }, selectConfirmedUpdates(state));
+
+  #watch<T>(
+    path: string,
+    options: WatchOptions & { awaitsConfirmation?: boolean },
+    select: (event: LockEvent) => T[],
+  ): AsyncGenerator<T, void> {
     check.text(path, "a path");
     let stop = async () => {};
     async function* read(client: Client): AsyncGenerator<T, void> {
       const channel = client.#ensureChannel();
-      const started = channel.call("watch", path, options.recursive ?? false);
+      const started = channel.call("watch", path, options.recursive ?? false, options.awaitsConfirmation ?? false);
       stop = () => started.then((id) => channel.call("release", id)).then(ignore, ignore);
       const stopListening = options.signal && onAbort(options.signal, stop); // the generator may never be resumed
       try {

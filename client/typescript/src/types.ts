@@ -181,6 +181,8 @@ export interface LockEvent {
   readonly kind: string;
   readonly path: string;
   readonly token: bigint;
+  /** The tokens of all holders. Only set in a "listed" event. */
+  readonly holderTokens?: readonly bigint[];
   readonly value: Value;
   readonly reason: string;
 }

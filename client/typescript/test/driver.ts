@@ -168,6 +168,9 @@ const operations: Record<string, (call: DriverCall) => unknown> = {
       }
     }
   },
+  async follow({ client, paths, emit, canceler: { signal } }) {
+    for await (const { version, text } of client.followValue(paths[0], { signal })) emit(`value ${version} ${text}`);
+  },
   async observe({ client, paths, emit, canceler: { signal } }) {
     for await (const leader of client.observe(paths[0], { signal })) emit(`leader ${leader?.name ?? "none"}`);
   },

@@ -144,8 +144,8 @@ export class ClientCore implements CallContext {
     return this.#withTimeout(new RouteTarget(this.router, prefix), (isWanted) => listRuns(this.router, prefix, isWanted));
   }
 
-  async watch(id: number, path: string, recursive: boolean) {
-    this.#watches.set(id, new MergedWatch(this.router, [path, recursive]));
+  async watch(id: number, path: string, recursive: boolean, awaitsConfirmation: boolean) {
+    this.#watches.set(id, new MergedWatch(this.router, [path, recursive], awaitsConfirmation));
     return id;
   }
 

@@ -25,6 +25,7 @@ export class MergedWatch {
   constructor(
     readonly router: Router,
     readonly scope: PathScope,
+    readonly awaitsConfirmation: boolean,
   ) {}
 
   /** Returns the next events, or none once the watch is closed. */
@@ -32,7 +33,9 @@ export class MergedWatch {
     const { router, scope } = this;
     while (!this.#events.length && !this.#closed) {
       if (this.#error) throw this.#error;
-      if (!this.#watches.length) this.#watches = [...router.linksFor(scope)].map((link) => new ClusterWatch(link, scope, this.#changed));
+      if (!this.#watches.length) {
+        this.#watches = [...router.linksFor(scope)].map((link) => new ClusterWatch(link, scope, this.#changed, this.awaitsConfirmation));
+      }
       this.#collectEvents();
       if (this.#mustRestart()) {
         await this.#restart();

@@ -24,6 +24,7 @@ export class WatchSocket extends FrameSocket<WatchRequest, WatchFrame> {
   readonly #listener: WatchSocketListener;
   #lastID = 0;
   #isConfirming = false;
+  #isConfirmationDue = false;
   #lastConfirmRequest = { throughID: 0, ageMs: 0 };
 
   constructor(node: Node, listener: WatchSocketListener) {
@@ -46,6 +47,12 @@ export class WatchSocket extends FrameSocket<WatchRequest, WatchFrame> {
     this.write({ stop: { watch } });
   }
 
+  /** Requests a confirmation without waiting for the next tick. Calls share a request while one is in flight. */
+  confirmSoon(): void {
+    this.#isConfirmationDue = true;
+    queueMicrotask(() => this.#isConfirmationDue && this.#requestConfirmation());
+  }
+
   protected expectsData(): boolean {
     return this.#isConfirming;
   }
@@ -61,18 +68,25 @@ export class WatchSocket extends FrameSocket<WatchRequest, WatchFrame> {
     const error = frame.unconfirmed && errorFromProblem(frame.unconfirmed);
     if (error && error.reason !== "busy") return this.close(error); // the node may be partitioned
     this.#listener.onConfirmation(error ? "unconfirmed" : "confirmed", this.#lastConfirmRequest.throughID);
+    if (this.#isConfirmationDue && !error) this.#requestConfirmation();
   }
 
   protected onTick(): void {
     const last = this.#lastConfirmRequest;
-    if (!this.welcome || this.#isConfirming || (last.throughID === this.#lastID && this.ageMs - last.ageMs < CONFIRM_INTERVAL_MS)) return;
-    this.#isConfirming = true;
-    this.#lastConfirmRequest = { throughID: this.#lastID, ageMs: this.ageMs };
-    this.write({ confirm: {} });
-    this.#node.openSocket(); // its keepalives detect an unresponsive node between confirmations
+    const isRecent = last.throughID === this.#lastID && this.ageMs - last.ageMs < CONFIRM_INTERVAL_MS;
+    if (this.#isConfirmationDue || !isRecent) this.#requestConfirmation();
   }
 
   protected onClose(error: Error): void {
     this.#listener.onClose(error);
+  }
+
+  #requestConfirmation(): void {
+    if (!this.welcome || this.error || this.#isConfirming) return;
+    this.#isConfirming = true;
+    this.#isConfirmationDue = false;
+    this.#lastConfirmRequest = { throughID: this.#lastID, ageMs: this.ageMs };
+    this.write({ confirm: {} });
+    this.#node.openSocket(); // its keepalives detect an unresponsive node between confirmations
   }
 }

@@ -32,6 +32,7 @@ export class ClusterWatch implements TopicWatch {
     readonly link: ClusterLink,
     readonly scope: PathScope,
     readonly changed: Condition,
+    readonly awaitsConfirmation: boolean,
   ) {
     this.#stream = streamsByLink.get(link) ?? new WatchStream(link);
     streamsByLink.set(link, this.#stream);
@@ -160,7 +161,7 @@ class WatchStream {
 
   #handleOpen(socket: WatchSocket, epoch: string): void {
     if (!this.#topicsByWatch.size) return socket.close(SOCKET_UNUSED);
-    this.#connection = { socket, epoch, subscriptions: new Map() };
+    this.#connection = { socket, epoch, subscriptions: new Map(), listingIDs: new WeakMap() };
     for (const [watch, topic] of this.#topicsByWatch) {
       this.#checkEpoch(watch);
       this.#changedTopics.add(topic);
@@ -183,8 +184,9 @@ class WatchStream {
 
   #handleConfirmation(kind: "confirmed" | "unconfirmed", throughID: number): void {
     this.#failureCount = 0;
-    for (const { id, watches } of this.#connection!.subscriptions.values()) {
-      if (id <= throughID) for (const watch of watches) watch.reportConfirmation(kind);
+    const { subscriptions, listingIDs } = this.#connection!;
+    for (const { id, watches } of subscriptions.values()) {
+      for (const watch of watches) if (Math.max(id, listingIDs.get(watch) ?? 0) <= throughID) watch.reportConfirmation(kind);
     }
   }
 

@@ -23,6 +23,8 @@ export function parseEvent(kind: string, message: Event & Lock): LockEvent {
 export interface TopicWatch {
   /** The position of the last event received. 0 requests a listing. */
   resumeAfter: bigint;
+  /** Set if the watch is useless until its listing is confirmed. */
+  readonly awaitsConfirmation: boolean;
   setListing(listing: { locks: LockEvent[]; table?: RoutingTable }, position: bigint): void;
   pushEvents(events: LockEvent[]): void;
   reportConfirmation(kind: "confirmed" | "unconfirmed"): void;
@@ -35,13 +37,15 @@ export interface Subscription {
   readonly id: number;
   position: bigint;
   watches: Set<TopicWatch>;
-  readonly listedLocks: LockEvent[];
+  readonly listedLocks: (LockEvent & { holderTokens: bigint[] })[];
 }
 
 /** The subscriptions on one socket. */
 export interface WatchConnection {
   readonly socket: WatchSocket;
   readonly subscriptions: Map<number, Subscription>;
+  /** The subscription that listed each watch. A confirmation that was requested before it says nothing about that listing. */
+  readonly listingIDs: WeakMap<TopicWatch, number>;
 }
 
 /** Has at most two subscriptions: one that delivers events, and one that is fetching a listing for new watches. */
@@ -96,11 +100,19 @@ export class WatchTopic {
 
   addPage(connection: WatchConnection, subscription: Subscription, { locks = [], more, readInfo = {} }: LockList): void {
     const { listedLocks } = subscription;
-    for (const lock of locks) if (listedLocks.at(-1)?.path !== lock.path) listedLocks.push(parseEvent("listed", lock));
+    for (const lock of locks) {
+      // A lock with many holders is split across consecutive records.
+      if (listedLocks.at(-1)?.path !== lock.path) listedLocks.push({ ...parseEvent("listed", lock), holderTokens: [] });
+      for (const { token } of lock.holders ?? []) listedLocks.at(-1)!.holderTokens.push(BigInt(token!));
+    }
     if (more) return;
     const listing = { locks: listedLocks.splice(0), table: readInfo.routes && new RoutingTable(readInfo.routes) };
     subscription.position = positionKey(readInfo.position);
-    for (const watch of subscription.watches) watch.setListing(listing, subscription.position);
+    for (const watch of subscription.watches) {
+      watch.setListing(listing, subscription.position);
+      connection.listingIDs.set(watch, subscription.id);
+      if (watch.awaitsConfirmation) connection.socket.confirmSoon();
+    }
     // The subscription that is further behind can serve the watches of both.
     const live = this.#live;
     const [kept, redundant] = live && live.position <= subscription.position ? [live, subscription] : [subscription, live];
