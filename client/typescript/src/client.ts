@@ -2,6 +2,7 @@ import { hostname } from "node:os";
 import { basename } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { debuglog } from "node:util";
+import { type BarrierClient, newDoubleBarrier, newGate } from "./barrier.js";
 import { onAbort, openChannels, WorkerChannel } from "./channel.js";
 import { findClustersSharingCA, resolveConfig } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
@@ -13,6 +14,7 @@ import * as check from "./options.js";
 import { CallFrame } from "./owner.js";
 import type { AcquireResult, LockSpec } from "./protocol.js";
 import { RateLimiterFactory } from "./rate.js";
+import type { DoubleBarrier, Gate } from "./recipe-types.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
 import type { Charge, Job, LeaseOptions, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
@@ -161,6 +163,28 @@ export class Client implements AsyncDisposable {
   /** Like `RateLimiter.take`, for up to 8 limiters in one cluster. It applies all charges or none. */
   takeAll(charges: readonly Charge[], options?: RateOptions): Promise<RateResult> {
     return this.#rateLimits.takeAll(charges, options);
+  }
+
+  /** Returns the gate at a path. */
+  gate(path: string): Gate {
+    return newGate(this.#recipeClient(), path);
+  }
+
+  /** Returns the double barrier at a path, which opens for `count` participants. */
+  doubleBarrier(path: string, count: number): DoubleBarrier {
+    return newDoubleBarrier(this.#recipeClient(), path, count);
+  }
+
+  #recipeClient(): BarrierClient {
+    return {
+      follow: this.#follow,
+      watch: this.watch.bind(this),
+      setValue: this.setValue.bind(this),
+      lockUnlessMoved: async (path, options) => {
+        const spec = { ...check.buildLockSpec(path, options, this.#options), failsIfMoved: true };
+        return (await runOrReturnGrant(this.#acquire(spec, options), undefined, spec)) as Grant;
+      },
+    };
   }
 
   /** Returns the current leader of an election. */

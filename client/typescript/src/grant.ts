@@ -2,7 +2,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { WorkerChannel } from "./channel.js";
-import { LockstepError, RejectedError } from "./errors.js";
+import { LockLostError, LockstepError, RejectedError } from "./errors.js";
 import { checkOptions, encodeValue, flag, LOCK_OPTIONS } from "./options.js";
 import { type CallFrame, overlaps } from "./owner.js";
 import type { LockSpec } from "./protocol.js";
@@ -26,6 +26,11 @@ export function frameOf(grant: Grant, channel: WorkerChannel): CallFrame {
   const frame = framesByGrant.get(grant);
   if (frame?.held.channel !== channel) throw new RejectedError("`within` must be a grant of the same client", "invalid");
   return frame;
+}
+
+/** Handles the error of a release whose caller does not report losses. */
+export function ignoreLoss(error: unknown): void {
+  if (!(error instanceof LockLostError)) throw error;
 }
 
 export function warnOfSelfWait(channel: WorkerChannel, frame: CallFrame, spec: LockSpec): void {

@@ -4,6 +4,7 @@ import { Client } from "./client.js";
 
 export { Client };
 export * from "./errors.js";
+export type * from "./recipe-types.js";
 export type * from "./types.js";
 
 /** The default client. It reads the same configuration as the `lockstep` CLI. */

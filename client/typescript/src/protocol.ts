@@ -4,6 +4,7 @@ import type { Countdown } from "./clock.js";
 import type { Config, Logger } from "./types.js";
 
 export const RELEASE_TIMEOUT_MS = 2000;
+export const MIN_DEADLINE_MS = 3000; // long enough for a non-blocking request to survive an election
 
 export const isPEM = (value: string) => value.includes("-----BEGIN");
 
@@ -34,6 +35,8 @@ export interface LockSpec {
   value?: string;
   reentrant?: boolean;
   waitsOutOutages?: boolean;
+  /** Fails with the reason "moved" instead of following the path to another cluster. */
+  failsIfMoved?: boolean;
   link?: string;
   /** The W3C trace context in its binary form, in base64. */
   traceContext?: string;

@@ -4,7 +4,7 @@ import { AsyncResource } from "node:async_hooks";
 import { readdirSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { Client, type Grant, type LockOptions } from "lockstep-client";
+import { Client, type Grant, type LockOptions, type WaitOptions } from "lockstep-client";
 
 const BUILTIN_ERRORS: Record<string, string> = { AbortError: "Canceled", RangeError: "Rejected", TypeError: "Rejected" };
 
@@ -44,7 +44,7 @@ class DriverCall {
     return {
       waitMs: this.msArg("wait"),
       holdMs: this.msArg("hold"),
-      marginMs: "hold" in this.args ? undefined : (calls.get(this.args.client)!.msArg("ttl")! * 2) / 5,
+      marginMs: this.marginMs,
       permits: this.numberArg("permits"),
       totalPermits: this.numberArg("total_permits"),
       ...this.queueOptions,
@@ -53,6 +53,14 @@ class DriverCall {
       within: calls.get(this.args.within)?.grant,
       signal: this.canceler.signal,
     };
+  }
+
+  get marginMs(): number | undefined {
+    return "hold" in this.args ? undefined : (calls.get(this.args.client)!.msArg("ttl")! * 2) / 5;
+  }
+
+  get waitOptions(): WaitOptions {
+    return { waitMs: this.msArg("wait"), signal: this.canceler.signal };
   }
 
   get queueOptions(): Pick<LockOptions, "priority" | "lockDelayMs"> {
@@ -156,6 +164,15 @@ const operations: Record<string, (call: DriverCall) => unknown> = {
     return `${Number(allowed)} ${remaining} ${retryAfterMs / 1000}`;
   },
   reset: ({ limiter }) => limiter().reset(),
+
+  "gate-close": ({ client, paths }) => client.gate(paths[0]).close(),
+  "gate-open": ({ client, paths }) => client.gate(paths[0]).open(),
+  "gate-wait": ({ client, paths, waitOptions }) => client.gate(paths[0]).wait(waitOptions),
+  async barrier({ client, paths, numberArg, waitOptions, marginMs, holdUntilReleased }) {
+    await using participant = await client.doubleBarrier(paths[0], numberArg("count")!).enter({ ...waitOptions, marginMs });
+    await holdUntilReleased(participant.grant);
+    await participant.leave({ signal: waitOptions.signal });
+  },
 
   async watch(call) {
     const options = { recursive: true, confirm: "confirm" in call.args, signal: call.canceler.signal };

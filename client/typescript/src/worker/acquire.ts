@@ -39,6 +39,7 @@ export class SessionLockCall extends LockCall {
         this.updateSendQueues();
         this.attemptStartedAt = now();
         if (isMoveError(error)) await this.target.followMove(error);
+        if (this.spec.failsIfMoved && this.target.isOutdated()) throw new RejectedError("the lock has moved to another cluster", "moved");
       }
     } catch (error) {
       if (!(error instanceof NotAcquiredError) || error instanceof DeadlockError || !this.context.mayExplain()) throw error;

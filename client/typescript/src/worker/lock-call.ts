@@ -2,7 +2,7 @@
 
 import { now, timeLeft } from "../clock.js";
 import { LockstepError, NotAcquiredError, UnavailableError } from "../errors.js";
-import type { LockSpec, WorkerSettings } from "../protocol.js";
+import { type LockSpec, MIN_DEADLINE_MS, type WorkerSettings } from "../protocol.js";
 import { AcquireRecord } from "./acquire-record.js";
 import type { ClusterLink } from "./link.js";
 import { type Router, RouteTarget } from "./router.js";
@@ -13,7 +13,6 @@ import type { Session } from "./session.js";
 import { Condition, type Semaphore } from "./sync.js";
 
 const RESPONSE_ALLOWANCE_MS = 1000; // how long a healthy cluster may need to respond
-const MIN_DEADLINE_MS = 3000; // long enough for a non-blocking request to survive an election
 const MAX_SLEEP_MS = 2500;
 const CATCH_UP_MS = 3000;
 const PROCESS_PAUSE_THRESHOLD_MS = 1000;

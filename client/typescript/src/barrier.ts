@@ -1,0 +1,135 @@
+// Gates and double barriers. See "Recipes" in docs/internals/protocol.md.
+
+import { ClosedError, LockLostError, LockstepError, UnavailableError, ValueChangedError } from "./errors.js";
+import { type Follow, type FollowedState, FollowedValue } from "./follow.js";
+import { ignoreLoss } from "./grant.js";
+import * as check from "./options.js";
+import type { DoubleBarrier, Gate, Participant, WaitOptions } from "./recipe-types.js";
+import type { Grant, LockEvent, LockOptions } from "./types.js";
+import { WaitLimit } from "./wait-limit.js";
+
+const GATE_CLOSED_VALUE = "closed";
+const MAX_REDIRECTS = 10;
+
+const { waitMs, marginMs, signal } = check.LOCK_OPTIONS;
+
+/** The parts of a client that barriers use. */
+export interface BarrierClient {
+  follow: Follow;
+  watch(path: string, options: { signal: AbortSignal }): AsyncGenerator<LockEvent, void>;
+  setValue(path: string, value: string, options?: { ifVersion: bigint }): Promise<bigint>;
+  /** Fails with the reason "moved" instead of following the path to another cluster. */
+  lockUnlessMoved(path: string, options: LockOptions): Promise<Grant>;
+}
+
+/** A watch only ends by itself when its client is closed. */
+const newClosedError = () => new ClosedError("the client is closed", "closed");
+
+export function newGate(client: BarrierClient, path: string): Gate {
+  check.text(path, "a path");
+  return {
+    async close() {
+      await client.setValue(path, GATE_CLOSED_VALUE, { ifVersion: 0n }).catch((error) => {
+        if (!(error instanceof ValueChangedError)) throw error;
+      });
+    },
+    async open() {
+      await client.setValue(path, "");
+    },
+    async wait(options = {}) {
+      using limit = new WaitLimit(`${path}: timed out waiting for the gate to open`, check.checkOptions(options, { waitMs, signal }));
+      for await (const { version } of client.follow(path, { signal: limit.signal }, new FollowedValue())) {
+        if (!version) return;
+        limit.markWaiting();
+      }
+      throw newClosedError();
+    },
+  };
+}
+
+export function newDoubleBarrier(client: BarrierClient, path: string, count: number): DoubleBarrier {
+  check.text(path, "a path");
+  check.integerBetween(1, Number.MAX_SAFE_INTEGER)(count, "the participant count");
+  return {
+    async enter(options = {}) {
+      check.checkOptions(options, { waitMs, marginMs, signal });
+      using limit = new WaitLimit(`${path}: timed out waiting for ${count} participants`, options);
+      for (let tries = 1; ; tries++) {
+        try {
+          return await enterOnCluster(client, path, count, limit, options);
+        } catch (error) {
+          if (error instanceof LockLostError) throw error.reason === "closed" ? newClosedError() : error;
+          if (!(error instanceof LockstepError && error.reason === "moved") || tries > MAX_REDIRECTS) throw error;
+        }
+      }
+    },
+  };
+}
+
+/** Starts watching before it acquires the lock, so that it cannot miss the last arrival. */
+async function enterOnCluster(client: BarrierClient, path: string, count: number, limit: WaitLimit, options: LockOptions) {
+  const stop = new AbortController();
+  const holders = new HolderTokens();
+  let grant: Grant | undefined;
+  try {
+    for await (const event of client.watch(path, { signal: AbortSignal.any([limit.signal, stop.signal]) })) {
+      if (grant && event.kind === "reset") {
+        throw new UnavailableError(`${path}: the client missed events, and cannot tell whether the barrier opened`, "compacted");
+      }
+      holders.apply(event);
+      if (event.kind === "current") {
+        grant = await client.lockUnlessMoved(path, { ...options, shared: true, waitMs: limit.remainingMs });
+        const lost = grant.signal;
+        lost.throwIfAborted();
+        lost.addEventListener("abort", () => stop.abort(lost.reason));
+      }
+      if (!grant || !holders.tokens.has(grant.token)) continue;
+      limit.markWaiting();
+      if (holders.tokens.size < count) continue;
+      grant.check();
+      return newParticipant(client, grant, holders.tokens);
+    }
+    throw newClosedError();
+  } catch (error) {
+    await grant?.release().catch(ignoreLoss);
+    throw error;
+  }
+}
+
+function newParticipant(client: BarrierClient, grant: Grant, tokensAtOpen: ReadonlySet<bigint>): Participant {
+  return {
+    grant,
+    async leave(options: WaitOptions = {}) {
+      check.checkOptions(options, { waitMs, signal });
+      using limit = new WaitLimit(`${grant.path}: timed out waiting for the other participants to leave`, options);
+      await grant.release().catch(ignoreLoss);
+      for await (const remaining of client.follow(grant.path, { signal: limit.signal }, new HolderTokens(tokensAtOpen))) {
+        if (!remaining) return;
+        limit.markWaiting();
+      }
+      throw newClosedError();
+    },
+    // Reading the grant's disposer opens a block, which keeps the lock until it exits.
+    get [Symbol.asyncDispose]() {
+      const exitBlock = grant[Symbol.asyncDispose];
+      return () => Promise.resolve(exitBlock()).catch(ignoreLoss);
+    },
+  };
+}
+
+/** Tracks the holders of one lock, or only those in `filter`. Its update is their number. */
+class HolderTokens implements FollowedState<number> {
+  readonly tokens = new Set<bigint>();
+
+  constructor(readonly filter?: ReadonlySet<bigint>) {}
+
+  apply({ kind, token, holderTokens = [] }: LockEvent): void {
+    if (kind === "reset") this.tokens.clear();
+    if (kind === "grant_ended") this.tokens.delete(token);
+    for (const added of kind === "granted" ? [token] : holderTokens) if (this.filter?.has(added) ?? true) this.tokens.add(added);
+  }
+
+  takeUpdate(): number {
+    return this.tokens.size;
+  }
+}
