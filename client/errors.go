@@ -246,7 +246,7 @@ func (e *Error) message() string {
 	add(": ", e.Detail)
 	if e.Holder != nil {
 		where := ""
-		if e.Holder.Path != "" && e.Holder.Path != e.Path {
+		if e.Holder.Path != e.Path && !strings.HasSuffix(e.Detail, e.Holder.Path) {
 			where = e.Holder.Path + " is "
 		}
 		fmt.Fprintf(&b, " (%sheld by session %d with token %d)", where, e.Holder.Session, e.Holder.Token)

@@ -106,6 +106,7 @@ func TestRejectionsHideUnreadableNames(t *testing.T) {
 		held := outsider.opsStream.MustCall(outsider.acquireFrame("/shared/mine/1", 0, 0))
 		assert.Equal(t, lockstepv1.Reason_REASON_HELD, held.GetRejection().GetReason())
 		assert.Nil(t, held.GetRejection().GetHolder())
+		assert.NotContains(t, held.GetRejection().GetDetail(), "/", "the message must not name the holder's path either")
 		victim.release(above)
 		explain := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/shared"}}}
 		assert.True(t, isForbidden(outsider.opsStream.MustCall(explain)), "it may read only what is below")

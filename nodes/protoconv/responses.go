@@ -40,6 +40,9 @@ func postProcessToLeased(m *lockstepv1.Leased, r *engine.Leased) {
 
 func postProcessToRejection(m *lockstepv1.Rejection, r *engine.Rejected) {
 	m.Permission = r.Permission.String()
+	if r.Holder != nil { // the engine cannot name it, because the caller may not be allowed to read its path
+		m.Detail = "blocked by the lock on " + r.Holder.Path
+	}
 	if len(r.Links) > 0 {
 		m.Detail += ": " + formatDeadlockCycle(r.Links)
 	}

@@ -121,6 +121,7 @@ func (c *Caller) pushResponse(header *engine.Request, result engine.Result) {
 		f.Id = req.id
 		if rejected, ok := result.(*engine.Rejected); ok {
 			req.auditIfForbidden(rejected)
+			req.addWriteAdvice(f.GetRejection())
 		}
 	} else {
 		testprobe.Reached(testprobe.ServeSentUnsolicitedResponse)

@@ -277,7 +277,9 @@ func (req *request) reply(response *lockstepv1.NodeFrame) {
 func (req *request) reject(rejected *engine.Rejected) {
 	req.traceSpan.EndWithResult(rejected)
 	req.auditIfForbidden(rejected)
-	req.reply(req.rejectionFrame(rejected))
+	frame := req.rejectionFrame(rejected)
+	req.addWriteAdvice(frame.GetRejection())
+	req.reply(frame)
 }
 
 // fail replies that the request was not executed or that its outcome is unknown.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/internal/render"
@@ -17,11 +18,15 @@ import (
 	"lockstep/internal/prose"
 )
 
-// errWriteNeedsExclusiveLock is returned together with client.ErrHeld when a value could not be written.
-var errWriteNeedsExclusiveLock error = &cli.Error{
-	Message:  "only the exclusive holder of a lock may write its value",
-	ExitCode: cli.ExitNotAcquired,
-	Hint:     "to wait for the lock and then write: lockstep lock PATH -- lockstep set PATH VALUE",
+// newBlockedWriteError adds a hint to client.ErrHeld. It only suggests waiting for a holder of the same path,
+// because a request for a parent would also block the locks below it, such as new members of a group.
+func newBlockedWriteError(path string, err error) error {
+	arg := prose.SafeShellArg(path, "PATH")
+	hint := "run `lockstep locks " + prose.SafeShellArg(lockpath.Namespace(path), "NAMESPACE") + "` to see the locks"
+	if holder := holderFromError(err); holder != nil && holder.Path == path {
+		hint = fmt.Sprintf("to wait for the lock and then write: lockstep lock %s -- lockstep set %s VALUE", arg, arg)
+	}
+	return fmt.Errorf("%w: %w", &cli.Error{Message: "the value was not changed", ExitCode: cli.ExitNotAcquired, Hint: hint}, err)
 }
 
 // valueOutput is the output of `lockstep get` and `lockstep set`.
@@ -176,7 +181,7 @@ func setValue(
 		defer cli.EndSession(out, session)
 		version, err := session.SetValue(ctx, path, data, options...)
 		if errors.Is(err, client.ErrHeld) {
-			err = fmt.Errorf("%w: %w", err, errWriteNeedsExclusiveLock)
+			return newBlockedWriteError(path, err)
 		}
 		if err != nil {
 			return err
