@@ -19,10 +19,11 @@ import (
 type Client struct {
 	apiHandle[internalAPI]
 
-	home      *Cluster
-	router    *router
-	closeOnce sync.Once
-	isClosed  atomic.Bool
+	home         *Cluster
+	router       *router
+	closeOnce    sync.Once
+	isClosed     atomic.Bool
+	stateMonitor stateMonitor
 }
 
 // newClient is like [Open], but uses the network, clocks and random source in deps. It does not open sockets
@@ -37,6 +38,13 @@ func newClient(ctx context.Context, cfg clientapi.Config, deps clientapi.Deps) (
 	home := newCluster(cfg, deps)
 	c := &Client{home: home, router: &router{home: home, firstTableCh: make(chan struct{})}}
 	c.apiHandle = clientapi.NewInternalAPIHandle(internalAPI{target: c, cluster: home})
+	if deps.MeterProvider != nil {
+		var err error
+		home.metrics, err = newClientMetrics(deps.MeterProvider, c)
+		if err != nil {
+			return nil, &Error{Op: opOpen, Err: ErrInvalid, Detail: "failed to create the metrics", Cause: err}
+		}
+	}
 	c.router.attachCluster(home)
 	home.start()
 	if cfg.BackgroundConnect {
@@ -145,7 +153,11 @@ func (c *Client) Close() error {
 	case c.home.deps.OnClosed == nil:
 		isAwaited = (*Grant).blocksSessionEnd
 	}
-	c.closeOnce.Do(func() { c.router.close(isAwaited) })
+	c.closeOnce.Do(func() {
+		c.stateMonitor.set(StateClosed)
+		c.home.metrics.close()
+		c.router.close(isAwaited)
+	})
 	return nil
 }
 

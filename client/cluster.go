@@ -46,7 +46,9 @@ type Cluster struct {
 	cfg  clientapi.Config
 	deps clientapi.Deps
 	rng  *lockedRand
-	log  *slog.Logger
+	// metrics is shared across clusters.
+	metrics *clientMetrics
+	log     *slog.Logger
 	// links holds Config.Connections links for sessions. If Config.NearestReads is set, it also holds
 	// readLink, which is last.
 	links []*clusterLink
@@ -417,7 +419,7 @@ func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, 
 		deps.Observer = deps.Observer.ForCluster(name)
 	}
 	other := newCluster(cfg, deps)
-	other.routeTableAddresses = addresses
+	other.routeTableAddresses, other.metrics = addresses, c.metrics
 	return other, nil
 }
 

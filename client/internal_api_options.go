@@ -42,3 +42,7 @@ func (internalAPI) ReadPageTimeout(d time.Duration) ReadOption {
 func (internalAPI) ReadWithoutLeases() ReadOption {
 	return func(o *readOptions) { o.withoutLeases = true }
 }
+
+func (internalAPI) WithoutMetrics() LockOption { return func(o *lockOptions) { o.skipsMetrics = true } }
+
+func (internalAPI) WatchConfirmOnce() WatchOption { return watchConfirmOnce }

@@ -169,6 +169,7 @@ type grantHandleState struct {
 	// Guarded by Session.mu.
 
 	releaseRequest *releaseRequest
+	holdMetrics    *holdMetrics
 	// lossCancelFuncs holds the cancel functions of pending requests that must fail if this grant is lost.
 	lossCancelFuncs []*context.CancelCauseFunc
 	// yieldConfig is the WithYield option. Its callback is removed when the grant is lost.

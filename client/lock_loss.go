@@ -81,6 +81,7 @@ func (h *grantRecord) markLostLocked(cause error) {
 	h.endCause = cmp.Or(h.endCause, cause)
 	h.cancelContextLocked(cause)
 	for _, g := range h.handles {
+		g.holdMetrics.recordLossLocked(h.endCause)
 		for _, cancel := range g.lossCancelFuncs {
 			(*cancel)(h.endCause)
 		}

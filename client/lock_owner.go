@@ -68,6 +68,7 @@ type lockCall struct {
 	// the call returns.
 	enclosingGrants []*Grant
 	ticket          *sendTicket
+	metrics         *callMetrics
 
 	// Guarded by chain.mu.
 	hasReturned bool
@@ -82,10 +83,13 @@ func beginLockCall(c *Cluster, order *acquireSequencer, o *lockOptions, isShared
 		call.chain = &lockCallChain{calls: []*lockCall{call}}
 	} else if err := call.nestWithin(c, o.outerGrants); err != nil {
 		err.Op, err.Path = "acquire", paths[0]
+		c.metrics.startCall(paths[0]).endWait(context.Background(), nil, err)
 		return nil, err
 	}
 	if call.isReentry(paths[0]) {
 		paths = nil // reentry does not queue
+	} else if !o.skipsMetrics {
+		call.metrics = c.metrics.startCall(paths[0])
 	}
 	call.ticket = order.enqueue(paths, isShared)
 	call.ticket.isNested = len(o.outerGrants) > 0 || o.owner != 0
@@ -137,6 +141,7 @@ func (call *lockCall) run(ctx context.Context, acquire func(context.Context) ([]
 		err = newOuterGrantLostError(lost, err)
 	}
 	call.ticket.dequeue()
+	call.metrics.endWait(ctx, grants, err)
 	call.chain.mu.Lock()
 	defer call.chain.mu.Unlock()
 	call.hasReturned, call.grants = true, slices.Clone(grants)

@@ -121,6 +121,7 @@ func (g *Grant) detachLocked() {
 	}
 	s, h := g.session, g.grantRecord
 	g.isDetached, g.lossErr = true, h.endCause
+	g.holdMetrics.recordReleaseLocked()
 	h.handles = slices.DeleteFunc(h.handles, func(other *Grant) bool { return other.isDetached })
 	s.grants.refCountsByOwner.decrement(h.owner)
 	s.signalChangeLocked()

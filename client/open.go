@@ -73,7 +73,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := newClient(ctx, o.buildConfig(found), clientapi.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
-		WarningLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, LimitDials: true,
+		WarningLogger: cmp.Or(o.logger, slog.Default()), OnClosed: release, LimitDials: true, MeterProvider: o.meterProvider,
 		LoadEndpoints: func() []string { return o.reloadEndpoints(found) },
 		LoadClusters:  func() []clientapi.ConfiguredCluster { return o.otherClusters(found) },
 	})

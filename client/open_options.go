@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"go.opentelemetry.io/otel/metric"
+
 	"lockstep/internal/clientconfig"
 )
 
@@ -31,6 +33,7 @@ type openOptions struct {
 	requestTimeoutSet bool
 	backgroundConnect bool
 	logger            *slog.Logger
+	meterProvider     metric.MeterProvider
 }
 
 // WithEndpoints sets the node addresses to connect to, such as "10.0.0.7:7411". Only one needs to be reachable.
@@ -117,3 +120,9 @@ func WithRequestTimeout(d time.Duration) Option {
 // 10 seconds for a lock. By default, the client only warns about leaked grants and lost locks that
 // are still held, using slog.Default.
 func WithLogger(l *slog.Logger) Option { return func(o *openOptions) { o.logger = l } }
+
+// WithMeterProvider records wait times, hold times, failed acquires, losses and the connection state as
+// OpenTelemetry metrics. To use the global provider, pass otel.GetMeterProvider().
+func WithMeterProvider(p metric.MeterProvider) Option {
+	return func(o *openOptions) { o.meterProvider = p }
+}

@@ -77,6 +77,7 @@ type lockOptions struct {
 	releasedByDo          bool
 	// failIfMoving disables retries after ReasonMoving.
 	failIfMoving bool
+	skipsMetrics bool
 	// leaseClientKind and onLeaseQueued only apply to leases. See package clientext.
 	leaseClientKind string
 	onLeaseQueued   func(SessionID)
@@ -265,6 +266,8 @@ func ReadPageSize(n int) ReadOption {
 type WatchOption func(*watchOptions)
 
 type watchOptions struct {
+	// confirmsOnce is set if the consumer only needs the first confirmation.
+	confirmsOnce     bool
 	isExactPath      bool
 	startPosition    *Position
 	withListing      bool

@@ -179,6 +179,9 @@ func (w *routedWatch) restart(ctx context.Context) error {
 	}
 	w.restartCount++
 	options := readOptions{pageTimeout: max(w.options.progressInterval, c.home.cfg.DialTimeout)}
+	if w.options.confirmsOnce {
+		options.pageTimeout = c.home.cfg.DialTimeout
+	}
 	targets, err := c.locateWatchTargets(ctx, w.prefix, options, w.allowsPartial())
 	if err != nil {
 		return err

@@ -47,7 +47,7 @@ func (w *worker) forEachView(ctx context.Context, step *plan.Observe, consume fu
 	if step.IsGroup {
 		for view, err := range members.Watch(ctx, w.client, step.Path) {
 			if err == nil {
-				consume(groupToHistory(step.Path, view.Members))
+				consume(groupToHistory(step.Path, view.Members()))
 			}
 		}
 		return

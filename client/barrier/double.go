@@ -149,10 +149,14 @@ func (p *Participant) Leave(ctx context.Context) error {
 		}
 		current.applyEvent(e)
 		confirmed = confirmed || e.Kind == client.EventConfirmed
-		if !confirmed {
+		switch {
+		case !confirmed:
 			continue
+		case e.Kind == client.EventGrantEnded:
+			delete(remaining, e.Token)
+		case e.Kind == client.EventListing, e.Kind == client.EventConfirmed:
+			maps.DeleteFunc(remaining, func(t client.Token, _ bool) bool { return !current[t] })
 		}
-		maps.DeleteFunc(remaining, func(t client.Token, _ bool) bool { return !current[t] })
 		if len(remaining) == 0 {
 			return nil
 		}

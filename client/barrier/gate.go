@@ -32,26 +32,12 @@ func (g Gate) Open(ctx context.Context, holder client.Holder) error {
 	return err
 }
 
-// Wait blocks until the gate is open. It returns even if the gate is closed again immediately, and
-// does not require a session. It returns the same errors as [client.Client.Value] and
-// [client.Client.Watch], or an error wrapping the context's cause.
+// Wait blocks until the gate is open, and waits out outages. It returns even if the gate is closed again
+// immediately, and does not require a session. It returns the same errors as [client.Client.FollowValue], or
+// [client.ErrTimeout] with the context's cause.
 func (g Gate) Wait(ctx context.Context, c *client.Client) error {
-	for {
-		// Use a linearizable read, because a watch's initial snapshot could be stale and show a closed gate as open.
-		lock, read, err := c.GetLock(ctx, g.path)
-		if err != nil || lock.Value == nil {
-			return err
-		}
-		if err := g.awaitOpen(ctx, c, read.Position); !errors.Is(err, client.ReasonCompacted) {
-			return err
-		}
-	}
-}
-
-// awaitOpen watches for the gate to open, starting after the given position.
-func (g Gate) awaitOpen(ctx context.Context, c *client.Client, after client.Position) error {
-	for e, err := range c.Watch(ctx, g.path, client.WatchExact(), client.WatchAfter(after)) {
-		if err != nil || e.Kind == client.EventValueCleared {
+	for value, err := range c.FollowValue(ctx, g.path) {
+		if err != nil || value.Version == 0 {
 			return err
 		}
 	}

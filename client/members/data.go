@@ -153,3 +153,14 @@ func (m *Membership) writeData(ctx context.Context, grant *client.Grant) error {
 	m.publishedGrant.Store(grant)
 	return nil
 }
+
+// SetData changes the member's data, which must be 1 to [client.MaxValueBytes] bytes long. A rejoin publishes the latest
+// data. It returns the same errors as [client.Grant.SetValue], so retry after [client.ErrLost] unless the membership has ended.
+// It returns [client.ErrInvalid] after Withdraw or Leave.
+func (m *Membership) SetData(ctx context.Context, data []byte) error {
+	if m.isLeaving.Load() {
+		return &client.Error{Op: "set data", Path: m.path, Err: client.ErrInvalid, Detail: "the member has withdrawn or left"}
+	}
+	_, err := m.Grant().SetValue(ctx, data, client.UntilReleased())
+	return err
+}

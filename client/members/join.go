@@ -91,6 +91,8 @@ type Membership struct {
 	// rejoinSem is held while a rejoin may replace the grant or publish the data.
 	rejoinSem               chan struct{}
 	withdrawTask, leaveTask onceTask
+	// isLeaving is set by Withdraw and Leave.
+	isLeaving atomic.Bool
 
 	// validityCtx is the result of Context.
 	validityCtx context.Context
@@ -110,7 +112,7 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 		return nil, &client.Error{Op: "join", Path: path, Err: client.ErrInvalid, Detail: "the member's data must not be empty"}
 	}
 	m := &Membership{
-		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(defaultNameWaitTimeout)},
+		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(defaultNameWaitTimeout), clientext.WithoutMetrics()},
 		onStatus: func(error) {}, rejoinSem: make(chan struct{}, 1), watchProgressCh: make(chan struct{}, 1),
 	}
 	m.apiHandle = clientapi.NewInternalAPIHandle(membershipAPI{m})
@@ -229,8 +231,6 @@ func (m *Membership) publishAndStart(ctx context.Context) error {
 func (m *Membership) Context() context.Context { return m.validityCtx }
 
 // Grant returns the member's current grant, which changes each time it rejoins. Use Leave to release it.
-// To change the member's data, call [client.Grant.SetValue] with [client.UntilReleased], and retry with
-// the current grant if it fails. A rejoin publishes the latest data.
 func (m *Membership) Grant() *client.Grant { return m.publishedGrant.Load() }
 
 func (m *Membership) acquireName(ctx context.Context, opts ...client.LockOption) error {
@@ -276,6 +276,10 @@ func (m *Membership) publishData(ctx context.Context, deadline time.Time) error 
 
 func (m *Membership) gatePath() string { return lockpath.Parent(m.path) + "/" + freezeGateLockName }
 
+func (m *Membership) newGateLock(s *client.Session) *client.Lock {
+	return s.Lock(m.gatePath(), client.WithMode(client.ModeShared), clientext.FailIfMoving(), clientext.WithoutMetrics())
+}
+
 // retryUnderGate retries runUnderGate until the group is no longer frozen. It returns errGroupLockPending if it
 // detects a deadlock. The server cannot detect this deadlock, because the gate and the member's lock
 // have different owners. They cannot share an owner, because a member could then preempt a Freeze
@@ -317,7 +321,7 @@ func (m *Membership) isGateInUse(ctx context.Context) bool {
 // runUnderGate calls change while holding the gate, and fails immediately during a move. The gate and the
 // member's lock share a session, so a process that has lost the gate can no longer make the change.
 func (m *Membership) runUnderGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
-	gate := m.latestGrant.Load().Session().Lock(m.gatePath(), client.WithMode(client.ModeShared), clientext.FailIfMoving())
+	gate := m.newGateLock(m.latestGrant.Load().Session())
 	return gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
 }
 

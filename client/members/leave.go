@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/internal/clientext"
 )
 
 // Withdraw removes the member from all views but keeps its name, so that the process can finish its
@@ -16,6 +15,7 @@ import (
 // If ctx is done first, Withdraw returns [client.ErrOutcomeUnknown] and continues in the background.
 // Pass a deadline, because it retries throughout an outage.
 func (m *Membership) Withdraw(ctx context.Context) error {
+	m.isLeaving.Store(true)
 	m.stopRejoining()
 	m.cancelGateWait()
 	return m.withdrawTask.startAndWait(ctx, "withdraw", m.path, m.withdraw)
@@ -52,6 +52,7 @@ func (m *Membership) withdraw() error {
 // If the call times out or is canceled, Leave returns [client.ErrOutcomeUnknown] and continues in the
 // background.
 func (m *Membership) Leave(ctx context.Context) error {
+	m.isLeaving.Store(true)
 	m.stopRejoining()
 	return m.leaveTask.startAndWait(ctx, "leave", m.path, m.leave)
 }
@@ -100,8 +101,7 @@ func (m *Membership) runUnderGateInNestedSession(nameGrant *client.Grant, change
 		return err
 	}
 	defer func() { _ = s.End(context.Background()) }() // otherwise it expires
-	gate := s.Lock(m.gatePath(), client.WithMode(client.ModeShared), client.WithWait(0), clientext.FailIfMoving())
-	return gate.Do(m.gateWaitCtx, func(context.Context, *client.Grant) error { return change() })
+	return m.newGateLock(s).Do(m.gateWaitCtx, func(context.Context, *client.Grant) error { return change() }, client.WithWait(0))
 }
 
 // awaitFinalGrant waits for any canceled rejoin to finish and returns the last grant. The caller must call

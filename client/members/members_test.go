@@ -105,7 +105,7 @@ func TestWatchRecoversFromCompactedEvents(t *testing.T) {
 		expect := func(want string) {
 			view, err, _ := next()
 			require.NoError(t, err)
-			require.Equal(t, want, formatMembers(view.Members))
+			require.Equal(t, want, formatMembers(view.Members()))
 			require.Positive(t, view.Position.Compare(last))
 			last = view.Position
 		}

@@ -1,9 +1,7 @@
 package members
 
 import (
-	"context"
-	"errors"
-	"iter"
+	"bytes"
 	"maps"
 	"slices"
 	"strings"
@@ -20,97 +18,122 @@ type Member struct {
 	Token client.Token
 }
 
-// View is a snapshot of a group at one log position.
+func compareNames(a, b Member) int { return strings.Compare(a.Name, b.Name) }
+
+// View is an immutable snapshot of a group at one log position.
 type View struct {
 	Position client.Position
-	// Members are sorted by name.
-	Members []Member
+	// Joined, Updated and Left are the differences from the previous view, sorted by name. In the first view,
+	// all members have joined. An updated member has new data or a new token.
+	Joined, Updated, Left []Member
+
+	size int
+	// Consecutive views share a sorted base and a prefix of the changes since, so that an update copies neither.
+	// A change with token 0 is a departure.
+	base, changes []Member
 }
 
-type memberIndex struct {
-	group  string
-	byName map[string]Member
+// Len returns the number of members.
+func (v View) Len() int { return v.size }
+
+// Members returns a new slice of the members, sorted by name. To follow a large group, use the view's differences instead.
+func (v View) Members() []Member {
+	changes := slices.Clone(v.changes)
+	slices.SortStableFunc(changes, compareNames)
+	all, rest := make([]Member, 0, v.size), v.base
+	for i, change := range changes {
+		if i+1 < len(changes) && changes[i+1].Name == change.Name {
+			continue
+		}
+		at, exists := slices.BinarySearchFunc(rest, change, compareNames)
+		all, rest = append(all, rest[:at]...), rest[at:]
+		if exists {
+			rest = rest[1:]
+		}
+		if change.Token != 0 {
+			all = append(all, change)
+		}
+	}
+	return append(all, rest...)
 }
 
-func newMemberIndex(group string, locks []client.LockInfo) memberIndex {
-	r := memberIndex{group: group, byName: map[string]Member{}}
+// A view gets a new base once it has more than one change for every membersPerChange members. That keeps the
+// amortized cost of an update constant, and the cost of View.Members close to that of a copy.
+const membersPerChange = 16
+
+// viewBuilder turns a group's events into views.
+type viewBuilder struct {
+	group string
+	// current has all events applied, and reported matches lastView. They differ only in changedNames.
+	current, reported map[string]Member
+	changedNames      []string
+	lastView          *View
+}
+
+// memberAt returns the member with a lock's value, which may be nil. Its token is 0 if the value is not
+// a member's, and its name is empty if the path is not.
+func memberAt(group, path string, value *client.Value) Member {
+	name, inGroup := strings.CutPrefix(path, group+"/")
+	switch {
+	case !inGroup || !isValidMemberName(name):
+		return Member{}
+	case value == nil:
+		return Member{Name: name}
+	}
+	return Member{Name: name, Data: value.Data, Token: value.GrantToken}
+}
+
+func (b *viewBuilder) applyListing(locks []client.LockInfo) {
+	b.changedNames = slices.Collect(maps.Keys(b.reported))
+	clear(b.current)
 	for _, l := range locks {
-		r.applyValue(l.Path, l.Value)
+		b.applyValue(l.Path, l.Value)
 	}
-	return r
 }
 
-// applyValue records a lock's value, which may be nil, and reports whether the group changed.
-func (i memberIndex) applyValue(path string, value *client.Value) bool {
-	name, inGroup := strings.CutPrefix(path, i.group+"/")
-	if !inGroup || !isValidMemberName(name) {
-		return false
+func (b *viewBuilder) applyValue(path string, value *client.Value) {
+	if m := memberAt(b.group, path, value); m.Name != "" {
+		storeMember(b.current, m)
+		b.changedNames = append(b.changedNames, m.Name)
 	}
-	if value == nil || value.GrantToken == 0 {
-		_, existed := i.byName[name]
-		delete(i.byName, name)
-		return existed
-	}
-	i.byName[name] = Member{Name: name, Data: value.Data, Token: value.GrantToken}
-	return true
 }
 
-func (i memberIndex) sortedMembers() []Member {
-	return slices.SortedFunc(maps.Values(i.byName), func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-}
-
-// List returns the members of a group, sorted by name. It does not require a session, and returns the
-// same errors as [client.Client.ListLocks].
-func List(ctx context.Context, c *client.Client, group string, opts ...client.ReadOption) ([]Member, error) {
-	locks, err := c.ListLocks(ctx, group, opts...).Collect()
-	if err != nil {
-		return nil, err
+func storeMember(byName map[string]Member, m Member) {
+	if m.Token == 0 {
+		delete(byName, m.Name)
+	} else {
+		byName[m.Name] = m
 	}
-	return newMemberIndex(group, locks).sortedMembers(), nil
 }
 
-// Watch returns an iterator that yields the current view of a group and a new view after every change. The first
-// view may lag behind the leader. If events are missed, Watch skips to the current view. Otherwise it behaves
-// like [client.Client.Watch]. Positions increase unless the cluster is restored or the group moves to another one.
-func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, error] {
-	return func(yield func(View, error) bool) {
-		r := newMemberIndex(group, nil)
-		incomplete := false // don't report members in an unavailable cluster as having left
-		for e, err := range c.Watch(ctx, group, client.WatchListing()) {
-			if compacted, ok := errors.AsType[*client.CompactedError](err); ok {
-				e, err = client.Event{Kind: client.EventListing, Position: compacted.Position, Locks: compacted.Locks}, nil
-				incomplete = len(compacted.UnavailableClusters) > 0
-			}
-			changed := false
-			switch {
-			case err != nil:
-				yield(View{}, err)
-				return
-			case e.Kind == client.EventListing:
-				r, changed = newMemberIndex(group, e.Locks), true
-			case e.Kind == client.EventValueSet:
-				changed = r.applyValue(e.Path, e.Value)
-			case e.Kind == client.EventValueCleared:
-				changed = r.applyValue(e.Path, nil)
-			}
-			if changed && !incomplete && !yield(View{Position: e.Position, Members: r.sortedMembers()}, nil) {
-				return
-			}
+// nextView returns the view after the events so far. hasChanged is true for the first one, even if it is empty.
+func (b *viewBuilder) nextView(position client.Position) (view View, hasChanged bool) {
+	view = View{Position: position, size: len(b.current)}
+	if b.lastView != nil {
+		view.base, view.changes = b.lastView.base, b.lastView.changes
+	}
+	slices.Sort(b.changedNames)
+	for _, name := range b.changedNames {
+		before, after := b.reported[name], b.current[name]
+		after.Name = name
+		switch {
+		case before.Token == after.Token && bytes.Equal(before.Data, after.Data):
+			continue
+		case before.Token == 0:
+			view.Joined = append(view.Joined, after)
+		case after.Token == 0:
+			view.Left = append(view.Left, before)
+		default:
+			view.Updated = append(view.Updated, after)
 		}
+		storeMember(b.reported, after)
+		view.changes, hasChanged = append(view.changes, after), true
 	}
-}
-
-// Freeze blocks joins and leaves while it calls fn with the current members, for example to rebalance
-// work. Members can still crash or withdraw. Only one Freeze runs at a time, and fn can use the grant
-// to fence its writes. See [client.Client.Do] for the context, options and errors.
-func Freeze(
-	ctx context.Context, c *client.Client, group string, fn func(context.Context, *client.Grant, []Member) error, opts ...client.LockOption,
-) error {
-	return c.Do(ctx, group+"/"+freezeGateLockName, func(ctx context.Context, g *client.Grant) error {
-		all, err := List(ctx, c, group)
-		if err != nil {
-			return err
-		}
-		return fn(ctx, g, all)
-	}, opts...)
+	b.changedNames = b.changedNames[:0]
+	if len(view.changes)*membersPerChange > view.size {
+		view.base, view.changes = view.Members(), nil
+	}
+	hasChanged = hasChanged || b.lastView == nil
+	b.lastView = &View{base: view.base, changes: view.changes}
+	return view, hasChanged
 }

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"go.opentelemetry.io/otel/metric"
+
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -113,6 +115,8 @@ type Deps struct {
 	// enables the search for dropped grants, which depends on garbage collection and is not deterministic.
 	// Without it, a lost grant stays held until it is released or the client is closed.
 	WarningLogger *slog.Logger
+	// MeterProvider, if not nil, receives the client's metrics.
+	MeterProvider metric.MeterProvider
 }
 
 // ConfiguredCluster holds connection settings for a cluster that may be in the client's federation.

@@ -43,6 +43,12 @@ func OnLeaseQueued(fn func(client.SessionID)) client.LockOption { return api.OnL
 // instead of waiting for a range move. A retry may be queued behind later requests.
 func FailIfMoving() client.LockOption { return api.FailIfMoving() }
 
+// WithoutMetrics keeps a lock call out of the client's metrics.
+func WithoutMetrics() client.LockOption { return api.WithoutMetrics() }
+
+// WatchConfirmOnce is like [client.WatchConfirmInterval], for a consumer that only needs the first confirmation.
+func WatchConfirmOnce() client.WatchOption { return api.WatchConfirmOnce() }
+
 // ReadPageTimeout sets a timeout for each page, so that a long listing does not need an overall
 // deadline. If d is not positive, there is none.
 func ReadPageTimeout(d time.Duration) client.ReadOption { return api.ReadPageTimeout(d) }

@@ -50,5 +50,6 @@ func TestClientWorksInAnotherModule(t *testing.T) {
 		"github.com/jonboulle/clockwork", "github.com/quic-go/quic-go", "go.yaml.in/yaml/v4",
 		"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/sys", "google.golang.org/protobuf",
 		"go.opentelemetry.io/otel", "go.opentelemetry.io/otel/trace", "github.com/cespare/xxhash/v2", // tracing API
+		"go.opentelemetry.io/otel/metric",
 	}, indirect)
 }
