@@ -127,6 +127,11 @@ func (s *scenario) awaitHolder(path string) {
 	harness.Eventually(s.T, "a grant of "+path, func() bool { return len(s.listHolders(path)) > 0 })
 }
 
+func (s *scenario) awaitHolders(prefix string, n int) {
+	s.Helper()
+	harness.Eventually(s.T, fmt.Sprintf("%d grants at %s", n, prefix), func() bool { return len(s.listHolders(prefix)) == n })
+}
+
 // requireLossReason checks why a lost grant is invalid. The Go driver's check has no reason.
 func (s *scenario) requireLossReason(holder *DriverCall, reason string) {
 	s.Helper()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/members"
 	"lockstep/client/once"
 )
 
@@ -35,6 +36,7 @@ type testRequest struct {
 	client             *client.Client
 	heldLocks          heldLocks
 	grant              *client.Grant
+	membership         *members.Membership
 	nestedLockOption   client.LockOption
 	criticalSectionCtx context.Context
 }
@@ -103,6 +105,7 @@ var protocolErrorNames = []struct {
 	{client.ReasonRevoked, "LockLost revoked"}, // from a reentrant request that races with a revocation
 	{client.ReasonClosed, "Closed "},
 	{context.Canceled, "Canceled "},
+	{members.ErrNameInUse, "NotAcquired name_in_use"},
 	{once.ErrUnfinished, "RunRejected unfinished"},
 	{once.ErrFailed, "RunRejected failed"},
 	{once.ErrTooOld, "RunRejected run_too_old"},

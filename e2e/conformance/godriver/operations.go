@@ -54,13 +54,21 @@ func (c *testRequest) runOnTargetRequest(ctx context.Context, target *testReques
 	case "cancel":
 		target.cancel()
 	case "check":
+		if target.membership != nil {
+			return "", membershipError(target.membership)
+		}
 		if !target.heldLocks.Held() {
 			return "", client.ErrLost
 		}
 	case "extend":
 		return "", target.grant.Extend(ctx, c.durationArg("hold"))
 	case "write":
+		if target.membership != nil {
+			return "", target.membership.SetData(ctx, []byte(c.args["value"]))
+		}
 		return target.grant.SetValue(ctx, []byte(c.args["value"]))
+	case "withdraw":
+		return "", target.membership.Withdraw(ctx)
 	default:
 		return "", errors.ErrUnsupported
 	}
@@ -99,6 +107,21 @@ func (c *testRequest) runOnClient(ctx context.Context, cl *client.Client) (any, 
 		return uint64(version), err
 	case "watch":
 		return "", c.runWatch(ctx, cl)
+	case "follow":
+		for value, err := range cl.FollowValue(ctx, c.lockPaths[0]) {
+			if err != nil {
+				return "", err
+			}
+			c.emitEvent("value", value.Version, string(value.Data))
+		}
+		return "", ctx.Err()
+	case "state":
+		return cl.ConnectionState(), nil
+	case "states":
+		for state := range cl.ConnectionStates(ctx) {
+			c.emitEvent("state", state)
+		}
+		return "", ctx.Err()
 	case "observe":
 		for leader, err := range election.Observe(ctx, cl, c.lockPaths[0]) {
 			if err != nil {
@@ -135,6 +158,8 @@ func (c *testRequest) lockOptions() []client.LockOption {
 		"shared":    client.WithMode(client.ModeShared),
 		"permits":   client.WithPermits(uint32(c.intArg("permits")), uint32(c.intArg("total_permits"))),
 		"reentrant": client.Reentrant(),
+		"priority":  client.WithPriority(uint32(c.intArg("priority"))),
+		"delay":     client.WithLockDelay(c.durationArg("delay")),
 	})
 	if c.enclosingRequest != nil {
 		options = append(options, c.enclosingRequest.nestedLockOption)

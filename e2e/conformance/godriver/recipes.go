@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -36,16 +35,20 @@ func (c *testRequest) runRecipe(ctx context.Context, cl *client.Client) (any, er
 	case "peek":
 		return formatRateResult(c.newRateLimiter(cl, c.lockPaths[0]).Peek(ctx))
 	case "wait":
-		if c.hasArg("wait") {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, c.durationArg("wait"))
-			defer cancel()
-		}
+		ctx, cancel := c.withWaitLimit(ctx)
+		defer cancel()
 		return "", c.newRateLimiter(cl, c.lockPaths[0]).Wait(ctx, 1)
 	case "reset":
 		return "", c.newRateLimiter(cl, c.lockPaths[0]).Reset(ctx)
 	}
-	return "", errors.ErrUnsupported
+	return c.runCoordination(ctx, cl)
+}
+
+func (c *testRequest) withWaitLimit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.hasArg("wait") {
+		return context.WithTimeout(ctx, c.durationArg("wait"))
+	}
+	return context.WithCancel(ctx)
 }
 
 func (c *testRequest) runJobOnce(ctx context.Context, cl *client.Client) (bool, error) {
