@@ -12,6 +12,7 @@ if sys.version_info < (3, 15):  # PYTHONPATH bypasses the installer's check
     raise ImportError(f"lockstep requires Python 3.15 or later, but this is Python {sys.version.split()[0]}")
 
 from ._acquire_record import Fence
+from ._barriers import DoubleBarrier, Gate
 from ._client import Client, client
 from ._config import Config
 from ._errors import (
@@ -28,9 +29,10 @@ from ._watch import Watch
 from ._watch_stream import Event
 
 __all__ = [
-    "Charge", "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader",
-    "Lease", "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "RateResult", "Rejected", "Run", "RunRejected",
-    "Schedule", "Unavailable", "Value", "ValueChanged", "Watch", "client", "current_grant", "current_run_id", "lock",
+    "Charge", "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "DoubleBarrier", "Error", "Event", "Exhausted", "Fence",
+    "Gate", "Grant", "Leader", "Lease", "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "RateResult",
+    "Rejected", "Run", "RunRejected", "Schedule", "Unavailable", "Value", "ValueChanged", "Watch", "client", "current_grant",
+    "current_run_id", "lock",
 ]
 
 lock = client.lock

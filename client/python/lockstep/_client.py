@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _native, _rate, _reads, _runs
+from ._barriers import DoubleBarrier, Gate
 from ._blocks import avoid_blocking_event_loop, current_caller, wait_for_close
 from ._config import Config, ConfigResolver
 from ._core import BackgroundCall, ClientCore
@@ -226,6 +227,22 @@ class Client:
         return run is not None
 
     delete_run = make_blocking(delete_run_async)
+
+    def gate(self, path: str) -> Gate:
+        """Returns the gate whose state is stored as the value of a path."""
+        return Gate(self, check_paths(path)[0])
+
+    def double_barrier(
+        self, path: str, count: int, *,
+        wait: Seconds | None = None, leave_wait: Seconds | None = None, margin: Seconds | None = None, on_lost: OnLost | None = None,
+    ) -> DoubleBarrier:
+        """Returns a context manager that waits for `count` participants to enter, and on exit for all of them to leave or die.
+
+        Args:
+            wait, leave_wait: How long to wait on entry and on exit before raising NotAcquired. None waits indefinitely.
+            margin, on_lost: As for `lock`.
+        """
+        return DoubleBarrier(self.lock(path, shared=True, wait=wait, margin=margin, on_lost=on_lost), count, leave_wait)
 
     def rate_limiter(self, path: str, rate: int, period: Seconds, *, burst: int | None = None) -> RateLimiter:
         """Returns a distributed token bucket that refills at `rate` permits per `period`.

@@ -95,6 +95,12 @@ class Lock:
     try_acquire = make_blocking(try_acquire_async)
     release = make_blocking(release_async)
 
+    def _with_wait(self, seconds: float) -> Lock:
+        """Returns a copy with another wait limit. This lock can exit the copy's blocks."""
+        copy = Lock(self._get_core, self._spec._replace(wait=seconds), self._within)
+        copy._blocks = self._blocks
+        return copy
+
     def _caller_grants(self) -> list[Grant]:
         by_caller = vars(self).get("_grants_by_caller")
         if by_caller is None:  # most objects are only used for one `with`

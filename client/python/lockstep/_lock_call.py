@@ -18,7 +18,7 @@ from ._router import RouteTarget
 from ._runtime import Callback, Latch, current_runtime, logger, running_loop
 
 _RESPONSE_ALLOWANCE = 1.0  # extra time for the server to report a timeout
-_MIN_TIMEOUT = 3.0  # long enough for a non-blocking request to survive an election
+MIN_TIMEOUT = 3.0  # long enough for a non-blocking request to survive an election
 _MAX_BLOCKER_CHAIN = 64  # limits traversal of overlapping requests, which is quadratic
 _MAX_SLEEP = 30.0
 _RECHECK_INTERVAL = 0.25
@@ -275,7 +275,7 @@ class LockCall(BackgroundCall[None]):
 
     def deadline(self) -> float:
         progress_at, timeout = self.last_progress_at(), self.core.timeout
-        deadline = self.started_at + max(self.spec.wait + _RESPONSE_ALLOWANCE, _MIN_TIMEOUT)
+        deadline = self.started_at + max(self.spec.wait + _RESPONSE_ALLOWANCE, MIN_TIMEOUT)
         if not self.record.queued and not self._blocking_target().rejection:  # it may be behind thousands of local requests
             deadline = max(deadline, min(progress_at + 1, deadline + timeout))
         return deadline if self.spec.waits_out_outages else min(deadline, max(self.started_at, progress_at) + timeout)

@@ -4,8 +4,9 @@ import math
 from collections import deque
 from collections.abc import Callable, Iterable
 
+from ._clock import now
 from ._core import BackgroundCall, ClientCore
-from ._errors import Closed, Unavailable
+from ._errors import Closed, Unavailable, copy_error
 from ._link import ClusterLink
 from ._loop import Condition
 from ._router import MOVE_REASONS, RouteTarget, back_off
@@ -15,6 +16,7 @@ from ._watch_stream import ClusterWatch, Event
 
 
 _ROUTE_CHECK_INTERVAL = 1.0
+_MAX_WAIT_SLICE = 3.0
 _RESTARTS_UNTIL_UNCONFIRMED = 5  # restarts in a row; a move needs one or two
 
 
@@ -120,8 +122,12 @@ class _NextEventsCall(BackgroundCall[None]):
         self._merged = merged
         self.start(lambda _: merged.fill_buffer())
 
-    def deadline(self) -> float:
-        return math.inf
+    async def wait_until(self, deadline: float) -> None:
+        while not await self.done.wait_async(min(deadline - now(), _MAX_WAIT_SLICE)):
+            if now() >= deadline:
+                raise TimeoutError
+        if self.error:
+            raise copy_error(self.error)
 
     def interrupt(self, detail: str, reason: str) -> None:
         super().interrupt(detail, reason)
@@ -140,15 +146,19 @@ class Watch[T]:
     def close(self) -> None:
         """Stops the iteration. Safe to call from any thread."""
         self._merged.closed = True
+        self._pending_call.stop()
         self._core.post(self._merged.unsubscribe)
 
-    __del__ = close
+    def __del__(self) -> None:
+        if hasattr(self, "_pending_call"):  # the constructor fails if the client is closing
+            self.close()
 
     def __enter__(self) -> Watch[T]:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
+        self._core.close_before_uwsgi_fork()
 
     async def __aenter__(self) -> Watch[T]:
         return self
@@ -165,6 +175,13 @@ class Watch[T]:
             raise StopIteration from None
 
     async def __anext__(self) -> T:
+        try:
+            return await self._read_before(math.inf)
+        finally:
+            self._core.close_before_uwsgi_fork()
+
+    async def _read_before(self, deadline: float) -> T:
+        """Raises TimeoutError if there is no item by the deadline."""
         events = self._merged.events
         while not self._merged.closed:
             if self._core.is_inherited():
@@ -173,7 +190,7 @@ class Watch[T]:
                 raise Closed("the client is closed", "closed")
             if self._pending_call.done.is_set and not self._pending_call.error and not events:
                 self._pending_call = _NextEventsCall(self._core, self._target, self._merged)
-            await self._pending_call.wait()
+            await self._pending_call.wait_until(deadline)
             while events:
                 for item in self._select(events.popleft()):
                     return item

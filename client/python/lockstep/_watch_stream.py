@@ -37,6 +37,8 @@ class Event(NamedTuple):
     token: int = 0
     value: Value = Value(b"", 0, 0)
     reason: str = ""
+    holders: tuple[int, ...] = ()
+    """For "listed", the tokens of all holders."""
 
 
 def _parse_event(message: _messages.Event) -> Event:
@@ -91,7 +93,7 @@ class _WatchTopic:
         self.number, self.scope = number, scope
         self.needs_listing, self.position = position is None, position or (0, 0)
         self.watches: dict[ClusterWatch, None] = {}
-        self._listed_by_path: dict[str, Event] = {}
+        self._listed_by_path: dict[str, tuple[Value, list[int]]] = {}
 
     def build_request(self) -> StartWatch:
         (path, recursive), (index, ordinal) = self.scope, self.position
@@ -104,12 +106,16 @@ class _WatchTopic:
 
     def add_page(self, page: LockList, epoch: str) -> None:
         for lock in page.get("locks", ()):  # a lock with many holders has several records
-            token = int(lock["holders"][0].get("token", 0)) if "holders" in lock else 0
-            self._listed_by_path.setdefault(lock["path"], Event("listed", lock["path"], token, parse_value(lock)))
+            _, tokens = self._listed_by_path.setdefault(lock["path"], (parse_value(lock), []))
+            tokens += (int(holder.get("token", 0)) for holder in lock.get("holders", ()))
         if page.get("more"):
             return
         info = page["readInfo"]
-        listing = Listing(list(self._listed_by_path.values()), RoutingTable(info["routes"]) if "routes" in info else None)
+        locks = [
+            Event("listed", path, tokens[0] if tokens else 0, value, holders=tuple(tokens))
+            for path, (value, tokens) in self._listed_by_path.items()
+        ]
+        listing = Listing(locks, RoutingTable(info["routes"]) if "routes" in info else None)
         self.needs_listing, self.position, self._listed_by_path = False, parse_position(info.get("position")), {}
         for watch in list(self.watches):
             watch.listing, watch.resume_after, watch.epoch = listing, self.position, epoch

@@ -41,6 +41,10 @@ class DriverCall:
     def target_call(self) -> DriverCall:
         return calls[self.args["call"]]
 
+    @property
+    def margin(self) -> float:
+        return float(calls[self.args["client"]].args["ttl"]) * 2 / 5
+
     def emit(self, event: str) -> None:
         os.write(1, f"{self.id} {' '.join(event.split())}\n".encode())
 
@@ -91,7 +95,7 @@ class DriverCall:
         if self.op == "drop":
             options["margin"] = 0.1
         elif "hold" not in options:
-            options["margin"] = float(calls[self.args["client"]].args["ttl"]) * 2 / 5
+            options["margin"] = self.margin
         return self.client.lock(
             *self.paths, shared="shared" in self.args, reentrant="reentrant" in self.args, on_lost=self.report_lost, **options
         )
@@ -114,7 +118,7 @@ class DriverCall:
                     return
                 job()
 
-    async def run_block(self, lock: lockstep.Lock) -> None:
+    async def run_block(self, lock: lockstep.Lock | lockstep.DoubleBarrier) -> None:
         async with lock as grant:
             await self.hold_until_released(grant)
 
@@ -140,6 +144,19 @@ class DriverCall:
 
     async def op_adopt(self) -> None:
         await self.run_block(self.client.adopt(self.args["secret"], on_lost=self.report_lost))
+
+    async def op_barrier(self) -> None:
+        options = self.parse_options(count=int, wait=float)
+        await self.run_block(self.client.double_barrier(self.paths[0], margin=self.margin, on_lost=self.report_lost, **options))
+
+    async def op_gate_close(self) -> None:
+        await self.client.gate(self.paths[0]).close_async()
+
+    async def op_gate_open(self) -> None:
+        await self.client.gate(self.paths[0]).open_async()
+
+    async def op_gate_wait(self) -> None:
+        await self.client.gate(self.paths[0]).wait_async(**self.parse_options(wait=float))
 
     async def op_drop(self) -> None:
         with ThreadPoolExecutor() as pool:  # the acquiring thread exits, too

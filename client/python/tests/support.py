@@ -1,6 +1,7 @@
 """Helpers for the api_*.py tests, which use the cluster in LOCKSTEP_DATA."""
 
 import asyncio
+import logging
 import os
 import subprocess
 import sys
@@ -9,6 +10,8 @@ import unittest
 from collections.abc import Callable
 
 import lockstep
+
+logging.getLogger("lockstep").addHandler(logging.NullHandler())
 
 
 def run_cli(*args: str) -> str:
