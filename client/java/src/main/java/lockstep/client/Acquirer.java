@@ -9,6 +9,8 @@ final class Acquirer {
         GRANT,
         /** A grant whose wait continues through outages, such as a candidate's. */
         PATIENT_GRANT,
+        /** A barrier participant, which does not follow a range move, because its watch must start first. */
+        BARRIER,
         /** A {@link Lock}, which nests in the thread's others, or in its job. */
         LOCK,
         UNINTERRUPTIBLE_LOCK,
@@ -115,6 +117,7 @@ final class Acquirer {
             call.job = locks.jobGrants.isEmpty() ? null : locks.jobGrants.getLast().holding;
         }
         call.waitsOutOutages = kind == Kind.PATIENT_GRANT;
+        call.failsOnMove = kind == Kind.BARRIER;
         return call;
     }
 

@@ -22,6 +22,7 @@ final class Follower<T> implements AutoCloseable {
     private final State<T> state;
     private boolean isListed;
     private boolean isConfirmed;
+    private boolean wasConfirmed;
 
     Follower(ClientCore core, RoutingTable.Scope scope, boolean listsHolders, State<T> state) {
         this.core = core;
@@ -30,12 +31,9 @@ final class Follower<T> implements AutoCloseable {
         this.watch = MergedWatch.start(core, scope, listsHolders);
     }
 
-    /** Returns the next report, or null after the wait. Only the first confirmation may take longer, so that a zero wait can succeed. */
-    T await(long wait) throws InterruptedException {
-        long deadline = Clock.now() + wait;
-        boolean wasConfirmed = false;
+    /** Returns the next report, or null at the deadline. The first confirmation may take longer, so that a zero wait can succeed. */
+    T await(long deadline) throws InterruptedException {
         while (true) {
-            wasConfirmed |= isConfirmed;
             WatchEvent event = watch.poll(deadline + (wasConfirmed ? 0 : Call.RESPONSE_ALLOWANCE) - Clock.now());
             T report = event == null ? null : apply(event);
             if (event == null || report != null) {
@@ -78,6 +76,7 @@ final class Follower<T> implements AutoCloseable {
             case CONFIRMED -> isConfirmed = isListed;
             default -> { }
         }
+        wasConfirmed |= isConfirmed;
         state.apply(event);
         return isConfirmed ? state.takeReport() : null;
     }

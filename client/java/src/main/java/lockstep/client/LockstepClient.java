@@ -117,6 +117,16 @@ public final class LockstepClient implements AutoCloseable {
         });
     }
 
+    /** Returns the gate at a path, which blocks callers while it is closed. */
+    public Gate gate(String path) {
+        return new Gate(this, path);
+    }
+
+    /** Returns the double barrier at a path, for at least one participant. All of them must use the same count. */
+    public DoubleBarrier doubleBarrier(String path, int count) {
+        return new DoubleBarrier(core, acquirer, path, count);
+    }
+
     /** Watches a lock or a subtree. The items are its current state, followed by every change. */
     public Watch<WatchEvent> watch(String path, Watch.Option... options) {
         List<Watch.Option> selected = List.of(options);

@@ -31,6 +31,8 @@ final class SessionLock extends Holding {
     /** If it is not null, waiting would deadlock, and this is why. */
     String deadlockAdvice;
     String traceContext = "";
+    /** If set, the call fails with the server's rejection instead of following a range move. */
+    boolean failsOnMove;
 
     private State state = State.UNSENT;
     private Session session;
@@ -221,7 +223,7 @@ final class SessionLock extends Holding {
     }
 
     private void checkDecision() {
-        if (record.error != null && Errors.isMove(record.error)) {
+        if (record.error != null && Errors.isMove(record.error) && !failsOnMove) {
             state = State.PAUSED;
             target.followMove(record.error, this::retry);
         } else if (record.error instanceof DeadlockException && record.isQueued && owner.hasOnly(this)) {

@@ -156,6 +156,10 @@ final class ConformanceDriver {
             case "watch" -> watch();
             case "observe" -> observe();
             case "follow" -> awaitEnd(client().followValue(path(), value -> emit(format(value))));
+            case "gate-close" -> client().gate(path()).close();
+            case "gate-open" -> client().gate(path()).open();
+            case "gate-wait" -> awaitGate();
+            case "barrier" -> runBarrier();
             case "cancel" -> targetCall().thread.interrupt();
             case "check" -> targetCall().grant.check();
             case "wait" -> awaitPermit();
@@ -196,7 +200,7 @@ final class ConformanceDriver {
     }
 
     private void acquire() throws InterruptedException {
-        Duration wait = duration("wait").orElse(Duration.ofNanos(Clock.FOREVER));
+        Duration wait = waitLimit();
         isLock = args.containsKey("blocking") && paths.size() == 1 && !args.containsKey("permits")
                 && !args.containsKey("priority") && !args.containsKey("delay") && outerCall().map(outer -> outer.isLock).orElse(true);
         if (!isLock) {
@@ -244,6 +248,19 @@ final class ConformanceDriver {
             while (true) {
                 emit("leader " + leaders.take().map(LockstepClient.Leader::name).orElse("none"));
             }
+        }
+    }
+
+    private void awaitGate() throws InterruptedException {
+        if (!client().gate(path()).await(waitLimit())) {
+            throw new NotAcquiredException("the gate is still closed", "timed_out");
+        }
+    }
+
+    private void runBarrier() throws InterruptedException {
+        try (Participant participant = client().doubleBarrier(path(), number("count")).enter(waitLimit())) {
+            holdUntilReleased(participant.grant());
+            participant.leave();
         }
     }
 
@@ -374,6 +391,10 @@ final class ConformanceDriver {
 
     private Optional<Duration> duration(String name) {
         return option(name).map(seconds -> Duration.ofNanos(new BigDecimal(seconds).movePointRight(9).longValue()));
+    }
+
+    private Duration waitLimit() {
+        return duration("wait").orElse(Duration.ofNanos(Clock.FOREVER));
     }
 
     private void emit(String event) {
