@@ -19,8 +19,11 @@ from ._errors import (
     Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Rejected, RunRejected, Unavailable, ValueChanged,
 )
 from ._grant import Grant, Lost
+from ._group import Freeze, Frozen, Group
+from ._group_view import Member, View
 from ._lease import Lease
 from ._lock import Lock, current_grant
+from ._membership import Ended, Join, Membership
 from ._once import current_run_id
 from ._rate import Charge, RateLimiter, RateResult
 from ._reads import Leader, LockState, Party, Value
@@ -29,10 +32,10 @@ from ._watch import Watch
 from ._watch_stream import Event
 
 __all__ = [
-    "Charge", "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "DoubleBarrier", "Error", "Event", "Exhausted", "Fence",
-    "Gate", "Grant", "Leader", "Lease", "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "RateResult",
-    "Rejected", "Run", "RunRejected", "Schedule", "Unavailable", "Value", "ValueChanged", "Watch", "client", "current_grant",
-    "current_run_id", "lock",
+    "Charge", "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "DoubleBarrier", "Ended", "Error", "Event", "Exhausted",
+    "Fence", "Freeze", "Frozen", "Gate", "Grant", "Group", "Join", "Leader", "Lease", "Lock", "LockLost", "LockState", "Lost", "Member",
+    "Membership", "NotAcquired", "Party", "RateLimiter", "RateResult", "Rejected", "Run", "RunRejected", "Schedule", "Unavailable", "Value",
+    "ValueChanged", "View", "Watch", "client", "current_grant", "current_run_id", "lock",
 ]
 
 lock = client.lock

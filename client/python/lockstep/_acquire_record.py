@@ -10,7 +10,7 @@ from ._lock_spec import LockSpec
 from ._loop import Condition
 
 if TYPE_CHECKING:
-    from ._messages import Event, Grant
+    from ._messages import Event, Grant, Revoker
 
 
 class Fence(NamedTuple):
@@ -42,6 +42,8 @@ class AcquireRecord:
         self.stop_cause: tuple[str, str] | None = None
         """The message and reason code, if the server has terminated the grant or is revoking it."""
         self.is_revoked = False
+        self.revoker: Revoker | None = None
+        """Only known if the client was connected at the time."""
         self.ended = False
         """At least one of the grants has ended."""
         self.held_tokens: set[int] = set()

@@ -13,6 +13,7 @@ from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, LockLost, Unavailable
 from ._follow import Follower, ValueState
 from ._grant import Grant
+from ._group import Group
 from ._lease import Lease, LeaseAcquireCall
 from ._link import ClusterLink, WantedCheck
 from ._lock import Lock
@@ -227,6 +228,10 @@ class Client:
         return run is not None
 
     delete_run = make_blocking(delete_run_async)
+
+    def group(self, path: str) -> Group:
+        """Returns the group of processes that have joined under a path."""
+        return Group(self._ensure_core, self.lock, check_paths(path)[0])
 
     def gate(self, path: str) -> Gate:
         """Returns the gate whose state is stored as the value of a path."""

@@ -42,6 +42,11 @@ live_cores: set[ClientCore] = set()
 """Includes cores inherited from the parent process, so that the garbage collector never runs their cleanup."""
 
 
+def new_owner_id() -> int:
+    """Returns an owner that no lock call has. Those use their call number plus one."""
+    return next(_call_numbers) + 1
+
+
 class BackgroundCall[T]:
     """Work for the background thread. The caller keeps its own deadline, in case that thread is stuck."""
 

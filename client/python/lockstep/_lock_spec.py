@@ -134,6 +134,11 @@ def check_link(link: str) -> str:
     return link
 
 
+def check_plain_function(name: str, function: object) -> None:
+    if not callable(function) or iscoroutinefunction(function):
+        raise TypeError(f"{name} must be a plain function, which runs in a separate thread")
+
+
 def check_callback(on_lost: object) -> None:
     if on_lost is not None and (not callable(on_lost) or iscoroutinefunction(on_lost)):
         raise TypeError("on_lost must be a plain function; a coroutine can await grant.lost.wait_async()")

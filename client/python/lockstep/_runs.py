@@ -3,11 +3,10 @@
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from ._errors import Error
-from ._link import ClusterLink, WantedCheck
+from ._link import WantedCheck
+from ._listing import Send, list_pages
 from ._lock_spec import check_paths
-from ._router import MOVE_REASONS, Router, back_off
-from ._routes import RoutingTable, is_covered_exactly_once
+from ._router import Router
 
 if TYPE_CHECKING:
     from . import _messages
@@ -83,42 +82,9 @@ def _format_timestamp(time: datetime) -> str:
 
 
 async def list_runs(router: Router, prefix: str, is_wanted: WantedCheck) -> list[Run]:
-    """Lists runs under the prefix in every cluster. Restarts if the routing tables are inconsistent."""
-    scope, tries = (prefix, True), 0
-    while True:
-        parts = [await _list_cluster_runs(router, link, prefix, is_wanted) for link in router.links_for(scope)]
-        tables = [table for _, table in filter(None, parts)]
-        if is_covered_exactly_once(scope, tables):
-            return sorted((run for runs, _ in filter(None, parts) for run in runs), key=lambda run: run.path)
-        for table in tables:
-            router.adopt_if_namespace_is_new(table)
-        tries += 1
-        await back_off(tries)
+    async def read_page(send: Send, previous: ListRunsResponse | None) -> ListRunsResponse:
+        after: ListRuns = {"afterPath": previous["runs"][-1]["path"], "afterId": previous["runs"][-1]["id"]} if previous else {}
+        return (await send({"listRuns": {**after, "prefix": prefix}}))["runList"]
 
-
-async def _list_cluster_runs(
-    router: Router, link: ClusterLink, prefix: str, is_wanted: WantedCheck
-) -> tuple[list[Run], RoutingTable | None] | None:
-    """Returns None if the cluster's routes change during the listing."""
-
-    async def read(after: ListRuns) -> ListRunsResponse:
-        request: ListRuns = {**after, "prefix": prefix}
-        return (await link.call({"listRuns": request}, lambda: is_wanted() and link in router.links_for((prefix, True))))["runList"]
-
-    try:
-        pages = [await read({})]
-        while pages[-1].get("more"):
-            last = pages[-1]["runs"][-1]
-            pages.append(await read({"afterPath": last["path"], "afterId": last["id"]}))
-    except Error as error:
-        if error.reason in MOVE_REASONS:
-            await router.fetch_table(link, replace=True)
-        elif link in router.links_for((prefix, True)):
-            raise
-        return None
-    routes = pages[0]["readInfo"].get("routes")
-    if any(page["readInfo"].get("routes") != routes for page in pages):
-        return None
-    if table := RoutingTable(routes) if routes else None:
-        router.adopt_if_newer(table)
-    return [parse_run(run) for page in pages for run in page.get("runs", ())], table
+    pages = await list_pages(router, prefix, read_page, is_wanted)
+    return sorted((parse_run(run) for page in pages for run in page.get("runs", ())), key=lambda run: run.path)

@@ -270,6 +270,8 @@ class Session:
     def apply_event(self, event: Event) -> None:
         kind = parse_enum(event.get("kind"))
         waiting, held = self._queued_records.get(int(event.get("sequence", 0))), self._records_by_token.get(int(event.get("token", 0)))
+        if held and "revoker" in event:
+            held.revoker = event["revoker"]
         if kind == "granted" and waiting:
             self._add_grant(waiting, event)
         elif kind == "wait_ended" and waiting:

@@ -6,7 +6,7 @@ import logging
 import os
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import datetime
@@ -19,11 +19,16 @@ clients: dict[str, lockstep.Client] = {}
 calls: dict[str, DriverCall] = {}
 
 
+def format_members(members: Iterable[lockstep.Member]) -> str:
+    return " ".join(f"{member.name}={member.data.decode()}" for member in members)
+
+
 class DriverCall:
     """One request. Each `op_` method implements an operation, and returns its result."""
 
     task: asyncio.Task[None]
     grant: lockstep.Grant
+    member: lockstep.Membership | None = None
 
     def __init__(self, line: str) -> None:
         self.id, self.op, *words = line.split()
@@ -145,6 +150,52 @@ class DriverCall:
     async def op_adopt(self) -> None:
         await self.run_block(self.client.adopt(self.args["secret"], on_lost=self.report_lost))
 
+    async def op_join(self) -> None:
+        is_away = False
+
+        def report_status(error: lockstep.Error | None) -> None:
+            nonlocal is_away
+            if is_away != bool(error):
+                is_away = not is_away
+                self.emit("away" if is_away else "back")
+
+        async def report_end(member: lockstep.Membership) -> None:
+            await member.ended.wait_async()
+            try:
+                member.check()
+            except lockstep.LockLost as loss:
+                self.report_lost(loss)
+
+        async with self.client.group(self.paths[0]).join(
+            self.args["name"], self.args["data"], strict="strict" in self.args, on_status=report_status if "status" in self.args else None,
+            margin=self.margin, **self.parse_options(wait=float), **self.parse_queue_options(),
+        ) as self.member:
+            self.emit(f"held {self.member.token} 0")
+            watcher = asyncio.create_task(report_end(self.member))
+            while job := await self.jobs.get():
+                job()
+            watcher.cancel()
+
+    async def op_withdraw(self) -> None:
+        assert self.target_call.member
+        await self.target_call.member.withdraw_async()
+
+    async def op_members(self) -> str:
+        return format_members(await self.client.group(self.paths[0]).members_async())
+
+    async def op_group(self) -> None:
+        async with self.client.group(self.paths[0]).watch() as views:
+            async for view in views:
+                parts = ("+", view.joined), ("~", view.updated), ("-", view.left)
+                changes = " ".join(sign + member.name for sign, members in parts for member in members)
+                self.emit(f"view {len(view)} {changes} {'' if 'brief' in self.args else format_members(view.members)}")
+
+    async def op_freeze(self) -> None:
+        group = self.client.group(self.paths[0])
+        async with group.freeze(margin=self.margin, on_lost=self.report_lost, **self.parse_options(wait=float)) as frozen:
+            self.emit(f"members {format_members(frozen.members)}")
+            await self.hold_until_released(frozen.grant)
+
     async def op_barrier(self) -> None:
         options = self.parse_options(count=int, wait=float)
         await self.run_block(self.client.double_barrier(self.paths[0], margin=self.margin, on_lost=self.report_lost, **options))
@@ -167,16 +218,18 @@ class DriverCall:
         self.target_call.thread_jobs.put(None)
 
     async def op_cancel(self) -> None:
-        if not hasattr(self.target_call, "grant"):
+        if not hasattr(self.target_call, "grant") and not self.target_call.member:
             self.target_call.task.cancel()
 
     async def op_check(self) -> None:
-        self.target_call.grant.check()
+        (self.target_call.member or self.target_call.grant).check()
 
     async def op_extend(self) -> None:
         await self.target_call.grant.extend_async(float(self.args["hold"]))
 
     async def op_write(self) -> int:
+        if self.target_call.member:
+            return await self.target_call.member.set_data_async(self.args["value"])
         return await self.target_call.grant.set_value_async(self.args["value"])
 
     async def op_set(self) -> int:
