@@ -15,6 +15,7 @@ from ._acquire_record import Fence
 from ._barriers import DoubleBarrier, Gate
 from ._client import Client, client
 from ._config import Config
+from ._connection_state import ConnectionState
 from ._errors import (
     Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Rejected, RunRejected, Unavailable, ValueChanged,
 )
@@ -32,10 +33,10 @@ from ._watch import Watch
 from ._watch_stream import Event
 
 __all__ = [
-    "Charge", "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "DoubleBarrier", "Ended", "Error", "Event", "Exhausted",
-    "Fence", "Freeze", "Frozen", "Gate", "Grant", "Group", "Join", "Leader", "Lease", "Lock", "LockLost", "LockState", "Lost", "Member",
-    "Membership", "NotAcquired", "Party", "RateLimiter", "RateResult", "Rejected", "Run", "RunRejected", "Schedule", "Unavailable", "Value",
-    "ValueChanged", "View", "Watch", "client", "current_grant", "current_run_id", "lock",
+    "Charge", "Client", "Closed", "Config", "ConfigError", "ConnectionState", "Deadlock", "Denied", "DoubleBarrier", "Ended", "Error",
+    "Event", "Exhausted", "Fence", "Freeze", "Frozen", "Gate", "Grant", "Group", "Join", "Leader", "Lease", "Lock", "LockLost", "LockState",
+    "Lost", "Member", "Membership", "NotAcquired", "Party", "RateLimiter", "RateResult", "Rejected", "Run", "RunRejected", "Schedule",
+    "Unavailable", "Value", "ValueChanged", "View", "Watch", "client", "current_grant", "current_run_id", "lock",
 ]
 
 lock = client.lock

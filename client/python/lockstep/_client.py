@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any
 from . import _native, _rate, _reads, _runs
 from ._barriers import DoubleBarrier, Gate
 from ._blocks import avoid_blocking_event_loop, current_caller, wait_for_close
+from ._callback_queue import CallbackQueue
 from ._config import Config, ConfigResolver
+from ._connection_state import ConnectionState
 from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, LockLost, Unavailable
 from ._follow import Follower, ValueState
@@ -27,6 +29,7 @@ from ._lock_spec import (
     check_lock_delay,
     check_mode,
     check_paths,
+    check_plain_function,
     check_priority,
     check_seconds,
     check_value,
@@ -38,7 +41,7 @@ from ._reads import Leader, LockState, Value
 from ._request import RoutedRequest
 from ._router import RouteTarget
 from ._runs import Run, RunID
-from ._runtime import make_blocking
+from ._runtime import current_runtime, make_blocking
 from ._trace import AcquireSpan
 from ._watch import Watch
 from ._watch_stream import Event
@@ -93,6 +96,7 @@ class Client:
         self._successors: dict[ClientCore | None, ClientCore] = {}
         self._core: ClientCore | None = None
         self._closed_in_pid = 0
+        self._state_listeners: set[CallbackQueue[ConnectionState]] = set()
         check_flags(only_endpoints=only_endpoints, circuit_breaker=circuit_breaker)
         self._circuit_breaker = circuit_breaker
         if not all(isinstance(text, str) for text in (cluster, password, server_name, label, *endpoints)):
@@ -109,6 +113,36 @@ class Client:
         """The resolved configuration. Raises ConfigError if it is invalid."""
         self._config = self._config or ConfigResolver(self._explicit_config, self._data_dir, self._config_file).resolve()
         return self._config
+
+    @property
+    def connection_state(self) -> ConnectionState:
+        """One of "connecting", "connected", "disconnected" and "closed". It never waits for the network.
+
+        The first read starts a background check of the cluster. Use it for readiness checks, never instead of `Grant.check`.
+        """
+        try:
+            return self._ensure_core().state_monitor.read()
+        except Closed:
+            return "closed"
+
+    def on_connection_state(self, listener: Callable[[ConnectionState], object]) -> Callable[[], None]:
+        """Calls the listener with the current state and then each change. Returns a function that removes it.
+
+        The calls are made in order, in a separate thread or greenlet. A forked child does not inherit listeners.
+        """
+        check_plain_function("listener", listener)
+        listeners, queue = self._state_listeners, CallbackQueue(current_runtime(), listener, "connection state listener")
+
+        def remove() -> None:
+            queue.close()
+            listeners.discard(queue)
+
+        try:
+            self._ensure_core().state_monitor.add_listener(queue)
+            listeners.add(queue)
+        except Closed:
+            queue.put("closed")
+        return remove
 
     def lock(
         self,
@@ -379,7 +413,8 @@ class Client:
 
     def __reduce__(self) -> str | tuple[Any, ...]:
         """Pickles the default client by name, and other clients by their options."""
-        return "client" if self is client else (Client, (), {**vars(self), "_successors": {}, "_core": None, "_config": None})
+        state: dict[str, object] = {**vars(self), "_successors": {}, "_core": None, "_config": None, "_state_listeners": set()}
+        return "client" if self is client else (Client, (), state)
 
     def __del__(self) -> None:
         if core := getattr(self, "_core", None):

@@ -19,6 +19,7 @@ from . import _native
 from ._clock import now
 from ._collector import Collector
 from ._config import Config
+from ._connection_state import StateMonitor
 from ._errors import Closed, Error, copy_error
 from ._link import ClusterLink, WantedCheck
 from ._loop import Condition, EventLoop, Semaphore, Task, sleep
@@ -202,6 +203,7 @@ class ClientCore:
         self.loop = EventLoop()
         self._runtime = current_runtime()
         self.router = Router(self.loop, config, certificates, self._runtime.log, self._wake_calls)
+        self.state_monitor = StateMonitor(self.router.home_link)
         self.calls: set[BackgroundCall[Any]] = set()
         self.send_order = SendOrder()
         """Requests that the server has not yet queued or decided."""
@@ -281,6 +283,7 @@ class ClientCore:
             call.interrupt(detail, reason)
 
     async def _shut_down(self) -> None:
+        self.state_monitor.close()
         self._interrupt_calls("the client is closed", "closed")
         while self.holding_calls():
             await self.holder_stopped.wait()
@@ -300,6 +303,7 @@ class ClientCore:
         self.closing = True
         if bug:
             self._runtime.spawn(lambda: logger.error("the background thread crashed; please report this bug", exc_info=bug))
+        self.state_monitor.close()
         self._interrupt_calls("the client's background thread has stopped", "closed")
         live_cores.discard(self)
         self.closed.set()

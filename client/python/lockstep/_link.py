@@ -11,7 +11,7 @@ from ._breaker import CircuitBreaker
 from ._clock import now
 from ._config import Config
 from ._connection import Connection
-from ._errors import ConfigError, Denied, Error, Unavailable, copy_error
+from ._errors import ConfigError, Denied, Error, Exhausted, Unavailable, copy_error
 from ._flow_control import InFlightLimit
 from ._frames import error_from_frame
 from ._loop import Condition, EventLoop, Semaphore, sleep
@@ -68,6 +68,8 @@ class ClusterLink:
         """When the cluster last responded to a request that changes locks."""
         self.is_watching = False
         """A watch socket has no pings, so the request socket detects an unresponsive node for it."""
+        self.has_served = False
+        """Whether the cluster has ever served this client with a quorum."""
         self.epoch = ""
         self.breaker = CircuitBreaker(loop, self._probe_cluster)
 
@@ -172,7 +174,7 @@ class ClusterLink:
         return copy_error(socket.error) if isinstance(socket.error, Denied) else self._classify_failures()
 
     def record_success(self, connection: Connection) -> None:
-        connection.failing_since = math.inf
+        connection.failing_since, self.has_served = math.inf, True
         self.breaker.record_success()
         if self._node:
             self._node.failure = None
@@ -190,15 +192,20 @@ class ClusterLink:
             connection.close(error)
 
     async def _probe_cluster(self) -> bool:
-        """Probes the cluster with a cheap quorum request. Authentication and quota errors are not treated as outages."""
+        """Returns whether the cluster is available. Authentication and quota errors are not treated as outages."""
         if self.removed:
             return True  # stop probing
         self._on_failure(self)
+        return not isinstance(await self.check_cluster(), Unavailable)
+
+    async def check_cluster(self) -> Error | None:
+        """Sends a cheap quorum request once. Returns None if it is served or is over a quota."""
         try:
             await self.call_once({"listMembers": {}})
         except Error as error:
-            return not isinstance(error, Unavailable) or _is_busy(self._node.failure if self._node else None)
-        return True
+            is_busy = isinstance(error, Unavailable) and _is_busy(self._node.failure if self._node else None)
+            return None if is_busy or isinstance(error, Exhausted) else copy_error(error)
+        return None
 
     def _refresh_status_if_due(self) -> None:
         """Keeps the leader, the members and the routes up to date, even if the client only sends heartbeats."""

@@ -279,7 +279,7 @@ class WatchStream:
         self._socket.is_confirming = False
         self._changed.notify()
         if problem is None:
-            self._failure_count = 0
+            self._failure_count, self._link.has_served = 0, True
             for watch in self._confirming:
                 if self._topics_by_watch.get(watch) and watch.listing:
                     watch.report_confirmation(confirmed=True)

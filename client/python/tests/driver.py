@@ -307,6 +307,16 @@ class DriverCall:
             async for leader in leaders:
                 self.emit(f"leader {leader.name if leader else 'none'}")
 
+    async def op_state(self) -> str:
+        return self.client.connection_state
+
+    async def op_states(self) -> None:
+        remove = self.client.on_connection_state(lambda state: self.emit(f"state {state}"))
+        try:
+            await asyncio.Event().wait()
+        finally:
+            remove()
+
     async def op_gc(self) -> None:
         gc.collect()
 
