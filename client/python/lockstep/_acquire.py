@@ -138,6 +138,7 @@ class SessionLockCall(LockCall):
                 self._session, self.record, self.margin = call._session, call.record, call.margin
                 self.target.link = call.target.link
                 self.record.ref_count += 1
+                self.is_reentrant = True
                 return True
         return False
 

@@ -151,6 +151,7 @@ class WithBlock:
         if not call.stopped:
             call.core.post(call.wake)
         context_call.set(first_open_call(context_call.get()))
+        call.record_release(is_finalizing=isinstance(error, GeneratorExit))
         return releasing
 
 

@@ -19,10 +19,11 @@ from . import _native
 from ._clock import now
 from ._collector import Collector
 from ._config import Config
-from ._connection_state import StateMonitor
+from ._connection_state import ConnectionState, StateMonitor
 from ._errors import Closed, Error, copy_error
 from ._link import ClusterLink, WantedCheck
 from ._loop import Condition, EventLoop, Semaphore, Task, sleep
+from ._metrics import ClientMetrics
 from ._router import Router, RouteTarget
 from ._runtime import THREAD_RUNTIME, AppRuntime, Latch, current_runtime, logger
 from ._session import Session
@@ -204,6 +205,8 @@ class ClientCore:
         self._runtime = current_runtime()
         self.router = Router(self.loop, config, certificates, self._runtime.log, self._wake_calls)
         self.state_monitor = StateMonitor(self.router.home_link)
+        self.metrics = ClientMetrics(self.loop, self._runtime, _read_connection_states)
+        self.metrics.register()
         self.calls: set[BackgroundCall[Any]] = set()
         self.send_order = SendOrder()
         """Requests that the server has not yet queued or decided."""
@@ -375,6 +378,10 @@ class _ExitHook:
 
 def _own_cores() -> list[ClientCore]:
     return [core for core in live_cores.copy() if not core.is_inherited()]
+
+
+def _read_connection_states() -> list[ConnectionState]:
+    return [core.state_monitor.read() for core in _own_cores() if not core.closing]
 
 
 # This registers multiprocessing's handler first, so that the hook runs before it and still sees the children.

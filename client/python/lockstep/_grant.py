@@ -69,6 +69,7 @@ class Grant:
         The release starts immediately. If it takes more than 2 seconds or is canceled, it continues in the background.
         """
         self._call.stop()
+        self._call.record_release()
         return self._finish_release_async()
 
     release = make_blocking(release_async)

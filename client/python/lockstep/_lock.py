@@ -158,6 +158,7 @@ class Lock:
             call, calls = self._new_call(traced, origin, block), origin.caller.calls_by_number
             call.client, call.site, call.callers = self._get_core, origin.site, origin.caller.locks
             call.in_block, call.is_bare, call.has_bare_grant = bool(block), not block, not block
+            meter = call.core.metrics.start_call(spec.paths[0]) if spec.lease_secret is None else None
             try:
                 call.core.submit(call, call.run)
                 calls[call.number] = call
@@ -167,10 +168,14 @@ class Lock:
                 await call.wait()
                 grant = Grant(call)
                 grant.check()
+                if meter:
+                    call.start_hold(meter)
                 grants.append(grant)
                 return grant
             except BaseException as error:
                 call.stop()
+                if meter:
+                    meter.record_failure(error)
                 if not isinstance(error, (Error, GeneratorExit)):
                     await call.ended.wait_async(_WITHDRAW_TIMEOUT)
                 raise

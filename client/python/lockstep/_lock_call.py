@@ -13,6 +13,7 @@ from ._core import BackgroundCall, ClientCore
 from ._errors import Deadlock, Error, LockLost, NotAcquired, Unavailable, escape_control
 from ._link import WantedCheck
 from ._lock_spec import LockSpec
+from ._metrics import CallMeter
 from ._reads import set_value
 from ._router import RouteTarget
 from ._runtime import Callback, Latch, current_runtime, logger, running_loop
@@ -58,9 +59,9 @@ class LockCall(BackgroundCall[None]):
 
     __slots__ = (
         "_executor_jobs", "_first_loss", "_is_stop_requested", "_on_lost", "_outer_calls", "bypassed", "callers", "client",
-        "context_parent", "ended", "event_loop", "has_bare_grant", "is_bare", "last_nested_call", "lost", "lost_inner_call", "margin",
-        "nested_waiters", "on_failed_check", "on_nested_call", "outer", "outer_loss_check", "record", "running_jobs", "runtime", "site",
-        "spec",
+        "context_parent", "ended", "event_loop", "has_bare_grant", "is_bare", "is_reentrant", "last_nested_call", "lost", "lost_inner_call",
+        "margin", "meter", "nested_waiters", "on_failed_check", "on_nested_call", "outer", "outer_loss_check", "record", "running_jobs",
+        "runtime", "site", "spec",
     )
     last_loss_number: ClassVar[int] = 0
     """Changes whenever this process loses a lock."""
@@ -81,6 +82,9 @@ class LockCall(BackgroundCall[None]):
         """True for a call without a block."""
         self.has_bare_grant = False
         """True for a call without a block, until its Grant is garbage collected."""
+        self.is_reentrant = False
+        """True if the call shares the grant of an enclosing one."""
+        self.meter: CallMeter | None = None
         self.on_failed_check: Callback | None = None
         """Called by `Grant.check` before it raises."""
         self.on_nested_call: Callback | None = None
@@ -337,6 +341,17 @@ class LockCall(BackgroundCall[None]):
             return 0.0
         return min(self.record.time_left(), self._first_loss[None][2].time_left() if lost else math.inf)
 
+    def record_release(self, *, is_finalizing: bool = False) -> None:
+        """Ends the hold time in the metrics."""
+        if self.meter and not self.core.is_inherited():
+            self.meter.record_release(defer=is_finalizing)
+
+    def start_hold(self, meter: CallMeter) -> None:
+        """Records the grant in the metrics, and any loss from now on."""
+        if not self.is_reentrant:
+            meter.record_grant()
+            self.meter = meter
+
     def _record_loss(self, loss: tuple[str, str, Countdown]) -> bool:
         """Returns whether this is the first loss."""
         if not self._first_loss:
@@ -344,6 +359,8 @@ class LockCall(BackgroundCall[None]):
         is_first = self._first_loss.setdefault(None, loss) is loss
         if is_first:
             LockCall.last_loss_number = next(_loss_numbers)
+            if self.meter:
+                self.meter.record_loss(loss[1])
         return is_first
 
     def _mark_context_calls(self, *, is_consequence: bool) -> None:
