@@ -2,18 +2,16 @@
 
 import math
 from collections.abc import Awaitable, Iterator
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from . import _reads
 from ._acquire_record import AcquireRecord
+from ._blocker import EXPLAIN_TIMEOUT, describe_blocker
 from ._clock import HOLD_DRIFT_FACTOR, Countdown, now
 from ._core import ClientCore
 from ._errors import Deadlock, Error, NotAcquired, Rejected, Unavailable, copy_error
 from ._link import ClusterLink, WantedCheck
 from ._lock_call import LockCall
 from ._lock_spec import LockSpec
-from ._loop import Condition
 from ._router import MOVE_REASONS
 from ._self_deadlock import watch_for_self_deadlock
 from ._session import Session
@@ -80,7 +78,7 @@ class SessionLockCall(LockCall):
             self.core.send_order.dequeue(self)
             if isinstance(error, Deadlock) or not self.core.may_explain():
                 raise
-            raise NotAcquired(f"{error}{await self._describe_blocker(0.25)}", error.reason) from None
+            raise NotAcquired(f"{error}{await self._describe_blocker(EXPLAIN_TIMEOUT)}", error.reason) from None
         finally:
             for call in enclosing:
                 call.nested_waiters.remove(self)
@@ -237,17 +235,8 @@ class SessionLockCall(LockCall):
         self.core.warn(self.runtime, f"still waiting for {', '.join(self.spec.paths)} after {now() - self.started_at:.0f} s{holders}")
 
     async def _describe_blocker(self, seconds: float) -> str:
-        """Returns a clause that names a blocking holder, or "" if the server does not respond in time."""
-        found, done, end = [""], Condition(), now() + seconds
-
-        async def fetch_description() -> None:
-            with suppress(Error):
-                found[0] = await _reads.describe_blocker(self.target.link, self.spec.paths, lambda: now() < end)
-            done.notify()
-
-        self.core.loop.spawn(fetch_description())
-        await done.wait(seconds)
-        return found[0]
+        owner = self._session.session_id if self._session else "", self._owner.owner_id
+        return await describe_blocker(self.target.link, self.spec, seconds, owner)
 
 
 def _second_child_error(outer: LockCall, child: LockCall) -> Rejected:

@@ -4,9 +4,10 @@ import os
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from ._blocker import EXPLAIN_TIMEOUT, describe_blocker
 from ._clock import HOLD_DRIFT_FACTOR, Countdown, now
 from ._core import ClientCore
-from ._errors import Error, LockLost, Rejected, Unavailable
+from ._errors import Error, LockLost, NotAcquired, Rejected, Unavailable
 from ._frames import encode_bytes
 from ._link import ClusterLink, WantedCheck
 from ._lock_call import CallerLocks, LockCall
@@ -86,6 +87,9 @@ class LeaseAcquireCall(LockCall):
                 if error.reason in MOVE_REASONS:
                     self.target.link.progress_at = now()
                     await self.target.follow_move(error)
+                elif error.reason == "timed_out" and self.core.may_explain():
+                    blocker = await describe_blocker(self.target.link, self.spec, EXPLAIN_TIMEOUT)
+                    raise NotAcquired(f"{error}{blocker}", error.reason) from None
                 elif not isinstance(error, Unavailable) and error.reason != "lease_ended":
                     raise
 

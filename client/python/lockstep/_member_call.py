@@ -3,8 +3,8 @@
 import math
 from contextlib import suppress
 
-from . import _reads
 from ._acquire_record import AcquireRecord
+from ._blocker import EXPLAIN_TIMEOUT, describe_blocker
 from ._clock import now
 from ._core import ClientCore
 from ._errors import Error, Exhausted, LockLost, NotAcquired, Rejected, Unavailable
@@ -84,7 +84,7 @@ class MemberCall(LockCall):
         with suppress(Error):
             if "holders" in await get_lock(self._session, self.path, self.is_wanted):
                 error = NotAcquired("the name is in use by another process: use a unique name for each process", "name_in_use")
-            return NotAcquired(f"{error}{await _reads.describe_blocker(self._session.link, self.spec.paths, self.is_wanted)}", error.reason)
+            return NotAcquired(f"{error}{await describe_blocker(self._session.link, self.spec, EXPLAIN_TIMEOUT)}", error.reason)
         return error
 
     async def _publish(self, deadline: float, is_wanted: WantedCheck) -> None:

@@ -67,7 +67,7 @@ def _parse_party(explanation: Explanation, sessions: dict[int | str, SessionInfo
     return Party(label, principal, message["mode"][5:].lower(), seconds, int(message.get("token", 0)), message.get("link", ""))
 
 
-async def _fetch_explanation(
+async def fetch_explanation(
     link: ClusterLink, path: str, limit: int, is_wanted: WantedCheck
 ) -> tuple[Explanation, Callable[[Grant | Waiter], Party]]:
     explanation = (await link.call({"explain": {"path": path, "limit": limit}}, is_wanted))["explanation"]
@@ -76,20 +76,9 @@ async def _fetch_explanation(
 
 
 async def explain(link: ClusterLink, path: str, is_wanted: WantedCheck) -> LockState:
-    explanation, parse_party = await _fetch_explanation(link, path, 100, is_wanted)
+    explanation, parse_party = await fetch_explanation(link, path, 100, is_wanted)
     waiters = [parse_party(item["waiter"]) for item in explanation.get("waiters", ())]
     return LockState([parse_party(grant) for grant in explanation["lock"].get("holders", ())], waiters, parse_value(explanation["lock"]))
-
-
-async def describe_blocker(link: ClusterLink, paths: tuple[str, ...], is_wanted: WantedCheck) -> str:
-    """Returns an error message suffix describing the first blocking holder, if any."""
-    for path in (*paths[:4], paths[0].rpartition("/")[0]):
-        explanation, parse_party = await _fetch_explanation(link, path, 1, is_wanted)
-        blockers = [item for waiter in explanation.get("waiters", ()) for item in waiter.get("blockers", ())]
-        for grant in (*explanation["lock"].get("holders", ()), *(item["holder"] for item in blockers if "holder" in item)):
-            holder = parse_party(grant)
-            return f"; {grant.get('path', path)} has been held for {holder.seconds:.0f} s by {holder.label or 'a closed session'}"
-    return ""
 
 
 async def get_value(link: ClusterLink, path: str, is_wanted: WantedCheck) -> Value:

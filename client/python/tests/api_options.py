@@ -2,6 +2,7 @@
 
 import gc
 import time
+from collections.abc import Callable
 
 from support import ClusterTest, eventually, is_held
 
@@ -37,3 +38,16 @@ class OptionsTest(ClusterTest):
         client.acquire_lease(self.path, ttl=1, lock_delay=60)
         eventually(lambda: not is_held(self.path))
         self.assertIsNone(lock(self.path).try_acquire())
+
+    def test_timeout_names_the_blocking_relative(self) -> None:
+        def is_named(blocker: str, request: Callable[[], object]) -> bool:
+            """The message only names it if the server responds quickly."""
+            with self.assertRaises(lockstep.NotAcquired) as caught:
+                request()
+            return f"; {blocker} has been held" in str(caught.exception)
+
+        held = self.path + "/a/b"
+        with lockstep.Client() as own, lock(held), lock(self.path + "/0", shared=True):
+            eventually(lambda: is_named(held, own.lock(self.path, shared=True, wait=0.01).acquire))
+            eventually(lambda: is_named(held, own.lock(held + "/c/d", wait=0.01).acquire))
+            eventually(lambda: is_named(held, lambda: own.acquire_lease(self.path + "/a", ttl=5, wait=0.01)))
