@@ -111,6 +111,9 @@ func installPythonClient(t testing.TB) installedClient {
 	runBashScript(t, l.dir, `make -C "$root" wheel CLIENTS="$PWD"
 		python3 -m pip install --target . ./*.whl
 		test -e lockstep/py.typed
+		for sql in "$root"/client/fence/*.sql; do
+			cmp "$sql" "lockstep/sql/${sql##*/}" || { echo "copy $sql to client/python/lockstep/sql"; exit 1; }
+		done
 		cp "$root"/client/python/tests/*.py .`)
 	return l
 }

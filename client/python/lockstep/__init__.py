@@ -19,6 +19,7 @@ from ._connection_state import ConnectionState
 from ._errors import (
     Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Rejected, RunRejected, Unavailable, ValueChanged,
 )
+from ._fencing_sql import fencing_sql
 from ._grant import Grant, Lost
 from ._group import Freeze, Frozen, Group
 from ._group_view import Member, View
@@ -36,7 +37,7 @@ __all__ = [
     "Charge", "Client", "Closed", "Config", "ConfigError", "ConnectionState", "Deadlock", "Denied", "DoubleBarrier", "Ended", "Error",
     "Event", "Exhausted", "Fence", "Freeze", "Frozen", "Gate", "Grant", "Group", "Join", "Leader", "Lease", "Lock", "LockLost", "LockState",
     "Lost", "Member", "Membership", "NotAcquired", "Party", "RateLimiter", "RateResult", "Rejected", "Run", "RunRejected", "Schedule",
-    "Unavailable", "Value", "ValueChanged", "View", "Watch", "client", "current_grant", "current_run_id", "lock",
+    "Unavailable", "Value", "ValueChanged", "View", "Watch", "client", "current_grant", "current_run_id", "fencing_sql", "lock",
 ]
 
 lock = client.lock

@@ -51,3 +51,8 @@ class OptionsTest(ClusterTest):
             eventually(lambda: is_named(held, own.lock(self.path, shared=True, wait=0.01).acquire))
             eventually(lambda: is_named(held, own.lock(held + "/c/d", wait=0.01).acquire))
             eventually(lambda: is_named(held, lambda: own.acquire_lease(self.path + "/a", ttl=5, wait=0.01)))
+
+    def test_fencing_sql(self) -> None:
+        self.assertIn("plpgsql", lockstep.fencing_sql("postgresql"))
+        self.assertIn("SIGNAL SQLSTATE", lockstep.fencing_sql("mysql"))
+        self.assertRaisesRegex(ValueError, "postgresql", lockstep.fencing_sql, "sqlite")
