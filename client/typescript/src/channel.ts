@@ -1,10 +1,12 @@
 // The channel between a client and the worker thread. Clients in the same thread share a worker.
 
 import { setTimeout } from "node:timers";
+import { inspect } from "node:util";
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 import type { Countdown } from "./clock.js";
 import * as errors from "./errors.js";
-import { type AcquireResult, type GrantState, RELEASE_TIMEOUT_MS, type WorkerMessage, type WorkerSettings } from "./protocol.js";
+import type { AcquireResult, ErrorFields, GrantState, MemberStatus, WorkerMessage, WorkerSettings } from "./protocol.js";
+import { RELEASE_TIMEOUT_MS } from "./protocol.js";
 import { newTokenBucket } from "./token-bucket.js";
 import type { Logger } from "./types.js";
 import type { CoreMethod, MethodArgs, MethodResult } from "./worker/core.js";
@@ -13,7 +15,7 @@ import type { CoreMethod, MethodArgs, MethodResult } from "./worker/core.js";
 declare const WORKER_SOURCE: string;
 
 const IDLE_CHECK_MS = 10_000;
-const WAITING_METHODS: CoreMethod[] = ["acquire", "acquireLease", "adopt", "resolveRun", "takePermits"];
+const WAITING_METHODS: CoreMethod[] = ["acquire", "acquireLease", "adopt", "join", "resolveRun", "takePermits"];
 
 export const openChannels = new Set<WorkerChannel>();
 let worker: Worker | undefined;
@@ -54,6 +56,14 @@ export interface GrantHolder {
   markClosed(detail: string): void;
 }
 
+/** The receiver of the updates for a group member that is not strict. Closing the client does not wait for it. */
+export interface MemberListener {
+  update(status: MemberStatus): void;
+  markClosed(detail: string): void;
+}
+
+export const rebuildError = ({ name, message, reason }: ErrorFields) => new errors[name as "LockstepError"](message, reason);
+
 interface RequestHooks<T> {
   /** Aborting any of these signals withdraws the request. */
   signals?: (AbortSignal | undefined)[];
@@ -72,6 +82,7 @@ interface PendingRequest {
 
 export class WorkerChannel {
   readonly holders = new Map<number, GrantHolder>();
+  readonly members = new Map<number, MemberListener>();
   readonly sessionValidities = new Map<number, Countdown>();
   readonly #port: MessagePort;
   readonly #logger: Logger;
@@ -154,6 +165,12 @@ export class WorkerChannel {
     }
   }
 
+  /** Calls an application's listener once the current messages have been handled, and logs its errors. */
+  notify<T>(listener: (value: T) => unknown, value: T): void {
+    const logError = (error: unknown) => this.warn(`a listener failed: ${inspect(error)}`);
+    Promise.resolve(value).then(listener).catch(logError);
+  }
+
   /** Waits for all holders except `callers`. The channel stays open for those that remain, and the last one closes it. */
   async close(callers: GrantHolder[] = []): Promise<void> {
     const detail = "the client is closed";
@@ -162,7 +179,7 @@ export class WorkerChannel {
     for (const [id, { method }] of [...this.#pendingRequests]) {
       if (WAITING_METHODS.includes(method)) void this.#withdraw(id, new errors.ClosedError(detail, "closed"));
     }
-    for (const holder of [...this.holders.values()]) holder.markClosed(detail);
+    for (const holder of [...this.holders.values(), ...this.members.values()]) holder.markClosed(detail);
     await Promise.all([...this.holders.values()].map((holder) => callers.includes(holder) || holder.stopped));
     const keep = [...this.holders.keys()];
     await this.call("close", keep).catch(() => {});
@@ -180,7 +197,7 @@ export class WorkerChannel {
 
   /** Closes the channel of a garbage-collected client, once nothing depends on it. */
   closeWhenIdle(): void {
-    if (this.holders.size || this.#pendingRequests.size) setTimeout(() => this.closeWhenIdle(), IDLE_CHECK_MS).unref();
+    if (this.holders.size || this.members.size || this.#pendingRequests.size) setTimeout(() => this.closeWhenIdle(), IDLE_CHECK_MS).unref();
     else void this.close();
   }
 
@@ -195,7 +212,7 @@ export class WorkerChannel {
   terminate(detail: string): void {
     if (!openChannels.delete(this)) return;
     this.#rejectPending(detail);
-    for (const holder of [...this.holders.values()]) holder.markClosed(detail);
+    for (const holder of [...this.holders.values(), ...this.members.values()]) holder.markClosed(detail);
     this.#port.close();
     if (openChannels.size) return;
     void worker?.terminate();
@@ -231,13 +248,13 @@ export class WorkerChannel {
         return this.#removePending(message.id)?.resolve(message.result);
       case "error": {
         const wasInterrupted = this.#isClosing && message.name === "UnavailableError"; // closing ends the session and the sockets
-        const error = wasInterrupted
-          ? new errors.ClosedError("the client is closed", "closed")
-          : new errors[message.name as "LockstepError"](message.message, message.reason);
+        const error = wasInterrupted ? new errors.ClosedError("the client is closed", "closed") : rebuildError(message);
         return this.#removePending(message.id)?.reject(error);
       }
       case "grant":
         return this.holders.get(message.id)?.update(message.state);
+      case "member":
+        return this.members.get(message.id)?.update(message.status);
       case "log":
         return this.log(message.level, message.message);
       case "session":

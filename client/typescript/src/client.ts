@@ -8,13 +8,14 @@ import { findClustersSharingCA, resolveConfig } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
 import { type Follow, FollowedValue, selectConfirmedUpdates, VALUE_EVENT_KINDS } from "./follow.js";
 import { frameOf, openBlocks, runOrReturnGrant, warnOfSelfWait } from "./grant.js";
+import { type GroupClient, newGroup } from "./group.js";
 import { HeldLocks } from "./held-locks.js";
 import { buildRunQuery, parseRun, RunAttempt, RunWaitPolicy } from "./once.js";
 import * as check from "./options.js";
 import { CallFrame } from "./owner.js";
 import type { AcquireResult, LockSpec } from "./protocol.js";
 import { RateLimiterFactory } from "./rate.js";
-import type { DoubleBarrier, Gate } from "./recipe-types.js";
+import type { DoubleBarrier, Gate, Group } from "./recipe-types.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
 import type { Charge, Job, LeaseOptions, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
@@ -175,8 +176,16 @@ export class Client implements AsyncDisposable {
     return newDoubleBarrier(this.#recipeClient(), path, count);
   }
 
-  #recipeClient(): BarrierClient {
+  /** Returns the group at a path. */
+  group(path: string): Group {
+    return newGroup(this.#recipeClient(), path);
+  }
+
+  #recipeClient(): BarrierClient & GroupClient {
     return {
+      ttlMs: this.#options.ttlMs,
+      getChannel: () => this.#ensureChannel(),
+      lock: this.lock.bind(this),
       follow: this.#follow,
       watch: this.watch.bind(this),
       setValue: this.setValue.bind(this),

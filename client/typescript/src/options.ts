@@ -36,6 +36,7 @@ export function integerBetween(min: number, max: number): OptionCheck {
 /** Rejects lone surrogates, which UTF-8 cannot represent. */
 export const text = newTypeCheck("a string of valid Unicode", (value) => typeof value === "string" && !/\p{Surrogate}/u.test(value));
 export const flag = newTypeCheck("true or false", (value) => typeof value === "boolean");
+export const callback = newTypeCheck("a function", (value) => typeof value === "function");
 export const date = newTypeCheck("a Date", types.isDate);
 export const version = newTypeCheck("a bigint", (value) => typeof value === "bigint" || Number.isSafeInteger(value));
 const bytes = newTypeCheck("a string or a Uint8Array", (value) => typeof value === "string" || ArrayBuffer.isView(value));

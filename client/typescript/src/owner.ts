@@ -15,6 +15,8 @@ export const overlaps = (held: HeldLocks, spec: LockSpec) =>
 
 let lastOwnerID = 0;
 
+export const newOwnerID = () => ++lastOwnerID;
+
 /** One lock call on its owner's stack, from the request to the release. */
 export class CallFrame implements HeldLocksUser {
   readonly owner: number;

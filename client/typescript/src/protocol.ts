@@ -42,6 +42,25 @@ export interface LockSpec {
   traceContext?: string;
 }
 
+export interface JoinRequest {
+  /** The request for the member's name. */
+  spec: LockSpec;
+  gatePath: string;
+  /** In base64. */
+  data: string;
+  isStrict: boolean;
+  /** Limits the waits for the name and for a freeze together. */
+  totalWaitMs: number;
+  owner: number;
+  gateOwner: number;
+}
+
+/** A LockstepError, which loses its class between threads. */
+export type ErrorFields = { name: string; message: string; reason: string };
+
+/** The status of a member that is not strict. It has no error while the member is in the group. */
+export type MemberStatus = { error?: ErrorFields; hasEnded?: boolean };
+
 /** A rate limiter with its settings, and the permits to charge. */
 export type LimiterCharge = { path: string; key: string; rate: number; periodMs: number; burst: number; cost: number };
 
@@ -71,7 +90,8 @@ export interface AcquireResult {
 
 export type WorkerMessage =
   | { kind: "result"; id: number; result: unknown }
-  | { kind: "error"; id: number; name: string; message: string; reason: string }
+  | ({ kind: "error"; id: number } & ErrorFields)
+  | { kind: "member"; id: number; status: MemberStatus }
   | { kind: "grant"; id: number; state: GrantState }
   | { kind: "session"; id: number; validity?: Countdown; suspect?: boolean }
   | { kind: "log"; level: keyof Logger; message: string };

@@ -4,13 +4,14 @@ import { AsyncResource } from "node:async_hooks";
 import { readdirSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { Client, type Grant, type LockOptions, type WaitOptions } from "lockstep-client";
+import { Client, type Grant, type LockOptions, type Member, type Membership, type WaitOptions } from "lockstep-client";
 
 const BUILTIN_ERRORS: Record<string, string> = { AbortError: "Canceled", RangeError: "Rejected", TypeError: "Rejected" };
 
 const clients = new Map<string, Client>();
 const calls = new Map<string, DriverCall>();
 const print = (line: string) => console.log(line.replace(/\s+/g, " ").trim());
+const formatMembers = (members: readonly Member[]) => members.map(({ name, text }) => `${name}=${text}`).join(" ");
 const log = (message: string) => print(`log ${message}`);
 
 class DriverCall {
@@ -20,6 +21,7 @@ class DriverCall {
   readonly args: Record<string, string>;
   readonly canceler = new AbortController();
   grant!: Grant;
+  membership?: Membership;
   /** The async context of the work. */
   context!: AsyncResource;
   #pendingReleases = 0;
@@ -87,16 +89,20 @@ class DriverCall {
 
   holdUntilReleased = async (grant: Grant) => {
     this.grant = grant;
+    await this.work(grant, `${grant.token} ${grant.floor}`);
+  };
+
+  async work(held: Grant | Membership, fence: string): Promise<void> {
     this.context = new AsyncResource("work");
     if ("closing" in this.args) await this.client.close();
-    this.emit(`held ${grant.token} ${grant.floor}`);
-    const { signal } = grant; // each read checks for a loss, so a second one could abort the signal before it has a listener
+    this.emit(`held ${fence}`);
+    const { signal } = held; // each read checks for a loss, so a second one could abort the signal before it has a listener
     const reportLost = () => this.emit(`lost ${signal.reason.message}`);
     if (signal.aborted) reportLost();
     else signal.onabort = reportLost;
     await this.waitForRelease();
     signal.onabort = null;
-  };
+  }
 
   release(): void {
     this.#pendingReleases++;
@@ -129,9 +135,10 @@ const operations: Record<string, (call: DriverCall) => unknown> = {
 
   release: ({ targetCall }) => targetCall.release(),
   cancel: ({ targetCall }) => targetCall.canceler.abort(),
-  check: ({ targetCall }) => targetCall.grant.check(),
+  check: ({ targetCall }) => (targetCall.membership ?? targetCall.grant).check(),
   extend: ({ targetCall, msArg }) => targetCall.grant.extend(msArg("hold")!),
-  write: ({ targetCall, args }) => targetCall.grant.setValue(args.value),
+  write: ({ targetCall, args }) => targetCall.membership?.setData(args.value) ?? targetCall.grant.setValue(args.value),
+  withdraw: ({ targetCall }) => targetCall.membership!.withdraw(),
 
   set: ({ client, paths, args }) => client.setValue(paths[0], args.value, args.if_version ? { ifVersion: BigInt(args.if_version) } : {}),
   get: async ({ client, paths }) => (await client.getValue(paths[0])).text,
@@ -164,6 +171,34 @@ const operations: Record<string, (call: DriverCall) => unknown> = {
     return `${Number(allowed)} ${remaining} ${retryAfterMs / 1000}`;
   },
   reset: ({ limiter }) => limiter().reset(),
+
+  async join(call) {
+    const { client, paths, args, emit, waitOptions, queueOptions, marginMs } = call;
+    let isAway = false;
+    const onStatus = (error: unknown) => {
+      if ("status" in args && isAway !== !!error) emit(error ? "away" : "back");
+      isAway = !!error;
+    };
+    const options = { ...waitOptions, ...queueOptions, marginMs, strict: "strict" in args, onStatus };
+    const me = await client.group(paths[0]).join(args.name, args.data, options);
+    call.membership = me;
+    const token = me.grant?.token ?? (await client.getValue(`${paths[0]}/${me.name}`)).token; // only a strict member exposes its token
+    await call.work(me, `${token} 0`);
+    await me.leave();
+  },
+  members: async ({ client, paths }) => formatMembers(await client.group(paths[0]).members()),
+  async group({ client, paths, args, emit, canceler: { signal } }) {
+    for await (const view of client.group(paths[0]).watch({ signal })) {
+      const names = (sign: string, members: readonly Member[]) => members.map(({ name }) => sign + name).join(" ");
+      const members = "brief" in args ? "" : formatMembers(view.members);
+      emit(`view ${view.size} ${names("+", view.joined)} ${names("~", view.updated)} ${names("-", view.left)} ${members}`);
+    }
+  },
+  freeze: ({ client, paths, waitOptions, marginMs, emit, holdUntilReleased }) =>
+    client.group(paths[0]).freeze({ ...waitOptions, marginMs }, (members, grant) => {
+      emit(`members ${formatMembers(members)}`);
+      return holdUntilReleased(grant);
+    }),
 
   "gate-close": ({ client, paths }) => client.gate(paths[0]).close(),
   "gate-open": ({ client, paths }) => client.gate(paths[0]).open(),

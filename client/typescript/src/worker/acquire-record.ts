@@ -1,5 +1,5 @@
 import type { Countdown } from "../clock.js";
-import type { Grant } from "../messages.js";
+import type { Grant, Revoker } from "../messages.js";
 import type { GrantedLock, GrantState, LockSpec } from "../protocol.js";
 import type { SequencedRequest } from "./sequence-window.js";
 import type { Condition } from "./sync.js";
@@ -20,6 +20,9 @@ export class AcquireRecord {
   /** No more grants will arrive. If some are missing and there is no error, the request should be retried. */
   settled = false;
   error?: unknown;
+  /** The path of the grant that the request conflicted with, if it was rejected without waiting. */
+  blockerPath?: string;
+  revoker?: Revoker;
 
   constructor(
     readonly spec: LockSpec,

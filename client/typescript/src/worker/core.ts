@@ -4,6 +4,7 @@ import { RejectedError } from "../errors.js";
 import type { ClientFrame, GetRun, NodeFrame, StartRun } from "../messages.js";
 import {
   type AcquireResult,
+  type JoinRequest,
   type LimiterCharge,
   type LockSpec,
   RELEASE_TIMEOUT_MS,
@@ -14,12 +15,13 @@ import { newTokenBucket } from "../token-bucket.js";
 import { SessionLockCall } from "./acquire.js";
 import { LeaseAcquireCall, LeaseAdoptCall } from "./lease.js";
 import type { ClusterLink, WantedCheck } from "./link.js";
+import { listRuns, listValues } from "./listings.js";
 import type { CallContext, LockCall } from "./lock-call.js";
+import { GroupMember } from "./member.js";
 import { MergedWatch } from "./merged-watch.js";
 import { explain, getValue } from "./reads.js";
 import { buildPermitsRequest, parseRateDecision, TakePermitsCall, WaitingRequest } from "./request.js";
 import { Router, RouteTarget } from "./router.js";
-import { listRuns } from "./runs.js";
 import { SendOrder } from "./send-order.js";
 import { Session } from "./session.js";
 import { resultOrTimeout } from "./sync.js";
@@ -37,6 +39,8 @@ export class ClientCore implements CallContext {
   readonly pollLimiters: CallContext["pollLimiters"] = new Map();
   readonly mayExplain = newTokenBucket();
   readonly #callsByID = new Map<number, LockCall>();
+  /** The name of a strict member is also in `#callsByID`, because the application has its grant. */
+  readonly #members = new Map<number, GroupMember>();
   readonly #watches = new Map<number, MergedWatch>();
   readonly #sessions = new Map<ClusterLink, Session>();
 
@@ -45,7 +49,10 @@ export class ClientCore implements CallContext {
     readonly postMessage: (message: WorkerMessage) => void,
   ) {
     const log: ClusterLink["log"] = (level, message) => postMessage({ kind: "log", level, message });
-    this.router = new Router(settings, log, () => this.#callsByID.forEach((call) => call.changed.notify()));
+    this.router = new Router(settings, log, () => {
+      for (const call of this.#callsByID.values()) call.changed.notify();
+      for (const member of this.#members.values()) member.name.changed.notify();
+    });
   }
 
   session(link: ClusterLink): Session {
@@ -81,9 +88,12 @@ export class ClientCore implements CallContext {
   async release(_: number, targetID: number) {
     this.#watches.get(targetID)?.close();
     this.#watches.delete(targetID);
-    const call = this.#callsByID.get(targetID);
+    const call = this.#members.get(targetID) ?? this.#callsByID.get(targetID);
     if (!call) return "done";
-    const ended = call.end().finally(() => this.#callsByID.delete(targetID));
+    const ended = call.end().finally(() => {
+      this.#callsByID.delete(targetID);
+      this.#members.delete(targetID);
+    });
     const outcome = ended.then((intact) => (intact ? "done" : "broken"));
     return resultOrTimeout<"done" | "broken" | "late">(call.granted ? RELEASE_TIMEOUT_MS : WITHDRAW_TIMEOUT_MS, outcome, "late");
   }
@@ -144,6 +154,38 @@ export class ClientCore implements CallContext {
     return this.#withTimeout(new RouteTarget(this.router, prefix), (isWanted) => listRuns(this.router, prefix, isWanted));
   }
 
+  listValues(_: number, prefix: string) {
+    return this.#withTimeout(new RouteTarget(this.router, prefix), (isWanted) => listValues(this.router, prefix, isWanted));
+  }
+
+  /** Returns the grant of a strict member. Other members report their status instead. */
+  async join(id: number, request: JoinRequest) {
+    const member = new GroupMember(this, request, (status) => this.postMessage({ kind: "member", id, status }));
+    this.#members.set(id, member);
+    await member.join().catch((error) => {
+      void this.release(id, id);
+      throw error;
+    });
+    if (!request.isStrict) return undefined;
+    this.#callsByID.set(id, member.name);
+    return this.#shareGrant(id, member.name);
+  }
+
+  /** The write continues after a timeout. */
+  async setMemberData(_: number, memberID: number, data: string) {
+    const member = this.#members.get(memberID);
+    if (!member) throw new RejectedError("the member has left", "invalid");
+    await this.#withTimeout(member.name.target, () => member.setData(data));
+  }
+
+  async withdrawMember(_: number, memberID: number) {
+    await this.#members.get(memberID)?.withdraw();
+  }
+
+  async beginLeave(_: number, memberID: number) {
+    await this.#members.get(memberID)?.beginLeave();
+  }
+
   async watch(id: number, path: string, recursive: boolean, awaitsConfirmation: boolean) {
     this.#watches.set(id, new MergedWatch(this.router, [path, recursive], awaitsConfirmation));
     return id;
@@ -155,9 +197,9 @@ export class ClientCore implements CallContext {
 
   /** Closes everything except the calls in `keep` and their sessions, then sets `flag`. It may be called again. */
   async close(_: number, keep: number[], flag?: Int32Array) {
-    const inUse = new Set(keep.flatMap((id) => [this.#callsByID.get(id), this.#callsByID.get(id)?.session]));
+    const inUse = new Set(keep.flatMap((id) => [this.#members.get(id), this.#callsByID.get(id), this.#callsByID.get(id)?.session]));
     for (const watch of this.#watches.values()) watch.close();
-    const ending = [...this.#callsByID.values(), ...this.#sessions.values()].filter((item) => !inUse.has(item));
+    const ending = [...this.#members.values(), ...this.#callsByID.values(), ...this.#sessions.values()].filter((item) => !inUse.has(item));
     await resultOrTimeout(RELEASE_TIMEOUT_MS, Promise.all(ending.map((item) => item.end())), []);
     if (!keep.length) this.router.close();
     if (!flag) return;
@@ -171,7 +213,11 @@ export class ClientCore implements CallContext {
       void this.release(id, id);
       throw error;
     });
-    const { record, spec, session } = call;
+    return this.#shareGrant(id, call);
+  }
+
+  /** Describes a grant to the application's thread, and forwards its updates from now on. */
+  #shareGrant(id: number, { record, spec, session }: LockCall): AcquireResult {
     const { state, grants } = record; // not a copy, so the result includes every update until it is sent
     record.onUpdate = () => this.postMessage({ kind: "grant", id, state });
     const { mode, marginMs, lockDelayMs = 0 } = spec;

@@ -238,5 +238,5 @@ export const backOffMs = (tries: number) => Math.min(10 * tries * tries, 300) * 
 
 function kindOf(frame: ClientFrame): string {
   if (frame.extendLease?.token) return "renewal";
-  return frame.getLock || frame.explain || frame.getRun || frame.listRuns ? "read" : Object.keys(frame)[0]!;
+  return frame.getLock || frame.explain || frame.getRun || frame.listRuns || frame.listLocks ? "read" : Object.keys(frame)[0]!;
 }

@@ -38,6 +38,7 @@ export class SessionGrants {
       record.changed.notify();
       return;
     }
+    record.blockerPath = response.rejection?.holder?.path;
     if (!granted) return this.settle(record, errorFromResponse(response));
     if (granted.holdRemainingNs) {
       record.update({ hold: { ...record.sinceSent!, durationMs: (Number(granted.holdRemainingNs) / 1e6) * HOLD_DRIFT_FACTOR } });
@@ -49,6 +50,7 @@ export class SessionGrants {
   applyEvent(event: Event): void {
     const waiter = this.#waitersBySequence.get(Number(event.sequence));
     const holder = this.#holdersByToken.get(event.token ?? "");
+    if (holder && event.revoker) holder.revoker = event.revoker;
     if (event.kind === "EVENT_KIND_GRANTED" && waiter) this.#addGrant(waiter, event);
     else if (event.kind === "EVENT_KIND_WAIT_ENDED" && waiter) this.settle(waiter, WAIT_ERRORS[parseEnum(event.reason)]);
     else if (event.kind === "EVENT_KIND_REVOKING") holder?.markRevoked(describeGrantEnd(event));
