@@ -1,14 +1,14 @@
 // The channel between a client and the worker thread. Clients in the same thread share a worker.
 
 import { setTimeout } from "node:timers";
-import { inspect } from "node:util";
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 import type { Countdown } from "./clock.js";
+import type { ConnectionListeners } from "./connection-listeners.js";
 import * as errors from "./errors.js";
 import type { AcquireResult, ErrorFields, GrantState, MemberStatus, WorkerMessage, WorkerSettings } from "./protocol.js";
 import { RELEASE_TIMEOUT_MS } from "./protocol.js";
 import { newTokenBucket } from "./token-bucket.js";
-import type { Logger } from "./types.js";
+import type { ConnectionState, Logger } from "./types.js";
 import type { CoreMethod, MethodArgs, MethodResult } from "./worker/core.js";
 
 /** Defined by build.mjs. */
@@ -86,6 +86,10 @@ export class WorkerChannel {
   readonly sessionValidities = new Map<number, Countdown>();
   readonly #port: MessagePort;
   readonly #logger: Logger;
+  /** The reference is weak because a listener can reach its client, which must remain collectable. */
+  readonly #connectionListeners: WeakRef<ConnectionListeners>;
+  #connectionState: ConnectionState = "connecting";
+  #isCheckingConnection = false;
   readonly #mayWarn = newTokenBucket();
   readonly #pendingRequests = new Map<number, PendingRequest>();
   /** The rest of the batch that is being handled. A handler that checks a grant must see these messages first. */
@@ -94,10 +98,11 @@ export class WorkerChannel {
   #refCount = 0;
   #isClosing = false;
 
-  constructor(settings: WorkerSettings, logger: Logger) {
+  constructor(settings: WorkerSettings, logger: Logger, connectionListeners: ConnectionListeners) {
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
     this.#logger = logger;
+    this.#connectionListeners = new WeakRef(connectionListeners);
     worker ??= startWorker();
     worker.postMessage({ settings, port: port2 }, [port2]);
     port1.on("message", (batch) => this.#handleBatch(batch)).unref();
@@ -106,6 +111,15 @@ export class WorkerChannel {
 
   get isOpen(): boolean {
     return openChannels.has(this);
+  }
+
+  /** The first call starts the periodic checks. */
+  readConnectionState(): ConnectionState {
+    if (this.#isClosing) return "closed";
+    if (!this.#isCheckingConnection) this.#port.postMessage({ id: 0, method: "startConnectionChecks", args: [] });
+    this.#isCheckingConnection = true;
+    this.drainMessages();
+    return this.#connectionState;
   }
 
   call<M extends CoreMethod>(method: M, ...args: MethodArgs<M>): Promise<MethodResult<M>> {
@@ -158,17 +172,7 @@ export class WorkerChannel {
 
   /** Unlike `warn`, this is not rate limited. */
   log(level: keyof Logger, message: string): void {
-    try {
-      Promise.resolve(this.#logger[level](message)).catch(() => {});
-    } catch {
-      // A failing logger must not block loss notifications.
-    }
-  }
-
-  /** Calls an application's listener once the current messages have been handled, and logs its errors. */
-  notify<T>(listener: (value: T) => unknown, value: T): void {
-    const logError = (error: unknown) => this.warn(`a listener failed: ${inspect(error)}`);
-    Promise.resolve(value).then(listener).catch(logError);
+    logSafely(this.#logger, level, message);
   }
 
   /** Waits for all holders except `callers`. The channel stays open for those that remain, and the last one closes it. */
@@ -211,6 +215,7 @@ export class WorkerChannel {
 
   terminate(detail: string): void {
     if (!openChannels.delete(this)) return;
+    if (!this.#isClosing) this.#connectionListeners.deref()?.publish("disconnected"); // the worker has crashed
     this.#rejectPending(detail);
     for (const holder of [...this.holders.values(), ...this.members.values()]) holder.markClosed(detail);
     this.#port.close();
@@ -255,6 +260,9 @@ export class WorkerChannel {
         return this.holders.get(message.id)?.update(message.state);
       case "member":
         return this.members.get(message.id)?.update(message.status);
+      case "connection":
+        this.#connectionState = message.state;
+        return this.#isClosing ? undefined : this.#connectionListeners.deref()?.publish(message.state);
       case "log":
         return this.log(message.level, message.message);
       case "session":
@@ -262,6 +270,14 @@ export class WorkerChannel {
         else this.sessionValidities.delete(message.id);
         if (message.suspect) for (const holder of this.holders.values()) holder.update({});
     }
+  }
+}
+
+export function logSafely(logger: Logger, level: keyof Logger, message: string): void {
+  try {
+    Promise.resolve(logger[level](message)).catch(() => {});
+  } catch {
+    // A failing logger must not block loss notifications.
   }
 }
 

@@ -1,10 +1,11 @@
 import { hostname } from "node:os";
 import { basename } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { debuglog } from "node:util";
+import { debuglog, inspect } from "node:util";
 import { type BarrierClient, newDoubleBarrier, newGate } from "./barrier.js";
-import { onAbort, openChannels, WorkerChannel } from "./channel.js";
+import { logSafely, onAbort, openChannels, WorkerChannel } from "./channel.js";
 import { findClustersSharingCA, resolveConfig } from "./config.js";
+import { ConnectionListeners } from "./connection-listeners.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
 import { type Follow, FollowedValue, selectConfirmedUpdates, VALUE_EVENT_KINDS } from "./follow.js";
 import { frameOf, openBlocks, runOrReturnGrant, warnOfSelfWait } from "./grant.js";
@@ -18,7 +19,7 @@ import { RateLimiterFactory } from "./rate.js";
 import type { DoubleBarrier, Gate, Group } from "./recipe-types.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
-import type { Charge, Job, LeaseOptions, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
+import type { Charge, ConnectionState, Job, LeaseOptions, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
 
 const MAX_HOST_BYTES = 64;
 
@@ -46,6 +47,9 @@ const droppedClients = new FinalizationRegistry<WorkerChannel>((channel) => chan
 export class Client implements AsyncDisposable {
   readonly #options: ClientOptions;
   readonly #rateLimits = new RateLimiterFactory(() => this.#ensureChannel());
+  readonly #connectionListeners = new ConnectionListeners((error) =>
+    logSafely(this.#options.logger ?? DEFAULT_LOGGER, "warn", `a connection state listener failed: ${inspect(error)}`),
+  );
   #config?: Config;
   #channel?: WorkerChannel;
   #closed = false;
@@ -58,6 +62,23 @@ export class Client implements AsyncDisposable {
   get config(): Config {
     this.#config ??= resolveConfig(this.#options);
     return this.#config;
+  }
+
+  /**
+   * Whether the cluster is serving this client. The first read starts a check every 2 seconds. Use it for readiness
+   * checks, never to decide whether you hold a lock. Throws ConfigError if the configuration is invalid.
+   */
+  get connectionState(): ConnectionState {
+    return this.#closed ? "closed" : this.#ensureChannel().readConnectionState();
+  }
+
+  /**
+   * Calls the listener with the current state and then with each change, until the result is disposed. It does not keep
+   * the process or the client alive. Its errors are logged.
+   */
+  onConnectionState(listener: (state: ConnectionState) => unknown): Disposable {
+    check.callback(listener, "a listener");
+    return this.#connectionListeners.add(listener, this.connectionState);
   }
 
   /**
@@ -331,6 +352,7 @@ export class Client implements AsyncDisposable {
    */
   async close(): Promise<void> {
     this.#closed = true;
+    this.#connectionListeners.publish("closed");
     await this.#channel?.close(openBlocks().flatMap((frame) => frame.ownerLocks()));
   }
 
@@ -379,8 +401,10 @@ export class Client implements AsyncDisposable {
     const config = { ...this.config, ca, cert, key, password };
     const host = hostname().replace(/[^ -~]/g, "?").slice(0, MAX_HOST_BYTES);
     const otherClusters = findClustersSharingCA(this.#options, ca);
-    this.#channel = new WorkerChannel({ config, otherClusters, label, host, ttlMs, timeoutMs, circuitBreaker }, logger);
+    const settings = { config, otherClusters, label, host, ttlMs, timeoutMs, circuitBreaker };
+    this.#channel = new WorkerChannel(settings, logger, this.#connectionListeners);
     droppedClients.register(this, this.#channel);
+    if (this.#connectionListeners.size) this.#connectionListeners.publish(this.#channel.readConnectionState()); // after a reset or a crash
     return this.#channel;
   }
 }

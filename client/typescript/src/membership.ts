@@ -1,5 +1,6 @@
 // The application's side of a group membership. The worker thread runs the protocol.
 
+import { inspect } from "node:util";
 import { type MemberListener, onAbort, rebuildError, type WorkerChannel } from "./channel.js";
 import { ClosedError, LockLostError } from "./errors.js";
 import { ignoreLoss, runOrReturnGrant } from "./grant.js";
@@ -135,7 +136,8 @@ class RejoiningLifetime implements Lifetime, MemberListener {
       return this.channel.warn(problem.message);
     }
     this.channel.log("info", problem?.message ?? `member ${this.path} is back in its group`);
-    if (this.onStatus) this.channel.notify(this.onStatus, problem);
+    const logError = (error: unknown) => this.channel.warn(`onStatus failed for member ${this.path}: ${inspect(error)}`);
+    Promise.resolve(problem).then(this.onStatus).catch(logError); // after the current messages have been handled
   }
 
   markClosed(detail: string): void {

@@ -1,7 +1,7 @@
 // Messages between the application thread and the I/O worker thread.
 
 import type { Countdown } from "./clock.js";
-import type { Config, Logger } from "./types.js";
+import type { Config, ConnectionState, Logger } from "./types.js";
 
 export const RELEASE_TIMEOUT_MS = 2000;
 export const MIN_DEADLINE_MS = 3000; // long enough for a non-blocking request to survive an election
@@ -94,4 +94,5 @@ export type WorkerMessage =
   | { kind: "member"; id: number; status: MemberStatus }
   | { kind: "grant"; id: number; state: GrantState }
   | { kind: "session"; id: number; validity?: Countdown; suspect?: boolean }
+  | { kind: "connection"; state: ConnectionState }
   | { kind: "log"; level: keyof Logger; message: string };

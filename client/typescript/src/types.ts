@@ -47,6 +47,12 @@ export interface ClientOptions extends Partial<Omit<Config, "ca" | "cert" | "key
   logger?: Logger;
 }
 
+/**
+ * Whether the configured cluster is serving a client. It is "disconnected" once the cluster has not served a check for
+ * 3 seconds, or has rejected the client.
+ */
+export type ConnectionState = "connecting" | "connected" | "disconnected" | "closed";
+
 /** Options for acquiring locks. */
 export interface LockOptions {
   /** How long to wait before failing with NotAcquiredError. Waits indefinitely by default, and not at all if 0. */

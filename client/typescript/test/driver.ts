@@ -1,6 +1,7 @@
 // The TypeScript driver of the conformance suite. e2e/conformance/README.md describes the protocol.
 
 import { AsyncResource } from "node:async_hooks";
+import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -225,6 +226,13 @@ const operations: Record<string, (call: DriverCall) => unknown> = {
   },
   async observe({ client, paths, emit, canceler: { signal } }) {
     for await (const leader of client.observe(paths[0], { signal })) emit(`leader ${leader?.name ?? "none"}`);
+  },
+
+  state: ({ client }) => client.connectionState,
+  async states({ client, emit, canceler: { signal } }) {
+    using _ = client.onConnectionState((state) => emit(`state ${state}`));
+    if (!signal.aborted) await once(signal, "abort");
+    signal.throwIfAborted();
   },
 
   gc: () => gc!(),

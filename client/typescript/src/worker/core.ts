@@ -13,6 +13,7 @@ import {
 } from "../protocol.js";
 import { newTokenBucket } from "../token-bucket.js";
 import { SessionLockCall } from "./acquire.js";
+import { ConnectionMonitor } from "./connection-monitor.js";
 import { LeaseAcquireCall, LeaseAdoptCall } from "./lease.js";
 import type { ClusterLink, WantedCheck } from "./link.js";
 import { listRuns, listValues } from "./listings.js";
@@ -43,6 +44,7 @@ export class ClientCore implements CallContext {
   readonly #members = new Map<number, GroupMember>();
   readonly #watches = new Map<number, MergedWatch>();
   readonly #sessions = new Map<ClusterLink, Session>();
+  readonly #connectionMonitor: ConnectionMonitor;
 
   constructor(
     readonly settings: WorkerSettings,
@@ -53,6 +55,7 @@ export class ClientCore implements CallContext {
       for (const call of this.#callsByID.values()) call.changed.notify();
       for (const member of this.#members.values()) member.name.changed.notify();
     });
+    this.#connectionMonitor = new ConnectionMonitor(this.router.homeLink, (state) => postMessage({ kind: "connection", state }));
   }
 
   session(link: ClusterLink): Session {
@@ -193,6 +196,10 @@ export class ClientCore implements CallContext {
 
   async nextEvents(_: number, watchID: number) {
     return this.#watches.get(watchID)?.next() ?? [];
+  }
+
+  startConnectionChecks(_: number) {
+    void this.#connectionMonitor.startChecks();
   }
 
   /** Closes everything except the calls in `keep` and their sessions, then sets `flag`. It may be called again. */

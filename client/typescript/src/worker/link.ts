@@ -34,6 +34,8 @@ export class ClusterLink implements SelectorOwner {
   removed = false;
   /** When the cluster last queued or decided a request of this client. */
   progressAt = -Infinity;
+  /** Called when the cluster serves a request, and while the circuit breaker is open. */
+  onAvailability?: (isAvailable: boolean) => void;
   readonly breaker = new CircuitBreaker(() => this.#probeCluster());
   readonly #selector: NodeSelector;
   /** Each kind of request has its own slots, so a backlog of reads cannot starve a lease renewal. */
@@ -136,6 +138,11 @@ export class ClusterLink implements SelectorOwner {
     return response;
   }
 
+  /** Sends a cheap request that needs a quorum, once. */
+  async sendProbe(): Promise<void> {
+    await this.callOnce((await this.chooseNode()).openSocket(), { listMembers: {} });
+  }
+
   /** Returns early if the link switches to another node. */
   backOff(tries: number): Promise<void> {
     return this.#selector.changed.wait(backOffMs(tries));
@@ -170,6 +177,7 @@ export class ClusterLink implements SelectorOwner {
     if (!outcome.problem) {
       node.failure = undefined;
       this.breaker.recordSuccess();
+      this.onAvailability?.(true);
       return outcome;
     }
     const problem = errorFromProblem(outcome.problem);
@@ -212,12 +220,13 @@ export class ClusterLink implements SelectorOwner {
     this.log(isFirst ? "debug" : "info", `using the node at ${node.address}`);
   }
 
-  /** Probes the cluster with a cheap quorum request. Authentication and quota errors are not treated as outages. */
+  /** Returns whether the cluster is available. Authentication and quota errors are not treated as outages. */
   async #probeCluster(): Promise<boolean> {
     if (this.isClosed || this.removed) return true; // stop probing
     if (this.federated || !this.#selector.epoch) this.listener.refreshFromOthers(this);
+    if (this.breaker.isOpen) this.onAvailability?.(false);
     try {
-      await this.callOnce((await this.chooseNode()).openSocket(), { listMembers: {} });
+      await this.sendProbe();
       return true;
     } catch (error) {
       return !(error instanceof UnavailableError) || reasonOf(this.#selector.current?.failure) === "busy";

@@ -176,6 +176,7 @@ class WatchStream {
     if (!subscription) return; // it has been stopped
     const { topic } = subscription;
     if (events) return topic.addEvents(subscription, events);
+    if (listing) this.link.onAvailability?.(true);
     if (listing) topic.addPage(connection, subscription, listing);
     if (ended?.reason === "REASON_STOPPED") this.#failureCount++;
     if (ended) topic.handleEnd(connection, subscription, ended);
@@ -184,6 +185,7 @@ class WatchStream {
 
   #handleConfirmation(kind: "confirmed" | "unconfirmed", throughID: number): void {
     this.#failureCount = 0;
+    if (kind === "confirmed") this.link.onAvailability?.(true);
     const { subscriptions, listingIDs } = this.#connection!;
     for (const { id, watches } of subscriptions.values()) {
       for (const watch of watches) if (Math.max(id, listingIDs.get(watch) ?? 0) <= throughID) watch.reportConfirmation(kind);
