@@ -35,6 +35,8 @@ final class AcquireRecord {
 
     volatile LockRequest request;
     boolean isRevoked;
+    /** The Revoker message of the event that revoked a grant, or null if there was none or it was missed. */
+    Json revoker;
     long ownerId;
     /** Zero until the request is sent. */
     long sequence;

@@ -72,6 +72,14 @@ final class Acquirer {
         });
     }
 
+    Membership join(MemberCall call) throws InterruptedException {
+        return tracing.trace(call.routePath, traceContext -> {
+            call.traceContext = traceContext;
+            call.run();
+            return new Membership(call);
+        });
+    }
+
     Grant adopt(String secret) throws InterruptedException {
         var call = new AdoptedLease(core, Arguments.checkText("secret", secret));
         Grant grant = call.newGrant();

@@ -1,5 +1,7 @@
 package lockstep.client;
 
+import java.util.function.Consumer;
+
 /**
  * Work that an application thread hands to the event loop, and waits for. Methods run in the loop unless
  * they say otherwise. A subclass is a state machine, which {@link #advance} moves as far as it can.
@@ -33,6 +35,7 @@ abstract class Call {
     volatile boolean isStopped;
 
     private final Runnable advanceOnce = this::runAdvance;
+    private Consumer<LockstepException> onDecided;
     private LockstepException error;
     private boolean isAwake;
     private long warnAfter = WARN_AFTER;
@@ -75,6 +78,12 @@ abstract class Call {
         throwIfFailed();
     }
 
+    /** Starts the call from the event loop. {@code report} later receives its error, or null. */
+    final void runInLoop(Consumer<LockstepException> report) {
+        onDecided = report;
+        core.submitInLoop(this);
+    }
+
     /** Cancels the call, or releases its locks. It is thread-safe. */
     final void stop() {
         isStopped = true;
@@ -94,14 +103,14 @@ abstract class Call {
 
     final void succeed() {
         core.markDecided(this);
-        done.set();
+        publishOutcome();
     }
 
     void fail(LockstepException failure) {
         if (!done.isSet()) {
             error = failure;
             handleStop();
-            done.set();
+            publishOutcome();
         }
     }
 
@@ -215,6 +224,15 @@ abstract class Call {
         }
         boolean isWaitingForMove = outage.reason().equals("moving") && wait > 0 && hasWaitLimit();
         return isWaitingForMove ? new NotAcquiredException(outage.getMessage(), "moving") : outage;
+    }
+
+    private void publishOutcome() {
+        done.set();
+        if (onDecided != null) {
+            Consumer<LockstepException> report = onDecided;
+            onDecided = null;
+            core.loop.defer(() -> report.accept(error));
+        }
     }
 
     private void handleStop() {

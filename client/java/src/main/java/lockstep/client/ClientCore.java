@@ -88,6 +88,11 @@ final class ClientCore {
         loop.post(() -> begin(call));
     }
 
+    void submitInLoop(Call call) {
+        calls.add(call);
+        begin(call);
+    }
+
     void markDecided(Call call) {
         undecidedCalls.remove(call);
         sendOrder.dequeue(call);
@@ -117,9 +122,10 @@ final class ClientCore {
         return watchStreams.computeIfAbsent(link, WatchStream::new);
     }
 
-    /** Returns the calls whose grants are open. It is thread-safe. */
+    /** Returns the calls whose grants the application has not closed. It is thread-safe. */
     List<Holding> holdings() {
-        return calls.stream().filter(Holding.class::isInstance).map(Holding.class::cast).filter(Holding::isOpen).toList();
+        return calls.stream().filter(Holding.class::isInstance).map(Holding.class::cast)
+                .filter(holding -> holding.isOpen() && !holding.isManaged).toList();
     }
 
     /** Closes the client, in the application's thread. The loop keeps the sessions alive until the last grant is closed. */

@@ -11,7 +11,9 @@ final class Errors {
     static LockstepException fromFrame(Json frame) {
         if (frame.has("rejection")) {
             Json rejection = frame.child("rejection");
-            return fromReason(rejection.text("detail"), rejection.enumName("reason", "REASON_"));
+            LockstepException error = fromReason(rejection.text("detail"), rejection.enumName("reason", "REASON_"));
+            error.conflictingPath = rejection.child("holder").text("path");
+            return error;
         }
         return frame.has("problem") ? fromProblem(frame.child("problem")) : null;
     }

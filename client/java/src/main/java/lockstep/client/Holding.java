@@ -23,12 +23,19 @@ abstract class Holding extends Call {
         }
     }
 
-    private static final long RELEASE_WAIT = 5 * Clock.SECOND;
+    static final long RELEASE_WAIT = 5 * Clock.SECOND;
     private static final long MAX_CHECK_INTERVAL = Clock.SECOND;
     /** Makes a release happen before the next grant in this JVM, as the Java memory model expects of a lock. */
     private static final AtomicLong HANDOFF_COUNT = new AtomicLong();
 
-    final long threadId = Thread.currentThread().threadId();
+    // The caller may set these until it submits the call.
+    long threadId = Thread.currentThread().threadId();
+    Throwable site = new Throwable("the grant was acquired here");
+    /** If set, the locks have no {@link Grant}, and no work relies on them. They are only lost when the server ends them. */
+    boolean isManaged;
+
+    /** Runs in the event loop after a loss, and when the release has finished. It may be null. */
+    Runnable onChange;
     /** An adoption only knows its locks once it is granted. */
     volatile LockRequest request;
     volatile AcquireRecord record;
@@ -37,7 +44,6 @@ abstract class Holding extends Call {
     /** It is constant once the call is granted. */
     volatile LockOwner owner;
 
-    private final Throwable site = new Throwable("the grant was acquired here");
     private final CompletableFuture<AcquireRecord.Loss> firstLoss = new CompletableFuture<>();
     private final Latch released = new Latch();
     private GrantReference grantReference;
@@ -121,6 +127,11 @@ abstract class Holding extends Call {
         }, core.loop::runListener);
     }
 
+    /** Reports whether the release has finished. */
+    final boolean isReleased() {
+        return released.isSet();
+    }
+
     /** Called in the application's thread after the grant. */
     final void observeHandoff() {
         HANDOFF_COUNT.get();
@@ -139,7 +150,7 @@ abstract class Holding extends Call {
 
     /** Logs a warning, at most once, if the locks are lost but still keep other clients waiting. It is thread-safe. */
     final void warnIfStillHeld(BiConsumer<String, Throwable> log) {
-        if (isOpen() && !record.heldTokens.isEmpty() && !record.hasWarned.getAndSet(true)) {
+        if (isOpen() && !isManaged && !record.heldTokens.isEmpty() && !record.hasWarned.getAndSet(true)) {
             log.accept(subject() + " was lost, but is still held because its grant is open", site);
         }
     }
@@ -207,7 +218,9 @@ abstract class Holding extends Call {
         }
         isReleasing = true;
         cancelTimer();
-        grantReference.clear();
+        if (grantReference != null) {
+            grantReference.clear();
+        }
         if (firstLoss.isDone()) {
             handleLoss();
         }
@@ -221,6 +234,7 @@ abstract class Holding extends Call {
             }
             core.remove(this);
             released.set();
+            notifyChanged();
         });
     }
 
@@ -229,7 +243,7 @@ abstract class Holding extends Call {
         if (record.loss != null) {
             return record.loss;
         }
-        if (timeLeft <= margin) {
+        if (timeLeft <= margin && !isManaged) {
             return record.holdTimeLeft() <= margin
                     ? new AcquireRecord.Loss("its hold limit was reached", "hold_expired")
                     : new AcquireRecord.Loss("it was not renewed in time (the process was paused or the cluster is unreachable)",
@@ -265,10 +279,11 @@ abstract class Holding extends Call {
         }
         isLossHandled = true;
         LockLostException loss = lossError();
-        if (!loss.reason().equals("closed") && core.warningBudget.tryTake()) {
+        if (!loss.reason().equals("closed") && !isManaged && core.warningBudget.tryTake()) {
             core.log.warn(loss.getMessage());
         }
         owner.handleLoss(this, loss);
+        notifyChanged();
         cancelTimer();
         if (!isReleasing) {
             timer = core.loop.schedule(margin, this::endStopMargin);
@@ -282,6 +297,12 @@ abstract class Holding extends Call {
             isPastLockDelay = true;
             wake();
         });
+    }
+
+    private void notifyChanged() {
+        if (onChange != null) {
+            onChange.run();
+        }
     }
 
     private void cancelTimer() {

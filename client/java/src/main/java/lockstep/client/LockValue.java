@@ -57,6 +57,11 @@ public final class LockValue {
         return "LockValue[" + data.length + " bytes, version " + version + "]";
     }
 
+    /** Returns null unless the value is ephemeral. */
+    Member toMember(String name) {
+        return token == 0 ? null : new Member(name, data, token);
+    }
+
     Optional<LockstepClient.Leader> toLeader() {
         return token == 0 ? Optional.empty() : Optional.of(new LockstepClient.Leader(text(), token));
     }

@@ -117,6 +117,11 @@ public final class LockstepClient implements AutoCloseable {
         });
     }
 
+    /** Returns the group of processes at a path, which you can join, list, watch or freeze. */
+    public Group group(String path) {
+        return new Group(core, acquirer, path);
+    }
+
     /** Returns the gate at a path, which blocks callers while it is closed. */
     public Gate gate(String path) {
         return new Gate(this, path);
@@ -225,8 +230,7 @@ public final class LockstepClient implements AutoCloseable {
 
     /** Returns the runs at and below a path. A job's named runs come first, and then its scheduled runs, oldest first. */
     public List<Run> listRuns(String prefix) throws InterruptedException {
-        RequestCall.Work list = (call, reply) -> new RunListing(core.router, prefix, call::isWanted, reply).start();
-        return new RequestCall(core, Arguments.checkPath(prefix), list).send().children("runs").stream().map(Run::parse).toList();
+        return PrefixListing.list(core, PrefixListing.Kind.RUNS, prefix).stream().map(Run::parse).toList();
     }
 
     /** Deletes the record of a run, so that it can run again, and returns whether it existed. This needs the force permission. */

@@ -4,6 +4,8 @@ import java.util.Objects;
 
 /** The base class of all errors. A {@code null} argument throws {@link NullPointerException} instead. */
 public class LockstepException extends RuntimeException {
+    /** For a {@code held} rejection in the event loop, the lock that is in the way, if it is known. */
+    String conflictingPath = "";
     private final String reason;
 
     /** Control characters in the message are escaped, so that it is safe to log. */

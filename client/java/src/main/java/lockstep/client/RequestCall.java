@@ -65,6 +65,11 @@ final class RequestCall extends Call {
         return response.body();
     }
 
+    /** The call must have succeeded. */
+    Json responseBody() {
+        return response.body();
+    }
+
     @Override
     void start() {
         if (isWaitingCall && failIfCircuitIsOpen()) {

@@ -186,6 +186,9 @@ final class Session {
         AcquireRecord waiting = queuedBySequence.get(event.number("sequence"));
         AcquireRecord held = recordsByToken.get(event.number("token"));
         String kind = event.text("kind");
+        if (held != null && event.has("revoker")) {
+            held.revoker = event.child("revoker");
+        }
         if (waiting != null && kind.equals("EVENT_KIND_GRANTED")) {
             addGrant(waiting, event);
         } else if (waiting != null && kind.equals("EVENT_KIND_WAIT_ENDED")) {

@@ -63,6 +63,11 @@ final class SessionLock extends Holding {
         });
     }
 
+    /** The call must have been granted. */
+    boolean hasSessionEnded() {
+        return session.isEnded;
+    }
+
     @Override
     void start() {
         if (job != null && !job.owner.isInnermost(job)) {

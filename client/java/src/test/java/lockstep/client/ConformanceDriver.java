@@ -52,6 +52,7 @@ final class ConformanceDriver {
     /** Nested requests to run inside this one's critical section, and then a {@code release}. */
     private final BlockingQueue<ConformanceDriver> jobs = new LinkedBlockingQueue<>();
     private volatile Grant grant;
+    private volatile Membership membership;
     private volatile boolean isLock;
     /** Set if this request has reentered a {@link Lock}, whose own grant may already have a child. */
     private volatile boolean hasReentered;
@@ -128,7 +129,8 @@ final class ConformanceDriver {
             case "set" -> args.containsKey("if_version")
                     ? client().compareAndSetValue(path(), Long.parseLong(args.get("if_version")), args.get("value"))
                     : client().setValue(path(), args.get("value"));
-            case "write" -> targetCall().grant.setValue(args.get("value"));
+            case "write" -> targetCall().write(args.get("value"));
+            case "members" -> String.join(" ", format(client().group(path()).members()));
             case "lease" -> client().acquireLease(lockRequest(), duration("ttl").orElseThrow(), duration("wait").orElse(Duration.ZERO))
                     .secret();
             case "runs" -> client().listRuns(path()).stream().map(ConformanceDriver::format).collect(Collectors.joining(" "));
@@ -156,12 +158,16 @@ final class ConformanceDriver {
             case "watch" -> watch();
             case "observe" -> observe();
             case "follow" -> awaitEnd(client().followValue(path(), value -> emit(format(value))));
+            case "join" -> runMembership();
+            case "withdraw" -> targetCall().membership.withdraw();
+            case "group" -> awaitEnd(client().group(path()).watch(view -> emit(format(view))));
+            case "freeze" -> runFreeze();
             case "gate-close" -> client().gate(path()).close();
             case "gate-open" -> client().gate(path()).open();
             case "gate-wait" -> awaitGate();
             case "barrier" -> runBarrier();
             case "cancel" -> targetCall().thread.interrupt();
-            case "check" -> targetCall().grant.check();
+            case "check" -> targetCall().check();
             case "wait" -> awaitPermit();
             case "reset" -> limiter(path()).reset();
             case "gc" -> System.gc();
@@ -248,6 +254,42 @@ final class ConformanceDriver {
             while (true) {
                 emit("leader " + leaders.take().map(LockstepClient.Leader::name).orElse("none"));
             }
+        }
+    }
+
+    private void runMembership() throws InterruptedException {
+        JoinOptions options = args.containsKey("strict") ? JoinOptions.strict() : JoinOptions.defaults();
+        options = duration("wait").map(options::withWait).orElse(options);
+        options = duration("delay").map(options::withLockDelay).orElse(options);
+        options = args.containsKey("status") ? options.withStatusListener(new StatusEmitter()) : options;
+        try (Membership joined = client().group(path()).join(args.get("name"), args.get("data"), options)) {
+            membership = joined;
+            joined.onEnded(cause -> emit("lost " + cause.getMessage()));
+            emit("held " + joined.token() + " 0");
+            runJobsUntilReleased();
+        }
+    }
+
+    private void runFreeze() throws InterruptedException {
+        try (FrozenGroup frozen = client().group(path()).freeze(waitLimit())) {
+            emit(("members " + String.join(" ", format(frozen.members()))).strip());
+            holdUntilReleased(frozen.grant());
+        }
+    }
+
+    private Object write(String value) throws InterruptedException {
+        if (membership == null) {
+            return grant.setValue(value);
+        }
+        membership.setData(value);
+        return "";
+    }
+
+    private void check() {
+        if (membership == null) {
+            grant.check();
+        } else {
+            membership.check();
         }
     }
 
@@ -405,6 +447,19 @@ final class ConformanceDriver {
         return (decision.isAllowed() ? "1 " : "0 ") + decision.remainingPermits() + " " + decision.retryAfter().toMillis() / 1000.0;
     }
 
+    private String format(GroupView view) {
+        var words = new ArrayList<>(List.of("view", Integer.toString(view.size())));
+        view.joined().forEach(member -> words.add("+" + member.name()));
+        view.updated().forEach(member -> words.add("~" + member.name()));
+        view.left().forEach(member -> words.add("-" + member.name()));
+        words.addAll(args.containsKey("brief") ? List.of() : format(view.members()));
+        return String.join(" ", words);
+    }
+
+    private static List<String> format(List<Member> members) {
+        return members.stream().map(member -> member.name() + "=" + member.text()).toList();
+    }
+
     private static String format(LockValue value) {
         return value.version() == 0 ? "value 0" : "value " + value.version() + " " + value.text();
     }
@@ -420,6 +475,18 @@ final class ConformanceDriver {
     private static String errorKind(LockstepException error) {
         String name = error.getClass().getSimpleName().replace("Exception", "");
         return Map.of("InvalidRequest", "Rejected", "ClientClosed", "Closed", "Config", "ConfigError").getOrDefault(name, name);
+    }
+
+    private final class StatusEmitter implements Membership.StatusListener {
+        @Override
+        public void onAway(LockstepException cause) {
+            emit("away");
+        }
+
+        @Override
+        public void onBack() {
+            emit("back");
+        }
     }
 
     private static final class JobFailure extends RuntimeException {

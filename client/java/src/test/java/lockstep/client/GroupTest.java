@@ -1,0 +1,86 @@
+package lockstep.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.locks.Lock;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.extension.RegisterExtension;
+
+@Timeout(120)
+class GroupTest {
+    @RegisterExtension
+    static final DevCluster CLUSTER = new DevCluster();
+
+    @Test
+    void argumentsAreValidated() throws Exception {
+        Group group = CLUSTER.connect().group("/invalid");
+        for (String name : List.of("", ".gate", "a/b")) {
+            assertThrows(InvalidRequestException.class, () -> group.join(name, "data"));
+        }
+        assertThrows(InvalidRequestException.class, () -> group.join("a", ""));
+        assertThrows(InvalidRequestException.class, () -> JoinOptions.defaults().withWait(Duration.ofSeconds(-1)));
+        try (Membership member = group.join("a", "data")) {
+            assertThrows(InvalidRequestException.class, () -> member.setData(""));
+            assertThrows(IllegalStateException.class, member::grant);
+            JoinOptions briefly = JoinOptions.defaults().withWait(Duration.ofMillis(50));
+            assertEquals("name_in_use", assertThrows(NotAcquiredException.class, () -> group.join("a", "other", briefly)).reason());
+            member.withdraw();
+            assertThrows(InvalidRequestException.class, () -> member.setData("again"));
+            assertEquals(List.of(), group.members());
+        }
+    }
+
+    @Test
+    void membershipIsIndependentOfTheThreadsLocks() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        Group group = client.group("/independent");
+        Lock lock = client.reentrantLock("/unrelated");
+        lock.lock();
+        try (Membership a = group.join("a", "1"); Membership b = group.join("b", "2", JoinOptions.strict())) {
+            CLUSTER.cluster.forceRelease("/unrelated");
+            assertThrows(LockLostException.class, lock::unlock);
+            try (FrozenGroup frozen = group.freeze()) {
+                a.setData("3");
+                assertEquals(List.of(a.token(), b.grant().token()), frozen.members().stream().map(Member::token).toList());
+            }
+            assertTrue(a.isActive() && b.isActive());
+        }
+        assertEquals(List.of(), group.members());
+    }
+
+    @Test
+    void interruptedCloseLeavesAfterTheFreeze() throws Exception {
+        Group group = CLUSTER.connect().group("/interrupted");
+        Membership member = group.join("a", "1");
+        try (FrozenGroup frozen = group.freeze()) {
+            Thread.currentThread().interrupt();
+            member.close();
+            assertTrue(Thread.interrupted());
+            assertEquals(frozen.members(), group.members());
+        }
+        assertEquals("released", member.awaitEnd().reason());
+        DevCluster.eventually("the departure", () -> group.members().isEmpty());
+    }
+
+    @Test
+    void closingTheClientFreesANameUnlessTheMemberIsStrict() throws Exception {
+        LockstepClient observer = CLUSTER.connect();
+        LockstepClient client = CLUSTER.connect();
+        Membership relaxed = client.group("/closing").join("relaxed", "1");
+        Membership strict = client.group("/closing").join("strict", "1", JoinOptions.strict());
+        client.close();
+        assertEquals("closed", assertThrows(LockLostException.class, relaxed::check).reason());
+        assertEquals("closed", strict.awaitEnd().reason());
+        DevCluster.eventually("an empty group", () -> observer.group("/closing").members().isEmpty());
+        assertFalse(DevCluster.isHeld(observer, "/closing/relaxed"));
+        assertTrue(DevCluster.isHeld(observer, "/closing/strict"));
+        strict.close();
+        assertFalse(DevCluster.isHeld(observer, "/closing/strict"));
+    }
+}
