@@ -12,8 +12,8 @@ final class CircuitBreaker {
 
     private final EventLoop loop;
     private final Consumer<Consumer<Boolean>> probe;
-    /** Counted in ticks, to exclude pauses of this process. */
-    private long stalledFor = NOT_STALLED;
+    /** Counted in ticks, to exclude pauses of this process. Only the event loop writes it. */
+    private volatile long stalledFor = NOT_STALLED;
     private boolean isTicking;
     private boolean isProbing;
 
@@ -23,6 +23,7 @@ final class CircuitBreaker {
         this.probe = probe;
     }
 
+    /** It is thread-safe. */
     boolean isOpen() {
         return stalledFor >= OPEN_AFTER;
     }
@@ -33,7 +34,9 @@ final class CircuitBreaker {
     }
 
     void recordSuccess() {
-        stalledFor = NOT_STALLED;
+        if (isStalled()) {
+            stalledFor = NOT_STALLED;
+        }
     }
 
     /** Records that a request has failed, or has been pending for some time. */
@@ -52,9 +55,10 @@ final class CircuitBreaker {
         if (!isTicking) {
             return;
         }
-        stalledFor += TICK_INTERVAL;
+        long total = stalledFor + TICK_INTERVAL;
+        stalledFor = total;
         loop.schedule(TICK_INTERVAL, this::tick);
-        if (stalledFor >= PROBE_AFTER && !isProbing) {
+        if (total >= PROBE_AFTER && !isProbing) {
             isProbing = true;
             probe.accept(isAvailable -> {
                 isProbing = false;

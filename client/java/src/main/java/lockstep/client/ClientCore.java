@@ -9,6 +9,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BooleanSupplier;
 
@@ -47,6 +48,8 @@ final class ClientCore {
     final Map<JobLease, Countdown> openLeases = new ConcurrentHashMap<>();
     /** It is thread-safe, so that readers can be woken even if the loop has crashed. */
     final Set<MergedWatch> watches = ConcurrentHashMap.newKeySet();
+    /** Completes after {@link #isClosing} is set. */
+    final CompletableFuture<Void> closed = new CompletableFuture<>();
     volatile boolean isClosing;
 
     /** The calls that have not been cleaned up. It is thread-safe. */
@@ -131,6 +134,7 @@ final class ClientCore {
     /** Closes the client, in the application's thread. The loop keeps the sessions alive until the last grant is closed. */
     void close() {
         isClosing = true;
+        closed.complete(null);
         loop.post(() -> {
             List.copyOf(calls).stream().filter(call -> call.target != null).forEach(Call::handleClose);
             List.copyOf(watches).forEach(watch -> watch.end(new ClientClosedException()));
@@ -214,6 +218,7 @@ final class ClientCore {
     private void handleExit(Throwable crash) {
         isClosing = true;
         hasExited = true;
+        closed.complete(null);
         RUNNING.remove(this);
         var error = crash == null ? new ClientClosedException() : new ClientClosedException("the client's thread has crashed: " + crash);
         calls.forEach(call -> call.abort(error));

@@ -34,6 +34,8 @@ final class ClusterLink {
     boolean isWatching;
     /** When the cluster last responded to a request that changes locks. */
     long progressAt = Clock.NEVER;
+    /** Set once the cluster has served a request that needs a quorum. */
+    volatile boolean hasServed;
 
     private final RequestSlots requestSlots;
     private final RequestSlots urgentSlots;
@@ -124,6 +126,9 @@ final class ClusterLink {
 
     void recordSuccess(Connection connection) {
         connection.failingSince = Clock.FOREVER;
+        if (!hasServed) {
+            hasServed = true;
+        }
         breaker.recordSuccess();
         nodes.recordSuccess();
     }

@@ -35,11 +35,13 @@ public final class LockstepClient implements AutoCloseable {
 
     final ClientCore core;
     private final Acquirer acquirer;
+    private final ConnectionMonitor monitor;
 
     private LockstepClient(Builder builder) {
         ClientCore.Settings settings = builder.checkSettings();
         core = new ClientCore(new ConfigResolver(builder.options, builder.environment, Path.of("")).resolve(), settings);
         acquirer = new Acquirer(core, builder.tracing);
+        monitor = new ConnectionMonitor(core, acquirer); // locks and groups refer to the acquirer, and the event loop does not
     }
 
     /** Creates a client with the default settings. See {@link Builder#build}. */
@@ -251,6 +253,19 @@ public final class LockstepClient implements AutoCloseable {
     /** Like {@link RateLimiter#tryAcquire(long, Duration)}, for up to 8 limiters in one cluster. It applies all charges or none. */
     public RateLimiter.Decision tryAcquireAll(List<RateLimiter.Charge> charges, Duration wait) throws InterruptedException {
         return RateLimiter.tryAcquireAll(core, charges, wait);
+    }
+
+    /**
+     * Returns the connection state, without blocking. From the first call, the client checks the cluster every 2 seconds.
+     * A connected client can lose a lock, and a disconnected one can keep it, so check the grant for that.
+     */
+    public ConnectionState connectionState() {
+        return monitor.state();
+    }
+
+    /** Calls a listener with the {@link #connectionState}, and then with each change, up to {@code CLOSED}. */
+    public Subscription onConnectionState(Consumer<? super ConnectionState> listener) {
+        return monitor.addListener(Objects.requireNonNull(listener));
     }
 
     /**

@@ -135,6 +135,7 @@ final class ConformanceDriver {
                     .secret();
             case "runs" -> client().listRuns(path()).stream().map(ConformanceDriver::format).collect(Collectors.joining(" "));
             case "delete" -> client().deleteRun(path(), runSpec()) ? 1 : 0;
+            case "state" -> client().connectionState().name().toLowerCase(Locale.ROOT);
             case "files" -> new File("/dev/fd").list().length;
             case "config" -> resolveConfig();
             default -> {
@@ -158,6 +159,7 @@ final class ConformanceDriver {
             case "watch" -> watch();
             case "observe" -> observe();
             case "follow" -> awaitEnd(client().followValue(path(), value -> emit(format(value))));
+            case "states" -> emitStates();
             case "join" -> runMembership();
             case "withdraw" -> targetCall().membership.withdraw();
             case "group" -> awaitEnd(client().group(path()).watch(view -> emit(format(view))));
@@ -290,6 +292,12 @@ final class ConformanceDriver {
             grant.check();
         } else {
             membership.check();
+        }
+    }
+
+    private void emitStates() throws InterruptedException {
+        try (Subscription _ = client().onConnectionState(state -> emit("state " + state.name().toLowerCase(Locale.ROOT)))) {
+            new CountDownLatch(1).await();
         }
     }
 
