@@ -18,13 +18,16 @@ final class Acquirer {
 
     private final ClientCore core;
     private final Tracing tracing;
+    /** Null if there are none. */
+    private final Metrics metrics;
     /** It is empty while a thread holds nothing, so that a pooled thread does not retain the client's classes. */
     @SuppressWarnings("ThreadLocalUsage") // each client has its own locks
     private final ThreadLocal<ThreadLocks> threadLocks = new ThreadLocal<>();
 
-    Acquirer(ClientCore core, Tracing tracing) {
+    Acquirer(ClientCore core, Tracing tracing, Metrics metrics) {
         this.core = core;
         this.tracing = tracing;
+        this.metrics = metrics;
     }
 
     /** Returns the current thread's locks, or null if it has none. */
@@ -52,24 +55,20 @@ final class Acquirer {
 
     Grant acquire(LockRequest request, long wait, Kind kind) throws InterruptedException {
         long startedAt = Clock.now();
-        return tracing.trace(request.firstPath(), traceContext -> {
-            while (true) {
-                SessionLock call = newCall(request, wait, kind);
-                call.startedAt = startedAt;
-                call.traceContext = traceContext;
-                Grant grant = call.newGrant();
-                if (kind == Kind.UNINTERRUPTIBLE_LOCK) {
-                    call.runUninterruptibly();
-                } else {
-                    call.run();
-                }
-                call.observeHandoff();
-                if (grant.isValid()) {
-                    return grant;
-                }
-                call.stop(); // it was lost before this thread woke up, so request it again
+        Grant grant;
+        try {
+            grant = awaitGrant(request, startedAt, wait, kind);
+        } catch (InterruptedException | LockstepException error) {
+            boolean isRetried = error instanceof LockstepException rejection && Errors.isMove(rejection); // by a barrier
+            if (metrics != null && !isRetried) {
+                metrics.recordFailed(request.firstPath(), Clock.since(startedAt), error);
             }
-        });
+            throw error;
+        }
+        if (metrics != null && !((SessionLock) grant.holding).isSharingGrant) {
+            grant.holding.startMetrics(metrics.recordAcquired(request.firstPath(), Clock.since(startedAt)));
+        }
+        return grant;
     }
 
     Membership join(MemberCall call) throws InterruptedException {
@@ -104,6 +103,27 @@ final class Acquirer {
             call.wait = call.deadlockAdvice == null ? wait : 0;
             call.run();
             return call.toLease();
+        });
+    }
+
+    private Grant awaitGrant(LockRequest request, long startedAt, long wait, Kind kind) throws InterruptedException {
+        return tracing.trace(request.firstPath(), traceContext -> {
+            while (true) {
+                SessionLock call = newCall(request, wait, kind);
+                call.startedAt = startedAt;
+                call.traceContext = traceContext;
+                Grant grant = call.newGrant();
+                if (kind == Kind.UNINTERRUPTIBLE_LOCK) {
+                    call.runUninterruptibly();
+                } else {
+                    call.run();
+                }
+                call.observeHandoff();
+                if (grant.isValid()) {
+                    return grant;
+                }
+                call.stop(); // it was lost before this thread woke up, so request it again
+            }
         });
     }
 

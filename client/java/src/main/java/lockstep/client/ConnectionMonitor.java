@@ -2,6 +2,7 @@ package lockstep.client;
 
 import java.lang.ref.WeakReference;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
@@ -18,6 +19,9 @@ final class ConnectionMonitor {
     private static final long TICK_INTERVAL = 250 * Clock.MILLISECOND;
     private static final long CHECK_INTERVAL = 2 * Clock.SECOND;
     private static final long DISCONNECT_AFTER = 3 * Clock.SECOND;
+
+    /** Completes when the state becomes {@code CLOSED}. */
+    final CompletableFuture<Void> stopped = new CompletableFuture<>();
 
     private final ClientCore core;
     private final ClusterLink link;
@@ -36,7 +40,7 @@ final class ConnectionMonitor {
         this.core = core;
         this.link = core.router.homeLink;
         this.owner = new WeakReference<>(owner);
-        var _ = core.closed.thenRun(() -> setState(ConnectionState.CLOSED));
+        var _ = core.closed.thenRun(this::stop);
     }
 
     ConnectionState state() {
@@ -96,9 +100,14 @@ final class ConnectionMonitor {
         }
     }
 
+    private void stop() {
+        setState(ConnectionState.CLOSED);
+        stopped.complete(null);
+    }
+
     private void tick() {
         if (owner.refersTo(null)) {
-            setState(ConnectionState.CLOSED);
+            stop();
         }
         if (state() == ConnectionState.CLOSED) {
             return;

@@ -44,6 +44,9 @@ abstract class Holding extends Call {
     /** It is constant once the call is granted. */
     volatile LockOwner owner;
 
+    /** Null unless the application has the grant, and it counts in metrics. */
+    private volatile Metrics.Namespace metrics;
+    private volatile long grantedAt;
     private final CompletableFuture<AcquireRecord.Loss> firstLoss = new CompletableFuture<>();
     private final Latch released = new Latch();
     private GrantReference grantReference;
@@ -127,6 +130,17 @@ abstract class Holding extends Call {
         }, core.loop::runListener);
     }
 
+    /** Called in the application's thread after the grant. The meter provider is application code, so the loop never calls it. */
+    final void startMetrics(Metrics.Namespace namespace) {
+        grantedAt = Clock.now();
+        metrics = namespace;
+        var _ = firstLoss.thenAcceptAsync(loss -> {
+            if (!loss.reason().equals("closed")) {
+                namespace.recordLoss();
+            }
+        }, core.listeners::execute);
+    }
+
     /** Reports whether the release has finished. */
     final boolean isReleased() {
         return released.isSet();
@@ -142,6 +156,9 @@ abstract class Holding extends Call {
         detectLoss();
         HANDOFF_COUNT.incrementAndGet();
         stop();
+        if (metrics != null) {
+            metrics.recordHold(Clock.since(grantedAt));
+        }
         if (!released.awaitUninterruptibly(RELEASE_WAIT)) {
             Log.warnNow("the release of " + subject() + " is continuing in the background, and the lock expires if it fails", null);
         }

@@ -13,6 +13,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReadWriteLock;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 
 /**
  * A thread-safe client. Create one per application, and close it at shutdown.
@@ -40,8 +41,13 @@ public final class LockstepClient implements AutoCloseable {
     private LockstepClient(Builder builder) {
         ClientCore.Settings settings = builder.checkSettings();
         core = new ClientCore(new ConfigResolver(builder.options, builder.environment, Path.of("")).resolve(), settings);
-        acquirer = new Acquirer(core, builder.tracing);
+        Metrics metrics = builder.metricsFactory.get();
+        acquirer = new Acquirer(core, builder.tracing, metrics);
         monitor = new ConnectionMonitor(core, acquirer); // locks and groups refer to the acquirer, and the event loop does not
+        if (metrics != null) {
+            Runnable stopObserving = metrics.observeState(monitor::state);
+            var _ = monitor.stopped.thenRunAsync(stopObserving, core.listeners::execute);
+        }
     }
 
     /** Creates a client with the default settings. See {@link Builder#build}. */
@@ -309,6 +315,7 @@ public final class LockstepClient implements AutoCloseable {
         private String label;
         private boolean usesCircuitBreaker = true;
         private Tracing tracing = Tracing.NONE;
+        private Supplier<Metrics> metricsFactory = () -> null;
         private Map<String, String> environment = System.getenv();
 
         private Builder() {}
@@ -394,9 +401,13 @@ public final class LockstepClient implements AutoCloseable {
             return this;
         }
 
-        /** Adds a span for each lock request to the caller's trace, and continues that trace on the server. */
+        /**
+         * Adds a span for each lock request to the caller's trace, and continues that trace on the server. It also records
+         * wait and hold times, failures, losses and the connection state with the meter provider.
+         */
         public Builder openTelemetry(OpenTelemetry openTelemetry) {
             tracing = new OpenTelemetryTracing(openTelemetry);
+            metricsFactory = OpenTelemetryMetrics.factory(openTelemetry);
             return this;
         }
 

@@ -34,6 +34,9 @@ final class SessionLock extends Holding {
     /** If set, the call fails with the server's rejection instead of following a range move. */
     boolean failsOnMove;
 
+    /** Set before the grant if the call shares that of an enclosing call. */
+    boolean isSharingGrant;
+
     private State state = State.UNSENT;
     private Session session;
     private boolean hasFreshRoutes;
@@ -175,6 +178,7 @@ final class SessionLock extends Holding {
             margin = holder.margin;
             target.link = holder.target.link;
             record = held;
+            isSharingGrant = true;
             held.users.add(this);
             handOver();
         }
