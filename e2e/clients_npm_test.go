@@ -3,8 +3,12 @@
 package e2e
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
 )
 
@@ -27,4 +31,15 @@ func TestTypeScriptClientInstallsFromFreshClone(t *testing.T) {
 				node --input-type=module -e 'import { lock } from "lockstep-client"; import "lockstep-client/testing"'`)
 		})
 	}
+}
+
+// The other tests of the package run without OpenTelemetry, because it is optional.
+func TestTypeScriptClientRecordsMetrics(t *testing.T) {
+	testenv.SkipIfShort(t, "packs and installs the client")
+	testenv.FindBinaryOrSkip(t, "npm")
+	l, c := installTypeScriptClient(t), harness.StartCluster(t, harness.Options{NodeCount: 1})
+	output := runBashScript(t, l.dir, fmt.Sprintf(`cp -R "$root"/client/typescript/node_modules/@opentelemetry node_modules
+		cp "$root"/client/typescript/test/metrics.mjs .
+		LOCKSTEP_DATA=%q timeout 120 %q metrics.mjs`, c.DataDir, l.interpreter))
+	require.Regexp(t, `pass [1-9]`, output)
 }

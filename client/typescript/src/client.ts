@@ -11,6 +11,7 @@ import { type Follow, FollowedValue, selectConfirmedUpdates, VALUE_EVENT_KINDS }
 import { frameOf, openBlocks, runOrReturnGrant, warnOfSelfWait } from "./grant.js";
 import { type GroupClient, newGroup } from "./group.js";
 import { HeldLocks } from "./held-locks.js";
+import { CallMetrics, registerInstruments } from "./metrics.js";
 import { buildRunQuery, parseRun, RunAttempt, RunWaitPolicy } from "./once.js";
 import * as check from "./options.js";
 import { CallFrame } from "./owner.js";
@@ -50,6 +51,7 @@ export class Client implements AsyncDisposable {
   readonly #connectionListeners = new ConnectionListeners((error) =>
     logSafely(this.#options.logger ?? DEFAULT_LOGGER, "warn", `a connection state listener failed: ${inspect(error)}`),
   );
+  readonly #metricNamespaces = new Set<string>();
   #config?: Config;
   #channel?: WorkerChannel;
   #closed = false;
@@ -373,7 +375,17 @@ export class Client implements AsyncDisposable {
     this.#closed = false;
   }
 
-  async #acquire(spec: LockSpec, { within, signal }: LockOptions): Promise<CallFrame> {
+  #acquire(spec: LockSpec, options: LockOptions): Promise<CallFrame> {
+    const instruments = registerInstruments();
+    if (!instruments) return this.#requestLocks(spec, options);
+    const metrics = new CallMetrics(instruments, this.#metricNamespaces, spec.paths[0]!);
+    return this.#requestLocks(spec, options, metrics).catch((error) => {
+      metrics.onFailure(error, options.signal);
+      throw error;
+    });
+  }
+
+  async #requestLocks(spec: LockSpec, { within, signal }: LockOptions, metrics?: CallMetrics): Promise<CallFrame> {
     if (this.#closed) await nextTurn(); // a loop that retries must not starve the event loop
     const channel = this.#ensureChannel();
     signal?.throwIfAborted();
@@ -382,7 +394,7 @@ export class Client implements AsyncDisposable {
     warnOfSelfWait(channel, frame, spec);
     const outers = within ? frame.ownerLocks().map((held) => held.id) : [];
     const signals = [signal, within && frame.signal()]; // only the loss of an enclosing grant can abort the frame
-    const hooks = { signals, onResult: attachTo(frame, channel), onWithdraw: () => frame.leaveStack() };
+    const hooks = { signals, onResult: attachTo(frame, channel, metrics), onWithdraw: () => frame.leaveStack() };
     try {
       await traceAcquire(spec, (traced) => channel.request("acquire", [traced, frame.owner, outers], hooks));
     } catch (error) {
@@ -394,6 +406,7 @@ export class Client implements AsyncDisposable {
 
   #ensureChannel(): WorkerChannel {
     if (this.#closed) throw new ClosedError("the client is closed", "closed");
+    registerInstruments(); // a client that acquires no locks still reports its connection state
     if (this.#channel?.isOpen) return this.#channel;
     const { ttlMs = check.DEFAULT_TTL_MS, timeoutMs = 30_000, circuitBreaker = true, logger = DEFAULT_LOGGER } = this.#options;
     const label = this.#options.label || `node ${basename(process.argv[1] ?? "").slice(0, 32)}, pid ${process.pid} on ${hostname()}`;
@@ -411,7 +424,9 @@ export class Client implements AsyncDisposable {
 
 const ignore = () => {};
 
-const attachTo = (frame: CallFrame, channel: WorkerChannel) => (granted: AcquireResult, id: number) =>
-  frame.attach(new HeldLocks(channel, id, granted));
+const attachTo = (frame: CallFrame, channel: WorkerChannel, metrics?: CallMetrics) => (granted: AcquireResult, id: number) => {
+  metrics?.onGrant();
+  frame.attach(new HeldLocks(channel, id, granted, metrics));
+};
 
 const leaderFromValue = ({ text, token }: Value): Leader | null => (token ? { name: text, token } : null);

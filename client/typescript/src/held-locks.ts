@@ -18,6 +18,13 @@ export interface HeldLocksUser {
   onMarginEnd(mustGiveUp: boolean): void;
 }
 
+/** Records metrics. Each method is called at most once. */
+export interface HeldLocksObserver {
+  /** Not called for a close. */
+  onLoss(): void;
+  onRelease(): void;
+}
+
 /** The locks of one server request. Reentrant calls share them, and the last one releases them. */
 export class HeldLocks implements GrantHolder {
   readonly paths: string[];
@@ -37,6 +44,7 @@ export class HeldLocks implements GrantHolder {
     readonly channel: WorkerChannel,
     readonly id: number,
     readonly granted: AcquireResult,
+    readonly observer?: HeldLocksObserver,
   ) {
     this.paths = granted.grants.map(({ path }) => path);
     this.stopped = new Promise((resolve) => (this.#resolveStopped = resolve));
@@ -88,7 +96,9 @@ export class HeldLocks implements GrantHolder {
     this.#loss = { error, margin: startCountdown(this.granted.marginMs) };
     this.#scheduleCheck(this.granted.marginMs);
     for (const user of this.users) user.onLoss(error);
-    if (reason !== "closed") this.channel.warn(error.message);
+    if (reason === "closed") return;
+    this.observer?.onLoss();
+    this.channel.warn(error.message);
   }
 
   markClosed(detail: string): void {
@@ -103,10 +113,12 @@ export class HeldLocks implements GrantHolder {
     if (this.users.size) return;
     clearTimeout(this.#timer);
     this.#resolveStopped();
+    this.observer?.onRelease();
     const outcome = await this.channel.release(this.id);
     if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} remains held until a node responds or its TTL expires`);
     if (outcome !== "broken" || this.#loss) return;
     const loss = this.newLostError("it was force-released", "broken");
+    this.observer?.onLoss();
     user.onLoss(loss);
     return loss;
   }

@@ -1,7 +1,7 @@
 // OpenTelemetry integration. It uses the global object shared by all copies of @opentelemetry/api v1, because an
 // import would fail at run time or in bundlers when the package is not installed.
 
-import type { ContextAPI, Span, SpanKind, SpanStatusCode, TracerProvider } from "@opentelemetry/api";
+import type { ContextAPI, MeterProvider, Span, SpanKind, SpanStatusCode, TracerProvider } from "@opentelemetry/api";
 import type { LockSpec } from "./protocol.js";
 
 const OTEL_API_KEY = Symbol.for("opentelemetry.js.api.1");
@@ -9,11 +9,13 @@ const ACTIVE_SPAN_KEY = Symbol.for("OpenTelemetry Context Key SPAN");
 const SPAN_KIND_CLIENT: SpanKind.CLIENT = 2;
 const SPAN_STATUS_ERROR: SpanStatusCode.ERROR = 2;
 
-type OtelGlobals = { [OTEL_API_KEY]?: { context?: Pick<ContextAPI, "active">; trace?: TracerProvider } };
+type OtelGlobals = { [OTEL_API_KEY]?: { context?: Pick<ContextAPI, "active">; trace?: TracerProvider; metrics?: MeterProvider } };
+
+export const otelGlobals = () => (globalThis as OtelGlobals)[OTEL_API_KEY];
 
 /** Traces a lock request if the caller has an active span. `acquire` receives the spec with the trace context added. */
 export function traceAcquire<T>(spec: LockSpec, acquire: (spec: LockSpec) => Promise<T>): Promise<T> {
-  const api = (globalThis as OtelGlobals)[OTEL_API_KEY];
+  const api = otelGlobals();
   const context = api?.context?.active();
   const parent = context?.getValue(ACTIVE_SPAN_KEY) as Span | undefined;
   if (!parent) return acquire(spec);
