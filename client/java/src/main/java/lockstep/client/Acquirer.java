@@ -63,6 +63,9 @@ final class Acquirer {
             if (metrics != null && !isRetried) {
                 metrics.recordFailed(request.firstPath(), Clock.since(startedAt), error);
             }
+            if (error instanceof NotAcquiredException timeout && !isLock(kind)) { // tryLock has no message
+                throw Conflicts.annotate(core, request, timeout);
+            }
             throw error;
         }
         if (metrics != null && !((SessionLock) grant.holding).isSharingGrant) {
@@ -101,7 +104,11 @@ final class Acquirer {
             call.traceContext = traceContext;
             call.deadlockAdvice = wait == 0 ? null : findConflict(request, /* outer= */ null, /* isLock= */ false);
             call.wait = call.deadlockAdvice == null ? wait : 0;
-            call.run();
+            try {
+                call.run();
+            } catch (NotAcquiredException timeout) {
+                throw Conflicts.annotate(core, request, timeout);
+            }
             return call.toLease();
         });
     }
@@ -132,7 +139,7 @@ final class Acquirer {
         if (request.outer != null && (outer == null || outer.core != core)) {
             throw new InvalidRequestException(request.firstPath() + ": the outer grant was released, or belongs to another client");
         }
-        boolean isLock = kind == Kind.LOCK || kind == Kind.UNINTERRUPTIBLE_LOCK;
+        boolean isLock = isLock(kind);
         var call = new SessionLock(core, request);
         call.outer = outer;
         // A conflicting request gets its own owner and one try, which succeeds if its namespace has no hierarchy.
@@ -147,6 +154,10 @@ final class Acquirer {
         call.waitsOutOutages = kind == Kind.PATIENT_GRANT;
         call.failsOnMove = kind == Kind.BARRIER;
         return call;
+    }
+
+    private static boolean isLock(Kind kind) {
+        return kind == Kind.LOCK || kind == Kind.UNINTERRUPTIBLE_LOCK;
     }
 
     private String findConflict(LockRequest request, Holding outer, boolean isLock) {

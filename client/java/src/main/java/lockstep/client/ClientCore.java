@@ -40,6 +40,7 @@ final class ClientCore {
     final Router router;
     final SendOrder sendOrder = new SendOrder();
     final Budget warningBudget = new Budget();
+    final Budget conflictLookupBudget = new Budget();
     /** Limits how many waits poll the same rate limiters. */
     final Map<List<String>, RequestSlots> pollerSlots = new HashMap<>();
     /** Receives the references to grants that were garbage collected without being closed. */

@@ -5,9 +5,11 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.api.function.Executable;
 
 @Timeout(120)
 class LockRequestTest {
@@ -27,6 +29,22 @@ class LockRequestTest {
         Json lease = request.withPriority(1000).withLockDelay(Duration.ofHours(1)).and(LockRequest.shared("/b")).toLeaseJson();
         assertEquals(1000, lease.number("priority"));
         assertEquals(3600 * Clock.SECOND, lease.number("lockDelayNs"));
+    }
+
+    @Test
+    void timeoutNamesAConflictingAncestorOrDescendant() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        Duration wait = Duration.ofMillis(10);
+        try (Grant _ = client.acquire("/tree/held")) {
+            List<Executable> calls = List.of(
+                    () -> client.acquire("/tree", wait),
+                    () -> client.acquire(LockRequest.exclusive("/free").and(LockRequest.shared("/tree/held/child")), wait),
+                    () -> client.acquireLease(LockRequest.exclusive("/tree"), Duration.ofMinutes(1), wait));
+            for (Executable call : calls) {
+                String message = assertThrows(NotAcquiredException.class, call).getMessage();
+                assertTrue(message.endsWith("the lock on /tree/held"), message);
+            }
+        }
     }
 
     @Test
