@@ -68,6 +68,9 @@ func writeSpringProject(t *testing.T, dir string) {
 	}
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/spring")))
 	require.NoError(t, os.CopyFS(dir+"/client/src/main", os.DirFS("../client/java/src/main")))
+	for _, name := range []string{"fence/mysql.sql", "fence/postgresql.sql"} {
+		write(name, read("../client/"+name))
+	}
 	write("client/pom.xml", read("../client/java/pom.xml"))
 	dependencies := strings.Join(mavenDependencyPattern.FindAllString(read(javaGuidePath), -1), "")
 	// The guide names the first version with a security fix, which not every Maven repository has.

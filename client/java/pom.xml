@@ -77,6 +77,16 @@
   </dependencies>
 
   <build>
+    <resources>
+      <!-- All clients ship the same fencing SQL. -->
+      <resource>
+        <directory>../fence</directory>
+        <targetPath>lockstep/client/fence</targetPath>
+        <includes>
+          <include>*.sql</include>
+        </includes>
+      </resource>
+    </resources>
     <plugins>
       <plugin>
         <artifactId>maven-enforcer-plugin</artifactId>
@@ -91,6 +101,13 @@
                 <requireMavenVersion>
                   <version>3.10</version>
                 </requireMavenVersion>
+                <requireFilesExist>
+                  <message>The build needs the SQL files in client/fence, next to this directory.</message>
+                  <files>
+                    <file>${project.basedir}/../fence/mysql.sql</file>
+                    <file>${project.basedir}/../fence/postgresql.sql</file>
+                  </files>
+                </requireFilesExist>
               </rules>
             </configuration>
           </execution>
