@@ -1,17 +1,15 @@
 // Acquires locks in the client's session, across session expiry and moves.
 
 import { estimateTimeLeft, HOLD_DRIFT_FACTOR, now, startCountdown, timeLeft } from "../clock.js";
-import { DeadlockError, NotAcquiredError, RejectedError, UnavailableError } from "../errors.js";
+import { RejectedError, UnavailableError } from "../errors.js";
 import type { Acquire, RequestHeader } from "../messages.js";
 import type { LockSpec } from "../protocol.js";
 import { AcquireRecord } from "./acquire-record.js";
 import { nanoseconds, reasonOf } from "./frames.js";
 import { type CallContext, LockCall } from "./lock-call.js";
-import { describeBlocker } from "./reads.js";
 import { isMoveError } from "./router.js";
 import { sortPaths } from "./routes.js";
 import type { Session } from "./session.js";
-import { resultOrTimeout } from "./sync.js";
 
 const LONG_WAIT_THRESHOLD_MS = 10_000;
 const POLL_INTERVAL_MS = 50;
@@ -42,9 +40,7 @@ export class SessionLockCall extends LockCall {
         if (this.spec.failsIfMoved && this.target.isOutdated()) throw new RejectedError("the lock has moved to another cluster", "moved");
       }
     } catch (error) {
-      if (!(error instanceof NotAcquiredError) || error instanceof DeadlockError || !this.context.mayExplain()) throw error;
-      this.leaveSendQueues();
-      throw new NotAcquiredError(error.message + (await this.#describeBlocker(250)), error.reason);
+      throw await this.withBlocker(error);
     }
   }
 
@@ -141,14 +137,7 @@ export class SessionLockCall extends LockCall {
     this.#nextWaitLogAt = now() + 2 * waitedMs;
     if (!this.context.mayExplain()) return;
     const moving = this.target.rejection && !this.record.queued;
-    const cause = moving ? `; ${this.target.unavailableError().message}` : await this.#describeBlocker(2000);
+    const cause = moving ? `; ${this.target.unavailableError().message}` : await this.describeBlocker(2000);
     this.target.link.log("warn", `still waiting for ${this.spec.paths.join(", ")} after ${Math.round(waitedMs / 1000)} s${cause}`);
-  }
-
-  /** Returns a clause that names the blocking holder, or "" if the server does not respond in time. */
-  #describeBlocker(ms: number): Promise<string> {
-    const end = now() + ms;
-    const clause = describeBlocker(this.target.link, this.spec.paths, this.session?.stream.id, () => now() < end).catch(() => "");
-    return resultOrTimeout(ms, clause, "");
   }
 }

@@ -66,6 +66,7 @@ export class LeaseAcquireCall extends LockCall {
       return leased;
     } catch (error) {
       if (!(error instanceof UnavailableError)) link.progressAt = now();
+      if (reasonOf(error) === "timed_out") throw await this.withBlocker(error); // a "held" rejection already names it
       if (!(error instanceof UnavailableError || isMoveError(error) || reasonOf(error) === "lease_ended")) throw error;
       this.record.queued = false;
       this.updateSendQueues();

@@ -1,9 +1,10 @@
 // Call ordering, deadlines and cleanup shared by locks, leases, adoptions and rate limits.
 
 import { now, timeLeft } from "../clock.js";
-import { LockstepError, NotAcquiredError, UnavailableError } from "../errors.js";
+import { DeadlockError, LockstepError, NotAcquiredError, UnavailableError } from "../errors.js";
 import { type LockSpec, MIN_DEADLINE_MS, type WorkerSettings } from "../protocol.js";
 import { AcquireRecord } from "./acquire-record.js";
+import { describeBlocker } from "./blocker.js";
 import type { ClusterLink } from "./link.js";
 import { type Router, RouteTarget } from "./router.js";
 import { sortPaths } from "./routes.js";
@@ -13,6 +14,7 @@ import type { Session } from "./session.js";
 import { Condition, type Semaphore } from "./sync.js";
 
 const RESPONSE_ALLOWANCE_MS = 1000; // how long a healthy cluster may need to respond
+const EXPLAIN_TIMEOUT_MS = 250; // how long an error may be delayed to name the blocker
 const MAX_SLEEP_MS = 2500;
 const CATCH_UP_MS = 3000;
 const PROCESS_PAUSE_THRESHOLD_MS = 1000;
@@ -125,6 +127,18 @@ export abstract class LockCall implements OrderedCall {
   protected leaveSendQueues(): void {
     this.updateSendQueues(false /* isUnqueued */);
     this.queueKeys = [];
+  }
+
+  /** Adds the blocking holder to the error for a lock that was not available. Other errors are unchanged. */
+  protected async withBlocker(error: unknown): Promise<unknown> {
+    if (!(error instanceof NotAcquiredError) || error instanceof DeadlockError || !this.context.mayExplain()) return error;
+    this.leaveSendQueues();
+    return new NotAcquiredError(error.message + (await this.describeBlocker(EXPLAIN_TIMEOUT_MS)), error.reason);
+  }
+
+  protected describeBlocker(ms: number): Promise<string> {
+    const { owner, blockerPath } = this.record;
+    return describeBlocker(this.target.link, { spec: this.spec, session: this.session?.stream.id, owner, blockerPath }, ms);
   }
 
   #checkBreaker(): void {

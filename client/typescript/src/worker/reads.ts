@@ -1,6 +1,5 @@
 // Values, holders and waiters.
 
-import { escapeControl } from "../errors.js";
 import type { Grant, Lock, Waiter } from "../messages.js";
 import type { LockState, Party, Value } from "../types.js";
 import type { ClusterLink, WantedCheck } from "./link.js";
@@ -11,8 +10,8 @@ export function parseValue({ value }: Pick<Lock, "value"> = {}): Value {
   return { data: new Uint8Array(data), text: data.toString(), version: BigInt(value?.version ?? 0), token: BigInt(value?.grantToken ?? 0) };
 }
 
-async function fetchExplanation(link: ClusterLink, path: string, limit: number, isWanted: WantedCheck) {
-  const { lock = {}, waiters = [], sessions = [] } = (await link.call({ explain: { path, limit } }, isWanted)).explanation!;
+export async function fetchExplanation(link: ClusterLink, path: string, limit: number, isWanted: WantedCheck) {
+  const { lock = {}, waiters = [], sessions = [], rules } = (await link.call({ explain: { path, limit } }, isWanted)).explanation!;
   const sessionsByID = new Map(sessions.map((item) => [item.session, item]));
   const party = (message: Grant & Waiter): Party => {
     const { label = "", principal = "" } = sessionsByID.get(message.session) ?? {};
@@ -26,30 +25,12 @@ async function fetchExplanation(link: ClusterLink, path: string, limit: number, 
       link: message.link ?? "",
     };
   };
-  return { lock, waiters, party };
+  return { lock, waiters, party, hasHierarchy: !!rules?.hierarchy };
 }
 
 export async function explain(link: ClusterLink, path: string, isWanted: WantedCheck): Promise<LockState> {
   const { lock, waiters, party } = await fetchExplanation(link, path, 100, isWanted);
   return { holders: (lock.holders ?? []).map(party), waiters: waiters.map((item) => party(item.waiter!)), value: parseValue(lock) };
-}
-
-/** Returns an error message suffix describing the first blocking holder, if any. */
-export async function describeBlocker(
-  link: ClusterLink,
-  paths: string[],
-  ownSession: string | undefined,
-  isWanted: WantedCheck,
-): Promise<string> {
-  for (const path of [...paths.slice(0, 4), paths[0]!.replace(/\/[^/]*$/, "")]) {
-    const { lock, waiters, party } = await fetchExplanation(link, path, 1, isWanted);
-    const grant = lock.holders?.[0] ?? waiters[0]?.blockers?.find((item) => item.holder)?.holder;
-    if (!grant) continue;
-    const { ms, label } = party(grant);
-    const own = ownSession && grant.session === ownSession ? ", which is this process" : "";
-    return `; ${grant.path ?? path} has been held for ${Math.round(ms / 1000)} s by ${escapeControl(label) || "a closed session"}${own}`;
-  }
-  return "";
 }
 
 export async function getValue(link: ClusterLink, path: string, isWanted: WantedCheck): Promise<Value> {
