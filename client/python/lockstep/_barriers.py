@@ -75,39 +75,54 @@ class Gate:
     wait = make_blocking(wait_async)
 
 
+class _BarrierHolders:
+    def __init__(self, path: str, count: int) -> None:
+        self._path, self._count = path, count
+        self.tokens: set[int] = set()
+        self.own_token = 0
+
+    def is_open(self) -> bool:
+        return self.own_token in self.tokens and len(self.tokens) >= self._count
+
+    def apply_event(self, event: Event) -> Sequence[None]:
+        """Only wakes the participant for the end of a listing, its own grant and the opening."""
+        if self.own_token in event.holders:  # a gap before the grant, as after a move, cannot hide the opening
+            raise Unavailable(f"{self._path}: cannot tell whether the barrier opened while disconnected", "history_gone")
+        _track_holders(self.tokens, event)
+        return (None,) if event.kind == "current" or 0 < event.token == self.own_token or self.is_open() else ()
+
+
 class _Arrivals:
     """Waits for a barrier to open for one participant."""
 
-    def __init__(self, lock: Lock) -> None:
+    def __init__(self, lock: Lock, count: int) -> None:
         self._path = lock._spec.paths[0]
         self.limit = _WaitLimit(lock._spec.wait, f"{self._path}: timed out waiting for the other participants to enter")
-        self.events = Watch(lock._get_core, lock._get_core(), self._path, False, lambda event: (event,))
-        self._tokens: set[int] = set()
+        self._holders = _BarrierHolders(self._path, count)
+        self.steps = Watch(lock._get_core, lock._get_core(), self._path, False, self._holders.apply_event)
 
     async def read_listing(self) -> None:
-        while (event := await self.limit.read(self.events, is_response=True)).kind != "current":
-            _track_holders(self._tokens, event)
+        await self.limit.read(self.steps, is_response=True)
 
-    async def wait_until_open(self, grant: Grant, count: int) -> set[int]:
+    async def wait_until_open(self, grant: Grant) -> set[int]:
         """Returns the tokens of the participants."""
-        tokens, own_token = self._tokens, grant.token
-        grant._call.lost.add_listener(self.events.close)
+        holders = self._holders
+        holders.own_token = grant.token
+        grant._call.lost.add_listener(self.steps.close)
         with suppress(StopAsyncIteration):  # the lock was lost
-            while own_token not in tokens or len(tokens) < count:
-                event = await self.limit.read(self.events, is_response=own_token not in tokens)
-                if own_token in event.holders:  # a gap before the grant, as after a move, cannot hide the opening
-                    raise Unavailable(f"{self._path}: cannot tell whether the barrier opened while disconnected", "history_gone")
-                _track_holders(tokens, event)
+            while not holders.is_open():
+                await self.limit.read(self.steps, is_response=grant.token not in holders.tokens)
         grant.check()
-        return tokens
+        return holders.tokens
 
 
 class _Departures:
-    """Reports when none of the given participants hold the lock. Those of the next round do not count."""
+    """Reports whether the given participants have all left, at first and then once they have. Those of the next round do not count."""
 
     def __init__(self, participants: set[int]) -> None:
         self._participants = participants
         self._remaining: set[int] = set()
+        self._has_reported = False
 
     def apply_event(self, event: Event) -> None:
         if event.kind != "granted" or event.token in self._participants:
@@ -116,7 +131,8 @@ class _Departures:
             self._remaining &= self._participants
 
     def take_report(self) -> Sequence[bool]:
-        return (not self._remaining,)
+        is_first, self._has_reported = not self._has_reported, True
+        return (not self._remaining,) if is_first or not self._remaining else ()
 
 
 def _track_holders(tokens: set[int], event: Event) -> None:
@@ -152,12 +168,12 @@ class DoubleBarrier:
     # Lock matches a block to its `with` statement by the stack, so these four methods must call its own directly.
 
     def __enter__(self) -> Grant:
-        arrivals = _Arrivals(self._lock)
-        with arrivals.events:
+        arrivals = _Arrivals(self._lock, self._count)
+        with arrivals.steps:
             make_blocking(arrivals.read_listing)()
             grant = self._lock._with_wait(arrivals.limit.time_left()).__enter__()
             try:
-                self._participants_by_grant[grant] = make_blocking(arrivals.wait_until_open)(grant, self._count)
+                self._participants_by_grant[grant] = make_blocking(arrivals.wait_until_open)(grant)
                 return grant
             except BaseException as error:
                 grant._call.stop()  # no work has started, so it needs no margin
@@ -173,12 +189,12 @@ class DoubleBarrier:
             make_blocking(self._wait_for_departures)(participants)
 
     async def __aenter__(self) -> Grant:
-        arrivals = _Arrivals(self._lock)
-        with arrivals.events:
+        arrivals = _Arrivals(self._lock, self._count)
+        with arrivals.steps:
             await arrivals.read_listing()
             grant = await self._lock._with_wait(arrivals.limit.time_left()).__aenter__()
             try:
-                self._participants_by_grant[grant] = await arrivals.wait_until_open(grant, self._count)
+                self._participants_by_grant[grant] = await arrivals.wait_until_open(grant)
                 return grant
             except BaseException as error:
                 grant._call.stop()
