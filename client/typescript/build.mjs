@@ -1,8 +1,9 @@
 // Builds dist as CommonJS for Node.js and as ES modules for bundlers. Node.js loads the CommonJS build
 // for `import` too, so that each process has a single default client.
 // The worker thread's code is inlined as a string, because bundlers would leave out a separate file.
+// With --sql, it also copies the fencing SQL, which needs the rest of the repository.
 
-import { readFileSync, rmSync } from "node:fs";
+import { cpSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildSync } from "esbuild";
 
@@ -43,3 +44,4 @@ for (const [format, extension] of Object.entries({ cjs: "js", esm: "mjs" })) {
   });
   buildSync({ ...common, format, entryPoints: ["src/testing.ts"], outfile: `dist/testing.${extension}`, external: ["lockstep-client"] });
 }
+if (process.argv.includes("--sql")) for (const file of ["postgresql.sql", "mysql.sql"]) cpSync(`../fence/${file}`, `dist/fence/${file}`);
