@@ -20,7 +20,8 @@ import { RateLimiterFactory } from "./rate.js";
 import type { DoubleBarrier, Gate, Group } from "./recipe-types.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
-import type { Charge, ConnectionState, Job, LeaseOptions, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
+import type { Charge, Job, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
+import type { ConnectionState, LeaseOptions } from "./types.js";
 
 const MAX_HOST_BYTES = 64;
 

@@ -12,6 +12,7 @@ import { inspect } from "node:util";
 import { Worker } from "node:worker_threads";
 import { Client, client, type Grant, lock, lossIn, tryLock } from "lockstep-client";
 import { ConfigError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
+import "./coordination.js";
 import "./transport.js";
 
 const runCLI = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });

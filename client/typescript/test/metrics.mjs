@@ -1,4 +1,4 @@
-// Tests the metrics against the OpenTelemetry SDK. e2e/clients_npm_test.go runs it with a cluster in LOCKSTEP_DATA.
+// Tests the metrics against the OpenTelemetry SDK. coordination.ts runs it in a directory that has the SDK.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -68,11 +68,11 @@ test("lock calls record their waits, holds and failures", async () => {
   assert(0.1 < sum && sum < 60);
 });
 
-test("a revocation counts as a loss, and a close does not", async () => {
-  const client = new Client({ logger });
+test("a forced release counts as a loss, and a close does not", async () => {
+  await using client = new Client({ logger });
   const awaitRevocation = async ({ path, signal }) => {
     const aborted = once(signal, "abort");
-    execFileSync("lockstep", ["release", path, "--force"], { stdio: "pipe" });
+    execFileSync("lockstep", ["release", path, "--force", "--now"], { stdio: "pipe" });
     await aborted;
   };
   await assert.rejects(client.lock("/revoked/1", awaitRevocation), LockLostError);

@@ -198,7 +198,7 @@ export class ClientCore implements CallContext {
     return this.#watches.get(watchID)?.next() ?? [];
   }
 
-  startConnectionChecks(_: number) {
+  startConnectionChecks(_id: number) {
     void this.#connectionMonitor.startChecks();
   }
 
