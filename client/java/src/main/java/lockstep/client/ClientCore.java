@@ -126,10 +126,9 @@ final class ClientCore {
         return watchStreams.computeIfAbsent(link, WatchStream::new);
     }
 
-    /** Returns the calls whose grants the application has not closed. It is thread-safe. */
+    /** Returns the calls whose grants are open. It is thread-safe. */
     List<Holding> holdings() {
-        return calls.stream().filter(Holding.class::isInstance).map(Holding.class::cast)
-                .filter(holding -> holding.isOpen() && !holding.isManaged).toList();
+        return calls.stream().filter(Holding.class::isInstance).map(Holding.class::cast).filter(Holding::isOpen).toList();
     }
 
     /** Closes the client, in the application's thread. The loop keeps the sessions alive until the last grant is closed. */
@@ -147,7 +146,7 @@ final class ClientCore {
             awaitCondition(deadline, () -> holding.threadId == thisThread || !holding.isOpen());
         }
         awaitCondition(deadline, () -> openLeases.keySet().stream().allMatch(lease -> lease.threadId == thisThread));
-        List<Holding> open = holdings();
+        List<Holding> open = holdings().stream().filter(holding -> !holding.isManaged).toList();
         // An application server may stop the logger's class loader next, so this does not log in the background.
         open.forEach(holding -> holding.warnIfStillHeld(Log::warnNow));
         boolean canExit = open.isEmpty() && openLeases.isEmpty();
