@@ -7,6 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -56,16 +58,40 @@ class GroupTest {
 
     @Test
     void interruptedCloseLeavesAfterTheFreeze() throws Exception {
-        Group group = CLUSTER.connect().group("/interrupted");
+        LockstepClient client = CLUSTER.connect();
+        Group group = client.group("/interrupted");
         Membership member = group.join("a", "1");
         try (FrozenGroup frozen = group.freeze()) {
             Thread.currentThread().interrupt();
             member.close();
             assertTrue(Thread.interrupted());
+            DevCluster.awaitWaiters(client, "/interrupted/.gate", 1);
             assertEquals(frozen.members(), group.members());
         }
         assertEquals("released", member.awaitEnd().reason());
         DevCluster.eventually("the departure", () -> group.members().isEmpty());
+    }
+
+    @Test
+    void latestDataWinsAfterADisconnect() throws Exception {
+        try (var proxy = new CountingProxy(CLUSTER)) {
+            Group group = proxy.connect().group("/latest");
+            Membership member = group.join("a", "1");
+            proxy.delivery = new CompletableFuture<>();
+            for (String text : List.of("2", "3", "4")) {
+                var write = new FutureTask<Void>(() -> {
+                    member.setData(text);
+                    return null;
+                });
+                Thread writer = Thread.ofPlatform().start(write);
+                DevCluster.eventually("the write", () -> writer.getState() == Thread.State.WAITING);
+            }
+            proxy.resetConnections();
+            proxy.delivery.complete(null);
+            DevCluster.eventually("the latest data", () -> group.members().getFirst().text().equals("4"));
+            member.withdraw();
+            assertEquals(List.of(), group.members());
+        }
     }
 
     @Test
