@@ -7,7 +7,7 @@ import java.nio.charset.StandardCharsets;
 
 /** The scripts that install {@code lockstep_fence}, which rejects a transaction with a stale fencing token. Running one again is safe. */
 public enum FenceSql {
-    /** For PostgreSQL. The whole script can be run as one JDBC statement. */
+    /** For PostgreSQL. */
     POSTGRESQL("postgresql.sql"),
     /** For MySQL and MariaDB. It has {@code DELIMITER} commands, so run it with the {@code mysql} client or a migration tool. */
     MYSQL("mysql.sql");

@@ -10,6 +10,7 @@ final class ListenerPool {
     private static final int MAX_THREADS = 256;
 
     /** Idle threads exit by themselves, so it needs no shutdown. */
+    @SuppressWarnings("ErroneousThreadPoolConstructorChecker") // resize() raises the core size
     private final ThreadPoolExecutor pool =
             new ThreadPoolExecutor(MIN_THREADS, MAX_THREADS, 1, TimeUnit.SECONDS, new LinkedTransferQueue<>(), Threads.factory("listener"));
     private Runnable oldestAtLastTick;
