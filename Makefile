@@ -43,8 +43,8 @@ nightly: tier ## slow tests and random searches (as root; setup: .ci/install nig
 
 release-check: export STRICT := 1
 release-check: tier ## packaging, Docker, Kubernetes, browser, all of TLA+, all mutants; takes hours
-	@$(TIER) quickstart:40m upgrade:20m package:20m docker:40m dist-check:90m windows:10m kubernetes:40m browser:20m \
-	  alerts:20m tla:60m tla-trace:60m mutants:90m mutants-tla:20m mutants-chaos:20m mutants-clients:20m \
+	@$(TIER) quickstart:40m install-check:40m upgrade:20m package:20m docker:40m dist-check:90m windows:10m kubernetes:40m \
+	  browser:20m alerts:20m tla:60m tla-trace:60m mutants:90m mutants-tla:20m mutants-chaos:20m mutants-clients:20m \
 	  reaches:30m sim-coverage:4h wazero:20m race-all:60m cover:10m fuzz:60m
 
 ##@ Verify

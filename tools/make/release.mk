@@ -16,7 +16,7 @@ VULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db '$(VULNDB)'
 deb dist wheel chart-archive: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 
 .PHONY: release profile image deb wheel npm chart-archive dist fixtures unreleased-check
-.PHONY: quickstart upgrade package docker dist-check go-check vulncheck vulncheck-if-online
+.PHONY: quickstart install-check upgrade package docker dist-check go-check vulncheck vulncheck-if-online
 
 # packaging/goreleaser.yaml has the same flags.
 release: go-check ## build static, optimized binaries into bin/release (GOARCH=arm64)
@@ -62,6 +62,19 @@ unreleased-check:
 
 quickstart: ## follow the README's quick start in a fresh clone with empty caches
 	@tools/scripts/quickstart.sh
+
+UV := $(BIN)/tools/uv/0.14.1
+$(UV)/bin/uv:
+	@python3 -m pip install --quiet --disable-pip-version-check --upgrade --target $(UV) uv==$(notdir $(UV))
+
+PNPM := $(BIN)/tools/pnpm/12.32.0
+$(PNPM)/node_modules/.bin/pnpm:
+	@npm install --loglevel error --no-audit --no-fund --prefix $(PNPM) pnpm@$(notdir $(PNPM))
+
+install-check: $(UV)/bin/uv $(PNPM)/node_modules/.bin/pnpm
+install-check: private export PATH := $(abspath $(UV))/bin:$(abspath $(PNPM))/node_modules/.bin:$(PATH)
+install-check: service ## follow docs/clients/install.md with a bare clone of the last commit (RUN=/maven)
+	@LOCKSTEP_E2E_INSTALL=1 $(E2E) -run '^TestInstallGuide$$$(RUN)' ./e2e | $(REPORT)
 
 # The previous release, 0.2.0. After a release, set this to its tag.
 upgrade: FROM ?= a95c31c31
