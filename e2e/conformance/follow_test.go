@@ -5,6 +5,7 @@ package conformance
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -59,12 +60,18 @@ func TestFollowIgnoresStaleNode(t *testing.T) {
 		stale, other := s.cluster.Followers(leader)[0], s.cluster.Followers(leader)[1]
 		c := s.openColdClient("", "LOCKSTEP_ENDPOINTS="+stale.Address, "LOCKSTEP_ONLY_ENDPOINTS=true")
 		s.setValue("/config", "old")
-		stale.Kill(s.T)
-		s.setValue("/config", "new")
-		s.mustRunCLI("set /gate closed")
+		s.cluster.WaitCaughtUp(s.T, stale)
+		stale.Process.Signal(s.T, syscall.SIGSTOP)
+		for _, n := range []*harness.Node{leader, other} { // without a connection, no entry waits in the paused node's socket
+			n.Kill(s.T)
+			n.Start(s.T)
+		}
+		endpoints := " --timeout 60s --endpoints " + leader.Address + "," + other.Address
+		s.mustRunCLI("set /config new" + endpoints)
+		s.mustRunCLI("set /gate closed" + endpoints)
 		leader.Kill(s.T)
 		other.Kill(s.T)
-		stale.Start(s.T)
+		stale.Process.Signal(s.T, syscall.SIGCONT)
 
 		follower, waiter := c.StartCall("follow /config"), c.StartCall("gate-wait /gate")
 		time.Sleep(4 * time.Second)
