@@ -16,7 +16,7 @@ import (
 )
 
 // Clients in the same process must not affect each other, so the only globals allowed in client
-// packages are errors and lookup tables.
+// packages are errors, lookup tables and embedded files.
 func TestNoClientStateInPackageVariables(t *testing.T) {
 	chdirToRoot(t)
 	roots := []string{
@@ -46,7 +46,7 @@ func TestStatefulVariablesAreFound(t *testing.T) {
 // statefulVariables returns the package variables of a file that may hold state. If source is nil, it reads the file.
 func statefulVariables(t *testing.T, file string, source any) (names []string) {
 	t.Helper()
-	parsed, err := parser.ParseFile(token.NewFileSet(), file, source, parser.SkipObjectResolution)
+	parsed, err := parser.ParseFile(token.NewFileSet(), file, source, parser.SkipObjectResolution|parser.ParseComments)
 	require.NoError(t, err)
 	for _, decl := range parsed.Decls {
 		group, ok := decl.(*ast.GenDecl)
@@ -55,6 +55,9 @@ func statefulVariables(t *testing.T, file string, source any) (names []string) {
 		}
 		for _, spec := range group.Specs {
 			v := spec.(*ast.ValueSpec)
+			if hasEmbedDirective(group.Doc) || hasEmbedDirective(v.Doc) {
+				continue
+			}
 			for i, id := range v.Names {
 				if i >= len(v.Values) || !blankOrErrorNamePattern.MatchString(id.Name) && !isStatelessInitializer(path.Dir(file), v.Values[i]) {
 					names = append(names, id.Name)
@@ -63,6 +66,10 @@ func statefulVariables(t *testing.T, file string, source any) (names []string) {
 		}
 	}
 	return names
+}
+
+func hasEmbedDirective(doc *ast.CommentGroup) bool {
+	return doc != nil && strings.HasPrefix(doc.List[len(doc.List)-1].Text, "//go:embed ")
 }
 
 var blankOrErrorNamePattern = regexp.MustCompile(`^(_$|[eE]rr[A-Z])`)
