@@ -44,17 +44,22 @@ nav:
       - guides/rate-limiting.md
       - guides/semaphores.md
       - guides/membership.md
+      - guides/partitions.md
+      - guides/barriers.md
       - guides/configuration.md
       - guides/cache-invalidation.md
       - guides/database-failover.md
       - guides/workflows.md
       - guides/migrate-from-redis.md
   - Clients:
+      - clients/features.md
+      - clients/install.md
       - clients/go.md
       - clients/java.md
       - clients/python.md
       - clients/typescript.md
       - clients/metrics.md
+      - clients/migrate.md
       - clients/http.md
       - clients/other-languages.md
   - Deploy:

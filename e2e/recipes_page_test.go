@@ -49,20 +49,23 @@ func TestGuideGoExamplesRun(t *testing.T) {
 	testenv.SkipIfShort(t, "follows a whole page of the documentation")
 	uses := []struct {
 		guide, prints string
+		block         int
 		endless       bool
 	}{
-		{"run-once", "sending invoices for 2", false},
-		{"rate-limiting", "sending an email", false},
-		{"membership", "members: 1", true},
-		{"configuration", "workers: 1", false},
-		{"leader-election", "elected leader", true},
-		{"", "writing the order", false},
+		{"run-once", "sending invoices for 2", 0, false},
+		{"rate-limiting", "sending an email", 0, false},
+		{"membership", "members: 1", 0, true},
+		{"configuration", "workers: 1", 1, false},
+		{"configuration", `following: "1"`, 0, true},
+		{"barriers", "the gate is open", 0, false},
+		{"leader-election", "elected leader", 0, true},
+		{"", "writing the order", 0, false},
 	}
 	var blocks []snippet.Snippet
 	for i, use := range uses {
 		code := fencedWriteExample
 		if use.guide != "" {
-			code = guideCodeBlocks(t, use.guide, "go")[0]
+			code = guideCodeBlocks(t, use.guide, "go")[use.block]
 		}
 		blocks = append(blocks, snippet.Snippet{PagePath: "docs/guides/" + use.guide, Line: i + 1, Code: code})
 	}

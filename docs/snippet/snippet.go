@@ -22,7 +22,7 @@ var implicitImports = map[string]string{
 	"fmt": "fmt", "testprobe": "lockstep/internal/testprobe", "time": "time",
 	"cache": "lockstep/client/cache",
 	"once":  "lockstep/client/once", "ratelimit": "lockstep/client/ratelimit",
-	"members": "lockstep/client/members", "strconv": "strconv",
+	"members": "lockstep/client/members", "barrier": "lockstep/client/barrier", "strconv": "strconv",
 }
 
 // WrapperFuncParameters is the parameter list of the functions that GoSourceFile generates. Snippets can use these
