@@ -29,16 +29,16 @@ export function registerInstruments(): Instruments | undefined {
 function createInstruments(provider: MeterProvider): Instruments {
   const meter = provider.getMeter("lockstep-client");
   const histogram = (name: string, description: string) =>
-    meter.createHistogram(`lockstep.client.${name}`, { description, unit: "s", advice: { explicitBucketBoundaries: BUCKET_SECONDS } });
+    meter.createHistogram(name, { description, unit: "s", advice: { explicitBucketBoundaries: BUCKET_SECONDS } });
   const counter = (name: string, unit: string, description: string) =>
-    meter.createCounter(`lockstep.client.${name}`, { description, unit });
+    meter.createCounter(name, { description, unit });
   const description = "The number of open clients in each connection state";
   meter.createObservableUpDownCounter("lockstep.client.connection.state", { description, unit: "{client}" }).addCallback(observeStates);
   return {
-    wait: histogram("wait.duration", "The time until a lock call is granted or fails"),
-    hold: histogram("hold.duration", "The time from a grant until the application releases it"),
-    failures: counter("acquire.failures", "{call}", "Lock calls that failed"),
-    losses: counter("losses", "{grant}", "Grants that were lost or revoked before their release"),
+    wait: histogram("lockstep.client.wait.duration", "The time until a lock call is granted or fails"),
+    hold: histogram("lockstep.client.hold.duration", "The time from a grant until the application releases it"),
+    failures: counter("lockstep.client.acquire.failures", "{call}", "Lock calls that failed"),
+    losses: counter("lockstep.client.losses", "{grant}", "Grants that were lost or revoked before their release"),
   };
 }
 
