@@ -17,13 +17,23 @@ interface Instruments {
   losses: Counter;
 }
 
-const instrumentsByProvider = new WeakMap<MeterProvider, Instruments>();
+const instrumentsByProvider = new WeakMap<MeterProvider, Instruments | undefined>();
+
+/** A failing provider must not block a grant, a loss notification or a release. */
+function ignoreErrors<T>(callProvider: () => T): T | undefined {
+  try {
+    return callProvider();
+  } catch {
+    return undefined;
+  }
+}
 
 /** Returns the instruments of the global provider, if there is one. The application may set it at any time. */
 export function registerInstruments(): Instruments | undefined {
   const provider = otelGlobals()?.metrics;
-  if (provider && !instrumentsByProvider.has(provider)) instrumentsByProvider.set(provider, createInstruments(provider));
-  return provider && instrumentsByProvider.get(provider);
+  if (!provider) return undefined;
+  if (!instrumentsByProvider.has(provider)) instrumentsByProvider.set(provider, ignoreErrors(() => createInstruments(provider)));
+  return instrumentsByProvider.get(provider);
 }
 
 function createInstruments(provider: MeterProvider): Instruments {
@@ -70,19 +80,19 @@ export class CallMetrics implements HeldLocksObserver {
   onFailure(error: unknown, signal?: AbortSignal): void {
     const attributes = this.#attributes(error instanceof LockstepError && error.reason === "invalid");
     this.#recordWait("failed", attributes);
-    this.instruments.failures.add(1, { ...attributes, "lockstep.reason": classifyFailure(error, signal) });
+    ignoreErrors(() => this.instruments.failures.add(1, { ...attributes, "lockstep.reason": classifyFailure(error, signal) }));
   }
 
   onLoss(): void {
-    this.instruments.losses.add(1, this.#attributes());
+    ignoreErrors(() => this.instruments.losses.add(1, this.#attributes()));
   }
 
   onRelease(): void {
-    this.instruments.hold.record((now() - this.#grantedAt) / 1000, this.#attributes());
+    ignoreErrors(() => this.instruments.hold.record((now() - this.#grantedAt) / 1000, this.#attributes()));
   }
 
   #recordWait(outcome: string, attributes: object): void {
-    this.instruments.wait.record((now() - this.#startedAt) / 1000, { ...attributes, "lockstep.outcome": outcome });
+    ignoreErrors(() => this.instruments.wait.record((now() - this.#startedAt) / 1000, { ...attributes, "lockstep.outcome": outcome }));
   }
 
   #attributes(isInvalid = false): { "lockstep.namespace": string } {

@@ -97,6 +97,21 @@ test("a client reports at most 50 namespaces", async () => {
   assert.deepEqual([Object.keys(counts).length, counts["/namespace0"], counts.other], [51, 2, 2]);
 });
 
+test("a provider that throws does not affect locks", { timeout: 30_000 }, async () => {
+  const fail = () => assert.fail("the provider failed");
+  const newInstrument = () => ({ record: fail, add: fail, addCallback() {} });
+  const meter = { createHistogram: newInstrument, createCounter: newInstrument, createObservableUpDownCounter: newInstrument };
+  for (const getMeter of [fail, () => meter]) {
+    metrics.disable();
+    metrics.setGlobalMeterProvider({ getMeter });
+    await using client = new Client({ logger });
+    assert.equal(await client.lock("/failing/1", () => client.tryLock("/failing/1")), null);
+    const grant = await client.lock("/failing/1", { waitMs: 0 });
+    execFileSync("lockstep", ["release", grant.path, "--force", "--now"], { stdio: "pipe" });
+    await assert.rejects(grant.release(), LockLostError);
+  }
+});
+
 test("open clients are counted by state, even if the provider is set later", async () => {
   metrics.disable();
   const [working, rejected] = [new Client({ logger }), new Client({ logger, cluster: "another" })];
