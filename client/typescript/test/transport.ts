@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import dns from "node:dns";
-import { once } from "node:events";
+import { type EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import https from "node:https";
+import { createRequire } from "node:module";
 import net from "node:net";
 import { test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -55,6 +56,27 @@ async function startBalancer(t: TestContext, backends: string[]): Promise<{ addr
   return { address: await listen(t, server), stop };
 }
 
+/** Starts a proxy that holds back watch confirmations, like a node that is slow to reach the leader. */
+async function startConfirmationDelayingProxy(t: TestContext): Promise<{ address: string; delayed: (() => void)[] }> {
+  const { WebSocket, WebSocketServer } = createRequire(`${process.env.root}/client/typescript/`)("ws");
+  const [ca, cert, key] = [client.config.ca, client.config.cert, client.config.key].map((file) => readFileSync(file));
+  const server = https.createServer({ cert: readNodeFile("node.pem"), key: readNodeFile("node-key.pem") });
+  const delayed: (() => void)[] = [];
+  new WebSocketServer({ server }).on("connection", (socket: EventEmitter & { send(text: string): void }, { url }: { url: string }) => {
+    const upstream = new WebSocket(`wss://${nodeAddress()}${url}`, { servername: "node.lockstep.internal", ca, cert, key });
+    t.after(() => upstream.on("error", () => {}).terminate());
+    socket.on("message", (data: Buffer) => upstream.send(String(data)));
+    upstream.on("message", (data: Buffer) => {
+      for (const frame of JSON.parse(String(data))) {
+        const forward = () => socket.send(JSON.stringify([frame]));
+        if (frame.confirmed) delayed.push(forward);
+        else forward();
+      }
+    });
+  });
+  return { address: await listen(t, server), delayed };
+}
+
 /** Runs the worker thread's link in this thread, where DNS can be replaced. */
 async function openLink(t: TestContext, endpoints: string[]) {
   const { ClusterLink } = await import(new URL("link.cjs", import.meta.url).href);
@@ -87,6 +109,25 @@ test("the error names the fix for a proxy that rejects the upgrade", async (t) =
   const proxy = https.createServer(certificates, (_, response) => response.writeHead(403).end());
   await using own = new Client({ endpoints: [await listen(t, proxy)] });
   await assert.rejects(own.lock("/node/proxied"), { name: "ConfigError", message: /403.*forward the Upgrade header/ });
+});
+
+test("a new watch ignores a confirmation that was requested before its listing", async (t) => {
+  const { address, delayed } = await startConfirmationDelayingProxy(t);
+  await using own = new Client({ endpoints: [address], onlyEndpoints: true });
+  const [older, newer] = [own.watch("/node/confirm", { confirm: true }), own.watch("/node/confirm", { confirm: true })];
+  const expectKinds = async (watch: typeof older, ...kinds: string[]) => {
+    for (const kind of kinds) assert.equal((await watch.next()).value?.kind, kind);
+  };
+  await expectKinds(older, "reset", "current");
+  while (!delayed.length) await sleep(10);
+  await expectKinds(newer, "reset", "current"); // it now shares the older watch's subscription
+  delayed.shift()!();
+  await expectKinds(older, "confirmed");
+  await own.setValue("/node/confirm", "x");
+  await expectKinds(newer, "value_set");
+  while (!delayed.length) await sleep(10);
+  delayed.shift()!();
+  await expectKinds(newer, "confirmed");
 });
 
 test("close rejects pending writes with ClosedError", async () => {
