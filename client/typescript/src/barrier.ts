@@ -2,7 +2,7 @@
 
 import { ClosedError, LockLostError, LockstepError, UnavailableError, ValueChangedError } from "./errors.js";
 import { type Follow, type FollowedState, FollowedValue } from "./follow.js";
-import { ignoreLoss } from "./grant.js";
+import { hideDisposer, ignoreLoss } from "./grant.js";
 import * as check from "./options.js";
 import type { DoubleBarrier, Gate, Participant, WaitOptions } from "./recipe-types.js";
 import type { Grant, LockEvent, LockOptions } from "./types.js";
@@ -97,7 +97,7 @@ async function enterOnCluster(client: BarrierClient, path: string, count: number
 }
 
 function newParticipant(client: BarrierClient, grant: Grant, tokensAtOpen: ReadonlySet<bigint>): Participant {
-  return {
+  return hideDisposer<Participant>({
     grant,
     async leave(options: WaitOptions = {}) {
       check.checkOptions(options, { waitMs, signal });
@@ -114,7 +114,7 @@ function newParticipant(client: BarrierClient, grant: Grant, tokensAtOpen: Reado
       const exitBlock = grant[Symbol.asyncDispose];
       return () => Promise.resolve(exitBlock()).catch(ignoreLoss);
     },
-  };
+  });
 }
 
 /** Tracks the holders of one lock, or only those in `filter`. Its update is their number. */

@@ -50,6 +50,8 @@ export interface GrantHolder {
   /** Resolves when the work has stopped, or its margin has passed after a close. */
   readonly stopped: Promise<void>;
   hasOpenBlock(): boolean;
+  /** Returns the lock delay that a release would skip. */
+  pendingLockDelayMs(): number;
   update(state: GrantState): void;
   lossError(): Error | undefined;
   /** Tells the work to stop, and limits a bare grant to one more margin. */
@@ -116,10 +118,15 @@ export class WorkerChannel {
   /** The first call starts the periodic checks. */
   readConnectionState(): ConnectionState {
     if (this.#isClosing) return "closed";
-    if (!this.#isCheckingConnection) this.#port.postMessage({ id: 0, method: "startConnectionChecks", args: [] });
+    if (!this.#isCheckingConnection) this.post("startConnectionChecks");
     this.#isCheckingConnection = true;
     this.drainMessages();
     return this.#connectionState;
+  }
+
+  /** Like `call`, but ignores the outcome and does not keep the process alive. */
+  post<M extends CoreMethod>(method: M, ...args: MethodArgs<M>): void {
+    this.#port.postMessage({ id: 0, method, args });
   }
 
   call<M extends CoreMethod>(method: M, ...args: MethodArgs<M>): Promise<MethodResult<M>> {
@@ -205,11 +212,15 @@ export class WorkerChannel {
     else void this.close();
   }
 
-  /** Closes synchronously, because async code cannot run during exit. Locks that may be in use are left to expire. */
+  /**
+   * Closes synchronously, because async code cannot run during exit. Locks that may be in use or that have a lock delay
+   * are left to expire.
+   */
   closeSync(cleanExit: boolean): void {
     const flag = new Int32Array(new SharedArrayBuffer(4));
-    const keep = [...this.holders].flatMap(([id, holder]) => (cleanExit && !holder.hasOpenBlock() ? [] : id));
-    this.#port.postMessage({ id: 0, method: "close", args: [keep, flag] });
+    const mayRelease = (holder: GrantHolder) => cleanExit && !holder.hasOpenBlock() && !holder.pendingLockDelayMs();
+    const keep = [...this.holders].flatMap(([id, holder]) => (mayRelease(holder) ? [] : id));
+    this.post("close", keep, flag);
     Atomics.wait(flag, 0, 0, RELEASE_TIMEOUT_MS);
   }
 

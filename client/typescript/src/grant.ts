@@ -33,6 +33,11 @@ export function ignoreLoss(error: unknown): void {
   if (!(error instanceof LockLostError)) throw error;
 }
 
+/** Reading a disposer opens a block, so copying the object must not read it. */
+export function hideDisposer<T extends AsyncDisposable>(handle: T): T {
+  return Object.defineProperty(handle, Symbol.asyncDispose, { enumerable: false });
+}
+
 export function warnOfSelfWait(channel: WorkerChannel, frame: CallFrame, spec: LockSpec): void {
   for (const { held, owner } of openBlocks()) {
     const compatible = spec.mode.mode !== "MODE_EXCLUSIVE" && spec.mode.mode === held.granted.mode.mode;
@@ -115,7 +120,7 @@ function newGrant(granted: CallFrame, paths: string[], hasValue: boolean): Grant
       return whileHeld(frame(), () => held.channel.call("setGrantValue", held.id, path, data, untilReleased));
     },
   };
-  Object.defineProperty(grant, Symbol.asyncDispose, { enumerable: false }); // copying a grant opens no block
+  hideDisposer(grant);
   Object.defineProperty(grant, "toJSON", { value: () => ({ path, token: `${grant.token}`, floor: `${grant.floor}` }) });
   framesByGrant.set(grant, granted);
   return grant;

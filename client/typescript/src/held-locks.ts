@@ -58,13 +58,17 @@ export class HeldLocks implements GrantHolder {
   marginLeftMs = () => Math.min(this.granted.marginMs, timeLeft(this.#loss?.margin));
 
   /**
-   * Returns the rest of a margin that is extended by the lock delay. The server applies no delay after a release,
-   * so the client waits it out before it releases a grant that may be in use. A revocation skips it.
+   * The server applies no lock delay after a release, so the client waits it out before it releases a grant that may
+   * be in use. A revocation skips it.
    */
-  delayedMarginLeftMs(margin = this.#loss?.margin): number {
+  pendingLockDelayMs(): number {
     const { state, lockDelayMs } = this.granted;
-    const delayMs = state.isRevoked || !this.#mayHoldLocks() ? 0 : lockDelayMs;
-    return timeLeft(margin && { ...margin, durationMs: margin.durationMs + delayMs });
+    return state.isRevoked || !this.#mayHoldLocks() ? 0 : lockDelayMs;
+  }
+
+  /** Returns the rest of a margin that is extended by the lock delay. */
+  delayedMarginLeftMs(margin = this.#loss?.margin): number {
+    return timeLeft(margin && { ...margin, durationMs: margin.durationMs + this.pendingLockDelayMs() });
   }
 
   update(state: GrantState): void {

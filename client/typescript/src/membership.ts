@@ -3,7 +3,7 @@
 import { inspect } from "node:util";
 import { type MemberListener, onAbort, rebuildError, type WorkerChannel } from "./channel.js";
 import { ClosedError, LockLostError } from "./errors.js";
-import { ignoreLoss, runOrReturnGrant } from "./grant.js";
+import { hideDisposer, ignoreLoss, runOrReturnGrant } from "./grant.js";
 import { HeldLocks } from "./held-locks.js";
 import * as check from "./options.js";
 import { CallFrame, newOwnerID } from "./owner.js";
@@ -38,13 +38,14 @@ export async function joinGroup(
   if (lifetime) return newMembership(channel, memberID, name, lifetime, undefined);
 
   const grant = (await runOrReturnGrant(Promise.resolve(frame), undefined, { ...request.spec, value: request.data })) as Grant;
-  const membership = newMembership(channel, memberID, name, grant, grant);
   // The application may still be working, so a loss only unlists the member. If that fails, the data ends with the grant.
-  const withdraw = () => void (frame.invalidError()?.reason === "released" || membership.withdraw().catch(() => {}));
+  const withdraw = () => {
+    if (frame.invalidError()?.reason !== "released") channel.post("withdrawMember", memberID);
+  };
   const lost = grant.signal;
   if (lost.aborted) withdraw();
   else lost.addEventListener("abort", withdraw);
-  return membership;
+  return newMembership(channel, memberID, name, grant, grant);
 }
 
 function newMembership(channel: WorkerChannel, id: number, name: string, lifetime: Lifetime, grant: Grant | undefined): Membership {
@@ -53,7 +54,7 @@ function newMembership(channel: WorkerChannel, id: number, name: string, lifetim
     await (leaveBegun ??= channel.call("beginLeave", id).catch(ignoreClose));
     await Promise.resolve(release()).catch(ignoreLoss);
   };
-  return {
+  return hideDisposer<Membership>({
     name,
     grant,
     get signal() {
@@ -75,7 +76,7 @@ function newMembership(channel: WorkerChannel, id: number, name: string, lifetim
       const exitBlock = lifetime[Symbol.asyncDispose];
       return () => leave(exitBlock);
     },
-  };
+  });
 }
 
 /** Closing the client ends its memberships anyway. */

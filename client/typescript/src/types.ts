@@ -71,7 +71,8 @@ export interface LockOptions {
   priority?: number;
   /**
    * Keeps the locks unavailable for this long, up to 1 hour, after they expire or an operator breaks them. It also
-   * extends the margin of a grant without a block that is closed, or lost and garbage collected.
+   * extends the margin of a grant without a block that is closed, or lost and garbage collected. If the process exits
+   * first, the grant is left to expire.
    */
   lockDelayMs?: number;
   /** The value of the first lock while it is held. */

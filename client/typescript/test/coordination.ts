@@ -50,6 +50,8 @@ test("invalid options, counts, names and data are rejected locally", async () =>
   assert.throws(() => client.doubleBarrier("/a", 1.5), TypeError);
   assert.throws(() => client.followValue(1 as never), TypeError);
   assert.throws(() => client.onConnectionState(undefined as never), TypeError);
+  assert.throws(() => client.onConnectionState(() => {}), { name: "ConfigError" });
+  assert.throws(() => client.connectionState, { name: "ConfigError" });
 });
 
 test("close does not wait for a lock delay, but the release does", async () => {
@@ -68,6 +70,17 @@ test("a lost grant that was dropped does not skip its lock delay", () => {
     await client.lock("/ts/dropped", { holdMs: 2000, marginMs: 500, lockDelayMs: 60_000 }).then(() => {});
     for (let i = 0; i < 25; i++) await sleep(100).then(() => gc());
     if (await client.tryLock("/ts/dropped")) throw new Error("the lock was released");`);
+});
+
+test("an exit does not skip a lock delay", async () => {
+  runScript(`const [open, closed] = [new Client(), new Client()];
+    await open.lock("/ts/exit-delay/none");
+    await open.lock("/ts/exit-delay/open", { lockDelayMs: 60_000 });
+    await closed.lock("/ts/exit-delay/closed", { marginMs: 0, lockDelayMs: 60_000 });
+    await closed.close();`);
+  await using client = newClient();
+  const isFree = async (name: string) => !!(await client.tryLock(`/ts/exit-delay/${name}`, () => true));
+  assert.deepEqual([await isFree("none"), await isFree("open"), await isFree("closed")], [true, false, false]);
 });
 
 test("a timeout names a distant ancestor or a descendant, but not a compatible lock", async () => {
@@ -228,6 +241,33 @@ test("a membership keeps the process alive only while a block waits for its sign
   runScript(`(${join}).signal;`);
   const leaveLater = `setTimeout(() => (gc(), setTimeout(me.leave, 100).unref()), 200).unref()`;
   runScript(`await using me = ${join}; ${leaveLater}; await new Promise((resolve) => (me.signal.onabort = resolve));`);
+});
+
+test("copying a membership or a participant does not open a block", () => {
+  runScript(`const client = new Client();
+    const [group, barrier] = [client.group("/ts/copy"), client.doubleBarrier("/ts/copy-barrier", 1)];
+    for (const handle of [await group.join("a", "1"), await group.join("b", "1", { strict: true }), await barrier.enter()]) {
+      const copy = { ...handle };
+      if (Symbol.asyncDispose in copy) throw new Error("the disposer was read");
+      (handle.grant ?? handle).signal; // in a block, this would keep the process alive
+    }`);
+});
+
+test("a strict member that is lost in an outage does not keep the process alive", () => {
+  runScript(`import net from "node:net"; import { once } from "node:events";
+    const sockets = [];
+    const proxy = net.createServer((socket) => {
+      const upstream = net.connect(new Client().config.endpoints[0].split(":")[1], "127.0.0.1");
+      sockets.push(socket.on("error", () => {}), upstream.on("error", () => {}));
+      socket.pipe(upstream).pipe(socket);
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    const client = new Client({ endpoints: ["127.0.0.1:" + proxy.address().port], onlyEndpoints: true, ttlMs: 3000 });
+    const me = await client.group("/ts/outage").join("a", "1", { strict: true });
+    proxy.close();
+    for (const socket of sockets) socket.destroy();
+    while (!me.signal.aborted) await new Promise((resolve) => setTimeout(resolve, 20));
+    setTimeout(() => process.exit(1), 5000).unref();`);
 });
 
 test("connection listeners can fail or be removed", async () => {
