@@ -77,7 +77,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Calls the listener with the current state and then with each change, until the result is disposed. It does not keep
-   * the process or the client alive. Its errors are logged.
+   * the process or the client alive. Its errors are logged. Throws ConfigError if the configuration is invalid.
    */
   onConnectionState(listener: (state: ConnectionState) => unknown): Disposable {
     check.callback(listener, "a listener");
