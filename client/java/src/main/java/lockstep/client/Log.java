@@ -36,7 +36,7 @@ final class Log {
     static void runLogged(String description, Runnable listener) {
         try {
             listener.run();
-        } catch (RuntimeException | Error error) {
+        } catch (Throwable error) { // Kotlin, Groovy and Lombok code can throw checked exceptions
             warnNow(description + " failed", error);
         }
     }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -38,6 +39,36 @@ class FollowedValueTest {
         assertEquals("b", followed.current().text());
         followed.close();
         assertThrows(ClientClosedException.class, followed::current);
+    }
+
+    @Test
+    void listenerMayThrowACheckedException() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        var seen = new LinkedBlockingQueue<String>();
+        client.followValue("/checked", value -> {
+            seen.add(value.text());
+            throwUnchecked(new IOException("expected by the test"));
+        });
+        assertEquals("", seen.take());
+        client.setValue("/checked", "a");
+        assertEquals("a", seen.poll(15, TimeUnit.SECONDS));
+    }
+
+    @Test
+    void listenerMayUseAndCloseItsSubscriptionAndClient() throws Exception {
+        LockstepClient client = CLUSTER.connect();
+        var self = new CompletableFuture<FollowedValue>();
+        var seen = new CompletableFuture<String>();
+        self.complete(client.followValue("/self", _ -> {
+            try (client; FollowedValue followed = self.join()) {
+                client.setValue("/self", "a");
+                seen.complete(followed.current().text() + "," + client.getValue("/self").text());
+            } catch (InterruptedException interrupted) {
+                seen.completeExceptionally(interrupted);
+            }
+        }));
+        assertEquals(",a", seen.get());
+        DevCluster.eventually("the shutdown", () -> !ClientCore.RUNNING.contains(client.core));
     }
 
     @Test
@@ -76,5 +107,11 @@ class FollowedValueTest {
         } finally {
             unblock.complete(null);
         }
+    }
+
+    /** Throws as Kotlin, Groovy and Lombok can. */
+    @SuppressWarnings("unchecked")
+    private static <T extends Exception> void throwUnchecked(Exception error) throws T {
+        throw (T) error;
     }
 }
