@@ -13,6 +13,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 
 /** Records metrics with the application's meter provider. */
@@ -32,12 +33,12 @@ final class OpenTelemetryMetrics implements Metrics {
 
         @Override
         public void recordHold(long held) {
-            holds.record(toSeconds(held), attributes);
+            recordSafely(() -> holds.record(toSeconds(held), attributes));
         }
 
         @Override
         public void recordLoss() {
-            losses.add(1, attributes);
+            recordSafely(() -> losses.add(1, attributes));
         }
     }
 
@@ -56,6 +57,7 @@ final class OpenTelemetryMetrics implements Metrics {
     private final LongCounter losses;
     private final Map<String, NamespaceInstruments> namespaces = new ConcurrentHashMap<>();
     private final NamespaceInstruments otherNamespaces = new NamespaceInstruments("other");
+    private final AtomicBoolean hasWarned = new AtomicBoolean();
 
     private OpenTelemetryMetrics(Meter meter) {
         this.meter = meter;
@@ -76,15 +78,15 @@ final class OpenTelemetryMetrics implements Metrics {
     @Override
     public Namespace recordAcquired(String path, long waited) {
         NamespaceInstruments namespace = findNamespace(path);
-        waits.record(toSeconds(waited), namespace.acquired);
+        recordSafely(() -> waits.record(toSeconds(waited), namespace.acquired));
         return namespace;
     }
 
     @Override
     public void recordFailed(String path, long waited, Exception error) {
         NamespaceInstruments namespace = error instanceof InvalidRequestException ? otherNamespaces : findNamespace(path);
-        waits.record(toSeconds(waited), namespace.with(OUTCOME, "failed"));
-        failures.add(1, namespace.with(REASON, classify(error)));
+        recordSafely(() -> waits.record(toSeconds(waited), namespace.with(OUTCOME, "failed")));
+        recordSafely(() -> failures.add(1, namespace.with(REASON, classify(error))));
     }
 
     /** The SDK adds up the callbacks of all clients. */
@@ -98,6 +100,17 @@ final class OpenTelemetryMetrics implements Metrics {
                     }
                 });
         return counter::close;
+    }
+
+    /** An exception from the meter provider would otherwise leave the caller without the grant that it must close. */
+    private void recordSafely(Runnable measurement) {
+        try {
+            measurement.run();
+        } catch (RuntimeException | LinkageError error) {
+            if (!hasWarned.getAndSet(true)) {
+                Log.warnNow("the meter provider failed, so the client's metrics are incomplete", error);
+            }
+        }
     }
 
     private NamespaceInstruments findNamespace(String path) {

@@ -1,12 +1,15 @@
 package lockstep.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.opentelemetry.api.OpenTelemetry;
 import io.opentelemetry.sdk.OpenTelemetrySdk;
+import io.opentelemetry.sdk.metrics.InstrumentSelector;
 import io.opentelemetry.sdk.metrics.SdkMeterProvider;
+import io.opentelemetry.sdk.metrics.View;
 import io.opentelemetry.sdk.metrics.data.HistogramPointData;
 import io.opentelemetry.sdk.metrics.data.LongPointData;
 import io.opentelemetry.sdk.metrics.data.PointData;
@@ -72,6 +75,21 @@ class MetricsTest {
         assertEquals(Map.of("connecting", 0L, "connected", 2L, "disconnected", 0L), collect("connection.state"));
         client.close();
         assertEquals(1, collect("connection.state").get("connected"));
+    }
+
+    @Test
+    void failingMeterProviderDoesNotAffectLocks() throws Exception {
+        View broken = View.builder().setAttributeFilter(_ -> {
+            throw new IllegalStateException("expected by the test");
+        }).build();
+        SdkMeterProvider provider = SdkMeterProvider.builder().registerMetricReader(InMemoryMetricReader.create())
+                .registerView(InstrumentSelector.builder().setName("*").build(), broken).build();
+        OpenTelemetry failing = OpenTelemetrySdk.builder().setMeterProvider(provider).build();
+        LockstepClient client = CLUSTER.connect(CLUSTER.builder().openTelemetry(failing));
+        try (Grant _ = client.acquire("/failing")) {
+            assertThrows(NotAcquiredException.class, () -> client.acquire("/failing", Duration.ZERO));
+        }
+        assertFalse(DevCluster.isHeld(client, "/failing"));
     }
 
     @Test
