@@ -37,6 +37,7 @@ final class MemberCall extends Call {
     private SessionLock gate;
     /** A strict member's grant, until the application takes it. */
     private Grant grant;
+    private long publishDeadline;
     private int failureCount;
     private boolean isLeaving;
     private boolean isCleanedUp;
@@ -121,10 +122,10 @@ final class MemberCall extends Call {
         }
     }
 
-    /** The steps have their own limits. */
+    /** Limits the first write, which is retried through outages. The other steps have their own limits. */
     @Override
     long deadline() {
-        return Clock.FOREVER;
+        return gate == null ? Clock.FOREVER : publishDeadline;
     }
 
     /** A strict member learns of the close from its grant, and keeps its name like any other lock. */
@@ -223,6 +224,7 @@ final class MemberCall extends Call {
             return;
         }
         gate = acquired;
+        publishDeadline = Math.min(Math.max(joinDeadline, Clock.now()) + RESPONSE_ALLOWANCE, Clock.now() + core.timeout);
         data.attach(name, error -> {
             releaseGate();
             if (error != null) {

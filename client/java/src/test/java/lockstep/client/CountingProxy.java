@@ -14,6 +14,8 @@ final class CountingProxy implements AutoCloseable {
     final AtomicInteger connectionCount = new AtomicInteger();
     /** Responses and events are delayed until this completes. */
     volatile CompletableFuture<Void> delivery = CompletableFuture.completedFuture(null);
+    /** Requests are delayed until this completes. */
+    volatile CompletableFuture<Void> submission = CompletableFuture.completedFuture(null);
     private final DevCluster cluster;
     private final ServerSocket listener = new ServerSocket(0, 1000, InetAddress.getLoopbackAddress());
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
@@ -27,7 +29,7 @@ final class CountingProxy implements AutoCloseable {
                 connectionCount.incrementAndGet();
                 var node = new Socket(InetAddress.getLoopbackAddress(), nodePort);
                 sockets.add(client);
-                forward(client, node, () -> { });
+                forward(client, node, () -> submission.join());
                 forward(node, client, () -> delivery.join());
             }
         });

@@ -2,13 +2,19 @@ package lockstep.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayOutputStream;
+import java.io.PrintStream;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -70,6 +76,47 @@ class GroupTest {
         }
         assertEquals("released", member.awaitEnd().reason());
         DevCluster.eventually("the departure", () -> group.members().isEmpty());
+    }
+
+    @Test
+    void closingTheClientFinishesAnInterruptedClose() throws Exception {
+        var log = new ByteArrayOutputStream();
+        PrintStream stderr = System.err;
+        System.setErr(new PrintStream(log, true, StandardCharsets.UTF_8));
+        try {
+            for (int i = 0; i < 10; i++) {
+                try (LockstepClient client = CLUSTER.connect(); Membership _ = client.group("/exit").join("a", "1", JoinOptions.strict())) {
+                    Thread.currentThread().interrupt();
+                }
+                assertTrue(Thread.interrupted());
+            }
+        } finally {
+            System.setErr(stderr);
+        }
+        assertFalse(log.toString(StandardCharsets.UTF_8).contains("still held"));
+        assertFalse(DevCluster.isHeld(CLUSTER.connect(), "/exit/a"));
+    }
+
+    @Test
+    void joinTimesOutIfTheOutageStartsBeforeItsWrite() throws Exception {
+        LockstepClient observer = CLUSTER.connect();
+        try (var proxy = new CountingProxy(CLUSTER)) {
+            Group group = proxy.connect().group("/unwritten");
+            FutureTask<Membership> join;
+            try (FrozenGroup _ = observer.group("/unwritten").freeze()) {
+                join = DevCluster.startThread(() -> group.join("a", "1", JoinOptions.defaults().withWait(Duration.ofSeconds(2))));
+                DevCluster.awaitWaiters(observer, "/unwritten/.gate", 1);
+                proxy.submission = new CompletableFuture<>();
+            }
+            try {
+                var failure = assertThrows(ExecutionException.class, () -> join.get(20, TimeUnit.SECONDS));
+                assertInstanceOf(UnavailableException.class, failure.getCause());
+            } finally {
+                proxy.submission.complete(null);
+            }
+            DevCluster.awaitReleased(observer, "/unwritten/a");
+            DevCluster.awaitReleased(observer, "/unwritten/.gate");
+        }
     }
 
     @Test
