@@ -126,6 +126,11 @@ final class ClientCore {
         return watchStreams.computeIfAbsent(link, WatchStream::new);
     }
 
+    /** Reports whether there are no calls, grants, members or watches. */
+    boolean isIdle() {
+        return calls.isEmpty() && watches.isEmpty();
+    }
+
     /** Returns the calls whose grants are open. It is thread-safe. */
     List<Holding> holdings() {
         return calls.stream().filter(Holding.class::isInstance).map(Holding.class::cast).filter(Holding::isOpen).toList();
@@ -135,12 +140,15 @@ final class ClientCore {
     void close() {
         isClosing = true;
         closed.complete(null);
+        var notified = new Latch();
         loop.post(() -> {
             List.copyOf(calls).stream().filter(call -> call.target != null).forEach(Call::handleClose);
             List.copyOf(watches).forEach(watch -> watch.end(new ClientClosedException()));
             shutDownIfUnused();
+            notified.set();
         });
         long deadline = Clock.now() + stopMargin;
+        awaitCondition(deadline, () -> notified.isSet() || hasExited); // a member that is leaving releases its name then
         long thisThread = Thread.currentThread().threadId();
         for (Holding holding : holdings()) {
             awaitCondition(deadline, () -> holding.threadId == thisThread || !holding.isOpen());

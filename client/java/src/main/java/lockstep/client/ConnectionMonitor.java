@@ -25,7 +25,7 @@ final class ConnectionMonitor {
 
     private final ClientCore core;
     private final ClusterLink link;
-    /** The checks end when the application has dropped this object, so that they do not keep a connection open forever. */
+    /** The checks end when this is collected and the client is idle, so that they do not keep a connection open forever. */
     private final WeakReference<?> owner;
     private final Set<Delivery<ConnectionState>> deliveries = ConcurrentHashMap.newKeySet();
     /** Null until the checks start. It may lag behind the end of the history. */
@@ -106,7 +106,7 @@ final class ConnectionMonitor {
     }
 
     private void tick() {
-        if (owner.refersTo(null)) {
+        if (owner.refersTo(null) && deliveries.isEmpty() && core.isIdle()) {
             stop();
         }
         if (state() == ConnectionState.CLOSED) {

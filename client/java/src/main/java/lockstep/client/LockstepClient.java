@@ -35,8 +35,8 @@ public final class LockstepClient implements AutoCloseable {
     private static final int MIN_LEASE_TTL_MILLIS = 1000;
 
     final ClientCore core;
+    final ConnectionMonitor monitor;
     private final Acquirer acquirer;
-    private final ConnectionMonitor monitor;
 
     private LockstepClient(Builder builder) {
         ClientCore.Settings settings = builder.checkSettings();

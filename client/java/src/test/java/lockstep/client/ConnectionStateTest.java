@@ -1,11 +1,14 @@
 package lockstep.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.util.List;
-import java.util.Queue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -42,19 +45,28 @@ class ConnectionStateTest {
     }
 
     @Test
-    void checksEndWhenTheClientIsCollected() throws Exception {
+    void checksEndWhenACollectedClientIsNoLongerUsed() throws Exception {
         var states = new LinkedBlockingQueue<ConnectionState>();
-        ClientCore core = listenAndDropClient(states);
+        LockstepClient client = CLUSTER.builder().build();
+        ClientCore core = client.core;
+        ConnectionMonitor monitor = client.monitor;
+        Subscription listener = client.onConnectionState(states::add);
+        client = null;
+        assertStillChecking(monitor);
+        FollowedValue followed = FollowedValue.start(core, "/collected", _ -> { });
+        listener.close();
+        assertStillChecking(monitor);
+        followed.close();
         DevCluster.eventually("the end of the checks", () -> {
             System.gc();
-            return states.contains(ConnectionState.CLOSED);
+            return monitor.stopped.isDone();
         });
+        assertFalse(states.contains(ConnectionState.CLOSED));
         core.close();
     }
 
-    private static ClientCore listenAndDropClient(Queue<ConnectionState> states) {
-        LockstepClient client = CLUSTER.builder().build();
-        client.onConnectionState(states::add);
-        return client.core;
+    private static void assertStillChecking(ConnectionMonitor monitor) {
+        System.gc();
+        assertThrows(TimeoutException.class, () -> monitor.stopped.get(1, TimeUnit.SECONDS));
     }
 }
