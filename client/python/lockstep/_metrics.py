@@ -1,5 +1,6 @@
 """OpenTelemetry metrics. See docs/clients/metrics.md. The API is only used if the application has already imported it."""
 
+import logging
 import sys
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -49,19 +50,28 @@ class ClientMetrics:
     """The SDK takes mutexes, so the background thread, finalizers and signal handlers that interrupt it leave that to another thread."""
 
     def __init__(self, loop: EventLoop, runtime: AppRuntime, read_states: StateReader) -> None:
-        self._loop, self._read_states = loop, read_states
+        self._loop, self._runtime, self._read_states = loop, runtime, read_states
         self._deferred = CallbackQueue[Callback](runtime, lambda record: record(), "recording a metric")
         self._namespaces: set[str] = set()
-        self._has_provider = False
+        self._has_provider = self._has_failed = False
 
     def register(self) -> Any:
         """Creates the instruments, and returns the API or None. The API passes them on to a provider that is set later."""
         api: Any = sys.modules.get("opentelemetry.metrics")
         if not hasattr(api, "get_meter_provider") or not hasattr(api, "Observation"):  # another thread may still be importing it
             return None
-        if not _instruments:
-            _instruments.setdefault(None, _Instruments(api, self._read_states))
-        return api
+        if not _instruments and not self._has_failed:
+            try:
+                _instruments.setdefault(None, _Instruments(api, self._read_states))
+            except Exception as error:  # noqa: BLE001 (metrics must not affect locks)
+                self._report_failure(error)
+        return api if _instruments else None
+
+    def _report_failure(self, error: Exception) -> None:
+        if not self._has_failed:
+            self._has_failed = True
+            message = f"cannot record metrics, which need OpenTelemetry 1.30 or later: {error!r}"
+            self._loop.call_soon(partial(self._runtime.log, logging.WARNING, message))
 
     def start_call(self, path: str) -> CallMeter | None:
         """Returns None unless the application has set a meter provider."""
@@ -88,6 +98,8 @@ class ClientMetrics:
         try:
             _recording_threads.add(thread_id)
             method(amount, attributes)
+        except Exception as error:  # noqa: BLE001 (metrics must not affect locks)
+            self._report_failure(error)
         finally:
             _recording_threads.discard(thread_id)
 

@@ -97,3 +97,18 @@ import api_metrics
 with lockstep.lock(path):
     assert api_metrics.count("wait.duration") == api_metrics.count("connection.state", state="connected") == 1
 """)
+
+    def test_sdk_errors_do_not_affect_locks(self) -> None:
+        # Before version 1.30, create_histogram fails because it does not accept bucket boundaries.
+        for method in "metrics._internal._ProxyMeter.create_histogram", "sdk.metrics._internal.instrument.Histogram.record":
+            with self.subTest(method):
+                self.run_script(f"""
+import logging, opentelemetry.metrics, unittest.mock
+logging.getLogger("lockstep").addHandler(logging.NullHandler())
+failing = unittest.mock.patch("opentelemetry.{method}", side_effect=TypeError).start()
+lockstep.lock(path).acquire().release()
+import api_metrics
+with lockstep.lock(path):
+    assert lockstep.lock(path, detached=True).try_acquire() is None
+assert failing.called
+""")
