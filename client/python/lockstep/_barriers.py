@@ -168,17 +168,19 @@ class DoubleBarrier:
     # Lock matches a block to its `with` statement by the stack, so these four methods must call its own directly.
 
     def __enter__(self) -> Grant:
-        arrivals = _Arrivals(self._lock, self._count)
-        with arrivals.steps:
-            make_blocking(arrivals.read_listing)()
-            grant = self._lock._with_wait(arrivals.limit.time_left()).__enter__()
-            try:
-                self._participants_by_grant[grant] = make_blocking(arrivals.wait_until_open)(grant)
-                return grant
-            except BaseException as error:
+        arrivals, grant = _Arrivals(self._lock, self._count), None
+        try:  # Ctrl-C can also interrupt closing the watch
+            with arrivals.steps:
+                make_blocking(arrivals.read_listing)()
+                grant = self._lock._with_wait(arrivals.limit.time_left()).__enter__()
+                participants = make_blocking(arrivals.wait_until_open)(grant)
+            self._participants_by_grant[grant] = participants
+            return grant
+        except BaseException as error:
+            if grant:
                 grant._call.stop()  # no work has started, so it needs no margin
                 self._lock.__exit__(type(error), error, None)
-                raise
+            raise
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         try:

@@ -24,7 +24,7 @@ from ._grant import Grant
 from ._lock_call import CallerLocks, LockCall, context_call, first_open_call, open_calls_from
 from ._lock_spec import LockSpec
 from ._request import WaitingRequest
-from ._runtime import THREAD_RUNTIME, blocking_call, current_runtime, running_loop
+from ._runtime import THREAD_RUNTIME, Callback, blocking_call, current_runtime, running_loop
 
 _ENTER_METHODS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
 _ENTER_AND_EXIT_METHODS = (*_ENTER_METHODS, "__exit__", "__aexit__")
@@ -135,24 +135,30 @@ class WithBlock:
         context_call.set(grant._call)
 
     def close(self, error: BaseException | None) -> bool:
-        """Ends the block, and returns whether its release has started. It is idempotent.
-
-        A block that fails after a loss may have left threads running, so it keeps its locks for the rest of the margin.
-        """
+        """Returns whether the block's release has started. It is idempotent."""
         self.caller.blocks.discard(self)
         call = self.grant._call
-        call.keep_for_running_jobs()
-        if error is not None and not call.loss_error() and _is_unwound_by_loss(call, error):
-            call.interrupt("its block was interrupted because another lock was lost", "canceled")
-        releasing = error is None or not call.loss_error()
-        if releasing:
-            call.stop()
-        call.in_block = False
-        if not call.stopped:
-            call.core.post(call.wake)
-        context_call.set(first_open_call(context_call.get()))
+        releasing = end_block(call, error, call.stop)
         call.record_release(is_finalizing=isinstance(error, GeneratorExit))
         return releasing
+
+
+def end_block(call: LockCall, error: BaseException | None, start_release: Callback) -> bool:
+    """Returns whether it has called `start_release`.
+
+    A block that fails after a loss may have left threads running, so it keeps its locks for the rest of the margin.
+    """
+    call.keep_for_running_jobs()
+    if error is not None and not call.loss_error() and _is_unwound_by_loss(call, error):
+        call.interrupt("its block was interrupted because another lock was lost", "canceled")
+    releasing = error is None or not call.loss_error()
+    if releasing:
+        start_release()
+    call.in_block = False
+    if not call.stopped:
+        call.core.post(call.wake)
+    context_call.set(first_open_call(context_call.get()))
+    return releasing
 
 
 def _is_unwound_by_loss(call: LockCall, error: BaseException) -> bool:
@@ -222,6 +228,8 @@ def block_entry_key(frame: FrameType) -> object:
     """Returns the wrapper or frame used to match a block's exit to its entry."""
     if frame.f_code.co_name not in _ENTER_AND_EXIT_METHODS:
         return frame
+    if frame.f_back and frame.f_globals.get("__package__") == __package__:  # callers can share a barrier or a freeze
+        return block_entry_key(frame.f_back)
     wrapper = frame.f_locals.get("self", frame)
     return getattr(wrapper, "_exit_callbacks", wrapper)  # ExitStack.pop_all moves these to a new stack
 

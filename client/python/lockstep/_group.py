@@ -40,6 +40,7 @@ class Group:
             name: One path segment without a leading dot.
             data: From 1 to 4,096 bytes, such as the process's address.
             strict: End the membership as soon as its grant is lost, before another process can acquire the name.
+                Its block is then canceled and raises LockLost, like a lock's.
             wait: The total time to wait. By default, it waits 40 seconds for the name, and indefinitely for a frozen group.
             on_status: Called with an error when the member is disconnected or rejoining, and with None when it is back.
                 The calls are made in order, in a separate thread or greenlet. It is never called for a strict member.

@@ -27,7 +27,7 @@ class MemberCall(LockCall):
     def __init__(self, core: ClientCore, spec: LockSpec, margin: float) -> None:
         """`spec.value` is the member's data."""
         super().__init__(core, spec)
-        self.margin, self.context_parent, self.event_loop, self.callers = margin, None, None, (CallerLocks(),)
+        self.margin, self.event_loop, self.callers = margin, None, (CallerLocks(),)
         self.path, self.changed = spec.paths[0], self.record.changed
         """All of the member's records share one condition."""
         self.membership_ended, self.left = Latch(), Latch()
@@ -153,7 +153,7 @@ class MemberCall(LockCall):
         self.is_leaving = True
         self.wake()
         self.ended.add_listener(lambda: self.core.post(self.wake))
-        while self._is_rejoining:
+        while self._is_rejoining or self.running_jobs:
             await self.changed.wait()
         if self._session and self._needs_gate_to_leave():
             await self._leave_under_gate(FreezeGate(self._session, self.path, self.changed, self._needs_gate_to_leave))

@@ -25,7 +25,7 @@ class RejoiningMemberCall(MemberCall):
 
     def __init__(self, core: ClientCore, spec: LockSpec, margin: float, on_status: OnStatus | None) -> None:
         super().__init__(core, spec, 0)
-        self._away_margin = margin
+        self._away_margin, self.context_parent = margin, None
         self._statuses = on_status and CallbackQueue(self.runtime, on_status, f"on_status callback for {escape_control(self.path)}")
         self._status: tuple[type[Error], str] | None = None
 

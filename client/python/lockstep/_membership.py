@@ -5,11 +5,13 @@ import warnings
 from collections.abc import Callable, Coroutine
 from typing import Any, NoReturn
 
-from ._blocks import CallOrigin, current_caller
+from ._blocks import CallOrigin, current_caller, end_block
+from ._cancel_scope import CancelScope
 from ._clock import now
 from ._core import RELEASE_TIMEOUT, ClientCore
 from ._errors import Error, copy_error
 from ._grant import Grant
+from ._lock_call import context_call
 from ._lock_spec import LockSpec, check_value
 from ._member_call import POLL_INTERVAL, MemberCall
 from ._member_data import DataUpdate
@@ -109,7 +111,7 @@ class Membership:
 
     async def _wait_until_left(self, freeze_wait: float) -> None:
         call, core, end = self._call, self._call.core, now() + freeze_wait
-        if core.loop.is_loop_thread():  # the garbage collector can end a block in the background thread
+        if core.loop.is_loop_thread() or call.running_jobs:  # the garbage collector can end a block in the background thread
             return
         while now() < end and not core.loop.stopped and not await call.left.wait_async(POLL_INTERVAL):
             if call.stopped or call.target.link.breaker.is_open:
@@ -147,13 +149,16 @@ class Ended:
 class Join:
     """A request to join a group. Use it in a `with` or `async with` statement, which leaves on exit, or call `start`.
 
-    The end of the membership does not interrupt the block. If the block raises an exception, its exit waits at most
-    2 seconds for a frozen group, and then leaves in the background.
+    A strict member's block handles a loss like a lock's: `async with` is canceled, and the exit raises LockLost. Any other
+    member's block is never interrupted. If the block raises an exception, its exit waits at most 2 seconds for a frozen
+    group, and then leaves in the background.
     """
 
     def __init__(self, get_core: Callable[[], ClientCore], spec: LockSpec, on_status: OnStatus | None, *, strict: bool) -> None:
         self._get_core, self._spec, self._on_status, self._is_strict = get_core, spec, on_status, strict
         self._is_used = self._is_entered = False
+        self._membership: Membership | None = None
+        self._cancel_scope: CancelScope | None = None
 
     def __repr__(self) -> str:
         return f"Join({self._spec.paths[0]!r})"
@@ -190,24 +195,70 @@ class Join:
                 await call.ended.wait_async(_WITHDRAW_TIMEOUT)
             raise
 
-    async def __aenter__(self) -> Membership:
+    async def _enter(self) -> Membership:
+        self._membership = await self._join(in_block=True)
+        return self._membership
+
+    def _mark_entered(self) -> None:
         if self._is_entered:
             raise RuntimeError(f"{self!r} already has an open block")
         self._is_entered = True
-        try:
-            self._membership = await self._join(in_block=True)
-            return self._membership
-        except BaseException:
-            self._is_entered = False
-            raise
 
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        membership = self._membership
-        membership._start_leaving()
-        del self._membership
-        self._is_entered = membership._call.in_block = False
+    def _open_block(self, membership: Membership) -> Membership:
+        if self._is_strict:
+            context_call.set(membership._call)
+        return membership
+
+    def _close_block(self, error: BaseException | None) -> bool:
+        """Returns whether the member has started to leave. It is idempotent."""
+        is_leaving = True
+        if (membership := self._membership) and self._is_strict:
+            is_leaving = end_block(membership._call, error, membership._start_leaving)
+        elif membership:
+            membership._start_leaving()
+        self._membership, self._is_entered = None, False
+        return is_leaving
+
+    async def _finish_leaving(self, membership: Membership, error: BaseException | None) -> None:
         if not isinstance(error, GeneratorExit):  # a coroutine that is being closed cannot wait
             await membership._wait_until_left(math.inf if error is None else RELEASE_TIMEOUT)
+        if error is None and self._is_strict and membership._call.loss_error():
+            membership.check()
 
-    __enter__ = make_blocking(__aenter__)
-    __exit__ = make_blocking(__aexit__)
+    # Ctrl-C and signal-based timeouts can raise at any point in these two methods.
+
+    def __enter__(self) -> Membership:
+        self._mark_entered()
+        try:
+            return self._open_block(make_blocking(self._enter)())
+        except BaseException:
+            self._close_block(None)
+            raise
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        membership = self._membership
+        try:
+            is_leaving = self._close_block(error)
+        except BaseException:
+            self._close_block(error)
+            raise
+        if membership and is_leaving:
+            make_blocking(self._finish_leaving)(membership, error)
+
+    async def __aenter__(self) -> Membership:
+        self._mark_entered()
+        try:
+            membership = self._open_block(await self._enter())
+        except BaseException:
+            self._close_block(None)
+            raise
+        self._cancel_scope = CancelScope(membership._call) if self._is_strict else None
+        return membership
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        membership, scope, self._cancel_scope = self._membership, self._cancel_scope, None
+        canceled_by_loss = scope and scope.close(error)
+        if membership and self._close_block(error):
+            await self._finish_leaving(membership, error)
+        elif membership and canceled_by_loss:
+            membership.check()

@@ -2,8 +2,11 @@
 
 import asyncio
 import signal
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from typing import Any
 
 from support import ClusterTest, eventually, is_held, run_cli
 
@@ -38,6 +41,15 @@ class BarrierTest(ClusterTest):
             list(pool.map(participate, range(3)))
         self.assertEqual(rounds, [0, 0, 0, 1, 1, 1, 2, 2, 2])
 
+    def test_exit_stacks_that_share_a_barrier_exit_their_own_blocks(self) -> None:
+        barrier, healthy, revoked = client.double_barrier(self.path, 2, leave_wait=5), ExitStack(), ExitStack()
+        with ThreadPoolExecutor(2) as pool:
+            _, grant = pool.map(lambda stack: stack.enter_context(barrier), (healthy, revoked))
+        run_cli("release", self.path, "--force", "--now", f"--token={grant.token}")
+        self.assertTrue(grant.lost.wait(30))
+        healthy.close()
+        self.assertRaises(LockLost, revoked.close)
+
     def test_counts_all_earlier_holders(self) -> None:
         grants = [lock(self.path, shared=True).acquire() for _ in range(3)]
         with self.assertRaisesRegex(NotAcquired, "participants to leave"), client.double_barrier(self.path, 4, wait=0, leave_wait=0):
@@ -59,6 +71,16 @@ class BarrierTest(ClusterTest):
         self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, signal.default_int_handler))
         signal.setitimer(signal.ITIMER_REAL, 0.3)
         with self.assertRaises(KeyboardInterrupt), client.double_barrier(self.path, 2):
+            self.fail()
+        self.assertFalse(is_held(self.path))
+
+    def test_ctrl_c_at_the_opening_releases_the_lock(self) -> None:
+        def interrupt(frame: Any, *_: object) -> None:
+            if frame.f_code.co_qualname == "Watch.__exit__":
+                raise KeyboardInterrupt  # this also ends the tracing
+
+        sys.settrace(interrupt)
+        with self.assertRaises(KeyboardInterrupt), client.double_barrier(self.path, 1):
             self.fail()
         self.assertFalse(is_held(self.path))
 

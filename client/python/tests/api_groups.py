@@ -3,10 +3,12 @@
 import asyncio
 import gc
 import random
+import sys
 import threading
 import time
 import unittest
 from queue import SimpleQueue
+from typing import Any
 
 from support import ClusterTest, eventually, is_held, run_cli
 
@@ -113,12 +115,60 @@ class GroupTest(ClusterTest):
 
     def test_close_releases_name_unless_strict(self) -> None:
         own = lockstep.Client()
-        with own.group(self.path).join("a", "1") as a, own.group(self.path).join("b", "2", strict=True) as b:
+        group = own.group(self.path)
+        with group.join("a", "1") as a, self.assertRaisesRegex(LockLost, "closed"), group.join("b", "2", strict=True) as b:
             own.close()
             self.assertTrue(a.ended and b.ended)
             eventually(lambda: not is_held(self.path + "/a") and not self.group.members())
             self.assertTrue(is_held(self.path + "/b"))
         self.assertFalse(is_held(self.path + "/b"))
+
+    async def test_loss_cancels_a_strict_block(self) -> None:
+        finish = threading.Event()
+        self.addCleanup(finish.set)
+        with lockstep.Client() as own:
+            with self.assertRaisesRegex(LockLost, "closed"):
+                async with own.group(self.path).join("a", "1", strict=True, margin=0):
+                    threading.Timer(0.2, own.close).start()
+                    await asyncio.to_thread(finish.wait, 10)
+            await asyncio.sleep(0.3)
+            self.assertTrue(is_held(self.path + "/a"), "the thread is still running")
+            finish.set()
+            eventually(lambda: not is_held(self.path + "/a"))
+
+    async def test_strict_block_that_a_loss_interrupts_keeps_its_name_for_the_margin(self) -> None:
+        with self.assertRaises(LockLost):
+            async with lock(self.path + "-outer", hold=1), self.group.join("a", "1", strict=True, margin=3):
+                await asyncio.Event().wait()
+        self.assertTrue(is_held(self.path + "/a"))
+        eventually(lambda: not is_held(self.path + "/a"))
+
+    async def test_close_does_not_wait_for_its_own_strict_block(self) -> None:
+        own = lockstep.Client(ttl=600)
+        with self.assertRaises(LockLost), own.group(self.path).join("a", "1", strict=True):
+            await asyncio.wait_for(own.close_async(), 10)
+
+    async def test_strict_block_leaves_after_a_timeout_or_an_early_leave(self) -> None:
+        with self.assertRaises(TimeoutError):
+            async with self.group.join("a", "1", strict=True), asyncio.timeout(0):
+                await asyncio.Event().wait()
+        self.assertFalse(is_held(self.path + "/a"))
+        async with self.group.join("a", "1", strict=True) as me:
+            await me.leave_async()
+            await asyncio.sleep(0.05)
+
+    def test_signal_handler_raises_at_the_edge_of_a_block(self) -> None:
+        for name in "_open_block", "_start_leaving", "post":
+            def interrupt(frame: Any, *_: object, name: str = name) -> None:
+                if frame.f_code.co_name == name:
+                    raise TimeoutError  # this also ends the tracing
+
+            with self.subTest(name), lockstep.Client(ttl=600) as own:
+                with self.assertRaises(TimeoutError):
+                    sys.settrace(interrupt if name == "_open_block" else None)
+                    with own.group(self.path).join("a", "1"):
+                        sys.settrace(interrupt)
+                lock(self.path + "/a", wait=3).acquire().release()
 
     def test_dropped_membership_stays(self) -> None:
         with lockstep.Client() as own:

@@ -117,6 +117,9 @@ class DriverCall:
             with suppress(asyncio.CancelledError):
                 await self.client.close_async()
         self.report_held(grant)
+        await self.run_jobs_until_released()
+
+    async def run_jobs_until_released(self) -> None:
         while True:
             with suppress(asyncio.CancelledError):  # only `release` stops the work
                 if not (job := await self.jobs.get()):
@@ -166,15 +169,19 @@ class DriverCall:
             except lockstep.LockLost as loss:
                 self.report_lost(loss)
 
-        async with self.client.group(self.paths[0]).join(
+        join = self.client.group(self.paths[0]).join(
             self.args["name"], self.args["data"], strict="strict" in self.args, on_status=report_status if "status" in self.args else None,
             margin=self.margin, **self.parse_options(wait=float), **self.parse_queue_options(),
-        ) as self.member:
-            self.emit(f"held {self.member.token} 0")
-            watcher = asyncio.create_task(report_end(self.member))
-            while job := await self.jobs.get():
-                job()
-            watcher.cancel()
+        )
+        try:
+            async with join as self.member:
+                self.emit(f"held {self.member.token} 0")
+                watcher = asyncio.create_task(report_end(self.member))
+                await self.run_jobs_until_released()
+                watcher.cancel()
+        except lockstep.LockLost:
+            if not self.member:  # `release` succeeds even after a strict member's loss
+                raise
 
     async def op_withdraw(self) -> None:
         assert self.target_call.member
