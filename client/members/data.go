@@ -158,6 +158,12 @@ func (m *Membership) writeData(ctx context.Context, grant *client.Grant) error {
 // data. It returns the same errors as [client.Grant.SetValue], so retry after [client.ErrLost] unless the membership has ended.
 // It returns [client.ErrInvalid] after Withdraw or Leave.
 func (m *Membership) SetData(ctx context.Context, data []byte) error {
+	select {
+	case m.setDataSem <- struct{}{}:
+		defer func() { <-m.setDataSem }()
+	case <-ctx.Done():
+		return &client.Error{Op: "set data", Path: m.path, Err: client.ErrUnavailable, Detail: "the request was not sent", Cause: ctx.Err()}
+	}
 	if m.isLeaving.Load() {
 		return &client.Error{Op: "set data", Path: m.path, Err: client.ErrInvalid, Detail: "the member has withdrawn or left"}
 	}

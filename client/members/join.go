@@ -93,6 +93,8 @@ type Membership struct {
 	withdrawTask, leaveTask onceTask
 	// isLeaving is set by Withdraw and Leave.
 	isLeaving atomic.Bool
+	// setDataSem is held by SetData, so that Withdraw can wait for a write that is in flight.
+	setDataSem chan struct{}
 
 	// validityCtx is the result of Context.
 	validityCtx context.Context
@@ -114,6 +116,7 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 	m := &Membership{
 		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(defaultNameWaitTimeout), clientext.WithoutMetrics()},
 		onStatus: func(error) {}, rejoinSem: make(chan struct{}, 1), watchProgressCh: make(chan struct{}, 1),
+		setDataSem: make(chan struct{}, 1),
 	}
 	m.apiHandle = clientapi.NewInternalAPIHandle(membershipAPI{m})
 	m.latestData.recordWrite(data, 0 /* version */)

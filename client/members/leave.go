@@ -31,6 +31,9 @@ func (m *Membership) withdrawAfterLoss() {
 
 func (m *Membership) withdraw() error {
 	grant := m.awaitFinalGrant()
+	// Wait for SetData, whose retry could otherwise list the member again. Later calls see isLeaving.
+	m.setDataSem <- struct{}{}
+	<-m.setDataSem
 	for tries := 0; ; tries++ {
 		// Use Session.SetValue, because Grant.SetValue fails if the client considers the grant lost, even
 		// if it still exists on the server.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -324,5 +325,29 @@ func TestRequestForTheWholeGroupCausesNoDeadlock(t *testing.T) {
 		require.NoError(t, freeze.Release(t.Context()))
 		f.Sleep(3 * time.Minute)
 		f.healAndExpect("a=old", nil)
+	})
+}
+
+// After a leader change, the client may retry the write later than the withdrawal.
+func TestConcurrentSetDataDoesNotUndoWithdraw(t *testing.T) {
+	withMember(t, "leader change", func(t *testing.T, f *fixture) {
+		for i := range 40 {
+			me, err := members.Join(t.Context(), f.memberClient, groupPath, "b", []byte("old"))
+			require.NoError(t, err)
+			f.Isolate(f.AwaitLeader())
+			var writers sync.WaitGroup
+			for range 4 {
+				writers.Go(func() { _ = me.SetData(t.Context(), []byte("new")) }) // it may be too late
+			}
+			f.Sleep(time.Duration(i) * 50 * time.Millisecond)
+			require.NoError(t, me.Withdraw(t.Context()))
+			writers.Wait()
+			value, err := f.memberClient.Value(t.Context(), groupPath+"/b")
+			require.NoError(t, err)
+			require.Empty(t, value.Data, "the member is listed again")
+			require.NoError(t, me.Leave(t.Context()))
+			f.Net().HealAll()
+			f.Sleep(3 * time.Second)
+		}
 	})
 }
