@@ -42,7 +42,8 @@ type namespaceAttributes struct {
 func newClientMetrics(provider metric.MeterProvider, c *Client) (*clientMetrics, error) {
 	meter := provider.Meter("lockstep-client")
 	m := &clientMetrics{clock: c.home.clock(), namespaces: map[string]*namespaceAttributes{}}
-	buckets := metric.WithExplicitBucketBoundaries(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800, 3600)
+	buckets := metric.WithExplicitBucketBoundaries(
+		0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800, 3600)
 	var errs [5]error
 	m.waitDuration, errs[0] = meter.Float64Histogram("lockstep.client.wait.duration", metric.WithUnit("s"), buckets,
 		metric.WithDescription("The time until a lock call is granted or fails"))
@@ -123,7 +124,8 @@ func (c *callMetrics) endWait(ctx context.Context, grants []*Grant, err error) {
 		return
 	}
 	now, namespace := c.clock.Now(), lockpath.Namespace(c.path)
-	if e, ok := errors.AsType[*Error](err); ok && errors.Is(e, ErrInvalid) && e.Reason == "" {
+	// A call can fail for another reason before the server has validated its path.
+	if e, ok := errors.AsType[*Error](err); ok && (errors.Is(e, ErrInvalid) && e.Reason == "" || lockpath.Validate(c.path) != nil) {
 		namespace = overflowNamespace
 	}
 	attributes := c.attributesFor(namespace)

@@ -44,7 +44,7 @@ func (m meteredCluster) connect(t *testing.T) (c *client.Client, host string) {
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		_ = c.Close()
-		time.Sleep(time.Minute) // let its session end
+		m.Sleep(time.Minute) // let its session end
 	})
 	return c, host
 }
@@ -89,6 +89,10 @@ func TestMetricsRecordEachCallOnce(t *testing.T) {
 		}))
 		_, err := c.Acquire(ctx, "no-slash")
 		require.ErrorIs(t, err, client.ErrInvalid)
+		canceledCtx, cancel := context.WithCancel(ctx)
+		cancel()
+		_, err = c.Acquire(canceledCtx, "no-slash") // the server never validates this path
+		require.ErrorIs(t, err, context.Canceled)
 
 		both, err := mustOpenSession(t, c).Locks([]client.LockRequest{{Path: "/pair/a"}, {Path: "/pair/b"}}).Acquire(ctx)
 		require.NoError(t, err)
@@ -96,7 +100,7 @@ func TestMetricsRecordEachCallOnce(t *testing.T) {
 			_, err = admin.New(c).Revoke(ctx, path, both.ForPath(path).Token())
 			require.NoError(t, err)
 		}
-		time.Sleep(2 * time.Second)
+		cluster.Sleep(2 * time.Second)
 		require.ErrorIs(t, both.Release(ctx), client.ErrLost)
 
 		me, err := members.Join(ctx, c, "/group", "a", []byte("x"))
@@ -113,7 +117,8 @@ func TestMetricsRecordEachCallOnce(t *testing.T) {
 			"acquire.failures namespace=/orders,reason=held":      "1",
 			"acquire.failures namespace=/orders,reason=timed_out": "1",
 			"hold.duration namespace=/orders":                     "1 in 3s",
-			"wait.duration namespace=other,outcome=failed":        "1 in 0s",
+			"wait.duration namespace=other,outcome=failed":        "2 in 0s",
+			"acquire.failures namespace=other,reason=canceled":    "1",
 			"acquire.failures namespace=other,reason=other":       "1",
 			"wait.duration namespace=/pair,outcome=acquired":      "1 in 0s",
 			"hold.duration namespace=/pair":                       "1 in 2s",
@@ -159,11 +164,11 @@ func TestStateMetricCountsClientsAndIgnoresElections(t *testing.T) {
 		for _, node := range cluster.Names() {
 			cluster.Net().Partition(host, node)
 		}
-		time.Sleep(5500 * time.Millisecond)
+		cluster.Sleep(5500 * time.Millisecond)
 		expect("1", "1")
 		cluster.Net().HealAll()
 		cluster.Crash(cluster.AwaitLeader())
-		time.Sleep(20 * time.Second)
+		cluster.Sleep(20 * time.Second)
 		expect("2", "0")
 		require.NoError(t, steady.Close())
 		expect("1", "0")

@@ -32,9 +32,9 @@ func TestFollowValueSkipsToCurrentValueAfterGap(t *testing.T) {
 			for i := range 40 {
 				set(path, strconv.Itoa(i))
 			}
-			time.Sleep(time.Second) // let every node apply the writes
+			cluster.Sleep(time.Second) // let every node apply the writes
 			cluster.Net().HealAll()
-			time.Sleep(10 * time.Second)
+			cluster.Sleep(10 * time.Second)
 		}
 		next, stop := iter.Pull2(follower.FollowValue(t.Context(), "/a"))
 		defer stop()
@@ -67,13 +67,13 @@ func TestFollowValueDoesNotStartFromLaggingNode(t *testing.T) {
 				cluster.Net().Partition(host, node)
 			}
 		}
-		time.Sleep(20 * time.Second)
+		cluster.Sleep(20 * time.Second)
 		for _, node := range cluster.Names() {
 			cluster.Net().Partition(stale, node)
 		}
 		_, err := writer.SetValue(t.Context(), "/a", []byte("new"))
 		require.NoError(t, err)
-		time.AfterFunc(20*time.Second, cluster.Net().HealAll)
+		cluster.Clocks().Mono.AfterFunc(20*time.Second, cluster.Net().HealAll)
 		for value, err := range follower.FollowValue(t.Context(), "/a") {
 			require.NoError(t, err)
 			require.Equal(t, "new", string(value.Data))

@@ -32,7 +32,8 @@ func TestProp_ViewsMatchSortedMapAndNeverChange(t *testing.T) {
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"write": func(t *rapid.T) {
-				set(rapid.IntRange(0, 20).Draw(t, "name"), rapid.StringMatching("[ab]").Draw(t, "data"), client.Token(rapid.IntRange(0, 2).Draw(t, "token")))
+				name, data := rapid.IntRange(0, 20).Draw(t, "name"), rapid.StringMatching("[ab]").Draw(t, "data")
+				set(name, data, client.Token(rapid.IntRange(0, 2).Draw(t, "token")))
 			},
 			"gap": func(t *rapid.T) {
 				delete(model, fmt.Sprint(rapid.IntRange(0, 20).Draw(t, "missed")))
