@@ -15,10 +15,15 @@ PYTHON_LINTERS := $(abspath $(BIN))/tools/python-lint
 $(PYTHON_LINTERS)/installed: client/python/pyproject.toml client/python/requirements-lint.txt
 	$(BUILD_VENV)
 
+PARTITIONS_EXAMPLE := docs/examples/partitions
+
 client-lint: $(PYTHON_LINTERS)/installed client/typescript/node_modules/.package-lock.json ## run Ruff, mypy, oxlint, tsc and Error Prone
 	cd client/python && $(PYTHON_LINTERS)/bin/ruff check --no-cache
-	cd client/python && $(PYTHON_LINTERS)/bin/mypy --strict --cache-dir '$(abspath $(BIN))/mypy' lockstep tests
+	$(PYTHON_LINTERS)/bin/ruff check --no-cache --config client/python/ruff.toml $(PARTITIONS_EXAMPLE)
+	cd client/python && $(PYTHON_LINTERS)/bin/mypy --strict --cache-dir '$(abspath $(BIN))/mypy' lockstep tests ../../$(PARTITIONS_EXAMPLE)
 	cd client/typescript && npx oxlint && npx tsc
+	client/typescript/node_modules/.bin/oxlint --config client/typescript/.oxlintrc.json $(PARTITIONS_EXAMPLE)
+	client/typescript/node_modules/.bin/tsc --project $(PARTITIONS_EXAMPLE)
 	mvn -B --no-transfer-progress -f client/java -P error-prone test-compile
 	@$(MAKE) worker-check
 
