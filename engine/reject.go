@@ -99,7 +99,7 @@ func rejectionDetail(reason Reason, c Cause) string {
 	case ReasonCancelled:
 		return "the request was canceled before it arrived: send a new request"
 	case ReasonHeld:
-		return "another client is holding or waiting for the lock"
+		return "the lock, or one above or below it, has a holder, a waiter or a lock delay"
 	case ReasonNotHolder:
 		return "this owner does not hold the lock with this token (it may have expired or been released): acquire the lock again"
 	case ReasonConversionRequired:
