@@ -180,7 +180,7 @@ var importRules = []importRule{
 	{"e2e", nil, ""},
 
 	{"docs", []string{}, "it turns text into text"},
-	{"docs/examples", []string{"client", "client/cache"}, "examples import what users import"},
+	{"docs/examples", []string{"client", "client/cache", "client/members"}, "examples import what users import"},
 
 	{"tools", []string{}, "tools work on source text and test output"},
 	{"tools/generate", []string{"api/..."}, "it reads the packages for which it writes as text, so it runs while they do not compile"},
