@@ -23,6 +23,8 @@ const (
 	// initialGateWaitTimeout is how long a member initially waits for the group's gate lock before checking why
 	// it is blocked.
 	initialGateWaitTimeout = 2 * time.Second
+	// joinResponseAllowance is how long Join waits for responses after its wait limit. It allows for a leader change.
+	joinResponseAllowance = 3 * time.Second
 )
 
 // ErrNameInUse means that another process is using the member's name. It is returned by Join and can
@@ -32,6 +34,9 @@ var ErrNameInUse = errors.New("the name is in use by another process")
 // errGroupLockPending means that the gate request is queued behind a request for the whole group or one of
 // its ancestors. That request is blocked by the member's lock, so the member must release it.
 var errGroupLockPending = errors.New("another request is waiting to lock the whole group")
+
+// errJoinUnresponsive means that an outage has outlasted Join's wait limit.
+var errJoinUnresponsive = errors.New("no response within the wait limit")
 
 // Option configures Join.
 type Option func(*Membership)
@@ -177,6 +182,10 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 			}
 			return m, nil
 		}
+		if errors.Is(err, errJoinUnresponsive) {
+			releaseInBackground(m.latestGrant.Load())
+			return nil, err
+		}
 		_ = m.latestGrant.Load().Release(ctx) // continues in the background if ctx is done
 		if !isRevokedByMove(m.latestGrant.Load()) {
 			return nil, err
@@ -212,7 +221,7 @@ func JoinWithGrant(ctx context.Context, c *client.Client, grant *client.Grant, d
 }
 
 func (m *Membership) publishAndStart(ctx context.Context) error {
-	if err := m.publishData(ctx, m.joinDeadline); err != nil {
+	if err := m.publishForJoin(ctx); err != nil {
 		return err
 	}
 	if m.isStrict {
@@ -225,6 +234,24 @@ func (m *Membership) publishAndStart(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// publishForJoin enforces the wait limit during an outage, when the write and the release of the gate would
+// each wait for the client's request timeout.
+func (m *Membership) publishForJoin(ctx context.Context) error {
+	if m.joinDeadline.IsZero() {
+		return m.publishData(ctx, m.joinDeadline)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	clock, errCh := clientapi.Of(m.client).Clock(), make(chan error, 1)
+	go func() { errCh <- m.publishData(ctx, m.joinDeadline) }()
+	select {
+	case err := <-errCh:
+		return err
+	case <-clock.After(max(clock.Until(m.joinDeadline), 0) + joinResponseAllowance):
+		return &client.Error{Op: "join", Path: m.path, Err: client.ErrUnavailable, Cause: errJoinUnresponsive}
+	}
 }
 
 // Context returns a context that is canceled when the membership ends. This happens after Leave or

@@ -351,3 +351,28 @@ func TestConcurrentSetDataDoesNotUndoWithdraw(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinTimesOutIfOutageStartsBeforeItsWrite(t *testing.T) {
+	withMember(t, "one-way partition", func(t *testing.T, f *fixture) {
+		freeze, err := f.otherClient.Acquire(t.Context(), groupPath+"/.gate")
+		require.NoError(t, err)
+		clock, joinErrCh := f.Clocks().Mono, make(chan error)
+		start := clock.Now()
+		go func() {
+			_, err := members.Join(t.Context(), f.memberClient, groupPath, "b", []byte("new"), members.WithWait(2*time.Second))
+			joinErrCh <- err
+		}()
+		f.Sleep(time.Second)
+		for _, node := range f.Names() {
+			f.Net().PartitionOneWay(f.memberHost, node) // the grant of the gate still arrives
+		}
+		require.NoError(t, freeze.Release(t.Context()))
+		require.ErrorIs(t, <-joinErrCh, client.ErrUnavailable)
+		require.Less(t, clock.Since(start), 6*time.Second)
+		f.healAndExpect("a=old", nil)
+		_, err = f.otherClient.Acquire(t.Context(), groupPath+"/b", client.WithWait(0))
+		require.NoError(t, err)
+		_, err = f.otherClient.Acquire(t.Context(), groupPath+"/.gate", client.WithWait(0))
+		require.NoError(t, err)
+	})
+}
