@@ -1,6 +1,7 @@
 """OpenTelemetry metrics. See docs/clients/metrics.md. The API is only used if the application has already imported it."""
 
 import logging
+import re
 import sys
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -16,6 +17,8 @@ from ._runtime import AppRuntime, Callback
 
 _BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800, 3600)
 _MAX_NAMESPACES = 50
+_MAX_PATH_BYTES = 512
+_PATH_PATTERN = re.compile(r"(/(?!\.\.?(/|$))[^/\x00-\x1f\x7f-\x9f]+){1,32}")
 _OPEN_STATES: tuple[ConnectionState, ...] = ("connecting", "connected", "disconnected")
 _REASONS_BY_ERROR: dict[type, str] = {
     Deadlock: "deadlock", NotAcquired: "timed_out", Unavailable: "unavailable", Denied: "denied", Exhausted: "exhausted",
@@ -23,6 +26,10 @@ _REASONS_BY_ERROR: dict[type, str] = {
 _UNCOUNTED_LOSS_REASONS = ("closed", "forked", "canceled")
 
 type StateReader = Callable[[], Iterable[ConnectionState]]
+
+
+def _is_valid_path(path: str) -> bool:
+    return len(path.encode()) <= _MAX_PATH_BYTES and _PATH_PATTERN.fullmatch(path) is not None
 
 
 class _Instruments:
@@ -85,7 +92,7 @@ class ClientMetrics:
     def find_namespace(self, path: str) -> str:
         namespace = "/" + path[1:].partition("/")[0]
         if namespace not in self._namespaces:
-            if not path.startswith("/") or len(self._namespaces) >= _MAX_NAMESPACES:
+            if len(self._namespaces) >= _MAX_NAMESPACES:
                 return "other"
             self._namespaces.add(namespace)
         return namespace
@@ -122,7 +129,8 @@ class CallMeter:
         if self._attributes:  # Ctrl-C came after the grant
             return
         reason, is_finalizing = getattr(error, "reason", ""), isinstance(error, GeneratorExit)
-        self._attributes = {"lockstep.namespace": "other" if reason == "invalid" else self._metrics.find_namespace(self._path)}
+        is_valid = reason != "invalid" and _is_valid_path(self._path)  # the call may have failed before the server validated it
+        self._attributes = {"lockstep.namespace": self._metrics.find_namespace(self._path) if is_valid else "other"}
         if not isinstance(error, Exception):
             reason = "canceled"
         elif reason != "held":

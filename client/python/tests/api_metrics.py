@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import socket
 from contextlib import suppress
 from typing import Any
 
@@ -62,6 +63,16 @@ class MetricsTest(ClusterTest):
         self.assertEqual(reasons, {"held": 1, "deadlock": 1, "timed_out": 1, "canceled": 1})
         self.assertEqual(self.count("wait.duration", outcome="failed"), 4)
         self.assertGreater(count("acquire.failures", namespace="other", reason="other"), 0)
+
+    def test_unvalidated_path_is_not_a_namespace(self) -> None:
+        invalid = "", "user-1", "/", "//a", "/a/", "/a/..", "/a\n", "/" + "é" * 256, "/a" * 33
+        with socket.create_server(("127.0.0.1", 0)) as unresponsive:
+            endpoint = f"127.0.0.1:{unresponsive.getsockname()[1]}"
+            with lockstep.Client(endpoints=[endpoint], only_endpoints=True, timeout=0.01) as own:
+                for path in *invalid, self.namespace + "/.é":
+                    self.assertRaises(lockstep.Unavailable, own.lock(path).acquire)
+        self.assertEqual(count("acquire.failures", namespace="other", reason="unavailable"), len(invalid))
+        self.assertEqual(self.count("acquire.failures"), 1)
 
     def test_losses_exclude_close(self) -> None:
         closed = self.client.lock(self.path + "-closed", margin=0).acquire()
