@@ -176,6 +176,8 @@ class WatchStream:
         """Watches that are started again with the next periodic confirmation."""
         self._never_confirmed: list[ClusterWatch] = []
         self._confirming: list[ClusterWatch] = []
+        self._confirming_through = 0
+        """The last topic that the pending confirmation covers. A watch that has moved to a later one may still be behind."""
 
     def add(self, watch: ClusterWatch) -> None:
         if watch in self._topics_by_watch:
@@ -252,7 +254,7 @@ class WatchStream:
             self._confirming = [watch for watch, topic in self._topics_by_watch.items() if topic]
             self._unstarted.update((watch, None) for watch in self._postponed if self._topics_by_watch.get(watch, True) is None)
             self._postponed, self._next_confirm_at = [], now() + _CONFIRM_INTERVAL
-        socket.is_confirming = True
+        socket.is_confirming, self._confirming_through = True, self._last_number
         socket.send({"confirm": {}})
 
     def _report_unconfirmed(self) -> None:
@@ -281,7 +283,7 @@ class WatchStream:
         if problem is None:
             self._failure_count, self._link.has_served = 0, True
             for watch in self._confirming:
-                if self._topics_by_watch.get(watch) and watch.listing:
+                if (topic := self._topics_by_watch.get(watch)) and topic.number <= self._confirming_through and watch.listing:
                     watch.report_confirmation(confirmed=True)
         elif (error := error_from_problem(problem)).reason == "busy":
             self._report_unconfirmed()

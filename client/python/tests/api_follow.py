@@ -1,9 +1,12 @@
 """Tests for following a value."""
 
+from unittest.mock import Mock
+
 from support import ClusterTest
 
 from lockstep import Event, Value, client
 from lockstep._follow import Follower, ValueState
+from lockstep._watch_stream import ClusterWatch, WatchStream
 
 
 class FollowTest(ClusterTest):
@@ -27,3 +30,19 @@ class FollowTest(ClusterTest):
             Event("confirmed", ""),
         ]
         self.assertEqual([value for event in events * 2 for value in follower(event)], [new])
+
+    def test_restarted_watch_ignores_an_earlier_confirmation(self) -> None:
+        stream, socket = WatchStream(Mock()), Mock(is_confirming=False)
+        stream._socket, stream._is_running = socket, True
+        watch = ClusterWatch(stream, (self.path, False), Mock())
+        stream.add(watch)
+        stream._start_watches(socket)
+        stream._confirm_if_due(socket)
+        stream._apply_frame({"watch": 1, "listing": {"readInfo": {}}})
+        stream._apply_frame({"watch": 1, "ended": {"reason": "REASON_TOO_SLOW"}})
+        stream._start_watches(socket)
+        stream._apply_frame({"confirmed": {}})
+        self.assertFalse(watch.events, "the watch has not received the events since its listing")
+        stream._confirm_if_due(socket)
+        stream._apply_frame({"confirmed": {}})
+        self.assertEqual([event.kind for event in watch.events], ["confirmed"])
