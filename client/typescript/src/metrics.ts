@@ -9,6 +9,9 @@ import { otelGlobals } from "./trace.js";
 
 const BUCKET_SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800, 3600];
 const MAX_NAMESPACES = 50;
+const MAX_PATH_BYTES = 512;
+
+const isValidPath = (path: string) => Buffer.byteLength(path) <= MAX_PATH_BYTES && /^(\/(?!\.\.?(\/|$))[^/\p{Cc}]+){1,32}$/u.test(path);
 
 interface Instruments {
   wait: Histogram;
@@ -78,7 +81,8 @@ export class CallMetrics implements HeldLocksObserver {
   }
 
   onFailure(error: unknown, signal?: AbortSignal): void {
-    const attributes = this.#attributes(error instanceof LockstepError && error.reason === "invalid");
+    // The call may have failed before the server validated its path.
+    const attributes = this.#attributes((error instanceof LockstepError && error.reason === "invalid") || !isValidPath(this.path));
     this.#recordWait("failed", attributes);
     ignoreErrors(() => this.instruments.failures.add(1, { ...attributes, "lockstep.reason": classifyFailure(error, signal) }));
   }

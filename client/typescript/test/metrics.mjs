@@ -68,6 +68,13 @@ test("lock calls record their waits, holds and failures", async () => {
   assert(0.1 < sum && sum < 60);
 });
 
+test("a path that the server has not validated is not a namespace", async () => {
+  await using client = new Client({ logger });
+  const invalid = ["", "user-1", "/", "//a", "/a/", "/a/..", "/a\n", `/${"é".repeat(256)}`, "/a".repeat(33)];
+  for (const path of [...invalid, "/valid/.é"]) await assert.rejects(client.lock(path, { signal: AbortSignal.abort() }));
+  assert.deepEqual(await countBy("acquire.failures", "namespace"), { other: invalid.length, "/valid": 1 });
+});
+
 test("a forced release counts as a loss, and a close does not", async () => {
   await using client = new Client({ logger });
   const awaitRevocation = async ({ path, signal }) => {
