@@ -86,6 +86,8 @@ export class WorkerChannel {
   readonly holders = new Map<number, GrantHolder>();
   readonly members = new Map<number, MemberListener>();
   readonly sessionValidities = new Map<number, Countdown>();
+  /** Keeps the connection listeners from being collected while a call, a grant or a member is using the client. */
+  pinnedListeners?: ConnectionListeners;
   readonly #port: MessagePort;
   readonly #logger: Logger;
   /** The reference is weak because a listener can reach its client, which must remain collectable. */
@@ -163,6 +165,7 @@ export class WorkerChannel {
   /** Adjusts the reference count that keeps the process alive. */
   adjustRefCount(change: number): void {
     this.#refCount += change;
+    this.pinnedListeners = this.#refCount || this.holders.size || this.members.size ? this.#connectionListeners.deref() : undefined;
     if (this.#refCount) this.#port.ref();
     else this.#port.unref();
   }

@@ -270,6 +270,28 @@ test("a strict member that is lost in an outage does not keep the process alive"
     setTimeout(() => process.exit(1), 5000).unref();`);
 });
 
+test("a join times out if an outage starts before its write", () => {
+  runScript(`import assert from "node:assert"; import net from "node:net"; import { once } from "node:events";
+    import { setTimeout as sleep } from "node:timers/promises";
+    const observer = new Client();
+    let isPartitioned = false;
+    const proxy = net.createServer((socket) => {
+      const upstream = net.connect(observer.config.endpoints[0].split(":")[1], "127.0.0.1").on("error", () => {});
+      upstream.pipe(socket.on("error", () => {})).on("data", (data) => isPartitioned || upstream.write(data));
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    const client = new Client({ endpoints: ["127.0.0.1:" + proxy.address().port], onlyEndpoints: true, timeoutMs: 5000 });
+    const freeze = await observer.lock("/ts/unwritten/.gate");
+    const joined = client.group("/ts/unwritten").join("a", "1");
+    while (!(await observer.explain(freeze.path)).waiters.length) await sleep(20);
+    isPartitioned = true; // the grant of the gate still arrives
+    await freeze.release();
+    await assert.rejects(Promise.race([joined, sleep(25_000)]), { name: "UnavailableError" });
+    isPartitioned = false;
+    await observer.lock("/ts/unwritten", { waitMs: 20_000 }, () => {});
+    process.exit();`);
+});
+
 test("connection listeners can fail or be removed", async () => {
   const [warnings, kept, removed] = [[] as string[], [] as ConnectionState[], [] as ConnectionState[]];
   const client = newClient(warnings);
@@ -291,6 +313,16 @@ test("a connection listener keeps neither the process nor its client alive", () 
     await new Promise((resolve) => setTimeout(resolve, 100));
     gc();
     if (ref.deref()) throw new Error("the client was not collected");`);
+});
+
+test("a connection listener outlives a dropped client that a member or a grant is using", () => {
+  for (const use of [`group("/ts/listener").join("a", "1")`, `lock("/ts/listener-lock")`]) {
+    runScript(`import { setTimeout as sleep } from "node:timers/promises";
+      const ref = new WeakRef(() => {});
+      globalThis.kept = await ((client) => (client.onConnectionState(ref.deref()), client.${use}))(new Client());
+      for (let i = 0; i < 3; i++) await sleep(20).then(() => gc());
+      if (!ref.deref()) throw new Error("the listener was collected");`);
+  }
 });
 
 test("the package includes the fencing SQL", () => {

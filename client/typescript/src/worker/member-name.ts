@@ -61,7 +61,8 @@ export class MemberName extends SessionLockCall {
     const isInTime = () => this.isHeld && now() < responseDeadline;
     try {
       await this.gate.acquire(deadline, () => isWanted() && isInTime());
-      await this.write(getData(), isInTime);
+      const writeDeadline = now() + this.context.settings.timeoutMs;
+      await this.write(getData(), () => isInTime() && now() < writeDeadline);
     } catch (error) {
       if (this.record.state.stopCause) throw this.lossError();
       if (reasonOf(error) !== "moved") throw error;
