@@ -8,6 +8,7 @@ import io.opentelemetry.api.metrics.LongCounter;
 import io.opentelemetry.api.metrics.Meter;
 import io.opentelemetry.api.metrics.MeterProvider;
 import io.opentelemetry.api.metrics.ObservableLongUpDownCounter;
+import java.nio.charset.StandardCharsets;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Locale;
@@ -15,6 +16,7 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
+import java.util.regex.Pattern;
 
 /** Records metrics with the application's meter provider. */
 final class OpenTelemetryMetrics implements Metrics {
@@ -43,6 +45,8 @@ final class OpenTelemetryMetrics implements Metrics {
     }
 
     private static final int MAX_NAMESPACES = 50;
+    private static final int MAX_PATH_BYTES = 512;
+    private static final Pattern PATH = Pattern.compile("(/(?!\\.\\.?(/|\\z))[^/\\p{Cc}]+){1,32}");
     private static final List<Double> BUCKETS =
             List.of(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 1800.0, 3600.0);
     private static final AttributeKey<String> NAMESPACE = AttributeKey.stringKey("lockstep.namespace");
@@ -84,7 +88,8 @@ final class OpenTelemetryMetrics implements Metrics {
 
     @Override
     public void recordFailed(String path, long waited, Exception error) {
-        NamespaceInstruments namespace = error instanceof InvalidRequestException ? otherNamespaces : findNamespace(path);
+        // The call may have failed before the server validated its path.
+        NamespaceInstruments namespace = error instanceof InvalidRequestException || !isValid(path) ? otherNamespaces : findNamespace(path);
         recordSafely(() -> waits.record(toSeconds(waited), namespace.with(OUTCOME, "failed")));
         recordSafely(() -> failures.add(1, namespace.with(REASON, classify(error))));
     }
@@ -121,11 +126,15 @@ final class OpenTelemetryMetrics implements Metrics {
             return known;
         }
         synchronized (namespaces) {
-            if (namespaces.size() < MAX_NAMESPACES && name.startsWith("/")) { // an outage can hide that a path is invalid
+            if (namespaces.size() < MAX_NAMESPACES) {
                 namespaces.putIfAbsent(name, new NamespaceInstruments(name));
             }
             return namespaces.getOrDefault(name, otherNamespaces);
         }
+    }
+
+    private static boolean isValid(String path) {
+        return path.getBytes(StandardCharsets.UTF_8).length <= MAX_PATH_BYTES && PATH.matcher(path).matches();
     }
 
     private static String classify(Exception error) {

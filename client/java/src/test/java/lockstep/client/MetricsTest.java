@@ -15,8 +15,10 @@ import io.opentelemetry.sdk.metrics.data.LongPointData;
 import io.opentelemetry.sdk.metrics.data.PointData;
 import io.opentelemetry.sdk.testing.exporter.InMemoryMetricReader;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -56,6 +58,17 @@ class MetricsTest {
                 collect("wait.duration"));
         assertEquals(Map.of("/orders", 1L, "/jobs", 2L), collect("hold.duration"));
         assertEquals(Map.of("/orders held", 1L, "/orders timed_out", 1L, "other other", 1L), collect("acquire.failures"));
+    }
+
+    @Test
+    void unvalidatedPathIsNotANamespace() throws Exception {
+        LockstepClient client = CLUSTER.connect(CLUSTER.builder().openTelemetry(sdk));
+        List<String> invalid = List.of("", "user-1", "/", "//a", "/a/", "/a/..", "/a\n", "/" + "é".repeat(256), "/a".repeat(33));
+        for (String path : Stream.concat(invalid.stream(), Stream.of("/valid/.é")).toList()) {
+            Thread.currentThread().interrupt();
+            assertThrows(InterruptedException.class, () -> client.acquire(path));
+        }
+        assertEquals(Map.of("other canceled", (long) invalid.size(), "/valid canceled", 1L), collect("acquire.failures"));
     }
 
     @Test
