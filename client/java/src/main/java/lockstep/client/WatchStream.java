@@ -96,6 +96,8 @@ final class WatchStream {
         private final List<ClusterWatch> neverConfirmed = new ArrayList<>();
         /** The watches that the pending confirmation covers, or null if there is none. */
         private List<ClusterWatch> confirming;
+        /** The last topic that the pending confirmation covers. A watch that has moved to a later one may still be behind. */
+        private long confirmingThrough;
         private long lastNumber;
         private long nextConfirmAt;
         private boolean isAwake;
@@ -220,6 +222,7 @@ final class WatchStream {
                 return;
             }
             confirming = isPeriodic ? topicsByWatch.keySet().stream().filter(this::isOnServer).toList() : List.copyOf(neverConfirmed);
+            confirmingThrough = lastNumber;
             neverConfirmed.clear();
             if (isPeriodic) {
                 postponed.stream().filter(watch -> topicsByWatch.containsKey(watch) && !isOnServer(watch)).forEach(unstarted::add);
@@ -241,6 +244,7 @@ final class WatchStream {
             if (frame.has("confirmed")) {
                 failureCount = 0;
                 covered.stream().filter(watch -> isOnServer(watch) && watch.listing != null)
+                        .filter(watch -> topicsByWatch.get(watch).number <= confirmingThrough)
                         .forEach(watch -> watch.reportConfirmation(true));
                 return;
             }

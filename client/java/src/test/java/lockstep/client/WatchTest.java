@@ -8,6 +8,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.LinkedBlockingQueue;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -52,6 +54,39 @@ class WatchTest {
         assertFalse(secondReader.isDone());
         client.close();
         secondReader.get();
+    }
+
+    @Test
+    void restartedWatchIgnoresAnEarlierConfirmation() throws Exception {
+        try (var proxy = new CountingProxy(CLUSTER)) {
+            LockstepClient writer = CLUSTER.connect();
+            ClientCore core = proxy.connect().core;
+            var received = new LinkedBlockingQueue<WatchEvent.Kind>();
+            var started = new CompletableFuture<ClusterWatch>();
+            core.loop.post(() -> {
+                var watch = new ClusterWatch(core.watchStream(core.router.homeLink), new RoutingTable.Scope("/restarted", false), () -> {
+                    started.join().events.forEach(event -> received.add(event.kind()));
+                    started.join().events.clear();
+                });
+                started.complete(watch);
+                watch.stream.add(watch);
+            });
+            assertEquals(WatchEvent.Kind.CONFIRMED, received.take());
+            ClusterWatch watch = started.join();
+            proxy.delivery = new CompletableFuture<>();
+            writer.setValue("/restarted", "new");
+            for (int i = 0; i < 2; i++) { // the first restart requests a confirmation, and the second drops the events before it
+                core.loop.post(() -> {
+                    watch.isUnconfirmed = true; // so that the next confirmation is reported
+                    watch.stream.remove(watch); // as for a full buffer
+                    watch.stream.add(watch);
+                });
+                Thread.sleep(200);
+            }
+            proxy.delivery.complete(null);
+            assertEquals(WatchEvent.Kind.VALUE_SET, received.take());
+            assertEquals(WatchEvent.Kind.CONFIRMED, received.take());
+        }
     }
 
     @Test
