@@ -121,13 +121,9 @@ abstract class Holding extends Call {
 
     /** It is thread-safe. */
     final void addLossListener(Consumer<LockLostException> listener) {
-        var _ = firstLoss.thenAcceptAsync(loss -> {
-            try {
-                listener.accept(newLossError(loss));
-            } catch (RuntimeException | Error error) {
-                Log.warnNow("the loss listener for " + subject() + " failed", error);
-            }
-        }, core.loop::runListener);
+        var _ = firstLoss.thenAcceptAsync(
+                loss -> Log.runLogged("the loss listener for " + subject(), () -> listener.accept(newLossError(loss))),
+                core.loop::runListener);
     }
 
     /** Called in the application's thread after the grant. The meter provider is application code, so the loop never calls it. */

@@ -243,7 +243,7 @@ public final class LeaderLatch implements AutoCloseable {
         for (Listener listener : listeners) {
             try {
                 event.accept(listener);
-            } catch (RuntimeException | Error error) {
+            } catch (Throwable error) { // Kotlin, Groovy and Lombok code can throw checked exceptions
                 hasFailed = true;
                 Log.warnNow("a leadership listener for " + candidacy.firstPath() + " failed", error);
             }

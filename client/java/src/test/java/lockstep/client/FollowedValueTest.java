@@ -111,7 +111,7 @@ class FollowedValueTest {
 
     /** Throws as Kotlin, Groovy and Lombok can. */
     @SuppressWarnings("unchecked")
-    private static <T extends Exception> void throwUnchecked(Exception error) throws T {
+    static <T extends Exception> void throwUnchecked(Exception error) throws T {
         throw (T) error;
     }
 }

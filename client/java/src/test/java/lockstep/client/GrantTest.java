@@ -6,6 +6,10 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.io.PrintStream;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Callable;
@@ -138,5 +142,21 @@ class GrantTest {
         assertTrue(DevCluster.isHeld(open, "/dropped/open"));
         assertTrue(DevCluster.isHeld(open, "/reachable"));
         assertThrows(LockLostException.class, reachable::close);
+    }
+
+    @Test
+    void checkedExceptionOfALossListenerIsLogged() throws Exception {
+        var log = new ByteArrayOutputStream();
+        PrintStream stderr = System.err;
+        System.setErr(new PrintStream(log, true, StandardCharsets.UTF_8));
+        try {
+            Grant grant = CLUSTER.connect().acquire("/checked");
+            grant.onLost(_ -> FollowedValueTest.throwUnchecked(new IOException("expected by the test")));
+            CLUSTER.cluster.forceRelease("/checked");
+            assertThrows(LockLostException.class, grant::close);
+            DevCluster.eventually("the warning", () -> log.toString(StandardCharsets.UTF_8).contains("expected by the test"));
+        } finally {
+            System.setErr(stderr);
+        }
     }
 }

@@ -5,11 +5,13 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -55,6 +57,16 @@ class LeaderLatchTest {
             assertEquals("a", client.leader("/again").orElseThrow().name());
         }
         assertTrue(client.leader("/again").isEmpty());
+    }
+
+    @Test
+    void listenerMayThrowACheckedException() throws Exception {
+        Runnable onDeposed = () -> FollowedValueTest.throwUnchecked(new IOException("expected by the test"));
+        try (LeaderLatch _ = startLatch(CLUSTER.connect(), "/checked", "a", onDeposed)) {
+            assertEquals("a elected", events.take());
+            CLUSTER.cluster.forceRelease("/checked");
+            assertEquals("a elected", events.poll(15, TimeUnit.SECONDS));
+        }
     }
 
     @Test
