@@ -16,7 +16,7 @@ final class MemberCall extends Call {
 
     /** Completes with the cause when the membership ends. */
     final CompletableFuture<LockLostException> ended = new CompletableFuture<>();
-    /** Set when the member has left and its name is released. */
+    /** Set when the member has left and its name and the gate are released. */
     final Latch released = new Latch();
     /** The caller may set it until it submits the call. */
     String traceContext = "";
@@ -157,18 +157,23 @@ final class MemberCall extends Call {
         gate = null;
         releaseName();
         Runnable finishIfReleased = () -> {
-            if (lastName == null || lastName.isReleased()) {
-                if (lastGate != null) { // only now, or a freeze could see the member disappear
-                    lastGate.stop();
-                }
+            if (lastName != null && !lastName.isReleased()) {
+                return;
+            }
+            if (lastGate == null || lastGate.isReleased()) {
                 released.set();
+            } else if (!lastGate.isStopped) { // only now, or a freeze could see the member disappear
+                lastGate.stop();
             }
         };
         if (lastName != null) {
             lastName.onChange = finishIfReleased;
         }
-        if (lastGate != null && core.isClosing) { // the end of the session releases both at once
-            lastGate.stop();
+        if (lastGate != null) {
+            lastGate.onChange = finishIfReleased;
+            if (core.isClosing) { // the end of the session releases both at once
+                lastGate.stop();
+            }
         }
         finishIfReleased.run();
     }

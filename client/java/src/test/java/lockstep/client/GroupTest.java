@@ -120,6 +120,18 @@ class GroupTest {
     }
 
     @Test
+    void groupCanBeFrozenAsSoonAsAMemberHasLeft() throws Exception {
+        Group group = CLUSTER.connect().group("/left");
+        try (var proxy = new CountingProxy(CLUSTER)) { // it delays the release of the gate
+            Group proxied = proxy.connect().group("/left");
+            for (int i = 0; i < 100; i++) {
+                proxied.join("a", "1").close();
+                group.freeze(Duration.ZERO).close();
+            }
+        }
+    }
+
+    @Test
     void latestDataWinsAfterADisconnect() throws Exception {
         try (var proxy = new CountingProxy(CLUSTER)) {
             Group group = proxy.connect().group("/latest");
