@@ -56,8 +56,7 @@ func TestLockDelayExtendsStopMargin(t *testing.T) {
 			s.requireStaysHeld("/a")
 			return
 		}
-		_, err := s.observerClient.Acquire(s.Context(), "/a")
-		require.NoError(s, err)
+		s.awaitReleased("/a")
 		require.GreaterOrEqual(s, time.Since(closedAt), margin+delay)
 	})
 }
