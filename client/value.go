@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
@@ -236,7 +237,8 @@ func invokeWrite[A any](ctx context.Context, r *sessionRequest, get func(*lockst
 // is a concurrent write, update is called again, so it should not have side effects.
 //
 // If the lock is held, for example by a cache, UpdateValue acquires it before writing. This requires
-// the acquire permission.
+// the acquire permission. If a lock below the path is held, it returns [ErrHeld] instead, because
+// waiting would block all other locks there, such as those of a group's new members.
 //
 // After [ErrOutcomeUnknown] or [ErrSessionExpired], the update may have been applied, but at most
 // once. Read the value to check. Any other error from update, [Client.Value], [Client.Acquire] or
@@ -263,7 +265,7 @@ func (c *Client) UpdateValue(ctx context.Context, path string, update func(old [
 			return Value{Data: data, Version: version}, nil
 		case errors.Is(err, ReasonValueChanged):
 			c.home.backOff(ctx, tries) // the next read checks ctx
-		case errors.Is(err, ErrHeld) && grant == nil:
+		case errors.Is(err, ErrHeld) && grant == nil && !isBlockedFromBelow(err, path):
 			grant, err = c.Acquire(ctx, path)
 			if err != nil {
 				return Value{}, err
@@ -272,6 +274,11 @@ func (c *Client) UpdateValue(ctx context.Context, path string, update func(old [
 			return Value{}, err
 		}
 	}
+}
+
+func isBlockedFromBelow(err error, path string) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Holder != nil && lockpath.IsAncestor(path, e.Holder.Path)
 }
 
 // compareAndSet writes data if the value still has version old. If grant is nil, the lock must be free.

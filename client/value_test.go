@@ -205,3 +205,15 @@ func TestConcurrentUpdates(t *testing.T) {
 		assert.Len(t, value.Data, 30)
 	})
 }
+
+func TestUpdateDoesNotQueueAboveAHeldLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCluster(t, nodestest.Config{}).connect(t)
+		mustAcquire(t, mustOpenSession(t, c), "/workers/web1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := c.UpdateValue(ctx, "/workers", func([]byte) ([]byte, error) { return []byte("plan"), nil })
+		require.ErrorIs(t, err, client.ErrHeld)
+		require.ErrorContains(t, err, "sibling")
+	})
+}

@@ -19,16 +19,19 @@ func TestBlockedWriteNamesTheLockAndAdvisesASibling(t *testing.T) {
 	for path, advice := range map[string]string{
 		"/workers":           "such as /workers-config",
 		"/workers/web1/plan": "such as /workers/web1-config",
-		"/workers/web1":      "lockstep lock /workers/web1 -- lockstep set /workers/web1 VALUE",
+		"/workers/web1":      "store yours at a sibling path",
 	} {
 		code, output := c.RunCLI(t, "set", path, "plan")
 		require.Equal(t, 75, code, output)
 		require.Contains(t, output, "blocked by the lock on /workers/web1")
 		require.Contains(t, output, advice)
-		if path != "/workers/web1" {
-			require.NotContains(t, output, "lockstep lock ", "waiting for the lock would block new members")
-		}
+		require.NotContains(t, output, "lockstep lock ", "waiting for the lock would block or replace members")
 	}
+	ordinary, err := c.NewClient(t).Acquire(t.Context(), "/job")
+	require.NoError(t, err)
+	_, output := c.RunCLI(t, "set", "/job", "plan")
+	require.Contains(t, output, "lockstep lock /job -- lockstep set /job VALUE")
+	require.NoError(t, ordinary.Release(t.Context()))
 	c.MustRunCLI(t, "set", "/workers-config", "plan")
 	c.MustRunCLI(t, "set", "/workers/web1-config", "plan")
 }

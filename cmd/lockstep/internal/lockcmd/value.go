@@ -18,13 +18,16 @@ import (
 	"lockstep/internal/prose"
 )
 
-// newBlockedWriteError adds a hint to client.ErrHeld. It only suggests waiting for a holder of the same path,
-// because a request for a parent would also block the locks below it, such as new members of a group.
-func newBlockedWriteError(path string, err error) error {
+// newBlockedWriteError adds a hint to client.ErrHeld. It only suggests waiting for an ordinary holder of the same
+// path. A request for a parent would also block the locks below it, and one for a member's or leader's lock would replace it.
+func newBlockedWriteError(ctx context.Context, c *client.Cluster, path string, err error) error {
 	arg := prose.SafeShellArg(path, "PATH")
-	hint := "run `lockstep locks " + prose.SafeShellArg(lockpath.Namespace(path), "NAMESPACE") + "` to see the locks"
+	hint := "run `lockstep locks " + prose.SafeShellArg(lockpath.Namespace(path), "NAMESPACE") + "` to see the locks and lock delays"
 	if holder := holderFromError(err); holder != nil && holder.Path == path {
 		hint = fmt.Sprintf("to wait for the lock and then write: lockstep lock %s -- lockstep set %s VALUE", arg, arg)
+		if lock, _, _ := c.GetLock(ctx, path); lock.Value != nil && lock.Value.GrantToken != 0 {
+			hint = "the value belongs to the holder, such as a group member or an elected leader; store yours at a sibling path"
+		}
 	}
 	return fmt.Errorf("%w: %w", &cli.Error{Message: "the value was not changed", ExitCode: cli.ExitNotAcquired, Hint: hint}, err)
 }
@@ -181,7 +184,7 @@ func setValue(
 		defer cli.EndSession(out, session)
 		version, err := session.SetValue(ctx, path, data, options...)
 		if errors.Is(err, client.ErrHeld) {
-			return newBlockedWriteError(path, err)
+			return newBlockedWriteError(ctx, c, path, err)
 		}
 		if err != nil {
 			return err
