@@ -108,7 +108,7 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 		_ = participant.grant.Release(watchCtx) // watchCtx is canceled, so the release continues in the background
 		return lost
 	}
-	return errors.Join(newTimeoutError(ctx), participant.releaseGrant(ctx))
+	return errors.Join(newTimeoutError(ctx, d.path), participant.releaseGrant(ctx))
 }
 
 // releaseGrant releases the participant's lock after a failed Enter.
@@ -161,7 +161,7 @@ func (p *Participant) Leave(ctx context.Context) error {
 			return nil
 		}
 	}
-	return newTimeoutError(ctx)
+	return newTimeoutError(ctx, p.grant.Path())
 }
 
 func (p participantSet) applyEvent(e client.Event) {

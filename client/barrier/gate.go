@@ -41,9 +41,9 @@ func (g Gate) Wait(ctx context.Context, c *client.Client) error {
 			return err
 		}
 	}
-	return newTimeoutError(ctx)
+	return newTimeoutError(ctx, g.path)
 }
 
-func newTimeoutError(ctx context.Context) error {
-	return &client.Error{Op: "wait", Err: client.ErrTimeout, Cause: context.Cause(ctx)}
+func newTimeoutError(ctx context.Context, path string) error {
+	return &client.Error{Op: "wait at", Path: path, Err: client.ErrTimeout, Cause: context.Cause(ctx)}
 }

@@ -30,14 +30,23 @@ func Run(
 	if err != nil {
 		host = "unknown"
 	}
-	name := fmt.Appendf(nil, "%s %d", host, os.Getpid())
+	return RunAs(ctx, c, path, fmt.Sprint(host, " ", os.Getpid()), lead, options...)
+}
+
+// RunAs is like [Run], but the leader's proclamation is name, which must not be empty.
+func RunAs(
+	ctx context.Context, c *client.Client, path, name string, lead func(context.Context, *client.Grant) error, options ...client.LockOption,
+) error {
+	if name == "" {
+		return errEmptyProclamation
+	}
 	owner := c.NewOwner()
 	for tries := 0; ctx.Err() == nil; tries++ {
 		var led bool
 		var result error
 		err := c.Do(ctx, path, func(_ context.Context, grant *client.Grant) error {
 			tries = 0
-			led, result = runTerm(ctx, grant, name, lead)
+			led, result = runTerm(ctx, grant, []byte(name), lead)
 			return result
 		}, append([]client.LockOption{client.WithOwner(owner)}, options...)...)
 		if led {

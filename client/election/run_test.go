@@ -133,3 +133,17 @@ func TestRunKeepsOwnerAgeAcrossRejections(t *testing.T) {
 		require.ErrorIs(t, <-result, context.Canceled)
 	})
 }
+
+func TestRunAsProclaimsTheName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
+		var leader election.Leader
+		lead := func(ctx context.Context, _ *client.Grant) (err error) {
+			leader, err = election.Current(ctx, c, electionPath)
+			return err
+		}
+		require.ErrorIs(t, election.RunAs(t.Context(), c, electionPath, "", lead), client.ErrInvalid)
+		require.NoError(t, election.RunAs(t.Context(), c, electionPath, "scheduler-1", lead))
+		require.Equal(t, "scheduler-1", string(leader.Proclamation))
+	})
+}
