@@ -55,6 +55,7 @@ func TestGuideGoExamplesRun(t *testing.T) {
 		{"run-once", "sending invoices for 2", 0, false},
 		{"rate-limiting", "sending an email", 0, false},
 		{"membership", "members: 1", 0, true},
+		{"membership", "published a plan", 1, false},
 		{"configuration", "workers: 1", 1, false},
 		{"configuration", `following: "1"`, 0, true},
 		{"barriers", "the gate is open", 0, false},

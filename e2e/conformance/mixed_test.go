@@ -102,7 +102,9 @@ func TestMixedGroupHonorsEveryFreeze(t *testing.T) {
 		}
 		s.awaitWaiters("/group/.gate", 2*len(clients))
 		require.Equal(s, strings.Join(everyLanguage, " "), s.listMembers("/group"))
-		freeze.WaitHeld().Release()
+		freeze.WaitHeld().StartFollowUpCall("write value=" + freezer.Language).Expect("ok")
+		freeze.Release()
+		require.Equal(s, freezer.Language, freezer.MustCall("get /group/.gate"), "a plan outlasts its freeze")
 		for i := range clients {
 			leaving[i].Expect("ok")
 			joining[i].WaitHeld().Release()
