@@ -47,9 +47,17 @@ func (t *requestThrottle) recordSent(c *rpcCall) {
 	}
 }
 
+// setActive also forgets the requests in flight when the throttle is lifted, because their responses are then not tracked.
+func (t *requestThrottle) setActive(isActive bool) {
+	t.isActive.Store(isActive)
+	if !isActive {
+		clear(t.inFlightIDs)
+	}
+}
+
 func (l *clusterLink) expireThrottleLocked() {
 	if t := &l.throttle; t.isActive.Load() && len(l.unsentCalls) == 0 && l.cluster.clock().Since(t.rejectedAt) > throttleDuration {
-		t.isActive.Store(false)
+		t.setActive(false)
 	}
 }
 
@@ -74,7 +82,7 @@ func (l *clusterLink) updateThrottle(f *lockstepv1.NodeFrame) {
 	case wasThrottled:
 		t.limit += 1 / t.limit
 	}
-	t.isActive.Store(t.limit < maxThrottleLimit)
+	t.setActive(t.limit < maxThrottleLimit)
 	if wasThrottled {
 		l.flushUnsentLocked(l.cluster.clock().Now())
 	}
