@@ -205,7 +205,7 @@ test("a block leaves its group, and an aborted leave continues in the background
   });
   await eventually(() => me.signal.aborted);
   assert.throws(me.check, { name: "LockLostError", reason: "released" });
-  assert.deepEqual(await group.members(), []);
+  await eventually(async () => (await group.members()).length === 0); // the signal aborts before the release is sent
 });
 
 test("a member rejoins with its latest data while the event loop is blocked", () => {
