@@ -92,7 +92,7 @@ func (m *stateMonitor) latestChange(c *Cluster) *stateChange {
 	return m.latest
 }
 
-func (m *stateMonitor) set(state ConnectionState) {
+func (m *stateMonitor) setState(state ConnectionState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.setLocked(state)
@@ -113,10 +113,10 @@ func (m *stateMonitor) setLocked(state ConnectionState) {
 func (m *stateMonitor) checkUntilClosed(c *Cluster) {
 	for c.ctx.Err() == nil {
 		if c.checkAvailability() {
-			m.set(StateConnected)
+			m.setState(StateConnected)
 			c.sleep(c.ctx, stateCheckInterval)
 		} else {
-			m.set(StateDisconnected)
+			m.setState(StateDisconnected)
 			c.sleep(c.ctx, stateCheckTick)
 		}
 	}
