@@ -229,9 +229,7 @@ func (g *Grant) State() GrantState {
 		if g.grantRecord.checkValidLocked(now) == nil {
 			st.HeldUntil = validUntil(now, g.grantRecord.validForLocked(now))
 		}
-		if _, watched := s.grants.monitoredForExpiry[g.grantRecord]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.validityTimerAt) {
-			s.armValidityTimerLocked(now) // the timer is late after a system suspend, so reset it to fire at HeldUntil
-		}
+		g.grantRecord.armTimerIfMonitoredLocked(now) // the timer is late after a system suspend, so reset it to fire at HeldUntil
 	}
 	return st
 }

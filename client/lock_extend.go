@@ -97,7 +97,8 @@ func (r *extendRequest) onOutcomeLocked(d requestOutcome) {
 func (r *extendRequest) applyNewHoldLocked(remaining time.Duration) error {
 	h, now := r.grantRecord, r.session.cluster.readClocks()
 	h.holdValidity = validity.LaterSpan(h.holdValidity, h.usableHoldSpan(r.firstSentAt, remaining), now)
-	r.session.refreshValidityLocked(now)
+	h.armTimerIfMonitoredLocked(now)
+	r.session.signalChangeLocked()
 	if h.holdValidity.Remaining(now) <= 0 {
 		return h.checkValidLocked(now)
 	}

@@ -109,18 +109,26 @@ func (h *grantRecord) contextLocked(now validity.ClockReading) context.Context {
 	valid := h.validForLocked(now) > 0
 	if h.ctx == nil || valid && h.ctx.Err() != nil {
 		h.ctx, h.cancel = context.WithCancelCause(context.Background())
-		h.session.grants.monitoredForExpiry[h] = struct{}{}
+		h.session.grants.monitorExpiry(h)
 	}
 	if valid {
-		h.session.armValidityTimerLocked(now)
+		h.armTimerIfMonitoredLocked(now)
 	} else {
 		h.cancelContextLocked(h.checkValidLocked(now))
 	}
 	return h.ctx
 }
 
+// armTimerIfMonitoredLocked ensures that the session notices when a monitored grant becomes invalid.
+func (h *grantRecord) armTimerIfMonitoredLocked(now validity.ClockReading) {
+	if _, isMonitored := h.session.grants.monitoredForExpiry[h]; isMonitored {
+		h.session.armValidityTimerLocked(now, h.validForLocked(now))
+	}
+}
+
 func (h *grantRecord) cancelContextLocked(cause error) {
 	delete(h.session.grants.monitoredForExpiry, h)
+	delete(h.session.grants.monitoredWithHoldLimit, h)
 	if h.cancel != nil {
 		h.cancel(cause)
 	}
@@ -166,6 +174,8 @@ type grantSet struct {
 	// monitoredForExpiry holds the grants whose expiry must be monitored because a context or nested
 	// request depends on them.
 	monitoredForExpiry map[*grantRecord]struct{}
+	// monitoredWithHoldLimit is the subset that can expire individually. The others all expire together.
+	monitoredWithHoldLimit map[*grantRecord]struct{}
 	// awaitingCollection holds the lost grants that the next forced garbage collection checks, and
 	// collected holds those that a later collection found dropped.
 	awaitingCollection, collected []*grantRecord
@@ -183,8 +193,15 @@ type grantKey struct {
 
 func newGrantSet() grantSet {
 	return grantSet{
-		byLock: make(map[grantKey]*grantRecord), monitoredForExpiry: make(map[*grantRecord]struct{}),
-		refCountsByOwner: ownerCounts{}, pendingRequestsByOwner: ownerCounts{},
+		byLock: make(map[grantKey]*grantRecord), refCountsByOwner: ownerCounts{}, pendingRequestsByOwner: ownerCounts{},
+		monitoredForExpiry: make(map[*grantRecord]struct{}), monitoredWithHoldLimit: make(map[*grantRecord]struct{}),
+	}
+}
+
+func (g *grantSet) monitorExpiry(h *grantRecord) {
+	g.monitoredForExpiry[h] = struct{}{}
+	if h.hasHoldLimit {
+		g.monitoredWithHoldLimit[h] = struct{}{}
 	}
 }
 

@@ -140,8 +140,8 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 	case loss != nil:
 		cancel(loss)
 	default:
-		s.grants.monitoredForExpiry[h] = struct{}{}
-		s.armValidityTimerLocked(s.cluster.readClocks())
+		s.grants.monitorExpiry(h)
+		h.armTimerIfMonitoredLocked(s.cluster.readClocks())
 	}
 	return func() {
 		s.mu.Lock()

@@ -74,10 +74,15 @@ func (l ticketList) withTicket(t *sendTicket) ticketList {
 }
 
 func (l ticketList) withoutTicket(t *sendTicket) ticketList {
-	if i, found := l.search(t); found {
-		return slices.Delete(l, i, i+1)
+	i, found := l.search(t)
+	switch {
+	case !found:
+		return l
+	case i == 0: // the usual case, which must not move the whole list
+		l[0] = nil
+		return l[1:]
 	}
-	return l
+	return slices.Delete(l, i, i+1)
 }
 
 func (q *pathSendQueue) isBlocking(t *sendTicket) bool {

@@ -185,13 +185,28 @@ func (s *Session) refreshValidityLocked(now validity.ClockReading) {
 	} else {
 		s.setStateLocked(StateJeopardy, now.Mono)
 	}
-	for h := range s.grants.monitoredForExpiry {
+	grantsLeft := s.validity.grantSpan.Remaining(now)
+	mayBeInvalid := s.grants.monitoredWithHoldLimit
+	if grantsLeft <= 0 || s.isEnding {
+		mayBeInvalid = s.grants.monitoredForExpiry
+	}
+	next := shorterValidity(s.validity.sessionSpan.Remaining(now), grantsLeft)
+	for h := range mayBeInvalid {
 		if err := h.checkValidLocked(now); err != nil {
 			h.cancelContextLocked(err)
 		}
+		next = shorterValidity(next, h.validForLocked(now))
 	}
-	s.armValidityTimerLocked(now)
+	s.armValidityTimerLocked(now, next)
 	s.signalChangeLocked()
+}
+
+// shorterValidity returns the shorter of two remaining times, ignoring one that has already expired.
+func shorterValidity(a, b time.Duration) time.Duration {
+	if a <= 0 || b <= 0 {
+		return max(a, b)
+	}
+	return min(a, b)
 }
 
 // awaitChangeLocked releases mu until signalChangeLocked is called, and then reacquires it, like
@@ -223,26 +238,17 @@ func (s *Session) signalChangeLocked() {
 // certificate was revoked. It returns nil if the client is accepted or no node has responded.
 func (s *Session) AuthError() error { return s.link.authError() }
 
-// armValidityTimerLocked sets a timer for the next time the session or a grant becomes invalid.
-func (s *Session) armValidityTimerLocked(now validity.ClockReading) {
-	next := s.validity.sessionSpan.Remaining(now)
-	consider := func(left time.Duration) {
-		if left > 0 && (next <= 0 || left < next) {
-			next = left
-		}
-	}
-	consider(s.validity.grantSpan.Remaining(now))
-	for h := range s.grants.monitoredForExpiry {
-		consider(h.validForLocked(now))
-	}
+// armValidityTimerLocked ensures that the validity is refreshed within next, if that is positive. It never
+// postpones a refresh, so a caller only has to consider its own grant.
+func (s *Session) armValidityTimerLocked(now validity.ClockReading, next time.Duration) {
 	if next <= 0 {
 		return
 	}
 	at := now.Mono.Add(next)
-	if s.validityTimer != nil && s.validityTimerAt.After(now.Mono) && !at.Before(s.validityTimerAt) {
-		return // the earlier timer will set the next one
-	}
-	if s.validityTimer != nil {
+	if s.validityTimer != nil && s.validityTimerAt.After(now.Mono) { // a timer that is already due must still fire
+		if !at.Before(s.validityTimerAt) {
+			return // the earlier timer will set the next one
+		}
 		s.validityTimer.Stop()
 	}
 	s.validityTimerAt = at
