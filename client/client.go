@@ -154,7 +154,7 @@ func (c *Client) Close() error {
 		isAwaited = (*Grant).blocksSessionEnd
 	}
 	c.closeOnce.Do(func() {
-		c.stateMonitor.set(StateClosed)
+		c.stateMonitor.setState(StateClosed)
 		c.home.metrics.close()
 		c.router.close(isAwaited)
 	})
