@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"time"
 
 	"lockstep/client"
 	"lockstep/internal/clientapi"
@@ -13,10 +11,6 @@ import (
 
 // maxRedirects limits how many times Enter follows the barrier to another cluster.
 const maxRedirects = 10
-
-// watchProgressInterval is how often Leave's watch is confirmed. Leave only needs the first confirmation,
-// which is requested immediately.
-const watchProgressInterval = 10 * time.Second
 
 // Double is a double barrier. Enter blocks until n participants have arrived, and Leave blocks until
 // all of them have finished. Each participant holds a shared lock. If a participant dies before the
@@ -33,12 +27,8 @@ func NewDouble(path string, n int) Double { return Double{path, n} }
 type Participant struct {
 	grant  *client.Grant
 	client *client.Client
-	// participantsAtOpen holds the participants that had entered when the barrier opened.
-	participantsAtOpen participantSet
+	round  *round
 }
-
-// participantSet is a set of participants, identified by their fencing tokens.
-type participantSet map[client.Token]bool
 
 // Enter blocks until n participants, including the caller, have arrived. If ctx is done first, the
 // caller is removed from the barrier. If s is nil, Enter uses the client's default session and follows
@@ -63,7 +53,7 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		if err != nil {
 			return nil, err
 		}
-		participant := &Participant{client: c, participantsAtOpen: participantSet{}}
+		participant := &Participant{client: c}
 		err = d.enterOnCluster(ctx, participant, owner, s)
 		if err == nil {
 			return participant, nil
@@ -83,40 +73,56 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 		acquire = s.Acquire
 	}
 	// Start watching before acquiring the lock, so that we cannot miss the last arrival.
-	watchCtx, stop := context.WithCancel(ctx)
-	defer stop()
-	for e, err := range c.Watch(watchCtx, d.path, client.WatchExact(), client.WatchListing()) {
-		if err != nil {
-			return errors.Join(err, participant.releaseGrant(ctx))
-		}
-		participant.participantsAtOpen.applyEvent(e)
-		if participant.grant == nil {
-			participant.grant, err = acquire(ctx, d.path, client.WithMode(client.ModeShared))
-			if err != nil {
-				return err
-			}
-			clientapi.Of(c).EndOnJeopardy(participant.grant)
-			context.AfterFunc(participant.grant.Context(), stop)
-		}
-		if participant.participantsAtOpen[participant.grant.Token()] && len(participant.participantsAtOpen) >= d.participantCount &&
-			participant.grant.Held() {
-			return nil
-		}
+	a := retainArrivals(arrivalsKey{c, d})
+	defer a.release()
+	select {
+	case <-a.listedCh:
+	case <-a.doneCh:
+		return a.err
+	case <-ctx.Done():
 	}
-	if ctx.Err() == nil && participant.grant != nil {
-		lost := context.Cause(participant.grant.Context())
-		_ = participant.grant.Release(watchCtx) // watchCtx is canceled, so the release continues in the background
-		return lost
+	if ctx.Err() != nil {
+		return newTimeoutError(ctx, d.path)
 	}
-	return errors.Join(newTimeoutError(ctx, d.path), participant.releaseGrant(ctx))
-}
-
-// releaseGrant releases the participant's lock after a failed Enter.
-func (p *Participant) releaseGrant(ctx context.Context) error {
-	if p.grant == nil {
+	grant, err := acquire(ctx, d.path, client.WithMode(client.ModeShared))
+	if err != nil {
+		return err
+	}
+	participant.grant = grant
+	clientapi.Of(c).EndOnJeopardy(grant)
+	participant.round, err = d.awaitRound(ctx, a, grant)
+	if err == nil {
 		return nil
 	}
-	return p.grant.Release(context.WithoutCancel(ctx))
+	if grantCtx := grant.Context(); ctx.Err() == nil && grantCtx.Err() != nil {
+		_ = grant.Release(grantCtx) // grantCtx is canceled, so the release continues in the background
+		return context.Cause(grantCtx)
+	}
+	return errors.Join(err, grant.Release(context.WithoutCancel(ctx)))
+}
+
+// awaitRound waits until the barrier opens for a participant whose grant is still valid.
+func (d Double) awaitRound(ctx context.Context, a *arrivals, grant *client.Grant) (*round, error) {
+	grantCtx := grant.Context()
+	var watchErr error
+	for {
+		r, nextRoundCh := a.findRound(grant.Token())
+		switch {
+		case r != nil && grant.Held():
+			return r, r.gapErr
+		case watchErr != nil:
+			return nil, watchErr
+		}
+		select {
+		case <-nextRoundCh:
+		case <-a.doneCh:
+			watchErr = a.err // the barrier may have opened first
+		case <-grantCtx.Done():
+			return nil, context.Cause(grantCtx)
+		case <-ctx.Done():
+			return nil, newTimeoutError(ctx, d.path)
+		}
+	}
 }
 
 // Grant returns the participant's grant. Once its context is canceled, the other participants may stop
@@ -133,49 +139,5 @@ func (p *Participant) Leave(ctx context.Context) error {
 	if err := p.grant.Release(ctx); err != nil && !errors.Is(err, client.ErrLost) {
 		return err
 	}
-	// Leave does not wait for participants of the next round. It keeps the set intact for retries.
-	remaining, current := maps.Clone(p.participantsAtOpen), participantSet{}
-	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
-	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
-	confirmed := false
-	for e, err := range p.client.Watch(ctx, p.grant.Path(), client.WatchExact(), client.WatchListing(),
-		client.WatchConfirmInterval(watchProgressInterval)) {
-		var compacted *client.CompactedError
-		switch {
-		case errors.As(err, &compacted):
-			e = client.Event{Kind: client.EventListing, Locks: compacted.Locks}
-		case err != nil:
-			return err
-		}
-		current.applyEvent(e)
-		confirmed = confirmed || e.Kind == client.EventConfirmed
-		switch {
-		case !confirmed:
-			continue
-		case e.Kind == client.EventGrantEnded:
-			delete(remaining, e.Token)
-		case e.Kind == client.EventListing, e.Kind == client.EventConfirmed:
-			maps.DeleteFunc(remaining, func(t client.Token, _ bool) bool { return !current[t] })
-		}
-		if len(remaining) == 0 {
-			return nil
-		}
-	}
-	return newTimeoutError(ctx, p.grant.Path())
-}
-
-func (p participantSet) applyEvent(e client.Event) {
-	switch e.Kind { //nolint:exhaustive // other events do not affect the participants
-	case client.EventListing:
-		clear(p)
-		for _, l := range e.Locks {
-			for _, h := range l.Holders {
-				p[h.Token] = true
-			}
-		}
-	case client.EventGranted:
-		p[e.Token] = true
-	case client.EventGrantEnded:
-		delete(p, e.Token)
-	}
+	return p.round.awaitDepartures(ctx, p.client, p.grant.Path())
 }

@@ -1,0 +1,136 @@
+package barrier
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+
+	"lockstep/client"
+)
+
+// sharedArrivals lets a client's participants share one watch. With a watch each, n participants would
+// handle n² events.
+var sharedArrivals = struct {
+	mu    sync.Mutex
+	byKey map[arrivalsKey]*arrivals
+}{byKey: map[arrivalsKey]*arrivals{}}
+
+type arrivalsKey struct {
+	cluster *client.Cluster
+	barrier Double
+}
+
+// arrivals tracks the round of each holder. It includes other processes' holders, because a participant
+// may only learn its token after the barrier has opened.
+type arrivals struct {
+	arrivalsKey
+	cancel context.CancelFunc
+	// listedCh is closed after the first listing, and doneCh once the watch has ended with err.
+	listedCh, doneCh chan struct{}
+	err              error
+	// refCount is guarded by sharedArrivals.mu.
+	refCount int
+
+	mu sync.Mutex
+	// waiting is the subset of holders that is not in roundsByToken.
+	holders, waiting participantSet
+	roundsByToken    map[client.Token]*round
+	// nextRoundCh is closed and replaced when a round starts.
+	nextRoundCh chan struct{}
+}
+
+// retainArrivals returns the running watch for key, or starts one. The caller must call release.
+func retainArrivals(key arrivalsKey) *arrivals {
+	sharedArrivals.mu.Lock()
+	defer sharedArrivals.mu.Unlock()
+	a := sharedArrivals.byKey[key]
+	if a == nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		a = &arrivals{
+			arrivalsKey: key, cancel: cancel, listedCh: make(chan struct{}), doneCh: make(chan struct{}), nextRoundCh: make(chan struct{}),
+			holders: participantSet{}, waiting: participantSet{}, roundsByToken: map[client.Token]*round{},
+		}
+		sharedArrivals.byKey[key] = a
+		go a.run(ctx)
+	}
+	a.refCount++
+	return a
+}
+
+func (a *arrivals) release() {
+	sharedArrivals.mu.Lock()
+	defer sharedArrivals.mu.Unlock()
+	a.refCount--
+	if a.refCount == 0 {
+		a.stopLocked()
+	}
+}
+
+// stopLocked stops the watch. The caller holds sharedArrivals.mu.
+func (a *arrivals) stopLocked() {
+	a.cancel()
+	if sharedArrivals.byKey[a.arrivalsKey] == a {
+		delete(sharedArrivals.byKey, a.arrivalsKey)
+	}
+}
+
+func (a *arrivals) run(ctx context.Context) {
+	a.err = a.watch(ctx)
+	sharedArrivals.mu.Lock()
+	defer sharedArrivals.mu.Unlock()
+	a.stopLocked()
+	close(a.doneCh)
+}
+
+func (a *arrivals) watch(ctx context.Context) error {
+	markListed := sync.OnceFunc(func() { close(a.listedCh) })
+	for e, err := range a.cluster.Watch(ctx, a.barrier.path, client.WatchExact(), client.WatchListing()) {
+		if compacted, ok := errors.AsType[*client.CompactedError](err); ok {
+			e = client.Event{Kind: client.EventListing, Locks: compacted.Locks}
+		} else if err != nil {
+			return err
+		}
+		a.applyEvent(e, err)
+		markListed()
+	}
+	return ctx.Err()
+}
+
+// applyEvent applies an event. gapErr is set for a listing that replaces missed events.
+func (a *arrivals) applyEvent(e client.Event, gapErr error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.holders.applyEvent(e)
+	a.waiting.applyEvent(e)
+	switch e.Kind { //nolint:exhaustive // other events do not affect the participants
+	case client.EventListing:
+		maps.DeleteFunc(a.roundsByToken, func(t client.Token, _ *round) bool { return !a.holders[t] })
+		maps.DeleteFunc(a.waiting, func(t client.Token, _ bool) bool { return a.roundsByToken[t] != nil })
+	case client.EventGrantEnded:
+		delete(a.roundsByToken, e.Token)
+	}
+	switch {
+	case len(a.waiting) == 0:
+	case gapErr != nil:
+		a.startRoundLocked(&round{gapErr: gapErr})
+	case len(a.holders) >= a.barrier.participantCount:
+		a.startRoundLocked(&round{participants: maps.Clone(a.holders), watcherSem: make(chan struct{}, 1)})
+	}
+}
+
+func (a *arrivals) startRoundLocked(r *round) {
+	for token := range a.waiting {
+		a.roundsByToken[token] = r
+	}
+	a.waiting = participantSet{}
+	close(a.nextRoundCh)
+	a.nextRoundCh = make(chan struct{})
+}
+
+// findRound returns a holder's round. If that is nil, call it again once nextRoundCh is closed.
+func (a *arrivals) findRound(token client.Token) (_ *round, nextRoundCh <-chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.roundsByToken[token], a.nextRoundCh
+}
