@@ -12,13 +12,18 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-const opStartRun = "start a run of"
+const (
+	opStartRun  = "start a run of"
+	opFinishRun = "finish a run of"
+)
 
 // Attempt is a run that this process has started.
 type Attempt struct {
 	client       *client.Client
 	grant        *client.Grant
 	runID, nonce string
+	// forcedReleaseErr is set once Finish has found that the lock was force-released, so that a retry fails too.
+	forcedReleaseErr error
 }
 
 // Begin records the start of a run, for a caller that manages its own exclusive grant. The caller
@@ -64,22 +69,61 @@ func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, op
 // Finish records the outcome. Do not report success for a job that was interrupted. Finish also
 // works after the grant has ended, unless the run was deleted or started again
 // (client.ReasonRunUnknown). After an error, the run may stay unfinished; Finish is safe to retry.
+//
+// If the grant appears valid, Finish confirms that with the server before it records a success. It returns
+// client.ErrLost if an operator has force-released the lock.
 func (a *Attempt) Finish(ctx context.Context, succeeded bool) error {
+	return a.finish(ctx, succeeded, a.grant.HeldUntil())
+}
+
+// finish implements Finish. heldUntil is the grant's validity when the job ended.
+func (a *Attempt) finish(ctx context.Context, succeeded bool, heldUntil time.Time) (err error) {
 	m := &lockstepv1.FinishRun{Path: a.grant.Path(), Id: a.runID, Nonce: a.nonce, Outcome: lockstepv1.RunState_RUN_STATE_FAILED}
 	if succeeded {
 		m.Outcome = lockstepv1.RunState_RUN_STATE_SUCCEEDED
+		err = a.checkNotForceReleased(ctx, heldUntil)
 	}
-	if err := a.sendWithRetry(ctx, "finish a run of",
-		&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: m}}); err != nil {
+	if err == nil {
+		err = a.sendWithRetry(ctx, opFinishRun, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: m}})
+	}
+	if err != nil {
 		return fmt.Errorf("recording run %q as %s: %w", a.runID, runStatesByProto[m.GetOutcome()], err)
 	}
 	return nil
 }
 
-// sendWithRetry retries a request during outages for as long as the grant is valid.
+// checkNotForceReleased asks the server, because the event that reports a forced release may not have
+// arrived yet. A grant that may have expired since the job ended passes the check.
+func (a *Attempt) checkNotForceReleased(ctx context.Context, heldUntil time.Time) error {
+	if a.forcedReleaseErr != nil || heldUntil.IsZero() {
+		return a.forcedReleaseErr
+	}
+	err := a.retryWhileHeld(ctx, func() error { return a.grant.Validate(ctx) })
+	if !errors.Is(err, client.ReasonNotHeld) && !errors.Is(err, client.ErrSessionExpired) {
+		if errors.Is(err, client.ErrLost) { // the server still has the grant
+			return nil
+		}
+		return err
+	}
+	if clientapi.Of(a.client).Clock().Now().Before(heldUntil) || errors.Is(context.Cause(a.grant.Context()), client.ReasonRevoked) {
+		a.forcedReleaseErr = &client.Error{
+			Op: opFinishRun, Path: a.grant.Path(), Err: client.ErrLost, Reason: client.ReasonRevoked, Detail: "the lock was force-released",
+		}
+	}
+	return a.forcedReleaseErr
+}
+
 func (a *Attempt) sendWithRetry(ctx context.Context, op string, frame *lockstepv1.ClientFrame) error {
-	for tries := 0; ; tries++ {
+	return a.retryWhileHeld(ctx, func() error {
 		_, err := clientapi.Of(a.client).SendRouted(ctx, op, a.grant.Path(), frame)
+		return err
+	})
+}
+
+// retryWhileHeld retries a request during outages for as long as the grant is valid.
+func (a *Attempt) retryWhileHeld(ctx context.Context, send func() error) error {
+	for tries := 0; ; tries++ {
+		err := send()
 		if !client.Retryable(err) || errors.Is(err, client.ReasonLimit) || !a.grant.Held() || !a.client.Backoff(ctx, tries) {
 			return err
 		}

@@ -101,6 +101,7 @@ func runUnderLock(ctx context.Context, c *client.Client, path string, status Sta
 func (a *Attempt) runJob(ctx context.Context, job Job) (err error) {
 	returned := false
 	defer func() {
+		heldUntil := a.grant.HeldUntil() // read first, so that a loss after the next checks cannot skip the validation
 		cause := context.Cause(ctx)
 		lost := context.Cause(a.grant.Context())
 		if errors.Is(cause, client.ErrLost) || errors.Is(cause, client.ReasonJeopardy) {
@@ -110,7 +111,7 @@ func (a *Attempt) runJob(ctx context.Context, job Job) (err error) {
 			err = cmp.Or(err, lost)
 			return // interrupted, so the run stays unfinished
 		}
-		if finishErr := a.Finish(context.WithoutCancel(ctx), returned && err == nil); finishErr != nil {
+		if finishErr := a.finish(context.WithoutCancel(ctx), returned && err == nil, heldUntil); finishErr != nil {
 			err = errors.Join(err, finishErr)
 		}
 	}()
