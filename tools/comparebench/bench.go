@@ -23,10 +23,11 @@ func (b *benchRunner) runExperiment(ctx context.Context, e experiment) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	b.logProgress("%s: starting %v", e.name, e.services)
+	names := b.selectServices(e)
+	b.logProgress("%s: starting %v", e.name, names)
 	b.servicesByName = map[string]service{}
-	for _, name := range e.services {
-		s, err := serviceStarters[name](serviceSetup{dir, b.lockstepdPath, b.workersDir, e.roundTripDelay})
+	for _, name := range names {
+		s, err := serviceStarters[name](serviceSetup{dir, b.lockstepdPath, b.baselinePath, b.workersDir, e.roundTripDelay})
 		if err != nil {
 			return err
 		}
@@ -38,6 +39,11 @@ func (b *benchRunner) runExperiment(ctx context.Context, e experiment) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
+	if s, ok := b.servicesByName[zooKeeperName]; ok {
+		if err := b.warmUpZooKeeper(ctx, s); err != nil {
+			return fmt.Errorf("warm up %s: %w", zooKeeperName, err)
+		}
+	}
 	before := b.results
 	err = e.run(b, ctx)
 	if err != nil {
@@ -45,6 +51,16 @@ func (b *benchRunner) runExperiment(ctx context.Context, e experiment) error {
 		b.logProgress("%s: %v", e.name, err)
 	}
 	return err
+}
+
+// newBenchCases returns a case for each configuration whose service is running.
+func (b *benchRunner) newBenchCases(row string, clients int, configs ...serviceConfig) (all []benchCase) {
+	for _, c := range configs {
+		if b.servicesByName[c.Service] != nil {
+			all = append(all, benchCase{row, clients, c})
+		}
+	}
+	return all
 }
 
 // measureInterleaved measures every case once per run, rotating the order between runs. Interleaving spreads

@@ -9,15 +9,19 @@ import (
 
 // Chart layout, in pixels.
 const (
-	panelWidth, chartHeight = 330, 400
-	plotLeft, plotWidth     = 60, 245
-	plotTop, plotHeight     = 80, 250
-	legendWidth             = 240
+	panelWidth, chartHeight      = 330, 440
+	plotLeft, plotWidth          = 60, 245
+	plotTop, plotHeight          = 120, 250
+	legendWidth, legendRowHeight = 245, 18
+	legendColumnCount            = 4
 )
 
 // lineStyles uses dash patterns so that lines are distinguishable without color.
 var lineStyles = map[serviceConfig]struct{ color, dashes string }{
 	configLockstepShared: {"#0b4f9e", "none"}, configLockstepPerClient: {"#45a5e6", "none"},
+	configBaselineShared: {"#000000", "1 5"}, configBaselinePerClient: {"#aaaaaa", "1 5"},
+	configZooKeeperShared: {"#006b4f", "12 3"}, configZooKeeperPerClient: {"#3cc49b", "12 3"},
+	configNATSShared: {"#8e3a7c", "8 3 2 3"}, configNATSPerClient: {"#dd8fc4", "8 3 2 3"},
 	configRedisPerClient: {"#d55e00", "7 4"}, configEtcdShared: {"#666666", "2 3"},
 }
 
@@ -64,29 +68,31 @@ func newLogAxis(values metricSeries) chartAxis {
 type svgChart struct {
 	strings.Builder
 	runResults
+	configs         []serviceConfig
 	clientCountAxis chartAxis
 }
 
 // renderChart draws throughput and latency against the number of clients.
 func renderChart(all runResults, counts []int) string {
 	d := &svgChart{runResults: all, clientCountAxis: chartAxis{scaleFunc: math.Log}}
+	d.configs = all.measuredConfigs(experimentLockCycles, comparedConfigs...)
 	for _, n := range counts {
 		d.clientCountAxis.ticks = append(d.clientCountAxis.ticks, float64(n))
 	}
 	d.addElement(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12" fill="#222">`,
 		3*panelWidth, chartHeight)
-	d.addElement(`<title>Throughput and latency of Lockstep, Redis and etcd against the number of clients</title>`)
+	d.addElement(`<title>Throughput and latency of Lockstep and other lock services against the number of clients</title>`)
 	d.addElement(`<rect width="100%%" height="100%%" fill="white"/>`)
-	for i, c := range comparedConfigs {
-		left := 24 + i*legendWidth
-		d.drawPolyline(c, fmt.Sprintf("%d,24 %d,24", left, left+28))
-		d.addElement(`<text x="%d" y="28">%v</text>`, left+34, c)
+	for i, c := range d.configs {
+		left, top := 16+i%legendColumnCount*legendWidth, 24+i/legendColumnCount*legendRowHeight
+		d.drawPolyline(c, fmt.Sprintf("%d,%d %d,%d", left, top, left+28, top))
+		d.addElement(`<text x="%d" y="%d">%v</text>`, left+34, top+4, c)
 	}
 	latency := newLogAxis(append(d.metricValues(metricAcquireP50), d.metricValues(metricAcquireP99)...))
 	d.drawPanel(0, "acquire/release cycles per second", metricCycleRate, newLinearAxis(d.metricValues(metricCycleRate)))
 	d.drawPanel(1, "acquire p50, ms", metricAcquireP50, latency)
 	d.drawPanel(2, "acquire p99, ms", metricAcquireP99, latency)
-	d.addElement(`<text x="24" y="%d" fill="#666">Lockstep and etcd have three nodes, Redis has one. All sync before responding. `+
+	d.addElement(`<text x="24" y="%d" fill="#666">Redis has one node, the others have three. All sync before responding. `+
 		`Points are medians; bars show the range across runs.</text>`, chartHeight-10)
 	d.addElement(`</svg>`)
 	return d.String()
@@ -118,7 +124,7 @@ func (sc *svgChart) drawPanel(position int, title string, q metric, yAxis chartA
 		sc.addElement(`<text x="%.1f" y="%d" text-anchor="middle">%s</text>`, x(n), plotHeight+18, formatThousands(int(n)))
 	}
 	sc.addElement(`<text x="%d" y="%d" text-anchor="middle">clients</text>`, plotWidth/2, plotHeight+36)
-	for _, c := range slices.Backward(comparedConfigs) {
+	for _, c := range slices.Backward(sc.configs) {
 		var points []string
 		for _, n := range sc.clientCountAxis.ticks {
 			s, color := sc.seriesFor(benchCase{experimentLockCycles, int(n), c}, q), lineStyles[c].color

@@ -31,13 +31,27 @@ type experiment struct {
 	roundTripDelay time.Duration
 }
 
-// Most experiments omit Redis because it has no queues or sessions.
+var (
+	replicatedServices = []string{lockstepName, zooKeeperName, natsName, etcdName}
+	sessionServices    = []string{lockstepName, zooKeeperName, etcdName}
+
+	// sharedConfigs is for experiments in which Lockstep shares its connections. ZooKeeper and NATS
+	// get both modes, because they process each connection's requests in order.
+	sharedConfigs = []serviceConfig{
+		configLockstepShared, configBaselineShared, configZooKeeperShared, configZooKeeperPerClient,
+		configNATSShared, configNATSPerClient, configEtcdShared,
+	}
+	perClientConfigs = []serviceConfig{
+		configLockstepPerClient, configBaselinePerClient, configZooKeeperPerClient, configNATSPerClient, configEtcdPerClient,
+	}
+)
+
 var experiments = []experiment{
-	{name: experimentLockCycles, services: []string{lockstepName, etcdName, redisName}, run: (*benchRunner).measureCycles},
-	{name: experimentHandOffs, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureHandOffs},
-	{name: experimentIdleCluster, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureIdleCluster},
-	{name: experimentIdleClients, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureIdleClients},
-	{name: experimentConnect, services: []string{lockstepName, etcdName}, run: (*benchRunner).measureConnect},
+	{name: experimentLockCycles, services: append([]string{redisName}, replicatedServices...), run: (*benchRunner).measureCycles},
+	{name: experimentHandOffs, services: replicatedServices, run: (*benchRunner).measureHandOffs},
+	{name: experimentIdleCluster, services: replicatedServices, run: (*benchRunner).measureIdleCluster},
+	{name: experimentIdleClients, services: sessionServices, run: (*benchRunner).measureIdleClients},
+	{name: experimentConnect, services: sessionServices, run: (*benchRunner).measureConnect},
 	{name: experimentOverload, services: []string{lockstepName}, run: (*benchRunner).measureOverload},
 	{name: experimentRedisPort, services: []string{leaderRedisPortName, redisName}, run: (*benchRunner).measureRedisPorts},
 	newRoundTripExperiment(2 * time.Millisecond),
@@ -45,21 +59,12 @@ var experiments = []experiment{
 	newRoundTripExperiment(80 * time.Millisecond),
 }
 
-func newBenchCases(row string, clients int, columns ...serviceConfig) (all []benchCase) {
-	for _, c := range columns {
-		all = append(all, benchCase{row, clients, c})
-	}
-	return all
-}
-
 func (b *benchRunner) measureCycles(ctx context.Context) error {
 	measure := func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 		return b.measureLoad(ctx, c, b.defaultTopology(c), b.warmupDuration)
 	}
 	for _, n := range b.clientCounts {
-		// Run Redis between the two configurations that it is compared with.
-		if err := b.measureInterleaved(ctx, newBenchCases(experimentLockCycles, n, configLockstepShared,
-			configRedisPerClient, configLockstepPerClient, configEtcdShared), measure); err != nil {
+		if err := b.measureInterleaved(ctx, b.newBenchCases(experimentLockCycles, n, comparedConfigs...), measure); err != nil {
 			return err
 		}
 	}
@@ -67,7 +72,7 @@ func (b *benchRunner) measureCycles(ctx context.Context) error {
 }
 
 func (b *benchRunner) measureHandOffs(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newBenchCases(experimentHandOffs, contenderCount, configLockstepShared, configEtcdShared),
+	return b.measureInterleaved(ctx, b.newBenchCases(experimentHandOffs, contenderCount, sharedConfigs...),
 		func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 			topology := b.defaultTopology(c)
 			topology.lockCount = 1
@@ -76,14 +81,13 @@ func (b *benchRunner) measureHandOffs(ctx context.Context) error {
 }
 
 func (b *benchRunner) measureIdleCluster(ctx context.Context) error {
-	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleCluster, 0, configLockstepPerClient, configEtcdPerClient), idleSampleDuration)
+	return b.measureIdleCPU(ctx, b.newBenchCases(experimentIdleCluster, 0, perClientConfigs...), idleSampleDuration)
 }
 
 // measureIdleClients measures the CPU cost of idle clients. It samples for a full TTL, because clients that
 // connect together send their heartbeats in bursts.
 func (b *benchRunner) measureIdleClients(ctx context.Context) error {
-	return b.measureIdleCPU(ctx, newBenchCases(experimentIdleClients, b.idleClientCount, configLockstepPerClient, configEtcdPerClient),
-		lockTTL)
+	return b.measureIdleCPU(ctx, b.newBenchCases(experimentIdleClients, b.idleClientCount, perClientConfigs...), lockTTL)
 }
 
 // measureIdleCPU measures all services concurrently, since they use too little CPU to affect each other.
@@ -117,7 +121,7 @@ func (b *benchRunner) measureIdleCPU(ctx context.Context, cells []benchCase, spa
 
 // measureConnect measures how long it takes for all clients to open a session, maxConcurrentDials at a time.
 func (b *benchRunner) measureConnect(ctx context.Context) error {
-	return b.measureInterleaved(ctx, newBenchCases(experimentConnect, b.idleClientCount, configLockstepPerClient, configEtcdPerClient),
+	return b.measureInterleaved(ctx, b.newBenchCases(experimentConnect, b.idleClientCount, perClientConfigs...),
 		func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 			topology, s := b.defaultTopology(c), b.servicesByName[c.Service]
 			before, began := s.serverCPUTime(), time.Now()
@@ -140,10 +144,11 @@ func (b *benchRunner) measureOverload(ctx context.Context) error {
 		}
 		return b.measureLoad(ctx, c, b.defaultTopology(c), warmup)
 	}
-	for _, column := range []serviceConfig{configLockstepShared, configLockstepPerClient} {
+	for _, isShared := range []bool{true, false} {
 		var all []benchCase
 		for _, n := range b.overloadClientCounts {
-			all = append(all, benchCase{experimentOverload, n, column})
+			all = append(all, b.newBenchCases(experimentOverload, n,
+				serviceConfig{lockstepName, isShared}, serviceConfig{baselineName, isShared})...)
 		}
 		if err := b.measureInterleaved(ctx, all, measure); err != nil {
 			return err

@@ -24,8 +24,6 @@ const (
 	// queueTime is how long a holder keeps the lock when handoff latency is measured, so that the waiter
 	// has joined the queue before the release.
 	queueTime = 25 * time.Millisecond
-	// zooKeeperWarmupCallerCount is enough to keep the servers busy even with a delay between them.
-	zooKeeperWarmupCallerCount = 256
 )
 
 // library is a Lockstep client and the ZooKeeper client that it is compared with.
@@ -43,7 +41,7 @@ var libraries = []library{
 		return []string{"node", dir + "/typescript/worker.js"}
 	}},
 	{"java", "Java", "Curator", func(dir string) []string {
-		classPath := fmt.Sprintf("%[1]s/classes:%[1]s/lockstep/*:%[1]s/zookeeper/*", filepath.Join(dir, "java"))
+		classPath := fmt.Sprintf("%[1]s/classes:%[1]s/lockstep/*:%[1]s/peers/*", filepath.Join(dir, "java"))
 		return []string{"java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", classPath, "Worker"}
 	}},
 }
@@ -66,11 +64,6 @@ func (l library) separatePaths(count int) (paths []string) {
 
 // measureLibraries runs the given experiments for each selected library.
 func (b *benchRunner) measureLibraries(ctx context.Context, experiments []string) error {
-	if s, ok := b.servicesByName[zooKeeperName]; ok {
-		if err := b.warmUpZooKeeper(ctx, s); err != nil {
-			return fmt.Errorf("warm up %s: %w", zooKeeperName, err)
-		}
-	}
 	for _, l := range b.libraries {
 		r := &libraryRunner{benchRunner: b, library: l, envs: map[string][]string{}, workers: map[string][]*worker{}}
 		if err := errors.Join(r.runExperiments(ctx, experiments), r.stopWorkers()); err != nil {
@@ -78,20 +71,6 @@ func (b *benchRunner) measureLibraries(ctx context.Context, experiments []string
 		}
 	}
 	return nil
-}
-
-func (b *benchRunner) warmUpZooKeeper(ctx context.Context, s service) error {
-	b.logProgress("warming up %s", zooKeeperName)
-	clients, err := connectClients(ctx, s, clientTopology{
-		clientCount: zooKeeperWarmupCallerCount, connCount: 4, lockCount: zooKeeperWarmupCallerCount,
-	})
-	if err != nil {
-		return err
-	}
-	defer clients.disconnect(ctx)
-	sample, err := clients.runLoad(ctx, 0 /* warmup */, b.jvmWarmupDuration)
-	b.logProgress("warmup: %v", sample)
-	return err
 }
 
 // libraryRunner measures one library and its peer. Its maps are keyed by service name.

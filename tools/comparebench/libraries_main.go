@@ -23,16 +23,17 @@ func parseLibraryFlags(args []string) (options, error) {
 	f := flag.NewFlagSet("peers "+librariesCommand, flag.ExitOnError)
 	clients := f.String("clients", strings.Join(knownClients, ","), "the Lockstep clients to measure")
 	rows := f.String("rows", strings.Join(knownRows, ","), "what to measure")
-	f.BoolVar(&o.skipsPeers, "no-peers", false, "leave out ZooKeeper and its clients")
+	o.addServiceFlags(f, zooKeeperName)
+	skipsPeers := f.Bool("no-peers", false, "the same as --services lockstep")
 	f.Var(&o.clientCounts, "callers", "caller `counts` for the cycles experiment")
 	f.IntVar(&o.repetitions, "runs", 3, "number of runs per measurement")
 	f.DurationVar(&o.duration, "duration", 2*time.Second, "duration of each load measurement")
 	f.DurationVar(&o.warmupDuration, "warmup", time.Second, "warmup time for each client process, except in Java")
-	f.DurationVar(&o.jvmWarmupDuration, "jvm-warmup", 30*time.Second, "warmup time for ZooKeeper; each Java client gets half of it")
-	f.StringVar(&o.lockstepdPath, "lockstepd", "bin/lockstepd", "the server to measure")
-	f.StringVar(&o.workersDir, "workers", "bin/workers", "the `directory` in which make bench-clients installed the workers")
 	f.StringVar(&o.jsonFile, "json", "", "write every measurement to this `file`")
 	_ = f.Parse(args) // exits on error
+	if *skipsPeers {
+		o.serviceNames = []string{lockstepName}
+	}
 	o.experimentNames = strings.Split(*rows, ",")
 	for _, row := range o.experimentNames {
 		if !slices.Contains(knownRows, row) {
@@ -56,9 +57,6 @@ func parseLibraryFlags(args []string) (options, error) {
 // reports the other.
 func compareLibraries(ctx context.Context, o options) error {
 	services := []string{lockstepName, zooKeeperName}
-	if o.skipsPeers {
-		services = services[:1]
-	}
 	b := &benchRunner{options: o, startTime: time.Now()}
 	var errs []error
 	runOnClusters := func(name string, delay time.Duration, rows []string) {

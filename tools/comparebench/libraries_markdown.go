@@ -20,17 +20,18 @@ func formatLibraryMarkdown(all runResults, o options) string {
 	}
 	r := &markdownReport{runResults: all, options: o}
 	fmt.Fprintf(r, "Medians of %d runs on %d cores.", o.repetitions, runtime.NumCPU())
-	if !o.skipsPeers {
-		r.WriteString(" Each cell has Lockstep's figure, the peer's, and their ratio.")
+	peers := r.measuredPeers()
+	if len(peers) > 0 {
+		r.WriteString(" Each cell has Lockstep's figure, and then each peer's with the ratio of the two.")
 	}
 	r.WriteString("\n")
 	header := []string{""}
 	for _, l := range o.libraries {
-		if o.skipsPeers {
-			header = append(header, l.title)
-		} else {
-			header = append(header, l.title+"; "+l.peer)
+		title := l.title
+		for _, service := range peers {
+			title += "; " + map[string]string{baselineName: baselineName, zooKeeperName: l.peer}[service]
 		}
+		header = append(header, title)
 	}
 	r.writeTableHeader(header...)
 	r.addRowPerCallerCount("Cycles per second", metricCycleRate)
@@ -47,6 +48,12 @@ func formatLibraryMarkdown(all runResults, o options) string {
 	r.addRowPerCallerCount("Server CPU per cycle, µs", metricServerCPUPerCycle)
 	r.addLibraryRow(libraryRow{"Process start to first lock, ms", experimentFirstLock, 1, metricFirstLock})
 	return r.String()
+}
+
+func (r *markdownReport) measuredPeers() []string {
+	return slices.DeleteFunc([]string{baselineName, zooKeeperName}, func(service string) bool {
+		return !slices.ContainsFunc(r.runResults, func(result runResult) bool { return result.Service == service })
+	})
 }
 
 func (r *markdownReport) librarySeries(l library, row libraryRow, service string) metricSeries {
@@ -67,13 +74,15 @@ func (r *markdownReport) addRowPerCallerCount(title string, q metric) {
 func (r *markdownReport) addLibraryRow(row libraryRow) {
 	fields := []string{row.title}
 	for _, l := range r.libraries {
-		ours, theirs := r.librarySeries(l, row, lockstepName), r.librarySeries(l, row, zooKeeperName)
+		ours := r.librarySeries(l, row, lockstepName)
 		if len(ours) == 0 {
 			return
 		}
 		cell := formatNumber(ours.median())
-		if len(theirs) > 0 {
-			cell += fmt.Sprintf("; %s (%sx)", formatNumber(theirs.median()), formatNumber(ours.median()/theirs.median()))
+		for _, service := range r.measuredPeers() {
+			if theirs := r.librarySeries(l, row, service); len(theirs) > 0 {
+				cell += fmt.Sprintf("; %s (%sx)", formatNumber(theirs.median()), formatNumber(ours.median()/theirs.median()))
+			}
 		}
 		fields = append(fields, cell)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"strconv"
 
@@ -36,12 +37,37 @@ func newLockstepCluster(dir string) *lockstepCluster {
 	}
 }
 
+func newLockstepTopology(addresses, adminAddresses []string) *localcluster.Topology {
+	plan := &localcluster.Topology{Cluster: localcluster.DefaultClusterName}
+	for i, address := range addresses {
+		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: address, AdminAddress: adminAddresses[i]})
+	}
+	return plan
+}
+
 func startLockstep(s serviceSetup) (service, error) {
 	if s.roundTripDelay > 0 {
 		return startRelayedLockstep(s)
 	}
+	free, err := freeAddresses(2 * clusterSize)
+	if err != nil {
+		return nil, err
+	}
+	// Choose the ports here, because two clusters that start together would pick the same ones.
 	c := newLockstepCluster(s.dir)
+	layout := localcluster.DirLayout{RootDir: c.dataDir}
+	if err := layout.WriteFiles(newLockstepTopology(free[:clusterSize], free[clusterSize:])); err != nil {
+		return nil, err
+	}
 	return c, c.start(s.dir, "lockstep", s.lockstepdPath, "dev", "--data", c.dataDir)
+}
+
+func startBaseline(s serviceSetup) (service, error) {
+	s.dir, s.lockstepdPath = filepath.Join(s.dir, baselineName), s.baselinePath
+	if err := os.Mkdir(s.dir, 0o700); err != nil {
+		return nil, err
+	}
+	return startLockstep(s)
 }
 
 func (c *lockstepCluster) checkReady(ctx context.Context) error {

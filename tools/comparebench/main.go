@@ -1,6 +1,6 @@
-// Command comparebench benchmarks Lockstep against etcd and Redis on one machine. A single load
-// generator drives each system through its usual Go client. It is a separate module to keep those
-// clients out of Lockstep's dependencies.
+// Command comparebench benchmarks Lockstep against ZooKeeper, NATS JetStream, etcd and Redis on one
+// machine. A single load generator drives each system through its usual Go client. It is a separate
+// module to keep those clients out of Lockstep's dependencies.
 //
 // With the argument "libraries", it instead compares each Lockstep client library with a ZooKeeper
 // client in the same language. That load comes from the programs in the workers directory.
@@ -11,6 +11,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log"
 	"os"
 	"os/signal"
 	"slices"
@@ -24,21 +25,54 @@ import (
 
 // options holds the command-line flags. See parseFlags for their descriptions.
 type options struct {
-	lockstepdPath                      string
-	experimentNames                    []string
-	clientCounts, overloadClientCounts clientCountsFlag
-	sharedConnCount                    int
-	idleClientCount                    int
-	repetitions                        int
-	duration, warmupDuration           time.Duration
-	roundTripDuration                  time.Duration
-	jsonFile, chartFile                string
+	lockstepdPath, baselinePath          string
+	workersDir                           string
+	serviceNames                         []string
+	experimentNames                      []string
+	clientCounts, overloadClientCounts   clientCountsFlag
+	sharedConnCount                      int
+	idleClientCount                      int
+	repetitions                          int
+	duration, warmupDuration             time.Duration
+	roundTripDuration, jvmWarmupDuration time.Duration
+	jsonFile, chartFile                  string
 
-	// These apply only to the comparison of client libraries. See parseLibraryFlags.
-	libraries         []library
-	workersDir        string
-	skipsPeers        bool
-	jvmWarmupDuration time.Duration
+	// libraries applies only to the comparison of client libraries. See parseLibraryFlags.
+	libraries []library
+}
+
+// addServiceFlags defines the flags that choose the services and say how to start them.
+func (o *options) addServiceFlags(f *flag.FlagSet, peers ...string) {
+	o.serviceNames = append([]string{lockstepName}, peers...)
+	known := strings.ToLower(strings.Join(o.serviceNames, ","))
+	f.Func("services", "the `services` to measure; Lockstep is always included (default "+known+")", func(text string) error {
+		o.serviceNames = []string{lockstepName}
+		for field := range strings.SplitSeq(text, ",") {
+			if i := slices.IndexFunc(peers, func(name string) bool { return strings.EqualFold(name, field) }); i >= 0 {
+				o.serviceNames = append(o.serviceNames, peers[i])
+			} else if !strings.EqualFold(lockstepName, field) {
+				return errors.New("expected one or more of " + known)
+			}
+		}
+		return nil
+	})
+	f.StringVar(&o.lockstepdPath, "lockstepd", "bin/lockstepd", "the server to measure")
+	f.StringVar(&o.baselinePath, "baseline", "", "a second lockstepd `binary` to compare with")
+	f.StringVar(&o.workersDir, "workers", "bin/workers", "the `directory` in which make installed ZooKeeper and the workers")
+	f.DurationVar(&o.jvmWarmupDuration, "jvm-warmup", 30*time.Second, "warmup time for ZooKeeper, and for each Java client")
+}
+
+// selectServices returns the services of an experiment that the flags have chosen.
+func (o *options) selectServices(e experiment) (names []string) {
+	for _, name := range e.services {
+		if name == leaderRedisPortName || slices.Contains(o.serviceNames, name) {
+			names = append(names, name)
+		}
+		if name == lockstepName && o.baselinePath != "" {
+			names = append(names, baselineName)
+		}
+	}
+	return names
 }
 
 // clientCountsFlag holds an ascending list.
@@ -63,9 +97,15 @@ func (f *clientCountsFlag) Set(text string) error {
 }
 
 func main() {
-	// This binary embeds etcd and re-executes itself to run the etcd nodes.
+	// This binary embeds etcd and NATS, and re-executes itself to run their nodes.
 	if len(os.Args) > 1 && os.Args[1] == etcdNodeCommand {
 		etcdmain.Main(os.Args[1:])
+		return
+	}
+	if len(os.Args) == 3 && os.Args[1] == natsNodeCommand {
+		if err := runNATSNode(os.Args[2]); err != nil {
+			log.Fatal(err)
+		}
 		return
 	}
 	args, parse, compare := os.Args[1:], parseFlags, run
@@ -95,7 +135,7 @@ func parseFlags(args []string) (options, error) {
 	}
 	f := flag.NewFlagSet("peers", flag.ExitOnError)
 	rows := f.String("rows", strings.Join(known, ","), "what to measure")
-	f.StringVar(&o.lockstepdPath, "lockstepd", "bin/lockstepd", "the server to measure")
+	o.addServiceFlags(f, zooKeeperName, natsName, etcdName, redisName)
 	f.Var(&o.clientCounts, "clients", "client `counts` for the pairs experiment")
 	f.Var(&o.overloadClientCounts, "overload", "client `counts` for the overload experiment")
 	f.IntVar(&o.idleClientCount, "many", 1000, "the number of clients for connect and idle-clients")
@@ -114,7 +154,7 @@ func parseFlags(args []string) (options, error) {
 		}
 	}
 	if o.repetitions < 1 || o.sharedConnCount < 1 || o.idleClientCount < 1 || o.duration <= 0 ||
-		o.roundTripDuration <= 0 || o.warmupDuration < 0 {
+		o.roundTripDuration <= 0 || o.jvmWarmupDuration <= 0 || o.warmupDuration < 0 {
 		return o, errors.New("runs, connections, clients and duration must be positive")
 	}
 	return o, nil
@@ -123,7 +163,7 @@ func parseFlags(args []string) (options, error) {
 // run executes the selected experiments. If one fails, it still reports the others.
 func run(ctx context.Context, o options) error {
 	chosen := slices.DeleteFunc(slices.Clone(experiments), func(e experiment) bool { return !slices.Contains(o.experimentNames, e.name) })
-	if slices.ContainsFunc(chosen, func(e experiment) bool { return slices.Contains(e.services, redisName) }) {
+	if slices.ContainsFunc(chosen, func(e experiment) bool { return slices.Contains(o.selectServices(e), redisName) }) {
 		if err := checkRedisInstalled(); err != nil {
 			return err
 		}

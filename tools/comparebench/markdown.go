@@ -8,8 +8,6 @@ import (
 	"strings"
 )
 
-var comparedConfigs = []serviceConfig{configLockstepShared, configLockstepPerClient, configRedisPerClient, configEtcdShared}
-
 type markdownReport struct {
 	strings.Builder
 	runResults
@@ -24,23 +22,20 @@ func formatMarkdown(all runResults, o options) string {
 	}
 	r := &markdownReport{runResults: all, options: o}
 	fmt.Fprintf(r, "Medians of %d runs on %d cores.\n", o.repetitions, runtime.NumCPU())
-	r.addRedisComparison()
-	r.addEtcdComparison()
+	r.addCycleRatios()
+	r.addPeerComparisons()
 	r.addOverloadRatios()
 	r.addRedisPortRatios()
 	r.addFairnessTable()
-	r.addRoundTripTable()
-	if r.hasExperiment(experimentLockCycles) {
-		r.addTable("cycles per second", experimentLockCycles, o.clientCounts, comparedConfigs, metricCycleRate)
-		r.addTable("acquire p50; p99, ms", experimentLockCycles, o.clientCounts, comparedConfigs, metricAcquireP50, metricAcquireP99)
-		r.addTable("CPU per cycle (servers; clients), µs",
-			experimentLockCycles, o.clientCounts, comparedConfigs, metricServerCPUPerCycle, metricClientCPUPerCycle)
-	}
-	if r.hasExperiment(experimentOverload) {
-		r.addTable("overload: cycles per second; acquire p99, ms",
-			experimentOverload, o.overloadClientCounts, comparedConfigs[:2], metricCycleRate, metricAcquireP99)
-	}
-	for _, name := range []string{lockstepName, leaderRedisPortName, followerRedisPortName, redisName, etcdName} {
+	r.addRoundTripTables()
+	r.addMetricTable(fmt.Sprintf("one lock, %d waiters", contenderCount), experimentHandOffs, contenderCount,
+		metricColumn{"cycles per second", metricCycleRate}, metricColumn{"grants to the last holder, %", metricReacquirePercent},
+		metricColumn{"acquire p99, ms", metricAcquireP99})
+	r.addTable("cycles per second", experimentLockCycles, o.clientCounts, metricCycleRate)
+	r.addTable("acquire p50; p99, ms", experimentLockCycles, o.clientCounts, metricAcquireP50, metricAcquireP99)
+	r.addTable("CPU per cycle (servers; clients), µs", experimentLockCycles, o.clientCounts, metricServerCPUPerCycle, metricClientCPUPerCycle)
+	r.addTable("overload: cycles per second; acquire p99, ms", experimentOverload, o.overloadClientCounts, metricCycleRate, metricAcquireP99)
+	for _, name := range slices.Concat(replicatedServices, []string{baselineName, leaderRedisPortName, followerRedisPortName, redisName}) {
 		if f, l := r.sumForService(name, metricFailedRequests), r.sumForService(name, metricLostSessions); name == lockstepName || f+l > 0 {
 			fmt.Fprintf(r, "\nIn all these measurements, %s failed %.0f requests and lost %.0f sessions.\n", name, f, l)
 		}
@@ -48,33 +43,31 @@ func formatMarkdown(all runResults, o options) string {
 	return r.String()
 }
 
-func (r *markdownReport) addRedisComparison() {
-	if !r.hasExperiment(experimentLockCycles) {
-		return
-	}
-	for _, c := range []serviceConfig{configLockstepPerClient, configLockstepShared} {
-		for _, n := range r.clientCounts {
-			if !c.SharedConnections || n > r.sharedConnCount {
-				r.addRatioRow(formatClientCount(n)+", "+c.connectionMode()+", of Redis",
-					benchCase{experimentLockCycles, n, c}, benchCase{experimentLockCycles, n, configRedisPerClient})
+// addCycleRatios compares Lockstep with each peer in the same connection mode.
+func (r *markdownReport) addCycleRatios() {
+	for _, n := range r.clientCounts {
+		for _, peer := range comparedConfigs {
+			if peer.Service != lockstepName {
+				r.addRatioRow(fmt.Sprintf("%s, relative to %v", formatClientCount(n), peer),
+					benchCase{experimentLockCycles, n, serviceConfig{lockstepName, peer.SharedConnections}},
+					benchCase{experimentLockCycles, n, peer})
 			}
 		}
 	}
-	n := slices.Max(r.clientCounts)
-	r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs",
-		benchCase{experimentLockCycles, n, configRedisPerClient}, metricServerCPUPerCycle)
 }
 
-func (r *markdownReport) addEtcdComparison() {
-	if r.hasExperiment(experimentHandOffs) {
-		r.addRatioRow(fmt.Sprintf("hand-offs of one lock with %d waiters, relative to etcd", contenderCount),
-			benchCase{experimentHandOffs, contenderCount, configLockstepShared}, benchCase{experimentHandOffs, contenderCount, configEtcdShared})
+func (r *markdownReport) addPeerComparisons() {
+	for _, peer := range sharedConfigs[1:] {
+		r.addRatioRow(fmt.Sprintf("one lock with %d waiters, relative to %v", contenderCount, peer),
+			benchCase{experimentHandOffs, contenderCount, configLockstepShared}, benchCase{experimentHandOffs, contenderCount, peer})
 	}
-	r.addComparisonRow("idle cluster of three, % of a core", benchCase{experimentIdleCluster, 0, configEtcdPerClient}, metricCPUPercent)
+	for _, n := range r.clientCounts {
+		r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs", experimentLockCycles, n, metricServerCPUPerCycle)
+	}
+	r.addComparisonRow("idle cluster of three, % of a core", experimentIdleCluster, 0, metricCPUPercent)
 	r.addComparisonRow(formatClientCount(r.idleClientCount)+" idle, a connection each, % of a core",
-		benchCase{experimentIdleClients, r.idleClientCount, configEtcdPerClient}, metricCPUPercent)
-	r.addComparisonRow(formatClientCount(r.idleClientCount)+" connect, s",
-		benchCase{experimentConnect, r.idleClientCount, configEtcdPerClient}, metricElapsedSeconds)
+		experimentIdleClients, r.idleClientCount, metricCPUPercent)
+	r.addComparisonRow(formatClientCount(r.idleClientCount)+" connect, s", experimentConnect, r.idleClientCount, metricElapsedSeconds)
 }
 
 func (r *markdownReport) addOverloadRatios() {
@@ -93,18 +86,26 @@ func (r *markdownReport) addOverloadRatios() {
 	}
 }
 
+// addRatioRow adds a row that compares the throughput of two cases, if both were measured.
 func (r *markdownReport) addRatioRow(label string, one, other benchCase) {
 	ours, theirs := r.seriesFor(one, metricCycleRate), r.seriesFor(other, metricCycleRate)
+	if len(ours) == 0 || len(theirs) == 0 {
+		return
+	}
 	r.addSummaryRow(label, ours.divideBy(theirs), formatNumber(ours.median())+" against "+formatNumber(theirs.median())+" a second")
 }
 
-// addComparisonRow adds a row that compares metric q between Lockstep and another system, if that
-// experiment was run.
-func (r *markdownReport) addComparisonRow(label string, peer benchCase, q metric) {
-	if r.hasExperiment(peer.Scenario) {
-		r.addSummaryRow(label, r.seriesFor(benchCase{peer.Scenario, peer.ClientCount, configLockstepPerClient}, q),
-			peer.Service+": "+formatNumber(r.seriesFor(peer, q).median()))
+// addComparisonRow adds a row that compares metric q between Lockstep and the other systems, with a
+// connection per client, if that experiment was run.
+func (r *markdownReport) addComparisonRow(label, row string, clientCount int, q metric) {
+	if !r.hasExperiment(row) {
+		return
 	}
+	var peers []string
+	for _, c := range r.measuredConfigs(row, slices.Concat(perClientConfigs[1:], []serviceConfig{configRedisPerClient})...) {
+		peers = append(peers, c.Service+": "+formatNumber(r.seriesFor(benchCase{row, clientCount, c}, q).median()))
+	}
+	r.addSummaryRow(label, r.seriesFor(benchCase{row, clientCount, configLockstepPerClient}, q), strings.Join(peers, "; "))
 }
 
 // addSummaryRow adds a row to the summary table, which is omitted if no experiment has a row in it.
@@ -116,20 +117,48 @@ func (r *markdownReport) addSummaryRow(label string, s metricSeries, baseline st
 	r.writeTableRow(label, formatNumber(s.median()), formatNumber(slices.Min(s))+" to "+formatNumber(slices.Max(s)), baseline)
 }
 
-func (r *markdownReport) addTable(title, row string, counts []int, columns []serviceConfig, quantities ...metric) {
+// addTable adds a table with a column for each client count, if the experiment was run.
+func (r *markdownReport) addTable(title, row string, counts []int, quantities ...metric) {
+	if !r.hasExperiment(row) {
+		return
+	}
 	names := []string{title}
-	for _, c := range columns {
-		names = append(names, c.String())
+	for _, n := range counts {
+		names = append(names, formatClientCount(n))
 	}
 	r.writeTableHeader(names...)
-	for _, n := range counts {
-		fields := []string{formatClientCount(n)}
-		for _, c := range columns {
+	for _, c := range r.measuredConfigs(row, comparedConfigs...) {
+		fields := []string{c.String()}
+		for _, n := range counts {
 			var values []string
 			for _, q := range quantities {
 				values = append(values, formatNumber(r.seriesFor(benchCase{row, n, c}, q).median()))
 			}
 			fields = append(fields, strings.Join(values, "; "))
+		}
+		r.writeTableRow(fields...)
+	}
+}
+
+type metricColumn struct {
+	title  string
+	metric metric
+}
+
+// addMetricTable adds a table with a column for each metric, if the experiment was run.
+func (r *markdownReport) addMetricTable(title, row string, clientCount int, columns ...metricColumn) {
+	if !r.hasExperiment(row) {
+		return
+	}
+	names := []string{title}
+	for _, column := range columns {
+		names = append(names, column.title)
+	}
+	r.writeTableHeader(names...)
+	for _, c := range r.measuredConfigs(row, comparedConfigs...) {
+		fields := []string{c.String()}
+		for _, column := range columns {
+			fields = append(fields, formatNumber(r.seriesFor(benchCase{row, clientCount, c}, column.metric).median()))
 		}
 		r.writeTableRow(fields...)
 	}

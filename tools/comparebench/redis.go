@@ -26,7 +26,7 @@ func (s *redisServer) setLockPattern(h lockUsagePattern) { s.usagePattern = h }
 func checkRedisInstalled() error {
 	if _, err := exec.LookPath(redisServerBinary); err != nil {
 		return errors.New(redisServerBinary +
-			" is not in PATH: install it (on Debian: apt install redis-server), or leave pairs and redis-port out of --rows")
+			" is not in PATH: install it (on Debian: apt install redis-server), or leave redis out of --services")
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (b *benchRunner) measureRedisPorts(ctx context.Context) error {
 	follower := *b.servicesByName[leaderRedisPortName].(*lockstepRedisPort)
 	follower.nodeIndex, b.servicesByName[followerRedisPortName] = 1, &follower
 	for _, l := range redisWorkloads {
-		all := newBenchCases(l.name, l.clientCount, configLeaderRedisPort, configRedisPerClient, configFollowerRedisPort)
+		all := b.newBenchCases(l.name, l.clientCount, configLeaderRedisPort, configRedisPerClient, configFollowerRedisPort)
 		err := b.measureInterleaved(ctx, all, func(ctx context.Context, c benchCase, _ int) (metricSample, error) {
 			topology := b.defaultTopology(c)
 			topology.lockCount = l.lockCount
@@ -84,10 +84,8 @@ func (b *benchRunner) measureRedisPorts(ctx context.Context) error {
 func (r *markdownReport) addRedisPortRatios() {
 	for _, c := range []serviceConfig{configLeaderRedisPort, configFollowerRedisPort} {
 		for _, l := range redisWorkloads {
-			if r.hasExperiment(l.name) {
-				r.addRatioRow(c.Service+": "+l.name+", of Redis",
-					benchCase{l.name, l.clientCount, c}, benchCase{l.name, l.clientCount, configRedisPerClient})
-			}
+			r.addRatioRow(c.Service+": "+l.name+", of Redis",
+				benchCase{l.name, l.clientCount, c}, benchCase{l.name, l.clientCount, configRedisPerClient})
 		}
 	}
 }
@@ -98,10 +96,15 @@ func (r *markdownReport) addFairnessTable() {
 	if len(polling) == 0 {
 		return
 	}
-	r.writeTableHeader("grants to the last holder, %; acquire p99, ms", leaderRedisPortName, redisName)
+	configs := r.measuredConfigs(polling[0].name, configLeaderRedisPort, configRedisPerClient)
+	header := []string{"grants to the last holder, %; acquire p99, ms"}
+	for _, c := range configs {
+		header = append(header, c.Service)
+	}
+	r.writeTableHeader(header...)
 	for _, l := range polling {
 		fields := []string{l.name}
-		for _, c := range []serviceConfig{configLeaderRedisPort, configRedisPerClient} {
+		for _, c := range configs {
 			key := benchCase{l.name, l.clientCount, c}
 			fields = append(fields, fmt.Sprintf("%.0f; %s",
 				r.seriesFor(key, metricReacquirePercent).median(), formatNumber(r.seriesFor(key, metricAcquireP99).median())))

@@ -54,12 +54,10 @@ func startRelayedLockstep(s serviceSetup) (service, error) {
 	// The relay does not delay the TCP handshake, which would give TCP a head start over QUIC.
 	r.BlockProtocol(relay.TCP)
 	c := &relayedLockstepCluster{newLockstepCluster(s.dir), r}
-	plan := &localcluster.Topology{Cluster: localcluster.DefaultClusterName}
 	for i := range clusterSize {
-		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: advertised[i], AdminAddress: admins[i]})
 		c.listenAddresses[advertised[i]] = listen[i]
 	}
-	if err := c.startNodes(s, plan); err != nil {
+	if err := c.startNodes(s, newLockstepTopology(advertised, admins)); err != nil {
 		c.stop()
 		return nil, err
 	}

@@ -63,6 +63,13 @@ func (rr runResults) hasExperiment(row string) bool {
 	return slices.ContainsFunc(rr, func(r runResult) bool { return r.Scenario == row })
 }
 
+// measuredConfigs returns the candidates that have results in an experiment.
+func (rr runResults) measuredConfigs(row string, candidates ...serviceConfig) []serviceConfig {
+	return slices.DeleteFunc(slices.Clone(candidates), func(c serviceConfig) bool {
+		return !slices.ContainsFunc(rr, func(r runResult) bool { return r.Scenario == row && r.serviceConfig == c })
+	})
+}
+
 func (rr runResults) seriesFor(c benchCase, q metric) (s metricSeries) {
 	for _, r := range rr {
 		if r.benchCase == c {

@@ -21,10 +21,9 @@ const (
 func newRoundTripExperiment(roundTrip time.Duration) experiment {
 	name := fmt.Sprint("rtt-", roundTrip)
 	return experiment{
-		name: name, services: []string{lockstepName, etcdName}, roundTripDelay: roundTrip,
+		name: name, services: replicatedServices, roundTripDelay: roundTrip,
 		run: func(b *benchRunner, ctx context.Context) error {
-			return b.measureInterleaved(ctx, newBenchCases(name, roundTripClientCount, configLockstepShared, configEtcdShared),
-				b.measureCyclesAndWrites)
+			return b.measureInterleaved(ctx, b.newBenchCases(name, roundTripClientCount, sharedConfigs...), b.measureCyclesAndWrites)
 		},
 	}
 }
@@ -104,22 +103,13 @@ func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration)
 	return metricSample{metricWriteP50: latencies[n/2].Seconds() * 1e3, metricWriteP95: latencies[n*95/100].Seconds() * 1e3}, nil
 }
 
-// addRoundTripTable adds a table with one row for each round-trip experiment that was run.
-func (r *markdownReport) addRoundTripTable() {
-	measured := slices.DeleteFunc(slices.Clone(experiments),
-		func(e experiment) bool { return e.roundTripDelay == 0 || !r.hasExperiment(e.name) })
-	if len(measured) == 0 {
-		return
-	}
-	r.writeTableHeader("Round trip between nodes", "Lockstep write p50; p95, ms", "etcd write p50; p95, ms",
-		"Lockstep cycles per second", "etcd cycles per second")
-	for _, e := range measured {
-		var latencies, cycles []string
-		for _, c := range newBenchCases(e.name, roundTripClientCount, configLockstepShared, configEtcdShared) {
-			latencies = append(latencies,
-				formatNumber(r.seriesFor(c, metricWriteP50).median())+"; "+formatNumber(r.seriesFor(c, metricWriteP95).median()))
-			cycles = append(cycles, formatNumber(r.seriesFor(c, metricCycleRate).median()))
+// addRoundTripTables adds a table for each round-trip experiment that was run.
+func (r *markdownReport) addRoundTripTables() {
+	for _, e := range experiments {
+		if e.roundTripDelay > 0 {
+			r.addMetricTable(fmt.Sprintf("%d ms between nodes", e.roundTripDelay.Milliseconds()), e.name, roundTripClientCount,
+				metricColumn{"write p50, ms", metricWriteP50}, metricColumn{"write p95, ms", metricWriteP95},
+				metricColumn{"cycles per second", metricCycleRate})
 		}
-		r.writeTableRow(slices.Concat([]string{fmt.Sprintf("%d ms", e.roundTripDelay.Milliseconds())}, latencies, cycles)...)
 	}
 }

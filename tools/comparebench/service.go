@@ -8,6 +8,8 @@ import (
 // The names of the services.
 const (
 	lockstepName          = "Lockstep"
+	baselineName          = "baseline" // another build of Lockstep
+	natsName              = "NATS"
 	etcdName              = "etcd"
 	redisName             = "Redis"
 	zooKeeperName         = "ZooKeeper"
@@ -40,14 +42,14 @@ type locker interface {
 }
 
 type serviceSetup struct {
-	dir, lockstepdPath, workersDir string
+	dir, lockstepdPath, baselinePath, workersDir string
 	// roundTripDelay is the delay to add between nodes. If it is zero, they connect directly.
 	roundTripDelay time.Duration
 }
 
 var serviceStarters = map[string]func(serviceSetup) (service, error){
 	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderRedisPortName: startRedisPort,
-	zooKeeperName: startZooKeeper,
+	zooKeeperName: startZooKeeper, natsName: startNATS, baselineName: startBaseline,
 }
 
 type serviceConfig struct {
@@ -56,14 +58,26 @@ type serviceConfig struct {
 }
 
 var (
-	configLockstepShared    = serviceConfig{lockstepName, true}
-	configLockstepPerClient = serviceConfig{lockstepName, false}
-	configEtcdShared        = serviceConfig{etcdName, true}
-	configEtcdPerClient     = serviceConfig{etcdName, false}
-	configRedisPerClient    = serviceConfig{redisName, false}
-	configLeaderRedisPort   = serviceConfig{leaderRedisPortName, false}
-	configFollowerRedisPort = serviceConfig{followerRedisPortName, false}
+	configLockstepShared     = serviceConfig{lockstepName, true}
+	configLockstepPerClient  = serviceConfig{lockstepName, false}
+	configBaselineShared     = serviceConfig{baselineName, true}
+	configBaselinePerClient  = serviceConfig{baselineName, false}
+	configZooKeeperShared    = serviceConfig{zooKeeperName, true}
+	configZooKeeperPerClient = serviceConfig{zooKeeperName, false}
+	configNATSShared         = serviceConfig{natsName, true}
+	configNATSPerClient      = serviceConfig{natsName, false}
+	configEtcdShared         = serviceConfig{etcdName, true}
+	configEtcdPerClient      = serviceConfig{etcdName, false}
+	configRedisPerClient     = serviceConfig{redisName, false}
+	configLeaderRedisPort    = serviceConfig{leaderRedisPortName, false}
+	configFollowerRedisPort  = serviceConfig{followerRedisPortName, false}
 )
+
+// comparedConfigs holds the columns of the tables and the lines of the chart.
+var comparedConfigs = []serviceConfig{
+	configLockstepShared, configLockstepPerClient, configBaselineShared, configBaselinePerClient,
+	configZooKeeperShared, configZooKeeperPerClient, configNATSShared, configNATSPerClient, configEtcdShared, configRedisPerClient,
+}
 
 func (c serviceConfig) String() string { return c.Service + ", " + c.connectionMode() }
 

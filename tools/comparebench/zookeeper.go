@@ -8,6 +8,7 @@ import (
 	"log"
 	"net"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,8 +20,16 @@ import (
 	"lockstep/chaos/process/relay"
 )
 
+const (
+	// zooKeeperWarmupClientCount is enough to keep the servers busy even with a delay between them.
+	zooKeeperWarmupClientCount = 256
+	// zooKeeperBufferBytes replaces the client's default of 3 MiB per connection, whose allocation
+	// would count as connection time.
+	zooKeeperBufferBytes = 64 << 10
+)
+
 // zooKeeperCluster is a cluster of three servers with the settings of zoo_sample.cfg, which include
-// fsync. It does not use TLS.
+// fsync, but without its limit of 60 connections per host. It does not use TLS.
 type zooKeeperCluster struct {
 	childProcesses
 	clientAddresses []string
@@ -31,6 +40,9 @@ type zooKeeperCluster struct {
 }
 
 func startZooKeeper(s serviceSetup) (service, error) {
+	if _, err := os.Stat(filepath.Join(s.workersDir, "java/peers")); err != nil {
+		return nil, fmt.Errorf("%w: install ZooKeeper with make bench-peers, or leave it out of --services", err)
+	}
 	free, err := freeAddresses(3 * clusterSize)
 	if err != nil {
 		return nil, err
@@ -60,7 +72,7 @@ func (c *zooKeeperCluster) startServer(s serviceSetup, index int, quorum, electi
 	name := "zookeeper-" + nodeName(index)
 	dir := filepath.Join(s.dir, name)
 	var config strings.Builder
-	fmt.Fprintf(&config, "tickTime=2000\ninitLimit=10\nsyncLimit=5\nadmin.enableServer=false\ndataDir=%s\n", dir)
+	fmt.Fprintf(&config, "tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxClientCnxns=0\nadmin.enableServer=false\ndataDir=%s\n", dir)
 	for i := range clusterSize {
 		_, electionPort, _ := strings.Cut(election[i], ":")
 		fmt.Fprintf(&config, "server.%d=%s:%s;%s\n", i+1, quorum[i], electionPort, c.clientAddresses[i])
@@ -71,7 +83,7 @@ func (c *zooKeeperCluster) startServer(s serviceSetup, index int, quorum, electi
 		return err
 	}
 	// The heap size is the default of zkServer.sh.
-	return c.start(s.dir, name, "java", "-Xmx1000m", "-cp", filepath.Join(s.workersDir, "java/zookeeper/*"),
+	return c.start(s.dir, name, "java", "-Xmx1000m", "-cp", filepath.Join(s.workersDir, "java/peers/*"),
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", configFile)
 }
 
@@ -123,18 +135,60 @@ func (c *zooKeeperCluster) workerEnv(ctx context.Context) ([]string, error) {
 	return []string{"ZOOKEEPER=" + c.leaderAddress}, err
 }
 
-func (c *zooKeeperCluster) dial(context.Context) (serviceConn, error) {
-	conn, _, err := zk.Connect([]string{c.leaderAddress}, lockTTL, zk.WithLogger(log.New(io.Discard, "", 0)))
+// warmUpZooKeeper runs each kind of load, so that the JVMs have compiled its code before it is measured.
+func (b *benchRunner) warmUpZooKeeper(ctx context.Context, s service) error {
+	const n = zooKeeperWarmupClientCount
+	topologies := []clientTopology{
+		{clientCount: 1, connCount: 1, lockCount: 1},
+		{clientCount: n, connCount: 4, lockCount: n},
+		{clientCount: contenderCount, connCount: contenderCount, lockCount: 1},
+		{clientCount: n, connCount: n, lockCount: n},
+	}
+	for _, topology := range topologies {
+		clients, err := connectClients(ctx, s, topology)
+		if err != nil {
+			return err
+		}
+		// A cold JVM can take seconds for its first cycle.
+		sample, err := clients.runLoad(ctx, 0 /* warmup */, max(2*time.Second, b.jvmWarmupDuration/time.Duration(len(topologies))))
+		clients.disconnect(ctx)
+		if err != nil {
+			return err
+		}
+		b.logProgress("warming up %s, %s: %v", zooKeeperName, formatClientCount(topology.clientCount), sample)
+	}
+	return nil
+}
+
+// dial returns once the connection has a session.
+func (c *zooKeeperCluster) dial(ctx context.Context) (serviceConn, error) {
+	conn, events, err := zk.Connect([]string{c.leaderAddress}, lockTTL, zk.WithLogger(log.New(io.Discard, "", 0)),
+		zk.WithMaxBufferSize(zooKeeperBufferBytes), zk.WithMaxConnBufferSize(zooKeeperBufferBytes))
 	if err != nil {
 		return nil, err
 	}
-	return zooKeeperConnection{conn}, nil
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for conn.State() != zk.StateHasSession {
+		select {
+		case <-events:
+		case <-ctx.Done():
+			conn.Close()
+			return nil, fmt.Errorf("open a session: %w", ctx.Err())
+		}
+	}
+	return zooKeeperConnection{conn, conn.SessionID()}, nil
 }
 
-type zooKeeperConnection struct{ conn *zk.Conn }
+type zooKeeperConnection struct {
+	conn           *zk.Conn
+	firstSessionID int64
+}
 
-func (c zooKeeperConnection) newLocker(_ context.Context, path string) (locker, error) {
-	return zooKeeperLocker{zk.NewLock(c.conn, path, zk.WorldACL(zk.PermAll))}, nil
+// newLocker drops the prefix that is new for each client set. The lock's parent node then exists after
+// the warmup, and creating it is not measured.
+func (c zooKeeperConnection) newLocker(_ context.Context, lockPath string) (locker, error) {
+	return zooKeeperLocker{c, zk.NewLock(c.conn, "/"+path.Base(lockPath), zk.WorldACL(zk.PermAll))}, nil
 }
 
 func (c zooKeeperConnection) Close() error {
@@ -143,8 +197,22 @@ func (c zooKeeperConnection) Close() error {
 }
 
 // zooKeeperLocker shares the session of its connection, as all ZooKeeper clients do.
-type zooKeeperLocker struct{ lock *zk.Lock }
+type zooKeeperLocker struct {
+	zooKeeperConnection
+	lock *zk.Lock
+}
 
-func (l zooKeeperLocker) acquire(context.Context) error    { return l.lock.Lock() }
-func (l zooKeeperLocker) release(context.Context) error    { return l.lock.Unlock() }
-func (l zooKeeperLocker) endSession(context.Context) error { return nil }
+func (l zooKeeperLocker) acquire(ctx context.Context) error {
+	defer context.AfterFunc(ctx, l.conn.Close)() // the only way to interrupt Lock
+	return l.lock.Lock()
+}
+
+func (l zooKeeperLocker) release(context.Context) error { return l.lock.Unlock() }
+
+// endSession leaves the session open until the connection closes.
+func (l zooKeeperLocker) endSession(context.Context) error {
+	if l.conn.SessionID() != l.firstSessionID {
+		return zk.ErrSessionExpired
+	}
+	return nil
+}

@@ -17,16 +17,17 @@ bench-http: service ## server CPU cost of the JSON API and the native protocol (
 bench-federation: service ## scaling to 2 and 4 clusters, and the pause during a move (Linux, as root)
 	$(GO) test -run '^$$' -bench Federation -benchtime 1x -count $(COUNT) -timeout 60m ./e2e
 
-# A separate module keeps etcd and Redis out of the product's dependencies.
-bench-peers: release ## compare with etcd and Redis; needs redis-server (PEERS_ARGS=--help)
-	cd tools/comparebench && $(GO) build -o $(abspath $(BIN))/peers .
-	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
-
 WORKERS := $(BIN)/workers
 WORKER_SOURCES := tools/comparebench/workers
+PEER_JARS := $(WORKERS)/java/peers/installed
 PYTHON_WORKER := $(WORKERS)/python/worker.py
 TYPESCRIPT_WORKER := $(WORKERS)/typescript/worker.js
 JAVA_WORKER := $(WORKERS)/java/classes/Worker.class
+
+# A separate module keeps the other services out of the product's dependencies.
+bench-peers: release $(PEER_JARS) ## compare with ZooKeeper, NATS, etcd and Redis; needs Maven and redis-server (PEERS_ARGS=--help)
+	cd tools/comparebench && $(GO) build -o $(abspath $(BIN))/peers .
+	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --workers $(WORKERS) --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
 
 bench-clients: $(PYTHON_WORKER) $(TYPESCRIPT_WORKER) $(JAVA_WORKER)
 bench-clients: service ## compare each client with a ZooKeeper client; needs Linux, Python, Node.js and Maven (PEERS_ARGS=--help)
@@ -46,16 +47,20 @@ $(TYPESCRIPT_WORKER): $(wildcard $(WORKER_SOURCES)/typescript/*.* $(addprefix cl
 	client/typescript/node_modules/.bin/tsc --project $(@D) --typeRoots client/typescript/node_modules/@types
 
 COPY_JARS = dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=$(abspath $(WORKERS))/java
-$(JAVA_WORKER): $(wildcard $(WORKER_SOURCES)/java/*.* client/java/pom.xml client/java/src/main/java/lockstep/client/*.java)
-	rm -rf $(WORKERS)/java
-	mvn -B -q -f $(WORKER_SOURCES)/java $(COPY_JARS)/zookeeper
+$(PEER_JARS): $(WORKER_SOURCES)/java/pom.xml
+	rm -rf $(@D)
+	mvn -B -q -f $(WORKER_SOURCES)/java $(COPY_JARS)/peers
+	touch $@
+
+$(JAVA_WORKER): $(PEER_JARS) $(wildcard $(WORKER_SOURCES)/java/*.java client/java/pom.xml client/java/src/main/java/lockstep/client/*.java)
+	rm -rf $(@D) $(WORKERS)/java/lockstep
 	mvn -B -q -f client/java package -Dmaven.test.skip $(COPY_JARS)/lockstep
 	cp client/java/target/lockstep-client-$(RELEASE).jar $(WORKERS)/java/lockstep
-	javac -Xlint:all,-try,-classfile,-path -Werror -cp '$(WORKERS)/java/lockstep/*:$(WORKERS)/java/zookeeper/*' -d $(@D) \
+	javac -Xlint:all,-try,-classfile,-path -Werror -cp '$(WORKERS)/java/lockstep/*:$(WORKERS)/java/peers/*' -d $(@D) \
 	  $(WORKER_SOURCES)/java/Worker.java
 
 # Part of client-lint. Building the TypeScript and Java workers checks their types. The Go test
-# names its files to avoid compiling etcd.
+# names its files to avoid compiling etcd and NATS.
 worker-check: $(PYTHON_LINTERS)/installed $(TYPESCRIPT_WORKER) $(JAVA_WORKER)
 	$(PYTHON_LINTERS)/bin/ruff check --no-cache --config client/python/ruff.toml $(WORKER_SOURCES)/python
 	MYPYPATH=client/python $(PYTHON_LINTERS)/bin/mypy --strict --cache-dir '$(abspath $(BIN))/mypy-worker' $(WORKER_SOURCES)/python

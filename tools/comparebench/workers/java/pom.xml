@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Lists the jars of Curator and the ZooKeeper server, which make bench-clients copies to bin/workers. -->
+<!-- Lists the jars of Curator and the ZooKeeper server, which make copies to bin/workers. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>lockstep</groupId>
