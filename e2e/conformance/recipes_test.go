@@ -7,6 +7,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -102,6 +103,26 @@ func TestInterruptedJobDoesNotSucceed(t *testing.T) {
 		job.ReleaseExpectingLoss()
 		c.StartCall("once /job run=a").Expect("error RunRejected unfinished")
 		c.MustAcquire("once /job run=a retry").Release()
+	})
+}
+
+// The job ends before the client hears about the forced release, and another holder may already have run.
+func TestJobDoesNotSucceedAfterUnnoticedForcedRelease(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		proxy, c := s.openProxiedClient("")
+		job := c.MustAcquire("once /job run=a")
+		jobEndedCh := make(chan struct{})
+		markJobEnded := sync.OnceFunc(func() { close(jobEndedCh) })
+		proxy.SetFilter(func(m *harness.Message) bool {
+			if m.IsRequest && m.Has("validate", "finishRun") {
+				markJobEnded()
+			}
+			return m.IsRequest || !m.Has("sessionEvents") || m.DelayUntil(jobEndedCh)
+		})
+		s.mustRunCLI("release /job --force --now")
+		job.StartFollowUpCall("release")
+		require.Regexp(s, "^error LockLost", job.NextEvent(), "the run was reported as successful")
+		require.Equal(s, "/job,a,unfinished,1", c.MustCall("runs /job"))
 	})
 }
 

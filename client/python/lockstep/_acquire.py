@@ -184,6 +184,21 @@ class SessionLockCall(LockCall):
         self.core.send_order.dequeue(self)
         return await self._await_valid_grant(session)
 
+    async def is_held_on_server(self, is_wanted: WantedCheck) -> bool:
+        """Does a linearizable read. The call must have been granted."""
+        session = self._session
+        assert session
+        try:
+            return (await session.call({"validate": self._build_validate(session)}, is_wanted))["validated"].get("held", False)
+        except Error:
+            if session.is_ended:
+                return False
+            raise
+
+    def _build_validate(self, session: Session) -> Validate:
+        path, fence = next(iter(self.record.fences.items()))
+        return {"session": session.session_id, "owner": self.record.owner, "path": path, "token": fence.token}
+
     def _discard_attempt(self) -> None:
         """Withdraws the last request in the background, because its cluster may never respond."""
         if not self.stopped:
@@ -205,9 +220,7 @@ class SessionLockCall(LockCall):
         try:
             if self.spec.hold and not record.hold:  # the grant event may have been delayed arbitrarily
                 hold = Countdown()
-                path, fence = next(iter(record.fences.items()))
-                request: Validate = {"session": session.session_id, "owner": record.owner, "path": path, "token": fence.token}
-                response = await session.call({"validate": {**request, "forHoldTime": True}}, self.is_wanted)
+                response = await session.call({"validate": {**self._build_validate(session), "forHoldTime": True}}, self.is_wanted)
                 hold.duration = int(response["validated"].get("holdRemainingNs", 0)) / 1e9 * HOLD_DRIFT_FACTOR
                 record.hold = hold
             if self.spec.value:

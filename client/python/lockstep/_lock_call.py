@@ -232,17 +232,16 @@ class LockCall(BackgroundCall[None]):
 
     def keep_for_running_jobs(self) -> None:
         """Called when the block exits. Queued jobs count too, because `wait` and `shield` do not pass a cancellation on."""
-
-        def on_done(job: object) -> None:
-            self.running_jobs.discard(job)
-            if self._is_stop_requested:
-                self.stop()
-            self.core.post(self.wake)
-
         for job in self._executor_jobs.copy() if self._executor_jobs and not self.core.is_inherited() else ():
             if not job.done():
                 self.running_jobs.add(job)
-                job.add_done_callback(on_done)
+                job.add_done_callback(self.remove_running_job)
+
+    def remove_running_job(self, job: object) -> None:
+        self.running_jobs.discard(job)
+        if self._is_stop_requested:
+            self.stop()
+        self.core.post(self.wake)
 
     def is_in_use(self) -> bool:
         """Reports whether the locks will stay held until the application acts."""

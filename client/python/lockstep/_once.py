@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Final
 lazy import inspect
 lazy from annotationlib import Format
 
+from ._acquire import SessionLockCall
 from ._block_value import BlockValue
 from ._clock import now
 from ._errors import Error, LockLost, NotAcquired, RunRejected, escape_control
 from ._grant import Grant
+from ._link import WantedCheck
 from ._lock import Lock
 from ._lock_call import LockCall
 from ._lock_spec import DAY, DECADE, Seconds, check_flags, check_seconds, check_wait
@@ -22,7 +24,7 @@ from ._runs import RunID, Schedule, build_run_query, parse_run, parse_timestamp
 from ._runtime import logger, make_blocking
 
 if TYPE_CHECKING:
-    from ._messages import ClientFrame, FinishRun, RunState, StartRun
+    from ._messages import ClientFrame, FinishRun, NodeFrame, RunState, StartRun
 
 _STATE_SUCCEEDED: Final = "RUN_STATE_SUCCEEDED"
 _STATE_FAILED: Final = "RUN_STATE_FAILED"
@@ -61,6 +63,31 @@ class _FinishRunRequest(_HolderRequest):
 
     def is_wanted(self) -> bool:
         return now() < self.deadline()
+
+
+class _RecordSuccessRequest(_FinishRunRequest):
+    """Validates the grant first, because the event that reports a forced release may not have arrived yet."""
+
+    def __init__(self, grant: Grant, request: ClientFrame) -> None:
+        self._valid_until = now() + grant._call.record.time_left()
+        grant._call.running_jobs.add(self)  # a release after a cancellation would look like a forced one
+        try:
+            super().__init__(grant, request)
+        except BaseException:
+            grant._call.remove_running_job(self)
+            raise
+
+    async def _send(self, is_wanted: WantedCheck) -> NodeFrame:
+        call = self._call
+        assert isinstance(call, SessionLockCall)
+        try:
+            is_held = await call.is_held_on_server(is_wanted)
+        finally:
+            call.remove_running_job(self)
+        _, reason = call.record.stop_cause or ("", "")
+        if not is_held and (now() < self._valid_until or reason == "broken"):  # otherwise it may have expired since the job ended
+            raise LockLost("its lock was force-released", "broken")
+        return await super()._send(is_wanted)
 
 
 class OnceCall:
@@ -215,13 +242,17 @@ class OnceCall:
             if loss := call.loss_error():
                 raise loss
         body: FinishRun = {"path": grant.path, "id": self._query["id"], "nonce": self._nonce, "outcome": outcome}
-        self._finish_request = _FinishRunRequest(grant, {"finishRun": body})
+        request_type = _RecordSuccessRequest if outcome == _STATE_SUCCEEDED else _FinishRunRequest
+        self._finish_request = request_type(grant, {"finishRun": body})
         self._succeeded = outcome == _STATE_SUCCEEDED
 
     async def _wait_until_recorded(self) -> None:
         try:
             if self._finish_request:
                 await self._finish_request.wait()
+        except LockLost as loss:
+            self._succeeded = False
+            raise LockLost(f"run {self._query['id']!r} of {self._query['path']} is not recorded as successful: {loss}", loss.reason) from None
         except Error as error:
             if self._succeeded:
                 raise type(error)(f"the job succeeded, but recording its outcome failed: {error}", error.reason) from None

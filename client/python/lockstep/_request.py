@@ -20,9 +20,11 @@ class RoutedRequest(BackgroundCall["NodeFrame"]):
 
     def __init__(self, core: ClientCore, path: str, request: ClientFrame, *, pin_once_sent: bool = False) -> None:
         super().__init__(core, RouteTarget(core.router, path))
-        self.start(
-            lambda is_wanted: self.target.call(lambda link, here: link.call(request, here), is_wanted, pin_once_sent=pin_once_sent)
-        )
+        self._request, self._pin_once_sent = request, pin_once_sent
+        self.start(self._send)
+
+    async def _send(self, is_wanted: WantedCheck) -> NodeFrame:
+        return await self.target.call(lambda link, here: link.call(self._request, here), is_wanted, pin_once_sent=self._pin_once_sent)
 
 
 class WaitingRequest(LockCall):

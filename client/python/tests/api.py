@@ -146,16 +146,18 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
 
     async def test_once_with_a_loss_after_the_job(self) -> None:
         grants: asyncio.Queue[lockstep.Grant] = asyncio.Queue()
-        call_once = ClusterLink.call_once
+        call_once, is_finishing = ClusterLink.call_once, threading.Event()
 
         async def never_finish(link: ClusterLink, request: Any) -> Any:
             if "finishRun" in request:
+                is_finishing.set()
                 raise lockstep.Unavailable("")
             return await call_once(link, request)
 
         with mock.patch.object(ClusterLink, "call_once", never_finish):
             ran = asyncio.create_task(client.once_async(self.path, "a", grants.put))
             grant = await grants.get()
+            await asyncio.to_thread(is_finishing.wait)
             run_cli("release", self.path, "--force", "--now")
             await grant.lost.wait_async()
         self.assertTrue(await ran)

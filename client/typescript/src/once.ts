@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import type { WorkerChannel } from "./channel.js";
+import { type Countdown, startCountdown, timeLeft } from "./clock.js";
 import { escapeControl, LockLostError, type LockstepError, NotAcquiredError, RunRejectedError, UnavailableError } from "./errors.js";
 import { frameOf } from "./grant.js";
 import type { HeldLocks } from "./held-locks.js";
@@ -126,12 +127,16 @@ export class RunAttempt {
     const { channel, grant, id } = this;
     // The job may have returned early if its lock or an enclosing lock was lost.
     const frame = frameOf(grant, channel);
+    const validity = startCountdown(frame.remainingMs());
     const loss = frame.invalidError() ?? frame.ownerLocks().find((held) => this.#heldLocks.includes(held) && held.lossError())?.lossError();
     if (loss) throw loss;
     const state = outcome === "failed" ? "RUN_STATE_FAILED" : "RUN_STATE_SUCCEEDED";
     const finishRun: FinishRun = { path: grant.path, id, nonce: this.#nonce, outcome: state };
+    let needsValidation = outcome === "succeeded";
     for (;;) {
       try {
+        if (needsValidation) await this.#checkNotForceReleased(frame.held, validity);
+        needsValidation = false;
         return void (await channel.call("sendRouted", grant.path, { finishRun }));
       } catch (error) {
         if (error instanceof UnavailableError && !frame.invalidError()) continue;
@@ -139,6 +144,13 @@ export class RunAttempt {
         throw new (constructor as typeof LockstepError)(`the job ${outcome}, but recording its outcome failed: ${message}`, reason);
       }
     }
+  }
+
+  /** Asks the server, because the event that reports a forced release may not have arrived yet. */
+  async #checkNotForceReleased(held: HeldLocks, validityAtJobEnd: Countdown): Promise<void> {
+    if (await this.channel.call("isHeldOnServer", held.id)) return;
+    const mayHaveExpired = !timeLeft(validityAtJobEnd) && held.granted.state.stopCause?.[1] !== "broken";
+    if (!mayHaveExpired) throw held.newLostError("it was force-released", "broken");
   }
 }
 

@@ -105,6 +105,20 @@ export class ClientCore implements CallContext {
     return this.#whileHeld(callID, async ({ session, record }, isWanted) => session?.extend(record, holdMs, isWanted));
   }
 
+  /** Does a linearizable read, even if the grant is no longer valid. */
+  async isHeldOnServer(_: number, callID: number) {
+    const call = this.#callsByID.get(callID);
+    if (!call?.session) return false;
+    const { session, record, target } = call;
+    const { path, token } = record.grants[0]!;
+    try {
+      return !!(await this.#withTimeout(target, (isWanted) => session.validate({ owner: record.owner, path, token }, isWanted))).held;
+    } catch (error) {
+      if (session.stream.isEnded) return false;
+      throw error;
+    }
+  }
+
   setGrantValue(_: number, callID: number, path: string, data: string, untilReleased: boolean) {
     return this.#whileHeld(callID, ({ session, record, target }, isWanted) => {
       const body = { path, token: record.grantFor(path).token, data, ephemeral: untilReleased && !!data };
