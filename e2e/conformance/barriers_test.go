@@ -61,6 +61,27 @@ func TestBarrierOpensForAllAndWaitsForItsRound(t *testing.T) {
 	})
 }
 
+// A client's participants share a watch, which must outlive the one that started it.
+func TestBarrierOpensAfterFirstParticipantCancels(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		c := s.openClient("")
+		canceled := c.StartCall("barrier /barrier count=3")
+		s.awaitHolders("/barrier", 1)
+		participants := []*DriverCall{c.StartCall("barrier /barrier count=3")}
+		s.awaitHolders("/barrier", 2)
+		canceled.StartFollowUpCall("cancel")
+		canceled.Expect("error Canceled")
+		s.awaitHolders("/barrier", 1)
+		participants = append(participants, c.StartCall("barrier /barrier count=3"), c.StartCall("barrier /barrier count=3"))
+		for _, p := range participants {
+			p.WaitHeld().StartFollowUpCall("release")
+		}
+		for _, p := range participants {
+			p.Expect("ok")
+		}
+	})
+}
+
 func TestBarrierFailsIfLockIsLostWhileWaiting(t *testing.T) {
 	runScenario(t, func(s *scenario) {
 		waiter := s.openClient("").StartCall("barrier /barrier count=2")

@@ -5,19 +5,23 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 
+from ._barrier_arrivals import Arrival, Round, track_holders
 from ._clock import now
-from ._errors import NotAcquired, Unavailable, ValueChanged
+from ._core import ClientCore
+from ._errors import Closed, NotAcquired, ValueChanged, copy_error
 from ._follow import Follower
 from ._grant import Grant
 from ._lock import Lock
 from ._lock_call import MIN_TIMEOUT
 from ._lock_spec import Seconds, check_wait
-from ._runtime import make_blocking
+from ._runtime import Latch, make_blocking
 from ._watch import Watch
 from ._watch_stream import Event
 
 if TYPE_CHECKING:
     from ._reads import Value
+
+_MAX_WAIT_SLICE = 3.0
 
 
 class _ValueClient(Protocol):
@@ -37,9 +41,22 @@ class _WaitLimit:
     async def read[T](self, watch: Watch[T], *, is_response: bool = False) -> T:
         """With `is_response`, the item only depends on the cluster, which gets as long as it does for a lock request."""
         try:
-            return await watch._read_before(max(self._deadline, self._started_at + MIN_TIMEOUT) if is_response else self._deadline)
+            return await watch._read_before(self._deadline_for(is_response=is_response))
         except TimeoutError:
             raise NotAcquired(self._message, "timed_out") from None
+
+    async def wait(self, core: ClientCore, latch: Latch, *, is_response: bool = False) -> None:
+        deadline = self._deadline_for(is_response=is_response)
+        while not await latch.wait_async(min(deadline - now(), _MAX_WAIT_SLICE)):
+            if core.is_inherited():
+                raise Closed("the barrier belongs to the parent process", "forked")
+            if core.closing:
+                raise Closed("the client is closed", "closed")
+            if now() >= deadline:
+                raise NotAcquired(self._message, "timed_out")
+
+    def _deadline_for(self, *, is_response: bool) -> float:
+        return max(self._deadline, self._started_at + MIN_TIMEOUT) if is_response else self._deadline
 
 
 class Gate:
@@ -75,76 +92,57 @@ class Gate:
     wait = make_blocking(wait_async)
 
 
-class _BarrierHolders:
-    def __init__(self, path: str, count: int) -> None:
-        self._path, self._count = path, count
-        self.tokens: set[int] = set()
-        self.own_token = 0
-
-    def is_open(self) -> bool:
-        return self.own_token in self.tokens and len(self.tokens) >= self._count
-
-    def apply_event(self, event: Event) -> Sequence[None]:
-        """Only wakes the participant for the end of a listing, its own grant and the opening."""
-        if self.own_token in event.holders:  # a gap before the grant, as after a move, cannot hide the opening
-            raise Unavailable(f"{self._path}: cannot tell whether the barrier opened while disconnected", "history_gone")
-        _track_holders(self.tokens, event)
-        return (None,) if event.kind == "current" or 0 < event.token == self.own_token or self.is_open() else ()
-
-
-class _Arrivals:
+class _Entry:
     """Waits for a barrier to open for one participant."""
 
     def __init__(self, lock: Lock, count: int) -> None:
-        self._path = lock._spec.paths[0]
-        self.limit = _WaitLimit(lock._spec.wait, f"{self._path}: timed out waiting for the other participants to enter")
-        self._holders = _BarrierHolders(self._path, count)
-        self.steps = Watch(lock._get_core, lock._get_core(), self._path, False, self._holders.apply_event)
+        path = lock._spec.paths[0]
+        self.limit = _WaitLimit(lock._spec.wait, f"{path}: timed out waiting for the other participants to enter")
+        self._arrival = Arrival(lock._get_core(), path, count)
+        self.close = self._arrival.close
 
     async def read_listing(self) -> None:
-        await self.limit.read(self.steps, is_response=True)
+        self._arrival.start()
+        await self.limit.wait(self._arrival.core, self._arrival.listed, is_response=True)
+        self._raise_watch_error()
 
-    async def wait_until_open(self, grant: Grant) -> set[int]:
-        """Returns the tokens of the participants."""
-        holders = self._holders
-        holders.own_token = grant.token
-        grant._call.lost.add_listener(self.steps.close)
-        with suppress(StopAsyncIteration):  # the lock was lost
-            while not holders.is_open():
-                await self.limit.read(self.steps, is_response=grant.token not in holders.tokens)
+    async def wait_until_open(self, grant: Grant) -> Round:
+        arrival = self._arrival
+        arrival.set_token(grant.token)
+        grant._call.lost.add_listener(arrival.close)
+        await self.limit.wait(arrival.core, arrival.seen, is_response=True)
+        await self.limit.wait(arrival.core, arrival.decided)
+        if not arrival.round:
+            self._raise_watch_error()
         grant.check()
-        return holders.tokens
+        assert arrival.round
+        arrival.close()
+        return arrival.round
+
+    def _raise_watch_error(self) -> None:
+        if self._arrival.core.closing:
+            raise Closed("the client is closed", "closed")
+        if self._arrival.error:
+            raise copy_error(self._arrival.error)
 
 
 class _Departures:
     """Reports whether the given participants have all left, at first and then once they have. Those of the next round do not count."""
 
-    def __init__(self, participants: set[int]) -> None:
+    def __init__(self, participants: frozenset[int]) -> None:
         self._participants = participants
         self._remaining: set[int] = set()
         self._has_reported = False
 
     def apply_event(self, event: Event) -> None:
         if event.kind != "granted" or event.token in self._participants:
-            _track_holders(self._remaining, event)
+            track_holders(self._remaining, event)
         if event.kind == "listed":
             self._remaining &= self._participants
 
     def take_report(self) -> Sequence[bool]:
         is_first, self._has_reported = not self._has_reported, True
         return (not self._remaining,) if is_first or not self._remaining else ()
-
-
-def _track_holders(tokens: set[int], event: Event) -> None:
-    match event.kind:
-        case "reset":
-            tokens.clear()
-        case "listed":
-            tokens.update(event.holders)
-        case "granted":
-            tokens.add(event.token)
-        case "grant_ended":
-            tokens.discard(event.token)
 
 
 class DoubleBarrier:
@@ -160,7 +158,7 @@ class DoubleBarrier:
         if count < 1:
             raise ValueError(f"count is {count}: must be at least 1")
         self._lock, self._count, self._leave_wait = lock, count, check_wait(leave_wait)
-        self._participants_by_grant: dict[Grant, set[int]] = {}
+        self._rounds_by_grant: dict[Grant, Round] = {}
 
     def __repr__(self) -> str:
         return f"DoubleBarrier({self._lock._spec.paths[0]!r}, {self._count})"
@@ -168,15 +166,14 @@ class DoubleBarrier:
     # Lock matches a block to its `with` statement by the stack, so these four methods must call its own directly.
 
     def __enter__(self) -> Grant:
-        arrivals, grant = _Arrivals(self._lock, self._count), None
-        try:  # Ctrl-C can also interrupt closing the watch
-            with arrivals.steps:
-                make_blocking(arrivals.read_listing)()
-                grant = self._lock._with_wait(arrivals.limit.time_left()).__enter__()
-                participants = make_blocking(arrivals.wait_until_open)(grant)
-            self._participants_by_grant[grant] = participants
+        entry, grant = _Entry(self._lock, self._count), None
+        try:
+            make_blocking(entry.read_listing)()
+            grant = self._lock._with_wait(entry.limit.time_left()).__enter__()
+            self._rounds_by_grant[grant] = make_blocking(entry.wait_until_open)(grant)
             return grant
         except BaseException as error:
+            entry.close()
             if grant:
                 grant._call.stop()  # no work has started, so it needs no margin
                 self._lock.__exit__(type(error), error, None)
@@ -184,37 +181,51 @@ class DoubleBarrier:
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         try:
-            participants = self._participants_by_grant.pop(self._lock._find_block(sys._getframe()).grant)
+            own_round = self._rounds_by_grant.pop(self._lock._find_block(sys._getframe()).grant)
         finally:
             self._lock.__exit__(kind, error, traceback)
         if error is None:
-            make_blocking(self._wait_for_departures)(participants)
+            make_blocking(self._wait_for_departures)(own_round)
 
     async def __aenter__(self) -> Grant:
-        arrivals = _Arrivals(self._lock, self._count)
-        with arrivals.steps:
-            await arrivals.read_listing()
-            grant = await self._lock._with_wait(arrivals.limit.time_left()).__aenter__()
-            try:
-                self._participants_by_grant[grant] = await arrivals.wait_until_open(grant)
-                return grant
-            except BaseException as error:
+        entry, grant = _Entry(self._lock, self._count), None
+        try:
+            await entry.read_listing()
+            grant = await self._lock._with_wait(entry.limit.time_left()).__aenter__()
+            self._rounds_by_grant[grant] = await entry.wait_until_open(grant)
+            return grant
+        except BaseException as error:
+            entry.close()
+            if grant:
                 grant._call.stop()
                 await self._lock.__aexit__(type(error), error, None)
-                raise
+            raise
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         try:
-            participants = self._participants_by_grant.pop(self._lock._find_block(sys._getframe()).grant)
+            own_round = self._rounds_by_grant.pop(self._lock._find_block(sys._getframe()).grant)
         finally:
             await self._lock.__aexit__(kind, error, traceback)
         if error is None:
-            await self._wait_for_departures(participants)
+            await self._wait_for_departures(own_round)
 
-    async def _wait_for_departures(self, participants: set[int]) -> None:
-        get_core, path = self._lock._get_core, self._lock._spec.paths[0]
+    async def _wait_for_departures(self, own_round: Round) -> None:
+        """A round's participants take turns, so that only one of them watches at a time. A short wait needs its own read."""
+        get_core, path, done = self._lock._get_core, self._lock._spec.paths[0], Latch()
         limit = _WaitLimit(self._leave_wait, f"{path}: left the barrier, but timed out waiting for the other participants to leave")
-        with Watch(get_core, get_core(), path, False, Follower(_Departures(participants))) as reports:
-            have_all_left = await limit.read(reports, is_response=True)
-            while not have_all_left:
-                have_all_left = await limit.read(reports)
+        try:
+            while self._leave_wait >= MIN_TIMEOUT and not own_round.have_all_left:
+                if (watcher_done := own_round.watcher_done.setdefault(None, done)) is done:
+                    break
+                await limit.wait(get_core(), watcher_done)
+            if own_round.have_all_left:
+                return
+            with Watch(get_core, get_core(), path, False, Follower(_Departures(own_round.tokens))) as reports:
+                have_all_left = await limit.read(reports, is_response=True)
+                while not have_all_left:
+                    have_all_left = await limit.read(reports)
+            own_round.have_all_left = True
+        finally:
+            if own_round.watcher_done.get(None) is done:
+                own_round.watcher_done.clear()
+            done.set()

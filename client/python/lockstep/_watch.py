@@ -20,7 +20,7 @@ _MAX_WAIT_SLICE = 3.0
 _RESTARTS_UNTIL_UNCONFIRMED = 5  # restarts in a row; a move needs one or two
 
 
-class _MergedWatch:
+class MergedWatch:
     """Runs in the background thread, and restarts with new listings when a cluster watch ends.
 
     An unreachable cluster delays only its own part of the listing and the "current" event.
@@ -117,7 +117,7 @@ class _MergedWatch:
 
 
 class _NextEventsCall(BackgroundCall[None]):
-    def __init__(self, core: ClientCore, target: RouteTarget, merged: _MergedWatch) -> None:
+    def __init__(self, core: ClientCore, target: RouteTarget, merged: MergedWatch) -> None:
         super().__init__(core, target)
         self._merged = merged
         self.start(lambda _: merged.fill_buffer())
@@ -139,7 +139,7 @@ class Watch[T]:
 
     def __init__(self, client: object, core: ClientCore, path: str, recursive: bool, select: Callable[[Event], Iterable[T]]) -> None:
         self._client, self._core, self._select = client, core, select
-        self._merged = _MergedWatch(core, (path, recursive))
+        self._merged = MergedWatch(core, (path, recursive))
         self._target = RouteTarget(core.router, path)
         self._pending_call = _NextEventsCall(self._core, self._target, self._merged)
 

@@ -76,7 +76,7 @@ class BarrierTest(ClusterTest):
 
     def test_ctrl_c_at_the_opening_releases_the_lock(self) -> None:
         def interrupt(frame: Any, *_: object) -> None:
-            if frame.f_code.co_qualname == "Watch.__exit__":
+            if frame.f_code.co_qualname == "Arrival.close":
                 raise KeyboardInterrupt  # this also ends the tracing
 
         sys.settrace(interrupt)

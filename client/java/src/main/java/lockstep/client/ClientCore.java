@@ -49,6 +49,8 @@ final class ClientCore {
     final Map<JobLease, Countdown> openLeases = new ConcurrentHashMap<>();
     /** It is thread-safe, so that readers can be woken even if the loop has crashed. */
     final Set<MergedWatch> watches = ConcurrentHashMap.newKeySet();
+    /** Guarded by its own monitor. */
+    final Map<BarrierArrivals.Key, BarrierArrivals> barrierArrivals = new HashMap<>();
     /** Completes after {@link #isClosing} is set. */
     final CompletableFuture<Void> closed = new CompletableFuture<>();
     volatile boolean isClosing;

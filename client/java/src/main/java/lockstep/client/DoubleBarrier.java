@@ -48,60 +48,42 @@ public final class DoubleBarrier {
     public Participant enter(Duration wait) throws InterruptedException {
         long deadline = Clock.now() + Arguments.checkWait(wait);
         while (true) {
-            MergedWatch watch = MergedWatch.start(core, scope, /* listsHolders= */ true);
-            try {
-                return enterOnce(watch, deadline);
+            BarrierArrivals.Waiter waiter = BarrierArrivals.addWaiter(core, new BarrierArrivals.Key(scope, count));
+            try (waiter) {
+                return enterOnce(waiter, deadline);
             } catch (RejectedException rejected) {
                 if (!Errors.isMove(rejected)) {
                     throw rejected;
                 }
+                waiter.unshare(); // it may be watching the old cluster
                 if (Clock.now() >= deadline) {
                     throw new NotAcquiredException(rejected.getMessage(), "moving");
                 }
-            } finally {
-                watch.close();
             }
             TimeUnit.NANOSECONDS.sleep(MOVE_RETRY_INTERVAL);
         }
     }
 
     /** The listing comes before the request, and from the same cluster, so that the last arrival cannot be missed. */
-    private Participant enterOnce(MergedWatch watch, long deadline) throws InterruptedException {
-        var holders = new HolderTokens();
-        long listingDeadline = Math.min(deadline + Call.RESPONSE_ALLOWANCE, Clock.now() + core.timeout);
-        while (!holders.isListed) {
-            WatchEvent event = watch.poll(listingDeadline - Clock.now());
-            if (event == null) {
-                throw new UnavailableException(scope.path() + ": the cluster is unavailable; run `lockstep status`", "");
-            }
-            holders.apply(event);
+    private Participant enterOnce(BarrierArrivals.Waiter waiter, long deadline) throws InterruptedException {
+        if (!waiter.awaitListing(Math.min(deadline + Call.RESPONSE_ALLOWANCE, Clock.now() + core.timeout))) {
+            throw new UnavailableException(scope.path() + ": the cluster is unavailable; run `lockstep status`", "");
         }
         Grant grant = acquirer.acquire(LockRequest.shared(scope.path()), Math.max(deadline - Clock.now(), 0), Acquirer.Kind.BARRIER);
         try {
-            grant.onLost(watch::report);
-            awaitOpening(watch, holders, grant, deadline);
-            return new Participant(core, grant, holders.tokens);
+            BarrierRound round = waiter.awaitRound(grant, deadline);
+            if (round == null) {
+                String arrivals = waiter.holderCount() + " of " + count + " participants";
+                throw new NotAcquiredException(scope.path() + ": timed out with " + arrivals + " at the barrier", "timed_out");
+            }
+            if (round == BarrierRound.UNKNOWN) {
+                throw new UnavailableException(scope.path() + ": events were missed, so the barrier may already have opened", "compacted");
+            }
+            grant.check();
+            return new Participant(core, grant, round);
         } catch (InterruptedException | RuntimeException failure) {
             var _ = grant.release();
             throw failure;
         }
-    }
-
-    private void awaitOpening(MergedWatch watch, HolderTokens holders, Grant grant, long deadline) throws InterruptedException {
-        Long ownToken = grant.token();
-        boolean hasArrived = false;
-        while (!hasArrived || holders.tokens.size() < count) {
-            WatchEvent event = watch.poll(deadline + (hasArrived ? 0 : Call.RESPONSE_ALLOWANCE) - Clock.now());
-            if (event == null) {
-                String arrivals = holders.tokens.size() + " of " + count + " participants";
-                throw new NotAcquiredException(scope.path() + ": timed out with " + arrivals + " at the barrier", "timed_out");
-            }
-            holders.apply(event);
-            hasArrived = holders.tokens.contains(ownToken);
-            if (hasArrived && !holders.isListed) { // a gap before the caller's own arrival hides nothing
-                throw new UnavailableException(scope.path() + ": events were missed, so the barrier may already have opened", "compacted");
-            }
-        }
-        grant.check();
     }
 }

@@ -3,6 +3,7 @@ package lockstep.client;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.Set;
+import java.util.concurrent.TimeUnit;
 
 /** A participant that has entered a {@link DoubleBarrier}. Call {@link #leave} after the work, and always close it. It is thread-safe. */
 public final class Participant implements AutoCloseable {
@@ -37,12 +38,12 @@ public final class Participant implements AutoCloseable {
 
     private final ClientCore core;
     private final Grant grant;
-    private final Set<Long> tokensAtOpening;
+    private final BarrierRound round;
 
-    Participant(ClientCore core, Grant grant, Set<Long> tokensAtOpening) {
+    Participant(ClientCore core, Grant grant, BarrierRound round) {
         this.core = core;
         this.grant = grant;
-        this.tokensAtOpening = tokensAtOpening;
+        this.round = round;
     }
 
     /** Returns the participant's grant. Once it is lost, the others may stop waiting for this participant. Do not close it. */
@@ -63,8 +64,23 @@ public final class Participant implements AutoCloseable {
     public boolean leave(Duration limit) throws InterruptedException {
         long deadline = Clock.now() + Arguments.checkWait(limit);
         close();
+        // The participants take turns watching. One that has no time left still checks once.
+        boolean hasTurn = round.watcherLock.tryLock(deadline - Clock.now(), TimeUnit.NANOSECONDS);
+        try {
+            if (!round.haveAllLeft && watchDepartures(deadline)) {
+                round.haveAllLeft = true;
+            }
+            return round.haveAllLeft;
+        } finally {
+            if (hasTurn) {
+                round.watcherLock.unlock();
+            }
+        }
+    }
+
+    private boolean watchDepartures(long deadline) throws InterruptedException {
         var scope = new RoutingTable.Scope(grant.path(), /* isRecursive= */ false);
-        try (var follower = new Follower<>(core, scope, /* listsHolders= */ true, new Departures(tokensAtOpening))) {
+        try (var follower = new Follower<>(core, scope, /* listsHolders= */ true, new Departures(round.tokens))) {
             return follower.await(deadline) != null;
         }
     }
