@@ -78,7 +78,7 @@ class RateLimiter:
     allow = make_blocking(allow_async)
 
     async def wait_async(self, permits: int = 1, *, wait: Seconds | None = None) -> None:
-        """Waits for permits in FIFO order. Raises NotAcquired as soon as it is clear that `wait` would be exceeded."""
+        """Waits for permits, in order of arrival at the cluster. Raises NotAcquired once `wait` is sure to be exceeded."""
         result = await self.take_async(permits, wait=wait)
         if not result:
             raise NotAcquired(f"{self._limit['path']}: rate limit exceeded, retry after {result.retry_after} s", "rate_limited")
@@ -167,11 +167,6 @@ class _TakePermitsCall(WaitingRequest):
                 await self._wait_for_decision()
 
     async def _wait_for_decision(self) -> None:
-        self.core.send_order.enqueue(self, self._limiter_keys)
-        while self.is_wanted() and self._wait_time_left() and self.core.send_order.find_blocker(self):
-            await self.record.changed.wait(self._wait_time_left())
-        if not self._wait_time_left():  # no need to queue, so let later calls proceed
-            self.core.send_order.dequeue(self)
         try:
             while await self._poll():
                 while self.is_wanted() and now() < self._next_poll_at:
@@ -185,10 +180,7 @@ class _TakePermitsCall(WaitingRequest):
         """Returns whether the request is still queued."""
         left = self._wait_time_left()
         self._body["waitNs"] = -1 if left == math.inf else math.ceil(left * 1e9)
-        try:
-            await super().acquire()
-        finally:
-            self.core.send_order.dequeue(self)
+        await super().acquire()
         self.target.link.progress_at, self.target.rejection = now(), None
         self._next_poll_at = now() + min(_parse_rate_result(self.response).retry_after, self._wait_time_left())
         return self.response["rateDecision"].get("queued", False)

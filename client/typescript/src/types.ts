@@ -279,7 +279,7 @@ export interface RateLimiter {
   allow(permits?: number): Promise<boolean>;
   /** Like `allow`, but returns the full result, and can wait. */
   take(permits?: number, options?: RateOptions): Promise<RateResult>;
-  /** Waits for permits in FIFO order. Rejects with NotAcquiredError as soon as it is clear that `waitMs` would be exceeded. */
+  /** Waits for permits, in order of arrival at the cluster. Rejects with NotAcquiredError once `waitMs` is sure to be exceeded. */
   wait(permits?: number, options?: RateOptions): Promise<void>;
   /** Returns a charge for `Client.takeAll`. */
   cost(permits: number): Charge;

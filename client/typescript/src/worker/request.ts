@@ -33,9 +33,8 @@ export class WaitingRequest extends LockCall {
     context: CallContext,
     spec: LockSpec,
     readonly frame: ClientFrame,
-    queueKeys: string[] = [],
   ) {
-    super(context, spec, queueKeys);
+    super(context, spec, [] /* queueKeys */);
   }
 
   protected async acquire(): Promise<void> {
@@ -67,7 +66,7 @@ export class TakePermitsCall extends WaitingRequest {
 
   constructor(context: CallContext, spec: LockSpec, limits: LimiterCharge[]) {
     const limiters = limits.map(({ path, periodMs, key }) => `rate ${path} ${periodMs} ${key}`);
-    super(context, spec, { takePermits: buildPermitsRequest(limits) }, [...new Set(limiters)]);
+    super(context, spec, { takePermits: buildPermitsRequest(limits) });
     this.#pollLimiterKey = JSON.stringify(limiters);
   }
 
@@ -88,9 +87,7 @@ export class TakePermitsCall extends WaitingRequest {
   }
 
   protected override async acquire(): Promise<void> {
-    while (this.isWanted() && this.waitLeftMs() > 0 && this.firstInSendOrder() !== this) await this.changed.wait(this.waitLeftMs());
     this.#mayBeQueued = this.waitLeftMs() > 0;
-    if (!this.#mayBeQueued) this.leaveSendQueues();
     while (await this.#poll()) {
       const pollAt = now() + Math.min(parseRateDecision(this.response.rateDecision!).retryAfterMs, this.waitLeftMs());
       this.attemptStartedAt = pollAt; // the pause between polls is not an outage
@@ -112,7 +109,6 @@ export class TakePermitsCall extends WaitingRequest {
     const left = Math.max(this.waitLeftMs(), 0);
     this.frame.takePermits!.waitNs = left === Infinity ? -1 : nanoseconds(Math.ceil(left));
     await super.acquire();
-    this.leaveSendQueues();
     this.target.link.progressAt = now();
     this.target.rejection = undefined;
     return !!this.response.rateDecision!.queued;
