@@ -39,7 +39,7 @@ type transcriptLine struct {
 }
 
 // StartDriver runs a driver for the duration of the test. env contains the cluster connection settings.
-func (l *Language) StartDriver(t *testing.T, env ...string) *Driver {
+func (l *Language) StartDriver(t testing.TB, env ...string) *Driver {
 	t.Helper()
 	d := &Driver{Language: l.Name, callsByID: map[string]*DriverCall{}}
 	var err error
@@ -97,7 +97,7 @@ func (d *Driver) transcriptByTestName(test string) (lines []string) {
 func (d *Driver) LogOutput() string { return strings.Join(d.transcriptByTestName(""), "\n") }
 
 // PrintOnFailure prints the last calls and events of t, and the end of the log, if t has failed.
-func (d *Driver) PrintOnFailure(t *testing.T) {
+func (d *Driver) PrintOnFailure(t testing.TB) {
 	t.Helper()
 	if !t.Failed() {
 		return
@@ -113,13 +113,13 @@ func (d *Driver) Signal(s syscall.Signal) { d.process.Signal(s) }
 // Client is a client object inside a driver. Its methods format a request like fmt.Sprintf.
 type Client struct {
 	*Driver
-	t  *testing.T
+	t  testing.TB
 	id string
 }
 
 // OpenClient creates a client with options such as "ttl=4". The default TTL is long enough that sessions
 // never expire during a test.
-func (d *Driver) OpenClient(t *testing.T, options string) Client {
+func (d *Driver) OpenClient(t testing.TB, options string) Client {
 	t.Helper()
 	open := d.WithoutClient(t).StartCall("open ttl=600 %s", options)
 	open.Expect("ok")
@@ -127,13 +127,13 @@ func (d *Driver) OpenClient(t *testing.T, options string) Client {
 }
 
 // WithoutClient returns a Client for the operations that need no client object.
-func (d *Driver) WithoutClient(t *testing.T) Client {
+func (d *Driver) WithoutClient(t testing.TB) Client {
 	t.Helper()
 	return Client{Driver: d, t: t}
 }
 
 // WithTest returns the same client, reporting failures to another test.
-func (c Client) WithTest(t *testing.T) Client {
+func (c Client) WithTest(t testing.TB) Client {
 	t.Helper()
 	c.t = t
 	return c

@@ -73,7 +73,7 @@ var Java = &Language{
 // Java cannot, so closing its client releases neither.
 func (l *Language) hasBareGrants() bool { return l != Java }
 
-func (l *Language) buildDriver(t *testing.T) string {
+func (l *Language) buildDriver(t testing.TB) string {
 	t.Helper()
 	for _, binary := range l.requiredBinaries {
 		testenv.FindBinaryOrSkip(t, binary)

@@ -81,15 +81,62 @@ class DriverCall:
 
     def run_blocking(self) -> None:
         try:
-            with self.build_lock() as grant:
-                if "closing" in self.args:
-                    self.client.close()
-                self.report_held(grant)
-                while job := self.thread_jobs.get():
-                    job()
-            self.emit("ok")
+            result = self.call_blocking_api()
+            self.emit("ok" if result is None else f"ok {result}")
         except Exception as error:
             self.emit_error(error)
+
+    def call_blocking_api(self) -> object:
+        """Except for locks, it supports only the arguments that BenchmarkGrowth uses."""
+        client, args, path = self.client, self.args, next(iter(self.paths), "")
+        match self.op:
+            case "lock" | "acquire":
+                self.run_blocking_block(self.build_lock())
+            case "elect":
+                self.run_blocking_block(client.elect(path, args["name"]))
+            case "barrier":
+                self.run_blocking_block(client.double_barrier(path, int(args["count"])))
+            case "once":
+                return int(client.once(path, args["run"], self.block_until_released))
+            case "join":
+                with client.group(path).join(args["name"], args["data"]) as member:
+                    self.emit(f"held {member.token} 0")
+                    self.thread_jobs.get()
+            case "lease":
+                return client.acquire_lease(path, ttl=float(args["ttl"])).secret
+            case "set":
+                return client.set_value(path, args["value"])
+            case "allow":
+                return int(self.limiter(path).allow())
+            case "wait":
+                self.limiter(path).wait()
+            case "gate-wait":
+                client.gate(path).wait()
+            case "watch":
+                for event in client.watch(path, recursive=True):
+                    self.report_event(event)
+            case "follow":
+                for value in client.follow_value(path):
+                    self.emit(f"value {value.version} {value.data.decode()}")
+            case "group":
+                for view in client.group(path).watch():
+                    self.emit(f"view {len(view)}")
+            case "close":
+                client.close()
+            case _:
+                raise NotImplementedError(self.op)
+        return None
+
+    def run_blocking_block(self, lock: lockstep.Lock | lockstep.DoubleBarrier) -> None:
+        with lock as grant:
+            self.block_until_released(grant)
+
+    def block_until_released(self, grant: lockstep.Grant) -> None:
+        if "closing" in self.args:
+            self.client.close()
+        self.report_held(grant)
+        while job := self.thread_jobs.get():
+            job()
 
     def parse_queue_options(self) -> dict[str, Any]:
         return {"priority": int(self.args.get("priority", 0)), "lock_delay": float(self.args.get("delay", 0))}
@@ -297,12 +344,17 @@ class DriverCall:
     async def op_watch(self) -> None:
         with self.client.watch(self.paths[0], recursive=True, confirm="confirm" in self.args) as events:
             async for event in events:
-                if event.kind in ("reset", "current", "confirmed", "unconfirmed"):
-                    self.emit(event.kind)
-                elif event.kind in ("listed", "value_set") and event.value.data:
-                    self.emit(f"value {event.path} {event.value.data.decode()}")
-                    if "step" in self.args:
-                        await self.jobs.get()
+                if self.report_event(event) and "step" in self.args:
+                    await self.jobs.get()
+
+    def report_event(self, event: lockstep.Event) -> bool:
+        """Returns whether the event has a value."""
+        if event.kind in ("reset", "current", "confirmed", "unconfirmed"):
+            self.emit(event.kind)
+        elif event.kind in ("listed", "value_set") and event.value.data:
+            self.emit(f"value {event.path} {event.value.data.decode()}")
+            return True
+        return False
 
     async def op_follow(self) -> None:
         async with self.client.follow_value(self.paths[0]) as values:

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/cache"
 	"lockstep/client/members"
 	"lockstep/client/once"
 )
@@ -34,6 +35,7 @@ type testRequest struct {
 	// An operation sets these fields before it emits an event, so calls made in response to that event
 	// can safely read them.
 	client             *client.Client
+	getCache           func() *cache.Cache
 	heldLocks          heldLocks
 	grant              *client.Grant
 	membership         *members.Membership

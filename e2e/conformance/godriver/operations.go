@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"sync"
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/cache"
 	"lockstep/client/election"
 )
 
@@ -21,6 +23,7 @@ func (c *testRequest) run(ctx context.Context) (result any, err error) {
 	switch c.op {
 	case "open":
 		c.client, err = client.Open(ctx, c.clientOptions()...)
+		c.getCache = sync.OnceValue(func() *cache.Cache { return cache.New(c.client, "/") })
 	case "forget":
 		c.clientOwner.client = nil
 	case "gc":
@@ -99,6 +102,10 @@ func (c *testRequest) runOnClient(ctx context.Context, cl *client.Client) (any, 
 	case "adopt":
 		return "", c.runAdoptLease(ctx, cl)
 	case "get":
+		if c.hasArg("cached") {
+			value, err := c.clientOwner.getCache().Value(ctx, c.lockPaths[0])
+			return string(value.Data), err
+		}
 		value, err := cl.Value(ctx, c.lockPaths[0])
 		return string(value.Data), err
 	case "set":
