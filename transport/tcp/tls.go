@@ -35,6 +35,12 @@ const (
 // overloadedAlertRecord is tlsAlertOverloaded encoded as a TLS record (RFC 8446, sections 5.1 and 6).
 var overloadedAlertRecord = []byte{21, 3, 3, 0, 2, 2, byte(tlsAlertOverloaded)}
 
+// clientKeyExchanges lists Go's defaults. Without an explicit list, crypto/tls also generates a P-384 key share
+// as a fallback. Nodes never use it, and it takes most of the CPU time of a process's first handshake.
+var clientKeyExchanges = []tls.CurveID{
+	tls.X25519MLKEM768, tls.SecP256r1MLKEM768, tls.SecP384r1MLKEM1024, tls.CurveP384, tls.CurveP521, tls.X25519, tls.CurveP256,
+}
+
 // NewTLSHandshaker returns a Handshaker that uses mutual TLS 1.3.
 //
 // In TLS 1.3, the client finishes its handshake before the server has verified the client certificate. The
@@ -80,7 +86,9 @@ func (m mutualTLS) withHTTPFallback(cfg *tls.Config, creds *certs.Credentials) *
 // Client implements Handshaker.
 func (m mutualTLS) Client(_ context.Context, socket net.Conn) (HandshakeResult, error) {
 	creds := m.auth.Credentials()
-	conn := tls.Client(socket, withFullSizeRecords(creds.ClientTLS(ALPNProtocol)))
+	cfg := withFullSizeRecords(creds.ClientTLS(ALPNProtocol))
+	cfg.CurvePreferences = clientKeyExchanges
+	conn := tls.Client(socket, cfg)
 	if err := handshakeWithALPN(conn); err != nil {
 		return HandshakeResult{}, classifyHandshakeError(creds, err)
 	}
