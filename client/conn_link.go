@@ -167,7 +167,8 @@ func (l *clusterLink) attachConn(c *conn) {
 	l.recordDialRoundLocked(nil)
 	l.nextLeaderCheckAt, l.nextRTTMeasureAt = now.Add(leaderCheckInterval), now.Add(rttMeasureInterval)
 	c.heartbeats, c.readLoopDoneCh = newHeartbeatStream(), make(chan struct{})
-	if !l.hasConnected {
+	isFirstConn := !l.hasConnected
+	if isFirstConn {
 		l.hasConnected = true
 		close(l.connectedCh)
 	}
@@ -182,7 +183,11 @@ func (l *clusterLink) attachConn(c *conn) {
 		l.cluster.goroutines.Go(func() { l.redialBeforeCertExpiry(c) })
 	}
 	l.watchHub.attachConn(c)
-	l.followLeader(c, c.welcome.GetLeader())
+	if isFirstConn {
+		l.followLeaderSoon(c)
+	} else {
+		l.followLeader(c, c.welcome.GetLeader())
+	}
 }
 
 // detachConn closes c and requeues its pending calls, which may or may not have taken effect.
