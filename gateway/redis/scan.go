@@ -2,6 +2,7 @@ package redis
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -22,7 +23,7 @@ const (
 	// maxScannedLocks is the maximum number of locks read per command.
 	maxScannedLocks = 100_000
 	maxPatternBytes = 512
-	// minScanCount is the minimum effective COUNT. Every SCAN call reads all candidates anyway, so it
+	// minScanCount is the minimum effective COUNT. A SCAN call may have to read all candidates, so it
 	// returns as many keys as a single DEL accepts.
 	minScanCount = engine.MaxKeysPerRequest
 	// scanMatchOverheadBytes is the number of bytes charged for each matching key, excluding its path.
@@ -61,14 +62,19 @@ func (c *conn) cmdScan(args []string) (reply, error) {
 	if err != nil {
 		return nullReply, err
 	}
-	names, err := c.matchingKeys(options.pattern)
+	position := scanPosition{principal: c.principal(), db: c.selectedDB, pattern: options.pattern, cursor: cursor}
+	listing, err := c.resumeScan(position)
 	if err != nil {
 		return nullReply, err
 	}
 	if !equalFold(options.keyType, "string") {
-		names = nil
+		listing.keys = nil
 	}
-	page, next := scanPageAt(names, cursor, max(options.count, minScanCount))
+	page, next := listing.popPage(max(options.count, minScanCount))
+	if next != 0 {
+		position.cursor = next
+		c.server.scanCache.put(position, listing)
+	}
 	return arrayReply(bulkReply(strconv.FormatUint(next, 10)), arrayReply(bulkReplies(page...)...)), nil
 }
 
@@ -100,29 +106,61 @@ func parseScanOptions(words []string) (s scanOptions, err error) {
 	return s, nil
 }
 
-// scanPageAt returns about count names starting at cursor, along with the next cursor (0 on the last page).
+// scanListing holds the keys that a scan has yet to return, in hash order.
 //
 // Client libraries parse cursors as numbers, so the cursor is a position in hash order rather than a
 // name. It is valid on any node and is unaffected by keys being added or removed.
-func scanPageAt(names []string, cursor uint64, count int64) (page []string, next uint64) {
-	type entry struct {
-		hash uint64
-		name string
+type scanListing struct {
+	keys []hashedKey
+	// sizeBytes includes the keys that were already returned, because they share an array with the rest.
+	sizeBytes int
+	expiresAt time.Time
+}
+
+type hashedKey struct {
+	hash uint64
+	name string
+}
+
+// resumeScan returns the keys at and after a position. It lists all keys unless the previous page left them in the cache.
+func (c *conn) resumeScan(position scanPosition) (scanListing, error) {
+	if listing, found := c.server.scanCache.take(position); found {
+		// Every page is subject to the quota, and reports an outage, a move or a lost permission.
+		_, err := c.listLocks(&lockstepv1.ListLocks{Prefix: c.databasePath(), Limit: 1})
+		return listing, err
 	}
-	var rest []entry
+	names, err := c.matchingKeys(position.pattern)
+	if err != nil {
+		return scanListing{}, err
+	}
+	listing := scanListing{expiresAt: c.server.clocks.Mono.Now().Add(scanListingTTL)}
 	for _, name := range names {
 		sum := sha256.Sum256([]byte(name))
-		if hash := binary.BigEndian.Uint64(sum[:]) >> 11; hash >= cursor { // JavaScript's numbers have 53 bits
-			rest = append(rest, entry{hash, name})
+		if hash := binary.BigEndian.Uint64(sum[:]) >> 11; hash >= position.cursor { // JavaScript's numbers have 53 bits
+			listing.keys = append(listing.keys, hashedKey{hash, name})
+			listing.sizeBytes += scanMatchOverheadBytes + len(name)
 		}
 	}
-	slices.SortFunc(rest, func(a, b entry) int { return cmp.Compare(a.hash, b.hash) })
-	for i, e := range rest {
-		if int64(i) >= count && e.hash != rest[i-1].hash {
-			return page, e.hash
+	slices.SortFunc(listing.keys, func(a, b hashedKey) int { return cmp.Compare(a.hash, b.hash) })
+	return listing, nil
+}
+
+// popPage removes and returns about count keys, along with the next cursor (0 on the last page).
+//
+// Any cursor between the two pages is correct. A random one also identifies the scan, so that it
+// does not resume from an older scan's listing, which would lack the keys created in between.
+func (l *scanListing) popPage(count int64) (page []string, next uint64) {
+	for i, key := range l.keys {
+		if int64(i) >= count && key.hash != l.keys[i-1].hash {
+			gap := key.hash - l.keys[i-1].hash
+			l.keys = l.keys[i:]
+			var random [8]byte
+			_, _ = rand.Read(random[:]) // it never fails
+			return page, key.hash - binary.BigEndian.Uint64(random[:])%gap
 		}
-		page = append(page, e.name)
+		page = append(page, key.name)
 	}
+	l.keys = nil
 	return page, 0
 }
 
@@ -151,7 +189,7 @@ func (c *conn) matchingKeys(pattern globPattern) (names []string, err error) {
 func (c *conn) forEachLockPath(pattern globPattern, visit func(path string)) error {
 	after, prefix := pattern.pathBounds(c.selectedDB)
 	for examined := 0; examined < maxScannedLocks; {
-		page, err := c.listLocks(&lockstepv1.ListLocks{Prefix: redisNamespace + "/" + strconv.Itoa(c.selectedDB), AfterPath: after})
+		page, err := c.listLocks(&lockstepv1.ListLocks{Prefix: c.databasePath(), AfterPath: after})
 		if err != nil {
 			return err
 		}
@@ -178,6 +216,8 @@ func (c *conn) forEachLockPath(pattern globPattern, visit func(path string)) err
 	}
 	return errScanTooLarge
 }
+
+func (c *conn) databasePath() string { return redisNamespace + "/" + strconv.Itoa(c.selectedDB) }
 
 func (c *conn) listLocks(m *lockstepv1.ListLocks) (*lockstepv1.LockList, error) {
 	f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}

@@ -5,7 +5,10 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,6 +35,76 @@ func TestScanCursorWorksAcrossNodes(t *testing.T) {
 		require.Equal(t, `"0"`, cursor)
 		require.ElementsMatch(t, numberedCopies(1200, `"task:#"`), found)
 	})
+}
+
+// scanPage returns a page of quoted keys and the next cursor.
+func scanPage(c *testClient, cursor string) (keys []string, next string) {
+	page := quotedElements(c.do("SCAN " + cursor))
+	return page[1:], page[0]
+}
+
+// finishScan returns the keys from cursor on. It uses a new connection for each page, like a pool.
+func (fix *fixture) finishScan(node, cursor string) (found []string) {
+	for cursor != `"0"` {
+		var keys []string
+		keys, cursor = scanPage(fix.dial("a", node), cursor)
+		found = append(found, keys...)
+	}
+	return found
+}
+
+func TestScanListsKeysOnceUntilListingExpires(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		c := b.dial("a", "n1")
+		c.pipeline(numberedCopies(1100, "SET old# v")...)
+		first, fast := scanPage(c, "0")
+		_, slow := scanPage(c, "0")
+		c.pipeline(numberedCopies(100, "SET new# v")...)
+		require.ElementsMatch(t, numberedCopies(1100, `"old#"`), append(first, b.finishScan("n1", fast)...))
+		clock.Sleep(scanListingTTL + time.Second)
+		cache := b.servers["n1"].scanCache
+		cache.mu.Lock()
+		assert.Empty(t, cache.scans)
+		assert.Empty(t, cache.bytesByPrincipal)
+		assert.Zero(t, cache.totalBytes)
+		cache.mu.Unlock()
+		require.Subset(t, append(first, b.finishScan("n1", slow)...), numberedCopies(1100, `"old#"`))
+	})
+}
+
+func TestScanDoesNotResumeFromOlderListing(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		c := b.dial("a", "n1")
+		c.pipeline(numberedCopies(600, "SET old# v")...)
+		first, _ := scanPage(c, "0")
+		require.Equal(t, "+OK", c.do("SET young v"))
+		again, cursor := scanPage(b.dial("a", "n2"), "0")
+		require.Equal(t, first, again, "the new key must be on the second page")
+		require.Contains(t, b.finishScan("n1", cursor), `"young"`)
+	})
+}
+
+func TestResumedScanChecksPermissions(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		c := b.dial("narrow", "n1")
+		c.pipeline(numberedCopies(600, "SET old# v")...)
+		_, cursor := scanPage(c, "0")
+		b.setUpACL(`rules {principal: "narrow" path: "/other" permissions: 1}`, "" /* change */)
+		require.Regexp(t, "^-NOPERM", c.do("SCAN "+cursor))
+	})
+}
+
+func TestScanCacheLimitsMemory(t *testing.T) {
+	cache := newScanCache(clockwork.NewFakeClock())
+	listing := scanListing{sizeBytes: maxScanCacheBytesPerPrincipal, expiresAt: cache.clock.Now().Add(time.Second)}
+	positions := []scanPosition{{principal: "a"}, {principal: "a", cursor: 1}, {principal: "b"}, {principal: "c"}}
+	for _, position := range positions {
+		cache.put(position, listing)
+	}
+	for i, want := range []bool{true, false, true, false} {
+		_, found := cache.take(positions[i])
+		require.Equal(t, want, found, positions[i])
+	}
 }
 
 func TestListingsAreFilteredByACL(t *testing.T) {

@@ -63,12 +63,13 @@ type Config struct {
 
 // Server serves RESP2 and RESP3. It is safe for concurrent use.
 type Server struct {
-	cfg      Config
-	node     Node
-	clocks   clocks.Clocks
-	logger   *slog.Logger
-	scripts  *fairshare.PerPrincipalCache[*lua.Script]
-	keyCache keyStateCache
+	cfg       Config
+	node      Node
+	clocks    clocks.Clocks
+	logger    *slog.Logger
+	scripts   *fairshare.PerPrincipalCache[*lua.Script]
+	keyCache  keyStateCache
+	scanCache *scanCache
 	// lightTaskSemaphore serializes short tasks from connections that have no CPU credit left. See runLightCPUTask.
 	lightTaskSemaphore *fairshare.FairSemaphore
 	callerPool         callerPool
@@ -96,6 +97,7 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	cfg.DatabaseCount = cmp.Or(cfg.DatabaseCount, DefaultDatabaseCount)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScriptCache[*lua.Script]()}
 	s.keyCache.hashSeed, s.callerPool.callersByPeer = maphash.MakeSeed(), map[transport.Peer]*sharedCaller{}
+	s.scanCache = newScanCache(clocks.Mono)
 	s.lightTaskSemaphore = fairshare.NewFairSemaphore(1)
 	s.socketsCtx, s.closeSockets = context.WithCancel(context.Background())
 	s.commandsCtx, s.stopCommands = context.WithCancel(s.socketsCtx)
