@@ -105,7 +105,7 @@ func (v *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) i
 		return v.view.Waiters(prefix, afterPath, afterWaiter)
 	}
 	return func(yield func(Waiter) bool) {
-		for w := range waiterInfosOf(v.readableLocks(prefix, afterPath), afterPath, afterWaiter) {
+		for w := range v.view.waiterInfosOf(v.readableLocks(prefix, afterPath), afterPath, afterWaiter) {
 			if !yield(v.redactWaiter(w)) {
 				return
 			}
@@ -139,12 +139,12 @@ func (v *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
 		return v.view.Sessions(after)
 	}
 	return func(yield func(SessionInfo) bool) {
-		var seen map[SessionID]visibleSessionCounts
+		var counter visibleCounter
 		for id, record := range cow.AllFrom(&v.view.sessions, after) {
 			if id == after {
 				continue
 			}
-			if info, visible := v.redactSession(record, &seen); visible && !yield(info) {
+			if info, visible := v.redactSession(record, &counter); visible && !yield(info) {
 				return
 			}
 		}
@@ -153,10 +153,10 @@ func (v *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
 
 // SessionsByID looks up sessions by ID, skipping any that are hidden from the principal.
 func (v *FilteredView) SessionsByID(ids []SessionID) (all []SessionInfo) {
-	var seen map[SessionID]visibleSessionCounts
+	var counter visibleCounter
 	for _, id := range ids {
 		if record, found := cow.Get(&v.view.sessions, id); found {
-			if info, visible := v.redactSession(record, &seen); visible {
+			if info, visible := v.redactSession(record, &counter); visible {
 				all = append(all, info)
 			}
 		}
@@ -186,20 +186,44 @@ func (v *FilteredView) LeaseExpiry(id SessionID) LogTime {
 	return g.extras().expiresAt
 }
 
-// maxLocksForDirectScan is the largest number of locks for which visibleCountsOf scans a session directly.
-const maxLocksForDirectScan = 4
+// maxLocksForFreeScan is the size up to which a session does not count toward visibleCounter.scannedLocks.
+const maxLocksForFreeScan = 4
 
-// visibleCountsOf counts a session's grants and waiters on readable paths. A large session may have
-// many hidden locks, so in that case it scans all readable locks once and caches the result in
-// seen. Small sessions are scanned directly, because a full scan per page would be too slow when
-// listing 100,000 leases.
-func (v *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visibleSessionCounts) (u visibleSessionCounts) {
-	if *seen == nil && record.grantCount+record.requestedLockCount > maxLocksForDirectScan {
-		*seen = v.allVisibleCounts()
+// visibleCounter is the state of visibleCountsOf during one read.
+type visibleCounter struct {
+	// scannedLocks is the total size of the large sessions so far. readableLocks is set at the first one.
+	scannedLocks, readableLocks int
+	allCounts                   map[SessionID]visibleSessionCounts
+}
+
+// visibleCountsOf counts a session's grants and waiters on readable paths. It scans the session, so that
+// a page of a listing does not cost a full scan. But sessions may have many hidden locks, so once that
+// would cost more than scanning all readable locks, it does that instead and keeps the result.
+func (v *FilteredView) visibleCountsOf(record *session, c *visibleCounter) visibleSessionCounts {
+	if size := int(record.grantCount + record.requestedLockCount); c.allCounts == nil && size > maxLocksForFreeScan {
+		if c.scannedLocks == 0 {
+			c.readableLocks = v.countReadableLocks()
+		}
+		c.scannedLocks += size
+		if c.scannedLocks > c.readableLocks {
+			c.allCounts = v.allVisibleCounts()
+		}
 	}
-	if *seen != nil {
-		return (*seen)[record.id]
+	if c.allCounts != nil {
+		return c.allCounts[record.id]
 	}
+	return v.scanVisibleCounts(record)
+}
+
+// countReadableLocks counts the readable locks without visiting them. The principal must not be able to read everything.
+func (v *FilteredView) countReadableLocks() (count int) {
+	for _, span := range v.permissions.ReadableSpans(rootPath) {
+		count += cow.CountBefore(&v.view.locks, span.To) - cow.CountBefore(&v.view.locks, span.From)
+	}
+	return count
+}
+
+func (v *FilteredView) scanVisibleCounts(record *session) (u visibleSessionCounts) {
 	for _, path := range record.grantsFrom(0) {
 		if v.CanRead(path) {
 			u.grants++
@@ -235,12 +259,12 @@ func (v *FilteredView) allVisibleCounts() map[SessionID]visibleSessionCounts {
 	return seen
 }
 
-func (v *FilteredView) redactSession(record *session, seen *map[SessionID]visibleSessionCounts) (SessionInfo, bool) {
+func (v *FilteredView) redactSession(record *session, counter *visibleCounter) (SessionInfo, bool) {
 	info := record.info()
 	if v.CanReadAll() || info.Principal == v.principal {
 		return info, true
 	}
-	u := v.visibleCountsOf(record, seen)
+	u := v.visibleCountsOf(record, counter)
 	info.Grants = u.grants
 	info.Waiters = u.waiters
 	info.LastGrantChange = Position{}

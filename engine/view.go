@@ -110,23 +110,29 @@ func (v *View) AllRules() iter.Seq2[string, Rules] {
 // Iteration resumes after afterWaiter on afterPath, or at the next path if that waiter has left the
 // queue. A paginated listing may therefore miss waiters, but never repeats one for the same lock.
 func (v *View) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
-	return waiterInfosOf(v.locksAtOrBelow(prefix, afterPath), afterPath, afterWaiter)
+	return v.waiterInfosOf(v.locksAtOrBelow(prefix, afterPath), afterPath, afterWaiter)
 }
 
-func waiterInfosOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
+func (v *View) waiterInfosOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
 	return func(yield func(Waiter) bool) {
 		for path, l := range all {
 			if l.queue == nil {
 				continue
 			}
-			skip := path == afterPath
-			ahead := 0
-			for _, w := range queue.All(&l.queue.waiters) {
-				if !skip && w.lockRequestFor(path) != nil && !yield(w.info(path, ahead)) {
-					return
+			waiters, ahead := queue.All(&l.queue.waiters), 0
+			if path == afterPath {
+				last, found := cow.Get(&v.waitersByID, afterWaiter)
+				if !found {
+					continue
 				}
-				if skip && w.id == afterWaiter {
-					skip = false
+				if _, isQueued := queue.Get(&l.queue.waiters, last.queueKey); !isQueued {
+					continue
+				}
+				waiters, ahead = queue.AllAfter(&l.queue.waiters, last.queueKey), queue.CountAhead(&l.queue.waiters, last.queueKey)+1
+			}
+			for _, w := range waiters {
+				if w.lockRequestFor(path) != nil && !yield(w.info(path, ahead)) {
+					return
 				}
 				ahead++
 			}

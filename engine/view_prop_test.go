@@ -288,7 +288,10 @@ func compareFilteredView(t *rapid.T, view *View, list authz.ACL, principal strin
 	require.Equal(t, sessions, shown)
 	counted := filtered.allVisibleCounts()
 	for id, record := range cow.All(&view.sessions) {
-		require.Equal(t, counted[id], filtered.visibleCountsOf(record, new(map[SessionID]visibleSessionCounts)), "session %d", id)
+		require.Equal(t, counted[id], filtered.scanVisibleCounts(record), "session %d", id)
+	}
+	if !filtered.CanReadAll() {
+		require.Len(t, maps.Collect(filtered.readableLocks(rootPath, "")), filtered.countReadableLocks())
 	}
 	listedRules := maps.Collect(filtered.AllRules())
 	for path := range view.AllRules() {

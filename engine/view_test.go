@@ -13,6 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 func TestViewMatchesEngine(t *testing.T) {
@@ -252,4 +254,27 @@ func TestDigestDetectsDivergedLocks(t *testing.T) {
 			seen[e.Digest()] = name
 		}
 	}
+}
+
+func TestVisibleCountsScanSessionsUntilFullScanIsCheaper(t *testing.T) {
+	e := New(Config{Epoch: 1, Limits: DefaultLimits()})
+	commands := []Command{&BecomeLeader{Node: "n1", Term: 1}}
+	for i, prefix := range []string{"/shown/a", "/shown/b", "/hidden/c"} {
+		commands = append(commands, newOpenCommand(byte(i+1)))
+		for k := range uint64(10) {
+			request := Request{Session: SessionID(i + 1), Sequence: k + 1}
+			commands = append(commands, &Acquire{Request: request, Owner: 1, Path: fmt.Sprint(prefix, k), Mode: Exclusive})
+		}
+	}
+	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: commands}})
+	require.EqualValues(t, 30, e.Counts().Locks)
+	rules := []authz.Rule{{Principal: "q", Path: "/shown", Permissions: authz.Read}}
+	e.acl = &versionedACL{ACL: authz.ACL{Rules: rules}, version: 1}
+	v := e.View().FilterFor("q")
+	var counter visibleCounter
+	for id, record := range cow.All(&v.view.sessions) {
+		assert.Equal(t, v.allVisibleCounts()[id], v.visibleCountsOf(record, &counter))
+		assert.Equal(t, id == 3, counter.allCounts != nil, "session %d", id)
+	}
+	assert.Len(t, counter.allCounts, 2)
 }

@@ -82,6 +82,17 @@ func All[W any](l *WaitQueue[W]) iter.Seq2[Key, W] {
 	}
 }
 
+// AllAfter yields the requests that are queued behind the given key, in order.
+func AllAfter[W any](l *WaitQueue[W], after Key) iter.Seq2[Key, W] {
+	return func(yield func(Key, W) bool) {
+		for k, p := range cow.AllFrom(&l.byKey, after) {
+			if k.Compare(after) != 0 && !yield(k, p.request) {
+				return
+			}
+		}
+	}
+}
+
 // First returns the first request.
 func First[W any](l *WaitQueue[W]) (W, bool) {
 	_, p, found := cow.Min(&l.byKey)
