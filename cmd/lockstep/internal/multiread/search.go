@@ -98,6 +98,7 @@ func StreamLocks(
 		p.limit = cmp.Or(s.Limit, maxResponseItems)
 	}
 	var before *routes.Table
+	holders := holderCache{}
 	p.emitPage = func(locks []client.LockInfo, progress render.PageInfo) error {
 		if before != nil || progress.HasMorePages && progress.ReadInfo.Cluster != "" {
 			after, _, err := admin.New(c).Routes(ctx, options...)
@@ -109,7 +110,7 @@ func StreamLocks(
 			}
 			before = after
 		}
-		sessions, err := inspect.New(c).FindSessions(ctx, render.CollectSessionIDs(locks, nil), options...)
+		sessions, err := holders.findSessions(ctx, c, render.CollectSessionIDs(locks, nil), options)
 		if err != nil {
 			return err
 		}
@@ -119,6 +120,32 @@ func StreamLocks(
 		return p.emitAll(c.ListLocks(ctx, s.Prefix, options...))
 	}
 	return searchLocks(ctx, c, s, options, p)
+}
+
+// holderCache keeps the sessions that may appear on several pages of a listing. If the principal cannot read
+// every path, looking up a session costs the server time for each lock that the session holds.
+type holderCache map[client.SessionID]inspect.SessionInfo
+
+// findSessions is like inspect.Client.FindSessions, but the results are not sorted.
+func (h holderCache) findSessions(
+	ctx context.Context, c *client.Cluster, ids []client.SessionID, opts []client.ReadOption,
+) ([]inspect.SessionInfo, error) {
+	var cached []inspect.SessionInfo
+	var unknown []client.SessionID
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		if s, found := h[id]; found {
+			cached = append(cached, s)
+		} else {
+			unknown = append(unknown, id)
+		}
+	}
+	fetched, err := inspect.New(c).FindSessions(ctx, unknown, opts...)
+	for _, s := range fetched {
+		if s.Grants > 1 && !s.IsLease {
+			h[s.Session] = s
+		}
+	}
+	return append(cached, fetched...), err
 }
 
 // searchLocks pages through the search results and passes each lock to p, with its complete list of holders.

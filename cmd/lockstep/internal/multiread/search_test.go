@@ -78,3 +78,24 @@ func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 		require.Len(t, l.Sessions, leases/2)
 	})
 }
+
+func TestHolderCacheReadsSessionWithSeveralLocksOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{NodeCount: 1})
+		c, _ := cluster.Connect(t)
+		several, other := cluster.Session(t), cluster.Session(t)
+		grants, err := several.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}).Acquire(t.Context())
+		require.NoError(t, err)
+		cache, ids := holderCache{}, []client.SessionID{several.ID(), other.ID(), several.ID()}
+		for _, want := range []int{2, 1} {
+			found, err := cache.findSessions(t.Context(), c.Home(), ids, nil)
+			require.NoError(t, err)
+			require.Len(t, found, want)
+			require.Equal(t, []any{several.ID(), uint32(2)}, []any{found[0].Session, found[0].Grants})
+			if want == 2 {
+				require.NoError(t, grants.Release(t.Context()))
+				require.NoError(t, other.End(t.Context()))
+			}
+		}
+	})
+}
