@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"lockstep/client"
 	"lockstep/client/admin"
@@ -143,18 +144,12 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 	defer cli.EndSession(out, session)
 	var released []render.RevokedGrant
 	for _, h := range lock.Holders {
-		if f.token != 0 && uint64(h.Token) != f.token {
-			continue
+		if f.token == 0 || uint64(h.Token) == f.token {
+			released = append(released, render.RevokedGrant{Grant: h, GrantedTime: read.WallTimeAt(h.GrantedAt), Now: lock.Now})
 		}
-		r := render.RevokedGrant{Grant: h, GrantedTime: read.WallTimeAt(h.GrantedAt), Now: lock.Now}
-		r.HasEnded, err = f.revokeGrant(ctx, session, path, h.Token)
-		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
-			err, r.HasEnded = nil, true // already released
-		}
-		if err != nil {
-			return nil, err
-		}
-		released = append(released, r)
+	}
+	if err := f.revokeGrants(ctx, session, path, released); err != nil {
+		return nil, err
 	}
 	if f.token != 0 && len(released) == 0 {
 		return nil, &client.Error{
@@ -176,10 +171,33 @@ func nameHolders(ctx context.Context, cluster *client.Cluster, released []render
 	}
 	sessions, _ := inspect.New(cluster).FindSessions(ctx, ids)
 	for i := range released {
-		if j := slices.IndexFunc(sessions, func(s inspect.SessionInfo) bool { return s.Session == released[i].Grant.Session }); j >= 0 {
+		j, found := slices.BinarySearchFunc(sessions, released[i].Grant.Session, func(s inspect.SessionInfo, id client.SessionID) int {
+			return cmp.Compare(s.Session, id)
+		})
+		if found {
 			released[i].Holder = render.FormatProcess(&sessions[j])
 		}
 	}
+}
+
+// revokeGrants revokes the grants and sets HasEnded. It sends the requests concurrently, so that they share commits.
+func (f *releaseFlags) revokeGrants(ctx context.Context, s *client.Session, path string, grants []render.RevokedGrant) error {
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(subtree.MaxConcurrentRequests)
+	for i := range grants {
+		group.Go(func() (err error) {
+			r := &grants[i]
+			r.HasEnded, err = f.revokeGrant(ctx, s, path, r.Grant.Token)
+			if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
+				err, r.HasEnded = nil, true // already released
+			}
+			return err
+		})
+		if groupCtx.Err() != nil {
+			break
+		}
+	}
+	return cmp.Or(group.Wait(), ctx.Err())
 }
 
 // revokeGrant revokes one grant and reports whether it was released immediately.

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	maxConcurrentRequests = 32
+	// MaxConcurrentRequests is the number of requests that a bulk change keeps in flight. It is the most that a session allows.
+	MaxConcurrentRequests = 64
 	// interruptGracePeriod is how long to wait for in-flight requests after an interrupt.
 	interruptGracePeriod = time.Second
 	progressInterval     = time.Second
@@ -84,7 +85,7 @@ type itemRequestFunc func(context.Context, *Item) (Outcome, error)
 // stops on any other error.
 func (c *BulkChange) applyToRemainingItems(ctx context.Context, send itemRequestFunc) error {
 	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(maxConcurrentRequests)
+	group.SetLimit(MaxConcurrentRequests)
 	requestCtx, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
 	context.AfterFunc(groupCtx, func() { time.AfterFunc(interruptGracePeriod, abandon) })

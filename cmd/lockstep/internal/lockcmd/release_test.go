@@ -1,0 +1,43 @@
+package lockcmd
+
+import (
+	"io"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/nodes/nodestest"
+)
+
+func TestForceReleaseSharesCommitsAmongHolders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const holders = 300
+		ctx := t.Context()
+		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
+		for range holders {
+			_, err := c.AcquireLease(ctx, client.LeaseRequest{Path: "/a", TTL: time.Hour}, client.WithMode(client.ModeShared))
+			require.NoError(t, err)
+		}
+		commitIndex := func() uint64 {
+			status, err := admin.New(c).Status(ctx, c.Home().Endpoints()[0])
+			require.NoError(t, err)
+			return status.CommitIndex
+		}
+		before := commitIndex()
+		released, err := forceRelease(ctx, cli.Output{Stdout: io.Discard, Stderr: io.Discard}, c, "/a", releaseFlags{skipHolderWait: true})
+		require.NoError(t, err)
+		require.Len(t, released, holders)
+		require.False(t, slices.ContainsFunc(released, isStillHeld))
+		require.Less(t, commitIndex()-before, uint64(holders/2))
+		lock, _, err := c.GetLock(ctx, "/a")
+		require.NoError(t, err)
+		require.Empty(t, lock.Holders)
+	})
+}
