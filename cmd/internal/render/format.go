@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v4"
 
 	"lockstep/client"
 	"lockstep/cmd/internal/cmdline"
@@ -147,46 +146,6 @@ func encodeItemWithWallTimes(w io.Writer, f Format, v any, toWallTime func(clien
 		return err
 	}
 	return writeJSONOrYAML(w, f, "---\n", compact.Bytes())
-}
-
-// toYAML converts JSON to YAML and keeps the names and order of the fields.
-func toYAML(data []byte) ([]byte, error) {
-	var node yaml.Node
-	if err := yaml.Unmarshal(data, &node); err != nil {
-		return nil, err
-	}
-	setYAMLBlockStyle(&node, map[string]bool{})
-	var b bytes.Buffer
-	encoder := yaml.NewEncoder(&b)
-	encoder.SetIndent(2)
-	if err := encoder.Encode(&node); err != nil {
-		return nil, err
-	}
-	err := encoder.Close()
-	return prose.EscapeJSON(b.Bytes()), err // YAML has the same escape sequences
-}
-
-// setYAMLBlockStyle converts a node from JSON style to plain YAML style. Strings remain quoted if
-// they need escaping or would parse as another type, such as a number. That check is expensive, so
-// its results are cached in plain.
-func setYAMLBlockStyle(node *yaml.Node, plain map[string]bool) {
-	if len(node.Content) > 0 {
-		node.Style = 0
-	}
-	if text := node.Value; node.Kind == yaml.ScalarNode && node.Tag == "!!str" {
-		if _, cached := plain[text]; !cached {
-			var parsed any
-			err := yaml.Unmarshal([]byte(text), &parsed)
-			_, isString := parsed.(string)
-			plain[text] = err == nil && isString && prose.EscapeMultiline(text) == text
-		}
-		if plain[text] {
-			node.Style = 0
-		}
-	}
-	for _, child := range node.Content {
-		setYAMLBlockStyle(child, plain)
-	}
 }
 
 // EncodeStreamItem writes one stream item as a line of JSON or a YAML document. It does not convert log times.

@@ -21,7 +21,7 @@ revoked:
   - principal: ann
     before: "2027-01-15T08:00:00Z"
   - principal: bob
-    serial: 5f0a
+    serial: "5f0a"
 version: 7
 principal: ops
 operator: true

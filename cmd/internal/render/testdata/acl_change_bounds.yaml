@@ -15,5 +15,5 @@ revoked:
   - principal: ann
     before: "2026-03-01T12:00:00Z"
   - serial: "91"
-  - password: 3f9a0c51d27e
+  - password: "3f9a0c51d27e"
 losses: []

@@ -11,7 +11,7 @@ records:
     held_ms: 5400000
     actor: alice
     actor_client: alice@laptop[12] release
-    reason: "it is stuck \e[2J"
+    reason: "it is stuck \x1b[2J"
     relay_node: n3
     epoch: 1
     index: 99
@@ -30,7 +30,7 @@ records:
     ordinal: 1
   - time: "2026-03-01T10:00:00Z"
     action: connection-rejected
-    host: 192.0.2.7:5000
+    host: "192.0.2.7:5000"
     reason: unknown authority
     lost_records: 3
     epoch: 1

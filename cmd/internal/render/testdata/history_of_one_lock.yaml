@@ -11,7 +11,7 @@ records:
     held_ms: 5400000
     actor: alice
     actor_client: alice@laptop[12] release
-    reason: "it is stuck \e[2J"
+    reason: "it is stuck \x1b[2J"
     relay_node: n3
     epoch: 1
     index: 99

@@ -41,7 +41,7 @@ locks:
     last_token: "9"
     now_ns: 0
     value:
-      text: 'long long long long long long long long long '
+      text: "long long long long long long long long long "
       version: "10"
   - path: /zz
     state: FREE

@@ -5,21 +5,20 @@ problems:
     severity: error
     node: n3
     message: "n3: no answer within 2s"
-    advice: start n3, or check its log and the network; if it is permanently lost,
-      see `lockstep members replace --help`
+    advice: start n3, or check its log and the network; if it is permanently lost, see `lockstep members replace --help`
 cluster: dev
-cluster_id: 6b1f0c9d
+cluster_id: "6b1f0c9d"
 epoch: 1
 quorum: true
 leader: n2
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     status:
       node: n1
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: follower
       term: 4
@@ -39,12 +38,12 @@ nodes:
       uptime_ns: 5580000000000
     lag_entries: 2
   - node: n2
-    address: 127.0.0.1:7412
+    address: "127.0.0.1:7412"
     status:
       node: n2
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: leader
       term: 4
@@ -64,6 +63,6 @@ nodes:
       uptime_ns: 5580000000000
     lag_entries: 0
   - node: n3
-    address: 127.0.0.1:7413
+    address: "127.0.0.1:7413"
     problem: no answer within 2s
     lag_entries: 0

@@ -3,8 +3,7 @@ summary: "2 of 2 nodes are up (leader: n2)"
 problems:
   - code: near_limit
     severity: warning
-    message: "the memory_bytes limit is 84% used (memory for grants, leases and waiters:
-      600.0 MiB of 710.0 MiB, largest: principal shop)"
+    message: "the memory_bytes limit is 84% used (memory for grants, leases and waiters: 600.0 MiB of 710.0 MiB, largest: principal shop)"
     advice: release unused locks, or add a cluster
   - code: near_limit
     severity: warning
@@ -12,18 +11,18 @@ problems:
     message: "the watches limit on n1 is 90% used (open watches: 9 of 10)"
     advice: watch a common prefix instead of many paths
 cluster: dev
-cluster_id: 6b1f0c9d
+cluster_id: "6b1f0c9d"
 epoch: 1
 quorum: true
 leader: n2
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     status:
       node: n1
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: follower
       term: 4
@@ -50,12 +49,12 @@ nodes:
           limit: 10
     lag_entries: 1
   - node: n2
-    address: 127.0.0.1:7412
+    address: "127.0.0.1:7412"
     status:
       node: n2
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: leader
       term: 4

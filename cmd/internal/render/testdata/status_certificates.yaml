@@ -7,18 +7,18 @@ problems:
     message: the certificate of node n2 expires in 12 days
     advice: renew it
 cluster: dev
-cluster_id: 6b1f0c9d
+cluster_id: "6b1f0c9d"
 epoch: 1
 quorum: true
 leader: n1
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     status:
       node: n1
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: leader
       term: 4
@@ -38,24 +38,24 @@ nodes:
       uptime_ns: 5580000000000
       certificates:
         valid_until: "2028-12-22T00:00:00Z"
-        issuer: 9f8e7d6c
+        issuer: "9f8e7d6c"
         cas:
-          - id: 0a1b2c3d
+          - id: "0a1b2c3d"
             name: dev authority
             valid_until: "2027-01-11T00:00:00Z"
             clients: 3
-          - id: 9f8e7d6c
+          - id: "9f8e7d6c"
             name: dev authority
             valid_until: "2036-12-22T00:00:00Z"
             clients: 1
     lag_entries: 0
   - node: n2
-    address: 127.0.0.1:7412
+    address: "127.0.0.1:7412"
     status:
       node: n2
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: follower
       term: 4
@@ -75,9 +75,9 @@ nodes:
       uptime_ns: 5580000000000
       certificates:
         valid_until: "2027-01-03T00:00:00Z"
-        issuer: 0a1b2c3d
+        issuer: "0a1b2c3d"
         cas:
-          - id: 0a1b2c3d
+          - id: "0a1b2c3d"
             name: dev authority
             valid_until: "2027-01-11T00:00:00Z"
             clients: 3
@@ -89,12 +89,12 @@ nodes:
           advice: renew it
     lag_entries: 0
   - node: n3
-    address: 127.0.0.1:7413
+    address: "127.0.0.1:7413"
     status:
       node: n3
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: follower
       term: 4
@@ -114,7 +114,7 @@ nodes:
       uptime_ns: 5580000000000
     lag_entries: 0
 cas:
-  - id: 0a1b2c3d
+  - id: "0a1b2c3d"
     name: dev authority
     valid_until: "2027-01-11T00:00:00Z"
     trusted_by:
@@ -123,7 +123,7 @@ cas:
     nodes:
       - n2
     clients: 6
-  - id: 9f8e7d6c
+  - id: "9f8e7d6c"
     name: dev authority
     valid_until: "2036-12-22T00:00:00Z"
     trusted_by:

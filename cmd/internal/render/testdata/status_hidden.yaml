@@ -2,18 +2,18 @@ health: OK
 summary: "1 of 1 nodes are up (leader: n1)"
 problems: []
 cluster: dev
-cluster_id: 6b1f0c9d
+cluster_id: "6b1f0c9d"
 epoch: 1
 quorum: true
 leader: n1
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     status:
       node: n1
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: leader
       term: 4

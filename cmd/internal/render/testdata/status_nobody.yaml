@@ -4,8 +4,7 @@ problems:
   - code: no_quorum
     severity: critical
     message: no node is responding
-    advice: start the nodes, or check the network; `lockstep config` shows the endpoints
-      in use
+    advice: start the nodes, or check the network; `lockstep config` shows the endpoints in use
   - code: unreachable
     severity: error
     node: n1
@@ -16,6 +15,6 @@ epoch: 0
 quorum: false
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     problem: no answer within 2s
     lag_entries: 0

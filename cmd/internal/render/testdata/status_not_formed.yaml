@@ -19,7 +19,7 @@ epoch: 1
 quorum: false
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     status:
       node: n1
       version: v1
@@ -49,6 +49,6 @@ nodes:
           message: n1 waits for n2
     lag_entries: 0
   - node: n2
-    address: 127.0.0.1:7412
+    address: "127.0.0.1:7412"
     problem: no answer within 2s
     lag_entries: 0

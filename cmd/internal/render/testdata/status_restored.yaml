@@ -8,22 +8,20 @@ problems:
   - code: not_joined
     severity: error
     node: n1
-    message: "n1 has begun a new epoch, and serves as soon as 2 of its members have
-      the data: start n2 and n3"
+    message: "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
 cluster: dev
-cluster_id: 6b1f0c9d
+cluster_id: "6b1f0c9d"
 epoch: 1
 quorum: false
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     status:
       node: n1
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
-      join_wait_reason: "n1 has begun a new epoch, and serves as soon as 2 of its
-        members have the data: start n2 and n3"
+      cluster_id: "6b1f0c9d"
+      join_wait_reason: "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
       epoch: 1
       role: follower
       term: 4
@@ -48,6 +46,5 @@ nodes:
         - code: not_joined
           severity: error
           node: n1
-          message: "n1 has begun a new epoch, and serves as soon as 2 of its members
-            have the data: start n2 and n3"
+          message: "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
     lag_entries: 0

@@ -6,18 +6,18 @@ problems:
     node: n3
     message: n3 has an empty disk
 cluster: dev
-cluster_id: 6b1f0c9d
+cluster_id: "6b1f0c9d"
 epoch: 1
 quorum: true
 leader: n1
 nodes:
   - node: n1
-    address: 127.0.0.1:7411
+    address: "127.0.0.1:7411"
     status:
       node: n1
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: leader
       term: 4
@@ -37,12 +37,12 @@ nodes:
       uptime_ns: 5580000000000
     lag_entries: 0
   - node: n2
-    address: 127.0.0.1:7412
+    address: "127.0.0.1:7412"
     status:
       node: n2
       version: v1
       cluster: dev
-      cluster_id: 6b1f0c9d
+      cluster_id: "6b1f0c9d"
       epoch: 1
       role: follower
       term: 4
@@ -62,7 +62,7 @@ nodes:
       uptime_ns: 5580000000000
     lag_entries: 0
   - node: n3
-    address: 127.0.0.1:7413
+    address: "127.0.0.1:7413"
     status:
       node: n3
       version: v1
