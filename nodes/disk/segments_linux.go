@@ -28,6 +28,21 @@ func (z zeroFillVFS) Create(dir, name string, size uint64) (types.WritableFile, 
 	return created, err
 }
 
+// OpenWriter implements types.VFS. An existing segment is not zero-filled, because recovery rewrites it in place.
+func (z zeroFillVFS) OpenWriter(dir, name string) (types.WritableFile, error) {
+	opened, err := z.FS.OpenWriter(dir, name)
+	if file, ok := opened.(*os.File); ok && err == nil {
+		return reopenedSegment{file}, nil
+	}
+	return opened, err
+}
+
+// reopenedSegment is a log file that an earlier process created.
+type reopenedSegment struct{ *os.File }
+
+// Sync flushes everything except the modification time to disk.
+func (s reopenedSegment) Sync() error { return syncFileData(s.File) }
+
 // zeroFillSegment is a newly created, preallocated log file. It is not safe for concurrent use.
 type zeroFillSegment struct {
 	*fs.File
@@ -53,12 +68,16 @@ func (s *zeroFillSegment) Sync() error {
 		s.hasSyncedOnce = true
 		return s.File.Sync() // also syncs the directory
 	}
+	return syncFileData(&s.File.File)
+}
+
+func syncFileData(f *os.File) error {
 	err := error(unix.EINTR)
 	for err == unix.EINTR { //nolint:errorlint // it is not wrapped
-		err = unix.Fdatasync(int(s.Fd()))
+		err = unix.Fdatasync(int(f.Fd()))
 	}
 	if err != nil {
-		return &os.PathError{Op: "sync", Path: s.Name(), Err: err}
+		return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
 	}
 	return nil
 }

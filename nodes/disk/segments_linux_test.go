@@ -28,3 +28,19 @@ func TestZeroFillPreservesDataAndSegmentSize(t *testing.T) {
 	require.NoError(t, file.Close())
 	require.Error(t, file.Sync())
 }
+
+func TestWritingReopenedSegmentKeepsLaterData(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "segment"), []byte("old data"), 0o600))
+	file, err := newLogVFS().OpenWriter(dir, "segment")
+	require.NoError(t, err)
+	require.IsType(t, reopenedSegment{}, file)
+	_, err = file.WriteAt([]byte("new"), 0)
+	require.NoError(t, err)
+	require.NoError(t, file.Sync())
+	got, err := os.ReadFile(filepath.Join(dir, "segment"))
+	require.NoError(t, err)
+	require.Equal(t, "new data", string(got))
+	require.NoError(t, file.Close())
+	require.Error(t, file.Sync())
+}
