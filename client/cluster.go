@@ -42,6 +42,8 @@ type Cluster struct {
 	// isLoggingLongWait is set while logLongWait is running.
 	isLoggingLongWait atomic.Bool
 	rateLimitPollers  rateLimitPollers
+	// recipeStates holds the results of internalAPI.RecipeState, by type.
+	recipeStates sync.Map
 
 	cfg  clientapi.Config
 	deps clientapi.Deps

@@ -90,6 +90,13 @@ func (internalAPI) WithWaitLimitOf(g *Grant) LockOption {
 	return func(o *lockOptions) { o.waitLimit = g.lock.options.waitLimit }
 }
 
+// RecipeState returns the cluster's only value of type T, which starts as the zero value. It lets a
+// recipe's calls share state.
+func (a internalAPI) RecipeState[T any]() *T {
+	state, _ := a.cluster.recipeStates.LoadOrStore((*T)(nil), new(T))
+	return state.(*T)
+}
+
 // EndOnJeopardy marks a grant as lost as soon as its explicit session enters jeopardy, which is how
 // grants in the default session behave. It also creates the grant's context, so that Close waits for
 // the grant to be released.

@@ -7,25 +7,22 @@ import (
 	"sync"
 
 	"lockstep/client"
+	"lockstep/internal/clientapi"
 )
 
 // sharedArrivals lets a client's participants share one watch. With a watch each, n participants would
 // handle n² events.
-var sharedArrivals = struct {
-	mu    sync.Mutex
-	byKey map[arrivalsKey]*arrivals
-}{byKey: map[arrivalsKey]*arrivals{}}
-
-type arrivalsKey struct {
-	cluster *client.Cluster
-	barrier Double
+type sharedArrivals struct {
+	mu        sync.Mutex
+	byBarrier map[Double]*arrivals
 }
 
 // arrivals tracks the round of each holder. It includes other processes' holders, because a participant
 // may only learn its token after the barrier has opened.
 type arrivals struct {
-	arrivalsKey
-	cancel context.CancelFunc
+	barrier Double
+	shared  *sharedArrivals
+	cancel  context.CancelFunc
 	// listedCh is closed after the first listing, and doneCh once the watch has ended with err.
 	listedCh, doneCh chan struct{}
 	err              error
@@ -40,27 +37,32 @@ type arrivals struct {
 	nextRoundCh chan struct{}
 }
 
-// retainArrivals returns the running watch for key, or starts one. The caller must call release.
-func retainArrivals(key arrivalsKey) *arrivals {
-	sharedArrivals.mu.Lock()
-	defer sharedArrivals.mu.Unlock()
-	a := sharedArrivals.byKey[key]
+// retainArrivals returns the running watch for a barrier, or starts one. The caller must call release.
+func retainArrivals(c *client.Cluster, d Double) *arrivals {
+	shared := clientapi.Of(c).RecipeState[sharedArrivals]()
+	shared.mu.Lock()
+	defer shared.mu.Unlock()
+	if shared.byBarrier == nil {
+		shared.byBarrier = map[Double]*arrivals{}
+	}
+	a := shared.byBarrier[d]
 	if a == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		a = &arrivals{
-			arrivalsKey: key, cancel: cancel, listedCh: make(chan struct{}), doneCh: make(chan struct{}), nextRoundCh: make(chan struct{}),
+			barrier: d, shared: shared, cancel: cancel,
+			listedCh: make(chan struct{}), doneCh: make(chan struct{}), nextRoundCh: make(chan struct{}),
 			holders: participantSet{}, waiting: participantSet{}, roundsByToken: map[client.Token]*round{},
 		}
-		sharedArrivals.byKey[key] = a
-		go a.run(ctx)
+		shared.byBarrier[d] = a
+		go a.run(ctx, c)
 	}
 	a.refCount++
 	return a
 }
 
 func (a *arrivals) release() {
-	sharedArrivals.mu.Lock()
-	defer sharedArrivals.mu.Unlock()
+	a.shared.mu.Lock()
+	defer a.shared.mu.Unlock()
 	a.refCount--
 	if a.refCount == 0 {
 		a.stopLocked()
@@ -70,22 +72,22 @@ func (a *arrivals) release() {
 // stopLocked stops the watch. The caller holds sharedArrivals.mu.
 func (a *arrivals) stopLocked() {
 	a.cancel()
-	if sharedArrivals.byKey[a.arrivalsKey] == a {
-		delete(sharedArrivals.byKey, a.arrivalsKey)
+	if a.shared.byBarrier[a.barrier] == a {
+		delete(a.shared.byBarrier, a.barrier)
 	}
 }
 
-func (a *arrivals) run(ctx context.Context) {
-	a.err = a.watch(ctx)
-	sharedArrivals.mu.Lock()
-	defer sharedArrivals.mu.Unlock()
+func (a *arrivals) run(ctx context.Context, c *client.Cluster) {
+	a.err = a.watch(ctx, c)
+	a.shared.mu.Lock()
+	defer a.shared.mu.Unlock()
 	a.stopLocked()
 	close(a.doneCh)
 }
 
-func (a *arrivals) watch(ctx context.Context) error {
+func (a *arrivals) watch(ctx context.Context, c *client.Cluster) error {
 	markListed := sync.OnceFunc(func() { close(a.listedCh) })
-	for e, err := range a.cluster.Watch(ctx, a.barrier.path, client.WatchExact(), client.WatchListing()) {
+	for e, err := range c.Watch(ctx, a.barrier.path, client.WatchExact(), client.WatchListing()) {
 		if compacted, ok := errors.AsType[*client.CompactedError](err); ok {
 			e = client.Event{Kind: client.EventListing, Locks: compacted.Locks}
 		} else if err != nil {

@@ -10,7 +10,7 @@ import (
 
 func TestGapOnlyFailsHoldersWithoutARound(t *testing.T) {
 	a := &arrivals{
-		arrivalsKey: arrivalsKey{barrier: NewDouble("/b", 2)}, nextRoundCh: make(chan struct{}),
+		barrier: NewDouble("/b", 2), nextRoundCh: make(chan struct{}),
 		holders: participantSet{}, waiting: participantSet{}, roundsByToken: map[client.Token]*round{},
 	}
 	gapErr := &client.CompactedError{}

@@ -73,7 +73,7 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 		acquire = s.Acquire
 	}
 	// Start watching before acquiring the lock, so that we cannot miss the last arrival.
-	a := retainArrivals(arrivalsKey{c, d})
+	a := retainArrivals(c, d)
 	defer a.release()
 	select {
 	case <-a.listedCh:
