@@ -142,7 +142,8 @@ final class BarrierArrivals {
             case CURRENT -> applyListing();
             case GRANTED -> {
                 waitingTokens.add(event.token());
-                if (waitersByToken.get(event.token()) instanceof Waiter waiter) {
+                Waiter waiter = waitersByToken.get(event.token());
+                if (waiter != null) {
                     waiter.wakeups.release();
                 }
             }
