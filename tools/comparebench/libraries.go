@@ -26,21 +26,21 @@ const (
 	queueTime = 25 * time.Millisecond
 )
 
-// library is a Lockstep client and the ZooKeeper client that it is compared with.
+// library is a Lockstep client and the ZooKeeper and NATS clients that it is compared with.
 type library struct {
-	name, title, peer string
+	name, title, zooKeeperClient, natsClient string
 	// command starts a worker that is installed in dir.
 	command func(dir string) []string
 }
 
 var libraries = []library{
-	{"go", "Go", "go-zookeeper/zk", func(dir string) []string { return []string{dir + "/golang"} }},
-	{"python", "Python threads", "kazoo", func(dir string) []string { return pythonCommand(dir, "threads") }},
-	{"asyncio", "asyncio", "aiozk", func(dir string) []string { return pythonCommand(dir, "asyncio") }},
-	{"typescript", "TypeScript", "node-zookeeper-client", func(dir string) []string {
+	{"go", "Go", "go-zookeeper/zk", "nats.go", func(dir string) []string { return []string{dir + "/golang"} }},
+	{"python", "Python threads", "kazoo", "nats-py", func(dir string) []string { return pythonCommand(dir, "threads") }},
+	{"asyncio", "asyncio", "aiozk", "nats-py", func(dir string) []string { return pythonCommand(dir, "asyncio") }},
+	{"typescript", "TypeScript", "node-zookeeper-client", "@nats-io/kv", func(dir string) []string {
 		return []string{"node", dir + "/typescript/worker.js"}
 	}},
-	{"java", "Java", "Curator", func(dir string) []string {
+	{"java", "Java", "Curator", "jnats", func(dir string) []string {
 		classPath := fmt.Sprintf("%[1]s/classes:%[1]s/lockstep/*:%[1]s/peers/*", filepath.Join(dir, "java"))
 		return []string{"java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", classPath, "Worker"}
 	}},
@@ -73,7 +73,7 @@ func (b *benchRunner) measureLibraries(ctx context.Context, experiments []string
 	return nil
 }
 
-// libraryRunner measures one library and its peer. Its maps are keyed by service name.
+// libraryRunner measures one library and its peers. Its maps are keyed by service name.
 type libraryRunner struct {
 	*benchRunner
 	library
@@ -104,7 +104,9 @@ func (r *libraryRunner) runExperiments(ctx context.Context, experiments []string
 		for _, n := range callerCounts {
 			var cases []benchCase
 			for _, service := range services {
-				cases = append(cases, r.newCase(experiment, n, service))
+				if service != natsName || experiment == experimentCycles { // the NATS workers cannot wait for a lock
+					cases = append(cases, r.newCase(experiment, n, service))
+				}
 			}
 			if err := r.measureInterleaved(ctx, cases, measure); err != nil {
 				return err
@@ -128,6 +130,12 @@ func (r *libraryRunner) startWarmWorkers(ctx context.Context, service string, co
 			{duration: r.jvmWarmupDuration / 6, paths: slices.Repeat(paths[:1], contenderCount/2)},
 			{duration: r.jvmWarmupDuration / 2, paths: paths},
 			{duration: r.jvmWarmupDuration / 6, paths: paths[:1]},
+		}
+	}
+	if service == natsName { // its workers only run uncontended cycles
+		count = 1
+		for i := range loads {
+			loads[i].paths = paths[:len(loads[i].paths)]
 		}
 	}
 	for range count {

@@ -23,7 +23,7 @@ func parseLibraryFlags(args []string) (options, error) {
 	f := flag.NewFlagSet("peers "+librariesCommand, flag.ExitOnError)
 	clients := f.String("clients", strings.Join(knownClients, ","), "the Lockstep clients to measure")
 	rows := f.String("rows", strings.Join(knownRows, ","), "what to measure")
-	o.addServiceFlags(f, zooKeeperName)
+	o.addServiceFlags(f, zooKeeperName, natsName)
 	skipsPeers := f.Bool("no-peers", false, "the same as --services lockstep")
 	f.Var(&o.clientCounts, "callers", "caller `counts` for the cycles experiment")
 	f.IntVar(&o.repetitions, "runs", 3, "number of runs per measurement")
@@ -56,10 +56,13 @@ func parseLibraryFlags(args []string) (options, error) {
 // compareLibraries runs the delay experiment and the others on separate clusters. If one part fails, it still
 // reports the other.
 func compareLibraries(ctx context.Context, o options) error {
-	services := []string{lockstepName, zooKeeperName}
 	b := &benchRunner{options: o, startTime: time.Now()}
 	var errs []error
 	runOnClusters := func(name string, delay time.Duration, rows []string) {
+		services := []string{lockstepName, zooKeeperName}
+		if slices.Contains(rows, experimentCycles) {
+			services = append(services, natsName)
+		}
 		errs = append(errs, b.runExperiment(ctx, experiment{
 			name: name, services: services, roundTripDelay: delay,
 			run: func(b *benchRunner, ctx context.Context) error { return b.measureLibraries(ctx, rows) },

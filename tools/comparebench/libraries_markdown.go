@@ -29,7 +29,7 @@ func formatLibraryMarkdown(all runResults, o options) string {
 	for _, l := range o.libraries {
 		title := l.title
 		for _, service := range peers {
-			title += "; " + map[string]string{baselineName: baselineName, zooKeeperName: l.peer}[service]
+			title += "; " + map[string]string{baselineName: baselineName, zooKeeperName: l.zooKeeperClient, natsName: l.natsClient}[service]
 		}
 		header = append(header, title)
 	}
@@ -51,7 +51,7 @@ func formatLibraryMarkdown(all runResults, o options) string {
 }
 
 func (r *markdownReport) measuredPeers() []string {
-	return slices.DeleteFunc([]string{baselineName, zooKeeperName}, func(service string) bool {
+	return slices.DeleteFunc([]string{baselineName, zooKeeperName, natsName}, func(service string) bool {
 		return !slices.ContainsFunc(r.runResults, func(result runResult) bool { return result.Service == service })
 	})
 }

@@ -2,8 +2,8 @@
 // machine. A single load generator drives each system through its usual Go client. It is a separate
 // module to keep those clients out of Lockstep's dependencies.
 //
-// With the argument "libraries", it instead compares each Lockstep client library with a ZooKeeper
-// client in the same language. That load comes from the programs in the workers directory.
+// With the argument "libraries", it instead compares each Lockstep client library with ZooKeeper
+// and NATS clients in the same language. That load comes from the programs in the workers directory.
 package main
 
 import (

@@ -62,7 +62,8 @@ func (r *markdownReport) addPeerComparisons() {
 			benchCase{experimentHandOffs, contenderCount, configLockstepShared}, benchCase{experimentHandOffs, contenderCount, peer})
 	}
 	for _, n := range r.clientCounts {
-		r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs", experimentLockCycles, n, metricServerCPUPerCycle)
+		r.addComparisonRow(formatClientCount(n)+", one connection each: server CPU per cycle, µs",
+			experimentLockCycles, n, metricServerCPUPerCycle)
 	}
 	r.addComparisonRow("idle cluster of three, % of a core", experimentIdleCluster, 0, metricCPUPercent)
 	r.addComparisonRow(formatClientCount(r.idleClientCount)+" idle, a connection each, % of a core",

@@ -137,6 +137,11 @@ func (c *natsCluster) checkReady(ctx context.Context) error {
 	return nil
 }
 
+func (c *natsCluster) workerEnv(ctx context.Context) ([]string, error) {
+	err := retryUntilReady(ctx, c.checkReady) // a follower may be catching up after a load
+	return []string{"NATS=nats://" + c.leaderAddress}, err
+}
+
 func dialNATS(address string) (jetstream.JetStream, error) {
 	conn, err := nats.Connect("nats://"+address, nats.NoReconnect()) // a reconnect could choose a follower
 	if err != nil {

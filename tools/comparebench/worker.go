@@ -27,8 +27,8 @@ type workerHost interface {
 	workerEnv(ctx context.Context) ([]string, error)
 }
 
-// worker is a process with one client, whose source is in the workers directory. It uses ZooKeeper if
-// the ZOOKEEPER variable has an address, and Lockstep otherwise.
+// worker is a process with one client, whose source is in the workers directory. It uses ZooKeeper or
+// NATS if the ZOOKEEPER or NATS variable has an address, and Lockstep otherwise.
 //
 // Each line of its input is a load: "DURATION_MS HOLD_MS PATH...". The worker starts one caller per
 // path, which runs acquire/release cycles until the duration has passed, and at least one. It then
@@ -64,7 +64,7 @@ func startWorker(ctx context.Context, args, env []string) (*worker, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	// The user's own settings must not send the load to another cluster.
 	inherited := slices.DeleteFunc(os.Environ(), func(variable string) bool {
-		return strings.HasPrefix(variable, "LOCKSTEP_") || strings.HasPrefix(variable, "ZOOKEEPER=")
+		return strings.HasPrefix(variable, "LOCKSTEP_") || strings.HasPrefix(variable, "ZOOKEEPER=") || strings.HasPrefix(variable, "NATS=")
 	})
 	cmd.Env, cmd.Stderr = append(inherited, env...), os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

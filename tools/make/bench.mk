@@ -30,7 +30,7 @@ bench-peers: release $(PEER_JARS) ## compare with ZooKeeper, NATS, etcd and Redi
 	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --workers $(WORKERS) --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
 
 bench-clients: $(PYTHON_WORKER) $(TYPESCRIPT_WORKER) $(JAVA_WORKER)
-bench-clients: service ## compare each client with a ZooKeeper client; needs Linux, Python, Node.js and Maven (PEERS_ARGS=--help)
+bench-clients: service ## compare each client with ZooKeeper and NATS clients; needs Linux, Python, Node.js and Maven (PEERS_ARGS=--help)
 	cd tools/comparebench && $(GO) build -o $(abspath $(BIN))/peers . && $(GO) build -o $(abspath $(WORKERS))/ ./workers/golang
 	$(BIN)/peers libraries --lockstepd $(BIN)/lockstepd --workers $(WORKERS) --json $(BIN)/clients.json $(PEERS_ARGS)
 
@@ -57,7 +57,7 @@ $(JAVA_WORKER): $(PEER_JARS) $(wildcard $(WORKER_SOURCES)/java/*.java client/jav
 	mvn -B -q -f client/java package -Dmaven.test.skip $(COPY_JARS)/lockstep
 	cp client/java/target/lockstep-client-$(RELEASE).jar $(WORKERS)/java/lockstep
 	javac -Xlint:all,-try,-classfile,-path -Werror -cp '$(WORKERS)/java/lockstep/*:$(WORKERS)/java/peers/*' -d $(@D) \
-	  $(WORKER_SOURCES)/java/Worker.java
+	  $(WORKER_SOURCES)/java/*.java
 
 # Part of client-lint. Building the TypeScript and Java workers checks their types. The Go test
 # names its files to avoid compiling etcd and NATS.

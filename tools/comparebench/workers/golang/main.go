@@ -1,5 +1,5 @@
-// Command golang is the benchmark worker for the Go client and go-zookeeper/zk. The protocol is
-// described in ../../worker.go.
+// Command golang is the benchmark worker for the Go client, go-zookeeper/zk and nats.go. The protocol
+// is described in ../../worker.go.
 package main
 
 import (
@@ -28,6 +28,8 @@ func main() {
 	run := runLockstep
 	if os.Getenv("ZOOKEEPER") != "" {
 		run = runZooKeeper
+	} else if os.Getenv("NATS") != "" {
+		run = runNATS
 	}
 	if err := run(); err != nil {
 		log.Fatal(err)

@@ -10,7 +10,7 @@ import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.retry.ExponentialBackoffRetry;
 
-/** The benchmark worker for the Java client and Curator. The protocol is described in ../../worker.go. */
+/** The benchmark worker for the Java client, Curator and jnats. The protocol is described in ../../worker.go. */
 final class Worker {
     private interface Locks {
         /** Waits for an exclusive lock. The same thread must close the result to release it. */
@@ -18,13 +18,16 @@ final class Worker {
     }
 
     public static void main(String[] args) throws Exception {
-        String address = System.getenv("ZOOKEEPER");
-        if (address == null) {
+        if (System.getenv("ZOOKEEPER") != null) {
+            runCurator(System.getenv("ZOOKEEPER"));
+        } else if (System.getenv("NATS") != null) {
+            try (var locks = new NatsLocks(System.getenv("NATS"))) {
+                serveLoads(locks::acquire);
+            }
+        } else {
             try (LockstepClient client = LockstepClient.create()) {
                 serveLoads(client::acquire);
             }
-        } else {
-            runCurator(address);
         }
     }
 

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Lists the jars of Curator and the ZooKeeper server, which make copies to bin/workers. -->
+<!-- Lists the jars of Curator, jnats and the ZooKeeper server, which make copies to bin/workers. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>lockstep</groupId>
@@ -7,6 +7,18 @@
   <version>1</version>
 
   <dependencies>
+    <dependency>
+      <groupId>io.nats</groupId>
+      <artifactId>jnats</artifactId>
+      <version>2.27.0</version>
+      <exclusions>
+        <!-- Only NKey authentication needs Bouncy Castle. -->
+        <exclusion>
+          <groupId>org.bouncycastle</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
     <dependency>
       <groupId>org.apache.curator</groupId>
       <artifactId>curator-recipes</artifactId>

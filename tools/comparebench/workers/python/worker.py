@@ -1,11 +1,11 @@
-"""The benchmark worker for the Python client, kazoo and aiozk. The protocol is described in ../../worker.go."""
+"""The benchmark worker for the Python client, kazoo, aiozk and nats-py. The protocol is described in ../../worker.go."""
 
 import json
 import os
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 
 # The time to the first lock must include only the libraries that are in use.
 lazy import asyncio
@@ -13,9 +13,11 @@ lazy from concurrent.futures import ThreadPoolExecutor
 
 lazy import aiozk  # type: ignore[import-not-found]
 lazy import lockstep
+lazy import nats  # type: ignore[import-not-found]
 lazy from kazoo.client import KazooClient  # type: ignore[import-not-found]
 
 ZOOKEEPER = os.environ.get("ZOOKEEPER")
+NATS = os.environ.get("NATS")
 
 
 def now_micros() -> int:
@@ -81,7 +83,30 @@ async def run_aiozk() -> None:
     await client.close()
 
 
-if sys.argv[1] == "asyncio":
+async def run_nats() -> None:
+    """Uses the lock from ../../nats.go, but fails instead of waiting."""
+    connection = await nats.connect(NATS, allow_reconnect=False)
+    stream = connection.jetstream()
+    bucket = await stream.key_value("locks")
+    deletions: dict[str, int] = {}
+
+    @asynccontextmanager
+    async def lock(path: str) -> AsyncIterator[None]:
+        try:
+            revision = await bucket.update(path, b"", last=deletions.get(path, 0))
+        except nats.js.errors.KeyWrongLastSequenceError:  # the deletion has expired
+            revision = await bucket.create(path, b"")
+        yield
+        headers = {"KV-Operation": "DEL", "Nats-Expected-Last-Subject-Sequence": str(revision)}
+        deletions[path] = (await stream.publish(f"$KV.locks.{path}", headers=headers)).seq
+
+    await serve_with_tasks(lock)
+    await connection.close()
+
+
+if NATS:  # nats-py has no API for threads
+    asyncio.run(run_nats())
+elif sys.argv[1] == "asyncio":
     asyncio.run(run_aiozk() if ZOOKEEPER else serve_with_tasks(lockstep.lock))
 elif ZOOKEEPER:
     run_kazoo()

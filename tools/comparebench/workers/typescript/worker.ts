@@ -1,5 +1,5 @@
-// The benchmark worker for the TypeScript client and node-zookeeper-client. The protocol is described
-// in ../../worker.go.
+// The benchmark worker for the TypeScript client, node-zookeeper-client and @nats-io/kv. The protocol is
+// described in ../../worker.go.
 
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -35,5 +35,10 @@ async function serveLoads(client: LockClient): Promise<void> {
 }
 
 // The time to the first lock must include only the library that is in use.
-const address = process.env.ZOOKEEPER;
-await serveLoads(address ? new (await import("./zookeeper.js")).ZooKeeperLocks(address) : (await import("lockstep-client")).client);
+async function openClient(): Promise<LockClient> {
+  if (process.env.ZOOKEEPER) return new (await import("./zookeeper.js")).ZooKeeperLocks(process.env.ZOOKEEPER);
+  if (process.env.NATS) return (await import("./nats.js")).connectNATS(process.env.NATS);
+  return (await import("lockstep-client")).client;
+}
+
+await serveLoads(await openClient());
