@@ -2,6 +2,8 @@
 
 package conformance
 
+import "fmt"
+
 // maxWatchesPerClient is below the server's limit.
 const maxWatchesPerClient = 1000
 
@@ -68,9 +70,8 @@ var growthRows = []growthRow{
 		r.measure("start", func() { watches = r.startAll("watch PATH/INDEX").expect("reset").expect("current") })
 		r.measure("write", func() {
 			r.startAll("set PATH/INDEX value=a").expect("ok")
-			for _, w := range watches {
-				for w.Expect("confirmed|value") == "" { // a confirmation has no arguments
-				}
+			for i, w := range watches {
+				w.SkipToEvent(fmt.Sprintf("value %s/%d a", r.path, i))
 			}
 		})
 	}},
