@@ -66,3 +66,8 @@ worker-check: $(PYTHON_LINTERS)/installed $(TYPESCRIPT_WORKER) $(JAVA_WORKER)
 	MYPYPATH=client/python $(PYTHON_LINTERS)/bin/mypy --strict --cache-dir '$(abspath $(BIN))/mypy-worker' $(WORKER_SOURCES)/python
 	client/typescript/node_modules/.bin/oxlint --config client/typescript/.oxlintrc.json $(WORKER_SOURCES)/typescript
 	cd tools/comparebench && $(GO) test worker.go worker_test.go
+
+.PHONY: bench-growth
+bench-growth: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
+bench-growth: service ## CPU time of each feature at two sizes, to find superlinear growth (RUN=regexp); needs Linux
+	$(GO) test -p 1 -run '^$$' -bench 'Growth/$(RUN)' -benchtime 1x -timeout 120m ./e2e ./e2e/conformance
