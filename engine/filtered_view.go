@@ -186,8 +186,8 @@ func (v *FilteredView) LeaseExpiry(id SessionID) LogTime {
 	return g.extras().expiresAt
 }
 
-// maxLocksForFreeScan is the size up to which a session does not count toward visibleCounter.scannedLocks.
-const maxLocksForFreeScan = 4
+// maxLocksForDirectScan is the size up to which a session does not count toward visibleCounter.scannedLocks.
+const maxLocksForDirectScan = 4
 
 // visibleCounter is the state of visibleCountsOf during one read.
 type visibleCounter struct {
@@ -200,7 +200,7 @@ type visibleCounter struct {
 // a page of a listing does not cost a full scan. But sessions may have many hidden locks, so once that
 // would cost more than scanning all readable locks, it does that instead and keeps the result.
 func (v *FilteredView) visibleCountsOf(record *session, c *visibleCounter) visibleSessionCounts {
-	if size := int(record.grantCount + record.requestedLockCount); c.allCounts == nil && size > maxLocksForFreeScan {
+	if size := int(record.grantCount + record.requestedLockCount); c.allCounts == nil && size > maxLocksForDirectScan {
 		if c.scannedLocks == 0 {
 			c.readableLocks = v.countReadableLocks()
 		}
