@@ -343,10 +343,11 @@ func (v *FilteredView) ACL() (list authz.ACL, version uint64) {
 // it suitable for full scans.
 type LockRef struct{ lockRecord *lock }
 
-// LockRefs yields the readable locks at and below prefix in path order, including locks for which InUse is false.
-func (v *FilteredView) LockRefs(prefix string) iter.Seq2[string, LockRef] {
+// LockRefs yields the readable locks at and below prefix in path order, starting at from. It includes locks
+// for which InUse is false.
+func (v *FilteredView) LockRefs(prefix, from string) iter.Seq2[string, LockRef] {
 	return func(yield func(string, LockRef) bool) {
-		for path, l := range v.servedLocks(prefix, "") {
+		for path, l := range v.servedLocks(prefix, from) {
 			if !yield(path, LockRef{l}) {
 				return
 			}

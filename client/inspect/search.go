@@ -43,6 +43,9 @@ type LockSearch struct {
 	// requires [LocksByPath].
 	Skip      int
 	AfterPath string
+	// OmitTotal makes paging with AfterPath faster, because the server does not count every match for
+	// each page. FoundLocks.Total is then meaningless.
+	OmitTotal bool
 }
 
 // FoundLocks is the result of [Client.SearchLocks].
@@ -83,7 +86,7 @@ func searchClusterLocks(ctx context.Context, c *client.Cluster, s LockSearch, op
 	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Limit: uint32(s.Limit), AfterPath: s.AfterPath}
 	m.Search = &lockstepv1.LockSearch{
 		Path: s.Path, Client: s.Client, Host: s.Host, Session: uint64(s.Session),
-		Order: lockstepv1.LockSearch_Order(s.Order), Skip: uint32(s.Skip),
+		Order: lockstepv1.LockSearch_Order(s.Order), Skip: uint32(s.Skip), OmitTotal: s.OmitTotal,
 	}
 	f, err := clientapi.Of(c).ReadWithoutReroute(ctx, opSearch, s.Prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m.Consistency = p.Consistency
@@ -115,6 +118,7 @@ type SessionSearch struct {
 	Limit, Skip int
 	// AfterSession resumes the listing after the given session ID. It can only be used with [SessionsByID].
 	AfterSession client.SessionID
+	OmitTotal    bool
 }
 
 // FoundSessions is the result of [Client.SearchSessions].
@@ -135,6 +139,7 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 	m := &lockstepv1.ListSessions{Limit: uint32(s.Limit), AfterSession: uint64(s.AfterSession)}
 	m.Search = &lockstepv1.SessionSearch{
 		Client: s.Client, Host: s.Host, NearExpiry: s.NearExpiry, Order: lockstepv1.SessionSearch_Order(s.Order), Skip: uint32(s.Skip),
+		OmitTotal: s.OmitTotal,
 	}
 	api := clientapi.Of(c.target)
 	f, err := api.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {

@@ -140,7 +140,11 @@ func searchSessions(req *request) {
 	m := req.frame.GetListSessions()
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes
-	found := req.newSearcher().SearchSessions(req.readView.sessions(m.GetSessionIds(), 0), m, page.itemsLeft)
+	var after uint64
+	if m.GetSearch().GetOmitTotal() {
+		after = m.GetAfterSession()
+	}
+	found := req.newSearcher().SearchSessions(req.readView.sessions(m.GetSessionIds(), after), m, page.itemsLeft)
 	out := &lockstepv1.SessionList{ReadInfo: req.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
 	sessions, describe := req.readView.SessionsByID(found.Items), req.newSessionConverter()
 	for i := range sessions {

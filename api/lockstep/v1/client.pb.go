@@ -6977,7 +6977,10 @@ type LockSearch struct {
 	Session uint64           `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
 	Order   LockSearch_Order `protobuf:"varint,5,opt,name=order,proto3,enum=lockstep.v1.LockSearch_Order" json:"order,omitempty"`
 	// The number of matches to skip, up to 10,000.
-	Skip          uint32 `protobuf:"varint,6,opt,name=skip,proto3" json:"skip,omitempty"`
+	Skip uint32 `protobuf:"varint,6,opt,name=skip,proto3" json:"skip,omitempty"`
+	// Set this to page through all matches with after_path. The node then stops at the end of the page
+	// instead of counting every match, and LockList.total may be 0.
+	OmitTotal     bool `protobuf:"varint,7,opt,name=omit_total,json=omitTotal,proto3" json:"omit_total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7052,6 +7055,13 @@ func (x *LockSearch) GetSkip() uint32 {
 		return x.Skip
 	}
 	return 0
+}
+
+func (x *LockSearch) GetOmitTotal() bool {
+	if x != nil {
+		return x.OmitTotal
+	}
+	return false
 }
 
 type LockList struct {
@@ -7225,9 +7235,11 @@ type SessionSearch struct {
 	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	Host   string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
 	// Match only sessions and leases that are about to expire. See SessionInfo.near_expiry.
-	NearExpiry    bool                `protobuf:"varint,3,opt,name=near_expiry,json=nearExpiry,proto3" json:"near_expiry,omitempty"`
-	Order         SessionSearch_Order `protobuf:"varint,4,opt,name=order,proto3,enum=lockstep.v1.SessionSearch_Order" json:"order,omitempty"`
-	Skip          uint32              `protobuf:"varint,5,opt,name=skip,proto3" json:"skip,omitempty"`
+	NearExpiry bool                `protobuf:"varint,3,opt,name=near_expiry,json=nearExpiry,proto3" json:"near_expiry,omitempty"`
+	Order      SessionSearch_Order `protobuf:"varint,4,opt,name=order,proto3,enum=lockstep.v1.SessionSearch_Order" json:"order,omitempty"`
+	Skip       uint32              `protobuf:"varint,5,opt,name=skip,proto3" json:"skip,omitempty"`
+	// See LockSearch.omit_total.
+	OmitTotal     bool `protobuf:"varint,6,opt,name=omit_total,json=omitTotal,proto3" json:"omit_total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7295,6 +7307,13 @@ func (x *SessionSearch) GetSkip() uint32 {
 		return x.Skip
 	}
 	return 0
+}
+
+func (x *SessionSearch) GetOmitTotal() bool {
+	if x != nil {
+		return x.OmitTotal
+	}
+	return false
 }
 
 type SessionList struct {
@@ -16164,7 +16183,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"after_path\x18\x04 \x01(\tR\tafterPath\x12/\n" +
-	"\x06search\x18\x05 \x01(\v2\x17.lockstep.v1.LockSearchR\x06search\"\x81\x02\n" +
+	"\x06search\x18\x05 \x01(\v2\x17.lockstep.v1.LockSearchR\x06search\"\xa0\x02\n" +
 	"\n" +
 	"LockSearch\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
@@ -16172,7 +16191,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04host\x18\x03 \x01(\tR\x04host\x12\x18\n" +
 	"\asession\x18\x04 \x01(\x04R\asession\x123\n" +
 	"\x05order\x18\x05 \x01(\x0e2\x1d.lockstep.v1.LockSearch.OrderR\x05order\x12\x12\n" +
-	"\x04skip\x18\x06 \x01(\rR\x04skip\"P\n" +
+	"\x04skip\x18\x06 \x01(\rR\x04skip\x12\x1d\n" +
+	"\n" +
+	"omit_total\x18\a \x01(\bR\tomitTotal\"P\n" +
 	"\x05Order\x12\x15\n" +
 	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rORDER_WAITERS\x10\x01\x12\r\n" +
@@ -16192,14 +16213,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vsession_ids\x18\x04 \x03(\x04R\n" +
 	"sessionIds\x12%\n" +
 	"\x0ewithout_leases\x18\x05 \x01(\bR\rwithoutLeases\x122\n" +
-	"\x06search\x18\x06 \x01(\v2\x1a.lockstep.v1.SessionSearchR\x06search\"\x83\x02\n" +
+	"\x06search\x18\x06 \x01(\v2\x1a.lockstep.v1.SessionSearchR\x06search\"\xa2\x02\n" +
 	"\rSessionSearch\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x1f\n" +
 	"\vnear_expiry\x18\x03 \x01(\bR\n" +
 	"nearExpiry\x126\n" +
 	"\x05order\x18\x04 \x01(\x0e2 .lockstep.v1.SessionSearch.OrderR\x05order\x12\x12\n" +
-	"\x04skip\x18\x05 \x01(\rR\x04skip\"Y\n" +
+	"\x04skip\x18\x05 \x01(\rR\x04skip\x12\x1d\n" +
+	"\n" +
+	"omit_total\x18\x06 \x01(\bR\tomitTotal\"Y\n" +
 	"\x05Order\x12\x15\n" +
 	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fORDER_REMAINING\x10\x01\x12\x10\n" +

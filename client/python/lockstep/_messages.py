@@ -1061,6 +1061,7 @@ class LockSearch(TypedDict, total=False):
     session: Int64
     order: LockSearchOrder
     skip: int
+    omitTotal: bool
 
 
 class SessionSearch(TypedDict, total=False):
@@ -1069,6 +1070,7 @@ class SessionSearch(TypedDict, total=False):
     nearExpiry: bool
     order: SessionSearchOrder
     skip: int
+    omitTotal: bool
 
 
 type Policy = Literal[

@@ -1043,6 +1043,7 @@ export interface LockSearch {
   session?: Int64;
   order?: LockSearchOrder;
   skip?: number;
+  omitTotal?: boolean;
 }
 
 export interface SessionSearch {
@@ -1051,6 +1052,7 @@ export interface SessionSearch {
   nearExpiry?: boolean;
   order?: SessionSearchOrder;
   skip?: number;
+  omitTotal?: boolean;
 }
 
 export type Policy =

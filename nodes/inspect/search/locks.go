@@ -14,13 +14,22 @@ import (
 func (s *Searcher) SearchLocks(prefix, after string, m *lockstepv1.LockSearch, limit int) ResultPage[engine.LockRef] {
 	best := topMatches[engine.LockRef]{page: pageRange{int(m.GetSkip()), limit}}
 	inPath, involved := newSubstringPattern(m.GetPath()), s.newSessionPredicate(m)
-	total := 0
-	for path, l := range s.View.LockRefs(prefix) {
+	total, from := 0, ""
+	if m.GetOmitTotal() {
+		from = after
+	}
+	canStopEarly := m.GetOmitTotal() && m.GetOrder() == lockstepv1.LockSearch_ORDER_UNSPECIFIED
+	for path, l := range s.View.LockRefs(prefix, from) {
+		if canStopEarly && best.hasMore() {
+			break
+		}
 		s.OnRecordScanned()
 		if !inPath.matchesLockName(path) || !l.InUse() || involved != nil && !l.InvolvesSession(involved) {
 			continue
 		}
-		total++
+		if !m.GetOmitTotal() {
+			total++
+		}
 		if path > after {
 			best.addCandidate(l, s.lockSortKey(path, l, m.GetOrder()))
 		}

@@ -7,7 +7,7 @@ type pageRange struct{ skip, limit int }
 // ResultPage is the result of a search.
 type ResultPage[T any] struct {
 	Items []T
-	// TotalMatches counts all pages. HasMore is set if there are more matches after this page.
+	// TotalMatches counts all pages, unless the search omits it. HasMore is set if there are more matches after this page.
 	TotalMatches int
 	HasMore      bool
 }
@@ -45,6 +45,9 @@ func (m *topMatches[T]) addCandidate(item T, key sortKey) {
 	}
 }
 
+// hasMore reports whether a match has been found beyond the page.
+func (m *topMatches[T]) hasMore() bool { return m.seenCount > m.page.skip+m.page.limit }
+
 func (m *topMatches[T]) sort() {
 	slices.SortFunc(m.candidates, func(a, b rankedMatch[T]) int {
 		if c := slices.Compare(a.key[:], b.key[:]); c != 0 {
@@ -57,7 +60,7 @@ func (m *topMatches[T]) sort() {
 func (m *topMatches[T]) resultPage(total int) ResultPage[T] {
 	m.sort()
 	end := m.page.skip + m.page.limit
-	f := ResultPage[T]{TotalMatches: total, HasMore: m.seenCount > end}
+	f := ResultPage[T]{TotalMatches: total, HasMore: m.hasMore()}
 	for i := m.page.skip; i < min(end, len(m.candidates)); i++ {
 		f.Items = append(f.Items, m.candidates[i].item)
 	}

@@ -171,7 +171,7 @@ func TestProp_LockSearchMatchesReference(t *testing.T) {
 		for range 20 {
 			m := &lockstepv1.LockSearch{
 				Path: generateSearchText(t), Client: generateSearchText(t), Host: generateSearchText(t), Session: oneOf[uint64](t, 0, 0, 0, 2, 5),
-				Order: oneOf[lockstepv1.LockSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4),
+				Order: oneOf[lockstepv1.LockSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4), OmitTotal: oneOf(t, false, true),
 			}
 			prefix, after, limit := oneOf(t, "/", "/", "/a"), oneOf(t, "", "", "/a/2"), oneOf(t, 1, 3, 100)
 			found := s.SearchLocks(prefix, after, m, limit)
@@ -180,7 +180,11 @@ func TestProp_LockSearchMatchesReference(t *testing.T) {
 				info, _ := l.Info(1)
 				got.Items = append(got.Items, info.Path)
 			}
-			require.Equal(t, referencePage(referenceLockKeys(s, prefix, m), after, m.GetSkip(), limit), got, "%v", m)
+			want := referencePage(referenceLockKeys(s, prefix, m), after, m.GetSkip(), limit)
+			if m.GetOmitTotal() {
+				want.TotalMatches = 0
+			}
+			require.Equal(t, want, got, "%v", m)
 		}
 	})
 }
@@ -213,13 +217,34 @@ func TestProp_SessionSearchMatchesReference(t *testing.T) {
 			m := &lockstepv1.ListSessions{AfterSession: oneOf[uint64](t, 0, 3), WithoutLeases: oneOf(t, false, false, true)}
 			m.Search = &lockstepv1.SessionSearch{
 				Client: generateSearchText(t), Host: generateSearchText(t), NearExpiry: oneOf(t, false, false, true),
-				Order: oneOf[lockstepv1.SessionSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4),
+				Order: oneOf[lockstepv1.SessionSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4), OmitTotal: oneOf(t, false, true),
 			}
 			limit := oneOf(t, 1, 3, 100)
 			want := referencePage(referenceSessionKeys(s, m), engine.SessionID(m.GetAfterSession()), m.GetSearch().GetSkip(), limit)
+			if m.GetSearch().GetOmitTotal() {
+				want.TotalMatches = 0
+			}
 			require.Equal(t, want, s.SearchSessions(s.View.Sessions(0), m, limit), "%v", m)
 		}
 	})
+}
+
+func TestSearchWithoutTotalScansOnlyItsPage(t *testing.T) {
+	f := newFixture()
+	for i := range 100 {
+		f.applyCommand(&engine.AcquireLease{
+			SecretHash: f.newSecretHash(), Principal: "shop", Path: fmt.Sprintf("/a/%02d", i), Mode: engine.Exclusive, Hold: time.Hour,
+		})
+	}
+	s, scanned := f.newSearcher("shop"), 0
+	s.OnRecordScanned = func() { scanned++ }
+	require.Len(t, s.SearchLocks("/", "/a/50", &lockstepv1.LockSearch{OmitTotal: true}, 10).Items, 10)
+	require.Equal(t, 12, scanned, "the cursor, the page and the next match")
+
+	scanned = 0
+	request := &lockstepv1.ListSessions{Search: &lockstepv1.SessionSearch{OmitTotal: true}}
+	require.Len(t, s.SearchSessions(s.View.Sessions(0), request, 10).Items, 10)
+	require.Equal(t, 11, scanned)
 }
 
 func TestNearExpiryClassification(t *testing.T) {

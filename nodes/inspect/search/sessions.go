@@ -15,8 +15,8 @@ const nearExpiryThreshold = time.Minute
 // noExpiry is the remaining time of a lease that is queued or has no TTL.
 const noExpiry time.Duration = math.MaxInt64
 
-// SearchSessions returns a page of the candidates that match the request. The page starts after the ID in
-// After, but TotalMatches includes all matches.
+// SearchSessions returns a page of the candidates that match the request. The candidates must be in ID order.
+// The page starts after the ID in AfterSession, but TotalMatches includes all matches.
 func (s *Searcher) SearchSessions(
 	candidates iter.Seq[engine.SessionInfo], request *lockstepv1.ListSessions, limit int,
 ) ResultPage[engine.SessionID] {
@@ -24,14 +24,20 @@ func (s *Searcher) SearchSessions(
 	best := topMatches[engine.SessionID]{page: pageRange{int(m.GetSkip()), limit}}
 	f := clientFilter{newSubstringPattern(m.GetClient()), newSubstringPattern(m.GetHost()), s.LeaderInfo}
 	total, expiries := 0, s.newLeaseExpiryLookup(m.GetNearExpiry())
+	canStopEarly := m.GetOmitTotal() && m.GetOrder() == lockstepv1.SessionSearch_ORDER_UNSPECIFIED
 	for info := range candidates {
+		if canStopEarly && best.hasMore() {
+			break
+		}
 		s.OnRecordScanned()
 		c := engine.Client{Principal: info.Principal, Label: info.Label, Host: info.Host, IsLease: info.IsLease}
 		if info.IsLease && request.GetWithoutLeases() || !f.matches(info.ID, &c) ||
 			m.GetNearExpiry() && !isNearExpiry(&info, s.timeUntilExpiry(&info, expiries)) {
 			continue
 		}
-		total++
+		if !m.GetOmitTotal() {
+			total++
+		}
 		if uint64(info.ID) > request.GetAfterSession() {
 			best.addCandidate(info.ID, s.sessionSortKey(&info, m.GetOrder(), expiries))
 		}

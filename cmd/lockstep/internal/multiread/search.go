@@ -150,7 +150,7 @@ func (h holderCache) findSessions(
 
 // searchLocks pages through the search results and passes each lock to p, with its complete list of holders.
 func searchLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, opts []client.ReadOption, p *pager[client.LockInfo]) error {
-	s.Limit = maxResponseItems
+	s.Limit, s.OmitTotal = maxResponseItems, s.Order == inspect.LocksByPath
 	for {
 		found, err := inspect.New(c).SearchLocks(ctx, s, opts...)
 		if err != nil {
@@ -260,7 +260,7 @@ func searchSessions(
 			return err
 		}
 	}
-	s.Limit = maxResponseItems
+	s.Limit, s.OmitTotal = maxResponseItems, s.Order == inspect.SessionsByID
 	for {
 		found, err := inspect.New(c).SearchSessions(ctx, s, options...)
 		if err != nil {
