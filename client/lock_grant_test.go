@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"runtime"
+	"sync"
 	"testing"
 	"time"
 
@@ -41,6 +43,32 @@ func TestHoldExpiryCancelsCtxBetweenHeartbeats(t *testing.T) {
 		until := g.HeldUntil()
 		<-g.Context().Done()
 		assert.Equal(t, until, testClock.Now())
+	})
+}
+
+// The grants share one timer. Their limits are set out of order, and fall between the periodic checks.
+func TestEachContextIsCanceledWhenItsGrantExpires(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		var checks sync.WaitGroup
+		expectCancelAtExpiry := func(g *Grant) {
+			until, ctx := g.HeldUntil(), g.Context()
+			checks.Go(func() {
+				<-ctx.Done()
+				assert.Equal(t, until, testClock.Now(), g.Path())
+			})
+		}
+		for _, hold := range []time.Duration{777, 111, 1333, 113, 3001, 779} {
+			expectCancelAtExpiry(mustAcquireLock(t, session.Lock(fmt.Sprintf("/%d", int(hold)), WithHold(hold*time.Millisecond))))
+		}
+		checks.Wait()
+
+		unlimited, long := mustAcquireLock(t, session.Lock("/unlimited")), mustAcquireLock(t, session.Lock("/long", WithHold(time.Hour)))
+		s.net.Partition("c", "n1")
+		expectCancelAtExpiry(unlimited)
+		expectCancelAtExpiry(long)
+		checks.Wait()
 	})
 }
 
