@@ -200,11 +200,11 @@ type visibleCounter struct {
 // a page of a listing does not cost a full scan. But sessions may have many hidden locks, so once that
 // would cost more than scanning all readable locks, it does that instead and keeps the result.
 func (v *FilteredView) visibleCountsOf(record *session, c *visibleCounter) visibleSessionCounts {
-	if size := int(record.grantCount + record.requestedLockCount); c.allCounts == nil && size > maxLocksForDirectScan {
+	if size := record.grantCount + record.requestedLockCount; c.allCounts == nil && size > maxLocksForDirectScan {
 		if c.scannedLocks == 0 {
 			c.readableLocks = v.countReadableLocks()
 		}
-		c.scannedLocks += size
+		c.scannedLocks += int(size)
 		if c.scannedLocks > c.readableLocks {
 			c.allCounts = v.allVisibleCounts()
 		}
