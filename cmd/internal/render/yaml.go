@@ -81,6 +81,8 @@ func (c *yamlConverter) convertEntries(kind jsontext.Kind, depth int) error {
 // appendYAMLScalar appends a JSON string, number, boolean or null. Go's escape sequences are also valid in YAML.
 func appendYAMLScalar(out []byte, token jsontext.Token) []byte {
 	switch text := token.String(); {
+	case token.Kind() == '0' && !strings.Contains(text, "."):
+		return append(out, strings.Replace(text, "e", ".0e", 1)...) // YAML 1.1 reads 1e-7 as a string
 	case token.Kind() != '"':
 		return append(out, text...)
 	case prose.EscapeControl(text) != text:

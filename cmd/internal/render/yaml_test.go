@@ -33,6 +33,13 @@ func TestYAMLUsesBlockStyleAndQuotesAmbiguousStrings(t *testing.T) {
 	}
 }
 
+// YAML 1.1 parsers such as PyYAML read 1e-7 as a string.
+func TestYAMLExponentsFollowDecimalPoint(t *testing.T) {
+	got, err := toYAML([]byte(`[1e-7,-1e+21,1.5e-7,10,true]`))
+	require.NoError(t, err)
+	require.Equal(t, "- 1.0e-7\n- -1.0e+21\n- 1.5e-7\n- 10\n- true\n", string(got))
+}
+
 func FuzzYAMLReadsBackLikeJSON(f *testing.F) {
 	for _, text := range []string{
 		"", "a", "~", "Null", "TRUE", "0x1f", ".inf", "2026-03-01", "<<", "- a", "a: b", "a:", "a #b", "a#b:c", " a", "a ", "*a", "a, [b]",
