@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -28,14 +29,26 @@ func init() {
 // an unprivileged thread can only set its own, and the monitor starts before any of our code. It does inherit
 // the value across an exec; see PR_SET_TIMERSLACK(2const).
 func reexecWithTimerSlack() {
-	path, err := os.Executable()
-	if err != nil || timerSlack() != linuxDefaultTimerSlack {
+	path, found := findRunningBinary(os.Args[0])
+	if !found || timerSlack() != linuxDefaultTimerSlack {
 		return
 	}
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(nodeTimerSlack), 0, 0, 0) // checked below
 	if timerSlack() == nodeTimerSlack {
 		_ = unix.Exec(path, os.Args, os.Environ()) // on failure, the node just uses more CPU time
 	}
+}
+
+// findRunningBinary returns the path of a command if it is still the binary that this process runs. Unlike
+// os.Executable, it keeps symlinks, because an exec renames the process after the path's last element.
+func findRunningBinary(command string) (path string, found bool) {
+	path, err := exec.LookPath(command)
+	if err != nil {
+		return "", false
+	}
+	onDisk, diskErr := os.Stat(path)
+	running, runningErr := os.Stat("/proc/self/exe")
+	return path, diskErr == nil && runningErr == nil && os.SameFile(onDisk, running)
 }
 
 // timerSlack returns the calling thread's timer slack, or a value below 1 if it is unknown.
