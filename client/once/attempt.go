@@ -99,13 +99,16 @@ func (a *Attempt) checkNotForceReleased(ctx context.Context, heldUntil time.Time
 		return a.forcedReleaseErr
 	}
 	err := a.retryWhileHeld(ctx, func() error { return a.grant.Validate(ctx) })
-	if !errors.Is(err, client.ReasonNotHeld) && !errors.Is(err, client.ErrSessionExpired) {
+	mayHaveExpired := !clientapi.Of(a.client).Clock().Now().Before(heldUntil)
+	// A response no longer matters once the grant may have expired, and only FinishRun can overdraw the request quota.
+	isResponseMoot := mayHaveExpired && client.Retryable(err)
+	if !errors.Is(err, client.ReasonNotHeld) && !errors.Is(err, client.ErrSessionExpired) && !isResponseMoot {
 		if errors.Is(err, client.ErrLost) { // the server still has the grant
 			return nil
 		}
 		return err
 	}
-	if clientapi.Of(a.client).Clock().Now().Before(heldUntil) || errors.Is(context.Cause(a.grant.Context()), client.ReasonRevoked) {
+	if !mayHaveExpired || errors.Is(context.Cause(a.grant.Context()), client.ReasonRevoked) {
 		a.forcedReleaseErr = &client.Error{
 			Op: opFinishRun, Path: a.grant.Path(), Err: client.ErrLost, Reason: client.ReasonRevoked, Detail: "the lock was force-released",
 		}

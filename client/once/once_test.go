@@ -333,3 +333,40 @@ func TestJobKeepsItsExclusiveGrant(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+// Other processes of the same principal use up its request quota, so the grant expires before it is validated.
+func TestSuccessIsRecordedOverQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{NodeCount: 1, Latency: time.Millisecond})
+		operator, _ := c.Connect(t)
+		acl := admin.ACL{
+			Rules: []admin.AccessRule{
+				{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
+				{Principal: "cron", Path: "/cron", Permissions: admin.PermissionAcquire | admin.PermissionRead},
+			},
+			Quotas: []admin.Quota{{Principal: "cron", Requests: 2}},
+		}
+		require.NoError(t, admin.New(operator).SetACL(t.Context(), acl, 0, false /* allowLockout */))
+		worker, _ := c.ConnectAs(t, "cron")
+		loadCtx, stopLoad := context.WithCancel(t.Context())
+		var load sync.WaitGroup
+		defer load.Wait()
+		defer stopLoad()
+		_, err := once.Do(t.Context(), worker, jobPath, "1", func(context.Context, *client.Grant) error {
+			for range 100 {
+				other, _ := c.ConnectAs(t, "cron")
+				load.Go(func() {
+					for loadCtx.Err() == nil {
+						_, _ = other.Value(loadCtx, jobPath)
+					}
+				})
+			}
+			<-c.Clocks().Mono.After(2 * time.Second)
+			return nil
+		}, once.WithLock(client.WithHold(5*time.Second)))
+		require.NoError(t, err)
+		status, err := once.Get(t.Context(), operator, jobPath, "1")
+		require.NoError(t, err)
+		assert.True(t, status.Succeeded())
+	})
+}
