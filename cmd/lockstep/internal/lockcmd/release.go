@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -148,7 +149,10 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 			released = append(released, render.RevokedGrant{Grant: h, GrantedTime: read.WallTimeAt(h.GrantedAt), Now: lock.Now})
 		}
 	}
-	if err := f.revokeGrants(ctx, session, path, released); err != nil {
+	if confirmed, err := f.revokeGrants(ctx, session, path, released); err != nil {
+		if confirmed > 0 {
+			out.Notef("stopped early after revoking at least %d of %d grants", confirmed, len(released))
+		}
 		return nil, err
 	}
 	if f.token != 0 && len(released) == 0 {
@@ -180,10 +184,15 @@ func nameHolders(ctx context.Context, cluster *client.Cluster, released []render
 	}
 }
 
-// revokeGrants revokes the grants and sets HasEnded. It sends the requests concurrently, so that they share commits.
-func (f *releaseFlags) revokeGrants(ctx context.Context, s *client.Session, path string, grants []render.RevokedGrant) error {
+// maxConcurrentRevocations is the most writes that a session keeps in flight.
+const maxConcurrentRevocations = 64
+
+// revokeGrants revokes the grants, sets HasEnded, and returns the number of requests that succeeded. It sends
+// them concurrently, so that they share commits.
+func (f *releaseFlags) revokeGrants(ctx context.Context, s *client.Session, path string, grants []render.RevokedGrant) (int64, error) {
+	var confirmed atomic.Int64
 	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(subtree.MaxConcurrentRequests)
+	group.SetLimit(maxConcurrentRevocations)
 	for i := range grants {
 		group.Go(func() (err error) {
 			r := &grants[i]
@@ -191,13 +200,17 @@ func (f *releaseFlags) revokeGrants(ctx context.Context, s *client.Session, path
 			if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
 				err, r.HasEnded = nil, true // already released
 			}
+			if err == nil {
+				confirmed.Add(1)
+			}
 			return err
 		})
 		if groupCtx.Err() != nil {
 			break
 		}
 	}
-	return cmp.Or(group.Wait(), ctx.Err())
+	err := cmp.Or(group.Wait(), ctx.Err())
+	return confirmed.Load(), err
 }
 
 // revokeGrant revokes one grant and reports whether it was released immediately.

@@ -1,8 +1,10 @@
 package lockcmd
 
 import (
+	"context"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,5 +41,29 @@ func TestForceReleaseSharesCommitsAmongHolders(t *testing.T) {
 		lock, _, err := c.GetLock(ctx, "/a")
 		require.NoError(t, err)
 		require.Empty(t, lock.Holders)
+	})
+}
+
+func TestInterruptedForceReleaseReportsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const holders = 500
+		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
+		for range holders {
+			_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/a", TTL: time.Hour}, client.WithMode(client.ModeShared))
+			require.NoError(t, err)
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		go func() {
+			defer interrupt()
+			for {
+				if lock, _, err := c.GetLock(ctx, "/a"); err != nil || len(lock.Holders) < holders-100 {
+					return
+				}
+			}
+		}()
+		var stderr strings.Builder
+		_, err := forceRelease(ctx, cli.Output{Stdout: io.Discard, Stderr: &stderr}, c, "/a", releaseFlags{skipHolderWait: true})
+		require.ErrorIs(t, err, context.Canceled)
+		require.Regexp(t, `stopped early after revoking at least \d+ of 500 grants`, stderr.String())
 	})
 }
