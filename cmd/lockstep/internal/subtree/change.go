@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// MaxConcurrentRequests is the number of requests that a bulk change keeps in flight. It is the most that a session allows.
-	MaxConcurrentRequests = 64
+	// maxConcurrentRequests is the number of requests that a bulk change keeps in flight. A request's timeout
+	// includes its wait behind the others, so a larger number makes the change time out under a request quota.
+	maxConcurrentRequests = 32
 	// interruptGracePeriod is how long to wait for in-flight requests after an interrupt.
 	interruptGracePeriod = time.Second
 	progressInterval     = time.Second
@@ -85,7 +86,7 @@ type itemRequestFunc func(context.Context, *Item) (Outcome, error)
 // stops on any other error.
 func (c *BulkChange) applyToRemainingItems(ctx context.Context, send itemRequestFunc) error {
 	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(MaxConcurrentRequests)
+	group.SetLimit(maxConcurrentRequests)
 	requestCtx, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
 	context.AfterFunc(groupCtx, func() { time.AfterFunc(interruptGracePeriod, abandon) })
