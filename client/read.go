@@ -361,8 +361,9 @@ func (a internalAPI) ListRules(ctx context.Context, path string, opts ...ReadOpt
 	})
 }
 
-// ListWaiters lists the queued requests at or below prefix, sorted by path and waiter ID. A multi-lock
-// request appears once per lock. See [Client.ListLocks] for consistency and errors.
+// ListWaiters lists the queued requests at or below prefix, sorted by path and queue position. A multi-lock
+// request appears once per lock. If the last request of a page leaves its queue before the next page is
+// read, the rest of that queue is omitted. See [Client.ListLocks] for consistency and errors.
 func (c *Client) ListWaiters(ctx context.Context, prefix string, opts ...ReadOption) *List[WaiterInfo] {
 	return listWaiters(ctx, c, prefix, opts)
 }
