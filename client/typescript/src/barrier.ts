@@ -1,6 +1,6 @@
 // Gates and double barriers. See "Recipes" in docs/internals/protocol.md.
 
-import { once } from "node:events";
+import { addAbortListener } from "node:events";
 import { Arrivals, newClosedError, type Round } from "./barrier-arrivals.js";
 import type { WorkerChannel } from "./channel.js";
 import { LockLostError, LockstepError, UnavailableError, ValueChangedError } from "./errors.js";
@@ -102,7 +102,7 @@ async function waitForDepartures(client: BarrierClient, path: string, round: Rou
     round.watcherTurn = Promise.all([turn, promise]).then(() => {});
     stack.defer(resolve);
     limit.signal.throwIfAborted();
-    await Promise.race([turn, once(limit.signal, "abort")]);
+    await Promise.race([turn, new Promise((onAbort) => stack.use(addAbortListener(limit.signal, onAbort)))]);
     limit.signal.throwIfAborted();
   }
   if (round.haveAllLeft) return;

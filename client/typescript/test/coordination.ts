@@ -125,6 +125,18 @@ test("a participant whose block throws does not wait for the others", async () =
   await other.leave();
 });
 
+test("leaving a barrier does not retain memory for as long as the caller's signal", () => {
+  runScript(`import { setTimeout as sleep } from "node:timers/promises";
+    const [client, { signal }, any, derived] = [new Client(), new AbortController(), AbortSignal.any, []];
+    const participant = await client.doubleBarrier("/ts/leak", 1).enter();
+    await participant.leave();
+    AbortSignal.any = (signals) => derived[derived.push(new WeakRef(any(signals))) - 1].deref();
+    for (let i = 0; i < 100; i++) await participant.leave({ signal });
+    for (let i = 0; i < 3; i++) await sleep(20).then(() => gc());
+    if (derived.filter((ref) => ref.deref()).length > 50) throw new Error("the derived signals were retained");
+    signal.throwIfAborted();`);
+});
+
 test("a barrier counts all holders in its listing", async () => {
   await using client = newClient();
   const others = await Promise.all(Array.from({ length: 1500 }, () => client.lock("/ts/crowd", { shared: true })));
