@@ -98,17 +98,22 @@ func (a *Attempt) checkNotForceReleased(ctx context.Context, heldUntil time.Time
 	if a.forcedReleaseErr != nil || heldUntil.IsZero() {
 		return a.forcedReleaseErr
 	}
-	err := a.retryWhileHeld(ctx, func() error { return a.grant.Validate(ctx) })
-	mayHaveExpired := !clientapi.Of(a.client).Clock().Now().Before(heldUntil)
-	// A response no longer matters once the grant may have expired, and only FinishRun can overdraw the request quota.
-	isResponseMoot := mayHaveExpired && client.Retryable(err)
-	if !errors.Is(err, client.ReasonNotHeld) && !errors.Is(err, client.ErrSessionExpired) && !isResponseMoot {
+	mayHaveExpired := func() bool { return !clientapi.Of(a.client).Clock().Now().Before(heldUntil) }
+	err := a.retryWhileHeld(ctx, func() error {
+		err := a.grant.Validate(ctx)
+		// A response no longer matters once the grant may have expired, and only FinishRun can overdraw the request quota.
+		if client.Retryable(err) && mayHaveExpired() {
+			return client.ReasonNotHeld
+		}
+		return err
+	})
+	if !errors.Is(err, client.ReasonNotHeld) && !errors.Is(err, client.ErrSessionExpired) {
 		if errors.Is(err, client.ErrLost) { // the server still has the grant
 			return nil
 		}
 		return err
 	}
-	if !mayHaveExpired || errors.Is(context.Cause(a.grant.Context()), client.ReasonRevoked) {
+	if !mayHaveExpired() || errors.Is(context.Cause(a.grant.Context()), client.ReasonRevoked) {
 		a.forcedReleaseErr = &client.Error{
 			Op: opFinishRun, Path: a.grant.Path(), Err: client.ErrLost, Reason: client.ReasonRevoked, Detail: "the lock was force-released",
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/client/once"
 	"lockstep/client/ratelimit"
 	"lockstep/e2e/harness"
 	"lockstep/internal/localcluster"
@@ -123,6 +124,19 @@ func TestJobDoesNotSucceedAfterUnnoticedForcedRelease(t *testing.T) {
 		job.StartFollowUpCall("release")
 		require.Regexp(s, "^error LockLost", job.NextEvent(), "the run was reported as successful")
 		require.Equal(s, "/job,a,unfinished,1", c.MustCall("runs /job"))
+	})
+}
+
+// A principal that is over its request quota can record an outcome, but cannot validate a grant.
+func TestJobSucceedsIfValidationOutlastsGrant(t *testing.T) {
+	runScenario(t, func(s *scenario) {
+		proxy, c := s.openProxiedClient("ttl=5 timeout=10")
+		proxy.SetFilter(func(m *harness.Message) bool { return !m.IsRequest || !m.Has("validate") })
+		c.MustAcquire("once /job run=a").StartFollowUpCall("release")
+		require.Eventually(s, func() bool {
+			status, err := once.Get(s.Context(), s.observerClient, "/job", "a")
+			return err == nil && status.Succeeded()
+		}, 40*time.Second, 100*time.Millisecond, "the run was not recorded as successful")
 	})
 }
 

@@ -13,7 +13,8 @@ lazy from annotationlib import Format
 from ._acquire import SessionLockCall
 from ._block_value import BlockValue
 from ._clock import now
-from ._errors import Error, LockLost, NotAcquired, RunRejected, escape_control
+from ._core import RELEASE_TIMEOUT
+from ._errors import Error, LockLost, NotAcquired, RunRejected, Unavailable, escape_control
 from ._grant import Grant
 from ._link import WantedCheck
 from ._lock import Lock
@@ -77,11 +78,20 @@ class _RecordSuccessRequest(_FinishRunRequest):
             grant._call.remove_running_job(self)
             raise
 
+    def deadline(self) -> float:
+        """Leaves time to record the outcome after a validation that had no response."""
+        return max(super().deadline(), self._valid_until + RELEASE_TIMEOUT if now() >= self._valid_until else 0)
+
     async def _send(self, is_wanted: WantedCheck) -> NodeFrame:
         call = self._call
         assert isinstance(call, SessionLockCall)
         try:
-            is_held = await call.is_held_on_server(is_wanted)
+            is_held = await call.is_held_on_server(lambda: is_wanted() and now() < self._valid_until)
+        except Unavailable:
+            # A response no longer matters once the grant may have expired, and only finishRun can overdraw the request quota.
+            if now() < self._valid_until:
+                raise
+            is_held = False
         finally:
             call.remove_running_job(self)
         _, reason = call.record.stop_cause or ("", "")

@@ -148,7 +148,12 @@ export class RunAttempt {
 
   /** Asks the server, because the event that reports a forced release may not have arrived yet. */
   async #checkNotForceReleased(held: HeldLocks, validityAtJobEnd: Countdown): Promise<void> {
-    if (await this.channel.call("isHeldOnServer", held.id)) return;
+    try {
+      if (await this.channel.call("isHeldOnServer", held.id)) return;
+    } catch (error) {
+      // A response no longer matters once the grant may have expired, and only finishRun can overdraw the request quota.
+      if (!(error instanceof UnavailableError) || timeLeft(validityAtJobEnd)) throw error;
+    }
     const mayHaveExpired = !timeLeft(validityAtJobEnd) && held.granted.state.stopCause?.[1] !== "broken";
     if (!mayHaveExpired) throw held.newLostError("it was force-released", "broken");
   }

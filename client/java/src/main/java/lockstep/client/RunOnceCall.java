@@ -150,8 +150,18 @@ final class RunOnceCall {
     private void checkNotForceReleased(SessionLock lock) {
         Countdown validity = Countdown.start(lock.record.validity.getAsLong());
         var validate = new RequestCall(core, path, (call, reply) -> lock.validate(call::isWanted, reply));
-        if (validate.outlivingClose().sendUninterruptibly().isTrue("held")) {
-            return;
+        try {
+            if (validate.outlivingClose().sendUninterruptibly().isTrue("held")) {
+                return;
+            }
+        } catch (UnavailableException outage) {
+            // A response no longer matters once the grant may have expired, and only finishRun can overdraw the request quota.
+            if (validity.timeLeft() > 0) {
+                throw outage;
+            }
+            if (lock.record.loss == null) { // a heartbeat has extended it since the job ended
+                return;
+            }
         }
         AcquireRecord.Loss loss = lock.record.loss;
         boolean hasExpiredSinceJobEnded = validity.timeLeft() == 0 && validity.length() > 0
