@@ -7,10 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"runtime/debug"
-	"strings"
-	"sync"
 	"sync/atomic"
 
 	"lockstep/transport"
@@ -38,32 +34,6 @@ const (
 
 // overloadedAlertRecord is tlsAlertOverloaded encoded as a TLS record (RFC 8446, sections 5.1 and 6).
 var overloadedAlertRecord = []byte{21, 3, 3, 0, 2, 2, byte(tlsAlertOverloaded)}
-
-// clientKeyExchanges lists Go's defaults. Without an explicit list, crypto/tls also generates a P-384 key share
-// as a fallback. Nodes never use it, and it takes most of the CPU time of a process's first handshake.
-//
-// A list would override GODEBUG=tlsmlkem=0, the usual workaround for middleboxes that drop a large
-// ClientHello, so the result is nil if the environment or the application's go.mod has such a setting.
-func clientKeyExchanges() []tls.CurveID {
-	if strings.Contains(os.Getenv("GODEBUG")+buildGODEBUG(), "mlkem=") {
-		return nil
-	}
-	return []tls.CurveID{
-		tls.X25519MLKEM768, tls.SecP256r1MLKEM768, tls.SecP384r1MLKEM1024, tls.CurveP384, tls.CurveP521, tls.X25519, tls.CurveP256,
-	}
-}
-
-// buildGODEBUG returns the GODEBUG settings that are compiled into the binary.
-var buildGODEBUG = sync.OnceValue(func() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, setting := range info.Settings {
-			if setting.Key == "DefaultGODEBUG" {
-				return setting.Value
-			}
-		}
-	}
-	return ""
-})
 
 // NewTLSHandshaker returns a Handshaker that uses mutual TLS 1.3.
 //
@@ -110,9 +80,7 @@ func (m mutualTLS) withHTTPFallback(cfg *tls.Config, creds *certs.Credentials) *
 // Client implements Handshaker.
 func (m mutualTLS) Client(_ context.Context, socket net.Conn) (HandshakeResult, error) {
 	creds := m.auth.Credentials()
-	cfg := withFullSizeRecords(creds.ClientTLS(ALPNProtocol))
-	cfg.CurvePreferences = clientKeyExchanges()
-	conn := tls.Client(socket, cfg)
+	conn := tls.Client(socket, withFullSizeRecords(creds.ClientTLS(ALPNProtocol)))
 	if err := handshakeWithALPN(conn); err != nil {
 		return HandshakeResult{}, classifyHandshakeError(creds, err)
 	}
