@@ -35,6 +35,10 @@ jetstream { store_dir: %q, sync_interval: always }
 cluster { name: bench, listen: %q, advertise: %q, routes: [%s] }
 `
 
+// errNATSKeyBusy rejects a write while another one to the same key is in progress. That occasionally
+// includes a write that the server has just acknowledged, so a lock's holder must retry.
+var errNATSKeyBusy = &jetstream.APIError{ErrorCode: jetstream.JSErrCodeStreamWrongLastSequenceConstant}
+
 // runNATSNode does what the nats-server command does.
 func runNATSNode(configFile string) error {
 	config, err := natsserver.ProcessConfigFile(configFile)
@@ -199,6 +203,9 @@ func (l *natsLocker) acquire(ctx context.Context) error {
 			l.revision = revision
 			return nil
 		}
+		if l.watcher == nil && errors.Is(err, errNATSKeyBusy) {
+			continue
+		}
 		if !errors.Is(err, jetstream.ErrKeyRevisionMismatch) {
 			return err
 		}
@@ -237,6 +244,9 @@ func (l *natsLocker) waitForRelease(ctx context.Context) (err error) {
 func (l *natsLocker) release(ctx context.Context) error {
 	deletion := &nats.Msg{Subject: "$KV." + natsBucket + "." + l.key, Header: nats.Header{"KV-Operation": {"DEL"}}}
 	ack, err := l.js.PublishMsg(ctx, deletion, jetstream.WithExpectLastSequencePerSubject(l.revision))
+	if errors.Is(err, errNATSKeyBusy) {
+		return l.release(ctx)
+	}
 	if err != nil {
 		return err
 	}

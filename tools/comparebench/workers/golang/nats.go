@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+var errKeyBusy = &jetstream.APIError{ErrorCode: jetstream.JSErrCodeStreamWrongLastSequenceConstant}
+
 // runNATS uses the lock from ../../nats.go, but fails instead of waiting.
 func runNATS() error {
 	ctx := context.Background()
@@ -31,7 +33,7 @@ func runNATS() error {
 		stored, _ := deletions.Load(path)
 		lastDeletion, _ := stored.(uint64)
 		revision, err := bucket.Update(ctx, path, nil, lastDeletion)
-		if errors.Is(err, jetstream.ErrKeyRevisionMismatch) { // the deletion has expired
+		if errors.Is(err, jetstream.ErrKeyRevisionMismatch) { // the deletion has expired, or the key is busy
 			revision, err = bucket.Create(ctx, path, nil)
 		}
 		if err != nil {
@@ -40,6 +42,9 @@ func runNATS() error {
 		work()
 		deletion := &nats.Msg{Subject: "$KV.locks." + path, Header: nats.Header{"KV-Operation": {"DEL"}}}
 		ack, err := js.PublishMsg(ctx, deletion, jetstream.WithExpectLastSequencePerSubject(revision))
+		for errors.Is(err, errKeyBusy) {
+			ack, err = js.PublishMsg(ctx, deletion, jetstream.WithExpectLastSequencePerSubject(revision))
+		}
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import java.util.concurrent.ConcurrentHashMap;
 /** The lock from ../../nats.go, except that it fails instead of waiting. */
 final class NatsLocks implements AutoCloseable {
     private static final int WRONG_LAST_SEQUENCE = 10071;
+    private static final int KEY_BUSY = 10164;
     private static final byte[] VALUE = {};
 
     private final Connection connection;
@@ -28,16 +29,27 @@ final class NatsLocks implements AutoCloseable {
 
     AutoCloseable acquire(String path) throws IOException, JetStreamApiException {
         PublishOptions expected = PublishOptions.builder().expectedLastSubjectSequence(createKey(path)).build();
-        return () -> {
-            Headers deletion = new Headers().put("KV-Operation", "DEL");
-            deletions.put(path, stream.publish("$KV.locks." + path, deletion, VALUE, expected).getSeqno());
-        };
+        return () -> deletions.put(path, deleteKey(path, expected));
+    }
+
+    private long deleteKey(String key, PublishOptions expected) throws IOException, JetStreamApiException {
+        try {
+            return stream.publish("$KV.locks." + key, new Headers().put("KV-Operation", "DEL"), VALUE, expected).getSeqno();
+        } catch (JetStreamApiException e) {
+            if (e.getApiErrorCode() != KEY_BUSY) {
+                throw e;
+            }
+            return deleteKey(key, expected);
+        }
     }
 
     private long createKey(String key) throws IOException, JetStreamApiException {
         try {
             return bucket.update(key, VALUE, deletions.getOrDefault(key, 0L));
         } catch (JetStreamApiException e) {
+            if (e.getApiErrorCode() == KEY_BUSY) {
+                return createKey(key);
+            }
             if (e.getApiErrorCode() != WRONG_LAST_SEQUENCE) {
                 throw e;
             }

@@ -17,6 +17,7 @@ lazy import nats  # type: ignore[import-not-found]
 lazy from kazoo.client import KazooClient  # type: ignore[import-not-found]
 
 ZOOKEEPER = os.environ.get("ZOOKEEPER")
+NATS_KEY_BUSY = 10164
 NATS = os.environ.get("NATS")
 
 
@@ -90,15 +91,23 @@ async def run_nats() -> None:
     bucket = await stream.key_value("locks")
     deletions: dict[str, int] = {}
 
+    async def delete(path: str, revision: int) -> int:
+        headers = {"KV-Operation": "DEL", "Nats-Expected-Last-Subject-Sequence": str(revision)}
+        try:
+            return int((await stream.publish(f"$KV.locks.{path}", headers=headers)).seq)
+        except nats.js.errors.APIError as error:
+            if error.err_code != NATS_KEY_BUSY:
+                raise
+            return await delete(path, revision)
+
     @asynccontextmanager
     async def lock(path: str) -> AsyncIterator[None]:
         try:
             revision = await bucket.update(path, b"", last=deletions.get(path, 0))
-        except nats.js.errors.KeyWrongLastSequenceError:  # the deletion has expired
+        except nats.js.errors.KeyWrongLastSequenceError:  # the deletion has expired, or the key is busy
             revision = await bucket.create(path, b"")
         yield
-        headers = {"KV-Operation": "DEL", "Nats-Expected-Last-Subject-Sequence": str(revision)}
-        deletions[path] = (await stream.publish(f"$KV.locks.{path}", headers=headers)).seq
+        deletions[path] = await delete(path, revision)
 
     await serve_with_tasks(lock)
     await connection.close()

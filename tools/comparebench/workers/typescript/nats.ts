@@ -17,16 +17,26 @@ export async function connectNATS(address: string): Promise<LockClient> {
       await work();
       const deletion = headers();
       deletion.set("KV-Operation", "DEL");
-      const ack = await stream.publish(`$KV.locks.${path}`, value, { headers: deletion, expect: { lastSubjectSequence } });
+      const options = { headers: deletion, expect: { lastSubjectSequence } };
+      const ack = await retryWhileKeyBusy(() => stream.publish(`$KV.locks.${path}`, value, options));
       deletions.set(path, ack.seq);
     },
     close: () => connection.close(),
   };
 }
 
+async function retryWhileKeyBusy<T>(write: () => Promise<T>): Promise<T> {
+  try {
+    return await write();
+  } catch (error) {
+    if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamWrongLastSequenceUnknown) throw error;
+    return retryWhileKeyBusy(write);
+  }
+}
+
 async function createKey(bucket: KV, key: string, lastDeletion: number): Promise<number> {
   try {
-    return await bucket.put(key, value, { previousSeq: lastDeletion });
+    return await retryWhileKeyBusy(() => bucket.put(key, value, { previousSeq: lastDeletion }));
   } catch (error) {
     if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamWrongLastSequence) throw error;
     return bucket.create(key, value); // the deletion has expired
