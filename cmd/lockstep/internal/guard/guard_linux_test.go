@@ -238,8 +238,8 @@ func TestCommandInheritsFiles(t *testing.T) {
 	fd, err := unix.FcntlInt(writer.Fd(), unix.F_DUPFD, 40) // without close-on-exec
 	require.NoError(t, err)
 	require.NoError(t, writer.Close())
-	p, out := startShell(t, farDeadline,
-		fmt.Sprintf("echo for me >/proc/$$/fd/%d; ls /proc/$$/fd | awk '$1 >= %d' | wc -l", fd, minGuardPipeFD))
+	const guardFDs = `"$(tr '\0' '\n' </proc/$PPID/cmdline | sed -n 2,3p)"` // the guard's first two arguments
+	p, out := startShell(t, farDeadline, fmt.Sprintf("echo for me >/proc/$$/fd/%d; ls /proc/$$/fd | grep -cxF %s", fd, guardFDs))
 	require.NoError(t, unix.Close(fd))
 	assert.Zero(t, readOutputInt(t, out), "of the guard's descriptors, the command has these")
 	awaitExitStatus(t, p)

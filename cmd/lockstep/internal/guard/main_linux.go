@@ -142,6 +142,9 @@ func (s *supervisor) startMainProcess(path string, args []string) error {
 	return err
 }
 
+// inheritedFDLimit bounds the descriptors that detachFromTerminal checks.
+const inheritedFDLimit = 256
+
 var jobControlSignals = []os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
 
 // detachFromTerminal disconnects the guard from the terminal and closes its copies of the command's
@@ -157,7 +160,7 @@ func (s *supervisor) detachFromTerminal() {
 		_ = syscall.Dup3(null, fd, 0)
 	}
 	_ = syscall.Close(null)
-	for fd := 3; fd < minGuardPipeFD; fd++ {
+	for fd := 3; fd < inheritedFDLimit; fd++ {
 		if flags, err := fcntl(fd, syscall.F_GETFD, 0); err == nil && flags&syscall.FD_CLOEXEC == 0 {
 			_ = syscall.Close(fd)
 		}

@@ -11,8 +11,9 @@ import (
 )
 
 // minGuardPipeFD is the lowest file descriptor used for the guard's pipes. Lower descriptors are reserved
-// for the command, unless the open file limit is too low to allow this.
-const minGuardPipeFD = 256
+// for the command, unless the open file limit is too low to allow this. A process starts with a table of 64
+// descriptors, and growing it blocks a multithreaded process for an RCU grace period, 15 ms or more.
+const minGuardPipeFD = 60
 
 // fallbackScanInterval is how often lockstep itself looks for daemons, in case the guard is killed.
 const fallbackScanInterval = 250 * time.Millisecond
