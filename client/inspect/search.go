@@ -58,9 +58,9 @@ type FoundLocks struct {
 	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
-// SearchLocks filters and sorts locks on the server and returns one page of results. The server scans
-// every lock under the prefix and charges that work to the caller's principal. It returns the same
-// errors as [client.Client.ListLocks].
+// SearchLocks filters and sorts locks on the server and returns one page of results. Unless OmitTotal
+// is set, the server scans every lock under the prefix. It charges that work to the caller's principal.
+// SearchLocks returns the same errors as [client.Client.ListLocks].
 func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...client.ReadOption) (*FoundLocks, error) {
 	if err := c.checkSearchArgs(opSearch, s.Skip, s.Limit, s.Path, s.Client, s.Host, s.AfterPath); err != nil {
 		return nil, err

@@ -71,7 +71,8 @@ func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, op
 // (client.ReasonRunUnknown). After an error, the run may stay unfinished; Finish is safe to retry.
 //
 // If the grant appears valid, Finish confirms that with the server before it records a success. It returns
-// client.ErrLost if an operator has force-released the lock.
+// client.ErrLost if an operator has force-released the lock. It skips the check if the server does not
+// respond before the grant could have expired.
 func (a *Attempt) Finish(ctx context.Context, succeeded bool) error {
 	return a.finish(ctx, succeeded, a.grant.HeldUntil())
 }
