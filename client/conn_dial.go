@@ -134,13 +134,6 @@ func (l *clusterLink) followLeader(n *conn, leader *lockstepv1.Member) {
 	l.startNodeSearch(n, nodeSearch{leaderAddr: leader.GetAddress()})
 }
 
-// followLeaderSoon calls followLeader after firstLeaderSwitchDelay. Followers relay requests, so a short-lived
-// client is faster without a second handshake and a rebind of its session.
-func (l *clusterLink) followLeaderSoon(n *conn) {
-	timer := l.cluster.clock().AfterFunc(firstLeaderSwitchDelay, func() { l.followLeader(n, n.welcome.GetLeader()) })
-	context.AfterFunc(n.ctx, func() { timer.Stop() })
-}
-
 // handleNodeProblem handles a problem that the node on n has reported.
 func (l *clusterLink) handleNodeProblem(n *conn, p *lockstepv1.Problem) {
 	if leader := p.GetLeader(); l.cluster.mayDial(leader.GetAddress()) && leader.GetNode() != n.nodeID() {

@@ -65,36 +65,6 @@ func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
 	}
 }
 
-type dialCountingNetwork struct {
-	transport.Network
-	dialCount *atomic.Int64
-}
-
-func (n dialCountingNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	n.dialCount.Add(1)
-	return n.Network.Dial(ctx, address)
-}
-
-func TestShortLivedClientDialsOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, nodestest.Config{Latency: 100 * time.Microsecond})
-		c.AwaitLeader()
-		<-testClock.After(time.Second)
-		for _, address := range c.Addresses() {
-			host, _ := c.NewClientHost("operator")
-			network := dialCountingNetwork{host, new(atomic.Int64)}
-			cl, err := clientext.New(t.Context(), clientapi.DefaultConfig(address), clientapi.Deps{
-				Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, rand.Uint64())),
-			})
-			require.NoError(t, err)
-			require.NoError(t, cl.Do(t.Context(), "/a", func(context.Context, *client.Grant) error { return nil }))
-			cl.Close()
-			<-testClock.After(time.Second)
-			assert.EqualValues(t, 1, network.dialCount.Load(), address)
-		}
-	})
-}
-
 func TestOnlyFollowerClientsPollForLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nodestest.Config{})

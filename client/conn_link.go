@@ -167,8 +167,7 @@ func (l *clusterLink) attachConn(c *conn) {
 	l.recordDialRoundLocked(nil)
 	l.nextLeaderCheckAt, l.nextRTTMeasureAt = now.Add(leaderCheckInterval), now.Add(rttMeasureInterval)
 	c.heartbeats, c.readLoopDoneCh = newHeartbeatStream(), make(chan struct{})
-	isFirstConn := !l.hasConnected
-	if isFirstConn {
+	if !l.hasConnected {
 		l.hasConnected = true
 		close(l.connectedCh)
 	}
@@ -183,11 +182,7 @@ func (l *clusterLink) attachConn(c *conn) {
 		l.cluster.goroutines.Go(func() { l.redialBeforeCertExpiry(c) })
 	}
 	l.watchHub.attachConn(c)
-	if isFirstConn {
-		l.followLeaderSoon(c)
-	} else {
-		l.followLeader(c, c.welcome.GetLeader())
-	}
+	l.followLeader(c, c.welcome.GetLeader())
 }
 
 // detachConn closes c and requeues its pending calls, which may or may not have taken effect.

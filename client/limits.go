@@ -45,8 +45,6 @@ const (
 	// while a response is outstanding.
 	deadlineSweepInterval = 250 * time.Millisecond
 	busySweepInterval     = 100 * time.Millisecond
-	// firstLeaderSwitchDelay is how long a new client stays with a follower before it dials the leader.
-	firstLeaderSwitchDelay = 50 * time.Millisecond
 	// leaderCheckInterval is how often a client connected to a follower looks up the current leader.
 	leaderCheckInterval = 10 * time.Second
 	// dialHedgeDelay is how long a dial may take before the next endpoint is tried in parallel.

@@ -29,7 +29,6 @@ func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 		<-testClock.After(10 * time.Second) // let the cluster settle
 		h.client, h.clientHost = h.connect(t)
 		s := mustOpenSession(t, h.client, client.WithTTL(10*time.Minute))
-		<-testClock.After(time.Second) // let the client move to the leader
 		clientapi.Of(s).DisableHoldMargin()
 		var err error
 		h.grant, err = s.Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
