@@ -47,6 +47,8 @@ func TestLeaseExtensionDoesNotWaitBehindRequestsOverQuota(t *testing.T) {
 		requireQuickExtensions()
 
 		c.Crash(c.CurrentLeader())
+		// All readers may be backing off, and the client only notices the crash while it waits for a response.
+		readers.Go(func() { _ = lease.Extend(ctx, 0) })
 		c.AwaitLeader()
 		<-testClock.After(time.Second)
 		requireQuickExtensions()
