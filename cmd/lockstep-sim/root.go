@@ -91,6 +91,7 @@ Exit codes:
 		a.mutantsCommand(), a.benchCommand(), a.faultKindsCommand(), a.coverageMarksCommand())
 	root.AddCommand(a.chaosCommands()...)
 	version.AddToCommand(root, "Prints the lockstep-sim version and the Go version it was built with.", rejectArguments)
+	cmdline.DisableOctalIntegers(root)
 	return root
 }
 

@@ -127,6 +127,7 @@ Exit Codes:
 	root.AddCommand(configcmd.Command(conn, out), cmdline.ManPagesCommand("lockstep", version.String()))
 	version.AddToCommand(root, `Print the client version. To see node versions, run "lockstep status".`, cli.ExactArgs())
 	cmdline.AllowDayAndWeekUnits(root)
+	cmdline.DisableOctalIntegers(root)
 	return root
 }
 

@@ -68,6 +68,7 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), cmdline.ManPagesCommand("lockstepd", version.String()))
 	version.AddToCommand(root, "", noArgs)
 	cmdline.AllowDayAndWeekUnits(root)
+	cmdline.DisableOctalIntegers(root)
 	return root
 }
 

@@ -1,8 +1,8 @@
 package cmdline
 
 import (
+	"math"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -11,7 +11,7 @@ import (
 )
 
 // daysOrWeeksPattern matches the units that time.ParseDuration does not support.
-var daysOrWeeksPattern = regexp.MustCompile(`(\d+(?:\.\d+)?)([dw])`)
+var daysOrWeeksPattern = regexp.MustCompile(`[\d.]+[dw]`)
 
 // durationZeroTrimmer shortens the defaults shown in the help, for example from 1h0m0s to 1h.
 var durationZeroTrimmer = strings.NewReplacer("h0m0s", "h", "m0s", "m")
@@ -20,12 +20,15 @@ var durationZeroTrimmer = strings.NewReplacer("h0m0s", "h", "m0s", "m")
 // A day is always 24 hours.
 func ParseDuration(s string) (time.Duration, error) {
 	return time.ParseDuration(daysOrWeeksPattern.ReplaceAllStringFunc(s, func(part string) string {
-		hours := 24.0
+		hoursPerUnit := time.Duration(24)
 		if part[len(part)-1] == 'w' {
-			hours = 7 * 24
+			hoursPerUnit *= 7
 		}
-		n, _ := strconv.ParseFloat(part[:len(part)-1], 64) // the pattern guarantees a number
-		return strconv.FormatFloat(n*hours, 'f', -1, 64) + "h"
+		hours, err := time.ParseDuration(part[:len(part)-1] + "h")
+		if err != nil || hours > math.MaxInt64/hoursPerUnit {
+			return part // the outer call rejects the unit
+		}
+		return (hours * hoursPerUnit).String()
 	}))
 }
 
@@ -43,18 +46,22 @@ func (f dayWeekDurationFlag) Set(s string) error {
 
 // AllowDayAndWeekUnits makes all duration flags of cmd and its subcommands accept days and weeks.
 func AllowDayAndWeekUnits(cmd *cobra.Command) {
-	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
-		flags.VisitAll(func(f *pflag.Flag) {
-			if _, already := f.Value.(dayWeekDurationFlag); !already && f.Value.Type() == "duration" {
-				f.Value = dayWeekDurationFlag{f.Value}
-				f.DefValue = durationZeroTrimmer.Replace(f.DefValue)
-				if f.DefValue == "0s" {
-					f.DefValue = "0" // pflag only hides a "0s" default for its built-in duration type
-				}
+	visitAllFlags(cmd, func(f *pflag.Flag) {
+		if _, already := f.Value.(dayWeekDurationFlag); !already && f.Value.Type() == "duration" {
+			f.Value = dayWeekDurationFlag{f.Value}
+			f.DefValue = durationZeroTrimmer.Replace(f.DefValue)
+			if f.DefValue == "0s" {
+				f.DefValue = "0" // pflag only hides a "0s" default for its built-in duration type
 			}
-		})
-	}
+		}
+	})
+}
+
+// visitAllFlags calls visit at least once for each flag of cmd and its subcommands.
+func visitAllFlags(cmd *cobra.Command, visit func(*pflag.Flag)) {
+	cmd.Flags().VisitAll(visit)
+	cmd.PersistentFlags().VisitAll(visit)
 	for _, sub := range cmd.Commands() {
-		AllowDayAndWeekUnits(sub)
+		visitAllFlags(sub, visit)
 	}
 }
