@@ -100,11 +100,13 @@ func parseIntegerReply(replies []history.RedisReply, err error) (numbers []uint6
 	return numbers, nil
 }
 
+const unknownOutcomePrefix = "ERR the command may have taken effect"
+
 // classifyRedisError classifies an error. An error reply means that nothing changed, unless its text
 // indicates otherwise.
 func classifyRedisError(err error) history.Outcome {
 	switch reply, isReply := errors.AsType[redisReplyError](err); {
-	case !isReply, strings.Contains(string(reply), "may have taken effect"):
+	case !isReply, strings.HasPrefix(string(reply), unknownOutcomePrefix):
 		return history.OutcomeUnknown
 	case strings.Contains(string(reply), "the keys were changed"):
 		return history.OutcomeOK

@@ -38,7 +38,7 @@ func (w *worker) runRedisProgram(ctx context.Context, step *plan.RunRedisProgram
 			r.Outcome, r.Detail = history.OutcomeUnknown, err.Error()
 			break
 		}
-		if slices.ContainsFunc(replies, func(r history.RedisReply) bool { return strings.HasPrefix(r.ErrorMessage(), "TRYAGAIN") }) {
+		if slices.ContainsFunc(replies, func(r history.RedisReply) bool { return strings.HasPrefix(r.ErrorMessage(), unknownOutcomePrefix) }) {
 			w.redisClient.close() // the next batch could overtake a command with an unknown outcome
 			break
 		}

@@ -33,8 +33,9 @@ type conn struct {
 	server *Server
 	socket Conn
 	id     int64
-	// acceptedAt is a reading of clocks.Boot.
-	acceptedAt time.Duration
+	// busySince is when the connection last went from idle to having input. It is not idle in the middle of a
+	// command or transaction. Both times are readings of clocks.Boot.
+	acceptedAt, busySince time.Duration
 	// readBuf holds the input that has not been executed yet. argBuf and callBuf are reused for parsing
 	// it.
 	readBuf []byte
@@ -89,6 +90,7 @@ func newConn(s *Server, socket Conn, id int64) *conn {
 		dst: socket,
 	}, reader: backgroundReader{src: socket}}
 	c.txn.conn, c.acceptedAt = c, s.clocks.Boot()
+	c.busySince = c.acceptedAt
 	c.setClientName("")
 	_, _ = rand.Read(c.idempotencySecret[:]) // it never fails
 	return c
@@ -96,7 +98,7 @@ func newConn(s *Server, socket Conn, id int64) *conn {
 
 func (c *conn) serve() {
 	c.autoLogIn()
-	for c.isActive() && c.readInput() {
+	for c.isActive() && c.readFreshInput() {
 		rest := c.executeBufferedCommands(c.readBuf)
 		c.keepPartialCommand(rest)
 		c.writer.flush()

@@ -12,6 +12,7 @@ import (
 )
 
 // Error messages are sent to clients verbatim. Clients match on the prefix, so it must be the same as in Redis.
+// They resend a command after LOADING or TRYAGAIN, so those are only for commands that were not executed.
 
 const hintOnlyLockingSupported = "Lockstep only supports locking, see docs/reference/redis-commands.md"
 
@@ -37,10 +38,8 @@ var (
 	errKeyContention      = classifiedErrorf(errClassLimitExceeded, "TRYAGAIN the command was not executed because of contention on its keys")
 	errTokenUnknown       = errors.New("ERR the keys were changed, but the token is unknown: either a new key has already been removed, " +
 		"or the script's changes depend on the token. Acquire the lock again")
-	// errUnknownOutcome and errNoLeader are the prefixes for requests that ran out of time. More
-	// clients retry after LOADING than after TRYAGAIN, so LOADING is used only when a retry is
-	// safe.
-	errUnknownOutcome = classifiedErrorf(errClassUnavailable, "TRYAGAIN the command may have taken effect, but no leader has confirmed it")
+	// errUnknownOutcome and errNoLeader are the prefixes for requests that ran out of time.
+	errUnknownOutcome = classifiedErrorf(errClassUnavailable, "ERR the command may have taken effect, but no leader has confirmed it")
 	errNoLeader       = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed, try again")
 	// errKeysMoving and errKeysMoved must not start with MOVED or ASK, which clients treat as Redis
 	// Cluster redirects.
@@ -50,7 +49,7 @@ var (
 	// errNoCapacityForReply is sent when commands were executed but their replies exceed the principal's
 	// memory limit.
 	errNoCapacityForReply = classifiedErrorf(errClassLimitExceeded,
-		"TRYAGAIN the command may have taken effect, but your principal has no memory left for the reply")
+		"ERR the command may have taken effect, but your principal has no memory left for the reply")
 	// errNodeStopping is sent before closing a connection so that the client fails over to another node.
 	errNodeStopping  = classifiedErrorf(errClassUnavailable, "LOADING this node is not serving requests: try another node")
 	errLeaderTimeout = fmt.Errorf("no response from the leader within %v", commandTimeout)

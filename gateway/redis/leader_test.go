@@ -2,7 +2,6 @@ package redis
 
 import (
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -32,7 +31,7 @@ func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
 			require.Equal(t, "+OK", other.do("SET held v"))
 			b.Isolate(node)
 			go func() {
-				waited := measureDuration(func() { assert.Regexp(t, "^-TRYAGAIN .*may have taken effect", other.do("SET sent v NX")) })
+				waited := measureDuration(func() { assert.Regexp(t, "^-ERR the command may have taken effect", other.do("SET sent v NX")) })
 				assert.InDelta(t, 2, waited.Seconds(), 0.3)
 			}()
 			b.Await("the node to miss its leader", func() bool { return b.Node(node).CheckReadiness() != nil })
@@ -70,7 +69,7 @@ func TestConnectionWorksAfterACommandHasTimedOut(t *testing.T) {
 	withCluster(t, nodestest.Config{NodeCount: 1, NewStores: stores}, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
 		disk.stallNextWrite.Store(true)
-		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("SET k v"))
+		require.Regexp(t, "^-ERR the command may have taken effect", c.do("SET k v"))
 		clock.Sleep(time.Second)
 		require.Equal(t, []string{"+OK", `"w"`}, c.doEach("SET k w", "GET k"))
 	})
@@ -117,7 +116,7 @@ func TestReplyOverMemoryLimitIsUnknownOutcome(t *testing.T) {
 		c := b.dial("a", b.AwaitLeader())
 		c.doEach("MULTI", "SET k 4096*a")
 		c.doEach(slices.Repeat([]string{"MGET" + strings.Repeat(" k", 64)}, 70)...)
-		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("EXEC"))
+		require.Regexp(t, "^-ERR the command may have taken effect", c.do("EXEC"))
 		require.Equal(t, ":1", b.dial("a", b.AwaitLeader()).do("EXISTS k"))
 	})
 }
@@ -133,32 +132,6 @@ func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
 		require.Equal(t, "+OK", elsewhere.do("SET k v"), "an election closes nothing")
 		b.Net().HealAll()
 		b.Await("the node to be ready", func() bool { return b.Node(node).CheckReadiness() == nil })
-		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
-	})
-}
-
-// The test moves only the boot clock, so a connection notices the pause before the readiness check does.
-func TestInputFromPauseIsNotExecuted(t *testing.T) {
-	withFixture(t, func(t *testing.T, b *fixture) {
-		var pausedFor atomic.Int64
-		node, clocks := b.Followers()[0], b.Clocks()
-		clocks.Boot = func() time.Duration { return b.Clocks().Boot() + time.Duration(pausedFor.Load()) }
-		b.servers[node].Close()
-		b.servers[node] = New(Config{}, b.Node(node), clocks, slog.New(slog.DiscardHandler))
-		early, idle := b.dial("a", node), b.dial("a", node)
-		require.Equal(t, "+OK", early.do("SET k v"))
-		rejected := []string{"-" + errNodeUnavailable.Error(), closedReply}
-
-		pausedFor.Add(int64(readyCheckInterval / 2))
-		clock.Sleep(2 * readyCheckInterval)
-		require.Equal(t, `"v"`, early.do("GET k"), "a short pause closes nothing")
-
-		pausedFor.Add(int64(pauseThreshold + time.Millisecond))
-		require.Equal(t, rejected, early.doEach("DEL k", "PING"))
-		require.Equal(t, closedReply, idle.receive())
-		pausedFor.Add(int64(backlogDrainTime + backlogDrainStep))
-		require.Equal(t, rejected, b.dial("a", node).doEach("DEL k", "PING"), "a connection from the backlog, after a second stall")
-		clock.Sleep(2*backlogDrainTime + backlogDrainStep)
 		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
 	})
 }
@@ -206,7 +179,7 @@ func TestPartitionedLeaderServesNoLocalReads(t *testing.T) {
 		c := b.dial("a", b.AwaitLeader())
 		require.Equal(t, "+OK", c.do("SET k v"))
 		b.Isolate(b.AwaitLeader())
-		require.Regexp(t, "^-(LOADING|TRYAGAIN)", c.do("SET k w NX"))
+		require.Regexp(t, "^-(LOADING|ERR the command may have taken effect)", c.do("SET k w NX"))
 	})
 }
 

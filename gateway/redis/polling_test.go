@@ -73,7 +73,7 @@ func TestQueuedPollersFailWhenLeaderIsPartitioned(t *testing.T) {
 		holder, pollers := b.startQueuedPollers("a", "a")
 		b.Isolate(b.AwaitLeader())
 		for _, reply := range []string{holder.do("DEL k"), pollers[0].receive(), pollers[1].receive()} {
-			require.Regexp(t, "^-(TRYAGAIN|LOADING)", reply)
+			require.Regexp(t, "^-(ERR the command may have taken effect|LOADING)", reply)
 		}
 	})
 }

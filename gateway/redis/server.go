@@ -81,9 +81,9 @@ type Server struct {
 	connsWG                    sync.WaitGroup
 	// inOutage is set once the node has been unavailable for several seconds, until it recovers.
 	inOutage atomic.Bool
-	// lastCheckAt is the time of the latest readiness check. Connections that were accepted before
-	// staleInputUntil may have input from a pause. Both are readings of clocks.Boot.
-	lastCheckAt, staleInputUntil atomic.Int64
+	// lastCheckAt is the time of the latest check for a pause. The other two describe the latest pause, and are
+	// math.MaxInt64 until they have happened. All are readings of clocks.Boot.
+	lastCheckAt, backlogDrainedAt, quarantineEndedAt atomic.Int64
 
 	// mu guards lastConnID and conns. It also ensures that Serve adds no connection after Close has
 	// called stopCommands.
@@ -104,6 +104,7 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	s.conns, s.callerPool.windowsByPrincipal = map[*conn]struct{}{}, map[string]*pipelineWindow{}
 	s.lastCheckAt.Store(int64(clocks.Boot()))
 	go s.monitorNodeReadiness()
+	go s.monitorPauses()
 	return s
 }
 
@@ -125,6 +126,16 @@ func (s *Server) Serve(socket Conn) {
 		defer c.close()
 		c.serve()
 	})
+}
+
+// sleepUnlessClosed sleeps for d. It returns false if the Server is closed first.
+func (s *Server) sleepUnlessClosed(d time.Duration) bool {
+	select {
+	case <-s.commandsCtx.Done():
+		return false
+	case <-s.clocks.Mono.After(d):
+		return true
+	}
 }
 
 func (s *Server) removeConn(c *conn) {

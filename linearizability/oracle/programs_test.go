@@ -10,24 +10,25 @@ import (
 )
 
 func TestReferenceModelChecksRedisPrograms(t *testing.T) {
-	const acquire, inDoubt = "SET k me NX PX 1000", "-TRYAGAIN the command may have taken effect"
+	const acquire, inDoubt = "SET k me NX PX 1000", "-ERR the command may have taken effect"
 	put := history.KeyChange{Path: "/0/k", Action: history.KeyPut, Data: "me", Hold: time.Second}
 	for name, c := range map[string]struct {
 		commands, replies      string
 		commits, wantViolation bool
 	}{
-		"a shared commit":           {"GET k;" + acquire + ";LOCKSTEP.TOKEN k", "_;+OK;:1", true, false},
-		"a transaction":             {"WATCH k;MULTI;" + acquire + ";EXEC", "+OK;+OK;+QUEUED;*1,+OK", true, false},
-		"doubt with an effect":      {acquire, inDoubt, true, false},
-		"doubt without an effect":   {acquire, inDoubt, false, false},
-		"an invented OK":            {acquire, "+OK", false, true},
-		"an effect despite LOADING": {acquire, "-LOADING", true, true},
-		"another TTL":               {"SET k me PX 2000", "+OK", true, true},
-		"a read from the past":      {acquire + ";GET k", "+OK;_", true, true},
-		"a TTL that has grown":      {acquire + ";PTTL k", "+OK;:90000", true, true},
-		"a needless abort":          {"WATCH k;MULTI;EXEC", "+OK;+OK;_", false, true},
-		"a missed change":           {"WATCH k;" + acquire + ";MULTI;EXEC", "+OK;+OK;+OK;*0", true, true},
-		"a read without condition":  {"MULTI;GET k2;" + acquire + ";EXEC", "+OK;+QUEUED;+QUEUED;*2,_,+OK", true, true},
+		"a shared commit":            {"GET k;" + acquire + ";LOCKSTEP.TOKEN k", "_;+OK;:1", true, false},
+		"a transaction":              {"WATCH k;MULTI;" + acquire + ";EXEC", "+OK;+OK;+QUEUED;*1,+OK", true, false},
+		"doubt with an effect":       {acquire, inDoubt, true, false},
+		"doubt without an effect":    {acquire, inDoubt, false, false},
+		"an invented OK":             {acquire, "+OK", false, true},
+		"an effect despite LOADING":  {acquire, "-LOADING", true, true},
+		"an effect despite TRYAGAIN": {acquire, "-TRYAGAIN the command may have taken effect", true, true},
+		"another TTL":                {"SET k me PX 2000", "+OK", true, true},
+		"a read from the past":       {acquire + ";GET k", "+OK;_", true, true},
+		"a TTL that has grown":       {acquire + ";PTTL k", "+OK;:90000", true, true},
+		"a needless abort":           {"WATCH k;MULTI;EXEC", "+OK;+OK;_", false, true},
+		"a missed change":            {"WATCH k;" + acquire + ";MULTI;EXEC", "+OK;+OK;+OK;*0", true, true},
+		"a read without condition":   {"MULTI;GET k2;" + acquire + ";EXEC", "+OK;+QUEUED;+QUEUED;*2,_,+OK", true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var program []history.RedisStatement

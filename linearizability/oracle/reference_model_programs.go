@@ -15,11 +15,11 @@ import (
 
 var (
 	// unknownOutcomePattern matches Redis errors that leave the outcome unknown.
-	unknownOutcomePattern = regexp.MustCompile(`may have taken effect|^ERR the keys were changed`)
+	unknownOutcomePattern = regexp.MustCompile(`^ERR the (command may have taken effect|keys were changed)`)
 	// nonKeyErrorPattern matches errors caused by leader changes, permissions, limits or revocations rather
 	// than by key state.
-	nonKeyErrorPattern = regexp.MustCompile(
-		`^(LOADING|TRYAGAIN|NOPERM|NOAUTH|NOSCRIPT|ERR the (quota|limit|grant is being revoked|key has expired|key cannot be overwritten))`)
+	nonKeyErrorPattern = regexp.MustCompile(`^(LOADING|TRYAGAIN|NOPERM|NOAUTH|NOSCRIPT|` +
+		`ERR the (command may have taken effect|quota|limit|grant is being revoked|key has expired|key cannot be overwritten))`)
 )
 
 // redisProgram tracks a sequence of Redis commands sent by one history.OpRedisProgram call.

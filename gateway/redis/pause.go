@@ -1,0 +1,112 @@
+package redis
+
+import (
+	"math"
+	"time"
+)
+
+// Clients time out and move on while a node is paused, but their commands still arrive. An old unlock could
+// then release a lock that its client has since acquired again through another node. A stopped process
+// finds such commands in its sockets. A frozen VM receives them later, when TCP retransmits them.
+//
+// After a pause, a connection that was already open is therefore closed if it was busy, or if it delivers
+// input during a quarantine that outlasts the retransmission. Idle connections stay open, because Jedis
+// only notices a closed connection when a command fails, and does not retry that command.
+
+const (
+	pauseCheckInterval = time.Second
+	// pauseThreshold is the time between two checks that indicates a pause. It is Jedis's default timeout.
+	// Depending on when it starts, a pause up to pauseCheckInterval shorter counts as well.
+	pauseThreshold = 2 * time.Second
+	// backlogDrainTime is how long after a pause new connections are rejected, because they may have
+	// been waiting in the listener's backlog.
+	backlogDrainTime = time.Second
+	// quarantineStep is the unit in which the quarantine is counted, so that another stall uses up only one step.
+	// A step that exceeds maxQuarantineStep may have lost a retransmission, and restarts the quarantine.
+	quarantineStep    = 100 * time.Millisecond
+	maxQuarantineStep = 3 * quarantineStep
+	// These are TCP's initial retransmission timeout (RFC 6298), and its maximum on Linux.
+	initialRetransmitTimeout, maxRetransmitTimeout = time.Second, 2 * time.Minute
+)
+
+// quarantineAfter returns how long after a pause a command from that pause can arrive. TCP doubles its timeout
+// with every attempt, so it waits as long as all earlier attempts took, plus the first timeout. Linux
+// timers can fire up to an eighth late.
+func quarantineAfter(pause time.Duration) time.Duration {
+	return min(pause, maxRetransmitTimeout)*9/8 + initialRetransmitTimeout
+}
+
+// monitorPauses starts a quarantine after each pause, until the Server is closed.
+func (s *Server) monitorPauses() {
+	for s.sleepUnlessClosed(pauseCheckInterval) {
+		if now := s.clocks.Boot(); s.sinceLastCheck(now) > pauseThreshold {
+			s.runQuarantine()
+		} else {
+			s.lastCheckAt.Store(int64(now))
+		}
+	}
+}
+
+// runQuarantine returns when no more input from the pause is expected. Further stalls count as part of
+// the same pause, because the senders' timeouts keep growing.
+func (s *Server) runQuarantine() {
+	s.logger.Warn("the process was paused; closing Redis connections whose commands may have timed out")
+	pausedAt := time.Duration(s.lastCheckAt.Load())
+	var backlogLeft, quarantineLeft time.Duration
+	for {
+		now := s.clocks.Boot()
+		if s.sinceLastCheck(now) > pauseThreshold {
+			s.backlogDrainedAt.Store(math.MaxInt64)
+			s.quarantineEndedAt.Store(math.MaxInt64)
+			backlogLeft = backlogDrainTime
+		}
+		if s.sinceLastCheck(now) > maxQuarantineStep {
+			quarantineLeft = quarantineAfter(now - pausedAt)
+		}
+		s.lastCheckAt.Store(int64(now))
+		if backlogLeft == 0 {
+			s.backlogDrainedAt.Store(int64(now))
+		}
+		if quarantineLeft <= 0 {
+			s.quarantineEndedAt.Store(int64(now))
+			s.logger.Info("no more Redis commands from the pause are expected")
+			return
+		}
+		if !s.sleepUnlessClosed(quarantineStep) {
+			return
+		}
+		backlogLeft, quarantineLeft = backlogLeft-quarantineStep, quarantineLeft-quarantineStep
+	}
+}
+
+func (s *Server) sinceLastCheck(now time.Duration) time.Duration {
+	return now - time.Duration(s.lastCheckAt.Load())
+}
+
+// mayHaveStaleInput reports whether the connection was open during a pause, and its current work began
+// before the quarantine ended. It can run before monitorPauses notices the pause, so it reads the times in
+// the opposite order of their writes.
+func (c *conn) mayHaveStaleInput() bool {
+	s := c.server
+	return s.sinceLastCheck(s.clocks.Boot()) > pauseThreshold ||
+		c.acceptedAt < time.Duration(s.backlogDrainedAt.Load()) && c.busySince < time.Duration(s.quarantineEndedAt.Load())
+}
+
+// readFreshInput is like readInput, but closes the connection if the input may be stale. It sends no error,
+// so that a client that is still waiting resends the command on a new connection, or at least discards this one.
+func (c *conn) readFreshInput() bool {
+	// A connection that was busy during the quarantine cannot tell when the input in its socket arrived.
+	if c.mayHaveStaleInput() {
+		c.closing = true
+		return false
+	}
+	wasIdle := len(c.readBuf) == 0 && !c.multiState.inMulti && len(c.subscriptions) == 0
+	if !c.readInput() {
+		return false
+	}
+	if wasIdle {
+		c.busySince = c.server.clocks.Boot()
+	}
+	c.closing = c.mayHaveStaleInput()
+	return !c.closing
+}

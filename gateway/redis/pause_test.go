@@ -1,0 +1,138 @@
+package redis
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// pausableNode is a Server with the key "k". A pause moves only its boot clock, so a connection can notice
+// the pause before monitorPauses does.
+type pausableNode struct {
+	fix       *fixture
+	name      string
+	pausedFor atomic.Int64
+}
+
+func withPausableNode(t *testing.T, f func(t *testing.T, n *pausableNode)) {
+	t.Helper()
+	withFixture(t, func(t *testing.T, b *fixture) {
+		n, clocks := &pausableNode{fix: b, name: b.Followers()[0]}, b.Clocks()
+		clocks.Boot = func() time.Duration { return b.Clocks().Boot() + time.Duration(n.pausedFor.Load()) }
+		b.servers[n.name].Close()
+		b.servers[n.name] = New(Config{}, b.Node(n.name), clocks, slog.New(slog.DiscardHandler))
+		require.Equal(t, "+OK", n.dial().do("SET k v"))
+		f(t, n)
+		clock.Sleep(2 * backlogDrainTime)
+		require.Equal(t, `"v"`, n.dial().do("GET k"))
+	})
+}
+
+func (n *pausableNode) dial() *testClient {
+	c := n.fix.dial("a", n.name)
+	_ = c.SetReadDeadline(clock.Now().Add(time.Hour))
+	clock.Sleep(time.Millisecond)
+	return c
+}
+
+// pause returns when monitorPauses has noticed the pause. That is immediate after a real one.
+func (n *pausableNode) pause(d time.Duration) {
+	clock.Sleep(time.Millisecond)
+	s := n.fix.servers[n.name]
+	checkedAt := s.lastCheckAt.Load()
+	n.pausedFor.Add(int64(d))
+	for s.lastCheckAt.Load() == checkedAt {
+		clock.Sleep(10 * time.Millisecond)
+	}
+}
+
+func TestShortPauseClosesNothing(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		c := n.dial()
+		n.pause(pauseCheckInterval / 2)
+		require.Equal(t, `"v"`, c.do("GET k"))
+	})
+}
+
+func TestInputFromPauseIsNotExecuted(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		early := n.dial()
+		n.pausedFor.Add(int64(pauseThreshold + time.Millisecond))
+		require.Equal(t, closedReply, early.do("DEL k"), "before the pause is noticed")
+		n.pause(0)
+		n.pause(backlogDrainTime + quarantineStep)
+		require.Equal(t, closedReply, n.dial().do("DEL k"), "a connection from the backlog, after a second stall")
+	})
+}
+
+func TestQuarantineOutlastsRetransmission(t *testing.T) {
+	for _, c := range []struct{ pause, lastRetransmission, quarantineOver time.Duration }{
+		{2500 * time.Millisecond, 3500 * time.Millisecond, 5200 * time.Millisecond},
+		{40 * time.Second, 45 * time.Second, 48 * time.Second},
+		{8 * time.Hour, 135 * time.Second, 137 * time.Second},
+	} {
+		withPausableNode(t, func(t *testing.T, n *pausableNode) {
+			stale, idle := n.dial(), n.dial()
+			n.pause(c.pause)
+			clock.Sleep(c.lastRetransmission)
+			require.Equal(t, closedReply, stale.do("DEL k"), c.pause)
+			require.Equal(t, `"v"`, n.dial().do("GET k"), "a new connection is not quarantined")
+			clock.Sleep(c.quarantineOver - c.lastRetransmission)
+			require.Equal(t, []string{`"v"`, `"v"`}, idle.doEach("GET k", "GET k"), c.pause)
+		})
+	}
+}
+
+// The second stall loses the first retransmission, and the next one takes twice as long.
+func TestStallDuringQuarantineExtendsIt(t *testing.T) {
+	for _, second := range []time.Duration{500 * time.Millisecond, 3 * time.Second} {
+		withPausableNode(t, func(t *testing.T, n *pausableNode) {
+			stale := n.dial()
+			n.pause(10 * time.Second)
+			clock.Sleep(9 * time.Second)
+			n.pause(second)
+			clock.Sleep(19 * time.Second)
+			require.Equal(t, closedReply, stale.do("DEL k"), second)
+		})
+	}
+}
+
+func TestConnectionThatWasBusyDuringPauseIsNotIdle(t *testing.T) {
+	unlock := encodeCommands("DEL k")
+	for name, c := range map[string]struct {
+		before     string
+		replyCount int
+		after      string
+	}{
+		"open transaction": {encodeCommands("MULTI", "DEL k"), 2, encodeCommands("EXEC")},
+		"partial command":  {unlock[:9], 0, unlock[9:]},
+		"subscription":     {encodeCommands("SUBSCRIBE +sdown"), 1, encodeCommands("UNSUBSCRIBE", "DEL k")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPausableNode(t, func(t *testing.T, n *pausableNode) {
+				busy := n.dial()
+				busy.send(c.before)
+				busy.receiveAll(c.replyCount)
+				n.pause(3 * time.Second)
+				clock.Sleep(time.Minute)
+				busy.send(c.after)
+				require.Equal(t, closedReply, busy.receive())
+			})
+		})
+	}
+}
+
+// The node reads nothing while it waits for the client to read a reply.
+func TestInputThatIsReadAfterQuarantineIsNotExecuted(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		blocked := n.dial()
+		blocked.send(encodeCommands("PING"))
+		n.pause(3 * time.Second)
+		blocked.send(encodeCommands("DEL k"))
+		clock.Sleep(time.Minute)
+		require.Equal(t, []string{"+PONG", closedReply}, blocked.receiveAll(2))
+	})
+}
