@@ -78,12 +78,7 @@ func TestGoRedisDoesNotResendAfterUnknownOutcome(t *testing.T) {
 	leader := c.servers[c.leaderIndex()]
 	client := newGoRedisClient(t, leader.address)
 	require.NoError(t, client.SetNX(t.Context(), "warm-up", "me", time.Second).Err())
-	for _, s := range c.servers {
-		if s != leader {
-			s.process.Signal(t, syscall.SIGSTOP)
-			defer s.process.Signal(t, syscall.SIGCONT)
-		}
-	}
+	defer partitionServer(t, c, leader)()
 	err := client.SetNX(t.Context(), "job", "me", time.Hour).Err()
 	require.ErrorContains(t, err, "may have taken effect") // a resent command would fail with LOADING
 }
