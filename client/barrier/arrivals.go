@@ -14,12 +14,12 @@ import (
 // handle n² events.
 type sharedArrivals struct {
 	mu        sync.Mutex
-	byBarrier map[Double]*arrivals
+	byBarrier map[Double]*arrivalTracker
 }
 
-// arrivals tracks the round of each holder. It includes other processes' holders, because a participant
+// arrivalTracker tracks the round of each holder. It includes other processes' holders, because a participant
 // may only learn its token after the barrier has opened.
-type arrivals struct {
+type arrivalTracker struct {
 	barrier Double
 	shared  *sharedArrivals
 	cancel  context.CancelFunc
@@ -32,26 +32,26 @@ type arrivals struct {
 	mu sync.Mutex
 	// waiting is the subset of holders that is not in roundsByToken.
 	holders, waiting participantSet
-	roundsByToken    map[client.Token]*round
+	roundsByToken    map[client.Token]*barrierRound
 	// nextRoundCh is closed and replaced when a round starts.
 	nextRoundCh chan struct{}
 }
 
 // retainArrivals returns the running watch for a barrier, or starts one. The caller must call release.
-func retainArrivals(c *client.Cluster, d Double) *arrivals {
+func retainArrivals(c *client.Cluster, d Double) *arrivalTracker {
 	shared := clientapi.Of(c).RecipeState[sharedArrivals]()
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
 	if shared.byBarrier == nil {
-		shared.byBarrier = map[Double]*arrivals{}
+		shared.byBarrier = map[Double]*arrivalTracker{}
 	}
 	a := shared.byBarrier[d]
 	if a == nil {
 		ctx, cancel := context.WithCancel(context.Background())
-		a = &arrivals{
+		a = &arrivalTracker{
 			barrier: d, shared: shared, cancel: cancel,
 			listedCh: make(chan struct{}), doneCh: make(chan struct{}), nextRoundCh: make(chan struct{}),
-			holders: participantSet{}, waiting: participantSet{}, roundsByToken: map[client.Token]*round{},
+			holders: participantSet{}, waiting: participantSet{}, roundsByToken: map[client.Token]*barrierRound{},
 		}
 		shared.byBarrier[d] = a
 		go a.run(ctx, c)
@@ -60,7 +60,7 @@ func retainArrivals(c *client.Cluster, d Double) *arrivals {
 	return a
 }
 
-func (a *arrivals) release() {
+func (a *arrivalTracker) release() {
 	a.shared.mu.Lock()
 	defer a.shared.mu.Unlock()
 	a.refCount--
@@ -70,14 +70,14 @@ func (a *arrivals) release() {
 }
 
 // stopLocked stops the watch. The caller holds sharedArrivals.mu.
-func (a *arrivals) stopLocked() {
+func (a *arrivalTracker) stopLocked() {
 	a.cancel()
 	if a.shared.byBarrier[a.barrier] == a {
 		delete(a.shared.byBarrier, a.barrier)
 	}
 }
 
-func (a *arrivals) run(ctx context.Context, c *client.Cluster) {
+func (a *arrivalTracker) run(ctx context.Context, c *client.Cluster) {
 	a.err = a.watch(ctx, c)
 	a.shared.mu.Lock()
 	defer a.shared.mu.Unlock()
@@ -85,7 +85,7 @@ func (a *arrivals) run(ctx context.Context, c *client.Cluster) {
 	close(a.doneCh)
 }
 
-func (a *arrivals) watch(ctx context.Context, c *client.Cluster) error {
+func (a *arrivalTracker) watch(ctx context.Context, c *client.Cluster) error {
 	markListed := sync.OnceFunc(func() { close(a.listedCh) })
 	for e, err := range c.Watch(ctx, a.barrier.path, client.WatchExact(), client.WatchListing()) {
 		if compacted, ok := errors.AsType[*client.CompactedError](err); ok {
@@ -100,14 +100,14 @@ func (a *arrivals) watch(ctx context.Context, c *client.Cluster) error {
 }
 
 // applyEvent applies an event. gapErr is set for a listing that replaces missed events.
-func (a *arrivals) applyEvent(e client.Event, gapErr error) {
+func (a *arrivalTracker) applyEvent(e client.Event, gapErr error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.holders.applyEvent(e)
 	a.waiting.applyEvent(e)
 	switch e.Kind { //nolint:exhaustive // other events do not affect the participants
 	case client.EventListing:
-		maps.DeleteFunc(a.roundsByToken, func(t client.Token, _ *round) bool { return !a.holders[t] })
+		maps.DeleteFunc(a.roundsByToken, func(t client.Token, _ *barrierRound) bool { return !a.holders[t] })
 		maps.DeleteFunc(a.waiting, func(t client.Token, _ bool) bool { return a.roundsByToken[t] != nil })
 	case client.EventGrantEnded:
 		delete(a.roundsByToken, e.Token)
@@ -115,13 +115,13 @@ func (a *arrivals) applyEvent(e client.Event, gapErr error) {
 	switch {
 	case len(a.waiting) == 0:
 	case gapErr != nil:
-		a.startRoundLocked(&round{gapErr: gapErr})
+		a.startRoundLocked(&barrierRound{gapErr: gapErr})
 	case len(a.holders) >= a.barrier.participantCount:
-		a.startRoundLocked(&round{participants: maps.Clone(a.holders), watcherSem: make(chan struct{}, 1)})
+		a.startRoundLocked(&barrierRound{participants: maps.Clone(a.holders), watcherSem: make(chan struct{}, 1)})
 	}
 }
 
-func (a *arrivals) startRoundLocked(r *round) {
+func (a *arrivalTracker) startRoundLocked(r *barrierRound) {
 	for token := range a.waiting {
 		a.roundsByToken[token] = r
 	}
@@ -131,7 +131,7 @@ func (a *arrivals) startRoundLocked(r *round) {
 }
 
 // findRound returns a holder's round. If that is nil, call it again once nextRoundCh is closed.
-func (a *arrivals) findRound(token client.Token) (_ *round, nextRoundCh <-chan struct{}) {
+func (a *arrivalTracker) findRound(token client.Token) (_ *barrierRound, nextRoundCh <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.roundsByToken[token], a.nextRoundCh

@@ -9,9 +9,9 @@ import (
 )
 
 func TestGapOnlyFailsHoldersWithoutARound(t *testing.T) {
-	a := &arrivals{
+	a := &arrivalTracker{
 		barrier: NewDouble("/b", 2), nextRoundCh: make(chan struct{}),
-		holders: participantSet{}, waiting: participantSet{}, roundsByToken: map[client.Token]*round{},
+		holders: participantSet{}, waiting: participantSet{}, roundsByToken: map[client.Token]*barrierRound{},
 	}
 	gapErr := &client.CompactedError{}
 	a.applyEvent(client.Event{Kind: client.EventGranted, Token: 1}, nil)

@@ -27,7 +27,7 @@ func NewDouble(path string, n int) Double { return Double{path, n} }
 type Participant struct {
 	grant  *client.Grant
 	client *client.Client
-	round  *round
+	round  *barrierRound
 }
 
 // Enter blocks until n participants, including the caller, have arrived. If ctx is done first, the
@@ -102,7 +102,7 @@ func (d Double) enterOnCluster(ctx context.Context, participant *Participant, c 
 }
 
 // awaitRound waits until the barrier opens for a participant whose grant is still valid.
-func (d Double) awaitRound(ctx context.Context, a *arrivals, grant *client.Grant) (*round, error) {
+func (d Double) awaitRound(ctx context.Context, a *arrivalTracker, grant *client.Grant) (*barrierRound, error) {
 	grantCtx := grant.Context()
 	var watchErr error
 	for {

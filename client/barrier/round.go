@@ -16,8 +16,8 @@ const watchProgressInterval = 10 * time.Second
 // participantSet is a set of participants, identified by their fencing tokens.
 type participantSet map[client.Token]bool
 
-// round is one opening of a barrier. The participants in this process share it.
-type round struct {
+// barrierRound is one opening of a barrier. The participants in this process share it.
+type barrierRound struct {
 	// participants had entered when the barrier opened.
 	participants participantSet
 	// gapErr is set instead if the watch missed events that may have opened the barrier.
@@ -28,7 +28,7 @@ type round struct {
 }
 
 // awaitDepartures waits until all of the round's participants have left.
-func (r *round) awaitDepartures(ctx context.Context, c *client.Client, path string) error {
+func (r *barrierRound) awaitDepartures(ctx context.Context, c *client.Client, path string) error {
 	select {
 	case r.watcherSem <- struct{}{}:
 		defer func() { <-r.watcherSem }()
@@ -44,7 +44,7 @@ func (r *round) awaitDepartures(ctx context.Context, c *client.Client, path stri
 }
 
 // watchDepartures returns nil once all of the round's participants have left. It ignores later rounds.
-func (r *round) watchDepartures(ctx context.Context, c *client.Client, path string) error {
+func (r *barrierRound) watchDepartures(ctx context.Context, c *client.Client, path string) error {
 	remaining, current := maps.Clone(r.participants), participantSet{}
 	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
 	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
