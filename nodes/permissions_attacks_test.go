@@ -277,6 +277,17 @@ var attacksByRequestType = map[protoreflect.Name]attackCase{
 			Prefix: "/victim",
 		}}}
 	}, isForbidden},
+	"list_jobs": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListJobs{ListJobs: &lockstepv1.ListJobs{Prefix: "/victim"}}}
+	}, isForbidden},
+	"search_runs": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SearchRuns{SearchRuns: &lockstepv1.SearchRuns{Paths: []string{"/victim/1"}}}}
+	}, func(f *lockstepv1.NodeFrame) bool {
+		return f.GetRunMatches() != nil && len(f.GetRunMatches().GetJobPaths()) == 0
+	}},
+	"list_limiters": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLimiters{ListLimiters: &lockstepv1.ListLimiters{Prefix: "/victim"}}}
+	}, isForbidden},
 	"share_script": {func(*attacker) *lockstepv1.ClientFrame {
 		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptSHA1([]byte(victimName))})
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetScript() != nil }},

@@ -168,6 +168,7 @@ func (c *fuzzClient) sendViaGateway(f *lockstepv1.ClientFrame) {
 var responseFieldsByRequest = map[protoreflect.Name]protoreflect.Name{
 	"take_permits": "rate_decision", "reset_limiter": "done", "ping": "pong",
 	"get_run": "run_info", "start_run": "run_started", "finish_run": "run_finished", "list_runs": "run_list", "delete_run": "done",
+	"list_jobs": "job_list", "search_runs": "run_matches", "list_limiters": "limiter_list",
 }
 
 func bodyField(frame proto.Message) protoreflect.FieldDescriptor {

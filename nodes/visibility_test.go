@@ -57,6 +57,7 @@ func TestNoRequestRevealsHiddenNames(t *testing.T) {
 			"list_locks": "hidden-value", "list_waiters": "hidden-path", "list_orphans": "hidden-principal", "list_runs": "hidden-host",
 			"get_run": "hidden-host", "explain": "hidden-path", "get_wait_graph": "hidden-path", "list_deadlocks": "hidden-path",
 			"list_sessions": "private-address", "list_history": "private-serial", "get_acl": "private-rule",
+			"list_jobs": "hidden-host", "search_runs": "hidden-host", "list_limiters": "hidden-path",
 		} {
 			assert.Contains(t, all[name], private, "%s as an operator", name)
 		}
@@ -104,6 +105,10 @@ func createHiddenState(t *testing.T, c *nodestest.Cluster) {
 	hidden.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
 		Path: "/hidden-path", Id: "v1", Host: "hidden-host", Token: token, Nonce: string(leakedLeaseSecret),
 	}}})
+	hidden.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: &lockstepv1.TakePermits{
+		RequestId: string(leakedLeaseSecret),
+		Limits:    []*lockstepv1.RateLimit{{Path: "/hidden-path", Rate: 1, PeriodNs: int64(time.Hour), Burst: 1, Cost: 1}},
+	}}})
 	require.NotNil(t, neighbor.mustHandle(newAcquireFrame(session, 2, "/hidden-path", -1)).GetQueued())
 	require.Equal(t, lockstepv1.Reason_REASON_DEADLOCK,
 		hidden.opsStream.MustCall(hidden.acquireFrame("/mine/1", -1, 0)).GetRejection().GetReason())
@@ -141,6 +146,8 @@ func requestVariants(kind protoreflect.FieldDescriptor, path string) (variants [
 		body := request.ProtoReflect().Mutable(kind).Message()
 		if field := cmp.Or(fields.ByName("path"), fields.ByName("prefix")); field != nil {
 			body.Set(field, protoreflect.ValueOfString(path))
+		} else if field := fields.ByName("paths"); field != nil {
+			body.Mutable(field).List().Append(protoreflect.ValueOfString(path))
 		}
 		return body
 	}

@@ -158,6 +158,15 @@ func (c *apiCall) serveUnary(ctx context.Context, request proto.Message, respons
 	case *lockstepv1.ListRuns:
 		response, err := c.send(ctx, newClientFrame(m))
 		return response.GetRunList(), err
+	case *lockstepv1.ListJobs:
+		response, err := c.send(ctx, newClientFrame(m))
+		return response.GetJobList(), err
+	case *lockstepv1.SearchRuns:
+		response, err := c.send(ctx, newClientFrame(m))
+		return response.GetRunMatches(), err
+	case *lockstepv1.ListLimiters:
+		response, err := c.send(ctx, newClientFrame(m))
+		return response.GetLimiterList(), err
 	}
 	if err := c.parseSessionHeaders(request); err != nil {
 		return nil, err

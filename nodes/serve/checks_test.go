@@ -55,6 +55,9 @@ func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_ListRuns{ListRuns: &lockstepv1.ListRuns{
 			Prefix: "/a", AfterPath: "/a", AfterId: "i",
 		}}},
+		{Body: &lockstepv1.ClientFrame_ListJobs{ListJobs: &lockstepv1.ListJobs{Prefix: "/a", Search: "s"}}},
+		{Body: &lockstepv1.ClientFrame_SearchRuns{SearchRuns: &lockstepv1.SearchRuns{Paths: []string{"/a"}, Tokens: []uint64{1}}}},
+		{Body: &lockstepv1.ClientFrame_ListLimiters{ListLimiters: &lockstepv1.ListLimiters{Prefix: "/a", Search: "s"}}},
 		{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{
 			Header: h, Range: root, Values: []*lockstepv1.CopiedValue{
 				{Kind: lockstepv1.RecordKind_RECORD_KIND_RUN, Path: "/a", Id: "ni", NonceHash: "n", Run: &lockstepv1.Run{

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -109,7 +108,7 @@ func checkListJobRuns(f *lockstepv1.ClientFrame) error {
 func listJobRuns(req *request) {
 	m, out := req.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: req.readView.readInfo}
 	page := newPageBudget(m.GetLimit())
-	prefix := cmp.Or(strings.TrimSuffix(req.readPath, "/"), "/")
+	prefix := req.recordPrefix()
 	for run := range req.readView.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {
 		if m.GetExact() && run.Path != prefix {
 			break

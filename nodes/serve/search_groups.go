@@ -61,7 +61,8 @@ func (c *searchCoalescer) stopAcceptingJoins(g *coalescedSearch) {
 }
 
 func isSearch(f *lockstepv1.ClientFrame) bool {
-	return f.GetListLocks().GetSearch() != nil || f.GetListSessions().GetSearch() != nil || f.GetGetWaitGraph() != nil
+	return f.GetListLocks().GetSearch() != nil || f.GetListSessions().GetSearch() != nil || f.GetGetWaitGraph() != nil ||
+		f.GetListJobs() != nil || f.GetSearchRuns() != nil || f.GetListLimiters() != nil
 }
 
 // respondToSearch is like respondToLargeRead, but deduplicates identical searches.

@@ -92,8 +92,7 @@ func searchLocks(req *request) {
 	if req.leadership != nil {
 		s.AttemptsByPath = req.server.tryLockTracker.AllCounts(req.readView.logTime)
 	}
-	page := newPageBudget(m.GetLimit())
-	page.bytesLeft = maxSearchPageBytes
+	page := newSearchPageBudget(m.GetLimit())
 	found := s.SearchLocks(req.readPath, m.GetAfterPath(), m.GetSearch(), page.itemsLeft)
 	out := &lockstepv1.LockList{ReadInfo: req.readView.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
 	var mentioned []engine.SessionID
@@ -138,8 +137,7 @@ func (req *request) sessionInfosByIDs(ids []engine.SessionID) (all []*lockstepv1
 
 func searchSessions(req *request) {
 	m := req.frame.GetListSessions()
-	page := newPageBudget(m.GetLimit())
-	page.bytesLeft = maxSearchPageBytes
+	page := newSearchPageBudget(m.GetLimit())
 	var after uint64
 	if m.GetSearch().GetOmitTotal() {
 		after = m.GetAfterSession()

@@ -79,6 +79,17 @@ var requestSpecs = map[protoreflect.Name]*requestSpec{
 		accessPolicy: accessReadPrefix, pathField: "prefix",
 		execMode: execAllowStale, costClass: costLargeRead, handler: listJobRuns, validate: checkListJobRuns,
 	},
+	"list_jobs": {
+		accessPolicy: accessReadPrefix, pathField: "prefix",
+		execMode: execAllowStale, costClass: costLargeRead, handler: listJobs, validate: checkListJobs,
+	},
+	"search_runs": {
+		accessPolicy: accessAnyClient, execMode: execAllowStale, costClass: costLargeRead, handler: searchJobRuns, validate: checkSearchJobRuns,
+	},
+	"list_limiters": {
+		accessPolicy: accessReadPrefix, pathField: "prefix",
+		execMode: execAllowStale, costClass: costLargeRead, handler: listLimiters, validate: checkListLimiters,
+	},
 
 	// Requests from the Redis gateway.
 	"change_keys": {

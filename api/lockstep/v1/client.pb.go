@@ -1277,11 +1277,14 @@ type ClientFrame struct {
 	//	*ClientFrame_TakePermits
 	//	*ClientFrame_ResetLimiter
 	//	*ClientFrame_RaiseRestoreTime
+	//	*ClientFrame_ListLimiters
 	//	*ClientFrame_GetRun
 	//	*ClientFrame_StartRun
 	//	*ClientFrame_FinishRun
 	//	*ClientFrame_ListRuns
 	//	*ClientFrame_DeleteRun
+	//	*ClientFrame_ListJobs
+	//	*ClientFrame_SearchRuns
 	Body          isClientFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1815,6 +1818,15 @@ func (x *ClientFrame) GetRaiseRestoreTime() *RaiseRestoreTime {
 	return nil
 }
 
+func (x *ClientFrame) GetListLimiters() *ListLimiters {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ListLimiters); ok {
+			return x.ListLimiters
+		}
+	}
+	return nil
+}
+
 func (x *ClientFrame) GetGetRun() *GetRun {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_GetRun); ok {
@@ -1855,6 +1867,24 @@ func (x *ClientFrame) GetDeleteRun() *DeleteRun {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_DeleteRun); ok {
 			return x.DeleteRun
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetListJobs() *ListJobs {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ListJobs); ok {
+			return x.ListJobs
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetSearchRuns() *SearchRuns {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_SearchRuns); ok {
+			return x.SearchRuns
 		}
 	}
 	return nil
@@ -2076,6 +2106,10 @@ type ClientFrame_RaiseRestoreTime struct {
 	RaiseRestoreTime *RaiseRestoreTime `protobuf:"bytes,142,opt,name=raise_restore_time,json=raiseRestoreTime,proto3,oneof"`
 }
 
+type ClientFrame_ListLimiters struct {
+	ListLimiters *ListLimiters `protobuf:"bytes,143,opt,name=list_limiters,json=listLimiters,proto3,oneof"`
+}
+
 type ClientFrame_GetRun struct {
 	GetRun *GetRun `protobuf:"bytes,150,opt,name=get_run,json=getRun,proto3,oneof"`
 }
@@ -2094,6 +2128,14 @@ type ClientFrame_ListRuns struct {
 
 type ClientFrame_DeleteRun struct {
 	DeleteRun *DeleteRun `protobuf:"bytes,154,opt,name=delete_run,json=deleteRun,proto3,oneof"`
+}
+
+type ClientFrame_ListJobs struct {
+	ListJobs *ListJobs `protobuf:"bytes,155,opt,name=list_jobs,json=listJobs,proto3,oneof"`
+}
+
+type ClientFrame_SearchRuns struct {
+	SearchRuns *SearchRuns `protobuf:"bytes,156,opt,name=search_runs,json=searchRuns,proto3,oneof"`
 }
 
 func (*ClientFrame_OpenSession) isClientFrame_Body() {}
@@ -2202,6 +2244,8 @@ func (*ClientFrame_ResetLimiter) isClientFrame_Body() {}
 
 func (*ClientFrame_RaiseRestoreTime) isClientFrame_Body() {}
 
+func (*ClientFrame_ListLimiters) isClientFrame_Body() {}
+
 func (*ClientFrame_GetRun) isClientFrame_Body() {}
 
 func (*ClientFrame_StartRun) isClientFrame_Body() {}
@@ -2211,6 +2255,10 @@ func (*ClientFrame_FinishRun) isClientFrame_Body() {}
 func (*ClientFrame_ListRuns) isClientFrame_Body() {}
 
 func (*ClientFrame_DeleteRun) isClientFrame_Body() {}
+
+func (*ClientFrame_ListJobs) isClientFrame_Body() {}
+
+func (*ClientFrame_SearchRuns) isClientFrame_Body() {}
 
 // NodeFrame carries the response to the request with the same id, an item in a session's sequence, or both.
 //
@@ -2265,10 +2313,13 @@ type NodeFrame struct {
 	//	*NodeFrame_RangeState
 	//	*NodeFrame_Drained
 	//	*NodeFrame_RateDecision
+	//	*NodeFrame_LimiterList
 	//	*NodeFrame_RunInfo
 	//	*NodeFrame_RunStarted
 	//	*NodeFrame_RunFinished
 	//	*NodeFrame_RunList
+	//	*NodeFrame_JobList
+	//	*NodeFrame_RunMatches
 	Body          isNodeFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2665,6 +2716,15 @@ func (x *NodeFrame) GetRateDecision() *RateDecision {
 	return nil
 }
 
+func (x *NodeFrame) GetLimiterList() *ListLimitersResponse {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_LimiterList); ok {
+			return x.LimiterList
+		}
+	}
+	return nil
+}
+
 func (x *NodeFrame) GetRunInfo() *GetRunResponse {
 	if x != nil {
 		if x, ok := x.Body.(*NodeFrame_RunInfo); ok {
@@ -2696,6 +2756,24 @@ func (x *NodeFrame) GetRunList() *ListRunsResponse {
 	if x != nil {
 		if x, ok := x.Body.(*NodeFrame_RunList); ok {
 			return x.RunList
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetJobList() *ListJobsResponse {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_JobList); ok {
+			return x.JobList
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetRunMatches() *SearchRunsResponse {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_RunMatches); ok {
+			return x.RunMatches
 		}
 	}
 	return nil
@@ -2856,6 +2934,10 @@ type NodeFrame_RateDecision struct {
 	RateDecision *RateDecision `protobuf:"bytes,140,opt,name=rate_decision,json=rateDecision,proto3,oneof"`
 }
 
+type NodeFrame_LimiterList struct {
+	LimiterList *ListLimitersResponse `protobuf:"bytes,143,opt,name=limiter_list,json=limiterList,proto3,oneof"`
+}
+
 type NodeFrame_RunInfo struct {
 	RunInfo *GetRunResponse `protobuf:"bytes,150,opt,name=run_info,json=runInfo,proto3,oneof"`
 }
@@ -2870,6 +2952,14 @@ type NodeFrame_RunFinished struct {
 
 type NodeFrame_RunList struct {
 	RunList *ListRunsResponse `protobuf:"bytes,153,opt,name=run_list,json=runList,proto3,oneof"`
+}
+
+type NodeFrame_JobList struct {
+	JobList *ListJobsResponse `protobuf:"bytes,155,opt,name=job_list,json=jobList,proto3,oneof"`
+}
+
+type NodeFrame_RunMatches struct {
+	RunMatches *SearchRunsResponse `protobuf:"bytes,156,opt,name=run_matches,json=runMatches,proto3,oneof"`
 }
 
 func (*NodeFrame_Problem) isNodeFrame_Body() {}
@@ -2946,6 +3036,8 @@ func (*NodeFrame_Drained) isNodeFrame_Body() {}
 
 func (*NodeFrame_RateDecision) isNodeFrame_Body() {}
 
+func (*NodeFrame_LimiterList) isNodeFrame_Body() {}
+
 func (*NodeFrame_RunInfo) isNodeFrame_Body() {}
 
 func (*NodeFrame_RunStarted) isNodeFrame_Body() {}
@@ -2953,6 +3045,10 @@ func (*NodeFrame_RunStarted) isNodeFrame_Body() {}
 func (*NodeFrame_RunFinished) isNodeFrame_Body() {}
 
 func (*NodeFrame_RunList) isNodeFrame_Body() {}
+
+func (*NodeFrame_JobList) isNodeFrame_Body() {}
+
+func (*NodeFrame_RunMatches) isNodeFrame_Body() {}
 
 // RequestHeader identifies a request that changes state, so that it is executed exactly once.
 type RequestHeader struct {
@@ -15733,7 +15829,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\tloadLevel\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xc4\x1b\n" +
+	"federation\"\xfb\x1c\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -15802,15 +15898,19 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\faccept_range\x18\x8b\x01 \x01(\v2\x18.lockstep.v1.AcceptRangeH\x00R\vacceptRange\x12>\n" +
 	"\ftake_permits\x18\x8c\x01 \x01(\v2\x18.lockstep.v1.TakePermitsH\x00R\vtakePermits\x12A\n" +
 	"\rreset_limiter\x18\x8d\x01 \x01(\v2\x19.lockstep.v1.ResetLimiterH\x00R\fresetLimiter\x12N\n" +
-	"\x12raise_restore_time\x18\x8e\x01 \x01(\v2\x1d.lockstep.v1.RaiseRestoreTimeH\x00R\x10raiseRestoreTime\x12/\n" +
+	"\x12raise_restore_time\x18\x8e\x01 \x01(\v2\x1d.lockstep.v1.RaiseRestoreTimeH\x00R\x10raiseRestoreTime\x12A\n" +
+	"\rlist_limiters\x18\x8f\x01 \x01(\v2\x19.lockstep.v1.ListLimitersH\x00R\flistLimiters\x12/\n" +
 	"\aget_run\x18\x96\x01 \x01(\v2\x13.lockstep.v1.GetRunH\x00R\x06getRun\x125\n" +
 	"\tstart_run\x18\x97\x01 \x01(\v2\x15.lockstep.v1.StartRunH\x00R\bstartRun\x128\n" +
 	"\n" +
 	"finish_run\x18\x98\x01 \x01(\v2\x16.lockstep.v1.FinishRunH\x00R\tfinishRun\x125\n" +
 	"\tlist_runs\x18\x99\x01 \x01(\v2\x15.lockstep.v1.ListRunsH\x00R\blistRuns\x128\n" +
 	"\n" +
-	"delete_run\x18\x9a\x01 \x01(\v2\x16.lockstep.v1.DeleteRunH\x00R\tdeleteRunB\x06\n" +
-	"\x04body\"\xd3\x12\n" +
+	"delete_run\x18\x9a\x01 \x01(\v2\x16.lockstep.v1.DeleteRunH\x00R\tdeleteRun\x125\n" +
+	"\tlist_jobs\x18\x9b\x01 \x01(\v2\x15.lockstep.v1.ListJobsH\x00R\blistJobs\x12;\n" +
+	"\vsearch_runs\x18\x9c\x01 \x01(\v2\x17.lockstep.v1.SearchRunsH\x00R\n" +
+	"searchRunsB\x06\n" +
+	"\x04body\"\x9e\x14\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -15857,12 +15957,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vrange_state\x18\x83\x01 \x01(\v2\x17.lockstep.v1.RangeStateH\x00R\n" +
 	"rangeState\x121\n" +
 	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedH\x00R\adrained\x12A\n" +
-	"\rrate_decision\x18\x8c\x01 \x01(\v2\x19.lockstep.v1.RateDecisionH\x00R\frateDecision\x129\n" +
+	"\rrate_decision\x18\x8c\x01 \x01(\v2\x19.lockstep.v1.RateDecisionH\x00R\frateDecision\x12G\n" +
+	"\flimiter_list\x18\x8f\x01 \x01(\v2!.lockstep.v1.ListLimitersResponseH\x00R\vlimiterList\x129\n" +
 	"\brun_info\x18\x96\x01 \x01(\v2\x1b.lockstep.v1.GetRunResponseH\x00R\arunInfo\x12A\n" +
 	"\vrun_started\x18\x97\x01 \x01(\v2\x1d.lockstep.v1.StartRunResponseH\x00R\n" +
 	"runStarted\x12D\n" +
 	"\frun_finished\x18\x98\x01 \x01(\v2\x1e.lockstep.v1.FinishRunResponseH\x00R\vrunFinished\x12;\n" +
-	"\brun_list\x18\x99\x01 \x01(\v2\x1d.lockstep.v1.ListRunsResponseH\x00R\arunListB\x06\n" +
+	"\brun_list\x18\x99\x01 \x01(\v2\x1d.lockstep.v1.ListRunsResponseH\x00R\arunList\x12;\n" +
+	"\bjob_list\x18\x9b\x01 \x01(\v2\x1d.lockstep.v1.ListJobsResponseH\x00R\ajobList\x12C\n" +
+	"\vrun_matches\x18\x9c\x01 \x01(\v2\x1f.lockstep.v1.SearchRunsResponseH\x00R\n" +
+	"runMatchesB\x06\n" +
 	"\x04body\"\xb1\x01\n" +
 	"\rRequestHeader\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1a\n" +
@@ -17144,40 +17248,46 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Problem)(nil),                    // 199: lockstep.v1.Problem
 	(*TakePermits)(nil),                // 200: lockstep.v1.TakePermits
 	(*ResetLimiter)(nil),               // 201: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                     // 202: lockstep.v1.GetRun
-	(*StartRun)(nil),                   // 203: lockstep.v1.StartRun
-	(*FinishRun)(nil),                  // 204: lockstep.v1.FinishRun
-	(*ListRuns)(nil),                   // 205: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),                  // 206: lockstep.v1.DeleteRun
-	(*Rejection)(nil),                  // 207: lockstep.v1.Rejection
-	(*RateDecision)(nil),               // 208: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),             // 209: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),           // 210: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),          // 211: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),           // 212: lockstep.v1.ListRunsResponse
-	(*Position)(nil),                   // 213: lockstep.v1.Position
-	(Mode)(0),                          // 214: lockstep.v1.Mode
-	(*LockRequest)(nil),                // 215: lockstep.v1.LockRequest
-	(*Grant)(nil),                      // 216: lockstep.v1.Grant
-	(KeyAction)(0),                     // 217: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),                // 218: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                     // 219: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),                // 220: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),                 // 221: lockstep.v1.RouteTable
-	(*Event)(nil),                      // 222: lockstep.v1.Event
-	(*Consistency)(nil),                // 223: lockstep.v1.Consistency
-	(*Lock)(nil),                       // 224: lockstep.v1.Lock
-	(*ReadInfo)(nil),                   // 225: lockstep.v1.ReadInfo
-	(Policy)(0),                        // 226: lockstep.v1.Policy
-	(DeadlockScheme)(0),                // 227: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                      // 228: lockstep.v1.Rules
-	(*Deadlock)(nil),                   // 229: lockstep.v1.Deadlock
-	(*LockDelay)(nil),                  // 230: lockstep.v1.LockDelay
-	(*Attempts)(nil),                   // 231: lockstep.v1.Attempts
-	(*Range)(nil),                      // 232: lockstep.v1.Range
-	(RecordKind)(0),                    // 233: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),                // 234: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),           // 235: lockstep.v1.FederatedCluster
+	(*ListLimiters)(nil),               // 202: lockstep.v1.ListLimiters
+	(*GetRun)(nil),                     // 203: lockstep.v1.GetRun
+	(*StartRun)(nil),                   // 204: lockstep.v1.StartRun
+	(*FinishRun)(nil),                  // 205: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                   // 206: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),                  // 207: lockstep.v1.DeleteRun
+	(*ListJobs)(nil),                   // 208: lockstep.v1.ListJobs
+	(*SearchRuns)(nil),                 // 209: lockstep.v1.SearchRuns
+	(*Rejection)(nil),                  // 210: lockstep.v1.Rejection
+	(*RateDecision)(nil),               // 211: lockstep.v1.RateDecision
+	(*ListLimitersResponse)(nil),       // 212: lockstep.v1.ListLimitersResponse
+	(*GetRunResponse)(nil),             // 213: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),           // 214: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),          // 215: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),           // 216: lockstep.v1.ListRunsResponse
+	(*ListJobsResponse)(nil),           // 217: lockstep.v1.ListJobsResponse
+	(*SearchRunsResponse)(nil),         // 218: lockstep.v1.SearchRunsResponse
+	(*Position)(nil),                   // 219: lockstep.v1.Position
+	(Mode)(0),                          // 220: lockstep.v1.Mode
+	(*LockRequest)(nil),                // 221: lockstep.v1.LockRequest
+	(*Grant)(nil),                      // 222: lockstep.v1.Grant
+	(KeyAction)(0),                     // 223: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),                // 224: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                     // 225: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),                // 226: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),                 // 227: lockstep.v1.RouteTable
+	(*Event)(nil),                      // 228: lockstep.v1.Event
+	(*Consistency)(nil),                // 229: lockstep.v1.Consistency
+	(*Lock)(nil),                       // 230: lockstep.v1.Lock
+	(*ReadInfo)(nil),                   // 231: lockstep.v1.ReadInfo
+	(Policy)(0),                        // 232: lockstep.v1.Policy
+	(DeadlockScheme)(0),                // 233: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                      // 234: lockstep.v1.Rules
+	(*Deadlock)(nil),                   // 235: lockstep.v1.Deadlock
+	(*LockDelay)(nil),                  // 236: lockstep.v1.LockDelay
+	(*Attempts)(nil),                   // 237: lockstep.v1.Attempts
+	(*Range)(nil),                      // 238: lockstep.v1.Range
+	(RecordKind)(0),                    // 239: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),                // 240: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),           // 241: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -17242,394 +17352,400 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	200, // 59: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
 	201, // 60: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
 	191, // 61: lockstep.v1.ClientFrame.raise_restore_time:type_name -> lockstep.v1.RaiseRestoreTime
-	202, // 62: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	203, // 63: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	204, // 64: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	205, // 65: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	206, // 66: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	199, // 67: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	207, // 68: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
-	18,  // 69: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 70: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 71: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	24,  // 72: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	25,  // 73: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	27,  // 74: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	47,  // 75: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	49,  // 76: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	52,  // 77: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	72,  // 78: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 79: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	77,  // 80: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	121, // 81: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	69,  // 82: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
-	67,  // 83: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	80,  // 84: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	82,  // 85: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 86: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	84,  // 87: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	42,  // 88: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 89: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	55,  // 90: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	131, // 91: lockstep.v1.NodeFrame.pong:type_name -> lockstep.v1.PingResponse
-	109, // 92: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	118, // 93: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	114, // 94: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	94,  // 95: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	97,  // 96: lockstep.v1.NodeFrame.orphan_list:type_name -> lockstep.v1.OrphanList
-	40,  // 97: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	36,  // 98: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	39,  // 99: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	179, // 100: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	182, // 101: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	189, // 102: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	208, // 103: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	209, // 104: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	210, // 105: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	211, // 106: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	212, // 107: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	213, // 108: lockstep.v1.RequestHeader.events_seen_through:type_name -> lockstep.v1.Position
-	194, // 109: lockstep.v1.OpenSession.enclosing_owners:type_name -> lockstep.v1.OpenSession.EnclosingOwner
-	213, // 110: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	213, // 111: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	16,  // 112: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	213, // 113: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 114: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	214, // 115: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	215, // 116: lockstep.v1.Acquire.additional_locks:type_name -> lockstep.v1.LockRequest
-	216, // 117: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	216, // 118: lockstep.v1.Granted.additional_grants:type_name -> lockstep.v1.Grant
-	213, // 119: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	213, // 120: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 121: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	213, // 122: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 123: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	214, // 124: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 125: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	214, // 126: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	215, // 127: lockstep.v1.AcquireLease.additional_locks:type_name -> lockstep.v1.LockRequest
-	35,  // 128: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	217, // 129: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	37,  // 130: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	213, // 131: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	216, // 132: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	216, // 133: lockstep.v1.Leased.additional_grants:type_name -> lockstep.v1.Grant
-	213, // 134: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 135: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	213, // 136: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 137: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	213, // 138: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 139: lockstep.v1.AckRevocation.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 140: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 141: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	216, // 142: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	216, // 143: lockstep.v1.Cancelled.additional_grants:type_name -> lockstep.v1.Grant
-	213, // 144: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	218, // 145: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	50,  // 146: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	219, // 147: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	220, // 148: lockstep.v1.SessionState.wait_outcomes:type_name -> lockstep.v1.WaitOutcome
-	213, // 149: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 150: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	216, // 151: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	216, // 152: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	213, // 153: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	54,  // 154: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	56,  // 155: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 156: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	213, // 157: lockstep.v1.HeartbeatResult.last_grant_change:type_name -> lockstep.v1.Position
-	59,  // 158: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	61,  // 159: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	58,  // 160: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	213, // 161: lockstep.v1.StartWatch.after_position:type_name -> lockstep.v1.Position
-	59,  // 162: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
-	64,  // 163: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	72,  // 164: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	65,  // 165: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	66,  // 166: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	63,  // 167: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	199, // 168: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	213, // 169: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	221, // 170: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	222, // 171: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	213, // 172: lockstep.v1.WatchEvents.through_position:type_name -> lockstep.v1.Position
-	4,   // 173: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	213, // 174: lockstep.v1.WatchEnded.oldest_position:type_name -> lockstep.v1.Position
-	222, // 175: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	223, // 176: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	224, // 177: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	225, // 178: lockstep.v1.LockInfo.read_info:type_name -> lockstep.v1.ReadInfo
-	223, // 179: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	71,  // 180: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 181: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	224, // 182: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	225, // 183: lockstep.v1.LockList.read_info:type_name -> lockstep.v1.ReadInfo
-	218, // 184: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	223, // 185: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	74,  // 186: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 187: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	218, // 188: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	225, // 189: lockstep.v1.SessionList.read_info:type_name -> lockstep.v1.ReadInfo
-	223, // 190: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	219, // 191: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	225, // 192: lockstep.v1.WaiterList.read_info:type_name -> lockstep.v1.ReadInfo
-	16,  // 193: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	226, // 194: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	227, // 195: lockstep.v1.SetRules.deadlock_scheme:type_name -> lockstep.v1.DeadlockScheme
-	223, // 196: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	228, // 197: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	225, // 198: lockstep.v1.RuleList.read_info:type_name -> lockstep.v1.ReadInfo
-	223, // 199: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	229, // 200: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	225, // 201: lockstep.v1.DeadlockList.read_info:type_name -> lockstep.v1.ReadInfo
-	223, // 202: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	85,  // 203: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	218, // 204: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	225, // 205: lockstep.v1.WaitGraph.read_info:type_name -> lockstep.v1.ReadInfo
-	216, // 206: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	230, // 207: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	86,  // 208: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	231, // 209: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	219, // 210: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	85,  // 211: lockstep.v1.BlockedRequest.held_locks:type_name -> lockstep.v1.BlockingLock
-	223, // 212: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	224, // 213: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	228, // 214: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	91,  // 215: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	218, // 216: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	225, // 217: lockstep.v1.Explanation.read_info:type_name -> lockstep.v1.ReadInfo
-	89,  // 218: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	195, // 219: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	196, // 220: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	90,  // 221: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	219, // 222: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 223: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blocker
-	214, // 224: lockstep.v1.Blocker.mode:type_name -> lockstep.v1.Mode
-	216, // 225: lockstep.v1.Blocker.holder:type_name -> lockstep.v1.Grant
-	230, // 226: lockstep.v1.Blocker.lock_delay:type_name -> lockstep.v1.LockDelay
-	219, // 227: lockstep.v1.Blocker.waiter_ahead:type_name -> lockstep.v1.Waiter
-	223, // 228: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	101, // 229: lockstep.v1.GetACL.find_credentials:type_name -> lockstep.v1.RevokedCertificate
-	99,  // 230: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	100, // 231: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	101, // 232: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	225, // 233: lockstep.v1.ACL.read_info:type_name -> lockstep.v1.ReadInfo
-	95,  // 234: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	104, // 235: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	102, // 236: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
-	223, // 237: lockstep.v1.ListOrphans.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 238: lockstep.v1.ListOrphans.after_orphan:type_name -> lockstep.v1.OrphanedResource
-	98,  // 239: lockstep.v1.OrphanList.orphans:type_name -> lockstep.v1.OrphanedResource
-	225, // 240: lockstep.v1.OrphanList.read_info:type_name -> lockstep.v1.ReadInfo
-	7,   // 241: lockstep.v1.OrphanedResource.kind:type_name -> lockstep.v1.OrphanedResource.Kind
-	103, // 242: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
-	16,  // 243: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	94,  // 244: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	104, // 245: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 246: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	110, // 247: lockstep.v1.ChangeMember.version:type_name -> lockstep.v1.MembershipVersion
-	111, // 248: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	110, // 249: lockstep.v1.MemberList.version:type_name -> lockstep.v1.MembershipVersion
-	198, // 250: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 251: lockstep.v1.ListHistory.before_position:type_name -> lockstep.v1.HistoryPosition
-	113, // 252: lockstep.v1.History.next_position:type_name -> lockstep.v1.HistoryPosition
-	116, // 253: lockstep.v1.History.gaps:type_name -> lockstep.v1.HistoryGap
-	115, // 254: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 255: lockstep.v1.HistoryGap.after_position:type_name -> lockstep.v1.HistoryPosition
-	113, // 256: lockstep.v1.HistoryGap.through_position:type_name -> lockstep.v1.HistoryPosition
-	197, // 257: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	119, // 258: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
-	198, // 259: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	198, // 260: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	213, // 261: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	127, // 262: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	125, // 263: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	124, // 264: lockstep.v1.Status.peer_latencies:type_name -> lockstep.v1.PeerLatency
-	123, // 265: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	122, // 266: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	119, // 267: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
-	126, // 268: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	199, // 269: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 270: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 271: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 272: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 273: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 274: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 275: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 276: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 277: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 278: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 279: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 280: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 281: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 282: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 283: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 284: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 285: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 286: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 287: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 288: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 289: lockstep.v1.AckRevocationResponse.done:type_name -> lockstep.v1.Done
-	22,  // 290: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 291: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 292: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 293: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 294: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 295: lockstep.v1.ListOrphansResponse.orphan_list:type_name -> lockstep.v1.OrphanList
-	82,  // 296: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 297: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 298: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	114, // 299: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	121, // 300: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	118, // 301: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	22,  // 302: lockstep.v1.InitClusterResponse.done:type_name -> lockstep.v1.Done
-	109, // 303: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	109, // 304: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 305: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 306: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	179, // 307: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	182, // 308: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 309: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 310: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 311: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
-	22,  // 312: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 313: lockstep.v1.SpreadNamespaceResponse.done:type_name -> lockstep.v1.Done
-	189, // 314: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 315: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 316: lockstep.v1.RaiseRestoreTimeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 317: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 318: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	223, // 319: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	221, // 320: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	180, // 321: lockstep.v1.Routes.active_drain:type_name -> lockstep.v1.ActiveDrain
-	232, // 322: lockstep.v1.ActiveDrain.range:type_name -> lockstep.v1.Range
-	232, // 323: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	233, // 324: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	224, // 325: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	234, // 326: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 327: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 328: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	235, // 329: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	235, // 330: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 331: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	221, // 332: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 333: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
-	221, // 334: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
-	16,  // 335: lockstep.v1.SpreadNamespace.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 336: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	232, // 337: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	213, // 338: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 339: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	232, // 340: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	234, // 341: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 342: lockstep.v1.RaiseRestoreTime.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 343: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 344: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	232, // 345: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	216, // 346: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	198, // 347: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	121, // 348: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 349: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 350: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 351: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 352: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 353: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 354: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	132, // 355: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 356: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 357: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 358: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 359: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 360: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 361: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 362: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 363: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 364: lockstep.v1.LockService.AckRevocation:input_type -> lockstep.v1.AckRevocation
-	78,  // 365: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 366: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 367: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 368: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 369: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 370: lockstep.v1.LockService.ListOrphans:input_type -> lockstep.v1.ListOrphans
-	81,  // 371: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 372: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 373: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	112, // 374: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 375: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	130, // 376: lockstep.v1.ClusterService.Ping:input_type -> lockstep.v1.PingRequest
-	120, // 377: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	117, // 378: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	106, // 379: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
-	107, // 380: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	108, // 381: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 382: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	105, // 383: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	178, // 384: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	181, // 385: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	183, // 386: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	184, // 387: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	186, // 388: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
-	185, // 389: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	187, // 390: lockstep.v1.ClusterService.SpreadNamespace:input_type -> lockstep.v1.SpreadNamespace
-	188, // 391: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	190, // 392: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	191, // 393: lockstep.v1.ClusterService.RaiseRestoreTime:input_type -> lockstep.v1.RaiseRestoreTime
-	192, // 394: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	193, // 395: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	128, // 396: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	134, // 397: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	135, // 398: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	136, // 399: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	137, // 400: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	138, // 401: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	139, // 402: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	133, // 403: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	140, // 404: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	141, // 405: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	142, // 406: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	143, // 407: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	144, // 408: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	145, // 409: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	146, // 410: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	147, // 411: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	148, // 412: lockstep.v1.LockService.AckRevocation:output_type -> lockstep.v1.AckRevocationResponse
-	149, // 413: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	150, // 414: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	151, // 415: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	152, // 416: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	153, // 417: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	154, // 418: lockstep.v1.LockService.ListOrphans:output_type -> lockstep.v1.ListOrphansResponse
-	155, // 419: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	156, // 420: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	157, // 421: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	158, // 422: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 423: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	131, // 424: lockstep.v1.ClusterService.Ping:output_type -> lockstep.v1.PingResponse
-	159, // 425: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	160, // 426: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	161, // 427: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
-	162, // 428: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	163, // 429: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	164, // 430: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	165, // 431: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	166, // 432: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	167, // 433: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	168, // 434: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	169, // 435: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	170, // 436: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
-	171, // 437: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	172, // 438: lockstep.v1.ClusterService.SpreadNamespace:output_type -> lockstep.v1.SpreadNamespaceResponse
-	173, // 439: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	174, // 440: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	175, // 441: lockstep.v1.ClusterService.RaiseRestoreTime:output_type -> lockstep.v1.RaiseRestoreTimeResponse
-	176, // 442: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	177, // 443: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	129, // 444: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	397, // [397:445] is the sub-list for method output_type
-	349, // [349:397] is the sub-list for method input_type
-	349, // [349:349] is the sub-list for extension type_name
-	349, // [349:349] is the sub-list for extension extendee
-	0,   // [0:349] is the sub-list for field type_name
+	202, // 62: lockstep.v1.ClientFrame.list_limiters:type_name -> lockstep.v1.ListLimiters
+	203, // 63: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	204, // 64: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	205, // 65: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	206, // 66: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	207, // 67: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	208, // 68: lockstep.v1.ClientFrame.list_jobs:type_name -> lockstep.v1.ListJobs
+	209, // 69: lockstep.v1.ClientFrame.search_runs:type_name -> lockstep.v1.SearchRuns
+	199, // 70: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	210, // 71: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	18,  // 72: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 73: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 74: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 75: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 76: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 77: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 78: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 79: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 80: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	72,  // 81: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 82: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 83: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	121, // 84: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	69,  // 85: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
+	67,  // 86: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 87: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 88: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 89: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	84,  // 90: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 91: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 92: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 93: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	131, // 94: lockstep.v1.NodeFrame.pong:type_name -> lockstep.v1.PingResponse
+	109, // 95: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	118, // 96: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	114, // 97: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	94,  // 98: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	97,  // 99: lockstep.v1.NodeFrame.orphan_list:type_name -> lockstep.v1.OrphanList
+	40,  // 100: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 101: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 102: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	179, // 103: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	182, // 104: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	189, // 105: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	211, // 106: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	212, // 107: lockstep.v1.NodeFrame.limiter_list:type_name -> lockstep.v1.ListLimitersResponse
+	213, // 108: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	214, // 109: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	215, // 110: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	216, // 111: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	217, // 112: lockstep.v1.NodeFrame.job_list:type_name -> lockstep.v1.ListJobsResponse
+	218, // 113: lockstep.v1.NodeFrame.run_matches:type_name -> lockstep.v1.SearchRunsResponse
+	219, // 114: lockstep.v1.RequestHeader.events_seen_through:type_name -> lockstep.v1.Position
+	194, // 115: lockstep.v1.OpenSession.enclosing_owners:type_name -> lockstep.v1.OpenSession.EnclosingOwner
+	219, // 116: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	219, // 117: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 118: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	219, // 119: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 120: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	220, // 121: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	221, // 122: lockstep.v1.Acquire.additional_locks:type_name -> lockstep.v1.LockRequest
+	222, // 123: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	222, // 124: lockstep.v1.Granted.additional_grants:type_name -> lockstep.v1.Grant
+	219, // 125: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	219, // 126: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 127: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	219, // 128: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 129: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	220, // 130: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 131: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	220, // 132: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	221, // 133: lockstep.v1.AcquireLease.additional_locks:type_name -> lockstep.v1.LockRequest
+	35,  // 134: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	223, // 135: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 136: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	219, // 137: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	222, // 138: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	222, // 139: lockstep.v1.Leased.additional_grants:type_name -> lockstep.v1.Grant
+	219, // 140: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 141: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	219, // 142: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 143: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	219, // 144: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 145: lockstep.v1.AckRevocation.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 146: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 147: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	222, // 148: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	222, // 149: lockstep.v1.Cancelled.additional_grants:type_name -> lockstep.v1.Grant
+	219, // 150: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	224, // 151: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 152: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	225, // 153: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	226, // 154: lockstep.v1.SessionState.wait_outcomes:type_name -> lockstep.v1.WaitOutcome
+	219, // 155: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 156: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
+	222, // 157: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	222, // 158: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	219, // 159: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 160: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 161: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 162: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	219, // 163: lockstep.v1.HeartbeatResult.last_grant_change:type_name -> lockstep.v1.Position
+	59,  // 164: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 165: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 166: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	219, // 167: lockstep.v1.StartWatch.after_position:type_name -> lockstep.v1.Position
+	59,  // 168: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
+	64,  // 169: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	72,  // 170: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	65,  // 171: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	66,  // 172: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	63,  // 173: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	199, // 174: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	219, // 175: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	227, // 176: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	228, // 177: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	219, // 178: lockstep.v1.WatchEvents.through_position:type_name -> lockstep.v1.Position
+	4,   // 179: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	219, // 180: lockstep.v1.WatchEnded.oldest_position:type_name -> lockstep.v1.Position
+	228, // 181: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	229, // 182: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	230, // 183: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	231, // 184: lockstep.v1.LockInfo.read_info:type_name -> lockstep.v1.ReadInfo
+	229, // 185: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	71,  // 186: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 187: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	230, // 188: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	231, // 189: lockstep.v1.LockList.read_info:type_name -> lockstep.v1.ReadInfo
+	224, // 190: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	229, // 191: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 192: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 193: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	224, // 194: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	231, // 195: lockstep.v1.SessionList.read_info:type_name -> lockstep.v1.ReadInfo
+	229, // 196: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	225, // 197: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	231, // 198: lockstep.v1.WaiterList.read_info:type_name -> lockstep.v1.ReadInfo
+	16,  // 199: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	232, // 200: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	233, // 201: lockstep.v1.SetRules.deadlock_scheme:type_name -> lockstep.v1.DeadlockScheme
+	229, // 202: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	234, // 203: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	231, // 204: lockstep.v1.RuleList.read_info:type_name -> lockstep.v1.ReadInfo
+	229, // 205: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	235, // 206: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	231, // 207: lockstep.v1.DeadlockList.read_info:type_name -> lockstep.v1.ReadInfo
+	229, // 208: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 209: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	224, // 210: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	231, // 211: lockstep.v1.WaitGraph.read_info:type_name -> lockstep.v1.ReadInfo
+	222, // 212: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	236, // 213: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	86,  // 214: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	237, // 215: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	225, // 216: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	85,  // 217: lockstep.v1.BlockedRequest.held_locks:type_name -> lockstep.v1.BlockingLock
+	229, // 218: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	230, // 219: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	234, // 220: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	91,  // 221: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	224, // 222: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	231, // 223: lockstep.v1.Explanation.read_info:type_name -> lockstep.v1.ReadInfo
+	89,  // 224: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	195, // 225: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	196, // 226: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	90,  // 227: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	225, // 228: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	92,  // 229: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blocker
+	220, // 230: lockstep.v1.Blocker.mode:type_name -> lockstep.v1.Mode
+	222, // 231: lockstep.v1.Blocker.holder:type_name -> lockstep.v1.Grant
+	236, // 232: lockstep.v1.Blocker.lock_delay:type_name -> lockstep.v1.LockDelay
+	225, // 233: lockstep.v1.Blocker.waiter_ahead:type_name -> lockstep.v1.Waiter
+	229, // 234: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	101, // 235: lockstep.v1.GetACL.find_credentials:type_name -> lockstep.v1.RevokedCertificate
+	99,  // 236: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 237: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 238: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	231, // 239: lockstep.v1.ACL.read_info:type_name -> lockstep.v1.ReadInfo
+	95,  // 240: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	104, // 241: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	102, // 242: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
+	229, // 243: lockstep.v1.ListOrphans.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 244: lockstep.v1.ListOrphans.after_orphan:type_name -> lockstep.v1.OrphanedResource
+	98,  // 245: lockstep.v1.OrphanList.orphans:type_name -> lockstep.v1.OrphanedResource
+	231, // 246: lockstep.v1.OrphanList.read_info:type_name -> lockstep.v1.ReadInfo
+	7,   // 247: lockstep.v1.OrphanedResource.kind:type_name -> lockstep.v1.OrphanedResource.Kind
+	103, // 248: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
+	16,  // 249: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 250: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	104, // 251: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 252: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	110, // 253: lockstep.v1.ChangeMember.version:type_name -> lockstep.v1.MembershipVersion
+	111, // 254: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	110, // 255: lockstep.v1.MemberList.version:type_name -> lockstep.v1.MembershipVersion
+	198, // 256: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 257: lockstep.v1.ListHistory.before_position:type_name -> lockstep.v1.HistoryPosition
+	113, // 258: lockstep.v1.History.next_position:type_name -> lockstep.v1.HistoryPosition
+	116, // 259: lockstep.v1.History.gaps:type_name -> lockstep.v1.HistoryGap
+	115, // 260: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 261: lockstep.v1.HistoryGap.after_position:type_name -> lockstep.v1.HistoryPosition
+	113, // 262: lockstep.v1.HistoryGap.through_position:type_name -> lockstep.v1.HistoryPosition
+	197, // 263: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	119, // 264: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
+	198, // 265: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	198, // 266: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	219, // 267: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	127, // 268: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	125, // 269: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	124, // 270: lockstep.v1.Status.peer_latencies:type_name -> lockstep.v1.PeerLatency
+	123, // 271: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	122, // 272: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	119, // 273: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
+	126, // 274: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	199, // 275: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 276: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 277: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 278: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 279: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 280: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 281: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 282: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 283: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 284: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 285: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 286: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 287: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 288: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 289: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 290: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 291: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 292: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 293: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 294: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 295: lockstep.v1.AckRevocationResponse.done:type_name -> lockstep.v1.Done
+	22,  // 296: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 297: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 298: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 299: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 300: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 301: lockstep.v1.ListOrphansResponse.orphan_list:type_name -> lockstep.v1.OrphanList
+	82,  // 302: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 303: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 304: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 305: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	121, // 306: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	118, // 307: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	22,  // 308: lockstep.v1.InitClusterResponse.done:type_name -> lockstep.v1.Done
+	109, // 309: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	109, // 310: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 311: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 312: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	179, // 313: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	182, // 314: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 315: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 316: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 317: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
+	22,  // 318: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 319: lockstep.v1.SpreadNamespaceResponse.done:type_name -> lockstep.v1.Done
+	189, // 320: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 321: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 322: lockstep.v1.RaiseRestoreTimeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 323: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 324: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	229, // 325: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	227, // 326: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	180, // 327: lockstep.v1.Routes.active_drain:type_name -> lockstep.v1.ActiveDrain
+	238, // 328: lockstep.v1.ActiveDrain.range:type_name -> lockstep.v1.Range
+	238, // 329: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	239, // 330: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	230, // 331: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	240, // 332: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 333: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 334: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	241, // 335: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	241, // 336: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 337: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	227, // 338: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 339: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
+	227, // 340: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	16,  // 341: lockstep.v1.SpreadNamespace.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 342: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	238, // 343: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	219, // 344: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 345: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	238, // 346: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	240, // 347: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 348: lockstep.v1.RaiseRestoreTime.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 349: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 350: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	238, // 351: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	222, // 352: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	198, // 353: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	121, // 354: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 355: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 356: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 357: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 358: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 359: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 360: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	132, // 361: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 362: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 363: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 364: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 365: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 366: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 367: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 368: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 369: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 370: lockstep.v1.LockService.AckRevocation:input_type -> lockstep.v1.AckRevocation
+	78,  // 371: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 372: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 373: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 374: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 375: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 376: lockstep.v1.LockService.ListOrphans:input_type -> lockstep.v1.ListOrphans
+	81,  // 377: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 378: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 379: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 380: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 381: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	130, // 382: lockstep.v1.ClusterService.Ping:input_type -> lockstep.v1.PingRequest
+	120, // 383: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 384: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	106, // 385: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
+	107, // 386: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	108, // 387: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 388: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	105, // 389: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	178, // 390: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	181, // 391: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	183, // 392: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	184, // 393: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	186, // 394: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	185, // 395: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	187, // 396: lockstep.v1.ClusterService.SpreadNamespace:input_type -> lockstep.v1.SpreadNamespace
+	188, // 397: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	190, // 398: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	191, // 399: lockstep.v1.ClusterService.RaiseRestoreTime:input_type -> lockstep.v1.RaiseRestoreTime
+	192, // 400: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	193, // 401: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	128, // 402: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	134, // 403: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	135, // 404: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	136, // 405: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	137, // 406: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	138, // 407: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	139, // 408: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	133, // 409: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	140, // 410: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	141, // 411: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	142, // 412: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	143, // 413: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	144, // 414: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	145, // 415: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	146, // 416: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	147, // 417: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	148, // 418: lockstep.v1.LockService.AckRevocation:output_type -> lockstep.v1.AckRevocationResponse
+	149, // 419: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	150, // 420: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	151, // 421: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	152, // 422: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	153, // 423: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	154, // 424: lockstep.v1.LockService.ListOrphans:output_type -> lockstep.v1.ListOrphansResponse
+	155, // 425: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	156, // 426: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	157, // 427: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	158, // 428: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 429: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	131, // 430: lockstep.v1.ClusterService.Ping:output_type -> lockstep.v1.PingResponse
+	159, // 431: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	160, // 432: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	161, // 433: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
+	162, // 434: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	163, // 435: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	164, // 436: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	165, // 437: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	166, // 438: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	167, // 439: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	168, // 440: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	169, // 441: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	170, // 442: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	171, // 443: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	172, // 444: lockstep.v1.ClusterService.SpreadNamespace:output_type -> lockstep.v1.SpreadNamespaceResponse
+	173, // 445: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	174, // 446: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	175, // 447: lockstep.v1.ClusterService.RaiseRestoreTime:output_type -> lockstep.v1.RaiseRestoreTimeResponse
+	176, // 448: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	177, // 449: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	129, // 450: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	403, // [403:451] is the sub-list for method output_type
+	355, // [355:403] is the sub-list for method input_type
+	355, // [355:355] is the sub-list for extension type_name
+	355, // [355:355] is the sub-list for extension extendee
+	0,   // [0:355] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -17694,11 +17810,14 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_TakePermits)(nil),
 		(*ClientFrame_ResetLimiter)(nil),
 		(*ClientFrame_RaiseRestoreTime)(nil),
+		(*ClientFrame_ListLimiters)(nil),
 		(*ClientFrame_GetRun)(nil),
 		(*ClientFrame_StartRun)(nil),
 		(*ClientFrame_FinishRun)(nil),
 		(*ClientFrame_ListRuns)(nil),
 		(*ClientFrame_DeleteRun)(nil),
+		(*ClientFrame_ListJobs)(nil),
+		(*ClientFrame_SearchRuns)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[6].OneofWrappers = []any{
 		(*NodeFrame_Problem)(nil),
@@ -17738,10 +17857,13 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_RangeState)(nil),
 		(*NodeFrame_Drained)(nil),
 		(*NodeFrame_RateDecision)(nil),
+		(*NodeFrame_LimiterList)(nil),
 		(*NodeFrame_RunInfo)(nil),
 		(*NodeFrame_RunStarted)(nil),
 		(*NodeFrame_RunFinished)(nil),
 		(*NodeFrame_RunList)(nil),
+		(*NodeFrame_JobList)(nil),
+		(*NodeFrame_RunMatches)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[21].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[32].OneofWrappers = []any{}

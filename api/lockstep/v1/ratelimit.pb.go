@@ -375,6 +375,252 @@ func (*RateLimitServiceResetResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{3}
 }
 
+type ListLimiters struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// List the limiters at and below this path.
+	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Exclude limiters below the prefix.
+	Exact bool `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	// A case-insensitive substring of the path.
+	Search string `protobuf:"bytes,3,opt,name=search,proto3" json:"search,omitempty"`
+	// Maximum number of summaries. 0 means 1,000.
+	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The number of matches to skip, up to 10,000.
+	Skip          uint32       `protobuf:"varint,5,opt,name=skip,proto3" json:"skip,omitempty"`
+	Consistency   *Consistency `protobuf:"bytes,6,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLimiters) Reset() {
+	*x = ListLimiters{}
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLimiters) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLimiters) ProtoMessage() {}
+
+func (x *ListLimiters) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLimiters.ProtoReflect.Descriptor instead.
+func (*ListLimiters) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListLimiters) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *ListLimiters) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *ListLimiters) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListLimiters) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListLimiters) GetSkip() uint32 {
+	if x != nil {
+		return x.Skip
+	}
+	return 0
+}
+
+func (x *ListLimiters) GetConsistency() *Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type ListLimitersResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Limiters []*LimiterSummary      `protobuf:"bytes,1,rep,name=limiters,proto3" json:"limiters,omitempty"`
+	ReadInfo *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
+	// The number of matches on all pages.
+	Total         uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLimitersResponse) Reset() {
+	*x = ListLimitersResponse{}
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLimitersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLimitersResponse) ProtoMessage() {}
+
+func (x *ListLimitersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLimitersResponse.ProtoReflect.Descriptor instead.
+func (*ListLimitersResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListLimitersResponse) GetLimiters() []*LimiterSummary {
+	if x != nil {
+		return x.Limiters
+	}
+	return nil
+}
+
+func (x *ListLimitersResponse) GetReadInfo() *ReadInfo {
+	if x != nil {
+		return x.ReadInfo
+	}
+	return nil
+}
+
+func (x *ListLimitersResponse) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+// LimiterSummary describes the buckets of all keys with the same path and period. The burst is not stored.
+type LimiterSummary struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Path     string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	PeriodMs uint64                 `protobuf:"varint,2,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
+	// The number of buckets, and of requests that are waiting for any of them.
+	Buckets uint32 `protobuf:"varint,3,opt,name=buckets,proto3" json:"buckets,omitempty"`
+	Waiters uint32 `protobuf:"varint,4,opt,name=waiters,proto3" json:"waiters,omitempty"`
+	// The remaining fields describe the bucket with the most permits in use.
+	Rate         uint64 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
+	PermitsInUse uint64 `protobuf:"varint,6,opt,name=permits_in_use,json=permitsInUse,proto3" json:"permits_in_use,omitempty"`
+	// The time until it is full, if no more permits are consumed.
+	RefillNs      int64 `protobuf:"varint,7,opt,name=refill_ns,json=refillNs,proto3" json:"refill_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimiterSummary) Reset() {
+	*x = LimiterSummary{}
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimiterSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimiterSummary) ProtoMessage() {}
+
+func (x *LimiterSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimiterSummary.ProtoReflect.Descriptor instead.
+func (*LimiterSummary) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *LimiterSummary) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *LimiterSummary) GetPeriodMs() uint64 {
+	if x != nil {
+		return x.PeriodMs
+	}
+	return 0
+}
+
+func (x *LimiterSummary) GetBuckets() uint32 {
+	if x != nil {
+		return x.Buckets
+	}
+	return 0
+}
+
+func (x *LimiterSummary) GetWaiters() uint32 {
+	if x != nil {
+		return x.Waiters
+	}
+	return 0
+}
+
+func (x *LimiterSummary) GetRate() uint64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *LimiterSummary) GetPermitsInUse() uint64 {
+	if x != nil {
+		return x.PermitsInUse
+	}
+	return 0
+}
+
+func (x *LimiterSummary) GetRefillNs() int64 {
+	if x != nil {
+		return x.RefillNs
+	}
+	return 0
+}
+
 // TakePermits is the native protocol's equivalent of RateLimitService.Take. Its fields have no defaults, and it
 // never blocks, so the client must poll while it is queued. The response is RateDecision.
 type TakePermits struct {
@@ -393,7 +639,7 @@ type TakePermits struct {
 
 func (x *TakePermits) Reset() {
 	*x = TakePermits{}
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[4]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +651,7 @@ func (x *TakePermits) String() string {
 func (*TakePermits) ProtoMessage() {}
 
 func (x *TakePermits) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[4]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +664,7 @@ func (x *TakePermits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakePermits.ProtoReflect.Descriptor instead.
 func (*TakePermits) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TakePermits) GetLimits() []*RateLimit {
@@ -472,7 +718,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[5]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +730,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[5]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +743,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RateLimit) GetPath() string {
@@ -556,7 +802,7 @@ type RateDecision struct {
 
 func (x *RateDecision) Reset() {
 	*x = RateDecision{}
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[6]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +814,7 @@ func (x *RateDecision) String() string {
 func (*RateDecision) ProtoMessage() {}
 
 func (x *RateDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[6]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +827,7 @@ func (x *RateDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateDecision.ProtoReflect.Descriptor instead.
 func (*RateDecision) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_ratelimit_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RateDecision) GetAllowed() bool {
@@ -634,7 +880,7 @@ type RateLimitServiceTakeRequest_Limit struct {
 
 func (x *RateLimitServiceTakeRequest_Limit) Reset() {
 	*x = RateLimitServiceTakeRequest_Limit{}
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[7]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +892,7 @@ func (x *RateLimitServiceTakeRequest_Limit) String() string {
 func (*RateLimitServiceTakeRequest_Limit) ProtoMessage() {}
 
 func (x *RateLimitServiceTakeRequest_Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[7]
+	mi := &file_lockstep_v1_ratelimit_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +1000,26 @@ const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"binary_key\x18\x04 \x01(\fR\tbinaryKey\x12\x19\n" +
 	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\x12\x1b\n" +
 	"\tperiod_ms\x18\x06 \x01(\x04R\bperiodMs\"\x1f\n" +
-	"\x1dRateLimitServiceResetResponse\"\xa5\x01\n" +
+	"\x1dRateLimitServiceResetResponse\"\xba\x01\n" +
+	"\fListLimiters\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact\x12\x16\n" +
+	"\x06search\x18\x03 \x01(\tR\x06search\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x12\n" +
+	"\x04skip\x18\x05 \x01(\rR\x04skip\x12:\n" +
+	"\vconsistency\x18\x06 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\x99\x01\n" +
+	"\x14ListLimitersResponse\x127\n" +
+	"\blimiters\x18\x01 \x03(\v2\x1b.lockstep.v1.LimiterSummaryR\blimiters\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\xcc\x01\n" +
+	"\x0eLimiterSummary\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
+	"\tperiod_ms\x18\x02 \x01(\x04R\bperiodMs\x12\x18\n" +
+	"\abuckets\x18\x03 \x01(\rR\abuckets\x12\x18\n" +
+	"\awaiters\x18\x04 \x01(\rR\awaiters\x12\x12\n" +
+	"\x04rate\x18\x05 \x01(\x04R\x04rate\x12$\n" +
+	"\x0epermits_in_use\x18\x06 \x01(\x04R\fpermitsInUse\x12\x1b\n" +
+	"\trefill_ns\x18\a \x01(\x03R\brefillNs\"\xa5\x01\n" +
 	"\vTakePermits\x12.\n" +
 	"\x06limits\x18\x01 \x03(\v2\x16.lockstep.v1.RateLimitR\x06limits\x12\x1d\n" +
 	"\n" +
@@ -774,10 +1039,11 @@ const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"\tremaining\x18\x02 \x01(\x04R\tremaining\x12$\n" +
 	"\x0eretry_after_ns\x18\x03 \x01(\x03R\fretryAfterNs\x12\x16\n" +
 	"\x06queued\x18\x04 \x01(\bR\x06queued\x121\n" +
-	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition2\xbf\x01\n" +
+	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition2\x8d\x02\n" +
 	"\x10RateLimitService\x12[\n" +
 	"\x04Take\x12(.lockstep.v1.RateLimitServiceTakeRequest\x1a).lockstep.v1.RateLimitServiceTakeResponse\x12N\n" +
-	"\x05Reset\x12\x19.lockstep.v1.ResetLimiter\x1a*.lockstep.v1.RateLimitServiceResetResponseB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
+	"\x05Reset\x12\x19.lockstep.v1.ResetLimiter\x1a*.lockstep.v1.RateLimitServiceResetResponse\x12L\n" +
+	"\fListLimiters\x12\x19.lockstep.v1.ListLimiters\x1a!.lockstep.v1.ListLimitersResponseB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_ratelimit_proto_rawDescOnce sync.Once
@@ -791,31 +1057,41 @@ func file_lockstep_v1_ratelimit_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_ratelimit_proto_rawDescData
 }
 
-var file_lockstep_v1_ratelimit_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_lockstep_v1_ratelimit_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_lockstep_v1_ratelimit_proto_goTypes = []any{
 	(*RateLimitServiceTakeRequest)(nil),       // 0: lockstep.v1.RateLimitServiceTakeRequest
 	(*RateLimitServiceTakeResponse)(nil),      // 1: lockstep.v1.RateLimitServiceTakeResponse
 	(*ResetLimiter)(nil),                      // 2: lockstep.v1.ResetLimiter
 	(*RateLimitServiceResetResponse)(nil),     // 3: lockstep.v1.RateLimitServiceResetResponse
-	(*TakePermits)(nil),                       // 4: lockstep.v1.TakePermits
-	(*RateLimit)(nil),                         // 5: lockstep.v1.RateLimit
-	(*RateDecision)(nil),                      // 6: lockstep.v1.RateDecision
-	(*RateLimitServiceTakeRequest_Limit)(nil), // 7: lockstep.v1.RateLimitServiceTakeRequest.Limit
-	(*Position)(nil),                          // 8: lockstep.v1.Position
+	(*ListLimiters)(nil),                      // 4: lockstep.v1.ListLimiters
+	(*ListLimitersResponse)(nil),              // 5: lockstep.v1.ListLimitersResponse
+	(*LimiterSummary)(nil),                    // 6: lockstep.v1.LimiterSummary
+	(*TakePermits)(nil),                       // 7: lockstep.v1.TakePermits
+	(*RateLimit)(nil),                         // 8: lockstep.v1.RateLimit
+	(*RateDecision)(nil),                      // 9: lockstep.v1.RateDecision
+	(*RateLimitServiceTakeRequest_Limit)(nil), // 10: lockstep.v1.RateLimitServiceTakeRequest.Limit
+	(*Consistency)(nil),                       // 11: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                          // 12: lockstep.v1.ReadInfo
+	(*Position)(nil),                          // 13: lockstep.v1.Position
 }
 var file_lockstep_v1_ratelimit_proto_depIdxs = []int32{
-	7, // 0: lockstep.v1.RateLimitServiceTakeRequest.additional_limits:type_name -> lockstep.v1.RateLimitServiceTakeRequest.Limit
-	5, // 1: lockstep.v1.TakePermits.limits:type_name -> lockstep.v1.RateLimit
-	8, // 2: lockstep.v1.RateDecision.position:type_name -> lockstep.v1.Position
-	0, // 3: lockstep.v1.RateLimitService.Take:input_type -> lockstep.v1.RateLimitServiceTakeRequest
-	2, // 4: lockstep.v1.RateLimitService.Reset:input_type -> lockstep.v1.ResetLimiter
-	1, // 5: lockstep.v1.RateLimitService.Take:output_type -> lockstep.v1.RateLimitServiceTakeResponse
-	3, // 6: lockstep.v1.RateLimitService.Reset:output_type -> lockstep.v1.RateLimitServiceResetResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	10, // 0: lockstep.v1.RateLimitServiceTakeRequest.additional_limits:type_name -> lockstep.v1.RateLimitServiceTakeRequest.Limit
+	11, // 1: lockstep.v1.ListLimiters.consistency:type_name -> lockstep.v1.Consistency
+	6,  // 2: lockstep.v1.ListLimitersResponse.limiters:type_name -> lockstep.v1.LimiterSummary
+	12, // 3: lockstep.v1.ListLimitersResponse.read_info:type_name -> lockstep.v1.ReadInfo
+	8,  // 4: lockstep.v1.TakePermits.limits:type_name -> lockstep.v1.RateLimit
+	13, // 5: lockstep.v1.RateDecision.position:type_name -> lockstep.v1.Position
+	0,  // 6: lockstep.v1.RateLimitService.Take:input_type -> lockstep.v1.RateLimitServiceTakeRequest
+	2,  // 7: lockstep.v1.RateLimitService.Reset:input_type -> lockstep.v1.ResetLimiter
+	4,  // 8: lockstep.v1.RateLimitService.ListLimiters:input_type -> lockstep.v1.ListLimiters
+	1,  // 9: lockstep.v1.RateLimitService.Take:output_type -> lockstep.v1.RateLimitServiceTakeResponse
+	3,  // 10: lockstep.v1.RateLimitService.Reset:output_type -> lockstep.v1.RateLimitServiceResetResponse
+	5,  // 11: lockstep.v1.RateLimitService.ListLimiters:output_type -> lockstep.v1.ListLimitersResponse
+	9,  // [9:12] is the sub-list for method output_type
+	6,  // [6:9] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_ratelimit_proto_init() }
@@ -826,14 +1102,14 @@ func file_lockstep_v1_ratelimit_proto_init() {
 	file_lockstep_v1_lock_proto_init()
 	file_lockstep_v1_ratelimit_proto_msgTypes[0].OneofWrappers = []any{}
 	file_lockstep_v1_ratelimit_proto_msgTypes[1].OneofWrappers = []any{}
-	file_lockstep_v1_ratelimit_proto_msgTypes[7].OneofWrappers = []any{}
+	file_lockstep_v1_ratelimit_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_ratelimit_proto_rawDesc), len(file_lockstep_v1_ratelimit_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -669,6 +669,386 @@ func (x *ListRunsResponse) GetMore() bool {
 	return false
 }
 
+type ListJobs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// List the job with this path, and all jobs below it.
+	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// A case-insensitive substring of the path.
+	Search string `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
+	// Maximum number of jobs. 0 means 1,000.
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The number of matches to skip, up to 10,000.
+	Skip          uint32       `protobuf:"varint,4,opt,name=skip,proto3" json:"skip,omitempty"`
+	Consistency   *Consistency `protobuf:"bytes,5,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListJobs) Reset() {
+	*x = ListJobs{}
+	mi := &file_lockstep_v1_run_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListJobs) ProtoMessage() {}
+
+func (x *ListJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_run_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
+func (*ListJobs) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ListJobs) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *ListJobs) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListJobs) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListJobs) GetSkip() uint32 {
+	if x != nil {
+		return x.Skip
+	}
+	return 0
+}
+
+func (x *ListJobs) GetConsistency() *Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type ListJobsResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Jobs     []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	ReadInfo *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
+	// The number of matches on all pages, and of those whose last run failed or is unfinished.
+	Total         uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	TotalFailing  uint64 `protobuf:"varint,4,opt,name=total_failing,json=totalFailing,proto3" json:"total_failing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListJobsResponse) Reset() {
+	*x = ListJobsResponse{}
+	mi := &file_lockstep_v1_run_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListJobsResponse) ProtoMessage() {}
+
+func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_run_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
+func (*ListJobsResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ListJobsResponse) GetJobs() []*Job {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *ListJobsResponse) GetReadInfo() *ReadInfo {
+	if x != nil {
+		return x.ReadInfo
+	}
+	return nil
+}
+
+func (x *ListJobsResponse) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *ListJobsResponse) GetTotalFailing() uint64 {
+	if x != nil {
+		return x.TotalFailing
+	}
+	return 0
+}
+
+// Job summarizes the run records of one path.
+type Job struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// The most recently started run that has ended, if any.
+	LastRun *Run `protobuf:"bytes,2,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`
+	// The run in progress, if any.
+	ActiveRun *Run `protobuf:"bytes,3,opt,name=active_run,json=activeRun,proto3" json:"active_run,omitempty"`
+	// The number of run records, and of those that failed or are unfinished.
+	TotalRuns     uint32 `protobuf:"varint,4,opt,name=total_runs,json=totalRuns,proto3" json:"total_runs,omitempty"`
+	FailedRuns    uint32 `protobuf:"varint,5,opt,name=failed_runs,json=failedRuns,proto3" json:"failed_runs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Job) Reset() {
+	*x = Job{}
+	mi := &file_lockstep_v1_run_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Job) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Job) ProtoMessage() {}
+
+func (x *Job) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_run_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Job.ProtoReflect.Descriptor instead.
+func (*Job) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Job) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Job) GetLastRun() *Run {
+	if x != nil {
+		return x.LastRun
+	}
+	return nil
+}
+
+func (x *Job) GetActiveRun() *Run {
+	if x != nil {
+		return x.ActiveRun
+	}
+	return nil
+}
+
+func (x *Job) GetTotalRuns() uint32 {
+	if x != nil {
+		return x.TotalRuns
+	}
+	return 0
+}
+
+func (x *Job) GetFailedRuns() uint32 {
+	if x != nil {
+		return x.FailedRuns
+	}
+	return 0
+}
+
+type SearchRuns struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The exact paths of up to 200 jobs.
+	Paths []string `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	// If set, return only the runs that were started with these grants, up to 200. Failed and unfinished runs
+	// then come first.
+	Tokens []uint64 `protobuf:"varint,2,rep,packed,name=tokens,proto3" json:"tokens,omitempty"`
+	// Maximum number of runs. 0 means 1,000.
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The number of matches to skip, up to 10,000.
+	Skip          uint32       `protobuf:"varint,4,opt,name=skip,proto3" json:"skip,omitempty"`
+	Consistency   *Consistency `protobuf:"bytes,5,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchRuns) Reset() {
+	*x = SearchRuns{}
+	mi := &file_lockstep_v1_run_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchRuns) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchRuns) ProtoMessage() {}
+
+func (x *SearchRuns) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_run_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchRuns.ProtoReflect.Descriptor instead.
+func (*SearchRuns) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SearchRuns) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *SearchRuns) GetTokens() []uint64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+func (x *SearchRuns) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *SearchRuns) GetSkip() uint32 {
+	if x != nil {
+		return x.Skip
+	}
+	return 0
+}
+
+func (x *SearchRuns) GetConsistency() *Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type SearchRunsResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Runs     []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
+	ReadInfo *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
+	// The number of matches on all pages.
+	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	// The requested paths that have run records, whether or not any of them match `tokens`.
+	JobPaths      []string `protobuf:"bytes,4,rep,name=job_paths,json=jobPaths,proto3" json:"job_paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchRunsResponse) Reset() {
+	*x = SearchRunsResponse{}
+	mi := &file_lockstep_v1_run_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchRunsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchRunsResponse) ProtoMessage() {}
+
+func (x *SearchRunsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_run_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchRunsResponse.ProtoReflect.Descriptor instead.
+func (*SearchRunsResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SearchRunsResponse) GetRuns() []*Run {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *SearchRunsResponse) GetReadInfo() *ReadInfo {
+	if x != nil {
+		return x.ReadInfo
+	}
+	return nil
+}
+
+func (x *SearchRunsResponse) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *SearchRunsResponse) GetJobPaths() []string {
+	if x != nil {
+		return x.JobPaths
+	}
+	return nil
+}
+
 // DeleteRun deletes a run record. It succeeds if the record does not exist, and fails with
 // "run_active" if the run is in progress. In the native protocol, the response is Done.
 type DeleteRun struct {
@@ -691,7 +1071,7 @@ type DeleteRun struct {
 
 func (x *DeleteRun) Reset() {
 	*x = DeleteRun{}
-	mi := &file_lockstep_v1_run_proto_msgTypes[8]
+	mi := &file_lockstep_v1_run_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +1083,7 @@ func (x *DeleteRun) String() string {
 func (*DeleteRun) ProtoMessage() {}
 
 func (x *DeleteRun) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_run_proto_msgTypes[8]
+	mi := &file_lockstep_v1_run_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +1096,7 @@ func (x *DeleteRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRun.ProtoReflect.Descriptor instead.
 func (*DeleteRun) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteRun) GetPath() string {
@@ -762,7 +1142,7 @@ type DeleteRunResponse struct {
 
 func (x *DeleteRunResponse) Reset() {
 	*x = DeleteRunResponse{}
-	mi := &file_lockstep_v1_run_proto_msgTypes[9]
+	mi := &file_lockstep_v1_run_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +1154,7 @@ func (x *DeleteRunResponse) String() string {
 func (*DeleteRunResponse) ProtoMessage() {}
 
 func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_run_proto_msgTypes[9]
+	mi := &file_lockstep_v1_run_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +1167,7 @@ func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRunResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_run_proto_rawDescGZIP(), []int{14}
 }
 
 var File_lockstep_v1_run_proto protoreflect.FileDescriptor
@@ -847,7 +1227,39 @@ const file_lockstep_v1_run_proto_rawDesc = "" +
 	"\x10ListRunsResponse\x12$\n" +
 	"\x04runs\x18\x01 \x03(\v2\x10.lockstep.v1.RunR\x04runs\x122\n" +
 	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"|\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xa0\x01\n" +
+	"\bListJobs\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x16\n" +
+	"\x06search\x18\x02 \x01(\tR\x06search\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x12\n" +
+	"\x04skip\x18\x04 \x01(\rR\x04skip\x12:\n" +
+	"\vconsistency\x18\x05 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xa7\x01\n" +
+	"\x10ListJobsResponse\x12$\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x10.lockstep.v1.JobR\x04jobs\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\x12#\n" +
+	"\rtotal_failing\x18\x04 \x01(\x04R\ftotalFailing\"\xb7\x01\n" +
+	"\x03Job\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12+\n" +
+	"\blast_run\x18\x02 \x01(\v2\x10.lockstep.v1.RunR\alastRun\x12/\n" +
+	"\n" +
+	"active_run\x18\x03 \x01(\v2\x10.lockstep.v1.RunR\tactiveRun\x12\x1d\n" +
+	"\n" +
+	"total_runs\x18\x04 \x01(\rR\ttotalRuns\x12\x1f\n" +
+	"\vfailed_runs\x18\x05 \x01(\rR\n" +
+	"failedRuns\"\xa0\x01\n" +
+	"\n" +
+	"SearchRuns\x12\x14\n" +
+	"\x05paths\x18\x01 \x03(\tR\x05paths\x12\x16\n" +
+	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x12\n" +
+	"\x04skip\x18\x04 \x01(\rR\x04skip\x12:\n" +
+	"\vconsistency\x18\x05 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xa1\x01\n" +
+	"\x12SearchRunsResponse\x12$\n" +
+	"\x04runs\x18\x01 \x03(\v2\x10.lockstep.v1.RunR\x04runs\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x1b\n" +
+	"\tjob_paths\x18\x04 \x03(\tR\bjobPaths\"|\n" +
 	"\tDeleteRun\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -855,13 +1267,16 @@ const file_lockstep_v1_run_proto_rawDesc = "" +
 	"\vclear_floor\x18\x04 \x01(\bR\n" +
 	"clearFloor\x12\x14\n" +
 	"\x05prune\x18\x05 \x01(\bR\x05prune\"\x13\n" +
-	"\x11DeleteRunResponse2\xd6\x02\n" +
+	"\x11DeleteRunResponse2\xe0\x03\n" +
 	"\n" +
 	"RunService\x12:\n" +
 	"\x06GetRun\x12\x13.lockstep.v1.GetRun\x1a\x1b.lockstep.v1.GetRunResponse\x12@\n" +
 	"\bStartRun\x12\x15.lockstep.v1.StartRun\x1a\x1d.lockstep.v1.StartRunResponse\x12C\n" +
 	"\tFinishRun\x12\x16.lockstep.v1.FinishRun\x1a\x1e.lockstep.v1.FinishRunResponse\x12@\n" +
-	"\bListRuns\x12\x15.lockstep.v1.ListRuns\x1a\x1d.lockstep.v1.ListRunsResponse\x12C\n" +
+	"\bListRuns\x12\x15.lockstep.v1.ListRuns\x1a\x1d.lockstep.v1.ListRunsResponse\x12@\n" +
+	"\bListJobs\x12\x15.lockstep.v1.ListJobs\x1a\x1d.lockstep.v1.ListJobsResponse\x12F\n" +
+	"\n" +
+	"SearchRuns\x12\x17.lockstep.v1.SearchRuns\x1a\x1f.lockstep.v1.SearchRunsResponse\x12C\n" +
 	"\tDeleteRun\x12\x16.lockstep.v1.DeleteRun\x1a\x1e.lockstep.v1.DeleteRunResponseB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -876,51 +1291,68 @@ func file_lockstep_v1_run_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_run_proto_rawDescData
 }
 
-var file_lockstep_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_lockstep_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_lockstep_v1_run_proto_goTypes = []any{
-	(*GetRun)(nil),            // 0: lockstep.v1.GetRun
-	(*GetRunResponse)(nil),    // 1: lockstep.v1.GetRunResponse
-	(*StartRun)(nil),          // 2: lockstep.v1.StartRun
-	(*StartRunResponse)(nil),  // 3: lockstep.v1.StartRunResponse
-	(*FinishRun)(nil),         // 4: lockstep.v1.FinishRun
-	(*FinishRunResponse)(nil), // 5: lockstep.v1.FinishRunResponse
-	(*ListRuns)(nil),          // 6: lockstep.v1.ListRuns
-	(*ListRunsResponse)(nil),  // 7: lockstep.v1.ListRunsResponse
-	(*DeleteRun)(nil),         // 8: lockstep.v1.DeleteRun
-	(*DeleteRunResponse)(nil), // 9: lockstep.v1.DeleteRunResponse
-	(*Consistency)(nil),       // 10: lockstep.v1.Consistency
-	(*Run)(nil),               // 11: lockstep.v1.Run
-	(*ReadInfo)(nil),          // 12: lockstep.v1.ReadInfo
-	(*Position)(nil),          // 13: lockstep.v1.Position
-	(RunState)(0),             // 14: lockstep.v1.RunState
+	(*GetRun)(nil),             // 0: lockstep.v1.GetRun
+	(*GetRunResponse)(nil),     // 1: lockstep.v1.GetRunResponse
+	(*StartRun)(nil),           // 2: lockstep.v1.StartRun
+	(*StartRunResponse)(nil),   // 3: lockstep.v1.StartRunResponse
+	(*FinishRun)(nil),          // 4: lockstep.v1.FinishRun
+	(*FinishRunResponse)(nil),  // 5: lockstep.v1.FinishRunResponse
+	(*ListRuns)(nil),           // 6: lockstep.v1.ListRuns
+	(*ListRunsResponse)(nil),   // 7: lockstep.v1.ListRunsResponse
+	(*ListJobs)(nil),           // 8: lockstep.v1.ListJobs
+	(*ListJobsResponse)(nil),   // 9: lockstep.v1.ListJobsResponse
+	(*Job)(nil),                // 10: lockstep.v1.Job
+	(*SearchRuns)(nil),         // 11: lockstep.v1.SearchRuns
+	(*SearchRunsResponse)(nil), // 12: lockstep.v1.SearchRunsResponse
+	(*DeleteRun)(nil),          // 13: lockstep.v1.DeleteRun
+	(*DeleteRunResponse)(nil),  // 14: lockstep.v1.DeleteRunResponse
+	(*Consistency)(nil),        // 15: lockstep.v1.Consistency
+	(*Run)(nil),                // 16: lockstep.v1.Run
+	(*ReadInfo)(nil),           // 17: lockstep.v1.ReadInfo
+	(*Position)(nil),           // 18: lockstep.v1.Position
+	(RunState)(0),              // 19: lockstep.v1.RunState
 }
 var file_lockstep_v1_run_proto_depIdxs = []int32{
-	10, // 0: lockstep.v1.GetRun.consistency:type_name -> lockstep.v1.Consistency
-	11, // 1: lockstep.v1.GetRunResponse.run:type_name -> lockstep.v1.Run
-	12, // 2: lockstep.v1.GetRunResponse.read_info:type_name -> lockstep.v1.ReadInfo
-	11, // 3: lockstep.v1.StartRunResponse.run:type_name -> lockstep.v1.Run
-	13, // 4: lockstep.v1.StartRunResponse.position:type_name -> lockstep.v1.Position
-	14, // 5: lockstep.v1.FinishRun.outcome:type_name -> lockstep.v1.RunState
-	11, // 6: lockstep.v1.FinishRunResponse.run:type_name -> lockstep.v1.Run
-	13, // 7: lockstep.v1.FinishRunResponse.position:type_name -> lockstep.v1.Position
-	10, // 8: lockstep.v1.ListRuns.consistency:type_name -> lockstep.v1.Consistency
-	11, // 9: lockstep.v1.ListRunsResponse.runs:type_name -> lockstep.v1.Run
-	12, // 10: lockstep.v1.ListRunsResponse.read_info:type_name -> lockstep.v1.ReadInfo
-	0,  // 11: lockstep.v1.RunService.GetRun:input_type -> lockstep.v1.GetRun
-	2,  // 12: lockstep.v1.RunService.StartRun:input_type -> lockstep.v1.StartRun
-	4,  // 13: lockstep.v1.RunService.FinishRun:input_type -> lockstep.v1.FinishRun
-	6,  // 14: lockstep.v1.RunService.ListRuns:input_type -> lockstep.v1.ListRuns
-	8,  // 15: lockstep.v1.RunService.DeleteRun:input_type -> lockstep.v1.DeleteRun
-	1,  // 16: lockstep.v1.RunService.GetRun:output_type -> lockstep.v1.GetRunResponse
-	3,  // 17: lockstep.v1.RunService.StartRun:output_type -> lockstep.v1.StartRunResponse
-	5,  // 18: lockstep.v1.RunService.FinishRun:output_type -> lockstep.v1.FinishRunResponse
-	7,  // 19: lockstep.v1.RunService.ListRuns:output_type -> lockstep.v1.ListRunsResponse
-	9,  // 20: lockstep.v1.RunService.DeleteRun:output_type -> lockstep.v1.DeleteRunResponse
-	16, // [16:21] is the sub-list for method output_type
-	11, // [11:16] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	15, // 0: lockstep.v1.GetRun.consistency:type_name -> lockstep.v1.Consistency
+	16, // 1: lockstep.v1.GetRunResponse.run:type_name -> lockstep.v1.Run
+	17, // 2: lockstep.v1.GetRunResponse.read_info:type_name -> lockstep.v1.ReadInfo
+	16, // 3: lockstep.v1.StartRunResponse.run:type_name -> lockstep.v1.Run
+	18, // 4: lockstep.v1.StartRunResponse.position:type_name -> lockstep.v1.Position
+	19, // 5: lockstep.v1.FinishRun.outcome:type_name -> lockstep.v1.RunState
+	16, // 6: lockstep.v1.FinishRunResponse.run:type_name -> lockstep.v1.Run
+	18, // 7: lockstep.v1.FinishRunResponse.position:type_name -> lockstep.v1.Position
+	15, // 8: lockstep.v1.ListRuns.consistency:type_name -> lockstep.v1.Consistency
+	16, // 9: lockstep.v1.ListRunsResponse.runs:type_name -> lockstep.v1.Run
+	17, // 10: lockstep.v1.ListRunsResponse.read_info:type_name -> lockstep.v1.ReadInfo
+	15, // 11: lockstep.v1.ListJobs.consistency:type_name -> lockstep.v1.Consistency
+	10, // 12: lockstep.v1.ListJobsResponse.jobs:type_name -> lockstep.v1.Job
+	17, // 13: lockstep.v1.ListJobsResponse.read_info:type_name -> lockstep.v1.ReadInfo
+	16, // 14: lockstep.v1.Job.last_run:type_name -> lockstep.v1.Run
+	16, // 15: lockstep.v1.Job.active_run:type_name -> lockstep.v1.Run
+	15, // 16: lockstep.v1.SearchRuns.consistency:type_name -> lockstep.v1.Consistency
+	16, // 17: lockstep.v1.SearchRunsResponse.runs:type_name -> lockstep.v1.Run
+	17, // 18: lockstep.v1.SearchRunsResponse.read_info:type_name -> lockstep.v1.ReadInfo
+	0,  // 19: lockstep.v1.RunService.GetRun:input_type -> lockstep.v1.GetRun
+	2,  // 20: lockstep.v1.RunService.StartRun:input_type -> lockstep.v1.StartRun
+	4,  // 21: lockstep.v1.RunService.FinishRun:input_type -> lockstep.v1.FinishRun
+	6,  // 22: lockstep.v1.RunService.ListRuns:input_type -> lockstep.v1.ListRuns
+	8,  // 23: lockstep.v1.RunService.ListJobs:input_type -> lockstep.v1.ListJobs
+	11, // 24: lockstep.v1.RunService.SearchRuns:input_type -> lockstep.v1.SearchRuns
+	13, // 25: lockstep.v1.RunService.DeleteRun:input_type -> lockstep.v1.DeleteRun
+	1,  // 26: lockstep.v1.RunService.GetRun:output_type -> lockstep.v1.GetRunResponse
+	3,  // 27: lockstep.v1.RunService.StartRun:output_type -> lockstep.v1.StartRunResponse
+	5,  // 28: lockstep.v1.RunService.FinishRun:output_type -> lockstep.v1.FinishRunResponse
+	7,  // 29: lockstep.v1.RunService.ListRuns:output_type -> lockstep.v1.ListRunsResponse
+	9,  // 30: lockstep.v1.RunService.ListJobs:output_type -> lockstep.v1.ListJobsResponse
+	12, // 31: lockstep.v1.RunService.SearchRuns:output_type -> lockstep.v1.SearchRunsResponse
+	14, // 32: lockstep.v1.RunService.DeleteRun:output_type -> lockstep.v1.DeleteRunResponse
+	26, // [26:33] is the sub-list for method output_type
+	19, // [19:26] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_run_proto_init() }
@@ -935,7 +1367,7 @@ func file_lockstep_v1_run_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_run_proto_rawDesc), len(file_lockstep_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

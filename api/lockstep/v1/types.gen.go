@@ -955,6 +955,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "reset_limiter"
 	case *ClientFrame_RaiseRestoreTime:
 		return "raise_restore_time"
+	case *ClientFrame_ListLimiters:
+		return "list_limiters"
 	case *ClientFrame_GetRun:
 		return "get_run"
 	case *ClientFrame_StartRun:
@@ -965,6 +967,10 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "list_runs"
 	case *ClientFrame_DeleteRun:
 		return "delete_run"
+	case *ClientFrame_ListJobs:
+		return "list_jobs"
+	case *ClientFrame_SearchRuns:
+		return "search_runs"
 	}
 	return ""
 }

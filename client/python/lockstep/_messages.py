@@ -76,11 +76,14 @@ class ClientFrame(TypedDict, total=False):
     takePermits: TakePermits
     resetLimiter: ResetLimiter
     raiseRestoreTime: RaiseRestoreTime
+    listLimiters: ListLimiters
     getRun: GetRun
     startRun: StartRun
     finishRun: FinishRun
     listRuns: ListRuns
     deleteRun: DeleteRun
+    listJobs: ListJobs
+    searchRuns: SearchRuns
 
 
 class NodeFrame(TypedDict, total=False):
@@ -124,10 +127,13 @@ class NodeFrame(TypedDict, total=False):
     rangeState: RangeState
     drained: Drained
     rateDecision: RateDecision
+    limiterList: ListLimitersResponse
     runInfo: GetRunResponse
     runStarted: StartRunResponse
     runFinished: FinishRunResponse
     runList: ListRunsResponse
+    jobList: ListJobsResponse
+    runMatches: SearchRunsResponse
 
 
 class WatchRequest(TypedDict, total=False):
@@ -560,6 +566,15 @@ class RaiseRestoreTime(TypedDict, total=False):
     restoredAtMs: Int64
 
 
+class ListLimiters(TypedDict, total=False):
+    prefix: str
+    exact: bool
+    search: str
+    limit: int
+    skip: int
+    consistency: Consistency
+
+
 class GetRun(TypedDict, total=False):
     path: str
     id: str
@@ -605,6 +620,22 @@ class DeleteRun(TypedDict, total=False):
     token: Int64
     clearFloor: bool
     prune: bool
+
+
+class ListJobs(TypedDict, total=False):
+    prefix: str
+    search: str
+    limit: int
+    skip: int
+    consistency: Consistency
+
+
+class SearchRuns(TypedDict, total=False):
+    paths: list[str]
+    tokens: list[Int64]
+    limit: int
+    skip: int
+    consistency: Consistency
 
 
 class Rejection(TypedDict, total=False):
@@ -913,6 +944,12 @@ class RateDecision(TypedDict, total=False):
     position: Position
 
 
+class ListLimitersResponse(TypedDict, total=False):
+    limiters: list[LimiterSummary]
+    readInfo: ReadInfo
+    total: Int64
+
+
 class GetRunResponse(TypedDict, total=False):
     id: str
     nextTime: str
@@ -937,6 +974,20 @@ class ListRunsResponse(TypedDict, total=False):
     runs: list[Run]
     readInfo: ReadInfo
     more: bool
+
+
+class ListJobsResponse(TypedDict, total=False):
+    jobs: list[Job]
+    readInfo: ReadInfo
+    total: Int64
+    totalFailing: Int64
+
+
+class SearchRunsResponse(TypedDict, total=False):
+    runs: list[Run]
+    readInfo: ReadInfo
+    total: Int64
+    jobPaths: list[str]
 
 
 class StartWatch(TypedDict, total=False):
@@ -1637,6 +1688,24 @@ class ActiveDrain(TypedDict, total=False):
     range: Range
     targetCluster: str
     drainNumber: Int64
+
+
+class LimiterSummary(TypedDict, total=False):
+    path: str
+    periodMs: Int64
+    buckets: int
+    waiters: int
+    rate: Int64
+    permitsInUse: Int64
+    refillNs: Int64
+
+
+class Job(TypedDict, total=False):
+    path: str
+    lastRun: Run
+    activeRun: Run
+    totalRuns: int
+    failedRuns: int
 
 
 type WatchEndedReason = Literal[

@@ -74,11 +74,14 @@ export interface ClientFrame {
   takePermits?: TakePermits;
   resetLimiter?: ResetLimiter;
   raiseRestoreTime?: RaiseRestoreTime;
+  listLimiters?: ListLimiters;
   getRun?: GetRun;
   startRun?: StartRun;
   finishRun?: FinishRun;
   listRuns?: ListRuns;
   deleteRun?: DeleteRun;
+  listJobs?: ListJobs;
+  searchRuns?: SearchRuns;
 }
 
 export interface NodeFrame {
@@ -122,10 +125,13 @@ export interface NodeFrame {
   rangeState?: RangeState;
   drained?: Drained;
   rateDecision?: RateDecision;
+  limiterList?: ListLimitersResponse;
   runInfo?: GetRunResponse;
   runStarted?: StartRunResponse;
   runFinished?: FinishRunResponse;
   runList?: ListRunsResponse;
+  jobList?: ListJobsResponse;
+  runMatches?: SearchRunsResponse;
 }
 
 export interface WatchRequest {
@@ -550,6 +556,15 @@ export interface RaiseRestoreTime {
   restoredAtMs?: Int64;
 }
 
+export interface ListLimiters {
+  prefix?: string;
+  exact?: boolean;
+  search?: string;
+  limit?: number;
+  skip?: number;
+  consistency?: Consistency;
+}
+
 export interface GetRun {
   path?: string;
   id?: string;
@@ -595,6 +610,22 @@ export interface DeleteRun {
   token?: Int64;
   clearFloor?: boolean;
   prune?: boolean;
+}
+
+export interface ListJobs {
+  prefix?: string;
+  search?: string;
+  limit?: number;
+  skip?: number;
+  consistency?: Consistency;
+}
+
+export interface SearchRuns {
+  paths?: string[];
+  tokens?: Int64[];
+  limit?: number;
+  skip?: number;
+  consistency?: Consistency;
 }
 
 export interface Rejection {
@@ -903,6 +934,12 @@ export interface RateDecision {
   position?: Position;
 }
 
+export interface ListLimitersResponse {
+  limiters?: LimiterSummary[];
+  readInfo?: ReadInfo;
+  total?: Int64;
+}
+
 export interface GetRunResponse {
   id?: string;
   nextTime?: string;
@@ -927,6 +964,20 @@ export interface ListRunsResponse {
   runs?: Run[];
   readInfo?: ReadInfo;
   more?: boolean;
+}
+
+export interface ListJobsResponse {
+  jobs?: Job[];
+  readInfo?: ReadInfo;
+  total?: Int64;
+  totalFailing?: Int64;
+}
+
+export interface SearchRunsResponse {
+  runs?: Run[];
+  readInfo?: ReadInfo;
+  total?: Int64;
+  jobPaths?: string[];
 }
 
 export interface StartWatch {
@@ -1603,6 +1654,24 @@ export interface ActiveDrain {
   range?: Range;
   targetCluster?: string;
   drainNumber?: Int64;
+}
+
+export interface LimiterSummary {
+  path?: string;
+  periodMs?: Int64;
+  buckets?: number;
+  waiters?: number;
+  rate?: Int64;
+  permitsInUse?: Int64;
+  refillNs?: Int64;
+}
+
+export interface Job {
+  path?: string;
+  lastRun?: Run;
+  activeRun?: Run;
+  totalRuns?: number;
+  failedRuns?: number;
 }
 
 export type WatchEndedReason =
