@@ -49,7 +49,7 @@ func TestCLIShowsBlockingAncestorOrDescendantLock(t *testing.T) {
 	t.Run("earlier releases", func(t *testing.T) {
 		requireCLIExit(t, c, 0, "acquire", "/deploy/prod")
 		requireCLIExit(t, c, 0, "release", "/deploy/prod", "--force", "--now", "--reason", "stuck")
-		awaitCLIOutput(t, c, "revoked /deploy/prod from", "explain", "/deploy")
+		awaitCLIOutput(t, c, "force released /deploy/prod from", "explain", "/deploy")
 	})
 	t.Run("waiters", func(t *testing.T) {
 		requireCLIExit(t, c, 0, "acquire", "/w/x")

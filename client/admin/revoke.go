@@ -47,8 +47,8 @@ func (a *Client) Revoke(ctx context.Context, path string, token client.Token, op
 }
 
 // Break immediately releases the grant with the given token, without waiting for the holder. The
-// holder may keep working until it is notified, so only resources that check fencing tokens are
-// protected. Use Break only in emergencies. It returns the same errors as Revoke.
+// holder may run until its work ends or its process is stopped, so only resources that check fencing
+// tokens are protected. Use Break only in emergencies. It returns the same errors as Revoke.
 func (a *Client) Break(ctx context.Context, path string, token client.Token, opts ...RevokeOption) error {
 	_, err := a.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Immediate: true}, opts)
 	return err

@@ -23,6 +23,8 @@ type LockExplanation struct {
 	Advice []inspect.Advice `json:"advice"`
 	// Revocations lists recent revocations of the lock and its descendants, newest first.
 	Revocations []admin.HistoryRecord `json:"revocations,omitempty"`
+	// HasOlderRevocations is set if Revocations omits older ones.
+	HasOlderRevocations bool `json:"more_revocations,omitempty"`
 	// RevocationsError is set if Revocations may be incomplete, and contains the reason.
 	RevocationsError string `json:"revocations_error,omitempty"`
 	// RawExplanation is the raw data behind the descriptions.
@@ -88,7 +90,14 @@ func WriteLockExplanation(w io.Writer, f Format, x LockExplanation) error {
 	if len(x.Revocations) > 0 {
 		p.printf("\nRecent revocations:\n")
 		for i := range x.Revocations {
-			p.printf("   - %s\n", formatPastRevocation(&x.Revocations[i], time.Now()))
+			r := &x.Revocations[i]
+			p.printf("   - %s\n", formatPastRevocation(r, time.Now()))
+			if r.Action == "broken" {
+				p.printf("     %s\n", formatForcedWarning(FormatProcess(&inspect.SessionInfo{Session: r.Session, Label: r.Client, Host: r.Host})))
+			}
+		}
+		if x.HasOlderRevocations {
+			p.printf("   To see older ones, run `lockstep history`.\n")
 		}
 	}
 	if x.RevocationsError != "" {

@@ -87,7 +87,10 @@ func formatAuditClient(r *admin.HistoryRecord) string {
 // formatAuditReason formats a record's reason, along with the operator and relaying node, if any.
 func formatAuditReason(r *admin.HistoryRecord) string {
 	text := r.Reason
-	if r.Actor != "" {
+	switch {
+	case r.Actor != "" && r.Action == "expired": // the operator's reason is in the "revoking" record
+		text += " during a revocation by " + client.Revoker{Principal: r.Actor, Label: r.ActorClient}.String()
+	case r.Actor != "":
 		text = "by " + client.Revoker{Principal: r.Actor, Label: r.ActorClient, Reason: r.Reason}.String()
 	}
 	text += textIf(r.LostRecords > 0, fmt.Sprintf(" (and %d more before)", r.LostRecords))
@@ -144,8 +147,11 @@ func FormatRevocationNotice(path string, revoker *client.Revoker) string {
 
 func formatPastRevocation(r *admin.HistoryRecord, now time.Time) string {
 	from, actionFormat := cmp.Or(formatAuditClient(r), r.Principal, "a former holder"), "revoked %[4]s from %[3]s"
-	if r.Action == "revoking" {
+	switch r.Action {
+	case "revoking":
 		actionFormat = "asked %[3]s to release %[4]s"
+	case "broken":
+		actionFormat = "force released %[4]s from %[3]s"
 	}
 	revoker := client.Revoker{Principal: r.Actor, Label: r.ActorClient}
 	words := fmt.Sprintf("%s ago, %v "+actionFormat, formatDuration(now.Sub(r.Time)), revoker, from, r.Path)

@@ -43,12 +43,17 @@ var (
 )
 
 func TestPastRevocationNamesOperator(t *testing.T) {
-	assert.Equal(t, `2m ago, alice (alice@laptop[12] release) revoked /deploy from ci@build-7[4711] make: it is stuck \x1b[2J`,
+	assert.Equal(t, `2m ago, alice (alice@laptop[12] release) force released /deploy from ci@build-7[4711] make: it is stuck \x1b[2J`,
 		formatPastRevocation(&testHistory.Records[0], testNoon.Add(2*time.Minute)))
 	revoking := testHistory.Records[0]
 	revoking.Action, revoking.Reason = "revoking", ""
 	assert.Equal(t, "2m ago, alice (alice@laptop[12] release) asked ci@build-7[4711] make to release /deploy",
 		formatPastRevocation(&revoking, testNoon.Add(2*time.Minute)))
+}
+
+func TestExpiryIsNotAttributedToRevokingOperator(t *testing.T) {
+	r := admin.HistoryRecord{Action: "expired", Actor: "alice", Reason: "session expired"}
+	assert.Equal(t, "session expired during a revocation by alice", formatAuditReason(&r))
 }
 
 // An empty result must be reported as inconclusive if any node could not be searched.

@@ -21,6 +21,8 @@ type RevokedGrant struct {
 	Holder string `json:"holder,omitempty"`
 	// HasEnded reports whether the grant has ended. If not, its holder has been asked to release it.
 	HasEnded bool `json:"ended"`
+	// IsForced reports whether the grant was ended without waiting for its holder, which may still be running.
+	IsForced bool `json:"forced,omitempty"`
 	// Now is the log time at which Grant was read.
 	Now client.LogTime `json:"now_ns"`
 }
@@ -33,6 +35,12 @@ func (r *RevokedGrant) IsLeaseWithoutTTL() bool { return r.Grant.IsLease && r.Gr
 func FormatProcess(s *inspect.SessionInfo) string {
 	name := cmp.Or(s.Label, "of session "+formatNumber(s.Session))
 	return name + textIf(!strings.Contains(name, s.Host), " on "+s.Host) + textIf(s.Address != "", " (connected from "+s.Address+")")
+}
+
+// formatForcedWarning explains that a forced release leaves the holder running. process may be empty.
+func formatForcedWarning(process string) string {
+	return "Forcing does not stop the holder. If it is still running, it overlaps with the next one until its work ends or " +
+		textIf(process == "", "its process") + textIf(process != "", "the process "+process) + " is stopped."
 }
 
 // FormatLeaseWaitMessage returns the message shown while `lockstep release` waits for a lease to expire.
@@ -67,13 +75,16 @@ func WriteRevokedGrants(w io.Writer, f Format, all []RevokedGrant, path string) 
 			expiry = "is still held: the holder has been asked to release it, but keeps it until its work stops or its session expires"
 		}
 		p.printf("%s: the grant %s (%v, token %v) %s.\n", path, owner, r.Grant.Mode, r.Grant.Token, expiry)
+		if r.IsForced {
+			p.printf("%s\n", formatForcedWarning(r.Holder))
+		}
 		if !r.HasEnded && !r.Grant.IsLease && r.Holder != "" {
 			p.printf("If its work is stuck, stop the process %s.\n", r.Holder)
 		}
 	}
 	if slices.ContainsFunc(all, func(r RevokedGrant) bool { return !r.HasEnded }) {
 		p.printf("To release the lock immediately: lockstep release %s --force --now --reason \"...\"\n", prose.SafeShellArg(path, "PATH"))
-		p.printf("If the holder is still running, it then overlaps with the next one, and only fencing tokens protect your data.\n")
+		p.printf("%s Only fencing tokens then protect your data.\n", formatForcedWarning(""))
 	}
 	return p.flushTo(w)
 }

@@ -155,9 +155,13 @@ func (h *holderDescriber) describePendingRevocation() string {
 	if h.kind() != holderKindLive {
 		return s
 	}
+	return s + "It keeps the lock for as long as its work is running. If that work is stuck, stop " + h.processName() + ". "
+}
+
+// processName returns a phrase such as "the process ci-7 on build-3".
+func (h *holderDescriber) processName() string {
 	label, host := h.sessionLabel(h.grant.GetSession()), h.session.GetHost()
-	return s + "It keeps the lock for as long as its work is running. If that work is stuck, stop the process " + label +
-		prose.TextIf(!strings.Contains(label, host), " on "+host) + ". "
+	return "the process " + prose.TextIf(h.session.GetLabel() == "", "of ") + label + prose.TextIf(!strings.Contains(label, host), " on "+host)
 }
 
 func (h *holderDescriber) lockDelayNotice() string {

@@ -32,17 +32,22 @@ func (h *holderDescriber) describeRevokeEffect() (s string) {
 // describeForceRevokeEffect describes the effect of an immediate revocation. It returns "" if there is no
 // reason to force one.
 func (h *holderDescriber) describeForceRevokeEffect() string {
+	// A notification does not stop an application, which may be blocked or may ignore it.
+	until := " until its work ends or " + h.processName() + " is stopped."
 	var risk string
 	switch h.kind() {
 	case holderKindLive:
-		risk = "It may keep working until it is notified."
+		risk = "It is told to stop, but unless it complies, it runs" + until
+		if h.isBeingRevoked() {
+			risk = "It was already told to stop and has not done so. Forcing does not stop it: it runs" + until
+		}
 	case holderKindUnresponsive, holderKindDisconnected:
-		risk = "If it is still running, it may keep working until it reconnects or its session expires."
+		risk = "It may only be disconnected or paused, and then it runs" + until
 	case holderKindLeaseWithTTL:
-		risk = "It is not notified and may keep working until it tries to extend the " + h.leaseKindName() +
-			", which is due to expire " + h.describeGrantExpiry() + "."
+		risk = "It only finds out when it tries to extend the " + h.leaseKindName() + ", which is due to expire " +
+			h.describeGrantExpiry() + ". Unless it stops then, it runs" + until
 	case holderKindLeaseNoTTL:
-		risk = "It is not notified. If it is still running, it may keep working indefinitely."
+		risk = "It is not notified. If it is still running, it runs" + until
 	case holderKindSessionEnded, holderKindOrphaned:
 		return ""
 	}

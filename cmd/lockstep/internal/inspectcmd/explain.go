@@ -34,7 +34,7 @@ also includes forced releases from the last 24 hours.`,
 			return err
 		}
 		explained := render.NewLockExplanation(x)
-		explained.Revocations, explained.RevocationsError = recentRevocations(ctx, c, args[0], !explained.RawExplanation.Rules.Hierarchy)
+		addRecentRevocations(ctx, c, args[0], &explained)
 		return render.WriteLockExplanation(out.Stdout, *read.Format, explained)
 	})
 	return cmd
@@ -50,25 +50,29 @@ const (
 	historyPerNodeTimeout = time.Second
 )
 
-// recentRevocations searches the audit log for recent revocations of the lock, including child locks
-// unless exact is set. If the result may be incomplete, unknown describes the reason.
-func recentRevocations(ctx context.Context, c *client.Client, path string, exact bool) (revocations []admin.HistoryRecord, unknown string) {
+// addRecentRevocations searches the audit log for recent revocations of the lock, including child locks
+// in a hierarchy.
+func addRecentRevocations(ctx context.Context, c *client.Client, path string, x *render.LockExplanation) {
 	ctx, cancel := context.WithTimeout(ctx, historySearchTimeout)
 	defer cancel()
 	h, err := admin.New(c).History(ctx, admin.HistoryQuery{
-		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
-		Since: time.Now().Add(-revocationLookback), Limit: 2 * maxRevocationsShown, Timeout: historyPerNodeTimeout,
+		Prefix: path, Exact: !x.RawExplanation.Rules.Hierarchy, Actions: []string{"revoking", "revoked", "broken"},
+		Since: time.Now().Add(-revocationLookback), Limit: 2*maxRevocationsShown + 1, Timeout: historyPerNodeTimeout,
 	})
 	if err != nil && (h == nil || len(h.Records) == 0) {
-		return nil, cli.FormatError(err)
+		x.RevocationsError = cli.FormatError(err)
+		return
 	}
-	seen := map[client.Token]bool{}
+	// A completed revocation repeats its request. A forced release has its own operator and reason.
+	isCompleted := map[client.Token]bool{}
 	for _, r := range h.Records {
-		// a revocation is logged when it starts and when it completes
-		if r.Actor != "" && !seen[r.Token] && len(revocations) < maxRevocationsShown {
-			seen[r.Token] = true
-			revocations = append(revocations, r)
+		if r.Actor != "" && !isCompleted[r.Token] {
+			isCompleted[r.Token] = r.Action == "revoked"
+			x.Revocations = append(x.Revocations, r)
 		}
 	}
-	return revocations, render.IncompleteSearchReason(h)
+	if len(x.Revocations) > maxRevocationsShown {
+		x.Revocations, x.HasOlderRevocations = x.Revocations[:maxRevocationsShown], true
+	}
+	x.RevocationsError = render.IncompleteSearchReason(h)
 }

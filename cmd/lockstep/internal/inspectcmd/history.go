@@ -50,7 +50,7 @@ second to appear.`,
 Exit Codes:
   69   no records were found, and at least one node did not respond`),
 		Example: `  lockstep history /deploy --since 7d
-  lockstep history --action broken,revoked --since 24h
+  lockstep history --action revoking,broken --since 24h
   lockstep history /orders --principal ci -o json | jq -r '.records[].client'`,
 		Args:              cli.CheckPrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),

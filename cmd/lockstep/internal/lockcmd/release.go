@@ -77,6 +77,7 @@ to resources that do not check fencing tokens.`,
 		}
 		if recursive.enabled {
 			return recursive.applyToSubtree(cmd.Context(), conn, out, args[0], *format, func(c *subtree.BulkChange) error {
+				c.IsForced = f.skipHolderWait
 				return c.ReleaseGrants(cmd.Context(), f.revokeGrant)
 			})
 		}
@@ -149,6 +150,7 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 			released = append(released, render.RevokedGrant{Grant: h, GrantedTime: read.WallTimeAt(h.GrantedAt), Now: lock.Now})
 		}
 	}
+	nameHolders(ctx, owner, released) // first, because a lease disappears with its last grant
 	if confirmed, err := f.revokeGrants(ctx, session, path, released); err != nil {
 		if confirmed > 0 {
 			out.Notef("stopped early after revoking at least %d of %d grants", confirmed, len(released))
@@ -161,17 +163,14 @@ func forceRelease(ctx context.Context, out cli.Output, c *client.Client, path st
 			Detail: fmt.Sprintf("no grant has token %d; run `lockstep locks` to see the current tokens", f.token),
 		}
 	}
-	nameHolders(ctx, owner, released)
 	return released, awaitGrantsReleased(ctx, out, c, path, released)
 }
 
-// nameHolders sets Holder for the grants that are still held. It ignores errors, because the names are only advice.
+// nameHolders sets Holder for each grant. It ignores errors, because the names are only advice.
 func nameHolders(ctx context.Context, cluster *client.Cluster, released []render.RevokedGrant) {
 	var ids []client.SessionID
 	for _, r := range released {
-		if isStillHeld(r) {
-			ids = append(ids, r.Grant.Session)
-		}
+		ids = append(ids, r.Grant.Session)
 	}
 	sessions, _ := inspect.New(cluster).FindSessions(ctx, ids)
 	for i := range released {
@@ -187,8 +186,8 @@ func nameHolders(ctx context.Context, cluster *client.Cluster, released []render
 // maxConcurrentRevocations is the most writes that a session keeps in flight.
 const maxConcurrentRevocations = 64
 
-// revokeGrants revokes the grants, sets HasEnded, and returns the number of requests that succeeded. It sends
-// them concurrently, so that they share commits.
+// revokeGrants revokes the grants, sets HasEnded and IsForced, and returns the number of requests that
+// succeeded. It sends them concurrently, so that they share commits.
 func (f *releaseFlags) revokeGrants(ctx context.Context, s *client.Session, path string, grants []render.RevokedGrant) (int64, error) {
 	var confirmed atomic.Int64
 	group, groupCtx := errgroup.WithContext(ctx)
@@ -197,6 +196,7 @@ func (f *releaseFlags) revokeGrants(ctx context.Context, s *client.Session, path
 		group.Go(func() (err error) {
 			r := &grants[i]
 			r.HasEnded, err = f.revokeGrant(ctx, s, path, r.Grant.Token)
+			r.IsForced = f.skipHolderWait && err == nil && r.Grant.Session != 0
 			if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
 				err, r.HasEnded = nil, true // already released
 			}

@@ -37,6 +37,8 @@ func TestForceReleaseSharesCommitsAmongHolders(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, released, holders)
 		require.False(t, slices.ContainsFunc(released, isStillHeld))
+		require.True(t, released[0].IsForced)
+		require.NotEmpty(t, released[0].Holder, "the lease has ended, but its process may still be running")
 		require.Less(t, commitIndex()-before, uint64(holders/2))
 		lock, _, err := c.GetLock(ctx, "/a")
 		require.NoError(t, err)

@@ -55,6 +55,8 @@ type BulkChange struct {
 	// RootPath is the root of the subtree, or "/" for all paths.
 	RootPath string
 	DryRun   bool
+	// IsForced is set if grants are released without waiting for their holders.
+	IsForced bool
 	// ReleaseTimeout is how long to wait for holders after all revocations have been sent.
 	ReleaseTimeout time.Duration
 

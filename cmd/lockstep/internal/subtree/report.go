@@ -94,6 +94,10 @@ func (c *BulkChange) printSummary(counts map[Outcome]int) {
 			prose.SafeShellArg(c.RootPath, "PATH"))
 		c.Out.Notef("--now releases the locks immediately, but only fencing tokens then protect your data from a running holder")
 	}
+	if c.IsForced && counts[OutcomeReleased] > 0 {
+		c.Out.Notef("--now does not stop the holders: each runs until its work ends or its process is stopped (see: lockstep history %s)",
+			prose.SafeShellArg(c.RootPath, "PATH"))
+	}
 	if c.skippedNewGrantCount > 0 {
 		c.Out.Notef("skipped grants created after the command started: %d; to list them, run: lockstep locks %s",
 			c.skippedNewGrantCount, prose.SafeShellArg(c.RootPath, "PATH"))
