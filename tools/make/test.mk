@@ -135,7 +135,7 @@ kubernetes: service $(KUBERNETES)/bin/kube-apiserver ## test the Helm chart on a
 	@rm -rf "$$LOCKSTEP_E2E_KUBERNETES"
 	@$(E2E) -parallel 3 -exec '$(abspath e2e/kubernetes/testdata/control-plane.sh)' ./e2e/kubernetes | $(REPORT)
 
-browser: service gateway/webui/node_modules/.package-lock.json ## test the web UI in headless Chromium
+browser: service python-env gateway/webui/node_modules/.package-lock.json ## test the web UI in headless Chromium
 	cd gateway/webui && node --test --test-concurrency=1 --test-reporter=spec test/*.test.mjs
 
 screenshots: service gateway/webui/node_modules/.package-lock.json ## save screenshots of the web UI in bin/screenshots

@@ -33,6 +33,11 @@ export class ApiError extends Error {
     super(message);
   }
 
+  /** isDenied is true if a change to the ACL could make the request succeed. */
+  get isDenied(): boolean {
+    return this.reason === "forbidden";
+  }
+
   get isTransient(): boolean {
     return this.code === "unavailable" || this.code === "resource_exhausted" || this.reason === "moved";
   }
@@ -146,6 +151,31 @@ export class Api {
       await withTabLock("probe", () => this.call("ClusterService/ListMembers", {}));
       this.isStale.set(false);
     }
+  }
+
+  /**
+   * skipWhileDenied wraps a request that is made repeatedly. Once it is denied, it is only sent again if the ACL
+   * has changed, because every denied request adds an entry to the audit log.
+   */
+  skipWhileDenied<T>(request: () => Promise<T>): () => Promise<T> {
+    let denial: ApiError | undefined;
+    let triedVersion: string | undefined;
+    return async () => {
+      if (denial) {
+        const { version = "0" } = (await this.read("ClusterService/GetACL", {})).acl ?? {};
+        if (version === triedVersion) {
+          throw denial;
+        }
+        denial = undefined;
+        triedVersion = version;
+      }
+      try {
+        return await request();
+      } catch (error) {
+        denial = error instanceof ApiError && error.isDenied ? error : undefined;
+        throw error;
+      }
+    };
   }
 
   /** postWithRetry retries an idempotent request for long enough to ride out a leader election. */

@@ -1,13 +1,13 @@
 import type { FunctionComponent } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { homeApi, toApiError } from "./api";
-import { EmptyState, Icon, Notice } from "./components";
+import { EmptyState, Icon, Notice, renderMessage } from "./components";
 import { isPassword, randomSecret, secret, setSecret } from "./credentials";
 import { ClusterScopeNotice, FederationProvider, HealthBadge, useMembers } from "./federation";
-import { second, toSentence } from "./format";
+import { second } from "./format";
 import { Login } from "./login";
 import { usePoll } from "./poll";
-import { replaceQuery, route, type ViewProps, viewUrl } from "./route";
+import { replaceQuery, restoreScroll, route, type ViewProps, viewUrl } from "./route";
 import { BlockedView } from "./views/blocked";
 import { ClusterView } from "./views/cluster";
 import { DeadlocksView } from "./views/deadlocks";
@@ -61,13 +61,13 @@ function LoginGate() {
 function Page() {
   const members = useMembers();
   const federated = members.length > 1 || members[0].routes?.table;
-  const { view, query } = route.use();
+  const { view, query, entry } = route.use();
   const main = useRef<HTMLElement>(null);
   usePoll(async () => (federated && members[0].status.failure) || homeApi.probeLeader(), second);
   useLayoutEffect(() => {
     main.current?.focus({ preventScroll: true });
-    scrollTo(0, 0);
-  }, [view, query.path]);
+    restoreScroll();
+  }, [entry]);
   const View = views.find((v) => v.name === view)?.View;
   return (
     <>
@@ -121,7 +121,7 @@ function CriticalNotices() {
           critical && (
             <Notice key={name} tone="bad">
               {members.length > 1 && <strong>Cluster {name}: </strong>}
-              {toSentence(critical.message)} <a href={viewUrl("cluster")}>View cluster status</a>
+              {renderMessage(critical.message)} <a href={viewUrl("cluster")}>View cluster status</a>
             </Notice>
           )
         );

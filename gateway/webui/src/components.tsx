@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { homeApi } from "./api";
-import { dateAndTime, escapeControlChars, formatDuration, nsToMs, second } from "./format";
+import { dateAndTime, escapeControlChars, formatDuration, nsToMs, second, toSentence } from "./format";
 import { lockName } from "./names";
 import { replaceQuery, route, viewUrl } from "./route";
 import type { Snapshot } from "./snapshot";
@@ -52,7 +52,11 @@ export const EmptyState = ({ title, children }: ChildrenProps & { title: string 
   </div>
 );
 
-export const renderBackticks = (text: string) => text.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part));
+/** renderMessage formats a server message as a sentence, with `quoted commands` as code. Backticks inside a name are kept. */
+export const renderMessage = (message?: string) =>
+  toSentence(message)
+    .split(/(?<=^|[ (])`([^`]+)`(?=[ .,:;)])/)
+    .map((part, i) => (i % 2 ? <code>{part}</code> : part));
 
 export function CopyableCommand({ line }: { line: string }) {
   const [copied, setCopied] = useState(false);

@@ -2,8 +2,8 @@
 import { type ComponentChildren, createContext } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
 import { type Api, apiOf, homeApi, proxiedClusters } from "./api";
-import { Badge, Notice } from "./components";
-import { compareText, pluralize, second, toSentence } from "./format";
+import { Badge, Notice, renderMessage } from "./components";
+import { compareText, pluralize, second } from "./format";
 import { type Polled, usePoll } from "./poll";
 import { route, urlWithQuery } from "./route";
 import type * as v1 from "./v1";
@@ -107,7 +107,7 @@ export const ClusterName = ({ api }: { api: Api }) => (api.cluster ? <strong>Clu
 
 export const UnreachableNotice = ({ member: { name, status } }: { member: FederationMember }) => (
   <Notice tone="bad">
-    <strong>Cluster {name} is unreachable, so these results may be incomplete.</strong> {toSentence(status.failure?.message)}
+    <strong>Cluster {name} is unreachable, so these results may be incomplete.</strong> {renderMessage(status.failure?.message)}
   </Notice>
 );
 

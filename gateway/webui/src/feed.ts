@@ -33,10 +33,11 @@ export class EventFeed {
 
   /** run streams events until the feed is closed or a permanent error occurs. */
   async run(): Promise<void> {
-    while (!this.closed && (this.failure?.isTransient ?? true)) {
+    const stream = this.api.skipWhileDenied(() => withTabLock("watch", () => this.stream()));
+    while (!this.closed && (!this.failure || this.failure.isTransient || this.failure.isDenied)) {
       await whenVisible();
       try {
-        await withTabLock("watch", () => this.stream());
+        await stream();
       } catch (error) {
         this.isLive = false;
         this.failure = toApiError(error);
@@ -103,8 +104,10 @@ export class EventFeed {
       this.resumeAfter = undefined;
       this.lastGapAt = Date.now();
       throw new ApiError("unavailable", ended.cluster ? "moved" : "moving", ended.detail ?? "the paths have moved");
+    } else if (ended?.reason === "REASON_FORBIDDEN") {
+      throw new ApiError("permission_denied", "forbidden", ended.detail ?? "permission denied");
     } else if (ended) {
-      const final = ended.reason === "REASON_INVALID" || ended.reason === "REASON_FORBIDDEN";
+      const final = ended.reason === "REASON_INVALID";
       throw new ApiError(final ? "failed_precondition" : "unavailable", "", ended.detail ?? "the watch was closed");
     }
   }

@@ -16,9 +16,26 @@ export function escapeControlChars(text: string): string {
   });
 }
 
-/** shellArg returns the text if no shell would need it quoted, or else the placeholder. It matches prose.SafeShellArg in Go. */
+// Characters that sh, bash, zsh, fish, PowerShell or cmd interprets inside each kind of quotes.
+// PowerShell accepts typographic quotes, and cmd ignores single quotes.
+const specialInDoubleQuotes = /["$`\\!%“”„]/;
+const specialInSingleQuotes = /['\\‘’‚‛"&|<>^]/;
+
+const toOctalEscapes = (text: string) => Array.from(new TextEncoder().encode(text), (b) => `\\${b.toString(8).padStart(3, "0")}`).join("");
+
+/**
+ * shellArg quotes an argument. The text is untrusted and the user's shell is unknown, so it only uses quotes that
+ * no shell can break out of, and otherwise leaves the special characters to printf. It matches describe.quotePath in Go.
+ */
 function shellArg(text: string, placeholder: string): string {
-  return /^[\w/.:][\w/.:+@=-]*(\/#state)?$/.test(text) ? text : placeholder;
+  const fits = (part: string, special: RegExp) => escapeControlChars(part) === part && !special.test(part);
+  if (/^[\w/.:][\w/.:+@=-]*(\/#state)?$/.test(text)) return text;
+  if (fits(text, specialInDoubleQuotes)) return `"${text}"`;
+  if (fits(text, specialInSingleQuotes)) return `'${text}'`;
+  if (/\0|\n$/.test(text)) return placeholder; // command substitution would drop these
+  const isPlain = (c: string) => fits(c, specialInDoubleQuotes) && fits(c, specialInSingleQuotes) && !"()".includes(c);
+  const format = Array.from(text, (c) => (isPlain(c) ? c : toOctalEscapes(c))).join("");
+  return `"$(printf '${format.replace(/^-/, toOctalEscapes)}')"`;
 }
 
 /** formatCommand builds a CLI command line. The path may come from an untrusted URL, so it must never be parsed as a flag. */

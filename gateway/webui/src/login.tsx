@@ -1,15 +1,18 @@
 import { useState } from "preact/hooks";
 import { type ApiError, homeApi, toApiError } from "./api";
-import { CopyableCommand, Icon, Notice, renderBackticks } from "./components";
+import { CopyableCommand, Icon, Notice, renderMessage } from "./components";
 import { secret, setSecret } from "./credentials";
-import { toSentence } from "./format";
 
 export const Login = ({ failure }: { failure: ApiError }) => (
   <main class="login card">
     <h1>
       <Icon name="lock" /> Lockstep
     </h1>
-    {failure.reason === "no_key" ? <p>{toSentence(failure.message)}</p> : <PasswordForm initialError={secret.value && failure.message} />}
+    {failure.reason === "no_key" ? (
+      <p>{renderMessage(failure.message)}</p>
+    ) : (
+      <PasswordForm initialError={secret.value && failure.message} />
+    )}
   </main>
 );
 
@@ -41,7 +44,7 @@ function PasswordForm({ initialError }: { initialError: string }) {
         Password
         <input type="password" autocomplete="current-password" autofocus required onInput={(e) => setPassword(e.currentTarget.value)} />
       </label>
-      {problem && <Notice tone="bad">{renderBackticks(toSentence(problem))}</Notice>}
+      {problem && <Notice tone="bad">{renderMessage(problem)}</Notice>}
       <button class="primary" disabled={busy}>
         Log in
       </button>

@@ -1,9 +1,10 @@
 // Pagination for merged lists. A page starts at a different offset in each cluster, so the skip
 // parameter records the offsets of every page visited: "30.20_55.45" is page 3 of two clusters.
+import { useEffect } from "preact/hooks";
 import type { Api } from "./api";
 import { formatCount } from "./format";
 import { type ClusterPoll, mergeSorted, resultsOf, type Row, rowsOf, sum, useClusterPolls } from "./results";
-import { route, urlWithQuery } from "./route";
+import { replaceQuery, route, urlWithQuery } from "./route";
 import type { ReadResponse } from "./snapshot";
 
 export const pageSize = 50;
@@ -34,7 +35,8 @@ export function usePage<T>(
   intervalMs: number,
   key: string,
 ): Page<T> {
-  const offsets = useVisitedPages().at(-1)?.split(".") ?? [];
+  const visited = useVisitedPages();
+  const offsets = visited.at(-1)?.split(".") ?? [];
   const offset = (i: number) => Math.min(maxSkip, Math.max(0, parseInt(offsets[i]) || 0));
   const polls = useClusterPolls(async (api, i) => ({ ...(await load(api, offset(i))), skip: offset(i) }), intervalMs, `${key} ${offsets}`);
   const results = resultsOf(polls);
@@ -47,11 +49,20 @@ export function usePage<T>(
     .filter(({ data }) => data.items && data.skip + data.items.length < Number(data.total))
     .map(({ snapshot }) => merged.findLastIndex((row) => row.snapshot === snapshot) + 1);
   const rows = merged.slice(0, Math.min(pageSize, ...ends));
+  const total = sum(results.map(({ data }) => data.total));
+  // If the list has shrunk and this page no longer exists, go to the last one that does.
+  const isPastEnd = visited.length > 0 && !rows.length && results.length === polls.length;
+  useEffect(() => {
+    if (isPastEnd) {
+      const remaining = visited.slice(0, -1).filter((page) => sum(page.split(".")) < total);
+      replaceQuery({ skip: remaining.join("_") });
+    }
+  }, [isPastEnd, visited.length]);
   return {
-    polls,
+    polls: isPastEnd ? polls.map(({ target }) => ({ target })) : polls,
     rows,
-    start: sum(results.map(({ data }) => data.skip)),
-    total: sum(results.map(({ data }) => data.total)),
+    start: sum(results.map(({ data }) => Math.min(data.skip, Number(data.total ?? 0)))),
+    total,
     next: polls.map(({ data, target }, i) => (data?.skip ?? offset(i)) + rows.filter(({ snapshot }) => snapshot.api === target.api).length),
   };
 }

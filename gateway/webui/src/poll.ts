@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type ApiError, sleep, toApiError } from "./api";
 
 export interface Polled<T> {
@@ -18,7 +18,7 @@ export async function whenVisible(): Promise<void> {
 
 /**
  * poll calls load repeatedly while the tab is visible, and returns a function that stops it. It
- * also stops on a permanent error, because every denied request adds an entry to the audit log.
+ * also stops on a permanent error. A missing permission is not permanent (see Api.skipWhileDenied).
  */
 export function poll<T>(
   load: () => Promise<T>,
@@ -39,7 +39,7 @@ export function poll<T>(
         if (active) {
           setState((before) => (failure.isTransient && failure.reason !== "moved" ? { ...before, failure } : { failure }));
         }
-        if (!failure.isTransient) {
+        if (!failure.isTransient && !failure.isDenied) {
           return;
         }
       }
@@ -51,9 +51,20 @@ export function poll<T>(
   return () => void (active = false);
 }
 
-/** usePoll polls while the component is mounted, and restarts when the key changes. */
+/** useKeyedState is like useState, but resets when the key changes, so that one request's result is never shown for another. */
+export function useKeyedState<T>(initial: T, key: string): [T, (update: (before: T) => T) => void] {
+  const cell = useMemo(() => ({ value: initial }), [key]);
+  const [, render] = useState(initial);
+  function set(update: (before: T) => T): void {
+    cell.value = update(cell.value);
+    render(cell.value);
+  }
+  return [cell.value, set];
+}
+
+/** usePoll polls while the component is mounted, and starts over when the key changes. */
 export function usePoll<T>(load: () => Promise<T>, intervalMs: number, key = ""): Polled<T> {
-  const [state, setState] = useState<Polled<T>>({});
+  const [state, setState] = useKeyedState<Polled<T>>({}, key);
   const latest = useRef(load);
   latest.current = load;
   useEffect(() => poll(() => latest.current(), intervalMs, setState), [key]);

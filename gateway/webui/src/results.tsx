@@ -1,12 +1,12 @@
 // Queries every cluster and presents the responses as one list. A standalone cluster is handled as
 // a federation with one member.
 import type { ComponentChildren } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect } from "preact/hooks";
 import { type Api, proxiedClusters } from "./api";
-import { Notice, renderBackticks } from "./components";
+import { Notice, renderMessage } from "./components";
 import { ClusterName, type QueryTarget, UnreachableNotice, useTargets } from "./federation";
-import { formatDuration, nsToMs, second, timeOfDay, toSentence } from "./format";
-import { poll, type Polled } from "./poll";
+import { formatDuration, nsToMs, second, timeOfDay } from "./format";
+import { poll, type Polled, useKeyedState } from "./poll";
 import { type ReadResponse, Snapshot } from "./snapshot";
 
 /** ClusterPoll is the state of a query on one cluster. */
@@ -36,13 +36,13 @@ export function useClusterPolls<T>(
   key = "",
 ): ClusterPoll<T>[] {
   const targets = useTargets();
-  const [states, setStates] = useState(new Map<Api, Polled<T | undefined>>());
+  const [states, setStates] = useKeyedState(new Map<Api, Polled<T | undefined>>(), key);
   useEffect(() => {
     const stops = targets.map(({ api, skipped }, i) =>
       skipped
         ? undefined
         : poll(
-            () => load(api, i),
+            api.skipWhileDenied(() => load(api, i)),
             intervalMs,
             (update) => setStates((all) => new Map(all).set(api, update(all.get(api) ?? {}))),
           ),
@@ -107,7 +107,7 @@ function PollStatus({ target, data, failure, receivedAt }: ClusterPoll<ReadRespo
     return failure ? (
       <Notice tone={failure.reason === "moved" ? "warn" : "bad"}>
         {name}
-        {renderBackticks(toSentence(failure.message))}
+        {renderMessage(failure.message)}
       </Notice>
     ) : (
       <p class="loading">{name}Loading…</p>
@@ -117,7 +117,7 @@ function PollStatus({ target, data, failure, receivedAt }: ClusterPoll<ReadRespo
     return (
       <Notice tone="warn">
         {name}
-        <strong>Stale data.</strong> {toSentence(failure.message)} Last updated at {timeOfDay(receivedAt!)}. Retrying…
+        <strong>Stale data.</strong> {renderMessage(failure.message)} Last updated at {timeOfDay(receivedAt!)}. Retrying…
       </Notice>
     );
   }

@@ -10,15 +10,35 @@ export interface ViewProps {
 export interface Route {
   view: string;
   query: Query;
+  /** entry identifies the entry in the browser's history. */
+  entry: number;
 }
 
 function parseRoute(): Route {
+  if (!history.state) {
+    history.replaceState(Math.random(), "");
+  }
   const [view, ...rest] = location.hash.replace(/^#\/?/, "").split("?");
-  return { view, query: Object.fromEntries(new URLSearchParams(rest.join("?"))) };
+  return { view, query: Object.fromEntries(new URLSearchParams(rest.join("?"))), entry: history.state };
 }
 
 export const route = new Store(parseRoute());
-addEventListener("hashchange", () => route.set(parseRoute()));
+
+// The browser would restore the position before the view has loaded its data, when the page is too short.
+history.scrollRestoration = "manual";
+const scrollByEntry = new Map<number, number>();
+
+addEventListener("hashchange", () => {
+  scrollByEntry.set(route.value.entry, scrollY);
+  route.set(parseRoute());
+});
+
+/** restoreScroll scrolls to where the user left the current history entry, or to the top of a new one. */
+export function restoreScroll(): void {
+  const top = scrollByEntry.get(route.value.entry) ?? 0;
+  document.body.style.setProperty("--height-while-loading", `${top + innerHeight}px`);
+  scrollTo(0, top);
+}
 
 /** viewUrl returns the URL for a view, omitting empty parameters. */
 export function viewUrl(view: string, query: Query = {}): string {
@@ -32,6 +52,6 @@ export const urlWithQuery = (query: Query) => viewUrl(route.value.view, { ...rou
 
 /** replaceQuery updates URL parameters without adding a browser history entry. */
 export function replaceQuery(query: Query): void {
-  history.replaceState(null, "", urlWithQuery(query));
+  history.replaceState(history.state, "", urlWithQuery(query));
   route.set(parseRoute());
 }

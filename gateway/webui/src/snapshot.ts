@@ -52,6 +52,9 @@ export class Snapshot {
   }
 }
 
+/** formatProcessName identifies the process behind a client name, for a user who has to stop it. */
+export const formatProcessName = (client: string, host = "") => (client.includes(host) ? client : `${client} on ${host}`);
+
 export function formatClientName(s: { session?: string; label?: string; isLease?: boolean }): string {
   if (!s.session) {
     return "a closed session";

@@ -78,3 +78,55 @@ test("a hidden tab sends nothing, and catches up", () =>
     await page.evaluate(hide, false);
     await shows(page, /Some events before .* were skipped/);
   }));
+
+test("a dead node is not shown as the leader, and old rows are not shown for a new search", () =>
+  Rig.run(
+    async (rig) => {
+      await rig.lease("/deploy", "ci-7");
+      const cluster = await rig.open(`${rig.url}#/cluster`);
+      const locks = await rig.open(`${rig.url}#/locks`);
+      await shows(cluster, /n1 leader/, ".nodes");
+      await shows(locks, /ci-7/);
+
+      rig.signal("SIGSTOP", "n1");
+      await shows(locks, /Stale data.*ci-7/);
+      await locks.getByLabel("Name").fill("other");
+      await shows(locks, /--search other/);
+      assert.equal(await locks.locator("table").count(), 0);
+      await shows(cluster, /Stale data/);
+      assert.doesNotMatch(await cluster.locator(".nodes").innerText(), /leader/);
+
+      rig.signal("SIGCONT", "n1");
+      await shows(locks, /No locks match “other”/);
+      await shows(cluster, /n1 leader/, ".nodes");
+    },
+    ["--nodes", "1"],
+  ));
+
+test("a permission error clears when access is granted, without filling the audit log", () =>
+  Rig.run(async (rig) => {
+    const { acl } = await rig.api("ClusterService/GetACL", {});
+    await rig.shell(`lockstep acl allow ${acl.principal} / admin --yes; lockstep acl allow oncall /shop read`);
+    await rig.lease("/bank/a", "teller");
+    const password = await rig.shell("lockstep passwords issue oncall");
+    async function logIn(view) {
+      const page = await rig.open(`https://${await rig.address("n1")}/#/${view}`);
+      await page.getByLabel("Password").fill(password);
+      await button(page, "Log in").click();
+      await shows(page, /permission/, ".notice");
+      return page;
+    }
+    const events = await logIn("events?prefix=/bank");
+    const page = await logIn("lock?path=/bank/a");
+    let attempts = 0;
+    page.on("request", (request) => (attempts += request.url().endsWith("/Explain")));
+    for (let i = 0; i < 4; i++) {
+      await page.waitForResponse("**/GetACL");
+    }
+    assert.ok(attempts <= 1, `${attempts} denied requests`);
+
+    await rig.shell("lockstep acl allow oncall /bank read");
+    await shows(page, /held by teller/, ".summary");
+    assert.equal(await page.getByRole("alert").count(), 0);
+    await shows(events, /live/, ".totals");
+  }));

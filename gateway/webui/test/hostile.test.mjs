@@ -90,9 +90,7 @@ test("hostile names, labels, values and URLs are rendered as text", () =>
     await button(page, "Force release now…").click();
     await check(page);
     const suggested = await page.locator("dialog code").textContent();
-    assert.match(suggested, /^lockstep release PATH [\w -]+$/);
-    writeFileSync(`${rig.dir}/path`, path);
-    await rig.shell(suggested.replace("PATH", '"$(cat path)"'));
+    await rig.shell(suggested);
     await shows(page, /force released/, "table");
     assert.ok(!existsSync(`${rig.dir}/pwned`));
   }));

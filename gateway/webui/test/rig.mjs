@@ -5,6 +5,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { chromium } from "playwright-core";
@@ -106,6 +107,11 @@ export class Rig {
       )[1];
     this.#children.push(child);
     return child;
+  }
+
+  /** python starts a script that can import the Python client. */
+  python(script) {
+    return this.start("env", `PYTHONPATH=${resolve("../../client/python")}`, `${bin}/tools/python-client/bin/python`, "-c", script);
   }
 
   /** shell runs a script, and returns its output. */

@@ -1,5 +1,5 @@
 import { hiddenLockLabel } from "../components";
-import { formatCount, formatDuration } from "../format";
+import { formatCount, formatDuration, pluralize } from "../format";
 import { lockTitle } from "../names";
 import { viewUrl } from "../route";
 import type { Snapshot } from "../snapshot";
@@ -38,9 +38,10 @@ export function arrowsOf(snapshot: Snapshot, root: v1.BlockingLockJson): Arrow[]
     if (lock.alreadyListed) {
       return;
     }
-    for (const { waiter = {}, heldLocks: holds } of requests.slice(0, maxClients)) {
+    for (const { waiter = {}, heldLocks: holds, omittedLocks } of requests.slice(0, maxClients)) {
       arrows.push({ from: clientBox(waiter), to: box, label: `waiting ${formatDuration(snapshot.age(waiter.queuedAtNs))}` });
       holds?.forEach((held) => visit(held, clientBox(waiter)));
+      if (omittedLocks) arrows.push({ from: overflowBox(pluralize(omittedLocks, "more lock")), to: clientBox(waiter), label: "held by" });
     }
     const holding = moreHolders + Math.max(0, holders.length - maxClients);
     const waiting = moreRequests + Math.max(0, requests.length - maxClients);

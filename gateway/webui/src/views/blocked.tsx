@@ -69,7 +69,7 @@ interface Counts {
   hidden: boolean;
 }
 
-/** useCounts returns the totals for all clusters, or undefined if any cluster is missing. */
+/** useCounts returns the totals for all clusters, or undefined if any cluster is missing or has stopped responding. */
 function useCounts(): Counts | undefined {
   // Use the same search as the Locks view, so that the two totals agree.
   const load = async (api: Api) => (await api.read("LockService/ListLocks", { prefix: "/", limit: 1, search: {} })).lockList;
@@ -78,7 +78,7 @@ function useCounts(): Counts | undefined {
     const { nodes, leader, node } = target.status.data ?? {};
     return nodes?.find((n) => n.member?.node === (leader ?? node))?.status;
   });
-  if (!polls.every(({ data }, i) => data && statuses[i])) {
+  if (!polls.every(({ data, failure }, i) => data && !failure && statuses[i])) {
     return undefined;
   }
   return {

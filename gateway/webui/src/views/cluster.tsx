@@ -1,18 +1,6 @@
-import { Badge, CopyableCommand, Heading, Notice, renderBackticks } from "../components";
+import { Badge, CopyableCommand, Heading, Notice, renderMessage } from "../components";
 import { healthTone, type PolledStatus, useMembers, useTargets } from "../federation";
-import {
-  dateAndTime,
-  day,
-  formatBytes,
-  formatCommand,
-  formatCount,
-  formatDuration,
-  nsToMs,
-  pluralize,
-  second,
-  timeOfDay,
-  toSentence,
-} from "../format";
+import { dateAndTime, day, formatBytes, formatCommand, formatCount, formatDuration, nsToMs, pluralize, second, timeOfDay } from "../format";
 import type * as v1 from "../v1";
 
 export function ClusterView() {
@@ -45,7 +33,7 @@ function ClusterStatus({ data, failure, receivedAt }: PolledStatus) {
       {failure && (
         <Notice tone="bad">
           {data && <strong>Stale data. </strong>}
-          {toSentence(failure.message)} {receivedAt && `Last updated at ${timeOfDay(receivedAt)}.`}
+          {renderMessage(failure.message)} {receivedAt && `Last updated at ${timeOfDay(receivedAt)}.`}
         </Notice>
       )}
       {!data && !failure && <p class="loading">Loading…</p>}
@@ -58,9 +46,9 @@ function ClusterStatus({ data, failure, receivedAt }: PolledStatus) {
         <Notice tone={p.severity === "warning" ? "warn" : "bad"}>
           <strong>
             {p.severity === "critical" && `${data.health}: `}
-            {renderBackticks(toSentence(p.message))}
+            {renderMessage(p.message)}
           </strong>
-          {p.advice && <p>{renderBackticks(toSentence(p.advice))}</p>}
+          {p.advice && <p>{renderMessage(p.advice)}</p>}
         </Notice>
       ))}
       {data && (
@@ -74,6 +62,7 @@ function ClusterStatus({ data, failure, receivedAt }: PolledStatus) {
             key={node.member?.node}
             node={node}
             leader={data.leader}
+            isStale={Boolean(failure)}
             failure={data.problems?.find((p) => p.node === node.member?.node && p.severity !== "warning")}
           />
         ))}
@@ -85,17 +74,19 @@ function ClusterStatus({ data, failure, receivedAt }: PolledStatus) {
 interface NodeProps {
   node: v1.Cluster_NodeJson;
   leader?: string;
+  /** Set if the cluster has stopped responding, so the node may have failed since. */
+  isStale: boolean;
   failure?: v1.HealthProblemJson;
 }
 
-const NodeCard = ({ node, leader, failure }: NodeProps) => (
+const NodeCard = ({ node, leader, isStale, failure }: NodeProps) => (
   <article class="card">
     <p class="title">
-      {node.member?.node} <RoleBadge node={node} leader={leader} failure={failure} />
+      {node.member?.node} <RoleBadge node={node} leader={leader} isStale={isStale} failure={failure} />
     </p>
     <p class="muted">{node.member?.address}</p>
-    {node.problem && <p>{renderBackticks(toSentence(node.problem))}</p>}
-    {node.status && (
+    {node.problem && <p>{renderMessage(node.problem)}</p>}
+    {node.status && !isStale && (
       <dl>
         {Object.entries(nodeDetails(node.status)).map(
           ([name, value]) =>
@@ -111,7 +102,8 @@ const NodeCard = ({ node, leader, failure }: NodeProps) => (
   </article>
 );
 
-function RoleBadge({ node: { member, status }, leader, failure }: NodeProps) {
+function RoleBadge({ node: { member, status }, leader, isStale, failure }: NodeProps) {
+  if (isStale) return <Badge tone="warn">unknown</Badge>;
   if (!status) return <Badge tone="bad">unreachable</Badge>;
   if (failure) return <Badge tone="bad">{failure.code?.replaceAll("_", " ")}</Badge>;
   if (member?.node === leader) return <Badge tone="good">leader</Badge>;

@@ -1,16 +1,18 @@
-import { Age, Badge, ClusterBadge, EmptyState, Heading, LockLink } from "../components";
-import { formatCommand, pluralize, second } from "../format";
+import { Age, Badge, ClusterBadge, CopyableCommand, EmptyState, Heading, LockLink } from "../components";
+import { formatCommand, formatCount, pluralize, second } from "../format";
 import { mergeSorted, Results, rowsOf, useClusterPolls } from "../results";
 import { formatClientName, type Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
-import { loadWaitGraph, rootKey, rootsOf } from "../wait-graph";
+import { countOmittedRoots, loadWaitGraph, rootKey, rootsOf } from "../wait-graph";
 import { arrowsOf, lockBox } from "./arrows";
 import { type Arrow, type Box, GraphDrawing } from "./drawing";
+
+const maxActive = 50;
 
 export function DeadlocksView() {
   const polls = useClusterPolls(async (api) => {
     const { deadlockList } = await api.read("LockService/ListDeadlocks", {});
-    return { ...(await loadWaitGraph(api, "/", 8)), resolved: deadlockList?.deadlocks?.toReversed() };
+    return { ...(await loadWaitGraph(api, "/", maxActive)), resolved: deadlockList?.deadlocks?.toReversed() };
   }, 2 * second);
   return (
     <>
@@ -18,12 +20,22 @@ export function DeadlocksView() {
       <Results polls={polls}>
         {(results, complete) => {
           const active = rootsOf(results).filter(({ item }) => item.inDeadlock);
+          // Deadlocks sort first, so more can only be missing if a response ends with one.
+          const omitted = countOmittedRoots(results.filter(({ data }) => data.roots?.at(-1)?.inDeadlock));
           const resolved = mergeSorted(
             results.map(({ data, snapshot }) => rowsOf(snapshot, data.resolved)),
             (a, b) => a.snapshot.age(a.item.timeNs) - b.snapshot.age(b.item.timeNs),
           );
           return (
             <>
+              {omitted > 0 && (
+                <div class="heading">
+                  <p>
+                    Showing the first {active.length} active deadlocks. There may be up to {formatCount(omitted)} more.
+                  </p>
+                  <CopyableCommand line={formatCommand("waiters", "", { tree: true })} />
+                </div>
+              )}
               {active.map((root) => (
                 <article key={rootKey(root)} class="card tree" data-deadlock>
                   <p>
@@ -44,6 +56,7 @@ export function DeadlocksView() {
               {resolved.map(({ item, snapshot }) => (
                 <ResolvedDeadlock key={JSON.stringify([snapshot.cluster, item.position])} snapshot={snapshot} deadlock={item} />
               ))}
+              {resolved.length > 0 && <p class="muted">Only the most recent resolved deadlocks are kept.</p>}
             </>
           );
         }}

@@ -20,12 +20,17 @@ export interface Arrow {
 
 export const narrowScreen = matchMedia("(max-width: 48rem)");
 
-// Sizes are in pixels. Names use a monospace font, so their width can be computed without measuring.
-const characterWidth = 7.6;
+// Sizes are in pixels.
 const lineHeight = 16;
 const padding = 10;
 const labelWidth = 92;
 const maxCharacters = 34;
+
+const ruler = document.createElement("canvas").getContext("2d")!;
+ruler.font = getComputedStyle(document.documentElement).getPropertyValue("--drawing-font");
+
+/** textWidth measures text, because even a monospace font has wider characters for Japanese and emoji. */
+const textWidth = (text = "") => ruler.measureText(text).width;
 
 /** truncateMiddle truncates the middle of a name, because similar names usually differ at the start or end. */
 function truncateMiddle(name: string): string {
@@ -55,7 +60,7 @@ export function GraphDrawing({ arrows, direction }: { arrows: Arrow[]; direction
   });
   for (const { from, to, label } of arrows) {
     for (const box of [from, to].filter((box) => box.caption || !graph.hasNode(box.id))) {
-      const width = characterWidth * Math.max(truncateMiddle(box.name).length, box.caption?.length ?? 0) + 3 * padding;
+      const width = Math.max(textWidth(truncateMiddle(box.name)), textWidth(box.caption)) + 3 * padding;
       graph.setNode(box.id, { box, width, height: lineHeight * (box.caption ? 2 : 1) + 2 * padding });
     }
     graph.setEdge(from.id, to.id, { label, waits: to.kind === "lock", width: labelWidth, height: lineHeight, labelpos: "c" });

@@ -1,9 +1,9 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Api } from "../api";
-import { Badge, EmptyState, Heading, LockLink, normalizePrefix, Notice, PrefixFilter, Table } from "../components";
+import { Badge, EmptyState, Heading, LockLink, normalizePrefix, Notice, PrefixFilter, Table, renderMessage } from "../components";
 import { ClusterName, UnreachableNotice, useTargets } from "../federation";
 import { EventFeed, maxEvents } from "../feed";
-import { formatCommand, formatEnum, formatMode, nsToMs, timeOfDay, toSentence } from "../format";
+import { formatCommand, formatEnum, formatMode, nsToMs, timeOfDay } from "../format";
 import { usePoll } from "../poll";
 import { clusterColumn, mergeSorted } from "../results";
 import type { ViewProps } from "../route";
@@ -43,7 +43,7 @@ export function EventsView({ query }: ViewProps) {
           {failure && (
             <Notice tone="warn">
               <ClusterName api={api} />
-              {toSentence(failure.message)} {failure.isTransient && "Retrying…"}
+              {renderMessage(failure.message)} {failure.isTransient && "Retrying…"}
             </Notice>
           )}
           {lastGapAt && (
@@ -61,6 +61,7 @@ export function EventsView({ query }: ViewProps) {
           Events appear here as they happen, newest first.
         </EmptyState>
       )}
+      {events.length === maxEvents && <p class="muted">Only the latest {maxEvents} events are shown.</p>}
     </>
   );
 }

@@ -23,12 +23,12 @@ export function LockView({ query: { path = "" } }: ViewProps) {
   const showsOutcome = outcome && (!outcome.pendingToken || isHeld(outcome.pendingToken));
   function close(result?: RevocationOutcome): void {
     setRevocation(undefined);
-    setOutcome(result);
+    setOutcome((before) => result ?? before);
   }
   return (
     <>
       <Heading title={lockTitle(path)} line={formatCommand("explain", path)} />
-      {showsOutcome && <Notice tone="good">{outcome.message}</Notice>}
+      {showsOutcome && <Notice tone={outcome.tone}>{outcome.message}</Notice>}
       <Results polls={polls}>
         {(results) =>
           results.map((result) => <LockDetails key={result.snapshot.cluster} {...result} path={path} onRevoke={setRevocation} />)
@@ -146,12 +146,16 @@ function HolderCard({ snapshot, explanation, holder, onRevoke }: HolderProps) {
   );
 }
 
+/** The server's limit for Description.holders, which includes the holders of ancestors and descendants. */
+const maxHolders = 10;
+
 function MoreHolders({ explanation: { description, lock = {} } }: { explanation: v1.ExplanationJson }) {
-  const more = (lock.holders?.length ?? 0) + (lock.omittedHolders ?? 0) - (description?.holders?.length ?? 0);
+  const shown = description?.holders?.length ?? 0;
+  const more = (lock.holders?.length ?? 0) + (lock.omittedHolders ?? 0) - shown;
   return (
-    more > 0 && (
+    (more > 0 || shown >= maxHolders) && (
       <div class="heading">
-        <p>And {pluralize(more, "more holder")}.</p>
+        <p>{more > 0 ? `And ${pluralize(more, "more holder")}.` : `Only the first ${shown} holders are shown.`}</p>
         <CopyableCommand line={formatCommand("locks", lock.path)} />
       </div>
     )
@@ -204,6 +208,7 @@ function WaitChain({ api, path, always }: { api: Api; path: string; always: bool
         Wait chain <small>{root.inDeadlock ? "These requests are deadlocked." : "The root blocker is at the top."}</small>
       </h2>
       <WaitTree snapshot={new Snapshot(graph, api)} lock={root} />
+      {graph.totalRoots! > 1 && <a href={viewUrl("", { prefix: path })}>{pluralize(graph.totalRoots! - 1, "more wait chain")}</a>}
     </>
   );
 }

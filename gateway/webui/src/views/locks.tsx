@@ -51,11 +51,7 @@ export function LocksView({ query }: ViewProps) {
             {page.rows.length > 0 && <LockTable rows={page.rows} />}
             {complete && !page.rows.length && (
               <EmptyState
-                title={
-                  path || client || host || session || page.total
-                    ? `No locks match ${path ? `“${path}”` : "these filters"}`
-                    : "No locks in use"
-                }
+                title={path || client || host || session ? `No locks match ${path ? `“${path}”` : "these filters"}` : "No locks in use"}
               >
                 Locks are listed only while they have a holder, a waiter, a lock delay or a value. {path && <OtherSearches text={path} />}
               </EmptyState>

@@ -1,10 +1,11 @@
+import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type ApiError, toApiError } from "../api";
-import { CopyableCommand, Notice } from "../components";
+import { CopyableCommand, Notice, renderMessage, type Tone } from "../components";
 import { useMembers } from "../federation";
-import { formatCommand, toSentence } from "../format";
+import { formatCommand } from "../format";
 import { lockTitle } from "../names";
-import type { Snapshot } from "../snapshot";
+import { formatProcessName, type Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 
 /** Revocation captures the grant that the user selected, so that background refreshes cannot change the target. */
@@ -16,6 +17,8 @@ export interface Revocation {
 
 /** RevocationOutcome describes the result of a revocation. */
 export interface RevocationOutcome {
+  /** The tone is only good if the holder is known to have stopped. */
+  tone: Tone;
   message: string;
   /** pendingToken is set if the holder still has to release its grant. The message applies until it does. */
   pendingToken?: string;
@@ -27,6 +30,32 @@ interface RevokeDialogProps extends Revocation {
 }
 
 export const actionLabel = (immediate: boolean) => (immediate ? "Force release now" : "Stop holder and release");
+
+/** forcedWarning explains that a forced release leaves the holder running. It matches `lockstep release`. */
+export const forcedWarning = (process: string) =>
+  "Forcing does not stop the holder. If it is still running, it overlaps with the next one " +
+  `until its work ends or the process ${process} is stopped.`;
+
+function describeOutcome({ snapshot, holder }: Revocation, hasEnded: boolean): RevocationOutcome {
+  const { path = "", token, session } = holder.grant ?? {};
+  const name = snapshot.clientName(session);
+  const lock = lockTitle(path);
+  const process = formatProcessName(name, snapshot.session(session)?.host);
+  if (!session) {
+    return { tone: "good", message: `Released ${lock}, which was held by ${name}.` };
+  }
+  if (hasEnded) {
+    return { tone: "warn", message: `Force released ${lock}, which was held by ${name}. ${forcedWarning(process)}` };
+  }
+  const until = snapshot.session(session)?.isLease
+    ? "it releases the lock or its lease expires."
+    : `its work ends or the process ${process} is stopped.`;
+  return {
+    tone: "warn",
+    message: `Revocation requested, but ${name} still holds ${lock}. It keeps the lock until ${until}`,
+    pendingToken: token,
+  };
+}
 
 export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDialogProps) {
   const cluster = useMembers()[0].name; // the CLI routes from the home cluster to the lock's owner
@@ -45,14 +74,7 @@ export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDia
     setBusy(true);
     try {
       const ended = await snapshot.api.revoke({ path, token, immediate, reason });
-      onClose(
-        ended
-          ? { message: `Released ${lock}, which was held by ${name}.` }
-          : {
-              message: `Revocation requested. ${name} keeps ${lock} until it releases the lock or its session or lease expires.`,
-              pendingToken: token,
-            },
-      );
+      onClose(describeOutcome({ snapshot, holder, immediate }, ended));
     } catch (error) {
       setFailure(toApiError(error));
       setBusy(false);
@@ -105,11 +127,9 @@ export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDia
   );
 }
 
-function describeFailure(failure: ApiError): string {
+function describeFailure(failure: ApiError): ComponentChildren {
   if (failure.reason === "no_grant") {
     return "This client no longer holds the lock, so nothing was changed. Close this dialog to see the current holder.";
   }
-  return (
-    toSentence(failure.message) + (failure.code === "unavailable" ? " The request may have taken effect. It is safe to try again." : "")
-  );
+  return [renderMessage(failure.message), failure.code === "unavailable" && " The request may have taken effect. It is safe to try again."];
 }

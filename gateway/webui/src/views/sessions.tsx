@@ -58,7 +58,7 @@ export function SessionsView({ query }: ViewProps) {
           <>
             {page.rows.length > 0 && <SessionTable rows={sort === "remaining" ? page.rows.toSorted(stableOrder) : page.rows} />}
             {complete && !page.rows.length && (
-              <EmptyState title={client || host || page.total ? "No matching sessions" : "No sessions"}>
+              <EmptyState title={client || host ? "No matching sessions" : "No sessions"}>
                 Clients appear here when they open a session or acquire a lease.
               </EmptyState>
             )}

@@ -1,10 +1,11 @@
 // Shows a lock's previous holders, based on the audit log.
 import { useRef } from "preact/hooks";
-import { Badge, CopyableCommand, JobLink, Table } from "../components";
-import { dateAndTime, day, formatCommand, formatDuration, fromBase64, pluralize, second, timeOfDay, toSentence } from "../format";
+import { Badge, CopyableCommand, JobLink, renderMessage, Table } from "../components";
+import { dateAndTime, day, formatCommand, formatDuration, fromBase64, pluralize, second, timeOfDay } from "../format";
 import { usePoll } from "../poll";
-import type { Snapshot } from "../snapshot";
+import { formatProcessName, type Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
+import { forcedWarning } from "./revoke";
 
 const maxLanes = 8;
 const maxRows = 5;
@@ -14,6 +15,7 @@ interface AuditRecord {
   time: string;
   action: string;
   client?: string;
+  host?: string;
   principal?: string;
   token?: string;
   previous_token?: string;
@@ -30,6 +32,8 @@ interface HoldPeriod {
   endedAt: number;
   link?: string;
   endRecord?: AuditRecord;
+  /** The request to release the grant, if there was one. */
+  revocation?: AuditRecord;
 }
 
 /** endActions lists the audit actions that invalidate a token. */
@@ -52,7 +56,7 @@ function useHistory(snapshot: Snapshot, path: string, lock: v1.LockJson) {
       const { history = {} } = await snapshot.api.call("LockService/ListHistory", {
         prefix: path,
         exact: true,
-        actions: ["granted", ...Object.keys(endActions)],
+        actions: ["granted", "revoking", ...Object.keys(endActions)],
         sinceNs: String(BigInt(Math.floor(Math.max(0, snapshot.now - 7 * day))) * 1_000_000n),
         limit: 80,
         timeoutNs: String(0.5e9),
@@ -68,6 +72,7 @@ function useHistory(snapshot: Snapshot, path: string, lock: v1.LockJson) {
 function pastHolds(history: v1.HistoryJson = {}): HoldPeriod[] {
   const records = (history.records ?? []).map((record): AuditRecord => JSON.parse(fromBase64(record)));
   const beginnings = new Map(records.filter((r) => r.action === "granted" || r.action === "converted").map((r) => [r.token, r]));
+  const revocations = new Map(records.filter((r) => r.action === "revoking" && r.actor).map((r) => [r.token, r]));
   return records
     .filter((r) => endActions[r.action])
     .map((end) => {
@@ -82,6 +87,7 @@ function pastHolds(history: v1.HistoryJson = {}): HoldPeriod[] {
         endedAt: to,
         link: beginning?.link,
         endRecord: end,
+        revocation: revocations.get(token),
       };
     });
 }
@@ -113,16 +119,19 @@ export function Timeline({ snapshot, path, lock }: { snapshot: Snapshot; path: s
       </div>
       {current.length + past.length > 0 && <TimelineLanes holds={[...current, ...past]} now={snapshot.now} />}
       {past.length > 0 && <PastHoldsTable holds={past.slice(0, maxRows)} />}
+      {!data && !failure && <p class="loading">Searching the audit log…</p>}
       <p class="muted">
-        {!data && !failure && "Searching the audit log… "}
-        {failure && `The audit log is not available. ${toSentence(failure.message)} `}
+        {failure && <>The audit log is not available. {renderMessage(failure.message)} </>}
+        {(past.length > maxRows || (past.length > 0 && data?.nextPosition)) &&
+          `The table shows only the last ${pluralize(Math.min(past.length, maxRows), "holder")}. `}
         {data &&
           upToDate &&
           !past.length &&
           (data.nextPosition
             ? "No previous holders were found in the most recent audit records. "
             : "No previous holders in the last 7 days. ")}
-        {data?.gaps?.some((gap) => gap.afterPosition) && "Some audit records are missing."}
+        {data?.gaps?.some((gap) => gap.afterPosition) && "Some audit records are missing. "}
+        {data?.nodes?.map(({ node, problem }) => problem && `The audit log on ${node} could not be searched. `)}
       </p>
     </>
   );
@@ -182,17 +191,29 @@ const PastHoldsTable = ({ holds }: { holds: HoldPeriod[] }) => (
       ),
       Acquired: (hold) => dateAndTime(hold.startedAt),
       "Held for": (hold) => formatDuration(hold.endedAt - hold.startedAt),
-      Outcome: ({ endRecord }) => {
-        const { label, lost } = endActions[endRecord!.action]!;
-        return lost ? (
-          <>
-            <Badge tone="warn">{label}</Badge>{" "}
-            {[endRecord!.actor && `by ${endRecord!.actor}`, endRecord!.reason].filter(Boolean).join(": ")}
-          </>
-        ) : (
-          label
-        );
-      },
+      Outcome: (hold) => <HoldOutcome {...hold} />,
     }}
   />
 );
+
+const formatCause = (actor?: string, reason?: string) => [actor && `by ${actor}`, reason].filter(Boolean).join(": ");
+
+function HoldOutcome({ client, endRecord, revocation }: HoldPeriod) {
+  const { action, actor, reason, host } = endRecord!;
+  const { label, lost } = endActions[action]!;
+  // The actor of an expiry is the operator whose revocation was pending, who did not cause it.
+  const cause = action === "expired" ? reason : formatCause(actor, reason);
+  return (
+    <>
+      {lost ? (
+        <>
+          <Badge tone="warn">{label}</Badge> {cause}
+        </>
+      ) : (
+        label
+      )}
+      {revocation && !(action === "revoked" && actor) && <p>after a revocation {formatCause(revocation.actor, revocation.reason)}</p>}
+      {action === "broken" && <p class="muted">{forcedWarning(formatProcessName(client, host))}</p>}
+    </>
+  );
+}

@@ -74,11 +74,11 @@ function Requests({ snapshot, lock }: LockProps) {
               </>
             )}
             {(waiter.mode !== "MODE_EXCLUSIVE" || lock.holders?.some((grant) => grant.mode !== waiter.mode)) && ` (${formatMode(waiter)})`}
-            {holds && ", blocking"}
+            {(holds || moreHolds) && ", blocking"}
           </p>
-          {holds && (
+          {(holds || moreHolds) && (
             <ul>
-              {holds.map((held) => (
+              {holds?.map((held) => (
                 <HeldLock key={held.path} snapshot={snapshot} lock={held} waitingSession={waiter.session} />
               ))}
               {moreHolds && <li>{pluralize(moreHolds, "more lock")}</li>}
