@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
@@ -23,26 +24,31 @@ type healthSource interface {
 
 // notifySystemd reports the node's state to systemd through $NOTIFY_SOCKET until ctx is canceled. It signals
 // readiness as soon as the node is running, even without a quorum, so that starting the first node
-// does not block on the others. While the node is healthy, each report also resets the watchdog.
+// does not block on the others. While the node is healthy, each report also resets the watchdog, so
+// reports continue after a failure.
 func notifySystemd(ctx context.Context, node healthSource, interval time.Duration, logger *slog.Logger) {
+	if os.Getenv("NOTIFY_SOCKET") == "" {
+		return
+	}
+	isFailing := false
 	send := func(state string) bool {
-		sent, err := daemon.SdNotify(false, state)
-		if err != nil {
+		_, err := daemon.SdNotify(false, state)
+		if err != nil && !isFailing {
 			logger.Warn("failed to notify systemd", "reason", err)
 		}
-		return sent
+		isFailing = err != nil
+		return err == nil
 	}
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	for last := ""; ; {
+	for lastSent := ""; ; {
 		if node.CheckLiveness() == nil {
-			state := daemon.SdNotifyWatchdog
-			if now := systemdStatusLine(node); now != last {
-				state += "\n" + daemon.SdNotifyReady + "\nSTATUS=" + now
-				last = now
+			state, status := daemon.SdNotifyWatchdog, systemdStatusLine(node)
+			if status != lastSent {
+				state += "\n" + daemon.SdNotifyReady + "\nSTATUS=" + status
 			}
-			if !send(state) {
-				return // no supervisor is listening
+			if send(state) {
+				lastSent = status
 			}
 		}
 		select {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -78,6 +79,40 @@ func TestNotifySystemd(t *testing.T) {
 	stop()
 	assert.Equal(t, "STOPPING=1\nSTATUS=Stopping", nextStatus())
 	<-done
+}
+
+// scriptedNode is a healthy node that calls a function before each report.
+type scriptedNode func()
+
+func (n scriptedNode) CheckLiveness() error { n(); return nil }
+func (scriptedNode) CheckReadiness() error  { return nil }
+
+// The socket is missing at first, as it can be while systemd restarts itself.
+func TestNotifySystemdRetriesAfterFailure(t *testing.T) {
+	address := &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"}
+	t.Setenv("NOTIFY_SOCKET", address.Name)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var socket *net.UnixConn
+	var log strings.Builder
+	reports := 0
+	notifySystemd(ctx, scriptedNode(func() {
+		reports++
+		if reports == 4 {
+			var err error
+			socket, err = net.ListenUnixgram("unixgram", address)
+			require.NoError(t, err)
+			stop()
+		}
+	}), time.Millisecond, slog.New(slog.NewTextHandler(&log, nil)))
+
+	require.NotNil(t, socket, "the watchdog is no longer reset")
+	defer socket.Close()
+	message := make([]byte, 1<<10)
+	n, err := socket.Read(message)
+	require.NoError(t, err)
+	assert.Equal(t, "WATCHDOG=1\nREADY=1\nSTATUS=Serving clients", string(message[:n]))
+	assert.Equal(t, 1, strings.Count(log.String(), "failed to notify systemd"))
 }
 
 // Without systemd, notifySystemd returns immediately.
