@@ -83,6 +83,7 @@ func TestSystemdUnit(t *testing.T) {
 	assert.Equal(t, packagedDataDir, "/var/lib/"+u["StateDirectory"][0])
 	assert.Contains(t, readPackagingFile(t, "systemd/lockstep.sysusers"), "u "+u["User"][0]+" ")
 	assert.Equal(t, []string{"notify"}, u["Type"])
+	assert.Empty(t, u["ProcSubset"], "the listen backlog comes from /proc/sys, and process_start_time_seconds from /proc/stat")
 
 	var never []string
 	for code := exitcode.Code(0); code < 128; code++ {
