@@ -78,7 +78,7 @@ func FreeBytes(directory string) (uint64, error) {
 	if err := unix.Statfs(directory, &s); err != nil {
 		return 0, err
 	}
-	return uint64(s.Bavail) * uint64(s.Bsize), nil //nolint:unconvert // signed on some systems
+	return availableBytes(&s), nil
 }
 
 // CheckWritable returns an error if a directory is missing, read-only, or out of space or inodes.
