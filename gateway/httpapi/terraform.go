@@ -55,7 +55,7 @@ func serveTerraform(w http.ResponseWriter, r *http.Request) {
 	case r.Method == "LOCK":
 		err = c.lockTerraformState(terraformLockPath(r.URL), info)
 	default:
-		err = c.unlockTerraformState(terraformLockPath(r.URL), info.ID)
+		err = c.unlockTerraformState(terraformLockPath(r.URL), info)
 	}
 	if locked, ok := errors.AsType[*stateLockedError](err); ok {
 		w.Header().Set("Content-Type", "application/json")
@@ -120,12 +120,15 @@ func (c *apiCall) lockTerraformState(path string, info terraformLockInfo) error 
 
 // unlockTerraformState releases the lock if it has the given ID. Releasing another principal's lock requires
 // the "force" permission.
-func (c *apiCall) unlockTerraformState(path, id string) error {
+func (c *apiCall) unlockTerraformState(path string, info terraformLockInfo) error {
+	isForceUnlock := info.Created.IsZero() // `tofu force-unlock` sends only the ID
 	holder, err := c.terraformLockHolder(path)
 	switch {
 	case err != nil || holder.token == 0: // already released, possibly by an earlier attempt
 		return err
-	case holder.Secret == "" || id != holder.ID:
+	case info.ID != holder.ID && !isForceUnlock: // likewise, and the next holder has acquired it since
+		return nil
+	case holder.Secret == "" || info.ID != holder.ID:
 		return &stateLockedError{holder.terraformLockInfo}
 	}
 	_, err = c.send(c, newClientFrame(&lockstepv1.ReleaseLease{Secret: []byte(holder.Secret), Token: holder.token}))

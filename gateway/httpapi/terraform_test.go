@@ -23,6 +23,28 @@ func (c testClient) mustSendTerraform(outcome, verb, id string) testResponse {
 	return r
 }
 
+// mustForceUnlock sends the request of `tofu force-unlock`.
+func (c testClient) mustForceUnlock(outcome, id string) {
+	c.t.Helper()
+	body := fmt.Sprintf(`{"ID":%q,"Operation":"","Info":"","Who":"","Version":"","Created":"0001-01-01T00:00:00Z","Path":""}`, id)
+	r := c.send("UNLOCK", "/open/prod", strings.NewReader(body))
+	require.Equal(c.t, outcome, r.outcome, r.body)
+}
+
+// Terraform resends a request whose response was lost, possibly to another node.
+func TestRetriedTerraformRequestsHaveOneEffect(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		b.setUpACL("")
+		first, retry, next := b.newClient("a", "n1"), b.newClient("a", "n2"), b.newClient("a", "n3")
+		first.mustSendTerraform("200", "LOCK", "one")
+		retry.mustSendTerraform("200", "LOCK", "one")
+		first.mustSendTerraform("200", "UNLOCK", "one")
+		next.mustSendTerraform("200", "LOCK", "two")
+		retry.mustSendTerraform("200", "UNLOCK", "one")
+		require.Equal(t, "two", first.mustSendTerraform("423 held", "LOCK", "three").jsonField("ID"))
+	})
+}
+
 func TestTerraformLockAndUnlock(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.setUpACL("")
@@ -35,7 +57,7 @@ func TestTerraformLockAndUnlock(t *testing.T) {
 		holder := a.mustSendTerraform("423 held", "LOCK", "two")
 		require.JSONEq(t, `{"ID":"one","Operation":"OperationTypeApply","Info":"","Who":"ci@runner","Version":"1.11.5",`+
 			`"Created":"2026-12-28T01:02:03.456789Z","Path":"/open/prod/#state"}`, holder.body)
-		a.mustSendTerraform("423 held", "UNLOCK", "two")
+		a.mustForceUnlock("423 held", "two")
 		root.mustSendTerraform("400 invalid", "UNLOCK", "")
 		other.mustSendTerraform("423 held", "LOCK", "one")
 		other.mustSendTerraform("403 forbidden", "UNLOCK", "one")
@@ -51,7 +73,7 @@ func TestTerraformLockAndUnlock(t *testing.T) {
 			other.mustPost("200", "Lease/Acquire", `{"path":%q,"label":"a script","secret":%q,"value":%q}`,
 				path, secret, `{"ID":"four","Secret":"`+secret+`"}`)
 			require.Equal(t, "b (a script)", a.mustSendTerraform("423 held", "LOCK", "four").jsonField("Who"))
-			root.mustSendTerraform("423 held", "UNLOCK", "four")
+			root.mustForceUnlock("423 held", "four")
 			other.mustPost("200", "Lease/Release", secretBody, secret)
 		}
 		a.mustSendTerraform("400 invalid", "LOCK", "")
