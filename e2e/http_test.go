@@ -77,7 +77,7 @@ func testTerraformStateLocking(t *testing.T, name string) {
 	require.NoError(t, err)
 	_, backend, _ := strings.Cut(string(page), "```hcl")
 	backend, _, _ = strings.Cut(backend, "```")
-	backend = strings.NewReplacer("https://state.example.com", states.URL, "n1.example.com:7411", c.WaitLeader(t).Address).Replace(backend)
+	backend = strings.NewReplacer("https://state.example.com", states.URL, "locks.example.com:7411", c.WaitLeader(t).Address).Replace(backend)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(backend+`resource "terraform_data" "x" {}`), 0o600))
 	env := []string{"TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1", "TF_HTTP_USERNAME=state", "TF_HTTP_PASSWORD=of the state's server"}
 	for variable, file := range map[string]string{"CA_CERTIFICATE": "ca.pem", "CERTIFICATE": "client.pem", "PRIVATE_KEY": "client-key.pem"} {
@@ -111,4 +111,16 @@ func testTerraformStateLocking(t *testing.T, name string) {
 		newCLIRunner(t, c)(0, "release /terraform/prod/#state --force --now")
 	}
 	require.Zero(t, waits.Wait(t), waits.Output())
+
+	// The node is down for longer than the default of three attempts to unlock.
+	env = append(env, "TF_LOG=debug")
+	unlocks := start("apply")
+	unlocks.WaitLineWithPrefix(t, "Do you want to perform")
+	c.Nodes[0].Kill(t)
+	unlocks.SendLine("no")
+	harness.Eventually(t, "three failed attempts", func() bool { return strings.Count(unlocks.Output(), "request failed") >= 3 })
+	c.Nodes[0].Start(t)
+	unlocks.Wait(t)
+	c.WaitLeader(t)
+	run(0, "plan")
 }
