@@ -75,6 +75,7 @@ func TestHelmValuesRenderOrFail(t *testing.T) {
 		{annotatedShop + ",operators={operator,sh*}", false, "an operator's credentials"},
 		{"clients={shop},clientAnnotations.secrets.shop.lockstep/renew-at=never", false, "lockstep/renew-at"},
 		{"clientAnnotations=null", true, "kind: StatefulSet"},
+		{"clients=null", true, "kind: StatefulSet"},
 		{"ingress.enabled=true", false, "ingress.host is required"},
 		{ingress, true, "tls:\n    - hosts: [\"locks.example.com\"]"},
 		{ingress + ",ingress.annotations.proxy-ssl-secret=default/lockstep-operator", false, "only ca.crt"},
@@ -85,6 +86,17 @@ func TestHelmValuesRenderOrFail(t *testing.T) {
 			assert.Equal(t, c.accepted, err == nil, err)
 			assert.Contains(t, string(out), c.wantOutput)
 		})
+	}
+}
+
+// Helm deletes only the Secrets that the chart renders, and cert-manager deletes none by default.
+func TestReleaseOwnsClientSecrets(t *testing.T) {
+	helm := testenv.FindBinaryOrSkip(t, "helm")
+	for _, source := range []string{"generated", "cert-manager"} {
+		set := "clients={shop},tls.source=" + source
+		out, err := exec.CommandContext(t.Context(), helm, "template", "lockstep", chartPath, "--set", set).Output()
+		require.NoError(t, err)
+		assert.Regexp(t, `kind: Secret\n(type: .*\n)?metadata:\n  name: lockstep-client-shop\n`, string(out), source)
 	}
 }
 

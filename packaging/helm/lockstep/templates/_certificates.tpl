@@ -20,7 +20,7 @@ operator:
 prometheus:
   commonName: prometheus
 {{- end }}
-{{- range uniq .Values.clients }}
+{{- range .Values.clients | default list | uniq }}
 client-{{ . }}:
   commonName: {{ quote . }}
 {{- end }}

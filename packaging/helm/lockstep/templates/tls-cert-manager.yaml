@@ -30,6 +30,16 @@ spec:
 {{- end }}
 
 {{- range $suffix, $subject := include "lockstep.certificates" . | fromYaml }}
+{{- if hasPrefix "client-" $suffix }}
+---
+# cert-manager fills in this Secret, but by default never deletes it. It is part of the release so that
+# removing the client deletes it, along with its replicated copies. It has no type, because the type
+# kubernetes.io/tls requires data, and cert-manager keeps the type of an existing Secret.
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "lockstep.metadata" (list $ (printf "-%s" $suffix)) | nindent 2 }}
+{{- end }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
