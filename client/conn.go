@@ -138,13 +138,16 @@ func (l *clusterLink) openConn(ctx context.Context, address string) (*conn, erro
 	})
 }
 
-// openWithRetry dials one specific node, and retries while that node is busy.
+// openWithRetry dials one specific node, and retries while that node is busy. It also retries if the node
+// rejects the client's epoch, because the client has then adopted the node's.
 func (l *clusterLink) openWithRetry(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
 	ctx, cancel := l.cluster.withTimeout(ctx, l.cluster.cfg.DialTimeout)
 	defer cancel()
 	for n := 1; ; n++ {
 		c, err := l.dial(ctx, address, ignoreEpoch)
-		if !errors.Is(err, transport.ErrBusy) || !l.cluster.backOff(ctx, n) {
+		problem, isProblem := errors.AsType[*problemError](err)
+		canRetry := errors.Is(err, transport.ErrBusy) || isProblem && problem.code == lockstepv1.Code_CODE_WRONG_EPOCH
+		if !canRetry || !l.cluster.backOff(ctx, n) {
 			return c, err
 		}
 	}

@@ -77,6 +77,18 @@ func TestInactiveEpochIsRejected(t *testing.T) {
 	})
 }
 
+// A client that first reached a node with old data must not report the restored nodes as unreachable.
+func TestStatusOfNodeInNewerEpoch(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		c := s.connect(t, "c")
+		s.withMutex(func() { s.epoch = 9 })
+		status, err := clientapi.Of(c).Status(t.Context(), "n1:1")
+		require.NoError(t, err)
+		assert.EqualValues(t, 9, status.Epoch)
+	})
+}
+
 // A node that is waiting to join reports an empty member list.
 func TestClientRetainsKnownMembers(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
