@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -195,6 +196,35 @@ func TestRestoreRevertsPasswordRevocations(t *testing.T) {
 	assert.Equal(t, []string{":1", "+OK", ":101"}, []string{redis("DEL fence"), redis("SET fence 100"), redis("INCR fence")})
 }
 
+func TestDamagedSoleNodeAdvisesRestore(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{NodeCount: 1})
+	node, file := c.WaitLeader(t), filepath.Join(t.TempDir(), "x.backup")
+	c.MustRunCLI(t, "set", "/kept", "to-be-damaged")
+	c.MustRunCLI(t, "set", "/later", "so that the damage is not a torn last write")
+	c.MustRunCLI(t, "backup", "save", file)
+	node.Kill(t)
+	segments, err := filepath.Glob(filepath.Join(c.DataDir, node.Name, "data", "*", "*.wal"))
+	require.NoError(t, err)
+	require.Len(t, segments, 1)
+	data, err := os.ReadFile(segments[0])
+	require.NoError(t, err)
+	require.Contains(t, string(data[:1<<20]), "to-be-damaged")
+	require.NoError(t, os.WriteFile(segments[0], bytes.ReplaceAll(data, []byte("to-be-damaged"), []byte("it-is-damaged")), 0o600))
+
+	for _, command := range []string{"serve", "recover"} {
+		code, out := harness.RunLockstepd(t, command, "--config", filepath.Join(c.DataDir, node.Name, "node.yaml"))
+		assert.NotZero(t, code, out)
+		assert.Contains(t, out, "`lockstepd backup restore`")
+		assert.NotContains(t, out, "`lockstepd recover")
+	}
+	c.WipeNodeData(t, node)
+	c.RestoreBackup(t, node.Name, file, "--old-cluster-stopped")
+	node.Start(t)
+	c.WaitLeader(t)
+	assert.Contains(t, c.MustRunCLI(t, "get", "/kept"), "to-be-damaged")
+}
+
 func TestNodeWithDataFromBeforeRestoreIsExplained(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t, "restarts all nodes")
@@ -218,6 +248,8 @@ func TestNodeWithDataFromBeforeRestoreIsExplained(t *testing.T) {
 		_, out := c.RunCLI(t, "status")
 		return containsAll(out, "old data", advice)
 	})
+	_, out := c.RunCLI(t, "status", "--endpoints", c.Nodes[2].Address) // the client starts in the old epoch
+	assert.NotContains(t, out, "advertised address")
 	code, out := c.RunCLI(t, apply...)
 	assert.NotZero(t, code)
 	assert.Contains(t, out, advice)

@@ -89,6 +89,8 @@ func recoverCluster(ctx context.Context, s *nodeconfig.Settings, file string, o 
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("recover: %w: a node is running on it; "+
 			"if `lockstep status` confirms that quorum is lost, stop this node first", err)
+	case errors.Is(err, raftwire.ErrCorrupt):
+		return fmt.Errorf("recover: %w; %s", err, raftwire.DamagedDiskAdvice(s.NodeID))
 	case err != nil:
 		return fmt.Errorf("recover: %w", err)
 	case stored.Identity.Node != s.NodeID || stored.Identity.Cluster != s.ClusterName:

@@ -100,7 +100,7 @@ func (d *Directory) checkStoredEpoch() error {
 	snapshots, err := d.RaftStores().Snapshots.List()
 	if err == nil && len(snapshots) == 0 && d.identity.Epoch > 1 {
 		return fmt.Errorf("%w: %s names epoch %d, but there is no snapshot of that epoch: %s",
-			ErrCorrupt, filepath.Join(d.path, identityFile), d.identity.Epoch, raftwire.ReplaceDiskAdvice(d.identity.Node))
+			ErrCorrupt, filepath.Join(d.path, identityFile), d.identity.Epoch, raftwire.DamagedDiskAdvice(d.identity.Node))
 	}
 	return err
 }

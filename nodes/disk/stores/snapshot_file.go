@@ -117,7 +117,7 @@ func (f *snapshotFile) verifyChecksum() error {
 	}
 	if want := binary.BigEndian.Uint32(stored); want != sum.Sum32() {
 		return fmt.Errorf("%w: snapshot %s: checksum %08x, stored %08x: %s",
-			ErrCorrupt, f.path, sum.Sum32(), want, raftwire.ReplaceDiskAdvice("NODE"))
+			ErrCorrupt, f.path, sum.Sum32(), want, raftwire.DamagedDiskAdvice("NODE"))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func checkRecoveredSegment(files Files, dir string, info types.SegmentInfo, reco
 
 func damagedSegmentError(dir string, info types.SegmentInfo, reason string) error {
 	return fmt.Errorf("%w: %s is damaged (%s), so this disk must be replaced: %s",
-		ErrCorrupt, path.Join(dir, segment.FileName(info)), reason, raftwire.ReplaceDiskAdvice("NODE"))
+		ErrCorrupt, path.Join(dir, segment.FileName(info)), reason, raftwire.DamagedDiskAdvice("NODE"))
 }
 
 // lastIntactIndex returns the highest entry index in a segment's intact batches, or 0. After a batch that

@@ -92,7 +92,7 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	}
 	if err := verifyAndStripEntryTrailer(e, index); err != nil {
 		s.storeGuard.haltWithStoreError("log store: entry %d is %w: this disk can no longer be trusted; %s",
-			index, err, ReplaceDiskAdvice("NODE"))
+			index, err, DamagedDiskAdvice("NODE"))
 	}
 	s.configTracker.recordStartupEntry(e)
 	return nil

@@ -10,8 +10,18 @@ import (
 // ReplaceDiskAdvice returns operator instructions for a disk that has lost acknowledged data. They start with a
 // quorum check, because replacement fails without a quorum and the disk may then be the best remaining copy.
 func ReplaceDiskAdvice(node string) string {
+	return replaceWithQuorumAdvice(node) + ", or see `lockstepd recover --help`"
+}
+
+// DamagedDiskAdvice is like ReplaceDiskAdvice for damaged data, which `lockstepd recover` rejects.
+func DamagedDiskAdvice(node string) string {
+	return replaceWithQuorumAdvice(node) + "; if no other node has the data, move the directory's contents aside and run " +
+		"`lockstepd backup restore`; without a backup, see docs/troubleshoot/disaster-recovery.md"
+}
+
+func replaceWithQuorumAdvice(node string) string {
 	return "if the other nodes have a quorum (`lockstep status`), remove the node's data directory, restart it, and run " +
-		"`lockstep members replace " + node + "`; otherwise keep the directory and bring the other nodes back, or see `lockstepd recover --help`"
+		"`lockstep members replace " + node + "`; otherwise keep the directory and bring the other nodes back"
 }
 
 // reconcileLogWithSnapshot checks at startup that the log is contiguous with the newest snapshot
@@ -29,7 +39,7 @@ func reconcileLogWithSnapshot(log *logStore, newest logPosition, logger *slog.Lo
 		return nil
 	case first > newest.index+1:
 		return fmt.Errorf("%w: the log starts at index %d but the latest snapshot ends at %d; %s",
-			ErrLogGap, first, newest.index, ReplaceDiskAdvice("NODE"))
+			ErrLogGap, first, newest.index, DamagedDiskAdvice("NODE"))
 	case newest.index == 0 || first == newest.index+1:
 		return nil
 	}

@@ -18,7 +18,7 @@ func (t *Transport) checkTermPlausible(node string, term uint64) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s is in term %d but this node is in term %d, so the data on %s is damaged; %s",
-		errMalformed, node, term, running.CurrentTerm(), node, ReplaceDiskAdvice(node))
+		errMalformed, node, term, running.CurrentTerm(), node, DamagedDiskAdvice(node))
 }
 
 var errStaleTerm = errors.New("raftwire: no longer the leader for the request's term")
