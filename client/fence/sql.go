@@ -8,12 +8,18 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"lockstep/client"
+	"lockstep/transport/clocks/system"
 )
 
-// maxAttempts is the number of times Raise and Do attempt a conflicting transaction.
-const maxAttempts = 10
+const (
+	// maxAttempts is the number of times Raise and Do attempt a conflicting transaction.
+	maxAttempts = 10
+	// firstBackoff doubles with every attempt. With jitter, all pauses add up to 1 to 2 seconds.
+	firstBackoff = 2 * time.Millisecond
+)
 
 // SQL stores floors in the same database as the protected data, so that the check and the write happen
 // in one transaction:
@@ -67,10 +73,14 @@ func (s SQL) Check(ctx context.Context, tx *sql.Tx, resource string, token, floo
 	return checkToken(resource, token, highest)
 }
 
-// Do runs Check and then write in a new transaction. If there is a conflict or the database is busy,
-// Do rolls back and retries, so write may be called more than once.
+// Do runs Check and then write in a new transaction. If the transaction cannot begin or the check
+// conflicts, for example because the database is busy, Do retries with backoff for about two seconds.
+//
+// Errors from write and from the commit are returned without a retry, because write may have effects
+// outside the transaction, and a failed commit may have succeeded. The exception is an error from
+// write that wraps [ErrConflict]: Do then rolls back and calls write again.
 func (s SQL) Do(ctx context.Context, db *sql.DB, resource string, token, floor client.Token, write func(*sql.Tx) error) error {
-	return s.runTxWithRetry(ctx, db, func(tx *sql.Tx) error {
+	return runTxWithRetry(ctx, db, func(tx *sql.Tx) error {
 		if err := s.Check(ctx, tx, resource, token, floor); err != nil {
 			return err
 		}
@@ -89,7 +99,7 @@ type sqlStore struct {
 
 // Raise implements Store.
 func (s sqlStore) Raise(ctx context.Context, resource string, floor client.Token) (highest client.Token, err error) {
-	err = s.fenceTable.runTxWithRetry(ctx, s.db, func(tx *sql.Tx) error {
+	err = runTxWithRetry(ctx, s.db, func(tx *sql.Tx) error {
 		highest, err = s.fenceTable.raiseFloor(ctx, tx, resource, floor)
 		return err
 	})
@@ -142,26 +152,32 @@ func newConflictError(op, resource string, err error) error {
 	return fmt.Errorf("%w: %s of %q: %w", ErrConflict, op, resource, err)
 }
 
-func (s SQL) runTxWithRetry(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
-	for attempt := 1; ; attempt++ {
-		err := runTx(ctx, db, do)
-		if err == nil || !errors.Is(err, ErrConflict) || attempt == maxAttempts || ctx.Err() != nil {
+func runTxWithRetry(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
+	for attempt, backoff := 1, firstBackoff; ; attempt, backoff = attempt+1, 2*backoff {
+		canRetry, err := runTx(ctx, db, do)
+		if !canRetry || attempt == maxAttempts || ctx.Err() != nil {
 			return err
+		}
+		jitter := time.Duration(system.Rand().Int64N(int64(backoff)))
+		select {
+		case <-system.Clocks().Mono.After(backoff + jitter):
+		case <-ctx.Done():
+			return errors.Join(err, ctx.Err())
 		}
 	}
 }
 
-func runTx(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
+func runTx(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) (canRetry bool, err error) {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
-		return fmt.Errorf("fence: begin: %w", err)
+		return true, fmt.Errorf("fence: begin: %w", err) // SQLite reports a busy database at BEGIN IMMEDIATE
 	}
 	defer func() { _ = tx.Rollback() }() // also after a panic; a no-op after Commit
 	if err := do(tx); err != nil {
-		return err
+		return errors.Is(err, ErrConflict), err
 	}
 	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("fence: commit: %w", err)
+		return false, fmt.Errorf("fence: commit: %w", err)
 	}
-	return nil
+	return false, nil
 }
