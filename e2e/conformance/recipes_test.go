@@ -129,8 +129,17 @@ func TestJobDoesNotSucceedAfterUnnoticedForcedRelease(t *testing.T) {
 
 // A principal that is over its request quota can record an outcome, but cannot validate a grant.
 func TestJobSucceedsIfValidationOutlastsGrant(t *testing.T) {
+	testJobSucceedsWithoutValidation(t, "ttl=5 timeout=10")
+}
+
+func TestJobSucceedsIfValidationOutlastsRequestTimeout(t *testing.T) {
+	testJobSucceedsWithoutValidation(t, "ttl=15 timeout=5")
+}
+
+func testJobSucceedsWithoutValidation(t *testing.T, options string) {
+	t.Helper()
 	runScenario(t, func(s *scenario) {
-		proxy, c := s.openProxiedClient("ttl=5 timeout=10")
+		proxy, c := s.openProxiedClient(options)
 		proxy.SetFilter(func(m *harness.Message) bool { return !m.IsRequest || !m.Has("validate") })
 		c.MustAcquire("once /job run=a").StartFollowUpCall("release")
 		require.Eventually(s, func() bool {

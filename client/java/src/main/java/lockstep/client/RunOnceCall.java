@@ -149,7 +149,8 @@ final class RunOnceCall {
     /** Asks the server, because the event that reports a forced release may not have arrived yet. */
     private void checkNotForceReleased(SessionLock lock) {
         Countdown validity = Countdown.start(lock.record.validity.getAsLong());
-        var validate = new RequestCall(core, path, (call, reply) -> lock.validate(call::isWanted, reply));
+        var validate = new RequestCall(core, path, (call, reply) -> lock.validate(call::isWanted, reply))
+                .withTimeout(Math.max(core.timeout, validity.length()));
         try {
             if (validate.outlivingClose().sendUninterruptibly().isTrue("held")) {
                 return;
