@@ -3,16 +3,16 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/pem"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -221,17 +221,12 @@ func (o *openOptions) otherClusters(found *clientconfig.ResolvedConfig) (others 
 	return others
 }
 
-// haveCommonCertificate reports whether two PEM files have a block in common. A file contains two blocks
-// during CA rotation.
+// haveCommonCertificate reports whether two CA bundles have a CA in common. A bundle contains two
+// during CA rotation. An invalid bundle contains none.
 func haveCommonCertificate(a, b []byte) bool {
-	for x, restOfA := pem.Decode(a); x != nil; x, restOfA = pem.Decode(restOfA) {
-		for y, restOfB := pem.Decode(b); y != nil; y, restOfB = pem.Decode(restOfB) {
-			if bytes.Equal(x.Bytes, y.Bytes) {
-				return true
-			}
-		}
-	}
-	return false
+	first, _ := certs.ParseBundle(a)
+	second, _ := certs.ParseBundle(b)
+	return slices.ContainsFunc(first, func(ca *x509.Certificate) bool { return slices.ContainsFunc(second, ca.Equal) })
 }
 
 // certReloadInterval is how often a client looks for changed certificate files while it is connected.

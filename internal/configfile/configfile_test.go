@@ -36,6 +36,16 @@ func TestRejectsLargeFiles(t *testing.T) {
 	require.ErrorContains(t, err, "larger than 1 MiB")
 }
 
+func TestDecodeText(t *testing.T) {
+	text, err := DecodeText("f", []byte("\ufeffZürich"))
+	require.NoError(t, err)
+	assert.Equal(t, "Zürich", text)
+	for _, data := range []string{"Z\xfcrich", "\xff\xfeZ\x00"} {
+		_, err = DecodeText("f", []byte(data))
+		require.ErrorContains(t, err, "f is not valid UTF-8")
+	}
+}
+
 func TestParseYAMLDocument(t *testing.T) {
 	root, err := ParseYAMLDocument("f", []byte("# nothing\n"))
 	require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -29,6 +30,23 @@ func Read(name string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is larger than 1 MiB: is it a configuration file?", name)
 	}
 	return data, nil
+}
+
+// ReadText reads a file like Read, and decodes it with DecodeText.
+func ReadText(name string) (string, error) {
+	data, err := Read(name)
+	if err != nil {
+		return "", err
+	}
+	return DecodeText(name, data)
+}
+
+// DecodeText returns the contents of a UTF-8 file without its byte order mark. Other encodings are an error.
+func DecodeText(name string, data []byte) (string, error) {
+	if !utf8.Valid(data) {
+		return "", fmt.Errorf("%s is not valid UTF-8: save it with that encoding", name)
+	}
+	return strings.TrimPrefix(string(data), "\ufeff"), nil
 }
 
 // ParseYAMLDocument parses a single YAML document and returns its root node, or nil if it is empty. Nodes

@@ -3,6 +3,7 @@ package certs_test
 import (
 	"bytes"
 	"encoding/pem"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,9 @@ func TestParseBundle(t *testing.T) {
 		{"one twice", a + b + a, 2},
 		{"comments and empty lines", "# old\n\n" + a + "  \n# new\n" + b + "\n", 2},
 		{"lines as on Windows", strings.ReplaceAll(a+b, "\n", "\r\n"), 2},
+		{"text", "Bag Attributes\n    friendlyName: Z\xfcrich\n" + a + "---\nsubject=CN=b\n" + b + "DONE", 2},
+		{"byte order marks", "\ufeff" + a + "\ufeff" + b, 2},
+		{"one commented out", a + "# " + strings.ReplaceAll(b, "\n", "\n# "), 1},
 		{"no end of line", strings.TrimSpace(a + b), 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -43,8 +47,11 @@ func TestParseBundle(t *testing.T) {
 	for _, c := range []struct{ name, text, wantErr string }{
 		{"nothing", "", "no CERTIFICATE block"},
 		{"only a comment", "# ca\n", "no CERTIFICATE block"},
-		{"text", a + "junk\n" + b, "line N is neither part of a certificate nor a comment"},
-		{"second half of a block", a + b[len(b)/2:], "line N is neither"},
+		{"only text", "junk\n", "no CERTIFICATE block"},
+		{"second half of a block", a + b[len(b)/2:], "is part of an incomplete, damaged or indented block"},
+		{"indented block", a + "  " + b, "line N is part of an incomplete"},
+		{"a block without its markers", a + b[strings.Index(b, "\n")+1:strings.Index(b, "-----END")], "line N is part of an incomplete"},
+		{"UTF-16", "\xff\xfe-\x00-\x00", "UTF-16"},
 		{"first half of a block", a + b[:len(b)/2], "the block at line N is incomplete or damaged"},
 		{"a block without its end", strings.Replace(a, "-----END CERTIFICATE-----\n", "", 1) + b, "the block at line 1 is incomplete or damaged"},
 		{"changed byte", strings.Replace(a, "\nMII", "\nMI!", 1), "line 1 is incomplete or damaged"},
@@ -59,6 +66,34 @@ func TestParseBundle(t *testing.T) {
 			require.ErrorContains(t, err,
 				strings.NewReplacer("line N", "line "+strconv.Itoa(lines+1), "line M", "line "+strconv.Itoa(lines+2)).Replace(c.wantErr))
 		})
+	}
+}
+
+func TestParseBundleRejectsEveryTruncatedBlock(t *testing.T) {
+	a, b := newTestCA(t).caPair.Cert, bytes.TrimSpace(newTestCA(t).caPair.Cert)
+	for n := 1; n < len(b); n++ {
+		_, err := certs.ParseBundle(slices.Concat(a, b[:n]))
+		require.ErrorIs(t, err, certs.ErrInvalidPEM, "%s", b[:n])
+	}
+}
+
+func TestKeyPairsUseTheSamePEMSyntax(t *testing.T) {
+	home := newTestCA(t)
+	alice, err := home.issuer.IssueClient("alice", oneYearValidity)
+	require.NoError(t, err)
+	load := func(cert, key []byte) []error {
+		pair := certs.KeyPair{Cert: cert, Key: key}
+		_, loadErr := certs.Load(home.caPair.Cert, pair, testWallClock)
+		_, pairErr := certs.ParseTLSKeyPair(pair)
+		_, certErr := certs.ParseCertificate(cert)
+		return []error{loadErr, pairErr, certErr}
+	}
+	bom := []byte("\ufeff")
+	require.NoError(t, errors.Join(load(slices.Concat(bom, alice.Cert), slices.Concat(bom, alice.Key))...))
+	both := slices.Concat([]byte("Bag Attributes\n"), alice.Key, []byte("subject=CN=alice\n"), alice.Cert)
+	require.NoError(t, errors.Join(load(both, both)...))
+	for _, err := range load(slices.Concat(alice.Cert, home.caPair.Cert[:200]), alice.Key) {
+		require.ErrorContains(t, err, "incomplete or damaged")
 	}
 }
 
@@ -80,7 +115,7 @@ func FuzzParseBundle(f *testing.F) {
 		require.NotEmpty(t, all)
 		blocks := 0
 		for _, line := range bytes.Split(text, []byte("\n")) {
-			if bytes.HasPrefix(line, []byte("-----BEGIN")) {
+			if bytes.HasPrefix(bytes.TrimPrefix(line, []byte("\ufeff")), []byte("-----BEGIN")) {
 				blocks++
 			}
 		}

@@ -17,32 +17,22 @@ const (
 	keyBlockType  = "PRIVATE KEY"
 )
 
-var pemBeginMarker, pemEndMarker = []byte("-----BEGIN "), []byte("-----END ")
-
-// ParseBundle parses one or more CA certificates, optionally separated by blank lines and # comments.
-// Any other content is an error, because skipping a damaged block would silently remove a CA.
+// ParseBundle parses one or more CA certificates, and ignores the text around them. A damaged block,
+// or one that is not a CA certificate, is an error.
 func ParseBundle(text []byte) ([]*x509.Certificate, error) {
+	blocks, err := decodePEM(text)
+	if err != nil {
+		return nil, err
+	}
 	var all []*x509.Certificate
-	for line := 1; len(text) > 0; {
-		first, rest, _ := bytes.Cut(text, []byte("\n"))
-		trimmed := bytes.TrimSpace(first)
-		if len(trimmed) == 0 || trimmed[0] == '#' {
-			text, line = rest, line+1
-			continue
-		}
-		if !bytes.HasPrefix(first, pemBeginMarker) {
-			return nil, fmt.Errorf("%w: line %d is neither part of a certificate nor a comment", ErrInvalidPEM, line)
-		}
-		block, rest := cutPEMBlock(text)
-		cert, err := parseCA(block)
+	for _, block := range blocks {
+		cert, err := parseCA(block.Block)
 		if err != nil {
-			return nil, fmt.Errorf("%w: the block at line %d %w", ErrInvalidPEM, line, err)
+			return nil, fmt.Errorf("%w: the block at line %d %w", ErrInvalidPEM, block.line, err)
 		}
 		if !slices.ContainsFunc(all, cert.Equal) {
 			all = append(all, cert)
 		}
-		line += bytes.Count(block, []byte("\n"))
-		text = rest
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, certBlockType)
@@ -50,25 +40,8 @@ func ParseBundle(text []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// cutPEMBlock splits text after its first PEM block.
-func cutPEMBlock(text []byte) (block, rest []byte) {
-	end := bytes.Index(text, append([]byte("\n"), pemEndMarker...))
-	if end < 0 {
-		return text, nil
-	}
-	if eol := bytes.IndexByte(text[end+1:], '\n'); eol >= 0 {
-		end += eol + 2
-	} else {
-		end = len(text)
-	}
-	return text[:end], text[end:]
-}
-
-func parseCA(text []byte) (*x509.Certificate, error) {
-	block, _ := pem.Decode(text)
+func parseCA(block *pem.Block) (*x509.Certificate, error) {
 	switch {
-	case block == nil || bytes.Count(text, pemBeginMarker) > 1: // Decode silently skips a block with no END line
-		return nil, fmt.Errorf("is incomplete or damaged")
 	case strings.HasSuffix(block.Type, keyBlockType):
 		return nil, fmt.Errorf("is a private key, but the bundle must only contain CA certificates")
 	case block.Type != certBlockType:
@@ -96,9 +69,9 @@ func EncodeBundle(cas []*x509.Certificate) []byte {
 
 // ParseCertificate returns the first certificate in text.
 func ParseCertificate(text []byte) (*x509.Certificate, error) {
-	block, _ := pem.Decode(text)
-	if block == nil || block.Type != certBlockType {
-		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, certBlockType)
+	block, err := findPEMBlock(text, certBlockType)
+	if err != nil {
+		return nil, err
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -109,8 +82,12 @@ func ParseCertificate(text []byte) (*x509.Certificate, error) {
 
 // parseChain returns a certificate and the issuing CAs that follow it in text. It skips other blocks, such as a key.
 func parseChain(text []byte) ([]*x509.Certificate, error) {
+	blocks, err := decodePEM(text)
+	if err != nil {
+		return nil, err
+	}
 	var all []*x509.Certificate
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	for _, block := range blocks {
 		if block.Type != certBlockType {
 			continue
 		}
@@ -157,15 +134,11 @@ func checkTLSCompatible(cert *x509.Certificate) error {
 
 // parseKey parses the first private key in text. It supports PKCS #8, PKCS #1 and SEC 1 keys.
 func parseKey(text []byte) (crypto.Signer, error) {
-	block, rest := pem.Decode(text)
-	for block != nil && !strings.HasSuffix(block.Type, keyBlockType) {
-		block, rest = pem.Decode(rest)
-	}
-	if block == nil {
-		return nil, fmt.Errorf("%w: no %s block", ErrInvalidPEM, keyBlockType)
+	block, err := findPEMBlock(text, keyBlockType)
+	if err != nil {
+		return nil, err
 	}
 	var key any
-	var err error
 	switch block.Type {
 	case "EC " + keyBlockType:
 		key, err = x509.ParseECPrivateKey(block.Bytes)

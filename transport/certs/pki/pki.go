@@ -64,12 +64,12 @@ func InitCA(dir, cluster string, validity certs.Validity) error {
 
 // ReadCA reads the CA from dir.
 func ReadCA(dir string) (*certs.CA, error) {
-	cert, err := os.ReadFile(filepath.Join(dir, CAFile))
+	cert, err := configfile.Read(filepath.Join(dir, CAFile))
 	if err != nil {
 		return nil, fmt.Errorf("no certificate authority in %s (to create one: `lockstepd certs init`; "+
 			"if the directory is lost, see `lockstepd certs ca --help`): %w", dir, err)
 	}
-	key, err := os.ReadFile(filepath.Join(dir, CAKeyFile))
+	key, err := configfile.Read(filepath.Join(dir, CAKeyFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %w; if it is lost, run `lockstepd certs ca add`, copy %s to every node and client, "+
 			"then run `lockstepd certs ca use`", errKeyMissing, err, filepath.Join(dir, CAFile))
@@ -126,7 +126,7 @@ func saveKeyPair(dir string, names keyPairFiles, pair certs.KeyPair, a *certs.CA
 // saveBundle creates or updates the CA bundle. It will not overwrite a bundle from a different cluster.
 func saveBundle(dir string, a *certs.CA) error {
 	path, bundle := filepath.Join(dir, CAFile), certs.EncodeBundle(a.Bundle())
-	have, err := os.ReadFile(path)
+	have, err := configfile.Read(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return createFile(path, bundle, 0o644)

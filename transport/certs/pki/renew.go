@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/configfile"
 	"lockstep/transport/certs"
 )
 
@@ -82,7 +83,7 @@ func reissue(a *certs.CA, old *x509.Certificate, added []string, validity certs.
 
 // ReadCertificate reads a node or client certificate from path.
 func ReadCertificate(path string) (*x509.Certificate, error) {
-	data, err := os.ReadFile(path)
+	data, err := configfile.Read(path)
 	if err != nil {
 		return nil, err
 	}

@@ -56,7 +56,7 @@ func readCAs(dir string) (bundle []*x509.Certificate, issuing int, err error) {
 	if !errors.Is(err, errKeyMissing) {
 		return nil, 0, err
 	}
-	text, err := os.ReadFile(filepath.Join(dir, CAFile))
+	text, err := configfile.Read(filepath.Join(dir, CAFile))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -143,7 +143,7 @@ func UseCA(dir, id string) error {
 		return fmt.Errorf("%w: cannot use %s without its key: %w", ErrCARotation, certs.CAID(chosen), err)
 	}
 	if issuing >= 0 {
-		current, err := os.ReadFile(filepath.Join(dir, CAKeyFile))
+		current, err := configfile.Read(filepath.Join(dir, CAKeyFile))
 		if err != nil {
 			return err
 		}

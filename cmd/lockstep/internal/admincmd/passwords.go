@@ -116,11 +116,11 @@ To import your own password with --file, generate it like this:
 
 // importPassword reads a password from a file and stores it in every cluster.
 func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, format render.Format, file string, p admin.Password) error {
-	data, err := configfile.Read(file)
+	text, err := configfile.ReadText(file)
 	if err != nil {
 		return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
 	}
-	text := strings.TrimSpace(string(data))
+	text = strings.TrimSpace(text)
 	return changePasswords(conn, cmd, func(e *clusterFanout, lists []*admin.Access) error {
 		id, _ := password.ParseID(text)
 		trusted := e.trustedACLs(cmd.Context(), lists)

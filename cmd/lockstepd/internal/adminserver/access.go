@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"lockstep/engine/authz"
+	"lockstep/internal/configfile"
 	"lockstep/internal/prose"
 	"lockstep/transport"
 	"lockstep/transport/certs"
@@ -65,7 +66,11 @@ func readToken(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrUnusableToken, err)
 	}
-	token := strings.TrimSpace(string(data))
+	text, err := configfile.DecodeText(path, data)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrUnusableToken, err)
+	}
+	token := strings.TrimSpace(text)
 	if len(token) < minTokenBytes || len(data) > maxTokenBytes || strings.ContainsAny(token, " \t\r\n") {
 		return "", fmt.Errorf("%w: %s must contain a single token of %d to %d characters: create it with `openssl rand -hex 32`",
 			ErrUnusableToken, path, minTokenBytes, maxTokenBytes)

@@ -233,7 +233,11 @@ func TestCrossSiteAndDNSRebindingAreRejected(t *testing.T) {
 
 func TestCheckTokenFile(t *testing.T) {
 	require.NoError(t, CheckTokenFile(writeTempFile(t, testToken+"\n", 0o640)))
+	token, err := readToken(writeTempFile(t, "\ufeff"+testToken+"\r\n", 0o600))
+	require.NoError(t, err)
+	assert.Equal(t, testToken, token)
 	for want, path := range map[string]string{
+		"not valid UTF-8":    writeTempFile(t, "\xff\xfe"+testToken, 0o600),
 		"no such file":       "missing",
 		"all users can read": writeTempFile(t, testToken, 0o644),
 		"a single token of 16 to 4096 characters": writeTempFile(t, "short", 0o600),
@@ -251,7 +255,9 @@ func TestCustomServerCertificateIsReloaded(t *testing.T) {
 	a, public := newTestCA(t), newTestCA(t)
 	pair, err := public.IssueNode("web", nil, oneHourValidity)
 	require.NoError(t, err)
-	cert, key := writeTempFile(t, string(pair.Cert), 0o600), writeTempFile(t, string(pair.Key), 0o600)
+	cert, key := writeTempFile(t, "\ufeff"+string(pair.Cert), 0o600), writeTempFile(t, "\ufeff"+string(pair.Key), 0o600)
+	_, err = LoadKeyPair("/dev/zero", key)
+	require.ErrorContains(t, err, "larger than 1 MiB")
 	keyPair, err := LoadKeyPair(cert, key)
 	require.NoError(t, err)
 	address := startServer(t, Config{

@@ -2,8 +2,10 @@ package adminserver
 
 import (
 	"crypto/tls"
+	"errors"
 	"sync/atomic"
 
+	"lockstep/internal/configfile"
 	"lockstep/transport/certs"
 )
 
@@ -43,7 +45,12 @@ func LoadKeyPair(cert, key string) (*KeyPair, error) {
 }
 
 func (p *KeyPair) reload() error {
-	c, err := tls.LoadX509KeyPair(p.certFile, p.keyFile)
+	cert, certErr := configfile.Read(p.certFile)
+	key, keyErr := configfile.Read(p.keyFile)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return err
+	}
+	c, err := certs.ParseTLSKeyPair(certs.KeyPair{Cert: cert, Key: key, CertFile: p.certFile, KeyFile: p.keyFile})
 	if err == nil {
 		p.lastValidCert.Store(&c)
 	}
