@@ -39,6 +39,8 @@ func TestUsageErrors(t *testing.T) {
 		{"nothing configured", "serve", "node: is missing", exitcode.InvalidConfig},
 		{"no file", "serve", "--config FILE", exitcode.InvalidConfig},
 		{"nothing to recover from", "recover", "node: is missing", exitcode.InvalidConfig},
+		{"tilde in a node's path", "serve --data=~/lockstep", `--data: "~/lockstep" is not expanded`, exitcode.Usage},
+		{"tilde in a CA directory", "certs ca add --dir=~/pki", `--dir: "~/pki" is not expanded`, exitcode.Usage},
 		{"no nodes", "dev --nodes 0", "invalid --nodes 0: must be between 1 and 9", exitcode.Usage},
 		{"too many nodes", "dev --nodes 12", "invalid --nodes 12: must be between 1 and 9", exitcode.Usage},
 		{"wildcard host", "dev --insecure-host 0.0.0.0", "invalid --insecure-host", exitcode.Usage},

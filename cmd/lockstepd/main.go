@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/internal/nodeconfig"
@@ -60,6 +61,7 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 		Example: `  lockstepd dev
   lockstepd serve --config /etc/lockstep/node.yaml`,
 	}
+	root.PersistentPreRunE = checkPathFlags
 	cmdline.ConfigureRootCommand(root, stdout, stderr)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usageErrorf("%s: %w", cmd.Name(), cmdline.AddFlagSuggestion(cmd, err))
@@ -70,6 +72,19 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 	cmdline.AllowDayAndWeekUnits(root)
 	cmdline.DisableOctalIntegers(root)
 	return root
+}
+
+// checkPathFlags rejects a path such as --data=~/lockstep, which the shell does not expand.
+func checkPathFlags(cmd *cobra.Command, _ []string) (err error) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !nodeconfig.IsPathFlag(f.Name) && f.Name != "dir" && f.Name != "rehearse" {
+			return
+		}
+		if pathErr := nodeconfig.CheckPath(f.Value.String()); pathErr != nil {
+			err = usageErrorf("%s: --%s: %w", cmd.Name(), f.Name, pathErr)
+		}
+	})
+	return err
 }
 
 // requireArgCount validates the argument count. name identifies a missing argument in error messages.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -21,6 +21,9 @@ var ErrInvalidConfig = errors.New("configuration")
 
 // DefaultFilePath is the configuration file path used by the systemd unit and the container image.
 const DefaultFilePath = "/etc/lockstep/node.yaml"
+
+// disablingWordPattern matches the words that users write to turn a feature off.
+var disablingWordPattern = regexp.MustCompile(`^(?i:false|no|off|none)$`)
 
 // optionError describes an invalid option: its position, what is wrong, and how to correct it.
 type optionError string
@@ -93,7 +96,31 @@ func (cfg *Config) parseFile(data []byte) error {
 	if root == nil {
 		return nil // an empty file sets nothing
 	}
+	if err := cfg.checkSyntax(root); err != nil {
+		return err
+	}
 	return cfg.parseOptionGroup("", root)
+}
+
+// checkSyntax rejects the YAML features that make a value differ from the text of its node.
+func (cfg *Config) checkSyntax(node *yaml.Node) error {
+	problem := ""
+	switch {
+	case node.Kind == yaml.AliasNode:
+		problem = "YAML aliases are not supported: replace *" + node.Value + " with its value"
+	case node.Style&yaml.TaggedStyle != 0:
+		problem = "YAML tags are not supported: remove " + node.Tag
+	case strings.Contains(node.Value, "\n"):
+		problem = "the value contains a line break: write it on one line"
+	}
+	if problem != "" {
+		return optionError(fmt.Sprintf("%s:%d: %s", cfg.File, node.Line, problem))
+	}
+	var problems []error
+	for _, child := range node.Content {
+		problems = append(problems, cfg.checkSyntax(child))
+	}
+	return errors.Join(problems...)
 }
 
 // parseOptionGroup parses a YAML mapping of options and nested groups. It continues after an error so that all
@@ -143,8 +170,11 @@ func (cfg *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) err
 	case key != "members" && strings.HasSuffix(option.Value.Type(), ",...") && value.Kind == yaml.SequenceNode:
 		var parts []string
 		for _, item := range value.Content {
-			if item.Value == "" {
+			if item.Value == "" || item.Tag == "!!null" {
 				return cfg.newOptionError(item, key, "expected a list of names, such as alice,bob")
+			}
+			if strings.Contains(item.Value, ",") {
+				return cfg.newOptionError(item, key, "%q contains a comma: write one value per list item", item.Value)
 			}
 			parts = append(parts, item.Value)
 		}
@@ -153,10 +183,15 @@ func (cfg *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) err
 		return cfg.newOptionError(value, key, "needs a single value")
 	case value.Tag == "!!null":
 		return cfg.newOptionError(value, key, "has no value: remove the line to use the default")
-	case slices.Contains([]string{
-		"data", "audit.directory", "backup.directory", "tls.ca", "tls.certificate", "tls.key", "admin.certificate", "admin.key", "admin.token",
-	}, key) && text != "" && !filepath.IsAbs(text):
-		text = filepath.Join(filepath.Dir(cfg.File), text)
+	case (key == "federation" || key == "audit.directory") && value.Style == 0 && disablingWordPattern.MatchString(text):
+		return cfg.newOptionError(value, key, "is not a Boolean option: remove the line, or quote %q to use it as a name", text)
+	case IsPathFlag(option.Name) && text != "":
+		if err := CheckPath(text); err != nil {
+			return cfg.newOptionError(value, key, "%v", err)
+		}
+		if !filepath.IsAbs(text) {
+			text = filepath.Join(filepath.Dir(cfg.File), text)
+		}
 	}
 	flagValue := option.Value.String()
 	if err := option.Value.Set(text); err != nil {

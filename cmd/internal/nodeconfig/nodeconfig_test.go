@@ -104,6 +104,23 @@ func TestRejectsBadFiles(t *testing.T) {
 		{"list at the top", "- a\n", "expected `name: value`"},
 		{"not YAML", "node: [\n", "is not valid YAML"},
 		{"two documents", "node: a\n---\nnode: b\n", "more than one document"},
+		{"alias in a list", "cluster: &lead ann\noperators: [*lead]\n", "node.yaml:2: YAML aliases are not supported: replace *lead"},
+		{"alias as an address", "listen: &own h:1\nmembers: {n1: *own}\n", "node.yaml:2: YAML aliases"},
+		{"alias as a key", "cluster: &node data\n*node : x\n", "node.yaml:2: YAML aliases"},
+		{"merge key", "raft:\n  <<: {leader-lease: 1s}\n", "node.yaml:2: raft.<<: no such option"},
+		{"tag", "data: !env DATA\n", "node.yaml:1: YAML tags are not supported: remove !env"},
+		{"standard tag", "operators: [!!binary YW5u]\n", "remove !!binary"},
+		{"block scalar", "data: |\n  /var/lib/lockstep\n", "node.yaml:1: the value contains a line break"},
+		{"null in a list", "operators: [~]\n", "expected a list of names"},
+		{"comma in a list item", "operators: ['Doe, Jane']\n", `"Doe, Jane" contains a comma`},
+		{"twice with a dotted key", "log: {level: warn}\nlog.level: info\n", "node.yaml:2: log.level: is set twice"},
+		{"member twice", "members: {n1: 'a:1', n1: 'b:1'}\n", `node "n1" is listed twice`},
+		{"federation turned off", "federation: false\n", "federation: is not a Boolean option"},
+		{"audit log turned off", "audit: {directory: off}\n", "audit.directory: is not a Boolean option"},
+		{"YAML 1.1 Boolean", "redis: {plain: no}\n", `"no" is not a valid Boolean`},
+		{"hexadecimal", "backup: {keep: 0x10}\n", `"0x10" is not a non-negative integer`},
+		{"digit separator", "backup: {keep: 1_000}\n", `"1_000" is not a non-negative integer`},
+		{"exponent", "backup: {keep: 1e3}\n", `"1e3" is not a non-negative integer`},
 		{"member without address", "members:\n  n1:\n    host: x\n", "expected `node: host:port`"},
 		{"members as a list", "members: [n1]\n", "members: needs a single value"},
 	} {
@@ -112,6 +129,25 @@ func TestRejectsBadFiles(t *testing.T) {
 			require.ErrorIs(t, err, ErrInvalidConfig)
 			assert.Contains(t, err.Error(), c.want)
 		})
+	}
+}
+
+func TestValuesAreReadAsWritten(t *testing.T) {
+	l, err := loadFromYAML(t, "\ufeffnode: 012\r\ncluster: no\r\nfederation: 'off'\r\nbackup: {keep: 010}\r\ndata: ./~\r\n")
+	require.NoError(t, err)
+	assert.Equal(t, []string{"012", "no", "off"}, []string{l.NodeID, l.ClusterName, l.FederationName})
+	assert.EqualValues(t, 10, l.Backup.MaxBackups)
+	assert.Equal(t, filepath.Join(filepath.Dir(l.File), "~"), l.DataDir)
+}
+
+func TestRejectsShellSyntaxInPaths(t *testing.T) {
+	for _, key := range []string{
+		"data", "audit.directory", "backup.directory", "tls.ca", "tls.certificate", "tls.key", "admin.certificate", "admin.key", "admin.token",
+	} {
+		for _, path := range []string{"~/lockstep", "~ann/lockstep", "$HOME/lockstep", "/srv/$USER", "/srv/node-${ID}"} {
+			_, err := loadFromYAML(t, key+": "+path+"\n")
+			assert.ErrorContains(t, err, "node.yaml:1: "+key+`: "`+path+`" is not expanded`)
+		}
 	}
 }
 
