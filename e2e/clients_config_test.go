@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -48,6 +49,10 @@ edit text 's/endpoints:.*/endpoints: a:1/'
 edit empty d
 edit proxy $'s/^    key:.*/&\\\n    server-name: locks.example.com\\\n    only-endpoints: true/'
 edit content 's/ca.pem/"-----BEGIN x"/'
+LC_ALL=C edit latin-1 $'s/ca.pem/caf\xe9.pem/'
+iconv -f UTF-8 -t UTF-16 shop/client.yaml > edited-utf-16.yaml
+{ cat shop/client.yaml; echo ---; cat several.yaml; } > edited-two-documents.yaml
+ln -s /dev/zero edited-endless.yaml
 `
 
 type configLookupInput struct {
@@ -118,6 +123,9 @@ func (i configLookupInput) lookUpWithGoClient(t *testing.T) configLookupResult {
 	if inFile, ok := errors.AsType[*clientconfig.Error](err); ok {
 		return configLookupResult{Error: fmt.Sprintf(`^\Q%v: \E`, clientconfig.FileLocation{File: inFile.File, Line: inFile.Line})}
 	} else if err != nil {
+		if cause := regexp.MustCompile("not valid UTF-8|larger than 1 MiB").FindString(err.Error()); cause != "" {
+			return configLookupResult{Error: cause}
+		}
 		return configLookupResult{Error: "."}
 	}
 	full := func(v clientconfig.SourcedValue) string {
@@ -151,6 +159,7 @@ func testClientConfigMatchesGo(t *testing.T, all []installedClient) {
 	runBashScript(t, dir, clientConfigFilesScript)
 	harness.WriteClusterFiles(t, dir+"/checkout/data", 3)
 	harness.WriteClusterFiles(t, dir+"/other", 1)
+	require.NoError(t, os.WriteFile(dir+"/other/client/endpoints", []byte("\ufeffw:1\r\nw:2\r\n"), 0o600))
 	edited, err := filepath.Glob(dir + "/edited-*")
 	require.NoError(t, err)
 	require.NotEmpty(t, edited)

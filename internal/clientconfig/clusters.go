@@ -73,11 +73,11 @@ func ReadFiles(system, user string) (*ClusterSet, error) {
 }
 
 func (c *ClusterSet) mergeFile(name string) error {
-	data, err := configfile.Read(name)
+	text, err := configfile.ReadText(name) // the YAML library also reads UTF-16, but not every client does
 	if err != nil {
 		return fmt.Errorf("cannot read the configuration file: %w", err)
 	}
-	file, err := Parse(name, data)
+	file, err := Parse(name, []byte(text))
 	if err != nil {
 		return err
 	}

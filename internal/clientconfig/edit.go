@@ -32,7 +32,7 @@ type FileEditor struct {
 func OpenForEdit(name string) (*FileEditor, error) {
 	e := &FileEditor{path: name, resolvedPath: name, fileMode: 0o644, optionsNode: newMappingNode(), parsedClusters: &ClusterSet{}}
 	e.documentNode = &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{e.optionsNode}}
-	data, err := configfile.Read(name)
+	text, err := configfile.ReadText(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return e, nil
 	}
@@ -49,10 +49,11 @@ func OpenForEdit(name string) (*FileEditor, error) {
 		return nil, err
 	}
 	e.fileMode = info.Mode().Perm()
-	if comments, only := parseCommentOnlyFile(string(data)); only {
+	if comments, only := parseCommentOnlyFile(text); only {
 		e.documentNode.HeadComment = comments
 		return e, nil
 	}
+	data := []byte(text)
 	e.parsedClusters, err = Parse(name, data)
 	if err != nil {
 		return nil, err

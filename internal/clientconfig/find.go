@@ -306,7 +306,7 @@ func (res *configResolver) applyDataDir(dir string) error {
 	res.setEndpointAndCertSource(dir)
 	if len(res.resolved.Endpoints) == 0 {
 		file := filepath.Join(dir, endpointsFileName)
-		data, err := configfile.Read(file)
+		text, err := configfile.ReadText(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w",
 				ErrNoCluster, prose.SafeShellArg(filepath.Dir(dir), "DIR"), err)
@@ -314,7 +314,7 @@ func (res *configResolver) applyDataDir(dir string) error {
 		if err != nil {
 			return fmt.Errorf("cannot read the endpoints: %w", err)
 		}
-		endpoints := trimAndDropEmpty(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == ',' }))
+		endpoints := trimAndDropEmpty(strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == ',' }))
 		if len(endpoints) == 0 {
 			return fmt.Errorf("%s lists no endpoints", file)
 		}

@@ -227,6 +227,10 @@ func (p *fileParser) parsePath(key string, value *yaml.Node) string {
 		p.addError(value, key, "must be a file path, not inline PEM data")
 		return ""
 	}
+	if strings.HasPrefix(path, "~") {
+		p.addError(value, key, "~ is not expanded: use an absolute path, or one relative to this file")
+		return ""
+	}
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from ._config_files import ClusterConfig, ConfigFiles, is_pem, is_server_name, read_config_file, split_address
 from ._errors import ConfigError
+from ._pem import read_certificates
 
 
 @dataclass(frozen=True)
@@ -35,8 +36,8 @@ def _normalize_pem_or_path(value: str) -> str:
 
 
 def _pem_blocks(ca: str) -> set[str]:
-    with suppress(OSError):
-        return set(re.findall("-----([^-]+)-----END", "".join((ca if is_pem(ca) else read_config_file(ca)).split())))
+    with suppress(OSError, ValueError, ConfigError):
+        return set(read_certificates(ca))
     return set()
 
 

@@ -75,12 +75,19 @@ class ConfigFiles:
         return self.clusters[name]
 
 
+def read_file(name: str) -> bytes:
+    with open(name, "rb") as file:
+        data = file.read(_MAX_FILE_SIZE + 1)
+    if len(data) > _MAX_FILE_SIZE:
+        raise ConfigError(f"{name} is larger than 1 MiB: is it a configuration file?")
+    return data
+
+
 def read_config_file(name: str) -> str:
-    with open(name, encoding="utf-8-sig", errors="replace") as file:
-        text = file.read(_MAX_FILE_SIZE + 1)
-    if len(text) > _MAX_FILE_SIZE:
-        raise ConfigError(f"{name} is too large for a configuration file")
-    return text
+    try:
+        return read_file(name).decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise ConfigError(f"{name} is not valid UTF-8: save it with that encoding") from None
 
 
 def is_pem(value: str) -> bool:
@@ -116,6 +123,8 @@ def _parse_cluster(name: str, node: YamlNode, directory: str) -> ClusterConfig:
     for option in required[1:]:
         if is_pem(_parse_scalar(options[option])):
             raise options[option].new_error("expected a file path, not PEM text")
+        if _parse_scalar(options[option]).startswith("~"):
+            raise options[option].new_error("~ is not expanded: use an absolute path, or one relative to this file")
     files = [os.path.join(directory, _parse_scalar(options[option])) for option in required[1:]]
     server_name, only_endpoints = (
         _parse_scalar(options[option]) if option in options else "" for option in ("server-name", "only-endpoints")

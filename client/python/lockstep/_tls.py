@@ -9,8 +9,9 @@ lazy import tempfile
 
 from ._clock import now
 from ._config import Config
-from ._config_files import is_pem
+from ._config_files import is_pem, read_file
 from ._errors import ConfigError
+from ._pem import read_certificates
 
 _RELOAD_INTERVAL = 1.0
 
@@ -32,7 +33,7 @@ class CertificateLoader:
     def current_context(self) -> Any:
         """Returns the SSLContext for a new connection."""
         self._checked_at = now()
-        with suppress(OSError):  # the files may be mid-rotation
+        with suppress(OSError, ValueError, ConfigError):  # the files may be mid-rotation
             versions = self._file_versions()
             if versions != self._loaded_versions:
                 self._loaded_versions, self._context = versions, self._load_context()
@@ -51,9 +52,11 @@ class CertificateLoader:
         context.verify_flags |= self.ssl.VERIFY_X509_PARTIAL_CHAIN  # allows trusting an intermediate CA without its root
         context.hostname_checks_common_name = False  # many CAs don't validate the common name
         context.set_alpn_protocols(["http/1.1"])
-        with _pem_as_file(config.ca) as ca, _pem_as_file(config.cert) as cert, _pem_as_file(config.key) as key:
-            context.load_verify_locations(ca)
-            if cert:
+        context.load_verify_locations(cadata="".join(read_certificates(config.ca)))
+        if config.cert:
+            if not is_pem(config.key):
+                read_file(config.key)  # OpenSSL has no size limit
+            with _pem_as_file("".join(read_certificates(config.cert))) as cert, _pem_as_file(config.key) as key:
                 context.load_cert_chain(cert, key, password="")
         return context
 

@@ -1,15 +1,15 @@
 // Reads client configuration files. Mirrors the Go package internal/clientconfig.
 
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { devNull } from "node:os";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from "yaml";
 import { splitAddress } from "./address.js";
 import { ConfigError } from "./errors.js";
+import { readConfigFile } from "./files.js";
 import { isPEM } from "./protocol.js";
 
 const SYSTEM_CONFIG_PATH = "/etc/lockstep/client.yaml";
-const MAX_FILE_SIZE = 1 << 20;
 
 export const DNS_NAME = /^([\w-]+(\.[\w-]+)*)?$/;
 
@@ -50,7 +50,7 @@ export class ConfigFiles {
   #loadFile(file: string): void {
     const lineCounter = new LineCounter();
     const locationOf = (offset: number) => `${file}:${lineCounter.linePos(offset).line}`;
-    const { contents, errors } = parseDocument(readConfigFile(file), { lineCounter, prettyErrors: false });
+    const { contents, errors } = parseDocument(readConfigFile(file), { lineCounter, prettyErrors: false, stringKeys: true });
     if (errors[0]) throw new ConfigError(`${locationOf(errors[0].pos[0])}: ${errors[0].message}`);
     const root = new YamlNode(contents, file, locationOf);
     const options = contents ? root.asMapping("default", "clusters") : undefined;
@@ -78,10 +78,11 @@ export class ConfigFiles {
   }
 }
 
-export function readConfigFile(file: string): string {
-  const info = statSync(file);
-  if (info.size > MAX_FILE_SIZE || info.isCharacterDevice()) throw new ConfigError(`${file} is too large for a configuration file`);
-  return readFileSync(file, "utf8");
+function parsePath(node: YamlNode, directory: string): string {
+  const path = node.asScalar();
+  if (isPEM(path)) node.fail("expected a file path, not PEM text");
+  if (path.startsWith("~")) node.fail("~ is not expanded: use an absolute path, or one relative to this file");
+  return resolve(directory, path);
 }
 
 function parseCluster(name: string, entry: YamlNode, directory: string): ClusterConfig {
@@ -89,9 +90,7 @@ function parseCluster(name: string, entry: YamlNode, directory: string): Cluster
   const required = (option: string) => options.get(option) ?? entry.fail(`${option} is missing`);
   const transport = options.get("transport");
   if (transport && !["auto", "quic", "tcp"].includes(transport.asScalar())) transport.fail("must be auto, quic or tcp");
-  const certificates = ["ca", "cert", "key"]
-    .map(required)
-    .map((file) => (isPEM(file.asScalar()) ? file.fail("expected a file path, not PEM text") : resolve(directory, file.asScalar())));
+  const certificates = ["ca", "cert", "key"].map((option) => parsePath(required(option), directory));
   const [serverName = "", onlyEndpoints = ""] = ["server-name", "only-endpoints"].map((option) => options.get(option)?.asScalar());
   if (!DNS_NAME.test(serverName)) required("server-name").fail("expected a DNS name, such as locks.example.com");
   if (!["", "true", "false"].includes(onlyEndpoints)) required("only-endpoints").fail("must be true or false");

@@ -3,8 +3,9 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { splitAddress } from "./address.js";
-import { type ClusterConfig, ConfigFiles, DNS_NAME, readConfigFile } from "./config-files.js";
+import { type ClusterConfig, ConfigFiles, DNS_NAME } from "./config-files.js";
 import { ConfigError } from "./errors.js";
+import { readCertificates, readConfigFile } from "./files.js";
 import { isPEM, type WorkerSettings } from "./protocol.js";
 import type { ClientOptions, Config } from "./types.js";
 
@@ -32,8 +33,7 @@ export function findClustersSharingCA(explicit: ClientOptions, ca: string): Work
 }
 
 function pemBlocks(ca: string): string[] {
-  const text = isPEM(ca) ? ca : ignoreErrors(() => readConfigFile(ca));
-  return text?.replace(/\s/g, "").match(/-----BEGIN[^-]*-----[^-]+/g) ?? [];
+  return ignoreErrors(() => readCertificates(ca)) ?? [];
 }
 
 function ignoreErrors<T>(action: () => T): T | undefined {

@@ -1,8 +1,9 @@
 // TLS connections to nodes, and the certificates that they use.
 
-import { readFileSync } from "node:fs";
+import { X509Certificate } from "node:crypto";
 import { checkServerIdentity, connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
 import { ConfigError } from "../errors.js";
+import { readCertificates, readPEM } from "../files.js";
 import { isPEM } from "../protocol.js";
 import type { Config } from "../types.js";
 
@@ -17,15 +18,17 @@ export function newCertificateLoader(config: Config): () => SecureContext {
   let [context, loaded]: [SecureContext | undefined, string] = [undefined, ""];
   return () => {
     try {
-      const texts = given.map((value) => (isPEM(value) ? value : readFileSync(value, "utf8")));
-      if (!texts.every(isPEM)) throw new Error("file is not in PEM format");
-      // Allow trusting an intermediate CA without its root.
-      const options = { ca: texts[0], cert: texts[1], key: texts[2], allowPartialTrustChain: true };
-      if (texts.join() !== loaded) {
-        context = createSecureContext(options);
-        trustedCAs.set(context, texts[0]?.match(/-----BEGIN CERTIFICATE-----[^-]+/g) ?? []);
+      const ca = readCertificates(config.ca);
+      const own = config.cert ? { cert: readCertificates(config.cert).join(""), key: readPEM(config.key) } : {};
+      const current = JSON.stringify([ca, own]);
+      if (current !== loaded) {
+        if (own.key !== undefined && !isPEM(own.key)) throw new Error("the key is not in PEM format");
+        for (const block of ca) new X509Certificate(block); // createSecureContext ignores a CA that does not parse
+        // Allow trusting an intermediate CA without its root.
+        context = createSecureContext({ ca, ...own, allowPartialTrustChain: true });
+        trustedCAs.set(context, ca);
       }
-      loaded = texts.join();
+      loaded = current;
     } catch (error) {
       const files = given.filter((value) => !isPEM(value)).join(", ") || "from PEM text";
       if (!context) throw new ConfigError(`failed to load certificates ${files}: ${(error as Error).message}`);

@@ -56,7 +56,11 @@ final class Certificates {
         }
     }
 
-    private static final Pattern PEM_BLOCK = Pattern.compile("-----BEGIN ([A-Z ]+)-----([A-Za-z0-9+/=\\s]+)-----END");
+    private static final Pattern PEM_BLOCK =
+            Pattern.compile("(?dm)^-----BEGIN ([A-Z0-9 ]+)-----[ \\t]*\\r?\\n([A-Za-z0-9+/=\\s]*\\n)-----END \\1-----[ \\t]*\\r?$");
+    /** Also matches a line that a damaged block leaves behind. The rules are those of the Go package transport/certs. */
+    private static final Pattern PEM_BLOCK_OR_FRAGMENT =
+            Pattern.compile(PEM_BLOCK.pattern() + "|^(?![ \\t]*#).*-----|^-+\\z|^[A-Za-z0-9+/]{64}\\r?\\n");
 
     private final Set<X509Certificate> cas;
     private final SSLContext context;
@@ -95,12 +99,16 @@ final class Certificates {
         return cas.containsAll(earlier.cas);
     }
 
-    /** Returns the base64 text of each certificate, without whitespace. */
-    static List<String> findCertificateBlocks(String text) {
+    /** Returns the base64 text of each certificate, without whitespace. A damaged block is an error. */
+    static List<String> findCertificateBlocks(String text) throws CertificateException {
         var blocks = new ArrayList<String>();
-        for (Matcher block = PEM_BLOCK.matcher(text); block.find(); ) {
-            if (block.group(1).equals("CERTIFICATE")) {
+        for (Matcher block = PEM_BLOCK_OR_FRAGMENT.matcher(text); block.find(); ) {
+            String label = block.group(1);
+            if ("CERTIFICATE".equals(label)) {
                 blocks.add(block.group(2).replaceAll("\\s", ""));
+            } else if (label == null || label.contains("CERTIFICATE")) {
+                long line = text.substring(0, block.start()).lines().count() + 1;
+                throw new CertificateException("line " + line + " is part of an incomplete, damaged, indented or unsupported block");
             }
         }
         return blocks;
@@ -113,7 +121,7 @@ final class Certificates {
             certificates.add((X509Certificate) CertificateFactory.getInstance("X.509").generateCertificate(der));
         }
         if (certificates.isEmpty()) {
-            throw new CertificateException("expected a block that starts with -----BEGIN CERTIFICATE-----");
+            throw new CertificateException("expected a block that starts with -----BEGIN CERTIFICATE-----, in UTF-8");
         }
         return certificates.toArray(new X509Certificate[0]);
     }

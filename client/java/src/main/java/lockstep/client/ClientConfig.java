@@ -1,12 +1,14 @@
 package lockstep.client;
 
 import java.io.IOException;
-import java.net.URI;
-import java.net.URISyntaxException;
+import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /**
  * Resolved connection settings. {@code ca}, {@code cert} and {@code key} are absolute paths or PEM text. {@code others} has the
@@ -16,6 +18,8 @@ record ClientConfig(
         List<String> endpoints, String cluster, String ca, String cert, String key, String password, String serverName,
         boolean onlyEndpoints, List<ConfigFiles.Cluster> others) {
     private static final long MAX_FILE_BYTES = 1 << 20;
+    private static final String BYTE_ORDER_MARK_AS_LATIN_1 = "\u00ef\u00bb\u00bf";
+    private static final Pattern ADDRESS = Pattern.compile("(?:\\[[\\w:.%-]+]|[\\w.-]+):(\\d{1,5})");
     private static final String DEFAULT_SERVER_NAME = "node.lockstep.internal";
 
     /** Returns the DNS name that server certificates must contain. It is also the TLS server name and the HTTP host. */
@@ -35,12 +39,9 @@ record ClientConfig(
     }
 
     static boolean isAddress(String address) {
-        try {
-            URI uri = new URI("https://" + address);
-            return address.equals(uri.getHost() + ":" + uri.getPort()) && uri.getPort() > 0 && uri.getPort() < 65536;
-        } catch (URISyntaxException invalid) {
-            return false;
-        }
+        Matcher match = ADDRESS.matcher(address);
+        int port = match.matches() ? Integer.parseInt(match.group(1)) : 0;
+        return port > 0 && port < 65536;
     }
 
     /** Validates an address from {@code source}. An empty host means this machine. */
@@ -48,8 +49,7 @@ record ClientConfig(
         String address = text.startsWith(":") ? "localhost" + text : text;
         if (!isAddress(address)) {
             String shown = text.contains("@") ? "an address with credentials" : "\"" + text + "\"";
-            String hint = text.contains("_") ? "Java does not allow underscores in host names" : "use host:port, such as 10.0.0.1:7411";
-            throw new ConfigException(source + ": " + shown + " is not valid: " + hint);
+            throw new ConfigException(source + ": " + shown + " is not valid: use host:port, such as 10.0.0.1:7411");
         }
         return address;
     }
@@ -58,9 +58,10 @@ record ClientConfig(
         return value.contains("-----BEGIN");
     }
 
-    /** Returns the contents of a setting that is either PEM text or a path. */
+    /** Returns the contents of a setting that is either PEM text or a path. The text around the blocks may be in any encoding. */
     static String readPem(String value) {
-        return value.isEmpty() || isPem(value) ? value : readFile(Path.of(value));
+        byte[] bytes = value.isEmpty() || isPem(value) ? value.getBytes(StandardCharsets.UTF_8) : readBytes(Path.of(value));
+        return new String(bytes, StandardCharsets.ISO_8859_1).replace(BYTE_ORDER_MARK_AS_LATIN_1, "");
     }
 
     static boolean isServerName(String name) {
@@ -68,12 +69,20 @@ record ClientConfig(
     }
 
     static String readFile(Path file) {
+        try {
+            return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(readBytes(file))).toString().replaceFirst("^\ufeff", "");
+        } catch (CharacterCodingException invalid) {
+            throw new ConfigException(file + " is not valid UTF-8: save it with that encoding");
+        }
+    }
+
+    private static byte[] readBytes(Path file) {
         try (var input = Files.newInputStream(file)) {
             byte[] bytes = input.readNBytes((int) MAX_FILE_BYTES + 1);
             if (bytes.length > MAX_FILE_BYTES) {
-                throw new ConfigException(file + " is too large for a configuration file");
+                throw new ConfigException(file + " is larger than 1 MiB: is it a configuration file?");
             }
-            return new String(bytes, StandardCharsets.UTF_8);
+            return bytes;
         } catch (IOException error) {
             throw new ConfigException("cannot read " + file + ": check the path and its permissions (" + error + ")");
         }

@@ -16,6 +16,10 @@ import org.yaml.snakeyaml.DumperOptions.ScalarStyle;
 import org.yaml.snakeyaml.Yaml;
 import org.yaml.snakeyaml.error.MarkedYAMLException;
 import org.yaml.snakeyaml.error.YAMLException;
+import org.yaml.snakeyaml.events.CollectionStartEvent;
+import org.yaml.snakeyaml.events.Event;
+import org.yaml.snakeyaml.events.NodeEvent;
+import org.yaml.snakeyaml.events.ScalarEvent;
 import org.yaml.snakeyaml.nodes.MappingNode;
 import org.yaml.snakeyaml.nodes.Node;
 import org.yaml.snakeyaml.nodes.NodeTuple;
@@ -35,12 +39,7 @@ final class ConfigFiles {
         }
 
         Entry newChild(Node position, Node value) {
-            var child = new Entry(file, position.getStartMark().getLine() + 1, value);
-            boolean isBlock = value instanceof ScalarNode scalar && BLOCK_STYLES.contains(scalar.getScalarStyle());
-            if (isBlock || value.getAnchor() != null || !value.getTag().startsWith(Tag.PREFIX)) {
-                throw child.newError("YAML anchors, tags and block scalars are not supported: write a plain or quoted value");
-            }
-            return child;
+            return new Entry(file, position.getStartMark().getLine() + 1, value);
         }
 
         String scalar() {
@@ -130,7 +129,9 @@ final class ConfigFiles {
     private void loadFile(Path file) {
         Node root;
         try {
-            root = new Yaml().compose(new StringReader(ClientConfig.readFile(file)));
+            String text = ClientConfig.readFile(file);
+            new Yaml().parse(new StringReader(text)).forEach(event -> checkSyntax(file, event));
+            root = new Yaml().compose(new StringReader(text));
         } catch (MarkedYAMLException invalid) {
             throw new Entry(file, invalid.getProblemMark().getLine() + 1, null).newError("invalid YAML: " + invalid.getProblem());
         } catch (YAMLException invalid) {
@@ -147,6 +148,28 @@ final class ConfigFiles {
         }
     }
 
+    /** Checks an event, because a node does not show whether its tag is explicit. */
+    private static void checkSyntax(Path file, Event event) {
+        boolean isUnsupported = switch (event) {
+            case NodeEvent node when node.getAnchor() != null -> true;
+            case ScalarEvent scalar -> scalar.getTag() != null || BLOCK_STYLES.contains(scalar.getScalarStyle());
+            case CollectionStartEvent collection -> collection.getTag() != null;
+            default -> false;
+        };
+        if (isUnsupported) {
+            throw new Entry(file, event.getStartMark().getLine() + 1, null)
+                    .newError("YAML anchors, tags and block scalars are not supported: write a plain or quoted value");
+        }
+    }
+
+    private static String parsePath(Entry option) {
+        String path = parseOption(option, value -> !ClientConfig.isPem(value) && !value.contains("\0"), "a file path");
+        if (path.startsWith("~")) {
+            throw option.newError("~ is not expanded: use an absolute path, or one relative to this file");
+        }
+        return option.file().resolveSibling(path).toString();
+    }
+
     private static Cluster parseCluster(String name, Entry entry) {
         Map<String, Entry> options = entry.mapping("endpoints", "ca", "cert", "key", "transport", "server-name", "only-endpoints");
         for (String required : List.of("endpoints", "ca", "cert", "key")) {
@@ -159,9 +182,7 @@ final class ConfigFiles {
         }
         List<String> endpoints = list.getValue().stream().map(node -> entry.newChild(node, node))
                 .map(item -> ClientConfig.parseAddress(item.scalar(), item.file() + ":" + item.line())).toList();
-        List<String> certificates = Stream.of("ca", "cert", "key")
-                .map(file -> parseOption(options.get(file), path -> !ClientConfig.isPem(path) && !path.contains("\0"), "a file path"))
-                .map(path -> entry.file().resolveSibling(path).toString()).toList();
+        List<String> certificates = Stream.of("ca", "cert", "key").map(options::get).map(ConfigFiles::parsePath).toList();
         parseOption(options.get("transport"), List.of("auto", "quic", "tcp")::contains, "auto, quic or tcp");
         return new Cluster(name, endpoints, certificates,
                 parseOption(options.get("server-name"), ClientConfig::isServerName, "a DNS name, such as locks.example.com"),

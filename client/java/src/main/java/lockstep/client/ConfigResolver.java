@@ -2,6 +2,7 @@ package lockstep.client;
 
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.security.cert.CertificateException;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -82,7 +83,7 @@ final class ConfigResolver {
     private static List<String> readCas(String pathOrPem) {
         try {
             return Certificates.findCertificateBlocks(ClientConfig.readPem(pathOrPem));
-        } catch (ConfigException unreadable) {
+        } catch (ConfigException | CertificateException unreadable) {
             return List.of();
         }
     }
