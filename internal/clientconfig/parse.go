@@ -157,7 +157,7 @@ func (p *fileParser) parseCluster(key string, name, value *yaml.Node) {
 				c.ServerName = p.parseString(key, value)
 				err = checkServerName(c.ServerName)
 			case optionOnlyEndpoints:
-				c.OnlyEndpoints = p.parseString(key, value)
+				c.OnlyEndpoints = strings.ToLower(p.parseString(key, value))
 				err = checkBoolean(c.OnlyEndpoints)
 			case optionTransport:
 				c.Transport = p.parseString(key, value)

@@ -58,7 +58,11 @@ func ParseYAMLDocument(name string, data []byte) (*yaml.Node, error) {
 		if errors.Is(err, io.EOF) {
 			return nil, nil
 		}
-		return nil, fmt.Errorf("%s is not valid YAML: %s", name, strings.TrimPrefix(err.Error(), "yaml: "))
+		hint := ""
+		if bytes.Contains(data, []byte("\n\t")) {
+			hint = "; indent with spaces, not tabs"
+		}
+		return nil, fmt.Errorf("%s is not valid YAML: %s%s", name, strings.TrimPrefix(err.Error(), "yaml: "), hint)
 	}
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%s has more than one document: only one YAML document per file is supported", name)

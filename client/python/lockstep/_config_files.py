@@ -126,9 +126,8 @@ def _parse_cluster(name: str, node: YamlNode, directory: str) -> ClusterConfig:
         if _parse_scalar(options[option]).startswith("~"):
             raise options[option].new_error("~ is not expanded: use an absolute path, or one relative to this file")
     files = [os.path.join(directory, _parse_scalar(options[option])) for option in required[1:]]
-    server_name, only_endpoints = (
-        _parse_scalar(options[option]) if option in options else "" for option in ("server-name", "only-endpoints")
-    )
+    server_name = _parse_scalar(options["server-name"]) if "server-name" in options else ""
+    only_endpoints = _parse_scalar(options["only-endpoints"]).lower() if "only-endpoints" in options else ""
     if not is_server_name(server_name):
         raise options["server-name"].new_error("expected a DNS name, such as locks.example.com")
     if only_endpoints not in ("", "true", "false"):

@@ -50,7 +50,8 @@ export class ConfigFiles {
   #loadFile(file: string): void {
     const lineCounter = new LineCounter();
     const locationOf = (offset: number) => `${file}:${lineCounter.linePos(offset).line}`;
-    const { contents, errors } = parseDocument(readConfigFile(file), { lineCounter, prettyErrors: false, stringKeys: true });
+    const text = readConfigFile(file).replace(/\r\n?/g, "\n"); // YAML treats a lone CR as a line break, but the library does not
+    const { contents, errors } = parseDocument(text, { lineCounter, prettyErrors: false, stringKeys: true });
     if (errors[0]) throw new ConfigError(`${locationOf(errors[0].pos[0])}: ${errors[0].message}`);
     const root = new YamlNode(contents, file, locationOf);
     const options = contents ? root.asMapping("default", "clusters") : undefined;
@@ -91,7 +92,8 @@ function parseCluster(name: string, entry: YamlNode, directory: string): Cluster
   const transport = options.get("transport");
   if (transport && !["auto", "quic", "tcp"].includes(transport.asScalar())) transport.fail("must be auto, quic or tcp");
   const certificates = ["ca", "cert", "key"].map((option) => parsePath(required(option), directory));
-  const [serverName = "", onlyEndpoints = ""] = ["server-name", "only-endpoints"].map((option) => options.get(option)?.asScalar());
+  const serverName = options.get("server-name")?.asScalar() ?? "";
+  const onlyEndpoints = options.get("only-endpoints")?.asScalar().toLowerCase() ?? "";
   if (!DNS_NAME.test(serverName)) required("server-name").fail("expected a DNS name, such as locks.example.com");
   if (!["", "true", "false"].includes(onlyEndpoints)) required("only-endpoints").fail("must be true or false");
   return { name, endpoints: required("endpoints").asAddresses(), certificates, serverName, onlyEndpoints };

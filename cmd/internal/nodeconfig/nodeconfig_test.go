@@ -103,6 +103,7 @@ func TestRejectsBadFiles(t *testing.T) {
 		{"no value", "node:\n", "node: has no value"},
 		{"list at the top", "- a\n", "expected `name: value`"},
 		{"not YAML", "node: [\n", "is not valid YAML"},
+		{"tab", "log:\n\tlevel: warn\n", "indent with spaces, not tabs"},
 		{"two documents", "node: a\n---\nnode: b\n", "more than one document"},
 		{"alias in a list", "cluster: &lead ann\noperators: [*lead]\n", "node.yaml:2: YAML aliases are not supported: replace *lead"},
 		{"alias as an address", "listen: &own h:1\nmembers: {n1: *own}\n", "node.yaml:2: YAML aliases"},
@@ -138,6 +139,13 @@ func TestValuesAreReadAsWritten(t *testing.T) {
 	assert.Equal(t, []string{"012", "no", "off"}, []string{l.NodeID, l.ClusterName, l.FederationName})
 	assert.EqualValues(t, 10, l.Backup.MaxBackups)
 	assert.Equal(t, filepath.Join(filepath.Dir(l.File), "~"), l.DataDir)
+}
+
+func TestBooleansIgnoreCase(t *testing.T) {
+	l, err := loadFromYAML(t, "redis: {plain: True, tls12: FALSE}\n")
+	require.NoError(t, err)
+	assert.True(t, l.Redis.AllowPlaintext)
+	assert.False(t, l.Redis.AllowTLS12)
 }
 
 func TestRejectsShellSyntaxInPaths(t *testing.T) {

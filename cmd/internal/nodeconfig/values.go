@@ -16,10 +16,10 @@ import (
 type boolFlag bool
 
 func (f *boolFlag) Set(s string) error {
-	if s != "true" && s != "false" {
+	if !strings.EqualFold(s, "true") && !strings.EqualFold(s, "false") {
 		return fmt.Errorf("%q is not a valid Boolean: use true or false", s)
 	}
-	*f = s == "true"
+	*f = boolFlag(strings.EqualFold(s, "true"))
 	return nil
 }
 func (f *boolFlag) String() string { return strconv.FormatBool(bool(*f)) }

@@ -7,6 +7,7 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
@@ -186,7 +187,8 @@ final class ConfigFiles {
         parseOption(options.get("transport"), List.of("auto", "quic", "tcp")::contains, "auto, quic or tcp");
         return new Cluster(name, endpoints, certificates,
                 parseOption(options.get("server-name"), ClientConfig::isServerName, "a DNS name, such as locks.example.com"),
-                parseOption(options.get("only-endpoints"), List.of("true", "false")::contains, "true or false"));
+                parseOption(options.get("only-endpoints"), value -> value.matches("(?i)true|false"), "true or false")
+                        .toLowerCase(Locale.ROOT));
     }
 
     /** Returns an empty string if the option is missing. */
