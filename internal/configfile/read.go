@@ -14,12 +14,17 @@ import (
 
 const maxFileBytes = 1 << 20
 
-// Read returns the contents of a file, which must not exceed 1 MiB. Permission errors include the
-// owner of the inaccessible file or directory.
-func Read(name string) ([]byte, error) {
+// Open is like os.Open, but permission errors include the owner of the inaccessible file or directory.
+func Open(name string) (*os.File, error) {
 	file, err := os.Open(name)
+	return file, annotatePermissionError(name, err)
+}
+
+// Read opens a file with Open and returns its contents, which must not exceed 1 MiB.
+func Read(name string) ([]byte, error) {
+	file, err := Open(name)
 	if err != nil {
-		return nil, annotatePermissionError(name, err)
+		return nil, err
 	}
 	defer file.Close()
 	data, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1))

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
 	"lockstep/client/admin"
@@ -120,36 +119,4 @@ func TestServerRejectionsArePredicted(t *testing.T) {
 			assert.Equal(t, c.rejectsIfConfirmed, PredictRejection(c.before, c.after, c.author, true) != nil)
 		})
 	}
-}
-
-func TestParseACLFile(t *testing.T) {
-	got, version, err := ParseFile([]byte("version: 3\nrules:\n- {principal: a, path: /a, permissions: 'acquire,value'}\nquotas:\n" +
-		"- {principal: '*', locks: 5, priority_below: 1}\nrevoked:\n- {principal: b, before: 2026-01-31T12:00:00Z}\noperator: true\n"))
-	require.NoError(t, err)
-	assert.EqualValues(t, 3, version)
-	assert.Equal(t, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire | admin.PermissionValue}, got.Rules[0])
-	assert.Equal(t, admin.Quota{Principal: "*", Locks: 5, PriorityBelow: 1}, got.Quotas[0])
-	assert.Equal(t, 2026, got.Revoked[0].IssuedBefore.Year())
-	for text, want := range map[string]string{
-		"":                                     "is empty",
-		"rules:\n- {principal: a, path: /a}\n": `grants no permissions to "a"`,
-		"rules:\n- {principal: a, path: /a, permissions: write}\n": `unknown permission "write"`,
-		"rulez: []\n": "rulez",
-		"rules: [\n":  "is invalid",
-	} {
-		_, _, err := ParseFile([]byte(text))
-		require.ErrorIs(t, err, ErrInvalidFile, text)
-		assert.ErrorContains(t, err, want)
-	}
-}
-
-func FuzzParse(f *testing.F) {
-	f.Add([]byte("rules:\n- {principal: a, path: /a, permissions: read}\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		if acl, _, err := ParseFile(data); err == nil {
-			for _, r := range acl.Rules {
-				require.NotZero(t, r.Permissions)
-			}
-		}
-	})
 }

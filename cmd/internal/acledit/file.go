@@ -1,16 +1,21 @@
 package acledit
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
+	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"lockstep/client/admin"
+	"lockstep/engine/authz"
+	"lockstep/internal/configfile"
 )
+
+// MaxFileBytes is the maximum size of an ACL file. It allows for an export with a full list of revocations.
+const MaxFileBytes = 16 << 20
 
 // ErrInvalidFile is wrapped by all errors about an unusable ACL file.
 var ErrInvalidFile = errors.New("the ACL file")
@@ -25,15 +30,27 @@ type aclFile struct {
 	Operator  bool
 }
 
+// integerFields lists the keys of aclFile, at any depth, whose values are integers.
+var integerFields = []string{"version", "sessions", "locks", "waiters", "watches", "requests", "priority_below", "limiters", "runs"}
+
 // ParseFile parses the output of `lockstep acl -o yaml` or -o json. version is 0 if the file omits it.
 func ParseFile(data []byte) (acl admin.ACL, version uint64, err error) {
-	decoder := yaml.NewDecoder(bytes.NewReader(data))
-	decoder.KnownFields(true)
-	var f aclFile
-	if err := decoder.Decode(&f); errors.Is(err, io.EOF) {
+	if len(data) > MaxFileBytes {
+		return acl, 0, fmt.Errorf("%w is larger than %d MiB", ErrInvalidFile, MaxFileBytes>>20)
+	}
+	root, err := configfile.ParseYAMLDocument("", data)
+	if err != nil {
+		return acl, 0, fmt.Errorf("%w%w", ErrInvalidFile, err) // err continues the sentence
+	}
+	if root == nil || isNull(root) {
 		return acl, 0, fmt.Errorf("%w is empty: add rules in the format of \"lockstep acl -o yaml\"", ErrInvalidFile)
-	} else if err != nil {
-		return acl, 0, fmt.Errorf("%w is invalid: %s", ErrInvalidFile, strings.TrimPrefix(err.Error(), "yaml: "))
+	}
+	if err := normalizeValues(root); err != nil {
+		return acl, 0, newInvalidFileError(err)
+	}
+	var f aclFile
+	if err := root.Load(&f, yaml.WithKnownFields()); err != nil {
+		return acl, 0, newInvalidFileError(err)
 	}
 	acl = admin.ACL{Rules: f.Rules, Quotas: f.Quotas, Revoked: f.Revoked}
 	for _, r := range acl.Rules {
@@ -42,5 +59,48 @@ func ParseFile(data []byte) (acl admin.ACL, version uint64, err error) {
 				r.Principal, r.Path)
 		}
 	}
+	if max(len(acl.Rules), len(acl.Quotas)) > authz.MaxEntries { // comparing it with the current ACL would be slow
+		return acl, 0, newInvalidFileError(ToAuthzList(acl).Validate(func(string) error { return nil }))
+	}
 	return acl, f.Version, nil
+}
+
+func newInvalidFileError(cause error) error {
+	return fmt.Errorf("%w is invalid: %s", ErrInvalidFile, strings.TrimPrefix(cause.Error(), "yaml: "))
+}
+
+func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
+
+// normalizeValues corrects or rejects the values under n that the YAML library would misread. It skips
+// empty list entries, and reads 010 as 8, 1.000 as 1, and a missing number as 0, which removes a quota.
+func normalizeValues(n *yaml.Node) (err error) {
+	for i, child := range n.Content {
+		switch {
+		case n.Kind == yaml.SequenceNode && isNull(child):
+			err = fmt.Errorf("line %d: the list entry is empty", child.Line)
+		case n.Kind == yaml.MappingNode && i%2 == 1 && slices.Contains(integerFields, n.Content[i-1].Value):
+			n.Content[i], err = toDecimalNode(n.Content[i-1], child)
+		default:
+			err = normalizeValues(child)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// toDecimalNode returns a replacement for the value of an integer field. An explicit null is kept.
+func toDecimalNode(key, value *yaml.Node) (*yaml.Node, error) {
+	if value.Kind == yaml.AliasNode {
+		value = value.Alias
+	}
+	if isNull(value) && value.Value != "" {
+		return value, nil
+	}
+	n, err := strconv.ParseUint(strings.ReplaceAll(value.Value, "_", ""), 10, 64)
+	if err != nil {
+		return nil, fmt.Errorf("line %d: %s must be a whole number, such as 1000, not %.40q", key.Line, key.Value, value.Value)
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.FormatUint(n, 10), Line: value.Line, Column: value.Column}, nil
 }

@@ -262,12 +262,15 @@ A file with no rules gives every client access to every lock, and requires --yes
 
 // readACLFile reads an ACL from a file, or from standard input if name is "-".
 func readACLFile(name string) (list admin.ACL, version uint64, err error) {
-	var data []byte
-	if name == "-" {
-		data, err = io.ReadAll(os.Stdin)
-	} else {
-		data, err = configfile.Read(name)
+	in := os.Stdin
+	if name != "-" {
+		in, err = configfile.Open(name)
+		if err != nil {
+			return list, 0, fmt.Errorf("%w cannot be read: %w", acledit.ErrInvalidFile, err)
+		}
+		defer in.Close()
 	}
+	data, err := io.ReadAll(io.LimitReader(in, acledit.MaxFileBytes+1))
 	if err != nil {
 		return list, 0, fmt.Errorf("%w cannot be read: %w", acledit.ErrInvalidFile, err)
 	}
