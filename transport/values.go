@@ -13,6 +13,9 @@ import (
 // valid ACL has about 42,000 values.
 const MaxRequestProtoValues = 48 << 10
 
+// MaxRequestBytes is the maximum size of an encoded client request.
+const MaxRequestBytes = 1 << 20
+
 // DecodeRequest is like DecodeMessage for untrusted input. It rejects payloads with more than
 // MaxRequestProtoValues values.
 func DecodeRequest(payload []byte, m proto.Message) error {

@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 	"lockstep/internal/clientapi"
+	"lockstep/transport"
 )
 
 // Permissions is a set of permissions that apply to a path and its descendants.
@@ -158,12 +161,34 @@ func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, allowLock
 }
 
 func (a *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {
+	if err := checkACLSize(op, m); err != nil {
+		return err
+	}
 	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: m}}
 	})
 	_, err = expectResponse(op, f.GetDone(), err)
 	return err
+}
+
+// checkACLSize rejects a request that is too large for a node to decode. The node would close the stream
+// without knowing which request to fail, so the client would retry until it timed out.
+func checkACLSize(op string, m *lockstepv1.SetACL) error {
+	const headerAllowance = 256 // an upper bound on the bytes and fields around m
+	data, err := proto.Marshal(m)
+	if err != nil {
+		return &client.Error{Op: op, Err: client.ErrInvalid, Detail: err.Error()}
+	}
+	if len(data)+headerAllowance <= transport.MaxRequestBytes &&
+		transport.CountProtoValues(data, m.ProtoReflect().Descriptor())+headerAllowance <= transport.MaxRequestProtoValues {
+		return nil
+	}
+	acl := m.GetAcl()
+	return &client.Error{Op: op, Err: client.ErrInvalid, Detail: fmt.Sprintf(
+		"%d rules, %d quotas and %d revocations exceed the limit of %d bytes or %d fields per request: "+
+			"use patterns for principals, and add revocations in batches",
+		len(acl.GetRules()), len(acl.GetQuotas()), len(acl.GetRevoked()), transport.MaxRequestBytes, transport.MaxRequestProtoValues)}
 }
 
 // checkACLStrings returns an error if any string in the ACL is too long or is not valid UTF-8.

@@ -1,6 +1,8 @@
 package admin_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -83,6 +85,32 @@ func TestNamespaceAdminSetsOnlyItsOwnRules(t *testing.T) {
 		require.NoError(t, admin.InSession(session).SetRules(t.Context(), "/team", admin.RulePolicy(admin.PolicyPriority)))
 		for _, path := range []string{"/", "/other"} {
 			require.ErrorIs(t, admin.InSession(session).SetRules(t.Context(), path, admin.RulePolicy(admin.PolicyPriority)), client.ReasonForbidden)
+		}
+	})
+}
+
+func TestOversizedACLIsRejectedWithItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		defer c.Stop()
+		c.AwaitLeader()
+		ops, _ := c.Connect(t)
+		for _, test := range []struct {
+			ruleCount  int
+			path, want string
+		}{
+			{1025, "/a", "(1025, maximum 1024)"},
+			{12_200, "/a", "(12200, maximum 1024)"},
+			{15_000, "/a", "15000 rules, 0 quotas and 0 revocations exceed the limit"},
+			{3000, "/" + strings.Repeat("a", 400), "limit of 1048576 bytes"},
+		} {
+			var list admin.ACL
+			for i := range test.ruleCount {
+				list.Rules = append(list.Rules, admin.AccessRule{Principal: fmt.Sprint("p", i), Path: test.path, Permissions: admin.PermissionRead})
+			}
+			err := admin.New(ops).SetACL(t.Context(), list, 0, true)
+			require.ErrorIs(t, err, client.ErrInvalid)
+			assert.ErrorContains(t, err, test.want)
 		}
 	})
 }

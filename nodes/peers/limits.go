@@ -15,7 +15,7 @@ const (
 	MaxHelloBytes = 8 << 10
 	// MaxClientFrameBytes is the maximum size in bytes of a frame from a client, or from a node that
 	// relays a client's request.
-	MaxClientFrameBytes = 1 << 20
+	MaxClientFrameBytes = transport.MaxRequestBytes
 	// minPeerStreamLimit is the minimum stream limit for peer connections, which carry relayed client streams
 	// as well as internal traffic.
 	minPeerStreamLimit = 16 << 10
