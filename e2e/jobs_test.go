@@ -40,6 +40,8 @@ func TestShellJobs(t *testing.T) {
 		{"the latest runs last", testLatestDropsOlderRequest},
 		{"nesting is found without variables", testNestingDetectedWithoutEnv},
 		{"set rejects empty input", testSetRejectsEmptyInput},
+		{"get returns the exact bytes", testGetReturnsExactBytes},
+		{"endless input is rejected", testEndlessInputIsRejected},
 		{"empty lists have a time", testEmptyListsHaveTimestamp},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -294,4 +296,24 @@ func testSetRejectsEmptyInput(t *testing.T, c *harness.Cluster) {
 	assertJobExits(t, c, "echo precious | lockstep set /piped -", 0, "")
 	assertJobExits(t, c, "false | lockstep set /piped -", 64, `to clear it, run: lockstep set /piped ""`)
 	assertJobExits(t, c, "lockstep get /piped", 0, "precious")
+}
+
+func testGetReturnsExactBytes(t *testing.T, c *harness.Cluster) {
+	for _, value := range []string{`\000\377\r`, `text`, `line\n`, `lines\n\n`} {
+		assertJobExits(t, c, "printf '"+value+"' | lockstep set /exact - && "+
+			`[ "$(lockstep get /exact | od -b)" = "$(printf '`+value+`' | od -b)" ]`, 0, "")
+	}
+	assertJobExits(t, c, `lockstep set /exact 7; lockstep get /exact --follow | { read -r v && echo "line $v"; }`, 0, "line 7")
+}
+
+func testEndlessInputIsRejected(t *testing.T, c *harness.Cluster) {
+	for script, limit := range map[string]string{
+		"lockstep renew @/dev/zero":     "1 MiB",
+		"lockstep release @/dev/zero":   "1 MiB",
+		"lockstep acl load /dev/zero":   "16 MiB",
+		"yes | lockstep acl load -":     "16 MiB",
+		"yes | lockstep set /endless -": "at most 4096 bytes",
+	} {
+		assertJobExits(t, c, script, 64, limit)
+	}
 }

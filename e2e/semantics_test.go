@@ -76,10 +76,16 @@ func parseConsoleBlocks(text string) (all []consoleBlock) {
 	return all
 }
 
+// getValuePattern matches a command line that ends by printing a value.
+var getValuePattern = regexp.MustCompile(`lockstep get \S+$`)
+
 func (c consoleBlock) shellScript() string {
 	var b strings.Builder
 	for _, command := range c.commands {
 		fmt.Fprintf(&b, "echo '%s'\n%s\n", commandSeparator, command.commandLine)
+		if getValuePattern.MatchString(command.commandLine) && !strings.Contains(command.wantOutput, "has no value") {
+			b.WriteString("echo\n") // the pages show a terminal, where get ends the line
+		}
 	}
 	b.WriteString("wait\n")
 	return b.String()

@@ -64,8 +64,8 @@ func printValueChange(out cli.Output, format render.Format, path string, value *
 	case format != render.FormatTable:
 		return render.EncodeStreamItem(out.Stdout, format, valueOutput{Path: path, Value: value})
 	case value == nil:
-		return printValueData(out.Stdout, []byte("\n"))
+		return printValueLine(out.Stdout, []byte("\n"))
 	default:
-		return printValueData(out.Stdout, value.Data)
+		return printValueLine(out.Stdout, value.Data)
 	}
 }

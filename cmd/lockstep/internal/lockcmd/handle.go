@@ -73,7 +73,7 @@ func readLeaseHandle(out cli.Output, cmd *cobra.Command, args []string) (leaseHa
 			cmd.CommandPath(), leaseHandleEnvVar)
 	}
 	if file, ok := strings.CutPrefix(text, "@"); ok {
-		content, err := os.ReadFile(file)
+		content, err := configfile.Read(file)
 		if err != nil {
 			return leaseHandle{}, cli.Usagef("%s: %v", cmd.CommandPath(), err)
 		}

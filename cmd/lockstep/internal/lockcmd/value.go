@@ -45,7 +45,7 @@ func getCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"read", "kv", "cat"},
 		Short:      "Print the value stored with a lock",
 		Long: `Print the value stored at PATH. The lock does not need to be held. Use -o json to include the
-version.`,
+version. Pipes and files receive the exact bytes, with no newline added unless you use --follow.`,
 		Annotations: cmdline.FooterAnnotation(`Exit Codes:
   1   the lock has no value`),
 		Example: `  lockstep get /elections/scheduler
@@ -65,8 +65,10 @@ version.`,
 		switch {
 		case *flags.Format != render.FormatTable:
 			err = render.EncodeDocument(out.Stdout, *flags.Format, response)
+		case response.Value != nil && cli.IsTerminal(out.Stdout):
+			err = printValueLine(out.Stdout, response.Value.Data)
 		case response.Value != nil:
-			err = printValueData(out.Stdout, response.Value.Data)
+			_, err = out.Stdout.Write(response.Value.Data)
 		default:
 			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.SafeShellArg(args[0], "PATH"))
 		}
@@ -84,8 +86,8 @@ version.`,
 	return cmd
 }
 
-// printValueData writes the value, and a newline if it does not end with one.
-func printValueData(w io.Writer, data []byte) error {
+// printValueLine writes the value, and a newline if it does not end with one.
+func printValueLine(w io.Writer, data []byte) error {
 	if cli.IsTerminal(w) { // pipes and files receive the raw value
 		data = []byte(prose.EscapeMultiline(string(data)))
 	}
@@ -162,6 +164,9 @@ the fencing token is passed automatically.`,
 			data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValueBytes+1))
 			if err != nil {
 				return fmt.Errorf("reading the value: %w", err)
+			}
+			if len(data) > client.MaxValueBytes {
+				return cli.Usagef("lockstep set: standard input is too large: a value can have at most %d bytes", client.MaxValueBytes)
 			}
 			if len(data) == 0 { // the command that feeds the pipe has probably failed
 				return cli.Usagef(`lockstep set: standard input is empty, so the value was not changed; to clear it, run: lockstep set %s ""`,
