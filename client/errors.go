@@ -102,7 +102,7 @@ const (
 // Reasons reported with [ErrUnavailable].
 const (
 	// ReasonLimit means that a server limit or quota was reached. Error.Limit identifies the limit, and
-	// Error.RetryAfter suggests when to retry.
+	// Error.RetryAfter suggests when to retry, or is 0 if waiting does not help.
 	ReasonLimit Reason = "limit reached"
 	// ReasonCircuitOpen means that the call failed without being sent because the cluster is known to be
 	// down. The circuit breaker applies to lock requests, new sessions and linearizable reads whose wait

@@ -161,10 +161,7 @@ func (x codec) rejected(a *Rejected) codec {
 	if a.Reason.hasCustomDetail() {
 		return x.string(&a.Detail)
 	}
-	if !x.isEncoding() {
-		a.Detail = rejectionDetail(a.Reason, a.Cause)
-	}
-	return x
+	return x // restoreSession derives the standard message
 }
 
 func (x codec) rejectionCause(c *Cause) codec {

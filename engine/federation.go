@@ -80,7 +80,8 @@ func (v *FilteredView) CheckReadRoute(prefix string) *Rejected {
 }
 
 func newRouteRejection(reason Reason, cause Cause, retryAfter time.Duration) *Rejected {
-	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, RetryAfter: retryAfter}
+	detail := Limits{}.rejectionDetail(reason, cause) // routing messages mention no limit
+	return &Rejected{Reason: reason, Detail: detail, Cause: cause, RetryAfter: retryAfter}
 }
 
 func (st *state) checkPathServed(path string) *Rejected {

@@ -301,7 +301,8 @@ func rejectionReceipt(r *Rejected) requestReceipt {
 
 func (tx *applyContext) rejectFromReceipt(r requestReceipt) Result {
 	cause := Cause{EndReason: r.endReason, Permission: r.missingPermission, Quota: r.exceededQuota, Limit: r.limitName, Path: r.path}
-	return &Rejected{Reason: r.rejectReason, Detail: leaseRejectionDetail(r.rejectReason, cause), Cause: cause, Position: tx.position()}
+	detail := tx.replicatedState.limits.leaseRejectionDetail(r.rejectReason, cause)
+	return &Rejected{Reason: r.rejectReason, Detail: detail, Cause: cause, Position: tx.position()}
 }
 
 // replayRejection replays a cached rejection. The original cause may no longer apply, so the message

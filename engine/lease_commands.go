@@ -133,7 +133,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	}
 	if rejected, ok := result.(*Rejected); ok {
 		e.endLease(s, rejectionReceipt(rejected))
-		rejected.Detail = leaseRejectionDetail(rejected.Reason, rejected.Cause)
+		rejected.Detail = e.limits.leaseRejectionDetail(rejected.Reason, rejected.Cause)
 		return rejected
 	}
 	return e.claimLease(s, c)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 	"time"
@@ -61,6 +62,9 @@ func (f *engineFixture) requireLimitRejection(limit string, r Result) {
 	assert.Equal(f, limit, rejected.Limit)
 	assert.Equal(f, DefaultRetryAfter, rejected.RetryAfter)
 	assert.Contains(f, rejected.Detail, limit)
+	if limit != limitLeaseWork {
+		assert.Regexp(f, `has been reached \(.*\d.*\): `, rejected.Detail)
+	}
 }
 
 func (f *engineFixture) requireInvalid(what string, r Result) {
@@ -439,4 +443,16 @@ func TestRequeueingIsPaced(t *testing.T) {
 		tr.requireAccepted(tr.applyAt(time.Duration(due), &Tick{Term: 1}))
 	}
 	require.InDelta(t, n*(workPerRequest+2)/intervalRequeueBudget, steps, 3)
+}
+
+func TestCachedRejectionNamesLimitAfterRestore(t *testing.T) {
+	tr := newEngineFixture(t, func(l *Limits) { l.Locks = 1 })
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive}))
+	request := &Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/b", Mode: Exclusive}
+	first := tr.apply(request)
+	require.Contains(t, first.(*Rejected).Detail, "the limit on locks has been reached (maximum 1)")
+	var err error
+	tr.Engine, err = Restore(bytes.NewReader(encodeSnapshot(t, tr.Engine)), Config{})
+	require.NoError(t, err)
+	assert.Equal(t, first, tr.apply(request))
 }

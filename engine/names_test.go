@@ -40,11 +40,11 @@ func TestEveryEnumValueHasAName(t *testing.T) {
 			continue
 		}
 		check("reason ", r.String())
-		check("detail ", strings.ReplaceAll(rejectionDetail(r, Cause{Limit: "x"}), "unknown ", ""))
+		check("detail ", strings.ReplaceAll(DefaultLimits().rejectionDetail(r, Cause{Limit: "x"}), "unknown ", ""))
 	}
 	assert.Equal(t, "unknown 0", CommandKind(0).String())
 	assert.Equal(t, "unknown 99", Reason(99).String())
-	assert.Equal(t, "rejected", rejectionDetail(99, Cause{}))
+	assert.Equal(t, "rejected", DefaultLimits().rejectionDetail(99, Cause{}))
 }
 
 func TestPositionsAreOrdered(t *testing.T) {

@@ -3,37 +3,9 @@ package engine
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"lockstep/api/routes"
 	"lockstep/internal/testprobe"
-)
-
-// Limit names for Rejected.Limit. They are stored with cached responses, so changing one changes
-// snapshots and digests.
-const (
-	limitSessions              = "sessions"
-	limitLocks                 = "locks"
-	limitMemory                = "memory for locks and waiting requests"
-	limitQueueSlots            = "locks per request (including ancestors)"
-	limitRequestsPerLock       = "requests per lock"
-	limitLocksPerSession       = "locks held per session"
-	limitWaitsPerSession       = "waits per session"
-	limitWaitingLeases         = "waiting leases per principal"
-	limitLeaseWork             = "simultaneous extensions and releases per principal"
-	limitHoldCount             = "acquisitions per grant"
-	limitValueBytes            = "bytes of values"
-	limitHierarchyChangeValues = "values affected by a hierarchy change"
-	limitPriority              = "priority"
-	limitRules                 = "paths with custom rules"
-
-	limitSessionWaitsPerLock = "waits per session for one lock"
-
-	limitLimiters      = "rate limiters"
-	limitKeyedLimiters = "rate limiters with keys"
-	limitRateReceipts  = "recent rate limit requests"
-	limitRateWaiters   = "rate limit waiters"
-	limitRuns          = "run records"
 )
 
 // reject returns a rejection with the standard message for reason.
@@ -42,7 +14,7 @@ func (tx *applyContext) reject(reason Reason) *Rejected {
 }
 
 func (tx *applyContext) rejectWithCause(reason Reason, cause Cause) *Rejected {
-	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, Position: tx.position()}
+	return &Rejected{Reason: reason, Detail: tx.replicatedState.limits.rejectionDetail(reason, cause), Cause: cause, Position: tx.position()}
 }
 
 // hasCustomDetail reports whether rejections with this reason carry a free-form Detail. The text cannot be
@@ -63,7 +35,7 @@ func (tx *applyContext) rejectExhausted(limit string) *Rejected {
 }
 
 // leaseRejectionDetail is like rejectionDetail, but avoids terms that do not apply to leases, such as owners.
-func leaseRejectionDetail(reason Reason, c Cause) string {
+func (l Limits) leaseRejectionDetail(reason Reason, c Cause) string {
 	switch {
 	case reason == ReasonNotHolder:
 		return "the lease does not hold this lock with this token: use the path and token from the acquire response"
@@ -73,16 +45,14 @@ func leaseRejectionDetail(reason Reason, c Cause) string {
 		return "waiting for this lock would cause a deadlock: try again later"
 	case reason == ReasonLeaseEnded && c.EndReason == EndBroken:
 		return "an operator broke the lease or restored the cluster (see `lockstep history`): stop the protected work and release the lease"
-	case c.Limit == limitLeaseWork:
-		return "too many locks are being extended or released at the same time, so the lease was not changed: retry the request"
 	default:
-		return rejectionDetail(reason, c)
+		return l.rejectionDetail(reason, c)
 	}
 }
 
-// rejectionDetail returns the standard message for a rejection. The message is derived from the reason and the
-// cause rather than stored, so rewording it does not change the digest.
-func rejectionDetail(reason Reason, c Cause) string {
+// rejectionDetail returns the standard message for a rejection. The message is derived from the reason, the
+// cause and the limits rather than stored, so rewording it does not change the digest.
+func (l Limits) rejectionDetail(reason Reason, c Cause) string {
 	switch reason {
 	case ReasonSessionUnknown:
 		return "session not found (it may have expired): open a new session"
@@ -107,10 +77,7 @@ func rejectionDetail(reason Reason, c Cause) string {
 	case ReasonAlreadyWaiting:
 		return "the owner is already waiting for a lock: use a separate owner, or acquire both locks in one request"
 	case ReasonResourceExhausted:
-		if c.Limit == limitQueueSlots {
-			return "too many locks in one request, counting their ancestors: request fewer locks at a time"
-		}
-		return "the limit on " + c.Limit + " has been reached: " + limitAdvice(c.Limit, "try again later")
+		return l.limitReachedDetail(c.Limit)
 	case ReasonInvalid:
 		return "invalid request"
 	case ReasonStaleTerm:
@@ -149,7 +116,7 @@ func rejectionDetail(reason Reason, c Cause) string {
 		return fmt.Sprintf("this principal may not use a priority of %d or more: lower the priority, or ask an operator for access", c.Quota)
 	case ReasonQuota:
 		return fmt.Sprintf("the quota on %s (%d) has been reached: %s, or ask an operator to raise the quota",
-			c.Limit, c.Quota, limitAdvice(c.Limit, "release some"))
+			c.Limit, c.Quota, quotaAdvice(c.Limit))
 	case ReasonMoved:
 		return "cluster " + c.Cluster + " owns the path: send the request there"
 	case ReasonMoving:
@@ -183,18 +150,5 @@ func rejectionDetail(reason Reason, c Cause) string {
 		return "run attempt not found: it never started, was deleted, or was replaced by a later attempt"
 	default:
 		return "rejected"
-	}
-}
-
-// limitAdvice returns advice for a caller that has reached a limit. It falls back to the given advice
-// unless the limit is on run records or rate limiters.
-func limitAdvice(limit, fallback string) string {
-	switch {
-	case strings.HasPrefix(limit, limitRuns):
-		return "delete the history of retired jobs with `lockstep runs prune PATH`"
-	case strings.HasPrefix(limit, limitLimiters):
-		return "wait for existing limiters to refill"
-	default:
-		return fallback
 	}
 }

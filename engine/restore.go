@@ -168,6 +168,9 @@ func (rs snapshotRestorer) restoreSession(data []byte, sum uint64) error {
 	memory := len(s.waitOutcomes) * waitOutcomeBytes
 	for i := range s.cachedResponses {
 		memory += responseBytes(s.cachedResponses[i].result)
+		if r, ok := s.cachedResponses[i].result.(*Rejected); ok && !r.Reason.hasCustomDetail() {
+			r.Detail = rs.limits.rejectionDetail(r.Reason, r.Cause)
+		}
 	}
 	rs.chargeResponseBytes(s, memory)
 	s.client = rs.internClient(s.client)

@@ -581,7 +581,7 @@ const (
 	ReasonConversionRequired Reason = 11
 	// ReasonAlreadyWaiting: The owner is already waiting for a lock.
 	ReasonAlreadyWaiting Reason = 12
-	// ReasonResourceExhausted: A limit was reached. Retry later.
+	// ReasonResourceExhausted: A limit was reached. See Rejection.detail for the fix.
 	ReasonResourceExhausted Reason = 13
 	// ReasonInvalid: The request is invalid. See Rejection.detail for the cause.
 	ReasonInvalid Reason = 14

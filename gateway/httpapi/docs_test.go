@@ -51,7 +51,7 @@ var reasonDocs = map[string]string{
 	"lock_order":            "The namespace requires locks to be acquired in path order. Release your locks and acquire them in order.",
 	"permits_mismatch":      "The path is in use with a different lock type or semaphore size. Use the same settings in all clients.",
 	"quota":                 "A quota has been reached. Reduce usage, or ask an operator to raise the quota.",
-	"resource_exhausted":    "A cluster limit has been reached. Check `lockstep status --capacity`, and try again later.",
+	"resource_exhausted":    "The cluster limit in the message was reached. Retry only if `Retry-After` is set, with a new secret.",
 	"revoked":               "The lock is being revoked. Stop the work and release the lock.",
 	"route_conflict":        "The routing change is not allowed in the current state. Check `lockstep routes`.",
 	"run_active":            "The job has a run in progress. Wait for it to finish.",

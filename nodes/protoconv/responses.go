@@ -40,6 +40,9 @@ func postProcessToLeased(m *lockstepv1.Leased, r *engine.Leased) {
 
 func postProcessToRejection(m *lockstepv1.Rejection, r *engine.Rejected) {
 	m.Permission = r.Permission.String()
+	if r.NeedsAction() {
+		m.RetryAfterNs = 0
+	}
 	// The engine cannot name the lock, because the caller may not be allowed to read its path. Other reasons
 	// keep their text, which says how to recover.
 	if r.Reason == engine.ReasonHeld && r.Holder != nil {

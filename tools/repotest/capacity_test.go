@@ -96,7 +96,7 @@ func TestEveryLimitHasACapacityEntry(t *testing.T) {
 			case *ast.ValueSpec:
 				if first := n.Names[0].Name; strings.HasPrefix(first, "err") && len(n.Values) > 0 {
 					function = first
-				} else if name == "engine/reject.go" && strings.HasPrefix(first, "limit") {
+				} else if name == "engine/reject_limits.go" && strings.HasPrefix(first, "limit") {
 					checks[first] = true
 				}
 				if path.Dir(name) == "api/capacity" && len(n.Values) == 1 && strings.HasPrefix(types.ExprString(n.Values[0]), "newLimit(") {

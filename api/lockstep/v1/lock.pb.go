@@ -584,7 +584,7 @@ const (
 	Reason_REASON_CONVERSION_REQUIRED Reason = 11
 	// The owner is already waiting for a lock.
 	Reason_REASON_ALREADY_WAITING Reason = 12
-	// A limit was reached. Retry later.
+	// A limit was reached. See Rejection.detail for the fix.
 	Reason_REASON_RESOURCE_EXHAUSTED Reason = 13
 	// The request is invalid. See Rejection.detail for the cause.
 	Reason_REASON_INVALID Reason = 14
