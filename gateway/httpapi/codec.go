@@ -135,6 +135,9 @@ func (r *rawRequest) decode(m proto.Message) (err error) {
 	if r.isFrame {
 		return invalidf("malformed frame: %.200s", cause)
 	}
+	if rangeErr := explainInvalidInteger(cause); rangeErr != nil {
+		return rangeErr
+	}
 	fields := m.ProtoReflect().Descriptor().Fields()
 	names := make([]string, fields.Len())
 	for i := range names {

@@ -72,7 +72,7 @@ func (c *apiCall) buildLeaseRequest(m *lockstepv1.LeaseServiceAcquireRequest) (*
 	case m.GetPermits() > 0 && m.GetTotalPermits() == 0:
 		return nil, invalidf("permits requires the semaphore size: add `totalPermits`")
 	case m.GetWaitMs() < -1:
-		return nil, invalidf("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
+		return nil, newOutOfRangeError("waitMs", m.GetWaitMs())
 	case !m.GetUntilReleased():
 		hold = cmp.Or(hold, defaultLeaseTTL)
 	}
@@ -125,7 +125,7 @@ func parseTTL(ttlMs *uint32) (time.Duration, error) {
 	}
 	hold := time.Duration(*ttlMs) * time.Millisecond
 	if hold < engine.MinHold || hold > engine.MaxHold {
-		return 0, invalidf("invalid ttlMs %d: must be between 1 and %d", *ttlMs, engine.MaxHold.Milliseconds())
+		return 0, newOutOfRangeError("ttlMs", *ttlMs)
 	}
 	return hold, nil
 }

@@ -46,7 +46,7 @@ func (c *apiCall) buildPermitsRequest(m *lockstepv1.RateLimitServiceTakeRequest)
 	case (m.GetPoll() || m.GetWithdraw()) && m.GetRequestId() == "" && c.header.Get(idempotencyKeyHeader) == "":
 		return nil, invalidf("poll and withdraw require a request ID: add `requestId`")
 	case m.GetWaitMs() < -1:
-		return nil, invalidf("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
+		return nil, newOutOfRangeError("waitMs", m.GetWaitMs())
 	}
 	request := &lockstepv1.TakePermits{RequestId: id, WaitNs: max(-1, int64(m.GetWaitMs())*1e6), Withdraw: m.GetWithdraw(), Peek: m.GetPeek()}
 	first := []*lockstepv1.RateLimitServiceTakeRequest_Limit{

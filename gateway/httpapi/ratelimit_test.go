@@ -53,17 +53,18 @@ func TestGatewayWaitsForPermits(t *testing.T) {
 func TestInvalidRateLimits(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		for fields, message := range map[string]string{
-			`"periodMs":1`:                          "invalid rate 0",
-			`"rate":1`:                              "invalid periodMs 0",
-			`"rate":1e16,"periodMs":1`:              "invalid rate",
-			`"rate":1,"periodMs":18446744073711`:    "invalid periodMs",
-			`"rate":1,"periodMs":1,"cost":0`:        "invalid cost 0",
-			`"rate":1,"periodMs":1,"cost":-1`:       "malformed",
-			`"rate":1,"periodMs":1,"cost":2`:        "invalid cost 2",
-			`"rate":1,"periodMs":1,"burst":0`:       "invalid burst 0",
-			`"rate":1,"periodMs":1,"burst":1e15`:    "to refill",
-			`"rate":1,"periodMs":1,"poll":true`:     "requestId",
-			`"rate":1,"periodMs":1,"requestId":"1"`: "random bytes",
+			`"periodMs":1`:                              "invalid rate 0",
+			`"rate":1`:                                  "invalid periodMs 0",
+			`"rate":1e16,"periodMs":1`:                  "invalid rate",
+			`"rate":1,"periodMs":18446744073711`:        "invalid periodMs",
+			`"rate":1,"periodMs":1,"cost":0`:            "invalid cost 0",
+			`"rate":1,"periodMs":1,"cost":-1`:           "invalid cost -1: must be an integer between 0 and",
+			`"rate":1,"periodMs":1,"waitMs":2592000000`: "between 0 and 2147483647",
+			`"rate":1,"periodMs":1,"cost":2`:            "invalid cost 2",
+			`"rate":1,"periodMs":1,"burst":0`:           "invalid burst 0",
+			`"rate":1,"periodMs":1,"burst":1e15`:        "to refill",
+			`"rate":1,"periodMs":1,"poll":true`:         "requestId",
+			`"rate":1,"periodMs":1,"requestId":"1"`:     "random bytes",
 		} {
 			require.Contains(t, b.newClient("a", "n1").mustPost("400 invalid", "RateLimit/Take", `{"path":"/x",%s}`, fields).body, message)
 		}

@@ -32,7 +32,7 @@ type LeaseServiceAcquireRequest struct {
 	// If true, the lease never expires. It is held until it is released or revoked.
 	UntilReleased bool `protobuf:"varint,3,opt,name=until_released,json=untilReleased,proto3" json:"until_released,omitempty"`
 	// How long to wait for the lock, in milliseconds. Use 0 to fail immediately, or -1 to wait until
-	// the caller disconnects.
+	// the caller disconnects. The maximum is 2147483647 (24.8 days).
 	WaitMs int32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// A random string of 16 to 256 bytes. Use a new secret for each acquisition. If empty, the node
 	// derives one from the Idempotency-Key header or generates one.
