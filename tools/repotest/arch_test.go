@@ -141,7 +141,9 @@ var importRules = []importRule{
 
 	{"cmd", nil, ""},
 	{"cmd/internal", []string{}, "all binaries link these helpers"},
-	{"cmd/internal/acledit", []string{"api/lockpath", "client/...", "engine/...", "transport/password"}, "it edits ACLs, and prints nothing"},
+	{"cmd/internal/acledit", []string{
+		"api/lockpath", "client/...", "engine/...", "internal/configfile", "transport/password",
+	}, "it edits ACLs, and prints nothing"},
 	{"cmd/internal/backupfiles", []string{"api/...", "nodes/backup"}, "it keeps backups in files, and reaches no cluster"},
 	{"cmd/internal/clidoc", []string{"internal/docgen"}, "it only formats help text"},
 	{"cmd/internal/nodeconfig", []string{
