@@ -82,6 +82,7 @@ func UsesAPIMethod(path string) bool {
 		"ClusterService/GetStatus", "ClusterService/ListMembers",
 		"LockService/Explain", "LockService/GetWaitGraph", "LockService/ListDeadlocks", "LockService/ListHistory", "LockService/ListLocks",
 		"LockService/Revoke", "LockService/Watch",
+		"RateLimitService/ListLimiters", "RunService/ListJobs", "RunService/SearchRuns",
 		"SessionService/EndSession", "SessionService/ListSessions", "SessionService/OpenSession":
 		return true
 	default:

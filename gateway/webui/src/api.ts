@@ -9,6 +9,9 @@ interface StaleReadMethods {
   "LockService/ListLocks": [v1.ListLocksJson, v1.ListLocksResponseJson];
   "LockService/ListDeadlocks": [v1.ListDeadlocksJson, v1.ListDeadlocksResponseJson];
   "LockService/Explain": [v1.ExplainJson, v1.ExplainResponseJson];
+  "RateLimitService/ListLimiters": [v1.ListLimitersJson, v1.ListLimitersResponseJson];
+  "RunService/ListJobs": [v1.ListJobsJson, v1.ListJobsResponseJson];
+  "RunService/SearchRuns": [v1.SearchRunsJson, v1.SearchRunsResponseJson];
   "SessionService/ListSessions": [v1.ListSessionsJson, v1.ListSessionsResponseJson];
   "ClusterService/GetACL": [v1.GetACLJson, v1.GetACLResponseJson];
 }

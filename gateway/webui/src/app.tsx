@@ -13,6 +13,8 @@ import { ClusterView } from "./views/cluster";
 import { DeadlocksView } from "./views/deadlocks";
 import { EventsView } from "./views/events";
 import { GraphView } from "./views/graph";
+import { JobsView } from "./views/jobs";
+import { LimitersView } from "./views/limiters";
 import { LockView } from "./views/lock";
 import { LocksView } from "./views/locks";
 import { RoutesView, UnownedRangeNotice } from "./views/routes";
@@ -24,6 +26,8 @@ const views: { name: string; tab?: string; View: FunctionComponent<ViewProps> }[
   { name: "lock", View: LockView },
   { name: "graph", tab: "Graph", View: GraphView },
   { name: "deadlocks", tab: "Deadlocks", View: DeadlocksView },
+  { name: "jobs", tab: "Jobs", View: JobsView },
+  { name: "limiters", tab: "Limiters", View: LimitersView },
   { name: "sessions", tab: "Sessions", View: SessionsView },
   { name: "events", tab: "Events", View: EventsView },
   { name: "cluster", tab: "Cluster", View: ClusterView },

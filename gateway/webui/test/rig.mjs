@@ -20,6 +20,8 @@ export const views = (path) => [
   `lock?path=${encodeURIComponent(path)}`,
   "graph",
   "deadlocks",
+  "jobs",
+  "limiters",
   "sessions",
   "events",
   "cluster",

@@ -9,8 +9,12 @@ import { clusterColumn, mergeSorted } from "../results";
 import type { ViewProps } from "../route";
 import { formatClientName } from "../snapshot";
 import type * as v1 from "../v1";
+import { GrantRunOutcome, type GrantRuns, GrantRunsFailure, useGrantRuns } from "./runs";
 
 type ClusterEvent = v1.EventJson & { source: string };
+
+const endsGrant = (event: ClusterEvent) => event.kind === "EVENT_KIND_GRANT_ENDED" && Boolean(event.path);
+const grantOf = ({ source, path, token }: ClusterEvent) => ({ cluster: source, path, token });
 
 export function EventsView({ query }: ViewProps) {
   const prefix = normalizePrefix(query.prefix);
@@ -23,6 +27,7 @@ export function EventsView({ query }: ViewProps) {
   const owners = feeds.filter((feed) => feed.failure?.reason !== "moved");
   const relevant = owners.length ? owners : feeds;
   const events = paused ?? latestEvents(feeds);
+  const runs = useGrantRuns(events.filter(endsGrant).map(grantOf), 400);
   return (
     <>
       <Heading title="Live events" line={formatCommand("watch", prefix)} supportsStale={false} />
@@ -54,8 +59,9 @@ export function EventsView({ query }: ViewProps) {
           )}
         </>
       ))}
+      <GrantRunsFailure runs={runs} />
       {events.length ? (
-        <EventTable events={events} />
+        <EventTable events={events} runs={runs} />
       ) : (
         <EmptyState title={`No events yet${prefix === "/" ? "" : ` under ${prefix}`}`}>
           Events appear here as they happen, newest first.
@@ -105,14 +111,19 @@ function EventKindLabel({ event: { kind, reason } }: { event: v1.EventJson }) {
   return normalEndReasons.includes(reason) ? <>{text}</> : <Badge tone="warn">{text}</Badge>;
 }
 
-const EventTable = ({ events }: { events: ClusterEvent[] }) => (
+const EventTable = ({ events, runs }: { events: ClusterEvent[]; runs: GrantRuns }) => (
   <div class="events">
     <Table
       rows={events}
       keyOf={(event) => `${event.source} ${event.position?.index}.${event.position?.ordinal}`}
       columns={{
         Time: (event) => event.wallTimeNs && timeOfDay(nsToMs(event.wallTimeNs)),
-        Event: (event) => <EventKindLabel event={event} />,
+        Event: (event) => (
+          <>
+            <EventKindLabel event={event} />
+            {endsGrant(event) && <GrantRunOutcome runs={runs} grant={grantOf(event)} />}
+          </>
+        ),
         Lock: (event) => event.path && <LockLink path={event.path} />,
         ...clusterColumn((event: ClusterEvent) => event.source),
         Client: (event) => event.session && formatClientName(event),

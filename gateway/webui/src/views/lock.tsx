@@ -10,7 +10,9 @@ import { type ViewProps, viewUrl } from "../route";
 import { Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 import { loadWaitGraph } from "../wait-graph";
+import { PathLimiters } from "./limiters";
 import { actionLabel, type Revocation, type RevocationOutcome, RevokeDialog } from "./revoke";
+import { JobRuns } from "./runs";
 import { Timeline } from "./timeline";
 import { WaitTree } from "./tree";
 
@@ -65,6 +67,8 @@ function LockDetails({ data, snapshot, stale, path, onRevoke }: DetailsProps) {
       <MoreHolders explanation={data} />
       {data.waiters && <WaitQueue explanation={data} />}
       {(data.waiters || waitsFor) && <WaitChain key={waitsFor} api={snapshot.api} path={waitsFor ?? path} always={Boolean(waitsFor)} />}
+      <JobRuns api={snapshot.api} path={path} />
+      <PathLimiters api={snapshot.api} path={path} />
       <Timeline snapshot={snapshot} path={path} lock={data.lock ?? {}} />
       {snapshot.cluster && (
         <p class="muted">

@@ -5,6 +5,7 @@ import { Pager, pageSize, usePage } from "../paging";
 import { clusterColumn, Results, type Row } from "../results";
 import { urlWithQuery, type ViewProps, viewUrl } from "../route";
 import type * as v1 from "../v1";
+import { MatchingRecords } from "./jobs";
 
 type LockRow = Row<v1.LockJson>;
 
@@ -45,6 +46,7 @@ export function LocksView({ query }: ViewProps) {
           Showing locks held or requested by session {session}. <a href={urlWithQuery({ session: "" })}>Show all</a>
         </p>
       )}
+      {path && <MatchingRecords key={path} search={path} />}
       <Results polls={page.polls}>
         {(_, complete) => (
           <>

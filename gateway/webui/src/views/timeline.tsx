@@ -6,6 +6,7 @@ import { usePoll } from "../poll";
 import { formatProcessName, type Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 import { forcedWarning } from "./revoke";
+import { GrantRunOutcome, type GrantRuns, GrantRunsFailure, isFailedGrant, useGrantRuns } from "./runs";
 
 const maxLanes = 8;
 const maxRows = 5;
@@ -26,6 +27,8 @@ interface AuditRecord {
 }
 
 interface HoldPeriod {
+  cluster: string;
+  path: string;
   token?: string;
   client: string;
   startedAt: number;
@@ -69,7 +72,7 @@ function useHistory(snapshot: Snapshot, path: string, lock: v1.LockJson) {
 }
 
 /** pastHolds returns the completed holds, newest first. */
-function pastHolds(history: v1.HistoryJson = {}): HoldPeriod[] {
+function pastHolds(cluster: string, path: string, history: v1.HistoryJson = {}): HoldPeriod[] {
   const records = (history.records ?? []).map((record): AuditRecord => JSON.parse(fromBase64(record)));
   const beginnings = new Map(records.filter((r) => r.action === "granted" || r.action === "converted").map((r) => [r.token, r]));
   const revocations = new Map(records.filter((r) => r.action === "revoking" && r.actor).map((r) => [r.token, r]));
@@ -81,6 +84,8 @@ function pastHolds(history: v1.HistoryJson = {}): HoldPeriod[] {
       const to = Date.parse(end.time);
       const from = beginning ? Date.parse(beginning.time) : to - (end.held_ms ?? 0);
       return {
+        cluster,
+        path,
         token,
         client: end.client ?? beginning?.client ?? end.principal ?? "unknown",
         startedAt: from,
@@ -94,10 +99,13 @@ function pastHolds(history: v1.HistoryJson = {}): HoldPeriod[] {
 
 export function Timeline({ snapshot, path, lock }: { snapshot: Snapshot; path: string; lock: v1.LockJson }) {
   const { data, failure, upToDate } = useHistory(snapshot, path, lock);
-  const past = pastHolds(data);
+  const past = pastHolds(snapshot.cluster, path, data);
+  const runs = useGrantRuns(past, second / 2);
   const current = (snapshot.now ? (lock.holders ?? []) : [])
     .filter((grant) => !past.some((hold) => hold.token === grant.token))
     .map((grant) => ({
+      cluster: snapshot.cluster,
+      path,
       token: grant.token,
       client: snapshot.clientName(grant.session),
       startedAt: snapshot.toWallTime(grant.grantedAtNs),
@@ -117,8 +125,9 @@ export function Timeline({ snapshot, path, lock }: { snapshot: Snapshot; path: s
         </h2>
         <CopyableCommand line={formatCommand("history", path)} />
       </div>
-      {current.length + past.length > 0 && <TimelineLanes holds={[...current, ...past]} now={snapshot.now} />}
-      {past.length > 0 && <PastHoldsTable holds={past.slice(0, maxRows)} />}
+      {current.length + past.length > 0 && <TimelineLanes holds={[...current, ...past]} now={snapshot.now} runs={runs} />}
+      <GrantRunsFailure runs={runs} />
+      {past.length > 0 && <PastHoldsTable holds={past.slice(0, maxRows)} runs={runs} />}
       {!data && !failure && <p class="loading">Searching the audit log…</p>}
       <p class="muted">
         {failure && <>The audit log is not available. {renderMessage(failure.message)} </>}
@@ -142,7 +151,7 @@ function holdClassName({ endRecord }: HoldPeriod): string {
   return endActions[endRecord.action]?.lost ? "lost" : "released";
 }
 
-function TimelineLanes({ holds, now }: { holds: HoldPeriod[]; now: number }) {
+function TimelineLanes({ holds, now, runs }: { holds: HoldPeriod[]; now: number; runs: GrantRuns }) {
   const clients = [...new Set(holds.map((hold) => hold.client))];
   const lanes = clients.slice(0, maxLanes).sort();
   const shown = holds.filter((hold) => lanes.includes(hold.client));
@@ -159,7 +168,7 @@ function TimelineLanes({ holds, now }: { holds: HoldPeriod[]; now: number }) {
               .filter((hold) => hold.client === client)
               .map((hold) => (
                 <i
-                  class={holdClassName(hold)}
+                  class={isFailedGrant(runs, hold) ? "failed" : holdClassName(hold)}
                   style={{ right: percent(end - hold.endedAt), width: percent(hold.endedAt - hold.startedAt) }}
                   title={`token ${hold.token}: ${formatDuration(hold.endedAt - hold.startedAt)} from ${dateAndTime(hold.startedAt)}`}
                 />
@@ -174,12 +183,18 @@ function TimelineLanes({ holds, now }: { holds: HoldPeriod[]; now: number }) {
       </div>
       <figcaption>
         <i class="current" /> held <i class="released" /> released <i class="lost" /> lost
+        {shown.some((hold) => isFailedGrant(runs, hold)) && (
+          <>
+            {" "}
+            <i class="failed" /> run failed or unfinished
+          </>
+        )}
       </figcaption>
     </figure>
   );
 }
 
-const PastHoldsTable = ({ holds }: { holds: HoldPeriod[] }) => (
+const PastHoldsTable = ({ holds, runs }: { holds: HoldPeriod[]; runs: GrantRuns }) => (
   <Table
     rows={holds}
     keyOf={(hold) => hold.token}
@@ -191,14 +206,15 @@ const PastHoldsTable = ({ holds }: { holds: HoldPeriod[] }) => (
       ),
       Acquired: (hold) => dateAndTime(hold.startedAt),
       "Held for": (hold) => formatDuration(hold.endedAt - hold.startedAt),
-      Outcome: (hold) => <HoldOutcome {...hold} />,
+      Outcome: (hold) => <HoldOutcome hold={hold} runs={runs} />,
     }}
   />
 );
 
 const formatCause = (actor?: string, reason?: string) => [actor && `by ${actor}`, reason].filter(Boolean).join(": ");
 
-function HoldOutcome({ client, endRecord, revocation }: HoldPeriod) {
+function HoldOutcome({ hold, runs }: { hold: HoldPeriod; runs: GrantRuns }) {
+  const { client, endRecord, revocation } = hold;
   const { action, actor, reason, host } = endRecord!;
   const { label, lost } = endActions[action]!;
   // The actor of an expiry is the operator whose revocation was pending, who did not cause it.
@@ -212,6 +228,7 @@ function HoldOutcome({ client, endRecord, revocation }: HoldPeriod) {
       ) : (
         label
       )}
+      <GrantRunOutcome runs={runs} grant={hold} />
       {revocation && !(action === "revoked" && actor) && <p>after a revocation {formatCause(revocation.actor, revocation.reason)}</p>}
       {action === "broken" && <p class="muted">{forcedWarning(formatProcessName(client, host))}</p>}
     </>
