@@ -73,11 +73,11 @@ func readLeaseHandle(out cli.Output, cmd *cobra.Command, args []string) (leaseHa
 			cmd.CommandPath(), leaseHandleEnvVar)
 	}
 	if file, ok := strings.CutPrefix(text, "@"); ok {
-		content, err := configfile.Read(file)
+		content, err := configfile.ReadText(file)
 		if err != nil {
 			return leaseHandle{}, cli.Usagef("%s: %v", cmd.CommandPath(), err)
 		}
-		text = string(content)
+		text = content
 	}
 	return parseLeaseHandle(text)
 }

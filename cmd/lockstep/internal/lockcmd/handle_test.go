@@ -18,6 +18,7 @@ func TestHandleInArgumentsPrintsWarning(t *testing.T) {
 	h := leaseHandle{Paths: []string{"/a"}, Cluster: "dev", Secret: "0123456789abcdef", Tokens: []client.Token{7}}
 	file := filepath.Join(t.TempDir(), "handle")
 	require.NoError(t, writeSecretFile(file, h.String()+"\n"))
+	require.NoError(t, writeSecretFile(file+".txt", "\ufeff"+h.String()+"\r\n"))
 	for _, c := range []struct {
 		name, variable string
 		args           []string
@@ -25,6 +26,7 @@ func TestHandleInArgumentsPrintsWarning(t *testing.T) {
 	}{
 		{"in the arguments", "", []string{h.String()}, true},
 		{"in a file", "", []string{"@" + file}, false},
+		{"in a file with a BOM and CRLF", "", []string{"@" + file + ".txt"}, false},
 		{"in the environment", h.String(), nil, false},
 		{"in a file that the environment names", "@" + file, nil, false},
 	} {
