@@ -89,6 +89,10 @@ func (c *conn) executeTxn(calls []commandCall) (n int, err error) {
 		if round > 0 && c.server.clocks.Mono.Until(deadline) < serve.MinRetryInterval {
 			return n, errKeyContention
 		}
+		if t.mayUndoLaterCommand() {
+			c.sawOutage = true
+			return n, errMayBeStale
+		}
 		response, err := c.submitTxn(len(calls) == 1, deadline)
 		if errors.Is(err, errKeysMoving) && t.hasChanges() && t.hasUnconfirmedKeys() { // draining only blocks new keys, and this key may exist
 			response, err = c.sendRequest(t.buildRequest(false /* changes */), false /* changes */, deadline)
@@ -176,9 +180,10 @@ func (t *txn) sortKeys() {
 // the transaction was committed, it saves the states from before the commit.
 func (t *txn) recordKeyStates(response *lockstepv1.Keys) {
 	t.leaderConfirmedKeys = t.leaderConfirmedKeys[:0]
+	now := t.conn.server.clocks.Boot()
 	for i, m := range response.GetKeys() {
 		k := txnKey{path: t.keys[i].path, initialState: keyStateFromProto(m), isStateConfirmed: true}
-		t.conn.server.keyCache.put(t.conn.principal(), k.path, k.initialState, t.keys[i].initialState.token)
+		t.conn.server.keyCache.put(t.conn.principal(), k.path, k.initialState, t.keys[i].initialState.token, now)
 		if response.GetChanged() {
 			k.initialState = t.keys[i].initialState
 		} else {

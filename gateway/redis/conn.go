@@ -33,9 +33,9 @@ type conn struct {
 	server *Server
 	socket Conn
 	id     int64
-	// busySince is when the connection last went from idle to having input. It is not idle in the middle of a
-	// command or transaction. Both times are readings of clocks.Boot.
-	acceptedAt, busySince time.Duration
+	// idleSince is when the connection last began to wait for input, and busySince is when that input came. It is
+	// not idle in the middle of a command or transaction. All three times are readings of clocks.Boot.
+	acceptedAt, idleSince, busySince time.Duration
 	// readBuf holds the input that has not been executed yet. argBuf and callBuf are reused for parsing
 	// it.
 	readBuf []byte
@@ -63,11 +63,13 @@ type conn struct {
 	clientHost string
 	// libName and libVersion are set by CLIENT SETINFO.
 	libName, libVersion string
-	subscriptions       []subscription
-	selectedDB          int
-	multiState          multiState
-	txn                 txn
-	lockPolling         lockPollingState
+	// reconnectsWhenClosed is set if libName matches reconnectingLibraryPattern.
+	reconnectsWhenClosed atomic.Bool
+	subscriptions        []subscription
+	selectedDB           int
+	multiState           multiState
+	txn                  txn
+	lockPolling          lockPollingState
 	// discoveredMasterName is the name in the latest successful SENTINEL GET-MASTER-ADDR-BY-NAME.
 	discoveredMasterName string
 

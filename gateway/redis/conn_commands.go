@@ -90,6 +90,7 @@ func (c *conn) setLibraryInfo(attribute, value string) error {
 	switch {
 	case equalFold(attribute, "lib-name"):
 		c.libName = strings.Clone(value)
+		c.reconnectsWhenClosed.Store(reconnectingLibraryPattern.MatchString(value))
 	case equalFold(attribute, "lib-ver"):
 		c.libVersion = strings.Clone(value)
 	default:

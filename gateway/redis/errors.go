@@ -41,6 +41,7 @@ var (
 	// errUnknownOutcome and errNoLeader are the prefixes for requests that ran out of time.
 	errUnknownOutcome = classifiedErrorf(errClassUnavailable, "ERR the command may have taken effect, but no leader has confirmed it")
 	errNoLeader       = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed, try again")
+	errMayBeStale     = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed: a pause of this node may have delayed it")
 	// errKeysMoving and errKeysMoved must not start with MOVED or ASK, which clients treat as Redis
 	// Cluster redirects.
 	errKeysMoving = classifiedErrorf(errClassUnavailable, "LOADING the command was not executed")

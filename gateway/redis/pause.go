@@ -2,6 +2,8 @@ package redis
 
 import (
 	"math"
+	"regexp"
+	"slices"
 	"time"
 )
 
@@ -9,9 +11,13 @@ import (
 // then release a lock that its client has since acquired again through another node. A stopped process
 // finds such commands in its sockets. A frozen VM receives them later, when TCP retransmits them.
 //
-// After a pause, a connection that was already open is therefore closed if it was busy, or if it delivers
-// input during a quarantine that outlasts the retransmission. Idle connections stay open, because Jedis
-// only notices a closed connection when a command fails, and does not retry that command.
+// After a pause, the node would like to close every connection. But Jedis only notices that when a command
+// fails, and does not retry the command, so it would lose its next unlock. Idle connections of such clients
+// stay open under two rules:
+//
+//   - One that delivers input during a quarantine, which outlasts the first retransmission, is closed.
+//   - A retransmission can be lost too, so the first input after that may only change keys that are as the
+//     node knew them when the connection became idle. A lock that was acquired or extended since is safe.
 
 const (
 	pauseCheckInterval = time.Second
@@ -22,12 +28,14 @@ const (
 	// been waiting in the listener's backlog.
 	backlogDrainTime = time.Second
 	// quarantineStep is the unit in which the quarantine is counted, so that another stall uses up only one step.
-	// A step that exceeds maxQuarantineStep may have lost a retransmission, and restarts the quarantine.
-	quarantineStep    = 100 * time.Millisecond
-	maxQuarantineStep = 3 * quarantineStep
+	quarantineStep = 100 * time.Millisecond
 	// These are TCP's initial retransmission timeout (RFC 6298), and its maximum on Linux.
 	initialRetransmitTimeout, maxRetransmitTimeout = time.Second, 2 * time.Minute
 )
+
+// reconnectingLibraryPattern matches the names of libraries that replace a closed connection before they use it.
+// They are better off without a quarantine, in which each pooled connection would fail one command.
+var reconnectingLibraryPattern = regexp.MustCompile(`^(go-redis|redis-py|ioredis|node-redis|Lettuce|SE\.Redis)`)
 
 // quarantineAfter returns how long after a pause a command from that pause can arrive. TCP doubles its timeout
 // with every attempt, so it waits as long as all earlier attempts took, plus the first timeout. Linux
@@ -47,8 +55,8 @@ func (s *Server) monitorPauses() {
 	}
 }
 
-// runQuarantine returns when no more input from the pause is expected. Further stalls count as part of
-// the same pause, because the senders' timeouts keep growing.
+// runQuarantine returns when no more input from the pause is expected. Further pauses count as part of
+// the same one, because the senders' timeouts keep growing.
 func (s *Server) runQuarantine() {
 	s.logger.Warn("the process was paused; closing Redis connections whose commands may have timed out")
 	pausedAt := time.Duration(s.lastCheckAt.Load())
@@ -58,10 +66,8 @@ func (s *Server) runQuarantine() {
 		if s.sinceLastCheck(now) > pauseThreshold {
 			s.backlogDrainedAt.Store(math.MaxInt64)
 			s.quarantineEndedAt.Store(math.MaxInt64)
-			backlogLeft = backlogDrainTime
-		}
-		if s.sinceLastCheck(now) > maxQuarantineStep {
-			quarantineLeft = quarantineAfter(now - pausedAt)
+			backlogLeft, quarantineLeft = backlogDrainTime, quarantineAfter(now-pausedAt)
+			s.interruptReconnectingClients()
 		}
 		s.lastCheckAt.Store(int64(now))
 		if backlogLeft == 0 {
@@ -76,6 +82,16 @@ func (s *Server) runQuarantine() {
 			return
 		}
 		backlogLeft, quarantineLeft = backlogLeft-quarantineStep, quarantineLeft-quarantineStep
+	}
+}
+
+func (s *Server) interruptReconnectingClients() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if c.reconnectsWhenClosed.Load() {
+			c.interruptRead()
+		}
 	}
 }
 
@@ -95,12 +111,15 @@ func (c *conn) mayHaveStaleInput() bool {
 // readFreshInput is like readInput, but closes the connection if the input may be stale. It sends no error,
 // so that a client that is still waiting resends the command on a new connection, or at least discards this one.
 func (c *conn) readFreshInput() bool {
+	wasIdle := len(c.readBuf) == 0 && !c.multiState.inMulti && len(c.subscriptions) == 0
+	if wasIdle {
+		c.idleSince = c.server.clocks.Boot()
+	}
 	// A connection that was busy during the quarantine cannot tell when the input in its socket arrived.
 	if c.mayHaveStaleInput() {
 		c.closing = true
 		return false
 	}
-	wasIdle := len(c.readBuf) == 0 && !c.multiState.inMulti && len(c.subscriptions) == 0
 	if !c.readInput() {
 		return false
 	}
@@ -109,4 +128,16 @@ func (c *conn) readFreshInput() bool {
 	}
 	c.closing = c.mayHaveStaleInput()
 	return !c.closing
+}
+
+// mayUndoLaterCommand reports whether the transaction is the connection's first input since a pause, and
+// changes a key that may have been acquired or extended after the client sent it.
+func (t *txn) mayUndoLaterCommand() bool {
+	c := t.conn
+	if c.idleSince >= time.Duration(c.server.quarantineEndedAt.Load()) || c.acceptedAt >= time.Duration(c.server.backlogDrainedAt.Load()) {
+		return false
+	}
+	return slices.ContainsFunc(t.keys, func(k txnKey) bool {
+		return k.netChange != 0 && k.initialState.token != 0 && !c.server.keyCache.wasCachedBy(c.idleSince, c.principal(), k.path, k.initialState)
+	})
 }

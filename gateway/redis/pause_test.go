@@ -86,18 +86,70 @@ func TestQuarantineOutlastsRetransmission(t *testing.T) {
 	}
 }
 
-// The second stall loses the first retransmission, and the next one takes twice as long.
-func TestStallDuringQuarantineExtendsIt(t *testing.T) {
-	for _, second := range []time.Duration{500 * time.Millisecond, 3 * time.Second} {
-		withPausableNode(t, func(t *testing.T, n *pausableNode) {
-			stale := n.dial()
-			n.pause(10 * time.Second)
-			clock.Sleep(9 * time.Second)
-			n.pause(second)
-			clock.Sleep(19 * time.Second)
-			require.Equal(t, closedReply, stale.do("DEL k"), second)
-		})
+// The second pause loses the first retransmission, and the next one takes twice as long.
+func TestSecondPauseExtendsQuarantine(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		stale := n.dial()
+		n.pause(10 * time.Second)
+		clock.Sleep(9 * time.Second)
+		n.pause(3 * time.Second)
+		clock.Sleep(19 * time.Second)
+		require.Equal(t, closedReply, stale.do("DEL k"))
+	})
+}
+
+func TestUnlockAfterQuarantineSparesLaterAcquisition(t *testing.T) {
+	const unlock = "EVAL " + releaseScript + " 1 job me"
+	for name, reacquire := range map[string][]string{
+		"new grant": {"DEL job", "SET job me NX EX 3600"},
+		"extension": {"EXPIRE job 3600"}, // how RedisLockRegistry acquires a key that still has its value
+	} {
+		for _, where := range []string{"before the pause", "on another node", "on this node"} {
+			t.Run(name+" "+where, func(t *testing.T) {
+				withPausableNode(t, func(t *testing.T, n *pausableNode) {
+					stale := n.dial()
+					require.Equal(t, "+OK", stale.do("SET job me NX EX 3600"))
+					if where == "before the pause" {
+						n.dial().doEach(reacquire...)
+					}
+					n.pause(3 * time.Second)
+					clock.Sleep(time.Minute)
+					switch where {
+					case "on another node":
+						n.fix.dial("a", n.fix.AwaitLeader()).doEach(reacquire...)
+					case "on this node":
+						n.dial().doEach(reacquire...)
+					}
+					require.Equal(t, []string{"-" + errMayBeStale.Error(), closedReply}, stale.doEach(unlock, "PING"))
+					require.Equal(t, `"me"`, n.dial().do("GET job"))
+				})
+			})
+		}
 	}
+}
+
+func TestIdleConnectionsLockAndUnlockAfterQuarantine(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		require.Equal(t, "+OK", n.dial().do("SET job me NX EX 3600"))
+		unlocker, locker := n.dial(), n.dial()
+		n.pause(3 * time.Second)
+		clock.Sleep(time.Minute)
+		require.Equal(t, "$-1", n.dial().do("SET job other NX"))
+		require.Equal(t, ":1", unlocker.do("EVAL "+releaseScript+" 1 job me"))
+		require.Equal(t, []string{"+OK", ":1"}, locker.doEach("SET job me NX EX 3600", "DELEX job IFEQ me"))
+	})
+}
+
+func TestPauseClosesIdleConnectionsOfClientsThatReconnect(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		goRedis, jedis := n.dial(), n.dial()
+		require.Equal(t, "+OK", goRedis.do("CLIENT SETINFO LIB-NAME go-redis(,go1.27)"))
+		require.Equal(t, "+OK", jedis.do("CLIENT SETINFO LIB-NAME jedis"))
+		n.pause(3 * time.Second)
+		require.Equal(t, closedReply, goRedis.receive())
+		clock.Sleep(time.Minute)
+		require.Equal(t, "+PONG", jedis.do("PING"))
+	})
 }
 
 func TestConnectionThatWasBusyDuringPauseIsNotIdle(t *testing.T) {
