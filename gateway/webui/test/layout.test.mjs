@@ -9,8 +9,9 @@ test("a long name does not squeeze the other columns", () =>
     await rig.lease(`/${"reports-".repeat(60)}`, "shop@web-1[77]");
     await rig.lease("/short", "worker-".repeat(30));
     for (const width of [800, 1200]) {
-      const page = await rig.open(`${rig.url}#/locks`, { viewport: { width, height: 760 } });
+      const page = await rig.open(`${rig.url}#/locks?search=reports`, { viewport: { width, height: 760 } });
       assert.equal(await page.getByRole("link", { name: "shop@web-1[77]" }).evaluate(countLines), 1);
+      await visit(page, `${rig.url}#/locks`);
       assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
       await visit(page, `${rig.url}#/sessions`);
       const principal = page.locator("td[data-column=Principal] div").first();
