@@ -58,6 +58,10 @@ test("hostile names, labels, values and URLs are rendered as text", () =>
       await rig.session(label)
     )(path);
     await rig.deadlock([`${start}a`, `${start}b`], [label, label]);
+    const job = `${start}job`;
+    const { token } = await rig.api("LeaseService/Acquire", { path: job, ttlMs: 3_600_000 });
+    await rig.api("RunService/StartRun", { path: job, token, id: markup, host: markup });
+    await rig.api("RateLimitService/Take", { path, rate: 1, periodMs: 3_600_000 });
 
     async function check(page, expected = /<img src=x/) {
       await shows(page, expected);
