@@ -4,6 +4,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -13,11 +14,14 @@ import (
 //
 // After a pause, the node would like to close every connection. But Jedis only notices that when a command
 // fails, and does not retry the command, so it would lose its next unlock. Idle connections of such clients
-// stay open under two rules:
+// stay open under these rules:
 //
 //   - One that delivers input during a quarantine, which outlasts the first retransmission, is closed.
-//   - A retransmission can be lost too, so the first input after that may only change keys that are as the
-//     node knew them when the connection became idle. A lock that was acquired or extended since is safe.
+//   - A retransmission can be lost too, so the first input after that waits for a moment. If more input or the
+//     end of the stream follows, the client was not waiting for the reply, and the connection is closed.
+//     That is enough for Jedis, which closes its connection when a command times out.
+//   - For other clients, that input may only change keys that are as the node knew them when the connection
+//     became idle. It therefore cannot release a lock that was acquired or extended since.
 
 const (
 	pauseCheckInterval = time.Second
@@ -29,6 +33,8 @@ const (
 	backlogDrainTime = time.Second
 	// quarantineStep is the unit in which the quarantine is counted, so that another stall uses up only one step.
 	quarantineStep = 100 * time.Millisecond
+	// followUpWait is how long the rest of a retransmitted stream may take to follow its first segment.
+	followUpWait = 500 * time.Millisecond
 	// These are TCP's initial retransmission timeout (RFC 6298), and its maximum on Linux.
 	initialRetransmitTimeout, maxRetransmitTimeout = time.Second, 2 * time.Minute
 )
@@ -126,15 +132,23 @@ func (c *conn) readFreshInput() bool {
 	if wasIdle {
 		c.busySince = c.server.clocks.Boot()
 	}
-	c.closing = c.mayHaveStaleInput()
+	if wasIdle && c.isFirstInputSincePause() && !c.mayHaveStaleInput() {
+		c.closing = c.reader.awaitInput(c.server.clocks.Mono.After(followUpWait))
+	}
+	c.closing = c.closing || c.mayHaveStaleInput()
 	return !c.closing
+}
+
+func (c *conn) isFirstInputSincePause() bool {
+	s := c.server
+	return c.acceptedAt < time.Duration(s.backlogDrainedAt.Load()) && c.idleSince < time.Duration(s.quarantineEndedAt.Load())
 }
 
 // mayUndoLaterCommand reports whether the transaction is the connection's first input since a pause, and
 // changes a key that may have been acquired or extended after the client sent it.
 func (t *txn) mayUndoLaterCommand() bool {
 	c := t.conn
-	if c.idleSince >= time.Duration(c.server.quarantineEndedAt.Load()) || c.acceptedAt >= time.Duration(c.server.backlogDrainedAt.Load()) {
+	if !c.isFirstInputSincePause() || strings.HasPrefix(c.libName, "jedis") {
 		return false
 	}
 	return slices.ContainsFunc(t.keys, func(k txnKey) bool {

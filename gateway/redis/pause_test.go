@@ -128,6 +128,32 @@ func TestUnlockAfterQuarantineSparesLaterAcquisition(t *testing.T) {
 	}
 }
 
+func TestInputFromClientThatHasMovedOnIsNotExecuted(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		multiplexer, jedis := n.dial(), n.dial()
+		require.Equal(t, "+OK", jedis.do("CLIENT SETINFO LIB-NAME jedis"))
+		n.pause(3 * time.Second)
+		clock.Sleep(time.Minute)
+		multiplexer.send(encodeCommands("PING"))
+		jedis.send(encodeCommands("DEL k"))
+		clock.Sleep(200 * time.Millisecond)
+		multiplexer.send(encodeCommands("DEL k"))
+		require.NoError(t, jedis.Close())
+		require.Equal(t, closedReply, multiplexer.receive())
+	})
+}
+
+func TestJedisUnlocksOnAnyPooledConnectionAfterQuarantine(t *testing.T) {
+	withPausableNode(t, func(t *testing.T, n *pausableNode) {
+		jedis := n.dial()
+		require.Equal(t, "+OK", jedis.do("CLIENT SETINFO LIB-NAME jedis"))
+		n.pause(3 * time.Second)
+		clock.Sleep(time.Minute)
+		require.Equal(t, "+OK", n.dial().do("SET job me NX EX 3600"))
+		require.Equal(t, ":1", jedis.do("DELEX job IFEQ me"))
+	})
+}
+
 func TestIdleConnectionsLockAndUnlockAfterQuarantine(t *testing.T) {
 	withPausableNode(t, func(t *testing.T, n *pausableNode) {
 		require.Equal(t, "+OK", n.dial().do("SET job me NX EX 3600"))
