@@ -15,7 +15,9 @@ func TestLeadingZerosAreNotOctal(t *testing.T) {
 	root.AddCommand(sub)
 	workers, port := root.PersistentFlags().Int("workers", 0, ""), sub.Flags().Uint16("port", 0, "")
 	DisableOctalIntegers(root)
-	for text, want := range map[string]int{"010": 10, "08": 8, "0": 0, "000": 0, "100": 100, "-010": -10, "0_10": 10, "1_000": 1000, "0x10": 16} {
+	for text, want := range map[string]int{
+		"010": 10, "08": 8, "0": 0, "000": 0, "100": 100, "-010": -10, "0_10": 10, "1_000": 1000, "0x10": 16,
+	} {
 		root.SetArgs([]string{"below", "--workers", text, "--port", "07400"})
 		require.NoError(t, root.Execute(), text)
 		assert.Equal(t, want, *workers, text)

@@ -88,7 +88,8 @@ func TestJobsAreListedByLastOutcomeWithFailuresFirst(t *testing.T) {
 
 func TestRunsAreFoundByPathAndToken(t *testing.T) {
 	f := newRecordFixture(t)
-	backfill := f.runJob(t, "/a", plannedRun{"z", engine.RunSucceeded}, plannedRun{"y", engine.RunFailed}, plannedRun{"x", engine.RunSucceeded})
+	backfill := f.runJob(t, "/a",
+		plannedRun{"z", engine.RunSucceeded}, plannedRun{"y", engine.RunFailed}, plannedRun{"x", engine.RunSucceeded})
 	f.runJob(t, "/a", plannedRun{"w", engine.RunSucceeded})
 	f.runJob(t, "/a/child/job", plannedRun{"child", engine.RunFailed})
 	hidden := f.runJob(t, "/b", plannedRun{"hidden", engine.RunFailed})
