@@ -110,8 +110,6 @@ func (cfg *Config) checkSyntax(node *yaml.Node) error {
 		problem = "YAML aliases are not supported: replace *" + node.Value + " with its value"
 	case node.Style&yaml.TaggedStyle != 0:
 		problem = "YAML tags are not supported: remove " + node.Tag
-	case strings.Contains(node.Value, "\n"):
-		problem = "the value contains a line break: write it on one line"
 	}
 	if problem != "" {
 		return optionError(fmt.Sprintf("%s:%d: %s", cfg.File, node.Line, problem))
@@ -196,6 +194,9 @@ func (cfg *Config) parseOptionOrGroup(prefix string, name, value *yaml.Node) err
 	flagValue := option.Value.String()
 	if err := option.Value.Set(text); err != nil {
 		return cfg.newOptionError(value, key, "%v", err)
+	}
+	if strings.Contains(option.Value.String(), "\n") { // lists ignore line breaks between their items
+		return cfg.newOptionError(value, key, "contains a line break: write the value on one line")
 	}
 	if option.Changed {
 		return option.Value.Set(flagValue)

@@ -111,7 +111,8 @@ func TestRejectsBadFiles(t *testing.T) {
 		{"merge key", "raft:\n  <<: {leader-lease: 1s}\n", "node.yaml:2: raft.<<: no such option"},
 		{"tag", "data: !env DATA\n", "node.yaml:1: YAML tags are not supported: remove !env"},
 		{"standard tag", "operators: [!!binary YW5u]\n", "remove !!binary"},
-		{"block scalar", "data: |\n  /var/lib/lockstep\n", "node.yaml:1: the value contains a line break"},
+		{"block scalar", "data: |\n  /var/lib/lockstep\n", "node.yaml:1: data: contains a line break"},
+		{"list without commas", "operators: |\n  ann\n  bob\n", "node.yaml:1: operators: contains a line break"},
 		{"null in a list", "operators: [~]\n", "expected a list of names"},
 		{"comma in a list item", "operators: ['Doe, Jane']\n", `"Doe, Jane" contains a comma`},
 		{"twice with a dotted key", "log: {level: warn}\nlog.level: info\n", "node.yaml:2: log.level: is set twice"},
@@ -146,6 +147,18 @@ func TestBooleansIgnoreCase(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, l.Redis.AllowPlaintext)
 	assert.False(t, l.Redis.AllowTLS12)
+}
+
+func TestListsMaySpanLines(t *testing.T) {
+	for _, style := range []string{">", "|"} {
+		l, err := loadFromYAML(t, "operators: "+style+"\n  ann,\n  bob\nmembers: "+style+"\n  n1=a:1,\n  n2=b:1\n")
+		require.NoError(t, err)
+		assert.Equal(t, "ann,bob", l.flagForKey("operators").Value.String())
+		assert.Equal(t, "n1=a:1,n2=b:1", l.flagForKey("members").Value.String())
+	}
+	l, err := loadFromYAML(t, "redis:\n  sentinels: |\n    a:1\n    b:1\n")
+	require.NoError(t, err)
+	assert.Equal(t, "a:1,b:1", l.flagForKey("redis.sentinels").Value.String())
 }
 
 func TestRejectsShellSyntaxInPaths(t *testing.T) {
