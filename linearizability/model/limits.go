@@ -2,6 +2,8 @@ package model
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 	"time"
 
 	"lockstep/linearizability/history"
@@ -96,9 +98,16 @@ const (
 	limitNameValueBytes      = "bytes of values"
 	limitNameRateReceipts    = "recent rate limit requests"
 	limitNameRules           = "paths with custom rules"
+	limitNameRuns            = "run records"
 
 	limitNameWaitsPerLock = "waits per session for one lock"
 )
+
+// NeedsAction reports whether r is a rejection at a limit that waiting does not clear.
+func NeedsAction(r history.Result) bool {
+	limits := []string{limitNameLocksPerRequest, limitNameLocksPerSession, limitNameReentries, limitNameValueBytes, limitNameRules, limitNameRuns}
+	return r.Reason == history.ReasonResourceExhausted && slices.Contains(limits, strings.TrimSuffix(r.Limit, " per principal"))
+}
 
 // DefaultLimits returns the limits to use when a history does not specify any.
 func DefaultLimits() history.Limits {

@@ -65,7 +65,7 @@ func (s *Service) limiterOrRunBudgetFor(kind history.RecordKind) limiterOrRunBud
 	if kind == history.RecordLimiter {
 		return limiterOrRunBudget{"rate limiters", max(4, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Limiters }, records}
 	}
-	return limiterOrRunBudget{"run records", max(8, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Runs }, records}
+	return limiterOrRunBudget{limitNameRuns, max(8, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Runs }, records}
 }
 
 // checkLimiterOrRunBudget returns a rejection if the new records would exceed a limit or quota. They must all have

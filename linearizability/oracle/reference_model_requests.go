@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
 )
 
 // This file compares clients' requests and responses with the committed log. A client sends a request
@@ -207,6 +208,9 @@ func matchesLoggedResult(got, logged history.Result) bool {
 			return false
 		}
 		got.Position = logged.Position
+	}
+	if got.RetryAfter == 0 && model.NeedsAction(logged) { // nodes since 0.3.0 omit the logged delay
+		logged.RetryAfter = 0
 	}
 	logged.Links = "" // the deadlock cycle appears only in the log
 	return equalResults(got, logged)

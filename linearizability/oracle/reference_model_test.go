@@ -38,6 +38,25 @@ func TestReferenceModelAcceptsValidHistory(t *testing.T) {
 	buildTypicalHistory(t).requirePasses(oracle.ReferenceModel)
 }
 
+func TestResponseOmitsRetryDelayOnlyIfWaitingCannotHelp(t *testing.T) {
+	rejectSecondLock := func(limits history.Limits, retryAfter time.Duration) *historyBuilder {
+		r := newHistoryBuilder(t, func(h *history.Header) { h.Limits = limits })
+		a := r.startClient("c1")
+		a.acquire(1, "/x", history.Exclusive)
+		command := a.withHeader(acquireCommand(1, "/y", history.Exclusive, 0))
+		call := a.sendRequest(command)
+		result := r.commit(command)[0]
+		require.Equal(t, history.ReasonResourceExhausted, result.Reason)
+		result.RetryAfter = retryAfter
+		a.recordResponse(call, result)
+		return r
+	}
+	rejectSecondLock(history.Limits{LocksPerSession: 1}, 0).requirePasses(oracle.ReferenceModel)
+	rejectSecondLock(history.Limits{LocksPerSession: 1}, time.Second).requirePasses(oracle.ReferenceModel)
+	rejectSecondLock(history.Limits{LocksPerSession: 1}, time.Minute).requireViolation(oracle.ReferenceModel, "but the result in entry")
+	rejectSecondLock(history.Limits{Locks: 1}, 0).requireViolation(oracle.ReferenceModel, "but the result in entry")
+}
+
 func TestReferenceModelDetectsViolations(t *testing.T) {
 	cases := map[string]struct {
 		corrupt func(r *historyBuilder)
