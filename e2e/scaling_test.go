@@ -42,7 +42,7 @@ func TestShardingGuideCommandsRun(t *testing.T) {
 	}
 	require.Len(t, tokens, 3)
 	require.IsIncreasing(t, tokens)
-	require.Equal(t, 2, strings.Count(output, "\npaid\n"))
+	require.Equal(t, 2, strings.Count(output, "lockstep get /orders/42\npaid"))
 	for _, text := range []string{"copied from a to b: permissions", "has 3 clusters (", "will not serve any paths until you activate"} {
 		require.Contains(t, output, text)
 	}
