@@ -1,8 +1,10 @@
 package acledit
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +18,13 @@ import (
 
 // MaxFileBytes is the maximum size of an ACL file. It allows for an export with a full list of revocations.
 const MaxFileBytes = 16 << 20
+
+// These limits reject an unrelated data file before it is decoded. The YAML library compares every pair
+// of keys in a mapping, and allocates an error for every invalid list entry.
+const (
+	maxMappingKeys = 64
+	maxListEntries = authz.MaxRevokedIDs + authz.MaxRevokedNames + 2 // "*" and "node/*" are not counted
+)
 
 // ErrInvalidFile is wrapped by all errors about an unusable ACL file.
 var ErrInvalidFile = errors.New("the ACL file")
@@ -38,7 +47,7 @@ func ParseFile(data []byte) (acl admin.ACL, version uint64, err error) {
 	if len(data) > MaxFileBytes {
 		return acl, 0, fmt.Errorf("%w is larger than %d MiB", ErrInvalidFile, MaxFileBytes>>20)
 	}
-	root, err := configfile.ParseYAMLDocument("", data)
+	root, err := configfile.ParseYAMLDocument("", joinSurrogatePairs(data))
 	if err != nil {
 		return acl, 0, fmt.Errorf("%w%w", ErrInvalidFile, err) // err continues the sentence
 	}
@@ -65,7 +74,25 @@ func ParseFile(data []byte) (acl admin.ACL, version uint64, err error) {
 	return acl, f.Version, nil
 }
 
+// surrogatePairPattern matches an escaped surrogate pair, or an escaped backslash, which does not start one.
+var surrogatePairPattern = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|\\\\`)
+
+// joinSurrogatePairs rewrites the JSON escape \ud83d\udd12, which YAML rejects, as \U0001f512.
+func joinSurrogatePairs(data []byte) []byte {
+	if !json.Valid(data) {
+		return data
+	}
+	return surrogatePairPattern.ReplaceAllFunc(data, func(escape []byte) []byte {
+		var char string
+		_ = json.Unmarshal(fmt.Appendf(nil, `"%s"`, escape), &char) // the document is valid
+		return []byte(strings.Trim(strconv.QuoteToASCII(char), `"`))
+	})
+}
+
 func newInvalidFileError(cause error) error {
+	if all, ok := errors.AsType[*yaml.LoadErrors](cause); ok { // a generated file repeats its mistake in every entry
+		cause = &yaml.LoadErrors{Errors: all.Errors[:1]}
+	}
 	return fmt.Errorf("%w is invalid: %s", ErrInvalidFile, strings.TrimPrefix(cause.Error(), "yaml: "))
 }
 
@@ -74,6 +101,12 @@ func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
 // normalizeValues corrects or rejects the values under n that the YAML library would misread. It skips
 // empty list entries, and reads 010 as 8, 1.000 as 1, and a missing number as 0, which removes a quota.
 func normalizeValues(n *yaml.Node) (err error) {
+	switch {
+	case n.Kind == yaml.MappingNode && len(n.Content) > 2*maxMappingKeys:
+		return fmt.Errorf("line %d: more than %d keys in one mapping", n.Line, maxMappingKeys)
+	case len(n.Content) > maxListEntries:
+		return fmt.Errorf("line %d: more than %d entries in one list", n.Line, maxListEntries)
+	}
 	for i, child := range n.Content {
 		switch {
 		case n.Kind == yaml.SequenceNode && isNull(child):

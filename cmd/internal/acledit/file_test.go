@@ -117,9 +117,38 @@ func TestACLFileOverEntryLimitIsRejected(t *testing.T) {
 	}
 }
 
+func TestJSONACLFileMayEscapeSurrogatePairs(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"rules": [{"principal": "a", "path": "/\ud83d\udd12\uD83D\uDD12", "permissions": "read"}]}`: "/🔒🔒",
+		`{"rules": [{"principal": "a", "path": "/\\\ud83d\udd12", "permissions": "read"}]}`:           `/\🔒`,
+		`{"rules": [{"principal": "a", "path": "/\\ud83d\\udd12", "permissions": "read"}]}`:           `/\ud83d\udd12`,
+		`rules: [{principal: a, path: '/\ud83d\udd12', permissions: read}]`:                           `/\ud83d\udd12`,
+	} {
+		got, _, err := ParseFile([]byte(text))
+		require.NoError(t, err, text)
+		assert.Equal(t, want, got.Rules[0].Path)
+	}
+	_, _, err := ParseFile([]byte(`{"rules": [{"principal": "a", "path": "/\\ud83d\udd12", "permissions": "read"}]}`))
+	assert.ErrorIs(t, err, ErrInvalidFile, "a lone surrogate")
+}
+
+func TestRepeatedMistakeIsReportedOnce(t *testing.T) {
+	_, _, err := ParseFile([]byte("rules:\n" + strings.Repeat("- {principle: a}\n", 1000)))
+	require.ErrorContains(t, err, "line 2: field principle")
+	assert.Less(t, len(err.Error()), 200)
+}
+
+func TestOversizedCollectionsAreRejectedBeforeDecoding(t *testing.T) {
+	_, _, err := ParseFile([]byte(strings.Repeat("key: 1\n", maxMappingKeys+1)))
+	require.ErrorContains(t, err, "line 1: more than 64 keys")
+	_, _, err = ParseFile([]byte("rules: [" + strings.Repeat("1,", maxListEntries+1) + "]"))
+	assert.ErrorContains(t, err, "line 1: more than 81922 entries")
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("rules:\n- {principal: a, path: /a, permissions: read}\n"))
 	f.Add([]byte("version: &n 010\nquotas: [&q {principal: a, locks: *n}, {<<: *q, principal: b}]\n"))
+	f.Add([]byte(`{"rules": [{"principal": "a", "path": "/\ud83d\udd12", "permissions": "read"}]}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if acl, _, err := ParseFile(data); err == nil {
 			for _, r := range acl.Rules {
