@@ -65,7 +65,13 @@ to resources that do not check fencing tokens.`,
 	cmdline.GroupFlags(cmd, "Force-Release", "force", "now", "reason", "token")
 	cmdline.GroupFlags(cmd, "Recursive", "recursive", "dry-run", "yes")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := checkTokenFlag(cmd, f.token); err != nil {
+			return err
+		}
 		if !f.force && (len(args) == 0 || !strings.HasPrefix(args[0], "/")) {
+			if f.token != 0 {
+				return cli.Usagef("lockstep release: --token requires --force and a PATH; omit it to release a handle")
+			}
 			h, err := readLeaseHandle(out, cmd, args)
 			if err != nil {
 				return err
@@ -107,6 +113,14 @@ to resources that do not check fencing tokens.`,
 		})
 	}
 	return cmd
+}
+
+// checkTokenFlag rejects --token 0, which would disable the check that the caller is asking for.
+func checkTokenFlag(cmd *cobra.Command, token uint64) error {
+	if cmd.Flags().Changed("token") && token == 0 {
+		return cli.Usagef("%s: invalid --token 0: fencing tokens are positive", cmd.CommandPath())
+	}
+	return nil
 }
 
 // reportParentOrChildHolders is called when path has no direct holder. If a parent or child lock is held, it

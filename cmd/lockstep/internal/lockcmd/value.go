@@ -141,6 +141,9 @@ the fencing token is passed automatically.`,
 			return recursive.applyToSubtree(cmd.Context(), conn, out, args[0], *f.format,
 				func(c *subtree.BulkChange) error { return c.ClearValues(cmd.Context()) })
 		}
+		if err := checkTokenFlag(cmd, f.token); err != nil {
+			return err
+		}
 		var options []client.ValueOption
 		if !flags.Changed("token") {
 			f.token = uint64(inheritedToken(cmd.Context(), args[0]))
