@@ -29,7 +29,7 @@ func newMemberNotFoundError(r *raftwire.Raft, node string) error {
 // checkNameAndAddress validates a node name and address, and returns the existing member with that name, if
 // any. The address must not be used by any other member, except the one being replaced.
 func checkNameAndAddress(r *raftwire.Raft, node, address, old string) (m raftwire.Server, found bool, err error) {
-	if prose.SafeShellArg(node, "") == "" || len(node) > engine.MaxNodeNameBytes { // member names appear in suggested commands
+	if !prose.IsShellLiteral(node) || len(node) > engine.MaxNodeNameBytes { // member names appear in suggested commands
 		return m, false, fmt.Errorf("nodes: invalid node name %q: use 1 to %d letters, digits and dashes", node, engine.MaxNodeNameBytes)
 	}
 	if err := raftwire.CheckAddress(address); err != nil {

@@ -86,13 +86,44 @@ const (
 // inside a word. At worst, zsh with extendedglob rejects the command.
 const terraformLockSuffix = "/#state"
 
-// SafeShellArg returns s for use as an argument in a suggested command, or the placeholder, such as
-// "PATH", if a shell or a flag parser could interpret s. It never quotes, because the reader's shell
-// is unknown and no quoting works in all of them.
+// Characters that sh, bash, zsh, fish, PowerShell or cmd interprets inside each kind of quotes.
+// PowerShell accepts typographic quotes, and cmd ignores single quotes. A backtick would also end the
+// backticks that messages put around a command.
+const (
+	specialInDoubleQuotes = "\"$`\\!%“”„"
+	specialInSingleQuotes = "'`\\‘’‚‛\"&|<>^"
+)
+
+// IsShellLiteral reports whether shells and flag parsers pass s on unchanged without quotes.
+func IsShellLiteral(s string) bool {
+	return s != "" && strings.Contains(shellSafeFirstChars, s[:1]) &&
+		strings.Trim(strings.TrimSuffix(s, terraformLockSuffix), shellSafeChars) == ""
+}
+
+// SafeShellArg quotes s for use as an argument in a suggested command, like shellArg in the web UI.
+// The text is untrusted and the reader's shell is unknown, so it only uses quotes that no shell can break
+// out of, and otherwise leaves the special characters to printf. It returns the placeholder, such as
+// "PATH", if s would be read as a flag or would not survive printing.
 func SafeShellArg(s, placeholder string) string {
-	if s == "" || !strings.Contains(shellSafeFirstChars, s[:1]) ||
-		strings.Trim(strings.TrimSuffix(s, terraformLockSuffix), shellSafeChars) != "" {
+	switch isPrintable := EscapeControl(s) == s; {
+	case IsShellLiteral(s):
+		return s
+	case s == "" || s[0] == '-' || !utf8.ValidString(s) || strings.ContainsAny(s, "\x00\n"):
 		return placeholder
+	case isPrintable && !strings.ContainsAny(s, specialInDoubleQuotes):
+		return `"` + s + `"`
+	case isPrintable && !strings.ContainsAny(s, specialInSingleQuotes):
+		return "'" + s + "'"
 	}
-	return s
+	var format strings.Builder
+	for _, r := range s {
+		if !isUnsafeRune(r) && !strings.ContainsRune(specialInDoubleQuotes+specialInSingleQuotes+"()", r) {
+			format.WriteRune(r)
+			continue
+		}
+		for _, b := range []byte(string(r)) {
+			fmt.Fprintf(&format, `\%03o`, b)
+		}
+	}
+	return `"$(printf '` + format.String() + `')"`
 }

@@ -22,16 +22,16 @@ func TestEscapeControl(t *testing.T) {
 	assert.Equal(t, "two\nlines\t\\x1b", prose.EscapeMultiline("two\nlines\t\x1b"))
 }
 
-func TestShellArg(t *testing.T) {
+func TestIsShellLiteral(t *testing.T) {
 	for _, s := range []string{
 		"/orders/eu-1", "n1.example.com:7411", "ann@example.com", "./data", "/prod/#state", "2030-01-01T00:00:00+01:00",
 	} {
-		assert.Equal(t, s, prose.SafeShellArg(s, "ARG"))
+		assert.True(t, prose.IsShellLiteral(s), s)
 	}
 	for _, s := range []string{"", "-rf", "--force", "@args", "=ls", "+x", "#state", "/a;b/#state", "/a\xff"} {
-		assert.Equal(t, "ARG", prose.SafeShellArg(s, "ARG"), "%q", s)
+		assert.False(t, prose.IsShellLiteral(s), "%q", s)
 	}
 	for _, r := range " \t\r\n\x00\x1b!\"#$%&'()*,;<>?[\\]^`{|}~\u2019\u02ba\u202e" {
-		assert.Equal(t, "ARG", prose.SafeShellArg("/a"+string(r)+"b", "ARG"), "%q", r)
+		assert.False(t, prose.IsShellLiteral("/a"+string(r)+"b"), "%q", r)
 	}
 }

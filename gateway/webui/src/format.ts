@@ -25,7 +25,7 @@ const toOctalEscapes = (text: string) => Array.from(new TextEncoder().encode(tex
 
 /**
  * shellArg quotes an argument. The text is untrusted and the user's shell is unknown, so it only uses quotes that
- * no shell can break out of, and otherwise leaves the special characters to printf. It matches describe.quotePath in Go.
+ * no shell can break out of, and otherwise leaves the special characters to printf. See prose.SafeShellArg in Go.
  */
 function shellArg(text: string, placeholder: string): string {
   const fits = (part: string, special: RegExp) => escapeControlChars(part) === part && !special.test(part);

@@ -23,24 +23,24 @@ func (d *lockDescriber) suggestCommands() (all []*lockstepv1.Advice) {
 	for _, g := range append(d.blockingGrants(), d.Holders...) {
 		h := d.newHolderDescriber(g)
 		if h.WaitsFor != "" && h.WaitsFor != d.lock.GetPath() {
-			add("see why "+d.sessionLabel(g.GetSession())+" is waiting", "lockstep explain %s", quotePath(h.WaitsFor))
+			add("see why "+d.sessionLabel(g.GetSession())+" is waiting", "lockstep explain %s", prose.SafeShellArg(h.WaitsFor, "PATH"))
 		}
 		hasWaitChain = hasWaitChain || h.WaitsFor != ""
 		if effect, now := h.releaseAdvice(); effect != "" {
 			add(effect+prose.TextIf(!h.MayRevoke, " (you do not have permission; ask an operator)"),
-				`lockstep release %s --force%s --token %d --reason "..."`, quotePath(g.GetPath()),
+				`lockstep release %s --force%s --token %d --reason "..."`, prose.SafeShellArg(g.GetPath(), "PATH"),
 				prose.TextIf(now, " --now"), g.GetToken())
 		}
 	}
 	if awaited := d.RelatedLocks.AwaitedPaths; len(awaited) > 0 {
-		add("see who is waiting for that lock and why", "lockstep explain %s", quotePath(awaited[0]))
+		add("see who is waiting for that lock and why", "lockstep explain %s", prose.SafeShellArg(awaited[0], "PATH"))
 	}
 	if d.RelatedLocks.Truncated {
-		add("list the locks below it", "lockstep locks %s", quotePath(d.lock.GetPath()))
+		add("list the locks below it", "lockstep locks %s", prose.SafeShellArg(d.lock.GetPath(), "PATH"))
 	}
 	if hasWaitChain && d.Explanation.GetRules().GetDeadlockScheme() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
 		namespace := lockpath.Namespace(d.lock.GetPath())
-		add("detect and break deadlocks automatically", "lockstep policy %s --deadlocks detect", quotePath(namespace))
+		add("detect and break deadlocks automatically", "lockstep policy %s --deadlocks detect", prose.SafeShellArg(namespace, "NAMESPACE"))
 	}
 	return all
 }

@@ -173,7 +173,10 @@ func writeSecretFile(name, text string) error {
 // quoteForEval quotes s for use in a shell assignment. Unlike prose.SafeShellArg, it never substitutes a
 // placeholder. Backslashes are escaped outside the quotes so that fish and POSIX shells parse them the same way.
 func quoteForEval(s string) string {
-	return prose.SafeShellArg(s, "'"+strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`).Replace(s)+"'")
+	if prose.IsShellLiteral(s) {
+		return s
+	}
+	return "'" + strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`).Replace(s) + "'"
 }
 
 func writeAcquireOutput(out cli.Output, format render.Format, got acquireOutput, inFile, env bool) error {

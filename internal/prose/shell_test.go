@@ -1,4 +1,4 @@
-package describe
+package prose_test
 
 import (
 	"os/exec"
@@ -7,9 +7,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/prose"
 )
 
-func TestQuotePathAvoidsQuotesThatAnyShellCanEscape(t *testing.T) {
+func TestShellArgAvoidsQuotesThatAnyShellCanEscape(t *testing.T) {
 	for path, want := range map[string]string{
 		"/prod/#state":   `/prod/#state`,
 		"/請求 it's a&b":   `"/請求 it's a&b"`,
@@ -17,9 +19,16 @@ func TestQuotePathAvoidsQuotesThatAnyShellCanEscape(t *testing.T) {
 		`/a\`:            `"$(printf '/a\134')"`,              // fish
 		"/$’;x":          `"$(printf '/\044\342\200\231;x')"`, // PowerShell
 		"/$&x":           `"$(printf '/\044\046x')"`,          // cmd
+		"/a`b":           `"$(printf '/a\140b')"`,             // inside a message's backticks
+		"[::1]:7411":     `"[::1]:7411"`,
+		"":               "PATH",
+		"--yes":          "PATH",
+		"/a\xff":         "PATH",
+		"/a\n":           "PATH",
+		"/a\x00":         "PATH",
 		"/a\u202ehidden": `"$(printf '/a\342\200\256hidden')"`,
 	} {
-		assert.Equal(t, want, quotePath(path))
+		assert.Equal(t, want, prose.SafeShellArg(path, "PATH"))
 	}
 }
 
@@ -29,7 +38,7 @@ func TestQuotedPathsSurviveAShell(t *testing.T) {
 	for _, first := range chars {
 		for _, second := range chars {
 			path := "/" + string(first) + string(second)
-			paths, args = append(paths, path), append(args, quotePath(path))
+			paths, args = append(paths, path), append(args, prose.SafeShellArg(path, "PATH"))
 		}
 	}
 	for _, shell := range []string{"sh", "bash", "zsh", "fish"} {
