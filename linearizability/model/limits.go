@@ -105,7 +105,9 @@ const (
 
 // NeedsAction reports whether r is a rejection at a limit that waiting does not clear.
 func NeedsAction(r history.Result) bool {
-	limits := []string{limitNameLocksPerRequest, limitNameLocksPerSession, limitNameReentries, limitNameValueBytes, limitNameRules, limitNameRuns}
+	limits := []string{
+		limitNameLocksPerRequest, limitNameLocksPerSession, limitNameReentries, limitNameValueBytes, limitNameRules, limitNameRuns,
+	}
 	return r.Reason == history.ReasonResourceExhausted && slices.Contains(limits, strings.TrimSuffix(r.Limit, " per principal"))
 }
 
