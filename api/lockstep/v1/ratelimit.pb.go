@@ -533,7 +533,7 @@ type LimiterSummary struct {
 	// The number of buckets, and of requests that are waiting for any of them.
 	Buckets uint32 `protobuf:"varint,3,opt,name=buckets,proto3" json:"buckets,omitempty"`
 	Waiters uint32 `protobuf:"varint,4,opt,name=waiters,proto3" json:"waiters,omitempty"`
-	// The remaining fields describe the bucket with the most permits in use.
+	// The remaining fields describe the bucket that will take longest to refill.
 	Rate         uint64 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
 	PermitsInUse uint64 `protobuf:"varint,6,opt,name=permits_in_use,json=permitsInUse,proto3" json:"permits_in_use,omitempty"`
 	// The time until it is full, if no more permits are consumed.

@@ -145,3 +145,18 @@ func TestLimitersAreSummarizedByPathAndPeriod(t *testing.T) {
 	f.now += engine.LogTime(15 * time.Second) // without a log entry: the buckets refill, and the waiter has stopped polling
 	require.Equal(t, []string{hourly, "/a 60000ms buckets=3 used=35 waiters=0"}, list("root", "/a", &lockstepv1.ListLimiters{Exact: true}))
 }
+
+func TestExhaustedBucketIsNotHiddenByKeyWithHigherRate(t *testing.T) {
+	f := newRecordFixture(t)
+	for _, limit := range []engine.RateLimit{
+		{Path: "/a", Key: "1", Rate: 500, Period: time.Hour, Burst: 500, Cost: 6},
+		{Path: "/a", Key: "2", Rate: 5, Period: time.Hour, Burst: 5, Cost: 5},
+	} {
+		require.IsType(t, &engine.RateDecision{}, f.applyCommand(&engine.TakePermits{
+			Principal: "root", RequestHash: f.newSecretHash(), Limits: []engine.RateLimit{limit},
+		}))
+	}
+	busiest := f.newSearcher("ann").SearchLimiters("/", &lockstepv1.ListLimiters{}, 10).Items[0].BusiestBucket
+	require.EqualValues(t, 5, busiest.Rate)
+	require.EqualValues(t, 5, busiest.PermitsInUse())
+}

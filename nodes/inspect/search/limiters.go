@@ -10,7 +10,8 @@ type LimiterSummary struct {
 	Path             string
 	PeriodMs         uint64
 	Buckets, Waiters uint32
-	// BusiestBucket is the one with the most permits in use.
+	// BusiestBucket is the one that will take longest to refill. Keys can have different rates, so
+	// their permit counts are not comparable.
 	BusiestBucket engine.Bucket
 }
 
@@ -34,7 +35,7 @@ func (s *Searcher) SearchLimiters(prefix string, m *lockstepv1.ListLimiters, lim
 		}
 		summary.Buckets++
 		summary.Waiters += usage.Waiters
-		if usage.Bucket.PermitsInUse() > summary.BusiestBucket.PermitsInUse() {
+		if usage.Bucket.RefillTime() > summary.BusiestBucket.RefillTime() {
 			summary.BusiestBucket = usage.Bucket
 		}
 	}
