@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { homeApi, toApiError } from "./api";
 import { EmptyState, Icon, Notice, renderMessage } from "./components";
 import { isPassword, randomSecret, secret, setSecret } from "./credentials";
-import { ClusterScopeNotice, FederationProvider, HealthBadge, useMembers } from "./federation";
+import { ClusterScopeNotice, FederationProvider, HealthBadge, useMembers, useTargets } from "./federation";
 import { second } from "./format";
 import { Login } from "./login";
 import { usePoll } from "./poll";
@@ -109,6 +109,7 @@ function Page() {
         <ClusterScopeNotice />
         <UnownedRangeNotice />
         {view !== "cluster" && <CriticalNotices />}
+        {!["lock", "cluster", "routes"].includes(view) && <PermissionScopeNote />}
         {View ? <View key={query.path} query={query} /> : <EmptyState title="Page not found">Select one of the tabs above.</EmptyState>}
       </main>
     </>
@@ -132,6 +133,15 @@ function CriticalNotices() {
       })}
     </>
   );
+}
+
+/** PermissionScopeNote keeps a principal that cannot read every path from mistaking an empty list for an idle cluster. */
+function PermissionScopeNote() {
+  // Only the reporting node's flag is reliable, because it also hides the other nodes' counts if it has not reached a leader.
+  const isRestricted = useTargets().some(({ status: { data } }) =>
+    data?.nodes?.some(({ member, status }) => member?.node === data.node && status?.countsHidden),
+  );
+  return isRestricted ? <p class="muted">Showing only what you have permission to read.</p> : null;
 }
 
 function SearchBox() {

@@ -55,7 +55,7 @@ test("an outcome that is reported late replaces unfinished, and a new run does n
     rig.start("lockstep", "lock", "/sync", "--once", "2", "--", "sleep", "600");
     await shows(page, /2 running .* 1 failed/);
     await link(page, "Jobs").click();
-    await shows(page, /1 of 1 job failed .* \/sync failed running now 1/);
+    await shows(page, /1 of 1 job failed .* \/sync failed running for [\d.]+m?s 1/);
   }, oneNode));
 
 test("failures come first across pages and clusters", () =>

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Rig, shows, views, visit } from "./rig.mjs";
+import { button, Rig, shows, views, visit } from "./rig.mjs";
 
 const countLines = (element) => element.getClientRects().length;
 
@@ -39,4 +39,14 @@ test("wide characters fit their boxes, and repeated spaces are kept", () =>
       assert.match(text, /夜間 {2}バッチ/, view);
       assert.doesNotMatch(text, /夜間 バッチ|月次 締め/, view);
     }
+  }));
+
+test("a dialog that is taller than the screen opens at its question", () =>
+  Rig.run(async (rig) => {
+    await rig.lease("/deploy", "ci-7");
+    const page = await rig.open(`${rig.url}#/lock?path=/deploy`, { viewport: { width: 360, height: 480 } });
+    await button(page, "Force release now…").click();
+    assert.ok(await page.locator("dialog").evaluate((dialog) => dialog.scrollHeight > dialog.clientHeight));
+    assert.ok((await page.locator("dialog h2").boundingBox()).y > 0);
+    assert.ok(await button(page, "Cancel").evaluate((cancel) => cancel === document.activeElement));
   }));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually, Rig, shows, visit } from "./rig.mjs";
+import { button, eventually, Rig, shows, visit } from "./rig.mjs";
 
 const link = (page, name) => page.getByRole("link", { name, exact: true });
 
@@ -94,4 +94,20 @@ test("Next starts at the top, and Back returns to the same position", () =>
     await page.goBack();
     await shows(page, /1–50 of 150/);
     assert.equal(await position(), firstPage);
+  }));
+
+test("every list tells a restricted reader that it is filtered", () =>
+  Rig.run(async (rig) => {
+    const { acl } = await rig.api("ClusterService/GetACL", {});
+    await rig.shell(`lockstep acl allow ${acl.principal} / admin --yes; lockstep acl allow oncall /shop read`);
+    const page = await rig.open(`https://${await rig.address("n1")}/`);
+    await page.getByLabel("Password").fill(await rig.shell("lockstep passwords issue oncall"));
+    await button(page, "Log in").click();
+    for (const tab of ["Blocked", "Locks", "Graph", "Deadlocks", "Jobs", "Limiters", "Sessions", "Events"]) {
+      await link(page, tab).click();
+      await shows(page, new RegExp(`^${tab}$`), "nav [aria-current=page]");
+      await shows(page, /Showing only what you have permission to read/);
+    }
+    await rig.shell("lockstep acl allow oncall / read");
+    await shows(page, /^(?!.*Showing only).*Live events/);
   }));

@@ -90,9 +90,7 @@ function useCounts(): Counts | undefined {
 }
 
 const Totals = ({ locks, waiters, sessions, hidden }: Counts) =>
-  hidden ? (
-    <p class="totals">Showing only the locks you have permission to read.</p>
-  ) : (
+  hidden ? null : (
     <p class="totals">
       <a href={viewUrl("locks")}>
         <b>{formatCount(locks)}</b> {locks === 1 ? "lock" : "locks"}

@@ -1,13 +1,13 @@
 // Lists run-once jobs with their latest outcomes.
 import type { Api } from "../api";
-import { Badge, EmptyState, FilterInput, Heading, LockLink, Table } from "../components";
+import { EmptyState, FilterInput, Heading, LockLink, Table } from "../components";
 import { compareText, formatCommand, formatCount, pluralize, second } from "../format";
 import { Pager, pageSize, usePage } from "../paging";
 import { hasFailed, listJobs, listLimiters } from "../records";
 import { clusterColumn, Results, type Row, sum, useClusterPolls } from "../results";
 import { type ViewProps, viewUrl } from "../route";
 import type * as v1 from "../v1";
-import { formatRunDuration, RunAge, RunBadge, UnfinishedRunNote } from "./runs";
+import { ActiveRunBadge, formatRunDuration, RunAge, RunBadge, UnfinishedRunNote } from "./runs";
 
 type JobRow = Row<v1.JobJson>;
 
@@ -60,9 +60,9 @@ const JobTable = ({ rows }: { rows: JobRow[] }) => (
       columns={{
         Job: ({ item }) => <LockLink path={item.path} />,
         ...clusterColumn(({ snapshot }: JobRow) => snapshot.cluster),
-        Result: ({ item: { lastRun, activeRun } }) => (
+        Result: ({ item: { lastRun, activeRun }, snapshot }) => (
           <>
-            {lastRun && <RunBadge run={lastRun} />} {activeRun && <Badge>running now</Badge>}
+            {lastRun && <RunBadge run={lastRun} />} {activeRun && <ActiveRunBadge run={activeRun} snapshot={snapshot} />}
           </>
         ),
         "Run ID": ({ item }) => <bdi>{shownRun(item).id}</bdi>,

@@ -89,8 +89,8 @@ const LimiterTable = ({ rows, showsPaths = false }: { rows: LimiterRow[]; showsP
       }}
     />
     <p class="muted">
-      Each key has its own bucket. Permits and refill times are for the busiest one, which denies or queues requests once the permits used
-      reach the application's burst (by default, the rate).
+      Each key has its own bucket. The rate, permits and refill time are for the busiest one, which denies or queues requests once the
+      permits used reach the application's burst (by default, the rate).
     </p>
   </section>
 );

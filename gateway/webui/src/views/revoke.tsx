@@ -67,7 +67,10 @@ export function RevokeDialog({ snapshot, holder, immediate, onClose }: RevokeDia
   const [reason, setReason] = useState("");
   const [busy, setBusy] = useState(false);
   const [failure, setFailure] = useState<ApiError>();
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    dialog.current?.scrollTo(0, 0); // on a small screen, focusing Cancel scrolls the question and the warning out of view
+  }, []);
 
   async function submit(event: Event): Promise<void> {
     event.preventDefault();

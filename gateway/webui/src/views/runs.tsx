@@ -39,6 +39,11 @@ export const RunAge = ({ run, snapshot }: { run: v1.RunJson; snapshot: Snapshot 
     </span>
   );
 
+/** ActiveRunBadge shows how long a run has been going, because a job that hangs has no failure to report. */
+export const ActiveRunBadge = ({ run, snapshot }: { run: v1.RunJson; snapshot: Snapshot }) => (
+  <Badge>running {snapshot.now && startedAt(run) ? `for ${formatDuration(snapshot.now - startedAt(run))}` : "now"}</Badge>
+);
+
 export const formatRunDuration = (run: v1.RunJson) =>
   isPresumed(run) || run.state === "RUN_STATE_RUNNING" ? "" : formatDuration(Number(run.durationMs ?? 0));
 
