@@ -44,7 +44,7 @@ func TestQuotedPathsSurviveAShell(t *testing.T) {
 	for _, shell := range []string{"sh", "bash", "zsh", "fish"} {
 		t.Run(shell, func(t *testing.T) {
 			if _, err := exec.LookPath(shell); err != nil {
-				t.Skip(shell + " is not installed")
+				t.Skip("needs " + shell)
 			}
 			out, err := exec.CommandContext(t.Context(), shell, "-c", `printf '%s\n' `+strings.Join(args, " ")).Output()
 			require.NoError(t, err)
