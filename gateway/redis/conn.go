@@ -36,6 +36,8 @@ type conn struct {
 	// idleSince is when the connection last began to wait for input, and busySince is when that input came. It is
 	// not idle in the middle of a command or transaction. All three times are readings of clocks.Boot.
 	acceptedAt, idleSince, busySince time.Duration
+	// firstPauseAt is the start of the first pause after idleSince, or 0.
+	firstPauseAt atomic.Int64
 	// readBuf holds the input that has not been executed yet. argBuf and callBuf are reused for parsing
 	// it.
 	readBuf []byte

@@ -19,9 +19,9 @@ import (
 //   - One that delivers input during a quarantine, which outlasts the first retransmission, is closed.
 //   - A retransmission can be lost too, so the first input after that waits for a moment. If more input or the
 //     end of the stream follows, the client was not waiting for the reply, and the connection is closed.
-//     That is enough for Jedis, which closes its connection when a command times out.
-//   - For other clients, that input may only change keys that are as the node knew them when the connection
-//     became idle. It therefore cannot release a lock that was acquired or extended since.
+//   - That input may only change keys that are as the node knew them when the connection became idle. It
+//     therefore cannot release a lock that was acquired or extended since. Jedis disconnects when a command
+//     times out, and its pools unlock on any connection, so its keys only need to predate the pause.
 
 const (
 	pauseCheckInterval = time.Second
@@ -73,7 +73,7 @@ func (s *Server) runQuarantine() {
 			s.backlogDrainedAt.Store(math.MaxInt64)
 			s.quarantineEndedAt.Store(math.MaxInt64)
 			backlogLeft, quarantineLeft = backlogDrainTime, quarantineAfter(now-pausedAt)
-			s.interruptReconnectingClients()
+			s.notifyConnectionsOfPause(pausedAt)
 		}
 		s.lastCheckAt.Store(int64(now))
 		if backlogLeft == 0 {
@@ -91,10 +91,11 @@ func (s *Server) runQuarantine() {
 	}
 }
 
-func (s *Server) interruptReconnectingClients() {
+func (s *Server) notifyConnectionsOfPause(pausedAt time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
+		c.firstPauseAt.CompareAndSwap(0, int64(pausedAt))
 		if c.reconnectsWhenClosed.Load() {
 			c.interruptRead()
 		}
@@ -119,6 +120,7 @@ func (c *conn) mayHaveStaleInput() bool {
 func (c *conn) readFreshInput() bool {
 	wasIdle := len(c.readBuf) == 0 && !c.multiState.inMulti && len(c.subscriptions) == 0
 	if wasIdle {
+		c.firstPauseAt.Store(0)
 		c.idleSince = c.server.clocks.Boot()
 	}
 	// A connection that was busy during the quarantine cannot tell when the input in its socket arrived.
@@ -148,10 +150,14 @@ func (c *conn) isFirstInputSincePause() bool {
 // changes a key that may have been acquired or extended after the client sent it.
 func (t *txn) mayUndoLaterCommand() bool {
 	c := t.conn
-	if !c.isFirstInputSincePause() || strings.HasPrefix(c.libName, "jedis") {
+	if !c.isFirstInputSincePause() {
 		return false
 	}
+	cutoff := c.idleSince
+	if strings.HasPrefix(c.libName, "jedis") {
+		cutoff = max(cutoff, time.Duration(c.firstPauseAt.Load()))
+	}
 	return slices.ContainsFunc(t.keys, func(k txnKey) bool {
-		return k.netChange != 0 && k.initialState.token != 0 && !c.server.keyCache.wasCachedBy(c.idleSince, c.principal(), k.path, k.initialState)
+		return k.netChange != 0 && k.initialState.token != 0 && !c.server.keyCache.wasCachedBy(cutoff, c.principal(), k.path, k.initialState)
 	})
 }

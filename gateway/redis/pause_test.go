@@ -143,14 +143,26 @@ func TestInputFromClientThatHasMovedOnIsNotExecuted(t *testing.T) {
 	})
 }
 
-func TestJedisUnlocksOnAnyPooledConnectionAfterQuarantine(t *testing.T) {
+func TestJedisUnlocksOnlyKeysThatPredateThePause(t *testing.T) {
 	withPausableNode(t, func(t *testing.T, n *pausableNode) {
-		jedis := n.dial()
-		require.Equal(t, "+OK", jedis.do("CLIENT SETINFO LIB-NAME jedis"))
+		pool := []*testClient{n.dial(), n.dial(), n.dial()}
+		for _, c := range pool {
+			require.Equal(t, "+OK", c.do("CLIENT SETINFO LIB-NAME jedis"))
+		}
+		n.dial().doEach(numberedCopies(3, "SET job# me NX EX 3600")...)
+		clock.Sleep(pauseCheckInterval)
 		n.pause(3 * time.Second)
 		clock.Sleep(time.Minute)
-		require.Equal(t, "+OK", n.dial().do("SET job me NX EX 3600"))
-		require.Equal(t, ":1", jedis.do("DELEX job IFEQ me"))
+		require.Equal(t, ":1", n.dial().do("EXPIRE job1 3600"))
+		clock.Sleep(time.Minute)
+		n.pause(3 * time.Second)
+		clock.Sleep(time.Minute)
+
+		require.Equal(t, ":1", pool[0].do("DELEX job0 IFEQ me"))
+		require.Equal(t, "-"+errMayBeStale.Error(), pool[1].do("DELEX job1 IFEQ me"), "acquired again between two pauses")
+		pool[2].send(encodeCommands("DELEX job2 IFEQ me"))
+		require.Equal(t, ":1", n.dial().do("EXPIRE job2 3600"))
+		require.Equal(t, "-"+errMayBeStale.Error(), pool[2].receive(), "acquired again during the follow-up wait")
 	})
 }
 
