@@ -14,7 +14,7 @@ import (
 //
 // After a pause, the node would like to close every connection. But Jedis only notices that when a command
 // fails, and does not retry the command, so it would lose its next unlock. Idle connections of such clients
-// stay open under these rules:
+// stay open under these rules, which repeated packet loss can still defeat, as it can without a pause:
 //
 //   - One that delivers input during a quarantine, which outlasts the first retransmission, is closed.
 //   - A retransmission can be lost too, so the first input after that waits for a moment. If more input or the
