@@ -57,6 +57,9 @@ func TestUnauthorizedRequestsAreDenied(t *testing.T) {
 			Header: victim.nextHeader(), Path: "/victim/1", Token: grant.GetToken(), Data: []byte(victimName),
 		}}})
 		require.NotNil(t, set.GetValueSet(), "%v", set)
+		victim.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
+			Path: "/victim/1", Id: "v1", Host: victimName, Token: grant.GetToken(), Nonce: string(leakedLeaseSecret),
+		}}})
 		waits := victim.acquireFrame("/victim/"+victimName, -1, 0)
 		waits.GetAcquire().Owner = 3
 		require.NotNil(t, victim.opsStream.MustCall(waits).GetQueued())

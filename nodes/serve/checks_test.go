@@ -2,6 +2,7 @@ package serve
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -177,12 +178,12 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 				bad[0] = strings.Repeat("x", MaxScriptBytes+1)
 			}
 			name, part := field.Name(), field.FullName() == "lockstep.v1.LockSearch.path"
-			if name == "path" && !part || name == "prefix" || name == "after" || name == "after_path" || name == "namespace" {
+			if name == "path" && !part || slices.Contains([]protoreflect.Name{"paths", "prefix", "after", "after_path", "namespace"}, name) {
 				bad = append(bad, "x", "/a\x00", "/a//b", "/../a")
 			}
 			for _, text := range bad {
 				set(text)
-				assert.Error(t, validateStateless(f), "%s is %.20req", field.FullName(), text)
+				assert.Error(t, validateStateless(f), "%s is %.20q", field.FullName(), text)
 			}
 			set(old)
 		})
