@@ -113,6 +113,8 @@ func normalizeValues(n *yaml.Node) (err error) {
 			err = fmt.Errorf("line %d: the list entry is empty", child.Line)
 		case n.Kind == yaml.MappingNode && i%2 == 1 && slices.Contains(integerFields, n.Content[i-1].Value):
 			n.Content[i], err = toDecimalNode(n.Content[i-1], child)
+		case n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[i-1].Value == "permissions" && child.Kind == yaml.SequenceNode:
+			err = fmt.Errorf(`line %d: permissions must be one string, such as "read,acquire", not a list`, child.Line)
 		default:
 			err = normalizeValues(child)
 		}

@@ -24,7 +24,8 @@ func TestParseACLFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                     "is empty",
 		"rules:\n- {principal: a, path: /a}\n": `grants no permissions to "a"`,
-		"rules:\n- {principal: a, path: /a, permissions: write}\n": `unknown permission "write"`,
+		"rules:\n- {principal: a, path: /a, permissions: write}\n":  `unknown permission "write"`,
+		"rules:\n- {principal: a, path: /a, permissions: [read]}\n": `line 2: permissions must be one string`,
 		"rulez: []\n": "rulez",
 		"rules: [\n":  "the ACL file is not valid YAML",
 	} {
