@@ -7,7 +7,7 @@ ignore ./bin
 
 require (
 	charm.land/bubbletea/v2 v2.4.2
-	connectrpc.com/connect/v2 v2.2.0
+	connectrpc.com/connect/v2 v2.2.1
 	connectrpc.com/grpcreflect/v2 v2.0.0
 	github.com/KimMachineGun/automemlimit v1.0.2
 	github.com/anishathalye/porcupine v1.3.1
@@ -33,7 +33,7 @@ require (
 	github.com/spf13/pflag v1.1.0
 	github.com/stretchr/testify v1.12.1
 	github.com/tetratelabs/wazero v1.12.0
-	github.com/tidwall/redcon v1.6.4
+	github.com/tidwall/redcon v1.6.5
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc v1.48.0
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp v1.48.0
