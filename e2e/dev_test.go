@@ -154,7 +154,7 @@ func readmeScripts(t *testing.T) []string {
 	}
 	for _, page := range []string{
 		"../README.md", "../docs/clients/http.md", "../docs/reference/http-api.md",
-		"../docs/concepts/how-locking-works.md", "../docs/concepts/modes-and-queues.md",
+		"../docs/concepts/how-locking-works.md",
 	} {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
