@@ -158,7 +158,7 @@ func TestDecodeBatchRejectsCorruptInput(t *testing.T) {
 	}{
 		{"nothing", "", ErrCorrupt},
 		{"newer version", "\x0b\x00\x00", ErrNewerVersion},
-		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsoleteFormat},
+		{"lower version", "\x04\x00\x01\x02\x01", ErrNewerVersion},
 		{"newer command", "\x0a\x00\x01\x63\x00", ErrNewerVersion},
 		{"bytes after the end", "\x0a\x00\x00\x00", ErrCorrupt},
 		{"long form of a number", "\x0a\x80\x00\x00", ErrCorrupt},

@@ -28,10 +28,9 @@ func AppendBatch(dst []byte, b Batch) []byte {
 
 // DecodeBatch decodes the output of AppendBatch. The result does not alias data.
 //
-// It returns ErrNewerVersion for an unknown version or command kind, ErrObsoleteFormat for an old
-// format, and ErrCorrupt for malformed input. All of these errors are fatal to the node. A
-// well-formed command with invalid contents is not a decoding error, because Apply rejects it
-// identically on every replica.
+// It returns ErrNewerVersion for an unknown version or command kind, and ErrCorrupt for malformed
+// input. Both errors are fatal to the node. A well-formed command with invalid contents is not a
+// decoding error, because Apply rejects it identically on every replica.
 func DecodeBatch(data []byte) (Batch, error) {
 	var version, kind byte
 	x := newDecoder(data).byte(&version)

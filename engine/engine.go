@@ -306,11 +306,6 @@ var (
 	// must stop because it cannot apply the log.
 	ErrNewerVersion = errors.New("engine: written by a newer version: upgrade this node")
 
-	// ErrObsoleteFormat is returned by DecodeBatch and Restore for a format that is no longer supported. The
-	// node must stop because it would apply the data incorrectly.
-	ErrObsoleteFormat = errors.New("engine: written by a pre-release build whose format is no longer supported: " +
-		"use that build, or start a new cluster")
-
 	// ErrCorrupt is returned by DecodeBatch and Restore for malformed data. The node must stop because
 	// its log or snapshot is damaged.
 	ErrCorrupt = errors.New("engine: corrupt data")
@@ -333,9 +328,5 @@ var (
 
 // newFormatVersionError returns the error for an unsupported batch or snapshot version.
 func newFormatVersionError(what string, got, want byte) error {
-	err := ErrNewerVersion
-	if got < want {
-		err = ErrObsoleteFormat
-	}
-	return fmt.Errorf("%w (%s format %d; this binary supports %d)", err, what, got, want)
+	return fmt.Errorf("%w (%s format %d; this binary supports %d)", ErrNewerVersion, what, got, want)
 }

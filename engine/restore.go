@@ -18,7 +18,7 @@ import (
 
 // Restore creates an engine from a snapshot, reading r until EOF. The result satisfies all
 // invariants and has the same digest as the original. Errors wrap ErrNewerVersion,
-// ErrObsoleteFormat, ErrCorrupt, ErrEpochMismatch, ErrLimitsMismatch or the underlying read error.
+// ErrCorrupt, ErrEpochMismatch, ErrLimitsMismatch or the underlying read error.
 func Restore(r io.Reader, cfg Config) (*Engine, error) {
 	s := &snapshotReader{in: bufio.NewReaderSize(r, snapshotChunkBytes)}
 	e, err := s.restore(cfg)

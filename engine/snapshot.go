@@ -17,7 +17,7 @@ import (
 // It ends with the sum of the record fingerprints and a CRC-32C of all preceding bytes.
 const (
 	snapshotMagic = "LKSN"
-	// snapshotVersion identifies the format. Lower numbers belong to pre-release builds.
+	// snapshotVersion identifies the format.
 	snapshotVersion = 28
 	// maxRecordBytes is the maximum record size. The largest record is an ACL with the maximum number of revocations.
 	maxRecordBytes = 40 << 20

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -184,17 +183,6 @@ func TestSnapshotFormatIsPinned(t *testing.T) {
 	requireGoldenSnapshot(t, "testdata/snapshot_sessions", s.engine)
 }
 
-func TestObsoleteSnapshotsAreRejected(t *testing.T) {
-	data, err := os.ReadFile("testdata/snapshot_obsolete")
-	require.NoError(t, err)
-	for version := byte(4); version < snapshotVersion; version++ { // every pre-release version
-		data[len(snapshotMagic)] = version
-		_, err = Restore(bytes.NewReader(data), Config{})
-		require.ErrorIs(t, err, ErrObsoleteFormat)
-		require.ErrorContains(t, err, "start a new cluster")
-	}
-}
-
 func TestRestoreAdoptsOrVerifiesConfig(t *testing.T) {
 	e := newPopulatedEngine(t)
 	data := encodeSnapshot(t, e)
@@ -227,10 +215,7 @@ func TestRestoreRejectsEveryDamagedByte(t *testing.T) {
 		damaged[i] ^= 0x10
 		_, err := Restore(bytes.NewReader(damaged), Config{})
 		want := ErrCorrupt
-		switch i {
-		case len(snapshotMagic): // the format version
-			want = ErrObsoleteFormat
-		case len(snapshotMagic) + 2: // the cluster version
+		if i == len(snapshotMagic) || i == len(snapshotMagic)+2 { // the format version and the cluster version
 			want = ErrNewerVersion
 		}
 		require.ErrorIs(t, err, want, "byte %d", i)
@@ -355,7 +340,7 @@ func TestRestoreEnforcesSkippedInvariants(t *testing.T) {
 func checkRestored(t require.TestingT, data []byte) {
 	e, err := Restore(bytes.NewReader(data), Config{})
 	if err != nil {
-		require.True(t, errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNewerVersion) || errors.Is(err, ErrObsoleteFormat), "%v", err)
+		require.True(t, errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNewerVersion), "%v", err)
 		return
 	}
 	require.NoError(t, e.CheckInvariants())

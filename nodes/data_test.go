@@ -48,18 +48,6 @@ func TestDataDirsOfEveryFormatLoad(t *testing.T) {
 	}
 }
 
-// A log from a pre-release build must not be replayed with the current semantics.
-func TestObsoleteDataIsRejected(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, extractTarball("testdata/obsolete.tar.gz", dir))
-	cfg := disk.DefaultConfig()
-	cfg.Directory, cfg.MinFreeBytes = filepath.Join(dir, "n1"), 0
-	cfg.Identity = disk.Identity{Cluster: nodestest.DefaultClusterName, Node: "n1"}
-	_, err := disk.Open(cfg, slog.New(slog.DiscardHandler))
-	require.ErrorIs(t, err, disk.ErrUnsupportedFormat)
-	require.ErrorContains(t, err, "start a new cluster")
-}
-
 // withClusterOnDataDirs runs f with a cluster that uses the data directories n1, n2 and n3 in dir.
 func withClusterOnDataDirs(t *testing.T, dir string, f func(t *testing.T, c *nodestest.Cluster)) {
 	t.Helper()

@@ -143,7 +143,7 @@ func readAndVerify(r io.Reader, read func(Header, io.Reader) error) (Header, err
 	if err == nil {
 		err = read(h, body)
 	}
-	unsupported := errors.Is(err, engine.ErrNewerVersion) || errors.Is(err, engine.ErrObsoleteFormat)
+	unsupported := errors.Is(err, engine.ErrNewerVersion)
 	if err == nil || !errors.Is(err, ErrNotBackup) && !errors.Is(err, ErrUnsupportedVersion) {
 		// Use the checksum to distinguish corruption from other errors.
 		if _, copyErr := io.Copy(io.Discard, body); copyErr != nil {
@@ -236,12 +236,8 @@ func (r *checksumReader) readHeader() (h Header, err error) {
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &h)
 	}
-	if fileVersion < formatVersion {
-		return h, fmt.Errorf("%w: written by a pre-release build (%s) in format %d, but this binary requires %d; "+
-			"restore it with that build, or start a new cluster", ErrUnsupportedVersion, h.Version, fileVersion, formatVersion)
-	}
-	if fileVersion > formatVersion {
-		return h, fmt.Errorf("%w: written by a newer version (%s) in format %d, but this binary requires %d; use that version or later",
+	if fileVersion != formatVersion {
+		return h, fmt.Errorf("%w: written by %s in format %d, but this binary requires %d; restore it with the version that wrote it",
 			ErrUnsupportedVersion, h.Version, fileVersion, formatVersion)
 	}
 	return h, err

@@ -132,14 +132,14 @@ func TestCorruptIdentityFileIsRejected(t *testing.T) {
 }
 
 func TestUnsupportedFormatVersionsAreRejected(t *testing.T) {
-	for advice, content := range map[string]string{
-		"start a new cluster": `{"format":7,"cluster":"c1","node":"n1","retired":3}`,
-		"upgrade this node":   `{"format":12,"cluster":"c1","node":"n1","color":"red"}`,
+	for message, content := range map[string]string{
+		"has format 7":  `{"format":7,"cluster":"c1","node":"n1","retired":3}`,
+		"has format 12": `{"format":12,"cluster":"c1","node":"n1","color":"red"}`,
 	} {
 		cfg := testConfig(t)
 		require.NoError(t, mustOpen(t, cfg).Close())
 		require.NoError(t, os.WriteFile(filepath.Join(cfg.Directory, identityFile), []byte(content), 0o600))
-		requireOpenFails(t, cfg, ErrUnsupportedFormat, advice)
+		requireOpenFails(t, cfg, ErrUnsupportedFormat, message)
 	}
 }
 

@@ -13,8 +13,7 @@ var (
 	ErrLocked = errors.New("disk: directory is in use by another process")
 	// ErrIdentityMismatch is returned by Open if the directory belongs to a different cluster, node or epoch.
 	ErrIdentityMismatch = errors.New("disk: directory belongs to another node or cluster")
-	// ErrUnsupportedFormat is returned by Open and ReadIdentity if the data format is too old or
-	// too new for this binary.
+	// ErrUnsupportedFormat is returned by Open and ReadIdentity if this binary does not know the data format.
 	ErrUnsupportedFormat = errors.New("disk: unsupported data format")
 	// ErrCorrupt is returned by Open and the snapshot store when data is corrupt.
 	ErrCorrupt = stores.ErrCorrupt

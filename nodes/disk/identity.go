@@ -20,7 +20,7 @@ type identityRecord struct {
 	Identity
 }
 
-// dataFormatVersion is the format version of the whole directory. Lower numbers belong to pre-release builds.
+// dataFormatVersion is the format version of the whole directory.
 const dataFormatVersion = 11
 
 // checkFormatVersion checks the format version in an identity file. It ignores all other fields,
@@ -34,12 +34,8 @@ func checkFormatVersion(path string, data []byte) error {
 		return fmt.Errorf("%w: %s: %w", ErrCorrupt, path, err)
 	case record.Format <= 0:
 		return fmt.Errorf("%w: %s has no format version", ErrCorrupt, path)
-	case record.Format < dataFormatVersion:
-		return fmt.Errorf("%w: %s was written by a pre-release build (format %d; this binary requires %d): use that build, "+
-			"or stop all clients and start a new cluster with empty data directories",
-			ErrUnsupportedFormat, filepath.Dir(path), record.Format, dataFormatVersion)
-	case record.Format > dataFormatVersion:
-		return fmt.Errorf("%w: %s was written by a newer version (format %d; this binary requires %d): upgrade this node",
+	case record.Format != dataFormatVersion:
+		return fmt.Errorf("%w: %s has format %d, but this binary requires %d: run the version that wrote it",
 			ErrUnsupportedFormat, filepath.Dir(path), record.Format, dataFormatVersion)
 	}
 	return nil

@@ -23,8 +23,8 @@ func AppendEntry(dst []byte, term uint64, b engine.Batch) []byte {
 	return engine.AppendBatch(dst, b)
 }
 
-// DecodeEntry decodes the data of the entry at index. Errors wrap engine.ErrNewerVersion,
-// engine.ErrObsoleteFormat or engine.ErrCorrupt.
+// DecodeEntry decodes the data of the entry at index. Errors wrap engine.ErrNewerVersion
+// or engine.ErrCorrupt.
 func DecodeEntry(index, term uint64, data []byte) (engine.Entry, error) {
 	if len(data) == 0 {
 		return engine.Entry{}, fmt.Errorf("%w: empty entry", engine.ErrCorrupt)
