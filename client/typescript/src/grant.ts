@@ -53,7 +53,6 @@ export async function runOrReturnGrant(
   spec?: LockSpec,
 ): Promise<unknown> {
   const site = work ? "" : String(new Error().stack).split("\n").slice(2).join("\n");
-  if (!work) blockContext.enterWith(openBlocks()); // before Node.js 24, the caller's `await` only gets its own context if tracking is on
   const frame = await acquired;
   if (!frame) return null;
   if (frame.invalidError()) await frame.release(); // rejects with the loss
