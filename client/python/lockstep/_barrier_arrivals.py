@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable
 
-from ._core import BackgroundCall, ClientCore
+from ._background_call import BackgroundCall
+from ._core import ClientCore
 from ._errors import Closed, Error, Unavailable
 from ._link import WantedCheck
 from ._router import RouteTarget

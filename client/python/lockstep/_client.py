@@ -6,12 +6,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _native, _rate, _reads, _runs
+from ._background_call import BackgroundCall
 from ._barriers import DoubleBarrier, Gate
 from ._blocks import avoid_blocking_event_loop, current_caller, wait_for_close
 from ._callback_queue import CallbackQueue
 from ._config import Config, ConfigResolver
 from ._connection_state import ConnectionState
-from ._core import BackgroundCall, ClientCore
+from ._core import ClientCore
 from ._errors import Closed, LockLost, Unavailable
 from ._follow import Follower, ValueState
 from ._grant import Grant

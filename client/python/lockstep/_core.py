@@ -1,31 +1,30 @@
 """A client's state in one process: its background thread, its sessions and its calls in progress."""
 
 import atexit
-import importlib
-import itertools
 import logging
 import math
 import multiprocessing
 import os
 import sys
 import threading
-from bisect import bisect_left, insort
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Callable
 from typing import Any
 from weakref import WeakValueDictionary
 
 from . import _native
+from ._background_call import BackgroundCall
 from ._clock import now
 from ._collector import Collector
 from ._config import Config
 from ._connection_state import ConnectionState, StateMonitor
-from ._errors import Closed, Error, copy_error
-from ._link import ClusterLink, WantedCheck
+from ._errors import Closed
+from ._link import ClusterLink
 from ._loop import Condition, EventLoop, Semaphore, Task, sleep
 from ._metrics import ClientMetrics
-from ._router import Router, RouteTarget
+from ._process_hooks import ExitHook, live_cores, own_cores
+from ._router import Router
 from ._runtime import THREAD_RUNTIME, AppRuntime, Latch, current_runtime, logger
+from ._send_order import SendOrder
 from ._session import Session
 from ._tls import CertificateLoader
 from ._watch_stream import WatchStream
@@ -34,150 +33,7 @@ from ._watch_stream import WatchStream
 RELEASE_TIMEOUT = 2.0
 CLOSE_TIMEOUT = RELEASE_TIMEOUT + 0.5
 _MAX_HOST_BYTES = 64
-_MAX_WAIT_SLICE = 3.0
-_PROCESS_PAUSE_THRESHOLD = 1.0
 _WARNING_BATCH_DELAY = 0.05
-
-_call_numbers = itertools.count()
-
-live_cores: set[ClientCore] = set()
-"""Includes cores inherited from the parent process, so that the garbage collector never runs their cleanup."""
-
-
-def new_owner_id() -> int:
-    """Returns an owner that no lock call has. Those use their call number plus one."""
-    return next(_call_numbers) + 1
-
-
-class BackgroundCall[T]:
-    """Work for the background thread. The caller keeps its own deadline, in case that thread is stuck."""
-
-    # Without slots, CPython stops optimizing attribute access at 30 attributes, and a lock call has more.
-    __slots__ = ("core", "done", "error", "granted", "in_block", "number", "result", "started_at", "stopped", "target", "thread_id")
-    result: T
-
-    def __init__(self, core: ClientCore, target: RouteTarget) -> None:
-        self.core, self.target = core, target
-        self.number, self.started_at, self.thread_id = next(_call_numbers), now(), _native.thread_id()
-        self.done = Latch()
-        self.error: Error | None = None
-        self.granted = False
-        self.in_block = False
-        """True until the block that made the call exits. The client does not release its locks before then."""
-        self.stopped = False
-        """Set when the application is no longer waiting for the result or using the locks."""
-
-    def __lt__(self, other: BackgroundCall[Any]) -> bool:
-        return self.number < other.number
-
-    def start(self, work: Callable[[WantedCheck], Awaitable[T]]) -> BackgroundCall[T]:
-        async def run() -> None:
-            try:
-                self.result = await work(self.is_wanted)
-            except Error as error:
-                self.fail(error)
-            self.core.calls.discard(self)
-            self.done.set()
-
-        self.core.submit(self, run)
-        return self
-
-    def is_wanted(self) -> bool:
-        return not self.stopped
-
-    def stop(self) -> None:
-        self.stopped = True
-
-    def wake(self) -> None:
-        """Wakes the call to recheck its wait condition. Background thread only."""
-
-    def fail(self, error: Error) -> None:
-        self.stop()
-        if not self.done.is_set:
-            self.error = error
-            self.done.set()
-
-    def interrupt(self, detail: str, reason: str) -> None:
-        """Ends the call because its core is shutting down."""
-        self.fail(Closed(detail, reason))
-
-    def may_release_at_exit(self, *, is_process_idle: bool) -> bool:
-        """The process is idle if it has no other threads and has had no children that could be using the locks."""
-        return not self.granted or (is_process_idle and not self.in_block)
-
-    def deadline(self) -> float:
-        return self.started_at + self.core.timeout
-
-    def timeout_error(self) -> Error:
-        return self.target.unavailable_error()
-
-    async def wait(self) -> T:
-        """Waits in the application's thread or task. Any exception stops the call."""
-        wake_at, catch_up_until = max(self.started_at + min(self.core.timeout, _MAX_WAIT_SLICE), now()), 0.0  # no deadline is earlier
-        try:
-            while not await self.done.wait_async(wake_at - now()):
-                woke_at = now()
-                if woke_at - wake_at > _PROCESS_PAUSE_THRESHOLD and woke_at - catch_up_until > _MAX_WAIT_SLICE:
-                    catch_up_until = woke_at + _MAX_WAIT_SLICE  # the process was paused, including the background thread
-                wake_at = min(max(self.deadline(), catch_up_until), woke_at + _MAX_WAIT_SLICE)
-                if wake_at <= woke_at and not self.done.is_set:
-                    raise self.timeout_error()
-            if self.error:
-                raise copy_error(self.error)
-            return self.result
-        except BaseException:
-            self.stop()
-            raise
-        finally:
-            self.core.close_before_uwsgi_fork()
-
-
-class SendOrder:
-    """A local queue for each path, in call order. A call waits for all earlier ones, except that shared calls pass each other."""
-
-    def __init__(self) -> None:
-        self._queues_by_path: dict[str, list[BackgroundCall[Any]]] = {}
-        self._non_shared_by_path: dict[str, list[BackgroundCall[Any]]] = {}
-        self._entries: dict[BackgroundCall[Any], tuple[tuple[str, ...], bool]] = {}
-
-    def enqueue(self, call: BackgroundCall[Any], paths: tuple[str, ...], *, shared: bool = False) -> None:
-        if call not in self._entries:
-            self._entries[call] = paths, shared
-            for path in paths:
-                insort(self._queues_by_path.setdefault(path, []), call)
-                if not shared:
-                    insort(self._non_shared_by_path.setdefault(path, []), call)
-
-    def dequeue(self, call: BackgroundCall[Any]) -> None:
-        paths, shared = self._entries.pop(call, ((), False))
-        for path in paths:
-            queue = self._queues_by_path[path]
-            index = _remove_from_queue(self._queues_by_path, path, call)
-            if not shared and _remove_from_queue(self._non_shared_by_path, path, call) == 0:
-                while index < len(queue) and self._entries[queue[index]][1]:  # the shared calls that it delayed
-                    queue[index].wake()
-                    index += 1
-            if queue:
-                queue[0].wake()
-
-    def find_blocker(self, call: BackgroundCall[Any]) -> BackgroundCall[Any] | None:
-        """Returns an earlier call that this one is waiting for, if any. Safe in any thread."""
-        paths, shared = self._entries.get(call, ((), False))
-        for path in paths:
-            front = (self._non_shared_by_path if shared else self._queues_by_path).get(path, [])[:1]
-            if front and front[0].number < call.number:
-                return front[0]
-        return None
-
-
-def _remove_from_queue(queues: dict[str, list[BackgroundCall[Any]]], path: str, call: BackgroundCall[Any]) -> int:
-    """Removes a call from a queue, and returns its former index."""
-    queue = queues[path]
-    index = 0 if queue[0] is call else bisect_left(queue, call)
-    del queue[index]
-    if not queue:
-        del queues[path]
-    return index
 
 
 class _TokenBucket:
@@ -224,7 +80,7 @@ class ClientCore:
         self.loop.start(self._on_loop_exit)
         live_cores.add(self)
         if multiprocessing.parent_process():
-            atexit.register(_ExitHook())  # a forked child starts without exit handlers
+            atexit.register(ExitHook())  # a forked child starts without exit handlers
 
     def is_inherited(self) -> bool:
         return self._pid != os.getpid()
@@ -345,48 +201,5 @@ class ClientCore:
             Latch().wait(0.01, THREAD_RUNTIME)
 
 
-def _after_fork() -> None:
-    for core in live_cores.copy():
-        core.abandon_after_fork(just_forked=True)
-
-
-class _ExitHook:
-    """Releases locks after all other exit handlers, which may still be using them.
-
-    Handlers run in reverse order, so those that predate a lazy or local import of this package run after this one.
-    The release therefore waits until atexit drops the only reference to the hook, which it does after the last handler.
-    """
-
-    is_exiting = had_children = False
-
-    def __call__(self) -> None:
-        self.is_exiting = True
-        # multiprocessing's handler terminates daemon processes, but not the commands that they have started.
-        self.had_children = bool(multiprocessing.active_children())
-        for core in _own_cores():
-            for call in core.calls.copy():
-                if not call.granted:  # a later handler may join the thread that is waiting
-                    call.interrupt("the interpreter is exiting", "closed")
-
-    def __del__(self) -> None:
-        if self.is_exiting and not sys.is_finalizing():
-            with suppress(KeyboardInterrupt):
-                had_children = self.had_children or bool(multiprocessing.active_children())  # a later handler may have started one
-                for core in _own_cores():
-                    core.release_at_exit(had_children=had_children)
-
-
-def _own_cores() -> list[ClientCore]:
-    return [core for core in live_cores.copy() if not core.is_inherited()]
-
-
 def _read_connection_states() -> list[ConnectionState]:
-    return [core.state_monitor.read() for core in _own_cores() if not core.closing]
-
-
-# This registers multiprocessing's handler first, so that the hook runs before it and still sees the children.
-# An import statement could be lazy.
-importlib.import_module("multiprocessing.util")
-atexit.register(_ExitHook())
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+    return [core.state_monitor.read() for core in own_cores() if not core.closing]
