@@ -70,17 +70,9 @@ func (q *Queue[T]) armTimer() {
 	}
 	q.timerDueAt = due
 	left := due - q.Now()
-	switch {
-	case left <= 0:
-		// Use a goroutine instead of a zero-duration timer. In a testing/synctest bubble, two such timers firing
-		// concurrently crash the race detector (Go 1.26), because they share the bubble's race context.
-		if q.timer != nil {
-			q.timer.Stop()
-		}
-		go q.handleTimer()
-	case q.timer == nil:
+	if q.timer == nil {
 		q.timer = q.clock.AfterFunc(left, q.handleTimer)
-	default:
+	} else {
 		q.timer.Reset(left)
 	}
 }
