@@ -37,16 +37,22 @@ nonempty = $(or $(strip $2),$(error found no $1))
 
 # These tools take minutes to compile, so they are installed prebuilt where possible.
 TOOLS := $(BIN)/tools/$(basename $(shell $(GO) env GOVERSION))
-BUF := $(TOOLS)/buf/1.66.0/bin/buf
 LINTER := $(TOOLS)/golangci-lint/2.16.0/bin/golangci-lint
 GORELEASER := $(TOOLS)/goreleaser/2.11.2/bin/goreleaser
-HELM := $(TOOLS)/kubernetes-helm/4.2.0/bin/helm
-$(BUF): SOURCE := github.com/bufbuild/buf/cmd/buf
+HELM := $(TOOLS)/kubernetes-helm/4.3.3/bin/helm
 $(LINTER): SOURCE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 $(GORELEASER): SOURCE := github.com/goreleaser/goreleaser/v2
 $(HELM): SOURCE := helm.sh/helm/v4/cmd/helm
-$(BUF) $(LINTER) $(GORELEASER) $(HELM):
+$(LINTER) $(GORELEASER) $(HELM):
 	@$(SCRIPTS)/install-tool.sh '$(abspath $(@D)/..)' $(SOURCE)
+
+# The makers of these tools publish them on npm.
+BUF := $(TOOLS)/buf/1.76.0/bin/buf
+PNPM := $(TOOLS)/pnpm/12.32.0/bin/pnpm
+$(BUF): PACKAGE := @bufbuild/buf
+$(PNPM): PACKAGE := pnpm
+$(BUF) $(PNPM):
+	@npm install --global --loglevel error --no-audit --no-fund --prefix '$(abspath $(@D)/..)' $(PACKAGE)@$(notdir $(abspath $(@D)/..))
 
 # Builds a virtual environment with the Python client's dependencies and the .txt prerequisites. The
 # client itself is not installed, so that tests choose between the source tree and the wheel.

@@ -67,12 +67,8 @@ UV := $(BIN)/tools/uv/0.14.1
 $(UV)/bin/uv:
 	@python3 -m pip install --quiet --disable-pip-version-check --upgrade --target $(UV) uv==$(notdir $(UV))
 
-PNPM := $(BIN)/tools/pnpm/12.32.0
-$(PNPM)/node_modules/.bin/pnpm:
-	@npm install --loglevel error --no-audit --no-fund --prefix $(PNPM) pnpm@$(notdir $(PNPM))
-
-install-check: $(UV)/bin/uv $(PNPM)/node_modules/.bin/pnpm
-install-check: private export PATH := $(abspath $(UV))/bin:$(abspath $(PNPM))/node_modules/.bin:$(PATH)
+install-check: $(UV)/bin/uv $(PNPM)
+install-check: private export PATH := $(abspath $(UV))/bin:$(abspath $(dir $(PNPM))):$(PATH)
 install-check: service ## follow docs/clients/install.md with a bare clone of the last commit (RUN=/maven)
 	@LOCKSTEP_E2E_INSTALL=1 $(E2E) -run '^TestInstallGuide$$$(RUN)' ./e2e | $(REPORT)
 

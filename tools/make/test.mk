@@ -125,11 +125,11 @@ redis-failover: service $(FAILOVER)/node_modules/.package-lock.json ## compare f
 
 KUBERNETES := $(TOOLS)/kubernetes/1.34.3
 $(KUBERNETES)/bin/kube-apiserver:
-	@$(CONDA_INSTALL) kubernetes-{server,client}==$(notdir $(KUBERNETES)) etcd==3.4.16 coredns==1.8.4 kubernetes-helm==4.2.0
+	@$(CONDA_INSTALL) kubernetes-{server,client}==$(notdir $(KUBERNETES)) etcd==3.4.16 coredns==1.8.4
 
 kubernetes: export LOCKSTEP_E2E_KUBERNETES := $(abspath $(BIN))/kubernetes
-kubernetes: export PATH := $(abspath $(KUBERNETES))/bin:$(PATH)
-kubernetes: service $(KUBERNETES)/bin/kube-apiserver ## test the Helm chart on a real control plane (as root)
+kubernetes: export PATH := $(abspath $(KUBERNETES))/bin:$(abspath $(dir $(HELM))):$(PATH)
+kubernetes: service $(HELM) $(KUBERNETES)/bin/kube-apiserver ## test the Helm chart on a real control plane (as root)
 	@hash kube-{apiserver,controller-manager,scheduler,proxy} kubectl etcd coredns helm || \
 	  { echo 'install the missing binaries, or micromamba to fetch them'; exit 1; }
 	@rm -rf "$$LOCKSTEP_E2E_KUBERNETES"
