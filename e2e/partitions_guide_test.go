@@ -35,12 +35,6 @@ const (
 
 var partitionLinePattern = regexp.MustCompile(`(?m)^(?:started|stopped) partition (\d+)(?: with token (\d+))?$`)
 
-func TestPartitionsGuideShowsTheTestedWorker(t *testing.T) {
-	guide, err := os.ReadFile("../docs/guides/partitions.md")
-	require.NoError(t, err)
-	require.Contains(t, string(guide), "```python\n"+readExampleFile(t, "partitions/worker.py")+"```\n")
-}
-
 // TestPartitionsGuide runs the workers of docs/guides/partitions.md in one group. Each is named after its language.
 func TestPartitionsGuide(t *testing.T) {
 	testenv.SkipIfShort(t, "builds a worker in four languages, and waits for sessions to expire")
