@@ -63,14 +63,17 @@ func metricReference() string {
 	return docgen.MarkdownTable(rows)
 }
 
+// capacityReference returns a table of the cluster's limits, followed by a table of each node's limits.
 func capacityReference() string {
-	rows := [][]string{{"Name", "Scope", "Description", "What to do"}}
+	cluster := [][]string{{"Cluster limit", "Description", "What to do"}}
+	node := [][]string{{"Node limit", "Description", "What to do"}}
 	for _, l := range capacity.All() {
-		scope := "cluster"
+		row := []string{docgen.CodeSpans(l.Name), docgen.FormatHelpText(l.Description), docgen.FormatHelpText(l.Remedy)}
 		if l.Scope == capacity.ScopeNode {
-			scope = "node"
+			node = append(node, row)
+		} else {
+			cluster = append(cluster, row)
 		}
-		rows = append(rows, []string{docgen.CodeSpans(l.Name), scope, docgen.FormatHelpText(l.Description), docgen.FormatHelpText(l.Remedy)})
 	}
-	return docgen.MarkdownTable(rows)
+	return docgen.MarkdownTable(cluster) + "\n" + docgen.MarkdownTable(node)
 }
