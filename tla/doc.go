@@ -1,3 +1,3 @@
-// Package tla contains the TLA+ specifications. Its only Go code is a test that keeps the table of
-// actions in README.md up to date.
+// Package tla contains the TLA+ specifications. Its only Go code is a test that keeps them
+// and actions.txt consistent with the implementation.
 package tla

@@ -2,7 +2,7 @@
 //
 //   - Every module must satisfy its invariants in each of its configurations.
 //   - Each mutant must violate the invariant that it names. Only this invariant is checked.
-//   - Each regular configuration must have as many states as TLC found, according to README.md.
+//   - Each regular configuration must have as many states as TLC found, according to tlc-states.txt.
 //   - SessionExpiry must refine SessionView.
 //   - Every action must be taken in some configuration.
 //
@@ -31,7 +31,7 @@ function findProblem(job, result) {
   if (job.against || isLarge(job.cfg) || Object.keys(job.with).length > 0) return null;
   const recorded = recordedStateCount(job.cfg);
   return result.states === recorded ? null
-    : `README.md records ${recorded ?? 'no'} states; if the module changed, run make tla-tlc and record the count of TLC`;
+    : `tlc-states.txt records ${recorded ?? 'no'} states; if the module changed, run make tla-tlc and record the count of TLC`;
 }
 
 function buildRow(job, result) {

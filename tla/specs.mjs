@@ -43,11 +43,11 @@ export const parseConstants = (text = '') => Object.fromEntries(text.split(';').
   return [name, value];
 }));
 
-// recordedStateCount returns the number of distinct states that TLC found in a configuration, from the
-// results in README.md, or undefined if there is none.
+// recordedStateCount returns the number of distinct states that TLC found in a configuration,
+// or undefined if tlc-states.txt does not list it.
 export function recordedStateCount(configuration) {
-  const [, count] = new RegExp(`^\\| \`${configuration}\` \\|.*\\| ([\\d,]+) \\|$`, 'm').exec(read('README.md')) ?? [];
-  return count && Number(count.replaceAll(',', ''));
+  const [, count] = new RegExp(`^${configuration} +(\\d+) `, 'm').exec(read('tlc-states.txt')) ?? [];
+  return count && Number(count);
 }
 
 // A section of a configuration is a keyword on a line of its own, followed by indented lines.

@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	actionRowPattern     = regexp.MustCompile(`(?m)^\| (\w+) \| (\w+) \| (.+) \|$`)
-	goFunctionRefPattern = regexp.MustCompile("`([a-z/]+): (\\w+)`")
+	actionRowPattern     = regexp.MustCompile(`(?m)^(\w+) +(\w+) +(.+)$`)
+	goFunctionRefPattern = regexp.MustCompile(`([a-z/]+): (\w+)`)
 	nextRelationPattern  = regexp.MustCompile(`(?s)\nNext ==\n(.*?)\n\n`)
 	actionCallPattern    = regexp.MustCompile(`([A-Z]\w*)(?:\([^()]*\))?\s*$`)
 	invariantNamePattern = regexp.MustCompile(`(?m)^    (\w+)$`)
@@ -63,21 +63,17 @@ func readPackageSource(t *testing.T, dir string) string {
 	return all.String()
 }
 
-// Every row in the README's action table must refer to a TLA+ action and Go functions that exist.
+// Every row in actions.txt must refer to a TLA+ action and Go functions that exist.
 func TestActionTableIsCurrent(t *testing.T) {
-	actionTable, _, _ := strings.Cut(readFile(t, "README.md"), "\n## Results\n")
-	rows := actionRowPattern.FindAllStringSubmatch(actionTable, -1)
+	rows := actionRowPattern.FindAllStringSubmatch(readFile(t, "actions.txt"), -1)
 	require.Greater(t, len(rows), 50, "the test looks at the wrong place")
 	for _, r := range rows {
 		module, action := r[1], r[2]
-		if module == "module" {
-			continue
-		}
 		assert.True(t, definesOperator(readFile(t, module+".tla"), action), "%s does not define %s", module, action)
 		for _, f := range goFunctionRefPattern.FindAllStringSubmatch(r[3], -1) {
 			declared := regexp.MustCompile(`(?m)^func (\([^)]*\) )?` + f[2] + `[\[(]`)
 			assert.True(t, declared.MatchString(readPackageSource(t, f[1])),
-				"%s of %s stands for %s, which is no function: say in tla/README.md what it stands for now", action, module, f[0])
+				"tla/actions.txt maps %s of %s to %q, but that function does not exist", action, module, f[0])
 		}
 	}
 }
@@ -102,9 +98,9 @@ func TestModuleHeadersNameExistingFiles(t *testing.T) {
 	}
 }
 
-// Every action in a module's Next relation must be listed in the README's action table.
+// Every action in a module's Next relation must be listed in actions.txt.
 func TestEveryActionIsInTheTable(t *testing.T) {
-	readme := readFile(t, "README.md")
+	table := readFile(t, "actions.txt")
 	for module, text := range loadConfiguredModules(t) {
 		found := 0
 		var look func(body string)
@@ -120,8 +116,8 @@ func TestEveryActionIsInTheTable(t *testing.T) {
 					continue
 				}
 				found++
-				assert.True(t, strings.Contains(readme, "| "+module+" | "+name[1]+" |"),
-					"say in the table of tla/README.md what %s of %s stands for", name[1], module)
+				assert.True(t, regexp.MustCompile(`(?m)^`+module+` +`+name[1]+` +\S`).MatchString(table),
+					"add action %s of %s to tla/actions.txt", name[1], module)
 			}
 		}
 		body := nextRelationPattern.FindStringSubmatch(text)
