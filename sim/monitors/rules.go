@@ -8,8 +8,8 @@ import (
 )
 
 // A protocolRule is a protocol requirement for nodes or clients, named after the matching TLA+
-// invariant if there is one. Monitors check rules with [Checker.require]. See
-// docs/internals/verification.md for the full list.
+// invariant if there is one. Monitors check rules with [Checker.require]. See rules.txt for the
+// full list.
 type protocolRule string
 
 // declaredRules holds the names of all rules. It does not change after the package is initialized.
