@@ -12,8 +12,8 @@ import (
 	"lockstep/transport"
 )
 
-// Regression test: pings and reconnects from thousands of clients slowed an overloaded leader until
-// all sessions expired.
+// Clients must give a busy node more time. Otherwise, pings and reconnects from thousands of clients
+// slow an overloaded leader until all sessions expire.
 func TestBusyNodeGetsLongerPingTimeouts(t *testing.T) {
 	l, n := new(clusterLink), &conn{heartbeats: newHeartbeatStream(), pendingCalls: map[uint64]*rpcCall{1: {}}}
 	// responseAfter returns the times at which the client pinged the node and declared it dead, or 0 if

@@ -23,8 +23,8 @@ func requireEntries(t *testing.T, d *Directory, entries map[uint64]uint64) {
 	}
 }
 
-// When a crashed leader rejoins with unreplicated entries, Raft truncates them. This is a regression
-// test for raft-wal being unable to read the truncated segment after another restart.
+// When a crashed leader rejoins with unreplicated entries, Raft truncates them. raft-wal must still
+// be able to read the truncated segment after another restart.
 func TestReopenAfterTailTruncation(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
