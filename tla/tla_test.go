@@ -203,12 +203,12 @@ func TestEveryEventAndRejectionIsMapped(t *testing.T) {
 	assert.Greater(t, found, 40, "the test looks at the wrong place")
 }
 
-// Every invariant cited in docs/internals/guarantees.md must be defined in the cited module and listed
+// Every invariant cited in docs/concepts/guarantees.md must be defined in the cited module and listed
 // in a TLC configuration.
 func TestGuaranteesCiteExistingInvariants(t *testing.T) {
 	found := 0
 	for _, m := range regexp.MustCompile(`\[(\w+)\]\(\.\./\.\./tla/\w+\.tla\): ([^;|]+)`).
-		FindAllStringSubmatch(readFile(t, "../docs/internals/guarantees.md"), -1) {
+		FindAllStringSubmatch(readFile(t, "../docs/concepts/guarantees.md"), -1) {
 		for _, name := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(m[2], -1) {
 			assert.True(t, definesOperator(readFile(t, m[1]+".tla"), name[1]), "%s does not define %s", m[1], name[1])
 			assert.True(t, strings.Contains(readFile(t, m[1]+".cfg"), "    "+name[1]+"\n"), "%s.cfg does not list %s", m[1], name[1])
