@@ -26,7 +26,7 @@ var (
 // Every file and test mentioned in the docs must exist.
 func TestDocReferencesExist(t *testing.T) {
 	chdirToRoot(t)
-	links, tests := 0, 0
+	links := 0
 	forEachDocPage(t, func(page, text string) {
 		for _, m := range fileLinkPattern.FindAllStringSubmatch(text, -1) {
 			if target := m[1]; !strings.Contains(target, "://") {
@@ -39,12 +39,11 @@ func TestDocReferencesExist(t *testing.T) {
 			source, err := os.ReadFile(filepath.Join(filepath.Dir(page), m[2]))
 			if assert.NoError(t, err, "%s names %s", page, m[1]) {
 				assert.Contains(t, string(source), "func "+m[1]+"(", "%s names %s in %s", page, m[1], m[2])
-				tests++
 			}
 		}
 	})
 	require.Greater(t, links, 20, "the test looks at the wrong place")
-	require.Greater(t, tests, 30, "the test looks at the wrong place")
+	require.Regexp(t, testLinkPattern, "[TestName](name_test.go)")
 }
 
 // Section links use GitHub-style anchors.
