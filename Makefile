@@ -74,7 +74,10 @@ generate: $(BUF) ## regenerate code after changing a .proto file or an engine co
 	$(BUF) generate
 	$(GO) run ./tools/generate
 
+docs: export LOCKSTEP_CLI_PAGES := $(abspath $(BIN))/cli-pages
 docs: ## build the documentation site into bin/site, and check its links; needs MkDocs Material
+	@rm -rf '$(LOCKSTEP_CLI_PAGES)' && mkdir -p '$(LOCKSTEP_CLI_PAGES)'
+	$(GO) test -count=1 -vet=off -run '^TestSitePages$$' ./cmd/lockstep ./cmd/lockstepd
 	mkdocs build --site-dir '$(abspath $(BIN))/site'
 	@echo 'To browse and search the site, run: mkdocs serve'
 

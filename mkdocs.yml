@@ -29,9 +29,7 @@ nav:
       - get-started/faq.md
   - Concepts:
       - concepts/how-locking-works.md
-      - concepts/sessions-and-leases.md
       - concepts/fencing-tokens.md
-      - concepts/modes-and-queues.md
       - concepts/guarantees.md
       - concepts/best-practices.md
   - Guides:
@@ -91,6 +89,7 @@ nav:
   - Reference:
       - CLI:
           - reference/cli.md
+          # `make docs` generates the rest from the commands' help.
           - reference/cli-locking.md
           - reference/cli-inspection.md
           - reference/cli-admin.md
@@ -112,10 +111,6 @@ nav:
       - internals/architecture.md
       - internals/testing.md
       - internals/verification.md
-      - internals/guarantees.md
-      - internals/semantics.md
       - internals/resource-limits.md
       - internals/protocol.md
-      - internals/features.md
-      - internals/client-cases.md
       - internals/benchmarks.md

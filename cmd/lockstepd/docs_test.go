@@ -20,15 +20,13 @@ import (
 
 func TestReferenceDocs(t *testing.T) {
 	const dir = "../../docs/reference/"
-	docgen.SyncSection(t, dir+"cli-lockstepd.md", "commands", commandReference(t))
 	docgen.SyncSection(t, dir+"errors.md", "lockstepd", clidoc.FormatExitCodes(rootCommand(io.Discard, io.Discard)))
 	docgen.SyncSection(t, dir+"configuration.md", "options", optionReference())
 	docgen.SyncSection(t, dir+"metrics.md", "metrics", metricReference())
 	docgen.SyncSection(t, dir+"limits.md", "capacity", capacityReference())
 }
 
-func commandReference(t *testing.T) string {
-	t.Helper()
+func TestSitePages(t *testing.T) {
 	t.Setenv(clientconfig.EnvDataDir, "") // it would change the default for dev --data
 	root := rootCommand(io.Discard, io.Discard)
 	// Node options are documented in configuration.md.
@@ -37,10 +35,14 @@ func commandReference(t *testing.T) string {
 	nodeconfig.New().Flags.VisitAll(func(f *pflag.Flag) { require.NoError(t, serveCmd.Flags().MarkHidden(f.Name)) })
 
 	var b strings.Builder
+	b.WriteString("# Server commands\n\n" +
+		"`lockstepd` runs a node, issues certificates and restores data. In addition to the flags shown here,\n" +
+		"`lockstepd serve` accepts a flag for each [node option](configuration.md#node-options). See also the\n" +
+		"[exit codes](errors.md#lockstepd-exit-codes).\n\n")
 	for _, cmd := range root.Commands() {
 		b.WriteString(clidoc.FormatCommand(cmd))
 	}
-	return b.String()
+	clidoc.WritePage(t, "cli-lockstepd.md", b.String())
 }
 
 func optionReference() string {

@@ -40,7 +40,7 @@ generate-check: generate ## fail if the generated code is stale
 	  { echo 'generated code is stale: commit the output of make generate'; exit 1; }
 
 # Run one package at a time, because several of them update the same page.
-docs-reference: ## regenerate docs/reference after changing help text, options, metrics, limits or errors
+docs-reference: ## regenerate docs/reference after changing commands, options, metrics, limits or errors
 	LOCKSTEP_UPDATE_DOCS=1 $(GO) test -p 1 -count=1 -vet=off -run '^TestReferenceDocs$$' \
 	  ./client ./cmd/lockstep ./cmd/lockstepd ./gateway/httpapi ./nodes/fairshare
 

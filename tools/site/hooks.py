@@ -12,6 +12,7 @@ import os
 import re
 from pathlib import Path
 
+from mkdocs.exceptions import PluginError
 from mkdocs.structure.files import File
 
 log = logging.getLogger("mkdocs.hooks")
@@ -27,6 +28,8 @@ INCLUDED = {
     "packaging/helm/lockstep/README.md": "reference/helm-chart.md",
 }
 DOWNLOADS = ["client/fence/*.sql", "packaging/grafana/*", "packaging/haproxy/*", "packaging/prometheus/*"]
+# `make docs` generates these pages from the commands' help. Their links are relative to docs/reference.
+CLI_PAGES = ROOT / os.environ.get("LOCKSTEP_CLI_PAGES", "bin/cli-pages")
 
 CODE_OR_LINK = re.compile(r"(?ms)^ *```.*?^ *```|`[^`\n]+`|\[((?:`[^`\n]+`|[^\[\]`])*)\]\(([^)#:\s]+)(#[^)]*)?\)")
 
@@ -37,7 +40,10 @@ def on_config(config):
 
 def on_files(files, config):
     downloads = [path.relative_to(ROOT) for pattern in DOWNLOADS for path in ROOT.glob(pattern)]
-    for source, target in [*INCLUDED.items(), *((path, f"files/{path}") for path in downloads)]:
+    generated = [(path, f"reference/{path.name}") for path in CLI_PAGES.glob("*.md")]
+    if not generated:
+        raise PluginError(f"{CLI_PAGES} has no CLI reference: run `make docs` first")
+    for source, target in [*INCLUDED.items(), *generated, *((path, f"files/{path}") for path in downloads)]:
         file = File(target, config["docs_dir"], config["site_dir"], config["use_directory_urls"])
         file.abs_src_path = str(ROOT / source)
         files.append(file)
@@ -49,14 +55,25 @@ def on_nav(nav, config, files):
             log.warning("%s is missing from the navigation in mkdocs.yml", file.src_path)
 
 
+def link_commands(markdown):
+    """Links each command in the CLI index to its section in a generated page."""
+    for path in CLI_PAGES.glob("*.md"):
+        for name in re.findall(r"(?m)^## lockstep (\S+)$", path.read_text()):
+            markdown = markdown.replace(f"- `{name}`:", f"- [`{name}`]({path.name}#lockstep-{name}):")
+    return markdown
+
+
 def on_page_markdown(markdown, page, config, files):
     on_site = {Path(file.abs_src_path).resolve(): file.src_path for file in files}
+    directory = Path(page.file.abs_src_path).parent
+    if directory == CLI_PAGES:
+        directory = ROOT / "docs/reference"
 
     def rewrite(match):
         text, link, anchor = match.groups("")
         if not link:
             return match[0]
-        target = (Path(page.file.abs_src_path).parent / link).resolve()
+        target = (directory / link).resolve()
         if target in on_site:
             return f"[{text}]({os.path.relpath(on_site[target], Path(page.file.src_path).parent)}{anchor})"
         if not target.exists():
@@ -67,7 +84,8 @@ def on_page_markdown(markdown, page, config, files):
             return f"[{text}]({base.rstrip('/')}/{source}{anchor})"
         return f'<abbr title="In the source tree: {source}">{text}</abbr>'
 
-    return CODE_OR_LINK.sub(rewrite, markdown)
+    markdown = CODE_OR_LINK.sub(rewrite, markdown)
+    return link_commands(markdown) if page.file.src_path == "reference/cli.md" else markdown
 
 
 def on_env(env, config, files):

@@ -4,13 +4,20 @@ package clidoc
 import (
 	"cmp"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
+	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/require"
 
 	"lockstep/internal/docgen"
 )
+
+// envPageDir is the directory for generated pages. It is set by `make docs`.
+const envPageDir = "LOCKSTEP_CLI_PAGES"
 
 var (
 	// The reference page already shows the subcommands, so it omits the hint to run --help.
@@ -21,6 +28,15 @@ var (
 	indentedBlockPattern = regexp.MustCompile(`(?m)(^  .*\n)+`)
 	exitCodeLinePattern  = regexp.MustCompile(`(?m)^ +(\d+) +(.+)$`)
 )
+
+// WritePage saves a page for `make docs`, which adds it to the site as if it were in docs/reference and
+// checks its links. It does nothing in other test runs.
+func WritePage(t testing.TB, name, text string) {
+	t.Helper()
+	if dir := os.Getenv(envPageDir); dir != "" {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
+	}
+}
 
 // FormatCommand returns a section for cmd and each of its visible subcommands.
 func FormatCommand(cmd *cobra.Command) string {
