@@ -22,7 +22,7 @@ build: service simulator ## build lockstepd, lockstep and lockstep-sim into bin/
 ##@ Test tiers (SKIP=part,part leaves parts out)
 
 # Each part is a make target, followed by its time limit. The limits stop a hung part, and leave
-# enough time for an empty build cache on two cores. docs/internals/testing.md describes the parts.
+# enough time for an empty build cache on two cores. `make help-all` describes the parts.
 
 TEST_PARTS := unit-short:20m smoke:10m
 test: tier ## unit and smoke tests (RUN=regexp); needs only Go, make and git

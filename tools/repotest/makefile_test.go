@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -67,22 +66,6 @@ func TestMakeReportsEveryKindOfTestFailure(t *testing.T) {
 				assert.Contains(t, string(out), text)
 			}
 		})
-	}
-}
-
-// The table in docs/internals/testing.md must list every target in every tier.
-func TestTiersAreDocumented(t *testing.T) {
-	chdirToRoot(t)
-	makefile, err := os.ReadFile("Makefile")
-	require.NoError(t, err)
-	page, err := os.ReadFile("docs/internals/testing.md")
-	require.NoError(t, err)
-	_, table, _ := strings.Cut(string(page), "\n## Test tiers\n")
-	table, _, _ = strings.Cut(table, "\n## ")
-	parts := regexp.MustCompile(` ([a-z0-9-]+):\d+[mh]\b`).FindAllStringSubmatch(string(makefile), -1)
-	require.NotEmpty(t, parts)
-	for _, part := range parts {
-		assert.Contains(t, table, "`"+part[1]+"`")
 	}
 }
 
