@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -13,8 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -22,7 +19,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
 	"lockstep/e2e/harness"
 	"lockstep/internal/logpos"
 	"lockstep/internal/testenv"
@@ -42,19 +38,19 @@ var frequentSnapshotFlags = []string{
 	"1s", "--raft-trailing-logs", fmt.Sprint(raftTrailingLogs),
 }
 
-// envEarlierBuild is the environment variable that names a directory with the lockstepd, lockstep and
-// Python client of an earlier revision. `make upgrade` sets it.
+// envEarlierBuild is the environment variable that names a directory with the binaries of an earlier
+// revision, and its source with the clients built. `make upgrade` sets it.
 const envEarlierBuild = "LOCKSTEP_E2E_EARLIER_BUILD"
 
 // lockstepBuild is one of the two builds in an upgrade.
 type lockstepBuild struct {
-	name, version           string
-	server, cli, pythonPath string
+	name, version          string
+	server, cli, sourceDir string
 }
 
-func loadBuild(t *testing.T, name, binDir, pythonPath string) lockstepBuild {
+func loadBuild(t *testing.T, name, binDir, sourceDir string) lockstepBuild {
 	t.Helper()
-	b := lockstepBuild{name: name, server: filepath.Join(binDir, "lockstepd"), cli: filepath.Join(binDir, "lockstep"), pythonPath: pythonPath}
+	b := lockstepBuild{name: name, server: filepath.Join(binDir, "lockstepd"), cli: filepath.Join(binDir, "lockstep"), sourceDir: sourceDir}
 	out, err := exec.CommandContext(t.Context(), b.server, "--version").Output()
 	require.NoError(t, err)
 	_, err = fmt.Sscanf(string(out), "lockstepd %s", &b.version)
@@ -78,10 +74,10 @@ type rollingUpgrade struct {
 func startOldCluster(t *testing.T) *rollingUpgrade {
 	t.Helper()
 	binDir := filepath.Dir(harness.BinaryPath(t, "lockstepd"))
-	u := &rollingUpgrade{oldBuild: loadBuild(t, "old", binDir, "../client/python"), newBuild: loadBuild(t, "new", binDir, "../client/python")}
+	u := &rollingUpgrade{oldBuild: loadBuild(t, "old", binDir, ".."), newBuild: loadBuild(t, "new", binDir, "..")}
 	u.roomDir, u.lockLoops = t.TempDir(), map[string]*harness.Process{}
 	if dir := os.Getenv(envEarlierBuild); dir != "" {
-		u.oldBuild = loadBuild(t, "old", dir, filepath.Join(dir, "python"))
+		u.oldBuild = loadBuild(t, "old", dir, filepath.Join(dir, "source"))
 		require.NotEqual(t, u.oldBuild.version, u.newBuild.version, "the builds need different versions")
 	}
 	t.Logf("upgrading from %s to %s", u.oldBuild.version, u.newBuild.version)
@@ -261,95 +257,6 @@ func mustParseUint(t *testing.T, text string) uint64 {
 	n, err := strconv.ParseUint(text, 10, 64)
 	require.NoError(t, err)
 	return n
-}
-
-// criticalSectionScript logs the client's name and token, and fails if two clients overlap.
-const criticalSectionScript = `mkdir "$ROOM/inside" && echo "$LOCKSTEP_TOKEN $NAME" >>"$ROOM/log" && sleep 0.02 && rmdir "$ROOM/inside"`
-
-// cliLoopScript and pythonLoopScript run the critical section under a lock until the load is over. They
-// exit with an error if an acquire fails or a lock is lost.
-const (
-	cliLoopScript    = `until [ -e "$ROOM/over" ]; do "$PROGRAM" lock /upgrade/room --ttl "$TTL" -- sh -c "$CRITICAL" || exit 1; done`
-	pythonLoopScript = `
-import os, subprocess, lockstep
-while not os.path.exists(os.environ["ROOM"] + "/over"):
-    with lockstep.lock("/upgrade/room") as grant:
-        subprocess.run(["sh", "-c", os.environ["CRITICAL"]], env={**os.environ, "LOCKSTEP_TOKEN": str(grant.token)}, check=True)
-`
-)
-
-// startLockLoop lets a build's "cli" or "python" client compete for the lock.
-func (u *rollingUpgrade) startLockLoop(t *testing.T, b lockstepBuild, kind string) *harness.Process {
-	t.Helper()
-	name, command := b.name+"-"+kind, []string{"/bin/sh", "-c", cliLoopScript}
-	if kind == "python" {
-		command = []string{testenv.FindBinaryOrSkip(t, "python3"), "-c", pythonLoopScript}
-	}
-	u.lockLoops[name] = harness.StartProcess(t, harness.Command{Path: command[0], Args: command[1:], Env: []string{
-		"LOCKSTEP_DATA=" + u.DataDir, "ROOM=" + u.roomDir, "CRITICAL=" + criticalSectionScript, "NAME=" + name,
-		"PROGRAM=" + b.cli, "PYTHONPATH=" + b.pythonPath, "TTL=" + upgradeSessionTTL.String(),
-	}})
-	return u.lockLoops[name]
-}
-
-// startLoad starts clients that acquire and release locks. The returned function stops them and checks that
-// every acquire succeeded, no holders overlapped, no locks were lost, and tokens increased.
-func (u *rollingUpgrade) startLoad(t *testing.T) (stop func()) {
-	t.Helper()
-	dir, loops := u.roomDir, u.lockLoops
-	u.startLockLoop(t, u.oldBuild, "cli")
-	u.startLockLoop(t, u.oldBuild, "python")
-	u.startLockLoop(t, u.newBuild, "cli")
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
-	var stopped atomic.Bool
-	var lost atomic.Int32
-	var intervals harness.GrantIntervals
-	var workers sync.WaitGroup
-	for i := range 4 {
-		cl := u.NewClient(t, client.WithRequestTimeout(0))
-		session, err := cl.NewSession(ctx, client.WithTTL(upgradeSessionTTL))
-		require.NoError(t, err)
-		w := lockWorker{
-			name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), intervals: &intervals,
-			lostLockCount: &lost, session: session,
-		}
-		workers.Go(func() {
-			for !stopped.Load() && ctx.Err() == nil {
-				if err := w.runRound(ctx); err != nil && ctx.Err() == nil {
-					assert.NoError(t, err)
-					return
-				}
-			}
-		})
-	}
-	t.Cleanup(func() { // if the test has failed
-		cancel()
-		workers.Wait()
-	})
-	return func() {
-		stopped.Store(true)
-		workers.Wait()
-		assert.Zero(t, lost.Load(), "locks lost")
-		require.NoError(t, intervals.CheckMutualExclusion())
-		require.NoError(t, os.WriteFile(filepath.Join(dir, "over"), nil, 0o600))
-		for _, loop := range loops {
-			require.Zero(t, loop.Wait(t), loop.Output())
-		}
-		log, err := os.ReadFile(filepath.Join(dir, "log"))
-		require.NoError(t, err)
-		entries := map[string]int{}
-		var last uint64
-		for line := range strings.Lines(string(log)) {
-			token, name, _ := strings.Cut(strings.TrimSpace(line), " ")
-			entries[name]++
-			require.Greater(t, mustParseUint(t, token), last, "a token did not rise")
-			last = mustParseUint(t, token)
-		}
-		for name := range loops {
-			assert.Greater(t, entries[name], 10, name)
-		}
-		t.Logf("%d grants in Go, and in other processes %v", len(intervals.All()), entries)
-	}
 }
 
 // checkWatches checks that each watch has printed each value once, in order.
