@@ -53,6 +53,9 @@ func TestMain(m *testing.M) {
 	os.Exit(0)
 }
 
+// The fake nodes bind no ports, so a real `lockstepd dev` in another test could take the default ones.
+var testPorts = localcluster.BasePorts{ListenPort: 8611, AdminPort: 8621}
+
 type syncBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -140,7 +143,7 @@ func TestBannerCommandsTargetThisCluster(t *testing.T) {
 
 func TestRestartedClusterKeepsItsPorts(t *testing.T) {
 	dir := t.TempDir()
-	w := startTestCluster(t, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()})
+	w := startTestCluster(t, Config{DataDir: dir, BasePorts: testPorts})
 	w.waitForOutput(t, "The cluster is healthy")
 	for _, n := range []string{"n1", "n2", "n3"} {
 		assert.Contains(t, w.out.String(), n+" | process")
@@ -154,7 +157,7 @@ func TestRestartedClusterKeepsItsPorts(t *testing.T) {
 
 	first, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
-	again := startTestCluster(t, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()})
+	again := startTestCluster(t, Config{DataDir: dir, BasePorts: testPorts})
 	again.waitForOutput(t, "The cluster is healthy")
 	require.NoError(t, again.stopAndWait(t))
 	second, err := os.ReadFile(filepath.Join(dir, "dev.json"))
@@ -165,7 +168,7 @@ func TestRestartedClusterKeepsItsPorts(t *testing.T) {
 // A node's last lines are shown if it does not stop cleanly.
 func TestUncleanShutdownShowsNodeOutput(t *testing.T) {
 	dir := t.TempDir()
-	w := startTestCluster(t, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()})
+	w := startTestCluster(t, Config{DataDir: dir, BasePorts: testPorts})
 	w.waitForOutput(t, "The cluster is healthy")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n2", "exitCode"), []byte("74"), 0o600))
 	require.NoError(t, w.stopAndWait(t))
@@ -176,7 +179,7 @@ func TestUncleanShutdownShowsNodeOutput(t *testing.T) {
 
 func TestWritesValidConfigurations(t *testing.T) {
 	dir := t.TempDir()
-	topology, err := localcluster.DirLayout{RootDir: dir}.Prepare(5, localcluster.DefaultBasePorts())
+	topology, err := localcluster.DirLayout{RootDir: dir}.Prepare(5, testPorts)
 	require.NoError(t, err)
 	for _, m := range topology.Members {
 		l := nodeconfig.New()
@@ -193,7 +196,7 @@ func TestWritesValidConfigurations(t *testing.T) {
 }
 
 func TestRestartsAfterCrash(t *testing.T) {
-	w := startTestCluster(t, Config{DataDir: t.TempDir(), NodeCount: 1, BasePorts: localcluster.DefaultBasePorts()})
+	w := startTestCluster(t, Config{DataDir: t.TempDir(), NodeCount: 1, BasePorts: testPorts})
 	w.waitForOutput(t, "The cluster is healthy")
 	pid := regexp.MustCompile(`process (\d+) serves`).FindStringSubmatch(w.out.String())[1]
 	n, err := strconv.Atoi(pid)
@@ -208,7 +211,7 @@ func TestNoRestartOnPermanentFailure(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.DiskFull)), 0o600))
-	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 2, BasePorts: localcluster.DefaultBasePorts()})
+	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 2, BasePorts: testPorts})
 	w.waitForOutput(t, "n1 halted because its disk is full: free some space")
 	w.waitForOutput(t, "1 of 2 nodes are still running")
 	assert.Equal(t, 1, strings.Count(w.out.String(), "serves n1"))
@@ -222,7 +225,7 @@ func TestExitsWhenAllNodesFail(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.InvalidConfig)), 0o600))
-	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 1, BasePorts: localcluster.DefaultBasePorts()})
+	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 1, BasePorts: testPorts})
 	err := <-w.runErrCh
 	w.runErrCh <- nil
 	require.Error(t, err)
@@ -231,9 +234,9 @@ func TestExitsWhenAllNodesFail(t *testing.T) {
 
 func TestRejectsADirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 1, BasePorts: localcluster.DefaultBasePorts()})
+	w := startTestCluster(t, Config{DataDir: dir, NodeCount: 1, BasePorts: testPorts})
 	w.waitForOutput(t, "The cluster is healthy")
-	err := Run(t.Context(), nil, Config{DataDir: dir, BasePorts: localcluster.DefaultBasePorts()}, newTestDeps(t, &syncBuffer{}))
+	err := Run(t.Context(), nil, Config{DataDir: dir, BasePorts: testPorts}, newTestDeps(t, &syncBuffer{}))
 	require.ErrorIs(t, err, localcluster.ErrInUse)
 	assert.Contains(t, err.Error(), "is in use by another lockstepd dev (process "+strconv.Itoa(os.Getpid())+")")
 	require.NoError(t, w.stopAndWait(t))
