@@ -116,7 +116,8 @@ func ValidityIntervals(log *history.Log) []*ValidityInterval {
 		switch e := l.Event.(type) {
 		case history.Entry:
 			for _, c := range e.Changes {
-				for _, id := range conversions.applyChange(c) {
+				conversions.applyChange(c)
+				for _, id := range conversions.forceReleasedIDs(c) {
 					forceReleased[id] = true
 				}
 			}
@@ -169,14 +170,14 @@ func findOverlaps(log *history.Log, result *Assessment) []validityOverlap {
 	return found
 }
 
-// checkUseAfterEnd finds grants that a client considered valid after they ended. If clock drift exceeds the
-// bound, it checks only releases, which do not depend on clocks.
+// checkUseAfterEnd finds grants that a client considered valid after they ended, under any of their tokens.
+// If clock drift exceeds the bound, it checks only releases, which do not depend on clocks.
 func checkUseAfterEnd(log *history.Log, result *Assessment, driftInBounds bool) {
 	type grantEnd struct {
 		seq    uint64
 		reason history.EndReason
 	}
-	ends := map[grantID]grantEnd{}
+	ends, conversions := map[grantID]grantEnd{}, conversionTracker{}
 	reported, keys := map[grantID]bool{}, collectKeyLeaseIDs(log)
 	checkUse := func(seq uint64, client string, id grantID) {
 		result.countCheck()
@@ -191,10 +192,13 @@ func checkUseAfterEnd(log *history.Log, result *Assessment, driftInBounds bool) 
 		switch e := l.Event.(type) {
 		case history.Entry:
 			for _, c := range e.Changes {
+				conversions.applyChange(c)
 				// Skip force-released grants, whose holders are notified later. Include persistent grants,
 				// which lose their owner along with the session.
 				if c.Kind == history.ChangeGrantEnded && c.Reason != history.EndBroken || c.Kind == history.ChangeOrphaned {
-					ends[grantID{c.Session, c.Owner, c.Token, c.Path}] = grantEnd{l.Seq, c.Reason}
+					for _, id := range conversions.allIDs(c) {
+						ends[id] = grantEnd{l.Seq, c.Reason}
+					}
 				}
 			}
 		case history.ValidityCheck:

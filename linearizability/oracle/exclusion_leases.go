@@ -59,6 +59,16 @@ func checkLeaseValidity(log *history.Log, result *Assessment) {
 					"%s: %s relies on token %d for another %v, but its lease is guaranteed for at most %v",
 					e.Path, e.Worker, e.Token, e.ValidFor, remaining)
 			}
+		case history.ResourceWrite: // checkUseAfterEnd skips leases that were force-released
+			expiry, isLease := promised[leaseGrant{e.Session, e.Token}]
+			if !isLease || !e.GrantValid {
+				continue
+			}
+			result.countCheck()
+			if overdue := onSlowestClock(l.At) - expiry.at; overdue > time.Microsecond {
+				result.reportViolation([]uint64{expiry.seq, l.Seq},
+					"%s: %s relies on token %d for a write %v after its lease may have expired", e.Path, e.Worker, e.Token, overdue)
+			}
 		}
 	}
 }
