@@ -56,6 +56,8 @@ type Deps struct {
 	AuditLog audit.Log
 	// OnCreateCluster, if not nil, is called before the node writes the first log entry of a new cluster.
 	OnCreateCluster func()
+	// OnLeaderTransfer, if not nil, is called before the node tries to transfer leadership, for any reason.
+	OnLeaderTransfer func()
 	// WriteBugReport, if not nil, writes a bug report on request. It is never called concurrently.
 	WriteBugReport func(io.Writer) error
 	// OnPanic, if not nil, is called when a request handler panics. The node logs the panic and keeps

@@ -38,7 +38,8 @@ func (n *Node) Run(ctx context.Context) error {
 	raft, err := raftwire.Open(n.cfg.Config, raftwire.Deps{
 		Peers: n.peers, Stores: n.deps.Stores, StateMachine: n.replica,
 		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt, DeferSoleVoterElection: true,
-		OnAppendAcked: func(node string, term, index uint64) { n.identity.Load().RecordPeerAck(node, term, index) },
+		OnAppendAcked:    func(node string, term, index uint64) { n.identity.Load().RecordPeerAck(node, term, index) },
+		OnLeaderTransfer: n.deps.OnLeaderTransfer,
 	})
 	if err == nil {
 		err = n.openDiskIdentity(raft)

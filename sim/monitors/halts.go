@@ -40,6 +40,16 @@ func (chk *Checker) isCausedByCorruption(node string, err error) bool {
 		slices.ContainsFunc(corruptionSymptoms, func(symptom error) bool { return errors.Is(err, symptom) })
 }
 
+// RecordLeaderTransfer records that a node's process is about to transfer leadership. Only the first
+// transfer counts, because a stuck one outlasts its term and Raft rejects all later ones.
+func (chk *Checker) RecordLeaderTransfer(node string) {
+	chk.mu.Lock()
+	defer chk.mu.Unlock()
+	if n := chk.raft.nodes[node]; n != nil && !n.hasBegunTransfer {
+		n.hasBegunTransfer, n.firstTransferAt = true, chk.now()
+	}
+}
+
 // FaultHistory describes the faults that have affected a process.
 type FaultHistory struct {
 	// HadFailingDisk indicates failed syncs or a full disk. WasDelayed indicates a recent disk fault,
@@ -61,7 +71,7 @@ func (chk *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
 	case chk.isCausedByCorruption(node, reason):
 		isExpected = true
 	case is(raftwire.ErrLeaderTransferStuck):
-		isExpected = n.hasBeenLeader && chk.now()-n.startedAt >= stuckTransferTimeout
+		isExpected = n.hasBeenLeader && n.hasBegunTransfer && chk.now()-n.firstTransferAt >= stuckTransferTimeout
 	case is(raftwire.ErrStaleLastIndex):
 		isExpected = len(n.log) == 0 && n.lastStoredEntry.index > n.snapshotLastEntry.index
 	case is(raftwire.ErrDiskStalled):

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -179,6 +180,9 @@ type raftNode struct {
 	writesInFlight, deletesInFlight int
 	appliedIndex                    uint64
 	hasBeenLeader                   bool
+	// If hasBegunTransfer is set, firstTransferAt is when the process first tried to transfer leadership.
+	hasBegunTransfer bool
+	firstTransferAt  time.Duration
 
 	electionState
 	peerAdmissionState

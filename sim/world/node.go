@@ -233,8 +233,15 @@ func (n *nodeMachine) newProcess(
 		AuditLog:  n.openAuditLog(sb),
 		OnPanic:   func(what string) { panic("a node could not answer a request: " + what) },
 
-		OnCreateCluster: func() { n.observeBootstrap(sb) },
+		OnCreateCluster:  func() { n.observeBootstrap(sb) },
+		OnLeaderTransfer: func() { n.observeLeaderTransfer(sb) },
 	})
+}
+
+func (n *nodeMachine) observeLeaderTransfer(sb *sandbox.Sandbox) {
+	if !sb.IsClosed() && !n.isIntruder {
+		n.world.deps.Monitors.RecordLeaderTransfer(n.name)
+	}
 }
 
 // trySetProcess registers process as the node's current process, unless it has already crashed.

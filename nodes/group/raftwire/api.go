@@ -72,6 +72,8 @@ type Deps struct {
 	// OnAppendAcked, if not nil, is called on the leader whenever a follower acknowledges an append. It
 	// receives the term and the index of a committed entry that the follower has stored.
 	OnAppendAcked func(node string, term, index uint64)
+	// OnLeaderTransfer, if not nil, is called before Raft is asked to transfer leadership.
+	OnLeaderTransfer func()
 	// DeferSoleVoterElection keeps a node that starts as the only voter from electing itself until
 	// Raft.AllowElections is called. Its term and log do not change in the meantime.
 	DeferSoleVoterElection bool

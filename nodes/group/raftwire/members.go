@@ -173,6 +173,9 @@ func (r *Raft) TransferLeadership(ctx context.Context, node string) error {
 // canceled first.
 func (r *Raft) awaitTransfer(ctx context.Context, begin func() raft.Future) error {
 	return r.awaitFuture(ctx, func() raft.Future {
+		if r.deps.OnLeaderTransfer != nil {
+			r.deps.OnLeaderTransfer()
+		}
 		r.transferWatchdog.beginTransfer()
 		future := begin()
 		setFutureShutdownCh(future, r.pendingProposals.raftStoppedCh)
