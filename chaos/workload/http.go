@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
 
+	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/client"
 	"lockstep/linearizability/history"
@@ -110,7 +112,7 @@ func (c *httpClient) pickNode() string {
 func (c *httpClient) sendWithRetries(ctx context.Context, resend bool, attempt func(node string) error) error {
 	for {
 		err := attempt(c.pickNode())
-		isDefinite := err == nil || permanentErrorReason(err) != ""
+		isDefinite := c.isDefiniteResult(err)
 		if isDefinite && !resend {
 			return err
 		}
@@ -126,11 +128,21 @@ func (c *httpClient) sendWithRetries(ctx context.Context, resend bool, attempt f
 // sendOnce makes a single attempt, for requests that are not safe to retry.
 func (c *httpClient) sendOnce(attempt func(node string) error) error {
 	err := attempt(c.pickNode())
-	if err == nil || permanentErrorReason(err) != "" {
+	if c.isDefiniteResult(err) {
 		return err
 	}
 	c.nodeIndex.Add(1)
 	return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
+}
+
+// isDefiniteResult reports whether an attempt settles a request. A revoked certificate does not,
+// because the request may have been queued or executed before the revocation.
+func (c *httpClient) isDefiniteResult(err error) bool {
+	reason := permanentErrorReason(err)
+	if reason == "unauthenticated" {
+		return !slices.ContainsFunc(c.cfg.Plan.Faults, func(f plan.Fault) bool { return fault.KindOf(f.Effect).Name == "revoked-certificate" })
+	}
+	return err == nil || reason != ""
 }
 
 // permanentErrorReason returns the reason for a permanent error, or "" for a retryable one.

@@ -84,7 +84,7 @@ type Process struct {
 	Transition ProcessTransition `json:"transition"`
 	// Principal is the client's certificate name. It may be omitted if the run has a single principal or no ACL.
 	Principal string `json:"principal,omitzero"`
-	// CertSerial is the serial number of the certificate that the Go client uses, if the run can revoke it.
+	// CertSerial is the serial number of the certificate that the process uses, except for Redis, if the run can revoke it.
 	CertSerial string `json:"cert_serial,omitzero"`
 	// Reason is a human-readable explanation.
 	Reason string `json:"reason,omitzero"`

@@ -1,7 +1,6 @@
 package oracle
 
 import (
-	"cmp"
 	"slices"
 
 	"lockstep/linearizability/history"
@@ -20,38 +19,21 @@ var Permissions = Oracle{
 func checkPermissions(log *history.Log) Assessment {
 	r := permissionChecker{
 		acls: newACLHistory(log), sessionPrincipals: map[uint64]string{}, sentCommands: map[clientRequestID]history.Command{},
-		appliedKeyCommands: map[string]bool{}, serialsByClient: map[string]string{}, serialsByRequest: map[sessionSequence]string{},
-		revocationSeqs: map[string]uint64{}, httpOps: map[uint64]bool{}, httpSessions: map[uint64]bool{},
+		appliedKeyCommands: map[string]bool{},
 	}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
-		case history.Process:
-			if e.Transition == history.ProcessStarted {
-				r.serialsByClient[e.Name] = e.CertSerial
-			}
-		case history.Epoch:
-			clear(r.revocationSeqs) // the backup may predate them
-			clear(r.serialsByRequest)
-		case history.Call:
-			r.httpOps[e.Op] = e.HTTP
-		case history.Return:
-			if r.httpOps[e.Op] {
-				r.httpSessions[e.Session] = true
-			}
 		case history.Request:
 			r.sentCommands[clientRequestID{e.Client, e.Call}] = e.Command
-			if !r.httpSessions[e.Command.Session] {
-				r.serialsByRequest[sessionSequence{e.Command.Session, e.Command.Sequence}] = r.serialsByClient[e.Client]
-			}
 		case history.Response:
 			r.checkResponse(l.Seq, e)
 		case history.Watch:
 			r.checkWatchEvent(l.Seq, e)
 		case history.Entry:
 			r.checkEntry(l.Seq, e)
-			r.checkRevokedCertificates(l.Seq, e)
 		}
 	}
+	checkRevokedCertificates(log, &r.Assessment)
 	return r.Assessment
 }
 
@@ -63,39 +45,6 @@ type permissionChecker struct {
 	// appliedKeyCommands holds the secret hashes of the ChangeKeys commands that have been applied,
 	// so that retries can be skipped.
 	appliedKeyCommands map[string]bool
-	// serialsByClient holds the certificate of each client's latest process, and serialsByRequest the one
-	// that each request was sent with. revocationSeqs maps revoked certificates to the revoking event.
-	serialsByClient  map[string]string
-	serialsByRequest map[sessionSequence]string
-	revocationSeqs   map[string]uint64
-	// httpOps and httpSessions identify requests over HTTP, which do not use the process's certificate.
-	httpOps, httpSessions map[uint64]bool
-}
-
-// sessionSequence identifies a request in a session.
-type sessionSequence struct{ session, sequence uint64 }
-
-// checkRevokedCertificates checks that the leader proposed no request with a certificate that an earlier
-// command had revoked. The state machine cannot reject such a request, because it does not know the certificate.
-func (p *permissionChecker) checkRevokedCertificates(seq uint64, e history.Entry) {
-	for i, c := range e.Commands[:min(len(e.Results), len(e.Commands))] {
-		if serial := p.serialsByRequest[sessionSequence{c.Session, c.Sequence}]; c.Sequence != 0 && serial != "" && len(p.revocationSeqs) > 0 {
-			p.countCheck()
-			if revocationSeq, isRevoked := p.revocationSeqs[serial]; isRevoked {
-				p.reportViolation(slices.Compact([]uint64{revocationSeq, seq}),
-					"entry %d contains request %d of session %d (%v), although its certificate %s was already revoked",
-					e.Index, c.Sequence, c.Session, c.Kind, serial)
-			}
-		}
-		if c.Kind != history.CommandSetACL || e.Results[i].Kind != history.ResultDone {
-			continue
-		}
-		for _, r := range c.ACL.Revoked.Items() {
-			if r.Serial != "" {
-				p.revocationSeqs[r.Serial] = cmp.Or(p.revocationSeqs[r.Serial], seq)
-			}
-		}
-	}
 }
 
 func (p *permissionChecker) checkReadable(seq uint64, client, path string, index uint64) {

@@ -38,7 +38,7 @@ type clientMachine struct {
 	// pendingFaultCommands holds the fault injection commands that arrived while the process was paused.
 	pendingFaultCommands []fault.ClientCommand
 	workloadDone         bool
-	// certSerial identifies the certificate for the Go client. HTTP and Redis requests use a separate
+	// certSerial identifies the certificate for the Go client and HTTP. Redis requests use a separate
 	// credential, which is never revoked. certCount is the number of certificates issued so far.
 	certSerial string
 	certCount  uint64
@@ -58,11 +58,14 @@ func (w *World) newClient(name, principal string, number uint64) (*clientMachine
 func (c *clientMachine) issueCertificate(install func(simnet.Identity) error) error {
 	c.certCount++
 	c.certSerial = strconv.FormatUint((c.index+1)<<16+c.certCount, 16)
-	if err := install(simnet.Identity{Principal: c.principal, CertSerial: c.certSerial, IssuedAt: fakeCertIssueTime()}); err != nil {
+	identity := simnet.Identity{Principal: c.principal, CertSerial: c.certSerial, IssuedAt: fakeCertIssueTime()}
+	if err := install(identity); err != nil {
 		return err
 	}
-	if credentials := c.world.net.hostsByName[c.name].credentials; credentials != nil {
-		c.certSerial = credentials.Serial // with TLS, the CA chooses it
+	if h := c.world.net.hostsByName[c.name]; h.credentials != nil {
+		c.certSerial = h.credentials.Serial // with TLS, the CA chooses it
+		identity.CertSerial = c.certSerial
+		h.tcp.SetIdentity(identity) // for httpConn
 	}
 	return nil
 }

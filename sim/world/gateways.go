@@ -18,6 +18,7 @@ import (
 	"lockstep/sim/sandbox"
 	"lockstep/transport"
 	"lockstep/transport/authn"
+	"lockstep/transport/simnet"
 )
 
 const (
@@ -51,7 +52,7 @@ func (n *nodeMachine) serveHTTP(sb *sandbox.Sandbox, process *nodes.Node, logger
 	if n.world.plan.UsesHTTP() {
 		server := httpapi.New(httpapi.Config{}, process, clockwork.NewRealClock(), logger)
 		n.addLeakCheckRoot(sb, server)
-		n.acceptGatewayConns(sb, httpPort, func(socket net.Conn) { server.Serve(n.newGatewayConn(sb, socket)) })
+		n.acceptGatewayConns(sb, httpPort, func(socket net.Conn) { server.Serve(httpConn{n.newGatewayConn(sb, socket)}) })
 		if n.world.plan.Settings.WebSocketClients > 0 {
 			n.acceptGatewayConns(sb, webSocketPort, func(socket net.Conn) {
 				tap := n.newServerTap(socket)
@@ -153,6 +154,16 @@ func (*gatewayConn) MarkAuthenticated()    {}
 func (*gatewayConn) ReportRejection(error) {}
 
 func (*gatewayConn) Throttle(context.Context, authn.ResponseCost) bool { return true }
+
+// httpConn is a gateway connection with the certificate that its client had when it dialed. The
+// client may have a new one by the time that a paused node accepts the connection.
+type httpConn struct{ *gatewayConn }
+
+func (c httpConn) CertificatePeer() (transport.Peer, error) {
+	peer, err := c.gatewayConn.CertificatePeer()
+	peer.Credential = simnet.RemoteIdentity(c).CertSerial
+	return peer, err
+}
 
 // redisConn interprets deadlines on the node's clock.
 type redisConn struct {

@@ -46,6 +46,9 @@ type socketAddr struct {
 func (a socketAddr) Network() string { return "tcp" }
 func (a socketAddr) String() string  { return a.host.address + ":" + a.port }
 
+// RemoteIdentity returns the identity that the other host had when it opened a simulated socket.
+func RemoteIdentity(socket net.Conn) Identity { return socket.RemoteAddr().(socketAddr).identity }
+
 // fakeTLS is a fake for TLS. It reads identities from the socket addresses, with no cryptography or
 // round trips.
 type fakeTLS struct{}
