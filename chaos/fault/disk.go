@@ -74,6 +74,7 @@ var diskFaultKinds = []Kind{
 	{
 		Name: "rot", Family: familyDisk, RequiredCaps: CanCorruptDisk | CanCrash, MinDuration: 200 * time.Millisecond,
 		DoubleSelectionWeight: true,
+		WaitsForVictim:        true,
 		precondition:          hasAtLeastThreeVoters,
 		Guarantee:             guaranteeDurability,
 		Description:           "synced data on a node's disk is corrupted, and the node is restarted once",
@@ -97,12 +98,14 @@ func injectPowerCut(inj *Injection, v paramValues) error {
 }
 
 func injectDiskCorruption(inj *Injection, v paramValues) error {
-	voters := inj.filterNodes(func(n NodeState) bool { return n.IsVoter && n.Running && !inj.injector.IsNodeLost(n.Name) })
+	voters := inj.filterNodes(func(n NodeState) bool {
+		return n.IsVoter && n.Running && !inj.injector.IsNodeLost(n.Name) && inj.injector.hasIntactDisk(n.Name)
+	})
 	node, err := inj.pickVictim(v.nodeSelector, voters)
 	if err != nil {
 		return err
 	}
-	if !inj.injector.hasIntactDisk(node) || !inj.injector.keepsQuorumWithout(node, true /* losesDisk */) {
+	if !inj.injector.keepsQuorumWithout(node, true /* losesDisk */) {
 		return errNoVictim
 	}
 	inj.injector.corruptDisk(node, v.inLogHeader)

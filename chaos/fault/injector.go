@@ -44,8 +44,12 @@ type Injector struct {
 	preFaultCleanups map[string]func()
 	// membershipChanged is true if the membership may have changed in this run.
 	membershipChanged bool
-	aclWasSet         bool
-	firstErr          error
+	// pendingMembershipChanges counts the changes that are queued or running. A change that has failed may
+	// still take effect until membershipUncertainUntil.
+	pendingMembershipChanges int
+	membershipUncertainUntil time.Duration
+	aclWasSet                bool
+	firstErr                 error
 }
 
 type directedLink struct{ from, to string }
@@ -195,7 +199,7 @@ func (i *Injector) keepsQuorumWithout(node string, losesDisk bool) bool {
 			intact++
 		}
 	}
-	if losesDisk && i.membershipChanged {
+	if losesDisk && !i.isMembershipSettledLocked() {
 		intact-- // a pending membership change may remove another voter
 	}
 	return intact > voters/2 && intact > 0
@@ -231,6 +235,10 @@ func (i *Injector) IsDownOrPaused(name string) bool {
 func (i *Injector) IsNodeLost(name string) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	return i.isNodeLostLocked(name)
+}
+
+func (i *Injector) isNodeLostLocked(name string) bool {
 	return i.dataLossNodes[name] || i.retiredNodes[name] || i.wipedDisks[name]
 }
 
@@ -276,20 +284,6 @@ func (i *Injector) IsUnusedSpare(node string) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.unusedSpares[node]
-}
-
-// MembershipChanged reports whether the membership may have changed in this run.
-func (i *Injector) MembershipChanged() bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.membershipChanged
-}
-
-// markMembershipChanged records that the membership may change from now on.
-func (i *Injector) markMembershipChanged() {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.membershipChanged = true
 }
 
 // retireNode kills a replaced node and prevents it from restarting.

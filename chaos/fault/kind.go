@@ -42,6 +42,9 @@ type Kind struct {
 	MinDuration time.Duration
 	// DoubleSelectionWeight doubles the probability that a generated plan includes this kind.
 	DoubleSelectionWeight bool
+	// WaitsForVictim postpones a fault that finds no eligible process, until one of its kind has been injected.
+	// It suits kinds whose requirements are rarely met at a random time.
+	WaitsForVictim bool
 	// DurationClass controls the duration of generated faults.
 	DurationClass DurationClass
 	// Trigger is the event that triggers generated faults, or 0 if they start at a fixed time.

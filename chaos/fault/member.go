@@ -124,13 +124,15 @@ const membershipTimeout = 10 * time.Second
 // changeMembership applies membership changes in order and stops at the first failure. It runs in the
 // background, after any previously requested changes.
 func (inj *Injection) changeMembership(tasks ...func(ctx context.Context) error) {
-	inj.injector.markMembershipChanged()
+	inj.injector.beginMembershipChange()
 	inj.spawnSerial(func(ctx context.Context) {
 		for _, task := range tasks {
 			if !inj.retryMembershipTask(ctx, task) {
+				inj.injector.endMembershipChange(false /* succeeded */)
 				return
 			}
 		}
+		inj.injector.endMembershipChange(true /* succeeded */)
 	})
 }
 

@@ -59,6 +59,9 @@ type NodeState struct {
 	// IsMember and IsVoter reflect the leader's latest configuration or, if there is no leader, the latest
 	// configuration seen by any node.
 	IsMember, IsVoter bool
+	// HasStableMembership is true if the node is running, and its own configuration matches the leader's
+	// and has no member that is joining or replacing another. Only the simulator sets it.
+	HasStableMembership bool
 	// AppliedIndex is the node's last known applied index.
 	AppliedIndex uint64
 	// HasJoined is true once the other nodes have admitted and recorded the current process.

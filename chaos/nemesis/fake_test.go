@@ -188,6 +188,7 @@ func (f *fakeTarget) Nodes() []fault.NodeState {
 	defer f.mu.Unlock()
 	for name, n := range f.nodes {
 		n.HasJoined, n.AppliedIndex = f.hasJoined(name), 1
+		n.HasStableMembership = n.Running && !n.Paused
 		if f.swappedDisks[name] != 0 || f.Now() < f.catchUpTimes[name] {
 			n.AppliedIndex = 0
 		}

@@ -124,16 +124,26 @@ func (n *Nemesis) armFault(f plan.Fault) {
 	n.injectFault(f, "")
 }
 
+// victimPollInterval is the time between attempts to inject a fault with fault.Kind.WaitsForVictim.
+const victimPollInterval = 250 * time.Millisecond
+
 // injectFault injects a fault if any process is eligible. source is the process that triggered it, if
 // any.
 func (n *Nemesis) injectFault(f plan.Fault, source string) {
 	c := n.clusters[int(f.ClusterIndex)%len(n.clusters)]
 	statesBefore := n.describeProcesses(c.target, f.Trigger, source)
 	in, injected := c.injector.Inject(f.ID, f.Duration, f.Effect, source, random.New(n.plan.Seed, random.StreamVictims, uint64(f.ID)))
+	tally := n.tallyOf(f.KindName())
 	if !injected {
+		if fault.KindOf(f.Effect).WaitsForVictim && f.Trigger == 0 {
+			n.scheduledActions.push(n.elapsed()+victimPollInterval, func() {
+				if tally.InjectedCount == 0 {
+					n.injectFault(f, source)
+				}
+			})
+		}
 		return
 	}
-	tally := n.tallyOf(f.KindName())
 	tally.SkippedCount--
 	tally.InjectedCount++
 	for _, name := range in.AffectedProcesses() {

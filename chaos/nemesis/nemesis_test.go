@@ -245,6 +245,27 @@ func TestNoMajorityIsEverLost(t *testing.T) {
 	})
 }
 
+// Three voters can lose a disk once every voter knows the result of a membership change.
+func TestCorruptionWaitsForSettledMembership(t *testing.T) {
+	for name, c := range map[string]struct{ otherFault, want string }{
+		"change is running": {"", "5s rot n1"},
+		"voter is paused":   {"fault 4 at=4s for=2900ms pause who=n2", "7s rot n1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			target, records := runPlanText(t, `
+				plan 2
+				set duration=20s
+				set spares=1
+				fault 1 at=1900ms add-nonvoter
+				fault 2 at=3s for=1m rot who=n1
+				fault 3 at=3100ms for=1m rot who=n3
+			`+c.otherFault, func(f *fakeTarget) { f.membershipDelay = 3050 * time.Millisecond }, nil)
+			assert.Contains(t, target.callLog, c.want)
+			assert.Len(t, slices.DeleteFunc(records, func(f history.Fault) bool { return f.Name != "rot" }), 1)
+		})
+	}
+}
+
 // Membership changes run in request order, even if the first is slow.
 func TestMembershipChangesAreSerialized(t *testing.T) {
 	target, _ := runPlanText(t, `

@@ -81,6 +81,8 @@ type nodeMachine struct {
 	// resourceReleaseFuncs release the resources reserved by exhaustResources.
 	resourceReleaseFuncs []func()
 	lastNodeState        fault.NodeState
+	// lastMembers is the node's own configuration when lastNodeState was refreshed, or nil if it was unavailable.
+	lastMembers []raftwire.Server
 }
 
 func (w *World) newNode(name string, number uint64) (*nodeMachine, error) {

@@ -36,6 +36,7 @@ func (w *World) Nodes() []fault.NodeState {
 	for _, n := range w.nodes {
 		voter, member := w.isVoterByMember[n.name]
 		n.lastNodeState.IsMember, n.lastNodeState.IsVoter = member, voter
+		n.lastNodeState.HasStableMembership = w.isStableMembership(n.lastMembers)
 		states = append(states, n.lastNodeState)
 	}
 	return states
@@ -70,6 +71,7 @@ func (n *nodeMachine) refreshNodeState() {
 	n.lastNodeState.Running, n.lastNodeState.HasJoined = n.sandbox != nil, n.sandbox != nil && n.hasJoined
 	n.lastNodeState.Paused = n.sandbox != nil && n.sandbox.IsPaused()
 	n.lastNodeState.IsLoading = n.sandbox != nil && n.incarnation > 1 && !n.isIntruder
+	n.lastMembers = nil
 	if n.process == nil || n.lastNodeState.Paused || n.isIntruder {
 		return
 	}
@@ -82,14 +84,23 @@ func (n *nodeMachine) refreshNodeState() {
 	if n.hasStaleDisk {
 		return // its membership may predate a restore
 	}
+	n.lastMembers = n.process.Members()
 	// Trust the newest leader's membership, or any node's before the first election. A removed node may
 	// have a stale view.
-	if servers := n.process.Members(); len(servers) > 0 && (leading && raft.Term >= n.world.membershipTerm || n.world.membershipTerm == 0) {
+	if len(n.lastMembers) > 0 && (leading && raft.Term >= n.world.membershipTerm || n.world.membershipTerm == 0) {
 		if leading {
 			n.world.membershipTerm = raft.Term
 		}
-		n.world.recordMembership(servers)
+		n.world.recordMembership(n.lastMembers)
 	}
+}
+
+// isStableMembership implements fault.NodeState.HasStableMembership. The caller holds world.mu.
+func (w *World) isStableMembership(servers []raftwire.Server) bool {
+	return len(servers) > 0 && len(servers) == len(w.isVoterByMember) && !slices.ContainsFunc(servers, func(s raftwire.Server) bool {
+		isVoter, isMember := w.isVoterByMember[s.Node]
+		return !isMember || isVoter != s.IsVoter || s.IsJoining || s.ReplacesNode != ""
+	})
 }
 
 // checkSplitBrainReports checks that every split-brain report is explained by a fault. The caller holds world.mu.
