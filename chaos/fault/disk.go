@@ -77,9 +77,9 @@ var diskFaultKinds = []Kind{
 		WaitsForVictim:        true,
 		precondition:          hasAtLeastThreeVoters,
 		Guarantee:             guaranteeDurability,
-		Description:           "synced data on a node's disk is corrupted, and the node is restarted once",
+		Description:           "a bit flips or a sector is zeroed in a node's synced data, and the node is restarted once",
 		HealDescription:       "the node is shut down and replaced by a spare, if available",
-		params:                []paramDef{nodeParam, logHeaderParam},
+		params:                []paramDef{nodeParam, logHeaderParam, zeroSectorParam},
 		inject:                injectDiskCorruption,
 	},
 }
@@ -108,7 +108,7 @@ func injectDiskCorruption(inj *Injection, v paramValues) error {
 	if !inj.injector.keepsQuorumWithout(node, true /* losesDisk */) {
 		return errNoVictim
 	}
-	inj.injector.corruptDisk(node, v.inLogHeader)
+	inj.injector.corruptDisk(node, v.corruption)
 	inj.runAfter(inj.duration/2, func() { inj.injector.restartCorruptedNode(node) })
 	inj.healActions = append(inj.healActions, func() {
 		inj.injector.retireNode(node)

@@ -206,12 +206,12 @@ func (i *Injector) keepsQuorumWithout(node string, losesDisk bool) bool {
 }
 
 // corruptDisk corrupts a node's disk and records that its data is lost.
-func (i *Injector) corruptDisk(node string, inLogHeader bool) {
+func (i *Injector) corruptDisk(node string, c DiskCorruption) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.runPreFaultCleanups(node)
 	i.dataLossNodes[node] = true
-	i.recordErrLocked(i.target.CorruptDisk(node, inLogHeader))
+	i.recordErrLocked(i.target.CorruptDisk(node, c))
 }
 
 // restartCorruptedNode makes a running node read its corrupted disk. Nothing else restarts such a node.

@@ -23,6 +23,7 @@ type paramValues struct {
 	unsyncedWrites                                                            UnsyncedWrites
 	stopMode                                                                  stopMode
 	acl                                                                       aclParams
+	corruption                                                                DiskCorruption
 	rangeMove                                                                 RangeMove
 	// cutClientLinks means that a partition also separates clients from nodes. Otherwise they reach every node.
 	cutClientLinks bool
@@ -30,8 +31,6 @@ type paramValues struct {
 	clientsOnly bool
 	// If skipNodeReplacement is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
 	skipNodeReplacement bool
-	// inLogHeader directs corruption at a frame header of the log.
-	inLogHeader bool
 	// skipDiskErase means that the operator forgets to erase a disk.
 	skipDiskErase bool
 	// If cutAllVoters is set, the old leader receives no messages from voters once a new leader is
@@ -77,7 +76,13 @@ func skipNodeReplacementParam(v *paramValues) planfield.Field {
 	return planfield.Bool("rejected", &v.skipNodeReplacement)
 }
 
-func logHeaderParam(v *paramValues) planfield.Field { return planfield.Bool("header", &v.inLogHeader) }
+func logHeaderParam(v *paramValues) planfield.Field {
+	return planfield.Bool("header", &v.corruption.InLogHeader)
+}
+
+func zeroSectorParam(v *paramValues) planfield.Field {
+	return planfield.Bool("zero", &v.corruption.ZeroesSector)
+}
 
 func tornWritesParam(v *paramValues) planfield.Field { return planfield.Bool("torn", &v.tornWrites) }
 

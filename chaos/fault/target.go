@@ -185,10 +185,17 @@ type DiskControl interface {
 	// SetDiskQuality sets a node's disk impairments. The zero DiskQuality restores a healthy disk, but does not
 	// restart a node that has already halted.
 	SetDiskQuality(node string, q DiskQuality) error
-	// CorruptDisk permanently flips a bit on a node's disk, either anywhere or in a frame header of the log. The
-	// node's data is then considered lost, so the caller may only corrupt a minority of the voters. It requires
-	// CanCorruptDisk.
-	CorruptDisk(node string, inLogHeader bool) error
+	// CorruptDisk permanently damages a node's disk. The node's data is then considered lost, so the caller may
+	// only corrupt a minority of the voters. It requires CanCorruptDisk.
+	CorruptDisk(node string, c DiskCorruption) error
+}
+
+// DiskCorruption describes damage to synced data. The zero value flips one bit anywhere.
+type DiskCorruption struct {
+	// InLogHeader directs the damage at a frame header near the end of the log.
+	InLogHeader bool
+	// ZeroesSector zeroes a whole sector instead of flipping a bit, if the disk has a suitable one.
+	ZeroesSector bool
 }
 
 // DiskQuality describes disk impairments on top of the plan's settings.

@@ -116,7 +116,7 @@ func (f *fakeTarget) SetDiskQuality(node string, q fault.DiskQuality) error {
 	return f.recordCall(false, "disk %s %+v", node, q)
 }
 
-func (f *fakeTarget) CorruptDisk(node string, _ bool) error {
+func (f *fakeTarget) CorruptDisk(node string, _ fault.DiskCorruption) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.corrupted[node] = true

@@ -51,7 +51,9 @@ func (unsupportedFaultStubs) RemoveMember(context.Context, string) error { retur
 
 func (unsupportedFaultStubs) Restore(fault.RestoreSpec) error { return fault.ErrUnsupported }
 
-func (unsupportedFaultStubs) CorruptDisk(string, bool) error { return fault.ErrUnsupported }
+func (unsupportedFaultStubs) CorruptDisk(string, fault.DiskCorruption) error {
+	return fault.ErrUnsupported
+}
 
 func (unsupportedFaultStubs) SetDiskQuality(string, fault.DiskQuality) error {
 	return fault.ErrUnsupported

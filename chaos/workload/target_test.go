@@ -131,7 +131,7 @@ func (t testTarget) SendCommand(client string, cmd fault.ClientCommand) error {
 func (testTarget) Pause(string, fault.PauseMode) error            { return fault.ErrUnsupported }
 func (testTarget) Resume(string) error                            { return fault.ErrUnsupported }
 func (testTarget) SetDiskQuality(string, fault.DiskQuality) error { return fault.ErrUnsupported }
-func (testTarget) CorruptDisk(string, bool) error                 { return fault.ErrUnsupported }
+func (testTarget) CorruptDisk(string, fault.DiskCorruption) error { return fault.ErrUnsupported }
 func (testTarget) CopyDisk(string) error                          { return fault.ErrUnsupported }
 func (testTarget) SwapDisk(string, fault.DiskContents) error      { return fault.ErrUnsupported }
 func (testTarget) AcceptNewDisk(context.Context, string) error    { return fault.ErrUnsupported }

@@ -88,6 +88,15 @@ func (d *Disk) CorruptByte(target CorruptTarget) string {
 	return location
 }
 
+// ZeroSector permanently zeroes one sector of the log or of a snapshot, and returns its location, or "" if
+// there is none. It spares the end of the log, where a node cannot distinguish the damage from a torn write.
+func (d *Disk) ZeroSector(target CorruptTarget) string {
+	storage := d.currentStorage()
+	d.device.mu.Lock()
+	defer d.device.mu.Unlock()
+	return storage.zeroSector(target)
+}
+
 // SetCrashKind sets what a crash does to unsynced writes.
 func (d *Disk) SetCrashKind(kind CrashKind) {
 	d.device.mu.Lock()
@@ -95,7 +104,7 @@ func (d *Disk) SetCrashKind(kind CrashKind) {
 	d.device.crashKind = kind
 }
 
-// ClearFaults clears all faults. It does not repair the damage done by CorruptByte.
+// ClearFaults clears all faults. It does not repair the damage done by CorruptByte or ZeroSector.
 func (d *Disk) ClearFaults() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -190,6 +191,41 @@ func TestReadCorruptData(t *testing.T) {
 		}
 		require.NotZero(t, b.Stats().CorruptedBytes)
 	})
+}
+
+// A log with a zeroed sector either fails to open or keeps its length, in sealed segments and in the last one.
+func TestZeroedSectorNeverShortensLog(t *testing.T) {
+	const lastIndex = 50
+	locations := map[string]bool{}
+	for seed := range uint64(100) {
+		b := newFixture(t, Config{SegmentSize: 4 << 10})
+		b.device.rng = rand.New(rand.NewPCG(seed, 0))
+		h := b.open()
+		require.Empty(t, b.ZeroSector(CorruptAny), "there is no data")
+		for index := uint64(1); index <= lastIndex; index++ {
+			require.NoError(t, h.Stores().Log.StoreLogs(newLogEntries(index, index)))
+		}
+		require.NoError(t, h.Close())
+		location := b.ZeroSector(CorruptAny)
+		locations[location] = true
+		h, err := b.Open(ProcessHooks{})
+		if err != nil {
+			continue
+		}
+		last, err := h.Stores().Log.LastIndex()
+		require.NoError(t, err)
+		require.EqualValues(t, lastIndex, last, location)
+		damaged := 0
+		for index := uint64(1); index <= lastIndex; index++ {
+			var e raft.Log
+			if err := h.Stores().Log.GetLog(index, &e); err != nil || !bytes.Equal(e.Data, newLogEntry(index).Data) {
+				damaged++
+			}
+		}
+		require.NotZero(t, damaged, location)
+		require.NoError(t, h.Close())
+	}
+	require.Greater(t, len(locations), 12)
 }
 
 // Corrupt each byte of the log in turn. raft-wal must never panic, because that would abort the whole

@@ -117,3 +117,9 @@ func (i *inode) flipRandomBit(offset int, rng *rand.Rand) {
 		i.durableData[offset] ^= bit
 	}
 }
+
+func (i *inode) zeroSector(sector int) {
+	for _, data := range [][]byte{i.visibleData, i.durableData} {
+		clear(data[min(sector*sectorSize, len(data)):min((sector+1)*sectorSize, len(data))])
+	}
+}

@@ -166,7 +166,7 @@ func (w *World) SetDiskQuality(name string, q fault.DiskQuality) error {
 }
 
 // CorruptDisk implements fault.DiskControl.
-func (w *World) CorruptDisk(name string, inLogHeader bool) error {
+func (w *World) CorruptDisk(name string, c fault.DiskCorruption) error {
 	n, err := w.findNode(name)
 	if err == nil {
 		w.mu.Lock()
@@ -174,10 +174,17 @@ func (w *World) CorruptDisk(name string, inLogHeader bool) error {
 		w.mu.Unlock()
 		w.deps.Monitors.RecordDiskCorruption(name)
 		target := disk.CorruptAny
-		if inLogHeader {
+		if c.InLogHeader {
 			target = disk.CorruptLogHeader
 		}
-		n.disk.CorruptByte(target)
+		var location string
+		if c.ZeroesSector {
+			location = n.disk.ZeroSector(target)
+		}
+		if location == "" {
+			location = n.disk.CorruptByte(target)
+		}
+		w.deps.Logger.Info("corrupted a disk", "node", name, "location", location)
 	}
 	return err
 }
