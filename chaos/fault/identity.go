@@ -277,11 +277,21 @@ func injectRolledBackDisk(inj *Injection, v paramValues) error {
 	inj.injector.copyDisk(node)
 	inj.runAfter(inj.duration/8, func() { inj.restart(node) })
 	inj.runAfter(inj.duration/2, func() {
-		if !isSoleVoter || len(inj.voters()) > 1 {
-			inj.rollBackDisk(node)
+		if isSoleVoter {
+			inj.rollBackDiskAfterGrowth(node)
+			return
 		}
+		inj.rollBackDisk(node)
 	})
 	return nil
+}
+
+func (inj *Injection) rollBackDiskAfterGrowth(node string) {
+	if len(inj.voters()) < 2 || !inj.injector.isMembershipSettled() {
+		inj.runAfter(healthPollInterval, func() { inj.rollBackDiskAfterGrowth(node) })
+		return
+	}
+	inj.rollBackDisk(node)
 }
 
 func injectReplacedDisk(inj *Injection, v paramValues) error {

@@ -131,8 +131,11 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	}
 	g.addLaggingReadsPhase(random.New(seed, random.StreamGenFaults, rngLaggingReadsPhase), isDirected)
 	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, rngMildFaults))
-	g.postponeFaults(g.estimateSetupTime() - time.Second)
 	g.chooseSoleVoterWait()
+	if opts.allowsExtraFaults() && !isDirected {
+		g.prependGrowthPhase(random.New(seed, random.StreamGenFaults, rngGrowthPhase))
+	}
+	g.postponeFaults(g.estimateSetupTime() - time.Second)
 	g.chooseWebSocketClients(random.New(seed, random.StreamGenSettings, rngWebSockets))
 	g.plan.Settings.raiseWatchBuffer() // must follow addDirectedPlan, which can change the latency
 	g.raiseHeartbeatLimit()

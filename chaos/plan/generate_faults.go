@@ -121,6 +121,27 @@ func (g *generator) chooseSoleVoterWait() {
 	g.plan.Settings.SoleVoterWaits = g.opts.Scene == SceneMixed && random.SplitMix64(g.seed^hashName("sole-voter-waits"))%2 == 0
 }
 
+// prependGrowthPhase prepends a phase to plans with one voter. It copies the voter's disk, adds voters, reverts
+// the disk to the copy, and removes the new voters again. Random faults almost never form this sequence.
+func (g *generator) prependGrowthPhase(r *rand.Rand) {
+	// The node restarts after an eighth of the rollback fault, waits three seconds for its peers, and gets the
+	// copy after half of the fault. The new voters must stay until it has its own disk back.
+	const rollbackLength, firstPromotion, promotionInterval = 20 * time.Second, 6 * time.Second, 2 * time.Second
+	const shrinkAt, length = rollbackLength + 3*time.Second, rollbackLength + 6*time.Second
+	s := &g.plan.Settings
+	if s.Voters > 1 || g.opts.Duration > 0 || g.plan.hasFaultKind("stolen-key") {
+		return
+	}
+	newVoters := random.Pick(r, 1, 2, 2)
+	s.SoleVoterWaits, s.Spares = true, max(s.Spares, newVoters-s.Nonvoters)
+	g.postponeFaults(length)
+	g.addFault(minFaultStartTime, rollbackLength, "rolled-back-disk who=n1")
+	for i := range newVoters {
+		at := firstPromotion + time.Duration(i)*promotionInterval
+		g.addFault(minFaultStartTime+at, shrinkAt-at, "promote")
+	}
+}
+
 // addFault parses a fault description and adds the fault if it applies to the cluster.
 func (g *generator) addFault(at, length time.Duration, spec string) {
 	text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(g.plan.Faults)+1, at, length, spec)

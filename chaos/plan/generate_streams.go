@@ -49,6 +49,7 @@ const (
 	rngFaults            = 0
 	rngMildFaults        = 1
 	rngDeposeLeaderPhase = 2
+	rngGrowthPhase       = 3
 	rngLaggingReadsPhase = 50
 	rngAdminChanges      = 70
 	rngTargetedFaults    = 81

@@ -380,6 +380,29 @@ func TestRareEventsFireInHealthyCluster(t *testing.T) {
 	}
 }
 
+func TestClusterGrowsBeforeFirstDiskIsReverted(t *testing.T) {
+	grown := 0
+	for seed := range uint64(300) {
+		p := Generate(seed, GenerateOptions{})
+		i := slices.IndexFunc(p.Faults, func(f Fault) bool { return f.KindName() == "rolled-back-disk" })
+		if i < 0 || p.Settings.Voters > 1 || !slices.Contains(p.Clients(), CanaryClient) {
+			continue
+		}
+		grown++
+		require.True(t, p.SoleVoterWaits(), "seed %d", seed)
+		rollback, promotions := p.Faults[i], 0
+		for _, f := range p.Faults {
+			if f.ID != rollback.ID && f.StartAt < rollback.StartAt+rollback.Duration {
+				require.Equal(t, "promote", f.KindName(), "seed %d", seed)
+				require.Greater(t, f.StartAt+f.Duration, rollback.StartAt+rollback.Duration, "seed %d", seed)
+				promotions++
+			}
+		}
+		require.NotZero(t, promotions, "seed %d", seed)
+	}
+	require.GreaterOrEqual(t, grown, 6)
+}
+
 // At 70ms per entry, this seed's five clients need 1.3s to set rules. Its faults used to break quorum at 1.5s.
 func TestFaultsWaitForSlowClients(t *testing.T) {
 	p := Generate(943854942777, GenerateOptions{})

@@ -120,7 +120,7 @@ func (p Plan) FirstClusterSpec() fault.ClusterSpec { return p.ClusterSpecAt(0) }
 // ClusterSpecAt describes the cluster at the given index.
 func (p Plan) ClusterSpecAt(index int) fault.ClusterSpec {
 	c := fault.ClusterSpec{Clients: p.Clients(), PrincipalCount: p.Settings.PrincipalCount, ClockRates: map[string]fault.ClockRate{}}
-	c.Federated, c.SoleVoterWaits = p.Settings.Federated(), p.Settings.SoleVoterWaits
+	c.Federated, c.SoleVoterWaits = p.Settings.Federated(), p.SoleVoterWaits()
 	for _, n := range p.Settings.ClusterNodes(index) {
 		switch n.Role {
 		case RoleVoter:
@@ -160,12 +160,16 @@ func (p Plan) IntruderMachines() []string {
 // SoleVoterWaits reports whether Settings.SoleVoterWaits applies. It does not in plans with a stolen key, because
 // the attacker can make a waiting node stay down until an operator restarts it.
 func (p Plan) SoleVoterWaits() bool {
-	return p.Settings.SoleVoterWaits && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Effect.KindName() == "stolen-key" })
+	return p.Settings.SoleVoterWaits && !p.hasFaultKind("stolen-key")
+}
+
+func (p Plan) hasFaultKind(name string) bool {
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Effect.KindName() == name })
 }
 
 // WipesCluster reports whether a fault recreates one of a federation's clusters with empty disks.
 func (p Plan) WipesCluster() bool {
-	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Effect.KindName() == "wiped-cluster" })
+	return p.hasFaultKind("wiped-cluster")
 }
 
 // CouldIncludeFaultKind reports whether the generator could have included a fault kind in this plan. Only some plans
