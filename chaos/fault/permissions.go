@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/chaos/planfield"
+	"lockstep/chaos/random"
 )
 
 // Faults that change the ACL.
@@ -51,7 +52,7 @@ var aclFaultKinds = []Kind{{
 }, {
 	Name: "revoked-certificate", Family: familyClient, RequiredCaps: CanSetACL | CanCrashClients, MinDuration: 500 * time.Millisecond,
 	Guarantee:       guaranteeRevocationEnforced,
-	Description:     "an operator revokes the certificate that a client process is using",
+	Description:     "an operator revokes the certificate that a client process is using, usually while it sends requests",
 	HealDescription: "the process is killed, and restarts with a new certificate",
 	// A revocation that reaches only some clusters would prevent moves and activations.
 	precondition: func(c ClusterSpec) bool { return !c.Federated },
@@ -187,6 +188,10 @@ func (inj *Injection) applyACL(list AccessList) {
 // revokeCertificate revokes a client's current certificate, and replaces it when the fault heals. The
 // revocation names the serial number, so it cannot affect the replacement even if it is delayed.
 func (inj *Injection) revokeCertificate(client string) {
+	// Most clients are idle or queued at any given time, so few requests would race with the revocation.
+	if inj.injector.capabilities.Has(CanCommandClients) && !random.OneIn(inj.rng, 4) {
+		inj.sendCommand(client, ClientCommand{Kind: CommandSendProbes})
+	}
 	clients := inj.target.Clients()
 	serial := clients[slices.IndexFunc(clients, func(c ClientState) bool { return c.Name == client })].CertSerial
 	inj.spawn(func(ctx context.Context) {

@@ -269,6 +269,9 @@ const (
 	// without checking that the grant is valid. This simulates a pause between the check and the
 	// write.
 	CommandWriteUnchecked ClientCommandKind = 2
+	// CommandSendProbes makes the process keep several writes in flight for a few dozen round trips. The writes
+	// change no state, but their session stays open, so the process must be killed afterward.
+	CommandSendProbes ClientCommandKind = 3
 )
 
 // Capabilities is a set of actions that a target supports.

@@ -147,7 +147,7 @@ func (p *clientProcess) runWithClient(ctx context.Context, work func()) {
 	}
 	var background sync.WaitGroup
 	background.Go(func() { p.validityTracker.runScheduledChecks(lifetime) })
-	background.Go(func() { p.handleNemesisCommands(ctx, lifetime.Done()) })
+	background.Go(func() { p.handleNemesisCommands(ctx, lifetime) })
 	if p.pinnedNode == "" {
 		p.setInitialNamespaceRules(ctx)
 	}
