@@ -30,6 +30,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 		len(r.RuleCheckCounts), len(monitors.RuleNames()), len(r.Marks)-len(r.UnreachedMarks()), len(r.Marks))
 	fmt.Fprintf(&b, "  Faults    %s injected (bin/lockstep-sim kinds describes them)\n", formatNumber(c.Faults))
 	r.writeInjectedFaults(&b)
+	r.writeRarelyFiredFaults(&b)
 	if r.TimelineFile != "" {
 		fmt.Fprintf(&b, "  Timeline  Open %s in a browser to see seed %d.\n", r.TimelineFile, r.TimelineSeed)
 	}
@@ -84,6 +85,25 @@ func (r *Report) writeInjectedFaults(b *strings.Builder) {
 			line += item
 		}
 		b.WriteString(strings.TrimSuffix(line, ",") + "\n")
+	}
+}
+
+// writeRarelyFiredFaults names the kinds that fired in less than half of the runs that planned them, lowest
+// share first. It ignores kinds with too few runs to tell.
+func (r *Report) writeRarelyFiredFaults(b *strings.Builder) {
+	const minPlannedRuns = 10
+	rare := slices.DeleteFunc(slices.Clone(r.FaultKinds), func(k FaultKindStats) bool {
+		return k.PlannedRuns < minPlannedRuns || 2*k.InjectedRuns >= k.PlannedRuns
+	})
+	if len(rare) == 0 {
+		return
+	}
+	slices.SortStableFunc(rare, func(a, b FaultKindStats) int {
+		return cmp.Compare(ratio(a.InjectedRuns, a.PlannedRuns), ratio(b.InjectedRuns, b.PlannedRuns))
+	})
+	b.WriteString("  Missed    These faults fired in less than half of the runs that planned them (--details lists all):\n")
+	for _, k := range rare {
+		fmt.Fprintf(b, "            %s: %s of %s\n", k.Kind, formatNumber(k.InjectedRuns), formatNumber(k.PlannedRuns))
 	}
 }
 

@@ -168,6 +168,22 @@ func TestSummaryListsFaultsAndWritesATimeline(t *testing.T) {
 	assert.Equal(t, "9 faults", string(page))
 }
 
+func TestSummaryNamesFaultsThatRarelyFire(t *testing.T) {
+	w := newFakeSimulator(func(res *checker.Result, _ int) {
+		res.RunnerResult.NemesisOutcome.Faults = []nemesis.FaultTally{
+			{Kind: "crash", InjectedCount: 1, SkippedCount: 5},
+			{Kind: "rot", SkippedCount: 1},
+		}
+	})
+	cfg := Config{PlanConfig: PlanConfig{Limits: plan.GenerateOptions{Scene: plan.SceneMixed}}, Seeds: ConsecutiveSeeds(1, 10)}
+	r, _ := runSwarm(t, cfg, w)
+	var summary, table strings.Builder
+	require.NoError(t, r.WriteSummary(&summary))
+	assert.Contains(t, summary.String(), "(--details lists all):\n            rot: 0 of 10\n  Replay")
+	require.NoError(t, r.WriteTable(&table))
+	assert.Regexp(t, `(?m)^rot +\d+ +10 +0 `, table.String())
+}
+
 func TestHistoriesAreKept(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "histories")
 	runSwarm(t, Config{Seeds: ConsecutiveSeeds(1, 3), RerunEveryNthSeed: 1, HistoryDir: dir}, newFakeSimulator(nil))

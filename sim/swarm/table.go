@@ -54,12 +54,12 @@ func (r *Report) writeRunTotals(b *strings.Builder) {
 }
 
 func (r *Report) writeFaultKinds(b *strings.Builder) {
-	t := textTable{{"FAULT", "POSSIBLE", "FIRED IN", "SHARE", "TIMES", "MISSED"}}
+	t := textTable{{"FAULT", "POSSIBLE", "PLANNED IN", "FIRED IN", "SHARE", "TIMES", "MISSED"}}
 	for _, k := range r.FaultKinds {
-		t.addRow(k.Kind, formatNumber(k.EligibleRuns), formatNumber(k.InjectedRuns),
+		t.addRow(k.Kind, formatNumber(k.EligibleRuns), formatNumber(k.PlannedRuns), formatNumber(k.InjectedRuns),
 			formatPercent(k.InjectionRate()), formatNumber(k.Injections), formatNumber(k.MissedInjections))
 	}
-	t.writeSection(b, false, true, true, true, true, true)
+	t.writeSection(b, false, true, true, true, true, true, true)
 }
 
 func (r *Report) writeFaultVictims(b *strings.Builder) {
