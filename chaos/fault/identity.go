@@ -86,14 +86,14 @@ var identityFaultKinds = []Kind{
 	},
 	{
 		Name: "wiped-majority", Family: familyDisk, RequiredCaps: CanSwapDisks,
-		MinDuration: time.Second, precondition: hasAtLeastThreeVoters, DoubleSelectionWeight: true,
+		MinDuration: time.Second, precondition: hasAtLeastThreeVoters, DoubleSelectionWeight: true, WaitsForVictim: true,
 		Guarantee:       guaranteeStaleDiskNoVote,
 		Description:     "a majority of the voters return with empty disks, and the cluster stops serving",
 		HealDescription: "the nodes get their original disks back",
 		inject:          injectWipedMajority,
 	},
 	{
-		Name: "lost-volumes", Family: familyDisk, RequiredCaps: CanSwapDisks, MinDuration: time.Second,
+		Name: "lost-volumes", Family: familyDisk, RequiredCaps: CanSwapDisks, MinDuration: time.Second, WaitsForVictim: true,
 		Guarantee:       guaranteeNoAutoBootstrap,
 		Description:     "all voters restart with empty disks, and the cluster stops serving",
 		HealDescription: "the nodes get their original disks back",
@@ -425,16 +425,24 @@ func (inj *Injection) newAwaitRejoinTask(node string) func(context.Context) erro
 
 func injectWipedMajority(inj *Injection, _ paramValues) error {
 	voters := inj.pickRandom(inj.votersWithIntactDisks(), 1<<10)
-	if len(voters) < max(3, len(inj.voters())) {
+	voterCount := len(inj.voters())
+	if voterCount < 3 || len(voters) <= voterCount/2 || inj.hasSwappedVoterDisk() {
 		return errNoVictim
 	}
-	return inj.applyToAll(voters[:len(voters)/2+1], func(name string) { inj.swapDisk(name, DiskEmpty) })
+	return inj.applyToAll(voters[:voterCount/2+1], func(name string) { inj.swapDisk(name, DiskEmpty) })
 }
 
 func injectLostVolumes(inj *Injection, _ paramValues) error {
-	voters := inj.votersWithIntactDisks()
-	if len(voters) < len(inj.voters()) {
+	if inj.hasSwappedVoterDisk() {
 		return errNoVictim
 	}
-	return inj.applyToAll(voters, func(node string) { inj.swapDisk(node, DiskEmpty) })
+	return inj.applyToAll(inj.votersWithIntactDisks(), func(node string) { inj.swapDisk(node, DiskEmpty) })
+}
+
+// hasSwappedVoterDisk reports whether a voter has an empty disk or an old copy.
+func (inj *Injection) hasSwappedVoterDisk() bool {
+	voters := inj.voters()
+	inj.injector.mu.Lock()
+	defer inj.injector.mu.Unlock()
+	return slices.ContainsFunc(voters, inj.injector.swappedDisks.hasKey)
 }
