@@ -126,11 +126,13 @@ func Generate(seed uint64, opts GenerateOptions) Plan {
 	// Directed plans depend on their fault times. They also cover idle-cluster bugs, which canary writes would mask.
 	if opts.allowsExtraFaults() && !isDirected {
 		g.prependDeposeLeaderPhase(random.New(seed, random.StreamGenFaults, rngDeposeLeaderPhase))
+		g.moveDiskCorruptionFirst()
 		g.moveHalfInitializedDiskFirst()
 		g.addCanaryClient(random.New(seed, random.StreamGenDirected, rngCanaryClient))
 	}
 	g.addLaggingReadsPhase(random.New(seed, random.StreamGenFaults, rngLaggingReadsPhase), isDirected)
 	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, rngMildFaults))
+	g.addEarlyRevocation(random.New(seed, random.StreamGenFaults, rngEarlyRevocation))
 	g.chooseSoleVoterWait()
 	if opts.allowsExtraFaults() && !isDirected {
 		g.prependGrowthPhase(random.New(seed, random.StreamGenFaults, rngGrowthPhase))

@@ -116,6 +116,31 @@ func (g *generator) moveHalfInitializedDiskFirst() {
 	f.StartAt = minFaultStartTime
 }
 
+// moveDiskCorruptionFirst lets a rot fault run before the regular faults, and adds a spare to replace its victim.
+// Later, the cluster has often lost another disk, or lacks the leader to finish a membership change.
+func (g *generator) moveDiskCorruptionFirst() {
+	const replacementTime = 3 * time.Second
+	i := slices.IndexFunc(g.plan.Faults, func(f Fault) bool { return f.KindName() == "rot" })
+	if i < 0 || g.opts.Duration > 0 {
+		return
+	}
+	f := &g.plan.Faults[i]
+	g.plan.Settings.Spares++
+	g.postponeFaults(f.Duration + replacementTime)
+	f.StartAt = minFaultStartTime
+}
+
+// addEarlyRevocation adds a certificate revocation to the start of the plans that already have one. Among the
+// regular faults, there is often no leader to commit it while the client's requests are in flight.
+func (g *generator) addEarlyRevocation(r *rand.Rand) {
+	const length = 3 * time.Second
+	if !g.opts.allowsExtraFaults() || !g.plan.hasFaultKind("revoked-certificate") {
+		return
+	}
+	clients := slices.DeleteFunc(g.plan.Clients(), func(name string) bool { return name == CanaryClient })
+	g.addFault(minFaultStartTime, length, "revoked-certificate client="+random.Pick(r, clients...))
+}
+
 // chooseSoleVoterWait enables the wait in half of the plans.
 func (g *generator) chooseSoleVoterWait() {
 	g.plan.Settings.SoleVoterWaits = g.opts.Scene == SceneMixed && random.SplitMix64(g.seed^hashName("sole-voter-waits"))%2 == 0

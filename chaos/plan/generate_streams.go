@@ -50,6 +50,7 @@ const (
 	rngMildFaults        = 1
 	rngDeposeLeaderPhase = 2
 	rngGrowthPhase       = 3
+	rngEarlyRevocation   = 4
 	rngLaggingReadsPhase = 50
 	rngAdminChanges      = 70
 	rngTargetedFaults    = 81
