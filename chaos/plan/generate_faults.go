@@ -82,7 +82,7 @@ func (g *generator) prependDeposeLeaderPhase(r *rand.Rand) {
 	}
 	s, at := g.plan.Settings, minFaultStartTime
 	var phase []Fault
-	// The disk comes first, because a three-voter cluster cannot lose one after a membership change.
+	// The disk comes first, because a three-voter cluster cannot lose one during a membership change.
 	for _, event := range []fault.Event{
 		fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive,
 	} {
@@ -317,7 +317,7 @@ func (g *generator) pickFaultKinds(r *rand.Rand) (timed, longTriggered, shortTri
 			k.Trigger != 0 && percent == minEnabledKindsPercent && rank%100 < longTriggerKindsPercent:
 			rank /= 2
 			if k.Trigger == fault.EventDiskSwapped || k.RequiredCaps.Has(fault.CanSwapDisks|fault.CanReplaceDisks) {
-				// Schedule these first. A three-voter cluster cannot safely lose a disk after a membership change.
+				// Schedule these first. A three-voter cluster cannot safely lose a disk during a membership change.
 				rank >>= 32
 			} else if k.RequiredCaps.Has(fault.CanSwapDisks) {
 				// Schedule these last, because a lost disk plus a crash can cause quorum loss.
