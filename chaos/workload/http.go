@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
 
-	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/client"
 	"lockstep/linearizability/history"
@@ -112,7 +110,7 @@ func (c *httpClient) pickNode() string {
 func (c *httpClient) sendWithRetries(ctx context.Context, resend bool, attempt func(node string) error) error {
 	for {
 		err := attempt(c.pickNode())
-		isDefinite := c.isDefiniteResult(err)
+		isDefinite := err == nil || permanentErrorReason(err) != ""
 		if isDefinite && !resend {
 			return err
 		}
@@ -128,21 +126,11 @@ func (c *httpClient) sendWithRetries(ctx context.Context, resend bool, attempt f
 // sendOnce makes a single attempt, for requests that are not safe to retry.
 func (c *httpClient) sendOnce(attempt func(node string) error) error {
 	err := attempt(c.pickNode())
-	if c.isDefiniteResult(err) {
+	if err == nil || permanentErrorReason(err) != "" {
 		return err
 	}
 	c.nodeIndex.Add(1)
 	return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
-}
-
-// isDefiniteResult reports whether an attempt settles a request. A revoked certificate does not,
-// because the request may have been queued or executed before the revocation.
-func (c *httpClient) isDefiniteResult(err error) bool {
-	reason := permanentErrorReason(err)
-	if reason == "unauthenticated" {
-		return !slices.ContainsFunc(c.cfg.Plan.Faults, func(f plan.Fault) bool { return fault.KindOf(f.Effect).Name == "revoked-certificate" })
-	}
-	return err == nil || reason != ""
 }
 
 // permanentErrorReason returns the reason for a permanent error, or "" for a retryable one.
@@ -153,6 +141,8 @@ func permanentErrorReason(err error) string {
 	}
 	return failed.reason
 }
+
+func isUnauthenticated(err error) bool { return permanentErrorReason(err) == "unauthenticated" }
 
 // reasonError is an error response together with its Lockstep-Reason metadata.
 type reasonError struct {

@@ -179,6 +179,8 @@ func sendLeaseRequest[Out, In any](
 	}
 	command.SecretHash = l.lease.AcquireCall.SecretHash
 	event := history.Request{Client: l.cfg.ClientName, Call: httpCallNumberBase + l.deps.NextOpID(), Command: command}
+	// Gateways resend waiting requests, and net/http silently retries requests with an idempotency key.
+	isSentOncePerAttempt := command.Wait == 0 && key == ""
 	attempt := func(node string) error {
 		sentAt = l.readClocks()
 		event.Attempt++
@@ -188,11 +190,11 @@ func sendLeaseRequest[Out, In any](
 		if err == nil {
 			result = response.message
 		}
-		// A no-leader error only proves that the request had no effect if it was sent exactly once. Gateways resend
-		// waiting requests, and net/http silently retries requests with an idempotency key.
-		if frameFromError(err).GetProblem().GetCode() == lockstepv1.Code_CODE_NO_LEADER && command.Wait == 0 && key == "" {
-			noLeader := history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader}
-			l.recorder.Record(history.Response{Client: event.Client, Call: event.Call, Attempt: event.Attempt, Node: node, Result: noLeader})
+		// These errors only prove that the request had no effect if it was sent exactly once.
+		code := frameFromError(err).GetProblem().GetCode()
+		if (code == lockstepv1.Code_CODE_NO_LEADER || isUnauthenticated(err)) && isSentOncePerAttempt {
+			problem := history.Result{Kind: history.ResultProblem, Code: history.Code(code)}
+			l.recorder.Record(history.Response{Client: event.Client, Call: event.Call, Attempt: event.Attempt, Node: node, Result: problem})
 		}
 		return err
 	}
@@ -201,7 +203,15 @@ func sendLeaseRequest[Out, In any](
 	} else {
 		err = l.sendWithRetries(ctx, l.lease.resendRequests, attempt)
 	}
+	if isUnauthenticated(err) && l.planMayRevokeCertificate() && (event.Attempt > 1 || !isSentOncePerAttempt) {
+		// The request may have been queued or executed before the revocation.
+		return result, sentAt, &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
+	}
 	return result, sentAt, toClientError(err)
+}
+
+func (c *httpClient) planMayRevokeCertificate() bool {
+	return slices.ContainsFunc(c.cfg.Plan.Faults, func(f plan.Fault) bool { return f.KindName() == "revoked-certificate" })
 }
 
 func optionalTTLMs(ttl time.Duration) *uint32 {

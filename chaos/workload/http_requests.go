@@ -100,6 +100,9 @@ func (s *httpSession) recordErrorResponse(attempt clientapi.RequestAttempt, err 
 }
 
 func frameFromError(err error) *lockstepv1.NodeFrame {
+	if isUnauthenticated(err) { // has no detail, but promises that the attempt was not executed
+		return setFrameBody(new(lockstepv1.NodeFrame), &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_PERMITTED})
+	}
 	connectErr, ok := errors.AsType[*connect.Error](err)
 	if !ok || len(connectErr.Details()) == 0 {
 		return nil
