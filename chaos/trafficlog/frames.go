@@ -4,11 +4,16 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/linearizability/history"
 )
+
+func compareRevocations(a, b history.RevokedCertificate) int {
+	return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.Password, b.Password))
+}
 
 // requestToHistory converts a request to its history form, omitting the session secret. Reads that are not
 // checked by any oracle are recorded as CommandGetStatus.
@@ -18,6 +23,8 @@ func requestToHistory(f *lockstepv1.ClientFrame) history.Command {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.ClientFrame_SetValue:
 		c.CheckVersion = b.SetValue.IfVersion != nil
+	case *lockstepv1.ClientFrame_SetAcl: // the node sorts the revocations
+		c.ACL.Revoked = history.ListOf(slices.SortedStableFunc(slices.Values(c.ACL.Revoked.Items()), compareRevocations)...)
 	case *lockstepv1.ClientFrame_AcquireLease:
 		c.SecretHash, c.CheckVersion = SecretHash(b.AcquireLease.GetSecret()), b.AcquireLease.IfVersion != nil
 	case *lockstepv1.ClientFrame_ExtendLease:
