@@ -29,6 +29,8 @@ type Injector struct {
 	keptDownProcesses overrideMap[string, struct{}]
 	// revokedClients holds the clients whose current certificate may have been revoked.
 	revokedClients map[string]bool
+	// revokedSerials lists all certificates that a fault has tried to revoke.
+	revokedSerials []string
 	// Nodes in dataLossNodes and retiredNodes stay down once they have exited. unusedSpares holds the spares that have
 	// not been added, and reservedSpares those that a fault is about to add. everRemovedNodes includes nodes
 	// that have since rejoined.

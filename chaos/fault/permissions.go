@@ -54,9 +54,7 @@ var aclFaultKinds = []Kind{{
 	Guarantee:       guaranteeRevocationEnforced,
 	Description:     "an operator revokes the certificate that a client process is using, usually while it sends requests",
 	HealDescription: "the process is killed, and restarts with a new certificate",
-	// A revocation that reaches only some clusters would prevent moves and activations.
-	precondition: func(c ClusterSpec) bool { return !c.Federated },
-	params:       []paramDef{clientParam},
+	params:          []paramDef{clientParam},
 	inject: func(inj *Injection, v paramValues) error {
 		return inj.applyToVictim(v.clientSelector, inj.liveClients(), inj.revokeCertificate)
 	},
@@ -203,6 +201,7 @@ func (inj *Injection) revokeCertificate(client string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.revokedClients[client] = true
+	o.revokedSerials = append(o.revokedSerials, serial)
 	inj.undoActions = append(inj.undoActions, func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -230,6 +229,17 @@ func (i *Injector) replaceCertificateLocked(client string) {
 func (i *Injector) ClearACL(ctx context.Context) {
 	if i.aclWasSet {
 		i.retryAdminRequest(ctx, func(ctx context.Context) error { return i.target.SetACL(ctx, AccessList{}) })
+	}
+}
+
+// FinishRevocations repeats all certificate revocations in a federation, because one that has reached
+// only some clusters can prevent an activation.
+func (i *Injector) FinishRevocations(ctx context.Context) {
+	if !i.clusterSpec.Federated {
+		return
+	}
+	for _, serial := range i.revokedSerials {
+		i.retryAdminRequest(ctx, func(ctx context.Context) error { return i.target.RevokeCertificate(ctx, serial) })
 	}
 }
 

@@ -60,6 +60,7 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 	go func() { superviseErr <- n.SuperviseHealedSet(superviseCtx, healedSet) }()
 	for _, c := range n.clusters {
 		c.injector.ClearACL(ctx) // needs a quorum, so SuperviseHealedSet must already be restarting halted nodes
+		c.injector.FinishRevocations(ctx)
 	}
 	n.injector.SyncRoutes(ctx)
 	n.recorder.Record(history.Phase{Name: history.PhaseHealed, Nodes: healedSet.Nodes, Clients: healedSet.Clients})

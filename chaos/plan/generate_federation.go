@@ -53,6 +53,7 @@ func (g *generator) buildFederationScene() {
 	g.addClockSkew(random.New(g.seed, random.StreamGenClocks, rngClocks))
 	m.scheduleMoves(random.New(g.seed, random.StreamGenFaults, rngFaults))
 	m.scheduleAdminChanges(random.New(g.seed, random.StreamGenFaults, rngAdminChanges))
+	m.scheduleRevocations(random.New(g.seed, random.StreamGenFaults, rngRevocations))
 	if g.plan.WipesCluster() {
 		for _, w := range ActionsOfType[*Watch](g.plan) {
 			w.Resume = false // applications must discard their positions after a wipe; see client.Position

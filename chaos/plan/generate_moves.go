@@ -81,6 +81,17 @@ func (m *rangeMoveGenerator) scheduleAdminChanges(r *rand.Rand) {
 	}
 }
 
+// scheduleRevocations adds two certificate revocations to a quarter of the plans. Half of them begin
+// in the middle of a move.
+func (m *rangeMoveGenerator) scheduleRevocations(r *rand.Rand) {
+	if !random.OneIn(r, 4) {
+		return
+	}
+	for _, at := range []time.Duration{minFaultStartTime, m.plan.Settings.Duration / 2} {
+		m.addFaultIfAllowed(r, "revoked-certificate", Fault{StartAt: at, Trigger: random.Pick(r, 0, fault.EventRangeMoveStep)})
+	}
+}
+
 func (m *rangeMoveGenerator) addMove(r *rand.Rand, kind string, timing Fault, path string, step fault.MoveStep) {
 	if !m.allowsFaultKind(kind) {
 		kind = "move"
@@ -108,7 +119,7 @@ func (m *rangeMoveGenerator) addFaultIfAllowed(r *rand.Rand, kind string, timing
 	switch kind {
 	case "stalled-move", "stalled-sync":
 		maybeSet(r, 2, &f.Duration, logUniformTime(r, 5*time.Second, 9*time.Second)) // longer than it takes to drain the range
-	case "client-crash", "client-pause", "zombie":
+	case "client-crash", "client-pause", "zombie", "revoked-certificate":
 		f.ClusterIndex = 0 // client faults can only overlap safely if they belong to the same cluster
 	default:
 		f.Duration = max(min(f.Duration, 3*time.Second), f.minDuration())

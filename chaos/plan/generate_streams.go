@@ -51,6 +51,7 @@ const (
 	rngDeposeLeaderPhase = 2
 	rngGrowthPhase       = 3
 	rngEarlyRevocation   = 4
+	rngRevocations       = 5
 	rngLaggingReadsPhase = 50
 	rngAdminChanges      = 70
 	rngTargetedFaults    = 81

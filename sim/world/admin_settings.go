@@ -93,7 +93,8 @@ func (w *World) trackAdminSettings(e *engine.Engine, entry history.Entry, wasAct
 	acl, _ := e.ACL()
 	t.current = [...]string{fmt.Sprint(acl.Rules), fmt.Sprint(acl.Quotas), fmt.Sprint(acl.Revoked), fmt.Sprint(acl.Passwords), rules}
 	for i, name := range adminSettingNames {
-		if !wasActive && !t.wasWithoutPeers && len(t.peerValues[i]) > 0 && (i >= aclSettingCount || !w.isACLChangePending) {
+		isPending := i < aclSettingCount && w.isACLChangePending || name == "revocations" && len(w.pendingRevocations) > 0
+		if !wasActive && !t.wasWithoutPeers && len(t.peerValues[i]) > 0 && !isPending {
 			w.deps.Monitors.CheckActivation(w.clusterName, name, t.current[i], t.peerValues[i])
 		}
 	}

@@ -140,18 +140,29 @@ func (w *World) SetACL(ctx context.Context, list fault.AccessList) (err error) {
 
 const impairmentRevoked = "revoked certificate"
 
-// RevokeCertificate implements fault.ACLControl.
-func (w *World) RevokeCertificate(ctx context.Context, serial string) error {
+// RevokeCertificate implements fault.ACLControl. Like SetACL, it changes every cluster of a federation.
+func (w *World) RevokeCertificate(ctx context.Context, serial string) (err error) {
 	w.mu.Lock()
+	if !slices.Contains(w.pendingRevocations, serial) {
+		w.pendingRevocations = append(w.pendingRevocations, serial)
+	}
 	for _, c := range w.clients {
 		if c.certSerial == serial {
 			w.deps.Recorder.Record(history.Impairment{Name: c.name, Type: impairmentRevoked})
 		}
 	}
 	w.mu.Unlock()
-	return w.runAsOperator(ctx, func(c *client.Client) error {
-		return admin.New(c).RevokeCredentials(ctx, []admin.RevokedCertificate{{Serial: serial}}, true /* allowLockout */)
-	})
+	for _, cluster := range w.clusters {
+		err = errors.Join(err, cluster.runAsOperator(ctx, func(c *client.Client) error {
+			return admin.New(c.Home()).RevokeCredentials(ctx, []admin.RevokedCertificate{{Serial: serial}}, true /* allowLockout */)
+		}))
+	}
+	if err == nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.pendingRevocations = slices.DeleteFunc(w.pendingRevocations, func(pending string) bool { return pending == serial })
+	}
+	return err
 }
 
 func (w *World) setACLChangePending(isPending bool) {

@@ -83,6 +83,8 @@ type sharedState struct {
 	lastTokenEpochAt time.Duration
 	// isACLChangePending is set while the operator's latest ACL may have reached only some clusters.
 	isACLChangePending bool
+	// pendingRevocations lists the certificates whose revocation may have reached only some clusters.
+	pendingRevocations []string
 }
 
 // World simulates one cluster and the machines that connect to it. It implements fault.Target and is
