@@ -9,7 +9,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"lockstep/sim/checker"
 	"lockstep/sim/monitors"
 )
 
@@ -104,17 +103,6 @@ func (r *Report) writeMarks(b *strings.Builder) {
 
 // The full list of unreached marks would be very long for a small swarm.
 const maxUnreachedMarksShown = 15
-
-// OraclesWithFindings returns the names of the oracles with findings, in the order of the findings.
-func OraclesWithFindings(findings []checker.Finding) []string {
-	var names []string
-	for _, f := range findings {
-		if !slices.Contains(names, f.Oracle) {
-			names = append(names, f.Oracle)
-		}
-	}
-	return names
-}
 
 func formatPercent(fraction float64) string { return fmt.Sprintf("%.1f %%", 100*fraction) }
 
