@@ -1,6 +1,6 @@
 package fault
 
-// GuaranteeRef links a statement in docs/internals/guarantees.md to the oracle that checks it.
+// GuaranteeRef links a statement in docs/concepts/guarantees.md to the oracle that checks it.
 type GuaranteeRef struct {
 	// Guarantee is the guarantee number in the document.
 	Guarantee int    `json:"guarantee"`

@@ -403,7 +403,7 @@ func TestClusterGrowsBeforeFirstDiskIsReverted(t *testing.T) {
 	require.GreaterOrEqual(t, grown, 6)
 }
 
-// At 70ms per entry, this seed's five clients need 1.3s to set rules. Its faults used to break quorum at 1.5s.
+// At 70ms per entry, this seed's five clients need 1.3s to set rules. No fault may start before then.
 func TestFaultsWaitForSlowClients(t *testing.T) {
 	p := Generate(943854942777, GenerateOptions{})
 	require.NotEmpty(t, p.Faults)

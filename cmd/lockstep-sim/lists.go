@@ -53,7 +53,7 @@ func (a *app) faultKindsCommand() *cobra.Command {
 		`Lists the kinds of faults that plans can use. The --kinds flag accepts a full name or a single
 word. For example, "partition" selects all partitions and "shape=ring" selects one shape.
 MIN is the minimum duration. TESTS shows the guarantee that the fault stresses (see
-docs/internals/guarantees.md) and the oracle that checks it. JSON output also includes the
+docs/concepts/guarantees.md) and the oracle that checks it. JSON output also includes the
 guarantee's text and the required target capabilities.`,
 		func(w io.Writer) {
 			fmt.Fprintln(w, "KIND\tFAMILY\tMIN\tTESTS\tDESCRIPTION")
