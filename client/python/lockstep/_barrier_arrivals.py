@@ -2,8 +2,7 @@
 
 from collections.abc import Iterable
 
-from ._background_call import BackgroundCall
-from ._core import ClientCore
+from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, Error, Unavailable
 from ._link import WantedCheck
 from ._router import RouteTarget

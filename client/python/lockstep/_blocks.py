@@ -18,12 +18,11 @@ from . import _native
 from ._block_index import BlockIndex, CallIndex
 from ._cancel_scope import CancelScope
 from ._clock import now
-from ._core import CLOSE_TIMEOUT, RELEASE_TIMEOUT, ClientCore
+from ._core import CLOSE_TIMEOUT, RELEASE_TIMEOUT, ClientCore, live_cores
 from ._errors import LockLost
 from ._grant import Grant
 from ._lock_call import CallerLocks, LockCall, context_call, first_open_call, open_calls_from
 from ._lock_spec import LockSpec
-from ._process_hooks import live_cores
 from ._request import WaitingRequest
 from ._runtime import THREAD_RUNTIME, Callback, blocking_call, current_runtime, running_loop
 

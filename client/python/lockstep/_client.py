@@ -6,13 +6,12 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _native, _rate, _reads, _runs
-from ._background_call import BackgroundCall
 from ._barriers import DoubleBarrier, Gate
 from ._blocks import avoid_blocking_event_loop, current_caller, wait_for_close
 from ._callback_queue import CallbackQueue
 from ._config import Config, ConfigResolver
 from ._connection_state import ConnectionState
-from ._core import ClientCore
+from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, LockLost, Unavailable
 from ._follow import Follower, ValueState
 from ._grant import Grant
@@ -37,6 +36,7 @@ from ._lock_spec import (
     check_wait,
 )
 from ._once import OnceCall
+from ._process_hooks import register_exit_hook_in_child
 from ._rate import Charge, RateLimiter, RateResult
 from ._reads import Leader, LockState, Value
 from ._request import RoutedRequest
@@ -440,6 +440,7 @@ class Client:
             new = ClientCore(self.config, self._label or _default_label(), self._ttl, self._timeout, circuit_breaker=self._circuit_breaker)
         except (OSError, RuntimeError) as error:  # there are no descriptors or threads left
             raise Unavailable(f"cannot start the background thread: {error}") from None
+        register_exit_hook_in_child()
         self._core = self._successors.setdefault(old, new)
         if self._core is not new:
             new.close()

@@ -1,28 +1,25 @@
 """A client's state in one process: its background thread, its sessions and its calls in progress."""
 
-import atexit
+import itertools
 import logging
 import math
-import multiprocessing
 import os
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 from weakref import WeakValueDictionary
 
 from . import _native
-from ._background_call import BackgroundCall
 from ._clock import now
 from ._collector import Collector
 from ._config import Config
 from ._connection_state import ConnectionState, StateMonitor
-from ._errors import Closed
-from ._link import ClusterLink
+from ._errors import Closed, Error, copy_error
+from ._link import ClusterLink, WantedCheck
 from ._loop import Condition, EventLoop, Semaphore, Task, sleep
 from ._metrics import ClientMetrics
-from ._process_hooks import ExitHook, live_cores, own_cores
-from ._router import Router
+from ._router import Router, RouteTarget
 from ._runtime import THREAD_RUNTIME, AppRuntime, Latch, current_runtime, logger
 from ._send_order import SendOrder
 from ._session import Session
@@ -33,7 +30,102 @@ from ._watch_stream import WatchStream
 RELEASE_TIMEOUT = 2.0
 CLOSE_TIMEOUT = RELEASE_TIMEOUT + 0.5
 _MAX_HOST_BYTES = 64
+_MAX_WAIT_SLICE = 3.0
+_PROCESS_PAUSE_THRESHOLD = 1.0
 _WARNING_BATCH_DELAY = 0.05
+
+_call_numbers = itertools.count()
+
+live_cores: set[ClientCore] = set()
+"""Includes cores inherited from the parent process, so that the garbage collector never runs their cleanup."""
+
+
+def new_owner_id() -> int:
+    """Returns an owner that no lock call has. Those use their call number plus one."""
+    return next(_call_numbers) + 1
+
+
+class BackgroundCall[T]:
+    """Work for the background thread. The caller keeps its own deadline, in case that thread is stuck."""
+
+    # Without slots, CPython stops optimizing attribute access at 30 attributes, and a lock call has more.
+    __slots__ = ("core", "done", "error", "granted", "in_block", "number", "result", "started_at", "stopped", "target", "thread_id")
+    result: T
+
+    def __init__(self, core: ClientCore, target: RouteTarget) -> None:
+        self.core, self.target = core, target
+        self.number, self.started_at, self.thread_id = next(_call_numbers), now(), _native.thread_id()
+        self.done = Latch()
+        self.error: Error | None = None
+        self.granted = False
+        self.in_block = False
+        """True until the block that made the call exits. The client does not release its locks before then."""
+        self.stopped = False
+        """Set when the application is no longer waiting for the result or using the locks."""
+
+    def __lt__(self, other: BackgroundCall[Any]) -> bool:
+        return self.number < other.number
+
+    def start(self, work: Callable[[WantedCheck], Awaitable[T]]) -> BackgroundCall[T]:
+        async def run() -> None:
+            try:
+                self.result = await work(self.is_wanted)
+            except Error as error:
+                self.fail(error)
+            self.core.calls.discard(self)
+            self.done.set()
+
+        self.core.submit(self, run)
+        return self
+
+    def is_wanted(self) -> bool:
+        return not self.stopped
+
+    def stop(self) -> None:
+        self.stopped = True
+
+    def wake(self) -> None:
+        """Wakes the call to recheck its wait condition. Background thread only."""
+
+    def fail(self, error: Error) -> None:
+        self.stop()
+        if not self.done.is_set:
+            self.error = error
+            self.done.set()
+
+    def interrupt(self, detail: str, reason: str) -> None:
+        """Ends the call because its core is shutting down."""
+        self.fail(Closed(detail, reason))
+
+    def may_release_at_exit(self, *, is_process_idle: bool) -> bool:
+        """The process is idle if it has no other threads and has had no children that could be using the locks."""
+        return not self.granted or (is_process_idle and not self.in_block)
+
+    def deadline(self) -> float:
+        return self.started_at + self.core.timeout
+
+    def timeout_error(self) -> Error:
+        return self.target.unavailable_error()
+
+    async def wait(self) -> T:
+        """Waits in the application's thread or task. Any exception stops the call."""
+        wake_at, catch_up_until = max(self.started_at + min(self.core.timeout, _MAX_WAIT_SLICE), now()), 0.0  # no deadline is earlier
+        try:
+            while not await self.done.wait_async(wake_at - now()):
+                woke_at = now()
+                if woke_at - wake_at > _PROCESS_PAUSE_THRESHOLD and woke_at - catch_up_until > _MAX_WAIT_SLICE:
+                    catch_up_until = woke_at + _MAX_WAIT_SLICE  # the process was paused, including the background thread
+                wake_at = min(max(self.deadline(), catch_up_until), woke_at + _MAX_WAIT_SLICE)
+                if wake_at <= woke_at and not self.done.is_set:
+                    raise self.timeout_error()
+            if self.error:
+                raise copy_error(self.error)
+            return self.result
+        except BaseException:
+            self.stop()
+            raise
+        finally:
+            self.core.close_before_uwsgi_fork()
 
 
 class _TokenBucket:
@@ -64,7 +156,7 @@ class ClientCore:
         self.metrics = ClientMetrics(self.loop, self._runtime, _read_connection_states)
         self.metrics.register()
         self.calls: set[BackgroundCall[Any]] = set()
-        self.send_order = SendOrder()
+        self.send_order = SendOrder[BackgroundCall[Any]]()
         """Requests that the server has not yet queued or decided."""
         self.poll_limiters: WeakValueDictionary[tuple[str, ...], Semaphore] = WeakValueDictionary()
         """Limits how many waits poll the same rate limiters."""
@@ -79,8 +171,6 @@ class ClientCore:
         self._watch_streams: dict[ClusterLink, WatchStream] = {}
         self.loop.start(self._on_loop_exit)
         live_cores.add(self)
-        if multiprocessing.parent_process():
-            atexit.register(ExitHook())  # a forked child starts without exit handlers
 
     def is_inherited(self) -> bool:
         return self._pid != os.getpid()
@@ -199,6 +289,10 @@ class ClientCore:
         end = now() + RELEASE_TIMEOUT
         while now() < end and any(call.stopped for call in self.calls.copy()):
             Latch().wait(0.01, THREAD_RUNTIME)
+
+
+def own_cores() -> list[ClientCore]:
+    return [core for core in live_cores.copy() if not core.is_inherited()]
 
 
 def _read_connection_states() -> list[ConnectionState]:

@@ -5,9 +5,8 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from typing import Any, NoReturn
 
 from ._acquire_record import Fence
-from ._background_call import BackgroundCall
 from ._clock import now
-from ._core import RELEASE_TIMEOUT
+from ._core import RELEASE_TIMEOUT, BackgroundCall
 from ._errors import Error, copy_error, escape_control
 from ._link import WantedCheck
 from ._lock_call import LockCall

@@ -3,8 +3,7 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ._background_call import BackgroundCall
-from ._core import ClientCore
+from ._core import BackgroundCall, ClientCore
 from ._errors import LockLost
 from ._follow import Follower
 from ._grant import Grant

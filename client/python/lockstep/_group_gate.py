@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from ._acquire_record import AcquireRecord
-from ._background_call import new_owner_id
 from ._clock import now
+from ._core import new_owner_id
 from ._errors import Error, NotAcquired, Unavailable, copy_error
 from ._link import WantedCheck
 from ._lock_spec import LockSpec

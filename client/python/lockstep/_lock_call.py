@@ -8,9 +8,8 @@ from typing import Any, ClassVar
 from weakref import WeakSet
 
 from ._acquire_record import AcquireRecord
-from ._background_call import BackgroundCall
 from ._clock import Countdown, now
-from ._core import ClientCore
+from ._core import BackgroundCall, ClientCore
 from ._errors import Deadlock, Error, LockLost, NotAcquired, Unavailable, escape_control
 from ._link import WantedCheck
 from ._lock_spec import LockSpec

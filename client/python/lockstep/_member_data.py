@@ -1,7 +1,7 @@
 """Writes a member's data, one request at a time, so that older data never overwrites newer. This runs in the background thread."""
 
 from ._acquire_record import AcquireRecord
-from ._background_call import BackgroundCall
+from ._core import BackgroundCall
 from ._errors import Error, Unavailable
 from ._reads import set_value
 from ._router import MOVE_REASONS

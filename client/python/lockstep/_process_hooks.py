@@ -6,13 +6,8 @@ import multiprocessing
 import os
 import sys
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from ._core import ClientCore
-
-live_cores: set[ClientCore] = set()
-"""Includes cores inherited from the parent process, so that the garbage collector never runs their cleanup."""
+from ._core import live_cores, own_cores
 
 
 def _after_fork() -> None:
@@ -20,7 +15,7 @@ def _after_fork() -> None:
         core.abandon_after_fork(just_forked=True)
 
 
-class ExitHook:
+class _ExitHook:
     """Releases locks after all other exit handlers, which may still be using them.
 
     Handlers run in reverse order, so those that predate a lazy or local import of this package run after this one.
@@ -46,13 +41,15 @@ class ExitHook:
                     core.release_at_exit(had_children=had_children)
 
 
-def own_cores() -> list[ClientCore]:
-    return [core for core in live_cores.copy() if not core.is_inherited()]
+def register_exit_hook_in_child() -> None:
+    """A child that multiprocessing has forked starts without exit handlers."""
+    if multiprocessing.parent_process():
+        atexit.register(_ExitHook())
 
 
 # This registers multiprocessing's handler first, so that the hook runs before it and still sees the children.
 # An import statement could be lazy.
 importlib.import_module("multiprocessing.util")
-atexit.register(ExitHook())
+atexit.register(_ExitHook())
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)

@@ -3,9 +3,8 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ._background_call import BackgroundCall
 from ._clock import now
-from ._core import ClientCore
+from ._core import BackgroundCall, ClientCore
 from ._errors import Rejected
 from ._link import ClusterLink, WantedCheck
 from ._lock_call import LockCall

@@ -1,20 +1,26 @@
 """Sends a process's requests for a path in the order of its calls."""
 
 from bisect import bisect_left, insort
-from typing import Any
-
-from ._background_call import BackgroundCall
+from typing import Protocol, Self
 
 
-class SendOrder:
+class OrderedCall(Protocol):
+    number: int
+
+    def __lt__(self, other: Self) -> bool: ...
+
+    def wake(self) -> None: ...
+
+
+class SendOrder[Call: OrderedCall]:
     """A local queue for each path, in call order. A call waits for all earlier ones, except that shared calls pass each other."""
 
     def __init__(self) -> None:
-        self._queues_by_path: dict[str, list[BackgroundCall[Any]]] = {}
-        self._non_shared_by_path: dict[str, list[BackgroundCall[Any]]] = {}
-        self._entries: dict[BackgroundCall[Any], tuple[tuple[str, ...], bool]] = {}
+        self._queues_by_path: dict[str, list[Call]] = {}
+        self._non_shared_by_path: dict[str, list[Call]] = {}
+        self._entries: dict[Call, tuple[tuple[str, ...], bool]] = {}
 
-    def enqueue(self, call: BackgroundCall[Any], paths: tuple[str, ...], *, shared: bool = False) -> None:
+    def enqueue(self, call: Call, paths: tuple[str, ...], *, shared: bool = False) -> None:
         if call not in self._entries:
             self._entries[call] = paths, shared
             for path in paths:
@@ -22,7 +28,7 @@ class SendOrder:
                 if not shared:
                     insort(self._non_shared_by_path.setdefault(path, []), call)
 
-    def dequeue(self, call: BackgroundCall[Any]) -> None:
+    def dequeue(self, call: Call) -> None:
         paths, shared = self._entries.pop(call, ((), False))
         for path in paths:
             queue = self._queues_by_path[path]
@@ -34,7 +40,7 @@ class SendOrder:
             if queue:
                 queue[0].wake()
 
-    def find_blocker(self, call: BackgroundCall[Any]) -> BackgroundCall[Any] | None:
+    def find_blocker(self, call: Call) -> Call | None:
         """Returns an earlier call that this one is waiting for, if any. Safe in any thread."""
         paths, shared = self._entries.get(call, ((), False))
         for path in paths:
@@ -44,7 +50,7 @@ class SendOrder:
         return None
 
 
-def _remove_from_queue(queues: dict[str, list[BackgroundCall[Any]]], path: str, call: BackgroundCall[Any]) -> int:
+def _remove_from_queue[Call: OrderedCall](queues: dict[str, list[Call]], path: str, call: Call) -> int:
     """Removes a call from a queue, and returns its former index."""
     queue = queues[path]
     index = 0 if queue[0] is call else bisect_left(queue, call)

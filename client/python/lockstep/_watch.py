@@ -4,9 +4,8 @@ import math
 from collections import deque
 from collections.abc import Callable, Iterable
 
-from ._background_call import BackgroundCall
 from ._clock import now
-from ._core import ClientCore
+from ._core import BackgroundCall, ClientCore
 from ._errors import Closed, Unavailable, copy_error
 from ._link import ClusterLink
 from ._loop import Condition

@@ -9,8 +9,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from . import Client, ConfigError, Rejected, Unavailable, client
+from ._core import live_cores
 from ._lock_call import LockCall
-from ._process_hooks import live_cores
 
 _START_TIMEOUT = 60.0
 

@@ -33,10 +33,10 @@ from websockets.client import ClientProtocol
 
 import lockstep
 from lockstep import Deadlock, LockLost, NotAcquired, client, lock
+from lockstep._core import live_cores
 from lockstep._connection import Connection
 from lockstep._link import ClusterLink
 from lockstep._lock_call import LockCall
-from lockstep._process_hooks import live_cores
 
 
 def run_cli(*args: str) -> str:
