@@ -165,13 +165,12 @@ func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
 	pacer := backgroundLoopPacer{node: n, raft: raft, activeInterval: peerSyncInterval, wakeCh: raft.MembershipCommitCh()}
 	var known map[string]string
 	var lastReason string
-	var lastMemberCount int
+	var lastMembers []raftwire.Server
 	for {
-		memberCount := len(raft.Members())
-		if lastMemberCount == 1 && memberCount > 1 {
-			n.server.OnSecondMemberAdded()
+		if members := raft.Members(); !slices.Equal(members, lastMembers) {
+			n.server.OnMembersChanged()
+			lastMembers = members
 		}
-		lastMemberCount = memberCount
 		addresses := n.peerAddresses(raft)
 		if !maps.Equal(addresses, known) {
 			if stored := addresses[n.cfg.Node]; stored != "" && stored != n.cfg.Address && !isWildcardAddress(n.cfg.Address) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/client"
 	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
 )
@@ -42,6 +43,43 @@ func TestFailoverIsTransparent(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The client connects to a single node. By the time that node fails, the second node has come and gone, and
+// the others are newer still. The writes are conditional, so one that is applied twice fails.
+func TestClientDiscoversNewMembers(t *testing.T) {
+	testenv.SkipIfShort(t, "changes the members four times, and needs an election")
+	runScenario(t, func(s *scenario) {
+		first := s.cluster.Nodes[0]
+		c := s.openClient("", "LOCKSTEP_ENDPOINTS="+first.Address)
+		holder, waiter := c.MustAcquire("lock /a"), c.StartCall("lock /a")
+		s.awaitWaiters("/a", 1)
+		queue, version := s.listWaiters("/a"), "0"
+		write := func() { version = c.MustCall("set /value value=x if_version=%s", version) }
+		changeMembers := func(args ...string) {
+			command := s.cluster.StartCLI(s.T, append([]string{"members"}, args...)...)
+			for !command.Exited() {
+				write()
+			}
+			require.Zero(s, command.Wait(s.T), command.Output())
+		}
+		for range 3 {
+			n := s.cluster.NewSpareNode(s.T)
+			n.Start(s.T)
+			changeMembers("add", n.Name, n.Address)
+		}
+		second := s.cluster.Nodes[1]
+		changeMembers("remove", second.Name)
+		second.Kill(s.T)
+		first.Kill(s.T)
+
+		write()
+		holder.StartFollowUpCall("check").Expect("ok")
+		s.observerClient = s.cluster.NewClient(s.T, client.WithEndpoints(s.cluster.Nodes[2].Address))
+		require.Equal(s, queue, s.listWaiters("/a"))
+		holder.Release()
+		waiter.WaitHeld().Release()
+	})
 }
 
 func TestQuorumLoss(t *testing.T) {

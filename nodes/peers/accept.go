@@ -78,7 +78,7 @@ func (m *Manager) runHandler(ctx context.Context, in *InboundStream, h StreamHan
 	}
 	h(ctx, in)
 	if in.ServeNextFrame != nil {
-		in.Hello = nil
+		in.Hello, in.WelcomeMembers = nil, nil
 	}
 }
 

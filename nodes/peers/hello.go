@@ -195,6 +195,7 @@ func (m *Manager) sendWelcome(in *InboundStream, rejected *lockstepv1.Problem, h
 	response.Epoch = m.advertisedEpoch(in.Hello)
 	response.Node = m.cfg.Node
 	response.Problem = rejected
+	in.WelcomeMembers = response.GetMembers()
 	return writeMessage(in.Stream, response)
 }
 

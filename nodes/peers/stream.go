@@ -22,6 +22,8 @@ type InboundStream struct {
 	FrameReader *transport.FrameReader
 	// Hello is cleared before ServeNextFrame is called, to save memory on idle streams.
 	Hello *lockstepv1.Hello
+	// WelcomeMembers is the member list that was sent in the Welcome. It is cleared with Hello.
+	WelcomeMembers []*lockstepv1.Member
 	// Peer identifies the other end, according to its certificate.
 	Peer transport.Peer
 	// UsageAccount tracks the client's resource usage, including for relayed requests. It is nil for internal

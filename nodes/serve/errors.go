@@ -53,7 +53,7 @@ var (
 	errRelayClosed            = errors.New("lost connection to the leader")
 	errReadIndexTooSlow       = errors.New("checking with the leader took longer than the staleness limit")
 	errLeadershipLost         = errors.New("this node is no longer the leader")
-	errClusterGrew            = errors.New("the cluster has new members")
+	errMemberListOutdated     = errors.New("the client's member list is outdated")
 )
 
 // errSendBufferFull wraps errSlowReader. It means that the caller's send buffer is full, as opposed to the

@@ -53,6 +53,7 @@ type Raft interface {
 	IsLeader() bool
 	Leader() (node, address string)
 	CommitIndex() uint64
+	Members() []raftwire.Server
 	Voters() []raftwire.Server
 	Stats() raftwire.Stats
 }
@@ -192,9 +193,9 @@ type Server struct {
 	// when a request first found no leader, or zero if there is one.
 	leaderChangedCh chan struct{}
 	leaderlessSince time.Time
-	// growthCtx is canceled and replaced when the cluster gets its second member.
-	growthCtx    context.Context
-	signalGrowth context.CancelFunc
+	// membersCtx is canceled and replaced after each membership change.
+	membersCtx           context.Context
+	signalMembersChanged context.CancelFunc
 }
 
 var _ replica.ApplySink = (*Server)(nil)
@@ -214,7 +215,7 @@ func New(deps Deps) *Server {
 		largeReplySem: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()), backupMutex: make(chan struct{}, 1), onPanic: deps.OnPanic,
 		writeBugReport: deps.WriteBugReport, requestMeter: deps.RequestMeter, healthProblems: deps.HealthProblems,
 	}
-	s.growthCtx, s.signalGrowth = context.WithCancel(context.Background())
+	s.membersCtx, s.signalMembersChanged = context.WithCancel(context.Background())
 	s.clientConns = connRegistry{openConns: map[connKey]*clientConn{}, lastConnID: deps.InitialConnID}
 	s.sessionPusher = sessionEventPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}
 	s.keyWaitQueues, s.scriptCache = keyWaitQueueTable{clock: s.clocks.Mono, byPath: map[string]*keyWaitQueue{}}, NewScriptCache[[]byte]()

@@ -66,9 +66,9 @@ func (s *Server) serveStream(ctx context.Context, in *peers.InboundStream) {
 	c := s.newCaller(conn, out)
 	c.streamPurpose, c.pendingReadSem = in.Stream.Purpose(), make(chan struct{}, reads)
 	_, isWebSocket := in.Conn.(gatewayConn)
-	var stopGrowthWatch func() bool
+	var memberWatch *memberListWatch
 	if !conn.isRelayed && (isWebSocket || c.streamPurpose == transport.PurposeHeartbeat) {
-		stopGrowthWatch = s.disconnectOnGrowth(out)
+		memberWatch = s.watchMemberList(out, in.WelcomeMembers)
 	}
 	if s.requestMeter != nil && !c.conn.isRelayed && c.streamPurpose == transport.PurposeOps {
 		c.meteredSink = &meteredSink{frameSink: out, server: s, protocol: ProtocolNative}
@@ -91,30 +91,14 @@ func (s *Server) serveStream(ctx context.Context, in *peers.InboundStream) {
 		if err != nil {
 			c.meteredSink.recordAbandoned(OutcomeCancelled)
 			c.releaseResources()
-			if stopGrowthWatch != nil {
-				stopGrowthWatch()
+			if memberWatch != nil {
+				memberWatch.stop()
 			}
 			out.closeAfterReadError(ctx, err)
 			cancel() // drops this stream's commands that are still queued
 		}
 		return err == nil
 	}
-}
-
-// OnSecondMemberAdded makes the clients that send heartbeats reconnect. A client receives the member list
-// when it opens a stream, so it would otherwise know no other node to use if this one failed.
-func (s *Server) OnSecondMemberAdded() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.signalGrowth()
-	s.growthCtx, s.signalGrowth = context.WithCancel(context.Background())
-}
-
-// disconnectOnGrowth resets the stream at the next OnSecondMemberAdded, unless stop is called first.
-func (s *Server) disconnectOnGrowth(stream *streamSink) (stop func() bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return context.AfterFunc(s.growthCtx, func() { stream.disconnect(errClusterGrew) })
 }
 
 func (s *streamSink) closeAfterReadError(ctx context.Context, err error) {
