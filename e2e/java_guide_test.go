@@ -73,6 +73,9 @@ func writeSpringProject(t *testing.T, dir string) {
 	}
 	write("client/pom.xml", read("../client/java/pom.xml"))
 	dependencies := strings.Join(mavenDependencyPattern.FindAllString(read(javaGuidePath), -1), "")
+	// The guide names the first version with a security fix, which not every Maven repository has.
+	require.Contains(t, dependencies, "7.13.0")
+	dependencies = strings.Replace(dependencies, "7.13.0", "7.12.0", 1)
 	write("app/pom.xml", strings.Replace(read(dir+"/app/pom.xml"), "<dependencies>", "<dependencies>"+dependencies, 1))
 
 	// The only change to the guide's code: the nightly job starts every second, and has one run per minute.
