@@ -142,6 +142,17 @@ func (c *unaryCall) noResponseError(ctxErr error) *Error {
 	return e
 }
 
+// markIfOutcomeUnknown adds ErrOutcomeUnknown to a write's error if an earlier attempt may have taken effect.
+func (c *unaryCall) markIfOutcomeUnknown(err error) error {
+	e, failed := errors.AsType[*Error](err)
+	if !failed || !c.isWrite || c.link == nil || !c.isOutcomeUnknown() || errors.Is(e, ErrOutcomeUnknown) {
+		return err
+	}
+	inDoubt := *e
+	inDoubt.Cause = joinErrors(ErrOutcomeUnknown, e.Cause)
+	return &inDoubt
+}
+
 // restartTimeout resets the deadline of a timed-out call when a new caller starts waiting for it.
 func (c *rpcCall) restartTimeout() {
 	l := c.link

@@ -189,13 +189,7 @@ func (a internalAPI) Send(ctx context.Context, op string, changes bool, frame *l
 	q.frame.Body = frame.GetBody()
 	response, err := invokeUnary(ctx, a.cluster.links[0], q, identityFrame)
 	// A rejected retry does not show what happened to an attempt whose response was lost.
-	if e, failed := errors.AsType[*Error](err); failed && changes && q.link != nil && q.isOutcomeUnknown() &&
-		!errors.Is(e, ErrOutcomeUnknown) {
-		inDoubt := *e
-		inDoubt.Cause = joinErrors(ErrOutcomeUnknown, e.Cause)
-		return nil, &inDoubt
-	}
-	return response, err
+	return response, q.markIfOutcomeUnknown(err)
 }
 
 func (a internalAPI) Write(

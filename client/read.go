@@ -30,6 +30,10 @@ func invokeUnary[A any](ctx context.Context, l *clusterLink, q *unaryCall, get f
 	if r.frame.GetRejection() != nil {
 		l.cluster.logID().tagRejection(err)
 	}
+	// These errors come before deduplication, so they do not show what happened to an earlier attempt.
+	if errors.Is(err, ErrNotPermitted) || errors.Is(err, ReasonClosed) {
+		err = q.markIfOutcomeUnknown(err)
+	}
 	return response, err
 }
 
