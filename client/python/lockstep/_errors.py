@@ -32,7 +32,11 @@ class ConfigError(Error):
 
 
 class Unavailable(Error):
-    """The cluster did not respond in time. If `reason` is "circuit_open", the request was not sent because of a known outage."""
+    """The cluster did not respond in time, so a write may have taken effect.
+
+    If `reason` is "circuit_open", the request was not sent because of a known outage. If it is "unknown_outcome", access was
+    denied before the client could learn the outcome.
+    """
 
 
 class Closed(Error):
@@ -85,6 +89,18 @@ _ERRORS_BY_CODE: dict[str, type[Error]] = {
 def error_from_code(code: str, message: str, reason: str) -> Error:
     """Maps a Connect error code to a client error."""
     return _ERRORS_BY_REASON.get(reason, _ERRORS_BY_CODE.get(code, Unavailable))(message, reason)
+
+
+def mark_outcome_unknown(error: Error) -> Error:
+    """Returns the error for a write that may have taken effect. A denial would imply that it did not."""
+    if not isinstance(error, Denied):
+        return error
+    return Unavailable(f"the request may have taken effect before access was denied: {error}", "unknown_outcome")
+
+
+def is_outage(error: Error) -> bool:
+    """Reports whether a retry may succeed. After `mark_outcome_unknown`, it would only be denied."""
+    return isinstance(error, Unavailable) and error.reason != "unknown_outcome"
 
 
 def copy_error(error: Error) -> Error:

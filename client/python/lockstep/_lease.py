@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from ._blocker import EXPLAIN_TIMEOUT, describe_blocker
 from ._clock import HOLD_DRIFT_FACTOR, Countdown, now
 from ._core import ClientCore
-from ._errors import Error, LockLost, NotAcquired, Rejected, Unavailable
+from ._errors import Error, LockLost, NotAcquired, Rejected, Unavailable, is_outage
 from ._frames import encode_bytes
 from ._link import ClusterLink, WantedCheck
 from ._lock_call import CallerLocks, LockCall
@@ -90,7 +90,7 @@ class LeaseAcquireCall(LockCall):
                 elif error.reason == "timed_out" and self.core.may_explain():
                     blocker = await describe_blocker(self.target.link, self.spec, EXPLAIN_TIMEOUT)
                     raise NotAcquired(f"{error}{blocker}", error.reason) from None
-                elif not isinstance(error, Unavailable) and error.reason != "lease_ended":
+                elif not is_outage(error) and error.reason != "lease_ended":
                     raise
 
     async def _try_acquire(self, link: ClusterLink) -> None:

@@ -11,7 +11,7 @@ from ._breaker import CircuitBreaker
 from ._clock import now
 from ._config import Config
 from ._connection import Connection
-from ._errors import ConfigError, Denied, Error, Exhausted, Unavailable, copy_error
+from ._errors import ConfigError, Denied, Error, Exhausted, Unavailable, copy_error, mark_outcome_unknown
 from ._flow_control import InFlightLimit
 from ._frames import error_from_frame
 from ._loop import Condition, EventLoop, Semaphore, sleep
@@ -26,6 +26,7 @@ WantedCheck = Callable[[], bool]
 """Reports whether the caller still wants the response."""
 
 _URGENT_METHODS = ("extendLease", "releaseLease", "finishRun")  # a node accepts these even when the client is over its quota
+_WRITE_METHODS = ("acquireLease", "extendLease", "takePermits", "resetLimiter", "startRun", "finishRun", "deleteRun")
 _MAX_URGENT_CALLS = 64
 _STALL_THRESHOLD = 0.75
 _MIN_PROBE_INTERVAL = 0.2
@@ -109,7 +110,7 @@ class ClusterLink:
 
     async def call(self, request: ClientFrame, is_wanted: WantedCheck) -> NodeFrame:
         """Retries a request until it succeeds or is rejected. Raises Unavailable if the caller gives up."""
-        tries, method = 0, next(iter(request))
+        tries, method, may_have_executed = 0, next(iter(request)), False
         slots = self._urgent_slots if method in _URGENT_METHODS else self._request_slots
         while True:
             await slots.acquire(method)  # a backlog of reads must not starve other requests
@@ -118,8 +119,11 @@ class ClusterLink:
                     raise Unavailable(self.describe_outage())
                 try:
                     return await self.call_once(request)
-                except Unavailable:
+                except Unavailable as error:
                     tries += 1
+                    may_have_executed |= error.reason == "unknown_outcome" and _is_write(request)
+                except Denied as error:
+                    raise mark_outcome_unknown(error) if may_have_executed else error from None
             finally:
                 slots.release()
             await self.back_off(tries)
@@ -148,6 +152,8 @@ class ClusterLink:
         self._refresh_status_if_due()
         response = await connection.call(request, on_response)
         if not response:
+            if connection.welcome and _is_write(request):  # a socket sends nothing before the Welcome
+                raise Unavailable(self.describe_outage(), "unknown_outcome")
             raise self.classify_close(connection)
         error = error_from_frame(response)
         if error and "problem" in response:
@@ -415,6 +421,11 @@ class ClusterLink:
             old.close_sockets("the client switched to another node")
         self.log(logging.INFO if old else logging.DEBUG, f"using the node at {node}")
         self._node_changed.notify()
+
+
+def _is_write(request: ClientFrame) -> bool:
+    """Reports whether the outcome of a sessionless request matters to its caller."""
+    return next(iter(request)) in _WRITE_METHODS and not request.get("takePermits", {}).get("peek")
 
 
 def _is_busy(error: BaseException | None) -> bool:

@@ -7,7 +7,7 @@ from ._acquire_record import AcquireRecord
 from ._blocker import EXPLAIN_TIMEOUT, describe_blocker
 from ._clock import now
 from ._core import ClientCore
-from ._errors import Error, Exhausted, LockLost, NotAcquired, Rejected, Unavailable
+from ._errors import Error, Exhausted, LockLost, NotAcquired, Rejected, Unavailable, is_outage
 from ._group_gate import FreezeGate, get_lock, release_record, wait_for_grant
 from ._link import WantedCheck
 from ._lock_call import CallerLocks, LockCall
@@ -50,7 +50,7 @@ class MemberCall(LockCall):
                     return
             except Error as error:
                 is_name_lost = self.record.fences and self.record.stop_cause
-                if not (is_name_lost or isinstance(error, Unavailable) or error.reason in MOVE_REASONS):
+                if not (is_name_lost or is_outage(error) or error.reason in MOVE_REASONS):
                     raise await self._explain_rejection(error) from None
                 await self._recover_from(error)
             if self.record.revoker and not self.record.revoker.get("forMove"):

@@ -2,7 +2,7 @@
 
 from ._acquire_record import AcquireRecord
 from ._core import BackgroundCall
-from ._errors import Error, Unavailable
+from ._errors import Error, is_outage
 from ._reads import set_value
 from ._router import MOVE_REASONS
 from ._session import Session
@@ -17,7 +17,7 @@ class DataUpdate(BackgroundCall[int]):
 
 
 def is_grant_gone(error: Error) -> bool:
-    return isinstance(error, Unavailable) or error.reason in _GRANT_GONE_REASONS
+    return is_outage(error) or error.reason in _GRANT_GONE_REASONS
 
 
 class MemberData:

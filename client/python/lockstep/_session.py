@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, cast
 from ._acquire_record import AcquireRecord
 from ._clock import HOLD_DRIFT_FACTOR, Countdown
 from ._connection import Connection
-from ._errors import ConfigError, Denied, Error, Rejected, Unavailable, error_from_code
+from ._errors import ConfigError, Denied, Error, Rejected, Unavailable, error_from_code, mark_outcome_unknown
 from ._frames import SESSION_GONE_REASONS, LogPosition, parse_enum, parse_position
 from ._link import ClusterLink, WantedCheck
 from ._loop import Condition
@@ -186,9 +186,11 @@ class Session:
         elif error.reason in SESSION_GONE_REASONS:
             self._mark_ended()
         elif isinstance(error, (ConfigError, Denied)):
+            error_if_sent = mark_outcome_unknown(error)
             for record in self._records:
-                record.fail_caller(error)  # an earlier attempt may still have succeeded
-            self._stream.drop_requests(lambda request: isinstance(request, AwaitedRequest) and bool(request.wanted_check), error)
+                record.fail_caller(error_if_sent if record.sequence else error)
+            self._stream.drop_requests(lambda request: _is_optional(request) and not request.sequence, error)
+            self._stream.drop_requests(_is_optional, error_if_sent)
 
     def _new_validity(self) -> Countdown:
         return Countdown(self.ttl * (1 - _GRACE_FRACTION))
@@ -336,6 +338,11 @@ class _AcquireRequest(SequencedRequest):
 
     def fail(self, error: Error) -> None:
         self._record.settle(None if isinstance(error, Unavailable) else error)
+
+
+def _is_optional(request: SequencedRequest) -> bool:
+    """Reports whether a request may be dropped without leaking a lock."""
+    return isinstance(request, AwaitedRequest) and bool(request.wanted_check)
 
 
 def _describe_grant_end(event: Event) -> str:

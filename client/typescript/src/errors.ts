@@ -18,7 +18,10 @@ export class LockstepError extends Error {
 /** The configuration or certificates are invalid, or belong to a different cluster. */
 export class ConfigError extends LockstepError {}
 
-/** The cluster did not respond in time. */
+/**
+ * The cluster did not respond in time, so a write may have taken effect. If the reason is "unknown_outcome", access was
+ * denied before the client could learn the outcome.
+ */
 export class UnavailableError extends LockstepError {}
 
 /** The client is closed. */

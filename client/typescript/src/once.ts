@@ -11,6 +11,7 @@ import type { FinishRun, GetRun, Run as RunMessage } from "./messages.js";
 import * as check from "./options.js";
 import type { LockSpec } from "./protocol.js";
 import type { Grant, Job, OnceOptions, Run, RunId } from "./types.js";
+import { markOutcomeUnknown } from "./unknown-outcome.js";
 
 const RESOLVE_TIMEOUT_MS = 3_600_000; // how long to wait for a cluster that has not reported the next scheduled time yet
 const LATE_START_LIMIT_MS = 10_000; // how soon a run must start if the call was made after the next scheduled time
@@ -133,14 +134,16 @@ export class RunAttempt {
     const state = outcome === "failed" ? "RUN_STATE_FAILED" : "RUN_STATE_SUCCEEDED";
     const finishRun: FinishRun = { path: grant.path, id, nonce: this.#nonce, outcome: state };
     let needsValidation = outcome === "succeeded";
+    let mayBeRecorded = false;
     for (;;) {
       try {
         if (needsValidation) await this.#checkNotForceReleased(frame.held, validity);
         needsValidation = false;
         return void (await channel.call("sendRouted", grant.path, { finishRun }));
       } catch (error) {
+        mayBeRecorded ||= error instanceof UnavailableError && !needsValidation;
         if (error instanceof UnavailableError && !frame.invalidError()) continue;
-        const { constructor, message, reason } = error as LockstepError;
+        const { constructor, message, reason } = (mayBeRecorded ? markOutcomeUnknown(error) : error) as LockstepError;
         throw new (constructor as typeof LockstepError)(`the job ${outcome}, but recording its outcome failed: ${message}`, reason);
       }
     }

@@ -6,6 +6,7 @@ import { type Countdown, HOLD_DRIFT_FACTOR, now, startCountdown, timeLeft } from
 import { LockLostError, type LockstepError, UnavailableError } from "../errors.js";
 import type { AcquireLease, Leased, ReleaseLease } from "../messages.js";
 import type { LockSpec } from "../protocol.js";
+import { isOutage } from "../unknown-outcome.js";
 import { nanoseconds, reasonOf, toBase64 } from "./frames.js";
 import type { ClusterLink, WantedCheck } from "./link.js";
 import { type CallContext, LockCall } from "./lock-call.js";
@@ -67,7 +68,7 @@ export class LeaseAcquireCall extends LockCall {
     } catch (error) {
       if (!(error instanceof UnavailableError)) link.progressAt = now();
       if (reasonOf(error) === "timed_out") throw await this.withBlocker(error); // a "held" rejection already names it
-      if (!(error instanceof UnavailableError || isMoveError(error) || reasonOf(error) === "lease_ended")) throw error;
+      if (!(isOutage(error) || isMoveError(error) || reasonOf(error) === "lease_ended")) throw error;
       this.record.queued = false;
       this.updateSendQueues();
       if (reasonOf(error) !== "moving" && this.isWanted()) this.#startOver();

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { ConfigError, DeniedError, type LockstepError, RejectedError, UnavailableError } from "../errors.js";
 import type { ClientFrame, NodeFrame, Routes, Welcome } from "../messages.js";
 import type { Config, Logger } from "../types.js";
+import { markOutcomeUnknown } from "../unknown-outcome.js";
 import { CircuitBreaker } from "./breaker.js";
 import { errorFromProblem, errorFromResponse, reasonOf } from "./frames.js";
 import { NodeSelector, PROBE_HEDGE_DELAY_MS, type SelectorOwner } from "./node-selector.js";
@@ -110,6 +111,7 @@ export class ClusterLink implements SelectorOwner {
   async call(frame: ClientFrame, isWanted: WantedCheck): Promise<NodeFrame> {
     const kind = kindOf(frame);
     const slots = this.#slotsByKind.getOrInsertComputed(kind, () => new Semaphore(MAX_REQUESTS_PER_KIND));
+    let mayHaveExecuted = false;
     for (let tries = 1; isWanted() && !this.isClosed; tries++) {
       await slots.acquire();
       let isBusy = false;
@@ -118,7 +120,8 @@ export class ClusterLink implements SelectorOwner {
         if (!node || !isWanted()) break;
         return await this.callOnce(node.openSocket(kind === "renewal" ? "renewals" : "requests"), frame);
       } catch (error) {
-        if (!(error instanceof UnavailableError)) throw error;
+        if (!(error instanceof UnavailableError)) throw mayHaveExecuted ? markOutcomeUnknown(error) : error;
+        mayHaveExecuted ||= error.reason === "unknown_outcome" && isWrite(frame);
         isBusy = error.reason === "busy";
         if (isBusy) slots.size = MIN_REQUESTS_PER_KIND;
         if (isBusy) await sleep(backOffMs(tries + 2)); // keeps the slot, so that the next request does not replace it
@@ -132,7 +135,10 @@ export class ClusterLink implements SelectorOwner {
   }
 
   async callOnce(socket: RequestSocket, frame: ClientFrame): Promise<NodeFrame> {
-    const response = this.recordOutcome(socket, await socket.call(frame));
+    const outcome = await socket.call(frame);
+    const response = this.recordOutcome(socket, outcome);
+    const isUnknown = outcome instanceof Error ? !!socket.welcome : outcome.problem?.code === "CODE_UNKNOWN_OUTCOME";
+    if (isUnknown && isWrite(frame)) throw new UnavailableError(this.unavailableError().message, "unknown_outcome");
     if (response instanceof Error) throw response;
     if (response.rejection) throw errorFromResponse(response, frame);
     return response;
@@ -244,6 +250,11 @@ export class ClusterLink implements SelectorOwner {
 }
 
 export const backOffMs = (tries: number) => Math.min(10 * tries * tries, 300) * (0.5 + Math.random() / 2);
+
+/** Reports whether the outcome of a sessionless request matters to its caller. */
+function isWrite({ acquireLease, extendLease, takePermits, resetLimiter, startRun, finishRun, deleteRun }: ClientFrame): boolean {
+  return !!(acquireLease || extendLease || (takePermits && !takePermits.peek) || resetLimiter || startRun || finishRun || deleteRun);
+}
 
 function kindOf(frame: ClientFrame): string {
   if (frame.extendLease?.token) return "renewal";

@@ -5,6 +5,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import { now } from "../clock.js";
 import { ExhaustedError, LockLostError, LockstepError, NotAcquiredError, RejectedError, UnavailableError } from "../errors.js";
 import type { JoinRequest, MemberStatus } from "../protocol.js";
+import { isOutage } from "../unknown-outcome.js";
 import { reasonOf } from "./frames.js";
 import { MEMBER_POLL_INTERVAL_MS } from "./group-gate.js";
 import type { CallContext } from "./lock-call.js";
@@ -15,7 +16,7 @@ import { backOff, isMoveError, RouteTarget } from "./router.js";
 const RECLAIM_WAIT_MS = 5000; // then the member checks again whether another process has taken its name
 
 const isGrantGone = (error: unknown) => ["not_holder", "revoked", "moved"].includes(reasonOf(error));
-const isTemporary = (error: unknown) => error instanceof UnavailableError || reasonOf(error) === "moving";
+const isTemporary = (error: unknown) => isOutage(error) || reasonOf(error) === "moving";
 
 export class GroupMember {
   /** The latest acquisition, which may be pending or lost. */

@@ -4,6 +4,7 @@ import { HOLD_DRIFT_FACTOR, now, startCountdown, timeLeft } from "../clock.js";
 import { DeniedError, type LockstepError, UnavailableError } from "../errors.js";
 import type { Acquire, ClientFrame, NodeFrame, RequestHeader, SetValue, Validate, Validated } from "../messages.js";
 import type { WorkerMessage, WorkerSettings } from "../protocol.js";
+import { markOutcomeUnknown } from "../unknown-outcome.js";
 import type { AcquireRecord } from "./acquire-record.js";
 import { errorFromResponse, nanoseconds, reasonOf } from "./frames.js";
 import type { ClusterLink, WantedCheck } from "./link.js";
@@ -123,7 +124,7 @@ export class Session implements StreamOwner {
   }
 
   onAccessError(error: LockstepError): void {
-    for (const record of this.#records) record.failCaller(error); // an earlier attempt may still have succeeded
+    for (const record of this.#records) record.failCaller(record.request?.sequence ? markOutcomeUnknown(error) : error);
   }
 
   onEnd(openError?: LockstepError): void {
@@ -181,11 +182,12 @@ export class Session implements StreamOwner {
   /** Sends a request with at-most-once semantics. Throws UnavailableError if the session ends or the caller gives up. */
   async #write(buildFrame: FrameBuilder, isWanted: WantedCheck, { isUrgent }: { isUrgent: boolean }): Promise<NodeFrame> {
     const { stream } = this;
-    const response = await new Promise<NodeFrame | undefined>((onOutcome) => {
-      stream.window.submit({ isUrgent, buildFrame, isWanted: () => isWanted() && !stream.accessError, onOutcome });
-    });
+    const { promise, resolve: onOutcome } = Promise.withResolvers<NodeFrame | undefined>();
+    const request: SequencedRequest = { isUrgent, buildFrame, isWanted: () => isWanted() && !stream.accessError, onOutcome };
+    stream.window.submit(request);
+    const response = await promise;
     if (!response && stream.isEnded) throw this.#openError ?? new UnavailableError("the session has ended");
-    if (!response) throw stream.accessError ?? this.link.unavailableError();
+    if (!response) throw (request.sequence ? markOutcomeUnknown(stream.accessError) : stream.accessError) ?? this.link.unavailableError();
     const error = errorFromResponse(this.#recordProgress(response));
     if (error) throw error;
     return response;

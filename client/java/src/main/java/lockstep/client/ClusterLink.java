@@ -9,6 +9,8 @@ import java.util.function.Consumer;
 final class ClusterLink {
     /** A node accepts these even when the client is over its quota. */
     private static final Set<String> URGENT_METHODS = Set.of("extendLease", "releaseLease", "finishRun");
+    private static final Set<String> WRITE_METHODS =
+            Set.of("acquireLease", "extendLease", "takePermits", "resetLimiter", "startRun", "finishRun", "deleteRun");
     /** A response to these says nothing about the cluster's health. */
     private static final Set<String> METHODS_WITHOUT_QUORUM = Set.of("getRoutes", "bindSession", "awaitLease");
     private static final int MAX_URGENT_REQUESTS = 64;
@@ -58,7 +60,7 @@ final class ClusterLink {
 
     /** Retries a request until it succeeds or is rejected. It fails with {@link UnavailableException} if it is no longer wanted. */
     void call(Json request, BooleanSupplier isWanted, Reply reply) {
-        attempt(request, isWanted, reply, 1);
+        attempt(request, isWanted, reply, 1, /* mayHaveExecuted= */ false);
     }
 
     /** Sends a request once. */
@@ -77,7 +79,9 @@ final class ClusterLink {
         nodes.refreshStatusIfDue();
         connection.request(request, response -> {
             if (response == null) {
-                reply.accept(null, classifyClose(connection));
+                LockstepException closeError = classifyClose(connection);
+                boolean isUnknown = connection.welcome != null && isWrite(request); // a socket sends nothing before the Welcome
+                reply.accept(null, isUnknown ? new UnavailableException(closeError.getMessage(), "unknown_outcome") : closeError);
                 return;
             }
             LockstepException error = Errors.fromFrame(response);
@@ -148,7 +152,7 @@ final class ClusterLink {
         }
     }
 
-    private void attempt(Json request, BooleanSupplier isWanted, Reply reply, int tries) {
+    private void attempt(Json request, BooleanSupplier isWanted, Reply reply, int tries, boolean mayHaveExecuted) {
         RequestSlots slots = URGENT_METHODS.contains(request.firstName()) ? urgentSlots : requestSlots;
         slots.acquire(request.firstName(), () -> {
             if (!isWanted.getAsBoolean()) {
@@ -163,12 +167,18 @@ final class ClusterLink {
                 }
                 slots.release();
                 if (isDecided) {
-                    reply.accept(response, error);
+                    reply.accept(response, mayHaveExecuted ? Errors.markOutcomeUnknown(error) : error);
                 } else {
-                    backOff(tries, () -> attempt(request, isWanted, reply, tries + 1));
+                    boolean isUnknown = mayHaveExecuted || (error.reason().equals("unknown_outcome") && isWrite(request));
+                    backOff(tries, () -> attempt(request, isWanted, reply, tries + 1, isUnknown));
                 }
             });
         });
+    }
+
+    /** Reports whether the outcome of a sessionless request matters to its caller. */
+    private static boolean isWrite(Json request) {
+        return WRITE_METHODS.contains(request.firstName()) && !request.child("takePermits").isTrue("peek");
     }
 
     private Connection requestConnection(Node node) {

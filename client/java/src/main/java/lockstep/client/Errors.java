@@ -54,6 +54,20 @@ final class Errors {
         };
     }
 
+    /** Returns the error for a write that may have taken effect. A denial would imply that it did not. */
+    static LockstepException markOutcomeUnknown(LockstepException error) {
+        if (!(error instanceof DeniedException)) {
+            return error;
+        }
+        String message = "the request may have taken effect before access was denied: " + error.getMessage();
+        return new UnavailableException(message, "unknown_outcome");
+    }
+
+    /** Reports whether a retry may succeed. After {@link #markOutcomeUnknown}, it would only be denied. */
+    static boolean isOutage(LockstepException error) {
+        return error instanceof UnavailableException && !error.reason().equals("unknown_outcome");
+    }
+
     static boolean isBusy(Exception error) {
         return error instanceof UnavailableException outage && outage.reason().equals("busy");
     }

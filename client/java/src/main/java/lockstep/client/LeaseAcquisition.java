@@ -127,7 +127,7 @@ final class LeaseAcquisition extends Call {
             secret = null; // every copy of the request gets this rejection, so there is nothing to release
         }
         boolean isBystander = isQueued && error instanceof DeadlockException; // it holds nothing, so it can queue again
-        boolean canRetry = isBystander || error instanceof UnavailableException || Errors.isMove(error) || Errors.isGrantGone(error);
+        boolean canRetry = isBystander || Errors.isOutage(error) || Errors.isMove(error) || Errors.isGrantGone(error);
         if (!canRetry) {
             fail(error);
             return;

@@ -107,7 +107,7 @@ final class MemberData {
         boolean isGrantGone = error != null && (Errors.isGrantGone(error) || Errors.isMove(error));
         if (isGrantGone && sent.length == 0) {
             finishWaiters(null);
-        } else if (isGrantGone || error instanceof UnavailableException) { // the member is about to learn of its loss
+        } else if (isGrantGone || Errors.isOutage(error)) { // the member is about to learn of its loss
             isDirty = true;
             name.core.loop.schedule(RETRY_INTERVAL, this::writeIfDirty);
         } else if (error != null && onPublished != null) {

@@ -165,13 +165,15 @@ final class Session {
         } else if (Errors.isSessionGone(error)) {
             markEnded(null);
         } else if (error instanceof ConfigException || error instanceof DeniedException) {
+            LockstepException errorIfSent = Errors.markOutcomeUnknown(error);
             for (AcquireRecord record : records) {
                 if (!record.isSettled) { // the caller fails, but an earlier attempt may still have succeeded
-                    record.error = error;
+                    record.error = record.sequence == 0 ? error : errorIfSent;
                     record.users.forEach(Call::wake);
                 }
             }
-            stream.dropRequests(SequencedRequest::isOptional, () -> error);
+            stream.dropRequests(request -> request.isOptional() && request.sequence == 0, () -> error);
+            stream.dropRequests(SequencedRequest::isOptional, () -> errorIfSent);
         }
     }
 
