@@ -48,7 +48,6 @@ export abstract class FrameSocket<Sent, Received> {
   /** Why the socket is closed. */
   error?: Error;
   /** Frames are only sent after this has been accepted, so that they never reach the wrong cluster. */
-  /** No frames are sent before it arrives. */
   welcome?: Welcome;
   #unusedMs = 0;
   #hasCompletedMessage = false;
