@@ -197,7 +197,7 @@ func (l *Lease) acquire(ctx context.Context, ticket *sendTicket, m *lockstepv1.A
 			return err
 		case !begun && !errors.Is(err, ErrOutcomeUnknown):
 			return err
-		case !begun || ctx.Err() != nil:
+		case !begun || ctx.Err() != nil || errors.Is(err, ErrNotPermitted): // a revoked client cannot reconnect
 			return l.withdraw(ctx, q)
 		}
 	}
