@@ -23,7 +23,8 @@ type unconfirmedWrites struct {
 	calls map[string]*DriverCall
 }
 
-func (s *scenario) startUnconfirmedWrites() unconfirmedWrites {
+// openWebClient connects a client of the principal "web" through a faulty network.
+func (s *scenario) openWebClient() (Client, faultyNetwork) {
 	s.Helper()
 	dir := s.TempDir()
 	harness.MustRunLockstepd(s.T, "certs", "client", "web", "--ca-dir", s.cluster.FileLayout().CADir(), "--dir", dir)
@@ -32,6 +33,12 @@ func (s *scenario) startUnconfirmedWrites() unconfirmedWrites {
 	network := s.newFaultyNetwork()
 	c := s.openClient("", append(network.clientEnv,
 		"LOCKSTEP_CA="+dir+"/ca.pem", "LOCKSTEP_CERT="+dir+"/client.pem", "LOCKSTEP_KEY="+dir+"/client-key.pem")...)
+	return c, network
+}
+
+func (s *scenario) startUnconfirmedWrites() unconfirmedWrites {
+	s.Helper()
+	c, network := s.openWebClient()
 	c.MustCall("set /set value=old")
 	c.MustCall("allow /reset rate=1 period=3600")
 
@@ -71,6 +78,46 @@ func (s *scenario) deniedRetryPattern() string {
 		return "^error Denied .*outcome unknown" // a Go error matches both
 	}
 	return "^error Unavailable unknown_outcome: .*access was denied"
+}
+
+func TestLostResponseWithoutDenialIsRetried(t *testing.T) {
+	testenv.SkipIfShort(t, "reconnects after a lost response")
+	runScenario(t, func(s *scenario) {
+		writes := s.startUnconfirmedWrites()
+		writes.loseResponses()
+		for _, op := range []string{"set", "lease", "reset"} {
+			writes.calls[op].Expect("ok")
+		}
+		writes.calls["allow"].Expect("ok 1")
+		writes.calls["lock"].WaitHeld().Release()
+	})
+}
+
+// The candidate has its grant, and is writing its name. The waiters are still queued.
+func TestRevocationFailsWaitingCalls(t *testing.T) {
+	testenv.SkipIfShort(t, "reconnects after a revocation")
+	runScenario(t, func(s *scenario) {
+		c, network := s.openWebClient()
+		rival := s.openClient("")
+		rival.MustAcquire("lock /busy")
+		leader := rival.MustAcquire("lock /leader")
+		calls := map[string]*DriverCall{
+			"lock":  c.StartCall("lock /busy"),
+			"lease": c.StartCall("lease /busy ttl=600 wait=600"),
+			"elect": c.StartCall("elect /leader name=web"),
+		}
+		s.awaitWaiters("/", len(calls))
+		network.delayRequests()
+		leader.Release()
+		time.Sleep(300 * time.Millisecond) // nothing shows when the grant arrives
+		s.mustRunCLI("acl revoke web --yes")
+		network.resetConnections()
+		network.heal()
+		assert.Regexp(s, s.deniedRetryPattern(), calls["elect"].NextEvent())
+		for _, op := range []string{"lock", "lease"} { // a waiter may get the denial before its connection closes
+			assert.Regexp(s, "^error Denied|"+s.deniedRetryPattern(), calls[op].NextEvent(), op)
+		}
+	})
 }
 
 func TestRevocationAfterLostResponseLeavesOutcomeUnknown(t *testing.T) {

@@ -8,7 +8,7 @@ from ._acquire_record import AcquireRecord
 from ._blocker import EXPLAIN_TIMEOUT, describe_blocker
 from ._clock import HOLD_DRIFT_FACTOR, Countdown, now
 from ._core import ClientCore
-from ._errors import Deadlock, Error, NotAcquired, Rejected, Unavailable, copy_error
+from ._errors import Deadlock, Error, NotAcquired, Rejected, copy_error, is_outage
 from ._link import ClusterLink, WantedCheck
 from ._lock_call import LockCall
 from ._lock_spec import LockSpec
@@ -226,7 +226,7 @@ class SessionLockCall(LockCall):
             if self.spec.value:
                 await self.set_value(self.spec.value, self.is_wanted, until_released=True)
         except Error as error:
-            if not isinstance(error, Unavailable) and error.reason not in ("not_holder", "revoked"):
+            if not is_outage(error) and error.reason not in ("not_holder", "revoked"):
                 raise
             return False
         while not self.stopped and not record.stop_cause and record.validity() <= self.margin + session.ttl / 6:

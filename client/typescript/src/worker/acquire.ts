@@ -1,9 +1,10 @@
 // Acquires locks in the client's session, across session expiry and moves.
 
 import { estimateTimeLeft, HOLD_DRIFT_FACTOR, now, startCountdown, timeLeft } from "../clock.js";
-import { RejectedError, UnavailableError } from "../errors.js";
+import { RejectedError } from "../errors.js";
 import type { Acquire, RequestHeader } from "../messages.js";
 import type { LockSpec } from "../protocol.js";
+import { isOutage } from "../unknown-outcome.js";
 import { AcquireRecord } from "./acquire-record.js";
 import { nanoseconds, reasonOf } from "./frames.js";
 import { type CallContext, LockCall } from "./lock-call.js";
@@ -122,7 +123,7 @@ export class SessionLockCall extends LockCall {
       }
       if (spec.value) await session.setValue({ path, token, data: spec.value, ephemeral: true }, isWanted);
     } catch (error) {
-      if (error instanceof UnavailableError || ["not_holder", "revoked"].includes(reasonOf(error))) return false;
+      if (isOutage(error) || ["not_holder", "revoked"].includes(reasonOf(error))) return false;
       throw error;
     }
     const enough = spec.marginMs + session.ttlMs / 6;

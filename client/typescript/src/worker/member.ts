@@ -100,7 +100,7 @@ export class GroupMember {
       } catch (error) {
         // A move or a quota may be waiting for this member to leave, so only read the gate.
         const mustRead = error instanceof ExhaustedError || reasonOf(error) === "moving";
-        const mayBeFrozen = mustRead ? await name.gate.isInUse(needsGate) : error instanceof UnavailableError;
+        const mayBeFrozen = mustRead ? await name.gate.isInUse(needsGate) : isOutage(error);
         if (!mayBeFrozen) break;
       }
     }

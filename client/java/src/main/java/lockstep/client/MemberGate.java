@@ -39,7 +39,7 @@ final class MemberGate {
     void acquireToLeave(SessionLock name, int tries, Consumer<SessionLock> next) {
         Runnable retry = () -> steps.backOff(tries, () -> acquireToLeave(name, tries + 1, next));
         acquire(name, Clock.FOREVER, (gate, error) -> {
-            if (error instanceof UnavailableException) {
+            if (Errors.isOutage(error)) {
                 retry.run();
             } else if (error instanceof ExhaustedException || (error != null && error.reason().equals("moving"))) {
                 checkInUse(retry, () -> next.accept(null)); // a limit or a move may last until this member leaves

@@ -268,7 +268,7 @@ final class SessionLock extends Holding {
     /** Requests the locks again if they end before the application gets them. */
     private Reply orRetry(Consumer<Json> onSuccess) {
         return (response, error) -> {
-            if (error instanceof UnavailableException || (error != null && Errors.isGrantGone(error))) {
+            if (error != null && (Errors.isOutage(error) || Errors.isGrantGone(error))) {
                 core.loop.defer(this::retry);
             } else if (error != null) {
                 fail(error);
