@@ -60,7 +60,7 @@ final class Router {
         }
         var found = new LinkedHashSet<ClusterLink>();
         RoutingTable.keysIn(scope, List.of(table)).forEach(key -> found.add(linkTo(table.clusterFor(key))));
-        return found;
+        return Collections.unmodifiableSet(found);
     }
 
     List<ClusterLink> activeLinks() {
