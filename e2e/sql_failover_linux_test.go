@@ -53,7 +53,8 @@ func TestDatabaseFailoverExample(t *testing.T) {
 		assert.Positive(t, pair(t, `record "$NAME" # before`, "#").deposePrimaryAndCountLost(t))
 	})
 	run("needs the lock", func(t *testing.T) {
-		p := startFailoverPair(t, c, `lockstep lock "$LOCK" --ttl "${TTL:-30s}" --wait 3s --skip --kill-daemons --`, "", `--token "$LOCKSTEP_TOKEN"`, "")
+		p := startFailoverPair(t, c, `lockstep lock "$LOCK" --ttl "${TTL:-30s}" --wait 3s --skip --kill-daemons --`, "",
+			`--token "$LOCKSTEP_TOKEN"`, "")
 		p.standby.awaitCommits(t)
 		p.primary.awaitCommits(t)
 		assert.Positive(t, p.countLostCommits(t, p.primary))
