@@ -358,13 +358,16 @@ func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
 		const reads, padding = 100, 4000
 		leader := c.AwaitLeader()
 		g, request := newRawClient(t, c, "padder", leader), listLocksFrame(nil, "/", "", 0)
+		// Flow control would otherwise delay the later reads until the first ones have completed.
+		c.Net().SetLatency(g.host, leader, 0)
+		c.Net().SetLatency(leader, g.host, 0)
 		unknown := protowire.AppendBytes(protowire.AppendTag(nil, 999, protowire.BytesType), make([]byte, padding))
 		request.GetListLocks().ProtoReflect().SetUnknown(unknown)
 		for range reads {
 			_, err := g.opsStream.Send(request)
 			require.NoError(t, err)
 		}
-		c.Await("the reads wait", func() bool { return resourceUsage(c, leader, fairshare.ResourceInFlightReads) >= reads/2 })
+		c.Await("the reads wait", func() bool { return resourceUsage(c, leader, fairshare.ResourceInFlightReads) == reads })
 		synctest.Wait()
 		assert.Greater(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes),
 			resourceUsage(c, leader, fairshare.ResourceInFlightReads)*padding)
