@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -134,4 +135,16 @@ func TestAuthRejectionRequiresMajority(t *testing.T) {
 			assert.Equal(t, rejected, cause)
 		})
 	}
+}
+
+// A node reports an outdated member list by resetting the heartbeat stream.
+func TestHeartbeatStreamOpensBeforeFirstHeartbeat(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		c := newFakeService(t, "n1").connect(t, "c")
+		c.openSession(t)
+		synctest.Wait()
+		_, n := markSearching(c)
+		assert.Zero(t, n.heartbeats.lastID, "no heartbeat or ping has been sent")
+		assert.NotNil(t, n.heartbeats.stream)
+	})
 }

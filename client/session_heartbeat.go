@@ -92,6 +92,11 @@ func (c *conn) heartbeatLoop() {
 			return
 		}
 		if !next.IsZero() {
+			// A node resets this stream when the member list is outdated, which can precede the first heartbeat.
+			if err := c.ensureHeartbeatStream(); err != nil {
+				c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
+				return
+			}
 			timer.Reset(max(next.Sub(mono.Now()), 0))
 		}
 		select {
@@ -145,15 +150,23 @@ func (c *conn) sendHeartbeatBatch(sessions []*Session) error {
 	return c.sendHeartbeatFrame(id, heartbeats)
 }
 
+func (c *conn) ensureHeartbeatStream() error {
+	if c.heartbeats.stream != nil {
+		return nil
+	}
+	channel, err := c.openStream(transport.PurposeHeartbeat)
+	if err != nil {
+		return err
+	}
+	c.heartbeats.stream = channel
+	c.link.cluster.goroutines.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readHeartbeatReplies(channel))) })
+	return nil
+}
+
 // sendHeartbeatFrame sends a request on the heartbeat stream, and first opens the stream if necessary.
 func (c *conn) sendHeartbeatFrame(id uint64, heartbeats []*lockstepv1.Heartbeat) error {
-	if c.heartbeats.stream == nil {
-		channel, err := c.openStream(transport.PurposeHeartbeat)
-		if err != nil {
-			return err
-		}
-		c.heartbeats.stream = channel
-		c.link.cluster.goroutines.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readHeartbeatReplies(channel))) })
+	if err := c.ensureHeartbeatStream(); err != nil {
+		return err
 	}
 	body := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: heartbeats}}
 	return c.heartbeats.stream.writer.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: id, Body: body})
