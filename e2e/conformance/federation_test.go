@@ -71,6 +71,10 @@ func (s *scenario) startMovePausedAt(prefix, to string, phase federation.Phase) 
 
 func (s *scenario) freezeCluster(c *harness.Cluster) (thaw func()) {
 	c.Nodes[0].Process.Signal(s.T, syscall.SIGSTOP)
+	harness.Eventually(s.T, "the node to stop", func() bool { // its threads keep serving until one of them handles the signal
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.Nodes[0].Process.Pid()))
+		return err != nil || strings.Contains(string(stat), ") T ")
+	})
 	return func() {
 		c.Nodes[0].Process.Signal(s.T, syscall.SIGCONT)
 		c.WaitLeader(s.T)
