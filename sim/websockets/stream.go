@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/coder/websocket"
@@ -19,6 +20,10 @@ import (
 
 // maxBatchBytes is the protobuf size at which a message is full. It keeps the JSON below the node's limit.
 const maxBatchBytes = 32 << 10
+
+// heartbeatResponseTimeout is the longest that the Java, Python and TypeScript clients wait on a heartbeat socket.
+// The Go client has no such timeout, because its native streams share a connection and fail together.
+const heartbeatResponseTimeout = 3 * time.Second
 
 // stream translates a native stream to a WebSocket. The first Read connects, so the client measures
 // the whole upgrade as its round trip.
@@ -36,6 +41,10 @@ type stream struct {
 	// Only Write uses unsent, and only Read uses unread and hasConnected.
 	unsent, unread bytes.Buffer
 	hasConnected   bool
+
+	// responseTimer is nil unless a heartbeat socket is waiting for a message.
+	mu            sync.Mutex
+	responseTimer *time.Timer
 }
 
 func newStream(c *conn, purpose transport.StreamPurpose) *stream {
@@ -52,12 +61,30 @@ func (s *stream) Write(p []byte) (int, error) {
 		if len(batch) == 0 {
 			return len(p), nil
 		}
+		s.startResponseTimer()
 		if err := s.await(s.welcomedCh); err != nil {
 			return 0, err
 		}
 		if err := s.socket.Write(context.Background(), websocket.MessageText, encodeMessage(batch)); err != nil {
 			return 0, s.fail(err)
 		}
+	}
+}
+
+func (s *stream) startResponseTimer() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.purpose == transport.PurposeHeartbeat && s.responseTimer == nil {
+		s.responseTimer = time.AfterFunc(heartbeatResponseTimeout, s.Reset)
+	}
+}
+
+func (s *stream) stopResponseTimer() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.responseTimer != nil {
+		s.responseTimer.Stop()
+		s.responseTimer = nil
 	}
 }
 
@@ -104,6 +131,7 @@ func (s *stream) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, s.fail(err)
 		}
+		s.stopResponseTimer()
 		for _, response := range decodeMessage(message, func() proto.Message { return newResponse(s.purpose) }) {
 			if s.conn.binder.filterResponse(s.purpose, response) {
 				s.unread.Write(must(transport.AppendMessage(nil, response)))
