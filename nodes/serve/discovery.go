@@ -36,12 +36,12 @@ func (s *Server) watchMemberList(stream *streamSink, welcomeMembers []*lockstepv
 	for i, m := range welcomeMembers {
 		w.addresses[i] = m.GetAddress()
 	}
-	w.check() // the members may have changed since the Welcome
+	w.resetIfOutdated() // the members may have changed since the Welcome
 	return w
 }
 
-// check resets the stream, or schedules another check for the next membership change.
-func (w *memberListWatch) check() {
+// resetIfOutdated resets the stream, or schedules another check for the next membership change.
+func (w *memberListWatch) resetIfOutdated() {
 	w.server.mu.Lock()
 	membersCtx := w.server.membersCtx // read before the members, so that no change is missed
 	w.server.mu.Unlock()
@@ -52,11 +52,11 @@ func (w *memberListWatch) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.isStopped {
-		w.cancelNextCheck = context.AfterFunc(membersCtx, w.check)
+		w.cancelNextCheck = context.AfterFunc(membersCtx, w.resetIfOutdated)
 	}
 }
 
-func (w *memberListWatch) stop() {
+func (w *memberListWatch) stopWatching() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.isStopped = true

@@ -92,7 +92,7 @@ func (s *Server) serveStream(ctx context.Context, in *peers.InboundStream) {
 			c.meteredSink.recordAbandoned(OutcomeCancelled)
 			c.releaseResources()
 			if memberWatch != nil {
-				memberWatch.stop()
+				memberWatch.stopWatching()
 			}
 			out.closeAfterReadError(ctx, err)
 			cancel() // drops this stream's commands that are still queued
