@@ -113,10 +113,45 @@ func TestRevocationFailsWaitingCalls(t *testing.T) {
 		s.mustRunCLI("acl revoke web --yes")
 		network.resetConnections()
 		network.heal()
-		assert.Regexp(s, s.deniedRetryPattern(), calls["elect"].NextEvent())
-		for _, op := range []string{"lock", "lease"} { // a waiter may get the denial before its connection closes
-			assert.Regexp(s, "^error Denied|"+s.deniedRetryPattern(), calls[op].NextEvent(), op)
+		for _, op := range []string{"elect", "lease"} {
+			assert.Regexp(s, s.deniedRetryPattern(), calls[op].NextEvent(), op)
 		}
+		// A session's waiter may get the denial before its connection closes.
+		assert.Regexp(s, "^error Denied|"+s.deniedRetryPattern(), calls["lock"].NextEvent())
+	})
+}
+
+// No response is lost, but the lease can keep its place or be granted, and the client cannot withdraw it.
+func TestRevocationOfQueuedLeaseLeavesOutcomeUnknown(t *testing.T) {
+	testenv.SkipIfShort(t, "reconnects after a revocation")
+	runScenario(t, func(s *scenario) {
+		c, _ := s.openWebClient()
+		s.openClient("").MustAcquire("lock /busy")
+		lease := c.StartCall("lease /busy ttl=600 wait=600")
+		s.awaitWaiters("/busy", 1)
+		s.mustRunCLI("acl revoke web --yes")
+		assert.Regexp(s, s.deniedRetryPattern(), lease.NextEvent())
+	})
+}
+
+// The cluster removes the waiter, so the outcome is known.
+func TestPermissionLossDeniesQueuedLease(t *testing.T) {
+	testenv.SkipIfShort(t, "waits for the lease's next poll")
+	runScenario(t, func(s *scenario) {
+		c, _ := s.openWebClient()
+		holder := s.openClient("").MustAcquire("lock /busy")
+		lease := c.StartCall("lease /busy ttl=600 wait=600")
+		s.awaitWaiters("/busy", 1)
+		s.mustRunCLI("acl remove web --yes")
+		holder.Release()
+		want := "^error Denied"
+		if s.language.Name == "go" {
+			want = `^error LockLost .*\(forbidden\)` // the other clients queue again, and that request is denied
+		}
+		event := lease.NextEvent()
+		assert.Regexp(s, want, event)
+		assert.NotContains(s, event, "outcome unknown")
+		s.awaitReleased("/busy")
 	})
 }
 

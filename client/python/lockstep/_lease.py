@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from ._blocker import EXPLAIN_TIMEOUT, describe_blocker
 from ._clock import HOLD_DRIFT_FACTOR, Countdown, now
 from ._core import ClientCore
-from ._errors import Error, LockLost, NotAcquired, Rejected, Unavailable, is_outage
+from ._errors import Error, LockLost, NotAcquired, Rejected, Unavailable, is_outage, mark_outcome_unknown
 from ._frames import encode_bytes
 from ._link import ClusterLink, WantedCheck
 from ._lock_call import CallerLocks, LockCall
@@ -91,7 +91,8 @@ class LeaseAcquireCall(LockCall):
                     blocker = await describe_blocker(self.target.link, self.spec, EXPLAIN_TIMEOUT)
                     raise NotAcquired(f"{error}{blocker}", error.reason) from None
                 elif not is_outage(error) and error.reason != "lease_ended":
-                    raise
+                    # A denial leaves a queued lease in place, except for "forbidden", which means that the cluster dropped it.
+                    raise mark_outcome_unknown(error) if self.record.queued and error.reason != "forbidden" else error from None
 
     async def _try_acquire(self, link: ClusterLink) -> None:
         def is_wanted_here() -> bool:

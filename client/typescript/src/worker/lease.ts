@@ -6,7 +6,7 @@ import { type Countdown, HOLD_DRIFT_FACTOR, now, startCountdown, timeLeft } from
 import { LockLostError, type LockstepError, UnavailableError } from "../errors.js";
 import type { AcquireLease, Leased, ReleaseLease } from "../messages.js";
 import type { LockSpec } from "../protocol.js";
-import { isOutage } from "../unknown-outcome.js";
+import { isOutage, markOutcomeUnknown } from "../unknown-outcome.js";
 import { nanoseconds, reasonOf, toBase64 } from "./frames.js";
 import type { ClusterLink, WantedCheck } from "./link.js";
 import { type CallContext, LockCall } from "./lock-call.js";
@@ -68,7 +68,10 @@ export class LeaseAcquireCall extends LockCall {
     } catch (error) {
       if (!(error instanceof UnavailableError)) link.progressAt = now();
       if (reasonOf(error) === "timed_out") throw await this.withBlocker(error); // a "held" rejection already names it
-      if (!(isOutage(error) || isMoveError(error) || reasonOf(error) === "lease_ended")) throw error;
+      if (!(isOutage(error) || isMoveError(error) || reasonOf(error) === "lease_ended")) {
+        // A denial leaves a queued lease in place, except for "forbidden", which means that the cluster dropped it.
+        throw this.record.queued && reasonOf(error) !== "forbidden" ? markOutcomeUnknown(error) : error;
+      }
       this.record.queued = false;
       this.updateSendQueues();
       if (reasonOf(error) !== "moving" && this.isWanted()) this.#startOver();

@@ -129,7 +129,8 @@ final class LeaseAcquisition extends Call {
         boolean isBystander = isQueued && error instanceof DeadlockException; // it holds nothing, so it can queue again
         boolean canRetry = isBystander || Errors.isOutage(error) || Errors.isMove(error) || Errors.isGrantGone(error);
         if (!canRetry) {
-            fail(error);
+            // A denial leaves a queued lease in place, except for "forbidden", which means that the cluster dropped it.
+            fail(isQueued && !error.reason().equals("forbidden") ? Errors.markOutcomeUnknown(error) : error);
             return;
         }
         releaseLease();
