@@ -50,7 +50,10 @@ type clusterLink struct {
 	nextFlushAt  time.Time
 	flushTimer   clockwork.Timer
 	hasConnected bool
-	throttle     requestThrottle
+	// hasUsedLeases is set once a lease has been queued, granted or extended. Handles can be dropped
+	// without a release, so it is never cleared.
+	hasUsedLeases bool
+	throttle      requestThrottle
 
 	// Searches for the leader are paced separately from the others. A dial to an unreachable leader takes
 	// DialTimeout to fail, and must not keep the client on a node that is not serving it.

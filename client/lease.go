@@ -232,6 +232,9 @@ func (l *Lease) sendAndUpdate(ctx context.Context, q *unaryCall) (isQueued bool,
 		return false, newInvalidSecretError(q.op)
 	}
 	response, err := invokeOnLeaseCluster(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
+	if err == nil {
+		l.cluster.Load().links[0].recordLeaseUse()
+	}
 	if response.GetWaiter() != 0 && l.onQueued != nil {
 		l.onQueued(SessionID(response.GetSession()))
 	}

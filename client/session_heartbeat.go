@@ -91,12 +91,15 @@ func (c *conn) heartbeatLoop() {
 			c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
 			return
 		}
-		if !next.IsZero() {
-			// A node resets this stream when the member list is outdated, which can precede the first heartbeat.
+		if !next.IsZero() || c.link.usesLeases() {
+			// A node resets this stream when the member list is outdated. That can precede the first
+			// heartbeat, and also matters to a lease, which has no heartbeats.
 			if err := c.ensureHeartbeatStream(); err != nil {
 				c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
 				return
 			}
+		}
+		if !next.IsZero() {
 			timer.Reset(max(next.Sub(mono.Now()), 0))
 		}
 		select {
@@ -106,6 +109,22 @@ func (c *conn) heartbeatLoop() {
 			return
 		}
 	}
+}
+
+// recordLeaseUse keeps a heartbeat stream open from now on, so that the link discovers new members.
+func (l *clusterLink) recordLeaseUse() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.hasUsedLeases && l.conn != nil {
+		l.conn.wakeHeartbeatsLocked()
+	}
+	l.hasUsedLeases = true
+}
+
+func (l *clusterLink) usesLeases() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.hasUsedLeases
 }
 
 // popDueHeartbeats returns the sessions that need a heartbeat now and the time of the next heartbeat, if any.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
@@ -79,6 +80,39 @@ func TestClientDiscoversNewMembers(t *testing.T) {
 		require.Equal(s, queue, s.listWaiters("/a"))
 		holder.Release()
 		waiter.WaitHeld().Release()
+	})
+}
+
+// The cluster grows and its first node fails before the client's first heartbeat or renewal is due. A client
+// that only holds a lease has no session.
+func TestIdleHolderDiscoversNewMembers(t *testing.T) {
+	testenv.SkipIfShort(t, "outlasts the idle timeout of a WebSocket, and needs an election")
+	runScenario(t, func(s *scenario) {
+		first := s.cluster.Nodes[0]
+		openClient := func() Client { return s.openClient("ttl=600", "LOCKSTEP_ENDPOINTS="+first.Address) }
+		lockClient, leaseClient := openClient(), openClient()
+		holders := []*DriverCall{
+			lockClient.MustAcquire("lock /lock"),
+			leaseClient.MustAcquire("adopt secret=%s", leaseClient.MustCall("lease /lease ttl=600")),
+		}
+		time.Sleep(22 * time.Second) // an unused WebSocket closes after 20 seconds
+		for range 2 {
+			n := s.cluster.NewSpareNode(s.T)
+			n.Start(s.T)
+			s.mustRunCLI("members add " + n.Name + " " + n.Address)
+		}
+		first.Kill(s.T)
+
+		s.observerClient = s.cluster.NewClient(s.T, client.WithEndpoints(s.cluster.Nodes[1].Address))
+		reads := map[string]*DriverCall{"lock": lockClient.StartCall("get /a"), "lease": leaseClient.StartCall("get /a")}
+		for name, read := range reads {
+			assert.Regexp(s, "^ok", read.NextEvent(), "the holder of the %s cannot reach the cluster", name)
+		}
+		for _, holder := range holders {
+			holder.StartFollowUpCall("check").Expect("ok")
+			holder.Release()
+		}
+		s.awaitReleased("/")
 	})
 }
 

@@ -210,6 +210,7 @@ class LeaseAdoptCall(LockCall):
         """Continues after a loss or a close, because the server may still have the lease and the work may still be running."""
         due = Countdown(self.core.ttl / 6)
         while not self.stopped and not self.record.ended:
+            self.target.link.keep_renewal_socket_open()
             await self.record.changed.wait(_RETRY_INTERVAL)
             try:
                 if not due.time_left():

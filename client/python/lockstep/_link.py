@@ -168,6 +168,13 @@ class ClusterLink:
         """Returns the socket that all requests share. It may still be connecting."""
         return self._shared_connection(await self._choose_node(), "requests")
 
+    def keep_renewal_socket_open(self) -> None:
+        """Call it often while a lease is held. A node reports an outdated member list by closing its sockets."""
+        connection = self._connections.get("renewals")
+        if self._node and (not connection or connection.error):
+            self._shared_connection(self._node, "renewals")
+            self._start_leader_search()  # fetches the members
+
     async def open_socket[T: WebSocket[Any, Any]](self, socket_type: Callable[[EventLoop, Config, CertificateLoader], T]) -> T:
         """Opens another socket to the current node. It is closed when the link switches nodes."""
         node = await self._choose_node()

@@ -178,6 +178,7 @@ export class LeaseAdoptCall extends LockCall {
   async #renewLoop(first: Countdown): Promise<void> {
     const { record } = this;
     for (let due = first; this.isWanted() && !record.state.stopCause; await this.changed.wait(RETRY_INTERVAL_MS)) {
+      this.target.link.keepRenewalSocketOpen();
       if (timeLeft(due)) continue;
       due = startCountdown(due.durationMs);
       record.update({}); // the machine may have been suspended

@@ -93,6 +93,14 @@ export class ClusterLink implements SelectorOwner {
     return { [Symbol.dispose]: () => void this.#selector.listenerCount-- };
   }
 
+  /** Call it often while a lease is held. A node reports an outdated member list by closing its sockets. */
+  keepRenewalSocketOpen(): void {
+    const node = this.#selector.current;
+    if (!node || this.isClosed || (node.sockets.renewals && !node.sockets.renewals.error)) return;
+    node.openSocket("renewals");
+    void this.#selector.searchForLeader(); // fetches the members
+  }
+
   /** Returns the current node. If there is none yet, it waits for one round of probes. */
   async chooseNode(): Promise<Node> {
     const selector = this.#selector;

@@ -122,6 +122,7 @@ final class AdoptedLease extends Holding {
         if (!isWanted()) {
             return;
         }
+        target.link.keepRenewalSocketOpen();
         if (validity.elapsed() < core.ttl / 6) {
             core.loop.schedule(TICK_INTERVAL, this::keepAlive);
             return;

@@ -94,6 +94,16 @@ final class ClusterLink {
         });
     }
 
+    /** Call it often while a lease is held. A node reports an outdated member list by closing its sockets. */
+    void keepRenewalSocketOpen() {
+        if (renewals == null || renewals.error != null) {
+            nodes.choose(node -> {
+                renewalConnection(node);
+                nodes.searchForLeader(); // fetches the members
+            }, _ -> { });
+        }
+    }
+
     /** Provides the socket that all requests share. It may still be connecting. */
     void connect(Consumer<Connection> onConnection, Consumer<LockstepException> onFailure) {
         nodes.choose(node -> onConnection.accept(requestConnection(node)), onFailure);

@@ -278,7 +278,7 @@ final class NodeSelector {
     }
 
     /** Finds the leader without blocking requests. It probes the other nodes unless the current one quickly confirms that it leads. */
-    private void searchForLeader() {
+    void searchForLeader() {
         if (isSearching || endpoints.isEmpty()) {
             return;
         }
