@@ -21,6 +21,7 @@ import (
 
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/raftwire"
@@ -108,6 +109,8 @@ type testNode struct {
 	initialMemberHosts  []string
 	host                *simnet.Host
 	store               *memstore.Store
+	// maxClusterVersion is nil until SetMaxClusterVersion is called.
+	maxClusterVersion *engine.ClusterVersion
 	// certificate is nil until RotateCertificate is called.
 	certificate atomic.Pointer[lockstepv1.Certificates]
 
@@ -228,11 +231,19 @@ func (c *Cluster) StartNode(name string) {
 	require.Nil(c.t, m.node, "node %s is still running", name)
 	node, err := nodes.New(c.nodeConfig(name), c.nodeDeps(m))
 	require.NoError(c.t, err)
+	if m.maxClusterVersion != nil {
+		node.SetMaxClusterVersion(*m.maxClusterVersion)
+	}
 	ctx, stop := context.WithCancelCause(context.Background())
 	m.node = node
 	m.runCtx, m.cancelRun = ctx, stop
 	m.exitErrCh = make(chan error, 1)
 	go func() { m.exitErrCh <- node.Run(ctx) }()
+}
+
+// SetMaxClusterVersion makes a node act like an older release from its next start, before it can raise the cluster version.
+func (c *Cluster) SetMaxClusterVersion(name string, v engine.ClusterVersion) {
+	c.nodes[name].maxClusterVersion = &v
 }
 
 // NodeSpec describes a node added after Start.

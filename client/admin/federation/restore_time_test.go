@@ -58,9 +58,9 @@ func TestRestoreTimeFollowsMovedRanges(t *testing.T) {
 
 func TestRestoredClusterKeepsRangesUntilTargetIsUpgraded(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
+		b.Clusters["b"].SetMaxClusterVersion("b1", engine.ClusterVersionRestoreTime-1)
 		b.Clusters["b"].RestoreFromDisk(nil)
 		target := b.Clusters["b"].Node("b1")
-		target.SetMaxClusterVersion(engine.ClusterVersionRestoreTime - 1)
 		b.Activate(t, "a", "b")
 		b.Clusters["a"].RestoreFromDisk(b.Clusters["a"].CloneLeaderDisk())
 		b.Activate(t, "b", "a")
