@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 
+	"github.com/jonboulle/clockwork"
+
 	"lockstep/transport"
 )
 
@@ -13,6 +15,8 @@ import (
 type Network struct {
 	// Lifetime is done when the process is gone. It closes the connections that a crash left open.
 	Lifetime context.Context
+	// Clock measures response timeouts.
+	Clock clockwork.Clock
 	// CertSerial identifies the process's certificate.
 	CertSerial string
 	// DialSocket connects to the HTTP gateway of the node at address.

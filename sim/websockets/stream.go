@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/jonboulle/clockwork"
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -44,7 +45,7 @@ type stream struct {
 
 	// responseTimer is nil unless a heartbeat socket is waiting for a message.
 	mu            sync.Mutex
-	responseTimer *time.Timer
+	responseTimer clockwork.Timer
 }
 
 func newStream(c *conn, purpose transport.StreamPurpose) *stream {
@@ -75,7 +76,7 @@ func (s *stream) startResponseTimer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.purpose == transport.PurposeHeartbeat && s.responseTimer == nil {
-		s.responseTimer = time.AfterFunc(heartbeatResponseTimeout, s.Reset)
+		s.responseTimer = s.conn.network.Clock.AfterFunc(heartbeatResponseTimeout, s.Reset)
 	}
 }
 

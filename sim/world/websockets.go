@@ -5,6 +5,8 @@ import (
 	"net"
 	"strings"
 
+	"github.com/jonboulle/clockwork"
+
 	"lockstep/gateway/httpapi"
 	"lockstep/sim/monitors"
 	"lockstep/sim/websockets"
@@ -29,7 +31,7 @@ func (c *clientMachine) openWebSocketNetwork() transport.Network {
 	var lifetime context.Context
 	lifetime, h.closeWebSockets = context.WithCancel(context.Background())
 	return h.wrapWithFaults(&websockets.Network{
-		Lifetime: lifetime, CertSerial: c.certSerial, OnConn: h.monitor.CountConn,
+		Lifetime: lifetime, Clock: clockwork.NewRealClock(), CertSerial: c.certSerial, OnConn: h.monitor.CountConn,
 		DialSocket: func(ctx context.Context, address string) (net.Conn, error) {
 			if err := ctx.Err(); err != nil { // the machine may have another process by now
 				return nil, err
