@@ -4,6 +4,7 @@ package conformance
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"syscall"
@@ -113,6 +114,30 @@ func TestIdleHolderDiscoversNewMembers(t *testing.T) {
 			holder.Release()
 		}
 		s.awaitReleased("/")
+	})
+}
+
+func TestReconnectRateDoesNotGrowWithLeases(t *testing.T) {
+	testenv.SkipIfShort(t, "counts connections for several seconds")
+	runScenario(t, func(s *scenario) {
+		const leaseCount, maxConnsPerSecond = 100, 30
+		node, c := s.cluster.Nodes[0], s.openClient("ttl=600")
+		for i := range leaseCount {
+			c.MustAcquire("adopt secret=%s", c.MustCall("lease /leases/%d ttl=600", i))
+		}
+		require.NoError(s, s.observerClient.Close()) // it would reconnect too
+		node.Kill(s.T)
+
+		listener, err := net.Listen("tcp", node.Address)
+		require.NoError(s, err)
+		start, connCount := time.Now(), 0
+		time.AfterFunc(5*time.Second, func() { _ = listener.Close() })
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			connCount++
+			_ = conn.Close()
+		}
+		assert.Less(s, float64(connCount)/time.Since(start).Seconds(), float64(maxConnsPerSecond))
+		s.Logf("%d connections", connCount)
 	})
 }
 

@@ -32,6 +32,7 @@ _STALL_THRESHOLD = 0.75
 _MIN_PROBE_INTERVAL = 0.2
 _PROBE_HEDGE_DELAY = 0.1
 _STATUS_TTL = 30.0
+_RENEWAL_REOPEN_INTERVAL = 1.0  # after a failed attempt; shared by all leases, to prevent a reconnect storm
 _PING_TIMEOUT = 0.5
 _PING_REQUEST: ClientFrame = {"ping": {"payload": "A" * 3000}}  # fills a packet each way, because some networks drop only large ones
 _MIN_BYPASS_TIME = 10.0  # keeps an unreliable link from causing constant switching
@@ -60,6 +61,7 @@ class ClusterLink:
         self._endpoints = {address: Endpoint(loop, address) for address in config.endpoints}
         self._node: Node | None = None
         self._connections: dict[Literal["requests", "renewals"], Connection] = {}
+        self._renewal_reopen_at = -math.inf
         self._node_changed = Condition()
         self.in_flight_limit = limit = InFlightLimit()
         """Applies to a session's writes, and separately to other calls. Urgent requests and long polls are exempt."""
@@ -172,6 +174,9 @@ class ClusterLink:
         """Call it often while a lease is held. A node reports an outdated member list by closing its sockets."""
         connection = self._connections.get("renewals")
         if self._node and (not connection or connection.error):
+            if not (connection and connection.welcome) and now() < self._renewal_reopen_at:
+                return
+            self._renewal_reopen_at = now() + _RENEWAL_REOPEN_INTERVAL
             self._shared_connection(self._node, "renewals")
             self._start_leader_search()  # fetches the members
 
@@ -384,6 +389,8 @@ class ClusterLink:
             raise ConfigError(f"node belongs to cluster {welcome.get('cluster')}, expected {self.cluster}")
         if welcome.get("federation"):  # if the endpoints span clusters, use the first to respond
             self.cluster, self.federated = welcome["cluster"], True
+        if node is self._node and "leader" in welcome:
+            self._apply_members(welcome)  # the node only closes this socket once this list is outdated
         if self._node or "leader" not in welcome:
             return
         self._apply_members(welcome)

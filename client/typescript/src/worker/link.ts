@@ -1,6 +1,7 @@
 // Sends requests to one cluster, and retries them across failovers.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { now } from "../clock.js";
 import { ConfigError, DeniedError, type LockstepError, RejectedError, UnavailableError } from "../errors.js";
 import type { ClientFrame, NodeFrame, Routes, Welcome } from "../messages.js";
 import type { Config, Logger } from "../types.js";
@@ -17,6 +18,7 @@ const MAX_REQUESTS_PER_KIND = 128;
 /** The limit after a node was busy, because each rejected request pauses the whole stream. Other outcomes raise it by one. */
 const MIN_REQUESTS_PER_KIND = 2;
 const MAX_LONG_POLLS = 128;
+const RENEWAL_REOPEN_INTERVAL_MS = 1000; // after a failed attempt; shared by all leases, to prevent a reconnect storm
 const MIN_SOCKET_AGE_MS = 1000; // limits reconnects during an election
 
 export type WantedCheck = () => boolean;
@@ -42,6 +44,7 @@ export class ClusterLink implements SelectorOwner {
   /** Each kind of request has its own slots, so a backlog of reads cannot starve a lease renewal. */
   readonly #slotsByKind = new Map<string, Semaphore>();
   #longPollCount = 0;
+  #renewalReopenAt = -Infinity;
   #interruptCount = 0;
 
   constructor(
@@ -97,6 +100,8 @@ export class ClusterLink implements SelectorOwner {
   keepRenewalSocketOpen(): void {
     const node = this.#selector.current;
     if (!node || this.isClosed || (node.sockets.renewals && !node.sockets.renewals.error)) return;
+    if (!node.sockets.renewals?.welcome && now() < this.#renewalReopenAt) return;
+    this.#renewalReopenAt = now() + RENEWAL_REOPEN_INTERVAL_MS;
     node.openSocket("renewals");
     void this.#selector.searchForLeader(); // fetches the members
   }

@@ -89,6 +89,7 @@ export class NodeSelector implements NodeListener {
   /** The first node is selected by its Welcome, so that the first request does not wait for a status. */
   acceptWelcome(node: Node, welcome: Welcome): void {
     this.owner.checkCluster(welcome);
+    if (node === this.current && welcome.leader) this.#learnMembers(welcome); // the node only closes this socket once this list is outdated
     if (this.current) return;
     if (welcome.leader && welcome.leader.node === welcome.node) this.#switchTo(node);
     this.#learnMembers(welcome);

@@ -16,6 +16,8 @@ final class ClusterLink {
     private static final int MAX_URGENT_REQUESTS = 64;
     /** How long a node may respond with errors before the client reconnects, so that a load balancer can choose another. */
     private static final long RECONNECT_AFTER = 2 * Clock.SECOND;
+    /** The delay after a failed attempt. All leases share it, to prevent a reconnect storm. */
+    private static final long RENEWAL_REOPEN_INTERVAL = Clock.SECOND;
     private static final long MAX_BACKOFF = 300 * Clock.MILLISECOND;
 
     final EventLoop loop;
@@ -44,6 +46,7 @@ final class ClusterLink {
     private Connection requests;
     /** Like heartbeats, lease renewals must not wait on a socket that the node has paused. */
     private Connection renewals;
+    private long renewalsReopenedAt = Clock.NEVER;
 
     ClusterLink(Router router, ClientConfig config) {
         this.router = router;
@@ -97,6 +100,11 @@ final class ClusterLink {
     /** Call it often while a lease is held. A node reports an outdated member list by closing its sockets. */
     void keepRenewalSocketOpen() {
         if (renewals == null || renewals.error != null) {
+            boolean wasConnected = renewals != null && renewals.welcome != null;
+            if (!wasConnected && Clock.since(renewalsReopenedAt) < RENEWAL_REOPEN_INTERVAL) {
+                return;
+            }
+            renewalsReopenedAt = Clock.now();
             nodes.choose(node -> {
                 renewalConnection(node);
                 nodes.searchForLeader(); // fetches the members

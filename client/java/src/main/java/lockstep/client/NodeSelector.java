@@ -351,6 +351,9 @@ final class NodeSelector {
             throw new ConfigException("the node belongs to cluster \"" + welcome.text("cluster") + "\", expected \"" + link.cluster + "\"");
         }
         applyFederation(welcome);
+        if (node == current && welcome.has("leader")) {
+            applyMembers(welcome); // the node only closes this socket once this list is outdated
+        }
         if (current != null || !welcome.has("leader")) {
             return;
         }
