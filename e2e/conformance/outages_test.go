@@ -117,6 +117,39 @@ func TestIdleHolderDiscoversNewMembers(t *testing.T) {
 	})
 }
 
+// A removed node that is still running reports the members from the time of its removal. During the outage, it is
+// the only node that responds.
+func TestRemovedNodeDoesNotHideNewMembers(t *testing.T) {
+	testenv.SkipIfShort(t, "changes the members four times, and needs an outage")
+	runScenario(t, func(s *scenario) {
+		removed := s.cluster.Nodes[0]
+		c := s.openClient("ttl=600", "LOCKSTEP_ENDPOINTS="+removed.Address)
+		holder := c.MustAcquire("adopt secret=%s", c.MustCall("lease /lease ttl=600"))
+		addNode := func(through *harness.Node) *harness.Node {
+			n := s.cluster.NewSpareNode(s.T)
+			n.Start(s.T)
+			s.mustRunCLI("members add " + n.Name + " " + n.Address + " --endpoints " + through.Address)
+			c.MustCall("get /a")
+			return n
+		}
+		second := addNode(removed)
+		s.mustRunCLI("members remove " + removed.Name)
+		third, fourth := addNode(second), addNode(second)
+		fourth.Kill(s.T)
+		third.Kill(s.T)
+		second.Kill(s.T)
+		time.Sleep(2 * time.Second) // the client probes every node that it knows
+		third.Start(s.T)
+		fourth.Start(s.T)
+
+		s.observerClient = s.cluster.NewClient(s.T, client.WithEndpoints(third.Address))
+		s.awaitHolder("/lease")
+		c.MustCall("get /a")
+		holder.Release()
+		s.awaitReleased("/")
+	})
+}
+
 func TestReconnectRateDoesNotGrowWithLeases(t *testing.T) {
 	testenv.SkipIfShort(t, "counts connections for several seconds")
 	runScenario(t, func(s *scenario) {

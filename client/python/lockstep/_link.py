@@ -55,6 +55,7 @@ class ClusterLink:
         self.cluster = config.cluster
         self.federated = self.removed = False
         self._seed_addresses = tuple(config.endpoints)
+        self._last_members_with_leader: list[str] = []  # kept because a removed node may report an outdated list
         self._interrupt_count = 0
         self.loop, self.log = loop, log
         self._config, self._certificates = config, certificates
@@ -402,7 +403,10 @@ class ClusterLink:
 
     def _apply_members(self, source: Welcome | Status) -> None:
         if source.get("members") and not self._config.only_endpoints:
-            self._endpoints = self._find_endpoints((*self._seed_addresses, *(member["address"] for member in source["members"])))
+            members = [member["address"] for member in source["members"]]
+            if source.get("leader", {}).get("address") in members:
+                self._last_members_with_leader = members
+            self._endpoints = self._find_endpoints((*self._seed_addresses, *members, *self._last_members_with_leader))
         for endpoint in self._endpoints.values():
             endpoint.resolver.prefetch()
 

@@ -40,6 +40,8 @@ export class NodeSelector implements NodeListener {
   listenerCount = 0;
   isClosed = false;
   #seedAddresses: readonly string[];
+  /** Kept because a removed node may report an outdated list. */
+  #lastMembersWithLeader: readonly string[] = [];
   #leaderAddress?: string;
   #isSearching = false;
 
@@ -185,7 +187,10 @@ export class NodeSelector implements NodeListener {
   #learnMembers({ members, leader }: Status | Welcome): void {
     this.#leaderAddress = leader?.address;
     const addresses = members?.map(({ address = "" }) => address).filter(parseAddress);
-    if (addresses && !this.config.onlyEndpoints) this.nodes.setAddresses([...this.#seedAddresses, ...addresses]);
+    if (addresses && !this.config.onlyEndpoints) {
+      if (addresses.includes(leader?.address ?? "")) this.#lastMembersWithLeader = addresses;
+      this.nodes.setAddresses([...this.#seedAddresses, ...addresses, ...this.#lastMembersWithLeader]);
+    }
     this.nodes.resolveNames(STATUS_TTL_MS);
   }
 

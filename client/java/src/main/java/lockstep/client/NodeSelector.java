@@ -32,6 +32,8 @@ final class NodeSelector {
     private final EventLoop loop;
     private final Set<String> seedAddresses;
     private Map<String, Endpoint> endpoints = Map.of();
+    /** The last member list that included its node's leader. It is kept because a removed node may report an outdated list. */
+    private List<String> lastMembersWithLeader = List.of();
     private Node current;
     private boolean isSearching;
     private int interruptCount;
@@ -376,10 +378,13 @@ final class NodeSelector {
 
     private void applyMembers(Json welcomeOrStatus) {
         if (welcomeOrStatus.has("members") && !link.config.onlyEndpoints()) {
-            var addresses = new LinkedHashSet<>(seedAddresses);
-            for (Json member : welcomeOrStatus.children("members")) {
-                addresses.add(member.text("address"));
+            List<String> members = welcomeOrStatus.children("members").stream().map(member -> member.text("address")).toList();
+            if (members.contains(welcomeOrStatus.child("leader").text("address"))) {
+                lastMembersWithLeader = members;
             }
+            var addresses = new LinkedHashSet<>(seedAddresses);
+            addresses.addAll(members);
+            addresses.addAll(lastMembersWithLeader);
             endpoints = findEndpoints(addresses);
         }
         endpoints.values().forEach(Endpoint::prefetch);
