@@ -152,26 +152,32 @@ func TestRemovedNodeDoesNotHideNewMembers(t *testing.T) {
 
 func TestReconnectRateDoesNotGrowWithLeases(t *testing.T) {
 	testenv.SkipIfShort(t, "counts connections for several seconds")
-	runScenario(t, func(s *scenario) {
-		const leaseCount, maxConnsPerSecond = 100, 30
-		node, c := s.cluster.Nodes[0], s.openClient("ttl=600")
-		for i := range leaseCount {
-			c.MustAcquire("adopt secret=%s", c.MustCall("lease /leases/%d ttl=600", i))
-		}
-		require.NoError(s, s.observerClient.Close()) // it would reconnect too
-		node.Kill(s.T)
+	t.Parallel()
+	// A renewal is due after a sixth of the TTL.
+	for name, options := range map[string]string{"idle": "ttl=600", "renewing": "ttl=12"} {
+		t.Run(name, func(t *testing.T) {
+			runScenario(t, func(s *scenario) {
+				const leaseCount, maxConnsPerSecond = 100, 30
+				node, c := s.cluster.Nodes[0], s.openClient(options)
+				for i := range leaseCount {
+					c.MustAcquire("adopt secret=%s", c.MustCall("lease /leases/%d ttl=600", i))
+				}
+				require.NoError(s, s.observerClient.Close()) // it would reconnect too
+				node.Kill(s.T)
 
-		listener, err := net.Listen("tcp", node.Address)
-		require.NoError(s, err)
-		start, connCount := time.Now(), 0
-		time.AfterFunc(5*time.Second, func() { _ = listener.Close() })
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			connCount++
-			_ = conn.Close()
-		}
-		assert.Less(s, float64(connCount)/time.Since(start).Seconds(), float64(maxConnsPerSecond))
-		s.Logf("%d connections", connCount)
-	})
+				listener, err := net.Listen("tcp", node.Address)
+				require.NoError(s, err)
+				start, connCount := time.Now(), 0
+				time.AfterFunc(5*time.Second, func() { _ = listener.Close() })
+				for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+					connCount++
+					_ = conn.Close()
+				}
+				assert.Less(s, float64(connCount)/time.Since(start).Seconds(), float64(maxConnsPerSecond))
+				s.Logf("%d connections", connCount)
+			})
+		})
+	}
 }
 
 func TestQuorumLoss(t *testing.T) {

@@ -33,6 +33,7 @@ _MIN_PROBE_INTERVAL = 0.2
 _PROBE_HEDGE_DELAY = 0.1
 _STATUS_TTL = 30.0
 _RENEWAL_REOPEN_INTERVAL = 1.0  # after a failed attempt; shared by all leases, to prevent a reconnect storm
+_MIN_RENEWAL_DIAL_INTERVAL = 0.2
 _PING_TIMEOUT = 0.5
 _PING_REQUEST: ClientFrame = {"ping": {"payload": "A" * 3000}}  # fills a packet each way, because some networks drop only large ones
 _MIN_BYPASS_TIME = 10.0  # keeps an unreliable link from causing constant switching
@@ -62,7 +63,7 @@ class ClusterLink:
         self._endpoints = {address: Endpoint(loop, address) for address in config.endpoints}
         self._node: Node | None = None
         self._connections: dict[Literal["requests", "renewals"], Connection] = {}
-        self._renewal_reopen_at = -math.inf
+        self._renewal_reopen_at = self._renewal_dialed_at = -math.inf
         self._node_changed = Condition()
         self.in_flight_limit = limit = InFlightLimit()
         """Applies to a session's writes, and separately to other calls. Urgent requests and long polls are exempt."""
@@ -141,7 +142,7 @@ class ClusterLink:
             node = _random.choice([other for other in self._nodes if other.responded_at > -math.inf] or [node])
             return await self.call_on(self._spare_connection(node), request)
         # Like heartbeats, renewals must not wait on a socket that the node has paused.
-        connection = self._shared_connection(node, "renewals" if "extendLease" in request else "requests")
+        connection = self._renewal_connection(node) if "extendLease" in request else self._shared_connection(node, "requests")
         return await self.call_on(connection, request, self._raise_limit_if_reached)
 
     def _raise_limit_if_reached(self, response: NodeFrame) -> None:
@@ -178,7 +179,7 @@ class ClusterLink:
             if not (connection and connection.welcome) and now() < self._renewal_reopen_at:
                 return
             self._renewal_reopen_at = now() + _RENEWAL_REOPEN_INTERVAL
-            self._shared_connection(self._node, "renewals")
+            self._renewal_connection(self._node)
             self._start_leader_search()  # fetches the members
 
     async def open_socket[T: WebSocket[Any, Any]](self, socket_type: Callable[[EventLoop, Config, CertificateLoader], T]) -> T:
@@ -296,6 +297,15 @@ class ClusterLink:
             connection.needs_keepalive = lambda: self.is_watching and purpose == "requests"
             self._monitor_socket(node, connection)
         return connection
+
+    def _renewal_connection(self, node: Node) -> Connection:
+        """While the node is down, it returns a recently failed socket, so that the retries of all leases share one dial."""
+        connection = self._connections.get("renewals")
+        if connection and not connection.welcome and node.failure and now() - self._renewal_dialed_at < _MIN_RENEWAL_DIAL_INTERVAL:
+            return connection
+        if not connection or connection.error:
+            self._renewal_dialed_at = now()
+        return self._shared_connection(node, "renewals")
 
     def _record_silence(self, node: Node, seconds: float) -> None:
         if node is not self._node or seconds < _STALL_THRESHOLD:

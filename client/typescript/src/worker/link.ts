@@ -102,7 +102,7 @@ export class ClusterLink implements SelectorOwner {
     if (!node || this.isClosed || (node.sockets.renewals && !node.sockets.renewals.error)) return;
     if (!node.sockets.renewals?.welcome && now() < this.#renewalReopenAt) return;
     this.#renewalReopenAt = now() + RENEWAL_REOPEN_INTERVAL_MS;
-    node.openSocket("renewals");
+    node.renewalSocket();
     void this.#selector.searchForLeader(); // fetches the members
   }
 
@@ -131,7 +131,7 @@ export class ClusterLink implements SelectorOwner {
       try {
         const node = isWanted() && (await this.chooseNode());
         if (!node || !isWanted()) break;
-        return await this.callOnce(node.openSocket(kind === "renewal" ? "renewals" : "requests"), frame);
+        return await this.callOnce(kind === "renewal" ? node.renewalSocket() : node.openSocket(), frame);
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw mayHaveExecuted ? markOutcomeUnknown(error) : error;
         mayHaveExecuted ||= error.reason === "unknown_outcome" && isWrite(frame);

@@ -2,6 +2,7 @@
 
 import { isIP } from "node:net";
 import type { SecureContext } from "node:tls";
+import { now } from "../clock.js";
 import { ConfigError } from "../errors.js";
 import type { Welcome } from "../messages.js";
 import type { Config } from "../types.js";
@@ -12,6 +13,7 @@ import { type SocketTarget, UpgradeError } from "./socket.js";
 import { newCertificateLoader } from "./tls.js";
 
 const REQUEST_TIMEOUT_MS = 3000;
+const MIN_RENEWAL_DIAL_INTERVAL_MS = 200;
 
 /** The last one renews adopted leases. A node may reject those, which must not pause the heartbeats. */
 type SocketPurpose = "requests" | "heartbeats" | "renewals";
@@ -37,6 +39,7 @@ export class Node implements SocketTarget {
   leaderTerm = 0;
   /** The sockets are separate because a node pauses a stream that is over its quota. */
   readonly sockets: Partial<Record<SocketPurpose, RequestSocket> & { watches: { close(): void } }> = {};
+  #renewalDialedAt = -Infinity;
 
   constructor(
     readonly host: string,
@@ -60,6 +63,14 @@ export class Node implements SocketTarget {
     const socket = this.sockets[purpose];
     if (socket && !socket.error) return socket;
     return (this.sockets[purpose] = new RequestSocket(this, timeoutMs, this.listener));
+  }
+
+  /** While the node is down, it returns a recently failed socket, so that the retries of all leases share one dial. */
+  renewalSocket(): RequestSocket {
+    const socket = this.sockets.renewals;
+    if (socket && !socket.welcome && this.failure && now() - this.#renewalDialedAt < MIN_RENEWAL_DIAL_INTERVAL_MS) return socket;
+    if (!socket || socket.error) this.#renewalDialedAt = now();
+    return this.openSocket("renewals");
   }
 
   closeSockets(): void {

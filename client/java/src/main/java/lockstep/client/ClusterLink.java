@@ -18,6 +18,7 @@ final class ClusterLink {
     private static final long RECONNECT_AFTER = 2 * Clock.SECOND;
     /** The delay after a failed attempt. All leases share it, to prevent a reconnect storm. */
     private static final long RENEWAL_REOPEN_INTERVAL = Clock.SECOND;
+    private static final long MIN_RENEWAL_DIAL_INTERVAL = 200 * Clock.MILLISECOND;
     private static final long MAX_BACKOFF = 300 * Clock.MILLISECOND;
 
     final EventLoop loop;
@@ -47,6 +48,7 @@ final class ClusterLink {
     /** Like heartbeats, lease renewals must not wait on a socket that the node has paused. */
     private Connection renewals;
     private long renewalsReopenedAt = Clock.NEVER;
+    private long renewalsDialedAt = Clock.NEVER;
 
     ClusterLink(Router router, ClientConfig config) {
         this.router = router;
@@ -207,8 +209,13 @@ final class ClusterLink {
         return requests;
     }
 
+    /** While the node is down, it returns a recently failed socket, so that the retries of all leases share one dial. */
     private Connection renewalConnection(Node node) {
+        if (Clock.since(renewalsDialedAt) < MIN_RENEWAL_DIAL_INTERVAL && renewals.welcome == null && node.failure != null) {
+            return renewals;
+        }
         if (renewals == null || renewals.error != null) {
+            renewalsDialedAt = Clock.now();
             renewals = nodes.takeSpareConnection(node);
         }
         return renewals;
