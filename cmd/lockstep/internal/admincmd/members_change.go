@@ -49,7 +49,7 @@ name, and no member list. It becomes a voter once it has caught up with the lead
 }
 
 func nodeStartInstructions(c *client.Client, node, address string) string {
-	return fmt.Sprintf(`Start it on an empty data directory, without --members:
+	return fmt.Sprintf(`If it is not running, start it on an empty data directory, without --members:
   lockstepd serve --node %[1]s --cluster %[2]s --listen %[3]s --data DIR \
     --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem --operators NAMES
 If you installed a package, set these options in /etc/lockstep/node.yaml and run "systemctl start lockstepd".
