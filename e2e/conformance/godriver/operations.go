@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"regexp"
 	"runtime"
 	"sync"
 	"time"
@@ -41,11 +42,20 @@ func (c *testRequest) run(ctx context.Context) (result any, err error) {
 	return "", err
 }
 
+// blockedGoroutinePattern matches goroutines that wait for an outside event. Those that wait for a mutex
+// or the garbage collector are still busy, although they are not runnable.
+var blockedGoroutinePattern = regexp.MustCompile(`(?m)^goroutine \d+ \[(chan |select|sleep|IO wait|syscall|sync\.(Cond|WaitGroup))`)
+
 // waitForGoroutinesIdle waits until all other goroutines are blocked, so that earlier calls start
 // before later ones.
 func waitForGoroutinesIdle() {
-	stacks := make([]byte, 1<<20)
-	for bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("[runnable")) {
+	buffer := make([]byte, 1<<20)
+	for {
+		stacks := buffer[:runtime.Stack(buffer, true)]
+		otherCount := bytes.Count(stacks, []byte("\ngoroutine ")) // the caller is on the first line
+		if len(blockedGoroutinePattern.FindAllIndex(stacks, -1)) == otherCount {
+			return
+		}
 		time.Sleep(time.Millisecond)
 	}
 }
